@@ -33,7 +33,7 @@ Disk::Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::
       work_(std::make_unique<WorkQueue>("disk", kWorkLimit, 1)),
       syncs_(std::make_unique<WorkQueue>("disk-sync", kWorkLimit, 2)),
       removals_(std::make_unique<WorkQueue>("disk-remove", kWorkLimit, 1, Duration{0})),
-      names_(files, path(), *removals_) {}
+      names_(files, path(), packs_, *removals_) {}
 
 Disk::~Disk() { StopThreads(); }
 
@@ -63,7 +63,6 @@ Status Disk::Prepare() {
     TRY(files_.Unlink(path() + "/tmp/" + name));
   }
   TRY_ASSIGN(intent_, WriteIntent::Open(files_, path() + "/intent"));
-  SettleLastWrite();
   RefreshSpace();
   return {};
 }
@@ -77,7 +76,7 @@ Status Disk::EndCleanly() {
 void Disk::SettleLastWrite() {
   const WriteIntent::Content& left = intent_->left_behind();
   if (left.changes.empty()) return;
-  auto file = files_.Open(ReplicaPath(left.chunk, left.instance), Files::Mode::kReadWrite);
+  auto file = OpenReplica(left.chunk, left.instance, true);
   if (!file) return;  // dropped since
   auto replica = ReplicaFile::Load(std::move(*file), left.chunk, left.instance, "", run());
   auto settled = replica ? (*replica)->Settle(left.changes) : Result<uint32_t>(Fail(replica.error()));
@@ -101,6 +100,43 @@ std::string Disk::TemporaryPath(ChunkId chunk, InstanceId instance) const {
   return path() + "/tmp/" + ReplicaFileName(chunk, instance);
 }
 
+Result<std::unique_ptr<File>> Disk::OpenToWrite(const std::string& file) {
+  auto opened = files_.Open(file, Files::Mode::kReadWrite);
+  if (opened || opened.error().code != ErrorCode::kReadOnly) return opened;
+  Note(opened.error());
+  return files_.Open(file, Files::Mode::kRead);
+}
+
+// In this order: one that is being unpacked has its file before it leaves the pack.
+Result<std::unique_ptr<File>> Disk::OpenReplica(ChunkId chunk, InstanceId instance, bool writes) {
+  auto packed = packs_.Open({chunk, instance});
+  if (packed || packed.error().code != ErrorCode::kNotFound || packs_.Has({chunk, instance})) return packed;
+  const std::string file = ReplicaPath(chunk, instance);
+  return writes ? OpenToWrite(file) : files_.Open(file, Files::Mode::kRead);
+}
+
+Result<bool> Disk::RemoveReplica(ChunkId chunk, InstanceId instance) {
+  TRY_ASSIGN(const bool packed, packs_.Remove({chunk, instance}));
+  if (packed) return true;
+  TRY(files_.Unlink(ReplicaPath(chunk, instance)));
+  return false;
+}
+
+Status Disk::AllowPacks() {
+  std::lock_guard lock(identity_mutex_);
+  TRY_ASSIGN(std::optional<DirectoryIdentity> identity, ReadIdentity(files_, path()));
+  if (!identity) return Fail(ErrorCode::kIo, fmt::format("{}/{} is missing", path(), kIdentityName));
+  TRY(MakeDirectory(files_, path() + "/" + kPacksName));
+  identity->packs = true;
+  return WriteIdentity(files_, path(), *identity);  // with the name that was made here
+}
+
+Status Disk::SetIdentity(DirectoryIdentity identity) {
+  std::lock_guard lock(identity_mutex_);
+  TRY_ASSIGN(identity.packs, files_.Exists(path() + "/" + kPacksName));
+  return WriteIdentity(files_, path(), identity);
+}
+
 Result<std::vector<std::pair<ChunkId, InstanceId>>> Disk::Scan() {
   std::vector<std::pair<ChunkId, InstanceId>> found;
   for (uint64_t i = 0; i < 256; ++i) {
@@ -115,6 +151,8 @@ Result<std::vector<std::pair<ChunkId, InstanceId>>> Disk::Scan() {
       }
     }
   }
+  TRY(packs_.Load(&found));
+  SettleLastWrite();
   return found;
 }
 

@@ -14,6 +14,7 @@
 #include "chunkserver/identity.h"
 #include "chunkserver/layout.h"
 #include "chunkserver/name_sync.h"
+#include "chunkserver/packs.h"
 #include "chunkserver/replica.h"
 #include "chunkserver/server.h"
 #include "chunkserver/work_queue.h"
@@ -25,8 +26,8 @@
 namespace shoal {
 
 // A data directory that is open and locked:
-//   DIR/identity, DIR/lock, DIR/run, DIR/intent, DIR/chunks/XX/<chunk>.<instance>, DIR/tmp/ (copies that are not
-//   finished)
+//   DIR/identity, DIR/lock, DIR/run, DIR/intent, DIR/chunks/XX/<chunk>.<instance>, DIR/packs/ (small replicas),
+//   DIR/tmp/ (copies that are not finished)
 // Owner: the ReplicaStore. Any thread unless said. A failure of the disk is kept (failed()), logged and reported by
 // heartbeats; nothing new is placed on it from then on, what it still can read is read.
 class Disk {
@@ -37,8 +38,7 @@ class Disk {
   const std::string& path() const { return directory_.path; }
   Files& files() { return files_; }
 
-  // Makes the sub-directories that are missing, begins the run, removes unfinished copies, settles the write that a
-  // killed process left, looks at the space.
+  // Makes the sub-directories that are missing, begins the run, removes unfinished copies, looks at the space.
   Status Prepare();
   Run run() const { return run_; }
   // All replicas were synced, and nothing is written any more: the next start need not doubt any.
@@ -48,7 +48,19 @@ class Disk {
   std::string ReplicaPath(ChunkId chunk, InstanceId instance) const;
   std::string TemporaryPath(ChunkId chunk, InstanceId instance) const;
 
-  // The names of all replicas. May take long.
+  // Packed or not. kNotFound: it has no file.
+  Result<std::unique_ptr<File>> OpenReplica(ChunkId chunk, InstanceId instance, bool writes);
+  // On a file system that became read-only: to be read, at least. The disk counts as failed from then on.
+  Result<std::unique_ptr<File>> OpenToWrite(const std::string& file);
+  // Packed (true) or not. Not durable.
+  Result<bool> RemoveReplica(ChunkId chunk, InstanceId instance);
+  Packs& packs() { return packs_; }
+  // Makes their directory, and raises the format. Durable when it returns.
+  Status AllowPacks();
+  // Durable when it returns; the format stays.
+  Status SetIdentity(DirectoryIdentity identity);
+
+  // The names of all replicas; settles the write that a killed process left. Once, before any is used. May take long.
   Result<std::vector<std::pair<ChunkId, InstanceId>>> Scan();
 
   // Reads and writes of replicas, in order of arrival; syncs beside them, so that writes need not wait for them.
@@ -121,6 +133,8 @@ class Disk {
   std::unique_ptr<File> lock_;
   std::unique_ptr<WriteIntent> intent_;
   Run run_;
+  Packs packs_{*this};
+  std::mutex identity_mutex_;  // held while that file is replaced
 
   std::atomic<int64_t> used_{0};
   std::atomic<int64_t> replicas_{0};

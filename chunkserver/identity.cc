@@ -9,13 +9,13 @@ namespace shoal {
 namespace {
 
 constexpr char kIdentityTitle[] = "shoal data directory";
-constexpr int kDirectoryFormat = 1;
+constexpr int kDirectoryFormat = 2;
 
 }  // namespace
 
 std::string DirectoryIdentity::Encode() const {
-  std::string text = fmt::format("{}\nformat {}\nserver {}\ncluster {}\n", kIdentityTitle, kDirectoryFormat,
-                                 server_uuid, cluster_uuid.empty() ? "-" : cluster_uuid);
+  std::string text = fmt::format("{}\nformat {}\nserver {}\ncluster {}\n", kIdentityTitle, packs ? 2 : 1, server_uuid,
+                                 cluster_uuid.empty() ? "-" : cluster_uuid);
   if (life != 0) text += fmt::format("incarnation {} {:x}\n", incarnation, life);
   return text;
 }
@@ -36,6 +36,7 @@ Result<DirectoryIdentity> DirectoryIdentity::Decode(const std::string& text) {
                             kDirectoryFormat));
   }
   if (!good || format < 1) return Fail(ErrorCode::kCorrupt, "it is not a valid identity file");
+  identity.packs = format >= 2;
   if (identity.cluster_uuid == "-") identity.cluster_uuid.clear();
   std::string word;
   if (!(in >> word) || word != "incarnation") return identity;

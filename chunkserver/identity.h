@@ -9,7 +9,7 @@
 
 namespace shoal {
 
-// The content of DIR/identity, a text file: "shoal data directory", "format 1", "server UUID", "cluster UUID" (the last
+// The content of DIR/identity, a text file: "shoal data directory", "format N", "server UUID", "cluster UUID" (the last
 // is "-" until the first registration), and once the metadata was restored "incarnation N LIFE" (the highest that was
 // seen, and its id), one a line. A plain value.
 struct DirectoryIdentity {
@@ -17,12 +17,14 @@ struct DirectoryIdentity {
   std::string cluster_uuid;  // empty: none yet
   uint32_t incarnation = 0;
   uint64_t life = 0;
+  bool packs = false;  // the directory may have packs: format 2, which programs that know none refuse; else 1
 
   std::string Encode() const;
   static Result<DirectoryIdentity> Decode(const std::string& text);
 };
 
 inline constexpr char kIdentityName[] = "identity";
+inline constexpr char kPacksName[] = "packs";
 
 // Nothing when the file is not there. Errors name the file.
 Result<std::optional<DirectoryIdentity>> ReadIdentity(Files& files, const std::string& directory);

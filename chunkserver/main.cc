@@ -37,6 +37,9 @@ void Declare(Options& options, Settings& settings) {
   options.Size("capacity", &settings.capacity,
                "Bytes that Shoal may use in each data directory (default: the size of its file system)");
   options.Size("reserved", &settings.server.reserved_bytes, "Bytes to leave free on each file system");
+  options.Size("pack-up-to", &settings.server.pack_bytes,
+               "New replicas of up to this size, at most 64 KiB, share files on the disk (0: each has its own, and "
+               "earlier versions can still use the data directories)");
   options.List("advertise", &settings.advertise,
                "Address that others use to connect, where it is not the one from which this server reaches the "
                "metaserver (as behind NAT); with several, one for each network",

@@ -21,10 +21,12 @@ void NameSync::Run() {
   }
   std::map<std::string, Status> synced;
   for (const Waiter& waiter : waiting) synced.try_emplace(waiter.directory);
+  synced.erase("");
+  const Status packed = packs_.SyncRemoved();  // also for a file: it may just have been unpacked
   Status all = synced.size() > kOneByOne ? SyncAll() : Fail(ErrorCode::kNotSupported);
   const bool each = !all && all.error().code == ErrorCode::kNotSupported;
   for (auto& [directory, status] : synced) status = each ? files_.SyncDirectory(directory) : all;
-  for (const Waiter& waiter : waiting) waiter.done(synced[waiter.directory]);
+  for (const Waiter& waiter : waiting) waiter.done(packed ? synced[waiter.directory] : packed);
 }
 
 Status NameSync::SyncAll() {

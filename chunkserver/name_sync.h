@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "chunkserver/packs.h"
 #include "chunkserver/work_queue.h"
 #include "common/files.h"
 
@@ -19,9 +20,11 @@ class NameSync {
  public:
   using Done = std::function<void(const Status&)>;
   // `path`: of the data directory.
-  NameSync(Files& files, std::string path, WorkQueue& queue) : files_(files), path_(std::move(path)), queue_(queue) {}
+  NameSync(Files& files, std::string path, Packs& packs, WorkQueue& queue)
+      : files_(files), path_(std::move(path)), packs_(packs), queue_(queue) {}
 
-  // Calls back on the queue's thread when everything removed from that directory before is gone for ever.
+  // Calls back on the queue's thread when everything removed before from the packs, and from that directory (if any),
+  // is gone for ever.
   void Wait(std::string directory, Done done);
 
  private:
@@ -34,6 +37,7 @@ class NameSync {
 
   Files& files_;
   const std::string path_;
+  Packs& packs_;
   WorkQueue& queue_;
   std::unique_ptr<File> all_;  // on the queue's thread; a descriptor of its own: each hears of an error once
   std::mutex mutex_;           // guards what follows

@@ -18,8 +18,8 @@ struct Candidate {
 };
 
 Status RequireEmpty(const std::string& path, const std::vector<std::string>& names) {
-  static const std::set<std::string> harmless = {"lock", "intent",  "lost+found", "identity.new",
-                                                 "run",  "run.new", "chunks",     "tmp"};
+  static const std::set<std::string> harmless = {"lock",    "intent", "lost+found", "identity.new", "run",
+                                                 "run.new", "chunks", "tmp",        kPacksName};
   for (const std::string& name : names) {
     if (harmless.contains(name)) continue;
     return Fail(
@@ -36,13 +36,16 @@ Status RequireNoReplicas(Files& files, const std::string& path) {
   auto directories = files.List(path + "/chunks");
   if (!directories && directories.error().code == ErrorCode::kNotFound) return {};
   if (!directories) return Fail(std::move(directories).error());
+  for (std::string& name : *directories) name.insert(0, "chunks/");
+  TRY_ASSIGN(const bool has_packs, files.Exists(path + "/" + kPacksName));
+  if (has_packs) directories->emplace_back(kPacksName);
   for (const std::string& name : *directories) {
-    TRY_ASSIGN(auto replicas, files.List(path + "/chunks/" + name));
+    TRY_ASSIGN(auto replicas, files.List(path + "/" + name));
     if (replicas.empty()) continue;
     return Fail(
         ErrorCode::kNotEmpty,
         fmt::format(
-            "the data directory {} has replicas (chunks/{}/{}), but no identity file: copy that file from another data directory of this server, or name an empty directory",
+            "the data directory {} has replicas ({}/{}), but no identity file: copy that file from another data directory of this server, or name an empty directory",
             path, name, replicas.front()));
   }
   return {};
@@ -123,7 +126,9 @@ Result<OpenedDisks> OpenDisks(Files& files, const std::vector<DataDirectory>& di
   for (Candidate& c : candidates) {
     bool same = c.identity && c.identity->cluster_uuid == opened.identity.cluster_uuid;
     if (!same) {
-      TRY(WriteIdentity(files, c.directory.path, opened.identity));
+      DirectoryIdentity own = opened.identity;
+      own.packs = c.identity && c.identity->packs;
+      TRY(WriteIdentity(files, c.directory.path, own));
     }
     if (!c.identity) LogInfo("{} is now a data directory of server {}", c.directory.path, opened.identity.server_uuid);
     auto disk = std::make_unique<Disk>(files, c.directory, reserved_bytes, std::move(c.lock));

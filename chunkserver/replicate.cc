@@ -23,15 +23,32 @@ Result<std::shared_ptr<ReplicaFile>> MakeTemporary(Disk& disk, const ReplicaHead
   return std::shared_ptr<ReplicaFile>(std::move(formatted));
 }
 
+// On a disk thread: a small copy goes into a pack, durably. False: it needs a file of its own.
+Result<bool> PackCopy(ReplicaStore& store, Replica& copy) {
+  TRY_ASSIGN(const std::vector<uint64_t> table, copy.file->ReadTable());
+  auto blocks = static_cast<uint32_t>(table.size());
+  while (blocks > 0 && table[blocks - 1] == 0) --blocks;
+  if (!store.IsSmall(blocks)) return false;
+  Disk& disk = copy.disk;
+  TRY_ASSIGN(const bool packed, OfDisk(disk.packs().Import({copy.chunk, copy.instance}, copy.file->file(), blocks)));
+  if (!packed) return false;
+  (void)disk.files().Unlink(disk.TemporaryPath(copy.chunk, copy.instance));  // else by the next start
+  disk.AddUsed(int64_t{kSlotBytes} - int64_t{ReplicaFile::kFormatBytes});
+  return true;
+}
+
 // On a disk thread: synced, then under its name, then the name synced.
 Status Publish(ReplicaStore& store, const std::shared_ptr<Replica>& copy) {
   Disk& disk = copy->disk;
-  std::string path = disk.ReplicaPath(copy->chunk, copy->instance);
-  TRY(copy->file->Sync(0));
-  TRY(OfDisk(disk.files().Rename(disk.TemporaryPath(copy->chunk, copy->instance), path)));
-  TRY(OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(copy->chunk))));
+  TRY_ASSIGN(const bool packed, PackCopy(store, *copy));
+  if (!packed) {
+    const std::string path = disk.ReplicaPath(copy->chunk, copy->instance);
+    TRY(copy->file->Sync(0));
+    TRY(OfDisk(disk.files().Rename(disk.TemporaryPath(copy->chunk, copy->instance), path)));
+    TRY(OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(copy->chunk))));
+  }
   // Opened again under the name, as it would be by anybody else.
-  TRY_ASSIGN(auto file, OfDisk(disk.files().Open(path, Files::Mode::kReadWrite)));
+  TRY_ASSIGN(auto file, OfDisk(disk.OpenReplica(copy->chunk, copy->instance, true)));
   TRY_ASSIGN(auto loaded, ReplicaFile::Load(std::move(file), copy->chunk, copy->instance, store.cluster(), disk.run()));
   {
     std::lock_guard lock(copy->mutex);

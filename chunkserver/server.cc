@@ -85,8 +85,8 @@ Status ChunkServer::Impl::OpenStore() {
   node_.unreached.OnNew([this] {
     if (control_) control_->ReportSoon();
   });
-  node_.store =
-      std::make_unique<ReplicaStore>(std::move(opened.disks), AllowOpenFiles(options_.open_files), node_.metrics, sink);
+  node_.store = std::make_unique<ReplicaStore>(std::move(opened.disks), AllowOpenFiles(options_.open_files),
+                                               node_.metrics, sink, options_.pack_bytes);
   node_.store->SetCluster(identity_.cluster_uuid);
   return {};
 }
@@ -201,7 +201,7 @@ Error ChunkServer::Impl::Explain(const Error& refusal) const {
 // metaserver of before counts any more.
 Task<Status> ChunkServer::Impl::Join(DirectoryIdentity identity) {
   for (const auto& disk : node_.store->disks()) {
-    OnQueue write(*loops_.back(), disk->syncs(), [&] { return WriteIdentity(files_, disk->path(), identity); });
+    OnQueue write(*loops_.back(), disk->syncs(), [&] { return disk->SetIdentity(identity); });
     Status written = co_await write;
     if (!written)
       co_return Fail(written.error().code,

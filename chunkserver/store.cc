@@ -22,8 +22,12 @@ std::string Describe(const Replica& replica) {
 }  // namespace
 
 ReplicaStore::ReplicaStore(std::vector<std::unique_ptr<Disk>> disks, size_t open_files, ChunkMetrics& metrics,
-                           BadSink sink)
-    : disks_(std::move(disks)), open_files_(open_files), metrics_(metrics), sink_(std::move(sink)) {}
+                           BadSink sink, uint64_t pack_bytes)
+    : disks_(std::move(disks)),
+      open_files_(open_files),
+      pack_bytes_(std::min<uint64_t>(pack_bytes, kMaxPackedBytes)),
+      metrics_(metrics),
+      sink_(std::move(sink)) {}
 
 ReplicaStore::~ReplicaStore() { Stop(); }
 
@@ -108,7 +112,7 @@ void ReplicaStore::ReadHeaders(uint32_t disk, std::shared_ptr<std::vector<std::p
 // An error: nothing can be said of it now, as too many files are open, or memory is short.
 Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId instance) {
   Disk& disk = *disks_[index];
-  auto file = disk.files().Open(disk.ReplicaPath(chunk, instance), Files::Mode::kRead);
+  auto file = disk.OpenReplica(chunk, instance, false);
   if (!file && file.error().code == ErrorCode::kNotFound) return {};  // dropped meanwhile
   Status readable, undamaged;
   bool in_doubt = false;

@@ -28,7 +28,9 @@ class ReplicaStore {
   using BadSink = std::function<void(const pb::ReplicaReport&, const Error&)>;
   using BadReports = std::vector<std::pair<pb::ReplicaReport, Error>>;
 
-  ReplicaStore(std::vector<std::unique_ptr<Disk>> disks, size_t open_files, ChunkMetrics& metrics, BadSink sink);
+  // `pack_bytes`: new replicas whose data ends there or before are packed (Packs).
+  ReplicaStore(std::vector<std::unique_ptr<Disk>> disks, size_t open_files, ChunkMetrics& metrics, BadSink sink,
+               uint64_t pack_bytes = kMaxPackedBytes);
   ~ReplicaStore();
 
   // Reads the names of all replicas, the disks side by side (blocks), and goes on to read their headers on the disks'
@@ -61,8 +63,11 @@ class ReplicaStore {
   // On a disk thread: that what stands under its name is the file that is open, which by itself shows nothing of that.
   // kNoReplica, kCorrupt: another would be found after a restart.
   Status CheckName(const Replica& replica, File& open);
-  // On a disk thread, with Replica::io held: makes the file of a replica that does not exist yet.
-  Status CreateFile(const std::shared_ptr<Replica>& replica);
+  // On a disk thread, with Replica::io held: makes the file of a replica that does not exist yet. `blocks`: where
+  // the data of its first write ends.
+  Status CreateFile(const std::shared_ptr<Replica>& replica, uint32_t blocks = 0);
+  // Whether a new replica whose data ends after so many blocks is packed.
+  bool IsSmall(uint32_t blocks) const { return blocks > 0 && uint64_t{blocks} * kBlockSize <= pack_bytes_; }
   // On a disk thread: makes everything written to it durable. An error makes it a bad replica, but kNotReady: it is
   // in doubt; and kVersionMismatch: it does not have that version (none: any). What a recovery has raised meanwhile is
   // durable, and may not be what was written.
@@ -71,8 +76,8 @@ class ReplicaStore {
   // After an error every replica of which that can't be said is bad. An earlier sync that failed is told, too, once.
   // kNotReady: the headers have not all been read yet.
   Status SyncAll(Disk& disk);
-  // What is done for each disk with every heartbeat, on its own threads: its space, WriteBack, CleanIdle. One that
-  // hangs keeps its last report, and no other waiting.
+  // What is done for each disk with every heartbeat, on its own threads: its space, WriteBack, CleanIdle,
+  // Packs::Clean. One that hangs keeps its last report, and no other waiting.
   void Upkeep(Duration write_back_after, Duration clean_after);
   // On a disk thread: syncs what has been waiting for that long, and cleans it (ReplicaFile::Clean): a process that is
   // killed leaves few replicas in doubt.
@@ -150,7 +155,7 @@ class ReplicaStore {
 
   Shard& ShardOf(ChunkId chunk) { return shards_[chunk.value & 0xff]; }
   void Erase(const Replica& replica);
-  Status Remove(const std::shared_ptr<Replica>& replica);
+  Result<bool> Remove(const std::shared_ptr<Replica>& replica);
   void AddLeaving(const Disk& disk, uint64_t from, size_t count,
                   std::vector<std::pair<ChunkId, InstanceId>>* leaving) const;
   bool IsItsFile(ChunkId chunk, InstanceId instance, File& file);
@@ -178,6 +183,7 @@ class ReplicaStore {
 
   std::vector<std::unique_ptr<Disk>> disks_;
   const size_t open_files_;
+  const uint64_t pack_bytes_;
   ChunkMetrics& metrics_;
   BadSink sink_;
   std::array<Shard, kBuckets> shards_;

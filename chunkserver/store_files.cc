@@ -21,14 +21,6 @@ class StopWatch {
   std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();
 };
 
-// On a file system that became read-only: to be read, at least. The disk counts as failed from then on.
-Result<std::unique_ptr<File>> OpenReplica(Disk& disk, const std::string& path) {
-  auto file = disk.files().Open(path, Files::Mode::kReadWrite);
-  if (file || file.error().code != ErrorCode::kReadOnly) return file;
-  disk.Note(file.error());
-  return disk.files().Open(path, Files::Mode::kRead);
-}
-
 }  // namespace
 
 Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
@@ -40,7 +32,7 @@ Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
     if (replica->dropped || !replica->exists)
       return Fail(ErrorCode::kNoReplica, "this server has no replica of the chunk");
   }
-  auto file = OpenReplica(replica->disk, replica->disk.ReplicaPath(replica->chunk, replica->instance));
+  auto file = replica->disk.OpenReplica(replica->chunk, replica->instance, true);
   Result<std::unique_ptr<ReplicaFile>> loaded;
   if (!file) {
     loaded = Fail(file.error());
@@ -81,11 +73,16 @@ Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
 }
 
 Status ReplicaStore::CheckName(const Replica& replica, File& open) {
-  auto file = replica.disk.files().Open(replica.disk.ReplicaPath(replica.chunk, replica.instance), Files::Mode::kRead);
-  if (!file && file.error().code == ErrorCode::kNotFound) {
-    return Fail(ErrorCode::kNoReplica, "the replica's file is missing: " + file.error().message);
+  auto unopened = [](const Error& why) {
+    if (why.code != ErrorCode::kNotFound) return Fail(DiskError(why));
+    return Fail(ErrorCode::kNoReplica, "the replica's file is missing: " + why.message);
+  };
+  if (const Packs::Name name{replica.chunk, replica.instance}; replica.disk.packs().Has(name)) {
+    const Status named = replica.disk.packs().CheckName(name);
+    return named ? named : unopened(named.error());
   }
-  if (!file) return Fail(DiskError(file.error()));
+  auto file = replica.disk.OpenReplica(replica.chunk, replica.instance, false);
+  if (!file) return unopened(file.error());
   if ((*file)->Number() != open.Number()) {
     return Fail(ErrorCode::kCorrupt, "the file was replaced by another one");
   }
@@ -144,11 +141,13 @@ void ReplicaStore::Tidy(Disk& disk) {
   });
 }
 
-Status ReplicaStore::CreateFile(const std::shared_ptr<Replica>& replica) {
+Status ReplicaStore::CreateFile(const std::shared_ptr<Replica>& replica, uint32_t blocks) {
   Disk& disk = replica->disk;
   ReplicaHeader header{replica->chunk, replica->instance, replica->version, cluster()};
-  std::string path = disk.ReplicaPath(replica->chunk, replica->instance);
-  auto file = OfDisk(disk.files().Open(path, Files::Mode::kCreate));
+  const Packs::Name name{replica->chunk, replica->instance};
+  const bool packed = IsSmall(blocks);
+  auto file = OfDisk(packed ? disk.packs().Create(name, blocks)
+                            : disk.files().Open(disk.ReplicaPath(name.first, name.second), Files::Mode::kCreate));
   if (!file) {
     disk.Note(file.error());
     return Fail(std::move(file).error());
@@ -157,16 +156,17 @@ Status ReplicaStore::CreateFile(const std::shared_ptr<Replica>& replica) {
   auto formatted = ReplicaFile::Format(std::move(*file), header, disk.run());
   if (!formatted) {
     disk.Note(formatted.error());
-    if (Status gone = disk.files().Unlink(path); !gone) LogWarning("{}", gone.error().message);
+    if (Result<bool> gone = disk.RemoveReplica(name.first, name.second); !gone) LogWarning("{}", gone.error().message);
     return Fail(std::move(formatted).error());
   }
   FAULT_POINT("create:formatted");
-  disk.AddUsed(ReplicaFile::kFormatBytes);
+  disk.AddUsed(packed ? kSlotBytes : ReplicaFile::kFormatBytes);
   IsItsFile(replica->chunk, replica->instance,
             (*formatted)->file());  // takes the lock of the index, which comes before the replica's
   {
     std::lock_guard lock(replica->mutex);
     replica->exists = true;
+    replica->name_synced = packed;
     replica->file = std::move(*formatted);
   }
   Opened(replica);
@@ -254,7 +254,9 @@ void ReplicaStore::CleanOne(const std::shared_ptr<Replica>& replica) {
 }
 
 Status ReplicaStore::SyncName(const std::shared_ptr<Replica>& replica) {
-  Status status = OfDisk(replica->disk.files().SyncDirectory(replica->disk.ReplicaDirectory(replica->chunk)));
+  Disk& disk = replica->disk;
+  const bool packed = disk.packs().Has({replica->chunk, replica->instance});
+  Status status = packed ? Status() : OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(replica->chunk)));
   if (!status && !IsScarcity(status.error().code)) MarkBad(replica, status.error());
   if (!status) return status;
   std::lock_guard lock(replica->mutex);
@@ -276,6 +278,7 @@ void ReplicaStore::Upkeep(Duration write_back_after, Duration clean_after) {
       disk->RefreshSpace();
       WriteBack(*disk, write_back_after);
       CleanIdle(*disk, clean_after);
+      disk->packs().Clean();
       disk->EndUpkeep();
     });
   }
@@ -354,8 +357,9 @@ Status ReplicaStore::Sweep(Disk& disk, const std::vector<std::shared_ptr<Replica
 void ReplicaStore::Drop(const std::shared_ptr<Replica>& replica, NameSync::Done done) {
   replica->disk.removals().Push([this, replica, done = std::move(done)]() mutable {
     Disk& disk = replica->disk;
-    if (Status removed = Remove(replica); !removed) return done(removed);
-    disk.names().Wait(disk.ReplicaDirectory(replica->chunk),
+    const Result<bool> packed = Remove(replica);
+    if (!packed) return done(Fail(packed.error()));
+    disk.names().Wait(*packed ? "" : disk.ReplicaDirectory(replica->chunk),
                       [this, replica, done = std::move(done)](const Status& synced) {
                         if (synced) Erase(*replica);
                         else replica->disk.Note(DiskError(synced.error()));
@@ -364,8 +368,8 @@ void ReplicaStore::Drop(const std::shared_ptr<Replica>& replica, NameSync::Done 
   });
 }
 
-// From now on the replica is dropped for everybody.
-Status ReplicaStore::Remove(const std::shared_ptr<Replica>& replica) {
+// From now on the replica is dropped for everybody. True: it was packed.
+Result<bool> ReplicaStore::Remove(const std::shared_ptr<Replica>& replica) {
   Disk& disk = replica->disk;
   std::lock_guard sync(replica->sync);
   std::lock_guard io(replica->io);
@@ -378,19 +382,19 @@ Status ReplicaStore::Remove(const std::shared_ptr<Replica>& replica) {
     file = std::move(replica->file);
     replica->file = nullptr;
   }
-  if (!exists) return {};
-  const std::string path = disk.ReplicaPath(replica->chunk, replica->instance);
-  auto opened = file ? Result<std::unique_ptr<File>>(nullptr) : disk.files().Open(path, Files::Mode::kRead);
+  if (!exists) return false;
+  auto opened =
+      file ? Result<std::unique_ptr<File>>(nullptr) : disk.OpenReplica(replica->chunk, replica->instance, false);
   File* raw = file ? &file->file() : opened ? opened->get() : nullptr;
   auto bytes = raw ? raw->AllocatedBytes() : Result<uint64_t>(0);
-  Status gone = disk.files().Unlink(path);
+  Result<bool> gone = disk.RemoveReplica(replica->chunk, replica->instance);
   if (!gone && gone.error().code != ErrorCode::kNotFound) {
     Error why = DiskError(std::move(gone).error());
     disk.Note(why);
     return Fail(std::move(why));
   }
   if (gone && bytes && !Count(replica->chunk, replica->instance)) disk.AddUsed(-static_cast<int64_t>(*bytes));
-  return {};
+  return gone.value_or(false);
 }
 
 }  // namespace shoal

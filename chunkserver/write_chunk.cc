@@ -44,7 +44,8 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
   }
   if (dropped) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
   if (create) {
-    TRY(store.CreateFile(replica));
+    const uint32_t end = write.payload.empty() ? 0 : write.ranges.back().offset + write.ranges.back().length;
+    TRY(store.CreateFile(replica, (end + kBlockSize - 1) / kBlockSize));
     std::lock_guard lock(replica->mutex);
     file = replica->file;
   }

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "tests/cluster/load.h"
+#include "tests/support/packed.h"
 
 namespace shoal::test {
 namespace {
@@ -151,7 +152,9 @@ TEST_F(Balance, ADiskIsDrainedOntoTheOthersOfItsServer) {
   }
   ASSERT_EQ(disks.size(), 2u);
   std::string disk = disks[0]["path"], other = disks[1]["path"];
-  auto replicas = [](const std::string& path) { return CountFiles(path + "/chunks"); };
+  auto replicas = [](const std::string& path) {
+    return CountFiles(path + "/chunks") + PackedIn(RealFiles(), path).size();
+  };
   ASSERT_GT(replicas(disk), 10u);
   Outcome drained = cluster_->Shoal({"drain", "chunkserver-4:" + disk, "--wait"}, Milliseconds(120000) * kSlowness);
   EXPECT_EQ(drained.exit, 0) << drained.Text();

@@ -10,6 +10,7 @@
 #include <map>
 
 #include "tests/cluster/cluster.h"
+#include "tests/support/packed.h"
 
 namespace shoal::test {
 namespace {
@@ -44,8 +45,8 @@ TEST(HandIn, AMetaserverWithoutItsLastSecondsHasThemFromTheMount) {
   const std::string db = cluster->dir() + "/metaserver/db";
   TempDir local;
   // The file that `dev start` made is gone, and its chunk is dropped after a while, which syncs.
-  ASSERT_TRUE(
-      Eventually([&] { return Shell("find " + cluster->dir() + "/chunkserver-*/chunks -type f").out.empty(); }));
+  for (const std::string& server : cluster->Chunkservers())
+    ASSERT_TRUE(Eventually([&] { return PackedIn(RealFiles(), cluster->dir() + "/" + server).empty(); }));
   Put(cluster->Path("appended"), "before ");
   ASSERT_EQ(cluster->Shoal({"sync", cluster->mount()}).exit, 0);
   // The command's own session ends with a sync, too.

@@ -50,6 +50,7 @@ class KillPoints : public testing::TestWithParam<KillGroup> {
   static std::string Run(const std::string& process, const std::string& kill_at);
   void DieAt(const KillPoint& point);
   static void MakeHole(int number);
+  static void GrowSmallFile();
   static void RemoveLargeFile();
   static std::string Failed();
 
@@ -96,6 +97,9 @@ const std::vector<KillGroup>& Groups() {
         {"fsync:data-without-state"},
         {"create:named"},
         {"create:formatted"},
+        {"unpack:copied"},
+        {"unpack:named"},
+        {"pack:cleaning"},
         {"chain-write:admitted", 20},
         {"chain-write:forwarded", 20},
         {"chain-write:data-without-table", 20},
@@ -201,6 +205,7 @@ void KillPoints::DieAt(const KillPoint& point) {
 void KillPoints::Work() {
   for (int i = 0; !done_ && !HasFailure(); ++i) {
     MakeHole(i % 50);
+    GrowSmallFile();
     RemoveLargeFile();
   }
 }
@@ -240,6 +245,18 @@ void KillPoints::MakeHole(int number) {
   EXPECT_EQ(pread(fd, seen.data(), seen.size(), 0), static_cast<ssize_t>(seen.size())) << strerror(errno);
   EXPECT_TRUE(seen == expected) << path;
   close(fd);
+}
+
+// Its replicas are packed, and then leave their packs.
+void KillPoints::GrowSmallFile() {
+  const std::string path = cluster_->Path("growing"), small(3000, 's'), more(9000, 'm');
+  const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_SYNC | O_CLOEXEC, 0644);
+  ASSERT_GE(fd, 0) << strerror(errno);
+  for (const std::string& bytes : {small, more})
+    EXPECT_EQ(write(fd, bytes.data(), bytes.size()), static_cast<ssize_t>(bytes.size())) << strerror(errno);
+  EXPECT_EQ(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
+  EXPECT_EQ(close(fd), 0);
+  EXPECT_TRUE(ReadFile(path) == small + more);
 }
 
 void KillPoints::RemoveLargeFile() {

@@ -9,7 +9,7 @@ shoal_test_limits(storm_test 900)
 set_tests_properties(storm_test PROPERTIES LABELS cluster RUN_SERIAL TRUE)
 
 # The corruption run: replica files are damaged by the thousand.
-add_executable(corruption corruption.cc damage.cc data_set.cc)
+add_executable(corruption corruption.cc damage.cc data_set.cc pack_damage.cc)
 set_target_properties(corruption PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
 target_link_libraries(corruption PRIVATE shoal_cluster_test shoal_chunkserver)
 shoal_reuse_precompiled(corruption shoal_cluster_test)

@@ -7,6 +7,7 @@
 #include <cstdio>
 
 #include "tests/fault/damage.h"
+#include "tests/fault/pack_damage.h"
 
 namespace shoal::test {
 namespace {
@@ -31,6 +32,7 @@ void Say(const std::string& line) {
 class Corruption : public testing::Test {
  protected:
   void SetUp() override;
+  virtual bool packed() const { return false; }
   void StartReaders();
   std::string StopReaders();
   bool ReadersFailed() const {
@@ -64,7 +66,7 @@ void Corruption::SetUp() {
   shape.replicas = kCopies;
   cluster_ = Cluster::Start(shape);
   ASSERT_NE(cluster_, nullptr);
-  data_ = std::make_unique<DataSet>(*cluster_, options.files, options.seed + 1);
+  data_ = std::make_unique<DataSet>(*cluster_, options.files, options.seed + 1, packed());
   damage_ = std::make_unique<Damage>(*cluster_, *data_, options.seed + 2);
   ASSERT_EQ(data_->Create(), "");
   ASSERT_EQ(data_->CheckReplicas(kCopies), "");
@@ -158,6 +160,52 @@ TEST_F(Corruption, IsFoundAndRepairedAndNeverServed) {
   EXPECT_EQ(scrub.exit, 0) << scrub.Text();
   Outcome check = cluster_->Shoal({"meta", "check"});
   EXPECT_EQ(check.exit, 0) << check.Text();
+}
+
+class PackCorruption : public Corruption {
+ protected:
+  bool packed() const override { return true; }
+  void Strike(const std::string& server, size_t round);
+};
+
+// Many replicas of one server are hit in every way; a whole pack, last, in two rounds of three.
+void PackCorruption::Strike(const std::string& server, size_t round) {
+  const std::vector<Packed> all = data_->PackedOn(server);
+  const std::vector<std::string>& kinds = KindsOfPackDamage();
+  std::vector<std::string> chosen;
+  for (size_t i = 0; i < all.size() / 2; ++i) chosen.push_back(kinds[i % (kinds.size() - 2)]);
+  if (round % 3 != 0) chosen.push_back(kinds[kinds.size() - round % 3]);
+  for (const std::string& kind : chosen) {
+    const Packed& victim = all[random_() % all.size()];
+    const Packed& other = all[random_() % all.size()];
+    if (!StrikePack(kind, victim, other, random_).empty()) continue;
+    ++strikes_;
+    done_.push_back(kind + " " + victim.path + " slot " + std::to_string(victim.index));
+  }
+}
+
+TEST_F(PackCorruption, IsFoundAndRepairedAndNeverServed) {
+  const auto end = Clock::now() + std::chrono::seconds(options.seconds);
+  for (size_t round = 0; (round < 6 || (strikes_ < options.count && Clock::now() < end)) && !HasFailure(); ++round) {
+    const std::vector<std::string> servers = cluster_->Chunkservers();
+    const std::string& server = servers[random_() % servers.size()];
+    const bool at_rest = round % 2 == 1;
+    done_.clear();
+    StartReaders();
+    if (at_rest) cluster_->Kill(server);
+    Strike(server, round);
+    cluster_->StartMissing();
+    const Outcome scrub = cluster_->Shoal({"scrub", cluster_->mount()}, Milliseconds(300000));
+    EXPECT_TRUE(scrub.exit == 0 || scrub.exit == 1) << scrub.Text();
+    AwaitWhole();
+    EXPECT_EQ(StopReaders(), "");
+    Say(std::to_string(strikes_) + " damages of packs, " + std::to_string(reads_) + " reads");
+  }
+  for (const std::string& line : HasFailure() ? done_ : std::vector<std::string>()) Say("  " + line);
+  cluster_->Remount();
+  ReadAll();
+  const Outcome scrub = cluster_->Shoal({"scrub"}, Milliseconds(300000));
+  EXPECT_EQ(scrub.exit, 0) << scrub.Text();
 }
 
 // Damage in all copies of a block, or of a chunk.

@@ -52,13 +52,17 @@ std::string DataFile::Expected(uint64_t offset, size_t length) const {
   return bytes;
 }
 
-DataSet::DataSet(const Cluster& cluster, int files, uint64_t seed) : cluster_(cluster), random_(seed) {
+DataSet::DataSet(const Cluster& cluster, int files, uint64_t seed, bool packed)
+    : cluster_(cluster), packed_(packed), random_(seed) {
   for (int i = 0; i < files; ++i) {
     auto file = std::make_unique<DataFile>();
     file->path = cluster.Path("file-" + std::to_string(i));
-    uint64_t chunks = random_() % 6 == 0 ? 2 + random_() % 2 : 1;
+    uint64_t chunks = !packed && random_() % 6 == 0 ? 2 + random_() % 2 : 1;
     file->chunks.resize(chunks);
-    for (uint64_t c = 0; c < chunks; ++c) {
+    for (uint64_t b = 0, n = packed ? 1 + random_() % kMaxPackedBlocks : 0; b < n; ++b)
+      FillRandom(random_, file->blocks[b]);
+    for (uint64_t c = 0; c < chunks && !packed; ++c) {
+      FillRandom(random_, file->blocks[c * kBlocksPerChunk + kMaxPackedBlocks]);
       for (uint64_t run = 1 + random_() % 3; run > 0; --run) {
         // Most of it near the beginning, as in small files; some of it anywhere, and on every page of the table.
         uint64_t first = random_() % 2 ? random_() % 64 : random_() % (kBlocksPerChunk - kMaxRunBlocks);
@@ -196,7 +200,43 @@ std::map<ChunkId, std::vector<std::string>> DataSet::Replicas() const {
   return found;
 }
 
+std::vector<Packed> DataSet::PackedOn(const std::string& server) const {
+  std::vector<Packed> found = PackedIn(RealFiles(), cluster_.dir() + "/" + server);
+  std::erase_if(found, [&](const Packed& packed) { return !by_chunk_.contains(ChunkId{packed.slot.chunk}); });
+  return found;
+}
+
+std::string DataSet::CheckPacked(const Packed& packed) const {
+  const DataFile& file = *files_[FileOf(ChunkId{packed.slot.chunk}).first];
+  if (packed.slot.WrittenBlocks() != file.blocks.size()) return "the number of its blocks";
+  std::string bytes;
+  for (const auto& [block, page] : file.blocks) {
+    ReadAt(packed.path, packed.data_offset() + block * kBlockSize, kBlockSize, &bytes);
+    if (bytes != file.Expected(block * kBlockSize, kBlockSize)) return "block " + std::to_string(block);
+    if (packed.slot.entries[block] != BlockChecksum(page.data(), page.size())) return "entry " + std::to_string(block);
+  }
+  return {};
+}
+
+// A slot that a start has found damaged stays as it is, and is no replica.
+std::string DataSet::CheckPacks(size_t copies) const {
+  std::map<ChunkId, size_t> right;
+  for (const std::string& server : cluster_.Chunkservers()) {
+    for (const Packed& packed : PackedOn(server)) {
+      if (!packed.slot.Valid(std::stoull(fs::path(packed.path).filename(), nullptr, 16), packed.index)) continue;
+      const std::string wrong = CheckPacked(packed);
+      if (!wrong.empty()) return packed.path + " slot " + std::to_string(packed.index) + ": " + wrong;
+      ++right[ChunkId{packed.slot.chunk}];
+    }
+  }
+  for (const auto& [chunk, place] : by_chunk_) {
+    if (right[chunk] != copies) return files_[place.first]->path + " has " + std::to_string(right[chunk]) + " slots";
+  }
+  return {};
+}
+
 std::string DataSet::CheckReplicas(size_t copies) const {
+  if (packed_) return CheckPacks(copies);
   auto replicas = Replicas();
   for (const auto& [chunk, place] : by_chunk_) {
     if (files_[place.first]->lost) continue;

@@ -10,6 +10,7 @@
 
 #include "chunkserver/layout.h"
 #include "tests/cluster/load.h"
+#include "tests/support/packed.h"
 
 namespace shoal::test {
 
@@ -29,7 +30,8 @@ struct DataFile {
 // Small and sparse files of one to three chunks. Owner: the run; Write by one thread, the rest by any.
 class DataSet {
  public:
-  DataSet(const Cluster& cluster, int files, uint64_t seed);
+  // `packed`: all are so small that their replicas are packed; else none is.
+  DataSet(const Cluster& cluster, int files, uint64_t seed, bool packed);
 
   // Writes all of them. "" or what went wrong.
   std::string Create();
@@ -47,6 +49,9 @@ class DataSet {
   // "" when each chunk has exactly `copies` replica files and all of them are right.
   std::string CheckReplicas(size_t copies) const;
 
+  // The packed replicas of a server, of chunks that are known.
+  std::vector<Packed> PackedOn(const std::string& server) const;
+
   size_t size() const { return files_.size(); }
   DataFile& file(size_t i) { return *files_[i]; }
   // Of a chunk: number of the file, and index in it.
@@ -54,8 +59,11 @@ class DataSet {
 
  private:
   std::string LearnChunks(DataFile& file, size_t number);
+  std::string CheckPacked(const Packed& packed) const;
+  std::string CheckPacks(size_t copies) const;
 
   const Cluster& cluster_;
+  const bool packed_;
   std::mt19937_64 random_;
   std::vector<std::unique_ptr<DataFile>> files_;
   std::map<ChunkId, std::pair<size_t, uint64_t>> by_chunk_;

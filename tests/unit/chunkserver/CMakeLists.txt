@@ -11,5 +11,6 @@ shoal_test(chunkserver_scrub SOURCES scrub_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_chain SOURCES chain_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_recovery SOURCES recovery_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_heal SOURCES heal_test.cc LIBS shoal_chunkserver_test)
+shoal_test(chunkserver_packs SOURCES packs_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_power_cut SOURCES power_cut_test.cc power_cut.cc power_cut_check.cc
-  power_cut_workload.cc LIBS shoal_chunkserver_test TIMEOUT 600)
+  power_cut_workload.cc LIBS shoal_chunkserver_test TIMEOUT 900)

@@ -142,7 +142,8 @@ ScrubbedSet FakeMeta::scrubbed() {
   return scrubbed_;
 }
 
-ClusterTest::ClusterTest(size_t members, std::vector<std::unique_ptr<FakeFiles>> files) {
+ClusterTest::ClusterTest(size_t members, std::vector<std::unique_ptr<FakeFiles>> files, uint64_t pack_bytes)
+    : pack_bytes_(pack_bytes) {
   context_.key = ClusterKey::ForTest();
   context_.role = pb::ROLE_CLIENT;
   context_.name = "test";
@@ -186,6 +187,7 @@ void ClusterTest::StartMember(size_t i, uint64_t capacity) {
   options.clean_after = clean_after_;
   options.write_back_after = write_back_after_;
   options.open_files = open_files_;
+  options.pack_bytes = pack_bytes_;
   options.scrub_rate = scrub_rate_;
   options.scrub_every = scrub_every_;
   options.reserved_bytes = 1 << 20;
@@ -325,6 +327,19 @@ pb::ReplicateRequest ClusterTest::CopyRequest(size_t to, size_t from, uint64_t c
 std::string ClusterTest::PathOf(size_t member, uint64_t chunk) const {
   return "/data/chunks/" + ReplicaDirectoryName(ChunkId{chunk}) + "/" +
          ReplicaFileName(ChunkId{chunk}, InstanceId{100 + member});
+}
+
+std::optional<Packed> ClusterTest::PackedOf(size_t member, uint64_t chunk) const {
+  for (Packed& packed : PackedIn(*members_[member].files, "/data")) {
+    if (packed.slot.chunk == chunk) return std::move(packed);
+  }
+  return std::nullopt;
+}
+
+void ClusterTest::FlipData(size_t member, uint64_t chunk, uint32_t offset) {
+  const std::optional<Packed> packed = PackedOf(member, chunk);
+  members_[member].files->FlipBit(packed ? packed->path : PathOf(member, chunk),
+                                  (packed ? packed->data_offset() : kDataOffset) + offset);
 }
 
 uint64_t ClusterTest::Metric(size_t member, const std::string& name) {

@@ -18,6 +18,7 @@
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
 #include "tests/support/held_port.h"
+#include "tests/support/packed.h"
 
 namespace shoal::test {
 
@@ -81,8 +82,8 @@ struct Member {
 // What the tests of servers are made of: members 0, 1, 2 with a fake file system each, in which they have "/data".
 class ClusterTest : public testing::Test {
  protected:
-  // `files`: what the members find; empty file systems, when it is left out.
-  explicit ClusterTest(size_t members = 3, std::vector<std::unique_ptr<FakeFiles>> files = {});
+  // `files`: what the members find; empty file systems, when it is left out. `pack_bytes`: as the option.
+  explicit ClusterTest(size_t members = 3, std::vector<std::unique_ptr<FakeFiles>> files = {}, uint64_t pack_bytes = 0);
   ~ClusterTest() override;
 
   void StartMember(size_t i, uint64_t capacity = 0);
@@ -128,6 +129,8 @@ class ClusterTest : public testing::Test {
   Status Raise(size_t member, uint64_t chunk, uint32_t version, uint64_t lease, int source = -1);
   pb::ReplicateRequest CopyRequest(size_t to, size_t from, uint64_t chunk);
   std::string PathOf(size_t member, uint64_t chunk) const;
+  std::optional<Packed> PackedOf(size_t member, uint64_t chunk) const;
+  void FlipData(size_t member, uint64_t chunk, uint32_t offset);  // packed or not
   // The first bytes of a chunk as they are on a member's disk, whatever it would say of them.
   std::string Stored(size_t member, uint64_t chunk, size_t length) const;
   uint64_t Metric(size_t member, const std::string& name);
@@ -138,6 +141,7 @@ class ClusterTest : public testing::Test {
   uint64_t order_ = 0;
   Duration clean_after_ = 10s, write_back_after_ = 1h;
   size_t open_files_ = 4096;
+  uint64_t pack_bytes_;
   uint64_t scrub_rate_ = 0;
   Duration scrub_every_ = 6h;
   HeldPort meta_port_;  // for the next metaserver, too

@@ -13,10 +13,10 @@ namespace {
 
 constexpr size_t kMaxImages = 400;  // not yet taken
 
-bool OnWriteThread() {
+bool OnThread(std::string_view wanted) {
   char name[16] = "";
   pthread_getname_np(pthread_self(), name, sizeof name);
-  return std::string_view(name) == "disk";
+  return std::string_view(name) == wanted;
 }
 
 bool IsReplica(const std::string& path) { return path.starts_with("/data/chunks/"); }
@@ -61,23 +61,35 @@ ChunkSyncRules::Pages ChunkSyncRules::PagesOf(FakeFiles& files, const std::strin
   return found;
 }
 
+std::string ChunkSyncRules::RuleOfPack() const {
+  if (OnThread("disk-remove")) return "slot-of-dropped";
+  if (!OnThread("disk")) return "packed-replica";
+  return copies_.empty() ? "slot" : "packed-copy";
+}
+
 std::string ChunkSyncRules::RuleOf(FakeFiles& files, const std::string& call, const std::string& path) {
   std::string& changed = names_changed_by_[std::this_thread::get_id()];
-  if (call == "rename") changed = path.starts_with("/data/tmp/") ? "name-of-copy" : path.substr(6, path.rfind('.') - 6);
+  const bool temporary = path.starts_with("/data/tmp/");
+  if (call == "rename" && !temporary) changed = path.substr(6, path.rfind('.') - 6);
+  if (call == "rename" && temporary) changed = copies_.erase(path) ? "name-of-copy" : "name-of-unpacked";
+  // A copy begins by removing what may be in its way.
+  if (call == "unlink" && temporary && !copies_.erase(path) && !*files.Exists(path)) copies_.insert(path);
   if (call == "unlink" && IsReplica(path)) changed = "name-of-dropped";
   if (call == "sync directory") {
     std::string what = std::exchange(changed, "");
     if (!what.empty()) return what;
+    if (path == "/data/packs") return "name-of-pack";
     return IsReplica(path) ? "name-of-replica" : "data-directory";
   }
   if (call != "sync") return "";
   if (path.ends_with(".new")) return path.substr(6, path.size() - 10);  // ReplaceFile
-  if (path.starts_with("/data/tmp/")) return "copy";
+  if (temporary) return copies_.contains(path) ? "copy" : "unpacked";
+  if (path.starts_with("/data/packs/")) return RuleOfPack();
   if (!IsReplica(path)) return "unknown: " + path;
   Pages now = PagesOf(files, path);
   auto [before, first] = synced_.try_emplace(path, now);
   Pages last = std::exchange(before->second, now);
-  if (!OnWriteThread()) return "replica";
+  if (!OnThread("disk")) return "replica";
   if (now.version != last.version) return "version";
   for (size_t i = 0; i < now.dirty.size() && i < last.dirty.size(); ++i) {
     if (now.dirty[i] > last.dirty[i]) return "region-before-write";
@@ -103,6 +115,7 @@ std::vector<std::unique_ptr<FakeFiles>> ChunkRecorder::FilesOf(ChunkImage& image
   std::vector<std::unique_ptr<FakeFiles>> files;
   promises = image.promises;
   joined = image.joined;
+  pack_bytes = image.pack_bytes;
   for (size_t i = 0; i < kCutMembers; ++i) {
     for (auto& [key, promise] : promises) promise.cut |= key.first == i && image.fates[i] != Fate::kKilled;
     // With the mutex of this recorder.
@@ -146,6 +159,7 @@ ChunkImage ChunkRecorder::Start(const std::string& what) {
   ChunkImage image;
   image.promises = promises;
   image.joined = joined;
+  image.pack_bytes = pack_bytes;
   image.step = steps_;
   image.what = what;
   return image;

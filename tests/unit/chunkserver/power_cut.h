@@ -57,6 +57,7 @@ struct ChunkImage {
   std::array<std::unique_ptr<FakeFiles>, kCutMembers> files;  // null: not looked at
   std::array<Fate, kCutMembers> fates{};
   Promises promises;
+  uint64_t pack_bytes = 0;
   bool joined = false;  // the members belong to a cluster
   uint64_t step = 0;
   std::string what;  // the call that was to come
@@ -81,7 +82,9 @@ class ChunkSyncRules {
     std::string dirty;
   };
   static Pages PagesOf(FakeFiles& files, const std::string& path);
+  std::string RuleOfPack() const;
   std::map<std::string, Pages> synced_;
+  std::set<std::string> copies_;                             // in tmp/; what else is there is being unpacked
   std::map<std::thread::id, std::string> names_changed_by_;  // what a directory's next sync on that thread is for
 };
 
@@ -97,6 +100,7 @@ class ChunkRecorder {
   std::vector<std::unique_ptr<FakeFiles>> FilesOf(ChunkImage& image);
   void Deafen();
 
+  std::atomic<uint64_t> pack_bytes{0};  // of the members
   std::atomic<bool> joined{false};
   Promises promises;  // with the files held
 

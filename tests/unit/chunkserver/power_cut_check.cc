@@ -199,7 +199,8 @@ Returned::Returned(ChunkImage& image, ChunkRecorder* recorder)
     : RecoveringCluster(kCutMembers,
                         recorder ? recorder->FilesOf(image)
                                  : std::vector<std::unique_ptr<FakeFiles>>(std::make_move_iterator(image.files.begin()),
-                                                                           std::make_move_iterator(image.files.end()))),
+                                                                           std::make_move_iterator(image.files.end())),
+                        image.pack_bytes),
       promises_(recorder ? recorder->promises : image.promises),
       image_(image),
       recorder_(recorder) {}

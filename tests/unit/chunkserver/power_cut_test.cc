@@ -30,6 +30,18 @@ TEST(PowerCutTest, ManyStepsOfAll) {
   Report(run);
 }
 
+TEST(PowerCutTest, EveryStepOfOneMemberWithPacks) {
+  CutWorkload run(test::CutSeed(), 1000 / test::kImageShare, 0, "", true);
+  run.Work(60);
+  Report(run);
+}
+
+TEST(PowerCutTest, ManyStepsOfAllWithPacks) {
+  CutWorkload run(test::CutSeed(), 0, 60 / test::kImageShare, "", true);
+  run.Work(60);
+  Report(run);
+}
+
 // The test of the tests: without any one of the syncs they find something.
 class SyncTest : public ::testing::TestWithParam<const char*> {};
 
@@ -45,6 +57,21 @@ INSTANTIATE_TEST_SUITE_P(Rules, SyncTest,
                          ::testing::Values("identity", "run", "data-directory", "replica", "name-of-replica",
                                            "region-before-write", "data-before-version", "version", "copy",
                                            "name-of-copy", "name-of-dropped"),
+                         test::NameOfRule);
+
+class PackSyncTest : public ::testing::TestWithParam<const char*> {};
+
+TEST_P(PackSyncTest, IsNeeded) {
+  test::ExpectFound([](uint64_t seed) {
+    CutWorkload run(seed, 150, 0, GetParam(), true);
+    run.Work(150);
+    return run.violation();
+  });
+}
+
+INSTANTIATE_TEST_SUITE_P(Rules, PackSyncTest,
+                         ::testing::Values("name-of-pack", "packed-replica", "slot", "packed-copy", "slot-of-dropped",
+                                           "unpacked", "name-of-unpacked"),
                          test::NameOfRule);
 
 }  // namespace

@@ -9,13 +9,16 @@
 
 namespace shoal::test {
 
-CutWorkload::CutWorkload(uint64_t seed, int one, int all, const std::string& leave_out)
-    : CutWorkload(std::make_unique<ChunkRecorder>(seed * 5 + 1, one, all, leave_out), seed) {}
+CutWorkload::CutWorkload(uint64_t seed, int one, int all, const std::string& leave_out, bool packed)
+    : CutWorkload(std::make_unique<ChunkRecorder>(seed * 5 + 1, one, all, leave_out), seed, packed) {}
 
-CutWorkload::CutWorkload(std::unique_ptr<ChunkRecorder> recorder, uint64_t seed)
-    : RecoveringCluster(kCutMembers, recorder->NewFiles()), recorder_(std::move(recorder)), random_(seed) {
+CutWorkload::CutWorkload(std::unique_ptr<ChunkRecorder> recorder, uint64_t seed, bool packed)
+    : RecoveringCluster(kCutMembers, recorder->NewFiles(), packed ? kMaxPackedBytes : 0),
+      recorder_(std::move(recorder)),
+      random_(seed) {
   SilenceLog();
   recorder_->joined = true;
+  recorder_->pack_bytes = pack_bytes_;
   // Cleaned at once, so that regions are announced again and again.
   clean_after_ = 0ms;
   meta_->heartbeat_ms = 2;
@@ -55,6 +58,8 @@ void CutWorkload::NewChunk() {
 }
 
 void CutWorkload::Operation() {
+  // Those that have left their packs make way for new ones.
+  if (pack_bytes_ && chunks_.size() == 3 && random_() % 12 == 0) chunks_.erase(chunks_.begin());
   if (chunks_.size() < 3) NewChunk();
   Chunk& chunk = chunks_[random_() % chunks_.size()];
   version_ = chunk.version;
@@ -74,6 +79,7 @@ void CutWorkload::Operation() {
 pb::WriteChunkRequest CutWorkload::AnyWrite(const Chunk& chunk, std::string* bytes, Content* after) {
   auto next = std::make_shared<std::string>(*chunk.content);
   auto at = static_cast<uint32_t>(random_() % kContentBytes);
+  if (pack_bytes_ && (!chunk.made || random_() % 12 != 0)) at %= chunk.made ? kWindowBytes / 2 : kWindowBytes;
   if (random_() % 4 == 0) at = at / kBlockSize * kBlockSize;
   uint32_t length = 1 + static_cast<uint32_t>(random_() % std::min<uint64_t>(kWindowBytes - at % kWindowBytes, 12000));
   if (random_() % 4 == 0) length = std::max(1u, length / 20);
@@ -232,11 +238,11 @@ void CutWorkload::Damage(Chunk& chunk) {
   Change(chunk, chunk.chain, [&](Promise& promise) { promise.Synced(chunk.content); });
   Change(chunk, {kFile}, [&](Promise& promise) { promise.Synced(chunk.content); });
   // Not in a hole, where nobody would find it.
-  auto at = static_cast<uint32_t>(random_() % kContentBytes);
+  auto at = static_cast<uint32_t>(random_() % (pack_bytes_ ? kWindowBytes : kContentBytes));
   at = at / kBlockSize * kBlockSize;
   if (chunk.content->substr(at, kBlockSize).find_first_not_of('\0') == std::string::npos) return;
   Change(chunk, {member}, [&](Promise& promise) { promise.damaged = true; });
-  members_[member].files->FlipBit(PathOf(member, chunk.id), kDataOffset + ChunkOffset(at) + random_() % kBlockSize);
+  FlipData(member, chunk.id, ChunkOffset(at) + random_() % kBlockSize);
   (void)ReadWindows(member, chunk.id);
   RecoverOne(chunk, chunk.chain);
 }

@@ -13,8 +13,8 @@ namespace shoal::test {
 // Owner: a test, its thread. Ends with the first violation.
 class CutWorkload : public RecoveringCluster {
  public:
-  // As ChunkRecorder.
-  CutWorkload(uint64_t seed, int one, int all, const std::string& leave_out = "");
+  // As ChunkRecorder. `packed`: replicas begin small, in packs, and most stay there for a while.
+  CutWorkload(uint64_t seed, int one, int all, const std::string& leave_out = "", bool packed = false);
   ~CutWorkload() override;
 
   void Work(int operations);
@@ -36,7 +36,7 @@ class CutWorkload : public RecoveringCluster {
     Content content = std::make_shared<std::string>(kContentBytes, '\0');
   };
 
-  CutWorkload(std::unique_ptr<ChunkRecorder> recorder, uint64_t seed);
+  CutWorkload(std::unique_ptr<ChunkRecorder> recorder, uint64_t seed, bool packed);
   void Change(const Chunk& chunk, std::vector<size_t> members, const std::function<void(Promise&)>& change);
   void Operation();
   void NewChunk();

@@ -85,9 +85,11 @@ bool MetadataIsLost(const Layout& layout) {
   std::error_code error;
   if (std::filesystem::exists(layout.dir + "/metaserver/db", error) || error) return false;
   for (const Server& server : layout.chunkservers) {
-    const std::string chunks = layout.dir + "/" + server.name + "/chunks";
-    for (const auto& entry : std::filesystem::recursive_directory_iterator(chunks, error)) {
-      if (entry.is_regular_file(error)) return true;
+    for (const char* folder : {"/chunks", "/packs"}) {
+      const std::string replicas = layout.dir + "/" + server.name + folder;
+      for (const auto& entry : std::filesystem::recursive_directory_iterator(replicas, error)) {
+        if (entry.is_regular_file(error)) return true;
+      }
     }
   }
   return false;

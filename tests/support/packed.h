@@ -1,0 +1,36 @@
+// The packed replicas of a data directory, as tests find them on the disk to look at them or to damage them.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "chunkserver/slot.h"
+#include "common/files.h"
+
+namespace shoal::test {
+
+// A slot that is not blank; its checksum was not looked at. A plain value.
+struct Packed {
+  std::string path;  // of the pack
+  uint32_t index = 0;
+  Slot slot;
+
+  uint64_t slot_offset() const { return uint64_t{index} * kSlotBytes; }
+  uint64_t data_offset() const { return uint64_t{slot.first_page} * kBlockSize; }
+};
+
+inline std::vector<Packed> PackedIn(Files& files, const std::string& directory) {
+  std::vector<Packed> found;
+  for (const std::string& name : files.List(directory + "/packs").value_or(std::vector<std::string>())) {
+    const std::string path = directory + "/packs/" + name;
+    auto file = files.Open(path, Files::Mode::kRead);
+    std::vector<Slot> slots(kSlotsPerPack);
+    if (!file || !(*file)->Read(0, {reinterpret_cast<uint8_t*>(slots.data()), slots.size() * kSlotBytes})) continue;
+    for (uint32_t index = 0; index < kSlotsPerPack; ++index) {
+      if (slots[index].chunk != 0) found.push_back({path, index, slots[index]});
+    }
+  }
+  return found;
+}
+
+}  // namespace shoal::test
