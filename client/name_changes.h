@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/core.h"
+#include "common/under_way.h"
 
 namespace shoal::client {
 
@@ -44,23 +45,14 @@ class NameChanges {
   void AnsweredRemoval(const Result<pb::UnlinkResponse>& response, InodeId directory, std::string_view name,
                        const Request& request);
 
-  // While one lives, a name is being removed, and no open may be answered early: the file may be gone.
-  class Removal {
-   public:
-    explicit Removal(NameChanges& changes) : count_(changes.removals_) { ++count_; }
-    ~Removal() { --count_; }
-    Removal(const Removal&) = delete;
-    Removal& operator=(const Removal&) = delete;
-
-   private:
-    int& count_;
-  };
-  bool HasRemovals() const { return removals_ > 0; }
+  // While the mark lives, a name is being removed, and no open may be answered early: the file may be gone.
+  UnderWay::Mark BeginRemoval() { return UnderWay::Mark(removals_); }
+  bool HasRemovals() const { return removals_.any(); }
 
  private:
   Core& core_;
   std::multiset<std::pair<InodeId, std::string>> names_;
-  int removals_ = 0;
+  UnderWay removals_;
 };
 
 // Checks one name of a path.

@@ -16,7 +16,7 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
   pb::UnlinkRequest request;
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
-  const NameChanges::Removal removal(engine.names);
+  const UnderWay::Mark removal = engine.names.BeginRemoval();
   co_await engine.opens.ReportBeforeRemoval(engine.names.Find(parent, request.name()));
   if (std::optional<Attr> early = engine.early.Remove(engine.core.session.Acting(cred), method, request))
     co_return std::move(*early);
@@ -251,7 +251,7 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   request.set_new_parent(new_parent.value);
   FillText(request.mutable_new_name(), new_name);
   request.set_flags(flags);
-  const NameChanges::Removal removal(impl_->names);
+  const UnderWay::Mark removal = impl_->names.BeginRemoval();
   co_await impl_->opens.ReportBeforeRemoval(impl_->names.Find(new_parent, request.new_name()));
   if (std::optional<Renamed> early = impl_->early.Rename(impl_->core.session.Acting(cred), request))
     co_return std::move(*early);

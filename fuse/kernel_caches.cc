@@ -246,7 +246,7 @@ Task<bool> KernelCaches::CanMove(uint64_t directory, uint32_t thread) {
   bool late = false;
   const auto timer = WakeLater(&late);
   while (!call->done && !late && *alive_) co_await changed_.Wait();
-  if (call->done && renames_ == 0 && !MayBeRenaming(thread)) co_return true;
+  if (call->done && !renames_.any() && !MayBeRenaming(thread)) co_return true;
   while (places_.contains(directory) && !late && *alive_) co_await changed_.Wait();  // FORGET comes at once
   co_return !places_.contains(directory);
 }

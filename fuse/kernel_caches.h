@@ -15,6 +15,7 @@
 #include "client/leases.h"
 #include "common/event_loop.h"
 #include "common/rpc/rpc.h"
+#include "common/under_way.h"
 #include "fuse/cached_names.h"
 
 namespace shoal::fuse {
@@ -84,19 +85,10 @@ class KernelCaches : public client::Caches {
   // one name. If another mount has changed that, the old one goes first; if something there is in use, the kernel takes
   // it along to the new one. Where it can't (ESTALE), the directory gets a new number.
   Task<void> Place(InodeId directory, uint64_t parent, std::string name, uint32_t thread);
-  // The kernel takes no directory along while one lives. Owner: the request that renames.
-  class Renaming {
-   public:
-    explicit Renaming(KernelCaches& caches) : count_(caches.renames_) { ++count_; }
-    ~Renaming() { --count_; }
-    Renaming(const Renaming&) = delete;
-    Renaming& operator=(const Renaming&) = delete;
-
-   private:
-    int& count_;
-  };
   // The same without waiting; false: it must be looked up.
   bool PlacedNow(InodeId directory, uint64_t parent, const std::string& name);
+  // The kernel takes no directory along while the mark lives. Its owner is the request that renames.
+  UnderWay::Mark BeginRename() { return UnderWay::Mark(renames_); }
   // The kernel has made or moved it itself.
   void Placed(InodeId directory, uint64_t parent, std::string_view name);
   void Renamed(InodeId inode, uint64_t parent, std::string_view name);
@@ -154,7 +146,7 @@ class KernelCaches : public client::Caches {
   SteadyTime listed_at_{};
   // Of directories, by number: parent's number and name.
   std::unordered_map<uint64_t, std::pair<uint64_t, std::string>> places_;
-  int renames_ = 0;  // under way
+  UnderWay renames_;
   WaitList changed_;
   std::shared_ptr<bool> alive_;
 

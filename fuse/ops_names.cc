@@ -119,7 +119,7 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
   call.Arm();
   const InodeId parent = fs.InodeOf(node), new_parent = fs.InodeOf(new_node);
   const NameLease from(fs, parent), to(fs, new_parent);
-  const KernelCaches::Renaming renaming(fs.caches());
+  const UnderWay::Mark renaming = fs.caches().BeginRename();
   auto renamed = co_await fs.engine().Rename(call.cred(), parent, name, new_parent, new_name, flags);
   fs.freshness().Changed(parent);
   fs.freshness().Changed(new_parent);
