@@ -18,7 +18,9 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "hosts"))
+from hosts import await_that  # noqa: E402
 
 ORDERS = {"the metaserver's machine first": ["metaserver", "chunkserver-1", "chunkserver-2", "chunkserver-3"],
           "the metaserver last": ["chunkserver-3", "chunkserver-2", "chunkserver-1", "metaserver"]}
@@ -64,7 +66,7 @@ class Cluster:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             pid = int((self.folder / f"{server}.pid").read_text())
             os.kill(pid, signal.SIGTERM)
-            await_that(f"{server} ends", lambda: not pathlib.Path(f"/proc/{pid}").exists())
+            await_that(f"{server} ends", lambda: not pathlib.Path(f"/proc/{pid}").exists(), 60)
 
     def mount(self, name: str, version: str) -> pathlib.Path:
         at = self.folder / name
@@ -83,7 +85,7 @@ class Cluster:
                     self.shoal(version, "status", "--meta", self.meta, "--key", str(self.key))
                     return True
                 return False
-            await_that(f"all is well, says the {version} version", is_well)
+            await_that(f"all is well, says the {version} version", is_well, 60)
 
     def end(self) -> None:
         for name in list(self.mounts):
@@ -91,14 +93,6 @@ class Cluster:
                 self.unmount(name)
         for server in self.ports:
             self.stop(server)
-
-
-def await_that(what: str, holds: Callable[[], bool], seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not holds():
-        if time.monotonic() > end:
-            raise AssertionError(f"not within {seconds} s: {what}")
-        time.sleep(0.1)
 
 
 class Work:
@@ -155,7 +149,7 @@ class Work:
     def go_on(self) -> None:
         """Returns when more has been done."""
         wanted = self.progress.value + 10
-        await_that(f"{self.folder} goes on", lambda: self.told.poll() or self.progress.value >= wanted)
+        await_that(f"{self.folder} goes on", lambda: self.told.poll() or self.progress.value >= wanted, 60)
         if self.told.poll():
             self.end()
 
