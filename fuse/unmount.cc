@@ -12,9 +12,7 @@ namespace shoal::fuse {
 Status Unmount(const std::string& path, const UnmountOptions& options) {
   TRY_ASSIGN(std::string mountpoint, AbsolutePath(path));
   std::optional<MountEntry> mount = FindMount(mountpoint);
-  if (!mount)
-    return Fail(ErrorCode::kNotFound,
-                mountpoint + " is not a mount point; to list the mounts, run: mount -t fuse.shoal");
+  if (!mount) return Fail(ErrorCode::kNotFound, mountpoint + " is not a mount point");
   if (!mount->is_shoal()) {
     return Fail(ErrorCode::kNotFound, mountpoint + " is a mount of " + mount->type + ", not of Shoal");
   }
