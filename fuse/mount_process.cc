@@ -4,6 +4,7 @@
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -50,12 +51,24 @@ void Say(const MountOptions& options, const std::string& line) {
   if (options.foreground && !options.log_file.empty()) std::fprintf(stderr, "%s\n", line.c_str());
 }
 
-// Writes back what was stored through shared mappings, then takes the mount away.
+// Writes back what was stored through shared mappings. The kernel lets no signal end a request that this process has
+// begun to answer: if the process is killed meanwhile, the asking thread waits until /dev/fuse is closed. So it is one
+// without the descriptors of the others, which would keep that open. Raw calls, as TSan knows of one table only.
+void WriteBackMappings(const std::string& mountpoint) {
+  std::thread([&] {
+    close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_UNSHARE);
+    const long root = syscall(SYS_openat, AT_FDCWD, mountpoint.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (root < 0) return;
+    syscall(SYS_syncfs, root);
+    syscall(SYS_close, root);
+  }).join();
+}
+
 void SyncAndUnmountOne(const MountOptions& options, const MountEntry& mount) {
   const std::string& mountpoint = mount.mountpoint;
   auto now = FindMount(mountpoint);
   if (!now || now->device != mount.device) return;
-  if (const Descriptor root{open(mountpoint.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)}) syncfs(root.get());
+  WriteBackMappings(mountpoint);
   Status taken = TakeMountAway(mountpoint, false);
   if (!taken && taken.error().code == ErrorCode::kBusy) {
     std::string users = Describe(UsersOfMount(mount));

@@ -2,12 +2,14 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <signal.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <filesystem>
 #include <fstream>
 #include <map>
 
@@ -20,6 +22,14 @@ bool IsMounted(const std::string& path) {
   return ReadFile("/proc/self/mountinfo").find(" " + path + " ") != std::string::npos;
 }
 bool Lives(pid_t pid) { return kill(pid, 0) == 0; }
+// A thread of the process waits in this system call.
+bool WaitsIn(pid_t pid, long number) {
+  std::error_code gone;
+  for (const auto& thread : std::filesystem::directory_iterator("/proc/" + std::to_string(pid) + "/task", gone)) {
+    if (ReadFile(thread.path() / "syscall").starts_with(std::to_string(number) + " ")) return true;
+  }
+  return false;
+}
 
 class Mount : public testing::Test {
  protected:
@@ -317,6 +327,26 @@ TEST_F(Mount, AKilledProcessIsLetGoWhileTheMetaserverIsFrozen) {
   EXPECT_LT(Clock::now() - begin, std::chrono::seconds(5 * kSlowness));
   cluster_->Thaw("metaserver");
   EXPECT_EQ(mkdir(cluster_->Path("d/after").c_str(), 0755), 0);
+}
+
+// After SIGTERM it opens its own root to write mappings back, and that waits for the metaserver.
+TEST_F(Mount, CanBeKilledWhileItWaitsForItself) {
+  if (geteuid() != 0) GTEST_SKIP() << "needs root, to see the system calls of the mount";
+  const int fd = open(cluster_->Path("f").c_str(), O_RDONLY | O_CREAT, 0644);
+  ASSERT_GE(fd, 0);
+  // Another client takes the root's lease, under which the mount would answer by itself.
+  ASSERT_EQ(cluster_->Shoal({"mkdir", "--config", cluster_->config(), "shoal:/d"}).exit, 0);
+  const pid_t pid = cluster_->Pid("mount");
+  FreezeMetaserver();
+  ASSERT_EQ(kill(pid, SIGTERM), 0);
+  ASSERT_TRUE(Eventually([&] { return WaitsIn(pid, SYS_openat); }));
+  // Requests are read in their order: when this one is answered, the mount has read its own.
+  EXPECT_EQ(ioctl(fd, _IO(0, 0)), -1);
+  ASSERT_EQ(kill(pid, SIGKILL), 0);
+  EXPECT_TRUE(Eventually([&] { return !Lives(pid); }));
+  cluster_->Thaw("metaserver");
+  cluster_->StartMissing();
+  close(fd);
 }
 
 TEST_F(Mount, AProcessThatIsKilledWhileItGetsALockLeavesNone) {
