@@ -59,7 +59,7 @@ class Cluster:
         only = ["--replicas", "3"] if kind == "metaserver" else ["--meta", self.meta, "--name", server]
         subprocess.run([self.versions[version] / f"shoal-{kind}", "--daemon", "--data", data, "--key", self.key,
                         "--listen", f"127.0.0.1:{self.ports[server]}", "--pid-file", f"{data}.pid",
-                        "--log-file", f"{data}.log", *only], check=True)
+                        "--http", f"127.0.0.1:{free_port()}", "--log-file", f"{data}.log", *only], check=True)
 
     def stop(self, server: str) -> None:
         """As the packages do it."""
