@@ -79,11 +79,11 @@ Task<Status> LossCheck::CheckChunk(StatePtr state, ChunkWriterPtr chunk, TxnId d
       co_return Status{};
     }
     if (!*kept && same && chunk->IsIdle()) {
-      Error lost{ErrorCode::kIo,
-                 fmt::format("{}: bytes between offsets {} and {} were not synced yet when all servers that had them "
-                             "lost their power, and are gone: write them again",
-                             core_.leases.NameOf(state->inode), chunk->index * kChunkSize,
-                             (chunk->index + 1) * kChunkSize)};
+      Error lost{
+          ErrorCode::kIo,
+          fmt::format("{}: bytes between offsets {} and {} were not synced yet when all servers that had them "
+                      "lost their power, and are gone: write them again",
+                      core_.leases.NameOf(state->inode), chunk->index * kChunkSize, (chunk->index + 1) * kChunkSize)};
       LogError("{}", lost.message);
       chunk->disks.ForgetUnstable();
       core_.write_errors.Add();

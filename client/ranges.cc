@@ -33,7 +33,7 @@ Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset,
   if (offset >= size) co_return Fail(ErrorCode::kNoDevice, "the offset is at or beyond the end of the file");
   for (uint64_t index = offset / kChunkSize, looked = 0; index * kChunkSize < size; ++index, ++looked) {
     // A file system may take a hole for data (lseek(2)): one that an earlier metaserver can't skip would take hours.
-    if (data && looked > kSearched) co_return index * kChunkSize;
+    if (data && looked > kSearched) co_return index* kChunkSize;
     if (index > offset / kChunkSize && !state->locations.Find(index)) {
       if (data) index = co_await SkipHoles(engine, state, index);
       if (index * kChunkSize >= size) break;

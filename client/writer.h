@@ -91,8 +91,7 @@ class Writer {
   void Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPtr& op, const LocationPtr& location,
                const pb::WriteChunkResponse& answer);
   Task<Status> Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr location, Error error);
-  Task<Result<LocationPtr>> ReportInTurn(StatePtr state, ChunkWriterPtr writer, LocationPtr location,
-                                         ErrorCode reason);
+  Task<Result<LocationPtr>> ReportInTurn(StatePtr state, ChunkWriterPtr writer, LocationPtr location, ErrorCode reason);
   // When the op was tried first, and until when.
   SteadyTime StartClock(WriteOp& op) const;
   void GiveUp(const StatePtr& state, ChunkWriter& writer, const Error& error);

@@ -238,7 +238,7 @@ Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId insta
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
     suspicious = false;
     if (!record) return {};
-    pending = record->pending_version() != 0;  // a recovery may end without a word on this one
+    pending = record->pending_version() != 0;                       // a recovery may end without a word on this one
     if (doubt == Doubt::kMissing && !record->written()) return {};  // its first write may still be to come
     version = record->version();
     for (const pb::ReplicaRecord& r : record->replicas()) suspicious |= r.instance() == instance.value;

@@ -127,13 +127,13 @@ TEST(Applications, PostgresqlLosesNothingThatWasCommitted) {
 class NfsServer {
  public:
   explicit NfsServer(const std::string& mount)
-      : config_(place_.File(
-            "conf", fmt::format("NFS_CORE_PARAM {{ Protocols = 4; NFS_Port = {}; Bind_addr = 127.0.0.1; "
-                                "Enable_NLM = false; Enable_RQUOTA = false; }}\n"
-                                "NFSv4 {{ RecoveryRoot = {}; Graceless = true; }}\n"
-                                "EXPORT {{ Export_Id = 1; Path = {}; Pseudo = /shoal; Access_Type = RW; "
-                                "Squash = No_Root_Squash; SecType = sys; FSAL {{ Name = VFS; }} }}\n",
-                                port_, place_.path(), mount))) {
+      : config_(
+            place_.File("conf", fmt::format("NFS_CORE_PARAM {{ Protocols = 4; NFS_Port = {}; Bind_addr = 127.0.0.1; "
+                                            "Enable_NLM = false; Enable_RQUOTA = false; }}\n"
+                                            "NFSv4 {{ RecoveryRoot = {}; Graceless = true; }}\n"
+                                            "EXPORT {{ Export_Id = 1; Path = {}; Pseudo = /shoal; Access_Type = RW; "
+                                            "Squash = No_Root_Squash; SecType = sys; FSAL {{ Name = VFS; }} }}\n",
+                                            port_, place_.path(), mount))) {
     Start();
   }
   void Start() {

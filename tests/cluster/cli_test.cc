@@ -366,9 +366,9 @@ TEST(CliAlone, ClustersWhosePortsAreTakenChooseOthers) {
   fs::create_directory(bin);
   fs::copy_file(Program("shoal"), bin + "/shoal");
   fs::create_symlink(Program("shoal-chunkserver"), bin + "/shoal-chunkserver");
-  const std::string metaserver = own.File("bin/shoal-metaserver", "#!/bin/sh\n[ ! -p " + wait + " ] || cat " + wait +
-                                                                      "\nexec " + Program("shoal-metaserver") +
-                                                                      " \"$@\"\n");
+  const std::string metaserver =
+      own.File("bin/shoal-metaserver", "#!/bin/sh\n[ ! -p " + wait + " ] || cat " + wait + "\nexec " +
+                                           Program("shoal-metaserver") + " \"$@\"\n");
   fs::permissions(metaserver, fs::perms::owner_all);
   ASSERT_EQ(mkfifo(wait.c_str(), 0600), 0);
   const std::vector<std::string> start{bin + "/shoal", "dev", "start", "--no-mount", "--dir", dir};

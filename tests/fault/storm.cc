@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kReaderFile = 80 << 20;
 constexpr int kServers = 5;
-constexpr int kAttempts = 20;  // to hit work in flight with one kind of fault
+constexpr int kAttempts = 20;        // to hit work in flight with one kind of fault
 constexpr Milliseconds kLong(5000);  // a call that is worth a line
 
 // What the command line says. A plain value.
@@ -150,7 +150,8 @@ void Storm::Rage() {
     std::this_thread::sleep_for(Milliseconds(200 + random_() % 1500));
     Tally& tally = tally_[next.back()];
     LongCall longest = TakeLongestCall();
-    if (longest.took > kLong) Say("  a call of " + longest.actor + " took " + std::to_string(longest.took.count()) + " ms");
+    if (longest.took > kLong)
+      Say("  a call of " + longest.actor + " took " + std::to_string(longest.took.count()) + " ms");
     if (longest.took > tally.longest.took) tally.longest = longest;
     // What did not hit anything is tried again, within reason.
     bool again = tally.hits == 0 && tally.attempts < kAttempts;

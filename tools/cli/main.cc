@@ -186,10 +186,9 @@ int Unknown(const Arguments& arguments) {
   auto near = Nearest(said, all);
   Command command(arguments[0], "");
   bool json = std::ranges::find(arguments, "--json") != arguments.end();
-  std::string message =
-      said.starts_with('-')
-          ? fmt::format("options come after the command: shoal COMMAND {}", said)
-          : fmt::format("there is no command '{}'{}", said, near ? fmt::format(": did you mean '{}'?", *near) : "");
+  std::string message = said.starts_with('-') ? fmt::format("options come after the command: shoal COMMAND {}", said)
+                                              : fmt::format("there is no command '{}'{}", said,
+                                                            near ? fmt::format(": did you mean '{}'?", *near) : "");
   if (json) {
     command.Parse({"--json"});
     return command.Fail(Failure::Usage(message, "shoal --help"));

@@ -331,9 +331,8 @@ TEST(ClientData, OnlyASlowChainGetsMoreTimeNotADeadOne) {
   EXPECT_LT(dead, 8s) << "six times 200 ms, and not twice as long each time, which is 12.6 s";
 
   c.server_loop.Sync([&] { c.meta.drops_head = false; });
-  c.chunk[0]->SetHook(pb::WRITE_CHUNK, [hold = c.Hold(), left = 2](Request& request) mutable {
-    return left-- > 0 && hold(request);
-  });
+  c.chunk[0]->SetHook(pb::WRITE_CHUNK,
+                      [hold = c.Hold(), left = 2](Request& request) mutable { return left-- > 0 && hold(request); });
   EXPECT_GE(write(), 900ms) << "200 ms, then 800";
 }
 

@@ -83,8 +83,8 @@ Ending AwaitEnd(pid_t pid, int output, Patience patience, const std::string& wha
   return ending;
 }
 
-// Which port of the server another process has, as the server says of itself: "cannot listen on ADDRESS: Address already
-// in use", "--http ADDRESS: the port is in use". 0: it has another reason.
+// Which port of the server another process has, as the server says of itself: "cannot listen on ADDRESS: Address
+// already in use", "--http ADDRESS: the port is in use". 0: it has another reason.
 uint16_t TakenPort(const Server& server, const std::string& reason) {
   for (const uint16_t port : {server.port, server.http_port}) {
     const size_t at = reason.find(fmt::format("127.0.0.1:{}: ", port));
