@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""libshoal beside the mount of the same cluster, from C and from Python: api_bench.py BUILD [--mib 256] [--files 2000]
+"""libshoal beside the mount of the same cluster, from C, Python and Java: api_bench.py BUILD [--mib 256] [--files 2000]
 
 Both sides do the same by turns, in a new cluster with three copies. What one side reads the other has written, so neither
 has it cached. Writes count until their bytes are on the disks (large files), or `shoal sync` has returned (small ones).
+Java is left out if BUILD lacks the target shoal_jni.
 --far: only `shoal cp -r` beside `cp -r` into the mount, with 1 ms of delay in each direction of the client's link
 (as root; needs vde-switch and vde-wirefilter). Prints a table; a ratio above 1 means that libshoal is faster.
 """
@@ -73,6 +74,21 @@ def in_c(program: str, mount: Path, side: str, row: str, directory: str, size: i
     return float(subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout)
 
 
+class Java:
+    """One JVM runs all rows (ApiRows.java), as a long job would. It ends with its input."""
+
+    def __init__(self, build: Path, place: str, mount: Path) -> None:
+        subprocess.run(["mvn", "--batch-mode", "--quiet", "-f", f"{ROOT}/client/java", f"-Dshoal.output={place}/jar",
+                        "package"], check=True, env={**os.environ, "SHOAL_BUILD": str(build)}, stdout=sys.stderr)
+        self.jvm = subprocess.Popen(["java", "-cp", f"{place}/jar/*", f"{HERE}/ApiRows.java", str(mount)],
+                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def run(self, side: str, row: str, directory: str, size: int) -> float:
+        assert self.jvm.stdin and self.jvm.stdout
+        print(side, row, directory, size, file=self.jvm.stdin, flush=True)
+        return float(self.jvm.stdout.readline())
+
+
 def compare(name: str, unit: str, size: float, rounds: int, run: Callable[[str, str, int], float]) -> None:
     """Runs both sides by turns; `run` gets the side, whose files it uses, and the round."""
     rates: dict[str, list[float]] = {"mount": [], "shoal": []}
@@ -96,16 +112,18 @@ def near(build: Path, mib: int, files: int, rounds: int) -> None:
         subprocess.run(["shoal", "dev", "start", "--dir", str(cluster)], check=True, stdout=subprocess.DEVNULL)
         try:
             mount = cluster / "mnt"
-            python = Sides(mount)
+            runners = {"Python": Sides(mount).run}
+            if (build / "client/java/libshoal_jni.so").exists():
+                runners["Java"] = Java(build, place, mount).run
             print("| row | unit | mount | libshoal | libshoal/mount |\n|---|---|---:|---:|---:|", flush=True)
-            for language in ("C", "C, 8 threads", "Python"):
+            for language in ("C", "C, 8 threads", *runners):
                 threads = 8 if "8" in language else 1
 
                 def run(row: str, size: int, side: str, owner: str, number: int,
                         language: str = language, threads: int = threads) -> float:
                     directory = f"/{language[:1]}{threads}-{owner}-{number}"
-                    if language == "Python":
-                        return python.run(side, row, directory, size)
+                    if language in runners:
+                        return runners[language](side, row, directory, size)
                     return in_c(program, mount, side, row, directory, size, threads)
 
                 for kind, unit, size, shown in (("large", "MiB/s", mib << 20, mib), ("small", "files/s", files, files)):
