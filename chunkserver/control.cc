@@ -21,6 +21,7 @@ constexpr Duration kHeartbeatTimeout = 3s;  // of a heartbeat: the lease is 5 s
 constexpr Duration kRegisterTimeout = 10s;
 constexpr Duration kInventoryTimeout = 30s;
 constexpr Duration kRetry = 200ms;
+constexpr Duration kTakeOverRetry = 20ms;  // a standby may serve any moment, and then waits for this server
 constexpr Duration kRefusedRetry = 1s;     // after an answer that was no
 constexpr Duration kHeldHeartbeat = 50ms;  // while the metaserver answers without a lease
 constexpr size_t kReportsAtOnce = 200;     // replicas that are bad, and that need a recovery, told after one heartbeat
@@ -28,12 +29,10 @@ constexpr int kSilentHeartbeats = 8;       // unanswered, one after the other: t
 
 }  // namespace
 
-Control::Control(EventLoop& loop, Node& node, Registration self, std::vector<Address> metaservers,
+Control::Control(EventLoop& loop, Node& node, Registration self, const std::vector<Address>& metaservers,
                  const Dispatcher& dispatcher, Duration heartbeat)
     : loop_(loop), node_(node), self_(std::move(self)), heartbeat_(heartbeat), tasks_(loop) {
-  for (const Address& address : metaservers) {
-    channels_.push_back(std::make_unique<Channel>(loop, node.control, address, &dispatcher));
-  }
+  if (!metaservers.empty()) metaservers_.emplace(loop, node.control, metaservers, &dispatcher);
 }
 
 void Control::Start(Callbacks callbacks) {
@@ -44,9 +43,8 @@ void Control::Start(Callbacks callbacks) {
 Task<void> Control::Stop() {
   stopping_ = true;
   node_.lease.End();
-  for (auto& channel : channels_) channel->Close();
   Wake();
-  for (auto& channel : channels_) co_await channel->Stop();
+  if (metaservers_) co_await metaservers_->Stop();
   co_await tasks_.Join();
 }
 
@@ -80,21 +78,21 @@ void Control::Wake() {
 }
 
 Task<void> Control::Run() {
-  for (size_t turn = 0; !stopping_ && !channels_.empty(); ++turn) {
-    Channel& channel = *channels_[turn % channels_.size()];
-    Result<std::shared_ptr<Connection>> connection = co_await channel.Get(kConnectTimeout);
+  while (!stopping_ && metaservers_) {
+    const Address address = metaservers_->address();
+    Result<std::shared_ptr<Connection>> connection = co_await metaservers_->Get(kConnectTimeout);
     if (stopping_) break;
     Status registered;
     if (connection) {
-      registered = ExpectMetaserver(**connection);
-      if (registered) registered = co_await Register(*connection);
+      registered = co_await Register(*connection);
+      if (!registered && metaservers_->current()) metaservers_->Next();
     } else {
       registered = Fail(connection.error());
       std::string& text = registered.error().message;
       if (connection.error().code == ErrorCode::kWrongCluster) {  // the handshake compares clusters, and says no more
         text += ". Give the address of its own metaserver with --meta, or an empty directory with --data";
-      } else if (server_ == 0) {
-        text += "; " + NextAfter(connection.error(), channel.address(), true);
+      } else if (server_ == 0 && connection.error().code != ErrorCode::kNotReady) {
+        text += "; " + NextAfter(connection.error(), address, true);
       }
     }
     if (registered) {
@@ -103,13 +101,14 @@ Task<void> Control::Run() {
       co_await Serve(live);
       continue;
     }
-    SetState(fmt::format("not registered with metaserver {}: {} ({})", channel.address().ToString(),
-                         registered.error().message, ErrorName(registered.error().code)),
+    SetState(fmt::format("not registered with metaserver {}: {} ({})", address.ToString(), registered.error().message,
+                         ErrorName(registered.error().code)),
              true);
     bool over = RefusedForGood(registered.error());
     callbacks_.tried(over ? registered : Status());
     if (over) break;
-    co_await Nap(connection ? kRefusedRetry : kRetry);
+    const bool refused = connection && registered.error().code != ErrorCode::kUnavailable;
+    co_await Nap(refused ? kRefusedRetry : metaservers_->has_standbys() ? kTakeOverRetry : kRetry);
   }
 }
 
@@ -118,7 +117,7 @@ bool Control::RefusedForGood(const Error& why) {
   const bool final = why.code == ErrorCode::kWrongCluster || why.code == ErrorCode::kExists ||
                      why.code == ErrorCode::kAuthFailed || why.code == ErrorCode::kBadMessage;
   refusals_ = final ? refusals_ + 1 : 0;
-  return refusals_ >= channels_.size() && server_ == 0;
+  return refusals_ >= metaservers_->size() && server_ == 0;
 }
 
 Task<Status> Control::Register(std::shared_ptr<Connection> connection) {

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 #include <tuple>
@@ -12,6 +13,7 @@
 #include "chunkserver/identity.h"
 #include "chunkserver/node.h"
 #include "common/event_loop.h"
+#include "common/metaservers.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::pb {
@@ -45,7 +47,7 @@ struct Registration {
 // the server.
 class Control {
  public:
-  Control(EventLoop& loop, Node& node, Registration self, std::vector<Address> metaservers,
+  Control(EventLoop& loop, Node& node, Registration self, const std::vector<Address>& metaservers,
           const Dispatcher& dispatcher, Duration heartbeat);
 
   // What it calls, on the loop. Plain values.
@@ -92,8 +94,8 @@ class Control {
   Registration self_;
   Duration heartbeat_;
   uint32_t server_ = 0;
-  std::weak_ptr<Connection> registered_;  // the connection that it is registered on
-  std::vector<std::unique_ptr<Channel>> channels_;
+  std::weak_ptr<Connection> registered_;    // the connection that it is registered on
+  std::optional<Metaservers> metaservers_;  // none: a server of a test that has no metaserver
   Callbacks callbacks_;
   size_t refusals_ = 0;       // for good, one after the other
   uint64_t durable_txn_ = 0;  // of self_.incarnation: what a metaserver has told to be durable

@@ -61,7 +61,7 @@ EngineImpl::EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics)
     : core(loop, std::move(options), metrics) {
   core.session.OnOpen([this](pb::OpenSessionRequest& request) { FillOpen(request); });
   core.session.OnAskClosed([this](InodeId inode) { return !core.Find(inode); });
-  core.session.OnLost([this] { leases.LoseAll(); });
+  core.session.OnLost([this](bool certain) { leases.LoseAll(certain); });
   core.session.OnOutdated([this](pb::Method method, google::protobuf::MessageLite& request) {
     if (method != pb::COMMIT_WRITE) return;
     auto& commit = static_cast<pb::CommitWriteRequest&>(request);
@@ -168,7 +168,7 @@ void EngineImpl::ArmTick() {
     writer.Tick();
     opens.ReportAllLate();
     // The metaserver may have ended the session, and others may have changed what is cached here.
-    if (core.session.Silent() && !core.leases.held().empty()) core.session.LoseLeases();
+    if (core.session.Silent() && !core.leases.held().empty()) core.session.LoseLeases(false);
     sync_all.SyncIfMany();
     if (!core.stopping) ArmTick();
   });

@@ -126,7 +126,7 @@ Task<void> LeaseKeeper::GiveUpOne(InodeId inode, bool keep_shared, size_t* left,
 Task<void> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared) {
   // A metaserver that was started again asks a second time.
   while (giving_up_.contains(inode)) co_await given_up_.Wait();
-  giving_up_[inode] = core_.leases.ModeOf(inode);
+  giving_up_[inode] = unreturned_.erase(inode) ? LeaseMode::kExclusive : core_.leases.ModeOf(inode);
   co_await WriteBackAndDrop(inode, keep_shared);
   giving_up_.erase(inode);
   given_up_.WakeAll();
@@ -178,8 +178,12 @@ Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) 
 
 // ---- losing ----
 
-void LeaseKeeper::LoseAll() {
+void LeaseKeeper::LoseAll(bool certain) {
   std::unordered_map<InodeId, LeaseBook::Held> held = core_.leases.Clear();
+  if (certain) unreturned_.clear();
+  for (const auto& [inode, lease] : held) {
+    if (!certain && lease.mode == LeaseMode::kExclusive) unreturned_.insert(inode);
+  }
   for (auto& [inode, state] : core_.states) {
     state->locations.Clear();
     state->synced.clear();
@@ -215,7 +219,7 @@ Task<void> LeaseKeeper::DropLost(std::shared_ptr<std::vector<Lost>> left) {
 void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
   constexpr size_t kMaxTold = 200'000;  // of 8 bytes each, in one message
   core_.leases.Reconnected();
-  if (core_.leases.held().size() > kMaxTold) core_.session.LoseLeases();
+  if (core_.leases.held().size() + unreturned_.size() > kMaxTold) core_.session.LoseLeases();
   request.set_leases(true);
   for (const auto& [inode, held] : core_.leases.held()) {
     if (held.mode == LeaseMode::kExclusive) {
@@ -224,6 +228,7 @@ void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
       request.add_shared(inode.value);
     }
   }
+  for (const InodeId inode : unreturned_) request.add_exclusive(inode.value);
   for (const auto& [inode, mode] : giving_up_) {
     if (mode == LeaseMode::kExclusive) request.add_exclusive(inode.value);
     if (mode == LeaseMode::kShared && core_.leases.ModeOf(inode) == LeaseMode::kNone) request.add_shared(inode.value);

@@ -4,6 +4,7 @@
 #include <memory>
 #include <optional>
 #include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 #include "client/open_files.h"
@@ -39,7 +40,7 @@ class LeaseKeeper {
   // RECALL_LEASES.
   void Recall(Request request);
   // The session has ended, or may have: others may have changed everything.
-  void LoseAll();
+  void LoseAll(bool certain);
   // What a resumed session holds.
   void FillOpen(pb::OpenSessionRequest& request);
 
@@ -66,6 +67,9 @@ class LeaseKeeper {
   Caches* caches_ = nullptr;
   std::unordered_map<InodeId, LeaseMode> giving_up_;  // as they were held before
   WaitList given_up_;
+  // Exclusive leases that were given up only because the metaserver was silent, and that it has not recalled. They are
+  // claimed from its successor, so that others wait for what was done under them and is not written out yet.
+  std::unordered_set<InodeId> unreturned_;
 };
 
 }  // namespace shoal::client

@@ -44,7 +44,7 @@ Task<Result<Attr>> Engine::Lookup(const Cred& cred, InodeId parent, std::string_
     if (plain) known = leases.FindName(parent, std::string(name));
   } else {
     // After the machine has slept, others may have changed everything.
-    if (impl_->core.session.Silent() && !leases.held().empty()) impl_->core.session.LoseLeases();
+    if (impl_->core.session.Silent() && !leases.held().empty()) impl_->core.session.LoseLeases(false);
     const Attr* directory = leases.Find(parent);
     with_directory = !directory;
     if (plain && directory && directory->no_xattrs && MayAccess(*directory, cred, X_OK))

@@ -22,6 +22,7 @@ constexpr uint32_t kMaxSlots = 256;
 constexpr size_t kReleaseBatch = 256;
 constexpr Duration kReleaseDelay = 10ms;
 constexpr Duration kUnsyncedPause = 1s;    // between two questions what is durable
+constexpr Duration kBriefPause = 500ms;    // between two signs of life: caches outlast the usual take-over
 constexpr size_t kHandInBytes = 1 << 20;   // of one message
 constexpr size_t kMaxEarly = 32;           // early calls without an answer, near the metaserver
 constexpr size_t kSlotsOfOthers = 16;      // that are not for them, or a quarter
@@ -66,18 +67,14 @@ Session::Session(EventLoop& loop, const ClientOptions& options, RpcContext& cont
     : loop_(loop),
       options_(options),
       context_(context),
+      metaservers_(loop, context, options.meta, &dispatcher_),
       client_uuid_(RandomHex()),
       slot_free_(loop),
       early_answered_(loop),
       unsynced_room_(loop),
       wake_keeper_(loop),
       tasks_(loop) {
-  CHECK(!options.meta.empty());
-  for (const Address& address : options.meta) {
-    auto channel = std::make_unique<Channel>(loop, context, address, &dispatcher_);
-    channel->OnConnect([this](std::shared_ptr<Connection> connection) { return OpenSession(std::move(connection)); });
-    channels_.push_back(std::move(channel));
-  }
+  metaservers_.OnConnect([this](std::shared_ptr<Connection> connection) { return OpenSession(std::move(connection)); });
 }
 
 Session::~Session() = default;
@@ -100,7 +97,7 @@ Task<void> Session::Stop() {
     }
   }
   Close();
-  for (auto& channel : channels_) co_await channel->Stop();
+  co_await metaservers_.Stop();
   co_await tasks_.Join();
 }
 
@@ -108,7 +105,7 @@ void Session::Close() {
   if (std::exchange(closed_, true)) return;
   keeper_timer_.reset();
   release_timer_.reset();
-  for (auto& channel : channels_) channel->Close();
+  metaservers_.Close();
   wake_keeper_.WakeAll();
   slot_free_.WakeAll();
   unsynced_room_.WakeAll();
@@ -304,7 +301,8 @@ Task<Result<Reply>> Session::Attempts(pb::Method method, google::protobuf::Messa
 void Session::Keep(TxnId txn, pb::Method method, const google::protobuf::MessageLite& request, const Buffer& response) {
   const bool first = unsynced_.empty();
   unsynced_.Keep(txn, method, request, response.view());
-  if (first && keeper_timer_) keeper_timer_ = loop_.RunAfter(kUnsyncedPause, [this] { wake_keeper_.WakeAll(); });
+  if (first && keeper_timer_ && !brief_trust_)
+    keeper_timer_ = loop_.RunAfter(kUnsyncedPause, [this] { wake_keeper_.WakeAll(); });
   if (unsynced_.Many()) wake_keeper_.WakeAll();
 }
 
@@ -350,22 +348,18 @@ Task<Result<std::shared_ptr<Connection>>> Session::Connect(SteadyTime deadline) 
   Error last;
   for (;;) {
     bool hopeless = !opened_;
-    for (size_t i = 0; i < channels_.size(); ++i) {
+    for (size_t i = 0; i < metaservers_.size(); ++i) {
       if (closed_) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
-      size_t which = (current_ + i) % channels_.size();
       Duration patience = std::min<Duration>(5s, std::max<Duration>(deadline - Now(), 1ms));
-      Result<std::shared_ptr<Connection>> made = co_await channels_[which]->Get(patience);
-      if (made) {
-        current_ = which;
-        co_return made;
-      }
+      Result<std::shared_ptr<Connection>> made = co_await metaservers_.Get(patience);
+      if (made) co_return made;
       last = made.error();
       if (Final(last.code, !opened_)) co_return Fail(last);
       hopeless = hopeless && IsUnknownHost(last);
     }
     if (hopeless) {
       std::string names;
-      for (auto& channel : channels_) names += (names.empty() ? "'" : " or '") + channel->address().host + "'";
+      for (const Address& one : metaservers_.addresses()) names += (names.empty() ? "'" : " or '") + one.host + "'";
       co_return Fail(ErrorCode::kInvalidArgument,
                      "no machine is known as " + names + ": check the name of the metaserver");
     }
@@ -374,14 +368,13 @@ Task<Result<std::shared_ptr<Connection>>> Session::Connect(SteadyTime deadline) 
     co_await loop_.Sleep(std::min<Duration>(deadline - now, 50ms));
   }
   std::string all;
-  for (auto& channel : channels_) all += (all.empty() ? "" : ", ") + channel->address().ToString();
+  for (const Address& one : metaservers_.addresses()) all += (all.empty() ? "" : ", ") + one.ToString();
   co_return Fail(ErrorCode::kTimeout,
                  "no metaserver answers at " + all + " (" + last.message +
                      "); check that shoal-metaserver is running there, and that meta= has its address");
 }
 
 Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
-  CO_TRY(ExpectMetaserver(*connection));
   if (!options_.open_session) co_return Status{};
   for (int attempt = 0; attempt < 2; ++attempt) {
     pb::OpenSessionRequest request;
@@ -396,6 +389,8 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
     request.set_seen_txn(context_.txn.load());
     request.set_durable_txn(unsynced_.durable().value);
     request.set_kept_txn(unsynced_.last().value);
+    request.set_knows_standbys(true);
+    const Duration asked = BootNow();
     PendingReply pending = connection->Call(pb::OPEN_SESSION, request, Payload(), 10s);
     Result<Reply> reply = co_await pending;
     if (!reply && reply.error().code == ErrorCode::kSessionEnded && session_ != 0) {
@@ -420,7 +415,7 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
           response.incarnation(), incarnation_));
     }
     incarnation_ = response.incarnation();
-    SessionOpened(response);
+    SessionOpened(response, asked);
     connection->OnClose([this](const Error&, bool) {
       wake_keeper_.WakeAll();
       unsynced_room_.WakeAll();
@@ -453,15 +448,20 @@ std::unexpected<Error> Session::Refused(const Error& why) {
   return Fail(why);
 }
 
-void Session::LoseLeases() {
+void Session::LoseLeases(bool certain) {
   ++losses_;
-  if (lost_) lost_();
+  if (lost_) lost_(certain);
 }
 
-bool Session::Silent() const { return BootNow() - heard_ > session_timeout_ * 5 / 6; }
+bool Session::Silent() const {
+  return BootNow() - heard_ > std::min(UsualTrust(session_timeout_), brief_trust_ ? kBriefTrust : Duration::max());
+}
 
-void Session::SessionOpened(const pb::OpenSessionResponse& response) {
-  heard_ = std::max(heard_, BootNow() - 1s);
+void Session::SessionOpened(const pb::OpenSessionResponse& response, Duration asked) {
+  heard_ = std::max(heard_, std::min<Duration>(asked, BootNow() - 1s));
+  brief_trust_ |= response.standbys();
+  // Among several addresses one may soon be a stranger's: the handshake refuses that.
+  if (response.standbys() && context_.cluster_uuid.empty()) context_.cluster_uuid = response.cluster_uuid();
   next_inode_ = inodes_end_ = more_inodes_ =
       0;  // a metaserver that was started again would have to look each of them up
   want_inodes_ = false;
@@ -506,9 +506,10 @@ Task<void> Session::Keeper() {
   while (!closed_) {
     if (current()) {
       const bool idle = unsure_.empty() && released_.empty() && unsynced_.empty();
-      const Duration pause = want_inodes_ ? 1ms
-                             : idle       ? session_timeout_ / 3
-                                          : std::min<Duration>(kUnsyncedPause, session_timeout_ / 3);
+      Duration pause = session_timeout_ / 3;
+      if (!idle) pause = std::min(pause, kUnsyncedPause);
+      if (brief_trust_) pause = std::min(pause, kBriefPause);
+      if (want_inodes_) pause = 1ms;
       keeper_timer_ = loop_.RunAfter(pause, [this] { wake_keeper_.WakeAll(); });
       co_await wake_keeper_.Wait();
       keeper_timer_.reset();
@@ -535,6 +536,7 @@ Task<void> Session::KeepAlive() {
   for (auto it = unsure_.begin(); it != open; ++it) request.add_released(it->value);
   request.set_sync(unsynced_.Many());
   request.set_inodes(want_inodes_);
+  request.set_brief_trust(brief_trust_);
   request.set_name(context_.name);
   context_.RefreshKey();
   for (uint64_t id : KeyIds(*context_.current_key())) request.add_keys(id);

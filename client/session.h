@@ -13,6 +13,7 @@
 #include "client/key_user.h"
 #include "client/round_trip.h"
 #include "client/unsynced.h"
+#include "common/metaservers.h"
 #include "common/proto/meta.pb.h"
 #include "common/rpc/rpc.h"
 
@@ -23,7 +24,7 @@ namespace shoal::client {
 // changes nothing but that a file is open, which somebody has been told.
 enum class CallKind { kRead, kMutate, kEarly, kEarlyOpen };
 
-// Connections to the metaservers (one in use at a time), the session and its slots, retries, keep-alive.
+// The connection to the metaserver, the session and its slots, retries, keep-alive.
 // What was done and is not yet durable at the metaserver is kept, and handed in when it has lost it in a power cut.
 //
 // Owner: the engine; lives on its loop. Errors: what the metaserver answered; kTimeout when none answered for
@@ -44,8 +45,8 @@ class Session {
   // The metaserver says whether the file system may be written (SET_MODE).
   void OnMode(std::function<void(Request)> hear) { dispatcher_.On(pb::SET_MODE, std::move(hear)); }
   // Called when the leases are lost: the session was gone, and a new one stands in its place, or others may have
-  // changed what they were held on.
-  void OnLost(std::function<void()> lost) { lost_ = std::move(lost); }
+  // changed what they were held on. Not `certain`: the metaserver is only silent, and may still count them.
+  void OnLost(std::function<void(bool certain)> lost) { lost_ = std::move(lost); }
   // The leases were lost since this request was made, and it is sent (again): what it says of them is to be put right.
   void OnOutdated(std::function<void(pb::Method, google::protobuf::MessageLite&)> amend) { amend_ = std::move(amend); }
   // Called when the session goes on over a new connection, before anything is sent there.
@@ -64,7 +65,7 @@ class Session {
   // See Engine::OnRefused.
   void OnRefused(Engine::Renew renew) { renew_ = std::move(renew); }
   // The leases can't be counted on any more.
-  void LoseLeases();
+  void LoseLeases(bool certain = true);
 
   Task<Status> Start();
   // Tells the metaserver that the session ends (shortly; no retry), then ends all calls with kCancelled.
@@ -120,7 +121,8 @@ class Session {
 
   // There is a connection, and the session goes on over it.
   bool connected() const { return current() != nullptr; }
-  // Nothing was heard of the metaserver for so long that the session may end any moment.
+  // Nothing was heard of the metaserver for so long that the session may end any moment, or a standby may
+  // let others change what is cached here.
   bool Silent() const;
 
   // A round trip takes longer than most of what programs do between two questions: it is better to ask for more at
@@ -167,12 +169,12 @@ class Session {
   uint64_t LastUnanswered(uint64_t below) const;
   void GiveSlot(const Slot& slot, bool answered);
   Task<Result<std::shared_ptr<Connection>>> Connect(SteadyTime deadline);
-  std::shared_ptr<Connection> current() const { return channels_[current_]->current(); }
+  std::shared_ptr<Connection> current() const { return metaservers_.current(); }
   Task<Status> OpenSession(std::shared_ptr<Connection> connection);
   Task<Status> HandIn(std::shared_ptr<Connection> connection, const pb::OpenSessionResponse* opened);
   void Keep(TxnId txn, pb::Method method, const google::protobuf::MessageLite& request, const Buffer& response);
   Task<void> WaitForRoom();
-  void SessionOpened(const pb::OpenSessionResponse& response);
+  void SessionOpened(const pb::OpenSessionResponse& response, Duration asked);
   std::unexpected<Error> Restored(const std::string& what);
   std::unexpected<Error> Refused(const Error& why);
   void DropSession(const std::shared_ptr<Connection>& connection, const Error& why);
@@ -186,10 +188,10 @@ class Session {
   const ClientOptions& options_;
   RpcContext& context_;
   Dispatcher dispatcher_;
-  std::vector<std::unique_ptr<Channel>> channels_;
-  size_t current_ = 0;
+  Metaservers metaservers_;
   std::function<void(pb::OpenSessionRequest&)> fill_;
-  std::function<void()> lost_, resumed_;
+  std::function<void(bool)> lost_;
+  std::function<void()> resumed_;
   std::function<void(pb::Method, google::protobuf::MessageLite&)> amend_;
   std::function<void(pb::KeepAliveRequest&)> fill_keep_alive_;
   std::function<void(const pb::KeepAliveResponse&)> hear_keep_alive_;
@@ -212,6 +214,7 @@ class Session {
   uint64_t losses_ = 0;       // how often the leases were lost
   uint64_t told_ = 0;         // how often OPEN_SESSION has told what is open
   Duration session_timeout_ = kSessionTimeout;
+  bool brief_trust_ = false;  // for good, once there were standbys: the metaserver counts on it
   uint32_t slots_ = 0;
   std::vector<Slot> free_slots_;
   WaitList slot_free_;

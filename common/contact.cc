@@ -35,6 +35,7 @@ std::string NextAfter(const Error& error, const Address& address, bool installed
     return "install the key of that cluster: ssh " + (here ? "HOST" : address.host) +
            " cat /etc/shoal/cluster.key | shoal key install --replace";
   }
+  if (error.code == ErrorCode::kNotReady || says("is not the primary")) return "shoal meta standby status";
   // Somebody is there: perhaps the metaserver's port for HTTP.
   if (error.code == ErrorCode::kBadMessage || says("is no server of Shoal") || says("closed the connection"))
     return "give the metaserver's address: --meta HOST[:PORT]; its port is " + usual + " if no other was set";

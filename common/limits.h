@@ -28,6 +28,9 @@ inline constexpr Duration kServerLease = 5s;           // a chunkserver serves t
 inline constexpr Duration kServerLeaseMargin = 500ms;  // what the metaserver waits beyond
 inline constexpr Duration kSessionTimeout = 30s;
 inline constexpr Duration kNamesTerm = 1s;  // a silent client keeps others so long from names that it may have changed
+// So long after it has sent a request that was answered a client trusts its caches; with standby metaservers briefly.
+inline constexpr Duration UsualTrust(Duration session_timeout) { return session_timeout * 5 / 6; }
+inline constexpr Duration kBriefTrust = 3s;
 inline constexpr Duration kMountTimeout = 300s;  // how long a mount waits for an absent metaserver
 
 inline constexpr uint16_t kMetaPort = 7600;

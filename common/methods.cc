@@ -75,6 +75,13 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::LIST_KEYS: return 0;
     case pb::REVOKE_CLIENT_KEY: return 0;
 
+    case pb::WHO_LEADS: return kForClients;
+    case pb::STANDBY_STATUS: return 0;
+    case pb::CHANGE_STANDBYS: return 0;
+    case pb::JOIN_STANDBY: return 0;
+    case pb::STANDBY_MESSAGE: return 0;
+    case pb::ETCD_STREAM: return 0;
+
     case pb::REGISTER: return kDuringHandIn;
     case pb::HEARTBEAT: return kDuringHandIn;
     case pb::INVENTORY_DIGEST: return 0;

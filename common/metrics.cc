@@ -88,6 +88,13 @@ void Metrics::gauge_function(const std::string& name, const std::string& help, s
   FamilyOf(name, help, "gauge").functions[labels] = std::move(value);
 }
 
+void Metrics::ClearGauges() {
+  std::lock_guard lock(mutex_);
+  for (auto& [name, family] : families_) {
+    for (auto& [labels, gauge] : family.gauges) gauge->Set(0);
+  }
+}
+
 std::string Metrics::Text() const {
   std::lock_guard lock(mutex_);
   std::string out;

@@ -72,6 +72,8 @@ class Metrics {
   // A gauge whose value is asked for at each scrape, on the scraper's thread.
   void gauge_function(const std::string& name, const std::string& help, std::function<double()> value,
                       const std::string& labels = {});
+  // Sets all gauges to 0, but those with a function: what they told of is gone.
+  void ClearGauges();
   std::string Text() const;
 
  private:

@@ -13,6 +13,7 @@
 #include "common/proto/events.pb.h"
 #include "common/report/balance.h"
 #include "common/report/event.h"
+#include "common/report/standbys.h"
 #include "common/report/values.h"
 
 namespace shoal {
@@ -281,6 +282,7 @@ Json StatusJson(const pb::TopResponse& top) {
               {"clients", std::move(clients)}};
   object.update(OverviewJson(top));
   object["metadata"] = MetadataJson(top.overview());
+  if (top.overview().has_standbys()) object["metaservers"] = StandbysJson(top.overview().standbys());
   return object;
 }
 
@@ -312,6 +314,7 @@ std::string StatusText(const pb::TopResponse& top) {
                       FormatSize(status.unsynced_file_bytes()));
   if (top.overview().has_backups()) text += "metadata    " + MetadataText(top.overview());
   text += CopiesText(top.overview());
+  if (top.overview().has_standbys()) text += "\n" + StandbysText(top.overview().standbys());
   text += fmt::format("\nservers: {} of {} live\n", live, status.servers_size()) + ServersText(status);
   return text + ClientsText(status);
 }

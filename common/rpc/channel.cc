@@ -147,12 +147,20 @@ void Channel::OnConnect(std::function<Task<Status>(std::shared_ptr<Connection>)>
 
 const Address& Channel::address() const { return impl_->address; }
 
-void Channel::Close() {
-  impl_->closed = true;
+void Channel::Disconnect(const Error& why) {
   if (impl_->connecting) impl_->connecting->Cancel();
-  Error why{ErrorCode::kCancelled, "closed here"};
   if (auto opening = std::exchange(impl_->opening, nullptr)) opening->Close(why);
   if (auto live = std::exchange(impl_->live, nullptr)) live->Close(why);
+}
+
+void Channel::EndBackoff() {
+  impl_->backoff = {};
+  impl_->not_before = {};
+}
+
+void Channel::Close() {
+  impl_->closed = true;
+  Disconnect({ErrorCode::kCancelled, "closed here"});
 }
 
 Task<void> Channel::Stop() {

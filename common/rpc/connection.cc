@@ -621,6 +621,7 @@ Task<Status> ConnectionImpl::Handshake() {
   }
   peer_role_ = answer.role();
   peer_name_ = answer.name();
+  peer_has_standbys_ = answer.standbys();
   peer_ += " (" + peer_name_ + ")";
   if (!tls_) {
     pb::ProveRequest prove;
@@ -696,6 +697,7 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   response.set_cluster_uuid(context_.cluster_uuid);
   response.set_protocol(kWireVersion);
   response.set_client_keys(true);
+  response.set_standbys(context_.standbys.load(std::memory_order_relaxed));
   client_nonce_ = hello.nonce();
   if (tls_) return {};
   server_nonce_ = MakeNonce();
@@ -785,6 +787,7 @@ bool ConnectionImpl::IsKeyDropped() {
 // A metaserver that was replaced hears of it from those who know better, before they go away.
 void ConnectionImpl::NoteSuperseded() const {
   if (context_.role != pb::ROLE_METASERVER || peer_incarnation_ <= context_.incarnation.load()) return;
+  if (context_.incarnation.load() == 0) return;  // a standby that is joining
   static std::atomic<uint32_t> said{0};
   if (said.exchange(peer_incarnation_) == peer_incarnation_) return;
   LogError(

@@ -63,6 +63,7 @@ class ConnectionImpl final : public Connection {
   bool encrypted() const override { return tls_ != nullptr; }
   pb::Role peer_role() const override { return peer_role_; }
   const std::string& peer_name() const override { return peer_name_; }
+  bool peer_has_standbys() const override { return peer_has_standbys_; }
   const pb::ClientRights* rights() const override {
     return known_.identity.has_rights() ? &known_.identity.rights() : nullptr;
   }
@@ -160,6 +161,7 @@ class ConnectionImpl final : public Connection {
   FrameLimits limits_;
 
   std::string peer_, peer_host_, local_host_, peer_name_;
+  bool peer_has_standbys_ = false;
   void NoteSuperseded() const;
   uint32_t peer_incarnation_ = 0;  // the highest that the other end has seen, as it says
   pb::Role peer_role_ = pb::ROLE_NONE;

@@ -89,6 +89,7 @@ struct RpcContext {
   std::string cluster_uuid;              // empty until known; two ends that both know one must agree
   std::atomic<uint32_t> incarnation{0};  // the highest seen; a metaserver's frame with a lower one is refused
   std::atomic<uint64_t> txn{0};          // the highest transaction number seen
+  std::atomic<bool> standbys{false};     // this is one of several metaservers
   const std::string instance;            // random: who meets it at the other end of a connection talks to itself
 
  private:
@@ -214,6 +215,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   virtual bool encrypted() const { return false; }
   virtual pb::Role peer_role() const = 0;
   virtual const std::string& peer_name() const = 0;
+  // At a client: the other end is one of several metaservers.
+  virtual bool peer_has_standbys() const { return false; }
   // At a server: what the other end's key allows. Null: everything, as it has the cluster's own key.
   virtual const pb::ClientRights* rights() const { return nullptr; }
   // Bytes waiting to be sent.
@@ -274,7 +277,11 @@ class Channel {
   // Called on each new connection before Get returns it (to open a session, to register); an error closes it.
   void OnConnect(std::function<Task<Status>(std::shared_ptr<Connection>)> callback);
   const Address& address() const;  // the first
-  // Ends the connection, and an attempt to make one; callers of Get hear of it.
+  // Ends the connection, and an attempt to make one. The next Get makes another.
+  void Disconnect(const Error& why);
+  // The server is known to be there now: the next Get tries at once.
+  void EndBackoff();
+  // Disconnect, for good; callers of Get hear of it.
   void Close();
   // Close, and waits until nothing here runs any more: only then may what the context and the callbacks refer to go.
   Task<void> Stop();

@@ -32,6 +32,42 @@ TEST(LostLease, AfterALossOnlyWhatWasWrittenBeforeItIsGivenUp) {
   EXPECT_EQ(c.store.begin()->second, "new");
 }
 
+// Else the successor lets others change the file, and what was written under the lease is given up.
+TEST(LostLease, OneThatWasGivenUpForSilenceIsClaimedFromTheNextPrimary) {
+  FakeCluster c;
+  c.meta.SetHook(pb::OPEN_SESSION, [&c](Request& request) {
+    pb::OpenSessionRequest& message = c.meta.sessions.emplace_back();
+    EXPECT_TRUE(request.Parse(message));
+    c.meta.client = request.connection();
+    pb::OpenSessionResponse response;
+    response.set_session(7);
+    response.set_resumed(message.session() != 0);
+    response.set_slots(8);
+    response.set_standbys(true);
+    request.Answer(response);
+    return true;
+  });
+  c.meta.SetHook(pb::KEEP_ALIVE, c.Hold());
+  c.Start();
+  HandlePtr file = c.Create(O_RDWR);
+  const InodeId inode(c.meta.names.at("f"));
+  const auto claimed_next = [&] {
+    const int before = c.meta.Count(pb::OPEN_SESSION);
+    c.server_loop.Sync([&] { c.meta.client.lock()->Close({ErrorCode::kUnavailable, "as the test says"}); });
+    EXPECT_TRUE(test::Eventually([&] { return c.meta.Count(pb::OPEN_SESSION) > before; }));
+    return std::ranges::count(c.meta.sessions.back().exclusive(), inode.value) > 0;
+  };
+  // The attributes come from the cache until it is trusted no more.
+  c.meta.SetHook(pb::GET_ATTR, AnswerError(ErrorCode::kAccessDenied));
+  const auto created = std::chrono::steady_clock::now();
+  ASSERT_TRUE(test::Eventually([&] { return !c.Run(c.engine->GetAttr(c.cred, inode)); }));
+  EXPECT_LT(std::chrono::steady_clock::now() - created, 10s * test::kSlowness);
+  EXPECT_TRUE(claimed_next());
+  c.Recall(inode);
+  EXPECT_FALSE(claimed_next());
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
+}
+
 // The session goes on, but its leases are lost.
 bool ResumeWithoutLeases(Request& request) {
   pb::OpenSessionRequest message;

@@ -1,26 +1,34 @@
 #include "tools/cli/meta/connection.h"
 
+#include "common/clock.h"
 #include "common/command_name.h"
 #include "common/contact.h"
 
 namespace shoal::cli {
 namespace {
 
-void Disconnect(EventLoop& loop, std::unique_ptr<Channel>& channel, std::shared_ptr<Connection>& connection) {
-  if (!channel) return;
-  RunOn(loop, channel->Stop());  // it may be connecting
-  loop.Sync([&] {
-    connection.reset();
-    channel.reset();
-  });
+constexpr Duration kConnectPause = 50ms, kConnectOnce = 2s;
+
+Task<Result<std::shared_ptr<Connection>>> FindPrimary(EventLoop& loop, Metaservers& metaservers, Duration patience) {
+  const SteadyTime deadline = Now() + patience;
+  for (;;) {
+    Result<std::shared_ptr<Connection>> made;
+    size_t hopeless = 0;
+    for (size_t i = 0; i < metaservers.size(); ++i) {
+      made = co_await metaservers.Get(patience);
+      if (made || made.error().code == ErrorCode::kAuthFailed || made.error().code == ErrorCode::kWrongCluster)
+        co_return made;
+      hopeless += IsUnknownHost(made.error()) || made.error().code == ErrorCode::kBadMessage;
+    }
+    if (hopeless == metaservers.size() || Now() >= deadline) co_return made;
+    co_await loop.Sleep(kConnectPause);
+  }
 }
 
 }  // namespace
 
-std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Connect(const ClientSettings& settings,
-                                                                                const std::string& verb) {
-  auto addresses = settings.Addresses();
-  if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
+std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Make(const ClientSettings& settings,
+                                                                             const std::string& verb) {
   auto key = settings.LoadClusterKey();
   if (!key) return std::unexpected(key.error());
   std::unique_ptr<MetaConnection> made(new MetaConnection());
@@ -28,25 +36,45 @@ std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Connect(
   made->context_.role = pb::ROLE_CLIENT;
   made->context_.name = CommandName(verb);
   made->loop_.Start();
-  Error last;
-  for (const Address& address : *addresses) {
-    made->loop_.Sync([&] { made->channel_ = std::make_unique<Channel>(made->loop_, made->context_, address); });
-    const SteadyTime deadline = std::chrono::steady_clock::now() + settings.patience;
-    auto connection = RunOn(made->loop_, made->channel_->Get(settings.patience));
-    if (!connection && !IsUnknownHost(connection.error()))
-      connection = RunOn(made->loop_, made->channel_->Get(deadline - std::chrono::steady_clock::now(), true));
-    if (connection) made->connection_ = std::move(*connection);
-    const Status found = connection ? ExpectMetaserver(*made->connection_) : Fail(connection.error());
-    if (found) return made;
-    last = found.error();
-    Disconnect(made->loop_, made->channel_, made->connection_);
-    if (last.code == ErrorCode::kAuthFailed || last.code == ErrorCode::kWrongCluster) break;
-  }
-  return std::unexpected(NoContact(last, settings));
+  return made;
+}
+
+std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Connect(const ClientSettings& settings,
+                                                                                const std::string& verb) {
+  auto addresses = settings.Addresses();
+  if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
+  auto made = Make(settings, verb);
+  if (!made) return made;
+  MetaConnection& it = **made;
+  it.loop_.Sync([&] { it.metaservers_ = std::make_unique<Metaservers>(it.loop_, it.context_, *addresses); });
+  auto connection = RunOn(it.loop_, FindPrimary(it.loop_, *it.metaservers_, settings.patience));
+  if (!connection) return std::unexpected(NoContact(connection.error(), settings));
+  it.connection_ = std::move(*connection);
+  return made;
+}
+
+std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::ConnectTo(const ClientSettings& settings,
+                                                                                  const std::string& verb,
+                                                                                  const Address& address) {
+  auto made = Make(settings, verb);
+  if (!made) return made;
+  MetaConnection& it = **made;
+  it.loop_.Sync([&] { it.channel_ = std::make_unique<Channel>(it.loop_, it.context_, address); });
+  auto connection = RunOn(it.loop_, it.channel_->Get(kConnectOnce));
+  if (connection) it.connection_ = std::move(*connection);
+  const Status found = connection ? ExpectMetaserver(*it.connection_) : Fail(connection.error());
+  if (!found) return std::unexpected(NoContact(found.error(), settings));
+  return made;
 }
 
 MetaConnection::~MetaConnection() {
-  Disconnect(loop_, channel_, connection_);
+  if (metaservers_) RunOn(loop_, metaservers_->Stop());
+  if (channel_) RunOn(loop_, channel_->Stop());
+  loop_.Sync([this] {
+    connection_.reset();
+    channel_.reset();
+    metaservers_.reset();
+  });
   loop_.Stop();
 }
 

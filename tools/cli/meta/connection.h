@@ -3,6 +3,7 @@
 
 #include <memory>
 
+#include "common/metaservers.h"
 #include "common/rpc/rpc.h"
 #include "tools/cli/cluster.h"
 
@@ -16,9 +17,13 @@ namespace shoal::cli {
 // waits for its answer. Only the cluster key is needed.
 class MetaConnection {
  public:
-  // A failure says what to do next, and has exit code 3 when nobody answers.
+  // To the one that serves. A failure says what to do next, and has exit code 3 when nobody answers.
   static std::expected<std::unique_ptr<MetaConnection>, Failure> Connect(const ClientSettings& settings,
                                                                          const std::string& verb);
+  // To the metaserver at this address, be it the primary or a standby. It is tried once.
+  static std::expected<std::unique_ptr<MetaConnection>, Failure> ConnectTo(const ClientSettings& settings,
+                                                                           const std::string& verb,
+                                                                           const Address& address);
   ~MetaConnection();
 
   template <typename Response, typename Request>
@@ -31,8 +36,12 @@ class MetaConnection {
 
  private:
   MetaConnection() : loop_("cli") {}
+  static std::expected<std::unique_ptr<MetaConnection>, Failure> Make(const ClientSettings& settings,
+                                                                      const std::string& verb);
+
   EventLoop loop_;
   RpcContext context_;
+  std::unique_ptr<Metaservers> metaservers_;  // one of these two
   std::unique_ptr<Channel> channel_;
   std::shared_ptr<Connection> connection_;
 };

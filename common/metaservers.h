@@ -1,0 +1,87 @@
+// Metaservers: the connection to whichever metaserver of a cluster serves.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "common/rpc/rpc.h"
+
+namespace shoal::pb {
+class WhoLeadsResponse;
+}
+
+namespace shoal {
+
+// Tries its addresses in turn, and has a connection at one of them at most.
+//
+// A metaserver that has standbys is asked who leads before its connection is used, and every second after that: the
+// answers bring the addresses of the others. When it falls silent all are asked, and the connection is given up as soon
+// as one serves in a higher term. None of a lower term is ever used again.
+//
+// Owner: a client's Session, a chunkserver's Control, a command. Lives on `loop`; every function is called there.
+class Metaservers {
+ public:
+  // At least one address. Requests from the other end go to `dispatcher` (may be null).
+  Metaservers(EventLoop& loop, RpcContext& context, const std::vector<Address>& addresses,
+              const Dispatcher* dispatcher = nullptr);
+  ~Metaservers();  // after Stop
+
+  // Called on each new connection before Get returns it; an error closes it.
+  void OnConnect(std::function<Task<Status>(std::shared_ptr<Connection>)> callback) {
+    on_connect_ = std::move(callback);
+  }
+  // The live connection, or one to the address whose turn it is; after an error it is the next one's turn. Errors are
+  // those of Channel::Get and OnConnect; kBadMessage: a chunkserver answers; kNotReady: a standby does.
+  Task<Result<std::shared_ptr<Connection>>> Get(Duration timeout);
+  // The live connection or null.
+  std::shared_ptr<Connection> current() const { return entries_[turn_].channel.current(); }
+  // The one that is connected is of no use: it is the next one's turn, if there is another.
+  void Next();
+
+  const Address& address() const { return entries_[turn_].channel.address(); }  // whose turn it is
+  std::vector<Address> addresses() const;                                       // with those that were learned
+  size_t size() const { return entries_.size(); }
+  bool has_standbys() const { return term_ != 0; }
+
+  // As those of Channel.
+  void Close();
+  Task<void> Stop();
+
+ private:
+  struct Entry {
+    Entry(EventLoop& loop, RpcContext& context, const Address& address, const Dispatcher* dispatcher)
+        : channel(loop, context, address, dispatcher), probe(loop, context, address) {}
+    Channel channel;
+    Channel probe;  // only to ask who leads
+    bool asking = false;
+    bool leads = false;  // it has answered as the one that serves, and nothing has failed since
+  };
+
+  size_t Add(const Address& address);
+  void Turn(size_t to, const Error& why);
+  Task<Status> Greet(size_t index, std::shared_ptr<Connection> connection);
+  Task<Result<bool>> AskWhoLeads(size_t index, std::shared_ptr<Connection> connection);
+  bool Hear(size_t index, const pb::WhoLeadsResponse& answer);
+  void Arm();
+  void Look();
+  Task<void> Confirm(size_t index, std::shared_ptr<Connection> connection);
+  Task<void> Probe(size_t index);
+
+  EventLoop& loop_;
+  RpcContext& context_;
+  const Dispatcher* dispatcher_;
+  std::function<Task<Status>(std::shared_ptr<Connection>)> on_connect_;
+  std::deque<Entry> entries_;
+  size_t turn_ = 0;
+  uint64_t term_ = 0;      // the highest in which one was seen to serve; 0: there are no standbys
+  uint64_t seen_txn_ = 0;  // of that one
+  SteadyTime confirmed_;   // when the one in use last said that it serves
+  size_t getting_ = 0;     // callers of Get
+  bool closed_ = false;
+  std::unique_ptr<EventLoop::Timer> timer_;
+  TaskGroup tasks_;
+};
+
+}  // namespace shoal
