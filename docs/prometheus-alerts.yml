@@ -11,11 +11,19 @@ groups:
           description: "Start it again. Meanwhile: shoal status; shoal why SERVER"
 
       - alert: ShoalReadOnly
-        expr: shoal_metaserver_writable == 0
+        expr: shoal_metaserver_writable == 0 unless shoal_metaserver_primary == 0
         labels: {severity: critical}
         annotations:
           summary: "The metaserver can't write its metadata"
           description: "Everything can be read, nothing written. Look at its disk, then start it again: shoal health READ_ONLY"
+
+      - alert: ShoalNoTakeOver
+        expr: shoal_metaserver_members_in_sync < shoal_metaserver_members or shoal_metaserver_etcd_answers == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A standby metaserver could not take over"
+          description: "shoal meta standby status says why"
 
       - alert: ShoalMetadataDamaged
         expr: shoal_metaserver_metadata_damaged_files > 0

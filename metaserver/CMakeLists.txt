@@ -1,7 +1,7 @@
 # The metaserver: everything but main().
 add_library(shoal_metaserver STATIC
-  acl.cc admission.cc attr.cc batch.cc chunk_service.cc client_keys.cc commit.cc core.cc database.cc dentry.cc disk_window.cc driver.cc file_flags.cc hand_in.cc ids.cc keys.cc leveldb_format.cc
-  log_check.cc log_reader.cc manifest.cc meta_env.cc mode.cc parents.cc path.cc permission.cc reader_pool.cc reaper.cc server.cc
+  acl.cc admission.cc attr.cc batch.cc chunk_service.cc client_keys.cc commit.cc core.cc database.cc db_writer.cc dentry.cc disk_window.cc driver.cc file_flags.cc front.cc hand_in.cc ids.cc keys.cc leveldb_format.cc
+  log_check.cc log_reader.cc manifest.cc meta_env.cc mode.cc parents.cc path.cc permission.cc reader_pool.cc reaper.cc roles.cc server.cc
   sessions.cc store.cc table_reader.cc turns.cc unlinked.cc view.cc
   ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc ops/readdir.cc ops/remove_tree.cc
   ops/register.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc ops/unlink.cc ops/xattr.cc
@@ -12,7 +12,7 @@ add_library(shoal_metaserver STATIC
   check/by_server.cc check/check.cc check/chunks.cc check/copies.cc check/directories.cc check/extents.cc check/inodes.cc check/links.cc
   check/orders.cc check/records.cc check/run.cc check/sessions.cc check/totals.cc check/unlinked.cc check/xattrs.cc)
 # Not leveldb::leveldb: that target asks for the development files of snappy, too.
-target_link_libraries(shoal_metaserver PUBLIC shoal_common PRIVATE shoal_daemon leveldb)
+target_link_libraries(shoal_metaserver PUBLIC shoal_common PRIVATE shoal_daemon shoal_report leveldb)
 shoal_precompile(shoal_metaserver <metaserver/driver.h> <common/log.h> <map> <set>)
 # LevelDB is built without RTTI: a class derived from one of its own must be, too.
 set_source_files_properties(meta_env.cc PROPERTIES COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)

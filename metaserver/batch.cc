@@ -7,6 +7,7 @@
 #include "metaserver/commit.h"
 #include "metaserver/context.h"
 #include "metaserver/hand_in.h"
+#include "metaserver/primacy.h"
 #include "metaserver/slice.h"
 
 namespace shoal::meta {
@@ -25,7 +26,11 @@ TxnId SubmitBatch(MetaContext& context, leveldb::WriteBatch* batch, bool patient
   const Commit& commit = *context.commit;
   // What is durable from before the start is so by the last number of before.
   const bool nothing_synced = commit.durable() < commit.first();
-  record.set_durable(nothing_synced ? commit.recovered().value : commit.durable().value);
+  if (context.primacy) {  // what is durable is so in the members' own logs, not in LevelDB's
+    record.set_term(context.primacy->term());
+  } else {
+    record.set_durable(nothing_synced ? commit.recovered().value : commit.durable().value);
+  }
   if (txn == commit.first()) record.set_previous(commit.recovered().value);
   if (context.hand_in && context.hand_in->holding()) record.set_hand_in_above(context.hand_in->above().value);
   record.set_inodes(context.totals.inodes);

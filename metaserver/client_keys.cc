@@ -10,12 +10,14 @@
 #include "common/host_name.h"
 #include "common/log.h"
 #include "common/printable.h"
+#include "common/proto/standby.pb.h"
 #include "common/rpc/auth.h"
 #include "common/rpc/client_key.h"
 #include "common/rpc/pass.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/keys.h"
 #include "metaserver/parents.h"
+#include "metaserver/primacy.h"
 #include "metaserver/sessions.h"
 #include "metaserver/store.h"
 
@@ -289,6 +291,14 @@ Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::L
   };
   context_.rpc.RefreshKey(true);
   add("the metaserver", HostName(), KeyIds(*context_.rpc.current_key()));
+  pb::StandbyStatusResponse standbys;
+  if (context_.primacy) context_.primacy->Fill(&standbys);
+  for (const pb::MemberStatus& one : standbys.members()) {
+    const Result<Address> address = Address::Parse(one.member().address(), kMetaPort);
+    if (!address || one.state() == pb::MemberStatus::PRIMARY || one.state() == pb::MemberStatus::AWAY) continue;
+    add("standby " + one.member().name(), IsLoopback(address->host) ? HostName() : address->host,
+        {one.condition().keys().begin(), one.condition().keys().end()});
+  }
   std::erase_if(servers_, [](const auto& entry) { return Now() - entry.second.heard > kForgetServer; });
   for (const auto& [id, server] : servers_) add("chunkserver " + server.name, server.host, server.keys);
   for (const auto& [id, session] : context_.sessions->all()) {

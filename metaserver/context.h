@@ -22,6 +22,7 @@ class Leases;
 class Journal;
 class MetadataScrubber;
 class Mode;
+class Primacy;
 class Reaper;
 class Sessions;
 class Store;
@@ -35,6 +36,7 @@ struct MetaContext {
   Metrics& metrics;
   RpcContext& rpc;             // cluster uuid, incarnation
   Dispatcher& dispatcher;      // methods that do not go through the driver (raw requests)
+  Primacy* primacy = nullptr;  // null: there are no standbys
   Journal* journal = nullptr;  // events and decisions: note what an operator may ask about
   Top* top = nullptr;          // who does what at this moment
   Commit* commit = nullptr;

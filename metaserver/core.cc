@@ -14,12 +14,17 @@
 #include "metaserver/hand_in.h"
 #include "metaserver/mode.h"
 #include "metaserver/ops/ops.h"
+#include "metaserver/primacy.h"
+#include "metaserver/standby/epoch.h"
+#include "metaserver/standby/member_file.h"
 
 namespace shoal::meta {
 namespace {
 
 // Left out of the transaction numbers at each start; more than a power cut can take.
 constexpr uint64_t kTransactionStep = 1 << 24;
+// At the start of an epoch: more than others may have given of whom a member that was forced to go on has not heard.
+constexpr uint64_t kEpochStep = 1ull << 34;
 
 }  // namespace
 
@@ -30,16 +35,51 @@ Core::Core(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics, 
 
 Core::~Core() { Stop(); }
 
-Status Core::Start(MakeChunks make_chunks) {
+Status Core::OpenDatabase() {
   const MetaServerOptions& options = context_.options;
-  context_.started = std::chrono::steady_clock::now();
+  if (context_.primacy) {
+    database_ = &context_.primacy->database();
+    return database_->ReadHead();
+  }
   Result<std::unique_ptr<Database>> opened = Database::Open(options);
   if (!opened) {
     Files& files = *options.files.files;
     return Fail(opened.error().code, NameBackup(opened.error().message, files, options.backup_dir));
   }
-  database_ = std::move(*opened);
-  context_.rpc.cluster_uuid = database_->cluster().uuid();
+  own_database_ = std::move(*opened);
+  database_ = own_database_.get();
+  if (database_->cluster().format() == kFormatWithStandbys) {
+    return Fail(ErrorCode::kNotPermitted,
+                fmt::format("{} has the metadata of one of several metaservers, which may have gone on, but {} is "
+                            "missing: {}",
+                            options.data_dir, standby::MemberDirectory(options.data_dir),
+                            standby::HowToJoinAgain(options.data_dir)));
+  }
+  if (context_.rpc.cluster_uuid.empty()) context_.rpc.cluster_uuid = database_->cluster().uuid();
+  writer_ = std::make_unique<DbWriter>(context_.loop, database_->db(), database_->log(), options.sync_interval);
+  return {};
+}
+
+// On the loop, where its sink may be at work already.
+void Core::MakeCommit() {
+  const pb::CommitRecord& last = database_->last();
+  Primacy* primacy = context_.primacy;
+  const bool new_epoch =
+      primacy && last.term() != 0 && standby::EpochOf(primacy->term()) != standby::EpochOf(last.term());
+  CommitSink& sink = primacy ? *primacy : static_cast<CommitSink&>(*writer_);
+  commit_ = std::make_unique<Commit>(context_.loop, sink, TxnId(last.txn()), new_epoch ? kEpochStep : kTransactionStep);
+  commit_->OnFailed([this](const Error& why) { journal_->Note({.kind = EventKind::kReadOnly, .text = why.message}); });
+  commit_->OnLogged([this](TxnId txn) {
+    context_.rpc.txn = txn.value;
+    store_->Logged(txn);
+  });
+}
+
+Status Core::Start(MakeChunks make_chunks, Primacy* primacy) {
+  const MetaServerOptions& options = context_.options;
+  context_.started = std::chrono::steady_clock::now();
+  context_.primacy = primacy;
+  TRY(OpenDatabase());
   context_.rpc.incarnation = database_->life().incarnation();
   context_.rpc.txn = database_->last().txn();
   const pb::LifeRecord& life = database_->life();
@@ -60,13 +100,7 @@ Status Core::Start(MakeChunks make_chunks) {
 
   Store::Options store{.cache_bytes = options.cache_bytes, .reader_threads = options.reader_threads};
   store_ = std::make_unique<Store>(context_.loop, database_->db(), store, context_.metrics);
-  commit_ = std::make_unique<Commit>(context_.loop, database_->db(), database_->log(), TxnId(last.txn()),
-                                     options.sync_interval, kTransactionStep);
-  commit_->OnFailed([this](const Error& why) { journal_->Note({.kind = EventKind::kReadOnly, .text = why.message}); });
-  commit_->OnLogged([this](TxnId txn) {
-    context_.rpc.txn = txn.value;
-    store_->Logged(txn);
-  });
+  context_.loop.Sync([this] { MakeCommit(); });
   context_.store = store_.get();
   context_.commit = commit_.get();
   busy_ = std::make_unique<BusyTable>(context_.loop);
@@ -130,15 +164,20 @@ Task<Status> Core::StartParts() {
   top_->Start();
   CO_TRY(co_await chunks_->Start());
   Status started = co_await sessions_->Start();
-  if (started) hand_in_->Start();
+  // A metaserver that has just got its first standby goes on as after a restart.
+  if (started) hand_in_->Start(context_.primacy && database_->last().term() != 0);
   if (started) NoteStart();
   co_return started;
 }
 
 void Core::NoteStart() {
-  journal_->Note({.kind = EventKind::kStarted,
-                  .text = fmt::format("the metaserver has started: {} inodes, {} chunks", context_.totals.inodes,
-                                      context_.totals.chunks)});
+  const Primacy* primacy = context_.primacy;
+  const std::string what =
+      primacy ? fmt::format("{} has taken over, in term {}", primacy->name(), standby::ShortTerm(primacy->term()))
+              : "the metaserver has started";
+  journal_->Note(
+      {.kind = primacy ? EventKind::kTookOver : EventKind::kStarted,
+       .text = fmt::format("{}: {} inodes, {} chunks", what, context_.totals.inodes, context_.totals.chunks)});
   if (context_.life.reconciled) return;
   journal_->Note(
       {.kind = EventKind::kRestored,
@@ -166,7 +205,11 @@ void Core::Stop() {
   if (!commit_) return;
   if (backups_) backups_->Stop();
   if (scrubber_) scrubber_->Stop();
-  context_.loop.Sync([this] { journal_->Note({.kind = EventKind::kStopped, .text = "the metaserver is stopping"}); });
+  context_.loop.Sync([this] {
+    journal_->Note({.kind = EventKind::kStopped,
+                    .text = context_.primacy ? context_.primacy->name() + " is no longer the primary"
+                                             : "the metaserver is stopping"});
+  });
   RunOn(context_.loop, StopParts());
   context_.loop.Sync([this] { commit_->Stop(); });
   store_->Stop();
@@ -192,9 +235,10 @@ void Core::Stop() {
     ids_.reset();
     busy_.reset();
     commit_.reset();
+    writer_.reset();
     store_.reset();
   });
-  database_.reset();
+  own_database_.reset();
 }
 
 }  // namespace shoal::meta

@@ -8,6 +8,7 @@
 #include "metaserver/commit.h"
 #include "metaserver/context.h"
 #include "metaserver/database.h"
+#include "metaserver/db_writer.h"
 #include "metaserver/driver.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/events/top.h"
@@ -40,20 +41,24 @@ class Core {
   Core(const Core&) = delete;
   Core& operator=(const Core&) = delete;
 
-  // See Database::Open for its errors.
-  Status Start(MakeChunks make_chunks);
+  // See Database::Open for its errors. With a primacy it works on the database of that, and for its term.
+  Status Start(MakeChunks make_chunks, Primacy* primacy = nullptr);
   // Ends all work, writes and syncs everything.
   void Stop();
 
   MetaContext& context() { return context_; }
 
  private:
+  Status OpenDatabase();
+  void MakeCommit();
   Task<Status> StartParts();
   Task<void> StopParts();
   void NoteStart();
 
   MetaContext context_;
-  std::unique_ptr<Database> database_;
+  std::unique_ptr<Database> own_database_;  // these two: without standbys
+  std::unique_ptr<DbWriter> writer_;
+  Database* database_ = nullptr;
   std::unique_ptr<Journal> journal_;
   std::unique_ptr<Top> top_;
   std::unique_ptr<EventsOps> events_;

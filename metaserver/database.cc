@@ -157,6 +157,14 @@ Status Database::ReadHead() {
   return {};
 }
 
+Status Database::SetFormat(uint32_t format) {
+  if (cluster_.format() == format) return {};
+  cluster_.set_format(format);
+  leveldb::WriteOptions write;
+  write.sync = true;
+  return Translate(db_->Put(write, SliceOf(ClusterKeyOf()), cluster_.SerializeAsString()), dir_);
+}
+
 Result<bool> Database::Empty() {
   std::unique_ptr<leveldb::Iterator> it(db_->NewIterator(Verified()));
   it->SeekToFirst();
@@ -168,7 +176,7 @@ Status Database::CreateFileSystem(const MetaServerOptions& options) {
   int64_t now = WallClock();
   uint64_t seed;
   CHECK(::getrandom(&seed, sizeof seed, 0) == sizeof seed);
-  cluster_.set_format(kFormat);
+  cluster_.set_format(kFormatAlone);
   cluster_.set_uuid(options.cluster_uuid.empty() ? RandomUuid() : options.cluster_uuid);
   cluster_.set_hash_seed(seed);
   cluster_.set_created_ns(now);

@@ -18,16 +18,23 @@ class FilterPolicy;
 
 namespace shoal::meta {
 
-inline constexpr uint32_t kFormat = 1;
+// Of the metadata (ClusterRecord). The second differs in nothing but that it keeps a program from serving it alone.
+inline constexpr uint32_t kFormatAlone = 1, kFormatWithStandbys = 2;
+inline constexpr uint32_t kFormat = kFormatWithStandbys;  // the newest that this version knows
 
-// The open database, and the records that are read at the start. Owner: Core; opened and closed on a plain thread,
-// when nothing else uses it. While it is open no other process can open it.
+// The open database, and the records that are read at the start. Owner: Core, or a member's disk; opened and closed on
+// a plain thread, when nothing else uses it. While it is open no other process can open it.
 class Database {
  public:
   // Errors name the directory and the next step: in use by another process, of another program, a newer format,
   // damaged, with files missing. A new file system is made only where there was none.
   static Result<std::unique_ptr<Database>> Open(const MetaServerOptions& options);
   ~Database();
+
+  // Reads those records again, while nothing is written.
+  Status ReadHead();
+  // Durable when it returns.
+  Status SetFormat(uint32_t format);
 
   leveldb::DB* db() { return db_.get(); }
   LogTracker* log() { return &log_; }
@@ -39,7 +46,6 @@ class Database {
  private:
   explicit Database(const MetaServerOptions& options);
   Status OpenLevelDb(size_t write_buffer_bytes, bool create);
-  Status ReadHead();
   Status CreateFileSystem(const MetaServerOptions& options);
   Result<bool> Empty();
 

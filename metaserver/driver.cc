@@ -513,6 +513,14 @@ Task<Result<TxnId>> Driver::Again(SessionId session, const pb::HandedIn* done, S
   co_return x.txn;
 }
 
+static Task<void> Deliver(Task<Result<TxnId>> task, OneShot<Result<TxnId>>* outcome) { outcome->Set(co_await task); }
+
+Task<Result<TxnId>> Driver::RunCounted(pb::Method method, std::string request, std::string* response) {
+  OneShot<Result<TxnId>> outcome(context_.loop);
+  group_.Spawn(Deliver(Run(method, std::move(request), response), &outcome));
+  co_return co_await outcome;
+}
+
 Task<Result<TxnId>> Driver::Run(pb::Method method, std::string request, std::string* response) {
   if (context_.hand_in->Holds(method)) co_await context_.hand_in->WaitUntilOver();
   auto steps = steps_.find(method);

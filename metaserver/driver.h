@@ -95,6 +95,9 @@ class Driver {
   // `response` gets the serialized answer. Uses the slot when caller.sequence() is not 0.
   Task<Result<TxnId>> Run(pb::Method method, std::string request, std::string* response);
 
+  // The same for a caller that is not one of the Core's own tasks: Stop waits for it.
+  Task<Result<TxnId>> RunCounted(pb::Method method, std::string request, std::string* response);
+
   // What a session's request did, once more after a power cut (hand_in.h): with the same ids and time. Nothing is done
   // when the state has it. Returns its transaction (0: there was nothing to do). Errors: it can't be done, or ended
   // differently (kStale): what could be done was. `done` lives until the end.

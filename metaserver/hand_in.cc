@@ -7,10 +7,12 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/methods.h"
+#include "common/proto/standby.pb.h"
 #include "metaserver/batch.h"
 #include "metaserver/commit.h"
 #include "metaserver/driver.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/primacy.h"
 #include "metaserver/sessions.h"
 
 namespace shoal::meta {
@@ -35,7 +37,8 @@ HandIn::~HandIn() = default;
 
 void HandIn::Register() { context_.driver->OnTask(pb::HAND_IN, this, &HandIn::Take); }
 
-void HandIn::Start() {
+void HandIn::Start(bool took_over) {
+  took_over_ = took_over;
   started_ = Now();
   for (const auto& [id, session] : context_.sessions->all()) waiting_.insert(id);
   Check();
@@ -135,14 +138,34 @@ Task<Result<TxnId>> HandIn::TakeLate(const pb::HandInRequest* request) {
   co_return std::max(last, context_.commit->submitted());
 }
 
+// For how much longer the client of a session that is not back may use what it has cached.
+Duration HandIn::TrustLeft(SessionId id) const {
+  const Session* session = took_over_ ? context_.sessions->Find(id) : nullptr;
+  if (!session || session->resumed) return {};
+  const Duration longer =
+      session->brief_trust ? Duration{0} : UsualTrust(context_.options.session_timeout) - kBriefTrust;
+  return context_.primacy->brief_caches_end() + longer - BootNow();
+}
+
+void HandIn::Fill(pb::StandbyStatusResponse* status) const {
+  for (const SessionId id : waiting_) {
+    const Duration left = phase_ == Phase::kWaiting ? TrustLeft(id) : Duration{0};
+    if (left <= Duration{0}) continue;
+    status->add_awaited(context_.sessions->Find(id)->name);
+    status->set_held_ms(std::max(status->held_ms(), static_cast<uint64_t>(left / 1ms)));
+  }
+}
+
 // ---- executing ----
 
 void HandIn::Check() {
   if (phase_ != Phase::kWaiting || started_ == SteadyTime{}) return;
   const MetaServerOptions& options = context_.options;
-  SteadyTime until = started_ + (missing_ ? options.hand_in_wait_missing : options.hand_in_wait);
-  if (!waiting_.empty() && Now() < until) {
-    timer_ = context_.loop.RunAfter(until - Now(), [this] { Check(); });
+  const SteadyTime until = started_ + (missing_ ? options.hand_in_wait_missing : options.hand_in_wait);
+  Duration left = until - Now();
+  for (const SessionId id : waiting_) left = std::max(left, TrustLeft(id));
+  if (!waiting_.empty() && left > Duration{0}) {
+    timer_ = context_.loop.RunAfter(left, [this] { Check(); });
     return;
   }
   timer_.reset();

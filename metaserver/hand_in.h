@@ -12,6 +12,10 @@
 #include "metaserver/call_info.h"
 #include "metaserver/context.h"
 
+namespace shoal::pb {
+class StandbyStatusResponse;
+}
+
 namespace shoal::meta {
 
 struct Session;
@@ -25,6 +29,8 @@ struct Session;
 // Whoever has heard of one (a session or a chunkserver that comes back) proves that something is missing. Until all
 // sessions of before are back, or options.hand_in_wait has passed (hand_in_wait_missing once something is known to be
 // missing), requests are held. What a session hands in later is executed then, as well as it goes.
+// After a take-over a session that is not back is waited for until its client trusts its caches no more: that one may
+// not even know of the take-over.
 //
 // The slots say what the state has already, so nothing is done twice, however often it is handed in. Until the hand-in
 // has ended every batch records where the state ended (CommitRecord.hand_in_above): should the metaserver be killed
@@ -36,8 +42,8 @@ class HandIn {
   ~HandIn();
   // Registers HAND_IN.
   void Register();
-  // The sessions of before are known.
-  void Start();
+  // The sessions of before are known. `took_over`: another metaserver has served until a moment ago.
+  void Start(bool took_over);
   // What is held is dropped; nothing is executed any more.
   void Stop();
 
@@ -47,6 +53,9 @@ class HandIn {
   // `go` is called when it is over.
   void Hold(std::move_only_function<void()> go) { held_.push_back(std::move(go)); }
   Task<void> WaitUntilOver();
+
+  // Who is waited for after a take-over, and for how much longer.
+  void Fill(pb::StandbyStatusResponse* status) const;
 
   TxnId above() const { return above_; }
   // What may be called durable: nothing of this run before what was handed in is.
@@ -72,6 +81,7 @@ class HandIn {
   Task<Result<TxnId>> TakeLate(const pb::HandInRequest* request);
   // Goes on when nobody has to be waited for any more.
   void Check();
+  Duration TrustLeft(SessionId id) const;
   Task<void> ExecuteAll();
   Task<TxnId> ExecuteOne(SessionId session, const pb::HandedIn* done, SteadyTime until);
   void Over();
@@ -80,7 +90,7 @@ class HandIn {
   const TxnId above_;
   Phase phase_ = Phase::kWaiting;
   SteadyTime started_{};
-  bool missing_ = false;
+  bool missing_ = false, took_over_ = false;
   std::unordered_set<SessionId> waiting_;  // sessions that are not back, or have more to hand in
   std::vector<Entry> entries_;
   std::vector<std::move_only_function<void()>> held_;

@@ -1,9 +1,11 @@
 // shoal-metaserver: options -> MetaServer.
 #include <fmt/format.h>
 
+#include "common/contact.h"
 #include "common/daemon/server_main.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/server.h"
+#include "metaserver/standby/etcd_directory.h"
 #include "metaserver/web/pages.h"
 
 namespace shoal {
@@ -13,6 +15,8 @@ namespace {
 struct Settings : ServerSettings {
   MetaServerOptions server;
   std::string sync = "periodic";
+  std::vector<std::string> join;
+  std::string advertise;
 };
 
 void Declare(Options& options, Settings& settings) {
@@ -20,7 +24,8 @@ void Declare(Options& options, Settings& settings) {
   options.Text("data", &settings.server.data_dir,
                "Directory of the metadata. In an empty directory, a new file system is created", "DIR");
   settings.Declare(options);
-  options.Text("name", &settings.server.name, "Name of this server in logs and status pages");
+  options.Text("name", &settings.server.name,
+               "Name of this server in logs and status pages (default: metaserver; among several, the machine's name)");
   options.Number("replicas", &settings.server.replicas, "Number of copies of each chunk, for a new file system", 1, 16);
   options.Number(
       "min-copies", &settings.server.min_copies,
@@ -49,10 +54,38 @@ void Declare(Options& options, Settings& settings) {
   options.Size(
       "reserved", &settings.server.reserved_bytes,
       "The file system becomes read-only when the disk of --data has less free space than this (at most an eighth of the disk)");
+  options.List("join", &settings.join,
+               "With an empty --data: become a standby of the metaservers at these addresses. Ignored once it is one",
+               "HOST[:PORT]");
+  options.Text(
+      "advertise", &settings.advertise,
+      "Address at which everybody finds this metaserver, when it becomes one of several (default: found out then)",
+      "HOST[:PORT]");
+  options.Text("etcd-data", &settings.server.etcd_dir, "With standbys: the directory that shoal-etcd has as --data",
+               "DIR");
+  options.Size(
+      "standby-log", &settings.server.standby_log_bytes,
+      "With standbys: changes kept, in memory and on the disk, for one that was away. Beyond them it copies all metadata");
   options.Text("cluster", &settings.server.cluster_uuid, "UUID of a new cluster (default: random)", "UUID");
 }
 
-Status Check(Settings& settings) {
+Status CheckStandby(Settings& settings, const Options& options) {
+  MetaServerOptions& server = settings.server;
+  server.etcd_dir = AbsolutePath(server.etcd_dir);
+  if (options.Given("name")) server.member_name = server.name;
+  if (server.standby_log_bytes < (64 << 10))
+    return Fail(ErrorCode::kInvalidArgument, "--standby-log must be at least 64KiB");
+  for (const std::string& text : settings.join) {
+    TRY_ASSIGN(server.join.emplace_back(), ParseAddressOption("--join", text, kMetaPort));
+  }
+  if (settings.advertise.empty()) return {};
+  TRY_ASSIGN(server.advertise, ParseAddressOption("--advertise", settings.advertise, 0));
+  if (!IsEveryAddress(server.advertise->host)) return {};
+  return Fail(ErrorCode::kInvalidArgument,
+              "--advertise " + settings.advertise + " names no machine: give an address of this one");
+}
+
+Status Check(Settings& settings, const Options& options) {
   if (settings.server.data_dir.empty()) {
     return Fail(ErrorCode::kInvalidArgument,
                 "--data DIR is missing: name the directory for the metadata, such as /var/lib/shoal/metaserver");
@@ -69,7 +102,7 @@ Status Check(Settings& settings) {
   if (settings.server.backup_every < 1s) return Fail(ErrorCode::kInvalidArgument, "--backup-every must be at least 1s");
   settings.server.sync_always = settings.sync == "always";
   TRY_ASSIGN(settings.server.listen, ParseAddressOption("--listen", settings.listen, kMetaPort));
-  return {};
+  return CheckStandby(settings, options);
 }
 
 // The metaserver as RunServer sees it.
@@ -78,6 +111,7 @@ class Running : public RunningServer {
   explicit Running(MetaServerOptions options) : server_(std::move(options)) {}
   Status Start() override { return server_.Start(); }
   void Stop() override { server_.Stop(); }
+  void OnFatal(std::function<void(const Error&)> callback) override { server_.OnFatal(std::move(callback)); }
   uint16_t port() const override { return server_.port(); }
   void AddPages(HttpServer& http) override {
     shoal::AddPages(
@@ -100,12 +134,13 @@ int Main(int argc, char** argv) {
   Settings settings;
   settings.program = "shoal-metaserver";
   settings.server.scrub_rate = 4ull << 20;
+  settings.server.etcd_dir = meta::standby::kEtcdDirectory;
   settings.listen = fmt::format("127.0.0.1:{}", kMetaPort);
   Options options(settings.program, "Serves the metadata of a Shoal cluster and manages its chunks.",
                   "SHOAL_METASERVER_");
   Declare(options, settings);
   auto start = PrepareServer(
-      settings, options, argc, argv, [&] { return Check(settings); },
+      settings, options, argc, argv, [&] { return Check(settings, options); },
       [](const ClusterKey& key) { return key.meta.empty() ? kMetaPort : key.meta.front().port; });
   if (!start) return start.error();
   settings.server.listen = start->listen;

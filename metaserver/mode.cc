@@ -8,6 +8,7 @@
 #include "common/methods.h"
 #include "metaserver/chunk_hooks.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/primacy.h"
 #include "metaserver/reader_pool.h"
 #include "metaserver/sessions.h"
 
@@ -19,6 +20,10 @@ constexpr Duration kWriteOutTime = 600s;  // a client gives up what it can't wri
 constexpr uint64_t kLargestPart = 8;      // of a small disk no more than an eighth is kept in reserve
 
 }  // namespace
+
+uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& space) {
+  return std::min(options.reserved_bytes, space.capacity_bytes / kLargestPart);
+}
 
 Mode::Mode(MetaContext& context, ReaderPool& pool)
     : context_(context),
@@ -92,9 +97,11 @@ void Mode::Look() {
 
 void Mode::SpaceIs(const FileSystemSpace& space) {
   free_bytes_ = space.free_bytes;
-  reserved_bytes_ = std::min(context_.options.reserved_bytes, space.capacity_bytes / kLargestPart);
+  reserved_bytes_ = ReservedBytes(context_.options, space);
   free_gauge_.Set(static_cast<int64_t>(free_bytes_));
   const bool full = free_bytes_ < (disk_full_ ? reserved_bytes_ + reserved_bytes_ / 4 : reserved_bytes_);
+  if (full && !stopping_ && context_.primacy && context_.primacy->GiveWay("the disk of the metadata is nearly full"))
+    return;
   if (full == disk_full_) return;
   disk_full_ = full;
   if (full) {

@@ -15,8 +15,11 @@ namespace shoal::meta {
 class ReaderPool;
 struct Session;
 
+// With less free space than this the metadata's disk is nearly full.
+uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& space);
+
 // The file system is read-only because the operator says so (SET_MODE; kept), or because the metadata's disk is nearly
-// full: that is looked at every second, and ends when there is space again.
+// full: that is looked at every second, and ends when there is space again. A primary hands over instead, if it can.
 //
 // What was acknowledged is never lost by it. Whatever begins a change is refused at once: names, attributes,
 // truncation, an open for writing. All clients are told; from then on they refuse to write, also to files that they

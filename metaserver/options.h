@@ -3,6 +3,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/event_loop.h"
 #include "common/limits.h"
@@ -45,6 +46,12 @@ struct MetaServerOptions {
   Duration scrub_every = std::chrono::hours(6);
   int reader_threads = 2;
   uint32_t slots = 256;  // per session: with 50 ms to the client, 64 would do 1,280 changes a second
+  // As one of several metaservers (standby/node.h).
+  std::vector<Address> join;         // with an empty data_dir: become a standby of the metaservers there
+  std::string member_name;           // empty: the machine's
+  std::optional<Address> advertise;  // where the others find it; port 0: the one that it listens on
+  std::string etcd_dir;              // empty: it can't be one
+  uint64_t standby_log_bytes = 128 << 20;
   // For tests.
   bool balance = true;  // false: nothing is moved
   meta::StateFiles files;

@@ -3,6 +3,7 @@
 
 #include <google/protobuf/message_lite.h>
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -12,8 +13,9 @@
 
 namespace shoal {
 
-// Opens the metadata in `data_dir` (creating a new file system when there is none), serves it on `listen`. Start and
-// Stop are called once each, from a plain thread; Stop (or the destructor) leaves everything on the disk, synced.
+// Opens the metadata in `data_dir` (creating a new file system when there is none), serves it on `listen`; or, as one
+// of several, keeps it ready to do so. Start and Stop are called once each, from a plain thread; Stop (or the
+// destructor) leaves everything on the disk, synced.
 class MetaServer {
  public:
   explicit MetaServer(MetaServerOptions options);
@@ -21,6 +23,8 @@ class MetaServer {
   MetaServer(const MetaServer&) = delete;
   MetaServer& operator=(const MetaServer&) = delete;
 
+  // Before Start. `callback` is called on any thread when one of several can't go on: the process is to end.
+  void OnFatal(std::function<void(const Error&)> callback);
   // Errors name the thing and the next step: a directory in use, a newer format, a port in use, damaged metadata.
   Status Start();
   void Stop();
@@ -36,7 +40,8 @@ class MetaServer {
     if (!response.ParseFromString(bytes)) return Fail(ErrorCode::kBadMessage);
     return response;
   }
-  // Any thread, after Start: an error says why the server is read-only, or which files are lost.
+  // Any thread, after Start: an error says why the server is read-only, or which files are lost; of a standby, that
+  // it has no primary.
   Status Health() const;
 
  private:

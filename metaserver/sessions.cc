@@ -134,6 +134,7 @@ Session* Sessions::Add(SessionId id, const pb::SessionRecord& record) {
   session->host = record.host();
   session->last_seen = Now();
   session->client_key = record.client_key();
+  session->brief_trust = record.brief_trust();
   Session* raw = session.get();
   sessions_[id] = std::move(session);
   return raw;
@@ -302,6 +303,7 @@ Task<Result<TxnId>> Sessions::OpenSession(CallInfo info, const pb::OpenSessionRe
   response.set_incarnation(context_.rpc.incarnation.load());
   response.set_early(true);
   response.set_early_links(true);
+  response.set_standbys(context_.primacy != nullptr);
   response.set_now_ns(context_.now_ns());
   response.set_machine(MachineId());
   context_.chunks->SessionOpened(session->id, request, resumed);
@@ -319,6 +321,7 @@ Task<Result<TxnId>> Sessions::Create(const pb::OpenSessionRequest& request, uint
     record->set_host(request.host());
     record->set_opened_ns(view.now_ns());
     record->set_client_key(client_key);
+    record->set_brief_trust(context_.primacy && request.knows_standbys());
     view.OnApplied([this, id = *id, copy = *record](TxnId) { Add(id, copy); });
     return {};
   };
@@ -362,17 +365,20 @@ Task<void> Sessions::VoidLeases() {
     if (!session->resumed && !std::exchange(session->leases_void, true)) ids.push_back(id);
   }
   if (ids.empty()) co_return;
-  co_await KeepLeasesVoid(std::move(ids));
+  co_await KeepFlags(std::move(ids));
 }
 
 // Their records say what is known here.
-Task<void> Sessions::KeepLeasesVoid(std::vector<SessionId> ids) {
+Task<void> Sessions::KeepFlags(std::vector<SessionId> ids) {
   auto run = [this, ids](View& view) -> Status {
     for (SessionId id : ids) view.Want<pb::SessionRecord>(SessionKey(id));
     for (SessionId id : ids) {
       TRY_ASSIGN(const pb::SessionRecord* record, view.Get<pb::SessionRecord>(SessionKey(id)));
       const Session* session = Find(id);
-      if (record && session) view.Mutable<pb::SessionRecord>(SessionKey(id))->set_leases_void(session->leases_void);
+      if (!record || !session) continue;
+      auto* changed = view.Mutable<pb::SessionRecord>(SessionKey(id));
+      changed->set_leases_void(session->leases_void);
+      changed->set_brief_trust(session->brief_trust);
     }
     return {};
   };
@@ -389,10 +395,12 @@ Task<Result<TxnId>> Sessions::KeepAlive(CallInfo info, const pb::KeepAliveReques
   SetName(*session, request.name());
   session->keys.assign(request.keys().begin(), request.keys().end());
   // On this connection it comes after the answer to OPEN_SESSION: the client knows that its leases were lost.
-  if (session->leases_void && info.connection == session->connection.lock()) {
-    session->leases_void = false;
+  const bool knows_loss = session->leases_void && info.connection == session->connection.lock();
+  if (knows_loss || (request.brief_trust() && !session->brief_trust)) {
+    session->leases_void &= !knows_loss;
+    session->brief_trust |= request.brief_trust();
     std::vector<SessionId> ids{session->id};
-    context_.driver->Spawn(KeepLeasesVoid(std::move(ids)));
+    context_.driver->Spawn(KeepFlags(std::move(ids)));
   }
   for (uint64_t inode : request.released()) Release(*session, InodeId(inode), UINT32_MAX);
   if (request.sync() && !context_.hand_in->holding()) {

@@ -72,6 +72,7 @@ struct Session {
   bool was_late = false;  // it resumed when others might have its leases: what it sent before may still arrive
   bool takes_leases = false;
   bool leases_void = false;  // as its SessionRecord says
+  bool brief_trust = false;  // the same
   std::unordered_map<InodeId, uint32_t> opens;
   std::vector<SlotState> slots;
   uint64_t early_done = 0;  // the last early request that was executed since the start (Turns)
@@ -155,7 +156,7 @@ class Sessions {
   void Note(EventKind kind, SessionId id, const std::string& client, const std::string& what);
   void Resume(Session& session);
   void CountTold(Session& session, const pb::OpenSessionRequest& request);
-  Task<void> KeepLeasesVoid(std::vector<SessionId> ids);
+  Task<void> KeepFlags(std::vector<SessionId> ids);
   Task<Result<TxnId>> End(SessionId id, bool lapsed, std::string why);
   void Remove(SessionId id);
   Task<void> ReapOrphans(std::vector<InodeId> orphans);

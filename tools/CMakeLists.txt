@@ -7,6 +7,7 @@ add_executable(shoal
   cli/key/change.cc cli/key/client.cc cli/key/create.cc cli/key/file.cc cli/key/install.cc cli/key/list.cc cli/key/rights.cc cli/key/until.cc
   cli/balance/drain.cc cli/balance/rebalance.cc cli/balance/watch.cc
   cli/meta/backup.cc cli/meta/check.cc cli/meta/connection.cc cli/meta/owner.cc cli/meta/repair.cc cli/meta/restore.cc cli/meta/unknown.cc
+  cli/meta/members.cc cli/meta/standby.cc cli/meta/standby_force.cc
   cli/replicas/run.cc cli/replicas/set.cc cli/replicas/show.cc cli/placement/check.cc
   cli/server/change.cc cli/server/maintenance.cc cli/server/rack.cc cli/server/remove.cc cli/server/safe_to_stop.cc)
 add_subdirectory(cli/files)
@@ -17,11 +18,15 @@ shoal_precompile(shoal <tools/cli/cluster.h> <common/report/values.h> <fmt/forma
 add_executable(shoal-metaserver ${CMAKE_SOURCE_DIR}/metaserver/main.cc)
 target_link_libraries(shoal-metaserver PRIVATE shoal_web shoal_metaserver shoal_daemon shoal_common)
 
+add_executable(shoal-etcd ${CMAKE_SOURCE_DIR}/metaserver/standby/etcd_main.cc)
+target_link_libraries(shoal-etcd PRIVATE shoal_standby_etcd shoal_daemon shoal_common)
+add_dependencies(shoal-metaserver shoal-etcd)
+
 add_executable(shoal-chunkserver ${CMAKE_SOURCE_DIR}/chunkserver/main.cc)
 target_link_libraries(shoal-chunkserver PRIVATE shoal_chunkserver shoal_daemon shoal_common)
 
 include(GNUInstallDirs)
 install(TARGETS shoal RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT client)
-install(TARGETS shoal-metaserver RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT metaserver)
+install(TARGETS shoal-metaserver shoal-etcd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT metaserver)
 install(TARGETS shoal-chunkserver RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT chunkserver)
 add_subdirectory(packaging)

@@ -14,6 +14,7 @@
 #include "metaserver/backup/state_db.h"
 #include "metaserver/manifest.h"
 #include "metaserver/slice.h"
+#include "metaserver/standby/member_file.h"
 #include "metaserver/table_reader.h"
 #include "metaserver/verified.h"
 
@@ -180,6 +181,7 @@ Result<RepairResult> Repair(const RepairOptions& options) {
   TRY_ASSIGN(auto backup, BackupReader::Open(files, options.backup));
   result.header = backup->header();
   TRY_ASSIGN(auto lock, LockStateDirectory(options.dir, files));
+  TRY(standby::ExpectNoMember(files, options.dir));
   TRY_ASSIGN(std::string db, StateThatGoes(files, options.dir));
   if (db.empty()) return Fail(ErrorCode::kNotFound, options.dir + " contains no metadata");
   TRY_ASSIGN(std::vector<DamagedPart> damaged, FindDamage(files, db, options));

@@ -59,6 +59,12 @@ Result<std::string> StateThatGoes(Files& files, const std::string& dir) {
 
 Result<std::string> ReplaceState(const StateFiles& state, const std::string& dir,
                                  const std::function<Status(StateDb&)>& fill, uint64_t newest_file) {
+  TRY(PrepareState(state, dir, fill, newest_file));
+  return SwitchState(*state.files, dir);
+}
+
+Status PrepareState(const StateFiles& state, const std::string& dir, const std::function<Status(StateDb&)>& fill,
+                    uint64_t newest_file) {
   Files& files = *state.files;
   const std::string partial = dir + "/" + kPartial;
   TRY(RemoveTree(files, partial));
@@ -71,10 +77,11 @@ Result<std::string> ReplaceState(const StateFiles& state, const std::string& dir
     written = fill(*fresh);
   }
   if (written) written = SyncTree(files, partial);
-  if (!written) {
-    (void)RemoveTree(files, partial);
-    return Fail(written.error());
-  }
+  if (!written) (void)RemoveTree(files, partial);
+  return written;
+}
+
+Result<std::string> SwitchState(Files& files, const std::string& dir) {
   // It tells of the state that goes.
   TRY_ASSIGN(bool scrubbed, files.Exists(dir + "/" + kScrubFile));
   if (scrubbed) {
@@ -82,7 +89,7 @@ Result<std::string> ReplaceState(const StateFiles& state, const std::string& dir
     TRY(files.SyncDirectory(dir));
   }
   TRY_ASSIGN(std::string moved_to, MoveAside(files, dir));
-  TRY(files.Rename(partial, dir + "/db"));
+  TRY(files.Rename(dir + "/" + kPartial, dir + "/db"));
   TRY(files.SyncDirectory(dir));
   return moved_to;
 }

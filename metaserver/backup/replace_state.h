@@ -19,6 +19,11 @@ class StateDb;
 Result<std::string> ReplaceState(const StateFiles& files, const std::string& dir,
                                  const std::function<Status(StateDb&)>& fill, uint64_t newest_file = 0);
 
+// Its two steps. The first makes the new database, durably, beside the one in `dir`, which may still be in use.
+Status PrepareState(const StateFiles& files, const std::string& dir, const std::function<Status(StateDb&)>& fill,
+                    uint64_t newest_file);
+Result<std::string> SwitchState(Files& files, const std::string& dir);
+
 // The database in `dir`, or what it was until a replacement that was interrupted; "": none.
 Result<std::string> StateThatGoes(Files& files, const std::string& dir);
 

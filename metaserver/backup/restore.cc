@@ -21,6 +21,7 @@
 #include "metaserver/batch.h"
 #include "metaserver/database.h"
 #include "metaserver/slice.h"
+#include "metaserver/standby/member_file.h"
 #include "metaserver/verified.h"
 
 namespace shoal::meta {
@@ -45,7 +46,7 @@ Status CheckRoom(const RestoreOptions& options) {
   TRY_ASSIGN(std::vector<std::string> names, files.List(options.dir));
   for (const std::string& name : names) {
     if (name == "db" || name.starts_with("db.") || name == "lock" || name == "lost+found" || name.starts_with(".") ||
-        name.starts_with("check") || name.starts_with("events")) {
+        name.starts_with("check") || name.starts_with("events") || name == "standby") {
       continue;
     }
     return Fail(ErrorCode::kNotEmpty,
@@ -199,6 +200,7 @@ class Restorer {
     if (key.empty()) return Fail(ErrorCode::kCorrupt, "a key in the backup can't be parsed; use another backup");
     switch (key.kind()) {
       case KeyKind::kCommit: return commit_.ParseFromString(value) ? Status() : Bad(key);
+      case KeyKind::kCluster: return PutCluster(key, value);
       case KeyKind::kLife: return life_.ParseFromString(value) ? Status() : Bad(key);
       case KeyKind::kIdRanges: return ids_.ParseFromString(value) ? Status() : Bad(key);
       case KeyKind::kSession: return EndSession(key, value);
@@ -206,6 +208,15 @@ class Restorer {
       case KeyKind::kServer: return PutServer(key, value);
       default: batch_.Put({key.view().data(), key.view().size()}, value); return {};
     }
+  }
+
+  // The restored metaserver has no standbys.
+  Status PutCluster(const Key& key, const std::string& value) {
+    pb::ClusterRecord cluster;
+    if (!cluster.ParseFromString(value)) return Bad(key);
+    cluster.set_format(kFormatAlone);
+    PutRecord(&batch_, key, cluster);
+    return {};
   }
 
   // Chunks may name it as a writer: its last writes are fenced by a recovery, as those of a client that went silent.
@@ -248,6 +259,7 @@ class Restorer {
     ids_.set_server(ids_.server() + kServerGap);
     commit_.set_txn(commit_.txn() + 1);
     commit_.clear_previous();
+    commit_.clear_term();
     commit_.clear_hand_in_above();
     commit_.set_durable(commit_.txn());
     PutRecord(&batch_, LifeKey(), life_);
@@ -314,6 +326,7 @@ Result<RestoreResult> Restore(const RestoreOptions& options) {
     return {};
   };
   TRY_ASSIGN(result.moved_to, ReplaceState(options.files, options.dir, fill));
+  TRY(standby::DeleteMember(files, options.dir));
   return result;
 }
 

@@ -37,11 +37,11 @@ struct RestoreResult {
 };
 
 // Writes a new state into the directory: that of the backup, with a higher incarnation (than the backup's and than that
-// of a state that is moved aside), with its sessions ended, and with numbers (leases, orders, servers) that were never
-// given. Everything is durable when it returns; before that the directory has either what it had, or (for an instant)
-// nothing that a metaserver would start on, or the new state. It may be repeated after it was interrupted. Blocks; any
-// thread. Errors name what is wrong: kBusy (a metaserver runs there), kNotEmpty (something is there), kWrongCluster,
-// kCorrupt and kNotSupported of the backup.
+// of a state that is moved aside), with its sessions ended, without standbys, and with numbers (leases, orders,
+// servers) that were never given. Everything is durable when it returns; before that the directory has either what it
+// had, or (for an instant) nothing that a metaserver would start on, or the new state. It may be repeated after it was
+// interrupted. Blocks; any thread. Errors name what is wrong: kBusy (a metaserver runs there), kNotEmpty (something is
+// there), kWrongCluster, kCorrupt and kNotSupported of the backup.
 Result<RestoreResult> Restore(const RestoreOptions& options);
 
 // The way back from a state that can't be opened or read, as the end of an error's message. `db`: its directory.

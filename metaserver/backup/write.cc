@@ -4,6 +4,7 @@
 
 #include <map>
 
+#include "metaserver/database.h"
 #include "metaserver/verified.h"
 
 namespace shoal::meta {
@@ -21,7 +22,8 @@ Result<BackupHeader> HeaderOfFirst(const pb::MetaBackupReadResponse& first, cons
   records.get = [&head](const Key& key) { return head[std::string(key.view())]; };
   records.time_ns = source.time_ns;
   TRY_ASSIGN(BackupHeader header, HeaderOf(records));
-  header.newest_file = source.newest_file;
+  // Each member numbers its files by itself, and the backup may come to another one.
+  header.newest_file = header.state_format == kFormatWithStandbys ? 0 : source.newest_file;
   header.automatic = source.automatic;
   return header;
 }

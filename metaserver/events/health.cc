@@ -9,7 +9,10 @@
 #include "common/clock.h"
 #include "common/contact.h"
 #include "common/daemon/config.h"
+#include "common/printable.h"
 #include "common/proto/check.pb.h"
+#include "common/report/standbys.h"
+#include "metaserver/standby/version.h"
 
 namespace shoal::meta {
 namespace {
@@ -65,8 +68,26 @@ constexpr HealthCode kCodes[] = {
     {"BACKUP_LATE", pb::WARNING,
      "The newest backup of the metadata is more than twice as old as --backup-every of shoal-metaserver allows.",
      "look into the metaserver's log"},
+    {"TAKE_OVER_WAITS", pb::WARNING,
+     "A standby metaserver has taken over, and requests wait for clients that have not come back, until those trust their caches no more: for 5 s, or 27 s for clients of versions without standbys.",
+     "wait"},
+    {"NO_TAKE_OVER", pb::WARNING,
+     "If one more metaserver fails, the file system may stand still until one is back or an operator forces one to go on.",
+     "shoal meta standby status"},
+    {"METASERVER_AWAY", pb::WARNING,
+     "A standby metaserver is down, or of a version that is too far from the primary's.",
+     "start it again; if it is gone for good, let another one join in its place"},
+    {"ETCD_NO_VOTE", pb::WARNING,
+     "The etcd beside a metaserver has no vote. A take-over needs the votes of most of them.",
+     "look into the log of shoal-etcd on that machine"},
+    {"STANDBY_SHORT_OF_SPACE", pb::WARNING,
+     "The disk of a metaserver has less than twice --reserved free. When it is full, that metaserver ends.",
+     "free some space there"},
     {"DRAIN_STUCK", pb::WARNING, "A chunkserver can't be drained, as no other server can take its remaining chunks.",
      "add a chunkserver, or put the other back into use: shoal undrain SERVER"},
+    {"STANDBY_BEHIND", pb::INFO,
+     "A standby metaserver is copying the metadata or catching up, and can't take over yet.",
+     "shoal meta standby status"},
     {"DRAINING", pb::INFO,
      "A chunkserver is being drained, at an operator's request. When it is empty, remove it with 'shoal remove SERVER'.",
      "shoal rebalance status"},
@@ -310,6 +331,47 @@ void CheckMetadata(const pb::Overview& overview, Checks& checks) {
   }
 }
 
+void CheckMember(const pb::MemberStatus& member, const std::string& version, Checks& checks) {
+  const std::string& name = member.member().name();
+  const pb::MemberCondition& condition = member.condition();
+  if (member.state() == pb::MemberStatus::AWAY) {
+    const bool other = condition.protocol() != 0 && !standby::WorksWith(condition.protocol());
+    return checks.Add(
+        "METASERVER_AWAY",
+        fmt::format("standby {} ({}) is {}", name, member.member().address(),
+                    other ? "of a version that does not work with the primary's" : "down"),
+        other ? "give it the primary's release, or the next one"
+              : "start it again; if it is gone for good, let another one join, and run: shoal meta standby remove " +
+                    Quoted(name));
+  }
+  if (member.state() == pb::MemberStatus::CATCHING_UP || member.state() == pb::MemberStatus::COPYING) {
+    checks.Add("STANDBY_BEHIND", fmt::format("standby {} is {}", name, MemberText(member)));
+  } else if (!condition.etcd_problem().empty()) {
+    checks.Add("ETCD_NO_VOTE", fmt::format("beside {}: {}", name, condition.etcd_problem()));
+  }
+  if (condition.short_of_space())
+    checks.Add("STANDBY_SHORT_OF_SPACE", fmt::format("the disk of {} is nearly full", name));
+  if (condition.version() != version)
+    checks.Add("VERSIONS_DIFFER", fmt::format("standby {} runs version {}", name, condition.version()),
+               "upgrade the standbys, then the primary");
+}
+
+void CheckStandbys(const pb::StandbyStatusResponse& standbys, const std::string& version, Checks& checks) {
+  if (standbys.held_ms() != 0) {
+    checks.Add("TAKE_OVER_WAITS", fmt::format("after the take-over requests wait for up to {} s more, for {}",
+                                              standbys.held_ms() / 1000 + 1, fmt::join(standbys.awaited(), ", ")));
+  }
+  for (const pb::MemberStatus& member : standbys.members()) CheckMember(member, version, checks);
+  const std::string why = WhyOneFailureStops(standbys);
+  if (why.empty()) return;
+  const std::string next =
+      !standbys.record_problem().empty()
+          ? "start what is down; if etcd's data is lost on most machines: shoal meta standby force PRIMARY"
+      : standbys.members_size() < 3 ? "let metaservers join until there are three"
+                                    : "";
+  checks.Add("NO_TAKE_OVER", "one more failure of a metaserver can stop the file system: " + why, next);
+}
+
 }  // namespace
 
 std::span<const HealthCode> HealthCodes() { return kCodes; }
@@ -327,6 +389,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
     checks.Add("RESTORING", "the metadata was restored: waiting for the chunkservers to report their chunks",
                StartAgain(status));
   CheckMetadata(overview, checks);
+  CheckStandbys(overview.standbys(), status.version(), checks);
   CheckServers(status, checks);
   CheckPaths(status, checks);
   CheckChunks(overview, checks);

@@ -15,7 +15,7 @@ constexpr auto kError = EventSeverity::kError;
 
 constexpr EventKindInfo kKinds[] = {
     {kStarted, "started", kInfo, false, "the metaserver started"},
-    {kStopped, "stopped", kInfo, false, "the metaserver was stopped"},
+    {kStopped, "stopped", kInfo, false, "the metaserver was stopped, or is no longer the primary"},
     {kRestored, "restored", kWarning, false, "the metadata was restored from a backup"},
     {kReadOnly, "read-only", kError, false, "the file system became read-only because of a failure"},
     {kModeChanged, "mode-changed", kWarning, false, "an operator or a full disk changed the mode: read-only or normal"},
@@ -26,6 +26,10 @@ constexpr EventKindInfo kKinds[] = {
     {kMetadataDamaged, "metadata-damaged", kError, false, "a part of the metaserver's database can't be read"},
     {kFilesLost, "files-lost", kError, false, "some chunks have no good copy left"},
     {kFilesBack, "files-back", kInfo, false, "no lost chunks are left"},
+    {kTookOver, "took-over", kWarning, false, "this metaserver became the primary of several"},
+    {kStandbyChanged, "standby-changed", kInfo, false,
+     "a metaserver joined, came into sync, took over on request, or was removed"},
+    {kStandbyLost, "standby-lost", kWarning, false, "a standby metaserver is no longer in sync"},
     {kServerUp, "server-up", kInfo, false, "a chunkserver connected"},
     {kServerSilent, "server-silent", kInfo, false,
      "the connection to a chunkserver was lost; it may still serve clients for a few seconds"},

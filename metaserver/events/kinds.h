@@ -20,6 +20,9 @@ enum class EventKind {
   kMetadataDamaged,
   kFilesLost,
   kFilesBack,
+  kTookOver,
+  kStandbyChanged,
+  kStandbyLost,
   // chunkservers and their disks
   kServerUp,
   kServerSilent,

@@ -22,13 +22,14 @@ struct Position {
 struct Group {
   Position at;
   std::shared_ptr<const std::string> changes;
+  uint64_t bytes_before = 0;  // in a GroupLog: of all that it ever had before this one
 };
 
 // Groups with rising positions, behind `base`: what is at or before it is in the state and no longer here. A plain
 // value.
 class GroupLog {
  public:
-  explicit GroupLog(Position base = {}, std::deque<Group> groups = {}) : base_(base), groups_(std::move(groups)) {}
+  explicit GroupLog(Position base = {}) : base_(base) {}
 
   Position base() const { return base_; }
   Position end() const { return groups_.empty() ? base_ : groups_.back().at; }
@@ -40,13 +41,26 @@ class GroupLog {
   }
   // How many groups are behind it.
   size_t CountBehind(Position at) const { return static_cast<size_t>(groups_.end() - Behind(at)); }
+  uint64_t BytesBehind(Position at) const {
+    const auto from = Behind(at);
+    return from == groups_.end() ? 0 : Bytes() - from->bytes_before;
+  }
+  // The latest place behind which there are at least so many bytes, or the base.
+  Position BeforeLast(uint64_t bytes) const {
+    const auto kept =
+        std::ranges::partition_point(groups_, [&](const Group& g) { return Bytes() - g.bytes_before >= bytes; });
+    return kept - groups_.begin() < 2 ? base_ : std::prev(kept, 2)->at;
+  }
   // The next groups behind it, at most `limit`.
   std::vector<Group> Next(Position at, size_t limit) const {
     auto from = Behind(at);
     return {from, from + static_cast<ptrdiff_t>(std::min(limit, CountBehind(at)))};
   }
 
-  void Append(Group group) { groups_.push_back(std::move(group)); }
+  void Append(Group group) {
+    group.bytes_before = Bytes();
+    groups_.push_back(std::move(group));
+  }
   void CutBehind(Position at) { groups_.erase(Behind(at), groups_.end()); }
   void Forget(Position through) {
     if (through <= base_) return;
@@ -55,6 +69,7 @@ class GroupLog {
   }
 
  private:
+  uint64_t Bytes() const { return groups_.empty() ? 0 : groups_.back().bytes_before + groups_.back().changes->size(); }
   std::deque<Group>::const_iterator Behind(Position at) const {
     return std::upper_bound(groups_.begin(), groups_.end(), at, [](Position a, const Group& g) { return a < g.at; });
   }

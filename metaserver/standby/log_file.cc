@@ -150,7 +150,7 @@ Status LogFile::Append(Position after, std::span<const Group> groups) {
 }
 
 Status LogFile::Write(Position after, std::span<const Group> groups) {
-  if (size_ >= max_) {
+  if (IsFull()) {
     TRY(file_->SyncData());
     TRY(Begin(parts_.back().number + 1));
   }

@@ -14,7 +14,7 @@
 namespace shoal::meta::standby {
 
 // Groups are appended, and those that no primary could commit are cut off by the next record: nothing in a file is ever
-// changed. Owner: the member's node. Append and Forget are called on one thread, Sync on any, also meanwhile. A failed
+// changed. Owner: the member's disk. Append and Forget are called one at a time, Sync on any, also meanwhile. A failed
 // write or sync is final: every later call gives the same error.
 class LogFile {
  public:
@@ -25,11 +25,14 @@ class LogFile {
                                                uint64_t max_bytes = 64 << 20);
 
   const GroupLog& found() const { return found_; }  // by Open
+  GroupLog TakeFound() { return std::exchange(found_, GroupLog()); }
   bool damaged() const { return damaged_; }
 
   // Cuts off what is behind `after`, and appends. A log that does not have that place begins anew there. When it
   // returns, the operating system has it: it survives the process.
   Status Append(Position after, std::span<const Group> groups);
+  // The next Append begins a new file, and syncs for that.
+  bool IsFull() const { return size_ >= max_; }
   // What was appended before the call survives a power cut.
   Status Sync();
   // Deletes files that have nothing behind this place.

@@ -9,6 +9,7 @@ Protocol::Protocol(Member self, std::vector<Member> members, OnDisk disk, BootTi
       run_(disk.run),
       started_(now),
       now_(now),
+      ticked_(now),
       term_(disk.term),
       kept_term_(disk.term),
       log_(std::move(disk.log)),
@@ -24,11 +25,14 @@ Protocol::Protocol(Member self, std::vector<Member> members, OnDisk disk, BootTi
 
 void Protocol::Tick(BootTime now) {
   now_ = now;
+  const bool stood_still = now - std::exchange(ticked_, now) > settings_.evict / 2;
   if (leads_) {
     if (MayAnswer(now)) could_answer_ = now;
+    for (auto& [member, peer] : peers_) {
+      if (Silent() || stood_still) peer.whole = now;  // who hears nothing has nothing to say
+    }
     if (!Silent()) ChangeInSync();
     for (auto& [member, peer] : peers_) {
-      if (Silent()) peer.whole = now;  // who hears nothing has nothing to say
       if (now - peer.sent >= settings_.beat) Feed(member, peer);
     }
   } else if (proposal_) {
@@ -53,9 +57,12 @@ void Protocol::Receive(const Message& message, BootTime now) {
   if (auto* append = std::get_if<Append>(&message.body)) {
     OnAppend(message.from, message.term, *append);
   } else if (auto* ack = std::get_if<Ack>(&message.body)) {
-    if (leads_ && message.term == term_) OnAck(message.from, *ack);
-  } else {
-    OnStanding(message.from, std::get<Standing>(message.body));
+    if (leads_ && message.term == term_ && peers_.contains(message.from)) OnAck(message.from, *ack);
+  } else if (auto* standing = std::get_if<Standing>(&message.body)) {
+    OnStanding(message.from, *standing);
+  } else if (message.term == term_ && message.from == primary_ && !proposal_) {
+    waits_from_ = now - Patience();
+    TakeOver();
   }
 }
 
@@ -68,6 +75,8 @@ void Protocol::Learn(const Record& record, BootTime now) {
     const bool tried = proposal_.has_value();
     const bool won = tried && proposal_->term == record.term && record.primary == self_;
     proposal_.reset();  // it was executed, or never will be
+    members_.clear();
+    for (const auto& [member, contact] : record.members) members_.push_back(member);
     if (record.term > term_) {
       Begin(record.term);
       won_ = won;
@@ -75,6 +84,7 @@ void Protocol::Learn(const Record& record, BootTime now) {
     } else if (tried && !leads_) {
       waits_from_ = now;  // the primary was faster: it is alive
     }
+    if (leads_) MeetMembers();
     Advance();
   }
   if (!won_) TakeOver();
@@ -120,9 +130,15 @@ bool Protocol::Copied(uint64_t term, std::optional<Position> state, BootTime now
   return true;
 }
 
+void Protocol::Leave(BootTime now) {
+  now_ = now;
+  leaves_ = true;
+  if (primary_ != 0 && !proposal_) Acknowledge();
+}
+
 // ---- both ----
 
-void Protocol::Tell(Member to, std::variant<Append, Ack, Standing> body) {
+void Protocol::Tell(Member to, Message::Body body) {
   if (kept_term_ < term_) return;
   if (Silent()) return;
   actions_.push_back(Send{to, Message{self_, term_, std::move(body)}});
@@ -130,11 +146,8 @@ void Protocol::Tell(Member to, std::variant<Append, Ack, Standing> body) {
 
 // Whoever led a term before this one leads no longer.
 void Protocol::Begin(uint64_t term) {
-  if (leads_) heard_ = now_;
-  if (serves_) actions_.push_back(Follow{});
-  won_ = leads_ = serves_ = false;
+  StopLeading();
   proposal_.reset();
-  joining_ = 0;
   copying_ = false;
   term_ = term;
   primary_ = 0;
@@ -187,10 +200,7 @@ void Protocol::Commit(Position through) {
 
 void Protocol::StartToLead() {
   leads_ = true;
-  peers_.clear();
-  for (Member member : members_) {
-    if (member != self_) peers_[member] = Peer{.next = log_.end(), .lease = now_ - settings_.lease, .whole = now_};
-  }
+  MeetMembers();
   if (On(Rule::kOwnGroup)) {
     WriteGroups(log_.end(), {Group{{term_, log_.end().txn + 1}, std::make_shared<const std::string>()}});
   }
@@ -203,6 +213,38 @@ void Protocol::StartToLead() {
   }
   Advance();
   for (auto& [member, peer] : peers_) Feed(member, peer);
+}
+
+void Protocol::StopLeading() {
+  if (leads_) heard_ = now_;
+  if (serves_) actions_.push_back(Follow{});
+  won_ = leads_ = serves_ = false;
+  peers_.clear();
+  member_changes_.clear();
+  joining_ = 0;
+}
+
+void Protocol::MeetMembers() {
+  std::erase_if(peers_, [this](const auto& peer) { return std::ranges::find(members_, peer.first) == members_.end(); });
+  if (!peers_.contains(joining_)) joining_ = 0;
+  for (Member member : members_) {
+    if (member != self_)
+      peers_.try_emplace(member, Peer{.next = log_.end(), .lease = now_ - settings_.lease, .whole = now_});
+  }
+}
+
+void Protocol::ChangeMember(Member member, std::optional<Contact> contact, BootTime now) {
+  now_ = now;
+  if (leads_ && member != self_) member_changes_[member] = std::move(contact);
+}
+
+void Protocol::Resign(Member successor, BootTime now) {
+  now_ = now;
+  if (!leads_) return;
+  Tell(successor, HandOver{});
+  if (!On(Rule::kResignFirst)) return;
+  StopLeading();
+  waits_from_ = now;
 }
 
 // Whether nothing goes on without this member.
@@ -223,7 +265,9 @@ bool Protocol::MayAnswer(BootTime now) const {
 void Protocol::Submit(uint64_t txn, std::shared_ptr<const std::string> changes, BootTime now) {
   now_ = now;
   WriteGroups(log_.end(), {Group{{term_, txn}, std::move(changes)}});
-  for (auto& [member, peer] : peers_) Feed(member, peer);
+  for (auto& [member, peer] : peers_) {
+    if (HasRoom(peer)) Feed(member, peer);
+  }
 }
 
 void Protocol::WantDurable(Position at, BootTime now) {
@@ -231,7 +275,9 @@ void Protocol::WantDurable(Position at, BootTime now) {
   if (at <= wanted_durable_) return;
   wanted_durable_ = at;
   SyncSoon(at);
-  for (auto& [member, peer] : peers_) Feed(member, peer);
+  for (auto& [member, peer] : peers_) {
+    if (Counts(member)) Feed(member, peer);
+  }
 }
 
 bool Protocol::Silent() const {
@@ -239,6 +285,11 @@ bool Protocol::Silent() const {
   // In turns: long enough for another one to take over, then long enough to be heard again.
   const BootTime turn = settings_.silence + 2 * settings_.stagger, stuck = now_ - could_answer_ - settings_.lease;
   return leads_ && On(Rule::kStuck) && stuck > 0s && stuck % (2 * turn) < turn;
+}
+
+// Whether more groups may be sent to it.
+bool Protocol::HasRoom(const Peer& peer) const {
+  return !peer.unknown && log_.CountBehind(peer.matched) < log_.CountBehind(peer.next) + settings_.window;
 }
 
 void Protocol::Feed(Member to, Peer& peer) {
@@ -250,7 +301,7 @@ void Protocol::Feed(Member to, Peer& peer) {
                 .sync = wanted_durable_,
                 .sent = now_};
   if (to == joining_) append.sync = std::max({append.sync, found_, durable_everywhere_});
-  if (peer.run != 0) append.groups = log_.Next(peer.next, settings_.groups_in_message);
+  if (peer.run != 0 && HasRoom(peer)) append.groups = log_.Next(peer.next, settings_.groups_in_message);
   if (!append.groups.empty()) peer.next = append.groups.back().at;
   append.unknown = peer.unknown;
   peer.sent = now_;
@@ -266,7 +317,8 @@ void Protocol::OnAck(Member from, const Ack& ack) {
     if (On(Rule::kThisRun)) peer.matched = peer.durable = {};
   }
   peer.lease = std::max(peer.lease, ack.sent);
-  peer.unknown.reset();
+  peer.leaves = ack.leaves;
+  const bool was_unknown = std::exchange(peer.unknown, std::nullopt).has_value();
   if (!log_.Has(ack.matched)) {
     peer.unknown = ack.matched;
     return;
@@ -274,8 +326,8 @@ void Protocol::OnAck(Member from, const Ack& ack) {
   peer.matched = std::max(peer.matched, ack.matched);
   peer.durable = std::max(peer.durable, ack.durable);
   if (peer.matched >= committed_) peer.whole = now_;
-  if (new_run || ack.missed) peer.next = ack.matched;
-  if (peer.next < log_.end()) Feed(from, peer);
+  if (new_run || was_unknown || ack.missed) peer.next = ack.matched;
+  if (peer.next < log_.end() && HasRoom(peer)) Feed(from, peer);
   Advance();
 }
 
@@ -299,10 +351,18 @@ void Protocol::ChangeInSync() {
   if (proposal_) return AskAgain();
   Record next = record_;
   for (const auto& [member, peer] : peers_) {
-    if (now_ - peer.whole > settings_.evict) next.in_sync.erase(member);
+    if (now_ - peer.whole > settings_.evict || peer.leaves) next.in_sync.erase(member);
   }
   if (Joins()) next.in_sync.insert(joining_);
-  if (next.in_sync != record_.in_sync) Propose(std::move(next));
+  for (auto& [member, contact] : std::exchange(member_changes_, {})) {
+    if (contact) {
+      next.members[member] = std::move(*contact);
+    } else {
+      next.members.erase(member);
+      next.in_sync.erase(member);
+    }
+  }
+  if (next.in_sync != record_.in_sync || next.members != record_.members) Propose(std::move(next));
 }
 
 // Whether `joining_` may be in sync. It is chosen here: commits wait for it from then on, so that it can catch up.
@@ -318,7 +378,7 @@ bool Protocol::Joins() {
   }
   if (now_ - joining_since_ < settings_.patience) return false;  // the last one did not succeed
   for (const auto& [member, peer] : peers_) {
-    if (record_.in_sync.contains(member) || peer.run == 0 || peer.unknown) continue;
+    if (record_.in_sync.contains(member) || peer.run == 0 || peer.unknown || peer.leaves) continue;
     if (now_ - peer.lease > 3 * settings_.beat || log_.CountBehind(peer.matched) > settings_.close) continue;
     joining_ = member;
     joining_since_ = now_;
@@ -383,7 +443,7 @@ void Protocol::Acknowledge(bool missed) {
     if (have >= *told_ && told_by_metaserver_) in_doubt_ = false;
     Commit(std::min(have, *told_));
   }
-  Tell(primary_, Ack{run_, have, std::min(durable_, matched_), missed, last_sent_});
+  Tell(primary_, Ack{run_, have, std::min(durable_, matched_), missed, last_sent_, leaves_});
 }
 
 // How long a silent primary is waited for.
@@ -397,7 +457,7 @@ BootTime Protocol::Patience() const {
 }
 
 void Protocol::TakeOver() {
-  if (record_.term != term_ || kept_term_ < term_ || copying_ || DiskHangs()) return;
+  if (record_.term != term_ || kept_term_ < term_ || copying_ || leaves_ || DiskHangs()) return;
   if (!record_.in_sync.contains(self_) && On(Rule::kOnlyInSync)) return;
   if (now_ - waits_from_ < Patience() || !DoubtAllows()) return;
   Record next = record_;

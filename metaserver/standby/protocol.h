@@ -23,7 +23,7 @@ namespace shoal::meta::standby {
 
 using namespace std::chrono_literals;
 
-using Member = uint32_t;  // 1, 2, 3: as the operator named them
+using Member = uint32_t;  // not 0
 
 // ---- the rules ----
 
@@ -68,6 +68,8 @@ enum class Rule {
   kHangingDisk,
   // So is, for a while, a primary that may not answer and can't change the record: another one may be able to.
   kStuck,
+  // A primary that hands over has stopped to answer before: its successor does not wait for `silence`.
+  kResignFirst,
 };
 
 // Times, and what tests change. A plain value.
@@ -84,11 +86,18 @@ struct Settings {
   BootTime write_hangs = 1s;      // no progress for so long: the disk hangs
   BootTime sync_hangs = 5s;
   size_t groups_in_message = 64;
-  size_t close = 1000;  // groups: who lacks no more may come into sync
+  size_t window = 2048;  // groups that are sent and not acknowledged
+  size_t close = 1000;   // groups: who lacks no more may come into sync
   Rule left_out = Rule::kNone;
 };
 
 // ---- what etcd keeps ----
+
+// Of a member, for people and for those who want to reach it. A plain value.
+struct Contact {
+  std::string name, address;
+  bool operator==(const Contact&) const = default;
+};
 
 // The record. `revision` is etcd's mod_revision of it; 0: not known. A plain value.
 struct Record {
@@ -96,6 +105,7 @@ struct Record {
   uint64_t term = 0;
   Member primary = 0;
   std::set<Member> in_sync;
+  std::map<Member, Contact> members;  // who takes over has read them, so it knows everybody in sync
 };
 
 // ---- what members tell each other; each message may be lost, late, or overtaken by others ----
@@ -119,6 +129,7 @@ struct Ack {
   Position durable;     // and survives a power cut
   bool missed = false;  // `previous` is not there
   BootTime sent{};      // of the Append
+  bool leaves = false;  // its process is about to end: go on without it
 };
 // How a member stands; those in doubt ask for it. A plain value.
 struct Standing {
@@ -126,11 +137,14 @@ struct Standing {
   bool in_doubt = false;
   Position end;
 };
+// The primary has resigned: take over now. A plain value.
+struct HandOver {};
 // A message. Whoever gets one with a higher term than its own begins that term. A plain value.
 struct Message {
   Member from = 0;
   uint64_t term = 0;
-  std::variant<Append, Ack, Standing> body;
+  using Body = std::variant<Append, Ack, Standing, HandOver>;
+  Body body;
 };
 
 // ---- what the owner is asked to do; plain values ----
@@ -190,9 +204,22 @@ struct OnDisk {
   bool in_doubt = false;  // groups that were written may be missing: the machine was started again since
 };
 
+// What the primary knows of another member. A plain value.
+struct Peer {
+  uint64_t run = 0;
+  Position next;  // what was sent
+  Position matched, durable;
+  BootTime sent{};                  // the last message to it
+  BootTime lease{};                 // when the last message was sent that it has acknowledged
+  BootTime whole{};                 // when it last said that it has all that is committed
+  std::optional<Position> unknown;  // its `matched`, if this log does not have it
+  bool leaves = false;
+};
+
 // One member. Owner: whoever runs it, on one thread. `now` is CLOCK_BOOTTIME of this machine; it never goes back.
 class Protocol {
  public:
+  // `members`: those that it knows of until it learns the record.
   Protocol(Member self, std::vector<Member> members, OnDisk disk, BootTime now, Settings settings = {});
 
   // ---- what happens ----
@@ -211,6 +238,9 @@ class Protocol {
   // The state has everything up to here, durably: the log need not keep it.
   void Forget(Position through) { log_.Forget(std::min(through, committed_)); }
 
+  // The process is about to end: it asks to be taken out of sync, and takes over no more.
+  void Leave(BootTime now);
+
   // ---- for the primary ----
 
   bool serves() const { return serves_; }  // between Lead and Follow
@@ -224,6 +254,11 @@ class Protocol {
   void WantDurable(Position at, BootTime now);
   Position committed() const { return committed_; }
   Position durable() const { return durable_everywhere_; }
+  const std::map<Member, Peer>& peers() const { return peers_; }
+  // Puts a member into the record, or (nothing) takes it out, when etcd answers.
+  void ChangeMember(Member member, std::optional<Contact> contact, BootTime now);
+  // Leads no longer, and tells that member to take over.
+  void Resign(Member successor, BootTime now);
 
   // ---- for everybody ----
 
@@ -232,18 +267,9 @@ class Protocol {
   const Record& record() const { return record_; }
   const GroupLog& log() const { return log_; }
   bool in_doubt() const { return in_doubt_; }
+  Member followed() const { return now_ - heard_ < settings_.silence ? primary_ : 0; }  // 0: none
 
  private:
-  // What the primary knows of another member.
-  struct Peer {
-    uint64_t run = 0;
-    Position next;  // what was sent
-    Position matched, durable;
-    BootTime sent{};                  // the last message to it
-    BootTime lease{};                 // when the last message was sent that it has acknowledged
-    BootTime whole{};                 // when it last said that it has all that is committed
-    std::optional<Position> unknown;  // its `matched`, if this log does not have it
-  };
   // What a member said of itself.
   struct Said {
     Standing standing;
@@ -256,7 +282,7 @@ class Protocol {
   };
 
   bool On(Rule rule) const { return rule != settings_.left_out; }
-  void Tell(Member to, std::variant<Append, Ack, Standing> body);
+  void Tell(Member to, Message::Body body);
   void Begin(uint64_t term);
   void WriteGroups(Position after, std::vector<Group> groups);
   void SyncSoon(Position wanted);
@@ -266,7 +292,10 @@ class Protocol {
 
   // A primary.
   void StartToLead();
+  void StopLeading();
+  void MeetMembers();
   bool Counts(Member member) const;
+  bool HasRoom(const Peer& peer) const;
   void Feed(Member to, Peer& peer);
   void OnAck(Member from, const Ack& ack);
   void Advance();
@@ -287,11 +316,12 @@ class Protocol {
 
   const Settings settings_;
   const Member self_;
-  const std::vector<Member> members_;
+  std::vector<Member> members_;
   const uint64_t run_;
   const BootTime started_;
   std::vector<Action> actions_;
-  BootTime now_;
+  BootTime now_, ticked_;
+  bool leaves_ = false;
 
   uint64_t term_, kept_term_;
   Record record_;                   // the newest that is known
@@ -309,7 +339,8 @@ class Protocol {
   bool leads_ = false;   // the others hear from it,
   bool serves_ = false;  // and it is the metaserver
   std::map<Member, Peer> peers_;
-  Member joining_ = 0;  // commits wait for it already
+  std::map<Member, std::optional<Contact>> member_changes_;  // for the next proposal
+  Member joining_ = 0;                                       // commits wait for it already
   BootTime joining_since_{};
   Position found_;  // the end of the log when this term began
   Position wanted_durable_, durable_everywhere_;

@@ -9,7 +9,9 @@
 #include "metaserver/commit.h"
 #include "metaserver/events/health.h"
 #include "metaserver/events/top.h"
+#include "metaserver/hand_in.h"
 #include "metaserver/mode.h"
+#include "metaserver/primacy.h"
 
 namespace shoal::meta {
 namespace {
@@ -100,6 +102,8 @@ Task<Status> TopOps::FillState(pb::Overview* out) {
     CO_TRY(co_await Ask(pb::CLUSTER_STATUS, out->mutable_status()));
     if (live == LiveServers(state_)) break;
   }
+  // That would wait with all other requests, and the operator wants to know why they do.
+  if (state_.context.primacy && state_.context.hand_in->holding()) co_return Status();
   co_return co_await Ask(pb::REBALANCE, out->mutable_rebalance());
 }
 
@@ -122,6 +126,10 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   }
   const MetaContext& context = state_.context;
   const std::string db = context.options.data_dir + "/db";
+  if (context.primacy) {
+    context.primacy->Fill(out->mutable_standbys());
+    context.hand_in->Fill(out->mutable_standbys());
+  }
   context.backups->Fill(out->mutable_backups());
   context.scrubber->Fill(out->mutable_metadata_scrub());
   if (!out->metadata_scrub().damage().empty())

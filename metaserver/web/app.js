@@ -179,6 +179,15 @@ function scrubbing(scrub) {
   return (scrub.running ? `${percent(scrub.done_ratio)} of a pass` : ago(scrub.last_pass_ended)) + (found ? `, ${count(found, 'error')}` : '');
 }
 
+function showMetaservers({metaservers}) {
+  $('#metaservers').hidden = !metaservers;
+  if (!metaservers) return;
+  $('#metaservers small').textContent = metaservers.survives_one_failure ? 'any one may fail' :
+    `one more failure can stop the file system, as ${metaservers.why_not}`;
+  fillTable($('#metaservers table'), ['metaserver', 'state', 'address', 'version', 'etcd'], metaservers.members.map(one =>
+    [one.name, one.text, one.address, one.version || '–', one.etcd_votes ? 'votes' : one.etcd_problem || '–']));
+}
+
 function showDisks(status) {
   const disks = status.servers.flatMap(server => server.disks.map(disk => [`${server.name}:${disk.path}`, disk]));
   fillTable($('#disks table'), ['disk', 'state', 'full', 'of', 'verified'], disks.map(([name, disk]) => [
@@ -247,6 +256,7 @@ async function refresh() {
     const [status, events] = await Promise.all([ask('api/status'), ask('api/events'), turn % 2 ? null : askHistory()]);
     showHealth(status);
     showFigures(status);
+    showMetaservers(status);
     showServers(status);
     showCopies(status);
     showDisks(status);

@@ -1,7 +1,7 @@
 # Tests with real processes and a real mount: they need /dev/fuse. Those that measure times or memory run alone (SERIAL).
 find_package(SQLite3 REQUIRED)
 
-add_library(shoal_cluster_test STATIC cluster.cc data.cc load.cc lossy.cc process.cc side.cc)
+add_library(shoal_cluster_test STATIC cluster.cc data.cc load.cc lossy.cc process.cc side.cc standbys.cc)
 target_link_libraries(shoal_cluster_test PUBLIC nlohmann_json::nlohmann_json GTest::gtest Threads::Threads PRIVATE OpenSSL::Crypto)
 shoal_precompile(shoal_cluster_test <tests/cluster/cluster.h> <gtest/gtest.h> <filesystem> <fstream> <regex>)
 target_compile_definitions(shoal_cluster_test PUBLIC SHOAL_TEST_BIN="${CMAKE_BINARY_DIR}/bin" SHOAL_SOURCE="${CMAKE_SOURCE_DIR}")
@@ -29,6 +29,15 @@ shoal_test(overload_test SOURCES overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz
 set(actors ${CMAKE_SOURCE_DIR}/tests/fault)
 shoal_test(kill_points_test SOURCES kill_points_test.cc ${actors}/actors.cc ${actors}/file_actor.cc ${actors}/names_actor.cc
            LIBS shoal_cluster_test shoal_api LABELS cluster TIMEOUT 900 SERIAL)
+shoal_test(standby_test SOURCES standby_test.cc ${actors}/faults.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 900 SERIAL)
+foreach(version 2 3)  # they stand for the next two releases
+  set(next metaserver-protocol-${version})
+  add_executable(${next} $<TARGET_OBJECTS:shoal-metaserver> ${CMAKE_SOURCE_DIR}/metaserver/standby/version.cc)
+  set_target_properties(${next} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
+  target_compile_definitions(${next} PRIVATE SHOAL_STANDBY_PROTOCOL=${version})
+  target_link_libraries(${next} PRIVATE shoal_web shoal_metaserver shoal_daemon shoal_common)
+  add_dependencies(standby_test ${next})
+endforeach()
 shoal_test(coherence_test SOURCES coherence_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
 add_test(NAME file_costs_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/file_costs.py ${CMAKE_BINARY_DIR}/bin/shoal)
 shoal_test_limits(file_costs_test 120)
@@ -58,9 +67,11 @@ if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the s
   add_dependencies(install_test libshoal mount.fuse.shoal manuals)
   # Several machines in namespaces; 77: not without root.
   add_test(NAME hosts_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hosts/three_machines.py ${CMAKE_BINARY_DIR})
+  add_test(NAME standby_hosts_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hosts/standbys.py ${CMAKE_BINARY_DIR})
   shoal_test_limits(hosts_test 300)
+  shoal_test_limits(standby_hosts_test 400)
   # By itself: its machines' namespaces begin as copies of this one, and keep the mounts of other tests in use.
-  set_tests_properties(hosts_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77 RUN_SERIAL ON)
+  set_tests_properties(hosts_test standby_hosts_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 endif()
 add_subdirectory(mount_posix)
 shoal_test(mount_test SOURCES mount_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900 SERIAL)

@@ -38,6 +38,7 @@ std::unique_ptr<Cluster> Cluster::Start(const ClusterOptions& options) {
   std::vector<std::string> command = cluster->StartCommand();
   command.insert(command.end(), {"--chunkservers", std::to_string(options.chunkservers), "--replicas",
                                  std::to_string(options.replicas)});
+  if (options.metaservers > 1) command.insert(command.end(), {"--metaservers", std::to_string(options.metaservers)});
   if (!options.capacity.empty()) command.insert(command.end(), {"--capacity", options.capacity});
   Outcome outcome = RunProgram(command, Milliseconds(150000));
   if (outcome.exit != 0) {
@@ -57,7 +58,7 @@ std::unique_ptr<Cluster> Cluster::Join(const std::string& mount, const std::stri
 Cluster::~Cluster() {
   if (dir_.empty()) return;
   for (const std::string& name : Chunkservers()) Thaw(name);
-  Thaw("metaserver");
+  for (const std::string& name : Metaservers()) Thaw(name);
   Outcome stopped = Shoal({"dev", "stop", "--dir", dir_});
   EXPECT_EQ(stopped.exit, 0) << stopped.Text();
   if (stopped.exit != 0) Shoal({"dev", "stop", "--force", "--dir", dir_});
@@ -140,6 +141,12 @@ void Cluster::Remount() {
   if (!dir_.empty()) return StartMissing();
   outcome = Shoal({"mount", mount()});
   ASSERT_EQ(outcome.exit, 0) << outcome.Text();
+}
+
+std::vector<std::string> Cluster::Metaservers() const {
+  std::vector<std::string> names{"metaserver"};
+  for (int i = 2; i <= options_.metaservers; ++i) names.push_back("metaserver-" + std::to_string(i));
+  return names;
 }
 
 std::vector<std::string> Cluster::Chunkservers() const {

@@ -24,6 +24,7 @@ struct ClusterOptions {
   std::string capacity;    // of each chunkserver; "": the disk's size
   // Called with its directory before it is made. What it gives goes when the servers have ended.
   std::function<std::shared_ptr<void>(const std::string& dir)> prepare;
+  int metaservers = 1;
 };
 
 // A cluster in a directory of its own, or one that runs already. The destructor stops its own, and fails the test when
@@ -61,6 +62,7 @@ class Cluster {
   std::unique_ptr<Process> BeginStartMissing();
   void Remount();
 
+  std::vector<std::string> Metaservers() const;
   std::vector<std::string> Chunkservers() const;
   // GET of a page of a server's HTTP port.
   std::string Http(const std::string& server, const std::string& page) const;

@@ -14,8 +14,9 @@ TEST(Install, APackageThatOthersBuildWith) {
   std::string root = place.path() + "/root", build = place.path() + "/build";
   Outcome installed = Shell("DESTDIR=" + root + " cmake --install " + SHOAL_TEST_BUILD + " --prefix /usr");
   ASSERT_EQ(installed.exit, 0) << installed.Text();
-  for (const char* file : {"/usr/bin/shoal", "/usr/bin/shoal-metaserver", "/usr/bin/shoal-chunkserver",
-                           "/sbin/mount.fuse.shoal", "/usr/include/shoal/file_system.h"}) {
+  for (const char* file :
+       {"/usr/bin/shoal", "/usr/bin/shoal-metaserver", "/usr/bin/shoal-etcd", "/usr/bin/shoal-chunkserver",
+        "/sbin/mount.fuse.shoal", "/usr/include/shoal/file_system.h"}) {
     EXPECT_EQ(access((root + file).c_str(), R_OK), 0) << file;
   }
   Outcome version = RunProgram({root + "/usr/bin/shoal", "version", "--json"});

@@ -12,6 +12,7 @@
 #include <regex>
 #include <thread>
 
+#include "tests/cluster/standbys.h"
 #include "tests/fault/actors.h"
 
 namespace shoal::test {
@@ -318,6 +319,49 @@ TEST_P(KillPoints, NothingIsLost) {
 }
 
 INSTANTIATE_TEST_SUITE_P(At, KillPoints, testing::ValuesIn(Groups()), [](const auto& info) { return info.param.name; });
+
+// One of three metaservers dies at each point: as a standby, while it takes over, as the primary, and while it joins.
+TEST(StandbyKillPoints, NothingAcknowledgedIsLost) {
+  if (!HasEtcd()) GTEST_SKIP() << "needs the package etcd-server";
+  enum class Role { kStandby, kLeads, kJoins };
+  const std::vector<std::pair<KillPoint, Role>> points{
+      {{"standby:written", 300}, Role::kStandby},  {{"standby:committed", 300}, Role::kStandby},
+      {{"standby:before-swap"}, Role::kLeads},     {{"standby:record-changed", 3}, Role::kLeads},
+      {{"standby:term-kept"}, Role::kLeads},       {{"standby:written", 3000}, Role::kLeads},
+      {{"standby:committed", 3000}, Role::kLeads}, {{"standby:copying"}, Role::kJoins},
+      {{"standby:switched"}, Role::kJoins}};
+  const auto cluster = Cluster::Start({.chunkservers = 1, .replicas = 1, .metaservers = 3});
+  ASSERT_NE(cluster, nullptr);
+  NamesActor names(*cluster, "names", 1);
+  AppendActor appends(*cluster, "appends", 2, ApiFile);
+  names.Start();
+  appends.Start();
+  for (const auto& [point, role] : points) {
+    SCOPED_TRACE(point.name);
+    const std::string victim = StandbysOf(*cluster)[0];
+    const auto has_died = [&] { return cluster->Pid(victim) == 0; };
+    StopServer(*cluster, victim);
+    const size_t logged = cluster->Log(victim).size();
+    const std::string armed = "SHOAL_TEST_KILL_AT=" + point.name + "*" + std::to_string(point.nth);
+    const Outcome started =
+        StartMetaserver(*cluster, victim, role == Role::kJoins, {"/usr/bin/env", armed, Program("shoal-metaserver")});
+    if (role == Role::kLeads)
+      Eventually([&] { return has_died() || cluster->Shoal({"meta", "switch-to", victim}).exit == 0; });
+    ASSERT_TRUE(Eventually(has_died, kToTheDeath)) << "it was never passed";
+    EXPECT_TRUE(
+        (cluster->Log(victim).substr(logged) + started.Text()).contains("killed at the fault point " + point.name));
+    ASSERT_TRUE(names.Advance(20));
+    cluster->StartMissing();
+  }
+  for (Actor* actor : std::initializer_list<Actor*>{&names, &appends}) {
+    EXPECT_EQ(actor->Stop(), "");
+    EXPECT_EQ(actor->Close(), "");
+  }
+  cluster->Remount();
+  EXPECT_EQ(names.Verify(), "");
+  EXPECT_EQ(appends.Verify(), "");
+  ExpectEqualMetaservers(*cluster);
+}
 
 }  // namespace
 }  // namespace shoal::test

@@ -39,6 +39,14 @@ void LossyDisks::PutOn(const std::string& server) {
   ASSERT_EQ(filled.exit, 0) << filled.Text();
 }
 
+void LossyDisks::Hang(const std::string& server, bool hangs) { mounts_.at(server)->Signal(hangs ? SIGSTOP : SIGCONT); }
+
+void LossyDisks::FailWrites(const std::string& server, int error) {
+  const Outcome told = RunProgram(
+      {Lossyfs(), "do", cluster_.dir() + "/../before-" + server + ".sock", "fail", "write", std::to_string(error)});
+  ASSERT_EQ(told.exit, 0) << told.Text();
+}
+
 void LossyDisks::Cut(const std::vector<std::string>& servers, const std::string& how, uint64_t seed) {
   std::vector<pid_t> pids;
   for (const std::string& server : servers) pids.push_back(cluster_.Pid(server));

@@ -19,6 +19,10 @@ class LossyDisks {
 
   // kill -9 of these servers, as close together as can be; then their disks forget. `how`: "none", "random", "prefix".
   void Cut(const std::vector<std::string>& servers, const std::string& how, uint64_t seed);
+  // No call to a server's disk returns, or all do again.
+  void Hang(const std::string& server, bool hangs);
+  // With this errno; 0: no more.
+  void FailWrites(const std::string& server, int error);
 
  private:
   void PutOn(const std::string& server);

@@ -7,14 +7,17 @@
 #include <cstdio>
 #include <thread>
 
+#include "tests/cluster/standbys.h"
 #include "tests/fault/actors.h"
 #include "tests/fault/faults.h"
+#include "tests/fault/standby_faults.h"
 
 namespace shoal::test {
 namespace {
 
 constexpr size_t kReaderFile = 80 << 20;
 constexpr int kServers = 5;
+constexpr int kLongStorm = 600;      // seconds
 constexpr int kAttempts = 20;        // to hit work in flight with one kind of fault
 constexpr Milliseconds kLong(5000);  // a call that is worth a line
 
@@ -23,11 +26,13 @@ struct StormOptions {
   int seconds = 90;
   uint64_t seed = 0;                // 0: a random one
   std::vector<std::string> faults;  // empty: all
+  bool standbys = false;            // three metaservers, and StandbyFaults
   // Not empty: a cluster runs already and is mounted there, and this command does the faults (CommandFaults).
   std::string mount, command;
 } options;
 
 std::vector<std::string> AllKinds() {
+  if (options.standbys) return StandbyFaults::Kinds();
   return options.command.empty() ? ServerFaults::Kinds() : CommandFaults::Kinds(options.command);
 }
 
@@ -75,6 +80,13 @@ void Storm::SetUp() {
   if (!options.mount.empty()) {
     cluster_ = Cluster::Join(options.mount, "/etc/shoal/client.conf");
     faults_ = std::make_unique<CommandFaults>(options.command);
+    return MakeActors();
+  }
+  if (options.standbys) {
+    if (!HasEtcd()) GTEST_SKIP() << "needs the package etcd-server";
+    cluster_ = Cluster::Start({.metaservers = 3});
+    ASSERT_NE(cluster_, nullptr);
+    faults_ = std::make_unique<StandbyFaults>(*cluster_, options.seed + 1, options.seconds >= kLongStorm);
     return MakeActors();
   }
   ClusterOptions shape;
@@ -201,6 +213,7 @@ TEST_F(Storm, NothingAcknowledgedIsLost) {
       << cluster_->Shoal({"fsck"}).Text();
   Outcome check = cluster_->Shoal({"meta", "check"});
   EXPECT_EQ(check.exit, 0) << check.Text();
+  if (options.standbys) ExpectEqualMetaservers(*cluster_);
 }
 
 }  // namespace
@@ -216,6 +229,8 @@ int main(int argc, char** argv) {
       options.seconds = atoi(value.c_str());
     } else if (flag == "--seed" && !value.empty()) {
       options.seed = strtoull(value.c_str(), nullptr, 10);
+    } else if (flag == "--metaservers" && value == "3") {
+      options.standbys = true;
     } else if (flag == "--mount" && !value.empty()) {
       options.mount = value;
     } else if (flag == "--by" && !value.empty()) {
@@ -228,7 +243,9 @@ int main(int argc, char** argv) {
         at = comma + 1;
       }
     } else {
-      fprintf(stderr, "storm [--seconds N] [--seed N] [--faults KIND,KIND...] [--mount DIR --by COMMAND]\nkinds:");
+      fprintf(
+          stderr,
+          "storm [--seconds N] [--seed N] [--faults KIND,KIND...] [--metaservers 3 | --mount DIR --by COMMAND]\nkinds:");
       for (const std::string& kind : shoal::test::AllKinds()) fprintf(stderr, " %s", kind.c_str());
       fprintf(stderr, "\n");
       return 2;

@@ -21,6 +21,16 @@ void PrintJson(const nlohmann::ordered_json& object) { fmt::print("{}\n", JsonTe
 
 }  // namespace
 
+size_t WordsOf(std::string_view verb, const Arguments& arguments) {
+  for (size_t i = 0; i < arguments.size(); ++i) {
+    const size_t space = verb.find(' ');
+    if (arguments[i] != verb.substr(0, space)) break;
+    if (space == verb.npos) return i + 1;
+    verb.remove_prefix(space + 1);
+  }
+  return 0;
+}
+
 Failure Failure::Of(const Error& error, std::string next) {
   return {kExitNo, std::string(ErrorName(error.code)),
           error.message.empty() ? std::string(ErrorName(error.code)) : error.message, std::move(next)};

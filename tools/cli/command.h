@@ -69,6 +69,9 @@ struct Verb {
   int (*run)(const Arguments& arguments);
 };
 
+// How many of the arguments are the name of that verb; 0: they do not begin with it.
+size_t WordsOf(std::string_view verb, const Arguments& arguments);
+
 // Each in a file of its own.
 int RunDevStart(const Arguments& arguments);
 int RunDevStop(const Arguments& arguments);
@@ -103,6 +106,12 @@ int RunMetaRestore(const Arguments& arguments);
 int RunMetaRepair(const Arguments& arguments);
 int RunMetaCheck(const Arguments& arguments);
 int RunMetaUnknown(const Arguments& arguments);
+int RunMetaStandbyStatus(const Arguments& arguments);
+int RunMetaStandbyEnable(const Arguments& arguments);
+int RunMetaStandbyRemove(const Arguments& arguments);
+int RunMetaStandbyDisable(const Arguments& arguments);
+int RunMetaStandbyForce(const Arguments& arguments);
+int RunMetaSwitchTo(const Arguments& arguments);
 int RunReplicasSet(const Arguments& arguments);
 int RunReplicasShow(const Arguments& arguments);
 int RunPlacementCheck(const Arguments& arguments);

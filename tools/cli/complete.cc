@@ -70,37 +70,24 @@ void OfferValues(const std::string& kind, const Arguments& words) {
   for (std::string choice; std::getline(choices, choice, '|');) Offer(choice);
 }
 
-void OfferVerbs(const std::vector<Verb>& verbs, const std::string& group) {
+// The words that can follow these in the name of a verb.
+void OfferVerbs(const std::vector<Verb>& verbs, const Arguments& before) {
+  const std::string begin = before.empty() ? "" : fmt::format("{} ", fmt::join(before, " "));
   std::set<std::string> seen;
   for (const Verb& verb : verbs) {
-    std::string name = verb.name;
-    size_t space = name.find(' ');
-    if (!group.empty()) {
-      if (space != name.npos && name.substr(0, space) == group) Offer(name.substr(space + 1), verb.summary);
-    } else if (space == name.npos) {
-      Offer(name, verb.summary);
-    } else if (seen.insert(name.substr(0, space)).second) {
-      Offer(name.substr(0, space));
-    }
+    if (!std::string_view(verb.name).starts_with(begin)) continue;
+    const std::string rest = verb.name + begin.size(), word = rest.substr(0, rest.find(' '));
+    if (seen.insert(word).second) Offer(word, word == rest ? verb.summary : "");
   }
 }
 
 }  // namespace
 
 int Complete(const Arguments& words, const std::vector<Verb>& verbs) {
-  if (words.size() < 2) return OfferVerbs(verbs, ""), kExitDone;
-  const Verb* verb = nullptr;
-  size_t behind = 0;  // the words that name it
-  for (const Verb& v : verbs) {
-    const std::string name = v.name;
-    const bool two = name.find(' ') != name.npos;
-    if (two ? words.size() > 2 && words[0] + " " + words[1] == name : words[0] == name) {
-      verb = &v;
-      behind = two ? 2 : 1;
-      break;
-    }
-  }
-  if (!verb) return OfferVerbs(verbs, words[0]), kExitDone;
+  const Arguments whole(words.begin(), words.end() - (words.empty() ? 0 : 1));  // the last one is being typed
+  const auto verb = std::ranges::find_if(verbs, [&whole](const Verb& one) { return WordsOf(one.name, whole) != 0; });
+  if (verb == verbs.end()) return OfferVerbs(verbs, whole), kExitDone;
+  const size_t behind = WordsOf(verb->name, whole);
   const std::vector<Offered> options = OptionsOf(*verb);
   const std::string& last = words[words.size() - 2];
   for (const Offered& o : options) {

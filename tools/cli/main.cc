@@ -83,6 +83,14 @@ const std::vector<Group>& Groups() {
         {"meta repair", "FILE --dir DIR", "Repair damaged metadata with a backup", RunMetaRepair},
         {"meta check", "[FILE | --dir DIR]", "Check the metadata for errors", RunMetaCheck},
         {"meta unknown", "", "List replicas that belong to no known chunk", RunMetaUnknown}}},
+      {"Standby metaservers",
+       {{"meta standby status", "", "Show which metaserver is the primary, and how far the others are",
+         RunMetaStandbyStatus},
+        {"meta standby enable", "", "Let other metaservers join as standbys", RunMetaStandbyEnable},
+        {"meta switch-to", "NAME", "Have a standby take over", RunMetaSwitchTo},
+        {"meta standby remove", "NAME", "Remove a standby from the cluster", RunMetaStandbyRemove},
+        {"meta standby force", "NAME", "Have the last survivor go on", RunMetaStandbyForce},
+        {"meta standby disable", "", "Go back to one metaserver", RunMetaStandbyDisable}}},
       {"Administration",
        {{"sync", "[PATH]", "Write everything that was acknowledged to the disks", RunSync},
         {"scrub", "[PATH]", "Read and compare all copies, and repair damage", RunScrub},
@@ -155,15 +163,12 @@ void PrintHelp(std::FILE* to, std::string_view only = {}) {
   fmt::print(to, "\n{}", kEpilogue);
 }
 
-// The verb that the first one or two arguments name.
+// The verb that the first arguments name.
 const Verb* Find(const Arguments& arguments, size_t* words) {
   for (const Group& group : Groups()) {
     for (const Verb& verb : group.verbs) {
-      std::string_view name = verb.name;
-      size_t space = name.find(' ');
-      *words = space == name.npos ? 1 : 2;
-      if (arguments[0] != name.substr(0, space)) continue;
-      if (*words == 1 || (arguments.size() > 1 && arguments[1] == name.substr(space + 1))) return &verb;
+      *words = WordsOf(verb.name, arguments);
+      if (*words != 0) return &verb;
     }
   }
   return nullptr;
@@ -171,18 +176,21 @@ const Verb* Find(const Arguments& arguments, size_t* words) {
 
 int Unknown(const Arguments& arguments) {
   std::vector<std::string> all;
-  bool is_group = false;
-  for (const Group& group : Groups()) {
-    for (const Verb& verb : group.verbs) {
-      all.push_back(verb.name);
-      is_group = is_group || std::string_view(verb.name).starts_with(arguments[0] + " ");
-    }
+  for (const Verb& verb : AllVerbs()) all.emplace_back(verb.name);
+  // The words that begin the names of verbs: "meta ", "meta standby ".
+  std::string group;
+  size_t words = 0;
+  for (; words < arguments.size(); ++words) {
+    const std::string longer = group + arguments[words] + " ";
+    if (std::ranges::none_of(all, [&longer](const std::string& name) { return name.starts_with(longer); })) break;
+    group = longer;
   }
-  if (is_group && (arguments.size() < 2 || arguments[1] == "--help" || arguments[1] == "-h")) {
-    PrintHelp(arguments.size() < 2 ? stderr : stdout, arguments[0] + " ");
-    return arguments.size() < 2 ? kExitUsage : kExitDone;
+  const bool ends = words == arguments.size();
+  if (!group.empty() && (ends || arguments[words] == "--help" || arguments[words] == "-h")) {
+    PrintHelp(ends ? stderr : stdout, group);
+    return ends ? kExitUsage : kExitDone;
   }
-  std::string said = arguments[0] + (is_group && arguments.size() > 1 ? " " + arguments[1] : "");
+  std::string said = group + arguments[words];
   auto near = Nearest(said, all);
   Command command(arguments[0], "");
   bool json = std::ranges::find(arguments, "--json") != arguments.end();

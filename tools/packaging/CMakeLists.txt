@@ -8,7 +8,7 @@ add_custom_command(OUTPUT ${told}/stamp
   COMMAND ${CMAKE_COMMAND} -E rm -rf ${told}
   COMMAND ${CMAKE_COMMAND} -DBIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY} -DOUT=${told} -P ${CMAKE_CURRENT_SOURCE_DIR}/manuals.cmake
   COMMAND ${CMAKE_COMMAND} -E touch ${told}/stamp
-  DEPENDS shoal shoal-metaserver shoal-chunkserver manuals.cmake
+  DEPENDS shoal shoal-metaserver shoal-etcd shoal-chunkserver manuals.cmake
   VERBATIM)
 add_custom_target(manuals ALL DEPENDS ${told}/stamp)
 
@@ -30,7 +30,8 @@ configure_file(systemd/shoal-chunkserver.service.in ${units}/shoal-chunkserver.s
 set(INSTANCE "-%i")
 set(DESCRIBED " %i")
 configure_file(systemd/shoal-chunkserver.service.in ${units}/shoal-chunkserver@.service @ONLY)
-install(FILES ${units}/shoal-metaserver.service DESTINATION lib/systemd/system COMPONENT metaserver)
+install(FILES ${units}/shoal-metaserver.service systemd/shoal-etcd.service DESTINATION lib/systemd/system COMPONENT metaserver)
+install(FILES ${told}/gz/man8/shoal-etcd.8.gz DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT metaserver)
 install(FILES ${units}/shoal-chunkserver.service ${units}/shoal-chunkserver@.service DESTINATION lib/systemd/system COMPONENT chunkserver)
 
 # What Debian's policy asks of each package.
@@ -54,7 +55,7 @@ install(FILES debian/lintian/client DESTINATION share/lintian/overrides RENAME s
 install(FILES debian/lintian/dev DESTINATION share/lintian/overrides RENAME libshoal-dev COMPONENT dev)
 
 # What is called in libraries is looked up at the start, and can't be changed later.
-foreach(target shoal shoal-metaserver shoal-chunkserver mount.fuse.shoal libshoal)
+foreach(target shoal shoal-metaserver shoal-etcd shoal-chunkserver mount.fuse.shoal libshoal)
   target_link_options(${target} PRIVATE -Wl,-z,now)
 endforeach()
 
@@ -85,6 +86,7 @@ set(CPACK_DEBIAN_CLIENT_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/client
 
 set(sysusers "systemd | systemd-standalone-sysusers, systemd | systemd-standalone-tmpfiles")
 set(CPACK_DEBIAN_METASERVER_PACKAGE_DEPENDS "${sysusers}, shoal-client (= ${PROJECT_VERSION})")
+set(CPACK_DEBIAN_METASERVER_PACKAGE_SUGGESTS etcd-server)  # only standbys need it
 set(CPACK_DEBIAN_CHUNKSERVER_PACKAGE_DEPENDS "${sysusers}")
 set(CPACK_DEBIAN_CHUNKSERVER_PACKAGE_RECOMMENDS shoal-client)
 set(CPACK_DEBIAN_CLIENT_PACKAGE_NAME shoal-client)
@@ -111,7 +113,8 @@ checksummed copies of each on different machines, and makes new ones when a
 machine or a disk fails.
 ")
 set(CPACK_COMPONENT_METASERVER_DESCRIPTION "Shoal file system: the metaserver\n${about}
-This server has the names, and places the chunks. A cluster has one.")
+This server has the names, and places the chunks. A cluster has one, or three
+of which one serves.")
 set(CPACK_COMPONENT_CHUNKSERVER_DESCRIPTION "Shoal file system: a chunkserver\n${about}
 This is the server that keeps copies of chunks on the disks of its machine.")
 set(CPACK_COMPONENT_CLIENT_DESCRIPTION "Shoal file system: mount, command line, library\n${about}

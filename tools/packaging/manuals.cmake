@@ -14,6 +14,7 @@ function(set_in_example file key value)
 endfunction()
 
 ask(man8 man8/shoal-metaserver.8 shoal-metaserver)
+ask(man8 man8/shoal-etcd.8 shoal-etcd)
 ask(man8 man8/shoal-chunkserver.8 shoal-chunkserver)
 ask(man1 man1/shoal.1 shoal)
 execute_process(COMMAND ${CMAKE_COMMAND} -E env SHOAL_HELP=complete ${BIN}/shoal --help

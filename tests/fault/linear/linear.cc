@@ -1,6 +1,6 @@
 // linear: several mounts do random things to the same names and files at the same time; whatever each of them saw must
 // be explained by some order in which it happened (linearizability). Meanwhile mounts are frozen and killed, and the
-// metaserver is killed.
+// metaserver is killed; or, with three, a standby takes over every ten seconds.
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "tests/cluster/cluster.h"
+#include "tests/cluster/standbys.h"
 #include "tests/fault/linear/objects.h"
 
 namespace shoal::test {
@@ -24,6 +25,7 @@ struct LinearOptions {
   int seconds = 25;
   uint64_t seed = 0;  // 0: a random one
   bool faults = true;
+  bool take_overs = false;
   bool without_drops = false;  // the mounts keep what they are asked to forget: then something must be found
 } options;
 
@@ -34,7 +36,8 @@ class Linear : public testing::Test {
     printf("linear: --seconds %d --seed %llu\n", options.seconds, static_cast<unsigned long long>(options.seed));
     fflush(stdout);
     random_.seed(options.seed);
-    cluster_ = Cluster::Start({.mount = false});
+    if (options.take_overs && !HasEtcd()) GTEST_SKIP() << "needs the package etcd-server";
+    cluster_ = Cluster::Start({.mount = false, .metaservers = options.take_overs ? 3 : 1});
     ASSERT_NE(cluster_, nullptr);
     for (int i = 0; i <= kMounts; ++i) {
       mounts_.push_back(cluster_->dir() + "/m" + std::to_string(i));
@@ -65,13 +68,25 @@ class Linear : public testing::Test {
 
   void Round(int number);
   void Disturb();
+  void ForceTakeOver(const std::string& primary);
 
   std::mt19937_64 random_;
   std::unique_ptr<Cluster> cluster_;
   std::vector<std::string> mounts_;
   size_t calls_ = 0;
   int froze_ = 0, killed_ = 0, restarted_ = 0;
+  Clock::time_point next_take_over_ = Clock::now();
 };
+
+// The primary is killed, or frozen until its successor serves: then it wakes up with requests that it must not answer.
+void Linear::ForceTakeOver(const std::string& primary) {
+  next_take_over_ = Clock::now() + std::chrono::seconds(10);
+  std::this_thread::sleep_for(Milliseconds(random_() % 60));
+  ++restarted_ % 2 ? cluster_->Freeze(primary) : cluster_->Kill(primary);
+  EXPECT_TRUE(Eventually([&] { return PrimaryOf(*cluster_) != primary; }));
+  cluster_->Thaw(primary);
+  cluster_->StartMissing();
+}
 
 // One fault in the middle of a round, healed before it ends.
 void Linear::Disturb() {
@@ -93,6 +108,7 @@ void Linear::Disturb() {
       break;
     }
     case 2:
+      if (options.take_overs) break;
       cluster_->Kill("metaserver");
       cluster_->StartMissing();
       ++restarted_;
@@ -107,6 +123,7 @@ void Linear::Round(int number) {
     const std::string name = "d/" + std::to_string(number) + "-" + std::to_string(i);
     objects.push_back(i % 2 ? NamePair(name) : SmallFile(mounts_[random_() % kMounts], name, i % 4 == 0));
   }
+  const std::string primary = options.take_overs && Clock::now() >= next_take_over_ ? PrimaryOf(*cluster_) : "";
   std::vector<std::thread> callers;
   constexpr int kCallers = (kMounts + 1) * kCallersOfOne;
   std::barrier begin(kCallers);
@@ -122,7 +139,11 @@ void Linear::Round(int number) {
     });
   }
   const int killed = killed_;
-  if (options.faults) Disturb();
+  if (!primary.empty()) {
+    ForceTakeOver(primary);
+  } else if (options.faults) {
+    Disturb();
+  }
   for (std::thread& caller : callers) caller.join();
   for (const auto& object : objects) {
     calls_ += object->size();
@@ -136,7 +157,7 @@ TEST_F(Linear, WhateverIsSeenHasAnOrder) {
   const auto end = Clock::now() + std::chrono::seconds(options.seconds);
   int rounds = 0;
   while (Clock::now() < end && !HasFailure()) Round(rounds++);
-  printf("%d rounds, %zu calls; %d mounts frozen, %d killed, the metaserver killed %d times\n", rounds, calls_, froze_,
+  printf("%d rounds, %zu calls; %d mounts frozen, %d killed, the metaserver lost %d times\n", rounds, calls_, froze_,
          killed_, restarted_);
   EXPECT_GT(calls_, 1000u);
 }
@@ -151,6 +172,8 @@ int main(int argc, char** argv) {
     const std::string flag = argv[i];
     if (flag == "--without-drops") {
       options.without_drops = true;
+    } else if (flag == "--take-overs") {
+      options.take_overs = true;
     } else if (flag == "--calm") {
       options.faults = false;
     } else if (flag == "--seconds" && i + 1 < argc) {
@@ -158,7 +181,7 @@ int main(int argc, char** argv) {
     } else if (flag == "--seed" && i + 1 < argc) {
       options.seed = strtoull(argv[++i], nullptr, 10);
     } else {
-      fprintf(stderr, "linear [--seconds N] [--seed N] [--calm] [--without-drops]\n");
+      fprintf(stderr, "linear [--seconds N] [--seed N] [--calm] [--take-overs] [--without-drops]\n");
       return 2;
     }
   }

@@ -7,6 +7,7 @@
 
 #include <thread>
 
+#include "metaserver/db_writer.h"
 #include "metaserver/meta_env.h"
 #include "tests/support/temp_dir.h"
 
@@ -26,7 +27,8 @@ class CommitTest : public ::testing::Test {
     ASSERT_TRUE(status.ok()) << status.ToString();
     db_.reset(db);
     loop_.Start();
-    commit_ = std::make_unique<Commit>(loop_, db_.get(), log_.get(), TxnId(100), 1h);
+    writer_ = std::make_unique<DbWriter>(loop_, db_.get(), log_.get(), 1h);
+    commit_ = std::make_unique<Commit>(loop_, *writer_, TxnId(100));
   }
   void TearDown() override {
     loop_.Sync([this] { commit_.reset(); });
@@ -53,6 +55,7 @@ class CommitTest : public ::testing::Test {
   std::unique_ptr<LogTracker> log_;
   std::unique_ptr<leveldb::DB> db_;
   EventLoop loop_{"commit-test"};
+  std::unique_ptr<DbWriter> writer_;
   std::unique_ptr<Commit> commit_;
 };
 

@@ -64,22 +64,25 @@ Status MakeKey(const std::string& dir, const std::string& path) {
   return RealFiles().SyncDirectory(dir);
 }
 
-std::string MetaserverConfig(const Layout& l) {
-  return fmt::format(
-      "# The metaserver of the cluster in {0}; written by 'shoal dev start'.\n"
-      "data = {0}/metaserver\nlisten = {1}\nhttp = 127.0.0.1:{2}\nkey = {3}\nlog-file = {4}\npid-file = {5}\n"
+std::string MetaserverConfig(const Layout& l, const Server& s) {
+  std::string text = fmt::format(
+      "# {7} metaserver of the cluster in {0}; written by 'shoal dev start'.\n"
+      "data = {0}/{8}\nlisten = {1}\nhttp = 127.0.0.1:{2}\nkey = {3}\nlog-file = {4}\npid-file = {5}\n"
       "replicas = {6}\n# a developer does not want to wait ten minutes\ngrace = 10s\n",
-      l.dir, l.metaserver.address(), l.metaserver.http_port, l.KeyPath(), l.LogPath("metaserver"),
-      l.PidPath("metaserver"), l.replicas);
+      l.dir, s.address(), s.http_port, l.KeyPath(), l.LogPath(s.name), l.PidPath(s.name), l.replicas,
+      l.standbys.empty() ? "The" : "A", s.name);
+  if (!l.standbys.empty()) text += fmt::format("name = {}\netcd-data = {}/{}\n", s.name, l.dir, Layout::EtcdOf(s).name);
+  return text;
 }
+
+std::string MetaList(const Layout& l) { return fmt::format("{}", fmt::join(l.Client().meta, ", ")); }
 
 std::string ChunkserverConfig(const Layout& l, const Server& s) {
   std::string text = fmt::format(
       "# A chunkserver of the cluster in {0}; written by 'shoal dev start'.\n"
       "name = {1}\nmeta = {2}\nlisten = {3}\nhttp = 127.0.0.1:{4}\nkey = {5}\nlog-file = {6}\npid-file = {7}\n"
       "# each server stands for a machine\nhost = {1}\n",
-      l.dir, s.name, l.metaserver.address(), s.address(), s.http_port, l.KeyPath(), l.LogPath(s.name),
-      l.PidPath(s.name));
+      l.dir, s.name, MetaList(l), s.address(), s.http_port, l.KeyPath(), l.LogPath(s.name), l.PidPath(s.name));
   for (const std::string& directory : l.DataDirectories(s)) text += "data = " + directory + "\n";
   if (!s.rack.empty()) text += "rack = " + s.rack + "\n";
   if (s.capacity) text += fmt::format("capacity = {}\n", s.capacity / s.disks);
@@ -119,6 +122,7 @@ Result<Layout> Layout::Load(const std::string& dir) {
         dir, json.at("replicas"), json.at("capacity_bytes"), GetName(json, "mount"), ServerFrom(json.at("metaserver")),
         {}};
     for (const Json& server : json.at("chunkservers")) layout.chunkservers.push_back(ServerFrom(server));
+    for (const Json& server : json.value("standbys", Json::array())) layout.standbys.push_back(ServerFrom(server));
     return layout;
   } catch (const Json::exception& e) {
     return Fail(ErrorCode::kCorrupt, fmt::format("{} is damaged: {}", path, e.what()));
@@ -140,11 +144,14 @@ Status Layout::Save() const {
   Json json{{"schema", kSchema}, {"replicas", replicas}, {"capacity_bytes", capacity}};
   PutName(json, "mount", mount);
   json.update({{"metaserver", ToJson(metaserver)}, {"chunkservers", std::move(list)}});
+  for (const Server& server : standbys) json["standbys"].push_back(ToJson(server));
   TRY(WriteFile(dir + "/dev.json", json.dump(2) + "\n"));
   if (!fs::exists(KeyPath())) {
     TRY(MakeKey(dir, KeyPath()));
   }
-  TRY(WriteNew(ConfigPath("metaserver"), MetaserverConfig(*this)));
+  for (const Server& server : Metaservers()) {
+    TRY(WriteNew(ConfigPath(server.name), MetaserverConfig(*this, server)));
+  }
   for (const Server& server : chunkservers) {
     for (const std::string& directory : DataDirectories(server)) {
       TRY(MakeDirectories(RealFiles(), directory));
@@ -153,7 +160,7 @@ Status Layout::Save() const {
   }
   return WriteNew(ClientConfigPath(),
                   fmt::format("# A client configuration: shoal status --config {}\nmeta = {}\nkey = {}\n",
-                              ClientConfigPath(), metaserver.address(), KeyPath()));
+                              ClientConfigPath(), MetaList(*this), KeyPath()));
 }
 
 Status Layout::ReplacePort(uint16_t port) {
@@ -161,7 +168,9 @@ Status Layout::ReplacePort(uint16_t port) {
   for (const Server& server : Servers()) taken.insert(taken.end(), {server.port, server.http_port});
   TRY_ASSIGN(const uint16_t free, FreePort(taken));
   std::vector<std::string> files{ClientConfigPath()};
-  for (const Server& server : Servers()) files.push_back(ConfigPath(server.name));
+  for (const Server& server : Servers()) {
+    if (server.port != 0) files.push_back(ConfigPath(server.name));
+  }
   const std::regex address(fmt::format("127\\.0\\.0\\.1:{}\\b", port));
   for (const std::string& path : files) {
     std::ifstream in(path);
@@ -176,13 +185,14 @@ Status Layout::ReplacePort(uint16_t port) {
     for (uint16_t* its : {&server.port, &server.http_port}) *its = *its == port ? free : *its;
   };
   replace(metaserver);
+  std::ranges::for_each(standbys, replace);
   std::ranges::for_each(chunkservers, replace);
   return Save();
 }
 
 ClientSettings Layout::Client() const {
   ClientSettings settings;
-  settings.meta = {metaserver.address()};
+  for (const Server& server : Metaservers()) settings.meta.push_back(server.address());
   settings.key = KeyPath();
   return settings;
 }
@@ -195,18 +205,31 @@ std::vector<std::string> Layout::DataDirectories(const Server& server) const {
   return directories;
 }
 
-std::vector<Server> Layout::Servers() const {
+std::vector<Server> Layout::Metaservers() const {
   std::vector<Server> all{metaserver};
+  all.insert(all.end(), standbys.begin(), standbys.end());
+  return all;
+}
+
+Server Layout::EtcdOf(const Server& metaserver) { return {"etcd" + metaserver.name.substr(metaserver.kind().size())}; }
+
+std::vector<Server> Layout::Servers() const {
+  std::vector<Server> all = Metaservers();
+  if (!standbys.empty()) {
+    std::vector<Server> etcds;
+    std::ranges::transform(all, std::back_inserter(etcds), EtcdOf);
+    all.insert(all.begin(), etcds.begin(), etcds.end());
+  }
   all.insert(all.end(), chunkservers.begin(), chunkservers.end());
   return all;
 }
 
 bool IsOurs(const std::string& entry) {
-  for (const char* known : {"run", "log", "etc", "metaserver", "mnt", "shoal.conf", "shoal.conf.new", "cluster.key",
-                            "cluster.key.new", "dev.json", "dev.json.new", "dev.json.wiped"}) {
+  for (const char* known : {"run", "log", "etc", "metaserver", "etcd", "mnt", "shoal.conf", "shoal.conf.new",
+                            "cluster.key", "cluster.key.new", "dev.json", "dev.json.new", "dev.json.wiped"}) {
     if (entry == known) return true;
   }
-  return entry.starts_with("chunkserver-");
+  return entry.starts_with("chunkserver-") || entry.starts_with("metaserver-") || entry.starts_with("etcd-");
 }
 
 Result<uint16_t> FreePort(std::vector<uint16_t>& taken) {

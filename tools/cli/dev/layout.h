@@ -13,14 +13,16 @@ namespace shoal::cli::dev {
 
 // One server of the cluster; its options stand in DIR/etc/NAME.conf. A plain value.
 struct Server {
-  std::string name;  // "metaserver", "chunkserver-1"
-  uint16_t port = 0;
+  std::string name;   // "metaserver", "metaserver-2", "etcd-2", "chunkserver-1"
+  uint16_t port = 0;  // an etcd has none
   uint16_t http_port = 0;
   uint64_t capacity = 0;  // of a chunkserver; 0: its file system's size
   std::string rack;
   uint32_t disks = 1;
 
-  std::string address() const { return "127.0.0.1:" + std::to_string(port); }
+  std::string address() const { return port == 0 ? "" : "127.0.0.1:" + std::to_string(port); }
+  // "metaserver", "etcd", "chunkserver": its program is shoal-KIND.
+  std::string kind() const { return name.substr(0, name.find('-')); }
   bool operator==(const Server&) const = default;
 };
 
@@ -32,7 +34,8 @@ struct Layout {
   std::string mount;  // "": none
   Server metaserver;
   std::vector<Server> chunkservers;
-  bool is_new = false;  // made by this command: nobody knows its metaserver's address yet
+  std::vector<Server> standbys;  // the other metaservers, whichever of all is the primary
+  bool is_new = false;           // made by this command: nobody knows its metaserver's address yet
 
   // Reads DIR/dev.json; kNotFound if there is no cluster, kStale if it was not deleted to the end.
   static Result<Layout> Load(const std::string& dir);
@@ -50,7 +53,10 @@ struct Layout {
   std::string KeyPath() const { return dir + "/cluster.key"; }
   std::string ClientConfigPath() const { return dir + "/shoal.conf"; }
   std::vector<std::string> DataDirectories(const Server& server) const;
-  // All servers, the metaserver first.
+  std::vector<Server> Metaservers() const;
+  // The etcd beside a metaserver, where there are standbys.
+  static Server EtcdOf(const Server& metaserver);
+  // All servers, in the order in which they are started.
   std::vector<Server> Servers() const;
 };
 

@@ -18,6 +18,9 @@
 
 #include "common/daemon/daemon.h"
 #include "fuse/mount_table.h"
+#include "metaserver/backup/state_db.h"
+#include "metaserver/standby/member_file.h"
+#include "tools/cli/meta/members.h"
 
 extern char** environ;
 
@@ -93,16 +96,43 @@ uint16_t TakenPort(const Server& server, const std::string& reason) {
   return 0;
 }
 
+// A metaserver that has nothing yet, and is not the first of a new cluster.
+bool Joins(const Layout& layout, const Server& server) {
+  const auto has_begun = [&layout](const Server& one) {
+    const std::string data = layout.dir + "/" + one.name;
+    return meta::standby::IsMember(RealFiles(), data) || meta::HasState(data);
+  };
+  return server.kind() == "metaserver" && !has_begun(server) && std::ranges::any_of(layout.Metaservers(), has_begun);
+}
+
+Result<std::vector<std::string>> CommandOf(const Layout& layout, const Server& server) {
+  std::vector<std::string> command{Program("shoal-" + server.kind()), "--daemon"};
+  if (server.kind() == "etcd") {
+    command.insert(command.end(), {"--data", layout.dir + "/" + server.name, "--log-file", layout.LogPath(server.name),
+                                   "--pid-file", layout.PidPath(server.name)});
+    return command;
+  }
+  command.insert(command.end(), {"--config", layout.ConfigPath(server.name)});
+  if (!Joins(layout, server)) return command;
+  ClientSettings client = layout.Client();
+  client.patience = 30s;
+  if (const auto enabled = ChangeMembers(client, "dev start", pb::ChangeStandbysRequest::ENABLE); !enabled)
+    return Fail(ErrorCode::kUnavailable, enabled.error().message);
+  std::erase(client.meta, server.address());
+  command.insert(command.end(), {"--join", fmt::format("{}", fmt::join(client.meta, ","))});
+  return command;
+}
+
 // By its name: what the layout says of the server may change.
 Status StartServer(Layout& layout, const std::string& name) {
-  const std::string program = Program(name == "metaserver" ? "shoal-metaserver" : "shoal-chunkserver");
   for (int attempt = 1;; ++attempt) {
-    Status status =
-        RunToReady({program, "--daemon", "--config", layout.ConfigPath(name)}, 120s, name, layout.LogPath(name));
-    if (status || attempt == 10) return status;
     const std::vector<Server> servers = layout.Servers();
-    const uint16_t taken = TakenPort(*std::ranges::find(servers, name, &Server::name), status.error().message);
-    if (!taken || (taken == layout.metaserver.port && !layout.is_new)) return status;
+    const Server& server = *std::ranges::find(servers, name, &Server::name);
+    TRY_ASSIGN(const std::vector<std::string> command, CommandOf(layout, server));
+    Status status = RunToReady(command, 120s, name, layout.LogPath(name));
+    if (status || attempt == 10) return status;
+    const uint16_t taken = TakenPort(server, status.error().message);
+    if (!taken || (taken == server.port && server.kind() == "metaserver" && !layout.is_new)) return status;
     TRY(layout.ReplacePort(taken));
   }
 }
@@ -175,7 +205,9 @@ bool IsMounted(const std::string& path) {
 
 Result<std::vector<std::string>> StartServers(Layout& layout) {
   std::vector<std::string> started;
-  for (const Server& server : layout.Servers()) {
+  std::vector<Server> servers = layout.Servers();
+  std::ranges::stable_partition(servers, [&layout](const Server& server) { return !Joins(layout, server); });
+  for (const Server& server : servers) {
     if (Running(layout, server.name)) continue;
     if (Status status = StartServer(layout, server.name); !status) {
       return Fail(status.error().code, fmt::format("{} does not start: {} (log: {})", server.name,

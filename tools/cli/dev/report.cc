@@ -16,6 +16,10 @@ std::string MountState(const Layout& layout) {
   return IsMounted(layout.mount) ? "dead" : "not mounted";
 }
 
+std::string HttpOf(const Server& server) {
+  return server.port == 0 ? "" : fmt::format("http://127.0.0.1:{}", server.http_port);
+}
+
 }  // namespace
 
 nlohmann::ordered_json ReportJson(const Layout& layout) {
@@ -26,10 +30,9 @@ nlohmann::ordered_json ReportJson(const Layout& layout) {
                        {"state", ProcessState(pid)},
                        {"pid", pid.value_or(0)},
                        {"address", server.address()},
-                       {"http", fmt::format("http://127.0.0.1:{}", server.http_port)},
+                       {"http", HttpOf(server)},
                        {"log", layout.LogPath(server.name)},
-                       {"data", server.name == "metaserver" ? std::vector<std::string>{layout.dir + "/metaserver"}
-                                                            : layout.DataDirectories(server)}});
+                       {"data", layout.DataDirectories(server)}});
   }
   nlohmann::ordered_json mount = nullptr;
   if (!layout.mount.empty()) {
@@ -46,8 +49,7 @@ std::string ReportText(const Layout& layout) {
   Table table({"part", "state", ">pid", "address", "metrics and status"});
   for (const Server& server : layout.Servers()) {
     auto pid = Running(layout, server.name);
-    table.Row({server.name, ProcessState(pid), pid ? fmt::format("{}", *pid) : "-", server.address(),
-               fmt::format("http://127.0.0.1:{}", server.http_port)});
+    table.Row({server.name, ProcessState(pid), pid ? fmt::format("{}", *pid) : "-", server.address(), HttpOf(server)});
   }
   if (!layout.mount.empty()) {
     auto pid = Running(layout, "mount");

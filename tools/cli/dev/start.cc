@@ -17,6 +17,7 @@ namespace {
 // The flags; what was not given says nothing about an existing cluster.
 struct Wanted {
   std::string dir = "./shoal-dev";
+  uint32_t metaservers = 1;
   uint32_t chunkservers = 3;
   uint32_t replicas = 3;
   uint64_t capacity = 0;
@@ -30,6 +31,8 @@ std::string Contradiction(const Options& options, const Wanted& wanted, const La
     return fmt::format("--chunkservers {}, but the cluster has {} (to add one: shoal dev add-chunkserver --dir {})",
                        wanted.chunkservers, layout.chunkservers.size(), Quoted(wanted.dir));
   }
+  if (options.Given("metaservers") && wanted.metaservers != layout.Metaservers().size())
+    return fmt::format("--metaservers {}, but the cluster has {}", wanted.metaservers, layout.Metaservers().size());
   if (options.Given("replicas") && wanted.replicas != layout.replicas) {
     return fmt::format("--replicas {}, but the cluster keeps {} copies", wanted.replicas, layout.replicas);
   }
@@ -69,13 +72,17 @@ std::expected<Layout, Failure> NewLayout(const Wanted& wanted, const Options& op
   layout.is_new = true;
   if (!wanted.no_mount) layout.mount = wanted.mount.empty() ? wanted.dir + "/mnt" : AbsolutePath(wanted.mount);
   std::vector<uint16_t> taken;
-  for (uint32_t i = 0; i <= wanted.chunkservers; ++i) {
+  for (uint32_t i = 1; i <= wanted.metaservers + wanted.chunkservers; ++i) {
     auto port = FreePort(taken), http = FreePort(taken);
     if (!port || !http) return std::unexpected(Failure::Of(port ? http.error() : port.error()));
-    Server server{
-        i == 0 ? "metaserver" : fmt::format("chunkserver-{}", i), *port, *http, i == 0 ? 0 : wanted.capacity, "", 1};
-    if (i == 0) layout.metaserver = server;
-    else layout.chunkservers.push_back(server);
+    if (i == 1) {
+      layout.metaserver = {"metaserver", *port, *http};
+    } else if (i <= wanted.metaservers) {
+      layout.standbys.push_back({fmt::format("metaserver-{}", i), *port, *http});
+    } else {
+      layout.chunkservers.push_back(
+          {fmt::format("chunkserver-{}", i - wanted.metaservers), *port, *http, wanted.capacity});
+    }
   }
   return layout;
 }
@@ -83,7 +90,9 @@ std::expected<Layout, Failure> NewLayout(const Wanted& wanted, const Options& op
 // A metaserver without its directory would begin a new file system, which the chunkservers of the old one refuse.
 bool MetadataIsLost(const Layout& layout) {
   std::error_code error;
-  if (std::filesystem::exists(layout.dir + "/metaserver/db", error) || error) return false;
+  for (const Server& server : layout.Metaservers()) {
+    if (std::filesystem::exists(layout.dir + "/" + server.name + "/db", error) || error) return false;
+  }
   for (const Server& server : layout.chunkservers) {
     for (const char* folder : {"/chunks", "/packs"}) {
       const std::string replicas = layout.dir + "/" + server.name + folder;
@@ -194,6 +203,9 @@ int RunDevStart(const Arguments& arguments) {
   dev::Wanted wanted;
   Options& options = command.options();
   options.Text("dir", &wanted.dir, "Directory of the cluster", "DIR");
+  options.Number(
+      "metaservers", &wanted.metaservers,
+      "Number of metaservers of a new cluster; with 3 one may fail. More than one need the package etcd-server", 1, 7);
   options.Number("chunkservers", &wanted.chunkservers, "Number of chunkservers of a new cluster", 1, 64);
   options.Number("replicas", &wanted.replicas, "Number of copies of each chunk in a new cluster", 1, 16);
   options.Size("capacity", &wanted.capacity,

@@ -7,7 +7,9 @@
 #include <thread>
 
 #include "common/proto/meta.pb.h"
+#include "common/report/standbys.h"
 #include "tools/cli/dev/process.h"
+#include "tools/cli/meta/members.h"
 
 namespace shoal::cli::dev {
 namespace {
@@ -95,7 +97,7 @@ class Waiter {
     for (const Server& server : layout_.chunkservers) {
       if (!live_.contains(server.name)) return false;
     }
-    return Write();
+    return StandbysAreReady() ? Write() : false;
   }
 
   std::string Missing() const {
@@ -109,11 +111,28 @@ class Waiter {
       return fmt::format("{} to register; the last line of its log:\n  {}", server.name,
                          LastLines(layout_, server.name, 1));
     }
+    if (!standby_.empty()) return standby_;
     return fmt::format("a new file to have {} copies: it has {}{}", layout_.replicas, copies_,
                        why_.empty() ? "" : ", " + why_);
   }
 
  private:
+  bool StandbysAreReady() {
+    if (layout_.standbys.empty()) return true;
+    const auto status = AwaitMembers(settings_, "dev start", [](const auto&) { return true; });
+    standby_ = !status ? "a primary" : !status->record_problem().empty() ? "a majority of etcd" : "";
+    for (int i = 0; status && i < status->members_size(); ++i) {
+      const pb::MemberStatus& one = status->members(i);
+      const std::string& problem = one.condition().etcd_problem();
+      if (one.state() != pb::MemberStatus::PRIMARY && one.state() != pb::MemberStatus::IN_SYNC) {
+        standby_ = fmt::format("{} to be in sync: it is {}", one.member().name(), MemberText(one));
+      } else if (!problem.empty()) {
+        standby_ = fmt::format("the etcd of {}: {}", one.member().name(), problem);
+      }
+    }
+    return standby_.empty();
+  }
+
   Result<bool> Write() {
     auto probe = cluster_->Run(Probe(cluster_->engine(), fmt::format(".shoal-dev-probe-{}-{}", getpid(), attempt_++)));
     copies_ = probe ? *probe : 0;
@@ -130,6 +149,7 @@ class Waiter {
   uint32_t copies_ = 0;
   int attempt_ = 0;
   std::string why_;
+  std::string standby_;  // what is missing among the metaservers
 };
 
 }  // namespace

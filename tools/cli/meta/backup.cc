@@ -7,8 +7,10 @@
 #include "common/daemon/server_main.h"
 #include "common/proto/admin.pb.h"
 #include "common/report/values.h"
+#include "metaserver/backup/state_db.h"
 #include "metaserver/backup/write.h"
 #include "tools/cli/meta/connection.h"
+#include "tools/cli/meta/owner.h"
 #include "tools/cli/progress.h"
 
 namespace shoal::cli {
@@ -49,6 +51,21 @@ Result<meta::WrittenBackup> Backup(MetaConnection& metaserver, const std::string
   return written;
 }
 
+// Of a stopped metaserver, which is not changed.
+Result<meta::WrittenBackup> BackupOfDirectory(const std::string& dir, const std::string& file) {
+  if (!meta::HasState(dir)) return Fail(ErrorCode::kInvalidArgument, dir + " does not contain a metaserver's data");
+  const KeepOwner owner(dir);
+  TRY_ASSIGN(const auto lock, meta::LockStateDirectory(dir));
+  TRY_ASSIGN(const auto scratch, meta::ScratchDirectory::Make(dir, "check"));
+  TRY_ASSIGN(const auto copy, meta::StateDb::OpenCopy(dir + "/db", scratch->path()));
+  Progress progress(0);
+  return meta::WriteBackup(
+      RealFiles(), file,
+      {.read = [&](const std::string& after) { return meta::ReadBackupPiece(copy->db(), nullptr, after); },
+       .written = [&](uint64_t bytes) { return progress.Show(bytes); },
+       .time_ns = WallClock()});
+}
+
 }  // namespace
 
 int RunMetaBackup(const Arguments& arguments) {
@@ -56,17 +73,18 @@ int RunMetaBackup(const Arguments& arguments) {
       "meta backup",
       "Writes a consistent copy of a running cluster's metadata (names, attributes, places of chunks) to FILE.");
   ClientSettings settings;
-  std::string file;
+  std::string file, dir;
   settings.Declare(command.options());
   command.options().Argument("FILE", &file, "The backup to create; it must not exist yet", true);
+  command.options().Text("dir", &dir, "Read the data directory of a stopped metaserver instead", "DIR");
   command.options().Epilogue(
       "File data is not included: it is on the chunkservers. Keep the backup on another machine. When it is written, it is read again from the disk and compared with its checksums. 'shoal meta check FILE' also checks that the metadata in it is consistent.\nThe metaserver can make backups by itself: see --backup of shoal-metaserver.");
   if (auto exit = command.Parse(arguments)) return *exit;
   file = AbsolutePath(file);
-  auto metaserver = MetaConnection::Connect(settings, "meta backup");
+  auto metaserver = dir.empty() ? MetaConnection::Connect(settings, "meta backup") : nullptr;
   if (!metaserver) return command.Fail(metaserver.error());
   auto begun = std::chrono::steady_clock::now();
-  auto written = Backup(**metaserver, file);
+  auto written = dir.empty() ? Backup(**metaserver, file) : BackupOfDirectory(AbsolutePath(dir), file);
   if (!written) {
     if (written.error().code == ErrorCode::kExists)
       return command.Fail(written.error(), "name a file that does not exist yet: a backup is never overwritten");
@@ -85,6 +103,7 @@ int RunMetaBackup(const Arguments& arguments) {
        {"time", FormatTime(header.time_ns)},
        {"records", trailer.records},
        {"bytes", trailer.bytes},
+       {"digest", fmt::format("{:016x}", trailer.digest)},
        {"bytes_per_second", rate},
        {"took_seconds", seconds}},
       fmt::format("Wrote {}, the metadata of cluster {} as of transaction {}:\n{} records, {} in {:.1f} s ({}/s).\n",

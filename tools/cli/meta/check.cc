@@ -15,6 +15,7 @@
 #include "common/report/table.h"
 #include "metaserver/backup/format.h"
 #include "metaserver/backup/state_db.h"
+#include "metaserver/standby/member_file.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/meta/owner.h"
 #include "tools/cli/progress.h"
@@ -78,6 +79,7 @@ Result<meta::CheckResult> CheckDirectory(const std::string& dir, const std::stri
     TRY_ASSIGN(meta::CheckResult result, CheckHere(copy->db(), scratch_parent));
     if (!mend || result.mends.empty()) return result;
   }
+  TRY(meta::standby::ExpectNoMember(RealFiles(), dir));
   TRY_ASSIGN(auto state, meta::StateDb::Open(dir + "/db", meta::StateDb::Mode::kExisting));
   for (int round = 0;; ++round) {
     TRY_ASSIGN(meta::CheckResult result, CheckHere(state->db(), scratch_parent));

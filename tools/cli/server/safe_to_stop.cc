@@ -3,7 +3,10 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/proto/meta.pb.h"
 #include "common/proto/servers.pb.h"
+#include "common/proto/standby.pb.h"
+#include "common/report/standbys.h"
 #include "common/report/values.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/walk.h"
@@ -69,25 +72,59 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
   return text;
 }
 
+// Those of the names that are metaservers'. A plain value.
+struct StoppedMetaservers {
+  std::set<std::string> names;
+  std::string why_not;  // empty: another one would serve
+};
+
+// Takes them out of `names`, but for those that a chunkserver has, too: both are often called as their machine is.
+StoppedMetaservers TakeMetaservers(MetaConnection& metaserver, std::vector<std::string>* names) {
+  StoppedMetaservers stopped;
+  const auto status = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest());
+  if (!status) return stopped;  // a version without standbys
+  for (const pb::MemberStatus& one : status->members()) {
+    if (std::ranges::count(*names, one.member().name()) > 0) stopped.names.insert(one.member().name());
+  }
+  if (stopped.names.empty()) return stopped;
+  stopped.why_not = WhyItWouldStop(*status, stopped.names);
+  const auto servers = metaserver.Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest());
+  std::erase_if(*names, [&](const std::string& name) {
+    return servers && stopped.names.contains(name) &&
+           std::ranges::count(servers->servers(), name, &pb::ServerStatus::name) == 0;
+  });
+  return stopped;
+}
+
 }  // namespace
 
 int RunSafeToStop(const Arguments& arguments) {
   Command command(
       "safe-to-stop",
-      "Checks whether these chunkservers can be stopped at the same time, and lists the files that would be affected.");
+      "Checks whether these servers can be stopped at the same time, and lists the files that would be affected.");
   ClientSettings settings;
   std::vector<std::string> servers;
   uint32_t limit = 20;
   bool one_copy = false;
   settings.Declare(command.options());
-  command.options().Arguments("SERVER", &servers, "Names or numbers of servers", true);
+  command.options().Arguments("SERVER", &servers, "Names or numbers of chunkservers, and names of metaservers", true);
   command.options().Flag("one-copy", &one_copy, "Accept files that would have only one copy left");
   command.options().Number("list", &limit, "List at most N files of each kind");
   command.options().Epilogue(
-      "Copies on servers that are down or in maintenance do not count.\nExit status: 0 safe, 1 not safe: files would be unreadable or have one copy left, or writes would wait.");
+      "Copies on servers that are down or in maintenance do not count.\nExit status: 0 safe, 1 not safe: files would be unreadable or have one copy left, writes would wait, or no metaserver would serve.");
   if (auto exit = command.Parse(arguments)) return *exit;
   auto metaserver = MetaConnection::Connect(settings, command.verb());
   if (!metaserver) return command.Fail(metaserver.error());
+  const StoppedMetaservers stopped = TakeMetaservers(**metaserver, &servers);
+  if (!stopped.why_not.empty() || servers.empty()) {
+    const bool safe = stopped.why_not.empty();
+    nlohmann::ordered_json answer = ToJson({}, {}, safe);
+    answer["metaservers_problem"] = stopped.why_not;
+    return command.Answer(answer,
+                          safe ? "Yes: another metaserver serves.\n"
+                               : "No: the file system would stand still, as " + stopped.why_not + ".\n",
+                          safe ? kExitDone : kExitNo);
+  }
   pb::SafeToStopRequest request;
   request.mutable_servers()->Assign(servers.begin(), servers.end());
   Found found;

@@ -72,6 +72,7 @@ TEST(StandbyProtocol, NeedsEachRule) {
       {Rule::kHasAllOnDisk, "kHasAllOnDisk", 160},
       {Rule::kHangingDisk, "kHangingDisk", 33},
       {Rule::kStuck, "kStuck", 42},
+      {Rule::kResignFirst, "kResignFirst", 1},
   };
   for (const Needed& needed : kRules) {
     uint64_t seed = needed.seed;

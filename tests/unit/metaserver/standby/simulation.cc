@@ -95,6 +95,9 @@ enum class Fault {
   kNetwork,
   kPowerOfSome,
   kKillSome,
+  kHandOver,
+  kLeave,
+  kRemoved,
 };
 constexpr const char* kFaultNames[] = {
     "killed",
@@ -114,6 +117,9 @@ constexpr const char* kFaultNames[] = {
     "the network is bad from now on",
     "some lose power",
     "some are killed",
+    "the primary hands over",
+    "leaves, and is started again",
+    "is taken out of the record, and put in again",
 };
 
 class World {
@@ -189,7 +195,7 @@ class World {
   double lost_ = 0, slow_ = 0;  // messages
   BootTime slowest_{};
 
-  Record record_{1, 1, 1, {1, 2, 3}};
+  Record record_{1, 1, 1, {1, 2, 3}, {{1, {}}, {2, {}}, {3, {}}}};
   BootTime etcd_away_{}, etcd_slow_{};
   bool ends_with_join_ = false;  // whoever led dies in the moment when somebody has come into sync
   Member deaf_soon_ = 0;         // it hears nothing from the moment on when another one is primary
@@ -611,8 +617,8 @@ void World::OnAnswer(int client, uint64_t attempt, const Answer& answer) {
 // Seeds differ in what goes wrong, so that some have much of what rarely meets.
 std::vector<Fault> World::Kinds() {
   using enum Fault;
-  const std::vector<Fault> alone = {kKill,      kPower,    kFreeze,   kOneWay,   kCutOff,
-                                    kDiskHangs, kEtcdAway, kEtcdSlow, kHalfDeaf, kNetwork};
+  const std::vector<Fault> alone = {kKill,     kPower,    kFreeze,   kOneWay,  kCutOff,   kDiskHangs,
+                                    kEtcdAway, kEtcdSlow, kHalfDeaf, kNetwork, kHandOver, kLeave};
   if (single_) return alone;
   switch (Pick(4)) {
     case 0: spaced_ = true; return {kUnheard, kForgotten, kBackAtOnce, kNewcomer};
@@ -621,7 +627,7 @@ std::vector<Fault> World::Kinds() {
     default: break;
   }
   std::vector<Fault> all = alone;
-  all.insert(all.end(), {kDiskSlow, kUnheard, kForgotten, kBackAtOnce, kNewcomer, kPowerOfSome, kKillSome});
+  all.insert(all.end(), {kDiskSlow, kUnheard, kForgotten, kBackAtOnce, kNewcomer, kPowerOfSome, kKillSome, kRemoved});
   return all;
 }
 
@@ -707,6 +713,26 @@ void World::Break() {
       slow_ = Chance() * 0.1;
       slowest_ = Chance(0.5) ? 30ms : single_ ? 300ms : 3s;
       break;
+    case kHandOver: {
+      Machine& primary = machines_[record_.primary];
+      const auto successor = static_cast<Member>(&m == &primary ? other : id);
+      On(primary, primary.life, [this, &primary, successor] { primary.process->Resign(successor, Clock(primary)); });
+      if (Chance(0.5)) {
+        for (int from = 0; from <= kMembers; ++from) Cut(from, static_cast<int>(primary.id), 1s);
+      }
+      break;
+    }
+    case kLeave:
+      On(m, m.life, [this, &m, lasts] {
+        m.process->Leave(Clock(m));
+        After(Between(0s, 200ms), [this, &m, lasts] { Restart(m, false, lasts); });
+      });
+      break;
+    case kRemoved: {
+      Machine& primary = machines_[record_.primary];
+      On(primary, primary.life, [this, &primary, &m] { primary.process->ChangeMember(m.id, {}, Clock(primary)); });
+      break;
+    }
     case kPowerOfSome:
     case kKillSome:
       for (Machine& each : machines_) {
@@ -761,6 +787,11 @@ Outcome World::Run() {
   std::function<void()> sync = [this, &sync] {
     for (Machine& m : machines_) {
       if (m.process && !m.frozen) SyncLog(m);
+      // Who was removed joins again.
+      Machine& primary = machines_[record_.primary];
+      if (m.id != 0 && !record_.members.contains(m.id))
+        On(primary, primary.life,
+           [this, &primary, &m] { primary.process->ChangeMember(m.id, Contact{}, Clock(primary)); });
     }
     After(2s, sync);
   };

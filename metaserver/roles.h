@@ -1,0 +1,88 @@
+// Roles: whether a metaserver has a Core, and whether it is one of several; and the way from one to the other.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "metaserver/core.h"
+#include "metaserver/front.h"
+#include "metaserver/reader_pool.h"
+
+namespace shoal::pb {
+class ChangeStandbysRequest;
+}
+
+namespace shoal::meta {
+namespace standby {
+class Node;
+}
+
+// Without standbys there is one Core from Start to Stop. With them there is a Node, and a Core for each term in which
+// it leads. Cores and Nodes are started and stopped on a thread of its own, one after the other, while the loop goes
+// on. Owner: MetaServer. What is given to the constructor outlives it.
+class Roles {
+ public:
+  Roles(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics, RpcContext& rpc, Front& front,
+        std::function<void(const Error&)> fatal);
+  ~Roles();
+
+  // On a plain thread, in this order. `listen` is called when requests may come, and gives the port.
+  Status Start(const std::function<Result<uint16_t>()>& listen);
+  // Nobody will have to wait for this metaserver.
+  void Leave();
+  // When no request comes any more.
+  void Stop();
+
+  // On the loop. The Core while it takes requests; else an error that names the primary.
+  Result<MetaContext*> Serving() const;
+  // On the loop: of a metaserver that does not serve.
+  Status StandbyHealth() const;
+
+ private:
+  // A Core with its handlers.
+  struct Running {
+    explicit Running(Roles& roles) : core(roles.loop_, roles.options_, roles.metrics_, roles.rpc_, dispatcher) {}
+    Dispatcher dispatcher;
+    Core core;
+  };
+
+  // On the thread.
+  Status StartCore(Primacy* primacy);
+  void StopCore();
+  Status StartNode();
+  void StopNode();
+  Status Enable(const std::string& local_host);
+  Status Disable();
+  Status Force();
+  Status Resume(Status changed);
+
+  // On the loop.
+  void CloseFront();
+  void Serve(Request request);
+  Task<void> Change(Request request);
+  Task<Status> Make(const pb::ChangeStandbysRequest* change, const Connection* asker);
+  Task<Status> OnThread(std::function<Status()> job);
+
+  EventLoop& loop_;
+  const MetaServerOptions& options_;
+  Metrics& metrics_;
+  RpcContext& rpc_;
+  Front& front_;
+  const std::function<void(const Error&)> fatal_;
+  uint16_t port_ = 0;
+
+  // Of the thread.
+  std::unique_ptr<Running> running_;
+  uint64_t nodes_stopped_ = 0;
+
+  // Changed on the loop.
+  std::unique_ptr<standby::Node> node_;
+  MetaContext* serving_ = nullptr;
+  const Primacy* leading_ = nullptr;      // whose Core may take requests when it has started
+  const Connection* operator_ = nullptr;  // waits for the answer to a change
+  bool stopping_ = false;
+  TaskGroup changes_;
+  ReaderPool thread_{1};
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,64 @@
+// Compiled without RTTI, as LevelDB itself is: its Handler has no type information to derive from.
+#include "metaserver/standby/changes.h"
+
+#include <leveldb/write_batch.h>
+
+#include <cstdint>
+#include <cstring>
+
+#include "common/result.h"
+
+namespace shoal::meta::standby {
+namespace {
+
+constexpr uint32_t kDeleted = UINT32_MAX;  // as the length of a value
+
+struct Lengths {
+  uint32_t key, value;
+};
+
+class Encoder : public leveldb::WriteBatch::Handler {
+ public:
+  explicit Encoder(std::string* out) : out_(out) {}
+  void Put(const leveldb::Slice& key, const leveldb::Slice& value) override {
+    Begin(key, static_cast<uint32_t>(value.size()));
+    out_->append(value.data(), value.size());
+  }
+  void Delete(const leveldb::Slice& key) override { Begin(key, kDeleted); }
+
+ private:
+  void Begin(const leveldb::Slice& key, uint32_t value_length) {
+    const Lengths lengths{static_cast<uint32_t>(key.size()), value_length};
+    out_->append(reinterpret_cast<const char*>(&lengths), sizeof lengths);
+    out_->append(key.data(), key.size());
+  }
+  std::string* out_;
+};
+
+}  // namespace
+
+void AppendChanges(const leveldb::WriteBatch& batch, std::string* changes) {
+  Encoder encoder(changes);
+  CHECK(batch.Iterate(&encoder).ok());
+}
+
+bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch) {
+  while (!changes.empty()) {
+    Lengths lengths{};
+    if (changes.size() < sizeof lengths) return false;
+    std::memcpy(&lengths, changes.data(), sizeof lengths);
+    changes.remove_prefix(sizeof lengths);
+    const size_t value = lengths.value == kDeleted ? 0 : lengths.value;
+    if (changes.size() < lengths.key + value) return false;
+    const leveldb::Slice key(changes.data(), lengths.key);
+    if (lengths.value == kDeleted) {
+      batch->Delete(key);
+    } else {
+      batch->Put(key, {changes.data() + lengths.key, value});
+    }
+    changes.remove_prefix(lengths.key + value);
+  }
+  return true;
+}
+
+}  // namespace shoal::meta::standby

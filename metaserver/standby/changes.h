@@ -1,0 +1,17 @@
+// The changes of a group as bytes (docs/formats.md): LevelDB does not give those of its batches away. Any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+namespace leveldb {
+class WriteBatch;
+}
+
+namespace shoal::meta::standby {
+
+void AppendChanges(const leveldb::WriteBatch& batch, std::string* changes);
+// Adds them to the batch. False: they are none.
+bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch);
+
+}  // namespace shoal::meta::standby

@@ -1,0 +1,166 @@
+#include "metaserver/standby/etcd_client.h"
+
+#include <poll.h>
+#include <sys/socket.h>
+
+#include <cerrno>
+#include <nlohmann/json.hpp>
+
+#include "common/clock.h"
+#include "common/descriptor.h"
+#include "common/report/values.h"
+#include "metaserver/standby/epoch.h"
+#include "metaserver/standby/wire.h"
+
+namespace shoal::meta::standby {
+namespace {
+
+using nlohmann::json;
+
+constexpr size_t kMaxAnswer = 1 << 20;
+
+// One question; what etcd answered.
+class Exchange {
+ public:
+  explicit Exchange(std::chrono::milliseconds limit) : end_(Now() + limit) {}
+
+  Result<std::string> Run(const sockaddr_un& to, const std::string& method, const std::string& question) {
+    socket_ = Descriptor(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+    if (!socket_) return Fail(ErrnoError(errno, "socket"));
+    // A Unix socket connects at once or not at all (connect(2): EAGAIN, never EINPROGRESS).
+    if (connect(socket_.get(), reinterpret_cast<const sockaddr*>(&to), sizeof to) != 0) return Unavailable(errno);
+    // HTTP/1.0: the answer comes in one piece, and ends with the connection.
+    std::string out = "POST " + method + " HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: " +
+                      std::to_string(question.size()) + "\r\n\r\n" + question;
+    for (size_t sent = 0; sent < out.size();) {
+      TRY(Wait(POLLOUT));
+      const ssize_t n = send(socket_.get(), out.data() + sent, out.size() - sent, MSG_NOSIGNAL);
+      if (n < 0 && errno != EAGAIN && errno != EINTR) return Unavailable(errno);
+      if (n > 0) sent += static_cast<size_t>(n);
+    }
+    std::string in;
+    while (in.size() < kMaxAnswer) {
+      TRY(Wait(POLLIN));
+      char part[4096];
+      const ssize_t n = recv(socket_.get(), part, sizeof part, 0);
+      if (n < 0 && errno != EAGAIN && errno != EINTR) return Unavailable(errno);
+      if (n == 0) break;
+      if (n > 0) in.append(part, static_cast<size_t>(n));
+    }
+    const size_t body = in.find("\r\n\r\n");
+    if (!in.starts_with("HTTP/1.") || body == std::string::npos) return Unavailable(ECONNRESET);
+    return in.substr(body + 4);  // an error is JSON, too
+  }
+
+ private:
+  static std::unexpected<Error> Unavailable(int error) {
+    return Fail(ErrorCode::kUnavailable, ErrnoError(error, "etcd can't be reached").message);
+  }
+  Status Wait(short event) {
+    const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(end_ - Now());
+    pollfd wanted{socket_.get(), event, 0};
+    if (left.count() > 0 && poll(&wanted, 1, static_cast<int>(left.count())) > 0) return {};
+    return Fail(ErrorCode::kTimeout, "etcd does not answer");
+  }
+
+  const std::chrono::steady_clock::time_point end_;
+  Descriptor socket_;
+};
+
+// Numbers of 64 bits are strings in protobuf's JSON, and zeros are left out.
+uint64_t Number(const json& object, const char* name) { return std::stoull(object.value(name, "0")); }
+
+// A swap that reaches the etcd of another epoch finds nothing to compare with.
+json KeyOf(uint64_t epoch) { return Base64("shoal/metaservers/" + std::to_string(epoch)); }
+
+uint64_t Revision(uint64_t term, uint64_t of_etcd) { return EpochOf(term) << kRevisionBits | of_etcd; }
+
+Result<Record> FromRange(const json& range) {
+  if (!range.contains("kvs")) return Fail(ErrorCode::kNotFound, "etcd has no record of the metaservers");
+  const json& entry = range.at("kvs").at(0);
+  pb::LeadRecord value;
+  if (!value.ParseFromString(FromBase64(entry.at("value").get<std::string>())))
+    return Fail(ErrorCode::kCorrupt, "etcd's record of the metaservers can't be parsed");
+  value.set_revision(Revision(value.term(), Number(entry, "mod_revision")));
+  return FromWire(value);
+}
+
+Result<std::vector<EtcdMember>> MembersOf(const json& told) {
+  std::vector<EtcdMember> members;
+  for (const json& one : told.at("members"))
+    members.push_back({Number(one, "ID"), one.at("peerURLs").at(0).get<std::string>(), one.value("isLearner", false)});
+  return members;
+}
+
+// What `read` finds in an answer that may be anything.
+template <typename Read>
+auto Understand(const Result<json>& answer, Read read) -> decltype(read(*answer)) {
+  if (!answer) return Fail(answer.error());
+  try {
+    return read(*answer);
+  } catch (const std::exception& error) {
+    return Fail(ErrorCode::kBadMessage, std::string("etcd's answer can't be understood: ") + error.what());
+  }
+}
+
+}  // namespace
+
+Result<json> EtcdClient::Ask(const std::string& method, const json& question) const {
+  TRY_ASSIGN(const auto at, directory_.AddressOf(EtcdDirectory::Socket::kClient, member_));
+  TRY_ASSIGN(const std::string text, Exchange(limit_).Run(at.address, "/v3/" + method, question.dump()));
+  json answer = json::parse(text, nullptr, false);
+  if (!answer.is_object()) return Fail(ErrorCode::kUnavailable, "etcd answered: " + text.substr(0, 100));
+  if (answer.contains("error")) return Fail(ErrorCode::kUnavailable, "etcd answered " + answer.at("error").dump());
+  return answer;
+}
+
+Result<Record> EtcdClient::Read(uint64_t epoch) const {
+  return Understand(Ask("kv/range", json::object({{"key", KeyOf(epoch)}})), FromRange);
+}
+
+Result<Record> EtcdClient::Swap(const Record& next) const {
+  const json key = KeyOf(EpochOf(next.term));
+  pb::LeadRecord value;
+  ToWire(next, &value);
+  value.clear_revision();
+  // A second attempt changes nothing when the first was executed: the revision is another one then.
+  const std::string revision = std::to_string(next.revision & ((uint64_t{1} << kRevisionBits) - 1));
+  const json same = json::object({{"key", key}, {"target", "MOD"}, {"result", "EQUAL"}, {"mod_revision", revision}});
+  const json put =
+      json::object({{"request_put", json::object({{"key", key}, {"value", Base64(value.SerializeAsString())}})}});
+  const json get = json::object({{"request_range", json::object({{"key", key}})}});
+  const json question = json::object(
+      {{"compare", json::array({same})}, {"success", json::array({put})}, {"failure", json::array({get})}});
+  return Understand(Ask("kv/txn", question), [&](const json& told) -> Result<Record> {
+    if (!told.value("succeeded", false)) return FromRange(told.at("responses").at(0).at("response_range"));
+    Record now = next;
+    now.revision = Revision(next.term, Number(told.at("header"), "revision"));
+    return now;
+  });
+}
+
+bool EtcdClient::Votes() const {
+  const Result<json> status = Ask("maintenance/status", json::object());
+  return status && !status->contains("isLearner");
+}
+
+Result<std::vector<EtcdMember>> EtcdClient::Members() const {
+  return Understand(Ask("cluster/member/list", json::object()), MembersOf);
+}
+
+Result<std::vector<EtcdMember>> EtcdClient::AddLearner(const std::string& peer_url) const {
+  const json question = json::object({{"peerURLs", json::array({peer_url})}, {"isLearner", true}});
+  return Understand(Ask("cluster/member/add", question), MembersOf);
+}
+
+Status EtcdClient::Promote(uint64_t id) const {
+  TRY(Ask("cluster/member/promote", json::object({{"ID", std::to_string(id)}})));
+  return {};
+}
+
+Status EtcdClient::Remove(uint64_t id) const {
+  TRY(Ask("cluster/member/remove", json::object({{"ID", std::to_string(id)}})));
+  return {};
+}
+
+}  // namespace shoal::meta::standby

@@ -1,0 +1,53 @@
+// EtcdRelay: carries what etcd says to other machines over the metaservers' own connections.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "common/rpc/rpc.h"
+#include "metaserver/standby/etcd_directory.h"
+#include "metaserver/standby/protocol.h"
+
+namespace shoal::meta::standby {
+
+// Listens in etcd's directory under the names of the other members. What connects there is passed on, by ETCD_STREAM,
+// to that member's relay, and by that to its etcd. So etcd needs no port, and is as private as the cluster's key. A
+// stream that fails is closed, and etcd makes another. Owner: the node. On the loop.
+class EtcdRelay {
+ public:
+  EtcdRelay(EventLoop& loop, RpcContext& context, EtcdDirectory directory, Member self);
+  ~EtcdRelay();  // after Stop
+  Task<void> Stop();
+
+  // Listens for these, and no others; again where the sockets were deleted.
+  void Update(const std::map<Member, Contact>& members);
+  // ETCD_STREAM.
+  void Serve(Request request);
+
+ private:
+  struct Pipe;     // a connected socket
+  struct Gateway;  // to one other member
+  using PipePtr = std::shared_ptr<Pipe>;
+
+  PipePtr NewPipe();
+  void Listen(const std::shared_ptr<Gateway>& gateway, EtcdDirectory::Socket kind);
+  Task<void> Accept(std::shared_ptr<Gateway> gateway, EtcdDirectory::Socket kind);
+  Task<void> Forward(std::shared_ptr<Gateway> gateway, EtcdDirectory::Socket kind, PipePtr pipe);
+  Task<void> Fetch(std::shared_ptr<Connection> connection, uint64_t stream, PipePtr pipe);
+  Task<void> Retire(std::shared_ptr<Gateway> gateway);
+  Task<void> Answer(Request request);
+  Result<PipePtr> ConnectToEtcd(EtcdDirectory::Socket kind);
+
+  EventLoop& loop_;
+  RpcContext& context_;
+  const EtcdDirectory directory_;
+  const Member self_;
+  std::map<Member, std::shared_ptr<Gateway>> gateways_;
+  std::vector<std::weak_ptr<Pipe>> pipes_;
+  uint64_t last_stream_ = 0;
+  bool stopping_ = false;
+  TaskGroup tasks_;
+};
+
+}  // namespace shoal::meta::standby

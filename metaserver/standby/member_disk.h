@@ -1,0 +1,95 @@
+// MemberDisk: all that a member keeps in its data directory: the log, the metadata, and the member file.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <memory>
+
+#include "common/proto/standby.pb.h"
+#include "metaserver/database.h"
+#include "metaserver/db_writer.h"
+#include "metaserver/reader_pool.h"
+#include "metaserver/standby/log_file.h"
+#include "metaserver/standby/protocol.h"
+
+namespace shoal::meta::standby {
+
+// Does what the protocol asks of a disk. Groups are appended to the log on the loop, where that is one system call that
+// does not wait; all else has threads. Owner: the node. On the loop, but for Open, Stop and the destructor.
+class MemberDisk {
+ public:
+  // Called on the loop, perhaps inside a call. Plain values.
+  struct Listener {
+    std::function<void(uint64_t number)> written, durable;
+    std::function<void(uint64_t term)> term_kept;
+    std::function<void()> applied;             // more is in the database
+    std::function<void(const Error&)> failed;  // nothing more can be written
+  };
+
+  // Of a directory with a member file. Errors name the next step.
+  static Result<std::unique_ptr<MemberDisk>> Open(EventLoop& loop, const MetaServerOptions& options);
+  ~MemberDisk();
+  // Gives what it has found.
+  OnDisk Start(Listener listener);
+  // Writes and syncs what it was given.
+  void Stop();
+
+  const pb::MemberFile& member() const { return member_; }
+  Database* database() { return database_.get(); }  // null: it has not copied the metadata yet, or does so now
+  bool has_state() const { return member_.has_state(); }
+  bool short_of_space() const { return short_of_space_; }
+
+  void Do(Write write);
+  void Do(Sync);
+  void Do(KeepTerm keep);
+  // Every second: syncs, and looks at the free space.
+  void Tick();
+  // For the next start.
+  void KeepRecord(const Record& record);
+
+  // Committed groups, those behind given().
+  void Apply(const std::vector<Group>& groups);
+  Position given() const { return given_; }
+  uint64_t applied_txn() const { return applied_txn_; }
+  bool has_applied_all() const { return unsynced_.empty() || applied_txn_ >= unsynced_.back().txn; }
+  // The database is durable up to here: the log need not keep it for this member.
+  Position state() const { return state_; }
+  void Forget(Position through);
+
+  // What PrepareState has made takes the place of the database, and the log begins anew where that ends. Nothing else
+  // may be asked for before `done`.
+  void Install(Position at, Callback done);
+
+ private:
+  MemberDisk(EventLoop& loop, const MetaServerOptions& options);
+  Status Load();
+  Status OpenDatabase();
+  void StartWriter();
+  void Written(uint64_t number, const Status& status);
+  void SyncIfDue();
+  void Save(Callback done);
+  Status Switch(Position at);
+  // The job on that thread, then `done` on the loop if it has succeeded.
+  void Run(ReaderPool& thread, std::move_only_function<Status()> job, Callback done);
+  void RunInOrder(std::move_only_function<Status()> job, Callback done);
+
+  EventLoop& loop_;
+  const MetaServerOptions& options_;
+  Files& files_;
+  Listener listener_;
+  std::unique_ptr<File> lock_;
+  pb::MemberFile member_;
+  std::unique_ptr<LogFile> log_;
+  std::unique_ptr<Database> database_;
+  std::unique_ptr<DbWriter> writer_;
+
+  uint64_t last_write_ = 0, written_ = 0, wanted_sync_ = 0, synced_ = 0;  // numbers of Writes
+  int in_order_ = 0;                                                      // jobs that later Writes must wait for
+  bool syncing_ = false, looking_ = false, stopping_ = false, short_of_space_ = false;
+  Position given_, state_;
+  uint64_t applied_txn_ = 0;
+  std::deque<Position> unsynced_;  // what the database was given, and does not have durably
+  ReaderPool appender_{1}, syncer_{1}, keeper_{1};
+};
+
+}  // namespace shoal::meta::standby

@@ -1,0 +1,32 @@
+// DATA/standby/member: who a member is, and what it must not forget (docs/formats.md). Any thread; the calls block.
+#pragma once
+
+#include <string>
+
+#include "common/files.h"
+#include "common/result.h"
+
+namespace shoal::pb {
+class MemberFile;
+}
+
+namespace shoal::meta::standby {
+
+// Of that file and the log. `data`: the metaserver's data directory.
+inline std::string MemberDirectory(const std::string& data) { return data + "/standby"; }
+
+// Whether the directory is that of one of several metaservers; also if that can't be found out.
+bool IsMember(Files& files, const std::string& data);
+// kNotPermitted for such a one: its metadata is changed by its primary alone.
+Status ExpectNoMember(Files& files, const std::string& data);
+
+Result<pb::MemberFile> LoadMember(Files& files, const std::string& data);
+// Durable when it returns.
+Status SaveMember(Files& files, const std::string& data, const pb::MemberFile& member);
+// Makes the directory that of a metaserver without standbys, durably.
+Status DeleteMember(Files& files, const std::string& data);
+
+// The end of an error's message.
+std::string HowToJoinAgain(const std::string& data);
+
+}  // namespace shoal::meta::standby

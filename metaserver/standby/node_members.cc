@@ -1,0 +1,267 @@
+// Node: what clients and operators ask about the members, and how those change.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "common/log.h"
+#include "metaserver/standby/epoch.h"
+#include "metaserver/standby/node_term.h"
+#include "metaserver/standby/version.h"
+#include "metaserver/standby/wire.h"
+
+namespace shoal::meta::standby {
+namespace {
+
+constexpr Duration kAway = 1500ms;  // the primary has heard nothing of a member
+constexpr Duration kRecordTime = 10s, kLeaveTime = 2s;
+constexpr size_t kMaxMembers = 7;
+
+}  // namespace
+
+const std::string& Node::NameOf(Member member) const {
+  static const std::string kUnknown = "a metaserver that was removed";
+  const auto found = record_.members.find(member);
+  return found == record_.members.end() ? kUnknown : found->second.name;
+}
+
+Result<Member> Node::Find(const std::string& name) const {
+  std::vector<std::string_view> names;
+  for (const auto& [member, contact] : record_.members) {
+    if (contact.name == name) return member;
+    names.push_back(contact.name);
+  }
+  return Fail(ErrorCode::kNotFound, fmt::format("there is no metaserver '{}', but {}", name, fmt::join(names, ", ")));
+}
+
+// ---- telling ----
+
+pb::MemberStatus::State Node::StateOf(Member member) const {
+  const bool leads = protocol_->serves();
+  const bool in_sync = record_.in_sync.contains(member);
+  if (member == (leads ? self_ : protocol_->followed())) return pb::MemberStatus::PRIMARY;
+  if (!leads && member != self_) return pb::MemberStatus::UNKNOWN;
+  // Who has never spoken has no version.
+  const pb::MemberCondition& condition = peers_.ConditionOf(member);
+  if (peers_.SilenceOf(member) > kAway || !WorksWith(condition.protocol()) || condition.protocol() == 0)
+    return pb::MemberStatus::AWAY;
+  if (condition.copied_bytes() != 0) return pb::MemberStatus::COPYING;
+  return in_sync ? pb::MemberStatus::IN_SYNC : pb::MemberStatus::CATCHING_UP;
+}
+
+void Node::Fill(pb::StandbyStatusResponse* status) const {
+  const GroupLog& log = protocol_->log();
+  status->set_self(self_);
+  status->set_serves(MayAnswer() && host_.has_core());
+  status->set_term(protocol_->term());
+  ToWire(log.end(), status->mutable_log_end());
+  status->set_applied_txn(disk_->applied_txn());
+  status->set_record_problem(etcd_.record_problem());
+  status->set_witnessed_txn(witnessed_txn_);
+  for (const auto& [member, contact] : record_.members) {
+    pb::MemberStatus* one = status->add_members();
+    ToWire(member, contact, one->mutable_member());
+    one->set_state(StateOf(member));
+    one->set_silent_ms(static_cast<uint64_t>(peers_.SilenceOf(member) / 1ms));
+    *one->mutable_condition() = peers_.ConditionOf(member);
+    const auto peer = protocol_->peers().find(member);
+    if (peer == protocol_->peers().end() || peer->second.matched >= protocol_->committed()) continue;
+    one->set_behind_groups(log.CountBehind(peer->second.matched) - log.CountBehind(protocol_->committed()));
+    one->set_behind_bytes(log.BytesBehind(peer->second.matched) - log.BytesBehind(protocol_->committed()));
+  }
+  std::ranges::sort(*status->mutable_members(), {}, [](const pb::MemberStatus& one) { return one.member().name(); });
+}
+
+void Node::SetGauges() {
+  pb::StandbyStatusResponse status;
+  Fill(&status);
+  const auto set = [this](const char* name, const char* help, auto value, const std::string& labels = {}) {
+    metrics_.gauge(std::string("shoal_metaserver_") + name, help, labels).Set(static_cast<int64_t>(value));
+  };
+  set("primary", "1 while this metaserver is the primary of several", status.serves());
+  set("term", "Take-overs since standbys were enabled, or one was forced to go on", ShortTerm(status.term()));
+  set("members", "Metaservers of the cluster", record_.members.size());
+  set("members_in_sync", "Metaservers that have all that was acknowledged, with the primary", record_.in_sync.size());
+  set("applied_transaction", "The last transaction in the database of this one of several metaservers",
+      status.applied_txn());
+  set("log_bytes", "Changes that are kept for standbys", protocol_->log().BytesBehind(protocol_->log().base()));
+  set("etcd_answers", "1 while etcd has a majority, so that a standby can take over", status.record_problem().empty());
+  for (const pb::MemberStatus& one : status.members()) {
+    set("standby_behind_bytes", "On the primary: bytes of its log that a standby lacks", one.behind_bytes(),
+        Label("member", one.member().name()));
+  }
+}
+
+void Node::NoteChanges(const Record& before) {
+  if (record_.term != before.term) {
+    if (record_.primary != self_)
+      LogInfo("{} is the primary of term {}", NameOf(record_.primary), ShortTerm(record_.term));
+    return;
+  }
+  for (const auto& [member, contact] : before.members) {
+    const bool was = before.in_sync.contains(member), is = record_.in_sync.contains(member);
+    if (!record_.members.contains(member)) {
+      host_.note(EventKind::kStandbyChanged, fmt::format("standby {} was removed", contact.name));
+    } else if (was != is) {
+      host_.note(
+          is ? EventKind::kStandbyChanged : EventKind::kStandbyLost,
+          fmt::format("standby {} is {}", contact.name, is ? "in sync, and can take over" : "no longer in sync"));
+    }
+  }
+  for (const auto& [member, contact] : record_.members) {
+    if (!before.members.contains(member))
+      host_.note(EventKind::kStandbyChanged, fmt::format("standby {} ({}) has joined", contact.name, contact.address));
+  }
+}
+
+void Node::WhoLeads(Request request) {
+  pb::WhoLeadsRequest question;
+  if (const Status parsed = request.Parse(question); !parsed) return request.AnswerError(parsed.error());
+  if (!request.connection()->rights()) witnessed_txn_ = std::max(witnessed_txn_, question.seen_txn());
+  pb::WhoLeadsResponse answer;
+  answer.set_serves(MayAnswer() && host_.has_core());
+  answer.set_term(protocol_->term());
+  if (answer.serves()) answer.set_txn(disk_->applied_txn());
+  for (const auto& [member, contact] : record_.members) answer.add_addresses(contact.address);
+  request.Answer(answer);
+}
+
+Status Node::ExpectPrimary() const {
+  if (MayAnswer() && host_.has_core()) return {};
+  const Member primary = protocol_->followed();
+  if (primary == 0) return Fail(ErrorCode::kNotReady, "no metaserver serves; to see why: shoal meta standby status");
+  return Fail(ErrorCode::kNotReady, fmt::format("{} is a standby; the primary is {}", NameOf(self_), NameOf(primary)));
+}
+
+Status Node::Health() const { return protocol_->followed() != 0 ? Status() : ExpectPrimary(); }
+
+// ---- who leads ----
+
+Status Node::ExpectRolesCanChange() const {
+  TRY(ExpectPrimary());
+  if (etcd_.record_problem().empty()) return {};
+  return Fail(ErrorCode::kUnavailable, "roles can't change without a majority of etcd: " + etcd_.record_problem());
+}
+
+// 0: none would do.
+Member Node::Successor() const {
+  for (const Member member : record_.in_sync) {
+    if (StateOf(member) == pb::MemberStatus::IN_SYNC && !peers_.ConditionOf(member).short_of_space()) return member;
+  }
+  return 0;
+}
+
+Status Node::SwitchTo(const std::string& name) {
+  TRY_ASSIGN(const Member member, Find(name));
+  TRY(ExpectPrimary());
+  if (member == self_) return {};
+  TRY(ExpectRolesCanChange());
+  if (StateOf(member) != pb::MemberStatus::IN_SYNC)
+    return Fail(ErrorCode::kBusy, name + " is not in sync, so it can't take over");
+  host_.note(EventKind::kStandbyChanged, fmt::format("{} hands over to {}", NameOf(self_), name));
+  protocol_->Resign(member, BootNow());
+  Settle();
+  return {};
+}
+
+Task<void> Node::Leave() {
+  if (halted_ || !etcd_.record_problem().empty()) co_return;
+  const bool waited_for = protocol_->serves() ? SwitchTo(NameOf(Successor())).has_value() : protocol_->followed() != 0;
+  protocol_->Leave(BootNow());
+  Settle();
+  // Until then etcd may need this member's vote.
+  const SteadyTime until = Now() + kLeaveTime;
+  while (waited_for && !halted_ && record_.in_sync.contains(self_) && Now() < until) co_await ticked_.Wait();
+}
+
+Status Node::ExpectForcible() const {
+  if (!disk_->has_state()) return Fail(ErrorCode::kNotPermitted, NameOf(self_) + " has not copied the metadata yet");
+  if (!etcd_.record_problem().empty()) return {};
+  return Fail(ErrorCode::kNotPermitted, "etcd has a majority, so a metaserver in sync takes over by itself");
+}
+
+// ---- who is a member ----
+
+Task<Status> Node::AwaitRecord(std::function<bool()> reached) {
+  const SteadyTime until = Now() + kRecordTime;
+  while (!reached()) {
+    if (halted_ || !protocol_->serves()) co_return Fail(ErrorCode::kNotReady, "the primary has changed meanwhile");
+    if (Now() >= until) co_return Fail(ErrorCode::kTimeout, "etcd does not answer; the change is made when it does");
+    co_await ticked_.Wait();
+  }
+  co_return Status();
+}
+
+Task<Status> Node::Remove(std::string name) {
+  CO_TRY_ASSIGN(const Member member, Find(name));
+  CO_TRY(ExpectRolesCanChange());
+  if (member == self_)
+    co_return Fail(ErrorCode::kBusy, name + " is the primary: hand over first, with 'shoal meta switch-to NAME'");
+  // etcd needs the vote of the one that goes to let it go, and would stay without a majority.
+  if (record_.members.size() == 2 && peers_.ConditionOf(member).etcd_problem().empty() &&
+      StateOf(member) != pb::MemberStatus::AWAY)
+    co_return Fail(ErrorCode::kBusy,
+                   name + " is the last standby: to do without any, run 'shoal meta standby disable'");
+  protocol_->ChangeMember(member, std::nullopt, BootNow());
+  const std::function<bool()> gone = [this, member] { return !record_.members.contains(member); };
+  co_return co_await AwaitRecord(gone);
+}
+
+Task<Status> Node::RemoveAll() {
+  CO_TRY(record_.members.size() == 1 ? ExpectPrimary() : ExpectRolesCanChange());
+  for (const auto& [member, contact] : record_.members) protocol_->ChangeMember(member, std::nullopt, BootNow());
+  const std::function<bool()> alone = [this] { return record_.members.size() == 1; };
+  co_return co_await AwaitRecord(alone);
+}
+
+Task<void> Node::Join(Request request) {
+  pb::JoinStandbyRequest asked;
+  Status admitted = request.Parse(asked);
+  if (admitted) admitted = co_await Admit(&asked);
+  if (!admitted) co_return request.AnswerError(admitted.error());
+  pb::JoinStandbyResponse response;
+  ToWire(record_, response.mutable_record());
+  response.set_cluster_uuid(member().cluster_uuid());
+  response.set_incarnation(member().incarnation());
+  request.Answer(response);
+}
+
+// It takes the place of a member with its name or address that is gone.
+Task<Status> Node::Admit(const pb::JoinStandbyRequest* request) {
+  const Member id = request->member().id();
+  const Contact wanted{request->member().name(), request->member().address()};
+  if (record_.members.contains(id)) co_return Status();  // asked again
+  CO_TRY(ExpectRolesCanChange());
+  if (!WorksWith(request->protocol())) {
+    co_return Fail(ErrorCode::kNotSupported,
+                   fmt::format("the primary has version {} of the standbys' protocol, and the new metaserver {}: "
+                               "install the same release on both",
+                               ProtocolVersion(), request->protocol()));
+  }
+  CO_TRY_ASSIGN(const Address address, Address::Parse(wanted.address, kMetaPort));
+  CO_TRY_ASSIGN(const Address own, Address::Parse(record_.members.at(self_).address, kMetaPort));
+  if (id == 0 || IsLoopback(own.host) != IsLoopback(address.host)) {
+    co_return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format("the primary is known as {}, and the new metaserver would be as {}: give both an address "
+                    "that other machines can use, with --advertise",
+                    own.ToString(), wanted.address));
+  }
+  std::vector<Member> replaced;
+  for (const auto& [member, contact] : record_.members) {
+    if (contact.name != wanted.name && contact.address != wanted.address) continue;
+    if (member == self_ || peers_.SilenceOf(member) <= kAway) {
+      co_return Fail(ErrorCode::kBusy, fmt::format("{} runs at {}: give the new one another --name and address",
+                                                   contact.name, contact.address));
+    }
+    replaced.push_back(member);
+  }
+  if (record_.members.size() - replaced.size() >= kMaxMembers)
+    co_return Fail(ErrorCode::kTooLarge,
+                   fmt::format("a cluster has at most {} metaservers: remove one first", kMaxMembers));
+  for (const Member member : replaced) protocol_->ChangeMember(member, std::nullopt, BootNow());
+  protocol_->ChangeMember(id, wanted, BootNow());
+  const std::function<bool()> joined = [this, id] { return record_.members.contains(id); };
+  co_return co_await AwaitRecord(joined);
+}
+
+}  // namespace shoal::meta::standby

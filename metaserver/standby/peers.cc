@@ -1,0 +1,161 @@
+#include "metaserver/standby/peers.h"
+
+#include "common/log.h"
+#include "metaserver/standby/version.h"
+#include "metaserver/standby/wire.h"
+
+namespace shoal::meta::standby {
+namespace {
+
+constexpr Duration kPeerTime = 3s;  // for a connection, and for an answer
+constexpr size_t kPartBytes = 1 << 20;
+constexpr size_t kMaxQueued = 64 << 20, kMaxUnanswered = 2500;  // less than the other end takes (connection.cc)
+
+}  // namespace
+
+struct Peers::Link {
+  Link(EventLoop& loop, RpcContext& context, const Address& address) : channel(loop, context, address) {}
+  Channel channel;
+  bool connecting = false;
+  size_t unanswered = 0;
+  pb::MemberCondition condition;
+  SteadyTime heard = Now();
+};
+
+Peers::Peers(EventLoop& loop, RpcContext& context, Member self, Listener listener)
+    : loop_(loop), context_(context), self_(self), listener_(std::move(listener)), tasks_(loop) {
+  condition_.set_protocol(ProtocolVersion());
+}
+
+Peers::~Peers() = default;
+
+Task<void> Peers::Stop() {
+  stopping_ = true;
+  for (auto& [member, link] : std::exchange(links_, {})) tasks_.Spawn(Retire(link));
+  co_await tasks_.Join();
+}
+
+Task<void> Peers::Retire(std::shared_ptr<Link> link) { co_await link->channel.Stop(); }
+
+void Peers::Update(const Record& record) {
+  if (stopping_) return;
+  ToWire(record, &record_);
+  condition_.set_revision(record.revision);
+  std::erase_if(links_, [&](const auto& entry) {
+    if (record.members.contains(entry.first)) return false;
+    tasks_.Spawn(Retire(entry.second));
+    return true;
+  });
+  for (const auto& [member, contact] : record.members) {
+    const Result<Address> address = Address::Parse(contact.address, kMetaPort);
+    if (member != self_ && address && !links_.contains(member))
+      links_[member] = std::make_shared<Link>(loop_, context_, *address);
+  }
+}
+
+const pb::MemberCondition& Peers::ConditionOf(Member member) const {
+  const auto found = links_.find(member);
+  return member == self_         ? condition_
+         : found == links_.end() ? pb::MemberCondition::default_instance()
+                                 : found->second->condition;
+}
+
+Duration Peers::SilenceOf(Member member) const {
+  const auto found = links_.find(member);
+  return found == links_.end() ? Duration{0} : Now() - found->second->heard;
+}
+
+// ---- sending ----
+
+void Peers::Tick() {
+  std::erase_if(parts_, [](const auto& entry) { return entry.first.expired(); });
+  for (const auto& [member, link] : links_) {
+    if (!link->connecting && !link->channel.current()) tasks_.Spawn(Connect(link));
+  }
+}
+
+Task<void> Peers::Connect(std::shared_ptr<Link> link) {
+  link->connecting = true;
+  (void)co_await link->channel.Get(kPeerTime);
+  link->connecting = false;
+}
+
+void Peers::Send(Member to, const Message& message) {
+  const auto found = links_.find(to);
+  if (found == links_.end()) return;
+  const std::shared_ptr<Link>& link = found->second;
+  const std::shared_ptr<Connection> connection = link->channel.current();
+  const bool answers = to == asker_ && !response_->has_answer() && !std::holds_alternative<Append>(message.body);
+  if (!answers && (!connection || connection->queued_bytes() > kMaxQueued || link->unanswered >= kMaxUnanswered))
+    return;
+  pb::StandbyEnvelope own;
+  pb::StandbyEnvelope& envelope = answers ? *response_->mutable_answer() : own;
+  ToWire(message, &envelope);
+  envelope.set_to(to);
+  *envelope.mutable_condition() = condition_;
+  if (link->condition.revision() < record_.revision()) *envelope.mutable_record() = record_;
+  if (answers) return;
+  const std::string bytes = envelope.SerializeAsString();
+  for (size_t at = 0; at < bytes.size(); at += kPartBytes) {
+    pb::StandbyMessageRequest request;
+    request.set_part(bytes.substr(at, kPartBytes));
+    request.set_more(at + kPartBytes < bytes.size());
+    PendingReply pending = connection->Call(pb::STANDBY_MESSAGE, request, Payload(), kPeerTime);
+    if (!request.more()) tasks_.Spawn(AwaitAnswer(link, connection, std::move(pending)));
+  }
+}
+
+Task<void> Peers::AwaitAnswer(std::shared_ptr<Link> link, std::shared_ptr<Connection> connection,
+                              PendingReply pending) {
+  ++link->unanswered;
+  const Result<Reply> reply = co_await pending;
+  --link->unanswered;
+  // TCP would wait ever longer between its tries: a new connection is there sooner when the way is open again.
+  if (!reply && reply.error().code == ErrorCode::kTimeout && Now() - connection->last_received() >= kPeerTime)
+    connection->Close(reply.error());
+  pb::StandbyMessageResponse response;
+  if (reply && ParseReply(*reply, response) && response.has_answer()) Take(*response.mutable_answer());
+}
+
+// ---- receiving ----
+
+void Peers::Serve(Request request) {
+  pb::StandbyMessageRequest part;
+  if (const Status parsed = request.Parse(part); !parsed) return request.AnswerError(parsed.error());
+  std::string bytes = std::move(*part.mutable_part());
+  if (auto begun = parts_.extract(std::weak_ptr(request.connection()))) bytes = std::move(begun.mapped().append(bytes));
+  pb::StandbyMessageResponse response;
+  if (part.more()) {
+    parts_[request.connection()] = std::move(bytes);
+    return request.Answer(response);
+  }
+  pb::StandbyEnvelope envelope;
+  const bool whole = envelope.ParseFromString(bytes);
+  if (!whole) return request.AnswerError({ErrorCode::kBadMessage, "not a StandbyEnvelope"});
+  asker_ = envelope.from();
+  response_ = &response;
+  Take(envelope);
+  asker_ = 0;
+  response_ = nullptr;
+  request.Answer(response);
+}
+
+void Peers::Take(pb::StandbyEnvelope& envelope) {
+  if (stopping_ || envelope.to() != self_) return;  // for the one that was at this address before
+  const uint32_t version = envelope.condition().protocol();
+  if (envelope.has_record() && WorksWith(version)) listener_.record(FromWire(envelope.record()));
+  const auto found = links_.find(envelope.from());
+  if (found == links_.end()) return;
+  Link& link = *found->second;
+  if (!WorksWith(version) && link.condition.protocol() != version) {
+    LogError(
+        "another metaserver has version {} of the standbys' protocol, and this one {}: upgrade one release at a time",
+        version, ProtocolVersion());
+  }
+  link.condition = std::move(*envelope.mutable_condition());
+  if (!WorksWith(version)) return;
+  link.heard = Now();
+  if (const std::optional<Message> message = FromWire(envelope)) listener_.message(*message);
+}
+
+}  // namespace shoal::meta::standby

@@ -1,0 +1,53 @@
+// StateCopy: a member fetches the metadata of the primary, which goes on serving.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <memory>
+
+#include "common/rpc/rpc.h"
+#include "metaserver/options.h"
+#include "metaserver/reader_pool.h"
+#include "metaserver/standby/group_log.h"
+
+namespace shoal::meta {
+class StateDb;
+}
+
+namespace shoal::meta::standby {
+
+// Reads a snapshot as a backup does, at no more than options.copy_rate, into a database beside the member's own
+// (PrepareState). By records and not by files: so every block is verified on the way. One at a time, on a thread of its
+// own. Owner: the node. On the loop, but for Stop.
+class StateCopy {
+ public:
+  StateCopy(EventLoop& loop, RpcContext& context, const MetaServerOptions& options)
+      : loop_(loop), context_(context), options_(options) {}
+  // On a plain thread, after Cancel.
+  void Stop() { thread_.Stop(); }
+
+  // Cancels the one under way. `done` is called on the loop with where the copy ends, unless it is cancelled. A failure
+  // is told after a pause, since the next try follows at once.
+  void Begin(const Address& primary, std::function<void(Result<Position>)> done);
+  void Cancel();
+  // Of the one under way; 0: there is none.
+  uint64_t copied_bytes() const { return job_ ? job_->bytes + 1 : 0; }
+
+ private:
+  struct Job {
+    Job(EventLoop& loop, RpcContext& context, const Address& address) : channel(loop, context, address) {}
+    Channel channel;
+    std::atomic<bool> cancelled{false};
+    std::atomic<uint64_t> bytes{0};
+  };
+  Result<Position> Copy(Job& job);
+  Status Fill(Job& job, const std::shared_ptr<Connection>& connection, uint64_t id, StateDb& state, Position* end);
+
+  EventLoop& loop_;
+  RpcContext& context_;
+  const MetaServerOptions& options_;
+  std::shared_ptr<Job> job_;
+  ReaderPool thread_{1};
+};
+
+}  // namespace shoal::meta::standby

@@ -1,0 +1,177 @@
+#!/usr/bin/env python3
+"""Standby metaservers on this machine: standby_bench.py BUILD take-over|cost|join [--rounds N] [--files N]
+
+take-over  from kill -9 or SIGSTOP of the primary to the first fsync that returns; and `meta switch-to`
+cost       creates, renames and synced changes with two standbys against none, by turns
+join       a metaserver joins a file system with so many files, while files are made
+"""
+import argparse
+import contextlib
+import json
+import multiprocessing
+import os
+import pathlib
+import shutil
+import signal
+import statistics
+import subprocess
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+PROCESSES = 4
+
+
+class Cluster:
+    """Of `shoal dev`, with one chunkserver: no row writes data."""
+
+    def __init__(self, build: pathlib.Path, folder: pathlib.Path) -> None:
+        self.program, self.dir, self.mount = build / "bin/shoal", folder, folder / "mnt"
+
+    def shoal(self, *words: str) -> Any:
+        where = ["--dir", str(self.dir)] if words[0] == "dev" else ["--config", str(self.dir / "shoal.conf")]
+        return json.loads(subprocess.run([self.program, *words, *where, "--json"], stdout=subprocess.PIPE,
+                                         check=True).stdout)
+
+    def primary(self) -> str:
+        return str(self.shoal("meta", "standby", "status")["primary"])
+
+    def standby(self) -> str:
+        return "metaserver-3" if self.primary() == "metaserver-2" else "metaserver-2"
+
+    def pid(self, name: str) -> int:
+        return int((self.dir / f"run/{name}.pid").read_text())
+
+
+@contextlib.contextmanager
+def cluster_of(build: pathlib.Path, metaservers: int) -> Iterator[Cluster]:
+    with tempfile.TemporaryDirectory(prefix="shoal-standbys-") as folder:
+        cluster = Cluster(build, pathlib.Path(folder) / "c")
+        try:
+            cluster.shoal("dev", "start", "--chunkservers", "1", "--metaservers", str(metaservers))
+            yield cluster
+        finally:
+            cluster.shoal("dev", "stop", "--force")
+
+
+def make_synced(path: pathlib.Path) -> None:
+    fd = os.open(path, os.O_CREAT | os.O_WRONLY)
+    os.fsync(fd)
+    os.close(fd)
+
+
+def take_over(build: pathlib.Path, rounds: int) -> None:
+    with cluster_of(build, 3) as cluster:
+        for fault in ("kill -9", "SIGSTOP", "switch-to"):
+            took = []
+            for number in range(rounds):
+                pid, standby = cluster.pid(cluster.primary()), cluster.standby()
+                make_synced(cluster.mount / "before")
+                begin = time.monotonic()
+                if fault == "switch-to":
+                    cluster.shoal("meta", "switch-to", standby)
+                else:
+                    os.kill(pid, signal.SIGKILL if fault == "kill -9" else signal.SIGSTOP)
+                make_synced(cluster.mount / f"{fault}-{number}")
+                took.append(time.monotonic() - begin)
+                if fault == "SIGSTOP":
+                    os.kill(pid, signal.SIGCONT)
+                cluster.shoal("dev", "start")
+            print(f"{fault}: median {statistics.median(took):.2f} s, worst {max(took):.2f} s of {rounds}", flush=True)
+
+
+def create(folder: pathlib.Path, count: int) -> None:
+    for i in range(count):
+        os.close(os.open(f"{folder}/{i}", os.O_CREAT | os.O_WRONLY))
+
+
+def rename(folder: pathlib.Path, count: int) -> None:
+    for i in range(count):
+        os.rename(f"{folder}/{i}", f"{folder}/renamed-{i}")
+
+
+def create_synced(folder: pathlib.Path, count: int) -> None:
+    for i in range(count):
+        make_synced(folder / f"synced-{i}")
+
+
+def rate(work: Callable[[pathlib.Path, int], None], folders: list[pathlib.Path], count: int) -> float:
+    """Until the metaserver has all of it durably."""
+    begin = time.monotonic()
+    with multiprocessing.Pool(PROCESSES) as pool:
+        pool.starmap(work, [(folder, count) for folder in folders])
+    make_synced(folders[0] / "end")
+    return len(folders) * count / (time.monotonic() - begin)
+
+
+def folders_in(parent: pathlib.Path, count: int) -> list[pathlib.Path]:
+    folders = [parent / str(i) for i in range(count)]
+    for folder in folders:
+        folder.mkdir(parents=True)
+    return folders
+
+
+def cost(build: pathlib.Path, rounds: int) -> None:
+    rows = [("create, 1 process", create, 1, 8000), ("rename, 1 process", rename, 1, 8000),
+            ("create, 4 processes", create, PROCESSES, 3000), ("rename, 4 processes", rename, PROCESSES, 3000),
+            ("create and fsync, 1 process", create_synced, 1, 500)]
+    rates: dict[str, list[dict[int, float]]] = {name: [{} for _ in range(rounds)] for name, *_ in rows}
+    with cluster_of(build, 1) as alone, cluster_of(build, 3) as three:
+        for number in range(rounds):
+            for count, cluster in [(1, alone), (3, three)][::-1 if number % 2 else 1]:
+                made = {n: folders_in(cluster.mount / f"{number}-{n}", n) for n in (1, PROCESSES)}
+                for name, work, processes, files in rows:
+                    rates[name][number][count] = rate(work, made[processes], files)
+    for name, all_rounds in rates.items():
+        one, several = (statistics.median(each[count] for each in all_rounds) for count in (1, 3))
+        ratio = statistics.median(each[3] / each[1] for each in all_rounds)
+        print(f"{name}: {one:.0f}/s alone, {several:.0f}/s with two standbys, ratio {ratio:.2f}")
+
+
+def join(build: pathlib.Path, files: int) -> None:
+    with cluster_of(build, 3) as cluster:
+        for part in range(0, files, 100_000):
+            rate(create, folders_in(cluster.mount / f"part-{part}", 100), min(files - part, 100_000) // 100)
+        name = cluster.standby()
+        os.kill(cluster.pid(name), signal.SIGKILL)
+        size = sum(file.stat().st_size for file in (cluster.dir / name / "db").iterdir())
+        shutil.rmtree(cluster.dir / name)
+        joined, waits = threading.Event(), []
+
+        def work() -> None:
+            while not joined.is_set():
+                before = time.monotonic()
+                make_synced(cluster.mount / f"meanwhile-{len(waits)}")
+                waits.append(time.monotonic() - before)
+
+        make_synced(cluster.mount / "without-it")
+        worker = threading.Thread(target=work)
+        worker.start()
+        begin = time.monotonic()
+        cluster.shoal("dev", "start")
+        joined.set()
+        worker.join()
+        print(f"{files} files, {size >> 20} MiB: in sync and with a vote after {time.monotonic() - begin:.1f} s; "
+              f"meanwhile {len(waits)} synced creates, the longest {max(waits):.2f} s")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("build", type=pathlib.Path)
+    parser.add_argument("what", choices=["take-over", "cost", "join"])
+    parser.add_argument("--rounds", type=int)
+    parser.add_argument("--files", type=int, default=1_000_000)
+    options = parser.parse_args()
+    build = options.build.resolve()
+    if options.what == "take-over":
+        take_over(build, options.rounds or 50)
+    elif options.what == "cost":
+        cost(build, options.rounds or 5)
+    else:
+        join(build, options.files)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,138 @@
+#!/usr/bin/env python3
+"""Three metaservers on machines of their own, made with the commands of docs/standbys.md: standbys.py PACKAGES
+
+PACKAGES is the folder with the Debian packages, or a build directory to make them of. A program on a fourth machine
+writes all the while, and sees no error: from one metaserver to three, while the primary's cable is pulled or cut in one
+direction, and while a machine that is lost for good is replaced.
+"""
+import json
+import pathlib
+import re
+import sys
+import time
+from collections.abc import Callable
+
+from cluster import README, await_well, set_up, step
+from hosts import Host, Network, await_that, inside_namespaces
+
+TAKE_OVER = 5 + 3  # seconds: as promised, and what a busy machine may add
+
+
+def typed(machines: str) -> list[str]:
+    """The lines of the page for those machines."""
+    found = re.findall(rf"^{machines}# +(\S.*)$", (README.parent / "docs/standbys.md").read_text(), re.MULTILINE)
+    assert found, f"docs/standbys.md has no commands for {machines}"
+    return [line.replace("apt install", "apt install --yes") for line in found]
+
+
+class Writer:
+    """Makes directories and syncs them, one after the other; none of that needs a chunkserver."""
+
+    def __init__(self, client: Host) -> None:
+        self.client, self.times = client, client.root / "root/times"
+        self.times.write_text("")
+        self.process = client.start("cd /mnt/shoal; for ((i = 0; ; ++i)); do test -e /root/stop && exit; "
+                                    "mkdir d$i && sync d$i || exit 1; echo $EPOCHREALTIME >>/root/times; sleep 0.05; done")
+
+    def done(self) -> list[float]:
+        assert self.process.poll() in (None, 0), self.process.communicate()[0]
+        return [float(line) for line in self.times.read_text().split("\n")[:-1]]
+
+    def longest_wait(self, during: Callable[[], object]) -> float:
+        await_that("the writer writes", lambda: len(self.done()) > 0)
+        first = len(self.done()) - 1
+        during()
+        after = time.time()
+        await_that("the writer goes on", lambda: sum(at > after for at in self.done()) > 5, 60)
+        times = self.done()[first:]
+        longest = max(b - a for a, b in zip(times, times[1:], strict=False))
+        print(f"the longest wait was {longest:.1f} s", flush=True)
+        return longest
+
+    def stop(self) -> int:
+        self.client.run("touch stop")
+        assert self.process.wait(30) == 0
+        return len(self.done())
+
+
+def primary_of(network: Network, client: Host) -> Host:
+    return network.hosts[json.loads(client.run("shoal meta standby status --json"))["primary"]]
+
+
+def await_three(client: Host) -> None:
+    await_that("any one may fail", lambda: "any one may fail" in client.run("shoal meta standby status; true"), 90)
+
+
+def make_three(servers: list[Host], client: Host) -> None:
+    print(servers[0].run(typed("m1")[0]))
+    for host in servers[1:]:
+        host.run(typed("m2, m3")[0])
+    await_three(client)
+
+
+def check_private(network: Network, servers: list[Host], client: Host) -> None:
+    with network.overheard() as wire:
+        client.run("mkdir /mnt/shoal/private-name && shoal meta switch-to m2")
+    assert len(wire) > 10_000
+    for secret in (b"private-name", b"shoal/metaservers", b"/raft", b"HTTP/1"):
+        assert secret not in wire, f"{secret!r} can be read on the wire"
+    for host in servers:
+        assert "etcd" not in host.run("ss -tuanp")
+        assert not host.succeeds("setpriv --reuid nobody --clear-groups --regid nogroup ls /var/lib/shoal/etcd")
+    await_three(client)
+
+
+def check_cuts(network: Network, client: Host, writer: Writer) -> None:
+    def pull(host: Host, pulled: bool) -> None:
+        host.cable(not pulled)
+
+    def deafen(host: Host, on: bool) -> None:
+        host.lose(100 * on, "input")
+
+    def mute(host: Host, on: bool) -> None:
+        host.lose(100 * on, "output")
+
+    for cut in (pull, deafen, mute):
+        primary = primary_of(network, client)
+        step(f"{cut.__name__}: {primary.name}")
+        assert writer.longest_wait(lambda: cut(primary, True)) < TAKE_OVER  # noqa: B023 (called at once)
+        assert primary_of(network, client) is not primary
+        cut(primary, False)
+        await_three(client)
+
+
+def replace(network: Network, lost: Host, client: Host) -> None:
+    client.run(f"shoal meta switch-to {lost.name}")
+    await_three(client)
+    lost.cable(False)
+    new = network.add("m4", "10.0.0.5")
+    for package in (client.root / "root").glob("*.deb"):
+        (new.root / "root" / package.name).write_bytes(package.read_bytes())
+    for line in typed("m4"):
+        new.run(line)
+    await_three(client)
+    assert "m4 is the primary" in client.run("shoal meta switch-to m4")
+
+
+def main() -> None:
+    network, servers, client = set_up(pathlib.Path(sys.argv[1]).resolve())
+    await_well(client)
+    writer = Writer(client)  # its mount knows only m1
+    step("from one to three")
+    assert writer.longest_wait(lambda: make_three(servers, client)) < TAKE_OVER
+    for host in (*servers, client):
+        host.run(typed("all")[0])
+    step("the wire")
+    check_private(network, servers, client)
+    check_cuts(network, client, writer)
+    step("a machine is replaced")
+    assert writer.longest_wait(lambda: replace(network, servers[2], client)) < TAKE_OVER
+    made = writer.stop()
+    assert int(network.hosts["m4"].run("shoal ls 'shoal:/' | grep -c '^d'")) == made
+    client.run("shoal meta check")
+    step("done")
+
+
+if __name__ == "__main__":
+    inside_namespaces()
+    main()

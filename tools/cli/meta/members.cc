@@ -1,0 +1,97 @@
+#include "tools/cli/meta/members.h"
+
+#include <algorithm>
+#include <future>
+#include <thread>
+
+#include "common/clock.h"
+#include "tools/cli/meta/connection.h"
+
+namespace shoal::cli {
+namespace {
+
+constexpr Duration kStatusTime = 2s, kAskAgain = 20ms;
+
+// One of before knows no standbys, and has none.
+Result<pb::StandbyStatusResponse> AskStatus(MetaConnection& metaserver) {
+  auto status = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest(), kStatusTime);
+  if (!status && status.error().code == ErrorCode::kUnknownMethod) return pb::StandbyStatusResponse();
+  return status;
+}
+
+std::expected<MemberView, Failure> AskOne(const ClientSettings& settings, const std::string& verb,
+                                          const Address& address) {
+  auto metaserver = MetaConnection::ConnectTo(settings, verb, address);
+  if (!metaserver) return std::unexpected(metaserver.error());
+  Result<pb::StandbyStatusResponse> status = AskStatus(**metaserver);
+  if (!status) return std::unexpected(NoAnswer(status.error(), settings));
+  return MemberView{address, std::move(*status)};
+}
+
+}  // namespace
+
+const pb::MemberStatus& MemberView::self() const {
+  const auto found =
+      std::ranges::find(status.members(), status.self(), [](const auto& one) { return one.member().id(); });
+  return found == status.members().end() ? pb::MemberStatus::default_instance() : *found;
+}
+
+std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings& settings, const std::string& verb) {
+  auto addresses = settings.Addresses();
+  if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
+  std::vector<MemberView> views;
+  Failure failure;
+  for (size_t asked = 0; asked < addresses->size();) {
+    std::vector<std::future<std::expected<MemberView, Failure>>> answers;
+    for (; asked < addresses->size(); ++asked)
+      answers.push_back(
+          std::async(std::launch::async, AskOne, std::cref(settings), std::cref(verb), (*addresses)[asked]));
+    for (auto& answer : answers) {
+      auto view = answer.get();
+      if (!view) failure = view.error();
+      const auto same = [&view](const MemberView& other) { return other.status.self() == view->status.self(); };
+      if (!view || std::ranges::any_of(views, same)) continue;
+      for (const pb::MemberStatus& member : view->status.members()) {
+        const Result<Address> address = Address::Parse(member.member().address(), kMetaPort);
+        if (address && std::ranges::count(*addresses, *address) == 0) addresses->push_back(*address);
+      }
+      views.push_back(std::move(*view));
+    }
+  }
+  if (views.empty()) return std::unexpected(failure);
+  std::ranges::stable_sort(views, std::ranges::greater(),
+                           [](const MemberView& one) { return std::pair(one.status.serves(), one.status.term()); });
+  return views;
+}
+
+std::expected<pb::StandbyStatusResponse, Failure> AwaitMembers(
+    const ClientSettings& settings, const std::string& verb,
+    const std::function<bool(const pb::StandbyStatusResponse&)>& wanted) {
+  for (const SteadyTime deadline = Now() + settings.patience;; std::this_thread::sleep_for(kAskAgain)) {
+    auto metaserver = MetaConnection::Connect(settings, verb);
+    if (!metaserver) return std::unexpected(metaserver.error());
+    Result<pb::StandbyStatusResponse> status = AskStatus(**metaserver);
+    if (status && wanted(*status)) return std::move(*status);
+    if (Now() < deadline) continue;
+    return std::unexpected(Failure::Of({ErrorCode::kTimeout, "the metaservers have not come that far in time"},
+                                       "shoal meta standby status"));
+  }
+}
+
+std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const std::string& verb,
+                                           pb::ChangeStandbysRequest::Change change, const std::string& name) {
+  auto metaserver = MetaConnection::Connect(settings, verb);
+  if (!metaserver) return std::unexpected(metaserver.error());
+  pb::ChangeStandbysRequest request;
+  request.set_change(change);
+  request.set_name(name);
+  const auto changed = (*metaserver)->Call<pb::ChangeStandbysResponse>(pb::CHANGE_STANDBYS, request);
+  if (changed) return {};
+  if (changed.error().code == ErrorCode::kUnknownMethod) {
+    return std::unexpected(Failure::Of({ErrorCode::kNotSupported, "the metaserver's version knows no standbys"},
+                                       "upgrade the metaserver"));
+  }
+  return std::unexpected(Failure::Of(changed.error(), "shoal meta standby status"));
+}
+
+}  // namespace shoal::cli

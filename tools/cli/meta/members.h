@@ -1,0 +1,33 @@
+// What the metaservers of a cluster say of themselves, also while none of them serves.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "common/proto/standby.pb.h"
+#include "tools/cli/cluster.h"
+
+namespace shoal::cli {
+
+// One metaserver's answer. A plain value.
+struct MemberView {
+  Address address;
+  pb::StandbyStatusResponse status;
+  const pb::MemberStatus& self() const;  // if it has members
+};
+
+// Asks those of the settings, and all that they name; each at most two seconds. Gives those that have answered; the
+// first is the one that serves, if any does. A failure: none has.
+std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings& settings, const std::string& verb);
+
+// Asks whoever serves until its answer is as wanted. kTimeout when `settings.patience` is over.
+std::expected<pb::StandbyStatusResponse, Failure> AwaitMembers(
+    const ClientSettings& settings, const std::string& verb,
+    const std::function<bool(const pb::StandbyStatusResponse&)>& wanted);
+
+// Has the one that serves make a change.
+std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const std::string& verb,
+                                           pb::ChangeStandbysRequest::Change change, const std::string& name = {});
+
+}  // namespace shoal::cli

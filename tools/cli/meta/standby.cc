@@ -1,0 +1,145 @@
+// shoal meta standby status|enable|remove|disable, and shoal meta switch-to.
+#include <fmt/format.h>
+
+#include <nlohmann/json.hpp>
+
+#include "common/clock.h"
+#include "common/report/standbys.h"
+#include "tools/cli/meta/members.h"
+
+namespace shoal::cli {
+namespace {
+
+using Change = pb::ChangeStandbysRequest;
+
+constexpr Duration kChangePatience = 30s;
+constexpr const char* kAlone = "The metaserver has no standbys.";
+
+bool Serves(const pb::StandbyStatusResponse& status) { return status.serves(); }
+
+// Without a primary each member speaks for itself.
+pb::StandbyStatusResponse PutTogether(const std::vector<MemberView>& views) {
+  pb::StandbyStatusResponse all = views.front().status;
+  for (pb::MemberStatus& member : *all.mutable_members()) {
+    const auto own =
+        std::ranges::find(views, member.member().id(), [](const auto& view) { return view.status.self(); });
+    if (own != views.end()) member = own->self();
+    if (own == views.end()) member.set_state(pb::MemberStatus::AWAY);
+  }
+  return all;
+}
+
+std::string NobodyServes(const pb::StandbyStatusResponse& status) {
+  const std::string next =
+      status.record_problem().empty()
+          ? "A metaserver in sync takes over within seconds. If none of those above is, start the one that served last."
+          : fmt::format(
+                "etcd has no majority ({}).\nStart the metaservers that are away, and shoal-etcd beside each. If "
+                "they are gone for good: shoal meta standby force NAME",
+                status.record_problem());
+  return fmt::format("No metaserver serves.\n{}\n{}\n", StandbysTable(status), next);
+}
+
+}  // namespace
+
+int RunMetaStandbyStatus(const Arguments& arguments) {
+  Command command("meta standby status", "Shows which metaserver is the primary, and how far the standbys are.");
+  ClientSettings settings;
+  settings.Declare(command.options());
+  command.options().Epilogue(
+      "It asks every metaserver, so it also works while none serves.\nExit status: 0 one serves, 1 none does, 3 none answers.");
+  if (auto exit = command.Parse(arguments)) return *exit;
+  const auto views = AskMembers(settings, command.verb());
+  if (!views) return command.Fail(views.error());
+  const pb::StandbyStatusResponse& first = views->front().status;
+  if (first.members().empty()) {
+    return command.Answer({{"members", nlohmann::ordered_json::array()}},
+                          fmt::format("{} To get some: shoal meta standby enable\n", kAlone));
+  }
+  if (first.serves()) return command.Answer(StandbysJson(first), StandbysText(first));
+  const pb::StandbyStatusResponse all = PutTogether(*views);
+  return command.Answer(StandbysJson(all), NobodyServes(all), kExitNo);
+}
+
+int RunMetaStandbyEnable(const Arguments& arguments) {
+  Command command("meta standby enable", "Makes the metaserver the primary of several, which others can then join.");
+  ClientSettings settings;
+  settings.Declare(command.options());
+  command.options().Epilogue(
+      "shoal-etcd must run beside the metaserver: apt install etcd-server; systemctl enable --now shoal-etcd. Programs wait for a moment, and go on. Older versions can't open the metadata until 'shoal meta standby disable'.");
+  if (auto exit = command.Parse(arguments)) return *exit;
+  if (const auto changed = ChangeMembers(settings, command.verb(), Change::ENABLE); !changed)
+    return command.Fail(changed.error());
+  settings.patience = kChangePatience;
+  const auto status = AwaitMembers(settings, command.verb(), Serves);
+  if (!status) return command.Fail(status.error());
+  if (status->members_size() > 1) return command.Answer(StandbysJson(*status), StandbysText(*status));
+  const pb::MemberRecord& first = status->members(0).member();
+  return command.Answer(StandbysJson(*status),
+                        fmt::format("{} is the primary. On two more machines, with the cluster's key and etcd-server:\n"
+                                    "  echo 'join = {}' >>/etc/shoal/metaserver.conf\n"
+                                    "  systemctl enable --now shoal-etcd shoal-metaserver\n",
+                                    Printable(first.name()), Printable(first.address())));
+}
+
+int RunMetaStandbyRemove(const Arguments& arguments) {
+  Command command("meta standby remove", "Removes a standby metaserver from the cluster.");
+  ClientSettings settings;
+  std::string name;
+  settings.Declare(command.options());
+  command.options().Argument("NAME", &name, "Of the metaserver", true);
+  command.options().Epilogue(
+      "If it still runs, it ends. A machine that takes the place of a lost one needs no removal when it joins with the same name or address.");
+  if (auto exit = command.Parse(arguments)) return *exit;
+  if (const auto changed = ChangeMembers(settings, command.verb(), Change::REMOVE, name); !changed)
+    return command.Fail(changed.error());
+  const auto status = AwaitMembers(settings, command.verb(), Serves);
+  if (!status) return command.Fail(status.error());
+  return command.Answer(StandbysJson(*status), fmt::format("Removed {}. Stop it, and empty its data directory before "
+                                                           "starting it again.\n\n{}",
+                                                           Printable(name), StandbysText(*status)));
+}
+
+int RunMetaStandbyDisable(const Arguments& arguments) {
+  Command command("meta standby disable", "Removes all standbys: the primary goes on alone, without etcd.");
+  ClientSettings settings;
+  settings.Declare(command.options());
+  command.options().Epilogue("Take a join setting out of its configuration before its next start.");
+  if (auto exit = command.Parse(arguments)) return *exit;
+  const auto before = AwaitMembers(settings, command.verb(), [](const auto&) { return true; });
+  if (!before) return command.Fail(before.error());
+  if (before->members().empty()) return command.Answer({{"address", nullptr}}, kAlone);
+  if (const auto changed = ChangeMembers(settings, command.verb(), Change::DISABLE); !changed)
+    return command.Fail(changed.error());
+  const pb::MemberRecord left = MemberView{{}, *before}.self().member();
+  return command.Answer({{"address", left.address()}},
+                        fmt::format("{} ({}) is the only metaserver now. Stop the others and shoal-etcd, and name this "
+                                    "address in the key files. Take join out of its configuration, if it is there.\n",
+                                    Printable(left.name()), Printable(left.address())));
+}
+
+int RunMetaSwitchTo(const Arguments& arguments) {
+  Command command("meta switch-to", "Has a standby metaserver take over, as before work on the primary's machine.");
+  ClientSettings settings;
+  std::string name;
+  settings.Declare(command.options());
+  command.options().Argument("NAME", &name, "Of a metaserver that is in sync", true);
+  command.options().Epilogue("Programs wait for a moment, and go on. A primary that is stopped hands over by itself.");
+  if (auto exit = command.Parse(arguments)) return *exit;
+  const SteadyTime began = Now();
+  if (const auto changed = ChangeMembers(settings, command.verb(), Change::SWITCH, name); !changed)
+    return command.Fail(changed.error());
+  settings.patience = kChangePatience;
+  const auto status = AwaitMembers(settings, command.verb(), Serves);
+  if (!status) return command.Fail(status.error());
+  const double seconds = std::chrono::duration<double>(Now() - began).count();
+  const std::string primary = MemberView{{}, *status}.self().member().name();
+  if (primary != name) {
+    return command.Fail(Error{ErrorCode::kUnavailable, fmt::format("{} has not taken over, but {}", name, primary)},
+                        "look into the log of " + name);
+  }
+  return command.Answer({{"primary", name}, {"took_seconds", seconds}},
+                        fmt::format("{} is the primary, after {:.2f} s.\n", Printable(name), seconds));
+}
+
+}  // namespace shoal::cli
