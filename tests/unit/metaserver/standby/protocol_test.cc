@@ -45,7 +45,7 @@ TEST(StandbyProtocol, KeepsWhatItPromises) {
   EXPECT_GT(all.lost_histories, 0u);
 }
 
-// A rule, and the first seed that shows what it is for.
+// A rule, and a seed that shows what it is for.
 struct Needed {
   Rule rule;
   const char* name;
@@ -58,21 +58,21 @@ TEST(StandbyProtocol, NeedsEachRule) {
   constexpr Needed kRules[] = {
       {Rule::kAllHaveIt, "kAllHaveIt", 1},
       {Rule::kBothSets, "kBothSets", 4},
-      {Rule::kLease, "kLease", 17},
+      {Rule::kLease, "kLease", 49},
       {Rule::kSilence, "kSilence", 167},
       {Rule::kOnlyInSync, "kOnlyInSync", 7},
       {Rule::kNothingOld, "kNothingOld", 127},
       {Rule::kOldGroupsFirst, "kOldGroupsFirst", 1},
       {Rule::kOwnGroup, "kOwnGroup", 136},
       {Rule::kOldLeases, "kOldLeases", 6},
-      {Rule::kTermOnDisk, "kTermOnDisk", 85},
-      {Rule::kThisRun, "kThisRun", 121},
-      {Rule::kDoubt, "kDoubt", 332},
-      {Rule::kHasAll, "kHasAll", 623},
-      {Rule::kHasAllOnDisk, "kHasAllOnDisk", 160},
-      {Rule::kHangingDisk, "kHangingDisk", 33},
+      {Rule::kTermOnDisk, "kTermOnDisk", 653},
+      {Rule::kThisRun, "kThisRun", 1003},
+      {Rule::kDoubt, "kDoubt", 767},
+      {Rule::kHasAll, "kHasAll", 4162},
+      {Rule::kHasAllOnDisk, "kHasAllOnDisk", 907},
+      {Rule::kHangingDisk, "kHangingDisk", 87},
       {Rule::kStuck, "kStuck", 42},
-      {Rule::kResignFirst, "kResignFirst", 1},
+      {Rule::kResignFirst, "kResignFirst", 3335},
   };
   for (const Needed& needed : kRules) {
     uint64_t seed = needed.seed;

@@ -265,7 +265,8 @@ void World::Start(Machine& m) {
   m.free_at = m.sync_free_at = now_;
   const Position state = m.state.empty() ? Position{} : m.state.back().at;
   GroupLog log(m.file.empty() ? state : m.file.front().after);
-  for (const Write& write : m.file) {
+  for (Write& write : m.file) {
+    write.number = 0;  // the new process counts from 1: a sync of these says nothing of its own
     log.CutBehind(write.after);
     for (const Group& group : write.groups) log.Append(group);
   }
