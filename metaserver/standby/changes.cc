@@ -50,7 +50,8 @@ bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch) {
     changes.remove_prefix(sizeof lengths);
     const size_t value = lengths.value == kDeleted ? 0 : lengths.value;
     if (changes.size() < lengths.key + value) return false;
-    const leveldb::Slice key(changes.data(), lengths.key);
+    const std::string_view name = changes.substr(0, lengths.key);
+    const leveldb::Slice key(name.data(), name.size());
     if (lengths.value == kDeleted) {
       batch->Delete(key);
     } else {

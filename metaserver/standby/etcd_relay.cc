@@ -154,7 +154,7 @@ Task<void> EtcdRelay::Accept(std::shared_ptr<Gateway> gateway, EtcdDirectory::So
 Task<void> EtcdRelay::Forward(std::shared_ptr<Gateway> gateway, EtcdDirectory::Socket kind, PipePtr pipe) {
   Result<std::shared_ptr<Connection>> made = co_await gateway->channel.Get(kRelayConnectTime);
   if (!made) co_return;
-  const std::shared_ptr<Connection> connection = *made;
+  const std::shared_ptr<Connection> connection = std::move(*made);
   const uint64_t stream = ++last_stream_;
   const SteadyTime began = Now();
   PendingReply step =

@@ -138,7 +138,8 @@ def join(build: pathlib.Path, files: int) -> None:
         os.kill(cluster.pid(name), signal.SIGKILL)
         size = sum(file.stat().st_size for file in (cluster.dir / name / "db").iterdir())
         shutil.rmtree(cluster.dir / name)
-        joined, waits = threading.Event(), []
+        joined = threading.Event()
+        waits: list[float] = []
 
         def work() -> None:
             while not joined.is_set():

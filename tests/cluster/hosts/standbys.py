@@ -60,7 +60,11 @@ def primary_of(network: Network, client: Host) -> Host:
 
 
 def await_three(client: Host) -> None:
-    await_that("any one may fail", lambda: "any one may fail" in client.run("shoal meta standby status; true"), 90)
+    def complete() -> bool:
+        status = client.run("shoal meta standby status; true")
+        return "any one may fail" in status and status.count("  in sync  ") == 2
+
+    await_that("any one may fail, and both standbys are in sync", complete, 90)
 
 
 def make_three(servers: list[Host], client: Host) -> None:
