@@ -98,7 +98,7 @@ Status Roles::StartCore(Primacy* primacy) {
 void Roles::CloseFront() {
   serving_ = nullptr;
   leading_ = nullptr;
-  front_.Close({ErrorCode::kUnavailable, "the metaserver serves no longer"}, operator_);
+  front_.Close({ErrorCode::kUnavailable, "the metaserver is no longer serving"}, operator_);
 }
 
 void Roles::StopCore() {

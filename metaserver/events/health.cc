@@ -72,7 +72,7 @@ constexpr HealthCode kCodes[] = {
      "A standby metaserver has taken over, and requests wait for clients that have not come back, until those trust their caches no more: for 5 s, or 27 s for clients of versions without standbys.",
      "wait"},
     {"NO_TAKE_OVER", pb::WARNING,
-     "If one more metaserver fails, the file system may stand still until one is back or an operator forces one to go on.",
+     "If one more metaserver fails, the file system may stop until one is back or an operator forces one to be the primary.",
      "shoal meta standby status"},
     {"METASERVER_AWAY", pb::WARNING,
      "A standby metaserver is down, or of a version that is too far from the primary's.",
@@ -367,8 +367,9 @@ void CheckStandbys(const pb::StandbyStatusResponse& standbys, const std::string&
   const std::string next =
       !standbys.record_problem().empty()
           ? "start what is down; if etcd's data is lost on most machines: shoal meta standby force PRIMARY"
-      : standbys.members_size() < 3 ? "let metaservers join until there are three"
-                                    : "";
+      : standbys.members_size() < 3
+          ? "let metaservers join until there are three"
+          : "start the metaservers and each shoal-etcd that are down, or wait for those that are catching up";
   checks.Add("NO_TAKE_OVER", "one more failure of a metaserver can stop the file system: " + why, next);
 }
 

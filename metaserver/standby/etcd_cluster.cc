@@ -97,7 +97,7 @@ Status Enter(const EtcdDirectory& directory, Member self, uint64_t epoch, const 
   } else if (own->learner) {
     return other.Promote(own->id);
   } else {
-    return Fail(ErrorCode::kUnavailable, "etcd does not run: see the log of shoal-etcd");
+    return Fail(ErrorCode::kUnavailable, "etcd is not running: see the log of shoal-etcd");
   }
   return Fail(ErrorCode::kNotReady, "etcd is starting");
 }
@@ -148,7 +148,7 @@ Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known
     if (members) return Enter(directory, self, epoch, other, std::move(*members));
   }
   return Fail(ErrorCode::kUnavailable, state == State::kNone ? "etcd has no data, and the others have no majority"
-                                                             : "etcd does not run, and the others have no majority");
+                                                             : "etcd is not running, and the others have no majority");
 }
 
 }  // namespace shoal::meta::standby

@@ -30,7 +30,9 @@ Result<Member> Node::Find(const std::string& name) const {
     if (contact.name == name) return member;
     names.push_back(contact.name);
   }
-  return Fail(ErrorCode::kNotFound, fmt::format("there is no metaserver '{}', but {}", name, fmt::join(names, ", ")));
+  std::ranges::sort(names);
+  return Fail(ErrorCode::kNotFound,
+              fmt::format("there is no metaserver '{}'; the members are {}", name, fmt::join(names, ", ")));
 }
 
 // ---- telling ----
@@ -128,7 +130,8 @@ void Node::WhoLeads(Request request) {
 Status Node::ExpectPrimary() const {
   if (MayAnswer() && host_.has_core()) return {};
   const Member primary = protocol_->followed();
-  if (primary == 0) return Fail(ErrorCode::kNotReady, "no metaserver serves; to see why: shoal meta standby status");
+  if (primary == 0)
+    return Fail(ErrorCode::kNotReady, "no metaserver is serving; to see why: shoal meta standby status");
   return Fail(ErrorCode::kNotReady, fmt::format("{} is a standby; the primary is {}", NameOf(self_), NameOf(primary)));
 }
 

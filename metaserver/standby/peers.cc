@@ -8,6 +8,7 @@ namespace shoal::meta::standby {
 namespace {
 
 constexpr Duration kPeerTime = 3s;  // for a connection, and for an answer
+constexpr Duration kDismissTime = 500ms;
 constexpr size_t kPartBytes = 1 << 20;
 constexpr size_t kMaxQueued = 64 << 20, kMaxUnanswered = 2500;  // less than the other end takes (connection.cc)
 
@@ -37,13 +38,29 @@ Task<void> Peers::Stop() {
 
 Task<void> Peers::Retire(std::shared_ptr<Link> link) { co_await link->channel.Stop(); }
 
+// It may have no way to the record any more: the etcd of the others lets it go, or is ended.
+Task<void> Peers::Dismiss(Member member, std::shared_ptr<Link> link) {
+  if (const std::shared_ptr<Connection> connection = link->channel.current()) {
+    pb::StandbyEnvelope envelope;
+    envelope.set_from(self_);
+    envelope.set_to(member);
+    *envelope.mutable_condition() = condition_;
+    *envelope.mutable_record() = record_;
+    pb::StandbyMessageRequest request;
+    request.set_part(envelope.SerializeAsString());
+    PendingReply told = connection->Call(pb::STANDBY_MESSAGE, request, Payload(), kDismissTime);
+    (void)co_await told;
+  }
+  co_await Retire(link);
+}
+
 void Peers::Update(const Record& record) {
   if (stopping_) return;
   ToWire(record, &record_);
   condition_.set_revision(record.revision);
   std::erase_if(links_, [&](const auto& entry) {
     if (record.members.contains(entry.first)) return false;
-    tasks_.Spawn(Retire(entry.second));
+    tasks_.Spawn(Dismiss(entry.first, entry.second));
     return true;
   });
   for (const auto& [member, contact] : record.members) {

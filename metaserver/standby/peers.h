@@ -25,7 +25,7 @@ class Peers {
   ~Peers();  // after Stop
   Task<void> Stop();
 
-  // The newest record: its members are the peers.
+  // The newest record: its members are the peers. One that is no longer among them is told so.
   void Update(const Record& record);
   // What this member says of itself.
   pb::MemberCondition& condition() { return condition_; }
@@ -45,6 +45,7 @@ class Peers {
   struct Link;
   Task<void> Connect(std::shared_ptr<Link> link);
   Task<void> AwaitAnswer(std::shared_ptr<Link> link, std::shared_ptr<Connection> connection, PendingReply pending);
+  Task<void> Dismiss(Member member, std::shared_ptr<Link> link);
   static Task<void> Retire(std::shared_ptr<Link> link);
   void Take(pb::StandbyEnvelope& envelope);
 

@@ -339,7 +339,9 @@ TEST_F(Standbys, NoneServesAloneUntilStandbysAreDisabled) {
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "remove", standbys[1]}), 1, "is the last standby"));
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "disable"}), 0, "is the only metaserver now"));
   Write("alone");
-  if (cluster_->Pid(standbys[1]) > 0) cluster_->Kill(standbys[1]);
+  EXPECT_TRUE(Eventually([&] { return cluster_->Pid(standbys[1]) <= 0; }));
+  cluster_->StartMissing();  // leaves out those that were removed
+  EXPECT_TRUE(Says(Shoal({"meta", "standby", "status"}), 0, "has no standbys"));
   cluster_->Kill(EtcdOf(primary));
   cluster_->Kill(primary);
   ASSERT_EQ(StartMetaserver(*cluster_, primary).exit, 0);
@@ -348,6 +350,19 @@ TEST_F(Standbys, NoneServesAloneUntilStandbysAreDisabled) {
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "enable"}), 1, "shoal-etcd is not running"));
   EXPECT_TRUE(Says(StartMetaserver(*cluster_, standbys[0], true), 1, "run 'shoal meta standby enable' first"));
   Write("still");
+}
+
+TEST_F(Standbys, OneThatMissedTheDisablingCannotBeForced) {
+  ASSERT_NO_FATAL_FAILURE(Start());
+  const std::vector<std::string> standbys = StandbysOf(*cluster_);
+  cluster_->Kill(standbys[0]);
+  EXPECT_TRUE(Says(Shoal({"meta", "standby", "disable"}), 0, "is the only metaserver now"));
+  EXPECT_TRUE(Eventually([&] { return cluster_->Pid(standbys[1]) <= 0; }));
+  cluster_->Kill(EtcdOf(standbys[0]));  // which may have the last record
+  ASSERT_EQ(StartMetaserver(*cluster_, standbys[0]).exit, 0);
+  EXPECT_TRUE(Says(Shoal({"meta", "standby", "status"}), 0, "is still running as one"));
+  EXPECT_TRUE(Says(Shoal({"meta", "standby", "force", standbys[0], "--others-are-gone"}), 1, "two primaries"));
+  Write("alone");
 }
 
 }  // namespace

@@ -66,6 +66,10 @@ Failure NoContact(const Error& error, const ClientSettings& settings) {
   const bool absent = error.code == ErrorCode::kUnavailable || error.code == ErrorCode::kTimeout;
   const std::string start = absent ? DevCommand(settings, "start") : "";
   if (!start.empty()) return Failure::Unreachable(error, start);
+  if (error.message.contains("is not the primary")) {
+    return Failure::Unreachable({error.code, "no metaserver is serving: " + error.message},
+                                "shoal meta standby status");
+  }
   const bool refused = error.code == ErrorCode::kAuthFailed || error.code == ErrorCode::kAccessDenied;
   if (const auto key = ClusterKey::Load(settings.key); refused && key && !key->identity.empty())
     return Failure::Unreachable(error, "save the new key as " + Quoted(settings.key));

@@ -203,12 +203,18 @@ bool IsMounted(const std::string& path) {
   return real && fuse::FindMount(*real);
 }
 
+bool WasRemoved(const Layout& layout, const Server& server) {
+  if (server.kind() != "metaserver") return false;
+  const auto member = meta::standby::LoadMember(RealFiles(), layout.dir + "/" + server.name);
+  return member && std::ranges::count(member->record().members(), member->id(), &pb::MemberRecord::id) == 0;
+}
+
 Result<std::vector<std::string>> StartServers(Layout& layout) {
   std::vector<std::string> started;
   std::vector<Server> servers = layout.Servers();
   std::ranges::stable_partition(servers, [&layout](const Server& server) { return !Joins(layout, server); });
   for (const Server& server : servers) {
-    if (Running(layout, server.name)) continue;
+    if (Running(layout, server.name) || WasRemoved(layout, server)) continue;
     if (Status status = StartServer(layout, server.name); !status) {
       return Fail(status.error().code, fmt::format("{} does not start: {} (log: {})", server.name,
                                                    status.error().message, layout.LogPath(server.name)));

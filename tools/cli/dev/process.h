@@ -42,6 +42,8 @@ std::string Program(const std::string& name);
 std::optional<pid_t> Running(const Layout& layout, const std::string& name);
 // "running", "frozen" (stopped by a signal), or "not running".
 std::string ProcessState(std::optional<pid_t> pid);
+// Whether it is a metaserver that knows that it is a member no more. It joins again when its directory is gone.
+bool WasRemoved(const Layout& layout, const Server& server);
 // Whether the mount point is one (of whatever process, living or dead).
 bool IsMounted(const std::string& path);
 

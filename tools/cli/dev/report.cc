@@ -49,7 +49,9 @@ std::string ReportText(const Layout& layout) {
   Table table({"part", "state", ">pid", "address", "metrics and status"});
   for (const Server& server : layout.Servers()) {
     auto pid = Running(layout, server.name);
-    table.Row({server.name, ProcessState(pid), pid ? fmt::format("{}", *pid) : "-", server.address(), HttpOf(server)});
+    const std::string state =
+        !pid && WasRemoved(layout, server) ? "removed (empty its directory to add it again)" : ProcessState(pid);
+    table.Row({server.name, state, pid ? fmt::format("{}", *pid) : "-", server.address(), HttpOf(server)});
   }
   if (!layout.mount.empty()) {
     auto pid = Running(layout, "mount");
@@ -62,7 +64,7 @@ std::string ReportText(const Layout& layout) {
 
 bool AllRunning(const Layout& layout) {
   for (const Server& server : layout.Servers()) {
-    if (ProcessState(Running(layout, server.name)) != "running") return false;
+    if (ProcessState(Running(layout, server.name)) != "running" && !WasRemoved(layout, server)) return false;
   }
   return layout.mount.empty() || MountState(layout) == "mounted";
 }

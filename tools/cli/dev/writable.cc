@@ -59,7 +59,7 @@ Result<std::set<std::string>> LiveServers(Cluster& cluster) {
 // An error when one of the servers has ended.
 Status AllRun(const Layout& layout) {
   for (const Server& server : layout.Servers()) {
-    if (Running(layout, server.name)) continue;
+    if (Running(layout, server.name) || WasRemoved(layout, server)) continue;
     std::string last = LastLines(layout, server.name, 3);
     return Fail(ErrorCode::kUnavailable,
                 fmt::format("{} has exited{}{} (log: {})", server.name, last.empty() ? "" : "; the end of its log:\n",
@@ -102,8 +102,8 @@ class Waiter {
 
   std::string Missing() const {
     for (const Server& server : layout_.Servers()) {
-      if (ProcessState(Running(layout_, server.name)) == "frozen")
-        return fmt::format("{}, which is suspended; to resume it, run kill -CONT", server.name);
+      if (const auto pid = Running(layout_, server.name); ProcessState(pid) == "frozen")
+        return fmt::format("{}, which is suspended; to resume it, run kill -CONT {}", server.name, *pid);
     }
     if (!cluster_) return "the metaserver: " + why_;
     for (const Server& server : layout_.chunkservers) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <future>
 #include <thread>
+#include <tuple>
 
 #include "common/clock.h"
 #include "tools/cli/meta/connection.h"
@@ -12,7 +13,7 @@ namespace {
 
 constexpr Duration kStatusTime = 2s, kAskAgain = 20ms;
 
-// One of before knows no standbys, and has none.
+// Older versions don't know the method, and have no standbys.
 Result<pb::StandbyStatusResponse> AskStatus(MetaConnection& metaserver) {
   auto status = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest(), kStatusTime);
   if (!status && status.error().code == ErrorCode::kUnknownMethod) return pb::StandbyStatusResponse();
@@ -59,8 +60,9 @@ std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings&
     }
   }
   if (views.empty()) return std::unexpected(failure);
-  std::ranges::stable_sort(views, std::ranges::greater(),
-                           [](const MemberView& one) { return std::pair(one.status.serves(), one.status.term()); });
+  std::ranges::stable_sort(views, std::ranges::greater(), [](const MemberView& one) {
+    return std::tuple(one.status.serves(), one.status.members().empty(), one.status.term());
+  });
   return views;
 }
 
@@ -73,7 +75,7 @@ std::expected<pb::StandbyStatusResponse, Failure> AwaitMembers(
     Result<pb::StandbyStatusResponse> status = AskStatus(**metaserver);
     if (status && wanted(*status)) return std::move(*status);
     if (Now() < deadline) continue;
-    return std::unexpected(Failure::Of({ErrorCode::kTimeout, "the metaservers have not come that far in time"},
+    return std::unexpected(Failure::Of({ErrorCode::kTimeout, "the metaservers did not finish the change in time"},
                                        "shoal meta standby status"));
   }
 }

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
+#include <ranges>
 
 #include "common/clock.h"
 #include "common/report/standbys.h"
@@ -30,14 +31,30 @@ pb::StandbyStatusResponse PutTogether(const std::vector<MemberView>& views) {
 }
 
 std::string NobodyServes(const pb::StandbyStatusResponse& status) {
+  const auto answers = [](const pb::MemberStatus& one) { return one.state() != pb::MemberStatus::AWAY; };
+  const std::string survivor = std::ranges::count_if(status.members(), answers) == 1
+                                   ? Quoted(std::ranges::find_if(status.members(), answers)->member().name())
+                                   : "NAME";
   const std::string next =
       status.record_problem().empty()
           ? "A metaserver in sync takes over within seconds. If none of those above is, start the one that served last."
           : fmt::format(
                 "etcd has no majority ({}).\nStart the metaservers that are away, and shoal-etcd beside each. If "
-                "they are gone for good: shoal meta standby force NAME",
-                status.record_problem());
-  return fmt::format("No metaserver serves.\n{}\n{}\n", StandbysTable(status), next);
+                "they are gone for good: shoal meta standby force {}",
+                status.record_problem(), survivor);
+  return fmt::format("No metaserver is serving.\n{}\n{}\n", StandbysTable(status), next);
+}
+
+// Standbys that were away when standbys were disabled go on waiting for a primary.
+std::string Alone(const std::vector<MemberView>& views) {
+  if (views.size() == 1) return fmt::format("{} To get some: shoal meta standby enable\n", kAlone);
+  std::string text = fmt::format("The metaserver at {} has no standbys.\n", views.front().address.ToString());
+  for (const MemberView& other : views | std::views::drop(1)) {
+    text += fmt::format(
+        "{} ({}) is still running as one. If standbys were disabled, stop it and empty its data directory.\n",
+        Printable(other.self().member().name()), other.address.ToString());
+  }
+  return text;
 }
 
 }  // namespace
@@ -52,10 +69,7 @@ int RunMetaStandbyStatus(const Arguments& arguments) {
   const auto views = AskMembers(settings, command.verb());
   if (!views) return command.Fail(views.error());
   const pb::StandbyStatusResponse& first = views->front().status;
-  if (first.members().empty()) {
-    return command.Answer({{"members", nlohmann::ordered_json::array()}},
-                          fmt::format("{} To get some: shoal meta standby enable\n", kAlone));
-  }
+  if (first.members().empty()) return command.Answer({{"members", nlohmann::ordered_json::array()}}, Alone(*views));
   if (first.serves()) return command.Answer(StandbysJson(first), StandbysText(first));
   const pb::StandbyStatusResponse all = PutTogether(*views);
   return command.Answer(StandbysJson(all), NobodyServes(all), kExitNo);
@@ -87,7 +101,7 @@ int RunMetaStandbyRemove(const Arguments& arguments) {
   ClientSettings settings;
   std::string name;
   settings.Declare(command.options());
-  command.options().Argument("NAME", &name, "Of the metaserver", true);
+  command.options().Argument("NAME", &name, "Name of the metaserver", true);
   command.options().Epilogue(
       "If it still runs, it ends. A machine that takes the place of a lost one needs no removal when it joins with the same name or address.");
   if (auto exit = command.Parse(arguments)) return *exit;
@@ -95,9 +109,10 @@ int RunMetaStandbyRemove(const Arguments& arguments) {
     return command.Fail(changed.error());
   const auto status = AwaitMembers(settings, command.verb(), Serves);
   if (!status) return command.Fail(status.error());
-  return command.Answer(StandbysJson(*status), fmt::format("Removed {}. Stop it, and empty its data directory before "
-                                                           "starting it again.\n\n{}",
-                                                           Printable(name), StandbysText(*status)));
+  return command.Answer(
+      StandbysJson(*status),
+      fmt::format("Removed {}. It exits if it is running. Empty its data directory before starting it again.\n\n{}",
+                  Printable(name), StandbysText(*status)));
 }
 
 int RunMetaStandbyDisable(const Arguments& arguments) {
@@ -112,18 +127,21 @@ int RunMetaStandbyDisable(const Arguments& arguments) {
   if (const auto changed = ChangeMembers(settings, command.verb(), Change::DISABLE); !changed)
     return command.Fail(changed.error());
   const pb::MemberRecord left = MemberView{{}, *before}.self().member();
-  return command.Answer({{"address", left.address()}},
-                        fmt::format("{} ({}) is the only metaserver now. Stop the others and shoal-etcd, and name this "
-                                    "address in the key files. Take join out of its configuration, if it is there.\n",
-                                    Printable(left.name()), Printable(left.address())));
+  return command.Answer(
+      {{"address", left.address()}},
+      fmt::format(
+          "{} ({}) is the only metaserver now. The others exit; empty their data directories before they join again.\nStop shoal-etcd everywhere, and name this "
+          "address in the key files. Take join out of its configuration, if it is there.\n",
+          Printable(left.name()), Printable(left.address())));
 }
 
 int RunMetaSwitchTo(const Arguments& arguments) {
-  Command command("meta switch-to", "Has a standby metaserver take over, as before work on the primary's machine.");
+  Command command("meta switch-to",
+                  "Makes a standby metaserver the primary, for example before work on the primary's machine.");
   ClientSettings settings;
   std::string name;
   settings.Declare(command.options());
-  command.options().Argument("NAME", &name, "Of a metaserver that is in sync", true);
+  command.options().Argument("NAME", &name, "Name of a metaserver that is in sync", true);
   command.options().Epilogue("Programs wait for a moment, and go on. A primary that is stopped hands over by itself.");
   if (auto exit = command.Parse(arguments)) return *exit;
   const SteadyTime began = Now();
@@ -135,7 +153,7 @@ int RunMetaSwitchTo(const Arguments& arguments) {
   const double seconds = std::chrono::duration<double>(Now() - began).count();
   const std::string primary = MemberView{{}, *status}.self().member().name();
   if (primary != name) {
-    return command.Fail(Error{ErrorCode::kUnavailable, fmt::format("{} has not taken over, but {}", name, primary)},
+    return command.Fail(Error{ErrorCode::kUnavailable, fmt::format("{} has taken over instead of {}", primary, name)},
                         "look into the log of " + name);
   }
   return command.Answer({{"primary", name}, {"took_seconds", seconds}},

@@ -37,11 +37,21 @@ std::optional<Failure> Objection(const MemberView& chosen, const std::vector<Mem
   const std::string& name = chosen.self().member().name();
   if (chosen.status.serves()) return std::nullopt;  // it has everything, and nobody else serves
   for (const MemberView& other : views) {
-    if (!other.status.serves() && LogEnd(other) <= LogEnd(chosen)) continue;
-    const std::string& better = other.self().member().name();
-    return Failure::Of(
-        {ErrorCode::kStale, fmt::format("{} has more of the metadata than {}, or serves", better, name)},
-        other.status.serves() ? "shoal meta standby status" : "shoal meta standby force " + Quoted(better));
+    const std::string& its = other.self().member().name();
+    if (other.status.members().empty()) {
+      return Failure::Of(
+          {ErrorCode::kNotPermitted,
+           fmt::format("the metaserver at {} is serving without standbys, so there would be two primaries",
+                       other.address.ToString())},
+          "shoal meta standby status");
+    }
+    if (other.status.serves())
+      return Failure::Of({ErrorCode::kStale, its + " is the primary, so there is nothing to force"},
+                         "shoal meta standby status");
+    if (LogEnd(other) > LogEnd(chosen)) {
+      return Failure::Of({ErrorCode::kStale, fmt::format("{} has more of the metadata than {}", its, name)},
+                         "shoal meta standby force " + Quoted(its));
+    }
   }
   const std::string silent = Silent(chosen, views);
   if (silent.empty()) return std::nullopt;
@@ -51,7 +61,7 @@ std::optional<Failure> Objection(const MemberView& chosen, const std::vector<Mem
                    fmt::format("its log ends at transaction {}, but clients or chunkservers know of {}", has, known));
   if (chosen.self().state() != pb::MemberStatus::IN_SYNC && chosen.self().state() != pb::MemberStatus::PRIMARY)
     return MayLack(name, "it was not in sync");
-  if (known == 0) return MayLack(name, "no client or chunkserver runs that could tell how far the last primary was");
+  if (known == 0) return MayLack(name, "no client or chunkserver has told it how far the last primary was");
   if (others_are_gone) return std::nullopt;
   return Failure::Of(
       {ErrorCode::kNotPermitted,
@@ -67,12 +77,13 @@ std::optional<Failure> Objection(const MemberView& chosen, const std::vector<Mem
 }  // namespace
 
 int RunMetaStandbyForce(const Arguments& arguments) {
-  Command command("meta standby force", "Has one metaserver go on with a new etcd, when the old one has no majority.");
+  Command command("meta standby force",
+                  "Makes one metaserver the primary, with a new etcd, when the old one has no majority.");
   ClientSettings settings;
   std::string name;
   bool others_are_gone = false;
   settings.Declare(command.options());
-  command.options().Argument("NAME", &name, "Of the metaserver that is to be the primary", true);
+  command.options().Argument("NAME", &name, "Name of the metaserver that is to be the primary", true);
   command.options().Flag("others-are-gone", &others_are_gone,
                          "The metaservers that do not answer are switched off, and not only cut off");
   command.options().Epilogue(

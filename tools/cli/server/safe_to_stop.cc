@@ -120,10 +120,10 @@ int RunSafeToStop(const Arguments& arguments) {
     const bool safe = stopped.why_not.empty();
     nlohmann::ordered_json answer = ToJson({}, {}, safe);
     answer["metaservers_problem"] = stopped.why_not;
-    return command.Answer(answer,
-                          safe ? "Yes: another metaserver serves.\n"
-                               : "No: the file system would stand still, as " + stopped.why_not + ".\n",
-                          safe ? kExitDone : kExitNo);
+    return command.Answer(
+        answer,
+        safe ? "Yes: another metaserver serves.\n" : "No: the file system would stop, as " + stopped.why_not + ".\n",
+        safe ? kExitDone : kExitNo);
   }
   pb::SafeToStopRequest request;
   request.mutable_servers()->Assign(servers.begin(), servers.end());
