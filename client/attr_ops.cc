@@ -1,4 +1,9 @@
 // The operations on attributes: stat, chmod and the like, truncate, extended attributes, statfs.
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
+
+#include <cstring>
+
 #include "client/engine_impl.h"
 #include "client/flag_check.h"
 #include "common/file_flags.h"
@@ -14,6 +19,21 @@ bool IsPlainXattr(std::string_view name) {
     if (name.starts_with(prefix)) return name.size() > prefix.size();
   }
   return false;
+}
+
+// The permission bits, if that is all an ACL says.
+std::optional<uint32_t> ModeOfAcl(std::string_view value) {
+  struct {
+    posix_acl_xattr_header header;
+    posix_acl_xattr_entry owner, group, others;
+  } acl;
+  if (value.size() != sizeof acl) return std::nullopt;
+  std::memcpy(&acl, value.data(), sizeof acl);
+  const bool plain = acl.header.a_version == POSIX_ACL_XATTR_VERSION && acl.owner.e_tag == ACL_USER_OBJ &&
+                     acl.group.e_tag == ACL_GROUP_OBJ && acl.others.e_tag == ACL_OTHER &&
+                     (acl.owner.e_perm | acl.group.e_perm | acl.others.e_perm) <= 7;
+  if (!plain) return std::nullopt;
+  return acl.owner.e_perm << 6 | acl.group.e_perm << 3 | acl.others.e_perm;
 }
 
 // What was written before comes first: it takes the capabilities away, and set-ID bits as the mode was then.
@@ -135,6 +155,12 @@ Task<Status> CheckFlags(Engine& engine, const Attr* known, InodeId inode, const 
 
 Task<Status> Engine::SetXattr(const Cred& cred, InodeId inode, std::string_view name, std::string_view value,
                               uint32_t flags) {
+  // That is how `cp -a` sets the mode. Where a chmod is answered early, it has the same effect.
+  const Attr* known = name == kAccessAcl ? impl_->core.leases.Find(inode) : nullptr;
+  if (const std::optional<uint32_t> mode = known && !S_ISLNK(known->mode) ? ModeOfAcl(value) : std::nullopt) {
+    pb::SetAttrRequest chmod = MakeRequest(inode, {.mode = (known->mode & ~0777u) | *mode}, false);
+    if (impl_->early.SetAttr(impl_->core.session.Acting(cred), chmod)) co_return Status{};
+  }
   if (name == kCapability || name == kAccessAcl) co_await WriteOutFor(*impl_, inode);
   pb::SetXattrRequest request;
   request.set_inode(inode.value);

@@ -34,6 +34,7 @@ Core::Core(EventLoop& l, ClientOptions o, Metrics& m)
       write_recoveries(
           m.counter("shoal_client_write_recoveries_total", "Chunks reported to the metaserver after a failed write")),
       write_errors(m.counter("shoal_client_write_errors_total", "Writes that failed, with their data lost")),
+      closed_groups(m.counter("shoal_client_closed_groups_total", "Groups in which closed small files were sent")),
       early_calls(m.counter("shoal_client_early_calls_total",
                             "Metadata changes answered under an exclusive lease, before the metaserver executed them")),
       early_surprises(m.counter("shoal_client_early_surprises_total",

@@ -56,6 +56,7 @@ struct Core {
   Counter& failed_reads;
   Counter& write_recoveries;
   Counter& write_errors;
+  Counter& closed_groups;
   Counter& early_calls;
   Counter& early_surprises;
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/ahead.h"
+#include "client/closed_files.h"
 #include "client/core.h"
 #include "client/early.h"
 #include "client/engine.h"
@@ -34,6 +35,7 @@ class EngineImpl {
   Core core;
   Locator locator{core};
   Writer writer{core, locator};
+  ClosedFiles closed{core, writer};
   Reader reader{core, locator, writer};
   OpenFiles opens{core, locator};
   LeaseKeeper leases{core, writer, opens};

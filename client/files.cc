@@ -112,7 +112,7 @@ bool Engine::CloseNow(Handle& handle) {
   if (core.options.flush_on_close || !core.space.IsPlenty() ||
       core.leases.ModeOf(state->inode) != LeaseMode::kExclusive)
     return false;
-  impl_->writer.Push(state);
+  impl_->closed.Push(state);
   return true;
 }
 
@@ -127,7 +127,7 @@ Task<Status> Engine::Release(HandlePtr handle, bool heard) {
     if (heard) {
       co_await impl_->writer.Settle(state);
     } else {
-      co_await impl_->writer.SettleQuietly(state);
+      co_await impl_->closed.Settle(state);
     }
     co_await impl_->writer.CommitEarly(state);
   }

@@ -22,12 +22,13 @@ bool OnlyOverwrites(const InodeState& state) {
 
 }  // namespace
 
-Task<Result<pb::FsyncResponse>> Fsync::Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced) {
+Task<Result<pb::FsyncResponse>> Fsync::Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced,
+                                           TxnId* durable) {
   pb::FsyncRequest request;
   request.set_inode(state->inode.value);
   request.set_data_only(data_only);
   for (ChunkId chunk : synced) request.add_synced_chunks(chunk.value);
-  co_return co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, state->cred, CallKind::kMutate);
+  co_return co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, state->cred, CallKind::kMutate, durable);
 }
 
 Task<void> Fsync::AskBeside(StatePtr state, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer) {
@@ -52,15 +53,42 @@ Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
     if (same && asked->remaining_size() == 0) co_return co_await losses_.CheckFile(state, TxnId(asked->doubt_txn()));
   }
   CO_TRY(co_await SyncLate(state));
-  if (!data_only || !OnlyTimesLeft(*state)) co_await writer_.Commit(state);
+  co_return co_await Finish(state, data_only, errors);
+}
+
+Task<void> Fsync::CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed) {
+  co_await writer_.Commit(state);
+  committed->Set(state->committed);
+}
+
+// The size, and what others have written. FSYNC does not wait for the answer to the commit, since it is nearly always
+// executed behind it; their transactions tell, and else it is sent again.
+Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
+  std::shared_ptr<OneShot<TxnId>> commit;
+  const bool commits = !data_only || !OnlyTimesLeft(*state);
+  if (commits && state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay() &&
+      state->errors.count() == errors) {
+    commit = std::make_shared<OneShot<TxnId>>(core_.loop);
+    core_.tasks.Spawn(CommitBeside(state, commit));
+  } else if (commits) {
+    co_await writer_.Commit(state);
+  }
   CO_TRY(state->errors.Since(errors));
   for (int in_vain = 0; in_vain < kSyncRounds;) {
     std::vector<ChunkId> told(state->synced.begin(), state->synced.end());
     state->synced.clear();
     const uint64_t epoch = state->lease.epoch();
-    Result<pb::FsyncResponse> response = co_await Ask(state, data_only, told);
+    TxnId durable, committed;
+    Result<pb::FsyncResponse> response = co_await Ask(state, data_only, told, &durable);
+    if (commit) {
+      OneShot<TxnId>& answer = *commit;
+      committed = co_await answer;
+      commit = nullptr;
+      CO_TRY(state->errors.Since(errors));
+    }
     if (!response) co_return Fail(std::move(response).error());
-    if (response->remaining_size() == 0) co_return co_await losses_.CheckFile(state, TxnId(response->doubt_txn()));
+    if (response->remaining_size() == 0 && durable >= committed)
+      co_return co_await losses_.CheckFile(state, TxnId(response->doubt_txn()));
     if (state->lease.epoch() == epoch) state->synced.insert(told.begin(), told.end());
     for (const pb::Extent& extent : response->remaining()) {
       LocationPtr location = locator_.Put(*state, extent);

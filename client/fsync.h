@@ -20,7 +20,11 @@ class Fsync {
   Task<Status> Sync(StatePtr state, bool data_only);
 
  private:
-  Task<Result<pb::FsyncResponse>> Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced);
+  // `durable`: gets the transaction up to which all is, if the answer names no chunks.
+  Task<Result<pb::FsyncResponse>> Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced,
+                                      TxnId* durable = nullptr);
+  Task<Status> Finish(StatePtr state, bool data_only, uint64_t errors);
+  Task<void> CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed);
   Task<void> AskBeside(StatePtr state, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer);
   Task<Status> SyncLate(StatePtr state);
   Task<Result<LocationPtr>> SyncReplicas(StatePtr state, uint64_t index, LocationPtr location);

@@ -33,6 +33,7 @@ struct InodeState {
   ChunkLocations locations;
   ChunkWriters writers;     // written here, and not yet applied or not yet on the servers' disks
   Uncommitted uncommitted;  // what the metaserver does not know of that
+  TxnId committed;          // of the last commit that was answered
   WriteErrors errors;
 
   // Chunks that all replicas have on their disks, up to this client's last write there: told by the next FSYNC.

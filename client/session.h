@@ -78,7 +78,7 @@ class Session {
   // task ends. `try_time`: how long one attempt may take (a lock may wait for hours).
   template <typename Response, typename RequestType>
   Task<Result<Response>> Call(pb::Method method, RequestType& request, const Cred& cred, CallKind kind,
-                              Duration try_time = kTryTime) {
+                              Duration try_time = kTryTime, TxnId* txn = nullptr) {
     const uint64_t losses = losses_;  // what the request says of leases was true until now
     FillCaller(request.mutable_caller(), cred);
     key_user_.Hide(&request);
@@ -89,7 +89,13 @@ class Session {
     Response response;
     CO_TRY(ParseReply(*reply, response));
     key_user_.Show(&response);
+    if (txn) *txn = reply->txn;
     co_return response;
+  }
+  // The same; `txn` gets the transaction that the answer rests on.
+  template <typename Response, typename RequestType>
+  Task<Result<Response>> Call(pb::Method method, RequestType& request, const Cred& cred, CallKind kind, TxnId* txn) {
+    return Call<Response>(method, request, cred, kind, kTryTime, txn);
   }
   // A request without a Caller.
   template <typename Response, typename RequestType>

@@ -69,7 +69,7 @@ Task<void> Writer::CommitOnce(StatePtr state) {
     losses = core_.session.losses();
     since = core_.leases.Now();
     response = co_await core_.session.Call<pb::CommitWriteResponse>(
-        pb::COMMIT_WRITE, request, state->uncommitted.Committer(state->cred), CallKind::kMutate);
+        pb::COMMIT_WRITE, request, state->uncommitted.Committer(state->cred), CallKind::kMutate, &state->committed);
   }
   state->uncommitted.End(commit, state->writers.AllIdle());
   if (response) {

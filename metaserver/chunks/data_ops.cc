@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "common/clock.h"
 #include "common/fault_point.h"
 #include "common/log.h"
 #include "metaserver/attr.h"
@@ -292,7 +293,7 @@ Status DataOps::Place(View& view, uint32_t copies, std::vector<ServerId>* out) {
   }
   std::vector<PlacementCandidate> candidates = state_.Candidates();
   LeaveOutUnreached(view.session(), copies, &candidates);
-  auto servers = PlaceReplicas(candidates, {}, copies, state_.rng);
+  auto servers = chains_.Place(view.session(), candidates, copies, Now(), state_.rng);
   if (servers.size() < copies && state_.StartingUp()) return view.RetryAfter(kStartRetry);
   uint32_t min_copies = state_.MinCopies(copies);
   if (servers.size() < min_copies) {
@@ -453,6 +454,9 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   auto* changed = view.MutableInode(id);
   changed->set_written_chunks(changed->written_chunks() + newly_written);
   if (end > changed->size()) SetSize(view, changed, end);
+  if (newly_written > 0)
+    view.OnApplied(
+        [this, session = view.session(), size = changed->size()](TxnId) { chains_.Wrote(session, size, Now()); });
   // Both times are of the write, as its client has told them since, and not of this.
   TouchModified(changed, request.mtime_ns() ? std::max(changed->ctime_ns(), request.mtime_ns()) : view.now_ns());
   if (request.mtime_ns()) changed->set_mtime_ns(request.mtime_ns());

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "common/proto/meta.pb.h"
+#include "metaserver/chunks/kept_chains.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/state.h"
 #include "metaserver/chunks/truncate.h"
@@ -62,6 +63,7 @@ class DataOps {
 
   ChunkState& state_;
   Truncator& truncator_;
+  KeptChains chains_;
   Choice choice_;  // the last one of Place
 };
 

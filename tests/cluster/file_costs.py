@@ -21,9 +21,13 @@ OTHERS = {"HEARTBEAT", "INVENTORY_BUCKET", "INVENTORY_DIGEST", "KEEP_ALIVE", "RE
 # Requests for each file, by program and method.
 LIMITS = {
     "tar x": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},  # owner, mode and times
-    "cp -a": {"OPEN": 1, "CREATE": 1, "SET_ATTR": 1, "SET_XATTR": 1, "COMMIT_WRITE": 1},  # OPEN: if it stays open
+    "cp -a": {"OPEN": 1, "CREATE": 1, "SET_ATTR": 2, "COMMIT_WRITE": 1},  # OPEN: if it stays open
     "replace": {"CREATE": 1, "COMMIT_WRITE": 1, "FSYNC": 1, "RENAME": 1},
 }
+
+
+def mode_of(number: int) -> int:
+    return 0o600 | number * 23 % 0o100 | number % 2 * 0o100
 
 
 def replace_all(folder: pathlib.Path) -> None:
@@ -76,6 +80,7 @@ def main(shoal: str) -> int:
         files.mkdir()
         for number in range(FILES):
             files.joinpath(str(number)).write_bytes(os.urandom(5000))
+            files.joinpath(str(number)).chmod(mode_of(number))
         subprocess.run(["tar", "cf", own + "/files.tar", "-C", own, "files"], check=True)
         made, copied = cluster.mount / "files", cluster.mount / "copied"
         programs: dict[str, Callable[[], object]] = {
@@ -84,6 +89,10 @@ def main(shoal: str) -> int:
             "replace": lambda: replace_all(made),
         }
         wrong = [name for name, program in programs.items() if exceeded(cluster, name, program)]
+        subprocess.run([shoal, "umount", cluster.mount], check=True)
+        subprocess.run([shoal, "dev", "start", *cluster.where], check=True, stdout=subprocess.DEVNULL)
+        for number in range(FILES):
+            assert copied.joinpath(str(number)).stat().st_mode & 0o7777 == mode_of(number), f"the mode of {number}"
     if wrong:
         print(f"more requests than {LIMITS}: {', '.join(wrong)}")
     return 1 if wrong else 0
