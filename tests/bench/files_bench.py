@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""Whether a file system of millions of files is as fast as one of a hundred thousand: files_bench.py BUILD
+
+Fills a new cluster with --files empty files and --small files of 4 KiB, half of each in a tree and half in one
+directory. A second cluster keeps the first hundred thousand. At 1, 3, 10, 30 ... times that number, and at the end,
+both do the same by turns in new mounts, so that a machine that is slower for a while is so for both. A ratio is the
+large cluster's rate to the small one's, the median of the rounds.
+"""
+import argparse
+import contextlib
+import itertools
+import multiprocessing
+import os
+import random
+import select
+import signal
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+WORKERS = 4
+FIRST = 100_000
+PER_FOLDER = 1000
+SAMPLE = 4000  # files of one row
+PAGE = os.urandom(4096)
+
+
+def name_of(kind: str, number: int) -> str:
+    """Even numbers lie in the tree, odd ones in one directory."""
+    folder = number // (2 * PER_FOLDER)
+    return f"flat/{kind}{number}" if number % 2 else f"tree/{folder // 100}/{folder % 100}/{kind}{number}"
+
+
+def make(path: str) -> None:
+    flags = os.O_CREAT | os.O_EXCL | os.O_WRONLY
+    try:
+        fd = os.open(path, flags, 0o644)
+    except FileNotFoundError:
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        fd = os.open(path, flags, 0o644)
+    if os.path.basename(path).startswith("s"):
+        os.write(fd, PAGE)
+    os.close(fd)
+
+
+def look_up(path: str) -> None:
+    os.stat(path)
+
+
+def read(path: str) -> None:
+    if Path(path).read_bytes() != PAGE:
+        raise OSError(f"{path} does not hold what was written")
+
+
+class Cluster:
+    """A cluster of `shoal dev start`, and how many files of each kind it has: "e" empty, "s" small."""
+
+    def __init__(self, shoal: Path, folder: Path) -> None:
+        self.shoal = shoal
+        self.folder = folder
+        self.mount = folder / "mnt"
+        self.has = {"e": 0, "s": 0}
+
+    def run(self, *arguments: str | Path) -> None:
+        subprocess.run([self.shoal, *arguments], check=True, stdout=subprocess.DEVNULL)
+
+    def dev(self, verb: str) -> None:
+        self.run("dev", verb, "--dir", self.folder)
+
+    def remount(self) -> None:
+        self.run("sync", self.mount)
+        self.run("umount", self.mount)
+        self.dev("start")
+
+    def pid(self, name: str) -> int:
+        return int((self.folder / "run" / f"{name}.pid").read_text())
+
+    def rate(self, function: Callable[[str], None], names: Sequence[str]) -> float:
+        paths = [f"{self.mount}/{name}" for name in names]
+        with multiprocessing.Pool(WORKERS) as pool:
+            begin = time.monotonic()
+            pool.map(function, paths, chunksize=max(1, len(paths) // WORKERS))
+            return len(paths) / (time.monotonic() - begin)
+
+    def fill(self, kind: str, count: int) -> None:
+        while self.has[kind] < count:
+            end = min(count, self.has[kind] + 5 * FIRST)
+            self.rate(make, [name_of(kind, number) for number in range(self.has[kind], end)])
+            self.has[kind] = end
+            self.remount()  # the kernel and the mount would keep them all
+
+    def any_of(self, kind: str) -> list[str]:
+        return [name_of(kind, number) for number in random.sample(range(self.has[kind]), min(SAMPLE, self.has[kind]))]
+
+    def listing(self) -> float:
+        begin = time.monotonic()
+        with os.scandir(self.mount / "flat") as entries:
+            seen = sum(1 for entry in itertools.islice(entries, 5 * SAMPLE) if entry.stat().st_mode)
+        return seen / (time.monotonic() - begin)
+
+    def rows(self) -> dict[str, float]:
+        """Leaves the files as they were."""
+        self.remount()
+        new = [name_of("n", number) for number in range(SAMPLE)]
+        rates = {"look up": self.rate(look_up, self.any_of("e")), "list": self.listing(), "create": self.rate(make, new)}
+        gone = self.any_of("e")
+        rates["remove"] = self.rate(os.unlink, gone)
+        rates["read 4 KiB"] = self.rate(read, self.any_of("s"))
+        self.rate(make, gone)
+        self.rate(os.unlink, new)
+        return rates
+
+    def memory(self, name: str) -> int:
+        """MB, without mapped files."""
+        lines = Path(f"/proc/{self.pid(name)}/status").read_text().splitlines()
+        return next(int(line.split()[1]) for line in lines if line.startswith("RssAnon")) // 1000
+
+    def on_disk(self, name: str) -> int:
+        return int(subprocess.check_output(["du", "-sB1", self.folder / name]).split()[0])
+
+    def restart(self, name: str) -> float:
+        """Seconds from kill -9 until `shoal dev start` has written a file with all its copies."""
+        pid, begin = self.pid(name), time.monotonic()
+        gone = os.pidfd_open(pid)
+        os.kill(pid, signal.SIGKILL)
+        select.select([gone], [], [])
+        os.close(gone)
+        self.dev("start")
+        return time.monotonic() - begin
+
+
+@contextlib.contextmanager
+def started(shoal: Path, folder: Path) -> Iterator[Cluster]:
+    cluster = Cluster(shoal, folder)
+    try:
+        cluster.dev("start")
+        yield cluster
+    finally:
+        cluster.dev("wipe")
+
+
+def compare(large: Cluster, small: Cluster, rounds: int) -> None:
+    measured = []
+    for number in range(rounds):
+        rates = {cluster: cluster.rows() for cluster in ((large, small) if number % 2 else (small, large))}
+        measured.append((rates[large], rates[small]))
+    files = sum(large.has.values())
+    print(f"{large.has['e']} empty files and {large.has['s']} of 4 KiB")
+    for row in measured[0][0]:
+        rate = statistics.median(ours[row] for ours, _ in measured)
+        print(f"  {row:12}{rate:9.0f} files/s{statistics.median(ours[row] / first[row] for ours, first in measured):7.2f}")
+    print(f"  metaserver: {large.memory('metaserver')} MB of memory, {large.on_disk('metaserver') // files} bytes a file on "
+          f"the disk\n  chunkserver: {large.memory('chunkserver-1')} MB of memory, "
+          f"{large.on_disk('chunkserver-1') // large.has['s']} bytes a replica on the disk", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("build", type=Path)
+    parser.add_argument("--files", type=int, default=10_000_000)
+    parser.add_argument("--small", type=int, default=500_000)
+    parser.add_argument("--rounds", type=int, default=4)
+    options = parser.parse_args()
+    if options.files < FIRST or options.small * FIRST < options.files:
+        parser.error(f"it takes at least {FIRST} empty files, and a small one for as many")
+    shoal = options.build.resolve() / "bin" / "shoal"
+    steps = [FIRST * 10**power * times for power in range(6) for times in (1, 3)]
+    with (tempfile.TemporaryDirectory(prefix="shoal-files-") as own, started(shoal, Path(own, "small")) as small,
+          started(shoal, Path(own, "large")) as large):
+        small.fill("e", FIRST)
+        small.fill("s", options.small * FIRST // options.files)
+        for files in [step for step in steps if step < options.files] + [options.files]:
+            large.fill("e", files)
+            large.fill("s", options.small * files // options.files)
+            compare(large, small, options.rounds)
+        for name in ("metaserver", "chunkserver-1"):
+            print(f"from kill -9 of {name} to the next write: {large.restart(name):.2f} s", flush=True)
+
+
+if __name__ == "__main__":
+    main()
