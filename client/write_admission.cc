@@ -1,6 +1,7 @@
 #include "client/write_admission.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
 namespace shoal::client {
 
@@ -42,7 +43,10 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
     TRY(state->lease.CheckMappedWrite(state->attr.change, exclusive));
   }
   opens_.GotData(*state);
-  if (how.kill_suid_sgid) state->uncommitted.KillSetIds(handle.cred(), state->attr.gid);
+  // The kernel says so of every write of an ordinary user. With nothing to clear, fdatasync needs no commit for it.
+  const Attr* known = how.kill_suid_sgid ? core_.leases.Own(state->inode) : nullptr;
+  if (how.kill_suid_sgid && (!known || (known->mode & (S_ISUID | S_ISGID))))
+    state->uncommitted.KillSetIds(handle.cred(), state->attr.gid);
   if (how.mapped && size_known && state->attr.change > 0 && offset + data.size() > state->size()) {
     // Others have cut it off since the kernel has looked: a mapping makes no file longer.
     if (offset < state->size()) writer_.Add(state, offset, data.Slice(0, state->size() - offset));

@@ -1,6 +1,7 @@
 // How many rounds of requests small files and their syncs take, against scripted servers.
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 
 #include "tests/support/eventually.h"
 #include "tests/unit/client/fakes.h"
@@ -65,6 +66,29 @@ TEST_F(FsyncRounds, ItFailsWithTheCommit) {
   ASSERT_NO_FATAL_FAILURE(Begin({10}));
   c.server_loop.Sync([&] { c.held.at(0)->AnswerError({ErrorCode::kIo, "the test says so"}); });
   EXPECT_FALSE(synced.get());
+}
+
+// Commits of an overwrite and its fdatasync by an ordinary user, as of a database.
+int CommitsOfAnOverwrite(uint32_t mode) {
+  FakeCluster c;
+  c.options.gather_age = 1h;
+  c.Start();
+  HandlePtr file = c.Create(O_RDWR);
+  c.server_loop.Sync([&] { c.meta.attrs[file->inode().value].set_mode(S_IFREG | mode); });
+  EXPECT_TRUE(c.Write(*file, 0, "old"));
+  EXPECT_TRUE(c.Run(c.engine->Fsync(*file, false)));
+  const int before = c.meta.Count(pb::COMMIT_WRITE);
+  EXPECT_TRUE(c.Run(c.engine->Write(*file, 0, Buffer::CopyOf("new"), {.kill_suid_sgid = true})));
+  EXPECT_TRUE(c.Run(c.engine->Fsync(*file, true)));
+  const int commits = c.meta.Count(pb::COMMIT_WRITE) - before;
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
+  return commits;
+}
+
+TEST(DataSyncRounds, AnOverwriteIsCommittedOnlyIfItClearsSetIdBits) {
+  EXPECT_EQ(CommitsOfAnOverwrite(0644), 0);
+  EXPECT_EQ(CommitsOfAnOverwrite(04755), 1);
+  EXPECT_EQ(CommitsOfAnOverwrite(02755), 1);
 }
 
 class ClosedFilesTest : public testing::Test {
