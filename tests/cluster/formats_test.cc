@@ -5,14 +5,16 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <fstream>
 
 #include "tests/cluster/cluster.h"
+#include "tests/cluster/standbys.h"
 
 namespace shoal::test {
 namespace {
 
-// A cluster of this version on the data directories of an earlier one.
-std::unique_ptr<Cluster> OpenStore(const std::string& archive) {
+// A cluster of this version on the data directories of an earlier one; it is not started.
+std::unique_ptr<Cluster> Unpack(const std::string& archive) {
   ClusterOptions shape;
   shape.chunkservers = 2;
   shape.replicas = 2;
@@ -25,13 +27,23 @@ std::unique_ptr<Cluster> OpenStore(const std::string& archive) {
   Outcome unpacked =
       RunProgram({"tar", "-xzf", SHOAL_SOURCE "/tests/cluster/formats/" + archive, "-C", cluster->dir()});
   EXPECT_EQ(unpacked.exit, 0) << unpacked.Text();
-  cluster->StartMissing();
   return cluster;
 }
 
+void ExpectSoundAndUsable(Cluster& cluster) {
+  EXPECT_EQ(cluster.Shoal({"fsck"}).exit, 0) << cluster.Shoal({"fsck"}).Text();
+  Outcome check = cluster.Shoal({"meta", "check"});
+  EXPECT_EQ(check.exit, 0) << check.Text();
+  EXPECT_EQ(cluster.Shoal({"scrub"}).exit, 0);
+
+  Outcome program = RunProgram({SHOAL_TEST_BIN "/tests/client_v1", cluster.config()});
+  EXPECT_EQ(program.out, "done\n") << program.Text();
+}
+
 TEST(Formats, Version1OpensWhole) {
-  std::unique_ptr<Cluster> cluster = OpenStore("v1.tar.gz");
+  std::unique_ptr<Cluster> cluster = Unpack("v1.tar.gz");
   ASSERT_NE(cluster, nullptr);
+  cluster->StartMissing();
   std::string lines;
   for (int i = 0; i < 20000; ++i) lines += "line " + std::to_string(i) + "\n";
   EXPECT_EQ(ReadFile(cluster->Path("second name")), lines);
@@ -59,13 +71,31 @@ TEST(Formats, Version1OpensWhole) {
   EXPECT_EQ(std::filesystem::file_size(cluster->Path("empty")), 0u);
 
   EXPECT_NE(WritePattern(cluster->Path("text"), 100000, 1), "");  // and can be changed
-  EXPECT_EQ(cluster->Shoal({"fsck"}).exit, 0) << cluster->Shoal({"fsck"}).Text();
-  Outcome check = cluster->Shoal({"meta", "check"});
-  EXPECT_EQ(check.exit, 0) << check.Text();
-  EXPECT_EQ(cluster->Shoal({"scrub"}).exit, 0);
+  ExpectSoundAndUsable(*cluster);
+}
 
-  Outcome program = RunProgram({SHOAL_TEST_BIN "/tests/client_v1", cluster->config()});
-  EXPECT_EQ(program.out, "done\n") << program.Text();
+TEST(Formats, Version2OpensWhole) {
+  if (!HasEtcd()) GTEST_SKIP() << "needs the package etcd-server";
+  std::unique_ptr<Cluster> cluster = Unpack("v2.tar.gz");
+  ASSERT_NE(cluster, nullptr);
+  const std::string etcd_data = cluster->dir() + "/etcd";
+  std::ofstream(cluster->dir() + "/etc/metaserver.conf", std::ios::app) << "etcd-data = " << etcd_data << "\n";
+  const std::unique_ptr<Process> etcd = Process::Start({Program("shoal-etcd"), "--data", etcd_data});
+  cluster->StartMissing();
+  EXPECT_EQ(PrimaryOf(*cluster), "metaserver");
+  for (size_t i = 0; i < 90; ++i) {
+    const std::string path = cluster->Path("many/" + std::to_string(i));
+    if (i % 3 == 0) {
+      EXPECT_FALSE(std::filesystem::exists(path)) << path;
+    } else {
+      EXPECT_EQ(ReadFile(path), std::string(i * 100 + 1, static_cast<char>('a' + i % 26))) << path;
+    }
+  }
+  EXPECT_EQ(ReadFile(cluster->Path("grown")), std::string(1000, 'a') + std::string(100000, 'b'));
+  EXPECT_EQ(ReadFile(cluster->Path("overwritten")), std::string(60000, 'a').replace(4000, 5000, 5000, 'b'));
+
+  EXPECT_NE(WritePattern(cluster->Path("many/1"), 100000, 1), "");  // and can be changed
+  ExpectSoundAndUsable(*cluster);
 }
 
 }  // namespace

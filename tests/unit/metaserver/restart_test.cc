@@ -104,7 +104,8 @@ TEST_F(RestartTest, ANewerFormatIsRefusedByName) {
   Status started = h.TryStart();
   ASSERT_FALSE(started);
   EXPECT_EQ(started.error().code, ErrorCode::kNotSupported);
-  EXPECT_NE(started.error().message.find("format 2"), std::string::npos) << started.error().message;
+  EXPECT_NE(started.error().message.find("format " + std::to_string(kFormat + 1)), std::string::npos)
+      << started.error().message;
 }
 
 TEST_F(RestartTest, AnotherProgramsDirectoryIsRefused) {
