@@ -9,6 +9,7 @@
 #include <set>
 
 #include "tests/cluster/cluster.h"
+#include "tests/cluster/standbys.h"
 #include "tests/support/held_port.h"
 
 namespace shoal::test {
@@ -153,6 +154,14 @@ TEST_F(SeeTest, MountsHaveMetricsToo) {
 TEST_F(SeeTest, AlertsAndDashboardNameRealMetrics) {
   std::string pages;
   for (const char* server : {"metaserver", "chunkserver-1"}) pages += cluster_->Http(server, "/metrics");
+  if (!HasEtcd()) GTEST_SKIP() << "needs the package etcd-server, for the metrics of standbys";
+  ClusterOptions shape;
+  shape.metaservers = 2;
+  shape.chunkservers = shape.replicas = 1;
+  shape.mount = false;
+  const std::unique_ptr<Cluster> with_standby = Cluster::Start(shape);
+  ASSERT_NE(with_standby, nullptr);
+  pages += with_standby->Http("metaserver", "/metrics");
   const std::regex name("(shoal|process)_[a-z0-9_]+");
   std::set<std::string> real;
   for (std::sregex_iterator it(pages.begin(), pages.end(), name), end; it != end; ++it) real.insert(it->str());
