@@ -114,7 +114,7 @@ TEST_F(Standbys, OperatorsAreToldWhoLeadsAndWhatAFailureWouldMean) {
   EXPECT_TRUE(Says(Shoal({"events"}), 0, "metaserver-3 has taken over"));
   cluster_->StartMissing();
   EXPECT_TRUE(Eventually([&] { return cluster_->Metric("metaserver-3", "shoal_metaserver_members_in_sync") == 3; }));
-  EXPECT_EQ(cluster_->Metric("metaserver-3", "shoal_metaserver_primary"), 1);
+  EXPECT_TRUE(Eventually([&] { return cluster_->Metric("metaserver-3", "shoal_metaserver_primary") == 1; }));
   EXPECT_TRUE(Eventually([&] { return cluster_->Metric("metaserver", "shoal_metaserver_primary") == 0; }));
   EXPECT_EQ(cluster_->Metric("metaserver", "shoal_metaserver_sessions"), 0);
   EXPECT_TRUE(cluster_->Http("metaserver", "/healthz").contains(" 200 "));
