@@ -100,8 +100,18 @@ bool SetGroups(std::string_view text, std::optional<std::vector<uint32_t>>* into
   return true;
 }
 
+// Also as Python, Java and Go print their booleans.
+bool SetSwitch(std::string_view text, bool* into) {
+  const bool on = text == "1" || text == "true" || text == "True";
+  if (!on && text != "0" && text != "false" && text != "False") return false;
+  *into = on;
+  return true;
+}
+
 // Nothing: there is no such option.
-std::optional<bool> SetOption(ConnectOptions& options, std::string_view name, std::string_view value) {
+std::optional<bool> SetOption(shoal_options& all, std::string_view name, std::string_view value) {
+  ConnectOptions& options = all.options;
+  if (name == "flush_on_close") return SetSwitch(value, &all.flush_on_close);
   if (name == "config") return options.config_file = value, true;
   if (name == "meta") return options.meta = SplitList(value), true;
   if (name == "key") return options.key_file = value, true;
@@ -160,7 +170,7 @@ shoal_options* shoal_options_new(void) {
 int shoal_options_set(shoal_options* options, const char* name, const char* value) {
   return Catching(-1, [&] {
     if (!options || !name || !value) return Refuse("an argument is NULL");
-    const std::optional<bool> set = shoal::c_api::SetOption(options->options, name, value);
+    const std::optional<bool> set = shoal::c_api::SetOption(*options, name, value);
     const std::string_view what = name;
     options->connects = options->connects || (what != "root" && what != "uid" && what != "gid" && what != "groups");
     if (!set) return Refuse(("there is no option '" + std::string(name) + "'").c_str());
@@ -174,6 +184,7 @@ shoal_fs* shoal_connect(const shoal_options* options) {
   return Catching<shoal_fs*>(nullptr, [&]() -> shoal_fs* {
     auto fs = shoal::FileSystem::Connect(options ? options->options : shoal::ConnectOptions());
     if (!fs) return Report(fs.error()), nullptr;
+    if (options) (*fs)->SetFlushOnClose(options->flush_on_close);
     std::string cluster = (*fs)->cluster_uuid();
     return new shoal_fs{std::move(*fs), std::move(cluster), getpid()};
   });

@@ -19,6 +19,7 @@
 // shoal_options.
 struct shoal_options {
   shoal::ConnectOptions options;
+  bool flush_on_close = true;
   bool connects = false;  // something was set that is of a connection
 };
 

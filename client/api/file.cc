@@ -159,6 +159,21 @@ Task<FsStatus> DoClose(FileState* state, bool heard) {
   co_return ToFsStatus(status);
 }
 
+bool MayCloseBehind(const FileState& state) {
+  const Shared& shared = *state.shared;
+  if (state.locked || shared.left) return false;
+  return !state.writes || (!shared.flush_on_close && !shared.ended);
+}
+
+// For somebody who does not wait.
+Task<FsStatus> CloseBehind(FileState* state) {
+  if (!state->writes) co_return co_await DoClose(state, false);
+  state->shared->closing.Begin();
+  FsStatus closed = co_await DoClose(state, false);
+  state->shared->closing.End(closed);
+  co_return closed;
+}
+
 // Runs a task whose result goes to a callback; keeps the file's state until then.
 template <typename T>
 task_internal::Detached Deliver(StatePtr state, Task<T> task, std::move_only_function<void(T)> done) {
@@ -319,9 +334,10 @@ FsStatus File::Close() {
   const std::shared_ptr<Shared> shared = state->shared;
   if (getpid() != shared->link->process) {
     new StatePtr(std::move(state));  // never destroyed: it is the parent's
-  } else if (!state->writes && !state->locked && !shared->left) {
+  } else if (MayCloseBehind(*state)) {
+    if (state->writes) shared->closed_unflushed = true;
     std::move_only_function<void(FsStatus)> nobody = [](const FsStatus&) {};
-    Post(state, DoClose(state.get(), false), std::move(nobody));
+    Post(state, CloseBehind(state.get()), std::move(nobody));
     return {};
   }
   return shared->link->Run(DoClose(state.get(), true), state);

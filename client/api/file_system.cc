@@ -171,7 +171,9 @@ FileSystem::FileSystem(std::shared_ptr<Shared> shared) : shared_(std::move(share
 // Files that were just closed may still have it (File::Close).
 FileSystem::~FileSystem() {
   shared_->left = true;
-  if (!shared_->WhyRefused()) shared_->link->loop.Sync([] {});
+  if (shared_->WhyRefused()) return;
+  (void)shared_->ReportClosed();
+  shared_->link->loop.Sync([] {});
 }
 
 FsResult<std::unique_ptr<FileSystem>> FileSystem::Connect(const ConnectOptions& from) {
@@ -197,8 +199,12 @@ FsResult<std::unique_ptr<FileSystem>> FileSystem::Share(const ShareOptions& opti
   cred.uid = options.uid.value_or(cred.uid);
   cred.gid = options.gid.value_or(cred.gid);
   if (options.groups) cred.groups = *options.groups;
-  return std::unique_ptr<FileSystem>(new FileSystem(Shared::Make(shared_->link, std::move(cred), root->inode)));
+  std::unique_ptr<FileSystem> other(new FileSystem(Shared::Make(shared_->link, std::move(cred), root->inode)));
+  other->SetFlushOnClose(shared_->flush_on_close);
+  return other;
 }
+
+void FileSystem::SetFlushOnClose(bool flush) { shared_->flush_on_close = flush; }
 
 FsResult<File> FileSystem::Open(std::string_view path, const OpenOptions& options) {
   Result<client::Opened> opened = shared_->Run(OpenPath(shared_.get(), std::string(path), options));
@@ -332,7 +338,11 @@ FsResult<SpaceInfo> FileSystem::Statfs() {
   return SpaceInfo{stat->capacity_bytes, stat->free_bytes, stat->inodes - stat->free_inodes, stat->copies};
 }
 
-FsStatus FileSystem::SyncAll() { return ToFsStatus(shared_->Run(shared_->engine->SyncAll(shared_->cred))); }
+FsStatus FileSystem::SyncAll() {
+  const FsStatus closed = shared_->WhyRefused() ? FsStatus() : shared_->ReportClosed();
+  const FsStatus synced = ToFsStatus(shared_->Run(shared_->engine->SyncAll(shared_->cred)));
+  return closed ? synced : closed;
+}
 
 std::string FileSystem::cluster_uuid() const { return shared_->link->cluster_uuid; }
 

@@ -181,6 +181,21 @@ Status Link::Stop() {
   return Run(engine->Stop(), shared_from_this());
 }
 
+// ---- files that are being closed ----
+
+void ClosingFiles::End(const FsStatus& outcome) {
+  if (!outcome && !first_error_) first_error_ = outcome.error();
+  if (--count_ == 0) none_left_.WakeAll();
+}
+
+Task<FsStatus> ClosingFiles::Report() {
+  while (count_ > 0) co_await none_left_.Wait();
+  if (!first_error_) co_return FsStatus();
+  FsError error = std::move(*first_error_);
+  first_error_.reset();
+  co_return std::unexpected(std::move(error));
+}
+
 // ---- a root and an identity on it ----
 
 std::shared_ptr<Shared> Shared::Make(std::shared_ptr<Link> link, client::Cred cred, InodeId root) {
@@ -189,7 +204,7 @@ std::shared_ptr<Shared> Shared::Make(std::shared_ptr<Link> link, client::Cred cr
 }
 
 Shared::Shared(std::shared_ptr<Link> l, client::Cred c, InodeId r)
-    : link(std::move(l)), engine(link->engine.get()), cred(std::move(c)), root(r) {
+    : link(std::move(l)), engine(link->engine.get()), cred(std::move(c)), root(r), closing(link->loop) {
   std::lock_guard lock(link->mutex);
   ++link->users;
 }
@@ -202,21 +217,29 @@ void Shared::Opened(const std::shared_ptr<FileState>& file) {
   files.push_back(file);
 }
 
+FsStatus Shared::ReportClosed() {
+  const std::shared_ptr<Shared> self = weak_from_this().lock();  // null in the destructor, when no file is left
+  return self && closed_unflushed ? link->Run(closing.Report(), self) : FsStatus();
+}
+
 FsStatus Shared::Stop() {
   if (getpid() != link->process) return Refused<FsStatus>(ErrorCode::kCancelled, Link::kForked);
   if (ended.exchange(true)) return {};
+  FsStatus all = ReportClosed();
   bool last = false;
   {
     std::lock_guard lock(link->mutex);
     last = --link->users == 0;
   }
-  if (last) return ToFsStatus(link->Stop());
+  if (last) {
+    const FsStatus stopped = ToFsStatus(link->Stop());
+    return all ? stopped : all;
+  }
   std::vector<std::weak_ptr<FileState>> open;
   {
     std::lock_guard lock(mutex);
     open.swap(files);
   }
-  FsStatus all;
   for (const std::weak_ptr<FileState>& weak : open) {
     const std::shared_ptr<FileState> file = weak.lock();
     if (!file) continue;

@@ -78,13 +78,27 @@ struct Link : std::enable_shared_from_this<Link> {
   T Run(Task<T> task, std::shared_ptr<const void> keep, const WorkPtr& work = nullptr) {
     if (getpid() != process) return Refused<T>(ErrorCode::kCancelled, kForked);
     const LongCall call;
-    if (!LongCall::IsWatched()) return RunOn(loop, std::move(task));
-    std::optional<T> result = RunWatched(loop, *engine, std::move(task), std::move(keep), work);
+    std::optional<T> result = RunCall(loop, *engine, std::move(task), std::move(keep), work);
     return result ? std::move(*result) : Refused<T>(ErrorCode::kCancelled, "the call was given up");
   }
 };
 
 struct FileState;
+
+// Files that were closed without waiting for their bytes (FileSystem::SetFlushOnClose). Owner: a Shared; on the loop.
+class ClosingFiles {
+ public:
+  explicit ClosingFiles(EventLoop& loop) : none_left_(loop) {}
+  void Begin() { ++count_; }
+  void End(const FsStatus& outcome);
+  // Ends when there are none, with the first error that nobody has been told of.
+  Task<FsStatus> Report();
+
+ private:
+  size_t count_ = 0;
+  std::optional<FsError> first_error_;
+  WaitList none_left_;
+};
 
 // A FileSystem: a root and an identity on a connection. Owner: it and its Files together. Made and destroyed on a
 // caller's thread (or, when an asynchronous call was the last to use it, on a thread of its own); tasks run on the
@@ -101,7 +115,10 @@ struct Shared : std::enable_shared_from_this<Shared> {
   const InodeId root;
   std::atomic<bool> ended{false};
   std::atomic<bool> left{false};  // there is no FileSystem any more, but files
-  std::mutex mutex;               // guards the next
+  std::atomic<bool> flush_on_close{true};
+  std::atomic<bool> closed_unflushed{false};  // ever
+  ClosingFiles closing;
+  std::mutex mutex;  // guards the next
   std::vector<std::weak_ptr<FileState>> files;
 
   // Null: it can be used here.
@@ -111,6 +128,8 @@ struct Shared : std::enable_shared_from_this<Shared> {
   }
   // Writes out all of it. The connection ends with the last who uses it.
   FsStatus Stop();
+  // Of the files that were closed without waiting.
+  FsStatus ReportClosed();
   void Opened(const std::shared_ptr<FileState>& file);
   template <typename T>
   T Run(Task<T> task, const WorkPtr& work = nullptr) {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/include/shoal/file_system.h"
+#include "common/yielder.h"
 
 namespace shoal {
 namespace api_internal {
@@ -42,6 +43,14 @@ bool LongCall::Ask(const Work* work) {
   watching.asks = false;
   watching.due = std::chrono::steady_clock::now() + kEvery;
   return goes_on;
+}
+
+void YieldUntil(const std::atomic<bool>& over) {
+  thread_local Yielder yielder;
+  auto now = std::chrono::steady_clock::now();
+  const auto until = now + EventLoop::kDefaultSpin;
+  while (!over.load(std::memory_order_relaxed) && now < until && yielder.Yield(now))
+    now = std::chrono::steady_clock::now();
 }
 
 }  // namespace api_internal

@@ -41,11 +41,16 @@ class LongCall {
 // A result on its way from the loop to the thread that waits.
 template <typename T>
 struct Awaited {
-  std::mutex mutex;  // guards the rest
+  std::atomic<bool> over{false};  // a hint for YieldUntil
+  std::mutex mutex;               // guards the rest
   std::condition_variable came;
   std::optional<T> result;
   bool given_up = false;
 };
+
+// Most calls are answered from the client's own memory, sooner than a sleeping thread wakes up. So the caller yields
+// for a moment before it sleeps.
+void YieldUntil(const std::atomic<bool>& over);
 
 // What was made for somebody who does not wait any more.
 template <typename T>
@@ -67,20 +72,25 @@ task_internal::Detached AwaitFor(client::Engine& engine, Task<T> task, std::shar
     given_up = call->given_up;
     if (!given_up) call->result.emplace(std::move(result));
   }
+  call->over.store(true, std::memory_order_relaxed);
   call->came.notify_one();
   if (given_up) co_await Discard(engine, result);
   keep.reset();
 }
 
-// RunOn for a thread that is watched. Nothing: the call was given up; its task goes on by itself.
+// RunOn for a call of the API. Nothing: whoever watches the thread has given the call up; its task goes on by itself.
 template <typename T>
-std::optional<T> RunWatched(EventLoop& loop, client::Engine& engine, Task<T> task, std::shared_ptr<const void> keep,
-                            const WorkPtr& work) {
+std::optional<T> RunCall(EventLoop& loop, client::Engine& engine, Task<T> task, std::shared_ptr<const void> keep,
+                         const WorkPtr& work) {
+  const bool watched = LongCall::IsWatched();
   auto call = std::make_shared<Awaited<T>>();
-  const auto driver = AwaitFor(engine, std::move(task), call, keep).handle;
+  const auto driver = AwaitFor(engine, std::move(task), call, watched ? keep : nullptr).handle;
   loop.Post([driver] { driver.resume(); });
+  YieldUntil(call->over);
   std::unique_lock lock(call->mutex);
-  while (!call->came.wait_for(lock, LongCall::UntilAsked(), [&] { return call->result.has_value(); })) {
+  if (!watched) call->came.wait(lock, [&] { return call->result.has_value(); });
+  while (!call->result &&
+         !call->came.wait_for(lock, LongCall::UntilAsked(), [&] { return call->result.has_value(); })) {
     lock.unlock();
     const bool goes_on = LongCall::Ask(work.get());
     lock.lock();

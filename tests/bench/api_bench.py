@@ -2,7 +2,7 @@
 """libshoal beside the mount of the same cluster, from C, Python and Java: api_bench.py BUILD [--mib 256] [--files 2000]
 
 Both sides do the same by turns, in a new cluster with three copies. What one side reads the other has written, so neither
-has it cached. Writes count until their bytes are on the disks (large files), or `shoal sync` has returned (small ones).
+has it cached. Writes count until their bytes are on the disks (large files), or a sync of everything has returned (small ones).
 Java is left out if BUILD lacks the target shoal_jni.
 --far: only `shoal cp -r` beside `cp -r` into the mount, with 1 ms of delay in each direction of the client's link
 (as root; needs vde-switch and vde-wirefilter). Prints a table; a ratio above 1 means that libshoal is faster.
@@ -25,6 +25,8 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 PIECE, SMALL = 1 << 20, 4096
 TREE = "/usr/include/linux"
+ROWS = {"write_large": "write large files", "read_large": "read large files", "write_small": "write small files",
+        "write_small_behind": "write small files with flush_on_close=0", "read_small": "read small files"}
 
 
 class Sides:
@@ -34,12 +36,14 @@ class Sides:
         sys.path.insert(0, str(ROOT / "client" / "python"))
         import shoal
         self.mount = mount
-        self.files = shoal.FileSystem()
+        self.waiting = self.files = shoal.FileSystem()
+        self.behind = shoal.FileSystem(flush_on_close=False)
 
     def open(self, side: str, path: str, mode: str) -> Any:
         return self.files.open(path, mode) if side == "shoal" else open(f"{self.mount}{path}", mode)
 
     def run(self, side: str, row: str, directory: str, size: int) -> float:
+        self.files = self.behind if row.endswith("behind") else self.waiting
         with contextlib.suppress(FileExistsError):
             self.files.mkdir(directory) if side == "shoal" else os.mkdir(f"{self.mount}{directory}")
         begin = time.monotonic()
@@ -55,12 +59,14 @@ class Sides:
             with self.open(side, f"{directory}/large", "rb") as file:
                 while file.readinto(target):
                     pass
-        elif row == "write_small":
+        elif row.startswith("write_small"):
             for number in range(size):
                 with self.open(side, f"{directory}/{number}", "wb") as file:
                     file.write(bytes(SMALL))
-            command = ["shoal", "sync"] + ([str(self.mount)] if side == "mount" else [])
-            subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+            if side == "shoal":
+                self.files.sync()
+            else:
+                subprocess.run(["shoal", "sync", self.mount], check=True, stdout=subprocess.DEVNULL)
         else:
             for number in range(size):
                 with self.open(side, f"{directory}/{number}", "rb") as file:
@@ -121,22 +127,21 @@ def near(build: Path, mib: int, files: int, rounds: int) -> None:
 
                 def run(row: str, size: int, side: str, owner: str, number: int,
                         language: str = language, threads: int = threads) -> float:
-                    directory = f"/{language[:1]}{threads}-{owner}-{number}"
+                    directory = f"/{language[:1]}{threads}-{owner}-{number}-{row.endswith('behind')}"
                     if language in runners:
                         return runners[language](side, row, directory, size)
                     return in_c(program, mount, side, row, directory, size, threads)
 
-                for kind, unit, size, shown in (("large", "MiB/s", mib << 20, mib), ("small", "files/s", files, files)):
-                    if kind == "large" and threads > 1:
+                for row, name in ROWS.items():
+                    if "large" in row and threads > 1:
                         continue
-                    for work in ("write", "read"):
-                        row = f"{work}_{kind}"
+                    unit, size, shown = ("MiB/s", mib << 20, mib) if "large" in row else ("files/s", files, files)
 
-                        def one(side: str, other: str, number: int, row: str = row, size: int = size,
-                                run: Callable[..., float] = run) -> float:
-                            return run(row, size, side, other if row.startswith("read") else side, number)
+                    def one(side: str, other: str, number: int, row: str = row, size: int = size,
+                            run: Callable[..., float] = run) -> float:
+                        return run(row, size, side, other if row.startswith("read") else side, number)
 
-                        compare(f"{work} {kind} files, {language}", unit, shown, rounds, one)
+                    compare(f"{name}, {language}", unit, shown, rounds, one)
         finally:
             subprocess.run(["shoal", "dev", "stop", "--dir", str(cluster)], check=True, stdout=subprocess.DEVNULL)
 

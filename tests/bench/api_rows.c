@@ -69,7 +69,7 @@ static void one_large(int writes) {
 
 static void* many_small(void* first) {
   char path[4096], data[kSmall];
-  const int writes = !strcmp(row, "write_small");
+  const int writes = strstr(row, "write") != NULL;
   memset(data, 'x', kSmall);
   for (long number = (long)first; number < size; number += threads) {
     snprintf(path, sizeof path, "%s/%ld", directory, number);
@@ -80,13 +80,20 @@ static void* many_small(void* first) {
   return NULL;
 }
 
+static void connect_fs(void) {
+  shoal_options* options = shoal_options_new();
+  need(shoal_options_set(options, "flush_on_close", strstr(row, "behind") ? "0" : "1") == 0, "options");
+  need((fs = shoal_connect(options)) != NULL, "connect");
+  shoal_options_free(options);
+}
+
 int main(int argc, char** argv) {
   struct timespec begin, end;
   pthread_t running[64];
   need(argc == 6, "usage: api_rows mount|shoal ROW DIR SIZE THREADS");
   row = argv[2], directory = argv[3], size = atol(argv[4]), threads = atoi(argv[5]);
   need(threads > 0 && threads <= 64, "THREADS");
-  if (!strcmp(argv[1], "shoal")) need((fs = shoal_connect(NULL)) != NULL, "connect");
+  if (!strcmp(argv[1], "shoal")) connect_fs();
   /* As programs do: a directory that another client has just made is told of name by name. */
   const int made = fs ? shoal_mkdir(fs, directory, 0755) : mkdir(directory, 0755);
   need(made == 0 || errno == EEXIST, directory);
@@ -96,10 +103,9 @@ int main(int argc, char** argv) {
   } else {
     for (long i = 0; i < threads; i++) pthread_create(&running[i], NULL, many_small, (void*)i);
     for (long i = 0; i < threads; i++) pthread_join(running[i], NULL);
-    /* What a mount has gathered is at the servers then; with libshoal it is there already. */
     char command[4096];
-    snprintf(command, sizeof command, "shoal sync %s >/dev/null", fs ? "" : directory);
-    if (!strcmp(row, "write_small")) need(system(command) == 0, command);
+    snprintf(command, sizeof command, "shoal sync %s >/dev/null", directory);
+    if (strstr(row, "write")) need((fs ? shoal_sync(fs) : system(command)) == 0, "sync");
   }
   clock_gettime(CLOCK_MONOTONIC, &end);
   printf("%.6f\n", (double)(end.tv_sec - begin.tv_sec) + (double)(end.tv_nsec - begin.tv_nsec) / 1e9);

@@ -147,6 +147,11 @@ class SHOAL_API FileSystem {
   // Another root or identity on the same connection and in the same session, which end with the last that uses them.
   FsResult<std::unique_ptr<FileSystem>> Share(const ShareOptions& options);
 
+  // False: File::Close does not wait for the chunkservers, as close(2) on a mount does not, and many small files are
+  // written several times as fast. Others see the bytes all the same. They are lost with this process until SyncAll or
+  // Disconnect has returned, which also report the first error of such files. Default: true; Share passes it on.
+  void SetFlushOnClose(bool flush);
+
   FsResult<File> Open(std::string_view path, const OpenOptions& options = {});
   FsResult<FileInfo> Stat(std::string_view path);
   FsResult<FileInfo> Lstat(std::string_view path);

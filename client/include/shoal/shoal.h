@@ -65,6 +65,9 @@ shoal_options* shoal_options_new(void);
  *   read_ahead    bytes that are fetched ahead for each sequential reader; default 4 MiB, 0: none
  *   uid, gid      on whose behalf files are used; default: this process's effective ids and groups
  *   groups        supplementary groups: numbers and commas
+ *   flush_on_close  default 1. With 0 shoal_close does not wait for the chunkservers, as on a mount: for many small
+ *                 files. Their bytes are lost with this process until shoal_sync or shoal_disconnect has returned,
+ *                 which also report the first error of such files
  */
 int shoal_options_set(shoal_options* options, const char* name, const char* value);
 void shoal_options_free(shoal_options* options);

@@ -100,8 +100,9 @@ class DirEntry:
 class FileSystem:
     """The files of a cluster. Functions do what those of `os` do that have their names, and raise the same errors.
 
-    Options are those of shoal.h: config, meta, key, name, root, timeout, write_memory, read_ahead, uid, gid, groups.
-    Any thread may use it. After a fork, and when it was pickled, it connects anew; files that are open don't.
+    Options are those of shoal.h: config, meta, key, name, root, timeout, write_memory, read_ahead, uid, gid, groups,
+    flush_on_close. Any thread may use it. After a fork, and when it was pickled, it connects anew; files that are
+    open don't.
     """
 
     def __init__(self, **options: Any) -> None:

@@ -31,6 +31,8 @@ static shoal_fs* connect_to(const char* config) {
   EXPECT(shoal_options_set(options, "groups", "1, 2") == 0);
   FAILS(shoal_options_set(options, "tiemout", "1"), EINVAL);
   FAILS(shoal_options_set(options, "timeout", "soon"), EINVAL);
+  FAILS(shoal_options_set(options, "flush_on_close", "perhaps"), EINVAL);
+  EXPECT(shoal_options_set(options, "flush_on_close", "1") == 0);
   shoal_fs* fs = shoal_connect(options);
   EXPECT(fs);
   shoal_options_free(options);

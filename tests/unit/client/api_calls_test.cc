@@ -103,6 +103,41 @@ TEST_F(ApiCalls, SeveralFileSystemsOnOneConnection) {
   EXPECT_TRUE((*in)->Stat("/"));
 }
 
+TEST_F(ApiCalls, FilesThatAreClosedWithoutWaitingAreWrittenHoweverItEnds) {
+  const auto reader = Connect(), keeps_connection = Connect();
+  for (const std::string end : {"read", "sync", "disconnect", "destroy", "shared"}) {
+    auto fs = end == "shared" ? std::move(*keeps_connection->Share({})) : Connect();
+    fs->SetFlushOnClose(false);
+    ASSERT_TRUE(fs->Mkdirs("/behind/" + end));
+    const auto path = [&](int i) { return "/behind/" + end + "/" + std::to_string(i); };
+    for (int i = 0; i < 200; ++i) {
+      auto file = fs->Open(path(i), OpenOptions::Write());
+      ASSERT_TRUE(file && file->Pwrite(path(i), 0) && file->Close());
+    }
+    if (end == "destroy") fs.reset();
+    EXPECT_TRUE(end == "sync" ? fs->SyncAll() : end == "read" || !fs ? FsStatus() : fs->Disconnect());
+    for (int i = 200; i-- > 0;) {
+      std::string bytes(100, '\0');
+      bytes.resize(reader->Open(path(i))->Pread(bytes.data(), bytes.size(), 0).value_or(0));
+      ASSERT_EQ(bytes, path(i));
+    }
+  }
+}
+
+TEST_F(ApiCalls, TheEndReportsAFileThatWasClosedWithoutWaitingAndIsLost) {
+  const auto first = Connect({.timeout = std::chrono::seconds(2)});
+  first->SetFlushOnClose(false);
+  const auto fs = first->Share({});
+  auto file = (*fs)->Open("/lost-behind", OpenOptions::Write());
+  ASSERT_TRUE(file && file->Pwrite("written", 0) && file->Flush());
+  for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StopChunk(i);
+  EXPECT_TRUE(file->Pwrite("lost", 7));
+  EXPECT_TRUE(file->Close());
+  EXPECT_FALSE((*fs)->Disconnect());
+  for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StartChunk(i);
+  for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->WaitServing(i);
+}
+
 TEST_F(ApiCalls, WhoWatchesMayGiveACallUp) {
   auto fs = Connect(), other = Connect();
   auto first = fs->Open("/watched", OpenOptions::ReadWrite()),
