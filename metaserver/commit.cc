@@ -2,12 +2,14 @@
 
 #include <leveldb/write_batch.h>
 
+#include "common/clock.h"
 #include "common/log.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr auto kPatience = 500us;
+// Each group costs a write, a packet to each client, and a round to the standbys.
+constexpr Duration kPatience = 500us, kLongestPatience = 3ms;
 
 }  // namespace
 
@@ -49,7 +51,14 @@ void Commit::Submit(TxnId txn, const leveldb::WriteBatch& batch, bool patient) {
   submitted_bytes_ += batch.ApproximateSize();
   if (health_) queue_->Append(batch);
   if (!patient) return Hurry();
-  if (!patience_) patience_ = loop_.RunAfter(kPatience, [this] { Hurry(); });
+  last_patient_ = Now();
+  if (!patience_) AwaitMore(last_patient_ + kLongestPatience);
+}
+
+void Commit::AwaitMore(SteadyTime latest) {
+  const Duration left = std::min<SteadyTime>(last_patient_ + kPatience, latest) - Now();
+  if (left <= 0us) return Hurry();
+  patience_ = loop_.RunAfter(left, [this, latest] { AwaitMore(latest); });
 }
 
 task_internal::Detached Commit::FlushLoop(Commit* self, std::shared_ptr<bool> alive) {

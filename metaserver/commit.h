@@ -29,8 +29,8 @@ class Commit {
   // Has the sink write what is queued, and stops it. Waiters that are left fail with kCancelled.
   void Stop();
 
-  // Numbers are given by Next() and submitted in that order, at once. `patient`: it may be written together with what
-  // comes within half a millisecond, unless somebody waits for it.
+  // Numbers are given by Next() and submitted in that order, at once. `patient`: unless somebody waits for it, it is
+  // written when nothing has come for half a millisecond, and after 3 ms at the latest.
   TxnId Next() const { return TxnId(submitted_.value + 1); }
   void Submit(TxnId txn, const leveldb::WriteBatch& batch, bool patient = false);
   // Somebody waits for what was submitted.
@@ -68,6 +68,7 @@ class Commit {
     std::move_only_function<void(const Status&)> done;
   };
   static task_internal::Detached FlushLoop(Commit* self, std::shared_ptr<bool> alive);
+  void AwaitMore(SteadyTime latest);
   void Flush();
   void StepLogged(TxnId txn);
   void StepDurable(TxnId txn);
@@ -91,6 +92,7 @@ class Commit {
   bool stopped_ = false;
   std::coroutine_handle<> flusher_;  // waits until something is to be written
   std::unique_ptr<EventLoop::Timer> patience_;
+  SteadyTime last_patient_;
   std::unique_ptr<leveldb::WriteBatch> queue_;  // all that wait, one after the other
   std::shared_ptr<bool> alive_;                 // the flusher may outlive this object
 };
