@@ -22,7 +22,6 @@ class Front {
   // `core` has the handlers, until Close. `may_answer` (empty: always) is asked when a request has arrived: an answer
   // is right if it was true at any moment since then.
   void Open(const Dispatcher& core, std::function<bool()> may_answer = {});
-  bool is_open() const { return core_ != nullptr; }
   // `may_answer` may have become true.
   void Release();
   // Closes the connections of all clients and chunkservers, but `spared`: nothing more of this Core reaches them.

@@ -91,6 +91,11 @@ Status Roles::StartCore(Primacy* primacy) {
     if (primacy != leading_) return;  // its term has ended meanwhile
     serving_ = &running_->core.context();
     front_.Open(running_->dispatcher, primacy ? [this] { return node_->MayAnswer(); } : std::function<bool()>());
+    if (primacy) node_->SetGauges();
+    if (std::exchange(forced_, false)) {
+      serving_->journal->Note({.kind = EventKind::kStandbyChanged,
+                               .text = "an operator has forced this metaserver to go on without the others"});
+    }
   });
   return {};
 }
@@ -239,7 +244,9 @@ Status Roles::Force() {
   TRY(standby::ExpectSupervisor(standby::EtcdDirectory(options_.etcd_dir)));
   StopNode();
   const Result<pb::MemberFile> member = standby::LoadMember(*options_.files.files, options_.data_dir);
-  return Resume(member ? standby::BecomeOnly(options_, *member) : Fail(member.error()));
+  Status changed = member ? standby::BecomeOnly(options_, *member) : Fail(member.error());
+  forced_ = changed.has_value();
+  return Resume(std::move(changed));
 }
 
 // As what the directory says now.

@@ -74,6 +74,7 @@ class Roles {
   // Of the thread.
   std::unique_ptr<Running> running_;
   uint64_t nodes_stopped_ = 0;
+  bool forced_ = false;  // and the events do not say so yet
 
   // Changed on the loop.
   std::unique_ptr<standby::Node> node_;

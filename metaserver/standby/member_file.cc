@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "common/checksum.h"
 #include "common/printable.h"
 #include "common/proto/standby.pb.h"
@@ -39,6 +41,10 @@ Result<pb::MemberFile> LoadMember(Files& files, const std::string& data) {
   pb::MemberFile member;
   if (WithChecksum(message) == bytes && member.ParseFromString(message)) return member;
   return Fail(ErrorCode::kCorrupt, fmt::format("{} is damaged: {}", MemberPath(data), HowToJoinAgain(data)));
+}
+
+bool WasRemoved(const pb::MemberFile& member) {
+  return std::ranges::count(member.record().members(), member.id(), &pb::MemberRecord::id) == 0;
 }
 
 Status SaveMember(Files& files, const std::string& data, const pb::MemberFile& member) {

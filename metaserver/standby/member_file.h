@@ -21,6 +21,8 @@ bool IsMember(Files& files, const std::string& data);
 Status ExpectNoMember(Files& files, const std::string& data);
 
 Result<pb::MemberFile> LoadMember(Files& files, const std::string& data);
+// The newest record that it knows lacks it.
+bool WasRemoved(const pb::MemberFile& member);
 // Durable when it returns.
 Status SaveMember(Files& files, const std::string& data, const pb::MemberFile& member);
 // Makes the directory that of a metaserver without standbys, durably.

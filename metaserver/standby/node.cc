@@ -27,7 +27,7 @@ Error Removed(const std::string& data) {
 Result<std::unique_ptr<Node>> Node::Open(EventLoop& loop, const MetaServerOptions& options, RpcContext& context,
                                          Metrics& metrics, Host host) {
   TRY_ASSIGN(std::unique_ptr<MemberDisk> disk, MemberDisk::Open(loop, options));
-  if (!FromWire(disk->member().record()).members.contains(disk->member().id())) return Fail(Removed(options.data_dir));
+  if (WasRemoved(disk->member())) return Fail(Removed(options.data_dir));
   return std::unique_ptr<Node>(new Node(loop, options, context, metrics, std::move(host), std::move(disk)));
 }
 

@@ -58,6 +58,8 @@ class Node {
   // Ok: it follows a primary, or is one.
   Status Health() const;
   Status ExpectForcible() const;
+  // It does so every second by itself.
+  void SetGauges();
   // Returns when this one has resigned.
   Status SwitchTo(const std::string& name);
   // They end when etcd has it.
@@ -82,7 +84,7 @@ class Node {
   void Fatal(const Error& why);
 
   void NoteChanges(const Record& before);
-  void SetGauges();
+  bool Serves() const;
   void WhoLeads(Request request);
   Task<void> Join(Request request);
   Task<Status> Admit(const pb::JoinStandbyRequest* request);

@@ -37,6 +37,8 @@ Result<Member> Node::Find(const std::string& name) const {
 
 // ---- telling ----
 
+bool Node::Serves() const { return MayAnswer() && host_.has_core(); }
+
 pb::MemberStatus::State Node::StateOf(Member member) const {
   const bool leads = protocol_->serves();
   const bool in_sync = record_.in_sync.contains(member);
@@ -53,7 +55,7 @@ pb::MemberStatus::State Node::StateOf(Member member) const {
 void Node::Fill(pb::StandbyStatusResponse* status) const {
   const GroupLog& log = protocol_->log();
   status->set_self(self_);
-  status->set_serves(MayAnswer() && host_.has_core());
+  status->set_serves(Serves());
   status->set_term(protocol_->term());
   ToWire(log.end(), status->mutable_log_end());
   status->set_applied_txn(disk_->applied_txn());
@@ -120,7 +122,7 @@ void Node::WhoLeads(Request request) {
   if (const Status parsed = request.Parse(question); !parsed) return request.AnswerError(parsed.error());
   if (!request.connection()->rights()) witnessed_txn_ = std::max(witnessed_txn_, question.seen_txn());
   pb::WhoLeadsResponse answer;
-  answer.set_serves(MayAnswer() && host_.has_core());
+  answer.set_serves(Serves());
   answer.set_term(protocol_->term());
   if (answer.serves()) answer.set_txn(disk_->applied_txn());
   for (const auto& [member, contact] : record_.members) answer.add_addresses(contact.address);
@@ -128,7 +130,7 @@ void Node::WhoLeads(Request request) {
 }
 
 Status Node::ExpectPrimary() const {
-  if (MayAnswer() && host_.has_core()) return {};
+  if (Serves()) return {};
   const Member primary = protocol_->followed();
   if (primary == 0)
     return Fail(ErrorCode::kNotReady, "no metaserver is serving; to see why: shoal meta standby status");

@@ -111,10 +111,10 @@ TEST_F(Standbys, OperatorsAreToldWhoLeadsAndWhatAFailureWouldMean) {
   const json switched = cluster_->Json({"meta", "switch-to", "metaserver-3"});
   EXPECT_EQ(switched["primary"], "metaserver-3") << switched;
   EXPECT_LT(switched.value("took_seconds", 9.0), 1.4 * kSlowness) << "as long as if it had not handed over";
+  EXPECT_EQ(cluster_->Metric("metaserver-3", "shoal_metaserver_primary"), 1);
   EXPECT_TRUE(Says(Shoal({"events"}), 0, "metaserver-3 has taken over"));
   cluster_->StartMissing();
   EXPECT_TRUE(Eventually([&] { return cluster_->Metric("metaserver-3", "shoal_metaserver_members_in_sync") == 3; }));
-  EXPECT_TRUE(Eventually([&] { return cluster_->Metric("metaserver-3", "shoal_metaserver_primary") == 1; }));
   EXPECT_TRUE(Eventually([&] { return cluster_->Metric("metaserver", "shoal_metaserver_primary") == 0; }));
   EXPECT_EQ(cluster_->Metric("metaserver", "shoal_metaserver_sessions"), 0);
   EXPECT_TRUE(cluster_->Http("metaserver", "/healthz").contains(" 200 "));
@@ -216,6 +216,7 @@ TEST_F(Standbys, TheLastSurvivorGoesOnWhenItIsForcedTo) {
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "force", standbys[1]}), 1, "there would be two primaries"));
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "force", standbys[1], "--others-are-gone"}), 0, "is the primary"));
   EXPECT_EQ(waiting->Wait(Milliseconds(30000)).exit, 0);
+  EXPECT_TRUE(Says(Shoal({"events"}), 0, "an operator has forced this metaserver"));
   Write("after");
   cluster_->StartMissing();  // the others come back, with their old etcds
   EXPECT_EQ(PrimaryOf(*cluster_), standbys[1]);

@@ -206,7 +206,7 @@ bool IsMounted(const std::string& path) {
 bool WasRemoved(const Layout& layout, const Server& server) {
   if (server.kind() != "metaserver") return false;
   const auto member = meta::standby::LoadMember(RealFiles(), layout.dir + "/" + server.name);
-  return member && std::ranges::count(member->record().members(), member->id(), &pb::MemberRecord::id) == 0;
+  return member && meta::standby::WasRemoved(*member);
 }
 
 Result<std::vector<std::string>> StartServers(Layout& layout) {
