@@ -25,10 +25,14 @@ int PositionIn(const pb::DentryBucket& bucket, std::string_view name) {
 
 }  // namespace
 
-uint64_t BucketOf(const MetaContext& context, std::string_view name) {
-  uint64_t hash = Checksum(name, context.hash_seed) >> (64 - context.hash_bits);
+uint64_t BucketOf(uint64_t hash_seed, uint32_t hash_bits, std::string_view name) {
+  uint64_t hash = Checksum(name, hash_seed) >> (64 - hash_bits);
   if (hash == 0) hash = 1;  // cookies 0, 1 and 2 mean other things
   return hash << 8;
+}
+
+static uint64_t BucketOf(const MetaContext& context, std::string_view name) {
+  return BucketOf(context.hash_seed, context.hash_bits, name);
 }
 
 Status CheckName(std::string_view name, ErrorCode dots) {

@@ -4,19 +4,14 @@
 
 #include <set>
 
-#include "common/checksum.h"
 #include "common/limits.h"
 #include "metaserver/check/invariants.h"
+#include "metaserver/dentry.h"
 
 namespace shoal::meta {
 namespace {
 
 constexpr const char* kName = "directory_entries";
-
-uint64_t BucketOf(const CheckRun& run, std::string_view name) {
-  uint64_t hash = Checksum(name, run.cluster.hash_seed()) >> (64 - run.hash_bits);
-  return (hash ? hash : 1) << 8;
-}
 
 bool IsName(std::string_view name) {
   return !name.empty() && name.size() <= kMaxName && name != "." && name != ".." && name.find('/') == name.npos &&
@@ -31,7 +26,7 @@ Status CheckBucket(CheckRun& run, const Key& key, const pb::DentryBucket& bucket
   if (bucket.entries().empty()) run.Problem(kName, key, "a record has no entries", kNext);
   for (const pb::DentryRecord& entry : bucket.entries()) {
     if (!IsName(entry.name())) run.Problem(kName, key, "an entry has an invalid name", kNext);
-    if (BucketOf(run, entry.name()) != key.number(1)) {
+    if (BucketOf(run.cluster.hash_seed(), run.hash_bits, entry.name()) != key.number(1)) {
       run.Problem(kName, key,
                   fmt::format("\"{}\" is stored under the hash of another name, so it can't be found", entry.name()),
                   kNext);

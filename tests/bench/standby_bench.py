@@ -3,7 +3,7 @@
 
 take-over  from kill -9 or SIGSTOP of the primary to the first fsync that returns; and `meta switch-to`
 cost       creates, renames and synced changes with two standbys against none, by turns
-join       a metaserver joins a file system with so many files, while files are made
+join       a metaserver joins a file system with so many files, while files are made; needs the target make_up_files
 """
 import argparse
 import contextlib
@@ -46,9 +46,11 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def cluster_of(build: pathlib.Path, metaservers: int) -> Iterator[Cluster]:
+def cluster_of(build: pathlib.Path, metaservers: int, files: int = 0) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(prefix="shoal-standbys-") as folder:
         cluster = Cluster(build, pathlib.Path(folder) / "c")
+        if files:
+            subprocess.run([build / "bin/make_up_files", cluster.dir / "metaserver", str(files)], check=True)
         try:
             cluster.shoal("dev", "start", "--chunkservers", "1", "--metaservers", str(metaservers))
             yield cluster
@@ -131,9 +133,7 @@ def cost(build: pathlib.Path, rounds: int) -> None:
 
 
 def join(build: pathlib.Path, files: int) -> None:
-    with cluster_of(build, 3) as cluster:
-        for part in range(0, files, 100_000):
-            rate(create, folders_in(cluster.mount / f"part-{part}", 100), min(files - part, 100_000) // 100)
+    with cluster_of(build, 3, files) as cluster:
         name = cluster.standby()
         os.kill(cluster.pid(name), signal.SIGKILL)
         size = sum(file.stat().st_size for file in (cluster.dir / name / "db").iterdir())

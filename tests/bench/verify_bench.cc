@@ -2,8 +2,6 @@
 #include <fcntl.h>
 #include <fmt/core.h>
 #include <leveldb/db.h>
-#include <leveldb/write_batch.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -15,16 +13,14 @@
 #include <random>
 #include <vector>
 
-#include "common/checksum.h"
-#include "metaserver/batch.h"
 #include "metaserver/database.h"
 #include "metaserver/slice.h"
 #include "metaserver/verified.h"
+#include "tests/bench/made_up_files.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr uint64_t kPerDirectory = 1000;
 constexpr int kLookups = 20'000;
 
 struct Settings {
@@ -42,40 +38,6 @@ Settings Parse(int argc, char** argv) {
   return settings;
 }
 
-InodeId FileId(uint64_t i) { return InodeId(uint64_t{1} << 48 | (1'000'000 + i)); }
-InodeId DirectoryId(uint64_t i) { return InodeId(uint64_t{1} << 48 | (2 + i / kPerDirectory)); }
-std::string NameOf(uint64_t i) { return fmt::format("document-{:07}.txt", i); }
-uint64_t BucketOfName(const std::string& name) { return Checksum(name, 42) >> 9 << 8; }
-
-// Names and inodes as the metaserver has them.
-void Fill(leveldb::DB* db, uint64_t files) {
-  leveldb::WriteBatch batch;
-  for (uint64_t i = 0; i < files; ++i) {
-    pb::InodeRecord inode;
-    inode.set_mode(S_IFREG | 0644);
-    inode.set_nlink(1);
-    inode.set_uid(1000);
-    inode.set_gid(1000);
-    inode.set_size(i);
-    for (auto set : {&pb::InodeRecord::set_atime_ns, &pb::InodeRecord::set_mtime_ns, &pb::InodeRecord::set_ctime_ns,
-                     &pb::InodeRecord::set_btime_ns})
-      (inode.*set)(1'700'000'000'000'000'000 + static_cast<int64_t>(i));
-    inode.set_change(1);
-    inode.set_copies(3);
-    PutRecord(&batch, InodeKey(FileId(i)), inode);
-    pb::DentryBucket bucket;
-    auto* entry = bucket.add_entries();
-    entry->set_name(NameOf(i));
-    entry->set_inode(FileId(i).value);
-    entry->set_type(S_IFREG);
-    PutRecord(&batch, DentryKey(DirectoryId(i), BucketOfName(NameOf(i))), bucket);
-    if (batch.ApproximateSize() < 1 << 20 && i + 1 < files) continue;
-    db->Write({}, &batch);
-    batch.Clear();
-  }
-  db->CompactRange(nullptr, nullptr);
-}
-
 leveldb::ReadOptions Reading(bool verify) {
   leveldb::ReadOptions options = Verified();
   options.verify_checksums = verify;
@@ -88,11 +50,11 @@ void Get(leveldb::DB* db, const leveldb::ReadOptions& options, const Key& key, M
 }
 
 // As `ls -lR`: the names of each directory, and the inode of each name.
-void List(leveldb::DB* db, const leveldb::ReadOptions& options, uint64_t files) {
+void List(leveldb::DB* db, const leveldb::ReadOptions& options, const MadeUpFiles& files) {
   pb::DentryBucket bucket;
   pb::InodeRecord inode;
-  for (uint64_t first = 0; first < files; first += kPerDirectory) {
-    const Key begin(KeyKind::kDentry, DirectoryId(first).value), end = begin.PrefixEnd();
+  for (uint64_t first = 0; first < files.count; first += MadeUpFiles::kPerDirectory) {
+    const Key begin(KeyKind::kDentry, MadeUpFiles::DirectoryOf(first).value), end = begin.PrefixEnd();
     std::unique_ptr<leveldb::Iterator> it(db->NewIterator(options));
     for (it->Seek(SliceOf(begin)); it->Valid() && ViewOf(it->key()) < end.view(); it->Next()) {
       CHECK(bucket.ParseFromArray(it->value().data(), static_cast<int>(it->value().size())));
@@ -102,13 +64,12 @@ void List(leveldb::DB* db, const leveldb::ReadOptions& options, uint64_t files) 
 }
 
 // Any names, and their inodes.
-void LookUp(leveldb::DB* db, const leveldb::ReadOptions& options, uint64_t files, uint64_t seed) {
+void LookUp(leveldb::DB* db, const leveldb::ReadOptions& options, const MadeUpFiles& files, uint64_t seed) {
   std::mt19937_64 random(seed);
   pb::DentryBucket bucket;
   pb::InodeRecord inode;
   for (int n = 0; n < kLookups; ++n) {
-    const uint64_t i = random() % files;
-    Get(db, options, DentryKey(DirectoryId(i), BucketOfName(NameOf(i))), &bucket);
+    Get(db, options, files.KeyOf(random() % files.count), &bucket);
     Get(db, options, InodeKey(InodeId(bucket.entries(0).inode())), &inode);
   }
 }
@@ -153,20 +114,14 @@ int Main(int argc, char** argv) {
   MetaServerOptions options;
   options.data_dir = settings.dir;
   std::filesystem::remove_all(settings.dir);
-  {
-    auto database = Database::Open(options);
-    CHECK(database.has_value());
-    Fill((*database)->db(), settings.files);
-  }
+  const MadeUpFiles files = MakeUpFiles(*Database::Open(options).value(), settings.files);
   fmt::print("{} files, {} rounds\n| names a second | not verified | verified | time, of not verified |\n",
              settings.files, settings.rounds);
   for (bool disk : {false, true}) {
     Measure(settings, options, disk ? "ls -lR, from the disk" : "ls -lR, from memory", settings.files, disk,
-            [&](leveldb::DB* db, const leveldb::ReadOptions& read, uint64_t) { List(db, read, settings.files); });
+            [&](leveldb::DB* db, const leveldb::ReadOptions& read, uint64_t) { List(db, read, files); });
     Measure(settings, options, disk ? "look-ups, from the disk" : "look-ups, from memory", kLookups, disk,
-            [&](leveldb::DB* db, const leveldb::ReadOptions& read, uint64_t round) {
-              LookUp(db, read, settings.files, round);
-            });
+            [&](leveldb::DB* db, const leveldb::ReadOptions& read, uint64_t round) { LookUp(db, read, files, round); });
   }
   std::filesystem::remove_all(settings.dir);
   return 0;
