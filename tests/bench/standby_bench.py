@@ -35,6 +35,14 @@ class Cluster:
         return json.loads(subprocess.run([self.program, *words, *where, "--json"], stdout=subprocess.PIPE,
                                          check=True).stdout)
 
+    def start(self, *options: str) -> None:
+        """`dev start` waits two minutes for standbys. They go on copying after that."""
+        for _ in range(15):
+            with contextlib.suppress(subprocess.CalledProcessError):
+                self.shoal("dev", "start", *options)
+                return
+        self.shoal("dev", "start", *options)
+
     def primary(self) -> str:
         return str(self.shoal("meta", "standby", "status")["primary"])
 
@@ -52,7 +60,7 @@ def cluster_of(build: pathlib.Path, metaservers: int, files: int = 0) -> Iterato
         if files:
             subprocess.run([build / "bin/make_up_files", cluster.dir / "metaserver", str(files)], check=True)
         try:
-            cluster.shoal("dev", "start", "--chunkservers", "1", "--metaservers", str(metaservers))
+            cluster.start("--chunkservers", "1", "--metaservers", str(metaservers))
             yield cluster
         finally:
             cluster.shoal("dev", "stop", "--force")
@@ -151,7 +159,7 @@ def join(build: pathlib.Path, files: int) -> None:
         worker = threading.Thread(target=work)
         worker.start()
         begin = time.monotonic()
-        cluster.shoal("dev", "start")
+        cluster.start()
         joined.set()
         worker.join()
         print(f"{files} files, {size >> 20} MiB: in sync and with a vote after {time.monotonic() - begin:.1f} s; "
