@@ -15,7 +15,8 @@ namespace shoal {
 
 // An open file. Any thread, also several at once; closed by its destructor. Errors carry the path, and what the errno
 // means (common/file_error.h): kNoSpace for a full disk, kIo for a failing one.
-class File {
+// The tag keeps its symbols apart from those of the public shoal::File, with which libshoal is linked.
+class [[gnu::abi_tag("local")]] File {
  public:
   virtual ~File() = default;
 
