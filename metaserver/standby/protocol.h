@@ -177,8 +177,8 @@ struct SwapRecord {
 struct Apply {
   Position through;
 };
-// Be the metaserver, from this state on: it has the whole log. In doubt: clients may know of groups that were lost, and
-// hand them in.
+// Be the metaserver, from this state on: it has the whole log. In doubt: groups may have been lost with this member's
+// power. Clients hand in what is missing after any take-over, as an earlier primary may have lost it.
 struct Lead {
   bool in_doubt = false;
 };

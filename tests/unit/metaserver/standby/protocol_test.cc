@@ -45,6 +45,14 @@ TEST(StandbyProtocol, KeepsWhatItPromises) {
   EXPECT_GT(all.lost_histories, 0u);
 }
 
+// All members in sync lose power, and with it groups that were not synced. One of them begins a term, and passes its
+// log on before it has served. The next primary, which is in no doubt itself, lacks those groups rightly.
+TEST(StandbyProtocol, ALossThatPowerCutsAllowMayShowOnlyInALaterTerm) {
+  const Outcome outcome = Simulate({.seed = 96955064});
+  EXPECT_EQ(outcome.broken, "");
+  EXPECT_GT(outcome.lost_histories, 0u);
+}
+
 // A rule, and a seed that shows what it is for.
 struct Needed {
   Rule rule;

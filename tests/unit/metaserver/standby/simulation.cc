@@ -8,6 +8,7 @@
 #include <memory>
 #include <queue>
 #include <random>
+#include <set>
 #include <string>
 #include <tuple>
 #include <vector>
@@ -206,7 +207,8 @@ class World {
 
   std::vector<Group> history_;  // all that is committed
   uint64_t leading_term_ = 0;
-  uint64_t doubtful_term_ = 0;      // the last that began in doubt
+  uint64_t doubtful_term_ = 0;  // the last that began in doubt, and has shown it
+  std::set<uint64_t> begun_in_doubt_;
   uint64_t histories_ = 0;          // how often some of it was lost
   Position known_, known_durable_;  // the newest that any client has seen
   uint64_t answering_term_ = 0;
@@ -321,6 +323,7 @@ void World::Settle(Machine& m) {
           On(to, to.life, [this, &to, message] { to.process->Receive(message, Clock(to)); });
         });
       } else if (auto* write = std::get_if<Write>(&action)) {
+        if (leads_in_doubt) begun_in_doubt_.insert(m.process->term());
         Do(m, *write);
       } else if (std::get_if<Sync>(&action)) {
         SyncLog(m);
@@ -403,7 +406,12 @@ void World::Do(Machine& m, const Apply& apply, bool doubtful) {
       continue;
     }
     const size_t index = m.state.size();
-    if (index < history_.size() && history_[index].changes != group.changes && !Lose(m, index, doubtful)) return;
+    if (index < history_.size() && history_[index].changes != group.changes) {
+      // Who began a term in doubt may never have served: the loss then shows when a successor commits its group.
+      const bool inherited = begun_in_doubt_.contains(group.at.term);
+      if (!Lose(m, index, doubtful || inherited)) return;
+      if (inherited) doubtful_term_ = std::max(doubtful_term_, group.at.term);
+    }
     if (index == history_.size()) history_.push_back(group);
     m.state.push_back(group);
   }
