@@ -36,11 +36,6 @@ class Cluster:
                                          check=True).stdout)
 
     def start(self, *options: str) -> None:
-        """`dev start` waits two minutes for standbys. They go on copying after that."""
-        for _ in range(15):
-            with contextlib.suppress(subprocess.CalledProcessError):
-                self.shoal("dev", "start", *options)
-                return
         self.shoal("dev", "start", *options)
 
     def primary(self) -> str:

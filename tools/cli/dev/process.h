@@ -20,7 +20,13 @@ namespace shoal::cli::dev {
 class Patience {
  public:
   explicit Patience(Duration limit) : began_(std::chrono::steady_clock::now()), limit_(limit) {}
-  bool over() const { return waited() > limit_; }
+  bool over() const { return waited() - progressed_ > limit_; }
+  // The limit counts anew whenever `done` is higher than ever before.
+  void NoteProgress(uint64_t done) {
+    if (done <= most_done_) return;
+    most_done_ = done;
+    progressed_ = waited();
+  }
   // `what` gives "chunkserver-2 to be ready".
   void Say(const std::function<std::string()>& what);
 
@@ -29,6 +35,8 @@ class Patience {
   const std::chrono::steady_clock::time_point began_;
   const Duration limit_;
   Duration next_ = 3s;
+  Duration progressed_{};
+  uint64_t most_done_ = 0;
 };
 
 // Runs a program that goes into the background by itself, and waits until it says it is ready. The error is what it

@@ -116,13 +116,18 @@ class Waiter {
                        why_.empty() ? "" : ", " + why_);
   }
 
+  // Grows while standbys copy the metadata.
+  uint64_t copied_bytes() const { return copied_bytes_; }
+
  private:
   bool StandbysAreReady() {
     if (layout_.standbys.empty()) return true;
     const auto status = AwaitMembers(settings_, "dev start", [](const auto&) { return true; });
     standby_ = !status ? "a primary" : !status->record_problem().empty() ? "a majority of etcd" : "";
+    copied_bytes_ = 0;
     for (int i = 0; status && i < status->members_size(); ++i) {
       const pb::MemberStatus& one = status->members(i);
+      copied_bytes_ += one.condition().copied_bytes();
       const std::string& problem = one.condition().etcd_problem();
       if (one.state() != pb::MemberStatus::PRIMARY && one.state() != pb::MemberStatus::IN_SYNC) {
         standby_ = fmt::format("{} to be in sync: it is {}", one.member().name(), MemberText(one));
@@ -147,6 +152,7 @@ class Waiter {
   std::unique_ptr<Cluster> cluster_;
   std::set<std::string> live_;
   uint32_t copies_ = 0;
+  uint64_t copied_bytes_ = 0;
   int attempt_ = 0;
   std::string why_;
   std::string standby_;  // what is missing among the metaservers
@@ -160,6 +166,7 @@ Status AwaitWritable(const Layout& layout, Duration timeout) {
   while (!patience.over()) {
     TRY_ASSIGN(bool works, waiter.Try());
     if (works) return {};
+    patience.NoteProgress(waiter.copied_bytes());
     patience.Say([&] { return waiter.Missing(); });
     std::this_thread::sleep_for(20ms);
   }
