@@ -2,8 +2,6 @@
 
 #include <pthread.h>
 
-#include <chrono>
-
 namespace shoal {
 
 WorkQueue::WorkQueue(std::string name, size_t limit, int threads, Duration spin) : limit_(limit), spin_(spin) {
@@ -36,13 +34,7 @@ void WorkQueue::Push(Callback work) {
 // Yields for a while; whether work came.
 bool WorkQueue::Spin(Yielder& yielder) {
   if (spin_ == Duration::zero() || spinning_.exchange(true)) return false;
-  auto now = std::chrono::steady_clock::now();
-  const auto end = now + spin_;
-  bool found = false;
-  while (!found && now < end && yielder.Yield(now)) {
-    found = size_.load() > 0;
-    now = std::chrono::steady_clock::now();
-  }
+  const bool found = yielder.Until(spin_, [this] { return size_.load() > 0; });
   spinning_.store(false);
   return found;
 }

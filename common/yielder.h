@@ -20,6 +20,16 @@ class Yielder {
     if (std::chrono::steady_clock::now() - now > kCrowded) crowded_until_ = now + kPause;
     return true;
   }
+  // Yields until `done()`, for at most `limit`. False: sleep now.
+  template <typename Predicate>
+  bool Until(std::chrono::steady_clock::duration limit, Predicate done) {
+    const Time end = std::chrono::steady_clock::now() + limit;
+    while (!done()) {
+      const Time now = std::chrono::steady_clock::now();
+      if (now >= end || !Yield(now)) return false;
+    }
+    return true;
+  }
 
  private:
   static constexpr std::chrono::microseconds kCrowded{500};  // a yield that takes longer

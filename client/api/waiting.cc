@@ -47,10 +47,7 @@ bool LongCall::Ask(const Work* work) {
 
 void YieldUntil(const std::atomic<bool>& over) {
   thread_local Yielder yielder;
-  auto now = std::chrono::steady_clock::now();
-  const auto until = now + EventLoop::kDefaultSpin;
-  while (!over.load(std::memory_order_relaxed) && now < until && yielder.Yield(now))
-    now = std::chrono::steady_clock::now();
+  yielder.Until(EventLoop::kDefaultSpin, [&] { return over.load(std::memory_order_relaxed); });
 }
 
 }  // namespace api_internal
