@@ -101,7 +101,7 @@ bool SetGroups(std::string_view text, std::optional<std::vector<uint32_t>>* into
 }
 
 // Also as Python, Java and Go print their booleans.
-bool SetSwitch(std::string_view text, bool* into) {
+bool SetSwitch(std::string_view text, std::optional<bool>* into) {
   const bool on = text == "1" || text == "true" || text == "True";
   if (!on && text != "0" && text != "false" && text != "False") return false;
   *into = on;
@@ -172,7 +172,8 @@ int shoal_options_set(shoal_options* options, const char* name, const char* valu
     if (!options || !name || !value) return Refuse("an argument is NULL");
     const std::optional<bool> set = shoal::c_api::SetOption(*options, name, value);
     const std::string_view what = name;
-    options->connects = options->connects || (what != "root" && what != "uid" && what != "gid" && what != "groups");
+    options->connects |=
+        what != "root" && what != "uid" && what != "gid" && what != "groups" && what != "flush_on_close";
     if (!set) return Refuse(("there is no option '" + std::string(name) + "'").c_str());
     return *set ? 0 : Refuse(("'" + std::string(value) + "' is no value for the option '" + name + "'").c_str());
   });
@@ -184,7 +185,7 @@ shoal_fs* shoal_connect(const shoal_options* options) {
   return Catching<shoal_fs*>(nullptr, [&]() -> shoal_fs* {
     auto fs = shoal::FileSystem::Connect(options ? options->options : shoal::ConnectOptions());
     if (!fs) return Report(fs.error()), nullptr;
-    if (options) (*fs)->SetFlushOnClose(options->flush_on_close);
+    if (options && options->flush_on_close) (*fs)->SetFlushOnClose(*options->flush_on_close);
     std::string cluster = (*fs)->cluster_uuid();
     return new shoal_fs{std::move(*fs), std::move(cluster), getpid()};
   });

@@ -335,7 +335,6 @@ FsStatus File::Close() {
   if (getpid() != shared->link->process) {
     new StatePtr(std::move(state));  // never destroyed: it is the parent's
   } else if (MayCloseBehind(*state)) {
-    if (state->writes) shared->closed_unflushed = true;
     std::move_only_function<void(FsStatus)> nobody = [](const FsStatus&) {};
     Post(state, CloseBehind(state.get()), std::move(nobody));
     return {};

@@ -219,7 +219,7 @@ void Shared::Opened(const std::shared_ptr<FileState>& file) {
 
 FsStatus Shared::ReportClosed() {
   const std::shared_ptr<Shared> self = weak_from_this().lock();  // null in the destructor, when no file is left
-  return self && closed_unflushed ? link->Run(closing.Report(), self) : FsStatus();
+  return self ? link->Run(closing.Report(), self) : FsStatus();
 }
 
 FsStatus Shared::Stop() {

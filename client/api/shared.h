@@ -116,7 +116,6 @@ struct Shared : std::enable_shared_from_this<Shared> {
   std::atomic<bool> ended{false};
   std::atomic<bool> left{false};  // there is no FileSystem any more, but files
   std::atomic<bool> flush_on_close{true};
-  std::atomic<bool> closed_unflushed{false};  // ever
   ClosingFiles closing;
   std::mutex mutex;  // guards the next
   std::vector<std::weak_ptr<FileState>> files;

@@ -102,7 +102,8 @@ class SHOAL_API File {
   FsStatus Flush();     // everything written is at the chunkservers, and others see it
   FsStatus Fsync();     // ... and on the disks, with all metadata
   FsStatus DataSync();  // ... without times
-  FsStatus Close();     // waits for calls under way, then Flush, and the end of this File, also when it fails
+  // Waits for calls under way, flushes (but see FileSystem::SetFlushOnClose), and ends this File, also when it fails.
+  FsStatus Close();
 
  private:
   friend class FileSystem;

@@ -19,7 +19,8 @@
  * connects anew, and leaves them alone.
  *
  * Written bytes are gathered in this process for at most a second. They are lost with it until shoal_flush, _fsync,
- * _fdatasync or _close has returned, and survive a power cut of the whole cluster after _fsync, _fdatasync or _sync.
+ * _fdatasync or _close (but see the option "flush_on_close") has returned, and survive a power cut of the whole cluster
+ * after _fsync, _fdatasync or _sync.
  */
 #ifndef SHOAL_SHOAL_H
 #define SHOAL_SHOAL_H
@@ -87,8 +88,8 @@ const char* shoal_cluster(const shoal_fs* fs);
 
 /*
  * Another root or identity on the same connection and in the same session: of the options, "root" (a path of `fs`),
- * "uid", "gid" and "groups" count, others give EINVAL; what is not set is as with `fs`. It is ended by shoal_disconnect
- * as any other, before or after `fs`: the connection ends with the last of them.
+ * "uid", "gid", "groups" and "flush_on_close" count, others give EINVAL; what is not set is as with `fs`. It is ended
+ * by shoal_disconnect as any other, before or after `fs`: the connection ends with the last of them.
  */
 shoal_fs* shoal_share(shoal_fs* fs, const shoal_options* options);
 

@@ -170,6 +170,7 @@ static void beyond(shoal_fs* fs) {
 
   shoal_options* options = shoal_options_new();
   EXPECT(shoal_options_set(options, "root", "/c") == 0 && shoal_options_set(options, "uid", "12345") == 0);
+  EXPECT(shoal_options_set(options, "flush_on_close", "0") == 0);
   shoal_fs* below = shoal_share(fs, options);
   EXPECT(below);
   FAILS(shoal_open(below, "/ranges", O_RDONLY, 0), EACCES);

@@ -124,16 +124,18 @@ TEST_F(ApiCalls, FilesThatAreClosedWithoutWaitingAreWrittenHoweverItEnds) {
   }
 }
 
-TEST_F(ApiCalls, TheEndReportsAFileThatWasClosedWithoutWaitingAndIsLost) {
+TEST_F(ApiCalls, SyncAllAndTheEndWaitForAFileThatWasClosedWithoutWaitingAndReportItsLoss) {
   const auto first = Connect({.timeout = std::chrono::seconds(2)});
   first->SetFlushOnClose(false);
-  const auto fs = first->Share({});
-  auto file = (*fs)->Open("/lost-behind", OpenOptions::Write());
-  ASSERT_TRUE(file && file->Pwrite("written", 0) && file->Flush());
+  const auto syncs = first->Share({}), ends = first->Share({});
+  auto one = (*syncs)->Open("/lost-before-sync", OpenOptions::Write());
+  auto other = (*ends)->Open("/lost-before-end", OpenOptions::Write());
+  for (auto* file : {&one, &other}) ASSERT_TRUE(*file && (*file)->Pwrite("written", 0) && (*file)->Flush());
   for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StopChunk(i);
-  EXPECT_TRUE(file->Pwrite("lost", 7));
-  EXPECT_TRUE(file->Close());
-  EXPECT_FALSE((*fs)->Disconnect());
+  for (auto* file : {&one, &other}) EXPECT_TRUE((*file)->Pwrite("lost", 7) && (*file)->Close());
+  EXPECT_FALSE((*syncs)->SyncAll());
+  EXPECT_FALSE((*ends)->Disconnect());
+  EXPECT_TRUE((*syncs)->Disconnect()) << "SyncAll has waited for the file, and has reported it";
   for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StartChunk(i);
   for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->WaitServing(i);
 }
