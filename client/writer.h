@@ -11,7 +11,7 @@ namespace shoal::client {
 // has raised the chunk's version. What the chains have acknowledged is then committed to the metaserver.
 //
 // Owner: EngineImpl; lives on its loop. Errors of the background work go to the inode (InodeState::errors); the
-// functions here answer with kCancelled when the engine stops, or not at all.
+// functions here that return a status fail with kCancelled when the engine stops.
 class Writer {
  public:
   static constexpr size_t kWindow = 4;

@@ -61,11 +61,11 @@ class View {
   const pb::Caller& caller() const { return *caller_; }
   SessionId session() const { return SessionId(caller_->session()); }
   int64_t now_ns() const { return now_ns_; }
-  // It is executed again, after a power cut: it was permitted and answered, and what was opened and closed meanwhile
-  // the session has told. What depended on anything but the records is taken from the recipe.
+  // The request is replayed after a power cut. It was permitted and answered before; whatever depended on more than
+  // the records comes from the recipe.
   bool again() const { return recipe_ != nullptr; }
-  // Its caller has the answer already, because of that or by its client's own knowledge (Caller.early): refusing it now
-  // would be late. No client knows better that it has been told of the mode, and has answered to that (Mode).
+  // The program has its answer already, so read-only mode must not refuse the request. True for a replay, and for an
+  // early request (Caller.early) of a client that has not yet acknowledged the present mode (Mode::HasSettled).
   bool answered() const;
 
   // ---- reading. A null pointer: there is no such record. ----

@@ -12,9 +12,10 @@ namespace shoal::meta {
 
 // The inode's record; kStale when there is none (any more).
 Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id);
-// A directory in which the caller has `access` (kExecute to search it, kWrite | kExecute to change it; 0: not
-// checked); kNotDirectory for anything else. One that was removed can't be changed: kNotFound. With an `access`, other
-// clients first tell the names that they have made under a lease (Leases::ReadNames).
+// The directory's record, if the caller has `access` to it: kExecute to search it, kWrite | kExecute to change it, 0
+// for no check. kNotFound if there is no such inode, or if `access` has kWrite and the directory was removed;
+// kNotDirectory for another kind of file. Unless `access` is 0, a client that has made names there under its lease
+// must send them first (Leases::ReadNames).
 Result<const pb::InodeRecord*> NeedDirectory(View& view, InodeId id, uint32_t access);
 // For removing or renaming what is in a directory that may be changed: the sticky bit, and what chattr(1) has set on
 // either.
