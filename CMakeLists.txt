@@ -29,6 +29,9 @@ if(PROJECT_IS_TOP_LEVEL)
     add_link_options(-fuse-ld=mold)
   endif()
 
+  # Else g++ inlines no ordinary function of the libraries that libshoal is made of, since they are built with -fPIC.
+  add_compile_options(-fno-semantic-interposition)
+
   add_compile_options(-Wall -Wextra -Werror -Wno-missing-field-initializers)
   if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
     # Switched off below are warnings of g++'s own; libstdc++ 12's stable_sort calls what it deprecates.
@@ -142,6 +145,10 @@ add_subdirectory(fuse)
 add_subdirectory(tools)
 shoal_unity(shoal_proto shoal_common shoal_daemon shoal_planner shoal_metaserver shoal_chunkserver shoal_client shoal_api
   shoal_fuse shoal_report shoal_files shoal)
+# No byte of a file passes through these on a server or in a mount, and with -O1 they are built sooner.
+foreach(target shoal shoal_files shoal_daemon shoal_report shoal_web shoal_standby_etcd shoal-etcd)
+  target_compile_options(${target} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O1> -Wno-maybe-uninitialized)
+endforeach()
 if(BUILD_TESTING)
   add_subdirectory(tests)
 endif()

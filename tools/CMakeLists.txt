@@ -13,7 +13,9 @@ add_executable(shoal
 add_subdirectory(cli/files)
 target_link_libraries(shoal PRIVATE shoal_files shoal_web shoal_report shoal_metaserver leveldb shoal_fuse shoal_client shoal_daemon shoal_common nlohmann_json::nlohmann_json)
 
-shoal_precompile(shoal <tools/cli/cluster.h> <common/report/values.h> <fmt/format.h> <nlohmann/json.hpp>)
+shoal_precompile(shoal_files <tools/cli/cluster.h> <common/report/values.h> <fmt/format.h> <nlohmann/json.hpp>)
+target_precompile_headers(shoal REUSE_FROM shoal_files)
+shoal_quiet_precompiled(shoal)
 
 add_executable(shoal-metaserver ${CMAKE_SOURCE_DIR}/metaserver/main.cc)
 target_link_libraries(shoal-metaserver PRIVATE shoal_web shoal_metaserver shoal_daemon shoal_common)
