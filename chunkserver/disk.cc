@@ -25,7 +25,7 @@ Status MakeDirectory(Files& files, const std::string& path) {
 
 }  // namespace
 
-Disk::Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::unique_ptr<File> lock)
+Disk::Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::unique_ptr<DiskFile> lock)
     : files_(files),
       directory_(std::move(directory)),
       reserved_bytes_(reserved_bytes),
@@ -100,7 +100,7 @@ std::string Disk::TemporaryPath(ChunkId chunk, InstanceId instance) const {
   return path() + "/tmp/" + ReplicaFileName(chunk, instance);
 }
 
-Result<std::unique_ptr<File>> Disk::OpenToWrite(const std::string& file) {
+Result<std::unique_ptr<DiskFile>> Disk::OpenToWrite(const std::string& file) {
   auto opened = files_.Open(file, Files::Mode::kReadWrite);
   if (opened || opened.error().code != ErrorCode::kReadOnly) return opened;
   Note(opened.error());
@@ -108,7 +108,7 @@ Result<std::unique_ptr<File>> Disk::OpenToWrite(const std::string& file) {
 }
 
 // In this order: one that is being unpacked has its file before it leaves the pack.
-Result<std::unique_ptr<File>> Disk::OpenReplica(ChunkId chunk, InstanceId instance, bool writes) {
+Result<std::unique_ptr<DiskFile>> Disk::OpenReplica(ChunkId chunk, InstanceId instance, bool writes) {
   auto packed = packs_.Open({chunk, instance});
   if (packed || packed.error().code != ErrorCode::kNotFound || packs_.Has({chunk, instance})) return packed;
   const std::string file = ReplicaPath(chunk, instance);

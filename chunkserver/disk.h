@@ -32,7 +32,7 @@ namespace shoal {
 // heartbeats; nothing new is placed on it from then on, what it still can read is read.
 class Disk {
  public:
-  Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::unique_ptr<File> lock);
+  Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::unique_ptr<DiskFile> lock);
   ~Disk();
 
   const std::string& path() const { return directory_.path; }
@@ -49,9 +49,9 @@ class Disk {
   std::string TemporaryPath(ChunkId chunk, InstanceId instance) const;
 
   // Packed or not. kNotFound: it has no file.
-  Result<std::unique_ptr<File>> OpenReplica(ChunkId chunk, InstanceId instance, bool writes);
+  Result<std::unique_ptr<DiskFile>> OpenReplica(ChunkId chunk, InstanceId instance, bool writes);
   // On a file system that became read-only: to be read, at least. The disk counts as failed from then on.
-  Result<std::unique_ptr<File>> OpenToWrite(const std::string& file);
+  Result<std::unique_ptr<DiskFile>> OpenToWrite(const std::string& file);
   // Packed (true) or not. Not durable.
   Result<bool> RemoveReplica(ChunkId chunk, InstanceId instance);
   Packs& packs() { return packs_; }
@@ -130,7 +130,7 @@ class Disk {
   Files& files_;
   const DataDirectory directory_;
   const uint64_t reserved_bytes_;
-  std::unique_ptr<File> lock_;
+  std::unique_ptr<DiskFile> lock_;
   std::unique_ptr<WriteIntent> intent_;
   Run run_;
   Packs packs_{*this};

@@ -39,8 +39,8 @@ class NameSync {
   const std::string path_;
   Packs& packs_;
   WorkQueue& queue_;
-  std::unique_ptr<File> all_;  // on the queue's thread; a descriptor of its own: each hears of an error once
-  std::mutex mutex_;           // guards what follows
+  std::unique_ptr<DiskFile> all_;  // on the queue's thread; a descriptor of its own: each hears of an error once
+  std::mutex mutex_;               // guards what follows
   std::vector<Waiter> waiting_;
 };
 

@@ -13,7 +13,7 @@ namespace {
 // A directory before its disk is made.
 struct Candidate {
   DataDirectory directory;
-  std::unique_ptr<File> lock;
+  std::unique_ptr<DiskFile> lock;
   std::optional<DirectoryIdentity> identity;
 };
 

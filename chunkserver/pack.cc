@@ -22,8 +22,8 @@ uint16_t BitOfSlot(uint32_t slot) { return static_cast<uint16_t>(1u << slot % kS
 
 }  // namespace
 
-Result<std::shared_ptr<File>> Pack::Create() {
-  TRY_ASSIGN(std::shared_ptr<File> file, disk_.files().Open(path_, Files::Mode::kCreate));
+Result<std::shared_ptr<DiskFile>> Pack::Create() {
+  TRY_ASSIGN(std::shared_ptr<DiskFile> file, disk_.files().Open(path_, Files::Mode::kCreate));
   // The full length from the start, as of a replica file.
   if (Status sized = file->Truncate(uint64_t{kPackPages} * kBlockSize); !sized) {
     (void)disk_.files().Unlink(path_);  // else by the next start
@@ -37,7 +37,7 @@ Result<std::shared_ptr<File>> Pack::Create() {
 }
 
 // Those of a page that can't be read are given as bytes that are no slots.
-void Pack::ReadSlots(File& file, uint32_t first_page, std::span<Slot> into) {
+void Pack::ReadSlots(DiskFile& file, uint32_t first_page, std::span<Slot> into) {
   std::ranges::fill(into, Slot());
   if (file.Read(uint64_t{first_page} * kBlockSize, BytesOfSlots(into))) return;
   if (into.size() == kSlotsPerPage) return void(std::ranges::fill(BytesOfSlots(into), 0xff));
@@ -46,7 +46,7 @@ void Pack::ReadSlots(File& file, uint32_t first_page, std::span<Slot> into) {
 }
 
 Result<std::vector<std::pair<uint16_t, Slot>>> Pack::Load() {
-  TRY_ASSIGN(const std::shared_ptr<File> file, Open());
+  TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
   TRY_ASSIGN(const uint64_t allocated, file->AllocatedBytes());
   std::lock_guard lock(mutex_);
   std::vector<std::pair<uint16_t, Slot>> found;
@@ -74,18 +74,18 @@ Result<std::vector<std::pair<uint16_t, Slot>>> Pack::Load() {
   return found;
 }
 
-Result<std::unique_ptr<File>> Pack::OpenAnew() {
-  TRY_ASSIGN(std::unique_ptr<File> file, disk_.OpenToWrite(path_));
+Result<std::unique_ptr<DiskFile>> Pack::OpenAnew() {
+  TRY_ASSIGN(std::unique_ptr<DiskFile> file, disk_.OpenToWrite(path_));
   uint64_t known = 0;
   const uint64_t number = file->Number();
   if (number == 0 || file_number_.compare_exchange_strong(known, number) || known == number) return file;
   return Fail(ErrorCode::kCorrupt, path_ + " was replaced by another file");
 }
 
-Result<std::shared_ptr<File>> Pack::Open() {
+Result<std::shared_ptr<DiskFile>> Pack::Open() {
   std::lock_guard lock(mutex_);
-  if (std::shared_ptr<File> open = open_.lock()) return open;
-  TRY_ASSIGN(std::shared_ptr<File> file, OpenAnew());
+  if (std::shared_ptr<DiskFile> open = open_.lock()) return open;
+  TRY_ASSIGN(std::shared_ptr<DiskFile> file, OpenAnew());
   open_ = file;
   return file;
 }
@@ -109,7 +109,7 @@ std::optional<PackPlace> Pack::Allocate(uint32_t blocks) {
   return place;
 }
 
-Result<Slot> Pack::ReadSlot(File& file, uint32_t index, bool from_disk) {
+Result<Slot> Pack::ReadSlot(DiskFile& file, uint32_t index, bool from_disk) {
   std::lock_guard lock(mutex_);
   if (!IsLive(index)) return Fail(ErrorCode::kNotFound, path_ + " no longer has the replica");
   std::array<Slot, kSlotsPerPage> page{};
@@ -120,7 +120,7 @@ Result<Slot> Pack::ReadSlot(File& file, uint32_t index, bool from_disk) {
   return Fail(ErrorCode::kCorrupt, fmt::format("slot {} of {} does not match its checksum", index, path_));
 }
 
-Status Pack::WriteSlot(File& file, uint32_t index, Slot slot) {
+Status Pack::WriteSlot(DiskFile& file, uint32_t index, Slot slot) {
   slot.Seal(number_, index);
   std::lock_guard lock(mutex_);
   if (!IsLive(index)) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
@@ -128,7 +128,7 @@ Status Pack::WriteSlot(File& file, uint32_t index, Slot slot) {
 }
 
 Status Pack::Erase(const PackPlace& place) {
-  Result<std::shared_ptr<File>> file = Open();
+  Result<std::shared_ptr<DiskFile>> file = Open();
   const bool gone = !file && (file.error().code == ErrorCode::kNotFound || file.error().code == ErrorCode::kCorrupt);
   if (!file && !gone) return Fail(std::move(file).error());
   std::lock_guard lock(mutex_);
@@ -145,7 +145,7 @@ Status Pack::Erase(const PackPlace& place) {
   return {};
 }
 
-Status Pack::Sync(File& file, uint64_t change) {
+Status Pack::Sync(DiskFile& file, uint64_t change) {
   if (synced_ >= change) return {};
   std::lock_guard lock(sync_mutex_);
   if (synced_ >= change) return {};
@@ -167,7 +167,7 @@ Status Pack::SyncErased() {
   const uint64_t erased = last_erased_;
   lock.unlock();
   if (synced_ >= erased) return {};
-  TRY_ASSIGN(const std::shared_ptr<File> file, Open());
+  TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
   return Sync(*file, erased);
 }
 
@@ -178,7 +178,7 @@ Result<bool> Pack::Clean(size_t* holes) {
   lock.unlock();
   if (due.none()) return true;
   TRY(SyncErased());
-  TRY_ASSIGN(const std::shared_ptr<File> file, Open());
+  TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
   FAULT_POINT("pack:cleaning");
   for (uint32_t page = 0; page<kPackPages&& * holes> 0; ++page) {
     if (!due[page]) continue;

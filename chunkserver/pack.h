@@ -34,11 +34,11 @@ class Pack {
   const std::string& path() const { return path_; }
 
   // Makes the file. Its name is not durable yet.
-  Result<std::shared_ptr<File>> Create();
+  Result<std::shared_ptr<DiskFile>> Create();
   // Reads the file of an earlier process: the slots that are in use, with their numbers.
   Result<std::vector<std::pair<uint16_t, Slot>>> Load();
   // One descriptor for all who use it at the same time. kCorrupt: another file has its name.
-  Result<std::shared_ptr<File>> Open();
+  Result<std::shared_ptr<DiskFile>> Open();
   // That the next start would find this file. kNotFound, kCorrupt: no, and nothing new is put into it.
   Status CheckName();
 
@@ -46,9 +46,9 @@ class Pack {
   std::optional<PackPlace> Allocate(uint32_t blocks);
   bool IsLive(uint32_t slot) const { return live_[slot / kSlotsPerPage].load() >> slot % kSlotsPerPage & 1; }
   // `from_disk`: not what is in memory. kNotFound: it was erased. kCorrupt: it does not match its checksum.
-  Result<Slot> ReadSlot(File& file, uint32_t index, bool from_disk);
+  Result<Slot> ReadSlot(DiskFile& file, uint32_t index, bool from_disk);
   // kNoReplica: it was erased, and stays so.
-  Status WriteSlot(File& file, uint32_t index, Slot slot);
+  Status WriteSlot(DiskFile& file, uint32_t index, Slot slot);
   // Frees the slot; durably by SyncErased.
   Status Erase(const PackPlace& place);
 
@@ -56,7 +56,7 @@ class Pack {
   uint64_t Changed() { return ++changes_; }
   uint64_t changes() const { return changes_; }
   // Makes it durable up to that change; one fdatasync serves all that wait. After one has failed, so do all later ones.
-  Status Sync(File& file, uint64_t change);
+  Status Sync(DiskFile& file, uint64_t change);
   Status SyncErased();
 
   // Gives back the space of erased replicas, with up to `*holes` calls, which it counts down. True: none is left.
@@ -66,19 +66,19 @@ class Pack {
 
  private:
   using Pages = std::bitset<kPackPages>;
-  Result<std::unique_ptr<File>> OpenAnew();
-  void ReadSlots(File& file, uint32_t first_page, std::span<Slot> into);
+  Result<std::unique_ptr<DiskFile>> OpenAnew();
+  void ReadSlots(DiskFile& file, uint32_t first_page, std::span<Slot> into);
 
   Disk& disk_;
   const std::string path_;
   const uint64_t number_;
-  std::atomic<uint64_t> file_number_{0};                  // File::Number, once it was opened
+  std::atomic<uint64_t> file_number_{0};                  // DiskFile::Number, once it was opened
   std::array<std::atomic<uint16_t>, kSlotPages> live_{};  // a bit for each slot; changed under mutex_
   std::atomic<uint64_t> changes_{1};                      // those of earlier processes count as one
   std::atomic<bool> growing_{false};                      // Allocate may give out more
 
   mutable std::mutex mutex_;  // guards what follows, and the slots in the file
-  std::weak_ptr<File> open_;
+  std::weak_ptr<DiskFile> open_;
   uint32_t next_slot_ = 0, next_page_ = kSlotPages;
   bool damaged_ = false;      // a slot could not be read: whose the other pages are is not known
   Pages garbage_;             // to become holes

@@ -39,23 +39,23 @@ Result<size_t> PackedFile::ReadPacked(Reader read, uint64_t offset, std::span<ui
 }
 
 Result<size_t> PackedFile::Read(uint64_t offset, std::span<uint8_t> into) {
-  if (File* own = own_) return own->Read(offset, into);
+  if (DiskFile* own = own_) return own->Read(offset, into);
   std::lock_guard lock(mutex_);
-  return ReadPacked(&File::Read, offset, into);
+  return ReadPacked(&DiskFile::Read, offset, into);
 }
 
 Result<size_t> PackedFile::ReadCached(uint64_t offset, std::span<uint8_t> into) {
-  if (File* own = own_) return own->ReadCached(offset, into);
+  if (DiskFile* own = own_) return own->ReadCached(offset, into);
   std::unique_lock lock(mutex_, std::try_to_lock);
   if (!lock.owns_lock()) return Fail(ErrorCode::kWouldBlock);
-  return ReadPacked(&File::ReadCached, offset, into);
+  return ReadPacked(&DiskFile::ReadCached, offset, into);
 }
 
 // A slot that the disk has lost shows as a damaged header page; writing that page brings it back.
 Result<size_t> PackedFile::ReadDisk(uint64_t offset, std::span<uint8_t> into) {
-  if (File* own = own_) return own->ReadDisk(offset, into);
+  if (DiskFile* own = own_) return own->ReadDisk(offset, into);
   std::lock_guard lock(mutex_);
-  TRY_ASSIGN(const size_t n, ReadPacked(&File::ReadDisk, offset, into));
+  TRY_ASSIGN(const size_t n, ReadPacked(&DiskFile::ReadDisk, offset, into));
   if (offset != 0 || own_file_) return n;
   Result<Slot> stored = pack_->ReadSlot(*shared_, index_, true);
   TRY(CheckLive());
@@ -66,7 +66,7 @@ Result<size_t> PackedFile::ReadDisk(uint64_t offset, std::span<uint8_t> into) {
 }
 
 Result<uint64_t> PackedFile::Size() {
-  File* own = own_;
+  DiskFile* own = own_;
   return own ? own->Size() : kReplicaFileSize;
 }
 
@@ -76,7 +76,7 @@ Result<uint64_t> PackedFile::AllocatedBytes() {
 }
 
 uint64_t PackedFile::Number() {
-  File* own = own_;
+  DiskFile* own = own_;
   return own ? own->Number() : 0;
 }
 
@@ -111,23 +111,23 @@ Status PackedFile::Write(uint64_t offset, std::span<const uint8_t> bytes) {
     if (written) return {};
     TRY(Unpack());
   }
-  TRY_ASSIGN(File* const own, Own());
+  TRY_ASSIGN(DiskFile* const own, Own());
   return own->Write(offset, bytes);
 }
 
 Status PackedFile::SyncData() {
   if (std::unique_lock lock(mutex_); !own_file_) {
-    const std::shared_ptr<File> shared = shared_;
+    const std::shared_ptr<DiskFile> shared = shared_;
     const uint64_t change = last_change_;
     lock.unlock();
     return pack_->Sync(*shared, change);
   }
-  TRY_ASSIGN(File* const own, Own());
+  TRY_ASSIGN(DiskFile* const own, Own());
   return own->SyncData();
 }
 
 Status PackedFile::Truncate(uint64_t size) {
-  if (File* own = own_) return own->Truncate(size);
+  if (DiskFile* own = own_) return own->Truncate(size);
   return size == kReplicaFileSize ? Status() : Fail(ErrorCode::kNotSupported, "a packed replica has its full length");
 }
 
@@ -144,21 +144,21 @@ Status PackedFile::PunchHole(uint64_t offset, uint64_t length) {
     lock.unlock();
     return punched ? SyncData() : punched;
   }
-  TRY_ASSIGN(File* const own, Own());
+  TRY_ASSIGN(DiskFile* const own, Own());
   return own->PunchHole(offset, length);
 }
 
 // ---- unpacking ----
 
 // A block that can't be read stays a hole, which its checksum does not match: damaged as before.
-Status PackedFile::CopyTo(File& file) {
+Status PackedFile::CopyTo(DiskFile& file) {
   std::array<uint8_t, ReplicaFile::kFormatBytes> head;
-  TRY(ReadPacked(&File::Read, 0, head));
+  TRY(ReadPacked(&DiskFile::Read, 0, head));
   TRY(file.Write(0, head));
   TRY(file.Truncate(kReplicaFileSize));
   for (uint64_t at = kDataOffset; Inside(at, kBlockSize) > 0; at += kBlockSize) {
     Page block;
-    Result<size_t> read = ReadPacked(&File::Read, at, block);
+    Result<size_t> read = ReadPacked(&DiskFile::Read, at, block);
     if (!read && read.error().code != ErrorCode::kIo) return Fail(std::move(read).error());
     // Also what the table does not know yet: this may be the middle of a write.
     if (read && (slot_.entries[(at - kDataOffset) / kBlockSize] != 0 || !IsBlank(block))) {
@@ -192,7 +192,7 @@ Status PackedFile::Unpack() {
 }
 
 // Nothing is written to the new file before its name is durable: the slot would come back, old and not in doubt.
-Result<File*> PackedFile::Own() {
+Result<DiskFile*> PackedFile::Own() {
   if (!released_) {
     TRY(disk_.packs().Release({ChunkId{slot_.chunk}, InstanceId{slot_.instance}}));
     released_ = true;

@@ -13,9 +13,9 @@ namespace shoal {
 // for which there is no room unpacks the replica: it gets a file of its own, durably, to which all calls go from then
 // on. Offsets and lengths are whole pages. Only one at a time may be written for each replica. kNoReplica: it was
 // removed from its pack. Owner: a ReplicaFile, and not for longer than the Disk. Any thread.
-class PackedFile : public File {
+class PackedFile : public DiskFile {
  public:
-  PackedFile(Disk& disk, std::shared_ptr<Pack> pack, std::shared_ptr<File> file, uint32_t index, const Slot& slot)
+  PackedFile(Disk& disk, std::shared_ptr<Pack> pack, std::shared_ptr<DiskFile> file, uint32_t index, const Slot& slot)
       : disk_(disk),
         pack_(std::move(pack)),
         index_(index),
@@ -36,7 +36,7 @@ class PackedFile : public File {
   uint64_t Number() override;
 
  private:
-  using Reader = Result<size_t> (File::*)(uint64_t, std::span<uint8_t>);
+  using Reader = Result<size_t> (DiskFile::*)(uint64_t, std::span<uint8_t>);
   Result<size_t> ReadPacked(Reader read, uint64_t offset, std::span<uint8_t> into);
   // Of `length` bytes at `offset` in the data, those that there is room for in the pack; and where they are.
   uint64_t Inside(uint64_t offset, uint64_t length) const;
@@ -44,17 +44,17 @@ class PackedFile : public File {
   Result<bool> WritePacked(uint64_t offset, std::span<const uint8_t> bytes);
   Status CheckLive() const;
   Status Unpack();
-  Status CopyTo(File& file);
-  Result<File*> Own();
+  Status CopyTo(DiskFile& file);
+  Result<DiskFile*> Own();
 
   Disk& disk_;
   const std::shared_ptr<Pack> pack_;
   const uint32_t index_;
-  std::atomic<File*> own_{nullptr};    // own_file_, once it is unpacked
-  std::atomic<bool> released_{false};  // by Packs::Release
-  std::mutex mutex_;                   // guards what follows
-  std::shared_ptr<File> shared_;       // the pack's
-  std::unique_ptr<File> own_file_;
+  std::atomic<DiskFile*> own_{nullptr};  // own_file_, once it is unpacked
+  std::atomic<bool> released_{false};    // by Packs::Release
+  std::mutex mutex_;                     // guards what follows
+  std::shared_ptr<DiskFile> shared_;     // the pack's
+  std::unique_ptr<DiskFile> own_file_;
   Slot slot_;
   uint64_t last_change_;  // of the pack, by this replica
 };

@@ -54,7 +54,7 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* pack
     const std::optional<Entry> twin = Find(name);
     if (twin) {
       // One of the two could not be read for a while, and a recovery has made the replica anew, with a higher version.
-      TRY_ASSIGN(const std::shared_ptr<File> file, twin->pack->Open());
+      TRY_ASSIGN(const std::shared_ptr<DiskFile> file, twin->pack->Open());
       TRY_ASSIGN(const Slot other, twin->pack->ReadSlot(*file, twin->place.slot, false));
       TRY(Erase(other.version < slot.version ? *twin : entry));
       if (other.version >= slot.version) continue;
@@ -80,13 +80,13 @@ bool Packs::Has(const Name& name) const {
   return entry && !entry->released;
 }
 
-Result<std::unique_ptr<File>> Packs::Open(const Name& name) {
+Result<std::unique_ptr<DiskFile>> Packs::Open(const Name& name) {
   const std::optional<Entry> entry = Find(name);
   if (entry && entry->released) {
     TRY(Release(name));
   }
   if (!entry || entry->released) return Fail(ErrorCode::kNotFound);
-  TRY_ASSIGN(std::shared_ptr<File> file, entry->pack->Open());
+  TRY_ASSIGN(std::shared_ptr<DiskFile> file, entry->pack->Open());
   TRY_ASSIGN(const Slot slot, entry->pack->ReadSlot(*file, entry->place.slot, false));
   auto opened = std::make_unique<PackedFile>(disk_, entry->pack, file, entry->place.slot, slot);
   std::lock_guard lock(mutex_);
@@ -107,7 +107,7 @@ Status Packs::BeginPack() {
   std::random_device random;
   const uint64_t number = uint64_t{random()} << 32 | random();
   auto pack = std::make_shared<Pack>(disk_, directory() + "/" + PackName(number), number);
-  TRY_ASSIGN(std::shared_ptr<File> file, pack->Create());
+  TRY_ASSIGN(std::shared_ptr<DiskFile> file, pack->Create());
   TRY(disk_.files().SyncDirectory(directory()));
   newest_file_ = std::move(file);
   newest_.swap(pack);
@@ -116,7 +116,7 @@ Status Packs::BeginPack() {
   return {};
 }
 
-Result<std::unique_ptr<File>> Packs::Create(const Name& name, uint32_t blocks) {
+Result<std::unique_ptr<DiskFile>> Packs::Create(const Name& name, uint32_t blocks) {
   CHECK(blocks > 0 && blocks <= kMaxPackedBlocks);
   std::lock_guard creating(newest_mutex_);
   if (Find(name)) return Fail(ErrorCode::kExists, "the replica is in a pack already");
@@ -132,7 +132,7 @@ Result<std::unique_ptr<File>> Packs::Create(const Name& name, uint32_t blocks) {
   return std::make_unique<PackedFile>(disk_, newest_, newest_file_, place->slot, slot);
 }
 
-Result<bool> Packs::Import(const Name& name, File& from, uint32_t blocks) {
+Result<bool> Packs::Import(const Name& name, DiskFile& from, uint32_t blocks) {
   std::array<Page, ReplicaFile::kFormatBytes / sizeof(Page)> head{};
   TRY(from.Read(0, {head[0].data(), sizeof head}));
   Slot trial{.blocks = static_cast<uint16_t>(blocks)};
@@ -141,7 +141,7 @@ Result<bool> Packs::Import(const Name& name, File& from, uint32_t blocks) {
   }
   std::vector<uint8_t> data(size_t{blocks} * kBlockSize);
   TRY(from.Read(kDataOffset, data));
-  TRY_ASSIGN(const std::unique_ptr<File> file, Create(name, blocks));
+  TRY_ASSIGN(const std::unique_ptr<DiskFile> file, Create(name, blocks));
   Status done = file->Write(kDataOffset, data);
   if (done) done = file->SyncData();
   if (done) done = file->Write(0, {head[0].data(), sizeof head});
@@ -210,7 +210,7 @@ void Packs::Clean() {
   if (newest) (void)newest->CheckName();  // what is put into a deleted file is lost with this process
   std::unique_lock lock(mutex_);
   const auto untidy = untidy_;
-  const std::shared_ptr<File> closing = std::move(last_opened_);
+  const std::shared_ptr<DiskFile> closing = std::move(last_opened_);
   lock.unlock();
   size_t holes = kHolesAtOnce;
   for (const auto& [pack, times] : untidy) {

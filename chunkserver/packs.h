@@ -14,9 +14,9 @@
 
 namespace shoal {
 
-// Knows which replicas are packed, and where. Each is opened as a File with the layout of a replica file (PackedFile),
-// so ReplicaFile and all above it treat both kinds alike. Where a replica is in a pack and has a file of its own, the
-// file counts. Owner: the Disk. Any thread; all but Has may wait for the disk.
+// Knows which replicas are packed, and where. Each is opened as a DiskFile with the layout of a replica file
+// (PackedFile), so ReplicaFile and all above it treat both kinds alike. Where a replica is in a pack and has a file of
+// its own, the file counts. Owner: the Disk. Any thread; all but Has may wait for the disk.
 class Packs {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
@@ -28,15 +28,15 @@ class Packs {
   Status Load(std::vector<Name>* names);
   bool Has(const Name& name) const;
   // kNotFound: it is not packed, or its pack is missing.
-  Result<std::unique_ptr<File>> Open(const Name& name);
+  Result<std::unique_ptr<DiskFile>> Open(const Name& name);
   // See Pack::CheckName.
   Status CheckName(const Name& name);
 
   // An empty file with room for so many blocks. It is in the pack when its header is written, and needs no name synced.
-  Result<std::unique_ptr<File>> Create(const Name& name, uint32_t blocks);
+  Result<std::unique_ptr<DiskFile>> Create(const Name& name, uint32_t blocks);
   // Packs a replica file whose data ends with so many blocks. All of it is durable when this returns, and nothing is
   // there after a power cut before. False: it does not fit.
-  Result<bool> Import(const Name& name, File& from, uint32_t blocks);
+  Result<bool> Import(const Name& name, DiskFile& from, uint32_t blocks);
   // The replica has a complete file of its own under its name: makes that name durable, then frees the slot. After an
   // error the next Open tries again.
   Status Release(const Name& name);
@@ -67,11 +67,11 @@ class Packs {
   Disk& disk_;
   std::mutex newest_mutex_;  // guards what follows; taken before any other
   std::shared_ptr<Pack> newest_;
-  std::shared_ptr<File> newest_file_;
+  std::shared_ptr<DiskFile> newest_file_;
   mutable std::mutex mutex_;  // guards what follows
   std::unordered_map<Name, Entry, HashOfName> entries_;
   std::map<std::shared_ptr<Pack>, uint64_t> untidy_;  // have something to be cleaned; how often they got more
-  std::shared_ptr<File> last_opened_;                 // its neighbours are likely to be next
+  std::shared_ptr<DiskFile> last_opened_;             // its neighbours are likely to be next
 };
 
 }  // namespace shoal

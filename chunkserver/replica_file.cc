@@ -20,7 +20,7 @@ std::span<uint8_t> BytesOf(TablePage& page) { return {reinterpret_cast<uint8_t*>
 
 }  // namespace
 
-Status ReplicaFile::ReadExactly(File& file, uint64_t offset, std::span<uint8_t> into, Wait wait, const char* what) {
+Status ReplicaFile::ReadExactly(DiskFile& file, uint64_t offset, std::span<uint8_t> into, Wait wait, const char* what) {
   TRY_ASSIGN(size_t n, wait == Wait::kDisk  ? file.ReadDisk(offset, into)
                        : wait == Wait::kYes ? file.Read(offset, into)
                                             : file.ReadCached(offset, into));
@@ -37,7 +37,7 @@ Status ReplicaFile::ReadPage(uint64_t offset, Page& into, Wait wait, const char*
   return {};
 }
 
-Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Format(std::unique_ptr<File> file, const ReplicaHeader& header,
+Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Format(std::unique_ptr<DiskFile> file, const ReplicaHeader& header,
                                                          Run run) {
   ReplicaState state{.sequence = 1, .version = header.version, .synced_through = 0, .table_pages = 1};
   state.dirty_regions.set();
@@ -57,8 +57,8 @@ Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Format(std::unique_ptr<File> f
   return made;
 }
 
-Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Load(std::unique_ptr<File> file, ChunkId chunk, InstanceId instance,
-                                                       const std::string& cluster_uuid, Run run) {
+Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Load(std::unique_ptr<DiskFile> file, ChunkId chunk,
+                                                       InstanceId instance, const std::string& cluster_uuid, Run run) {
   std::array<Page, 3> pages{};
   TRY(file->Read(0, {pages[0].data(), sizeof pages}));  // what is behind its end is zeros
   auto first = ReplicaState::Decode(pages[1]);

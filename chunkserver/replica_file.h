@@ -1,4 +1,4 @@
-// What is done to the file of one replica: plain calls on a File, each verified against header and table.
+// What is done to the file of one replica: plain calls on a DiskFile, each verified against header and table.
 #pragma once
 
 #include <atomic>
@@ -71,7 +71,7 @@ struct ReadBlocks {
 class ReplicaFile {
  public:
   // `header` is what the page must say, each time it is read again.
-  ReplicaFile(std::unique_ptr<File> file, ReplicaHeader header, ReplicaState state, Run run)
+  ReplicaFile(std::unique_ptr<DiskFile> file, ReplicaHeader header, ReplicaState state, Run run)
       : file_(std::move(file)),
         header_(std::move(header)),
         state_(state),
@@ -82,14 +82,15 @@ class ReplicaFile {
         known_pages_(state.table_pages) {}
 
   // Writes header, state and an empty table into a file that was just created. `run`: Disk::run.
-  static Result<std::unique_ptr<ReplicaFile>> Format(std::unique_ptr<File> file, const ReplicaHeader& header, Run run);
+  static Result<std::unique_ptr<ReplicaFile>> Format(std::unique_ptr<DiskFile> file, const ReplicaHeader& header,
+                                                     Run run);
   // Reads and checks header and state. A damaged header whose content is known all the same is mended by Mend.
-  static Result<std::unique_ptr<ReplicaFile>> Load(std::unique_ptr<File> file, ChunkId chunk, InstanceId instance,
+  static Result<std::unique_ptr<ReplicaFile>> Load(std::unique_ptr<DiskFile> file, ChunkId chunk, InstanceId instance,
                                                    const std::string& cluster_uuid, Run run);
   static constexpr uint64_t kFormatBytes = 16 << 10;  // what an empty replica takes
 
   const ReplicaHeader& header() const { return header_; }
-  File& file() { return *file_; }
+  DiskFile& file() { return *file_; }
 
   enum class Wait { kNo, kYes, kDisk };
   // `offset` and `length` are multiples of the block size. With Wait::kNo: kWouldBlock when a page is not in memory.
@@ -168,7 +169,7 @@ class ReplicaFile {
 
  private:
   friend class TableEditor;
-  static Status ReadExactly(File& file, uint64_t offset, std::span<uint8_t> into, Wait wait, const char* what);
+  static Status ReadExactly(DiskFile& file, uint64_t offset, std::span<uint8_t> into, Wait wait, const char* what);
   Status ReadPage(uint64_t offset, Page& into, Wait wait, const char* what) const;
   Result<size_t> ReadWithZeros(uint64_t offset, std::span<uint8_t> into);
   Result<bool> MendHeader();
@@ -202,7 +203,7 @@ class ReplicaFile {
   Status Replace(uint32_t block, uint64_t checksum, Plan& plan);
   Status Carry(Plan& plan, WriteIntent& intent);
 
-  std::unique_ptr<File> file_;
+  std::unique_ptr<DiskFile> file_;
   ReplicaHeader header_;
   mutable std::mutex state_mutex_;  // guards state_ and its pages, and what follows
   ReplicaState state_;

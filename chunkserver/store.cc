@@ -154,7 +154,7 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
 
 // A file that was put in the place of another one, while this process knew of that, is another time's or another
 // replica's.
-bool ReplicaStore::IsItsFile(ChunkId chunk, InstanceId instance, File& file) {
+bool ReplicaStore::IsItsFile(ChunkId chunk, InstanceId instance, DiskFile& file) {
   const uint64_t number = file.Number();
   Shard& shard = ShardOf(chunk);
   std::lock_guard lock(shard.mutex);

@@ -62,7 +62,7 @@ class ReplicaStore {
   Status Load(const std::shared_ptr<Replica>& replica);
   // On a disk thread: that what stands under its name is the file that is open, which by itself shows nothing of that.
   // kNoReplica, kCorrupt: another would be found after a restart.
-  Status CheckName(const Replica& replica, File& open);
+  Status CheckName(const Replica& replica, DiskFile& open);
   // On a disk thread, with Replica::io held: makes the file of a replica that does not exist yet. `blocks`: where
   // the data of its first write ends.
   Status CreateFile(const std::shared_ptr<Replica>& replica, uint32_t blocks = 0);
@@ -144,7 +144,7 @@ class ReplicaStore {
     uint32_t disk = 0;
     bool bad = false;
     std::shared_ptr<Replica> replica;  // once touched
-    uint64_t file = 0;                 // File::Number, once it was opened
+    uint64_t file = 0;                 // DiskFile::Number, once it was opened
     bool counted = true;               // what it takes is in the disk's used bytes
   };
   // The chunks of one inventory bucket.
@@ -158,7 +158,7 @@ class ReplicaStore {
   Result<bool> Remove(const std::shared_ptr<Replica>& replica);
   void AddLeaving(const Disk& disk, uint64_t from, size_t count,
                   std::vector<std::pair<ChunkId, InstanceId>>* leaving) const;
-  bool IsItsFile(ChunkId chunk, InstanceId instance, File& file);
+  bool IsItsFile(ChunkId chunk, InstanceId instance, DiskFile& file);
   bool Count(ChunkId chunk, InstanceId instance);
   Entry* FindEntry(Shard& shard, ChunkId chunk, InstanceId instance);
   std::shared_ptr<Replica> TouchedReplica(ChunkId chunk, Entry& entry);

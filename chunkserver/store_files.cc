@@ -72,7 +72,7 @@ Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
   return {};
 }
 
-Status ReplicaStore::CheckName(const Replica& replica, File& open) {
+Status ReplicaStore::CheckName(const Replica& replica, DiskFile& open) {
   auto unopened = [](const Error& why) {
     if (why.code != ErrorCode::kNotFound) return Fail(DiskError(why));
     return Fail(ErrorCode::kNoReplica, "the replica's file is missing: " + why.message);
@@ -384,8 +384,8 @@ Result<bool> ReplicaStore::Remove(const std::shared_ptr<Replica>& replica) {
   }
   if (!exists) return false;
   auto opened =
-      file ? Result<std::unique_ptr<File>>(nullptr) : disk.OpenReplica(replica->chunk, replica->instance, false);
-  File* raw = file ? &file->file() : opened ? opened->get() : nullptr;
+      file ? Result<std::unique_ptr<DiskFile>>(nullptr) : disk.OpenReplica(replica->chunk, replica->instance, false);
+  DiskFile* raw = file ? &file->file() : opened ? opened->get() : nullptr;
   auto bytes = raw ? raw->AllocatedBytes() : Result<uint64_t>(0);
   Result<bool> gone = disk.RemoveReplica(replica->chunk, replica->instance);
   if (!gone && gone.error().code != ErrorCode::kNotFound) {

@@ -43,9 +43,9 @@ class WriteIntent {
   Status Note(ChunkId chunk, InstanceId instance, const std::vector<BlockChange>& changes);
 
  private:
-  explicit WriteIntent(std::unique_ptr<File> file) : file_(std::move(file)) {}
+  explicit WriteIntent(std::unique_ptr<DiskFile> file) : file_(std::move(file)) {}
 
-  std::unique_ptr<File> file_;
+  std::unique_ptr<DiskFile> file_;
   Content left_behind_;
   std::vector<uint8_t> bytes_;
 };

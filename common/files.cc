@@ -36,7 +36,7 @@ std::unexpected<Error> FailSync(std::string_view call, const std::string& path) 
   return Fail(SyncError(error, std::string(call) + " " + path));
 }
 
-class PosixFile : public File {
+class PosixFile : public DiskFile {
  public:
   PosixFile(int fd, std::string path, bool writable) : fd_(fd), path_(std::move(path)), writable_(writable) {}
   ~PosixFile() override { close(fd_); }
@@ -142,7 +142,7 @@ class PosixFile : public File {
 
 class PosixFiles : public Files {
  public:
-  Result<std::unique_ptr<File>> Open(const std::string& path, Mode mode) override {
+  Result<std::unique_ptr<DiskFile>> Open(const std::string& path, Mode mode) override {
     int flags = O_CLOEXEC | O_NOFOLLOW;
     flags |= mode == Mode::kRead ? O_RDONLY : O_RDWR;
     if (mode == Mode::kCreate) flags |= O_CREAT | O_EXCL;
@@ -204,7 +204,7 @@ class PosixFiles : public Files {
     return FileSystemSpace{vfs.f_blocks * vfs.f_frsize, vfs.f_bavail * vfs.f_frsize, static_cast<uint64_t>(st.st_dev)};
   }
 
-  Result<std::unique_ptr<File>> Lock(const std::string& path) override {
+  Result<std::unique_ptr<DiskFile>> Lock(const std::string& path) override {
     int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0640);
     if (fd < 0) return FailErrno("open", path);
     auto file = std::make_unique<PosixFile>(fd, path, true);

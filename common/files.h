@@ -15,10 +15,9 @@ namespace shoal {
 
 // An open file. Any thread, also several at once; closed by its destructor. Errors carry the path, and what the errno
 // means (common/file_error.h): kNoSpace for a full disk, kIo for a failing one.
-// The tag keeps its symbols apart from those of the public shoal::File, with which libshoal is linked.
-class [[gnu::abi_tag("local")]] File {
+class DiskFile {
  public:
-  virtual ~File() = default;
+  virtual ~DiskFile() = default;
 
   // Reads until `into` is full or the end of the file; the number of bytes read.
   virtual Result<size_t> Read(uint64_t offset, std::span<uint8_t> into) = 0;
@@ -50,15 +49,15 @@ struct FileSystemSpace {
   uint64_t id = 0;          // the same for two paths on one file system
 };
 
-// Files and directories by path. Any thread. Outlives the files opened with it. Errors as in File; a missing path is
-// kNotFound. Changes of names are durable after SyncDirectory of the directory.
+// Files and directories by path. Any thread. Outlives the files opened with it. Errors as in DiskFile; a missing path
+// is kNotFound. Changes of names are durable after SyncDirectory of the directory.
 class Files {
  public:
   virtual ~Files() = default;
 
   // kCreate: kExists if it is there. Writes to a file opened with kRead are kReadOnly.
   enum class Mode { kRead, kReadWrite, kCreate };
-  virtual Result<std::unique_ptr<File>> Open(const std::string& path, Mode mode) = 0;
+  virtual Result<std::unique_ptr<DiskFile>> Open(const std::string& path, Mode mode) = 0;
   // Names in a directory, without "." and "..", in no order.
   virtual Result<std::vector<std::string>> List(const std::string& path) = 0;
   virtual Status CreateDirectory(const std::string& path) = 0;
@@ -74,7 +73,7 @@ class Files {
   virtual Result<FileSystemSpace> Space(const std::string& path) = 0;
   // Creates the file and locks it until the result is destroyed; kBusy when another process (or another lock of
   // this one) has it.
-  virtual Result<std::unique_ptr<File>> Lock(const std::string& path) = 0;
+  virtual Result<std::unique_ptr<DiskFile>> Lock(const std::string& path) = 0;
   // Of the operating system's run: what was written in another one and not synced may be lost. 0: not known. (In the
   // same one too: a disk can lose power alone.)
   virtual uint64_t BootId() { return 0; }

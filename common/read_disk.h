@@ -9,7 +9,7 @@
 
 namespace shoal {
 
-// As File::ReadDisk. `path` is for messages.
+// As DiskFile::ReadDisk. `path` is for messages.
 Result<size_t> ReadDisk(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into);
 
 }  // namespace shoal

@@ -67,8 +67,8 @@ Status PrepareDirectory(Files& files, const std::string& dir) {
   return {};
 }
 
-Result<std::unique_ptr<File>> LockDirectory(Files& files, const std::string& dir) {
-  Result<std::unique_ptr<File>> lock = files.Lock(dir + "/lock");
+Result<std::unique_ptr<DiskFile>> LockDirectory(Files& files, const std::string& dir) {
+  Result<std::unique_ptr<DiskFile>> lock = files.Lock(dir + "/lock");
   if (lock) return lock;
   if (lock.error().code == ErrorCode::kBusy) {
     return Fail(ErrorCode::kBusy, dir + " is in use by another metaserver: stop it first");

@@ -50,7 +50,7 @@ class Database {
   Result<bool> Empty();
 
   const std::string dir_;
-  std::unique_ptr<File> lock_;
+  std::unique_ptr<DiskFile> lock_;
   LogTracker log_;
   std::unique_ptr<const leveldb::FilterPolicy> filter_;
   std::unique_ptr<leveldb::Cache> cache_;

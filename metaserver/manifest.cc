@@ -120,7 +120,7 @@ uint64_t NewestFile(Files& files, const std::string& dir) {
   Result<std::string> path = CurrentManifest(files, dir);
   Result<Manifest> manifest = path ? ReadManifest(files, *path) : Fail(path.error());
   if (!manifest || manifest->next_file == 0) return 0;
-  Result<std::unique_ptr<File>> file = files.Open(*path, Files::Mode::kRead);
+  Result<std::unique_ptr<DiskFile>> file = files.Open(*path, Files::Mode::kRead);
   const bool durable = file && (*file)->SyncData();  // LevelDB may be about to do that
   return durable ? manifest->next_file - 1 : 0;
 }

@@ -13,7 +13,7 @@ namespace shoal::meta {
 // A table. Any thread.
 class TableFile : public leveldb::RandomAccessFile {
  public:
-  TableFile(std::unique_ptr<File> file, std::string path) : file_(std::move(file)), path_(std::move(path)) {}
+  TableFile(std::unique_ptr<DiskFile> file, std::string path) : file_(std::move(file)), path_(std::move(path)) {}
 
   // LevelDB never asks for more than the table had when it was written. What can't be read is damaged, whatever the
   // disk calls it.
@@ -27,7 +27,7 @@ class TableFile : public leveldb::RandomAccessFile {
   }
 
  private:
-  const std::unique_ptr<File> file_;
+  const std::unique_ptr<DiskFile> file_;
   const std::string path_;
 };
 
@@ -38,7 +38,7 @@ class MetaEnv : public leveldb::EnvWrapper {
 
   leveldb::Status NewRandomAccessFile(const std::string& path, leveldb::RandomAccessFile** table) override {
     *table = nullptr;
-    Result<std::unique_ptr<File>> file = tracker_->OpenToRead(path);
+    Result<std::unique_ptr<DiskFile>> file = tracker_->OpenToRead(path);
     const bool passes = !file && file.error().code == ErrorCode::kOverloaded;  // no descriptors left
     if (!file) {
       return passes ? leveldb::Status::IOError(file.error().message)
@@ -83,7 +83,7 @@ Status LogTracker::Rotated(const std::string& path) {
   // The old log first: batches in the new one must not be durable without those before them.
   TRY(Sync());
   TRY(SyncNames());
-  TRY_ASSIGN(std::shared_ptr<File> log, files_.Open(path, Files::Mode::kRead));
+  TRY_ASSIGN(std::shared_ptr<DiskFile> log, files_.Open(path, Files::Mode::kRead));
   std::lock_guard lock(mutex_);
   rotations_.fetch_add(1, std::memory_order_relaxed);
   log_ = std::move(log);
@@ -92,7 +92,7 @@ Status LogTracker::Rotated(const std::string& path) {
 }
 
 Status LogTracker::Sync() {
-  std::shared_ptr<File> log;
+  std::shared_ptr<DiskFile> log;
   {
     std::lock_guard lock(mutex_);
     if (fail_) return Fail(ErrorCode::kIo, "syncing " + path_ + ": made to fail by a test");

@@ -41,15 +41,17 @@ class LogTracker {
 
  private:
   friend class MetaEnv;
-  Result<std::unique_ptr<File>> OpenToRead(const std::string& path) { return files_.Open(path, Files::Mode::kRead); }
+  Result<std::unique_ptr<DiskFile>> OpenToRead(const std::string& path) {
+    return files_.Open(path, Files::Mode::kRead);
+  }
   Status Rotated(const std::string& path);
   Status SyncNames() { return files_.SyncDirectory(dir_); }
 
   const std::string dir_;
   Files& files_;
   std::unique_ptr<leveldb::Env> env_;
-  std::mutex mutex_;           // guards log_, path_ and fail_
-  std::shared_ptr<File> log_;  // opened a second time; closed by the last of those who sync it
+  std::mutex mutex_;               // guards log_, path_ and fail_
+  std::shared_ptr<DiskFile> log_;  // opened a second time; closed by the last of those who sync it
   std::string path_;
   bool fail_ = false;
   std::atomic<uint64_t> rotations_{0};

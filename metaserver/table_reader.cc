@@ -27,7 +27,7 @@ std::unexpected<Error> TableReader::Damaged(const std::string& what) const {
 }
 
 Result<std::unique_ptr<TableReader>> TableReader::Open(Files& files, const std::string& path) {
-  TRY_ASSIGN(std::unique_ptr<File> file, files.Open(path, Files::Mode::kRead));
+  TRY_ASSIGN(std::unique_ptr<DiskFile> file, files.Open(path, Files::Mode::kRead));
   TRY_ASSIGN(uint64_t size, file->Size());
   std::unique_ptr<TableReader> reader(new TableReader(std::move(file), path));
   TRY(reader->ReadIndex(size));

@@ -28,7 +28,7 @@ class TableReader {
   Status Check(const Block& block);
 
  private:
-  TableReader(std::unique_ptr<File> file, std::string path)
+  TableReader(std::unique_ptr<DiskFile> file, std::string path)
       : window_(std::move(file), DiskWindow::Source::kDisk), path_(std::move(path)) {}
   Status ReadIndex(uint64_t file_size);
   Result<std::string_view> ReadBlock(uint64_t offset, uint64_t size);

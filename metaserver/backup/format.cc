@@ -182,7 +182,7 @@ std::unexpected<Error> BackupReader::Damaged(const std::string& what) const {
 Result<std::unique_ptr<BackupReader>> BackupReader::Open(Files& files, const std::string& path,
                                                          DiskWindow::Source source) {
   std::unique_ptr<BackupReader> reader(new BackupReader(path));
-  TRY_ASSIGN(std::unique_ptr<File> file, files.Open(path, Files::Mode::kRead));
+  TRY_ASSIGN(std::unique_ptr<DiskFile> file, files.Open(path, Files::Mode::kRead));
   TRY_ASSIGN(reader->size_, file->Size());
   reader->file_ = std::make_unique<DiskWindow>(std::move(file), source);
   TRY(reader->ReadHeader());

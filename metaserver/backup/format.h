@@ -46,7 +46,7 @@ Result<BackupHeader> HeaderOf(const HeadRecords& records);
 
 // Writes a backup: under a temporary name beside `path` until Finish, which makes it durable, reads it through as the
 // disk has it, and gives it its name. Without Finish the destructor deletes what there is. One thread. Errors: kExists
-// (never overwrites), kCorrupt (the disk has not what was written), those of File.
+// (never overwrites), kCorrupt (the disk has not what was written), those of DiskFile.
 class BackupWriter {
  public:
   static Result<std::unique_ptr<BackupWriter>> Create(Files& files, const std::string& path);
@@ -65,7 +65,7 @@ class BackupWriter {
   Status Verify();
   Files& files_;
   const std::string path_, temporary_;
-  std::unique_ptr<File> file_;
+  std::unique_ptr<DiskFile> file_;
   std::string buffer_, last_key_;
   uint64_t offset_ = 0, synced_ = 0;
   BackupTrailer trailer_;

@@ -140,8 +140,8 @@ Status StateDb::Write(leveldb::WriteBatch& batch, bool sync) {
 
 Status StateDb::Sync() { return log_.Sync(); }
 
-Result<std::unique_ptr<File>> LockStateDirectory(const std::string& dir, Files& files) {
-  Result<std::unique_ptr<File>> lock = files.Lock(dir + "/lock");
+Result<std::unique_ptr<DiskFile>> LockStateDirectory(const std::string& dir, Files& files) {
+  Result<std::unique_ptr<DiskFile>> lock = files.Lock(dir + "/lock");
   if (lock || lock.error().code != ErrorCode::kBusy) return lock;
   return Fail(ErrorCode::kBusy, dir + " is in use by a running metaserver: stop it first");
 }

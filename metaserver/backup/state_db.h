@@ -58,7 +58,7 @@ class StateDb {
 };
 
 // The lock that a metaserver holds on its directory. kBusy: one runs there.
-Result<std::unique_ptr<File>> LockStateDirectory(const std::string& dir, Files& files = RealFiles());
+Result<std::unique_ptr<DiskFile>> LockStateDirectory(const std::string& dir, Files& files = RealFiles());
 // Whether there is anything in its db: a whole state, or what is left of one. Also if that can't be read.
 bool HasState(const std::string& dir, Files& files = RealFiles());
 

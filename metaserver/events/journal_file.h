@@ -28,7 +28,7 @@ class JournalFile {
   Files& files_;
   const std::string path_;
   const uint64_t max_;
-  std::unique_ptr<File> file_;
+  std::unique_ptr<DiskFile> file_;
   uint64_t size_ = 0;
   bool failed_ = false;
 };

@@ -104,7 +104,7 @@ void Top::Keep() {
   context_.journal->Write([&files, path = context_.options.data_dir + kHistoryFile, bytes = history_.Encode()] {
     const std::string fresh = path + ".new";
     (void)files.Unlink(fresh);
-    Result<std::unique_ptr<File>> file = files.Open(fresh, Files::Mode::kCreate);
+    Result<std::unique_ptr<DiskFile>> file = files.Open(fresh, Files::Mode::kCreate);
     Status kept =
         file ? (*file)->Write(0, {reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size()}) : Fail(file.error());
     if (kept) kept = files.Rename(fresh, path);

@@ -128,7 +128,7 @@ Result<bool> LogFile::Read(uint64_t number) {
 }
 
 Status LogFile::Begin(uint64_t number) {
-  TRY_ASSIGN(std::shared_ptr<File> file, files_.Open(Path(number), Files::Mode::kCreate));
+  TRY_ASSIGN(std::shared_ptr<DiskFile> file, files_.Open(Path(number), Files::Mode::kCreate));
   TRY(files_.SyncDirectory(dir_));
   parts_.push_back({number, parts_.empty() ? Position{} : parts_.back().last});
   size_ = 0;
@@ -175,7 +175,7 @@ Status LogFile::Write(Position after, std::span<const Group> groups) {
 }
 
 Status LogFile::Sync() {
-  std::shared_ptr<File> file;
+  std::shared_ptr<DiskFile> file;
   {
     std::lock_guard lock(mutex_);
     if (!health_) return health_;

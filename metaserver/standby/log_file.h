@@ -63,7 +63,7 @@ class LogFile {
   uint64_t chain_ = 0;      // the checksum of its last record
 
   std::mutex mutex_;  // guards what follows
-  std::shared_ptr<File> file_;
+  std::shared_ptr<DiskFile> file_;
   Status health_;
 };
 

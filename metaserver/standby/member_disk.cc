@@ -35,7 +35,7 @@ Result<std::unique_ptr<MemberDisk>> MemberDisk::Open(EventLoop& loop, const Meta
 
 Status MemberDisk::Load() {
   const std::string &data = options_.data_dir, directory = MemberDirectory(data);
-  Result<std::unique_ptr<File>> lock = files_.Lock(directory + "/lock");
+  Result<std::unique_ptr<DiskFile>> lock = files_.Lock(directory + "/lock");
   if (!lock && lock.error().code == ErrorCode::kBusy)
     return Fail(ErrorCode::kBusy, data + " is in use by another metaserver: stop it first");
   TRY_ASSIGN(lock_, std::move(lock));

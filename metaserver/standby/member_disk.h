@@ -77,7 +77,7 @@ class MemberDisk {
   const MetaServerOptions& options_;
   Files& files_;
   Listener listener_;
-  std::unique_ptr<File> lock_;
+  std::unique_ptr<DiskFile> lock_;
   pb::MemberFile member_;
   std::unique_ptr<LogFile> log_;
   std::unique_ptr<Database> database_;

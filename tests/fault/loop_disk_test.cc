@@ -39,7 +39,7 @@ class LoopDiskTest : public testing::TestWithParam<Kind> {
     disk_ = std::make_unique<LoopDisk>(GetParam().mkfs, GetParam().options);
   }
   std::string Path(int i) const { return disk_->path() + "/" + std::to_string(i); }
-  std::unique_ptr<File> Write(const std::string& path, const std::string& content) {
+  std::unique_ptr<DiskFile> Write(const std::string& path, const std::string& content) {
     auto file = files_.Open(path, *files_.Exists(path) ? Files::Mode::kReadWrite : Files::Mode::kCreate);
     EXPECT_TRUE(file.has_value()) << ToString(file.error());
     Status written = (*file)->Write(0, {reinterpret_cast<const uint8_t*>(content.data()), content.size()});

@@ -65,7 +65,7 @@ uint64_t SealOf(const Page& page, size_t at) {
 
 // Replaces bytes of one page: 0 is the header, 1 and 2 the states, then the table, behind it data. Returns whether the
 // file's content may still be held to what was written.
-bool Edit(File& file, Input& input) {
+bool Edit(DiskFile& file, Input& input) {
   uint32_t page = input.Byte();
   bool sealed = input.Byte() % 2;
   uint32_t at = input.Number<uint16_t>() % kBlockSize;

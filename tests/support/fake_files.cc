@@ -24,7 +24,7 @@ std::shared_ptr<std::string> NewPage() { return std::make_shared<std::string>(kP
 
 }  // namespace
 
-class FakeFile : public File {
+class FakeFile : public DiskFile {
  public:
   FakeFile(FakeFiles& files, std::shared_ptr<FakeFiles::Node> node, std::string path, bool lock = false)
       : files_(files), node_(std::move(node)), path_(std::move(path)), lock_(lock) {}
@@ -387,7 +387,7 @@ void FakeFiles::Recount() {
   }
 }
 
-Result<std::unique_ptr<File>> FakeFiles::Open(const std::string& path, Mode mode) {
+Result<std::unique_ptr<DiskFile>> FakeFiles::Open(const std::string& path, Mode mode) {
   std::lock_guard guard(mutex_);
   TRY(Check("open", path));
   if (mode != Mode::kRead) {
@@ -511,7 +511,7 @@ Result<FileSystemSpace> FakeFiles::Space(const std::string& path) {
   return FileSystemSpace{capacity, capacity > used ? capacity - used : 0, 1};
 }
 
-Result<std::unique_ptr<File>> FakeFiles::Lock(const std::string& path) {
+Result<std::unique_ptr<DiskFile>> FakeFiles::Lock(const std::string& path) {
   std::lock_guard guard(mutex_);
   NodePtr node = Find(path);
   if (!node) {

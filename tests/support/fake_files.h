@@ -84,7 +84,7 @@ class FakeFiles : public Files {
   // Nothing happens here until the result is destroyed, but by the thread that has it.
   [[nodiscard]] std::unique_lock<std::recursive_mutex> Hold() const { return std::unique_lock(mutex_); }
 
-  Result<std::unique_ptr<File>> Open(const std::string& path, Mode mode) override;
+  Result<std::unique_ptr<DiskFile>> Open(const std::string& path, Mode mode) override;
   Result<std::vector<std::string>> List(const std::string& path) override;
   Status CreateDirectory(const std::string& path) override;
   Status Rename(const std::string& from, const std::string& to) override;
@@ -94,7 +94,7 @@ class FakeFiles : public Files {
   Result<bool> Exists(const std::string& path) override;
   Status SyncDirectory(const std::string& path) override;
   Result<FileSystemSpace> Space(const std::string& path) override;
-  Result<std::unique_ptr<File>> Lock(const std::string& path) override;
+  Result<std::unique_ptr<DiskFile>> Lock(const std::string& path) override;
   uint64_t BootId() override { return boot_; }
 
  private:

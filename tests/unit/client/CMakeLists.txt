@@ -16,3 +16,14 @@ target_compile_definitions(client_rights_test PRIVATE SHOAL_SOURCE="${CMAKE_SOUR
 shoal_test(client_full_test SOURCES full_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_torn_test SOURCES torn_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_api_test SOURCES api_calls_test.cc api_test.cc api_trees_test.cc LIBS shoal_api shoal_metaserver shoal_chunkserver)
+
+# libshoal's public and internal classes share a namespace. If two had one name, the linker would silently give both the
+# same destructor. Here the compiler sees all their headers at once, and refuses that.
+file(GLOB headers CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
+  ${PROJECT_SOURCE_DIR}/client/include/shoal/*.h ${PROJECT_SOURCE_DIR}/client/*.h ${PROJECT_SOURCE_DIR}/client/api/*.h
+  ${PROJECT_SOURCE_DIR}/common/*.h ${PROJECT_SOURCE_DIR}/common/rpc/*.h)
+list(TRANSFORM headers REPLACE "(.+)" "#include \"\\1\"\n")
+string(JOIN "" includes ${headers})
+file(CONFIGURE OUTPUT all_headers.cc CONTENT "${includes}")
+add_library(client_names_are_unique OBJECT ${CMAKE_CURRENT_BINARY_DIR}/all_headers.cc)
+target_link_libraries(client_names_are_unique PRIVATE shoal_api spdlog::spdlog)

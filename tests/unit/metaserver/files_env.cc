@@ -20,7 +20,7 @@ std::span<uint8_t> Into(char* scratch, size_t n) { return {reinterpret_cast<uint
 // A file from its begin to its end. One thread.
 class Sequential : public leveldb::SequentialFile {
  public:
-  Sequential(std::unique_ptr<File> file, std::string path) : file_(std::move(file)), path_(std::move(path)) {}
+  Sequential(std::unique_ptr<DiskFile> file, std::string path) : file_(std::move(file)), path_(std::move(path)) {}
   leveldb::Status Read(size_t n, leveldb::Slice* result, char* scratch) override {
     auto read = file_->Read(at_, Into(scratch, n));
     if (!read) return Translate(path_, read.error());
@@ -34,7 +34,7 @@ class Sequential : public leveldb::SequentialFile {
   }
 
  private:
-  std::unique_ptr<File> file_;
+  std::unique_ptr<DiskFile> file_;
   std::string path_;
   uint64_t at_ = 0;
 };
@@ -42,7 +42,7 @@ class Sequential : public leveldb::SequentialFile {
 // A file that is written from its begin to its end. One thread.
 class Writable : public leveldb::WritableFile {
  public:
-  Writable(Files& files, std::unique_ptr<File> file, std::string path)
+  Writable(Files& files, std::unique_ptr<DiskFile> file, std::string path)
       : files_(files), file_(std::move(file)), path_(std::move(path)) {}
   ~Writable() override { (void)Flush(); }
   leveldb::Status Append(const leveldb::Slice& data) override {
@@ -69,13 +69,13 @@ class Writable : public leveldb::WritableFile {
 
  private:
   Files& files_;
-  std::unique_ptr<File> file_;
+  std::unique_ptr<DiskFile> file_;
   std::string path_, buffer_;
   uint64_t at_ = 0;
 };
 
 struct HeldLock : leveldb::FileLock {
-  std::unique_ptr<File> file;
+  std::unique_ptr<DiskFile> file;
 };
 struct NoLogger : leveldb::Logger {
   void Logv(const char*, std::va_list) override {}
