@@ -23,7 +23,7 @@ struct CopyOptions {
   bool keep = false;  // what is there already
   bool verify = true;
   bool verbose = false;
-  uint32_t jobs = 16;  // files at the same time
+  uint32_t jobs = 64;  // files at the same time: a small one waits for several round trips
 };
 
 // Copies with modes, times, links, extended attributes and, for root, owners. A file gets its name when it is whole,
