@@ -12,8 +12,8 @@ import math
 from pathlib import Path
 
 WIDTH, LEFT, RIGHT, TOP, LINE = 720, 150, 30, 64, 19
-TICKS = (0.1, 0.2, 0.5, 1, 2, 5, 10, 20)
-LOWEST, HIGHEST = 0.07, 30.0  # ratios beyond these are drawn at the edge
+TICKS = (0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20)
+LOWEST, HIGHEST = 0.03, 40.0  # ratios beyond these are drawn at the edge
 COLOURS = ("#1f6fb4", "#777777", "#c0562f", "#2f8f4f")
 
 Row = tuple[str, dict[str, float]]  # its name, and the ratio to each peer
