@@ -323,7 +323,8 @@ void World::Settle(Machine& m) {
           On(to, to.life, [this, &to, message] { to.process->Receive(message, Clock(to)); });
         });
       } else if (auto* write = std::get_if<Write>(&action)) {
-        if (leads_in_doubt) begun_in_doubt_.insert(m.process->term());
+        // An old record may still name this member, while it follows the primary of a later term.
+        if (leads_in_doubt && m.process->record().term == m.process->term()) begun_in_doubt_.insert(m.process->term());
         Do(m, *write);
       } else if (std::get_if<Sync>(&action)) {
         SyncLog(m);
