@@ -35,9 +35,6 @@ class Cluster:
         return json.loads(subprocess.run([self.program, *words, *where, "--json"], stdout=subprocess.PIPE,
                                          check=True).stdout)
 
-    def start(self, *options: str) -> None:
-        self.shoal("dev", "start", *options)
-
     def primary(self) -> str:
         return str(self.shoal("meta", "standby", "status")["primary"])
 
@@ -55,7 +52,7 @@ def cluster_of(build: pathlib.Path, metaservers: int, files: int = 0) -> Iterato
         if files:
             subprocess.run([build / "bin/make_up_files", cluster.dir / "metaserver", str(files)], check=True)
         try:
-            cluster.start("--chunkservers", "1", "--metaservers", str(metaservers))
+            cluster.shoal("dev", "start", "--chunkservers", "1", "--metaservers", str(metaservers))
             yield cluster
         finally:
             cluster.shoal("dev", "stop", "--force")
@@ -154,7 +151,7 @@ def join(build: pathlib.Path, files: int) -> None:
         worker = threading.Thread(target=work)
         worker.start()
         begin = time.monotonic()
-        cluster.start()
+        cluster.shoal("dev", "start")
         joined.set()
         worker.join()
         print(f"{files} files, {size >> 20} MiB: in sync and with a vote after {time.monotonic() - begin:.1f} s; "
