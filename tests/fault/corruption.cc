@@ -171,6 +171,7 @@ class PackCorruption : public Corruption {
 // Many replicas of one server are hit in every way; a whole pack, last, in two rounds of three.
 void PackCorruption::Strike(const std::string& server, size_t round) {
   const std::vector<Packed> all = data_->PackedOn(server);
+  if (all.empty()) return;  // the last one was a surplus copy, and has just been dropped
   const std::vector<std::string>& kinds = KindsOfPackDamage();
   std::vector<std::string> chosen;
   for (size_t i = 0; i < all.size() / 2; ++i) chosen.push_back(kinds[i % (kinds.size() - 2)]);
@@ -187,7 +188,10 @@ void PackCorruption::Strike(const std::string& server, size_t round) {
 TEST_F(PackCorruption, IsFoundAndRepairedAndNeverServed) {
   const auto end = Clock::now() + std::chrono::seconds(options.seconds);
   for (size_t round = 0; (round < 6 || (strikes_ < options.count && Clock::now() < end)) && !HasFailure(); ++round) {
-    const std::vector<std::string> servers = cluster_->Chunkservers();
+    // New files share a chain, and a lost pack is copied elsewhere: so one server of the four may hold none.
+    std::vector<std::string> servers = cluster_->Chunkservers();
+    std::erase_if(servers, [&](const std::string& server) { return data_->PackedOn(server).empty(); });
+    ASSERT_GE(std::ssize(servers), kCopies);
     const std::string& server = servers[random_() % servers.size()];
     const bool at_rest = round % 2 == 1;
     done_.clear();
