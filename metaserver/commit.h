@@ -44,6 +44,8 @@ class Commit {
   TxnId submitted() const { return submitted_; }
   TxnId logged() const { return logged_; }
   TxnId durable() const { return durable_; }
+  // Whether the sink has something that it has not logged yet.
+  bool IsWriting() const { return logged_ < flushed_; }
   // What is submitted and not durable yet.
   uint64_t unsynced_operations() const { return submitted_.value - durable_.value; }
   uint64_t unsynced_bytes() const { return submitted_bytes_ - durable_bytes_; }

@@ -98,6 +98,7 @@ Status Core::Start(MakeChunks make_chunks, Primacy* primacy) {
   top_->Open();
   context_.top = top_.get();
 
+  database_->log()->compactions().Guard(database_->db());
   Store::Options store{.cache_bytes = options.cache_bytes, .reader_threads = options.reader_threads};
   store_ = std::make_unique<Store>(context_.loop, database_->db(), store, context_.metrics);
   context_.loop.Sync([this] { MakeCommit(); });

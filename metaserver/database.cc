@@ -90,7 +90,7 @@ Status ReadRecord(leveldb::DB* db, const std::string& dir, const Key& key, Messa
 }  // namespace
 
 Database::Database(const MetaServerOptions& options) : dir_(options.data_dir + "/db"), log_(dir_, options.files) {}
-Database::~Database() = default;
+Database::~Database() { log_.compactions().Guard(nullptr); }
 
 Result<std::unique_ptr<Database>> Database::Open(const MetaServerOptions& options) {
   if (options.data_dir.empty()) return Fail(ErrorCode::kInvalidArgument, "no data directory was given");

@@ -10,6 +10,11 @@
 
 namespace shoal::meta {
 
+static thread_local bool cached_reads_only = false;
+
+CachedReadsOnly::CachedReadsOnly() { cached_reads_only = true; }
+CachedReadsOnly::~CachedReadsOnly() { cached_reads_only = false; }
+
 // A table. Any thread.
 class TableFile : public leveldb::RandomAccessFile {
  public:
@@ -19,7 +24,8 @@ class TableFile : public leveldb::RandomAccessFile {
   // disk calls it.
   leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result, char* scratch) const override {
     *result = leveldb::Slice();
-    Result<size_t> read = file_->Read(offset, {reinterpret_cast<uint8_t*>(scratch), n});
+    const std::span<uint8_t> into(reinterpret_cast<uint8_t*>(scratch), n);
+    Result<size_t> read = cached_reads_only ? file_->ReadCached(offset, into) : file_->Read(offset, into);
     if (!read) return leveldb::Status::Corruption(read.error().message);
     if (*read < n) return leveldb::Status::Corruption(path_, "it was cut off");
     *result = leveldb::Slice(scratch, n);
@@ -38,6 +44,9 @@ class MetaEnv : public leveldb::EnvWrapper {
 
   leveldb::Status NewRandomAccessFile(const std::string& path, leveldb::RandomAccessFile** table) override {
     *table = nullptr;
+    // LevelDB does not remember this (TableCache::FindTable in its db/table_cache.cc). It would keep a table without
+    // its filter, if only that could not be read (Table::ReadMeta in table/table.cc).
+    if (cached_reads_only) return leveldb::Status::IOError(path, "it is not open");
     Result<std::unique_ptr<DiskFile>> file = tracker_->OpenToRead(path);
     const bool passes = !file && file.error().code == ErrorCode::kOverloaded;  // no descriptors left
     if (!file) {
@@ -67,14 +76,19 @@ class MetaEnv : public leveldb::EnvWrapper {
     return synced ? status : leveldb::Status::IOError(to, synced.error().message);
   }
 
+  void Schedule(void (*work)(void*), void* argument) override { tracker_->compactions().Schedule(work, argument); }
+
  private:
   LogTracker* tracker_;
 };
 
+static leveldb::Env* EnvOf(const StateFiles& files) { return files.env ? files.env : leveldb::Env::Default(); }
+
 LogTracker::LogTracker(std::string dir, StateFiles files)
     : dir_(std::move(dir)),
       files_(*files.files),
-      env_(std::make_unique<MetaEnv>(this, files.env ? files.env : leveldb::Env::Default())) {}
+      compactions_(*EnvOf(files)),
+      env_(std::make_unique<MetaEnv>(this, EnvOf(files))) {}
 LogTracker::~LogTracker() = default;
 
 leveldb::Env* LogTracker::env() { return env_.get(); }
@@ -84,6 +98,7 @@ Status LogTracker::Rotated(const std::string& path) {
   TRY(Sync());
   TRY(SyncNames());
   TRY_ASSIGN(std::shared_ptr<DiskFile> log, files_.Open(path, Files::Mode::kRead));
+  if (rotations() > 0) compactions_.Rotated();  // the first log follows no memory table
   std::lock_guard lock(mutex_);
   rotations_.fetch_add(1, std::memory_order_relaxed);
   log_ = std::move(log);

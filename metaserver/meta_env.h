@@ -9,6 +9,7 @@
 
 #include "common/files.h"
 #include "common/result.h"
+#include "metaserver/compaction_gate.h"
 #include "metaserver/state_files.h"
 
 namespace leveldb {
@@ -32,6 +33,7 @@ class LogTracker {
 
   const std::string& dir() const { return dir_; }
   leveldb::Env* env();
+  CompactionGate& compactions() { return compactions_; }
   // fdatasync of the current log. An error is final: pages that failed to reach the disk are marked clean.
   Status Sync();
   // How many logs were begun so far: changes when LevelDB's memory table was full.
@@ -49,12 +51,23 @@ class LogTracker {
 
   const std::string dir_;
   Files& files_;
+  CompactionGate compactions_;
   std::unique_ptr<leveldb::Env> env_;
   std::mutex mutex_;               // guards log_, path_ and fail_
   std::shared_ptr<DiskFile> log_;  // opened a second time; closed by the last of those who sync it
   std::string path_;
   bool fail_ = false;
   std::atomic<uint64_t> rotations_{0};
+};
+
+// While one lives, LevelDB's reads on its thread fail rather than wait for the disk: they use only tables that are
+// open, and pages that the kernel has.
+class CachedReadsOnly {
+ public:
+  CachedReadsOnly();
+  ~CachedReadsOnly();
+  CachedReadsOnly(const CachedReadsOnly&) = delete;
+  CachedReadsOnly& operator=(const CachedReadsOnly&) = delete;
 };
 
 // How many LevelDB may keep open (Options::max_open_files): a quarter of the descriptors that the system lets this

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "metaserver/meta_env.h"
 #include "metaserver/reader_pool.h"
 #include "metaserver/slice.h"
 #include "metaserver/verified.h"
@@ -29,6 +30,20 @@ KeyKind FreshKindOf(KeyKind kind) {
     case KeyKind::kWork: return KeyKind::kChunk;
     default: return KeyKind::kCommit;  // none
   }
+}
+
+// Null: there is none.
+Result<std::unique_ptr<Message>> ReadCold(leveldb::DB& db, const ColdKey& cold) {
+  std::string value;
+  const leveldb::Status status = db.Get(Verified(), SliceOf(cold.key), &value);
+  if (status.IsNotFound()) return nullptr;
+  if (!status.ok()) {
+    return Fail(status.IsCorruption() ? ErrorCode::kCorrupt : ErrorCode::kIo,
+                "reading " + cold.key.ToString() + ": " + status.ToString());
+  }
+  std::unique_ptr<Message> record(cold.prototype->New());
+  if (!record->ParseFromString(value)) return Fail(ErrorCode::kCorrupt, cold.key.ToString() + " can't be parsed");
+  return record;
 }
 
 }  // namespace
@@ -83,6 +98,17 @@ const StoreEntry* Store::Find(const Key& key) {
   return KnownAbsent(key) ? &absent_ : nullptr;
 }
 
+const StoreEntry* Store::ReadCached(const ColdKey& cold) {
+  if (!reads_cached_) return nullptr;
+  const CachedReadsOnly no_waiting;
+  Result<std::unique_ptr<Message>> record = ReadCold(*db_, cold);
+  if (!record) return nullptr;
+  misses_.Add();
+  StoreEntry* entry = Insert(cold.key);
+  SetRecord(entry, std::move(*record));
+  return entry;
+}
+
 void Store::Touch(StoreEntry* entry) {
   if (entry->lru != lru_.begin()) lru_.splice(lru_.begin(), lru_, entry->lru);
 }
@@ -129,6 +155,7 @@ void Store::EvictOne(StoreEntry* entry) {
 }
 
 void Store::DropCacheForTest() {
+  reads_cached_ = false;
   std::vector<StoreEntry*> all(lru_.begin(), lru_.end());
   for (StoreEntry* entry : all) {
     if (entry->txn <= logged_) EvictOne(entry);
@@ -178,21 +205,10 @@ Task<Status> Store::Fetch(std::vector<ColdKey> keys) {
     misses_.Add(load->keys.size());
     pool_->Run([this, load] {
       load->records.resize(load->keys.size());
-      std::string value;
-      for (size_t i = 0; i < load->keys.size(); ++i) {
-        leveldb::Status status = db_->Get(Verified(), SliceOf(load->keys[i].key), &value);
-        if (status.IsNotFound()) continue;
-        const std::string name = load->keys[i].key.ToString();
-        if (!status.ok()) {
-          load->status = Fail(status.IsCorruption() ? ErrorCode::kCorrupt : ErrorCode::kIo,
-                              "reading " + name + ": " + status.ToString());
-          break;
-        }
-        load->records[i].reset(load->keys[i].prototype->New());
-        if (!load->records[i]->ParseFromString(value)) {
-          load->status = Fail(ErrorCode::kCorrupt, name + " can't be parsed");
-          break;
-        }
+      for (size_t i = 0; i < load->keys.size() && load->status; ++i) {
+        Result<std::unique_ptr<Message>> record = ReadCold(*db_, load->keys[i]);
+        if (record) load->records[i] = std::move(*record);
+        else load->status = Fail(std::move(record).error());
       }
       loop_.Post([this, load] { Loaded(*load); });
     });

@@ -55,9 +55,9 @@ struct ScannedRecord {
   bool deleted = false;  // only inside a scan
 };
 
-// Reads and caches records. Lives on the namespace thread's loop, where every function is called; LevelDB itself is
-// read on the threads of a pool. What was changed and has not reached LevelDB yet is pinned in the cache, so a read
-// sees every change at once. Errors: kIo and kCorrupt from LevelDB, with the key's name.
+// Reads and caches records. Lives on the namespace thread's loop, where every function is called; what has to come
+// from the disk is read on the threads of a pool. What was changed and has not reached LevelDB yet is pinned in the
+// cache, so a read sees every change at once. Errors: kIo and kCorrupt from LevelDB, with the key's name.
 class Store {
  public:
   struct Options {
@@ -71,6 +71,10 @@ class Store {
 
   // The record's entry, or null when it has to be fetched first.
   const StoreEntry* Find(const Key& key);
+  // Reads one that was not found, on this thread, if that needs no disk. Null: it does, or has failed; Fetch it.
+  const StoreEntry* ReadCached(const ColdKey& cold);
+  // Brings the cache back to its size. ReadCached leaves that to its caller, who may still use other entries.
+  void Evict();
   // Reads keys into the cache; ends when all of them are there (they may be evicted again later).
   Task<Status> Fetch(std::vector<ColdKey> keys);
 
@@ -102,7 +106,7 @@ class Store {
 
   size_t cached_bytes() const { return bytes_; }
   size_t cached_records() const { return entries_.size(); }
-  void DropCacheForTest();  // everything that is not pinned
+  void DropCacheForTest();  // everything that is not pinned; and from now on ReadCached finds nothing
 
  private:
   struct Fresh {
@@ -124,7 +128,6 @@ class Store {
   StoreEntry* Insert(const Key& key);
   void SetRecord(StoreEntry* entry, std::unique_ptr<const Message> record);
   void Touch(StoreEntry* entry);
-  void Evict();
   void EvictOne(StoreEntry* entry);
   void Loaded(Load& load);
   bool KnownAbsent(const Key& key) const;
@@ -144,6 +147,7 @@ class Store {
   std::deque<Fresh> fresh_order_;
   StoreEntry absent_;  // what Find returns for a key that is known to be absent
   bool stopped_ = false;
+  bool reads_cached_ = true;
   Counter& hits_;
   Counter& misses_;
 };

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "metaserver/commit.h"
 #include "metaserver/context.h"
 #include "metaserver/driver.h"
 #include "metaserver/ids.h"
@@ -10,10 +11,14 @@
 
 namespace shoal::meta {
 
+constexpr int kReadHere = 16;  // records of one attempt; more would hold up other requests for too long
+
 View::View(MetaContext& context, const pb::Caller* caller, int64_t now_ns, const pb::Recipe* recipe)
     : context_(context), caller_(caller), now_ns_(now_ns), recipe_(recipe) {}
 
-View::~View() = default;
+View::~View() {
+  if (read_here_ > 0) context_.store->Evict();
+}
 
 bool View::answered() const { return again() || (caller_->early() != 0 && !context_.mode->HasSettled(session())); }
 
@@ -43,6 +48,15 @@ bool View::GetMessage(const Key& key, const Message& prototype, const Message** 
   for (const auto& [kind, id] : fresh_) {
     if (key.numbers() > 0 && key.number(0) == id && Store::Covers(kind, key.kind())) {
       *message = nullptr;
+      return true;
+    }
+  }
+  // Reading it takes less than handing it to another thread. But a write may hold LevelDB's mutex while it begins a new
+  // log, which syncs the old one (DBImpl::MakeRoomForWrite in its db/db_impl.cc).
+  if (read_here_ < kReadHere && needs_.cold.empty() && !context_.commit->IsWriting()) {
+    ++read_here_;
+    if (const StoreEntry* read = context_.store->ReadCached({key, &prototype})) {
+      *message = read->record.get();
       return true;
     }
   }

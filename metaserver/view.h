@@ -43,8 +43,8 @@ struct Needs {
 };
 
 // An operation is a function that reads and changes records through a View, at one instant of the namespace thread:
-// it may be run several times, and only the changes of its last, successful run count. A read of a record that is not
-// in memory fails with a special error ("cold"): return it at once (TRY does); the driver fetches the record and runs
+// it may be run several times, and only the changes of its last, successful run count. A read of a record that has
+// to wait fails with a special error ("cold"): return it at once (TRY does); the driver fetches the record and runs
 // the function again from the start. So a function must have no effects but through its View and its response.
 // Pointers that getters return are good until the function returns, or the same record is changed.
 // Owner: the driver, for one attempt. Namespace thread only.
@@ -163,6 +163,7 @@ class View {
   int recipe_used_ = 0;
   std::vector<uint64_t> numbers_;  // for the recipe
   TxnId seen_;                     // the highest transaction that anything read here belongs to
+  int read_here_ = 0;              // records that were not in the cache
   bool abandoned_ = false;
   bool durable_ = false;
   bool leave_caches_ = false;

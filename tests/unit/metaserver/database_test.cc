@@ -10,9 +10,11 @@
 
 #include <filesystem>
 #include <fstream>
+#include <optional>
 
 #include "metaserver/meta_env.h"
 #include "metaserver/verified.h"
+#include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
 #include "tests/support/temp_dir.h"
 #include "tests/unit/metaserver/files_env.h"
@@ -157,6 +159,62 @@ TEST(DatabaseDiskTest, AsManyTablesStayOpenAsDescriptorsAllow) {
   EXPECT_EXIT(count(), testing::ExitedWithCode(100), "");
 }
 
+// The property "leveldb.sstables".
+std::string TablesOf(Database& database) {
+  std::string tables;
+  EXPECT_TRUE(database.db()->GetProperty("leveldb.sstables", &tables));
+  return tables;
+}
+
+class CompactionGateTest : public DatabaseTest {
+ protected:
+  // A new table spans all records and has none of them, so each read looks into it in vain.
+  void ReadPastATable(std::chrono::milliseconds pause) {
+    database_ = *Database::Open(options_);
+    for (const char* key : {"recor", "records"}) ASSERT_TRUE(database_->db()->Put({}, key, "").ok());
+    database_.reset();
+    database_ = *Database::Open(options_);
+    database_->log()->compactions().Guard(database_->db(), pause);
+    before_ = TablesOf(*database_);
+    std::string value;
+    for (int i = 0; i < kRecords; ++i) ASSERT_TRUE(database_->db()->Get(Verified(), KeyOf(i), &value).ok());
+  }
+  std::unique_ptr<Database> database_;
+  std::string before_;
+};
+
+TEST_F(CompactionGateTest, WhatReadsAskForIsDoneAfterThePause) {
+  ReadPastATable(1ms);
+  EXPECT_TRUE(test::Eventually([&] { return TablesOf(*database_) != before_; }));
+}
+
+TEST_F(CompactionGateTest, ItWaitsUntilThenAndKeepsNoDatabaseFromClosing) {
+  ReadPastATable(1h);
+  EXPECT_FALSE(test::Eventually([&] { return TablesOf(*database_) != before_; }, 300ms));
+  database_.reset();
+  EXPECT_EQ(Open(), "");
+}
+
+// LevelDB stops writers while a memory table waits, and at twelve tables in its first level.
+TEST_F(CompactionGateTest, WritesNeverWaitForIt) {
+  ReadPastATable(1h);
+  std::string value;
+  for (int i = 0; i < 5 * kRecords; ++i) {
+    ASSERT_TRUE(database_->db()->Put({}, KeyOf(i * 37 % kRecords), std::string(200, 'x')).ok());
+    ASSERT_TRUE(database_->db()->Get(Verified(), KeyOf(i % kRecords), &value).ok());
+  }
+}
+
+TEST(CompactionGate, KnowsAnOverfullLevel) {
+  const std::string head = "Compactions\nLevel  Files Size(MB) Time(sec) Read(MB) Write(MB)\n------\n";
+  EXPECT_FALSE(CompactionGate::IsOverfull(head));
+  EXPECT_FALSE(
+      CompactionGate::IsOverfull(head + "  0  3  48  1  0  48\n  1  2  10  1  9  9\n  2  12  99  4  70  70\n"));
+  EXPECT_TRUE(CompactionGate::IsOverfull(head + "  0  4  1  1  0  1\n"));
+  EXPECT_TRUE(CompactionGate::IsOverfull(head + "  0  0  0  1  0  48\n  2  13  101  4  70  70\n"));
+  EXPECT_TRUE(CompactionGate::IsOverfull("another format"));
+}
+
 TEST(DatabaseDiskTest, AnUnreadableSectorIsAnErrorOfItsRecords) {
   test::FakeFiles files;
   auto env = test::MakeFilesEnv(files);
@@ -181,6 +239,31 @@ TEST(DatabaseDiskTest, AnUnreadableSectorIsAnErrorOfItsRecords) {
   }
   EXPECT_GT(damaged, 0);
   EXPECT_LT(damaged, kRecords / 2);
+}
+
+TEST(DatabaseDiskTest, AReadThatMustNotWaitFailsAndHarmsNoOther) {
+  test::FakeFiles files;
+  auto env = test::MakeFilesEnv(files);
+  MetaServerOptions options;
+  options.data_dir = "/data";
+  options.files = {&files, env.get()};
+  auto database = Database::Open(options);
+  ASSERT_TRUE(database);
+  Fill(**database);
+  auto read = [&](int record, bool may_wait) {
+    std::optional<CachedReadsOnly> no_waiting;
+    if (!may_wait) no_waiting.emplace();
+    std::string value;
+    const leveldb::Status status = (*database)->db()->Get(Verified(), KeyOf(record), &value);
+    EXPECT_FALSE(status.IsNotFound());
+    return status.ok();
+  };
+  EXPECT_TRUE(read(100, false));
+  files.cached = false;
+  EXPECT_FALSE(read(1000, false));
+  EXPECT_TRUE(read(1000, true));
+  EXPECT_TRUE(read(1000, false)) << "LevelDB has the block now";
+  EXPECT_TRUE((*database)->db()->Put({}, "more", "is written").ok());
 }
 
 }  // namespace

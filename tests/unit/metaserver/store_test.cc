@@ -146,6 +146,20 @@ TEST_F(StoreTest, AReadThatCrossesAChangeDoesNotBringBackTheOldRecord) {
   RunOn(loop_, std::move(join));
 }
 
+TEST_F(StoreTest, WhatIsReadOnTheLoopStaysUntilItsReaderIsDone) {
+  Reopen(1);
+  constexpr uint64_t kRecords = 2000;
+  for (uint64_t i = 1; i <= kRecords; ++i) WriteToDb(InodeKey(InodeId(i)), i);
+  loop_.Sync([&] {
+    for (uint64_t i = 1; i <= kRecords + 1; ++i)
+      EXPECT_NE(store_->ReadCached({InodeKey(InodeId(i)), &pb::InodeRecord::default_instance()}), nullptr);
+  });
+  EXPECT_EQ(Look(InodeKey(InodeId(5))), 5);
+  EXPECT_EQ(Look(InodeKey(InodeId(kRecords + 1))), -1);
+  loop_.Sync([&] { store_->Evict(); });
+  EXPECT_EQ(Look(InodeKey(InodeId(6))), -2);
+}
+
 TEST_F(StoreTest, WhatHangsOnANewInodeIsKnownToBeAbsent) {
   loop_.Sync([&] { store_->MarkFresh(KeyKind::kInode, 7); });
   const Key extent = ExtentKey(InodeId(7), 3);
