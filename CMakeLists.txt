@@ -147,7 +147,7 @@ shoal_unity(shoal_proto shoal_common shoal_daemon shoal_planner shoal_metaserver
   shoal_fuse shoal_report shoal_files shoal)
 # No byte of a file passes through these on a server or in a mount, and with -O1 they are built sooner.
 foreach(target shoal shoal_files shoal_daemon shoal_report shoal_web shoal_standby_etcd shoal-etcd)
-  target_compile_options(${target} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O1> -Wno-maybe-uninitialized)
+  target_compile_options(${target} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O1>)
 endforeach()
 if(BUILD_TESTING)
   add_subdirectory(tests)

@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/fault_point.h"
 #include "common/log.h"
+#include "common/yielder.h"
 #include "metaserver/backup/restore.h"
 #include "metaserver/meta_env.h"
 
@@ -140,9 +141,9 @@ void DbWriter::WriteHere(TxnId last, leveldb::WriteBatch& group) {
 void DbWriter::WriteLoop() {
   auto batch = std::make_unique<leveldb::WriteBatch>();
   bool worked = false;
+  Yielder yielder;
   while (true) {
-    const auto until = Now() + kSpin;
-    while (worked && !work_waits_.load(std::memory_order_acquire) && Now() < until) std::this_thread::yield();
+    if (worked) yielder.Until(kSpin, [this] { return work_waits_.load(std::memory_order_acquire); });
     TxnId last;
     {
       std::unique_lock lock(mutex_);
