@@ -2,8 +2,8 @@
 add_library(shoal_client STATIC
   ahead.cc attr.cc attr_ops.cc chunk_locations.cc chunk_writer.cc cluster.cc cluster_clock.cc copy_range.cc core.cc early.cc early_calls.cc
   early_files.cc engine.cc file_lease.cc files.cc fsync.cc gather.cc key_user.cc lease_keeper.cc leases.cc locator.cc
-  lock_ops.cc lock_table.cc loss_check.cc name_changes.cc names.cc open_files.cc patience.cc ranges.cc read_ahead.cc reader.cc
-  servers.cc session.cc sync_all.cc uncommitted.cc unstable_writes.cc unsynced.cc write_admission.cc writer.cc
+  lock_table.cc locks.cc loss_check.cc name_changes.cc names.cc open_files.cc patience.cc ranges.cc read_ahead.cc reader.cc
+  servers.cc session.cc small_files.cc sync_all.cc uncommitted.cc unstable_writes.cc unsynced.cc write_admission.cc writer.cc
   writer_append.cc writer_commit.cc writer_failures.cc writer_send.cc closed_files.cc)
 target_link_libraries(shoal_client PUBLIC shoal_common)
 shoal_precompile(shoal_client <client/engine_impl.h> <common/log.h>)

@@ -35,6 +35,9 @@ Core::Core(EventLoop& l, ClientOptions o, Metrics& m)
           m.counter("shoal_client_write_recoveries_total", "Chunks reported to the metaserver after a failed write")),
       write_errors(m.counter("shoal_client_write_errors_total", "Writes that failed, with their data lost")),
       closed_groups(m.counter("shoal_client_closed_groups_total", "Groups in which closed small files were sent")),
+      prefetched(m.counter("shoal_client_prefetched_files_total", "Small files fetched before a program opened them")),
+      prefetched_used(
+          m.counter("shoal_client_prefetched_files_used_total", "Those of them that a program opened then")),
       early_calls(m.counter("shoal_client_early_calls_total",
                             "Metadata changes answered under an exclusive lease, before the metaserver executed them")),
       early_surprises(m.counter("shoal_client_early_surprises_total",

@@ -57,6 +57,8 @@ struct Core {
   Counter& write_recoveries;
   Counter& write_errors;
   Counter& closed_groups;
+  Counter& prefetched;
+  Counter& prefetched_used;
   Counter& early_calls;
   Counter& early_surprises;
 

@@ -61,7 +61,10 @@ EngineImpl::EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics)
     : core(loop, std::move(options), metrics) {
   core.session.OnOpen([this](pb::OpenSessionRequest& request) { FillOpen(request); });
   core.session.OnAskClosed([this](InodeId inode) { return !core.Find(inode); });
-  core.session.OnLost([this](bool certain) { leases.LoseAll(certain); });
+  core.session.OnLost([this](bool certain) {
+    leases.LoseAll(certain);
+    locks.CheckSession();
+  });
   core.session.OnOutdated([this](pb::Method method, google::protobuf::MessageLite& request) {
     if (method != pb::COMMIT_WRITE) return;
     auto& commit = static_cast<pb::CommitWriteRequest&>(request);
@@ -167,6 +170,8 @@ void EngineImpl::ArmTick() {
   tick_ = core.loop.RunAfter(kTick, [this] {
     writer.Tick();
     opens.ReportAllLate();
+    locks.Tick();
+    small_files.Tick();
     // The metaserver may have ended the session, and others may have changed what is cached here.
     if (core.session.Silent() && !core.leases.held().empty()) core.session.LoseLeases(false);
     sync_all.SyncIfMany();
@@ -182,18 +187,7 @@ void EngineImpl::FillOpen(pb::OpenSessionRequest& request) {
     for (int i = 0; i < state->opens.count(); ++i) request.add_open_inodes(inode.value);
     (void)state->opens.TakeUnreported();
   }
-  for (const auto& [key, ranges] : locks.held()) {
-    for (const LockRange& range : ranges) {
-      pb::LockOwnerState* lock = request.add_locks();
-      lock->set_inode(std::get<0>(key).value);
-      lock->set_owner(std::get<1>(key));
-      lock->set_flock(std::get<2>(key));
-      lock->mutable_range()->set_start(range.start);
-      lock->mutable_range()->set_end(range.end);
-      lock->mutable_range()->set_exclusive(range.exclusive);
-      lock->mutable_range()->set_pid(range.pid);
-    }
-  }
+  locks.FillOpen(request);
 }
 
 void EngineImpl::HearMode(Request request) {

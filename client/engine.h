@@ -49,7 +49,8 @@ struct ClientOptions {
   size_t gather_bytes = kMaxIo;      // a chunk with that much gathered is written out
   Duration gather_age = 1s;          // gathered data is written out when it is that old
   bool flush_on_close = false;       // CloseNow: only when there is nothing to do
-  size_t read_ahead = 4 << 20;  // bytes fetched ahead of a sequential reader; 0: never (the kernel does it for a mount)
+  // Bytes fetched ahead of a sequential reader. Up to kSmallFileBytes: only small files (SmallFiles); 0: nothing.
+  size_t read_ahead = 4 << 20;
   // How long nothing may come before a read is sent to another replica too, and before the first is given up. A slow
   // connection on which bytes arrive is not dead.
   Duration hedge_after = 400ms;
@@ -64,6 +65,7 @@ struct ClientOptions {
 class Caches;
 class EngineImpl;
 struct InodeState;
+struct ReadAhead;
 
 // An open file: made by Open and Create, given back by Release. Belongs to the caller, lives on the engine's loop; must
 // not be destroyed otherwise.
@@ -84,7 +86,6 @@ class Handle {
   Cred cred_;
   std::shared_ptr<InodeState> state_;
   uint64_t errors_seen_ = 0;  // how many of the inode's write errors this handle has reported
-  struct ReadAhead;
   std::shared_ptr<ReadAhead> read_ahead_;
 
  public:
@@ -277,7 +278,6 @@ class Engine {
 
  private:
   Task<Result<Payload>> ReadUnderLease(Handle& handle, uint64_t offset, size_t length);
-  void FetchIfSmall(Handle& handle);
   std::unique_ptr<EngineImpl> impl_;
 };
 

@@ -12,11 +12,12 @@
 #include "client/fsync.h"
 #include "client/lease_keeper.h"
 #include "client/locator.h"
-#include "client/lock_table.h"
+#include "client/locks.h"
 #include "client/loss_check.h"
 #include "client/name_changes.h"
 #include "client/open_files.h"
 #include "client/reader.h"
+#include "client/small_files.h"
 #include "client/sync_all.h"
 #include "client/write_admission.h"
 #include "client/writer.h"
@@ -38,7 +39,9 @@ class EngineImpl {
   ClosedFiles closed{core, writer};
   Reader reader{core, locator, writer};
   OpenFiles opens{core, locator};
-  LeaseKeeper leases{core, writer, opens};
+  Locks locks{core};
+  LeaseKeeper leases{core, writer, opens, locks};
+  SmallFiles small_files{core, reader, leases};
   NameChanges names{core};
   Ahead ahead{core};
   EarlyOperations early{core, opens, leases, names};
@@ -46,7 +49,6 @@ class EngineImpl {
   LossCheck losses{core, locator, writer, reader};
   Fsync fsync{core, locator, writer, losses};
   SyncAll sync_all{core, losses};
-  LockTable locks;
 
  private:
   Task<Status> FindRoot();

@@ -1,16 +1,17 @@
-// The operations on open files: open, read, write, flush, fsync, close.
+// The operations on open files: open, read, write, flush, fsync, close, lock.
 #include <fcntl.h>
 #include <sys/stat.h>
 
 #include "client/engine_impl.h"
 #include "client/read_ahead.h"
+#include "common/limits.h"
 #include "common/posix_rules.h"
 
 namespace shoal::client {
 
 Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
   if (std::optional<Opened> early = impl_->early.Open(impl_->core.session.Acting(cred), inode, flags)) {
-    FetchIfSmall(*early->handle);
+    early->handle->read_ahead_ = impl_->small_files.Open(*early->handle);
     co_return std::move(*early);
   }
   Core& core = impl_->core;
@@ -50,17 +51,6 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
 
 // ---- reading and writing ----
 
-// Who opens a small file to read it wants all of it: that is on its way before the read is.
-void Engine::FetchIfSmall(Handle& handle) {
-  constexpr uint64_t kSmall = 64 << 10;
-  const InodeState& state = *handle.state_;
-  if (handle.writes() || impl_->core.options.read_ahead == 0 || state.size() > kSmall || !state.IsClean() ||
-      !S_ISREG(state.attr.mode))
-    return;
-  handle.read_ahead_ = std::make_shared<Handle::ReadAhead>(impl_->core, impl_->reader, handle.state_);
-  handle.read_ahead_->Expect();
-}
-
 Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t length) {
   StatePtr state = handle.state_;
   const LeaseBook& leases = impl_->core.leases;
@@ -78,14 +68,15 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
 
 Task<Result<Payload>> Engine::ReadUnderLease(Handle& handle, uint64_t offset, size_t length) {
   StatePtr state = handle.state_;
-  if (impl_->core.options.read_ahead == 0 || !state->IsClean()) {
+  const bool only_small_files = impl_->core.options.read_ahead <= kSmallFileBytes;
+  if ((only_small_files && !handle.read_ahead_) || !state->IsClean()) {
     Result<Payload> result = co_await impl_->reader.Read(state, offset, length);
     co_return result;
   }
   if (!handle.read_ahead_) {
-    handle.read_ahead_ = std::make_shared<Handle::ReadAhead>(impl_->core, impl_->reader, state);
+    handle.read_ahead_ = std::make_shared<ReadAhead>(impl_->core, impl_->reader, state);
   }
-  std::shared_ptr<Handle::ReadAhead> ahead = handle.read_ahead_;
+  std::shared_ptr<ReadAhead> ahead = handle.read_ahead_;
   Result<Payload> result = co_await ahead->Read(offset, length);
   co_return result;
 }
@@ -143,6 +134,28 @@ Task<Status> Engine::Fsync(Handle& handle, bool data_only) {
   Status sticky = handle.state_->errors.Report(&handle.errors_seen_);
   if (!sticky) co_return sticky;
   co_return status;
+}
+
+// ---- locks ----
+
+Task<Status> Engine::SetLock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range,
+                             uint64_t wait_id) {
+  return impl_->locks.Lock(cred, {inode, owner, flock}, range, wait_id);
+}
+
+Task<Status> Engine::Unlock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range) {
+  return impl_->locks.Unlock(cred, {inode, owner, flock}, range);
+}
+
+void Engine::CancelLock(uint64_t wait_id) { impl_->locks.Cancel(wait_id); }
+
+Task<Result<std::optional<LockRange>>> Engine::GetLock(const Cred& cred, InodeId inode, uint64_t owner,
+                                                       const LockRange& range) {
+  return impl_->locks.Test(cred, {inode, owner}, range);
+}
+
+bool Engine::HoldsLocks(InodeId inode, uint64_t owner, bool flock) const {
+  return impl_->locks.Holds({inode, owner, flock});
 }
 
 }  // namespace shoal::client

@@ -128,6 +128,7 @@ Task<void> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared) {
   while (giving_up_.contains(inode)) co_await given_up_.Wait();
   giving_up_[inode] = unreturned_.erase(inode) ? LeaseMode::kExclusive : core_.leases.ModeOf(inode);
   co_await WriteBackAndDrop(inode, keep_shared);
+  co_await locks_.Return(inode);
   giving_up_.erase(inode);
   given_up_.WakeAll();
 }

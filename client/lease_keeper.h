@@ -7,6 +7,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "client/locks.h"
 #include "client/open_files.h"
 #include "client/writer.h"
 
@@ -19,12 +20,13 @@ namespace shoal::client {
 // Owner: EngineImpl; lives on its loop. Errors: the metaserver's, and kCancelled when the engine stops.
 class LeaseKeeper {
  public:
-  LeaseKeeper(Core& core, Writer& writer, OpenFiles& opens)
-      : core_(core), writer_(writer), opens_(opens), given_up_(core.loop) {}
+  LeaseKeeper(Core& core, Writer& writer, OpenFiles& opens, Locks& locks)
+      : core_(core), writer_(writer), opens_(opens), locks_(locks), given_up_(core.loop) {}
 
   // Of a mount; null: nobody caches anything above. It outlives the engine's Stop.
   void UseCaches(Caches* caches) { caches_ = caches; }
   bool HasCaches() const { return caches_ != nullptr; }
+  bool MayBeCached(InodeId file) const { return caches_ && caches_->HasPages(file); }
   // What is cached there of an inode was not as foreseen.
   void DropCaches(InodeId inode, bool directory);
 
@@ -64,6 +66,7 @@ class LeaseKeeper {
   Core& core_;
   Writer& writer_;
   OpenFiles& opens_;
+  Locks& locks_;
   Caches* caches_ = nullptr;
   std::unordered_map<InodeId, LeaseMode> giving_up_;  // as they were held before
   WaitList given_up_;

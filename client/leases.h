@@ -58,6 +58,10 @@ class LeaseBook {
     return it != held_.end() && it->second.taken <= since && it->second.changed <= since &&
            changed_[Slot(inode)] <= since;
   }
+  // The exclusive lease is held, and was neither recalled since nor claimed over a new connection.
+  bool OwnedSince(InodeId inode, uint64_t since) const {
+    return ModeOf(inode) == LeaseMode::kExclusive && recalled_[Slot(inode)] <= since && reconnected_ <= since;
+  }
   // The inode's attributes, as an answer to what was asked at `since` says. False: this client has changed it since.
   bool Learn(const Attr& attr, uint64_t since);
   // Null: to be asked for.
@@ -139,6 +143,8 @@ class Caches {
   virtual Task<void> Drop(InodeId inode, bool directory) = 0;
   // Others may change the inode from now on, or remove it. `last`: how it was.
   virtual void Exposed(const Attr& last) = 0;
+  // Whether reads of the file may be answered there.
+  virtual bool HasPages(InodeId) const { return false; }
 };
 
 }  // namespace shoal::client

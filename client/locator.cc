@@ -35,7 +35,7 @@ Task<Result<LocationPtr>> Locator::Find(StatePtr state, uint64_t index) {
     cached = state->locations.Find(index);
   }
   if (cached) co_return cached;
-  CO_TRY(co_await Fetch(state, index, kFetchCount));
+  CO_TRY(co_await Fetch(state, index, state->size() <= kChunkSize ? 1 : kFetchCount));
   cached = state->locations.Find(index);
   if (!cached) co_return Fail(ErrorCode::kNotReady, "the chunk's locations changed while they were read");
   co_return cached;

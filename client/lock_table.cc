@@ -32,4 +32,20 @@ void LockTable::Lock(const Key& key, const LockRange& range) {
   held_[key].push_back(range);
 }
 
+size_t LockTable::Count(InodeId inode) const {
+  size_t count = 0;
+  for (const auto& [key, ranges] : Of(inode)) count += ranges.size();
+  return count;
+}
+
+bool LockTable::Blocks(const Key& key, const LockRange& range) const {
+  for (const auto& [other, ranges] : Of(key.inode)) {
+    if (other.owner == key.owner || other.flock != key.flock) continue;
+    for (const LockRange& held : ranges) {
+      if ((held.exclusive || range.exclusive) && held.start <= range.end && range.start <= held.end) return true;
+    }
+  }
+  return false;
+}
+
 }  // namespace shoal::client

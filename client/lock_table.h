@@ -1,19 +1,25 @@
-// LockTable: which locks this client holds, so that a resumed session can say it.
+// LockTable: which locks this client holds.
 #pragma once
 
 #include <map>
-#include <tuple>
+#include <ranges>
 #include <vector>
 
 #include "client/attr.h"
 
 namespace shoal::client {
 
-// Byte ranges by inode, owner and kind (flock or fcntl), as POSIX joins and cuts them. Owner: EngineImpl; lives on its
+// Byte ranges by inode, owner and kind (flock or fcntl), as POSIX joins and cuts them. Owner: Locks; lives on its
 // loop. No errors.
 class LockTable {
  public:
-  using Key = std::tuple<InodeId, uint64_t, bool>;  // inode, owner, flock
+  // Who holds locks of one kind on one file. A plain value.
+  struct Key {
+    InodeId inode;
+    uint64_t owner = 0;
+    bool flock = false;
+    auto operator<=>(const Key&) const = default;
+  };
 
   void Lock(const Key& key, const LockRange& range);
   void Unlock(const Key& key, const LockRange& range);
@@ -24,7 +30,13 @@ class LockTable {
     return it != held_.end() && it->second.front().exclusive == exclusive;
   }
   const std::map<Key, std::vector<LockRange>>& held() const { return held_; }
-  void Clear() { held_.clear(); }
+  // The part of that which is of one file.
+  auto Of(InodeId inode) const {
+    return std::ranges::subrange(held_.lower_bound({inode}), held_.upper_bound({inode, UINT64_MAX, true}));
+  }
+  size_t Count(InodeId inode) const;  // ranges
+  // Whether another owner's lock stands against this one.
+  bool Blocks(const Key& key, const LockRange& range) const;
 
  private:
   std::map<Key, std::vector<LockRange>> held_;  // never an empty vector

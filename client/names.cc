@@ -56,6 +56,7 @@ Task<Result<Attr>> Engine::Lookup(const Cred& cred, InodeId parent, std::string_
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
   request.set_to_read(to_read);
+  request.set_may_read(impl_->small_files.AreRead());
   request.set_with_directory(with_directory);
   if (plain) impl_->ahead.LooksUp(cred, parent);
   const uint64_t since = leases.Now();

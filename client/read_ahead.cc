@@ -3,8 +3,16 @@
 #include <algorithm>
 
 namespace shoal::client {
+namespace {
 
-Task<void> Handle::ReadAhead::Fetch(std::shared_ptr<ReadAhead> self, std::shared_ptr<Block> block, uint64_t offset) {
+// A read ends so only after it has waited for the whole timeout, which no program is to wait twice.
+bool HasTimedOut(const Error& error) {
+  return error.code == ErrorCode::kTimeout || error.code == ErrorCode::kUnavailable;
+}
+
+}  // namespace
+
+Task<void> ReadAhead::Fetch(std::shared_ptr<ReadAhead> self, std::shared_ptr<Block> block, uint64_t offset) {
   Result<Payload> result = co_await self->reader.Read(self->state, offset, kBlock);
   block->result = std::move(result);
   block->done = true;
@@ -12,7 +20,7 @@ Task<void> Handle::ReadAhead::Fetch(std::shared_ptr<ReadAhead> self, std::shared
   self->done.WakeAll();
 }
 
-void Handle::ReadAhead::DropOld(uint64_t before) {
+void ReadAhead::DropOld(uint64_t before) {
   auto now = Core::Now();
   std::erase_if(blocks, [&](const auto& entry) {
     const Block& block = *entry.second;
@@ -20,7 +28,7 @@ void Handle::ReadAhead::DropOld(uint64_t before) {
   });
 }
 
-void Handle::ReadAhead::Advance(uint64_t offset, size_t length) {
+void ReadAhead::Advance(uint64_t offset, size_t length) {
   bool sequential = offset == next;
   next = offset + length;
   if (!sequential) {
@@ -28,7 +36,7 @@ void Handle::ReadAhead::Advance(uint64_t offset, size_t length) {
     blocks.clear();
     return;
   }
-  window = std::clamp<uint64_t>(window * 2, kBlock, core.options.read_ahead);
+  window = std::min<uint64_t>(std::max(window * 2, kBlock), core.options.read_ahead);
   DropOld(offset / kBlock);
   uint64_t size = state->size();
   uint64_t last = std::min(size, next + window);
@@ -41,7 +49,7 @@ void Handle::ReadAhead::Advance(uint64_t offset, size_t length) {
   }
 }
 
-Task<Result<Payload>> Handle::ReadAhead::Read(uint64_t offset, size_t length) {
+Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
   std::shared_ptr<ReadAhead> self = shared_from_this();
   Advance(offset, length);
   Payload payload;
@@ -64,6 +72,8 @@ Task<Result<Payload>> Handle::ReadAhead::Read(uint64_t offset, size_t length) {
     while (!block->done) co_await done.Wait();
     if (!block->result || block->epoch != state->data_epoch) {
       std::erase_if(blocks, [&](const auto& entry) { return entry.second == block; });
+      if (block->epoch == state->data_epoch && HasTimedOut(block->result.error()))
+        co_return Fail(block->result.error());
       continue;  // it is read in the ordinary way
     }
     size_t skip = at - number * kBlock;
@@ -83,6 +93,7 @@ Task<Result<Payload>> Handle::ReadAhead::Read(uint64_t offset, size_t length) {
     at += got;
     if (got < want) break;  // the end of the file
   }
+  if (offset + length >= state->size()) blocks.clear();  // the file may stay open for long
   co_return payload;
 }
 

@@ -8,9 +8,10 @@
 
 namespace shoal::client {
 
-// MiB blocks of a file that are fetched before they are asked for. Owner: a Handle (shared with the fetches under
-// way); lives on the engine's loop. Blocks are thrown away when the file was written here since, or after a second.
-struct Handle::ReadAhead : std::enable_shared_from_this<Handle::ReadAhead> {
+// MiB blocks of a file that are fetched before they are asked for. Owner: a Handle or SmallFiles (shared with the
+// fetches under way); lives on the engine's loop. Blocks are thrown away when the file was written here since, or after
+// a second.
+struct ReadAhead : std::enable_shared_from_this<ReadAhead> {
   ReadAhead(Core& c, Reader& r, StatePtr s) : core(c), reader(r), state(std::move(s)), done(c.loop) {}
 
   // As Reader::Read.

@@ -76,6 +76,7 @@ WriteOpPtr Writer::AddCopy(const StatePtr& state, uint64_t index, uint32_t begin
 
 void Writer::Extend(const StatePtr& state, uint64_t size) {
   if (size <= state->size()) return;
+  ++state->data_epoch;
   core_.to_write.insert(state);
   state->uncommitted.Write(size, core_.session.Clock());
   state->uncommitted.Apply(size, Core::Now());

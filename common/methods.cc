@@ -37,6 +37,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::STAT_FS: return kForClients;
     case pb::GET_LOCK: return kForClients;
     case pb::SET_LOCK: return kForClients | kRepeatable;
+    case pb::RETURN_LOCKS: return kForClients | kRepeatable;
     case pb::REMOVE_TREE: return kForWriters | kChanges | kFreesSpace | kRepeatable;
 
     case pb::GET_EXTENTS: return kForClients;

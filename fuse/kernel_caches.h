@@ -67,7 +67,7 @@ class KernelCaches : public client::Caches {
 
   // The file is opened for more than direct I/O.
   void MayHavePages(InodeId file) { paged_.insert(file.value); }
-  bool HasPages(InodeId file) const { return !paged_.empty() && paged_.contains(file.value); }
+  bool HasPages(InodeId file) const override { return !paged_.empty() && paged_.contains(file.value); }
   // Kernels before Linux 6.6 keep the pages that direct I/O, which goes past them, makes old. True: this is one, and
   // may have some of the file. Then DropOverwritten comes before the answer to the write.
   bool KeepsOverwritten(InodeId file) const { return keeps_overwritten_ && HasPages(file); }

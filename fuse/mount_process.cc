@@ -15,6 +15,7 @@
 
 #include "common/daemon/server_main.h"
 #include "common/held_file.h"
+#include "common/limits.h"
 #include "common/log.h"
 #include "common/proto/meta.pb.h"
 #include "fuse/attach.h"
@@ -40,8 +41,10 @@ client::ClientOptions EngineOptions(const MountOptions& options, const ClusterKe
   engine.subdir = options.subdir;
   engine.timeout = options.timeout;
   engine.flush_on_close = options.flush_on_close;
-  // The kernel reads ahead by itself, but only root may tell it to do so by more than 128 KiB.
-  if (geteuid() == 0) engine.read_ahead = 0;
+  // The kernel reads ahead by itself, but only root may tell it to do so by more than 128 KiB. It knows nothing
+  // of the next file.
+  if (geteuid() == 0) engine.read_ahead = kSmallFileBytes;
+  if (options.read_ahead_kib == 0) engine.read_ahead = 0;
   return engine;
 }
 

@@ -1,4 +1,4 @@
-// Locks of fcntl(2) and flock(2). They are kept by the metaserver, so they hold between mounts.
+// Locks of fcntl(2) and flock(2). They hold between mounts (client/locks.h).
 #include <fcntl.h>
 #include <sys/file.h>
 

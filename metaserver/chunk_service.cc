@@ -129,6 +129,9 @@ class ChunkService final : public ChunkHooks {
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {
     return data_.FillExtents(view, id, inode, max, extents);
   }
+  Status OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {
+    return data_.OfferExtent(view, id, extents);
+  }
   Status DropExtent(View& view, InodeId id, uint64_t index) override {
     return DropExtentRecords(view, state_, id, index);
   }

@@ -149,6 +149,15 @@ Status DataOps::FillExtents(View& view, InodeId id, const pb::InodeRecord& inode
   return {};
 }
 
+Status DataOps::OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, 0));
+  if (!extent) return {};
+  const ChunkId chunk(extent->chunk());
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  if (!record || state_.recovery->Raising(chunk) || record->pending_version() || NeedsFence(state_, *record)) return {};
+  return FillFor(view, view.caller(), id, chunk, 0, *record, 0, extents->Add());
+}
+
 Result<const pb::InodeRecord*> DataOps::NeedOpened(View& view, const pb::Caller& caller, InodeId id) const {
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));

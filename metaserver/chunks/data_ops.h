@@ -20,6 +20,7 @@ class DataOps {
   Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent);
   Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents);
+  Status OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents);
 
   // ---- the methods ----
   Status GetExtents(View& view, const pb::GetExtentsRequest& request, pb::GetExtentsResponse& response);

@@ -1,11 +1,17 @@
 #include "metaserver/locks/lock_ops.h"
 
+#include <algorithm>
+
+#include "common/clock.h"
 #include "common/log.h"
 #include "metaserver/admission.h"
+#include "metaserver/leases/leases.h"
 #include "metaserver/sessions.h"
 
 namespace shoal::meta {
 namespace {
+
+constexpr Duration kLookForCancel = 500ms;  // while a keeper does not answer
 
 Result<LockSpan> SpanOf(const pb::LockRange& range) {
   LockSpan span;
@@ -25,6 +31,7 @@ void LockOps::Register() {
   Driver& driver = *state_.context.driver;
   driver.OnTask(pb::GET_LOCK, this, &LockOps::GetLock);
   driver.OnTask(pb::SET_LOCK, this, &LockOps::SetLock);
+  driver.OnTask(pb::RETURN_LOCKS, this, &LockOps::ReturnLocks);
 }
 
 bool LockOps::Reclaiming() {
@@ -50,8 +57,8 @@ Task<Status> LockOps::WaitForReclaims(SteadyTime deadline) {
 
 Task<Result<TxnId>> LockOps::GetLock(CallInfo info, const pb::GetLockRequest& request, pb::GetLockResponse& response) {
   CO_TRY_ASSIGN(const LockSpan span, SpanOf(request.range()));
-  CO_TRY(co_await WaitForReclaims(info.deadline));
   LockOwner owner{SessionId(request.caller().session()), request.owner()};
+  CO_TRY(co_await AwaitTable(owner.session, InodeId(request.inode()), info.deadline));
   auto blocker = table_.Test(InodeId(request.inode()), false, owner, span);
   response.set_locked(blocker.has_value());
   if (blocker) {
@@ -63,31 +70,47 @@ Task<Result<TxnId>> LockOps::GetLock(CallInfo info, const pb::GetLockRequest& re
   co_return TxnId();
 }
 
-Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& request, pb::SetLockResponse&) {
-  SessionId session(request.caller().session());
+Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& request, pb::SetLockResponse& response) {
+  const SessionId session(request.caller().session());
   if (request.cancel()) {
     // It may not have come to wait for the lock itself yet.
-    if (!table_.Cancel(session, request.cancel()) && Reclaiming()) cancelled_.emplace(session, request.cancel());
+    if (!table_.Cancel(session, request.cancel()) && (Reclaiming() || coming_.contains({session, request.cancel()})))
+      cancelled_.emplace(session, request.cancel());
     co_return TxnId();
   }
   CO_TRY_ASSIGN(const LockSpan span, SpanOf(request.range()));
-  InodeId inode(request.inode());
-  LockOwner owner{session, request.owner()};
+  const InodeId inode(request.inode());
   if (request.unlock()) {
     // A resumed session's list still has this lock, and would bring it back. Absent clients are not waited for.
     while (checking_ > 0 && !state_.stopping()) co_await state_.changed.Wait();
-    table_.Unlock(inode, request.flock(), owner, span);
-    co_return TxnId();
+    table_.Unlock(inode, request.flock(), {session, request.owner()}, span);
+  } else {
+    CO_TRY(co_await Take(std::move(info), request, span));
   }
-  CO_TRY(co_await WaitForReclaims(info.deadline));
-  // From a session that has ended meanwhile nobody would take it away again.
-  if (!state_.context.sessions->Find(session)) co_return NoSession();
-  if (!request.wait()) {
-    CO_TRY(table_.Lock(inode, request.flock(), owner, span));
-    co_return TxnId();
-  }
-  if (cancelled_.erase({session, request.wait_id()}))
+  response.set_keep(request.keep() && MayKeep(session, inode));
+  if (response.keep()) keepers_[inode] = session;
+  co_return TxnId();
+}
+
+Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, LockSpan span) {
+  const InodeId inode(request.inode());
+  const LockOwner owner{SessionId(request.caller().session()), request.owner()};
+  const std::pair wait(owner.session, request.wait_id());
+  const auto coming = coming_.insert(wait);
+  Status ready;
+  do {
+    ready = co_await AwaitTable(owner.session, inode, std::min(info.deadline, Now() + kLookForCancel));
+  } while (!ready && IsRetryable(ready.error().code) && Now() < info.deadline && !cancelled_.contains(wait) &&
+           !state_.stopping());
+  coming_.erase(coming);
+  if (cancelled_.contains(wait)) {
+    if (!coming_.contains(wait)) cancelled_.erase(wait);  // it may have been sent twice
     co_return Fail(ErrorCode::kInterrupted, "the wait for the lock was cancelled");
+  }
+  CO_TRY(ready);
+  // From a session that has ended meanwhile nobody would take it away again.
+  if (!state_.context.sessions->Find(owner.session)) co_return NoSession();
+  if (!request.wait()) co_return table_.Lock(inode, request.flock(), owner, span);
   auto answer = std::make_shared<OneShot<Status>>(state_.context.loop);
   std::shared_ptr<Connection> connection = info.connection;
   LockTable::Granted granted = [answer, connection](Status status) {
@@ -96,8 +119,60 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   };
   table_.LockOrWait(inode, request.flock(), owner, span, request.wait_id(), std::move(granted));
   OneShot<Status>& given = *answer;
-  CO_TRY(co_await given);
+  co_return co_await given;
+}
+
+// ---- locks that clients keep ----
+
+SessionId LockOps::KeeperOf(InodeId inode) const {
+  const auto found = keepers_.find(inode);
+  return found == keepers_.end() ? SessionId() : found->second;
+}
+
+bool LockOps::MayKeep(SessionId session, InodeId inode) {
+  Leases& leases = *state_.context.leases;
+  return !Reclaiming() && leases.Held(session, inode) == LeaseMode::kExclusive && !leases.IsSharedLately(inode) &&
+         table_.IsAlone(inode, session);
+}
+
+Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime deadline) {
+  auto is_kept = [&] { return KeeperOf(inode) && KeeperOf(inode) != session; };
+  auto recall = [&](View& view) -> Status {
+    TRY(state_.context.leases->Tell(view, session, inode, LeaseMode::kNone));
+    // Still there only if its client never heard that it may keep them.
+    view.OnApplied([&](TxnId) {
+      if (is_kept()) keepers_.erase(inode);
+    });
+    return {};
+  };
+  CO_TRY(co_await WaitForReclaims(deadline));
+  while (is_kept()) {
+    CO_TRY(co_await state_.context.driver->Execute(recall, CommitLevel::kLogged, deadline));
+  }
+  co_return Status();
+}
+
+// After a restart nobody keeps any: a client stops that when it connects, and tells its locks with its session.
+Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest& request, pb::ReturnLocksResponse&) {
+  const SessionId session(request.caller().session());
+  const InodeId inode(request.file());
+  // A resumed session's list is older than what follows this request.
+  while (checking_ > 0 && !state_.stopping()) co_await state_.changed.Wait();
+  if (!session || KeeperOf(inode) != session) co_return TxnId();
+  keepers_.erase(inode);
+  if (!request.changed()) co_return TxnId();
+  table_.Clear(inode);
+  for (const pb::LockOwnerState& lock : request.locks()) {
+    if (lock.inode() == inode.value) Reclaim(session, lock);
+  }
   co_return TxnId();
+}
+
+// ---- sessions ----
+
+void LockOps::SessionEnded(SessionId session) {
+  std::erase_if(keepers_, [session](const auto& entry) { return entry.second == session; });
+  table_.ReleaseSession(session);
 }
 
 void LockOps::SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed) {
@@ -113,7 +188,8 @@ void LockOps::SessionOpened(SessionId session, const pb::OpenSessionRequest& req
 
 void LockOps::Reclaim(SessionId session, const pb::LockOwnerState& lock) {
   Result<LockSpan> span = SpanOf(lock.range());
-  if (!span) return;
+  // The keeper's list comes with RETURN_LOCKS; and no other session has locks there.
+  if (!span || KeeperOf(InodeId(lock.inode()))) return;
   LockOwner owner{session, lock.owner()};
   Status taken = table_.Reclaim(InodeId(lock.inode()), lock.flock(), owner, *span);
   if (!taken)

@@ -204,6 +204,14 @@ Status LockTable::Reclaim(InodeId inode, bool flock, LockOwner owner, const Lock
   return {};
 }
 
+bool LockTable::IsAlone(InodeId inode, SessionId session) const {
+  if (std::ranges::find(waits_, inode, &Wait::inode) != waits_.end()) return false;
+  const auto file = files_.find(inode);
+  auto its = [session](const Held& held) { return held.owner.session == session; };
+  return file == files_.end() ||
+         (std::ranges::all_of(file->second.ranges, its) && std::ranges::all_of(file->second.flocks, its));
+}
+
 size_t LockTable::held() const {
   size_t n = 0;
   for (const auto& [inode, file] : files_) n += file.ranges.size() + file.flocks.size();

@@ -60,6 +60,10 @@ class LockTable {
   void ReleaseSession(SessionId session);
   // A lock that a resumed session says it holds: kExists if another has got it meanwhile.
   Status Reclaim(InodeId inode, bool flock, LockOwner owner, const LockSpan& span);
+  // Whether no other session holds a lock on the file, and nobody waits for one.
+  bool IsAlone(InodeId inode, SessionId session) const;
+  // Gives up all locks of a file on which nobody waits.
+  void Clear(InodeId inode) { files_.erase(inode); }
 
   size_t held() const;
   size_t waiting() const { return waits_.size(); }

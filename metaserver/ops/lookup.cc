@@ -1,4 +1,9 @@
 // LOOKUP: a name in a directory -> attributes.
+#include <sys/stat.h>
+
+#include "common/limits.h"
+#include "metaserver/chunk_hooks.h"
+#include "metaserver/context.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 
@@ -24,7 +29,10 @@ Status Lookup(View& view, const pb::LookupRequest& request, pb::AttrResponse& re
     TRY(TellAttr(view, parent, *directory, response.mutable_directory()));
   }
   TRY(TellAttr(view, entry.inode, *inode, response.mutable_attr()));
-  if (!request.to_read() || !CheckAccess(view.caller(), *inode, kRead)) return {};
+  const bool offer =
+      request.may_read() && S_ISREG(inode->mode()) && inode->size() > 0 && inode->size() <= kSmallFileBytes;
+  if (!(request.to_read() || offer) || !CheckAccess(view.caller(), *inode, kRead)) return {};
+  if (!request.to_read()) return view.context().chunks->OfferExtent(view, entry.inode, response.mutable_extents());
   return TellExtents(view, entry.inode, *inode, response.mutable_extents());
 }
 
