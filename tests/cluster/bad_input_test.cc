@@ -244,6 +244,13 @@ TEST_F(BadInput, ASecondServerWithTheSameName) {
   EXPECT_EQ(cluster_->Json({"servers"})["servers"].size(), 2u);
 }
 
+TEST_F(BadInput, ADirectoryOfOtherThingsIsLeftAsItIs) {
+  const std::string dir = own_.path() + "/home";
+  std::filesystem::create_directories(dir + "/letters");
+  EXPECT_TRUE(Says(RunProgram({Program("shoal"), "dev", "start", "--dir", dir}), 2, {"'letters'", "empty directory"}));
+  EXPECT_FALSE(std::filesystem::exists(dir + "/run"));
+}
+
 TEST_F(BadInput, TooLittleCapacity) {
   std::string dir = own_.path() + "/cluster";
   EXPECT_TRUE(Says(RunProgram({Program("shoal"), "dev", "start", "--dir", dir, "--capacity", "200"}), 2,

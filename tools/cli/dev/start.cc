@@ -46,11 +46,15 @@ std::string Contradiction(const Options& options, const Wanted& wanted, const La
   return {};
 }
 
-// Things in the directory that are not a cluster's.
-std::string Stranger(const std::string& dir) {
+// A directory of other things is refused before anything is made in it, even the lock.
+std::expected<void, Failure> CheckDirectory(const std::string& dir) {
   std::error_code error;
   for (const auto& entry : std::filesystem::directory_iterator(dir, error)) {
-    if (!IsOurs(entry.path().filename())) return entry.path().filename();
+    const std::string name = entry.path().filename();
+    if (IsOurs(name)) continue;
+    if (const auto there = Layout::Load(dir); there || there.error().code != ErrorCode::kNotFound) break;
+    return std::unexpected(Failure::Usage(fmt::format("{} is neither empty nor a cluster: it contains '{}'", dir, name),
+                                          "name a new or empty directory: shoal dev start --dir DIR"));
   }
   return {};
 }
@@ -63,11 +67,6 @@ std::expected<Layout, Failure> NewLayout(const Wanted& wanted, const Options& op
   if (layout.replicas > wanted.chunkservers) {
     return std::unexpected(Failure::Usage(fmt::format("--replicas {} needs at least as many chunkservers, not {}",
                                                       layout.replicas, wanted.chunkservers)));
-  }
-  if (std::string stranger = Stranger(wanted.dir); !stranger.empty()) {
-    return std::unexpected(
-        Failure::Usage(fmt::format("{} is neither empty nor a cluster: it contains '{}'", wanted.dir, stranger),
-                       "name a new or empty directory: shoal dev start --dir DIR"));
   }
   layout.is_new = true;
   if (!wanted.no_mount) layout.mount = wanted.mount.empty() ? wanted.dir + "/mnt" : AbsolutePath(wanted.mount);
@@ -171,6 +170,7 @@ Failure NotWritable(const Layout& layout, const Error& why) {
 }
 
 int Start(const Command& command, const Wanted& wanted, const Options& options) {
+  if (const auto usable = CheckDirectory(wanted.dir); !usable) return command.Fail(usable.error());
   std::error_code error;
   std::filesystem::create_directories(wanted.dir + "/run", error);
   if (error) return command.Fail(Failure::Of(ErrnoError(error.value(), "can't create " + wanted.dir)));
