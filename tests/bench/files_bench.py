@@ -5,6 +5,9 @@ Fills a new cluster with --files empty files and --small files of 4 KiB, half of
 directory. A second cluster keeps the first hundred thousand. At 1, 3, 10, 30 ... times that number, and at the end,
 both do the same by turns in new mounts, so that a machine that is slower for a while is so for both. A ratio is the
 large cluster's rate to the small one's, the median of the rounds.
+
+Making ten million files takes most of an hour. With --made-up the large cluster begins with so many more, which the
+target make_up_files writes straight into its database, a thousand to a directory; then only the end is compared.
 """
 import argparse
 import contextlib
@@ -30,6 +33,8 @@ PAGE = os.urandom(4096)
 
 def name_of(kind: str, number: int) -> str:
     """Even numbers lie in the tree, odd ones in one directory."""
+    if kind == "m":
+        return f"from-{number - number % PER_FOLDER}/document-{number:07}.txt"  # as in made_up_files.h
     folder = number // (2 * PER_FOLDER)
     return f"flat/{kind}{number}" if number % 2 else f"tree/{folder // 100}/{folder % 100}/{kind}{number}"
 
@@ -56,13 +61,13 @@ def read(path: str) -> None:
 
 
 class Cluster:
-    """A cluster of `shoal dev start`, and how many files of each kind it has: "e" empty, "s" small."""
+    """A cluster of `shoal dev start`, and how many files of each kind it has: "e" empty, "s" small, "m" made up."""
 
     def __init__(self, shoal: Path, folder: Path) -> None:
         self.shoal = shoal
         self.folder = folder
         self.mount = folder / "mnt"
-        self.has = {"e": 0, "s": 0}
+        self.has = {"e": 0, "s": 0, "m": 0}
 
     def run(self, *arguments: str | Path) -> None:
         subprocess.run([self.shoal, *arguments], check=True, stdout=subprocess.DEVNULL)
@@ -93,7 +98,11 @@ class Cluster:
             self.remount()  # the kernel and the mount would keep them all
 
     def any_of(self, kind: str) -> list[str]:
-        return [name_of(kind, number) for number in random.sample(range(self.has[kind]), min(SAMPLE, self.has[kind]))]
+        """Made-up files count as empty ones."""
+        own = self.has[kind]
+        count = own + (self.has["m"] if kind == "e" else 0)
+        numbers = random.sample(range(count), min(SAMPLE, count))
+        return [name_of(kind, number) if number < own else name_of("m", number - own) for number in numbers]
 
     def listing(self) -> float:
         begin = time.monotonic()
@@ -133,10 +142,16 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def started(shoal: Path, folder: Path) -> Iterator[Cluster]:
+def started(shoal: Path, folder: Path, made_up: int = 0) -> Iterator[Cluster]:
     cluster = Cluster(shoal, folder)
+    if made_up:
+        subprocess.run([shoal.with_name("make_up_files"), folder / "metaserver", str(made_up)], check=True)
+        cluster.has["m"] = made_up
     try:
-        cluster.dev("start")
+        cluster.run("dev", "start", "--dir", folder, "--replicas", "1" if made_up else "3")  # as the made-up root says
+        for name in ("flat", "tree"):
+            (cluster.mount / name).mkdir()
+            cluster.run("replicas", "set", "3", cluster.mount / name)
         yield cluster
     finally:
         cluster.dev("wipe")
@@ -148,7 +163,7 @@ def compare(large: Cluster, small: Cluster, rounds: int) -> None:
         rates = {cluster: cluster.rows() for cluster in ((large, small) if number % 2 else (small, large))}
         measured.append((rates[large], rates[small]))
     files = sum(large.has.values())
-    print(f"{large.has['e']} empty files and {large.has['s']} of 4 KiB")
+    print(f"{large.has['e'] + large.has['m']} empty files and {large.has['s']} of 4 KiB")
     for row in measured[0][0]:
         rate = statistics.median(ours[row] for ours, _ in measured)
         print(f"  {row:12}{rate:9.0f} files/s{statistics.median(ours[row] / first[row] for ours, first in measured):7.2f}")
@@ -162,16 +177,17 @@ def main() -> None:
     parser.add_argument("build", type=Path)
     parser.add_argument("--files", type=int, default=10_000_000)
     parser.add_argument("--small", type=int, default=500_000)
+    parser.add_argument("--made-up", type=int, default=0)
     parser.add_argument("--rounds", type=int, default=4)
     options = parser.parse_args()
-    if options.files < FIRST or options.small * FIRST < options.files:
+    if options.files < FIRST or options.small * FIRST < options.files + options.made_up:
         parser.error(f"it takes at least {FIRST} empty files, and a small one for as many")
     shoal = options.build.resolve() / "bin" / "shoal"
-    steps = [FIRST * 10**power * times for power in range(6) for times in (1, 3)]
+    steps = [FIRST * 10**power * times for power in range(6) for times in (1, 3) if not options.made_up]
     with (tempfile.TemporaryDirectory(prefix="shoal-files-") as own, started(shoal, Path(own, "small")) as small,
-          started(shoal, Path(own, "large")) as large):
+          started(shoal, Path(own, "large"), options.made_up) as large):
         small.fill("e", FIRST)
-        small.fill("s", options.small * FIRST // options.files)
+        small.fill("s", options.small * FIRST // (options.files + options.made_up))
         for files in [step for step in steps if step < options.files] + [options.files]:
             large.fill("e", files)
             large.fill("s", options.small * files // options.files)
