@@ -26,8 +26,8 @@ class CompactionGate {
   explicit CompactionGate(leveldb::Env& env) : env_(env) {}
   ~CompactionGate() { Guard(nullptr); }
 
-  // Until this is called with a database, all work starts at once. Null: again; before the database is closed, and
-  // before CompactRange.
+  // While no database is guarded, all work starts at once. Call it with null before the database is closed, and before
+  // CompactRange.
   void Guard(leveldb::DB* db, std::chrono::milliseconds pause = std::chrono::minutes(1));
   // Env::Schedule. LevelDB holds its mutex, and asks for no more until this is done.
   void Schedule(Work work, void* argument);

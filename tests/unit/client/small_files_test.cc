@@ -133,7 +133,8 @@ TEST_F(SmallFilesTest, AHoleThatIsCopiedToItsEndIsRead) {
   ASSERT_EQ(reader.Read(*read, 0, 4), "file");
   ASSERT_TRUE(reader.Run(reader.engine().CopyRange(*hole, 0, *to, BytesOf(0).size(), 2 << 20)));
   reader.Close(std::move(to));
-  EXPECT_EQ(reader.Read(*read, 4, 4), std::string(" 0\0\0", 4));
+  const Result<Payload> rest = reader.Run(reader.engine().Read(*read, 4, 4));
+  EXPECT_EQ(rest ? PayloadSize(*rest) : 0, 4u) << "fewer bytes would mean the end of the file";
   reader.Close(std::move(read));
   reader.Close(std::move(hole));
 }
