@@ -132,6 +132,7 @@ TEST_F(SmallFilesTest, AHoleThatIsCopiedToItsEndIsRead) {
   ASSERT_TRUE(reader.Run(reader.engine().SetAttr(reader.cred(), hole->inode(), longer)));
   ASSERT_EQ(reader.Read(*read, 0, 4), "file");
   ASSERT_TRUE(reader.Run(reader.engine().CopyRange(*hole, 0, *to, BytesOf(0).size(), 2 << 20)));
+  ASSERT_TRUE(reader.Run(reader.engine().Flush(*to)));
   reader.Close(std::move(to));
   const Result<Payload> rest = reader.Run(reader.engine().Read(*read, 4, 4));
   EXPECT_EQ(rest ? PayloadSize(*rest) : 0, 4u) << "fewer bytes would mean the end of the file";
