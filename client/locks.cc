@@ -32,6 +32,14 @@ Message Describe(const LockTable::Key& key, const LockRange& range) {
   return message;
 }
 
+// `held`: the table's entries, or a part of them.
+template <typename Held, typename Request>
+void AddLocks(const Held& held, Request& request) {
+  for (const auto& [key, ranges] : held) {
+    for (const LockRange& range : ranges) *request.add_locks() = Describe<pb::LockOwnerState>(key, range);
+  }
+}
+
 // Invalid ranges go to the metaserver, which reports the error.
 bool IsValid(const LockRange& range) { return range.start <= range.end && range.end <= LockRange::kEnd; }
 
@@ -151,7 +159,7 @@ Locks::File* Locks::Kept(InodeId inode) {
   return kept ? &file : nullptr;
 }
 
-bool Locks::IsReturning(InodeId inode) {
+bool Locks::BeginReturn(InodeId inode) {
   const auto found = files_.find(inode);
   if (found == files_.end()) return false;
   File& file = found->second;
@@ -164,11 +172,11 @@ bool Locks::IsReturning(InodeId inode) {
 }
 
 Task<void> Locks::Return(InodeId inode) {
-  while (IsReturning(inode)) co_await returned_.Wait();
+  while (BeginReturn(inode)) co_await returned_.Wait();
 }
 
 Task<Status> Locks::AwaitReturn(InodeId inode, uint64_t wait_id) {
-  if (!IsReturning(inode)) co_return Status{};
+  if (!BeginReturn(inode)) co_return Status{};
   Status status;
   if (wait_id != 0) unsent_waits_[wait_id] = false;
   const SteadyTime deadline = Core::Now() + core_.options.timeout;
@@ -178,7 +186,7 @@ Task<Status> Locks::AwaitReturn(InodeId inode, uint64_t wait_id) {
     if (wait_id != 0 && unsent_waits_[wait_id])
       status = Fail(ErrorCode::kInterrupted, "the wait for the lock was cancelled");
     if (wait_id == 0 && Core::Now() >= deadline) status = Fail(ErrorCode::kTimeout, "the metaserver does not answer");
-  } while (status && IsReturning(inode));
+  } while (status && BeginReturn(inode));
   unsent_waits_.erase(wait_id);
   co_return status;
 }
@@ -189,9 +197,7 @@ Task<void> Locks::TellAll(InodeId inode, bool changed) {
   pb::ReturnLocksRequest request;
   request.set_file(inode.value);
   request.set_changed(changed);
-  for (const auto& [key, ranges] : table_.Of(inode)) {
-    for (const LockRange& range : ranges) *request.add_locks() = Describe<pb::LockOwnerState>(key, range);
-  }
+  AddLocks(table_.Of(inode), request);
   while (!core_.stopping) {
     Result<pb::ReturnLocksResponse> told =
         co_await core_.session.Call<pb::ReturnLocksResponse>(pb::RETURN_LOCKS, request, cred, CallKind::kRead);
@@ -209,7 +215,7 @@ Task<void> Locks::TellAll(InodeId inode, bool changed) {
 void Locks::Tick() {
   const SteadyTime now = Core::Now();
   for (auto it = files_.begin(); it != files_.end();) {
-    const bool over = it->second.under_way == 0 && now - it->second.used >= kKeptFor && !IsReturning(it->first);
+    const bool over = it->second.under_way == 0 && now - it->second.used >= kKeptFor && !BeginReturn(it->first);
     it = over ? files_.erase(it) : std::next(it);
   }
 }
@@ -222,9 +228,7 @@ void Locks::CheckSession() {
 
 void Locks::FillOpen(pb::OpenSessionRequest& request) {
   CheckSession();
-  for (const auto& [key, ranges] : table_.held()) {
-    for (const LockRange& range : ranges) *request.add_locks() = Describe<pb::LockOwnerState>(key, range);
-  }
+  AddLocks(table_.held(), request);
 }
 
 }  // namespace shoal::client

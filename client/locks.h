@@ -49,8 +49,8 @@ class Locks {
   // Null unless this client may decide about the file's locks now.
   File* Kept(InodeId inode);
   Task<Status> Ask(const Cred& cred, pb::SetLockRequest request);
-  // Begins to return the locks, if they are kept. False: the metaserver has them.
-  bool IsReturning(InodeId inode);
+  // Does nothing unless the locks are kept. Gives whether a return is under way, this one or an earlier one.
+  bool BeginReturn(InodeId inode);
   // Return, for a program: it ends with the timeout, or when its wait is cancelled.
   Task<Status> AwaitReturn(InodeId inode, uint64_t wait_id = 0);
   Task<void> TellAll(InodeId inode, bool changed);

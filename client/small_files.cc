@@ -72,10 +72,11 @@ bool SmallFiles::IsWorthFetching(InodeId inode, const Cred& cred) const {
 // The nearest first.
 void SmallFiles::FetchAround(InodeId inode, const Cred& cred, size_t at_least) {
   const size_t most = std::min<size_t>(static_cast<size_t>(credit_ / kPrice), kMaxFetched - fetched_.size());
+  const Cred& acting = core_.session.Acting(cred);
   std::vector<InodeId> chosen;
   for (uint64_t step = 1; step <= kReach && chosen.size() < most; ++step) {
     for (const InodeId other : {InodeId(inode.value + step), InodeId(inode.value - step)}) {
-      if (chosen.size() < most && IsWorthFetching(other, core_.session.Acting(cred))) chosen.push_back(other);
+      if (chosen.size() < most && IsWorthFetching(other, acting)) chosen.push_back(other);
     }
   }
   if (chosen.size() < at_least) return;
