@@ -232,7 +232,8 @@ class PosixFiles : public Files {
     struct statvfs vfs;
     struct stat st;
     if (statvfs(path.c_str(), &vfs) != 0 || stat(path.c_str(), &st) != 0) return FailErrno("statvfs", path);
-    return FileSystemSpace{vfs.f_blocks * vfs.f_frsize, vfs.f_bavail * vfs.f_frsize, static_cast<uint64_t>(st.st_dev)};
+    return FileSystemSpace{vfs.f_blocks * vfs.f_frsize, vfs.f_bavail * vfs.f_frsize, static_cast<uint64_t>(st.st_dev),
+                           vfs.f_files, vfs.f_favail};
   }
 
   Result<std::unique_ptr<DiskFile>> Lock(const std::string& path) override {

@@ -55,6 +55,8 @@ struct FileSystemSpace {
   uint64_t capacity_bytes = 0;
   uint64_t free_bytes = 0;  // for ordinary users
   uint64_t id = 0;          // the same for two paths on one file system
+  uint64_t inodes = 0;      // 0: their number has no limit
+  uint64_t free_inodes = 0;
 };
 
 // Files and directories by path. Any thread. Outlives the files opened with it. Errors as in DiskFile; a missing path

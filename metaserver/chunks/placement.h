@@ -21,6 +21,9 @@ struct DiskState {
   uint64_t file_system = 0;  // st_dev
   uint64_t fs_capacity = 0;  // of the file system below; 0: not told
   uint64_t fs_free = 0;
+  std::optional<uint64_t> free_inodes;  // that replicas can still take; none: no limit is known
+  bool out_of_descriptors = false;      // its server can't open files at present
+  bool hidden_limit = false;            // it has lately refused writes although it had free space
   uint64_t replicas = 0;
   bool failed = false;
   std::string reason;

@@ -32,6 +32,9 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
     d.file_system = r.file_system();
     d.fs_capacity = r.fs_capacity_bytes();
     d.fs_free = r.fs_free_bytes();
+    if (r.has_free_inodes()) d.free_inodes = r.free_inodes();
+    d.out_of_descriptors = r.out_of_descriptors();
+    d.hidden_limit = r.hidden_limit();
     d.replicas = r.replicas();
     d.failed = r.failed();
     d.reason = r.reason();

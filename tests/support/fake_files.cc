@@ -510,7 +510,7 @@ Result<FileSystemSpace> FakeFiles::Space(const std::string& path) {
   std::lock_guard guard(mutex_);
   TRY(Check("space", path));
   uint64_t used = pages_in_use_ * kPage;
-  return FileSystemSpace{capacity, capacity > used ? capacity - used : 0, 1};
+  return FileSystemSpace{capacity, capacity > used ? capacity - used : 0, 1, inodes, free_inodes};
 }
 
 Result<std::unique_ptr<DiskFile>> FakeFiles::Lock(const std::string& path) {
