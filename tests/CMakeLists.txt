@@ -1,16 +1,23 @@
 # Tests. Each folder under unit/ mirrors one of the sources and registers its own with shoal_test.
 find_package(GTest REQUIRED)
+option(SHOAL_LONG "Random tests run at full length, and have a day for it" OFF)
 
 # shoal_test_limits(NAME SECONDS [VARIABLE=VALUE...]): its time (three times that under a sanitizer), and its environment.
 function(shoal_test_limits name seconds)
   if(SHOAL_SANITIZER)
     math(EXPR seconds "${seconds} * 3")
   endif()
+  if(SHOAL_LONG)
+    set(seconds 86400)
+    list(APPEND ARGN SHOAL_LONG=1)
+  endif()
   set(environment
     "ASAN_OPTIONS=detect_leaks=1:abort_on_error=0:detect_stack_use_after_return=0"
     "LSAN_OPTIONS=print_suppressions=0:suppressions=${CMAKE_SOURCE_DIR}/tests/lsan.supp"
     "UBSAN_OPTIONS=print_stacktrace=1"
     "TSAN_OPTIONS=halt_on_error=0:report_mutex_bugs=0:second_deadlock_stack=1:suppressions=${CMAKE_SOURCE_DIR}/tests/tsan.supp"
+    "GTEST_OUTPUT=xml:${CMAKE_BINARY_DIR}/Testing/results/${name}/"  # both for tools/verdict
+    "SHOAL_RESULTS=${CMAKE_BINARY_DIR}/Testing/results/${name}"
     ${ARGN})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${seconds} ENVIRONMENT "${environment}")
 endfunction()

@@ -17,6 +17,7 @@
 #include <thread>
 
 #include "tests/cluster/two_mounts.h"
+#include "tests/support/eventually.h"
 
 namespace shoal::test {
 namespace {
@@ -269,7 +270,7 @@ TEST_P(Coherence, TruncatingWhatBothHaveStoredIntoStopsNobody) {
   std::thread one(work, mounts_.a("f")), two(work, mounts_.b("f"));
   one.join();
   two.join();
-  EXPECT_LT(std::chrono::steady_clock::now() - began, std::chrono::seconds(20));
+  EXPECT_LT(std::chrono::steady_clock::now() - began, std::chrono::seconds(20)) << kTiming;
 }
 
 // Every creation makes the other mount forget the directory, while it creates there itself.
@@ -460,7 +461,7 @@ TEST(Leases, AKilledListingKeepsNobodyWaiting) {
   int fd = open(mounts.a("d/f").c_str(), O_WRONLY);
   EXPECT_EQ(write(fd, "x", 1), 1);
   close(fd);
-  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(5));
+  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(5)) << kTiming;
 }
 
 // The kernel drops pages for it, and waits for the answer to a read: then the process can't end, nor can the reader.
@@ -507,7 +508,7 @@ TEST(Leases, AMountThatHangsIsLeftBehind) {
   ASSERT_GE(fd, 0) << strerror(errno);
   EXPECT_EQ(pwrite(fd, "new", 3, 0), 3) << strerror(errno);
   EXPECT_EQ(fsync(fd), 0);
-  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(15 * kSlowness));
+  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(15 * kSlowness)) << kTiming;
   mounts.cluster().Thaw("mount");
   // It is told, and does not write over what is newer.
   EXPECT_EQ(fsync(held), -1);

@@ -14,6 +14,7 @@
 #include <map>
 
 #include "tests/cluster/cluster.h"
+#include "tests/support/eventually.h"
 
 namespace shoal::test {
 namespace {
@@ -295,7 +296,7 @@ TEST_F(Mount, ADeadOneIsReplaced) {
   EXPECT_EQ(ReadFile(cluster_->Path("f")), "kept");
   const auto start = std::chrono::steady_clock::now();
   (void)ReadFile(cluster_->Path("held"));
-  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(10 * kSlowness));
+  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(10 * kSlowness)) << kTiming;
   Outcome twice = Mnt({cluster_->mount()});
   EXPECT_EQ(twice.exit, 1);
   EXPECT_NE(twice.err.find("already has Shoal mounted"), std::string::npos) << twice.Text();
@@ -327,7 +328,7 @@ TEST_F(Mount, AKilledProcessIsLetGoWhileTheMetaserverIsFrozen) {
   asking->Signal(SIGTERM);
   auto begin = Clock::now();
   asking->Wait(Milliseconds(20000));
-  EXPECT_LT(Clock::now() - begin, std::chrono::seconds(5 * kSlowness));
+  EXPECT_LT(Clock::now() - begin, std::chrono::seconds(5 * kSlowness)) << kTiming;
   cluster_->Thaw("metaserver");
   EXPECT_EQ(mkdir(cluster_->Path("d/after").c_str(), 0755), 0);
 }

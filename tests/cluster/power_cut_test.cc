@@ -1,5 +1,5 @@
 // Power cuts of real processes: the servers' directories lie on file systems that forget what was not synced, and the
-// kernel they run on goes on. SHOAL_CUTS: how many; SHOAL_CUT_SEED: of the first.
+// kernel they run on goes on. SHOAL_CUTS: how many; SHOAL_SEED: of the first.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -17,6 +17,7 @@
 #include <thread>
 
 #include "tests/cluster/lossy.h"
+#include "tests/support/seed.h"
 
 namespace fs = std::filesystem;
 
@@ -356,11 +357,11 @@ void PowerCut::CheckAll(Kind kind) {
 }
 
 TEST_F(PowerCut, WhatWasSyncedIsThere) {
-  const uint64_t cuts = Setting("SHOAL_CUTS", 8), first = Setting("SHOAL_CUT_SEED", 1);
+  const uint64_t cuts = Setting("SHOAL_CUTS", 8), first = TestSeed();
   for (uint64_t seed = first; seed < first + cuts; ++seed) {
     static const char* ways[] = {"none", "random", "prefix"};
     Round(static_cast<Kind>(seed % 4), ways[seed / 4 % 3], seed);
-    ASSERT_FALSE(HasFailure()) << "SHOAL_CUTS=1 SHOAL_CUT_SEED=" << seed;
+    ASSERT_FALSE(HasFailure()) << "SHOAL_CUTS=1 SHOAL_SEED=" << seed;
   }
 }
 

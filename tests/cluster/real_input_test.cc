@@ -59,10 +59,10 @@ TEST_F(RealInput, GitCloneFsckAndBuild) {
   TempDir local;
   std::string origin = local.path() + "/origin", clone = cluster_->Path("clone");
   std::string git = "git -c safe.directory='*' -c user.name=t -c user.email=t@example.org ";
-  ASSERT_SHELL("mkdir " + origin + " && cd " + SHOAL_SOURCE +
-               " && tar cf - --exclude=.git --exclude='build*' --exclude='shoal-dev*' . | tar xf - -C " + origin +
-               " && find " + origin + " -type d -empty -delete");
-  ASSERT_SHELL("cd " + origin + " && " + git + "init -q . && " + git + "add -A && " + git + "commit -q -m 'all of it'");
+  // The sources without what .gitignore names, also where they are no checkout.
+  ASSERT_SHELL(git + "init -q " + origin + " && cd " + origin + " && " + git + "--work-tree=" + SHOAL_SOURCE +
+               " add -A");
+  ASSERT_SHELL("cd " + origin + " && " + git + "commit -q -m 'all of it' && " + git + "reset -q --hard");
   for (int i = 0; i < 5; ++i) {
     ASSERT_SHELL("cd " + origin + " && echo " + std::to_string(i) + " >> README.md && " + git +
                  "commit -q -a -m change");

@@ -15,6 +15,8 @@
 #include <fstream>
 #include <set>
 
+#include "tests/support/seed.h"
+
 namespace shoal::test {
 
 std::string InWords(ssize_t result) { return result < 0 ? strerror(errno) : std::to_string(result); }
@@ -323,10 +325,8 @@ std::string Side::Ranges(Random& random) {
 }
 
 void ExpectAlike(Side* ours, Side* theirs, int steps, const std::string& directory) {
-  const char* given = std::getenv("SHOAL_SEED");
-  const uint64_t seed = given ? std::strtoull(given, nullptr, 0) : std::random_device{}();
+  const uint64_t seed = TestSeed();
   if (const char* longer = std::getenv("SHOAL_STEPS")) steps = std::atoi(longer);
-  printf("SHOAL_SEED=%llu\n", static_cast<unsigned long long>(seed));
   Random choose(seed);
   std::vector<std::string> history;
   for (int step = 0; step < steps; ++step) {

@@ -8,6 +8,7 @@
 
 #include "tests/fault/damage.h"
 #include "tests/fault/pack_damage.h"
+#include "tests/support/seed.h"
 
 namespace shoal::test {
 namespace {
@@ -21,7 +22,7 @@ struct CorruptionOptions {
   int seconds = 3600;
   int count = 3000;
   int files = 300;
-  uint64_t seed = 0;  // 0: a random one
+  uint64_t seed = 0;  // 0: TestSeed
 } options;
 
 void Say(const std::string& line) {
@@ -57,7 +58,7 @@ class Corruption : public testing::Test {
 };
 
 void Corruption::SetUp() {
-  if (options.seed == 0) options.seed = std::random_device()();
+  if (options.seed == 0) options.seed = TestSeed();
   random_.seed(options.seed);
   Say("corruption: --seconds " + std::to_string(options.seconds) + " --count " + std::to_string(options.count) +
       " --files " + std::to_string(options.files) + " --seed " + std::to_string(options.seed));

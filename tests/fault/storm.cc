@@ -11,6 +11,7 @@
 #include "tests/fault/actors.h"
 #include "tests/fault/faults.h"
 #include "tests/fault/standby_faults.h"
+#include "tests/support/seed.h"
 
 namespace shoal::test {
 namespace {
@@ -24,7 +25,7 @@ constexpr Milliseconds kLong(5000);  // a call that is worth a line
 // What the command line says. A plain value.
 struct StormOptions {
   int seconds = 90;
-  uint64_t seed = 0;                // 0: a random one
+  uint64_t seed = 0;                // 0: TestSeed
   std::vector<std::string> faults;  // empty: all
   bool standbys = false;            // three metaservers, and StandbyFaults
   // Not empty: a cluster runs already and is mounted there, and this command does the faults (CommandFaults).
@@ -74,7 +75,7 @@ class Storm : public testing::Test {
 };
 
 void Storm::SetUp() {
-  if (options.seed == 0) options.seed = std::random_device()();
+  if (options.seed == 0) options.seed = TestSeed();
   random_.seed(options.seed);
   Say("storm: --seconds " + std::to_string(options.seconds) + " --seed " + std::to_string(options.seed));
   if (!options.mount.empty()) {

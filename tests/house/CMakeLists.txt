@@ -2,4 +2,5 @@
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME house COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/check.py ${CMAKE_SOURCE_DIR})
 add_test(NAME house_self_test COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/check_test.py)
-set_tests_properties(house house_self_test PROPERTIES TIMEOUT 60)
+add_test(NAME verdict_test COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/verdict_test.py)
+set_tests_properties(house house_self_test verdict_test PROPERTIES TIMEOUT 60)

@@ -15,6 +15,10 @@ inline constexpr int kSlowness = 4;
 inline constexpr int kSlowness = 1;
 #endif
 
+// Marks an assertion about how long something took: EXPECT_LT(took, 2s) << kTiming. A busy machine can fail it, so
+// tools/test repeats a test in which only such assertions failed. Nothing else is repeated.
+inline constexpr const char* kTiming = "[timing] ";
+
 // Polls until the condition holds; returns false if it still does not when the time is over. Calls the condition on
 // the caller's thread, more and more rarely, down to once in 10 ms.
 inline bool Eventually(const std::function<bool()>& condition,

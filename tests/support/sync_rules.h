@@ -1,4 +1,4 @@
-// What the tests of power cuts share: their seed, and the test of the tests.
+// What the tests of power cuts share: the test of the tests.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <csignal>
-#include <cstdlib>
 #include <functional>
 #include <iostream>
 #include <random>
@@ -24,18 +23,10 @@ inline constexpr bool kForRaces = false;
 #endif
 inline constexpr int kImageShare = kForRaces ? 10 : 1;  // a share of images is divided by this
 
-// $SHOAL_SEED, or a random one. Printed.
-inline uint64_t CutSeed() {
-  const char* given = std::getenv("SHOAL_SEED");
-  uint64_t seed = given ? std::stoull(given) : std::random_device()();
-  std::cout << "SHOAL_SEED=" << seed << std::endl;
-  return seed;
-}
-
 // Expects that a workload which leaves out a sync finds something with one of 20 seeds. `violation` runs it: what was
 // found, or nothing. In a process of its own: what a missing sync leads to may end that, which is a finding as well.
 inline void ExpectFound(const std::function<std::string(uint64_t seed)>& violation) {
-  if (kForRaces) GTEST_SKIP();
+  if (kForRaces) GTEST_SKIP() << "too slow under ThreadSanitizer";
   constexpr int kFound = 7;
   auto find = [&] {
     for (uint64_t seed = 1; seed <= 20; ++seed) {

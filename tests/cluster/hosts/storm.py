@@ -14,6 +14,7 @@ fourth, and never hear of what happens to the networks between them:
 and servers are killed and frozen. No call may fail, and in the end everything is there.
 """
 import functools
+import os
 import pathlib
 import random
 import shutil
@@ -116,7 +117,8 @@ class Faults:
 
 
 def rage(build: pathlib.Path, network: Network, servers: list[Host], client: Host, options: list[str]) -> None:
-    seed = int(options[options.index("--seed") + 1]) if "--seed" in options else random.randrange(1 << 32)
+    seed = int(options[options.index("--seed") + 1] if "--seed" in options
+               else os.environ.get("SHOAL_SEED", random.randrange(1 << 32)))
     if "--seed" not in options:
         options = [*options, "--seed", str(seed)]
     network.answers["faults"] = Faults(servers, client, seed).answer

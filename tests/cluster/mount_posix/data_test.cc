@@ -281,7 +281,8 @@ TEST_F(Data, AccessModesAreKept) {
 
 TEST_F(Data, DirectIo) {
   int fd = open(P("f").c_str(), O_RDWR | O_CREAT | O_DIRECT, 0644);
-  if (fd < 0) GTEST_SKIP() << "no O_DIRECT here";
+  if (fd < 0 && !OnShoal()) GTEST_SKIP() << "no O_DIRECT here";
+  ASSERT_GE(fd, 0) << strerror(errno);
   close(fd);
   File file(P("f"), O_RDWR | O_DIRECT);
   void* memory = nullptr;

@@ -232,7 +232,8 @@ TEST_F(Rights, ImmutableAndAppendOnlyFilesStayAsTheyAre) {
     uint32_t now = 0;
     return ioctl(fd, FS_IOC_GETFLAGS, &now) == 0 ? ioctl(fd, FS_IOC_SETFLAGS, &(now = flags | (now & ~kBoth))) : -1;
   };
-  if (set(file, 0) != 0) GTEST_SKIP() << "no flags here: " << strerror(errno);
+  if (!OnShoal() && set(file, 0) != 0) GTEST_SKIP() << "no flags here: " << strerror(errno);
+  ASSERT_OK(set(file, 0));
   Put("from", "other");
   const File from(P("from"), O_RDONLY), open_before(P("f"), O_WRONLY);
   for (uint32_t flag : {FS_IMMUTABLE_FL, FS_APPEND_FL}) {

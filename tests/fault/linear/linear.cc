@@ -11,6 +11,7 @@
 #include "tests/cluster/cluster.h"
 #include "tests/cluster/standbys.h"
 #include "tests/fault/linear/objects.h"
+#include "tests/support/seed.h"
 
 namespace shoal::test {
 namespace {
@@ -23,7 +24,7 @@ constexpr int kCallsOfOne = 50;  // of one caller in a round
 // What the command line says. A plain value.
 struct LinearOptions {
   int seconds = 25;
-  uint64_t seed = 0;  // 0: a random one
+  uint64_t seed = 0;  // 0: TestSeed
   bool faults = true;
   bool take_overs = false;
   bool without_drops = false;  // the mounts keep what they are asked to forget: then something must be found
@@ -32,7 +33,7 @@ struct LinearOptions {
 class Linear : public testing::Test {
  protected:
   void SetUp() override {
-    if (options.seed == 0) options.seed = std::random_device()();
+    if (options.seed == 0) options.seed = TestSeed();
     printf("linear: --seconds %d --seed %llu\n", options.seconds, static_cast<unsigned long long>(options.seed));
     fflush(stdout);
     random_.seed(options.seed);
@@ -74,6 +75,7 @@ class Linear : public testing::Test {
   std::unique_ptr<Cluster> cluster_;
   std::vector<std::string> mounts_;
   size_t calls_ = 0;
+  bool found_ = false;  // a result that no order explains
   int froze_ = 0, killed_ = 0, restarted_ = 0;
   Clock::time_point next_take_over_ = Clock::now();
 };
@@ -148,7 +150,8 @@ void Linear::Round(int number) {
   for (const auto& object : objects) {
     calls_ += object->size();
     const std::string wrong = object->Check();
-    EXPECT_TRUE(wrong.empty()) << wrong;
+    found_ |= !wrong.empty();
+    EXPECT_TRUE(wrong.empty() || options.without_drops) << wrong;
   }
   if (killed_ > killed) Mount(kMounts);
 }
@@ -156,10 +159,11 @@ void Linear::Round(int number) {
 TEST_F(Linear, WhateverIsSeenHasAnOrder) {
   const auto end = Clock::now() + std::chrono::seconds(options.seconds);
   int rounds = 0;
-  while (Clock::now() < end && !HasFailure()) Round(rounds++);
+  while (Clock::now() < end && !HasFailure() && !found_) Round(rounds++);
   printf("%d rounds, %zu calls; %d mounts frozen, %d killed, the metaserver lost %d times\n", rounds, calls_, froze_,
          killed_, restarted_);
-  EXPECT_GT(calls_, 1000u);
+  EXPECT_EQ(found_, options.without_drops) << "whether a result was found that no order explains";
+  EXPECT_TRUE(found_ || calls_ > 1000) << "only " << calls_ << " calls were made";
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 #include <thread>
 
 #include "chunkserver/layout.h"
+#include "tests/support/eventually.h"
 #include "tests/unit/chunkserver/cluster.h"
 
 namespace shoal {
@@ -157,7 +158,7 @@ TEST_F(ChainTest, AWriteWhosePredecessorsDoNotComeIsGivenUpForAll) {
   }));
   EXPECT_NE(send(300ms), ErrorCode::kOk);
   retry.join();
-  EXPECT_LT(std::chrono::steady_clock::now() - begin, 4s);
+  EXPECT_LT(std::chrono::steady_clock::now() - begin, 4s) << test::kTiming;
 }
 
 TEST_F(ChainTest, AMemberThatIsDownFailsTheChain) {

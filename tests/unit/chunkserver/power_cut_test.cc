@@ -3,6 +3,7 @@
 
 #include <iostream>
 
+#include "tests/support/seed.h"
 #include "tests/support/sync_rules.h"
 #include "tests/unit/chunkserver/power_cut_workload.h"
 
@@ -19,25 +20,25 @@ void Report(const CutWorkload& run) {
 }
 
 TEST(PowerCutTest, EveryStepOfOneMember) {
-  CutWorkload run(test::CutSeed(), 1000 / test::kImageShare, 0);
+  CutWorkload run(test::TestSeed(), 1000 / test::kImageShare, 0);
   run.Work(60);
   Report(run);
 }
 
 TEST(PowerCutTest, ManyStepsOfAll) {
-  CutWorkload run(test::CutSeed(), 0, 60 / test::kImageShare);
+  CutWorkload run(test::TestSeed(), 0, 60 / test::kImageShare);
   run.Work(60);
   Report(run);
 }
 
 TEST(PowerCutTest, EveryStepOfOneMemberWithPacks) {
-  CutWorkload run(test::CutSeed(), 1000 / test::kImageShare, 0, "", true);
+  CutWorkload run(test::TestSeed(), 1000 / test::kImageShare, 0, "", true);
   run.Work(60);
   Report(run);
 }
 
 TEST(PowerCutTest, ManyStepsOfAllWithPacks) {
-  CutWorkload run(test::CutSeed(), 0, 60 / test::kImageShare, "", true);
+  CutWorkload run(test::TestSeed(), 0, 60 / test::kImageShare, "", true);
   run.Work(60);
   Report(run);
 }

@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <thread>
 
+#include "tests/support/eventually.h"
 #include "tests/unit/client/api_fixture.h"
 
 namespace shoal {
@@ -165,7 +166,8 @@ TEST_F(ApiCalls, WhoWatchesMayGiveACallUp) {
   nowhere.config_file = config_;
   const auto begin = std::chrono::steady_clock::now();
   EXPECT_EQ(FileSystem::Connect(nowhere).error().number, ECANCELED);
-  EXPECT_LT(std::chrono::steady_clock::now() - begin, std::chrono::seconds(10)) << "and not five minutes";
+  EXPECT_LT(std::chrono::steady_clock::now() - begin, std::chrono::seconds(10))
+      << test::kTiming << "and not five minutes";
   close(nobody);
   WatchCalls(nullptr);
   ASSERT_TRUE(first->Flock(FileLock::kNone));

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 #include <linux/falloc.h>
 
+#include "tests/support/eventually.h"
 #include "tests/unit/client/fakes.h"
 
 namespace shoal::client {
@@ -139,7 +140,7 @@ TEST(ClientSession, AnAbsentMetaserverIsATimeout) {
   Result<Attr> made = c.Run(c.engine->Mkdir(c.cred, kRootInode, "d", 0755));
   ASSERT_FALSE(made);
   EXPECT_EQ(made.error().code, ErrorCode::kTimeout);
-  EXPECT_LT(steady_clock::now() - start, 5s);
+  EXPECT_LT(steady_clock::now() - start, 5s) << test::kTiming;
 }
 
 // One request that waits at the metaserver neither ends the connection nor holds up the next one.

@@ -5,6 +5,7 @@
 #include "metaserver/keys.h"
 #include "metaserver/slice.h"
 #include "tests/support/client.h"
+#include "tests/support/eventually.h"
 
 namespace shoal::client {
 namespace {
@@ -153,7 +154,7 @@ TEST_F(SmallFilesTest, AReadWaitsOnlyOnceForServersThatAreGone) {
   const auto begin = std::chrono::steady_clock::now();
   HandlePtr file = impatient.Open(files[0], O_RDONLY);
   EXPECT_FALSE(impatient.Run(impatient.engine().Read(*file, 0, 100)));
-  EXPECT_LT(std::chrono::steady_clock::now() - begin, 2 * options.timeout);
+  EXPECT_LT(std::chrono::steady_clock::now() - begin, 2 * options.timeout) << test::kTiming;
   impatient.Close(std::move(file));
 }
 

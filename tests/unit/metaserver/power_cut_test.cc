@@ -5,6 +5,7 @@
 
 #include "common/log.h"
 #include "metaserver/commit.h"
+#include "tests/support/seed.h"
 #include "tests/support/sync_rules.h"
 #include "tests/support/temp_dir.h"
 #include "tests/unit/metaserver/files_env.h"
@@ -234,7 +235,7 @@ void Report(const Outcome& outcome) {
 }
 
 TEST(PowerCutTest, EveryStepOfAShortLife) {
-  Workload run(test::CutSeed(), 1000 / test::kImageShare);
+  Workload run(test::TestSeed(), 1000 / test::kImageShare);
   run.Start();
   run.Work(150);
   run.Stop();
@@ -243,7 +244,7 @@ TEST(PowerCutTest, EveryStepOfAShortLife) {
 }
 
 TEST(PowerCutTest, ManyStepsOfALongLife) {
-  Workload run(test::CutSeed(), 300 / test::kImageShare);
+  Workload run(test::TestSeed(), 300 / test::kImageShare);
   run.second_cut_in = 40;
   run.Start();
   for (int life = 0; life < 3; ++life) {

@@ -8,6 +8,7 @@
 #include <random>
 
 #include "tests/support/fake_files.h"
+#include "tests/support/seed.h"
 
 namespace shoal::meta::standby {
 namespace {
@@ -97,10 +98,7 @@ TEST(StandbyLogFile, AFailureIsFinal) {
 
 // After each step the power may be cut: then the log is that after some step, and none before the last sync.
 TEST(StandbyLogFile, SurvivesPowerCuts) {
-  const char* given = std::getenv("SHOAL_SEED");
-  const uint64_t seed = given ? std::strtoull(given, nullptr, 10) : std::random_device()();
-  printf("SHOAL_SEED=%lu\n", seed);
-  std::mt19937_64 random(seed);
+  std::mt19937_64 random(test::TestSeed());
   int damaged = 0, shorter = 0;
   for (int round = 0; round < 40; ++round) {
     auto files = std::make_unique<FakeFiles>();

@@ -1,0 +1,63 @@
+#!/usr/bin/env python3
+"""What tools/verdict makes of a run of ctest, with scripts in the place of test programs."""
+import os
+import pathlib
+import subprocess
+import tempfile
+import unittest
+
+VERDICT = pathlib.Path(__file__).resolve().parents[2] / "tools/verdict"
+SLOW = "<failure message='a.cc:1 Expected: took less [timing] '/>"
+WRONG = "<failure message='a.cc:2 Expected equality'/>"
+
+
+def reports(case: str) -> str:
+    xml = f"<testsuites><testcase classname='S' name='C'>{case}</testcase></testsuites>"
+    return f'mkdir -p Testing/results/t; echo "{xml}" >Testing/results/t/t.xml\n'
+
+
+def first_time(script: str) -> str:
+    return f"[ -e again ] && exit 0; touch again\n{script}"
+
+
+class Verdict(unittest.TestCase):
+    def judge(self, script: str, ci: str = "") -> tuple[int, str]:
+        with tempfile.TemporaryDirectory() as build:
+            pathlib.Path(build, "t.sh").write_text(script)
+            pathlib.Path(build, "CTestTestfile.cmake").write_text(
+                "add_test(t /bin/sh t.sh)\nset_tests_properties(t PROPERTIES SKIP_RETURN_CODE 77)\n")
+            done = subprocess.run([VERDICT, build], capture_output=True, text=True, env={**os.environ, "CI": ci})
+        self.assertEqual(done.stderr.replace("Errors while running CTest\n", ""), "")
+        return done.returncode, done.stdout
+
+    def test_a_pass_passes(self) -> None:
+        self.assertEqual(self.judge(reports(""), ci="1")[0], 0)
+
+    def test_what_was_only_slow_is_repeated_and_reported(self) -> None:
+        status, output = self.judge(first_time(reports(SLOW) + "exit 1"))
+        self.assertEqual(status, 0)
+        self.assertIn("too slow at first, and passed alone:\n   t\n", output)
+
+    def test_what_stays_slow_fails(self) -> None:
+        self.assertEqual(self.judge(reports(SLOW) + "exit 1")[0], 1)
+
+    def test_nothing_else_is_repeated(self) -> None:
+        for script in ("exit 1", reports(WRONG) + "exit 1", reports(SLOW + WRONG) + "exit 1",
+                       reports(SLOW) + "kill -SEGV $$", reports(SLOW) + "echo WARNING: ThreadSanitizer: data race; exit 66"):
+            with self.subTest(script):
+                status, output = self.judge(first_time(script))
+                self.assertEqual(status, 1)
+                self.assertNotIn("once more", output)
+
+    def test_skips_fail_in_ci_unless_they_are_listed(self) -> None:
+        for script in (reports("<skipped message='a.cc:3 no O_DIRECT here'/>"), "echo no O_DIRECT here; exit 77"):
+            with self.subTest(script):
+                status, output = self.judge(script)
+                self.assertEqual(status, 0)
+                self.assertIn(": no O_DIRECT here", output)
+                self.assertEqual(self.judge(script, ci="1")[0], 1)
+        self.assertEqual(self.judge(reports("<skipped message='too slow under ThreadSanitizer'/>"), ci="1")[0], 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
