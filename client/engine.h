@@ -76,6 +76,7 @@ class Handle {
   bool writes() const { return (flags_ & O_ACCMODE) != O_RDONLY; }
   const Cred& cred() const { return cred_; }  // of the opener: data is written on its behalf
   const std::shared_ptr<InodeState>& state() const { return state_; }
+  uint64_t number() const { return number_; }  // among the file's handles (LockUsers)
 
  private:
   friend class OpenFiles;  // makes it
@@ -85,6 +86,7 @@ class Handle {
   int flags_ = 0;
   Cred cred_;
   std::shared_ptr<InodeState> state_;
+  uint64_t number_ = 0;
   uint64_t errors_seen_ = 0;  // how many of the inode's write errors this handle has reported
   std::shared_ptr<ReadAhead> read_ahead_;
 
@@ -247,6 +249,10 @@ class Engine {
   // waits, and CancelLock(wait_id) ends the wait with kInterrupted. Locks are held by the session and survive
   // reconnection and a metaserver's restart.
   Task<Status> SetLock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range,
+                       uint64_t wait_id);
+  // The same through an open file. When the lock is lost, as with the session, whatever reads, writes or locks through
+  // that handle fails with kIo from then on, and what was written to the file here and is not yet stored is discarded.
+  Task<Status> SetLock(const Cred& cred, const Handle& handle, uint64_t owner, bool flock, const LockRange& range,
                        uint64_t wait_id);
   Task<Status> Unlock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range);
   void CancelLock(uint64_t wait_id);

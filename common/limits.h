@@ -22,6 +22,7 @@ inline constexpr size_t kMaxPayload = 4 << 20;        // bytes of the raw part o
 inline constexpr size_t kMaxIo = 1 << 20;             // bytes that one chunk read or write carries at most
 inline constexpr size_t kSmallFileBytes = 64 << 10;   // of a file that is fetched whole before it is read
 
+inline constexpr size_t kMaxParked = 65536;  // requests of one connection that wait for locks (Connection::Park)
 inline constexpr size_t kMaxInDoubt = 1000;  // replicas of one disk that SyncReplicasResponse.in_doubt names
 
 inline constexpr Duration kHeartbeatInterval = 1s;
@@ -29,6 +30,7 @@ inline constexpr Duration kServerLease = 5s;           // a chunkserver serves t
 inline constexpr Duration kServerLeaseMargin = 500ms;  // what the metaserver waits beyond
 inline constexpr Duration kSessionTimeout = 30s;
 inline constexpr Duration kNamesTerm = 1s;  // a silent client keeps others so long from names that it may have changed
+inline constexpr Duration kKeptLocksTerm = 1s;  // so long after it has asked for that a client may keep a file's locks
 // So long after it has sent a request that was answered a client trusts its caches; with standby metaservers briefly.
 inline constexpr Duration UsualTrust(Duration session_timeout) { return session_timeout * 5 / 6; }
 inline constexpr Duration kBriefTrust = 3s;

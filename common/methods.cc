@@ -50,6 +50,10 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::FIND_EXTENT: return kForClients;
     case pb::ACQUIRE_LEASE: return kForClients;
 
+    case pb::LIST_CLIENTS: return 0;
+    case pb::LIST_LOCKS: return 0;
+    case pb::EVICT: return 0;
+
     case pb::CLUSTER_STATUS: return kDuringHandIn;
     case pb::LIST_SERVERS: return kDuringHandIn;
     case pb::STAT_PATH: return 0;

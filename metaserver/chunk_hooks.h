@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "common/result.h"
+#include "common/task.h"
 #include "metaserver/view.h"
 
 namespace leveldb {
@@ -60,6 +61,8 @@ class ChunkHooks {
   virtual void SessionEnded(SessionId session) = 0;
   // A session came back after a reconnect or restart (resumed) or is new. `request` has the locks it holds.
   virtual void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed) = 0;
+  // Ends when it is known which of those it has lost (Session::lost_locks).
+  virtual Task<void> LocksChecked() { co_return; }
 };
 
 // Made in metaserver/chunks/; `context` outlives it.

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <unordered_map>
@@ -65,7 +66,11 @@ struct Session {
   std::vector<std::string> former_names;  // by which chunkservers may still know it
   std::string host;
   std::weak_ptr<Connection> connection;
+  int64_t opened_ns = 0;
   SteadyTime last_seen;
+  // It is not ended against its will before that: so long its client may grant locks by itself.
+  SteadyTime ends_after{};
+  std::vector<pb::LockOwnerState> lost_locks;  // that it could not reclaim, until its client has heard of it
   bool remote = false;  // its client is on another machine
   bool ending = false;
   bool resumed = true;    // false: known from before a restart, and not heard of since
@@ -133,7 +138,7 @@ class Sessions {
   size_t orphans() const { return orphans_.size(); }
   // The number of opens ended. Schedules reaping of an orphan whose last open it was.
   void Release(Session& session, InodeId inode, uint32_t count = 1);
-  // Ends a session that stands in the way of others.
+  // Ends a session that stands in the way of others. Its connection is closed at once, so that its client notices.
   void Evict(SessionId id, const std::string& why);
   // From now on others may change what those sessions have leases on that are not back after a restart: these count no
   // more, after the next restart neither. That is durable when it returns.
@@ -144,6 +149,10 @@ class Sessions {
  private:
   Task<Result<TxnId>> OpenSession(CallInfo info, const pb::OpenSessionRequest& request,
                                   pb::OpenSessionResponse& response);
+  Status TakePart(const std::shared_ptr<Connection>& connection, const pb::OpenSessionRequest& part);
+  Task<Result<TxnId>> OpenWhole(CallInfo info, const pb::OpenSessionRequest& request,
+                                pb::OpenSessionResponse& response);
+  Task<Status> TellLostLocks(SessionId id, pb::OpenSessionResponse& response);
   Task<Result<TxnId>> KeepAlive(CallInfo info, const pb::KeepAliveRequest& request, pb::KeepAliveResponse& response);
   Task<Result<TxnId>> CloseSession(CallInfo info, const pb::CloseSessionRequest& request,
                                    pb::CloseSessionResponse& response);
@@ -169,6 +178,12 @@ class Sessions {
   std::unordered_set<SessionId> lapsed_;
   std::unordered_map<InodeId, uint32_t> open_counts_;  // over all sessions
   std::unordered_set<InodeId> orphans_;
+  // What has come of an OPEN_SESSION that is too long for one message.
+  struct Parts {
+    pb::OpenSessionRequest lists;
+    size_t bytes = 0;
+  };
+  std::map<std::weak_ptr<Connection>, Parts, std::owner_less<>> parts_;
   size_t unresumed_ = 0;
   std::unique_ptr<EventLoop::Timer> timer_;
   Gauge& sessions_gauge_;

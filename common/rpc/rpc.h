@@ -233,6 +233,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
     uint64_t acknowledged = 0;  // of those, received by the other end's machine
   };
   virtual Sent sent() const { return {}; }  // asks the kernel
+  // From the one to the other, a request in work waits for what a later one may bring, and is not among those of which
+  // too many stop the reading. False: too many are parked, and this one is not.
+  virtual bool Park() { return true; }
+  virtual void Unpark() {}
 
   // For whoever owns the other end's meaning (a session, a registered server): set once by a handler.
   std::shared_ptr<void> attachment;
