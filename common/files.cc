@@ -236,6 +236,13 @@ class PosixFiles : public Files {
                            vfs.f_files, vfs.f_favail};
   }
 
+  Result<FileTimes> Times(const std::string& path) override {
+    struct stat st;
+    if (lstat(path.c_str(), &st) != 0) return FailErrno("stat", path);
+    auto ns = [](const timespec& time) { return int64_t{time.tv_sec} * 1'000'000'000 + time.tv_nsec; };
+    return FileTimes{ns(st.st_mtim), ns(st.st_ctim)};
+  }
+
   Result<std::unique_ptr<DiskFile>> Lock(const std::string& path) override {
     int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0640);
     if (fd < 0) return FailErrno("open", path);

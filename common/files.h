@@ -59,6 +59,12 @@ struct FileSystemSpace {
   uint64_t free_inodes = 0;
 };
 
+// When a file was last changed, in nanoseconds since 1970; 0: not known. A plain value.
+struct FileTimes {
+  int64_t modified_ns = 0;  // mtime, which copying programs set
+  int64_t changed_ns = 0;   // ctime, which they can't
+};
+
 // Files and directories by path. Any thread. Outlives the files opened with it. Errors as in DiskFile; a missing path
 // is kNotFound. Changes of names are durable after SyncDirectory of the directory.
 class Files {
@@ -81,6 +87,7 @@ class Files {
   virtual Result<bool> Exists(const std::string& path) = 0;
   virtual Status SyncDirectory(const std::string& path) = 0;
   virtual Result<FileSystemSpace> Space(const std::string& path) = 0;
+  virtual Result<FileTimes> Times(const std::string& /*path*/) { return FileTimes(); }
   // Creates the file and locks it until the result is destroyed; kBusy when another process (or another lock of
   // this one) has it.
   virtual Result<std::unique_ptr<DiskFile>> Lock(const std::string& path) = 0;

@@ -93,6 +93,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::INVENTORY_BUCKET: return 0;
     case pb::REPORT_BAD_REPLICA: return kDuringHandIn;  // refused, and told again
     case pb::SCRUBBED: return 0;
+    case pb::MARKS: return kDuringHandIn;
 
     case pb::FREEZE_REPLICA: return kOrder;
     case pb::SET_VERSION: return kOrder;

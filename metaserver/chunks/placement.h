@@ -25,6 +25,7 @@ struct DiskState {
   bool out_of_descriptors = false;      // its server can't open files at present
   bool hidden_limit = false;            // it has lately refused writes although it had free space
   uint64_t replicas = 0;
+  uint64_t suspects = 0;  // of them: may be old, and wait to be compared
   bool failed = false;
   std::string reason;
   std::optional<pb::ScrubProgress> scrub;  // not told by older versions

@@ -36,6 +36,7 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
     d.out_of_descriptors = r.out_of_descriptors();
     d.hidden_limit = r.hidden_limit();
     d.replicas = r.replicas();
+    d.suspects = r.suspects();
     d.failed = r.failed();
     d.reason = r.reason();
     if (r.has_scrub()) d.scrub = r.scrub();

@@ -44,6 +44,8 @@ constexpr EventKindInfo kKinds[] = {
     {kMaintenance, "maintenance", kInfo, false, "maintenance of a server started or ended"},
     {kDiskFailed, "disk-failed", kError, false, "a data directory failed and is no longer used"},
     {kDiskBack, "disk-back", kInfo, false, "a data directory works again"},
+    {kDiskChanged, "disk-changed", kWarning, false,
+     "a data directory is not as its chunkserver left it: it is empty, an older copy, or has files that were replaced"},
     {kSessionOpened, "session-opened", kInfo, false, "a client connected"},
     {kSessionClosed, "session-closed", kInfo, false, "a client disconnected"},
     {kSessionLapsed, "session-lapsed", kWarning, false,

@@ -36,6 +36,7 @@ enum class EventKind {
   kMaintenance,
   kDiskFailed,
   kDiskBack,
+  kDiskChanged,
   // sessions
   kSessionOpened,
   kSessionClosed,
