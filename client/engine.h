@@ -60,6 +60,7 @@ struct ClientOptions {
   // With the answer to the oldest early operation (client/early.h): nobody may be there to give one. Not used far from
   // the metaserver.
   Duration early_patience = 20ms;
+  std::string cluster{};  // the UUID of the only one that will do; empty: the first that answers, from then on
 };
 
 class Caches;

@@ -210,6 +210,7 @@ class Session {
 
   std::string client_uuid_;
   std::string cluster_uuid_;
+  int64_t created_ns_ = 0;  // of its file system; 0: not known
   uint32_t default_copies_ = 0;
   uint64_t session_ = 0;
   uint32_t incarnation_ = 0;  // of the metadata that the session belongs to

@@ -20,6 +20,9 @@ namespace shoal {
 // answers bring the addresses of the others. When it falls silent all are asked, and the connection is given up as soon
 // as one serves in a higher term. None of a lower term is ever used again.
 //
+// The context belongs for good to the cluster of the first one that answers, unless another of the addresses is that of
+// another cluster: then neither is used.
+//
 // Owner: a client's Session, a chunkserver's Control, a command. Lives on `loop`; every function is called there.
 class Metaservers {
  public:
@@ -33,7 +36,8 @@ class Metaservers {
     on_connect_ = std::move(callback);
   }
   // The live connection, or one to the address whose turn it is; after an error it is the next one's turn. Errors are
-  // those of Channel::Get and OnConnect; kBadMessage: a chunkserver answers; kNotReady: a standby does.
+  // those of Channel::Get and OnConnect; kBadMessage: a chunkserver answers; kNotReady: a standby does;
+  // kWrongCluster, only as long as none was connected: one of another cluster does, or those of two.
   Task<Result<std::shared_ptr<Connection>>> Get(Duration timeout);
   // The live connection or null.
   std::shared_ptr<Connection> current() const { return entries_[turn_].channel.current(); }
@@ -62,6 +66,7 @@ class Metaservers {
   size_t Add(const Address& address);
   void Turn(size_t to, const Error& why);
   Task<Status> Greet(size_t index, std::shared_ptr<Connection> connection);
+  Task<Status> ChooseCluster(size_t index, std::string cluster);
   Task<Result<bool>> AskWhoLeads(size_t index, std::shared_ptr<Connection> connection);
   bool Hear(size_t index, const pb::WhoLeadsResponse& answer);
   void Arm();
@@ -79,6 +84,8 @@ class Metaservers {
   uint64_t seen_txn_ = 0;  // of that one
   SteadyTime confirmed_;   // when the one in use last said that it serves
   size_t getting_ = 0;     // callers of Get
+  bool greeted_ = false;   // one of them has answered, as one of the context's cluster
+  std::string stranger_;   // what was last logged of one of another cluster
   bool closed_ = false;
   std::unique_ptr<EventLoop::Timer> timer_;
   TaskGroup tasks_;

@@ -66,6 +66,12 @@ struct MetaContext {
     uint64_t id = 0;
     bool reconciled = true;
   } life;
+  // The last server of another cluster that has come with this cluster's key, and for how long health tells of it.
+  struct Stranger {
+    std::string text;
+    SteadyTime until{};
+  } stranger{};
+  int64_t created_ns = 0;  // of the file system
   uint64_t hash_seed = 0;
   uint32_t hash_bits = 55;      // tests make it small to force collisions
   uint32_t default_copies = 0;  // the root's

@@ -46,6 +46,11 @@ struct MetaServerOptions {
   Duration scrub_every = std::chrono::hours(6);
   int reader_threads = 2;
   uint32_t slots = 256;  // per session: with 50 ms to the client, 64 would do 1,280 changes a second
+  // Whether and how a new file system comes to be (origin/guard.h).
+  bool guarded = false;       // false: an empty data_dir gets one, whatever was before
+  bool may_create = true;     // false: a database without a file system is an error
+  std::string mark_dir;       // outside data_dir: where it notes which cluster it serves; empty: nowhere
+  std::vector<Address> meta;  // the cluster's metaservers, as far as key file and configurations name them
   // As one of several metaservers (standby/node.h).
   std::vector<Address> join;         // with an empty data_dir: become a standby of the metaservers there
   std::string member_name;           // empty: the machine's

@@ -60,6 +60,8 @@ class RunningServer {
   // Called before Start. `callback` may be called on any thread: the server can't go on, and the process is to end with
   // this error.
   virtual void OnFatal(std::function<void(const Error&)>) {}
+  // After it has failed and stopped: it was taken out of its cluster, so that starting it again is of no use.
+  virtual bool WasRemoved() const { return false; }
   virtual uint16_t port() const = 0;
   virtual Metrics& metrics() = 0;
   virtual Status Health() const = 0;
@@ -79,7 +81,7 @@ std::string JsonQuote(std::string_view text);
 
 // Runs a server until SIGTERM or SIGINT: goes into the background if asked to, takes the pid file, opens the log, makes
 // and starts the server, serves HTTP, says it is ready. Returns main's exit code: 0, or 1 with the reason on standard
-// error of whoever started it (and in the log).
+// error of whoever started it (and in the log); 2, at which systemd gives up, for a server that was removed.
 int RunServer(const ServerSettings& settings, std::function<std::unique_ptr<RunningServer>()> make);
 
 }  // namespace shoal

@@ -186,6 +186,18 @@ ClusterKey ClusterKey::ForTest() {
   return key;
 }
 
+// ---- the cluster of a process ----
+
+std::string RpcContext::cluster() const {
+  std::lock_guard lock(mutex_);
+  return cluster_uuid.empty() ? learned_cluster_ : cluster_uuid;
+}
+
+void RpcContext::BelongTo(const std::string& uuid) {
+  std::lock_guard lock(mutex_);
+  if (learned_cluster_.empty()) learned_cluster_ = uuid;
+}
+
 // ---- a key that changes while the process runs ----
 
 std::shared_ptr<const ClusterKey> RpcContext::current_key() const {

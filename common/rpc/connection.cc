@@ -272,6 +272,9 @@ Status ConnectionImpl::TakeFrames() {
 
 Status ConnectionImpl::CheckPeerFrame(const FrameHeader& header) {
   if (side_ == Side::kServer && state_ != State::kReady) return {};  // its role is only what it says
+  if (compares_later_) [[unlikely]] {
+    TRY(CompareClusters());
+  }
   if (peer_role_ == pb::ROLE_METASERVER && context_.role != pb::ROLE_METASERVER) {
     uint32_t known = context_.incarnation.load(std::memory_order_relaxed);
     if (header.incarnation < known) {
@@ -594,7 +597,7 @@ Task<Status> ConnectionImpl::Handshake() {
   pb::HelloRequest hello;
   hello.set_role(context_.role);
   hello.set_name(context_.name);
-  hello.set_cluster_uuid(context_.cluster_uuid);
+  hello.set_cluster_uuid(context_.cluster());
   hello.set_protocol(kWireVersion);
   hello.set_instance(context_.instance);
   client_nonce_ = MakeNonce();
@@ -619,8 +622,10 @@ Task<Status> ConnectionImpl::Handshake() {
     Shut(error, false);
     co_return Fail(error);
   }
-  peer_role_ = answer.role();
   peer_name_ = answer.name();
+  peer_cluster_ = answer.cluster_uuid();
+  CO_TRY(CompareClusters());  // this end may have learned its own since it said hello
+  peer_role_ = answer.role();
   peer_has_standbys_ = answer.standbys();
   peer_ += " (" + peer_name_ + ")";
   if (!tls_) {
@@ -640,6 +645,7 @@ void ConnectionImpl::ServeHandshake(Request request) {
   if (request.method() == pb::HELLO && state_ == State::kHello) {
     pb::HelloResponse response;
     Status status = ServeHello(request, response);
+    if (status && tls_) status = Admit();
     if (!status) {
       request.AnswerError(status.error());
       Flush();
@@ -654,13 +660,14 @@ void ConnectionImpl::ServeHandshake(Request request) {
   }
   if (request.method() == pb::PROVE && state_ == State::kProve) {
     Status status = ServeProve(request);
+    if (status) status = Admit();
     if (!status) {
       request.AnswerError(status.error());
       Flush();
       return Shut(status.error(), false);
     }
     pb::ProveResponse response;
-    response.set_cluster_uuid(context_.cluster_uuid);
+    response.set_cluster_uuid(context_.cluster());
     request.Answer(response);
     return Ready();
   }
@@ -684,17 +691,20 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   TRY(request.Parse(hello));
   TRY(CheckPeer(hello));
   if (hello.nonce().size() != kNonceSize) return Fail(ErrorCode::kAuthFailed, "the nonce has the wrong size");
-  if (!hello.cluster_uuid().empty() && !context_.cluster_uuid.empty() &&
-      hello.cluster_uuid() != context_.cluster_uuid) {
-    return Fail(ErrorCode::kWrongCluster, hello.name() + " belongs to cluster " + hello.cluster_uuid() + ", but " +
-                                              context_.name + " to " + context_.cluster_uuid);
-  }
   peer_role_ = hello.role();
   // What a client key was made for says nothing of the program that uses it.
   peer_name_ = tls_ && !rights() ? known_.identity.name() : hello.name().substr(0, 200);
-  response.set_role(context_.role);
+  peer_cluster_ = hello.cluster_uuid().substr(0, 200);
+  peer_instance_ = hello.instance();
+  // One of another cluster that may have the same key is refused when it has proved that: `admit` is to hear of it.
+  // It is not told that this is a metaserver, whose incarnation it would believe.
+  if (Status same = CompareClusters(); same) {
+    response.set_role(context_.role);
+    response.set_cluster_uuid(context_.cluster());
+  } else if (!context_.admit || (!tls_ && hello.identity().empty() && hello.key() != 0 && hello.key() != known_.key)) {
+    return same;
+  }
   response.set_name(context_.name);
-  response.set_cluster_uuid(context_.cluster_uuid);
   response.set_protocol(kWireVersion);
   response.set_client_keys(true);
   response.set_standbys(context_.standbys.load(std::memory_order_relaxed));
@@ -713,6 +723,21 @@ Status ConnectionImpl::ServeProve(const Request& request) {
     return Fail(ErrorCode::kAuthFailed, "the other end has a different cluster key");
   }
   return {};
+}
+
+Status ConnectionImpl::Admit() {
+  if (context_.admit)
+    TRY(context_.admit({peer_role_, peer_name_, peer_host_, peer_cluster_, peer_instance_, rights() != nullptr}));
+  return CompareClusters();
+}
+
+Status ConnectionImpl::CompareClusters() {
+  if (peer_cluster_.empty()) return {};
+  const std::string own = context_.cluster();
+  compares_later_ = own.empty();
+  if (own.empty() || own == peer_cluster_) return {};
+  return Fail(ErrorCode::kWrongCluster,
+              peer_name_ + " belongs to cluster " + peer_cluster_ + ", but " + context_.name + " to " + own);
 }
 
 // At a client: the server does not take its key.

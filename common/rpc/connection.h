@@ -63,6 +63,7 @@ class ConnectionImpl final : public Connection {
   bool encrypted() const override { return tls_ != nullptr; }
   pb::Role peer_role() const override { return peer_role_; }
   const std::string& peer_name() const override { return peer_name_; }
+  std::string peer_cluster() const override { return peer_cluster_; }
   bool peer_has_standbys() const override { return peer_has_standbys_; }
   const pb::ClientRights* rights() const override {
     return known_.identity.has_rights() ? &known_.identity.rights() : nullptr;
@@ -102,6 +103,8 @@ class ConnectionImpl final : public Connection {
   void ServeHandshake(Request request);
   Status ServeHello(const Request& request, pb::HelloResponse& response);
   Status ServeProve(const Request& request);
+  Status Admit();            // of a server, when the other end has proved the key
+  Status CompareClusters();  // kWrongCluster
   Result<KnownPeer> FindPeer(const std::string& identity, uint64_t key) const;
   void Ready();  // of a server: the other end has proved the key
   Error EndOf(const asio::error_code& error) const;
@@ -161,6 +164,8 @@ class ConnectionImpl final : public Connection {
   FrameLimits limits_;
 
   std::string peer_, peer_host_, local_host_, peer_name_;
+  std::string peer_cluster_, peer_instance_;
+  bool compares_later_ = false;  // the other end belongs to a cluster, and this one to none yet
   bool peer_has_standbys_ = false;
   void NoteSuperseded() const;
   uint32_t peer_incarnation_ = 0;  // the highest that the other end has seen, as it says

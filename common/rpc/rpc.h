@@ -73,6 +73,15 @@ struct ClusterKey {
 // Told in the handshake. Of one number, methods and fields are only ever added.
 inline constexpr uint32_t kWireVersion = 1;
 
+// Who connects to a server, and has proved its key. A plain value.
+struct Visitor {
+  pb::Role role = pb::ROLE_NONE;
+  std::string name, host;
+  std::string cluster;   // empty: it belongs to none yet
+  std::string instance;  // of its RpcContext
+  bool has_client_key = false;
+};
+
 // What a process says of itself on its connections, and what it has learnt from them. One per process (or per
 // server of an in-process cluster); outlives every connection made with it. The atomics may be used on any thread.
 struct RpcContext {
@@ -83,10 +92,16 @@ struct RpcContext {
   std::shared_ptr<const ClusterKey> current_key() const;
   // Reads the file again if it was changed; looks at most once a second, unless `now`.
   void RefreshKey(bool now = false);
+  // The cluster to which it belongs: cluster_uuid, else the first that BelongTo was given; else empty. Any thread.
+  std::string cluster() const;
+  void BelongTo(const std::string& uuid);
+
+  // At a server, on the connection's loop, before clusters are compared: an error refuses the visitor. May be null.
+  std::function<Status(const Visitor&)> admit;
 
   pb::Role role = pb::ROLE_CLIENT;
   std::string name;                      // for logs and status pages: "chunkserver-2", "mount:/mnt/x"
-  std::string cluster_uuid;              // empty until known; two ends that both know one must agree
+  std::string cluster_uuid;              // if known from the start; two ends that both know one must agree
   std::atomic<uint32_t> incarnation{0};  // the highest seen; a metaserver's frame with a lower one is refused
   std::atomic<uint64_t> txn{0};          // the highest transaction number seen
   std::atomic<bool> standbys{false};     // this is one of several metaservers
@@ -94,6 +109,7 @@ struct RpcContext {
 
  private:
   mutable std::mutex mutex_;  // guards what follows
+  std::string learned_cluster_;
   std::shared_ptr<const ClusterKey> newer_key_;
   SteadyTime key_looked_at_{};
   // Number and time of the file that was read last, and of one that can't be used.
@@ -215,6 +231,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   virtual bool encrypted() const { return false; }
   virtual pb::Role peer_role() const = 0;
   virtual const std::string& peer_name() const = 0;
+  // The cluster to which the other end belongs, as it has said in the handshake; empty: none.
+  virtual std::string peer_cluster() const { return {}; }
   // At a client: the other end is one of several metaservers.
   virtual bool peer_has_standbys() const { return false; }
   // At a server: what the other end's key allows. Null: everything, as it has the cluster's own key.

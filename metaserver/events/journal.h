@@ -56,6 +56,10 @@ class Journal {
   // Logs it, too. Returns its number: that of the last event about the same thing, if that said the same. Cheap: no
   // file and no lock is touched.
   uint64_t Note(Event event);
+  // On a standby (mirror.h): an event of the primary, with a higher number than all that are kept.
+  void Take(pb::Event event);
+  // Forgets all events, in the files too.
+  void Clear();
   // The last event about the chunk itself, or about the server and no chunk: the cause of what follows from it. 0:
   // none.
   uint64_t About(ChunkId chunk) const;
@@ -64,6 +68,8 @@ class Journal {
   using EventPtr = std::shared_ptr<const pb::Event>;
   // Those with a higher number than `after`, oldest first.
   std::vector<EventPtr> After(uint64_t after) const;
+  // Null: there is none.
+  EventPtr Newest() const;
   // Null: it is not kept any more.
   EventPtr Find(uint64_t number) const;
   uint64_t last() const { return last_; }

@@ -18,6 +18,7 @@ enum class EventKind {
   kBackupFailed,
   kBackupMade,
   kMetadataDamaged,
+  kOtherCluster,
   kFilesLost,
   kFilesBack,
   kTookOver,

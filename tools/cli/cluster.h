@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <mutex>
 #include <string>
 #include <vector>
 
@@ -17,11 +18,26 @@ namespace shoal::cli {
 inline constexpr const char* kMetaHelp =
     "Address of the metaserver; several are tried in turn (default: that of the key file, else 127.0.0.1:7600)";
 
-// The client's settings: --meta, --key, and --config with the file's other keys. A plain value.
+// What a command has learned of its cluster, for the connections that it makes later. Any thread.
+class KnownCluster {
+ public:
+  // The first UUID counts for good. False: this is another.
+  bool Learn(const std::string& uuid, const std::vector<Address>& addresses = {});
+  std::string uuid() const;
+  std::vector<Address> addresses() const;
+
+ private:
+  mutable std::mutex mutex_;
+  std::string uuid_;
+  std::vector<Address> addresses_;
+};
+
+// The client's settings: --meta, --key, and --config with the file's other keys. Copies belong to the same cluster.
 struct ClientSettings {
   std::vector<std::string> meta;  // empty: what the key file says, else this machine
   std::string key = ClientKeyFile();
   Duration patience = 5s;  // how long a command waits for an absent metaserver
+  std::shared_ptr<KnownCluster> known = std::make_shared<KnownCluster>();
 
   void Declare(Options& options);
   // Fills meta and key from a mount's answer or a client configuration, where they were not given on the command line.

@@ -25,6 +25,7 @@ class MetaConnection {
                                                                            const std::string& verb,
                                                                            const Address& address);
   ~MetaConnection();
+  std::string cluster() const { return connection_->peer_cluster(); }
 
   template <typename Response, typename Request>
   Result<Response> Call(pb::Method method, const Request& request, Duration timeout = 60s) {
