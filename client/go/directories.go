@@ -6,23 +6,24 @@ import "C"
 import (
 	"io"
 	"io/fs"
-	"runtime"
+	"os"
 	"sort"
-	"sync"
 	"syscall"
 )
 
-// A directory that is being listed, part by part: an fs.ReadDirFile.
+// What a File has that is a directory. It is listed part by part.
 type directory struct {
-	fs    *FS
-	name  string
-	mutex sync.Mutex
-	dir   *C.shoal_dir // nil: closed
+	dir    *C.shoal_dir
+	opened fs.FileInfo // as it was then
 }
 
 func (f *FS) openDir(name string) (*directory, error) {
-	d := &directory{fs: f, name: name}
-	err := f.on("open", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
+	opened, err := f.Stat(name)
+	if err != nil {
+		return nil, err
+	}
+	d := &directory{opened: opened}
+	err = f.on("open", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
 		var errno error
 		d.dir, errno = C.shoal_opendir(fs, path)
 		return d.dir == nil, errno
@@ -30,65 +31,102 @@ func (f *FS) openDir(name string) (*directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	runtime.SetFinalizer(d, (*directory).Close)
 	return d, nil
 }
 
-func (d *directory) Stat() (fs.FileInfo, error) { return d.fs.Stat(d.name) }
+func (d *directory) close() { C.shoal_closedir(d.dir) }
 
-func (d *directory) Read([]byte) (int, error) {
-	return 0, &fs.PathError{Op: "read", Path: d.name, Err: syscall.EISDIR}
+// onDirectory runs work while the file is open, and nobody else moves its position.
+func (f *File) onDirectory(op string, work func(*directory) error) error {
+	if f == nil {
+		return fs.ErrInvalid
+	}
+	f.place.Lock()
+	defer f.place.Unlock()
+	f.mutex.RLock()
+	defer f.mutex.RUnlock()
+	if f.closed {
+		return pathError(op, f.name, fs.ErrClosed)
+	}
+	if f.directory == nil {
+		return pathError(op, f.name, refused(syscall.ENOTDIR))
+	}
+	return pathError(op, f.name, work(f.directory))
 }
 
-func (d *directory) Close() error {
-	d.mutex.Lock()
-	defer d.mutex.Unlock()
-	if d.dir == nil {
-		return &fs.PathError{Op: "close", Path: d.name, Err: fs.ErrClosed}
-	}
-	runtime.SetFinalizer(d, nil)
-	C.shoal_closedir(d.dir)
-	d.dir = nil
-	return nil
+// The library knows a directory by its name only, which another may have by now.
+func (f *File) statDirectory() (found fs.FileInfo, err error) {
+	err = f.onDirectory("stat", func(d *directory) error {
+		if found, err = f.fs.Stat(f.name); err != nil || !SameFile(found, d.opened) {
+			found = d.opened
+		}
+		return nil
+	})
+	return found, err
 }
 
-// ReadDir gives up to n entries, or all that are left if n is not positive; in no order.
-func (d *directory) ReadDir(n int) ([]fs.DirEntry, error) {
-	d.mutex.Lock()
-	defer d.mutex.Unlock()
-	if d.dir == nil {
-		return nil, &fs.PathError{Op: "readdir", Path: d.name, Err: fs.ErrClosed}
-	}
-	entries := []fs.DirEntry{}
-	for n <= 0 || len(entries) < n {
-		var entry *C.struct_shoal_dirent
-		err := call(d.fs.ctx, func() (bool, error) {
-			var errno error // cgo sets it to 0 before the call
-			entry, errno = C.shoal_readdir(d.dir)
-			return entry == nil && errno != nil, errno
-		})
+func (f *File) rewind() error {
+	return f.onDirectory("seek", func(d *directory) error {
+		again, err := f.fs.openDir(f.name)
 		if err != nil {
-			return entries, &fs.PathError{Op: "readdir", Path: d.name, Err: err}
+			return err
 		}
-		if entry == nil {
-			break
+		if !SameFile(again.opened, d.opened) {
+			again.close()
+			return &Error{syscall.ESTALE, "the directory has been moved or removed: open it again"}
 		}
-		entries = append(entries, newInfo(C.GoString(entry.name), &entry.stat))
-	}
-	if n > 0 && len(entries) == 0 {
-		return entries, io.EOF
-	}
-	return entries, nil
+		d.close()
+		*d = *again
+		return nil
+	})
 }
+
+// list is ReadDir, with each entry as `as` makes it.
+func list[T any](f *File, n int, as func(*info) T) ([]T, error) {
+	entries := []T{}
+	err := f.onDirectory("readdir", func(d *directory) error {
+		for n <= 0 || len(entries) < n {
+			var entry *C.struct_shoal_dirent
+			err := call(f.fs.ctx, func() (bool, error) {
+				var errno error // cgo sets it to 0 before the call
+				entry, errno = C.shoal_readdir(d.dir)
+				return entry == nil && errno != nil, errno
+			})
+			if entry == nil {
+				return err
+			}
+			entries = append(entries, as(newInfo(C.GoString(entry.name), &entry.stat)))
+		}
+		return nil
+	})
+	if err == nil && n > 0 && len(entries) == 0 {
+		err = io.EOF
+	}
+	return entries, err
+}
+
+// ReadDir gives up to n entries of a directory, or all that are left if n is not positive; in no order.
+func (f *File) ReadDir(n int) ([]fs.DirEntry, error) {
+	return list(f, n, func(i *info) fs.DirEntry { return i })
+}
+
+// Readdir is ReadDir, and gives what Lstat does.
+func (f *File) Readdir(n int) ([]fs.FileInfo, error) {
+	return list(f, n, func(i *info) fs.FileInfo { return i })
+}
+
+// Readdirnames is ReadDir, and gives the names.
+func (f *File) Readdirnames(n int) ([]string, error) { return list(f, n, (*info).Name) }
 
 // ReadDir lists a directory, sorted by name.
 func (f *FS) ReadDir(name string) ([]fs.DirEntry, error) {
 	d, err := f.openDir(name)
 	if err != nil {
-		return nil, err
+		return nil, pathError("open", name, err)
 	}
-	defer d.Close()
-	entries, err := d.ReadDir(-1)
+	file := &File{fs: f, name: name, flags: os.O_RDONLY, directory: d}
+	defer file.Close()
+	entries, err := file.ReadDir(-1)
 	sort.Slice(entries, func(i, j int) bool { return entries[i].Name() < entries[j].Name() })
 	return entries, err
 }

@@ -4,7 +4,6 @@ package shoal
 import "C"
 
 import (
-	"context"
 	"errors"
 	"io"
 	"io/fs"
@@ -18,62 +17,60 @@ import (
 // Of what io.Copy reads or writes at once: each call crosses the network.
 const pieceSize = 1 << 20
 
-// File is an open file. Each call asks the library, so small pieces want a bufio.Reader or bufio.Writer.
+// File is an open file or directory. Each call asks the library, so small pieces want a bufio.Reader or bufio.Writer.
 type File struct {
-	name    string
-	ctx     context.Context // ends the waiting of its calls
-	appends bool
-	mutex   sync.RWMutex // held for reading while a call uses file
-	file    *C.shoal_file
-	place   sync.Mutex // guards offset
-	offset  int64      // atEnd: wherever that is when it is asked for
+	fs        *FS // whose context ends the waiting of its calls, and whose connection must not be finalized before it
+	name      string
+	flags     int
+	directory *directory    // either this
+	file      *C.shoal_file // or this
+	mutex     sync.RWMutex  // held for reading while a call uses them
+	closed    bool
+	place     sync.Mutex // guards offset; taken before mutex
+	offset    int64      // atEnd: wherever that is when it is asked for
 }
 
 const atEnd = -1
 
-// Open opens a file to read, or a directory to list.
-func (f *FS) Open(name string) (fs.File, error) {
-	file, err := f.OpenFile(name, os.O_RDONLY, 0)
-	if errors.Is(err, syscall.EISDIR) {
-		return f.openDir(name)
+func (f *File) writes() bool      { return f.flags&syscall.O_ACCMODE != os.O_RDONLY }
+func (f *File) appends() bool     { return f.flags&os.O_APPEND != 0 }
+func (f *File) isDirectory() bool { return f != nil && f.directory != nil }
+
+// check gives the error of any call of a file that is nil or closed.
+func (f *File) check(op string) error {
+	if f == nil {
+		return fs.ErrInvalid
 	}
-	if err != nil {
-		return nil, err
+	f.mutex.RLock()
+	defer f.mutex.RUnlock()
+	if f.closed {
+		return pathError(op, f.name, fs.ErrClosed)
 	}
-	return file, nil
+	return nil
 }
 
-// Create makes a file to read and write, or empties one that exists.
-func (f *FS) Create(name string) (*File, error) {
-	return f.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
-}
-
-// OpenFile opens a file with the flags of package os. A new one has exactly these permissions, whatever the umask is.
-func (f *FS) OpenFile(name string, flags int, mode fs.FileMode) (*File, error) {
-	file := &File{name: name, ctx: f.ctx, appends: flags&os.O_APPEND != 0}
-	err := f.on("open", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
-		var errno error
-		file.file, errno = C.shoal_open(fs, path, C.int(flags), fromMode(mode))
-		return file.file == nil, errno
-	})
-	if err != nil {
-		return nil, err
+// checkWrite is check, and gives `number` if the file is open to be read only.
+func (f *File) checkWrite(op string, number syscall.Errno) error {
+	err := f.check(op)
+	if err == nil && !f.writes() {
+		err = pathError(op, f.name, &Error{number, "the file is not open for writing"})
 	}
-	runtime.SetFinalizer(file, func(file *File) { go file.Close() })
-	return file, nil
+	return err
 }
 
 func (f *File) on(op string, work func(*C.shoal_file) (bool, error)) error {
+	if f == nil {
+		return fs.ErrInvalid
+	}
 	f.mutex.RLock()
 	defer f.mutex.RUnlock()
-	err := fs.ErrClosed
-	if f.file != nil {
-		err = call(f.ctx, func() (bool, error) { return work(f.file) })
+	if f.closed {
+		return pathError(op, f.name, fs.ErrClosed)
 	}
-	if err != nil {
-		return &fs.PathError{Op: op, Path: f.name, Err: err}
+	if f.isDirectory() {
+		return pathError(op, f.name, refused(syscall.EISDIR))
 	}
-	return nil
+	return pathError(op, f.name, call(f.fs.ctx, func() (bool, error) { return work(f.file) }))
 }
 
 // Name gives the name as it was opened.
@@ -81,26 +78,31 @@ func (f *File) Name() string { return f.name }
 
 // Close waits for calls under way and writes out what was written. The file is closed also when that fails.
 func (f *File) Close() error {
+	if f == nil {
+		return fs.ErrInvalid
+	}
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
-	err := fs.ErrClosed
-	if f.file != nil {
-		runtime.SetFinalizer(f, nil)
-		closed := f.file
-		f.file = nil
-		err = call(f.ctx, func() (bool, error) {
-			r, errno := C.shoal_close(closed)
-			return r < 0, errno
-		})
+	if f.closed {
+		return pathError("close", f.name, fs.ErrClosed)
 	}
-	if err != nil {
-		return &fs.PathError{Op: "close", Path: f.name, Err: err}
+	f.closed = true
+	runtime.SetFinalizer(f, nil)
+	if f.isDirectory() {
+		f.directory.close()
+		return nil
 	}
-	return nil
+	return pathError("close", f.name, call(f.fs.ctx, func() (bool, error) {
+		r, errno := C.shoal_close(f.file)
+		return r < 0, errno
+	}))
 }
 
 // Stat describes the file.
 func (f *File) Stat() (fs.FileInfo, error) {
+	if f.isDirectory() {
+		return f.statDirectory()
+	}
 	var stat C.struct_shoal_stat
 	err := f.on("stat", func(file *C.shoal_file) (bool, error) {
 		r, errno := C.shoal_fstat(file, &stat)
@@ -114,12 +116,13 @@ func (f *File) Stat() (fs.FileInfo, error) {
 
 // cgo looks for Go pointers in what it passes on: of &bytes[0] only in the slice, of a variable in all that is around it.
 func (f *File) pread(bytes []byte, offset int64) (int, error) {
+	if len(bytes) == 0 {
+		return 0, f.check("read")
+	}
 	var size C.ssize_t
 	err := f.on("read", func(file *C.shoal_file) (bool, error) {
 		var errno error
-		if len(bytes) > 0 {
-			size, errno = C.shoal_pread(file, unsafe.Pointer(&bytes[0]), C.size_t(len(bytes)), C.off_t(offset))
-		}
+		size, errno = C.shoal_pread(file, unsafe.Pointer(&bytes[0]), C.size_t(len(bytes)), C.off_t(offset))
 		return size < 0, errno
 	})
 	if err != nil {
@@ -129,21 +132,34 @@ func (f *File) pread(bytes []byte, offset int64) (int, error) {
 }
 
 func (f *File) pwrite(bytes []byte, offset int64) (int, error) {
+	if err := f.checkWrite("write", syscall.EBADF); err != nil || len(bytes) == 0 {
+		return 0, err
+	}
 	err := f.on("write", func(file *C.shoal_file) (bool, error) {
-		if len(bytes) == 0 {
-			return false, nil
-		}
 		r, errno := C.shoal_pwrite(file, unsafe.Pointer(&bytes[0]), C.size_t(len(bytes)), C.off_t(offset))
 		return r < 0, errno
 	})
 	if err != nil {
 		return 0, err
 	}
-	return len(bytes), nil
+	return len(bytes), f.syncIfAsked()
 }
+
+// O_SYNC has the bit of O_DSYNC, too.
+func (f *File) syncIfAsked() error {
+	if f.flags&syscall.O_DSYNC == 0 {
+		return nil
+	}
+	return f.Sync()
+}
+
+const errNegative = invalid("the offset is negative")
 
 // ReadAt reads from an offset; fewer bytes, and io.EOF, only at the end of the file.
 func (f *File) ReadAt(bytes []byte, offset int64) (int, error) {
+	if f != nil && offset < 0 {
+		return 0, pathError("read", f.name, errNegative)
+	}
 	size, err := f.pread(bytes, offset)
 	if err == nil && size < len(bytes) {
 		err = io.EOF
@@ -153,6 +169,9 @@ func (f *File) ReadAt(bytes []byte, offset int64) (int, error) {
 
 // Read reads on from where the last Read, Write or Seek has ended.
 func (f *File) Read(bytes []byte) (int, error) {
+	if err := f.check("read"); err != nil {
+		return 0, err
+	}
 	f.place.Lock()
 	defer f.place.Unlock()
 	offset, err := f.here()
@@ -174,8 +193,15 @@ func (f *File) WriteTo(to io.Writer) (int64, error) {
 
 // WriteAt writes to an offset.
 func (f *File) WriteAt(bytes []byte, offset int64) (int, error) {
-	if f.appends {
-		return 0, &fs.PathError{Op: "write", Path: f.name, Err: errors.New("it was opened with O_APPEND")}
+	switch {
+	case f == nil:
+		return 0, fs.ErrInvalid
+	case f.appends():
+		return 0, pathError("write", f.name, errors.New("it was opened with O_APPEND"))
+	case offset < 0:
+		return 0, pathError("write", f.name, errNegative)
+	case len(bytes) == 0:
+		return 0, f.check("write")
 	}
 	return f.pwrite(bytes, offset)
 }
@@ -183,6 +209,9 @@ func (f *File) WriteAt(bytes []byte, offset int64) (int, error) {
 // Append puts a record of up to 16 MiB at the end, whoever else appends anywhere, and gives the offset at which it begins.
 // It becomes part of the file as a whole, once, or not at all, whatever dies meanwhile. Each call waits for the servers.
 func (f *File) Append(bytes []byte) (int64, error) {
+	if err := f.checkWrite("append", syscall.EBADF); err != nil {
+		return 0, err
+	}
 	var begin C.off_t
 	err := f.on("append", func(file *C.shoal_file) (bool, error) {
 		var errno error
@@ -196,25 +225,39 @@ func (f *File) Append(bytes []byte) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return int64(begin), nil
+	return int64(begin), f.syncIfAsked()
 }
 
 // Write writes on from where the last Read, Write or Seek has ended; with O_APPEND at the end, and up to 16 MiB in one piece.
 func (f *File) Write(bytes []byte) (int, error) {
+	if f == nil {
+		return 0, fs.ErrInvalid
+	}
 	f.place.Lock()
 	defer f.place.Unlock()
-	if f.appends {
-		f.offset = atEnd
-		return f.pwrite(bytes, 0)
+	if f.appends() {
+		size, err := f.pwrite(bytes, 0)
+		if size > 0 {
+			f.offset = atEnd
+		}
+		return size, err
 	}
 	size, err := f.pwrite(bytes, f.offset)
 	f.offset += int64(size)
 	return size, err
 }
 
+// WriteString is Write.
+func (f *File) WriteString(text string) (int, error) { return f.Write([]byte(text)) }
+
+// here gives the offset, which from then on does not move with the end.
 func (f *File) here() (int64, error) {
 	if f.offset == atEnd {
-		return f.size()
+		size, err := f.size()
+		if err != nil {
+			return 0, err
+		}
+		f.offset = size
 	}
 	return f.offset, nil
 }
@@ -232,8 +275,23 @@ func (f *File) ReadFrom(from io.Reader) (int64, error) {
 	return io.CopyBuffer(struct{ io.Writer }{f}, struct{ io.Reader }{from}, make([]byte, pieceSize))
 }
 
-// Seek sets the offset for Read and Write.
+// The further values of `whence` that Linux has.
+const (
+	seekData = 3
+	seekHole = 4
+)
+
+// Seek sets the offset for Read and Write; also with SEEK_DATA and SEEK_HOLE. A directory can be set to its begin only.
 func (f *File) Seek(offset int64, whence int) (int64, error) {
+	if err := f.check("seek"); err != nil {
+		return 0, err
+	}
+	if f.isDirectory() {
+		if offset != 0 || whence != io.SeekStart {
+			return 0, pathError("seek", f.name, refused(syscall.EISDIR))
+		}
+		return 0, f.rewind()
+	}
 	f.place.Lock()
 	defer f.place.Unlock()
 	var from int64
@@ -244,22 +302,49 @@ func (f *File) Seek(offset int64, whence int) (int64, error) {
 		from, err = f.here()
 	case io.SeekEnd:
 		from, err = f.size()
+	case seekData, seekHole:
+		offset, err = f.find(offset, whence)
 	default:
-		err = fs.ErrInvalid
+		err = invalid("whence is none that lseek(2) knows")
 	}
 	offset += from
 	if err == nil && offset < 0 {
-		err = fs.ErrInvalid
+		err = errNegative
 	}
 	if err != nil {
-		return 0, &fs.PathError{Op: "seek", Path: f.name, Err: err}
+		return 0, pathError("seek", f.name, err)
 	}
 	f.offset = offset
 	return offset, nil
 }
 
-// Truncate changes the size.
+func (f *File) find(offset int64, whence int) (int64, error) {
+	if offset < 0 {
+		return 0, refused(syscall.ENXIO)
+	}
+	var found C.off_t
+	err := f.on("seek", func(file *C.shoal_file) (bool, error) {
+		var errno error
+		if whence == seekData {
+			found, errno = C.shoal_seek_data(file, C.off_t(offset))
+		} else {
+			found, errno = C.shoal_seek_hole(file, C.off_t(offset))
+		}
+		return found < 0, errno
+	})
+	return int64(found), err
+}
+
+// Truncate changes the size; the offset stays.
 func (f *File) Truncate(size int64) error {
+	if err := f.checkWrite("truncate", syscall.EINVAL); err != nil {
+		return err
+	}
+	f.place.Lock()
+	defer f.place.Unlock()
+	if _, err := f.here(); err != nil {
+		return pathError("truncate", f.name, err)
+	}
 	return f.on("truncate", func(file *C.shoal_file) (bool, error) {
 		r, errno := C.shoal_ftruncate(file, C.off_t(size))
 		return r < 0, errno
@@ -274,8 +359,11 @@ func (f *File) Flush() error {
 	})
 }
 
-// Sync is Flush, and the bytes are on the disks of all servers that have them.
+// Sync is Flush, and the bytes are on the disks of all servers that have them. Of a directory it is FS.Sync.
 func (f *File) Sync() error {
+	if f.isDirectory() {
+		return f.onDirectory("sync", func(*directory) error { return f.fs.Sync() })
+	}
 	return f.on("sync", func(file *C.shoal_file) (bool, error) {
 		r, errno := C.shoal_fsync(file)
 		return r < 0, errno

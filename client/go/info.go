@@ -27,6 +27,13 @@ type info struct {
 	stat     Stat
 }
 
+// SameFile is os.SameFile for what one cluster has told of its files.
+func SameFile(a, b fs.FileInfo) bool {
+	first, ok := a.(*info)
+	second, okToo := b.(*info)
+	return ok && okToo && first.stat.Inode == second.stat.Inode && first.stat.Created.Equal(second.stat.Created)
+}
+
 func (i *info) Name() string               { return i.name }
 func (i *info) Size() int64                { return i.size }
 func (i *info) Mode() fs.FileMode          { return i.mode }

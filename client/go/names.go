@@ -8,8 +8,10 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 	"unsafe"
 )
@@ -80,14 +82,15 @@ func (f *FS) WriteFile(name string, data []byte, mode fs.FileMode) error {
 
 // Sub gives a directory as a file system of its own, an *FS. Links can't lead out of it.
 func (f *FS) Sub(dir string) (fs.FS, error) {
-	err := fs.ErrInvalid
-	if fs.ValidPath(dir) {
-		var sub *FS
-		if sub, err = f.Share(Options{"root": "/" + strings.TrimPrefix(dir, ".")}); err == nil {
-			return sub, nil
-		}
+	root, err := absolute(dir)
+	if err != nil {
+		return nil, pathError("sub", dir, err)
 	}
-	return nil, &fs.PathError{Op: "sub", Path: dir, Err: err}
+	sub, err := f.Share(Options{"root": root})
+	if err != nil {
+		return nil, pathError("sub", dir, err)
+	}
+	return sub, nil
 }
 
 // Mkdir makes a directory.
@@ -100,14 +103,39 @@ func (f *FS) Mkdir(name string, mode fs.FileMode) error {
 
 // MkdirAll makes a directory with those above it. It is no error if it exists.
 func (f *FS) MkdirAll(name string, mode fs.FileMode) error {
-	return f.on("mkdir", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
-		r, errno := C.shoal_mkdirs(fs, path, fromMode(mode))
-		return r < 0, errno
-	})
+	info, err := f.Stat(name)
+	if err == nil && !info.IsDir() {
+		err = refused(syscall.ENOTDIR)
+	} else if os.IsNotExist(err) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP) ||
+		errors.Is(err, syscall.ENAMETOOLONG) {
+		return f.mkdirWithParents(name, mode)
+	}
+	return pathError("mkdir", name, err)
 }
+
+// The errors are those of package os, which are not those of shoal_mkdirs.
+func (f *FS) mkdirWithParents(name string, mode fs.FileMode) error {
+	if slash := strings.LastIndexByte(name, '/'); slash > 0 {
+		if err := f.MkdirAll(name[:slash], mode); err != nil {
+			return err
+		}
+	}
+	err := f.Mkdir(name, mode)
+	if os.IsExist(err) {
+		if info, _ := f.Lstat(name); info != nil && info.IsDir() { // somebody else was faster
+			return nil
+		}
+	}
+	return err
+}
+
+const errRoot = invalid("the root directory can't be removed")
 
 // Remove removes a file, a link, or an empty directory.
 func (f *FS) Remove(name string) error {
+	if name == "." {
+		return pathError("remove", name, errRoot)
+	}
 	return f.on("remove", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
 		r, errno := C.shoal_remove(fs, path)
 		return r < 0, errno
@@ -117,14 +145,38 @@ func (f *FS) Remove(name string) error {
 // RemoveAll removes whatever it is, with all that is below it. The servers do that by themselves. It is no error if it
 // does not exist.
 func (f *FS) RemoveAll(name string) error {
+	if name == "." {
+		return pathError("removeall", name, errRoot)
+	}
 	err := f.on("removeall", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
 		r, errno := C.shoal_remove_tree(fs, path)
 		return r < 0, errno
 	})
-	if errors.Is(err, fs.ErrNotExist) {
+	if os.IsPermission(err) {
+		err = f.removeRest(name)
+	}
+	if os.IsNotExist(err) {
 		return nil
 	}
 	return err
+}
+
+// removeRest goes on name by name up to the first that stays, so that the error names it.
+func (f *FS) removeRest(name string) error {
+	err := f.Remove(name)
+	if info, _ := f.Lstat(name); err == nil || info == nil || !info.IsDir() {
+		return err
+	}
+	entries, err := f.ReadDir(name)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if err := f.removeRest(name + "/" + entry.Name()); err != nil && !os.IsNotExist(err) {
+			return err
+		}
+	}
+	return f.Remove(name)
 }
 
 // CopyAll copies a file, or a directory with all that is below it. The bytes pass from server to server.
@@ -135,8 +187,15 @@ func (f *FS) CopyAll(from, to string) error {
 	})
 }
 
-// Rename gives a file another name; a file that has it is replaced.
+// Rename gives a file another name; a file that has it is replaced. As with os.Rename, a directory never is.
 func (f *FS) Rename(from, to string) error {
+	if there, err := f.Lstat(to); err == nil && there.IsDir() {
+		moved, err := f.Lstat(from)
+		if err == nil && (from == to || !SameFile(moved, there)) {
+			err = syscall.EEXIST
+		}
+		return linkError("rename", from, to, err)
+	}
 	return f.onTwo("rename", from, to, func(fs *C.shoal_fs, from, to *C.char) (bool, error) {
 		r, errno := C.shoal_rename(fs, from, to)
 		return r < 0, errno
@@ -153,7 +212,10 @@ func (f *FS) Link(existing, name string) error {
 
 // Symlink makes a symbolic link. The target is stored as it is.
 func (f *FS) Symlink(target, name string) error {
-	cTarget := C.CString(target)
+	cTarget, err := toText(target)
+	if err != nil {
+		return pathError("symlink", name, err)
+	}
 	defer C.free(unsafe.Pointer(cTarget))
 	return f.on("symlink", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
 		r, errno := C.shoal_symlink(fs, cTarget, path)
@@ -176,6 +238,9 @@ func (f *FS) ReadLink(name string) (string, error) {
 	return string(target[:size]), nil
 }
 
+// Readlink is ReadLink by the name that it has in package os.
+func (f *FS) Readlink(name string) (string, error) { return f.ReadLink(name) }
+
 // Chmod changes permissions.
 func (f *FS) Chmod(name string, mode fs.FileMode) error {
 	return f.on("chmod", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
@@ -192,16 +257,28 @@ func (f *FS) Chown(name string, uid, gid int) error {
 	})
 }
 
-// Chtimes changes the times of access and modification.
+// Chtimes changes the times of access and modification; the zero Time leaves one as it is.
 func (f *FS) Chtimes(name string, accessed, modified time.Time) error {
-	var times [2]C.struct_timespec
-	for i, t := range []time.Time{accessed, modified} {
-		times[i].tv_sec, times[i].tv_nsec = C.time_t(t.Unix()), C.long(t.Nanosecond())
-	}
+	times := [2]C.struct_timespec{toTime(accessed), toTime(modified)}
 	return f.on("chtimes", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
 		r, errno := C.shoal_utimens(fs, path, &times[0])
 		return r < 0, errno
 	})
+}
+
+// The servers count nanoseconds in 64 bits. What is beyond becomes the nearest that they have, as on a local disk.
+func toTime(t time.Time) C.struct_timespec {
+	const omit = 1<<30 - 2 // UTIME_OMIT
+	const most = math.MaxInt64/int64(time.Second) - 1
+	switch {
+	case t.IsZero():
+		return C.struct_timespec{tv_nsec: omit}
+	case t.Unix() > most:
+		t = time.Unix(most, 0)
+	case t.Unix() < -most:
+		t = time.Unix(-most, 0)
+	}
+	return C.struct_timespec{tv_sec: C.time_t(t.Unix()), tv_nsec: C.long(t.Nanosecond())}
 }
 
 // Truncate changes the size of a file.

@@ -5,8 +5,8 @@
 //	err = fs.WalkDir(files, ".", visit)
 //
 // An FS is an fs.FS, with the functions of package os that change files. Names are those of io/fs: "a/b", without a
-// slash at the begin, and "." is the root. Errors are *fs.PathError or *os.LinkError, and errors.Is knows them:
-// fs.ErrNotExist, syscall.ENOSPC and so on.
+// slash at the begin, and "." is the root; they need not be UTF-8. Errors are *fs.PathError or *os.LinkError, and both
+// errors.Is and os.IsNotExist with its siblings know them: fs.ErrNotExist, syscall.ENOSPC and so on.
 //
 // Any goroutine may use any object, several at once. Written bytes are gathered in this process for at most a second:
 // they are lost with it until Flush, Sync or Close has returned, and survive a power cut of the cluster after Sync.
@@ -22,11 +22,9 @@ import "C"
 import (
 	"context"
 	"io/fs"
-	"os"
 	"runtime"
 	"strings"
 	"sync"
-	"syscall"
 	"unsafe"
 )
 
@@ -45,20 +43,13 @@ type connection struct {
 	fs    *C.shoal_fs  // nil: closed
 }
 
-// Error is an error of the system, with what the library says of it.
-type Error struct {
-	Errno   syscall.Errno
-	Message string
-}
-
-func (e *Error) Error() string { return e.Message }
-
-// Unwrap gives the number, which errors.Is compares with fs.ErrNotExist and the like.
-func (e *Error) Unwrap() error { return e.Errno }
-
 func (o Options) toC() (*C.shoal_options, error) {
 	made := C.shoal_options_new()
 	for name, value := range o {
+		if strings.IndexByte(name+value, 0) >= 0 {
+			C.shoal_options_free(made)
+			return nil, invalid("an option has the character NUL")
+		}
 		cName, cValue := C.CString(name), C.CString(value)
 		err := call(context.Background(), func() (bool, error) {
 			r, errno := C.shoal_options_set(made, cName, cValue)
@@ -149,11 +140,31 @@ func (f *FS) use(work func(*C.shoal_fs) (bool, error)) error {
 	return call(f.ctx, func() (bool, error) { return work(f.fs) })
 }
 
-func toPath(name string) (*C.char, error) {
-	if !fs.ValidPath(name) || strings.IndexByte(name, 0) >= 0 {
-		return nil, fs.ErrInvalid
+// toText refuses what C would take for a shorter text.
+func toText(text string) (*C.char, error) {
+	if strings.IndexByte(text, 0) >= 0 {
+		return nil, invalid("it has the character NUL")
 	}
-	return C.CString("/" + strings.TrimPrefix(name, ".")), nil
+	return C.CString(text), nil
+}
+
+// absolute gives the library's path for a name. Names that are no UTF-8 are taken, since ReadDir gives such.
+func absolute(name string) (string, error) {
+	if !fs.ValidPath(strings.ToValidUTF8(name, "?")) || strings.IndexByte(name, 0) >= 0 {
+		return "", fs.ErrInvalid
+	}
+	if name == "." {
+		return "/", nil
+	}
+	return "/" + name, nil
+}
+
+func toPath(name string) (*C.char, error) {
+	path, err := absolute(name)
+	if err != nil {
+		return nil, err
+	}
+	return C.CString(path), nil
 }
 
 // on runs a call with one path.
@@ -163,10 +174,7 @@ func (f *FS) on(op, name string, work func(*C.shoal_fs, *C.char) (bool, error)) 
 		defer C.free(unsafe.Pointer(path))
 		err = f.use(func(fs *C.shoal_fs) (bool, error) { return work(fs, path) })
 	}
-	if err != nil {
-		return &fs.PathError{Op: op, Path: name, Err: err}
-	}
-	return nil
+	return pathError(op, name, err)
 }
 
 // onTwo runs a call with two paths.
@@ -184,8 +192,5 @@ func (f *FS) onTwo(op, from, to string, work func(fs *C.shoal_fs, from, to *C.ch
 		defer C.free(unsafe.Pointer(second))
 		return f.use(func(fs *C.shoal_fs) (bool, error) { return work(fs, first, second) })
 	}()
-	if err != nil {
-		return &os.LinkError{Op: op, Old: from, New: to, Err: err}
-	}
-	return nil
+	return linkError(op, from, to, err)
 }

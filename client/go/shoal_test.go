@@ -25,7 +25,7 @@ func connect(t *testing.T) *FS {
 	}
 	all, err := Connect(Options{"name": "go test", "timeout": "60"})
 	must(t, err)
-	name := fmt.Sprintf("%s-%d", t.Name(), time.Now().UnixNano())
+	name := fmt.Sprintf("%s-%d", base(t.Name()), time.Now().UnixNano())
 	must(t, all.Mkdir(name, 0o755))
 	sub, err := all.Sub(name)
 	must(t, err)
