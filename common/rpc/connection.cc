@@ -726,8 +726,9 @@ Status ConnectionImpl::ServeProve(const Request& request) {
 }
 
 Status ConnectionImpl::Admit() {
-  if (context_.admit)
+  if (context_.admit) {
     TRY(context_.admit({peer_role_, peer_name_, peer_host_, peer_cluster_, peer_instance_, rights() != nullptr}));
+  }
   return CompareClusters();
 }
 
