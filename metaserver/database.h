@@ -7,6 +7,8 @@
 #include "common/files.h"
 #include "common/proto/record.pb.h"
 #include "common/result.h"
+#include "metaserver/damage_watch.h"
+#include "metaserver/durable_mark.h"
 #include "metaserver/meta_env.h"
 #include "metaserver/options.h"
 
@@ -38,6 +40,8 @@ class Database {
 
   leveldb::DB* db() { return db_.get(); }
   LogTracker* log() { return &log_; }
+  DamageWatch& damage() { return damage_; }
+  DurableMark& mark() { return *mark_; }
   const pb::ClusterRecord& cluster() const { return cluster_; }
   const pb::LifeRecord& life() const { return life_; }
   const pb::IdRanges& ids() const { return ids_; }
@@ -48,10 +52,13 @@ class Database {
   Status OpenLevelDb(size_t write_buffer_bytes, bool create);
   Status CreateFileSystem(const MetaServerOptions& options);
   Result<bool> Empty();
+  Status CheckMark(const MetaServerOptions& options) const;
 
   const std::string dir_;
   std::unique_ptr<DiskFile> lock_;
   LogTracker log_;
+  DamageWatch damage_;
+  std::unique_ptr<DurableMark> mark_;
   std::unique_ptr<const leveldb::FilterPolicy> filter_;
   std::unique_ptr<leveldb::Cache> cache_;
   std::unique_ptr<leveldb::DB> db_;

@@ -16,6 +16,7 @@ class DB;
 
 namespace shoal::meta {
 
+class DurableMark;
 class LogTracker;  // metaserver/meta_env.h: knows the file that LevelDB's log is
 
 // It writes on the loop itself while that means a few microseconds: one system call and some insertions into LevelDB's
@@ -27,6 +28,8 @@ class DbWriter final : public CommitSink {
  public:
   DbWriter(EventLoop& loop, leveldb::DB* db, LogTracker* log, Duration sync_interval);
   ~DbWriter() override;
+  // Before Start: it is raised after each sync, and outlives this.
+  void Raise(DurableMark* mark) { mark_ = mark; }
 
   void Start(Listener listener) override;
   void Write(TxnId last, leveldb::WriteBatch& group) override;
@@ -46,6 +49,7 @@ class DbWriter final : public CommitSink {
   leveldb::DB* db_;
   LogTracker* log_;
   const Duration sync_interval_;
+  DurableMark* mark_ = nullptr;
 
   // On the loop.
   Listener listener_;

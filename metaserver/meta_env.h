@@ -36,6 +36,8 @@ class LogTracker {
   CompactionGate& compactions() { return compactions_; }
   // fdatasync of the current log. An error is final: pages that failed to reach the disk are marked clean.
   Status Sync();
+  // kCorrupt: the log that is being written was deleted, replaced or cut short. On one thread at a time.
+  Status CheckLog();
   // How many logs were begun so far: changes when LevelDB's memory table was full.
   uint64_t rotations() const { return rotations_.load(std::memory_order_relaxed); }
   // Tests: the next syncs fail.
@@ -57,6 +59,8 @@ class LogTracker {
   std::shared_ptr<DiskFile> log_;  // opened a second time; closed by the last of those who sync it
   std::string path_;
   bool fail_ = false;
+  std::string checked_path_;  // by CheckLog
+  uint64_t checked_size_ = 0;
   std::atomic<uint64_t> rotations_{0};
 };
 
@@ -66,6 +70,7 @@ class CachedReadsOnly {
  public:
   CachedReadsOnly();
   ~CachedReadsOnly();
+  static bool applies();  // on this thread
   CachedReadsOnly(const CachedReadsOnly&) = delete;
   CachedReadsOnly& operator=(const CachedReadsOnly&) = delete;
 };
