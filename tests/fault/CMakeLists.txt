@@ -46,3 +46,8 @@ shoal_test(lossyfs_disk SOURCES lossyfs/disk_test.cc lossyfs/disk.cc)
 shoal_test(loop_disk_test SOURCES loop_disk_test.cc loop_disk.cc ${CMAKE_SOURCE_DIR}/tests/cluster/process.cc LIBS shoal_common TIMEOUT 300)
 target_compile_definitions(loop_disk_test PRIVATE SHOAL_TEST_BIN="${CMAKE_BINARY_DIR}/bin")
 add_dependencies(loop_disk_test lossyfs)
+
+# The fault matrix: a sample that follows from the seed, or all of it with SHOAL_LONG. 77: not without root.
+add_test(NAME matrix_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/matrix/matrix.py ${CMAKE_BINARY_DIR}/bin --sample 3)
+shoal_test_limits(matrix_test 1200 PYTHONDONTWRITEBYTECODE=1)
+set_tests_properties(matrix_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77 RUN_SERIAL TRUE)

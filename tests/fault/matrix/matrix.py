@@ -1,0 +1,104 @@
+#!/usr/bin/env python3
+"""The fault matrix: one fault at a time in a server's directory, on a real cluster with a writer at work.
+
+A cell is ROLE/FILE/FAULT/TIME. None may lose acknowledged data silently, return wrong bytes, or say "All is well"
+wrongly; what the redundancy covers may not even give an error. Each cell runs in namespaces of its own, which needs root.
+
+    matrix.py build/bin --list
+    matrix.py build/bin 'chunkserver/directory/older/*' 'lone/table/*/stopped'
+    matrix.py build/bin --sample 2        so many cells of each role, chosen by SHOAL_SEED; all with SHOAL_LONG=1
+"""
+import argparse
+import collections
+import concurrent.futures
+import fnmatch
+import os
+import pathlib
+import random
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+
+from cells import FILES, Cell, all_cells
+from trial import OUTCOMES, Trial
+
+LIMIT = 400  # seconds for a cell
+FAILED = "FAILED"
+
+
+def inside(programs: pathlib.Path, cell: Cell, seed: int, folder: pathlib.Path) -> None:
+    """The last line of the output is the outcome."""
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8G", "matrix", folder], check=True)
+    trial = Trial(programs, folder, cell, seed)
+    try:
+        outcome = trial.run()
+    except Exception:
+        failure = traceback.format_exc(limit=-3)
+        for log in sorted((trial.cluster.folder / "log").glob("*.log")):
+            lines = log.read_text(errors="replace").splitlines()[-30 if log.stem == trial.victim else -8:]
+            print(f"--- {log.name}", *(line[:400] for line in lines), sep="\n")
+        print("--- shoal health", trial.cluster.shoal("health").stdout, failure, sep="\n")
+        outcome = FAILED
+    print(outcome, flush=True)
+    os._exit(0)  # the servers and mounts end with the namespace
+
+
+def outside(programs: pathlib.Path, cell: Cell, seed: int) -> str:
+    begin = time.monotonic()
+    with tempfile.TemporaryDirectory(prefix="shoal-") as folder, tempfile.TemporaryFile("w+", errors="replace") as output:
+        # The shell is the namespace's first process, and reaps the servers that end.
+        subprocess.run(["timeout", "--signal=KILL", str(LIMIT), "unshare", "--mount", "--pid", "--net", "--kill-child",
+                        "--mount-proc", "bash", "-c", '"$@"; exit', "-", sys.executable, "-B", __file__, str(programs),
+                        str(cell), "--seed", str(seed), "--inside", folder], stdout=output, stderr=output)
+        ended = time.monotonic() - begin < LIMIT
+        output.seek(0)
+        text = output.read()
+    outcome = text.splitlines()[-1] if ended and text else FAILED
+    outcome = outcome if outcome in OUTCOMES else FAILED
+    print(f"{text if outcome == FAILED else ''}{cell}: {outcome} ({time.monotonic() - begin:.0f} s)", flush=True)
+    return outcome
+
+
+def chosen(patterns: list[str], sample: int, seed: int) -> list[Cell]:
+    cells = [cell for cell in all_cells() if any(fnmatch.fnmatchcase(str(cell), pattern) for pattern in patterns)]
+    if not sample or os.environ.get("SHOAL_LONG"):
+        return cells
+    chance = random.Random(seed)
+    by_role = ([cell for cell in cells if cell.role == role] for role in FILES)
+    return [cell for some in by_role for cell in chance.sample(some, min(sample, len(some)))]
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("programs", type=pathlib.Path, help="the folder with shoal and the servers")
+    parser.add_argument("cells", nargs="*", default=["*"], help="shell patterns")
+    parser.add_argument("--sample", type=int, default=0)
+    parser.add_argument("--list", action="store_true")
+    parser.add_argument("--jobs", type=int, default=2, help="cells at once; they mostly wait")
+    parser.add_argument("--seed", type=int, default=os.environ.get("SHOAL_SEED", random.getrandbits(32)))
+    parser.add_argument("--inside", type=pathlib.Path, help=argparse.SUPPRESS)
+    options = parser.parse_intermixed_args()
+    programs = options.programs.resolve()
+    if options.inside:
+        inside(programs, Cell(*options.cells[0].split("/")), options.seed, options.inside)
+    cells = chosen(options.cells, options.sample, options.seed)
+    if not cells:
+        parser.error("no cell has such a name; --list shows them")
+    if options.list:
+        print(*cells, sep="\n")
+        return 0
+    if os.geteuid() != 0:
+        print("this needs root, for namespaces and loop devices")
+        return 77
+    print(f"SHOAL_SEED={options.seed}", flush=True)
+    with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
+        outcomes = collections.Counter(pool.map(lambda cell: outside(programs, cell, options.seed), cells))
+    print(f"{len(cells)} cells:", ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common()))
+    return 1 if outcomes[FAILED] else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

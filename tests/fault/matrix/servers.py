@@ -1,0 +1,113 @@
+"""A cluster that `shoal dev start` makes, whose servers are then started and stopped one by one, as systemd would."""
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+
+def holds_within(seconds: float, condition: Callable[[], bool]) -> bool:
+    end = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() > end:
+            return False
+        time.sleep(0.1)
+    return True
+
+
+def state_of(pid: int) -> str:
+    """As ps(1) has it; "Z" also for a process that is gone."""
+    try:
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
+    except OSError:
+        return "Z"
+
+
+def etcd_of(metaserver: str) -> str:
+    return metaserver.replace("metaserver", "etcd")
+
+
+class Cluster:
+    def __init__(self, programs: pathlib.Path, folder: pathlib.Path, metaservers: int, chunkservers: int) -> None:
+        self.programs, self.folder = programs, folder
+        self.metaservers = ["metaserver", *(f"metaserver-{n}" for n in range(2, metaservers + 1))]
+        self.etcds = [etcd_of(name) for name in self.metaservers] if metaservers > 1 else []
+        self.chunkservers = [f"chunkserver-{n}" for n in range(1, chunkservers + 1)]
+        self.servers = self.etcds + self.metaservers + self.chunkservers
+        self.mounts = 0
+
+    def create(self) -> None:
+        count = str(len(self.chunkservers))
+        done = self.shoal("dev", "start", "--dir", str(self.folder), "--no-mount", "--chunkservers", count, "--replicas", count,
+                          "--metaservers", str(len(self.metaservers)))
+        assert done.returncode == 0, done.stdout
+
+    def shoal(self, *words: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([self.programs / "shoal", *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                              errors="replace", env={**os.environ, "SHOAL_CONFIG": str(self.folder / "shoal.conf")})
+
+    def mount(self, timeout: str) -> pathlib.Path | None:
+        """A new one, which has nothing cached."""
+        self.mounts += 1
+        at = self.folder.parent / f"mount-{self.mounts}"
+        at.mkdir()
+        log = self.folder / f"log/mount-{self.mounts}.log"
+        return at if self.shoal("mount", str(at), "-o", f"nosharecache,timeout={timeout},log={log}").returncode == 0 else None
+
+    def is_well(self) -> bool:
+        return self.shoal("status").returncode == 0
+
+    def standbys(self) -> dict[str, Any]:
+        return dict(json.loads(self.shoal("meta", "standby", "status", "--json").stdout))
+
+    def is_whole(self) -> bool:
+        """Well, and no standby is catching up, which is no reason for a warning."""
+        return self.is_well() and (not self.etcds or [one["state"] for one in self.standbys().get("members", [])].count(
+            "in_sync") == len(self.metaservers) - 1)
+
+    def pid(self, server: str) -> int:
+        """0 if it does not run."""
+        with contextlib.suppress(OSError, ValueError):
+            pid = int((self.folder / f"run/{server}.pid").read_text())
+            return pid if state_of(pid) != "Z" else 0
+        return 0
+
+    def begin_start(self, server: str) -> subprocess.Popen[bytes]:
+        """The process ends when the server is ready or has refused; what it says is in the server's log."""
+        kind, log = server.partition("-")[0], self.folder / f"log/{server}.log"
+        settings = (["--data", self.folder / server, "--log-file", log, "--pid-file", self.folder / f"run/{server}.pid"]
+                    if kind == "etcd" else ["--config", self.folder / f"etc/{server}.conf"])
+        with open(log, "ab") as output:
+            return subprocess.Popen([self.programs / f"shoal-{kind}", "--daemon", *settings], stdout=output, stderr=output)
+
+    def start(self, *servers: str, seconds: float = 15) -> None:
+        """A server may refuse, or wait for something that never comes."""
+        starting = [self.begin_start(server) for server in servers]
+        holds_within(seconds, lambda: all(one.poll() is not None for one in starting))
+
+    def stop(self, *servers: str, how: signal.Signals = signal.SIGTERM) -> None:
+        pids = [pid for pid in map(self.pid, servers) if pid]
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, how)
+        assert holds_within(60, lambda: all(state_of(pid) == "Z" for pid in pids)), f"{servers} did not end"
+
+    @contextlib.contextmanager
+    def frozen(self, server: str) -> Iterator[None]:
+        """Meanwhile a copy of its directory is of one instant, as a snapshot is."""
+        pid = self.pid(server)
+        if pid:
+            os.kill(pid, signal.SIGSTOP)
+            holds_within(5, lambda: state_of(pid) == "T")
+        try:
+            yield
+        finally:
+            if pid:
+                os.kill(pid, signal.SIGCONT)
+
+    def log(self, server: str) -> str:
+        return (self.folder / f"log/{server}.log").read_text(errors="replace")

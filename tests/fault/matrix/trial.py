@@ -1,0 +1,162 @@
+"""One cell of the matrix on a new cluster. An AssertionError says which promise was broken."""
+import pathlib
+import random
+import re
+import signal
+
+from cells import WHOLE, Cell
+from harm import NoSuchFile, copy, harm, put_on_own_disk
+from servers import Cluster, etcd_of, holds_within
+from writer import Model, Writer
+
+HEALS_WITHIN = 15  # seconds
+CRASH = re.compile(r"CHECK failed|Sanitizer|runtime error: |terminate called")
+
+# How a cell may end.
+HEALS = "heals"  # all is well again, and that is true
+REPORTED = "reported"  # status says that something is wrong
+AT_NEXT_START = "reported at the next start"  # the running server had no reason to read it
+NO_FILE = "no such file"
+OUTCOMES = (HEALS, REPORTED, AT_NEXT_START, NO_FILE)
+
+
+class Trial:
+    def __init__(self, programs: pathlib.Path, folder: pathlib.Path, cell: Cell, seed: int) -> None:
+        self.cell, self.folder, self.chance = cell, folder, random.Random(f"{seed} {cell}")
+        self.alone = cell.role == "lone"
+        self.shape = (1, 3) if cell.role == "chunkserver" else (1, 1) if self.alone else (3, 1)
+        self.cluster = cluster = Cluster(programs, folder / "cluster", *self.shape)
+        self.peers = {"chunkserver": cluster.chunkservers, "etcd": cluster.etcds}.get(cell.role, cluster.metaservers)
+        self.victim = self.chance.choice(self.peers)
+        self.others = [server for server in self.peers if server != self.victim]
+        self.data = cluster.folder / self.victim
+
+    def run(self) -> str:
+        writer = self.prepare()
+        source = self.source(writer)
+        try:
+            self.strike(writer, source)
+        except NoSuchFile:
+            return NO_FILE
+        writer.begin_stage()
+        writer.wait()
+        model = writer.end()
+        if self.cluster.shoal("sync", str(writer.mount)).returncode != 0:
+            model.errors.append("shoal sync failed")
+            model.files = {name: data for name, data in model.files.items() if name not in model.unsynced}
+        assert self.alone or not model.errors, f"one fault must cost nothing, but: {model.errors}"
+        outcome = self.judge(model)
+        for log in (self.cluster.folder / "log").iterdir():
+            assert not CRASH.search(log.read_text(errors="replace")), f"a crash in {log.name}"
+        return outcome
+
+    def prepare(self) -> Writer:
+        cluster = self.cluster
+        cluster.create()
+        mount = cluster.mount("5s" if self.alone else "60s")
+        assert mount, "can't mount"
+        writer = Writer(mount, self.chance.getrandbits(32))
+        writer.begin_stage()
+        writer.wait()
+        cluster.stop(self.victim)  # a new start also makes LevelDB write a table
+        put_on_own_disk(self.data, self.folder / "disk", self.folder / "older")
+        cluster.start(self.victim)
+        assert holds_within(60, cluster.is_whole), "not well before the fault"
+        if self.cell.role in ("primary", "standby"):
+            self.switch_to(self.victim if self.cell.role == "primary" else self.others[0])
+        return writer
+
+    def switch_to(self, metaserver: str) -> None:
+        if self.cluster.standbys()["primary"] != metaserver:
+            done = self.cluster.shoal("meta", "switch-to", metaserver)
+            assert done.returncode == 0, f"all is said to be well, but: {done.stdout}"
+            assert holds_within(60, self.cluster.is_whole), f"not well after the switch to {metaserver}"
+
+    def source(self, writer: Writer) -> pathlib.Path | None:
+        """The directory from which the fault takes what it puts there. The writer goes on after it was made."""
+        source = None
+        if self.cell.fault == "other-cluster":
+            other = Cluster(self.cluster.programs, self.folder / "other", *self.shape)
+            other.create()
+            for size in (100, 300_000):
+                (self.folder / "sample").write_bytes(self.chance.randbytes(size))
+                other.shoal("cp", str(self.folder / "sample"), f"shoal:/{size}")
+            other.stop(self.victim)
+            other.start(self.victim)
+            other.stop(*other.servers)
+            source = other.folder / self.victim
+        elif self.cell.fault == "older":
+            source = self.folder / "older"
+        elif self.cell.fault in ("snapshot", "other-server"):
+            source, server = self.folder / "copy", self.victim if self.cell.fault == "snapshot" else self.others[0]
+            with self.cluster.frozen(server):
+                copy(self.cluster.folder / server, source)
+        writer.begin_stage()
+        writer.wait()
+        return source
+
+    def strike(self, writer: Writer, source: pathlib.Path | None) -> None:
+        cluster, time = self.cluster, self.cell.time
+        rest = [server for server in cluster.servers if server != self.victim]
+        writer.begin_stage()
+        # One by one, so that each knows of those that went before it; the etcds note that, and go last.
+        stopping = {"running": [], "stopped": [self.victim], "all-stopped": [*reversed(rest), self.victim]}[time]
+        for server in sorted(stopping, key=lambda name: name in cluster.etcds):
+            cluster.stop(server)
+        print("harmed:", harm(self.cell, self.data, source, self.chance), flush=True)
+        if time != "running":
+            cluster.start(self.victim, seconds=1)
+        if time == "all-stopped":
+            cluster.start(*rest)
+
+    def check(self, model: Model, may_fail: bool = False) -> bool:
+        mount = self.cluster.mount("2s" if may_fail else "60s")
+        assert mount or may_fail, "can't mount"
+        return mount is not None and model.check(mount, may_fail)
+
+    def heals(self) -> bool:
+        cluster = self.cluster
+        holds_within(HEALS_WITHIN, lambda: cluster.is_whole() or not cluster.pid(self.victim))
+        if cluster.pid(self.victim):
+            well = cluster.is_well()
+            assert not well or holds_within(HEALS_WITHIN, cluster.is_whole), "all is said to be well, but a standby stays behind"
+            return well
+        assert holds_within(HEALS_WITHIN, lambda: not cluster.is_well()), f"all is said to be well without {self.victim}"
+        assert str(self.data) in "\n".join(cluster.log(self.victim).splitlines()[-20:]), "it has ended without naming its directory"
+        return False
+
+    def judge(self, model: Model) -> str:
+        cluster = self.cluster
+        readable = self.check(model, may_fail=self.alone)
+        assert readable or not cluster.is_well(), "all is said to be well, but files can't be read"
+        if self.cell.role == "chunkserver":
+            if self.cell.fault in ("older", "snapshot", "other-server", "other-cluster") and cluster.pid(self.victim):
+                cluster.stop(*self.others)  # readers have no choice now
+                self.check(model, may_fail=True)
+                cluster.start(*self.others)
+            cluster.shoal("scrub", "--wait", "10s")
+        outcome = HEALS if self.heals() else REPORTED
+        if self.cell.time == "running" and cluster.pid(self.victim):
+            cluster.stop(self.victim)
+            cluster.start(self.victim, seconds=5)
+            if self.cell.role == "chunkserver":
+                cluster.shoal("scrub", "--wait", "10s")
+            if not self.heals() and outcome == HEALS:
+                assert self.cell.target != WHOLE, "all was said to be well until the server was started again"
+                outcome = AT_NEXT_START
+        if outcome == HEALS and cluster.is_well():
+            self.prove(model)
+        else:
+            self.check(model, may_fail=self.alone)
+        return outcome
+
+    def prove(self, model: Model) -> None:
+        """All is said to be well: then the server that was harmed can do without the others."""
+        cluster = self.cluster
+        if self.cell.role == "chunkserver":
+            cluster.stop(*self.others)
+        elif not self.alone:
+            other = self.chance.choice([name for name in cluster.metaservers if self.victim not in (name, etcd_of(name))])
+            self.switch_to(other if self.cell.role == "etcd" else self.victim)
+            cluster.stop(other, etcd_of(other), how=signal.SIGKILL)
+        self.check(model)

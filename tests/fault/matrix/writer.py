@@ -1,0 +1,105 @@
+"""A program at work in a mount, and the model of what it was told."""
+import dataclasses
+import errno
+import multiprocessing
+import os
+import pathlib
+import random
+
+from servers import holds_within
+
+BLOCK = 4096
+STEPS = 40  # of a stage
+SIZES = (100, 5000, 70_000, 300_000)  # small ones lie in packs
+
+
+@dataclasses.dataclass
+class Model:
+    files: dict[str, bytes] = dataclasses.field(default_factory=dict)  # acknowledged
+    unsynced: set[str] = dataclasses.field(default_factory=set)  # written and closed, without fsync
+    failed: dict[str, bytes] = dataclasses.field(default_factory=dict)  # what a change that gave an error would have left
+    errors: list[str] = dataclasses.field(default_factory=list)
+
+    def allows(self, name: str, found: bytes) -> bool:
+        old = self.files[name]
+        new = self.failed.get(name, old)
+        return len(old) <= len(found) <= len(new) and all(
+            found[at:at + BLOCK] == old[at:at + BLOCK] or new.startswith(found[at:at + BLOCK], at)
+            for at in range(0, len(found), BLOCK))
+
+    def check(self, mount: pathlib.Path, may_fail: bool = False) -> bool:
+        """Whether all could be read. A file that is missing or has other bytes is never allowed."""
+        errors = 0
+        for name in self.files:
+            try:
+                found = (mount / name).read_bytes()
+            except OSError as error:
+                assert error.errno != errno.ENOENT, f"{name} was acknowledged, and is gone"
+                assert may_fail, f"{name} can't be read: {error}"
+                errors += 1
+                if errors == 3:  # each may take the mount's whole timeout
+                    break
+                continue
+            assert self.allows(name, found), f"{name} has wrong bytes: {len(found)} for {len(self.files[name])} acknowledged"
+        return errors == 0
+
+
+class Writer:
+    """In a process of its own: one that has files open in the mount can't start a server, which would close them."""
+
+    def __init__(self, mount: pathlib.Path, seed: int) -> None:
+        self.mount, self.chance, self.model = mount, random.Random(seed), Model()
+        context = multiprocessing.get_context("fork")
+        self.steps, self.allowed, self.ending = context.Value("L", 0), context.Semaphore(0), context.Event()
+        self.given = 0
+        self.told, self.tell = context.Pipe(False)
+        self.process = context.Process(target=self._work, daemon=True)
+        self.process.start()
+
+    def begin_stage(self) -> None:
+        """After it the writer waits, so a fast machine writes no more than a slow one."""
+        self.given += STEPS
+        for _ in range(STEPS):
+            self.allowed.release()
+
+    def wait(self) -> None:
+        assert holds_within(90, lambda: self.steps.value == self.given or self.told.poll()), "the writer hangs"
+
+    def end(self) -> Model:
+        self.ending.set()
+        self.allowed.release()
+        model: Model = self.told.recv()
+        self.process.join()
+        return model
+
+    def _work(self) -> None:
+        while self.allowed.acquire() and not self.ending.is_set() and not self.model.errors:
+            self._step()
+            self.steps.value += 1
+        self.tell.send(self.model)
+
+    def _step(self) -> None:
+        model, chance = self.model, self.chance
+        kind = chance.choice(["create", "close", "overwrite", "overwrite", "append"]) if len(model.files) >= 24 else "create"
+        creates = kind in ("create", "close")
+        # The files that are changed move on with the stage: some differ from an older copy, and are then left alone.
+        first = self.steps.value // STEPS * 4
+        name = f"file-{self.steps.value}" if creates else chance.choice(list(model.files)[first:first + 12])
+        old = model.files.get(name, b"")
+        at = 0 if kind == "overwrite" else len(old)
+        data = chance.randbytes(min(len(old), 2 * BLOCK) if kind == "overwrite" else chance.choice(SIZES if creates else SIZES[:2]))
+        new = old[:at] + data + old[at + len(data):]
+        try:
+            with open(self.mount / name, "xb" if creates else "r+b") as file:
+                file.seek(at)
+                file.write(data)
+                file.flush()
+                if kind != "close":
+                    os.fsync(file.fileno())
+        except OSError as error:
+            model.errors.append(f"{kind} {name}: {error}")
+            model.failed[name] = new
+            return
+        model.files[name] = new
+        if kind == "close":
+            model.unsynced.add(name)
