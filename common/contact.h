@@ -11,6 +11,9 @@ namespace shoal {
 // kBadMessage if a chunkserver is at the other end.
 Status ExpectMetaserver(const Connection& connection);
 
+// kWrongCluster: the metaservers at these addresses have one key, and different file systems.
+Error TwoClusters(const std::string& one, const Address& at, const std::string& other, const Address& other_at);
+
 // Of an error of Channel::Get: the name service says that there is no machine of that name. Waiting does not help,
 // unless the name was known before.
 bool IsUnknownHost(const Error& error);

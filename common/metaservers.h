@@ -37,7 +37,7 @@ class Metaservers {
   }
   // The live connection, or one to the address whose turn it is; after an error it is the next one's turn. Errors are
   // those of Channel::Get and OnConnect; kBadMessage: a chunkserver answers; kNotReady: a standby does;
-  // kWrongCluster, only as long as none was connected: one of another cluster does, or those of two.
+  // kWrongCluster, those of two clusters do, or at a server one of another. A client waits for its own cluster.
   Task<Result<std::shared_ptr<Connection>>> Get(Duration timeout);
   // The live connection or null.
   std::shared_ptr<Connection> current() const { return entries_[turn_].channel.current(); }
@@ -84,7 +84,6 @@ class Metaservers {
   uint64_t seen_txn_ = 0;  // of that one
   SteadyTime confirmed_;   // when the one in use last said that it serves
   size_t getting_ = 0;     // callers of Get
-  bool greeted_ = false;   // one of them has answered, as one of the context's cluster
   std::string stranger_;   // what was last logged of one of another cluster
   bool closed_ = false;
   std::unique_ptr<EventLoop::Timer> timer_;

@@ -19,6 +19,7 @@ class JournalFile {
   // All events that can be read, oldest first. What follows a damaged place of a file is lost, and written over.
   std::vector<std::shared_ptr<const pb::Event>> Load();
   void Append(const std::vector<std::shared_ptr<const pb::Event>>& events);
+  void Clear();
 
  private:
   // Where the good part ends.
