@@ -2,9 +2,25 @@
 #include <fmt/format.h>
 
 #include "chunkserver/service.h"
+#include "common/checksum.h"
 #include "common/fault_point.h"
 
 namespace shoal {
+namespace {
+
+// On a disk thread. Whatever is wrong with the table SET_VERSION finds again.
+Result<uint64_t> DigestOfTable(Replica& replica, ReplicaFile& file) {
+  std::shared_lock io(replica.io);
+  TRY_ASSIGN(const std::vector<uint64_t> table, file.ReadTable());
+  return Checksum(table.data(), table.size() * sizeof(uint64_t));
+}
+
+bool KnowsOrder(Replica& replica) {
+  std::lock_guard lock(replica.mutex);
+  return replica.order.known();
+}
+
+}  // namespace
 
 Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeReplicaRequest& message) {
   pb::FreezeReplicaResponse response;
@@ -52,6 +68,11 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   // The file knows whether it is in doubt, and may have been closed meanwhile.
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, ChunkVersion{});
   if (!file) co_return Fail(std::move(file).error());
+  if (!KnowsOrder(*replica)) {  // else the number of its last write says what it has
+    OnQueue read(loop_, replica->disk.work(), [&] { return DigestOfTable(*replica, **file); });
+    const Result<uint64_t> digest = co_await read;
+    if (digest) response.set_table_digest(*digest);
+  }
   std::lock_guard lock(replica->mutex);
   if (replica->bad) co_return Fail(*replica->bad);
   response.set_exists(true);

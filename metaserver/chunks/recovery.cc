@@ -1,7 +1,6 @@
 #include "metaserver/chunks/recovery.h"
 
 #include <algorithm>
-#include <tuple>
 
 #include "common/fault_point.h"
 #include "common/limits.h"
@@ -24,6 +23,22 @@ constexpr size_t kMaxLostRanges = 64;  // of one chunk
 // A server that is killed or loses its power with all others is back by then. Until then nobody is called lost for whom
 // only replicas in doubt would be left.
 constexpr Duration kComeBack = 30s;
+
+bool IsStarved(const ServerEntry* entry) {
+  return entry && std::ranges::any_of(entry->disks, &DiskState::out_of_descriptors);
+}
+
+// Of a member that is left out although it has not answered with an error.
+std::optional<Error> WhyLeftOut(RollCall::Role role) {
+  switch (role) {
+    case RollCall::Role::kMissing: return Error{ErrorCode::kNoReplica, "it is missing"};
+    case RollCall::Role::kFailed: return Error{ErrorCode::kIo, "its disk has failed"};
+    case RollCall::Role::kStarved: return Error{ErrorCode::kOverloaded, "its server can't open files"};
+    case RollCall::Role::kApart:
+      return Error{ErrorCode::kUnavailable, "it and another member can't connect to each other"};
+    default: return std::nullopt;
+  }
+}
 
 }  // namespace
 
@@ -248,6 +263,7 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
   request.set_instance(member->replica.instance());
   request.set_lease(plan->lease);
   request.set_order(plan->order);
+  request.set_knows_failed(true);
   uint32_t server = member->replica.server();
   for (;;) {
     if (state_.IsDead(server)) {
@@ -272,68 +288,108 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
         member->outcome = Outcome::kBad;
         co_return;
       }
+      if (answer.error().code == ErrorCode::kOverloaded && IsStarved(state_.registry.Find(ServerId(server)))) {
+        member->outcome = Outcome::kStuck;
+        co_return;
+      }
     }
     co_await state_.changed.Wait();
   }
 }
 
+MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
+  using Answer = MemberFacts::Answer;
+  const ServerId server(member.replica.server());
+  const ServerEntry* entry = state_.registry.Find(server);
+  const pb::FreezeReplicaResponse& frozen = member.frozen;
+  MemberFacts facts{.starved = IsStarved(entry),
+                    .restarted = entry && entry->restarted_ns > plan.record.created_ns(),
+                    .exists = frozen.exists(),
+                    .suspect = frozen.suspect(),
+                    .in_doubt = frozen.in_doubt(),
+                    .rebooted = frozen.rebooted(),
+                    .damaged = frozen.damaged(),
+                    .known = frozen.known(),
+                    .failed = frozen.failed(),
+                    .full = frozen.full(),
+                    .version = frozen.version(),
+                    .applied = frozen.applied()};
+  if (frozen.has_table_digest()) facts.digest = frozen.table_digest();
+  for (size_t i = 0; !state_.reach.all_well() && i < std::min<size_t>(plan.members.size(), 64); ++i) {
+    if (state_.reach.Apart(server, ServerId(plan.members[i].replica.server()))) facts.apart |= uint64_t{1} << i;
+  }
+  if (member.outcome == Outcome::kBad) facts.answer = Answer::kBad;
+  if (member.outcome == Outcome::kStuck) facts.answer = Answer::kStuck;
+  if (member.outcome != Outcome::kDead) return facts;
+  const Duration back = std::min(kComeBack, state_.context.options.rereplication_grace);
+  if (!entry) {
+    facts.answer = Answer::kRemoved;
+  } else if (state_.registry.DeadFor(*entry, state_.now()) < back) {
+    facts.answer = Answer::kJustDied;
+  } else {
+    facts.answer = state_.IsGone(server.value) ? Answer::kGone : Answer::kAway;
+  }
+  return facts;
+}
+
+Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
+  using Verdict = RollCall::Verdict;
+  std::vector<MemberFacts> facts;
+  facts.reserve(plan->members.size());
+  for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
+  RollCall call = CallRoll(facts, plan->record.written(), state_.MinCopies(plan->record.copies()));
+  auto wait = [&](std::string_view why) {
+    return Fail(ErrorCode::kUnavailable,
+                fmt::format("chunk {:016x}: {}; waiting for chunkserver {}, which is down", chunk.value, why,
+                            state_.NameOf(plan->members[call.awaited].replica.server())));
+  };
+  switch (call.verdict) {
+    case Verdict::kStuck: {
+      const Member& stuck = plan->members[call.awaited];
+      plan->untouched = false;  // others may be frozen: only a raise ends that
+      return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} does not answer for chunk {:016x}: {}",
+                                                    stuck.replica.server(), chunk.value, ToString(stuck.error)));
+    }
+    case Verdict::kNoReplica:
+      return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
+    case Verdict::kAwaitFirstWrites: return wait("the live servers may have lost its first writes");
+    case Verdict::kAwaitUnsynced: return wait("the live replicas may lack writes");
+    case Verdict::kAwaitSynced: return wait("the live replicas are from older copies of their data directories");
+    case Verdict::kRaise:
+    case Verdict::kPlaceAnew: break;
+  }
+  for (size_t i = 0; i < plan->members.size(); ++i) {
+    Member& m = plan->members[i];
+    m.left_out = call.roles[i] != RollCall::Role::kStays;
+    if (std::optional<Error> why = WhyLeftOut(call.roles[i])) m.error = std::move(*why);
+    if (m.left_out && m.outcome != Outcome::kDead) {
+      LogWarning("chunk {:016x}: dropping the replica on server {}: {}", chunk.value, m.replica.server(),
+                 ToString(m.error));
+    }
+  }
+  return call;
+}
+
 // Decides who stays, and brings them to the new version.
 Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
-  Member* source = nullptr;
-  const bool untouched = plan->untouched;
-  bool empty = false;  // a member that every acknowledged write would have reached has nothing
-  bool away = false;   // somebody may have more than is in reach
-  plan->lost.clear();
-  plan->blocks.reset();
-  // Whatever was acknowledged each of them has, if it is not in doubt: rather one that the others can copy from.
-  auto rank = [&](const Member& m) {
-    return std::tuple(m.frozen.version(), !m.frozen.in_doubt(), !m.frozen.rebooted(), !m.frozen.damaged(),
-                      m.frozen.known(), plan->members.size() - CountApart(*plan, m), m.frozen.applied());
-  };
-  for (Member& m : plan->members) {
-    if (m.outcome == Outcome::kStuck) {
-      plan->untouched = false;  // others may be frozen: only a raise ends that
-      co_return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} does not answer for chunk {:016x}: {}",
-                                                       m.replica.server(), request->chunk.value, ToString(m.error)));
-    }
-    m.left_out = m.outcome != Outcome::kFrozen || (plan->record.written() && !m.frozen.exists());
-    if (m.outcome == Outcome::kBad || (m.left_out && m.outcome == Outcome::kFrozen)) {
-      LogWarning("chunk {:016x}: dropping the replica on server {}: {}", request->chunk.value, m.replica.server(),
-                 m.outcome == Outcome::kBad ? ToString(m.error) : "it is missing");
-    }
-    away |= state_.IsDead(m.replica.server()) && !state_.IsGone(m.replica.server());
-    empty |= m.outcome == Outcome::kFrozen && !m.frozen.exists();
-    if (!m.left_out && m.frozen.exists() && (!source || rank(m) > rank(*source))) source = &m;
-  }
-  plan->doubtful = !source || source->frozen.in_doubt();
-  if (!source) {
-    if (plan->record.written() || !empty) {
-      co_return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", request->chunk.value));
-    }
-    if (FirstWritesMayBeAway(*plan)) {
-      co_return Fail(ErrorCode::kUnavailable,
-                     fmt::format("chunk {:016x}: waiting for a server that may have data and went down a moment ago",
-                                 request->chunk.value));
-    }
+  CO_TRY_ASSIGN(const RollCall call, ChooseMembers(request->chunk, plan));
+  plan->doubtful = call.doubtful;
+  if (call.verdict == RollCall::Verdict::kPlaceAnew) {
     NoteDoubt();
-    co_return Status();  // nothing was ever acknowledged: placed anew in the commit
+    co_return Status();  // by the commit
   }
-  if (source->frozen.in_doubt() && SomeMayComeBack(*plan)) {
-    co_return Fail(
-        ErrorCode::kUnavailable,
-        fmt::format("chunk {:016x}: the live replicas may lack writes; waiting for a server with another one",
-                    request->chunk.value));
-  }
-  plan->untouched = false;
-  LeaveOutApart(*source, plan);
+  const bool away = std::ranges::any_of(plan->members, [this](const Member& m) {  // it may have more than is in reach
+    return state_.IsDead(m.replica.server()) && !state_.IsGone(m.replica.server());
+  });
+  const bool untouched = std::exchange(plan->untouched, false);
+  Member* source = &plan->members[call.source];
   if (request->extra) {
     Member extra;
     extra.replica.set_server(request->extra_server);
     extra.replica.set_instance(request->extra.value);
     extra.frozen.set_exists(true);
-    size_t at = static_cast<size_t>(source - plan->members.data());
     plan->members.push_back(std::move(extra));
-    source = &plan->members[at];
+    source = &plan->members[call.source];
   }
   ChooseTrust(request->chunk, *source, away, plan);
   if (plan->doubtful) NoteDoubt();
@@ -362,51 +418,6 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
 // Whatever was written to the chunk was sent when lower transactions were known. It is noted before the first replica
 // is raised: that one is not in doubt any more, to no sync that asks from then on, nor to the next attempt.
 void Recovery::NoteDoubt() { state_.doubt_txn = TxnId(state_.context.commit->submitted().value + 1); }
-
-bool Recovery::FirstWritesMayBeAway(const Plan& plan) const {
-  const bool forgotten = std::ranges::any_of(plan.members, [&](const Member& m) {
-    const ServerEntry* entry = state_.registry.Find(ServerId(m.replica.server()));
-    return m.outcome == Outcome::kFrozen && entry && entry->restarted_ns > plan.record.created_ns();
-  });
-  return forgotten && SomeMayComeBack(plan);
-}
-
-bool Recovery::SomeMayComeBack(const Plan& plan) const {
-  Duration back = std::min(kComeBack, state_.context.options.rereplication_grace);
-  return std::ranges::any_of(plan.members, [&](const Member& m) {
-    const ServerEntry* entry = state_.registry.Find(ServerId(m.replica.server()));
-    return m.outcome == Outcome::kDead && entry && state_.registry.DeadFor(*entry, state_.now()) < back;
-  });
-}
-
-size_t Recovery::CountApart(const Plan& plan, const Member& member) const {
-  if (state_.reach.all_well()) return 0;
-  return static_cast<size_t>(std::ranges::count_if(plan.members, [&](const Member& m) {
-    return m.outcome == Outcome::kFrozen &&
-           state_.reach.Apart(ServerId(m.replica.server()), ServerId(member.replica.server()));
-  }));
-}
-
-// With two in the chain that can't connect to each other no write would succeed.
-void Recovery::LeaveOutApart(const Member& source, Plan* plan) const {
-  if (state_.reach.all_well()) return;
-  std::vector<ServerId> kept{ServerId(source.replica.server())};
-  std::vector<Member*> apart;
-  for (Member& m : plan->members) {
-    const ServerId server(m.replica.server());
-    if (&m == &source || m.left_out) continue;
-    if (std::ranges::any_of(kept, [&](ServerId other) { return state_.reach.Apart(server, other); })) {
-      apart.push_back(&m);
-    } else {
-      kept.push_back(server);
-    }
-  }
-  if (kept.size() < state_.MinCopies(plan->record.copies())) return;
-  for (Member* m : apart) {
-    m->left_out = true;
-    m->error = Error{ErrorCode::kUnavailable, "it and another member can't connect to each other"};
-  }
-}
 
 // Those that could not be levelled and raised: the recovery is tried again, or goes on without them.
 Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const {
@@ -464,13 +475,15 @@ void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* 
   uint32_t sure = 0;
   enum Trust { kCertain, kKilled, kRebooted, kBad };
   auto trust = [](const Member& m) {
-    if (m.outcome == Outcome::kBad) return kBad;  // left out; what it has is right where it is exactly what is missing
+    // What it has is right where it is exactly what is missing.
+    if (m.outcome == Outcome::kBad || m.frozen.suspect()) return kBad;
     return !m.frozen.in_doubt() ? kCertain : m.killed() ? kKilled : kRebooted;
   };
   for (Trust class_of : {kCertain, kKilled, kRebooted, kBad}) {
     for (const Member& m : plan.members) {
       const ServerEntry* entry = state_.registry.Find(ServerId(m.replica.server()));
-      bool asked = m.outcome == Outcome::kBad || (m.outcome == Outcome::kFrozen && m.frozen.exists() && !m.left_out);
+      bool asked = m.outcome == Outcome::kBad ||
+                   (m.outcome == Outcome::kFrozen && m.frozen.exists() && (!m.left_out || m.frozen.failed()));
       if (&m == &member || &m == source || !asked || !entry || trust(m) != class_of) continue;
       pb::Replica* other = request->add_others();
       other->set_server(m.replica.server());
@@ -530,7 +543,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
 // Replicas for a chunk that nobody has anything of: on the servers that are there, and on others where those are too
 // few; more than wanted they don't become. All get new instances: what a refused write may have left behind is not one
 // of them.
-Status Recovery::PlaceAnew(View& view, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas) {
+Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas) {
   std::vector<ServerId> servers, draining;
   for (const auto& r : *replicas) {
     const ServerEntry* entry = state_.registry.Find(ServerId(r.server()));
@@ -538,7 +551,12 @@ Status Recovery::PlaceAnew(View& view, uint32_t copies, std::vector<pb::ReplicaR
   }
   if (servers.size() > std::max(1u, copies)) servers.clear();  // all are chosen anew
   size_t missing = copies > servers.size() ? copies - servers.size() : 0;
-  auto more = PlaceReplicas(state_.Candidates(), servers, missing, state_.rng);
+  std::vector<PlacementCandidate> candidates = state_.Candidates();
+  for (const Member& m : plan.members) {  // its next heartbeat will say so
+    if (m.frozen.failed() || m.frozen.full())
+      std::erase_if(candidates, [&](const PlacementCandidate& c) { return c.server.value == m.replica.server(); });
+  }
+  auto more = PlaceReplicas(candidates, servers, missing, state_.rng);
   servers.insert(servers.end(), more.begin(), more.end());
   for (; servers.size() < copies && !draining.empty(); draining.pop_back()) servers.push_back(draining.back());
   if (servers.empty()) return Fail(ErrorCode::kNotEnoughServers, "no chunkserver has room");
@@ -603,7 +621,7 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   uint32_t copies = record->copies();
   const bool empty = std::ranges::none_of(plan.members, &Member::raised);
   if (empty) {
-    TRY(PlaceAnew(view, copies, &replicas));
+    TRY(PlaceAnew(view, plan, copies, &replicas));
   }
   auto* changed = view.MutableChunk(request.chunk);
   changed->set_version(plan.new_version);

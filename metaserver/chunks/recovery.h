@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/proto/control.pb.h"
+#include "metaserver/chunks/roll_call.h"
 #include "metaserver/chunks/state.h"
 
 namespace shoal::meta {
@@ -29,13 +30,11 @@ struct RecoveryRequest {
 // record has it.
 RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 
-// Raises versions: a durable intent in the chunk record, freeze of all members, the one with the highest applied write
-// becomes the source (one that a power cut may have set back only where there is no other, and no server that may have
-// another has died just now), all are levelled and raised, the record is committed and durable when Recover returns.
-// Members are left out only when their server is dead, they themselves are missing or bad or have no room to be
-// levelled, or `bad` names them, or they are full when that is asked about, or they and the source can't connect to
-// each other (Reach) and enough others stay; never the last good one. A member whose server is only suspect is waited
-// for. When nobody can be raised, nothing has changed.
+// Raises versions: a durable intent in the chunk record, freeze of all members, CallRoll says which is the source and
+// which are left out, the others are levelled and raised, the record is committed and durable when Recover returns.
+// Beyond that a member is left out when `bad` names it, when it has no room to be levelled, or when it is full, that is
+// asked about, and min-copies others stay; never the last good one. A member whose server neither answers nor is dead
+// is waited for. When nobody can be raised, nothing has changed.
 //
 // Members that are damaged in places stay: they are levelled, with blocks of the source or of each other. One of them
 // is the source only where no member is whole; it is healed by the others first, those that are left out included. If a
@@ -73,7 +72,7 @@ class Recovery {
     bool left_out = false;
     Error error;
     // In doubt, but its system went on: it has what it had, unless its disk lost power alone.
-    bool killed() const { return frozen.in_doubt() && !frozen.rebooted(); }
+    bool killed() const { return frozen.in_doubt() && !frozen.rebooted() && !frozen.suspect(); }
   };
   struct Plan {
     bool done = false;
@@ -104,13 +103,9 @@ class Recovery {
   Task<void> FreezeOne(const Plan* plan, ChunkId chunk, Member* member);
   Task<Status> RaiseAll(Plan* plan, const RecoveryRequest* request);
   void NoteDoubt();
-  // A member's server has died just now, and may be back soon.
-  bool SomeMayComeBack(const Plan& plan) const;
-  // Nobody in reach has anything of a chunk that was never committed. Whoever started since it was made may have lost
-  // it.
-  bool FirstWritesMayBeAway(const Plan& plan) const;
-  size_t CountApart(const Plan& plan, const Member& member) const;
-  void LeaveOutApart(const Member& source, Plan* plan) const;
+  MemberFacts FactsOf(const Plan& plan, const Member& member) const;
+  // Marks who is left out. An error: nothing can be raised now.
+  Result<RollCall> ChooseMembers(ChunkId chunk, Plan* plan) const;
   Status JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const;
   Task<void> RaiseOne(Plan* plan, ChunkId chunk, Member* member, const Member* source);
   Task<void> CopyTo(const Plan* plan, ChunkId chunk, Member* member, const Member* source);
@@ -123,7 +118,7 @@ class Recovery {
   void NoteLost(ChunkId chunk, const Plan& plan);
   Status Commit(View& view, const RecoveryRequest& request, const Plan& plan);
   bool ForgetLapsed(pb::ChunkRecord* record);
-  Status PlaceAnew(View& view, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);
+  Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);
 
   ChunkState& state_;
   std::unordered_map<ChunkId, std::shared_ptr<Run>> running_;

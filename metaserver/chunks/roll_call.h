@@ -1,0 +1,73 @@
+// Which replicas count in a recovery: a pure function of what their servers have answered to the freeze.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <vector>
+
+namespace shoal::meta {
+
+// What is known of one replica of the chunk's record. A plain value.
+struct MemberFacts {
+  enum class Answer {
+    kFrozen,
+    kBad,       // the replica is unusable, by its own server's word
+    kStuck,     // its server lives, and has given no answer
+    kJustDied,  // ... has died moments ago, as all do in a power cut
+    kAway,      // ... is dead, and within its grace period
+    kGone,      // ... is dead for longer, and may return all the same
+    kRemoved,   // ... may not return
+  };
+  Answer answer = Answer::kFrozen;
+  bool starved = false;    // its server can't open files
+  bool restarted = false;  // its server was started since the chunk was made
+  uint64_t apart = 0;      // bit i: it and member i can't connect to each other
+  // Of a frozen one: see FreezeReplicaResponse.
+  bool exists = true;
+  bool suspect = false;
+  bool in_doubt = false;
+  bool rebooted = false;
+  bool damaged = false;
+  bool known = true;
+  bool failed = false;
+  bool full = false;
+  uint32_t version = 1;
+  uint64_t applied = 0;
+  std::optional<uint64_t> digest{};
+};
+
+// What a recovery does with its members. A plain value.
+struct RollCall {
+  enum class Verdict {
+    kRaise,      // all that stay are made equal to the source
+    kPlaceAnew,  // no write was ever acknowledged: there is nothing to copy
+    // Nothing is raised now:
+    kStuck,             // `awaited` has to answer, or to die
+    kNoReplica,         // none is within reach
+    kAwaitFirstWrites,  // `awaited` may have the first writes, which the others may have lost
+    kAwaitUnsynced,     // `awaited` may have writes that were not synced, and that the others may have lost
+    kAwaitSynced,       // `awaited` may have synced writes that the others lack
+  };
+  enum class Role { kStays, kDead, kBad, kMissing, kFailed, kStarved, kApart };
+
+  Verdict verdict = Verdict::kNoReplica;
+  size_t source = 0;
+  size_t awaited = 0;
+  std::vector<Role> roles;  // by member
+  bool doubtful = false;    // acknowledged writes may be lost
+};
+
+// A write is acknowledged when all members have it. So every replica that is neither suspect nor in doubt has all of
+// them, and one of those is the source if there is one. One that is in doubt is the source only when no server has just
+// died, a suspect one only when every other is suspect too, or can't return. Among equals, replicas that agree with
+// each other count more than the order of the chain.
+//
+// A member is left out when it is dead, bad or missing, or when its disk has failed and another is as good. One that is
+// starved, or apart from the source, is left out only while `min_copies` others stay. A full one stays: it has the data
+// until enough others have been raised.
+//
+// `written`: the chunk's first write was committed.
+RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies);
+
+}  // namespace shoal::meta

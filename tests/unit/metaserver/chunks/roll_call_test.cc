@@ -1,0 +1,202 @@
+// CallRoll over all small combinations of its inputs: what must hold is said here without its ranks.
+#include "metaserver/chunks/roll_call.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <functional>
+#include <string>
+
+namespace shoal::meta {
+namespace {
+
+using Answer = MemberFacts::Answer;
+using Members = std::vector<MemberFacts>;
+using Role = RollCall::Role;
+using Verdict = RollCall::Verdict;
+using Trait = std::function<void(MemberFacts&)>;
+
+bool IsFrozen(const MemberFacts& m) { return m.answer == Answer::kFrozen; }
+bool Has(const MemberFacts& m) { return IsFrozen(m) && m.exists; }
+bool HasJustDied(const MemberFacts& m) { return m.answer == Answer::kJustDied; }
+bool MayReturn(const MemberFacts& m) {
+  return HasJustDied(m) || m.answer == Answer::kAway || m.answer == Answer::kGone;
+}
+bool IsWhole(const MemberFacts& m) { return Has(m) && !m.suspect && !m.in_doubt && !m.damaged; }
+bool Any(const Members& all, bool (*is)(const MemberFacts&)) {
+  for (const MemberFacts& m : all) {
+    if (is(m)) return true;
+  }
+  return false;
+}
+
+// The first rule that the choice of the source breaks, or null.
+const char* WrongSource(const Members& all, const RollCall& call) {
+  const MemberFacts& source = all[call.source];
+  if (!Has(source) || call.roles[call.source] != Role::kStays) return "the source has a replica, and stays";
+  if (call.doubtful != (source.in_doubt || source.suspect)) return "a doubt is told";
+  if (source.suspect && Any(all, MayReturn)) return "a suspect replica waits for all that may return";
+  if (source.in_doubt && Any(all, HasJustDied)) return "one in doubt waits for those that have just died";
+  for (size_t i = 0; i < all.size(); ++i) {
+    const MemberFacts& m = all[i];
+    if (!Has(m)) continue;
+    if (source.suspect && !m.suspect) return "a suspect replica overwrites no other";
+    if (call.roles[i] == Role::kStarved || m.suspect != source.suspect) continue;
+    if (m.version > source.version) return "what an interrupted recovery has raised counts";
+    if (m.version < source.version) continue;
+    if (source.in_doubt && !m.in_doubt) return "one in doubt overwrites none that is sure";
+    if (source.rebooted && !m.rebooted) return "one that has lost power overwrites none that has not";
+    if (IsWhole(m) && !IsWhole(source)) return "a whole one is the source";
+    if (IsWhole(m) && !m.failed && source.failed) return "one on a failed disk is the source only for want of others";
+  }
+  return nullptr;
+}
+
+const char* WrongRoles(const Members& all, bool written, uint32_t min_copies, const RollCall& call) {
+  const auto staying = static_cast<size_t>(std::ranges::count(call.roles, Role::kStays));
+  for (size_t i = 0; i < all.size(); ++i) {
+    const MemberFacts& m = all[i];
+    const bool is_source = call.verdict == Verdict::kRaise && i == call.source;
+    const bool usable = IsFrozen(m) && (m.exists || !written) && (!m.failed || is_source);
+    if (call.roles[i] == Role::kStays) {
+      if (!usable) return "only what is frozen and usable stays";
+    } else if (usable || m.answer == Answer::kStuck) {
+      if (!m.starved && m.apart == 0) return "nobody is left out without a reason";
+      if (staying < min_copies) return "a live replica is left out only while min-copies stay";
+    }
+  }
+  return nullptr;
+}
+
+const char* Wrong(const Members& all, bool written, uint32_t min_copies) {
+  const RollCall call = CallRoll(all, written, min_copies);
+  if (call.roles.size() != all.size()) return "each has a role";
+  const MemberFacts& awaited = all[call.awaited];
+  switch (call.verdict) {
+    case Verdict::kRaise:
+      if (const char* wrong = WrongSource(all, call)) return wrong;
+      return WrongRoles(all, written, min_copies, call);
+    case Verdict::kPlaceAnew:
+      if (written || !call.doubtful) return "what was committed is never begun anew, and a doubt is told";
+      if (Any(all, [](const MemberFacts& m) { return Has(m) && !m.starved; })) return "what is there is kept";
+      if (!Any(all, [](const MemberFacts& m) { return IsFrozen(m) && !m.exists; })) return "somebody has nothing";
+      if (Any(all, MayReturn) && !Any(all, [](const MemberFacts& m) { return IsFrozen(m) && !m.exists && !m.suspect; }))
+        return "that a suspect server has nothing proves nothing";
+      return WrongRoles(all, written, min_copies, call);
+    // Data stays reachable: there is no waiting but for somebody who can end it.
+    case Verdict::kStuck: return awaited.answer == Answer::kStuck ? nullptr : "it waits for one that is stuck";
+    case Verdict::kNoReplica: return Any(all, Has) ? "a replica within reach is used" : nullptr;
+    case Verdict::kAwaitFirstWrites:
+      return HasJustDied(awaited) && !written && !Any(all, Has) ? nullptr : "only first writes are awaited so";
+    case Verdict::kAwaitUnsynced:
+      return HasJustDied(awaited) && all[call.source].in_doubt ? nullptr : "only a doubt is waited out";
+    case Verdict::kAwaitSynced:
+      if (Any(all, [](const MemberFacts& m) { return Has(m) && !m.suspect; })) return "one that is not suspect is used";
+      return MayReturn(awaited) ? nullptr : "it waits for one that may return";
+  }
+  return "the verdict is known";
+}
+
+// A member for each way not to be frozen, and frozen ones with each subset of the traits.
+Members Kinds(const std::vector<Trait>& traits) {
+  Members kinds;
+  for (Answer answer :
+       {Answer::kBad, Answer::kStuck, Answer::kJustDied, Answer::kAway, Answer::kGone, Answer::kRemoved})
+    kinds.push_back({.answer = answer, .exists = false});
+  kinds.push_back({.answer = Answer::kStuck, .starved = true, .exists = false});
+  for (size_t subset = 0; subset < size_t{1} << traits.size(); ++subset) {
+    MemberFacts& m = kinds.emplace_back();
+    for (size_t i = 0; i < traits.size(); ++i) {
+      if (subset >> i & 1) traits[i](m);
+    }
+  }
+  return kinds;
+}
+
+// Every chain of `size` members of these kinds.
+void CheckAll(const Members& kinds, size_t size) {
+  std::vector<size_t> digits(size);
+  Members all(size);
+  for (size_t carry = 0; carry < size;) {
+    for (size_t i = 0; i < size; ++i) all[i] = kinds[digits[i]];
+    for (bool written : {true, false}) {
+      for (uint32_t min_copies = 1; min_copies <= std::min<size_t>(size, 2); ++min_copies) {
+        const char* wrong = Wrong(all, written, min_copies);
+        if (!wrong) continue;
+        FAIL() << wrong << ": kinds " << testing::PrintToString(digits) << ", written " << written << ", min-copies "
+               << min_copies;
+      }
+    }
+    for (carry = 0; carry < size && ++digits[carry] == kinds.size(); ++carry) digits[carry] = 0;
+  }
+}
+
+const Trait kMissing = [](MemberFacts& m) { m.exists = false; };
+const Trait kSuspect = [](MemberFacts& m) { m.suspect = true; };
+const Trait kInDoubt = [](MemberFacts& m) { m.in_doubt = true; };
+const Trait kRebooted = [](MemberFacts& m) { m.in_doubt = m.rebooted = true; };
+const Trait kDamaged = [](MemberFacts& m) { m.damaged = true; };
+const Trait kRestarted = [](MemberFacts& m) { m.restarted = true, m.known = false, m.digest = 7; };
+const Trait kFailed = [](MemberFacts& m) { m.failed = true; };
+const Trait kFull = [](MemberFacts& m) { m.full = true; };
+const Trait kStarved = [](MemberFacts& m) { m.starved = true; };
+const Trait kRaised = [](MemberFacts& m) { m.version = 2; };
+const Trait kAhead = [](MemberFacts& m) { m.applied = 9; };
+
+TEST(RollCall, EveryLoneMember) {
+  CheckAll(Kinds({kMissing, kSuspect, kInDoubt, kRebooted, kDamaged, kRestarted, kFailed, kFull, kStarved, kRaised}),
+           1);
+}
+
+TEST(RollCall, EveryPair) {
+  CheckAll(Kinds({kMissing, kSuspect, kInDoubt, kRebooted, kDamaged, kFailed, kStarved, kRaised}), 2);
+  CheckAll(Kinds({kMissing, kSuspect, kInDoubt, kRestarted, kFull, kAhead}), 2);
+}
+
+TEST(RollCall, EveryChainOfThree) {
+  CheckAll(Kinds({kMissing, kSuspect, kInDoubt, kRestarted}), 3);
+  CheckAll(Kinds({kSuspect, kRebooted, kDamaged, kRaised}), 3);
+  CheckAll(Kinds({kMissing, kFailed, kFull, kStarved}), 3);
+}
+
+TEST(RollCall, EveryChainOfFour) { CheckAll(Kinds({kSuspect, kStarved}), 4); }
+
+TEST(RollCall, EveryWayToBeApart) {
+  for (unsigned cuts = 0; cuts < 8; ++cuts) {  // bit i: between the two that are not i
+    Members all(3);
+    for (size_t i = 0; i < 3; ++i) {
+      const size_t a = (i + 1) % 3, b = (i + 2) % 3;
+      if (cuts >> i & 1) all[a].apart |= 1u << b, all[b].apart |= 1u << a;
+    }
+    EXPECT_STREQ(Wrong(all, true, 2), nullptr) << cuts;
+    const auto staying = std::ranges::count(CallRoll(all, true, 2).roles, Role::kStays);
+    EXPECT_EQ(staying, cuts == 0 || cuts == 7 ? 3 : 2) << cuts;
+  }
+}
+
+TEST(RollCall, OneDoesNotOverwriteTwoThatAgreeWhereverItStands) {
+  for (const Trait& all_are : {kRestarted, kSuspect, kInDoubt, kRebooted}) {
+    for (size_t odd = 0; odd < 3; ++odd) {
+      Members all(3, {.known = false, .digest = 7});
+      std::ranges::for_each(all, all_are);
+      all[odd].digest = 8;
+      EXPECT_NE(CallRoll(all, true, 2).source, odd);
+    }
+  }
+}
+
+TEST(RollCall, SuspectOnesDoNotOutvoteAnother) {
+  Members all(3, {.suspect = true, .known = false, .digest = 7});
+  all[2] = {.in_doubt = true, .rebooted = true, .damaged = true, .known = false, .digest = 8};
+  EXPECT_EQ(CallRoll(all, true, 2).source, 2u);
+}
+
+TEST(RollCall, TheOneThatHasMostIsTheSourceUnlessFullOnesWouldHaveToFollow) {
+  Members all{{.applied = 6}, {.full = true, .applied = 5}, {.applied = 4}};
+  EXPECT_EQ(CallRoll(all, true, 2).source, 0u);
+  all[2].full = true;
+  EXPECT_EQ(CallRoll(all, true, 2).source, 2u);
+}
+
+}  // namespace
+}  // namespace shoal::meta
