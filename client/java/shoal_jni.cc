@@ -31,13 +31,14 @@ namespace {
 static_assert(sizeof(jlong) >= sizeof(void*));
 
 constexpr size_t kPiece = 1 << 20;       // of what is read or written at once
+constexpr size_t kRecord = 16 << 20;     // of what shoal_pwrite appends in one piece
 constexpr int kNumbers = 12;             // Native.STAT
 constexpr jlong kOmit = LLONG_MIN;       // Native.OMIT
 constexpr size_t kMostXattr = 64 << 10;  // XATTR_SIZE_MAX and XATTR_LIST_MAX of linux/limits.h
 
 JavaVM* machine = nullptr;
-jclass errors = nullptr, threads = nullptr;
-jmethodID make_error = nullptr, current_thread = nullptr, is_interrupted = nullptr;
+jclass errors = nullptr, waits = nullptr;
+jmethodID make_error = nullptr, gives_up = nullptr;
 
 // Held shared by every call of the library, so that the end of the process can wait for them.
 std::shared_timed_mutex calls;
@@ -51,9 +52,11 @@ int IsInterrupted(void*, const struct shoal_progress*) {
   JNIEnv* env = nullptr;
   jboolean interrupted = JNI_FALSE;
   if (machine->GetEnv(reinterpret_cast<void**>(&env), JNI_VERSION_10) == JNI_OK) {
-    const jobject thread = env->CallStaticObjectMethod(threads, current_thread);
-    interrupted = env->CallBooleanMethod(thread, is_interrupted);
-    env->DeleteLocalRef(thread);
+    interrupted = env->CallStaticBooleanMethod(waits, gives_up);
+    if (env->ExceptionCheck()) {  // no memory or stack just now: it is asked again
+      env->ExceptionClear();
+      interrupted = JNI_FALSE;
+    }
   }
   calls.lock_shared();
   return interrupted;
@@ -102,6 +105,13 @@ std::string Text(JNIEnv* env, jbyteArray bytes) {
   return text;
 }
 
+std::string TextAt(JNIEnv* env, jobjectArray all, jsize index) {
+  const auto bytes = static_cast<jbyteArray>(env->GetObjectArrayElement(all, index));
+  std::string text = Text(env, bytes);
+  env->DeleteLocalRef(bytes);
+  return text;
+}
+
 jbyteArray Bytes(JNIEnv* env, std::string_view text) {
   const jbyteArray bytes = env->NewByteArray(static_cast<jsize>(text.size()));
   if (bytes) {
@@ -115,7 +125,7 @@ void Throw(JNIEnv* env, jbyteArray path, jbyteArray other) {
   const jbyteArray message = Bytes(env, shoal_error());
   if (!message) return;  // it has thrown by itself
   const jobject error = env->CallStaticObjectMethod(errors, make_error, number, message, path, other);
-  if (error) env->Throw(static_cast<jthrowable>(error));
+  if (!env->ExceptionCheck()) env->Throw(static_cast<jthrowable>(error));
 }
 
 // Gives `result`, or throws if it says that the call failed. The call stands in its argument, so nothing comes between
@@ -193,12 +203,11 @@ extern "C" JNIEXPORT jint JNICALL JNI_OnLoad(JavaVM* vm, void*) {
     return found ? static_cast<jclass>(env->NewGlobalRef(found)) : nullptr;
   };
   errors = find("shoal/Errors");
-  threads = errors ? find("java/lang/Thread") : nullptr;
-  if (!threads) return JNI_ERR;
+  waits = errors ? find("shoal/Waits") : nullptr;
+  if (!waits) return JNI_ERR;
   make_error = env->GetStaticMethodID(errors, "make", "(I[B[B[B)Ljava/io/IOException;");
-  if (make_error) current_thread = env->GetStaticMethodID(threads, "currentThread", "()Ljava/lang/Thread;");
-  if (current_thread) is_interrupted = env->GetMethodID(threads, "isInterrupted", "()Z");
-  return is_interrupted ? JNI_VERSION_10 : JNI_ERR;
+  if (make_error) gives_up = env->GetStaticMethodID(waits, "givesUp", "()Z");
+  return gives_up ? JNI_VERSION_10 : JNI_ERR;
 }
 
 // ---- connecting ----
@@ -209,8 +218,8 @@ NATIVE(jlong, connect)(JNIEnv* env, jclass, jobjectArray words) {
                                                                                 shoal_options_free);
     if (!Check(env, options.get())) return 0;
     for (jsize i = 0; i + 1 < env->GetArrayLength(words); i += 2) {
-      const std::string name = Text(env, static_cast<jbyteArray>(env->GetObjectArrayElement(words, i)));
-      const std::string value = Text(env, static_cast<jbyteArray>(env->GetObjectArrayElement(words, i + 1)));
+      const std::string name = TextAt(env, words, i);
+      const std::string value = TextAt(env, words, i + 1);
       if (Check(env, Use(shoal_options_set, options.get(), name.c_str(), value.c_str())) < 0) return 0;
     }
     shoal_fs* const fs = Check(env, Use(shoal_connect, options.get()));
@@ -276,11 +285,13 @@ NATIVE(jint, readBuffer)(JNIEnv* env, jclass, jlong file, jobject to, jint at, j
   });
 }
 
-NATIVE(void, write)(JNIEnv* env, jclass, jlong file, jbyteArray from, jint at, jint size, jlong offset) {
+NATIVE(void, write)
+(JNIEnv* env, jclass, jlong file, jbyteArray from, jint at, jint size, jlong offset, jboolean appends) {
   Call(env, [&] {
-    const auto memory = Memory(std::min<size_t>(size, kPiece));
+    const jint most = std::min<jint>(size, appends ? kRecord : kPiece);
+    const auto memory = Memory(static_cast<size_t>(most));
     for (jint done = 0, piece = 0; done < size; done += piece) {
-      piece = std::min<jint>(size - done, kPiece);
+      piece = std::min(size - done, most);
       env->GetByteArrayRegion(from, at + done, piece, reinterpret_cast<jbyte*>(memory.get()));
       if (Check(env, Use(shoal_pwrite, File(file), memory.get(), static_cast<size_t>(piece), offset + done)) < 0)
         return;
@@ -319,6 +330,13 @@ NATIVE(void, fstat)(JNIEnv* env, jclass, jlong file, jlongArray into) {
   Call(env, [&] {
     struct shoal_stat stat;
     if (Check(env, Use(shoal_fstat, File(file), &stat)) == 0) Store(env, stat, into);
+  });
+}
+
+NATIVE(jlong, seek)(JNIEnv* env, jclass, jlong file, jlong offset, jboolean data) {
+  return Call(env, [&]() -> jlong {
+    const off_t found = Use(data ? shoal_seek_data : shoal_seek_hole, File(file), offset);
+    return found < 0 && errno == ENXIO ? -1 : Check(env, found);
   });
 }
 

@@ -76,6 +76,8 @@
           <!-- Hadoop's tests log a lot. -->
           <redirectTestOutputToFile>true</redirectTestOutputToFile>
           <trimStackTrace>false</trimStackTrace>
+          <!-- `run` looks for warnings in this log. -->
+          <argLine>-Xcheck:jni -XX:+UnlockDiagnosticVMOptions -XX:+LogVMOutput -XX:LogFile=target/jvm.log</argLine>
         </configuration>
       </plugin>
     </plugins>

@@ -120,7 +120,7 @@ final class AttributeNames {
     static int mode(int all, FileAttribute<?>... attributes) {
         int mode = all;
         for (FileAttribute<?> attribute : attributes) {
-            if (!attribute.name().equals("posix:permissions")) {
+            if (!attribute.name().equals("posix:permissions") && !attribute.name().equals("unix:permissions")) {
                 throw new UnsupportedOperationException("a new file can't be given the attribute " + attribute.name());
             }
             mode = Attributes.mode(permissions(attribute.value()));

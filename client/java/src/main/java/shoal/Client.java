@@ -1,6 +1,7 @@
 package shoal;
 
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.AccessDeniedException;
 import java.nio.file.ClosedFileSystemException;
 import java.nio.file.Files;
@@ -108,7 +109,7 @@ public final class Client implements AutoCloseable {
         }
         int all = flags;
         byte[] name = Names.encode(path);
-        return new OpenFile(cluster(), use(fs -> Native.open(fs, name, all, mode)));
+        return new OpenFile(cluster(), use(fs -> Native.open(fs, name, all, mode)), appends);
     }
 
     public void truncate(String path, long size) throws IOException {
@@ -311,7 +312,7 @@ public final class Client implements AutoCloseable {
 
     private static int umask() {
         try {
-            for (String line : Files.readAllLines(Path.of("/proc/self/status"))) {
+            for (String line : Files.readAllLines(Path.of("/proc/self/status"), StandardCharsets.ISO_8859_1)) {
                 if (line.startsWith("Umask:")) {
                     return Integer.parseInt(line.substring("Umask:".length()).strip(), 8);
                 }

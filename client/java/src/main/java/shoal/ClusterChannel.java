@@ -10,11 +10,14 @@ import java.nio.channels.NonReadableChannelException;
 import java.nio.channels.NonWritableChannelException;
 import java.nio.channels.ReadableByteChannel;
 import java.nio.channels.WritableByteChannel;
+import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.LinkOption;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.OpenOption;
 import java.nio.file.StandardOpenOption;
-import java.util.HashSet;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Objects;
 import java.util.Set;
 
 /**
@@ -23,27 +26,26 @@ import java.util.Set;
  */
 final class ClusterChannel extends FileChannel {
     private static final int PIECE = 1 << 20; // of a transfer
+    private static final int RECORD = 16 << 20; // that is appended in one piece
 
     private final OpenFile file;
     private final boolean reads;
     private final boolean writes;
     private final boolean appends;
     private final boolean syncs;
-    private final Runnable afterClose;
     private long position;
 
-    private ClusterChannel(OpenFile file, Set<? extends OpenOption> options, Runnable afterClose) {
+    private ClusterChannel(OpenFile file, Set<? extends OpenOption> options) {
         this.file = file;
         appends = options.contains(StandardOpenOption.APPEND);
         writes = appends || options.contains(StandardOpenOption.WRITE);
         reads = !writes || options.contains(StandardOpenOption.READ);
         syncs = options.contains(StandardOpenOption.SYNC) || options.contains(StandardOpenOption.DSYNC);
-        this.afterClose = afterClose;
     }
 
-    static ClusterChannel open(Client client, String path, Set<? extends OpenOption> options, int mode) throws IOException {
+    static FileChannel open(Client client, String path, Set<? extends OpenOption> options, int mode) throws IOException {
         for (OpenOption option : options) {
-            if (!(option instanceof StandardOpenOption) && option != LinkOption.NOFOLLOW_LINKS) {
+            if (!(Objects.requireNonNull(option) instanceof StandardOpenOption) && option != LinkOption.NOFOLLOW_LINKS) {
                 throw new UnsupportedOperationException("the option " + option);
             }
         }
@@ -51,22 +53,39 @@ final class ClusterChannel extends FileChannel {
                 || options.contains(StandardOpenOption.TRUNCATE_EXISTING))) {
             throw new IllegalArgumentException("APPEND goes with neither READ nor TRUNCATE_EXISTING");
         }
-        if (options.contains(LinkOption.NOFOLLOW_LINKS) && isLink(client, path)) {
+        boolean writes = options.contains(StandardOpenOption.WRITE) || options.contains(StandardOpenOption.APPEND);
+        boolean deletes = options.contains(StandardOpenOption.DELETE_ON_CLOSE);
+        boolean isNew = writes && options.contains(StandardOpenOption.CREATE_NEW);
+        if (!isNew && (deletes || options.contains(LinkOption.NOFOLLOW_LINKS)) && isLink(client, path)) {
             throw new ShoalException(path, null, "it is a symbolic link", Errors.ELOOP);
         }
-        Set<OpenOption> all = new HashSet<>(options);
-        if (options.contains(StandardOpenOption.CREATE_NEW) && !options.contains(StandardOpenOption.WRITE)
-                && !options.contains(StandardOpenOption.APPEND)) {
-            all.remove(StandardOpenOption.CREATE_NEW); // counts for writers only
-        }
-        OpenFile file = client.open(path, all, mode);
-        return new ClusterChannel(file, all, !options.contains(StandardOpenOption.DELETE_ON_CLOSE) ? null : () -> {
-            try {
-                client.remove(path);
-            } catch (IOException error) {
-                // somebody else was faster
+        OpenFile file;
+        try {
+            file = client.open(path, options, mode);
+        } catch (ShoalException error) {
+            if (error.errno() != Errors.EISDIR || writes && !isNew) {
+                throw error;
             }
-        });
+            if (isNew) {
+                throw new FileAlreadyExistsException(path);
+            }
+            return new DirectoryChannel(client, path);
+        }
+        if (deletes) {
+            removeName(client, path, file);
+        }
+        return new ClusterChannel(file, options);
+    }
+
+    /** At once, as the default provider does it: by the time of closing, the name may be another file's. */
+    private static void removeName(Client client, String path, OpenFile file) {
+        try {
+            if (client.attributes(path, false).fileKey().equals(file.attributes().fileKey())) {
+                client.remove(path);
+            }
+        } catch (IOException error) {
+            // DELETE_ON_CLOSE promises an attempt only.
+        }
     }
 
     private static boolean isLink(Client client, String path) throws IOException {
@@ -103,12 +122,19 @@ final class ClusterChannel extends FileChannel {
         }
     }
 
+    private static ByteBuffer writable(ByteBuffer buffer) {
+        if (buffer.isReadOnly()) {
+            throw new IllegalArgumentException("the buffer is read-only");
+        }
+        return buffer;
+    }
+
     // ---- at the position ----
 
     @Override
     public synchronized int read(ByteBuffer to) throws IOException {
         needRead();
-        int done = file.read(to, position);
+        int done = file.read(writable(to), position);
         position += Math.max(done, 0);
         return done;
     }
@@ -127,7 +153,7 @@ final class ClusterChannel extends FileChannel {
 
     @Override
     public synchronized long read(ByteBuffer[] buffers, int offset, int length) throws IOException {
-        java.util.Objects.checkFromIndexSize(offset, length, buffers.length);
+        Objects.checkFromIndexSize(offset, length, buffers.length);
         needRead();
         long sum = 0;
         for (int i = offset; i < offset + length; i++) {
@@ -142,11 +168,20 @@ final class ClusterChannel extends FileChannel {
 
     @Override
     public synchronized long write(ByteBuffer[] buffers, int offset, int length) throws IOException {
-        java.util.Objects.checkFromIndexSize(offset, length, buffers.length);
+        Objects.checkFromIndexSize(offset, length, buffers.length);
         needWrite();
+        List<ByteBuffer> all = Arrays.asList(buffers).subList(offset, offset + length);
+        long size = all.stream().mapToLong(ByteBuffer::remaining).sum();
+        if (appends && size <= RECORD) { // nobody else's bytes may come between them
+            ByteBuffer whole = ByteBuffer.allocate((int) size);
+            all.forEach(buffer -> whole.put(buffer.duplicate()));
+            write(whole.flip());
+            all.forEach(buffer -> buffer.position(buffer.limit()));
+            return size;
+        }
         long sum = 0;
-        for (int i = offset; i < offset + length; i++) {
-            sum += write(buffers[i]);
+        for (ByteBuffer buffer : all) {
+            sum += write(buffer);
         }
         return sum;
     }
@@ -171,7 +206,7 @@ final class ClusterChannel extends FileChannel {
     public int read(ByteBuffer to, long offset) throws IOException {
         needPositive(offset, "the position");
         needRead();
-        return file.read(to, offset);
+        return file.read(writable(to), offset);
     }
 
     @Override
@@ -195,6 +230,7 @@ final class ClusterChannel extends FileChannel {
     /** Only cuts. */
     @Override
     public synchronized FileChannel truncate(long size) throws IOException {
+        needOpen();
         needPositive(size, "the size");
         needWrite();
         if (size < size()) {
@@ -211,10 +247,17 @@ final class ClusterChannel extends FileChannel {
     }
 
     @Override
-    public long transferTo(long offset, long count, WritableByteChannel to) throws IOException {
-        needPositive(offset, "the position");
-        needPositive(count, "the count");
+    public long transferTo(long offset, long most, WritableByteChannel to) throws IOException {
+        if (!to.isOpen()) {
+            throw new ClosedChannelException();
+        }
         needRead();
+        if (to instanceof ClusterChannel ours) {
+            ours.needWrite();
+        }
+        needPositive(offset, "the position");
+        needPositive(most, "the count");
+        long count = Math.max(Math.min(most, size() - offset), 0); // `to` may make this very file grow
         ByteBuffer buffer = ByteBuffer.allocateDirect((int) Math.min(count, PIECE));
         long done = 0;
         while (done < count) {
@@ -237,31 +280,25 @@ final class ClusterChannel extends FileChannel {
     }
 
     @Override
-    public long transferFrom(ReadableByteChannel from, long offset, long count) throws IOException {
-        needPositive(offset, "the position");
-        needPositive(count, "the count");
+    public long transferFrom(ReadableByteChannel from, long offset, long most) throws IOException {
+        if (!from.isOpen()) {
+            throw new ClosedChannelException();
+        }
         needWrite();
+        needPositive(offset, "the position");
+        needPositive(most, "the count");
         if (offset > size()) {
             return 0;
         }
+        if (from instanceof ClusterChannel ours) {
+            ours.needRead();
+        }
+        long count = from instanceof ClusterChannel ours ? Math.max(Math.min(most, ours.size() - ours.position()), 0) : most;
         ByteBuffer buffer = ByteBuffer.allocateDirect((int) Math.min(count, PIECE));
         long done = 0;
-        while (done < count) {
-            buffer.clear().limit((int) Math.min(count - done, PIECE));
-            int got = 0;
-            while (got >= 0 && buffer.hasRemaining()) {
-                got = from.read(buffer);
-                if (got == 0) {
-                    break;
-                }
-            }
-            buffer.flip();
-            int size = buffer.limit();
-            file.write(buffer, offset + done);
-            done += size;
-            if (got <= 0) {
-                break;
-            }
+        // What was taken from the source is written before more is asked for, which may wait or fail.
+        while (done < count && from.read(buffer.clear().limit((int) Math.min(count - done, PIECE))) > 0) {
+            done += write(buffer.flip(), offset + done);
         }
         return done;
     }
@@ -296,9 +333,6 @@ final class ClusterChannel extends FileChannel {
             file.close();
         } finally {
             Locks.forget(this);
-            if (afterClose != null) {
-                afterClose.run();
-            }
         }
     }
 }

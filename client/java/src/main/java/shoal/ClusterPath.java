@@ -173,11 +173,14 @@ final class ClusterPath implements Path {
         return absolute ? this : make(true, realNames());
     }
 
-    /** Without links, "." and ".."; it must exist. */
+    /** Without links, "." and ".."; it must exist. With NOFOLLOW_LINKS links stay, and ".." after them. */
     @Override
     public Path toRealPath(LinkOption... options) throws IOException {
         boolean follows = !Arrays.asList(options).contains(LinkOption.NOFOLLOW_LINKS);
         Client client = fs.client();
+        if (follows) {
+            client.attributes(absolute(), true); // "file/.." leads nowhere
+        }
         Deque<String> todo = new ArrayDeque<>(realNames());
         List<String> real = new ArrayList<>();
         for (int links = 0; !todo.isEmpty();) {
@@ -185,7 +188,8 @@ final class ClusterPath implements Path {
             if (name.equals(".")) {
                 continue;
             }
-            if (name.equals("..")) {
+            // Above a link that stays is the parent of its target, which has no other name here.
+            if (name.equals("..") && (follows || !endsWithLink(real))) {
                 if (!real.isEmpty()) {
                     real.remove(real.size() - 1);
                 }
@@ -193,7 +197,7 @@ final class ClusterPath implements Path {
             }
             real.add(name);
             String here = "/" + String.join("/", real);
-            if (client.attributes(here, false).isSymbolicLink() && follows) {
+            if (follows && client.attributes(here, false).isSymbolicLink()) {
                 if (++links > MOST_LINKS) {
                     throw new FileSystemLoopException(text);
                 }
@@ -207,6 +211,11 @@ final class ClusterPath implements Path {
         ClusterPath found = make(true, real);
         client.attributes(found.text, false);
         return found;
+    }
+
+    private boolean endsWithLink(List<String> real) throws IOException {
+        return !real.isEmpty() && (real.get(real.size() - 1).equals("..")
+                || fs.client().attributes(make(true, real).text, false).isSymbolicLink());
     }
 
     // ---- URIs ----

@@ -2,12 +2,17 @@ package shoal;
 
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.AccessDeniedException;
 import java.nio.file.CopyOption;
+import java.nio.file.DirectoryNotEmptyException;
 import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.LinkOption;
 import java.nio.file.NoSuchFileException;
+import java.nio.file.NotDirectoryException;
 import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
+import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
 
 /** Copies and moves, with the meaning that {@link java.nio.file.Files} gives them. */
@@ -17,136 +22,182 @@ final class Copy {
     private Copy() {}
 
     static void copy(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {
-        if (options.contains(StandardCopyOption.ATOMIC_MOVE)) {
-            throw new UnsupportedOperationException("a copy can't be atomic");
-        }
+        copy(source, target, options, false);
+    }
+
+    /** False: both are the same file, and nothing was done. `durable`: the bytes of the copy survive a power cut. */
+    private static boolean copy(ClusterPath source, ClusterPath target, Set<CopyOption> options, boolean durable)
+            throws IOException {
         boolean keeps = options.contains(StandardCopyOption.COPY_ATTRIBUTES);
         Client client = source.getFileSystem().client();
-        Attributes file = client.attributes(source.absolute(), !options.contains(LinkOption.NOFOLLOW_LINKS));
-        if (makeRoom(file, target, options)) {
-            return;
-        }
         Client to = target.getFileSystem().client();
-        int mode = file.mode() & 0777;
-        if (file.isDirectory()) {
-            to.mkdir(target.absolute(), keeps ? mode : mode & ~Client.UMASK);
-        } else if (file.isSymbolicLink()) {
-            to.symlink(client.readlink(source.absolute()), target.absolute());
-            return;
-        } else if (file.isRegularFile()) {
-            copyData(source, target, keeps ? mode : mode & ~Client.UMASK);
-        } else {
-            throw new ShoalException(source.toString(), null, "it is neither file, directory nor link", Errors.EINVAL);
-        }
-        if (keeps) {
-            keepAttributes(file, to, target.absolute());
-        }
-    }
-
-    /** Whether there is nothing to do, as both are the same file. What is in the way goes, if that is allowed. */
-    private static boolean makeRoom(Attributes source, ClusterPath target, Set<CopyOption> options) throws IOException {
-        Client client = target.getFileSystem().client();
-        Attributes there;
-        try {
-            there = client.attributes(target.absolute(), false);
-        } catch (NoSuchFileException error) {
+        Attributes file = client.attributes(source.absolute(), !options.contains(LinkOption.NOFOLLOW_LINKS));
+        Attributes there = find(to, target.absolute());
+        if (there != null && there.fileKey().equals(file.fileKey())) {
             return false;
         }
-        if (there.fileKey().equals(source.fileKey())) {
-            return true;
-        }
-        if (!options.contains(StandardCopyOption.REPLACE_EXISTING)) {
+        if (there != null && !options.contains(StandardCopyOption.REPLACE_EXISTING)) {
             throw new FileAlreadyExistsException(target.toString());
         }
-        client.remove(target.absolute());
-        return false;
+        if (file.isOther()) {
+            throw new ShoalException(source.toString(), null, "it is neither file, directory nor link", Errors.EINVAL);
+        }
+        if (there != null) {
+            if (file.isRegularFile()) {
+                client.checkAccess(source.absolute(), 4); // nothing makes room for what can't be read
+            }
+            to.remove(target.absolute());
+        }
+        int mode = file.mode() & 07777 & ~Client.UMASK;
+        if (file.isSymbolicLink()) {
+            to.symlink(client.readlink(source.absolute()), target.absolute());
+            return true;
+        }
+        if (file.isDirectory()) {
+            to.mkdir(target.absolute(), mode & 01777);
+        } else {
+            copyFile(source, target, keeps ? mode & 0777 | 0200 : mode, durable); // attributes need it writable
+        }
+        if (keeps) {
+            keepXattrs(source, target);
+            keepAttributes(file, to, target.absolute());
+        }
+        return true;
     }
 
-    private static void copyData(ClusterPath source, ClusterPath target, int mode) throws IOException {
+    /** Of a link itself; null: nothing has that name. */
+    static Attributes find(Client client, String path) throws IOException {
+        try {
+            return client.attributes(path, false);
+        } catch (NoSuchFileException error) {
+            return null;
+        }
+    }
+
+    private static void copyFile(ClusterPath source, ClusterPath target, int mode, boolean durable) throws IOException {
         Client to = target.getFileSystem().client();
-        boolean whole = false;
         try (OpenFile from = source.getFileSystem().client().open(source.absolute(), Set.of(StandardOpenOption.READ), 0);
                 OpenFile into = to.open(target.absolute(),
                         Set.of(StandardOpenOption.WRITE, StandardOpenOption.CREATE_NEW), mode)) {
             try {
-                if (source.getFileSystem() == target.getFileSystem()) {
-                    long done = 0;
-                    for (long piece = 1; piece > 0; done += piece) {
-                        piece = from.copyTo(done, into, done, 1L << 30);
-                    }
-                } else {
-                    stream(from, into);
+                copyData(from, into, source.getFileSystem() == target.getFileSystem());
+                if (durable) {
+                    into.sync(true);
                 }
-                whole = true;
-            } finally {
-                if (!whole) {
+            } catch (IOException | RuntimeException error) {
+                try {
                     to.remove(target.absolute());
+                } catch (IOException further) {
+                    error.addSuppressed(further);
                 }
+                throw error;
             }
         }
     }
 
-    private static void stream(OpenFile from, OpenFile into) throws IOException {
-        ByteBuffer buffer = ByteBuffer.allocateDirect(PIECE);
-        for (long done = 0; from.read(buffer.clear(), done) >= 0; done += buffer.limit()) {
-            into.write(buffer.flip(), done);
+    /** Holes stay holes, and take no time. `byServers`: the bytes need not pass through this process. */
+    private static void copyData(OpenFile from, OpenFile into, boolean byServers) throws IOException {
+        long size = from.attributes().size();
+        long written = 0;
+        ByteBuffer buffer = byServers ? null : ByteBuffer.allocateDirect((int) Math.min(size, PIECE));
+        for (long at = from.seek(0, true); at >= 0 && at < size; at = from.seek(at, true)) {
+            long end = Math.min(from.seek(at, false), size);
+            do {
+                long done = end <= at ? 0 : byServers ? from.copyTo(at, into, at, end - at) : stream(from, into, buffer, at, end);
+                if (done == 0) {
+                    return; // it was cut meanwhile
+                }
+                at += done;
+                written = at;
+            } while (at < end);
+        }
+        if (written < size) {
+            into.truncate(size);
         }
     }
 
-    /** The owner can be kept only by root, as with cp -p. */
+    private static long stream(OpenFile from, OpenFile into, ByteBuffer buffer, long at, long end) throws IOException {
+        from.read(buffer.clear().limit((int) Math.min(end - at, buffer.capacity())), at);
+        into.write(buffer.flip(), at);
+        return buffer.limit();
+    }
+
+    /** Those that this user may not read or set are left out, as by the default provider. */
+    private static void keepXattrs(ClusterPath source, ClusterPath target) throws IOException {
+        Client client = source.getFileSystem().client();
+        List<String> names;
+        try {
+            names = client.listXattrs(source.absolute());
+        } catch (NoSuchFileException | NotDirectoryException error) {
+            return; // its name led through what was replaced
+        }
+        for (String name : names) {
+            try {
+                byte[] value = client.getXattr(source.absolute(), name);
+                target.getFileSystem().client().setXattr(target.absolute(), name, value, false, false);
+            } catch (AccessDeniedException error) {
+                // the next one may be allowed
+            }
+        }
+    }
+
+    /** The owner can be kept only by root, as with cp -p; and without the owner, setuid and setgid are not. */
     private static void keepAttributes(Attributes file, Client client, String target) throws IOException {
+        int mode = file.mode() & 07777;
         try {
             client.chown(target, file.uid(), file.gid());
-        } catch (java.nio.file.AccessDeniedException error) {
-            // then it is the copying user's
+        } catch (AccessDeniedException error) {
+            mode &= 01777;
         }
-        client.chmod(target, file.mode() & 0777);
+        client.chmod(target, mode);
         client.setTimes(target, file.lastAccessTime(), file.lastModifiedTime());
     }
 
-    /** Within a file system: always atomic, but for what an empty directory or a file has to make room for first. */
+    /** Within a file system. Atomic, unless a directory is to replace something else, or the other way round. */
     static void rename(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {
         Client client = source.getFileSystem().client();
-        boolean replace = options.contains(StandardCopyOption.REPLACE_EXISTING)
-                || options.contains(StandardCopyOption.ATOMIC_MOVE);
+        String from = source.absolute();
+        String to = target.absolute();
+        if (options.contains(StandardCopyOption.ATOMIC_MOVE)) {
+            client.rename(from, to, true);
+            return;
+        }
+        Attributes moved = client.attributes(from, false);
+        Attributes there = find(client, to);
+        boolean replace = options.contains(StandardCopyOption.REPLACE_EXISTING);
+        if (there != null && there.fileKey().equals(moved.fileKey())) {
+            return; // a file that has both names keeps both
+        }
+        if (there != null && !replace) {
+            throw new FileAlreadyExistsException(target.toString());
+        }
         try {
-            client.rename(source.absolute(), target.absolute(), replace);
-        } catch (FileAlreadyExistsException error) {
-            // A file that already has the other name, too, keeps both.
-            if (!client.attributes(source.absolute(), false).fileKey()
-                    .equals(client.attributes(target.absolute(), false).fileKey())) {
+            client.rename(from, to, replace);
+        } catch (ShoalException | NotDirectoryException error) {
+            // Only if nothing else stands against it.
+            boolean kinds = !(error instanceof ShoalException other) || other.errno() == Errors.EISDIR;
+            if (!kinds || there == null || there.isDirectory() == moved.isDirectory()) {
                 throw error;
             }
-        } catch (ShoalException | java.nio.file.NotDirectoryException error) {
-            // One is a directory, and the other is not.
-            boolean kinds = error instanceof java.nio.file.NotDirectoryException
-                    || error instanceof ShoalException other && other.errno() == Errors.EISDIR;
-            if (!kinds || !options.contains(StandardCopyOption.REPLACE_EXISTING)
-                    || options.contains(StandardCopyOption.ATOMIC_MOVE)) {
-                throw error;
-            }
-            Attributes moved = client.attributes(source.absolute(), false);
-            if (moved.isDirectory() == client.attributes(target.absolute(), false).isDirectory()) {
-                throw error;
-            }
-            client.remove(target.absolute());
-            client.rename(source.absolute(), target.absolute(), false);
+            client.remove(to);
+            client.rename(from, to, false);
         }
     }
 
-    /** To another cluster: a file, a link, or an empty directory. */
+    /** To another file system, which may be the same cluster by another name: a file, a link, or an empty directory. */
     static void moveToAnother(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {
         Client client = source.getFileSystem().client();
         if (client.attributes(source.absolute(), false).isDirectory()) {
             try (Directory directory = client.list(source.absolute())) {
                 if (directory.next() != null) {
-                    throw new java.nio.file.DirectoryNotEmptyException(source.toString());
+                    throw new DirectoryNotEmptyException(source.toString());
                 }
             }
         }
-        Set<CopyOption> all = new java.util.HashSet<>(options);
+        Set<CopyOption> all = new HashSet<>(options);
         all.addAll(Set.of(StandardCopyOption.COPY_ATTRIBUTES, LinkOption.NOFOLLOW_LINKS));
-        copy(source, target, all);
-        client.remove(source.absolute());
+        if (copy(source, target, all, true)) {
+            client.remove(source.absolute());
+        }
     }
 }

@@ -63,7 +63,7 @@ final class Locks {
         }
         boolean locked = false;
         try {
-            locked = file.lock(shared, offset, serverSize(size), wait);
+            locked = Waits.whileOpen(channel, () -> file.lock(shared, offset, serverSize(size), wait));
         } catch (InterruptedIOException error) {
             throw new FileLockInterruptionException();
         } finally {

@@ -28,13 +28,15 @@ final class Native {
     static native void close(long file) throws IOException;
     static native int read(long file, byte[] to, int at, int size, long offset) throws IOException;
     static native int readBuffer(long file, ByteBuffer to, int at, int size, long offset) throws IOException;
-    static native void write(long file, byte[] from, int at, int size, long offset) throws IOException;
+    static native void write(long file, byte[] from, int at, int size, long offset, boolean appends) throws IOException;
     static native void writeBuffer(long file, ByteBuffer from, int at, int size, long offset) throws IOException;
     static native long append(long file, byte[] from, int at, int size) throws IOException;
     static native void flush(long file) throws IOException;
     static native void fsync(long file, boolean withTimes) throws IOException;
     static native void ftruncate(long file, long size) throws IOException;
     static native void fstat(long file, long[] into) throws IOException;
+    /** Where data, or a hole, begins at or after `offset`; -1: nowhere. */
+    static native long seek(long file, long offset, boolean data) throws IOException;
     static native long copyRange(long from, long fromOffset, long to, long toOffset, long size) throws IOException;
     /** False: somebody else has it, and `wait` is not set. */
     static native boolean lock(long file, int type, long offset, long size, boolean wait) throws IOException;

@@ -15,8 +15,10 @@ import java.nio.channels.ClosedChannelException;
 public final class OpenFile implements Closeable {
     private final String cluster;
     private final Handle handle;
+    private final boolean appends;
 
-    OpenFile(String cluster, long opened) {
+    OpenFile(String cluster, long opened, boolean appends) {
+        this.appends = appends;
         this.cluster = cluster;
         handle = Handle.of(this, opened, Native::close);
     }
@@ -57,10 +59,10 @@ public final class OpenFile implements Closeable {
         return done;
     }
 
-    /** All of it, or it fails. In a file that was opened with APPEND it goes to the end instead. */
+    /** All of it, or it fails. In a file that was opened with APPEND it goes to the end instead, up to 16 MiB in one piece. */
     public void write(byte[] from, int at, int size, long offset) throws IOException {
         java.util.Objects.checkFromIndexSize(at, size, from.length);
-        run(file -> Native.write(file, from, at, size, offset));
+        run(file -> Native.write(file, from, at, size, offset, appends));
     }
 
     /** The same; the buffer's position moves to its limit. */
@@ -129,6 +131,11 @@ public final class OpenFile implements Closeable {
     /** Copies to another file of the same cluster, from server to server. Gives the bytes; fewer only at the end. */
     public long copyTo(long offset, OpenFile to, long toOffset, long size) throws IOException {
         return use(from -> to.use(into -> Native.copyRange(from, offset, into, toOffset, size)));
+    }
+
+    /** Where data, or else a hole, begins at or after `offset`; -1: nowhere. */
+    long seek(long offset, boolean data) throws IOException {
+        return use(file -> Native.seek(file, offset, data));
     }
 
     /** Locks a range against all others, wherever they are. `size` 0: to the end, wherever that will be. */

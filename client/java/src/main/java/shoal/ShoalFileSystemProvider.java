@@ -24,6 +24,7 @@ import java.nio.file.attribute.FileAttributeView;
 import java.nio.file.attribute.PosixFileAttributes;
 import java.nio.file.attribute.UserDefinedFileAttributeView;
 import java.nio.file.spi.FileSystemProvider;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
@@ -147,12 +148,23 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
 
     @Override
     public void copy(Path source, Path target, CopyOption... options) throws IOException {
-        Copy.copy(ours(source), ours(target), Set.of(options));
+        Copy.copy(ours(source), ours(target), known(options, StandardCopyOption.COPY_ATTRIBUTES));
+    }
+
+    /** Copies and moves each take one option that the other does not. Any may be repeated. */
+    private static Set<CopyOption> known(CopyOption[] options, CopyOption own) {
+        Set<CopyOption> all = Set.copyOf(Arrays.asList(options));
+        for (CopyOption option : all) {
+            if (option != own && option != StandardCopyOption.REPLACE_EXISTING && option != LinkOption.NOFOLLOW_LINKS) {
+                throw new UnsupportedOperationException("the option " + option);
+            }
+        }
+        return all;
     }
 
     @Override
     public void move(Path source, Path target, CopyOption... options) throws IOException {
-        Set<CopyOption> all = Set.of(options);
+        Set<CopyOption> all = known(options, StandardCopyOption.ATOMIC_MOVE);
         if (ours(source).getFileSystem() == ours(target).getFileSystem()) {
             Copy.rename(ours(source), ours(target), all);
         } else if (all.contains(StandardCopyOption.ATOMIC_MOVE)) {
@@ -190,6 +202,14 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
 
     @Override
     public void createLink(Path link, Path existing) throws IOException {
+        // Here the name of `existing` may be that of another file.
+        if (ours(link).getFileSystem() != ours(existing).getFileSystem()) {
+            Object wanted = client(existing).attributes(name(existing), false).fileKey();
+            Attributes here = Copy.find(client(link), name(existing));
+            if (here == null || !here.fileKey().equals(wanted)) {
+                throw new ShoalException(link.toString(), existing.toString(), "they are in two file systems", Errors.EXDEV);
+            }
+        }
         client(link).link(name(existing), name(link));
     }
 
@@ -245,7 +265,7 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
     public <V extends FileAttributeView> V getFileAttributeView(Path path, Class<V> type, LinkOption... options) {
         boolean follow = follows((Object[]) options);
         if (type == UserDefinedFileAttributeView.class) {
-            return follow ? type.cast(new UserAttributes(client(path), name(path), true)) : null;
+            return type.cast(new UserAttributes(client(path), name(path), follow));
         }
         // Null: there is no such view.
         return type.isAssignableFrom(FileChanges.class) ? type.cast(new FileChanges(client(path), name(path), follow)) : null;

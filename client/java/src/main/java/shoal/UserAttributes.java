@@ -11,14 +11,20 @@ final class UserAttributes implements UserDefinedFileAttributeView {
 
     private final Client client;
     private final String path;
+    private final boolean follow;
 
-    /** Links have none. */
     UserAttributes(Client client, String path, boolean follow) {
-        if (!follow) {
-            throw new UnsupportedOperationException("a symbolic link has no such attributes");
-        }
         this.client = client;
         this.path = path;
+        this.follow = follow;
+    }
+
+    /** Links have none. */
+    private String path() throws IOException {
+        if (!follow && client.attributes(path, false).isSymbolicLink()) {
+            throw new ShoalException(path, null, "a symbolic link has no such attributes", Errors.ELOOP);
+        }
+        return path;
     }
 
     @Override
@@ -28,16 +34,16 @@ final class UserAttributes implements UserDefinedFileAttributeView {
 
     @Override
     public List<String> list() throws IOException {
-        return client.listXattrs(path).stream().filter(name -> name.startsWith(PREFIX))
+        return client.listXattrs(path()).stream().filter(name -> name.startsWith(PREFIX))
                 .map(name -> name.substring(PREFIX.length())).toList();
     }
 
     byte[] get(String name) throws IOException {
-        return client.getXattr(path, PREFIX + name);
+        return client.getXattr(path(), PREFIX + name);
     }
 
     void set(String name, byte[] value) throws IOException {
-        client.setXattr(path, PREFIX + name, value, false, false);
+        client.setXattr(path(), PREFIX + name, value, false, false);
     }
 
     @Override
@@ -65,6 +71,6 @@ final class UserAttributes implements UserDefinedFileAttributeView {
 
     @Override
     public void delete(String name) throws IOException {
-        client.removeXattr(path, PREFIX + name);
+        client.removeXattr(path(), PREFIX + name);
     }
 }

@@ -227,7 +227,7 @@ public class FilesTest {
         }
         assertArrayEquals(java.util.Arrays.copyOfRange(bytes, 5, 15), Files.readAllBytes(copy));
         try (FileChannel gone = FileChannel.open(home.resolve("gone"), CREATE, WRITE, DELETE_ON_CLOSE)) {
-            assertTrue(gone.isOpen() && Files.exists(home.resolve("gone")));
+            assertEquals(1, gone.write(ByteBuffer.allocate(1)));
         }
         assertFalse(Files.exists(home.resolve("gone")));
     }
@@ -321,8 +321,8 @@ public class FilesTest {
         }
     }
 
-    private static ProcessBuilder program(Class<?> main, Path file) {
-        return new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-cp",
+    static ProcessBuilder program(Class<?> main, Path file) {
+        return new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-Xcheck:jni", "-cp",
                 System.getProperty("java.class.path"), main.getName(), file.toUri().toString())
                 .redirectError(ProcessBuilder.Redirect.INHERIT);
     }
@@ -333,7 +333,7 @@ public class FilesTest {
         return URI.create("shoal://127.0.0.1:" + taken.getLocalPort());
     }
 
-    private static String meta() throws IOException {
+    static String meta() throws IOException {
         for (String line : Files.readAllLines(Path.of(System.getenv("SHOAL_CONFIG")))) {
             if (line.startsWith("meta")) {
                 return line.substring(line.indexOf('=') + 1).replace("\"", "").strip();

@@ -7,11 +7,14 @@ import static org.junit.Assert.assertTrue;
 import java.io.IOException;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
+import java.util.Arrays;
 import java.util.EnumSet;
 import java.util.List;
+import java.util.Map;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.BlockLocation;
 import org.apache.hadoop.fs.CreateFlag;
+import org.apache.hadoop.fs.FSDataInputStream;
 import org.apache.hadoop.fs.FSDataOutputStream;
 import org.apache.hadoop.fs.FileAlreadyExistsException;
 import org.apache.hadoop.fs.FileContext;
@@ -25,6 +28,7 @@ import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.security.AccessControlException;
 import org.apache.hadoop.security.UserGroupInformation;
 import org.junit.Test;
+import shoal.Client;
 
 /** What Hadoop's contracts leave out. */
 public class HadoopTest {
@@ -121,6 +125,83 @@ public class HadoopTest {
         assertEquals("onetwothree", read(file));
     }
 
+    @Test
+    public void overwritingMakesANewFile() throws IOException {
+        Path file = write("overwritten/file", "first");
+        try (FSDataInputStream reader = fs.open(file); FSDataOutputStream earlier = fs.append(file)) {
+            try (FSDataOutputStream later = fs.create(file, new FsPermission((short) 0600), true, 4096, (short) 1, 1 << 20, null)) {
+                later.writeBytes("2nd");
+            }
+            assertEquals("first", new String(reader.readAllBytes(), StandardCharsets.UTF_8));
+            earlier.writeBytes("too late");
+        }
+        assertEquals("2nd", read(file));
+        assertEquals(0600, fs.getFileStatus(file).getPermission().toShort());
+        assertEquals(1, fs.listStatus(file.getParent()).length);
+        assertThrows(FileAlreadyExistsException.class, () -> fs.create(file.getParent()));
+        assertThrows(FileAlreadyExistsException.class, () -> fs.create(file, false));
+
+        Path link = new Path(file.getParent(), "link");
+        fs.createSymlink(new Path("file"), link, false);
+        write("overwritten/link", "third");
+        assertEquals("third", read(file));
+        assertTrue(fs.getFileLinkStatus(link).isSymlink());
+    }
+
+    @Test
+    public void flushAfterCloseDoesNothing() throws IOException {
+        FSDataOutputStream out = fs.create(new Path(HOME, "closed"));
+        out.close();
+        out.flush();
+        assertThrows(IOException.class, out::hflush);
+        assertThrows(IOException.class, () -> out.write(1));
+    }
+
+    @Test
+    public void closingTheFileSystemClosesItsFiles() throws IOException {
+        Path file = new Path(HOME, "left open");
+        try (FileSystem own = FileSystem.newInstance(URI.create("shoal:/"), conf)) {
+            own.create(file).writeBytes("kept");
+        }
+        assertEquals("kept", read(file));
+    }
+
+    @Test
+    @SuppressWarnings("deprecation") // the calls without a path are, and are still used
+    public void defaultReplicationIsWhatNewFilesGet() throws IOException {
+        assertEquals(2, fs.getDefaultReplication());
+        assertEquals(2, fs.getServerDefaults(HOME).getReplication());
+        fs.mkdirs(new Path(HOME, "three"));
+        try (Client client = Client.connect(Map.of())) {
+            client.setCopies("/hadoop/three", 3);
+        }
+        assertEquals(3, fs.getDefaultReplication(new Path(HOME, "three/not/yet")));
+        assertEquals(3, fs.getFileStatus(write("three/not/yet", "")).getReplication());
+        assertFalse(fs.setReplication(new Path(HOME, "missing"), (short) 2));
+    }
+
+    @Test
+    public void listingsAreSortedAndSurviveOddLinks() throws IOException {
+        Path directory = new Path(HOME, "listed");
+        for (String name : List.of("c", "a", "d", "b")) {
+            write("listed/" + name, "");
+        }
+        try (Client client = Client.connect(Map.of())) {
+            client.symlink("loop", "/hadoop/listed/loop");
+            client.symlink("12:00", "/hadoop/listed/noon");
+        }
+        assertEquals(List.of("a", "b", "c", "d", "loop", "noon"),
+                Arrays.stream(fs.listStatus(directory)).map(file -> file.getPath().getName()).toList());
+    }
+
+    @Test
+    public void aSlashAtTheEndMeansNothing() throws IOException {
+        write("slash/from/file", "x");
+        fs.mkdirs(new Path(HOME, "slash/to"));
+        assertTrue(fs.rename(new Path(URI.create("shoal:/hadoop/slash/from/")), new Path(HOME, "slash/to")));
+        assertEquals("x", read(new Path(HOME, "slash/to/from/file")));
+    }
+
     /** Files belong to Hadoop's user, and that one's permissions count. */
     @Test
     public void otherUsers() throws Exception {
@@ -130,12 +211,15 @@ public class HadoopTest {
         fs.setPermission(open, new FsPermission((short) 0777));
         Path secret = write("secret", "");
         fs.setPermission(secret, new FsPermission((short) 0600));
+        Path roots = write("open/roots", "kept");
         UserGroupInformation.createRemoteUser("daemon").doAs((java.security.PrivilegedExceptionAction<Void>) () -> {
             try (FileSystem theirs = FileSystem.newInstance(URI.create("shoal:/"), conf)) {
                 theirs.create(new Path(open, "file")).close();
                 FileStatus file = theirs.getFileStatus(new Path(open, "file"));
                 assertEquals("daemon", file.getOwner());
                 assertThrows(AccessControlException.class, () -> theirs.open(secret));
+                assertThrows(AccessControlException.class, () -> theirs.create(roots));
+                assertTrue(theirs.mkdirs(new Path(open, "a/b"), new FsPermission((short) 0500)));
                 assertThrows(AccessControlException.class, () -> theirs.access(secret, FsAction.READ));
             }
             return null;

@@ -3,22 +3,26 @@ package shoal.hadoop;
 import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.net.URI;
+import java.nio.file.AccessDeniedException;
+import java.nio.file.ClosedFileSystemException;
 import java.nio.file.DirectoryNotEmptyException;
 import java.nio.file.FileAlreadyExistsException;
+import java.nio.file.FileSystemLoopException;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.NotDirectoryException;
-import java.nio.file.OpenOption;
 import java.nio.file.StandardOpenOption;
 import java.nio.file.attribute.FileTime;
 import java.nio.file.attribute.UserPrincipalNotFoundException;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Comparator;
 import java.util.EnumSet;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.NoSuchElementException;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.BlockLocation;
 import org.apache.hadoop.fs.CommonPathCapabilities;
@@ -38,6 +42,7 @@ import org.apache.hadoop.fs.permission.AclEntryScope;
 import org.apache.hadoop.fs.permission.AclStatus;
 import org.apache.hadoop.fs.permission.FsAction;
 import org.apache.hadoop.fs.permission.FsPermission;
+import org.apache.hadoop.io.MultipleIOException;
 import org.apache.hadoop.security.UserGroupInformation;
 import org.apache.hadoop.util.Progressable;
 import shoal.Attributes;
@@ -45,6 +50,7 @@ import shoal.Client;
 import shoal.Directory;
 import shoal.Location;
 import shoal.OpenFile;
+import shoal.ShoalException;
 import shoal.Users;
 
 /**
@@ -58,7 +64,10 @@ public class ShoalFileSystem extends FileSystem {
             "read_ahead", "uid", "gid", "groups");
     private static final long CHUNK = 64 << 20;
     private static final int BUFFER = 64 << 10;
+    private static final int EINVAL = 22;
 
+    private final Set<ShoalOutput> outputs = ConcurrentHashMap.newKeySet();
+    private volatile short copies = 1; // of new files, as the servers said last
     private Client client;
     private URI uri;
     private Path workingDirectory;
@@ -114,11 +123,26 @@ public class ShoalFileSystem extends FileSystem {
         return uri;
     }
 
+    /** As in HDFS, files that are still being written are closed first. Hadoop calls this when the program ends. */
     @Override
     public void close() throws IOException {
-        super.close(); // removes what deleteOnExit was told of
-        if (client != null) {
-            client.close();
+        List<IOException> errors = new ArrayList<>();
+        for (ShoalOutput output : outputs) {
+            try {
+                output.close();
+            } catch (IOException error) {
+                errors.add(error);
+            }
+        }
+        try {
+            super.close(); // removes what deleteOnExit was told of
+        } finally {
+            if (client != null) {
+                client.close();
+            }
+        }
+        if (!errors.isEmpty()) {
+            throw MultipleIOException.createIOException(errors);
         }
     }
 
@@ -134,7 +158,13 @@ public class ShoalFileSystem extends FileSystem {
 
     private String name(Path path) {
         checkPath(path);
-        return fixRelativePart(path).toUri().getPath();
+        String name = fixRelativePart(path).toUri().getPath();
+        // "a/." and a Path that was made of a URI end with a slash, which means nothing to Hadoop.
+        return name.length() > 1 && name.endsWith("/") ? name.substring(0, name.length() - 1) : name;
+    }
+
+    private static String parent(String name) {
+        return name.substring(0, Math.max(name.lastIndexOf('/'), 1));
     }
 
     // ---- files ----
@@ -151,32 +181,33 @@ public class ShoalFileSystem extends FileSystem {
     @Override
     public FSDataOutputStream create(Path path, FsPermission permission, boolean overwrite, int bufferSize, short replication,
             long blockSize, Progressable progress) throws IOException {
+        return create(path, permission, overwrite ? EnumSet.of(CreateFlag.CREATE, CreateFlag.OVERWRITE)
+                : EnumSet.of(CreateFlag.CREATE), bufferSize, replication, blockSize, progress, null);
+    }
+
+    @Override
+    public FSDataOutputStream create(Path path, FsPermission permission, EnumSet<CreateFlag> flags, int bufferSize,
+            short replication, long blockSize, Progressable progress, Options.ChecksumOpt checksums) throws IOException {
         String name = name(path);
         try {
-            return create(name, permission, overwrite);
+            return create(name, permission, flags);
         } catch (FileNotFoundException error) {
-            Path parent = path.getParent();
-            if (parent == null) {
-                throw error;
-            }
-            mkdirs(parent, FsPermission.getDirDefault());
-            return create(name, permission, overwrite);
+            mkdirs(new Path(null, null, parent(name)), FsPermission.getDirDefault());
+            return create(name, permission, flags);
         }
     }
 
     @Override
     public FSDataOutputStream createNonRecursive(Path path, FsPermission permission, EnumSet<CreateFlag> flags,
             int bufferSize, short replication, long blockSize, Progressable progress) throws IOException {
-        return create(name(path), permission, flags.contains(CreateFlag.OVERWRITE));
+        return create(name(path), permission, flags);
     }
 
-    private FSDataOutputStream create(String name, FsPermission permission, boolean overwrite) throws IOException {
+    private FSDataOutputStream create(String name, FsPermission permission, EnumSet<CreateFlag> flags) throws IOException {
         statistics.incrementWriteOps(1);
-        Set<OpenOption> options = Set.of(StandardOpenOption.WRITE, overwrite ? StandardOpenOption.CREATE
-                : StandardOpenOption.CREATE_NEW, StandardOpenOption.TRUNCATE_EXISTING);
         int mode = masked(permission == null ? FsPermission.getFileDefault() : permission);
-        OpenFile file = Translated.made(name, () -> client.open(name, options, mode));
-        return new FSDataOutputStream(new ShoalOutput(file), statistics);
+        OpenFile file = Translated.made(name, () -> NewFile.create(client, name, mode, flags.contains(CreateFlag.OVERWRITE)));
+        return new FSDataOutputStream(ShoalOutput.of(file, flags.contains(CreateFlag.SYNC_BLOCK), outputs), statistics);
     }
 
     private int masked(FsPermission permission) {
@@ -189,7 +220,8 @@ public class ShoalFileSystem extends FileSystem {
         String name = name(path);
         statistics.incrementWriteOps(1);
         OpenFile file = Translated.found(name, () -> client.open(name, Set.of(StandardOpenOption.APPEND), 0));
-        return new FSDataOutputStream(new ShoalOutput(file), statistics, file.attributes().size());
+        long size = file.attributes().size();
+        return new FSDataOutputStream(ShoalOutput.of(file, false, outputs), statistics, size);
     }
 
     @Override
@@ -222,6 +254,11 @@ public class ShoalFileSystem extends FileSystem {
                 return rename(from, isDirectory(to) ? (to.equals("/") ? "" : to) + from.substring(from.lastIndexOf('/')) : to);
             } catch (NoSuchFileException | FileAlreadyExistsException | DirectoryNotEmptyException | NotDirectoryException error) {
                 return false;
+            } catch (ShoalException error) {
+                if (error.errno() == EINVAL) { // into itself, by way of a link
+                    return false;
+                }
+                throw error;
             }
         });
     }
@@ -294,10 +331,16 @@ public class ShoalFileSystem extends FileSystem {
         String name = name(path);
         statistics.incrementWriteOps(1);
         int mode = masked(permission == null ? FsPermission.getDirDefault() : permission);
-        Translated.made(name, () -> client.mkdirs(name, mode));
+        Translated.made(name, () -> {
+            if ((mode & 0300) != 0300) { // those above it must let their owner make the next
+                client.mkdirs(parent(name), mode | 0300);
+            }
+            client.mkdirs(name, mode);
+        });
         return true;
     }
 
+    /** Sorted by name, as in HDFS. */
     @Override
     public FileStatus[] listStatus(Path path) throws IOException {
         List<FileStatus> all = new ArrayList<>();
@@ -305,6 +348,7 @@ public class ShoalFileSystem extends FileSystem {
         while (entries.hasNext()) {
             all.add(entries.next());
         }
+        all.sort(Comparator.comparing(file -> file.getPath().toUri().getPath()));
         return all.toArray(new FileStatus[0]);
     }
 
@@ -368,7 +412,7 @@ public class ShoalFileSystem extends FileSystem {
         }
         try {
             return client.attributes(name(path), true);
-        } catch (NoSuchFileException | NotDirectoryException error) {
+        } catch (NoSuchFileException | NotDirectoryException | FileSystemLoopException | AccessDeniedException error) {
             return file;
         }
     }
@@ -376,7 +420,7 @@ public class ShoalFileSystem extends FileSystem {
     // ---- attributes ----
 
     private FileStatus status(Path path, Attributes file) throws IOException {
-        Path link = file.isSymbolicLink() ? new Path(client.readlink(name(path))) : null;
+        Path link = file.isSymbolicLink() ? new Path(null, null, client.readlink(name(path))) : null;
         return new FileStatus(file.isDirectory() ? 0 : file.size(), file.isDirectory(), file.copies(),
                 file.isDirectory() ? 0 : CHUNK, file.lastModifiedTime().toMillis(), file.lastAccessTime().toMillis(),
                 new FsPermission((short) (file.mode() & 01777)), file.owner().getName(), file.group().getName(), link, path);
@@ -403,6 +447,7 @@ public class ShoalFileSystem extends FileSystem {
     @Override
     public void createSymlink(Path target, Path link, boolean createParent) throws IOException {
         String name = name(link);
+        checkPath(target); // only its path is stored
         if (createParent && link.getParent() != null) {
             mkdirs(link.getParent(), FsPermission.getDirDefault());
         }
@@ -412,7 +457,7 @@ public class ShoalFileSystem extends FileSystem {
     @Override
     public Path getLinkTarget(Path path) throws IOException {
         String name = name(path);
-        return Translated.found(name, () -> new Path(client.readlink(name)));
+        return Translated.found(name, () -> new Path(null, null, client.readlink(name)));
     }
 
     @Override
@@ -454,15 +499,47 @@ public class ShoalFileSystem extends FileSystem {
         return CHUNK;
     }
 
+    /** What a new file gets there: the number of copies of the nearest directory that exists. */
     @Override
-    public boolean setReplication(Path path, short copies) throws IOException {
+    public short getDefaultReplication(Path path) {
+        for (String name = path == null ? "/" : name(path);; name = parent(name)) {
+            try {
+                Attributes file = client.attributes(name, true);
+                if (file.isDirectory()) {
+                    copies = (short) file.copies();
+                    return (short) file.copies();
+                }
+            } catch (NoSuchFileException | NotDirectoryException error) {
+                // the one above it counts
+            } catch (IOException | ClosedFileSystemException error) {
+                return copies; // this can't throw, and the call that follows will
+            }
+            if (name.equals("/")) {
+                return copies;
+            }
+        }
+    }
+
+    @Override
+    @SuppressWarnings("deprecation") // it is, and still called
+    public short getDefaultReplication() {
+        return getDefaultReplication(null);
+    }
+
+    /** False: it is a directory, or does not exist. */
+    @Override
+    public boolean setReplication(Path path, short wanted) throws IOException {
         String name = name(path);
         return Translated.found(name, () -> {
-            if (client.attributes(name, true).isDirectory()) {
+            try {
+                if (client.attributes(name, true).isDirectory()) {
+                    return false;
+                }
+                client.setCopies(name, wanted);
+                return true;
+            } catch (NoSuchFileException error) {
                 return false;
             }
-            client.setCopies(name, copies);
-            return true;
         });
     }
 
@@ -530,7 +607,9 @@ public class ShoalFileSystem extends FileSystem {
     @Override
     public List<String> listXAttrs(Path path) throws IOException {
         String name = name(path);
-        return Translated.found(name, () -> client.listXattrs(name));
+        List<String> names = Translated.found(name, () -> client.listXattrs(name));
+        names.removeIf(attribute -> attribute.startsWith("system.")); // ACLs, which have calls of their own
+        return names;
     }
 
     @Override

@@ -3,6 +3,7 @@ package shoal.hadoop;
 import java.io.IOException;
 import java.io.OutputStream;
 import java.util.Arrays;
+import java.util.Set;
 import org.apache.hadoop.fs.FSExceptionMessages;
 import org.apache.hadoop.fs.StreamCapabilities;
 import org.apache.hadoop.fs.Syncable;
@@ -17,14 +18,25 @@ final class ShoalOutput extends OutputStream implements Syncable, StreamCapabili
     private static final int MOST = 1 << 20;
 
     private final OpenFile file;
+    private final boolean syncs;
+    private final Set<ShoalOutput> open;
     private byte[] buffer = new byte[FIRST];
     private int used;
     private long position;
     private IOException failure;
     private boolean closed;
 
-    ShoalOutput(OpenFile file) {
+    /** `syncs`: close() does what hsync() does. It is one of `open` from {@link #of} until it is closed. */
+    private ShoalOutput(OpenFile file, boolean syncs, Set<ShoalOutput> open) {
         this.file = file;
+        this.syncs = syncs;
+        this.open = open;
+    }
+
+    static ShoalOutput of(OpenFile file, boolean syncs, Set<ShoalOutput> open) {
+        ShoalOutput output = new ShoalOutput(file, syncs, open);
+        open.add(output);
+        return output;
     }
 
     private interface Step {
@@ -67,7 +79,7 @@ final class ShoalOutput extends OutputStream implements Syncable, StreamCapabili
     public synchronized void write(byte[] from, int at, int length) throws IOException {
         java.util.Objects.checkFromIndexSize(at, length, from.length);
         run(() -> {
-            if (used + length > MOST) {
+            if (length > MOST - used) {
                 drain();
             }
             if (length >= MOST) {
@@ -82,9 +94,12 @@ final class ShoalOutput extends OutputStream implements Syncable, StreamCapabili
         });
     }
 
+    /** After close() it does nothing: streams around this one flush when they are closed. */
     @Override
     public synchronized void flush() throws IOException {
-        run(this::drain);
+        if (!closed) {
+            run(this::drain);
+        }
     }
 
     @Override
@@ -117,8 +132,9 @@ final class ShoalOutput extends OutputStream implements Syncable, StreamCapabili
             return;
         }
         try {
-            run(this::drain);
+            run(syncs ? this::hsync : this::drain);
         } finally {
+            open.remove(this);
             closed = true;
             buffer = null;
             file.close();
