@@ -156,38 +156,6 @@ Result<std::vector<std::pair<ChunkId, InstanceId>>> Disk::Scan() {
   return found;
 }
 
-uint64_t Disk::FreeOfCapacity() const {
-  uint64_t used = static_cast<uint64_t>(std::max<int64_t>(0, used_.load()));
-  uint64_t free = fs_free_.load();
-  if (directory_.capacity == 0) return free;
-  return std::min(free, directory_.capacity > used ? directory_.capacity - used : 0);
-}
-
-uint64_t Disk::KeptBack(bool forwarded) const {
-  uint64_t keep = forwarded ? reserved_bytes_ / 2 : reserved_bytes_;
-  if (directory_.capacity != 0) {
-    // Of a capacity, a sixteenth is the most that is kept back.
-    keep = std::min(keep, directory_.capacity / (forwarded ? 32 : 16));
-  }
-  return keep;
-}
-
-Status Disk::CheckSpace(uint64_t bytes, bool forwarded) const {
-  if (FreeOfCapacity() >= KeptBack(forwarded) + bytes) return {};
-  return Fail(ErrorCode::kNoSpace, fmt::format("the data directory {} is full", path()));
-}
-
-void Disk::RefreshSpace() {
-  auto space = files_.Space(path());
-  if (!space) {
-    Note(DiskError(space.error()));
-    return;
-  }
-  fs_capacity_ = space->capacity_bytes;
-  fs_free_ = space->free_bytes;
-  fs_id_ = space->id;
-}
-
 pb::DiskReport Disk::Report() const {
   pb::DiskReport report;
   report.set_path(path());
@@ -202,13 +170,8 @@ pb::DiskReport Disk::Report() const {
   report.set_replicas(static_cast<uint64_t>(std::max<int64_t>(0, replicas_.load())));
   std::lock_guard lock(mutex_);
   report.set_reason(reason_);
+  ReportShortage(&report);
   return report;
-}
-
-uint64_t Disk::Available() const {
-  if (failed()) return 0;
-  uint64_t free = FreeOfCapacity(), kept = KeptBack(false);
-  return free > kept ? free - kept : 0;
 }
 
 double Disk::FreeShare() const {
@@ -218,7 +181,7 @@ double Disk::FreeShare() const {
 
 void Disk::Note(const Error& error) {
   if (error.code == ErrorCode::kNoSpace) {
-    fs_free_ = 0;  // until the next look
+    refusing_ = true;
     return;
   }
   if (error.code != ErrorCode::kIo && error.code != ErrorCode::kReadOnly) return;

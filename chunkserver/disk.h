@@ -76,6 +76,9 @@ class Disk {
 
   // Whether `bytes` more fit: half of the reserve is for forwarded writes, which others have applied already.
   Status CheckSpace(uint64_t bytes, bool forwarded) const;
+  Status CheckInodes() const;                          // whether a replica can get a file
+  Status CheckInodeFor(const Replica& replica) const;  // the same, if it is packed: it may outgrow its place
+  void TookInode() { free_inodes_.fetch_sub(1); }
   void AddUsed(int64_t bytes) { used_.fetch_add(bytes); }
   void AddReplicas(int64_t count) { replicas_.fetch_add(count); }
   // What the write under way replaces; on the thread of work().
@@ -85,14 +88,15 @@ class Disk {
   // Makes all of the file system durable (blocks; on a disk thread). Errors since Prepare are seen, also those of files
   // that were closed. kNotSupported where that does nothing: sync the files.
   Status SyncFileSystem() { return lock_->SyncFileSystem(); }
-  // Asks the file system (blocks; on a disk thread).
+  // Asks the file system, also whether it can still be written (blocks; on a disk thread).
   void RefreshSpace();
   pb::DiskReport Report() const;
   // What could still be placed here; 0 when failed or full.
   uint64_t Available() const;
   double FreeShare() const;  // of its capacity, 0 to 1
 
-  // Looks at the error of an operation on this disk: an I/O error marks it failed.
+  // Looks at the error of an operation on this disk: an I/O error marks it failed, and after kNoSpace it is full
+  // until RefreshSpace finds that it takes data again.
   void Note(const Error& error);
   bool failed() const { return failed_.load(); }
   // What it means that a replica's file can't be opened, or its header not be read: nearly every disk has a bad sector
@@ -129,6 +133,9 @@ class Disk {
  private:
   uint64_t FreeOfCapacity() const;
   uint64_t KeptBack(bool forwarded) const;  // of that, for writes under way
+  void TryOpening();
+  void Reconsider(const FileSystemSpace& space);
+  void ReportShortage(pb::DiskReport* report) const;
   void SettleLastWrite();
 
   Files& files_;
@@ -147,10 +154,16 @@ class Disk {
   std::atomic<uint64_t> fs_capacity_{0};
   std::atomic<uint64_t> fs_free_{0};
   std::atomic<uint64_t> fs_id_{0};
+  static constexpr uint64_t kCountedInodes = uint64_t{1} << 40;  // more are no limit
+  static constexpr int64_t kUnlimitedInodes = INT64_MAX;
+  std::atomic<int64_t> free_inodes_{kUnlimitedInodes};  // for replicas
+  std::atomic<bool> refusing_{false};                   // a write found no room
+  std::atomic<bool> starved_{false};                    // no file can be opened
   std::atomic<bool> failed_{false}, draining_{false};
   std::atomic<bool> tidying_{false}, upkeep_{false};
   mutable std::mutex mutex_;  // guards what follows
   std::string reason_;
+  SteadyTime hidden_limit_until_{};
   // Dirty replicas, and since when. A plain value.
   struct Dirty {
     std::shared_ptr<Replica> replica;

@@ -15,6 +15,16 @@ Result<uint64_t> DigestOfTable(Replica& replica, ReplicaFile& file) {
   return Checksum(table.data(), table.size() * sizeof(uint64_t));
 }
 
+// For the largest write; `replica` is null where that would make it.
+Status CheckRoomToWrite(ReplicaStore& store, const Replica* replica) {
+  if (!replica) {
+    TRY(store.ChooseDisk(kMaxIo, false));
+    return {};
+  }
+  TRY(replica->disk.CheckSpace(kMaxIo, false));
+  return replica->disk.CheckInodeFor(*replica);
+}
+
 bool KnowsOrder(Replica& replica) {
   std::lock_guard lock(replica.mutex);
   return replica.order.known();
@@ -32,8 +42,10 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
     node_.create_floor.Raise(chunk, message.lease());
     replica = node_.store->Find(chunk, instance);  // a first write may have come in between
   }
-  response.set_full(!(replica ? replica->disk.CheckSpace(kMaxIo, false).has_value()
-                              : node_.store->ChooseDisk(kMaxIo, false).has_value()));
+  const Status room = CheckRoomToWrite(*node_.store, replica.get());
+  response.set_full(!room);
+  response.set_failed(replica ? replica->disk.failed() : !room && room.error().code == ErrorCode::kIo);
+  if (!replica && response.failed() && !message.knows_failed()) co_return Fail(room.error());
   if (!replica) co_return response;
   Status loaded = co_await EnsureLoaded(replica);
   if (!loaded) co_return Fail(std::move(loaded).error());

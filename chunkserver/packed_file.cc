@@ -202,6 +202,7 @@ Status PackedFile::Unpack() {
     return made;
   }
   FAULT_POINT("unpack:named");
+  disk_.TookInode();
   disk_.AddUsed(ReplicaFile::kFormatBytes - kSlotBytes);
   // For the sake of error messages, which name the path.
   if (auto named = disk_.OpenToWrite(disk_.ReplicaPath(chunk, instance))) file = std::move(named);

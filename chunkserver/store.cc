@@ -204,10 +204,11 @@ Result<Disk*> ReplicaStore::ChooseDisk(uint64_t bytes, bool forwarded) {
   auto better = [](const Disk& a, const Disk& b) {  // the emptiest for its size
     return a.draining() != b.draining() ? b.draining() : a.FreeShare() > b.FreeShare();
   };
-  Error why{ErrorCode::kNoSpace, "no data directory is usable"};
+  Error why{ErrorCode::kIo, "all data directories of this server have failed"};
   for (const auto& disk : disks_) {
     if (disk->failed()) continue;
     Status room = disk->CheckSpace(ReplicaFile::kFormatBytes + bytes, forwarded);
+    if (room) room = disk->CheckInodes();
     if (!room) why = room.error();
     if (room && (!best || better(*disk, *best))) best = disk.get();
   }

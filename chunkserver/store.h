@@ -48,7 +48,7 @@ class ReplicaStore {
   std::shared_ptr<Replica> Find(ChunkId chunk, InstanceId instance);
   // The replica, or a new one on that disk, whose file its first write will make.
   Result<std::shared_ptr<Replica>> FindOrCreate(ChunkId chunk, InstanceId instance, ChunkVersion version, Disk& disk);
-  // Where a new replica with that many bytes would go. kNoSpace when no disk has room.
+  // Where a new replica with that many bytes would go. kNoSpace when no disk has room, kIo when all have failed.
   Result<Disk*> ChooseDisk(uint64_t bytes, bool forwarded);
   // Which disks operators want empty.
   void SetDraining(const std::vector<std::string>& paths);

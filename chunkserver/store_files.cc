@@ -153,6 +153,7 @@ Status ReplicaStore::CreateFile(const std::shared_ptr<Replica>& replica, uint32_
     return Fail(std::move(file).error());
   }
   FAULT_POINT("create:named");
+  if (!packed) disk.TookInode();
   auto formatted = ReplicaFile::Format(std::move(*file), header, disk.run());
   if (!formatted) {
     disk.Note(formatted.error());

@@ -172,6 +172,9 @@ Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& 
     TRY_ASSIGN(disk, node_.store->ChooseDisk(bytes, message.number() != 0));
   }
   TRY(CheckCanWrite(*disk, message, bytes));
+  if (replica && message.kind() == pb::WRITE_DATA) {
+    TRY(disk->CheckInodeFor(*replica));
+  }
   if (replica) return replica;
   return node_.store->FindOrCreate(chunk, instance, ChunkVersion{message.version()}, *disk);
 }

@@ -11,6 +11,8 @@ namespace {
 // NO_SPACE: from that round on another server is asked for. For what was gathered that is after about 0.3 s.
 constexpr int kAskForRoom = 6;
 constexpr int kAskForRoomNow = 2;
+// OVERLOADED for so long: a server may be out of descriptors, and be left out.
+constexpr Duration kLongOverload = 3s;
 
 constexpr size_t kQuietReports = 32;    // enough to keep the disks of several servers busy
 constexpr Duration kLongestTurn = 10s;  // those of before may wait for a server that does not come back
@@ -35,6 +37,8 @@ Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr 
   if (core_.stopping || !location || !location->chunk || forgotten) co_return Status{};
   switch (error.code) {
     case ErrorCode::kOverloaded:
+      if (deadline != SteadyTime{} && Core::Now() - (deadline - core_.options.timeout) > kLongOverload) break;
+      co_return Status{};
     case ErrorCode::kChecksumMismatch:  // damaged on its way
       co_return Status{};
     case ErrorCode::kNotReady:  // in a recovery; one that takes long may have been given up by who began it
@@ -80,6 +84,8 @@ Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr 
     if (!core_.space.IsComing()) GiveUpAwaited(state, *writer, error);
     co_return Status{};
   }
+  // A server with room may come back, and is waited for as long as any other.
+  if (code == ErrorCode::kNotEnoughServers) writer->failures.ForgetFull();
   if (IsRetryable(code) && code != ErrorCode::kTimeout) co_return Status{};
   co_return Fail(again.error());
 }

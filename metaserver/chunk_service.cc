@@ -8,6 +8,7 @@
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/chunks/server_admin.h"
 #include "metaserver/chunks/server_ops.h"
 #include "metaserver/chunks/set_copies.h"
@@ -172,11 +173,12 @@ class ChunkService final : public ChunkHooks {
   }
   // Spacious: clients can't write more than there is room for before they hear that it is so no longer.
   void LookAtRoom() {
-    const uint32_t copies = std::max(1u, state_.context.default_copies);
-    uint64_t needed = state_.context.sessions->all().size() * kGathered +
-                      state_.registry.live_count(state_.now()) * kUnheard / copies;
-    if (!spacious_) needed += needed / 4;  // it does not come and go
-    const bool spacious = UsableSpace(state_.registry.Shares(false, state_.now()), copies) > needed;
+    auto needed = [this](uint64_t bytes) { return spacious_ ? bytes : bytes + bytes / 4; };  // it does not come and go
+    const uint64_t gathered = state_.context.sessions->all().size() * kGathered;
+    // Any directory may want more copies than the root.
+    const bool spacious =
+        state_.context.commit->health().has_value() &&
+        IsRoomSure(SureRooms(state_), state_.MinCopies(UINT32_MAX), needed(gathered), needed(kUnheard));
     if (std::exchange(spacious_, spacious) != spacious) state_.context.mode->Changed();
   }
   void ArmTick() {

@@ -16,8 +16,16 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kLookEvery = 1s;
-constexpr Duration kWriteOutTime = 600s;  // a client gives up what it can't write out before
-constexpr uint64_t kLargestPart = 8;      // of a small disk no more than an eighth is kept in reserve
+constexpr Duration kWriteOutTime = 600s;               // a client gives up what it can't write out before
+constexpr uint64_t kLargestPart = 8;                   // of a small disk no more than an eighth is kept in reserve
+constexpr uint64_t kMetadataInodes = 64;               // LevelDB makes files before it deletes others
+constexpr std::chrono::nanoseconds kKeyWarning = 60s;  // in which a client writes out what it has gathered
+
+// What a client has gathered when its key expires is lost.
+bool KeyEndsSoon(const Connection& client, int64_t now_ns) {
+  const pb::ClientRights* rights = client.rights();
+  return rights && rights->until_ns() != 0 && rights->until_ns() - kKeyWarning.count() < now_ns;
+}
 
 }  // namespace
 
@@ -85,6 +93,10 @@ std::string Mode::Why() const {
 
 void Mode::Look() {
   timer_ = context_.loop.RunAfter(kLookEvery, [this] { Look(); });
+  for (const auto& [id, session] : context_.sessions->all()) {
+    const std::shared_ptr<Connection> connection = session->connection.lock();
+    if (connection && KeyEndsSoon(*connection, context_.now_ns())) SessionOpened(*session);
+  }
   if (std::exchange(looking_, true)) return;
   pool_.Run([this] {
     Result<FileSystemSpace> space = context_.options.files.files->Space(context_.options.data_dir);
@@ -99,7 +111,10 @@ void Mode::SpaceIs(const FileSystemSpace& space) {
   free_bytes_ = space.free_bytes;
   reserved_bytes_ = ReservedBytes(context_.options, space);
   free_gauge_.Set(static_cast<int64_t>(free_bytes_));
-  const bool full = free_bytes_ < (disk_full_ ? reserved_bytes_ + reserved_bytes_ / 4 : reserved_bytes_);
+  auto lacks = [this](uint64_t free, uint64_t kept) { return free < (disk_full_ ? kept + kept / 4 : kept); };
+  const uint64_t reserved_inodes = std::min(kMetadataInodes, space.inodes / kLargestPart);
+  const bool few_inodes = lacks(space.free_inodes, reserved_inodes);
+  const bool full = few_inodes || lacks(free_bytes_, reserved_bytes_);
   if (full && !stopping_ && context_.primacy && context_.primacy->GiveWay("the disk of the metadata is nearly full"))
     return;
   if (full == disk_full_) return;
@@ -108,7 +123,8 @@ void Mode::SpaceIs(const FileSystemSpace& space) {
     disk_since_ns_ = context_.now_ns();
     disk_reason_ = fmt::format(
         "the metaserver's disk is nearly full: {} free for {}, and {} are reserved. Free some space there to make the file system writable again",
-        FormatSize(free_bytes_), context_.options.data_dir, FormatSize(reserved_bytes_));
+        few_inodes ? fmt::format("{} inodes", space.free_inodes) : FormatSize(free_bytes_), context_.options.data_dir,
+        few_inodes ? std::to_string(reserved_inodes) : FormatSize(reserved_bytes_));
     context_.journal->Note({.kind = EventKind::kReadOnly, .text = disk_reason_});
   } else {
     std::string text = fmt::format("the metaserver's disk has enough free space again: {}", FormatSize(free_bytes_));
@@ -141,7 +157,7 @@ Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
   pb::ModeNotice notice;
   notice.set_read_only(read_only());
   if (read_only()) notice.set_reason(Why());
-  notice.set_spacious(context_.chunks->Spacious());
+  notice.set_spacious(context_.chunks->Spacious() && !KeyEndsSoon(*connection, context_.now_ns()));
   const uint64_t change = change_;
   PendingReply pending = connection->Call(pb::SET_MODE, notice, Payload(), kWriteOutTime);
   Result<Reply> reply = co_await pending;

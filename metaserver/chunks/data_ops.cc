@@ -10,8 +10,10 @@
 #include "common/fault_point.h"
 #include "common/log.h"
 #include "metaserver/attr.h"
+#include "metaserver/chunks/make_room.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/client_keys.h"
 #include "metaserver/file_flags.h"
 #include "metaserver/leases/leases.h"
@@ -310,12 +312,11 @@ Status DataOps::Place(View& view, uint32_t copies, std::vector<ServerId>* out) {
   if (servers.size() < copies && state_.StartingUp()) return view.RetryAfter(kStartRetry);
   uint32_t min_copies = state_.MinCopies(copies);
   if (servers.size() < min_copies) {
+    for (ServerId server : PlaceNeeded(state_, servers, min_copies - servers.size())) servers.push_back(server);
+  }
+  if (servers.size() < min_copies) {
     view.NotePlaced({});
-    size_t live = state_.registry.live_count(state_.now());
-    if (live >= min_copies)
-      return Fail(ErrorCode::kNoSpace, "the chunkservers are full: delete files, or add a chunkserver");
-    return Fail(ErrorCode::kNotEnoughServers,
-                fmt::format("{} chunkservers are live, but writing needs {}", live, min_copies));
+    return Fail(WhyNoRoom(state_, servers.size(), min_copies));
   }
   view.NotePlaced(servers);
   choice_ = Choice::Of(candidates, servers, copies);
@@ -645,9 +646,8 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     RecoveryRequest recovery;
     recovery.chunk = chunk;
     recovery.version = request.version();
-    recovery.no_space = ErrorFromWire(request.reason()) == ErrorCode::kNoSpace;
     recovery.last = ServerId(request.server());
-    Status recovered = co_await state_.recovery->Recover(recovery);
+    Status recovered = co_await RecoverForWriter(state_, recovery, ErrorFromWire(request.reason()));
     if (!recovered && recovered.error().code != ErrorCode::kNotFound) co_return Fail(recovered.error());
   } else {
     SteadyTime deadline = std::min(info.deadline, std::chrono::steady_clock::now() + 2s);

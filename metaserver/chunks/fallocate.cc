@@ -4,6 +4,7 @@
 
 #include "metaserver/attr.h"
 #include "metaserver/chunks/data_ops.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/file_flags.h"
 #include "metaserver/leases/leases.h"
 #include "metaserver/ops/parts.h"
@@ -33,8 +34,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
     // As vfs_fallocate() in Linux's fs/open.c, which does not know the flags of a mount's files.
     TRY(CheckFlags(view, id, *inode, what == 0 ? FS_IMMUTABLE_FL : FS_IMMUTABLE_FL | FS_APPEND_FL));
     const uint64_t known = std::max(inode->size(), request.offset());
-    if (!zero && end > known &&
-        end - known > UsableSpace(state_.registry.Shares(false, state_.now()), state_.CopiesOf(*inode))) {
+    if (!zero && end > known && end - known > RoomForCopies(state_, state_.CopiesOf(*inode)).bytes) {
       return Fail(ErrorCode::kNoSpace, "there is not enough free space");
     }
     return view.context().leases->Change(view, SessionId(request.caller().session()), id);

@@ -6,6 +6,7 @@
 #include "common/limits.h"
 #include "common/log.h"
 #include "common/proto/control.pb.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/sessions.h"
 
 namespace shoal::meta {
@@ -23,10 +24,6 @@ constexpr size_t kMaxLostRanges = 64;  // of one chunk
 // A server that is killed or loses its power with all others is back by then. Until then nobody is called lost for whom
 // only replicas in doubt would be left.
 constexpr Duration kComeBack = 30s;
-
-bool IsStarved(const ServerEntry* entry) {
-  return entry && std::ranges::any_of(entry->disks, &DiskState::out_of_descriptors);
-}
 
 // Of a member that is left out although it has not answered with an error.
 std::optional<Error> WhyLeftOut(RollCall::Role role) {
@@ -78,7 +75,7 @@ Task<Status> Recovery::WaitFor(ChunkId chunk) {
   co_return Status();
 }
 
-Task<Status> Recovery::Recover(RecoveryRequest request) {
+Task<Status> Recovery::Recover(RecoveryRequest request, bool* cramped) {
   for (;;) {
     auto it = running_.find(request.chunk);
     if (it == running_.end()) break;
@@ -91,6 +88,7 @@ Task<Status> Recovery::Recover(RecoveryRequest request) {
   run->status = co_await RunAll(request, run);
   running_.erase(request.chunk);
   NoteEnd(request.chunk, !run->status);
+  if (cramped) *cramped = run->cramped;
   run->done.WakeAll();
   co_return run->status;
 }
@@ -205,14 +203,6 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
   if (request.for_write && state_.possible_servers() < min_copies) {
     return Fail(ErrorCode::kNotEnoughServers,
                 fmt::format("{} chunkservers are live, but writing needs {}", state_.possible_servers(), min_copies));
-  }
-  if (request.no_space) {
-    std::vector<ServerId> members;
-    for (const auto& r : record->replicas()) members.push_back(ServerId(r.server()));
-    if (PlaceReplicas(state_.Candidates(), members, 1, state_.rng).empty()) {
-      return Fail(ErrorCode::kNoSpace,
-                  fmt::format("no other chunkserver has room for chunk {:016x}", request.chunk.value));
-    }
   }
   bool hope = std::ranges::any_of(record->replicas(), [&](const pb::ReplicaRecord& r) {
     return (request.damaged || r.instance() != request.bad.value) && !state_.IsDead(r.server());
@@ -559,7 +549,7 @@ Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::v
   auto more = PlaceReplicas(candidates, servers, missing, state_.rng);
   servers.insert(servers.end(), more.begin(), more.end());
   for (; servers.size() < copies && !draining.empty(); draining.pop_back()) servers.push_back(draining.back());
-  if (servers.empty()) return Fail(ErrorCode::kNotEnoughServers, "no chunkserver has room");
+  if (servers.empty()) return Fail(WhyNoRoom(state_, 0, state_.MinCopies(copies)));
   replicas->clear();
   for (ServerId server : servers) {
     TRY_ASSIGN(InstanceId instance, view.NewInstanceId());
@@ -582,12 +572,25 @@ bool Recovery::ForgetLapsed(pb::ChunkRecord* record) {
   return any;
 }
 
-// A member without room makes place for another server, as long as enough others have everything.
-void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) const {
-  auto stays = [](const Member& m) { return !m.left_out && !m.frozen.full(); };
-  size_t with_room = static_cast<size_t>(std::ranges::count_if(plan->members, stays));
-  if (!request.no_space || with_room < state_.MinCopies(plan->record.copies())) return;
-  for (Member& m : plan->members) m.left_out |= m.frozen.full();
+// As long as enough others have everything. Where nobody has anything, servers that are no members yet count, too.
+void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
+  if (!request.no_space) return;
+  const uint32_t min_copies = state_.MinCopies(plan->record.copies());
+  std::vector<ServerId> members;
+  size_t with_room = 0, full = 0;
+  for (const Member& m : plan->members) {
+    members.emplace_back(m.replica.server());
+    if (!m.left_out) ++(m.frozen.full() ? full : with_room);
+  }
+  if (std::ranges::none_of(plan->members, &Member::raised))
+    with_room += PlaceReplicas(state_.Candidates(), members, min_copies, state_.rng).size();
+  plan->run->cramped = full > 0 && with_room < min_copies;
+  if (with_room < min_copies) return;
+  for (Member& m : plan->members) {
+    if (m.left_out || !m.frozen.full()) continue;
+    m.left_out = true;
+    m.error = Error{ErrorCode::kNoSpace, "its disk is full"};
+  }
 }
 
 // It has the new version, too, of which no client will hear: nobody reads what it has while it waits to be dropped.

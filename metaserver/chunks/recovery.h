@@ -22,7 +22,7 @@ struct RecoveryRequest {
   InstanceId extra;
   InstanceId surplus;     // a good replica that may go: it does if the others, all level, are as many as wanted
   bool for_write = true;  // needs min-copies servers
-  bool no_space = false;  // members whose disks are full make room for others
+  bool no_space = false;  // members whose disks are full are left out, while min-copies stay
   ServerId last;          // becomes the end of the chain: the writer can't reach it as its head
 };
 
@@ -43,11 +43,12 @@ RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 //
 // One recovery per chunk at a time; who comes second waits for the first. Namespace thread; owner: ChunkService.
 // Errors: kNotFound (no such chunk), kNotEnoughServers, kUnavailable (no live replica), kNotReady (a member could not
-// be asked in time), kNoSpace (asked for room, and no other server has any).
+// be asked in time).
 class Recovery {
  public:
   explicit Recovery(ChunkState& state) : state_(state) {}
-  Task<Status> Recover(RecoveryRequest request);
+  // `cramped`, with `no_space`: is set when full members had to stay.
+  Task<Status> Recover(RecoveryRequest request, bool* cramped = nullptr);
   // Replicas are being raised just now: wait before reading them.
   bool Raising(ChunkId chunk) const;
   bool Running(ChunkId chunk) const { return running_.contains(chunk); }
@@ -61,6 +62,7 @@ class Recovery {
     explicit Run(EventLoop& loop) : done(loop) {}
     WaitList done;
     bool raising = false;
+    bool cramped = false;
     Status status;
   };
   enum class Outcome { kNone, kFrozen, kDead, kBad, kStuck };
@@ -112,7 +114,7 @@ class Recovery {
   // Who else may have good blocks where this member or its source has none.
   void ChooseTrust(ChunkId chunk, const Member& source, bool away, Plan* plan) const;
   void FillOthers(const Plan& plan, const Member& member, const Member* source, pb::SetVersionRequest* request) const;
-  void LeaveOutFull(const RecoveryRequest& request, Plan* plan) const;
+  void LeaveOutFull(const RecoveryRequest& request, Plan* plan);
   void NoteRaise(ChunkId chunk, const Plan& plan) const;
   void LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const;
   void NoteLost(ChunkId chunk, const Plan& plan);

@@ -6,6 +6,7 @@
 #include "common/log.h"
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/chunks/room.h"
 
 namespace shoal::meta {
 namespace {
@@ -141,9 +142,8 @@ Task<Status> Repairer::RepairNow(ChunkId chunk) {
   running_.erase(chunk);
   if (!end) co_return Fail(end.error());
   if (*end == End::kNoTarget) {
-    co_return Fail(
-        ErrorCode::kNotEnoughServers,
-        fmt::format("chunk {:016x} has too few copies, and no chunkserver has room for another", chunk.value));
+    const Error why = WhyNoRoom(state_, 1, state_.MinCopies(UINT32_MAX));
+    co_return Fail(why.code, fmt::format("chunk {:016x} has too few copies: {}", chunk.value, why.message));
   }
   co_return Status();
 }
@@ -197,7 +197,7 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   }
   ChooseSource(state_, 0, job);
   job->max_bytes_per_second = state_.context.options.copy_rate;
-  auto target = PlaceReplicas(state_.Candidates(), have, 1, state_.rng);
+  auto target = urgent ? PlaceNeeded(state_, have, 1) : PlaceReplicas(state_.Candidates(), have, 1, state_.rng);
   job->target = target.empty() ? 0 : target[0].value;
   if (!job->target) return {};
   TRY_ASSIGN(job->instance, view.NewInstanceId());

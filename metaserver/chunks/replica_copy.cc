@@ -87,13 +87,14 @@ Task<Status> DiscardCopy(ChunkState& state, const ReplicaCopy* copy) {
   co_return Status();
 }
 
-Task<Status> TakeInByRecovery(ChunkState& state, const ReplicaCopy* copy, InstanceId surplus) {
+Task<Status> TakeInByRecovery(ChunkState& state, const ReplicaCopy* copy, InstanceId surplus, bool no_space) {
   RecoveryRequest request;
   request.chunk = copy->chunk;
   request.version = copy->record.version();
   request.extra_server = copy->target;
   request.extra = copy->instance;
   request.surplus = surplus;
+  request.no_space = no_space;
   request.for_write = false;
   CO_TRY(co_await state.recovery->Recover(request));
   bool in = false;

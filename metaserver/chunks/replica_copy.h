@@ -29,8 +29,8 @@ Task<Status> MakeCopy(ChunkState& state, ReplicaCopy* copy);
 // A copy that may have been made and is in no record: has it dropped. Nothing happens when it is in the record.
 Task<Status> DiscardCopy(ChunkState& state, const ReplicaCopy* copy);
 // Takes the copy in by a recovery: writers stop for a moment, it is levelled, and the version is raised with it.
-// `surplus`: a replica that goes at the same instant if enough others are there; or none. kNotReady: it could not be
-// levelled.
-Task<Status> TakeInByRecovery(ChunkState& state, const ReplicaCopy* copy, InstanceId surplus);
+// `surplus`: a replica that goes at the same instant if enough others are there; or none. `no_space`: so do those that
+// are full. kNotReady: it could not be levelled.
+Task<Status> TakeInByRecovery(ChunkState& state, const ReplicaCopy* copy, InstanceId surplus, bool no_space = false);
 
 }  // namespace shoal::meta

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "metaserver/chunks/room.h"
 #include "metaserver/path.h"
 #include "metaserver/permission.h"
 
@@ -69,9 +70,9 @@ Task<Result<TxnId>> CopiesSetter::SetCopies(CallInfo, const pb::SetCopiesRequest
     if (response.runs().empty() && ended != ended_.end()) *response.add_runs() = *ended;
     co_return done;
   }
-  BootTime now = state_.now();
-  response.set_capacity_bytes(UsableSpace(state_.registry.Shares(true, now), response.copies()));
-  response.set_free_bytes(UsableSpace(state_.registry.Shares(false, now), response.copies()));
+  const FreeRoom room = RoomForCopies(state_, response.copies());
+  response.set_capacity_bytes(room.capacity);
+  response.set_free_bytes(room.bytes);
   if (!request.copies()) {
     CO_TRY(co_await ListRuns(&response));
   }

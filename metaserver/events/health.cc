@@ -55,8 +55,9 @@ constexpr HealthCode kCodes[] = {
     {"CHUNKS_SHORT", pb::WARNING,
      "Some chunks have fewer copies than wanted. They are repaired as soon as enough chunkservers with free space are running.",
      "add a chunkserver, or free some space"},
-    {"DISK_FULL", pb::WARNING, "A data directory is full. New chunks are placed on others.",
-     "add a disk or a chunkserver before the others are full, too; rebalancing moves chunks there"},
+    {"DISK_FULL", pb::WARNING,
+     "A data directory takes no more data. What is written goes on without it, and has fewer copies than wanted unless other chunkservers have room.",
+     "make room there, or add a disk or a chunkserver before the others are full, too"},
     {"NEARLY_FULL", pb::WARNING, "More than 95 % of the cluster's space is used.",
      "add a chunkserver, or delete files"},
     {"RESTORING", pb::WARNING,
@@ -147,11 +148,16 @@ std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view
   return fmt::format("start {}{} again", fmt::join(names, ", "), more ? fmt::format(" and {} more", more) : "");
 }
 
+bool HasFailed(const pb::ServerStatus& server) {
+  return !server.disks().empty() &&
+         std::ranges::all_of(server.disks(), [](const auto& disk) { return disk.state() == "failed"; });
+}
+
 // Enough chunkservers are live for a write, but too few of them have room.
 bool IsFull(const pb::ClusterStatusResponse& status) {
   uint32_t live = 0, full = 0;
   for (const auto& server : status.servers()) {
-    if (server.state() != "live") continue;
+    if (server.state() != "live" || HasFailed(server)) continue;
     auto has = [&](std::string_view state) {
       return std::ranges::any_of(server.disks(), [&](const auto& disk) { return disk.state() == state; });
     };
@@ -178,12 +184,19 @@ void CheckAway(const pb::ServerStatus& server, bool last, Checks& checks) {
 }
 
 void CheckCount(const pb::ClusterStatusResponse& status, uint32_t live, Checks& checks) {
+  const auto working = static_cast<uint32_t>(std::ranges::count_if(
+      status.servers(), [](const auto& server) { return server.state() == "live" && !HasFailed(server); }));
   if (live == 0) {
     checks.Add("NO_SERVERS", "no chunkserver is running", StartAgain(status));
   } else if (live < status.min_copies()) {
     checks.Add("WRITES_WAIT",
                fmt::format("{} running, but writes need {} copies", Count(live, "chunkserver"), status.min_copies()),
                StartAgain(status));
+  } else if (working < status.min_copies()) {
+    checks.Add("WRITES_WAIT",
+               fmt::format("{} with a disk that works, but writes need {} copies", Count(working, "chunkserver"),
+                           status.min_copies()),
+               StartAgain(status, "repair or replace the failed disks, and restart their chunkservers"));
   } else if (live < status.default_copies()) {
     checks.Add(
         "FEW_SERVERS",
@@ -204,7 +217,8 @@ void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
     if (server.state() == "live") other_version |= !server.version().empty() && server.version() != status.version();
     else CheckAway(server, live == 0, checks);
     for (const auto& disk : server.disks()) {
-      if (disk.state() == "ok" || disk.state().empty() || (full && disk.state() == "full")) continue;
+      if (disk.state() == "ok" || disk.state().empty() || (full && disk.state() == "full" && disk.reason().empty()))
+        continue;
       checks.Add(disk.state() == "failed" ? "DISK_FAILED" : "DISK_FULL",
                  fmt::format("disk {}:{} is {}{}", server.name(), disk.path(), disk.state(),
                              disk.reason().empty() ? "" : ": " + disk.reason()));

@@ -9,6 +9,7 @@
 #include "common/proto/control.pb.h"
 #include "metaserver/attr.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/path.h"
 #include "metaserver/sessions.h"
 
@@ -20,8 +21,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kLookAgain = 200ms;  // when servers are dead that have what nobody else has
-constexpr uint64_t kBytesPerInode = 4096;
-constexpr Duration kBrokenFor = 3s;  // else it may be over before anybody has looked
+constexpr Duration kBrokenFor = 3s;     // else it may be over before anybody has looked
 
 uint64_t MillisecondsSince(BootTime then, BootTime now) {
   return then >= now ? 0
@@ -241,13 +241,12 @@ Task<Result<TxnId>> StatusOps::SyncAll(CallInfo info, const pb::SyncAllRequest&,
 
 Status StatusOps::StatFs(View&, const pb::StatFsRequest&, pb::StatFsResponse& response) {
   uint32_t copies = std::max<uint32_t>(1, state_.context.default_copies);
-  BootTime now = state_.now();
-  response.set_capacity_bytes(UsableSpace(state_.registry.Shares(true, now), copies));
-  response.set_free_bytes(UsableSpace(state_.registry.Shares(false, now), copies));
+  const FreeRoom room = RoomForCopies(state_, copies);
+  response.set_capacity_bytes(room.capacity);
+  response.set_free_bytes(room.bytes);
   auto inodes = static_cast<uint64_t>(std::max<int64_t>(0, state_.context.totals.inodes));
-  uint64_t free_inodes = response.free_bytes() / kBytesPerInode;
-  response.set_inodes(inodes + free_inodes);
-  response.set_free_inodes(free_inodes);
+  response.set_inodes(inodes + room.files);
+  response.set_free_inodes(room.files);
   response.set_copies(copies);
   return {};
 }

@@ -1,0 +1,48 @@
+// Where written bytes can still go, by the last reports of the chunkservers.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "common/ids.h"
+#include "common/result.h"
+
+namespace shoal {
+struct ServerEntry;
+}
+
+namespace shoal::meta {
+
+struct ChunkState;
+
+// Whether `min_copies` servers have room for every byte, however many copies it wants, when clients write `gathered`
+// bytes more after each server has taken `unheard`. `rooms`: one for each server. Pure.
+bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathered, uint64_t unheard);
+
+// For IsRoomSure: the bytes that each server can take whatever the sizes of the files, and whatever the others on its
+// file system take. Only of live servers that can be in one chain.
+std::vector<uint64_t> SureRooms(const ChunkState& state);
+
+// What `df` shows. A plain value.
+struct FreeRoom {
+  uint64_t capacity = 0, bytes = 0;  // of file data
+  uint64_t files = 0;                // of any size
+};
+// With so many copies. A full server counts as little as a dead one, while min-copies others have room.
+FreeRoom RoomForCopies(const ChunkState& state, uint32_t copies);
+
+// Some directory of it takes writes to the replicas that it has, or it has not told yet.
+bool TakesWrites(const ServerEntry& entry);
+
+// It can't open files. Null: no.
+bool IsStarved(const ServerEntry* entry);
+
+// Up to `count` servers for new replicas beside `existing`. One that is being drained is among them only where no other
+// has room: it is emptied later, and a write that is refused now may be lost.
+std::vector<ServerId> PlaceNeeded(ChunkState& state, const std::vector<ServerId>& existing, size_t count);
+
+// Why a chunk can't be written, for which only `found` servers have room. kNotEnoughServers: writers are to wait, for
+// servers that are down, have failed or can't be used just now. Else kNoSpace.
+Error WhyNoRoom(const ChunkState& state, size_t found, uint32_t min_copies);
+
+}  // namespace shoal::meta
