@@ -5,15 +5,19 @@ import ctypes
 import errno
 import io
 import os
+import threading
 from typing import TYPE_CHECKING, Any, Optional
 
-from shoal._library import Buffer, Handle, Stat, StrPath, encoded, lib
+from shoal import _exit
+from shoal._library import Buffer, Handle, Stat, StrPath, lib, named, signed
 
 if TYPE_CHECKING:
     from shoal._file_system import FileSystem
 
 BUFFER = 512 << 10  # pieces of more, as programs that are in a hurry use them, pass it by
 _SMALL = 64 << 10
+_LARGE = 16 << 20
+_COPY_STEP = 64 << 20  # between two looks for holes
 
 
 class RawFile(io.RawIOBase):
@@ -25,20 +29,35 @@ class RawFile(io.RawIOBase):
     def __init__(self, fs: FileSystem, path: StrPath, flags: int, mode: int = 0o666) -> None:
         super().__init__()
         self._file: Optional[Handle] = None
-        self._file = Handle(lib.open(fs.connection(), encoded(path), flags, mode), lib.close)
+        self._closing = False  # the buffer above is being closed: its flush need not wait, since close does
         self._flags = flags
         self._position = 0
+        self._moving = threading.RLock()  # guards the position; a signal handler may run while it is held
         self.fs = fs  # it stays connected as long as this is open
-        self.name = os.fsdecode(path)
+        self.name = os.fspath(path)
+        arguments = named(path), signed(flags, 32), signed(mode, 32) & 0o7777
+        self._file = Handle(lib.open(fs.connection(), *arguments), lib.close)
+        self._process = self._file.process
+        if self.writable():
+            _exit.remember(self)
 
     def _call(self, function: Any, *arguments: Any) -> Any:
-        if self._file is None:
+        file = self._file
+        if file is None:
             raise ValueError("I/O operation on closed file")
         try:
-            return function(self._file, *arguments)
+            return function(file, *arguments)
         except OSError as error:
             error.filename = self.name
             raise
+        finally:
+            del file, arguments  # or the traceback would keep the file open
+
+    def _lock(self) -> threading.RLock:
+        self._checkClosed()
+        if self._process != os.getpid():  # a thread that is not here may have the lock
+            raise OSError(errno.ENOTCONN, "the file is the parent's: open it again after a fork", self.name)
+        return self._moving
 
     @property
     def mode(self) -> str:
@@ -49,12 +68,15 @@ class RawFile(io.RawIOBase):
         return f"{kind}b{plus}"
 
     def readable(self) -> bool:
+        self._checkClosed()
         return self._flags & os.O_ACCMODE != os.O_WRONLY
 
     def writable(self) -> bool:
+        self._checkClosed()
         return self._flags & os.O_ACCMODE != os.O_RDONLY
 
     def seekable(self) -> bool:
+        self._checkClosed()
         return True
 
     def _check(self, able: bool, what: str) -> None:
@@ -65,16 +87,29 @@ class RawFile(io.RawIOBase):
 
     def pread_into(self, buffer: Any, offset: int) -> int:
         """Reads into a buffer and leaves the position as it is. Fewer bytes than fit only at the end of the file."""
+        offset = signed(offset)
         with Buffer(buffer, writable=True) as memory:
             return int(self._call(lib.pread, memory.address, memory.size, offset)) if memory.size else 0
 
     def readinto(self, buffer: Any, /) -> int:
         self._check(self.readable(), "read")
-        count = self.pread_into(buffer, self._position)
-        self._position += count
-        return count
+        with self._lock():
+            count = self.pread_into(buffer, self._position)
+            self._position += count
+            return count
+
+    def read(self, size: Optional[int] = -1, /) -> bytes:
+        if size is None or signed(size) < 0:
+            return self.readall()
+        if size > _LARGE:  # no memory for what is not there
+            size = min(size, max(self.size - self._position, 0))
+        return super().read(size) or b""
 
     def readall(self) -> bytes:
+        with self._lock():
+            return self._read_rest()
+
+    def _read_rest(self) -> bytes:
         # Most files are small, and then one call tells that this is all.
         start = bytearray(_SMALL)
         count = self.readinto(start)
@@ -94,11 +129,32 @@ class RawFile(io.RawIOBase):
 
     def write(self, data: Any, /) -> int:
         self._check(self.writable(), "written")
-        with Buffer(data, writable=False) as memory:
+        with Buffer(data, writable=False) as memory, self._lock():
             if memory.size:
                 self._call(lib.pwrite, memory.address, memory.size, self._position)
-            self._position = self.size if self._flags & os.O_APPEND else self._position + memory.size
+                self._position = self.size if self._flags & os.O_APPEND else self._position + memory.size
+            if _exit.begun:
+                self._write_out()
             return int(memory.size)
+
+    def flush(self) -> None:
+        """What was written is at the servers: others see it, and it outlives this process."""
+        super().flush()
+        if self._file is not None and not self._closing and self.writable():
+            self._call(lib.flush)
+
+    def _write_out(self) -> None:
+        """The process ends."""
+        file = self._file
+        if file is not None:
+            self._naming(lib.flush, file)
+
+    def _naming(self, function: Any, *arguments: Any) -> None:
+        try:
+            function(*arguments)
+        except OSError as error:
+            error.filename = self.name
+            raise
 
     def append(self, record: Any, /) -> int:
         """Puts a record of up to 16 MiB at the end, whoever else appends anywhere. Returns the offset at which it begins.
@@ -111,7 +167,7 @@ class RawFile(io.RawIOBase):
 
     def truncate(self, size: Optional[int] = None, /) -> int:
         self._check(self.writable(), "written")
-        size = self._position if size is None else size
+        size = self._position if size is None else signed(size)
         self._call(lib.ftruncate, size)
         return size
 
@@ -123,20 +179,24 @@ class RawFile(io.RawIOBase):
 
     def flock(self, operation: int) -> None:
         """As fcntl.flock, with its constants: against all who have the file open, here or elsewhere."""
-        self._call(lib.flock, operation)
+        self._call(lib.flock, signed(operation, 32))
 
     def seek(self, offset: int, whence: int = os.SEEK_SET, /) -> int:
-        self._checkClosed()
-        if whence in (os.SEEK_DATA, os.SEEK_HOLE):
-            self._position = int(self._call(lib.seek_data if whence == os.SEEK_DATA else lib.seek_hole, offset))
+        with self._lock():
+            self._position = self._find(signed(offset), signed(whence, 32))
             return self._position
+
+    def _find(self, offset: int, whence: int) -> int:
+        if whence in (os.SEEK_DATA, os.SEEK_HOLE):
+            if offset < 0:
+                raise OSError(errno.ENXIO, f"negative seek position {offset}", self.name)
+            return int(self._call(lib.seek_data if whence == os.SEEK_DATA else lib.seek_hole, offset))
         if whence not in (os.SEEK_SET, os.SEEK_CUR, os.SEEK_END):
-            raise ValueError(f"invalid whence ({whence}, should be 0, 1 or 2)")
-        base = 0 if whence == os.SEEK_SET else self._position if whence == os.SEEK_CUR else self.size
-        if base + offset < 0:
-            raise OSError(errno.EINVAL, f"negative seek position {base + offset}", self.name)
-        self._position = base + offset
-        return self._position
+            raise OSError(errno.EINVAL, f"invalid whence ({whence}, should be 0, 1 or 2)", self.name)
+        position = offset + (0 if whence == os.SEEK_SET else self._position if whence == os.SEEK_CUR else self.size)
+        if not 0 <= position < 1 << 63:
+            raise OSError(errno.EINVAL, f"seek position {position} is out of range", self.name)
+        return position
 
     def tell(self) -> int:
         self._checkClosed()
@@ -155,12 +215,27 @@ class RawFile(io.RawIOBase):
         file, self._file = getattr(self, "_file", None), None
         super().close()
         if file is not None:
-            errors = file.hear_errors()
+            ended = file.ending(lib.flush)
             del file
-            if errors:
-                if isinstance(errors[0], OSError):
-                    errors[0].filename = self.name
-                raise errors[0]
+            self._naming(ended)
+            if self._flags & os.O_ACCMODE != os.O_RDONLY:
+                self.fs._closed_file()
+
+
+def copy_bytes(source: RawFile, target: RawFile) -> None:
+    """Into an empty file, from server to server. Holes stay holes, and take no time."""
+    at = 0
+    while True:
+        count = source._call(lib.copy_range, at, target._file, at, _COPY_STEP)
+        if count < _COPY_STEP:
+            return
+        try:
+            at = source.seek(at + count, os.SEEK_DATA)
+        except OSError as error:
+            if error.errno != errno.ENXIO:
+                raise
+            target.truncate(source.size)
+            return
 
 
 class Reader(io.BufferedReader):
@@ -175,10 +250,45 @@ class Reader(io.BufferedReader):
         return _reopen, (self.raw.fs, self.name, int(self.raw.stat().inode), self.tell())
 
 
-def _reopen(fs: FileSystem, path: str, inode: int, position: int) -> Reader:
+def _reopen(fs: FileSystem, path: StrPath, inode: int, position: int) -> Reader:
     raw = RawFile(fs, path, os.O_RDONLY)
     if raw.stat().inode != inode:
         raise OSError(errno.ESTALE, "another file has this name now", path)
     reader = Reader(raw, BUFFER)
     reader.seek(position)
     return reader
+
+
+class _Flushing:
+    """The buffers of io only write to their raw file when they are flushed. Ours gathers bytes, too."""
+    raw: Any
+
+    def flush(self) -> None:
+        super().flush()  # type: ignore[misc]  # of the buffer that this is mixed with
+        self.raw.flush()
+
+    def close(self) -> None:
+        self.raw._closing = True
+        super().close()  # type: ignore[misc]
+
+    @property
+    def size(self) -> int:
+        """Without what is still in the buffer."""
+        return int(self.raw.size)
+
+
+class Writer(_Flushing, io.BufferedWriter):
+    """A file that is written through a buffer."""
+
+
+class Updater(_Flushing, io.BufferedRandom):
+    """A file that is read and written through a buffer."""
+
+
+class Text(io.TextIOWrapper):
+    """A text file that is written."""
+    buffer: Any
+
+    def close(self) -> None:
+        self.buffer.raw._closing = True
+        super().close()

@@ -3,26 +3,31 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import errno
 import io
 import itertools
+import math
+import operator
 import os
 import stat as modes
 import threading
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Optional, overload
+from collections.abc import Generator, Iterator
+from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple, Optional, overload
 
-from shoal._file import BUFFER, RawFile, Reader
-from shoal._library import Handle, Stat, Statfs, StrPath, Timespec, encoded, last_error, lib, signals
+from shoal import _exit, _trees
+from shoal._file import BUFFER, RawFile, Reader, Text, Updater, Writer
+from shoal._library import Handle, Stat, Statfs, StrPath, Timespec, encoded, last_error, lib, named, signals, signed
+from shoal._umask import umask
 
 if TYPE_CHECKING:
     from _typeshed import OpenBinaryMode, OpenBinaryModeReading, OpenBinaryModeUpdating, OpenBinaryModeWriting, OpenTextMode
 
-_connecting = threading.Lock()  # so that threads do not connect twice
+_connecting = threading.RLock()  # so that threads do not connect twice
 
 
 def _after_fork() -> None:
     global _connecting
-    _connecting = threading.Lock()  # another thread of the parent may have had it
+    _connecting = threading.RLock()  # another thread of the parent may have had it
 
 
 os.register_at_fork(after_in_child=_after_fork)
@@ -52,20 +57,35 @@ def _to_result(stat: Stat) -> os.stat_result:
     seconds = [ns // 10**9 for ns in times.values()]
     more: dict[str, Any] = {"st_blksize": BUFFER, "st_blocks": stat.allocated // 512}
     for name, ns in times.items():
-        more[name], more[f"{name}_ns"] = ns / 1e9, ns
+        more[name], more[f"{name}_ns"] = ns // 10**9 + ns % 10**9 * 1e-9, ns
     return os.stat_result((stat.mode, stat.inode, 0, stat.nlink, stat.uid, stat.gid, stat.size, *seconds), more)
 
 
-def _join(directory: str, name: str) -> str:
-    return directory + ("" if directory.endswith("/") else "/") + name
+def _to_id(number: int) -> int:
+    if not -1 <= operator.index(number) < 1 << 32:
+        raise OverflowError(f"{number} is no id of a user or group")
+    return number & 0xffffffff
+
+
+def _to_nanoseconds(seconds: float) -> int:
+    if not isinstance(seconds, float):
+        return operator.index(seconds) * 10**9
+    fraction, whole = math.modf(seconds)
+    return int(whole) * 10**9 + math.floor(fraction * 1e9)
+
+
+def _to_timespec(ns: int) -> Timespec:
+    signed(operator.index(ns) // 10**9)
+    most = (1 << 63) // 10**9 * 10**9  # as Linux does it, a time that can't be stored becomes the nearest that can
+    return Timespec(*divmod(max(-most, min(ns, most)), 10**9))
 
 
 class DirEntry:
     """A name in a directory, as that of os.scandir."""
 
-    def __init__(self, fs: FileSystem, directory: str, name: str, stat: os.stat_result) -> None:
-        self.name = name
-        self.path = _join(directory, name)
+    def __init__(self, fs: FileSystem, directory: Any, name: Any, stat: os.stat_result) -> None:
+        self.name: str = name  # both are bytes if the directory was named by bytes
+        self.path: str = os.path.join(directory, name)
         self._fs = fs
         self._stat = stat
 
@@ -97,6 +117,25 @@ class DirEntry:
             return False
 
 
+class Listing(Iterator[DirEntry]):
+    """The names in a directory, as os.scandir gives them: an iterator that `with` can close."""
+
+    def __init__(self, entries: Generator[DirEntry, None, None]) -> None:
+        self._entries = entries
+
+    def __next__(self) -> DirEntry:
+        return next(self._entries)
+
+    def close(self) -> None:
+        self._entries.close()
+
+    def __enter__(self) -> Listing:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
 class FileSystem:
     """The files of a cluster. Functions do what those of `os` do that have their names, and raise the same errors.
 
@@ -106,7 +145,8 @@ class FileSystem:
     """
 
     def __init__(self, **options: Any) -> None:
-        self._options = options
+        self._options = {name: value for name, value in options.items() if value is not None}
+        self._behind = False  # files were closed whose bytes may still be here
         self._fs: Optional[Handle] = self._connect()
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -135,13 +175,13 @@ class FileSystem:
                 logging.getLogger("shoal").warning("still connecting: %s", error.strerror)
 
     @staticmethod
-    def _try(named: dict[str, Any]) -> Handle:
+    def _try(values: dict[str, Any]) -> Handle:
         options = lib.options_new()
         try:
-            for name, value in named.items():
+            for name, value in values.items():
                 text = ",".join(map(str, value)) if isinstance(value, (list, tuple)) else value
                 text = text if isinstance(text, (str, bytes, os.PathLike)) else str(text)
-                lib.options_set(options, name.encode(), encoded(text))
+                lib.options_set(options, encoded(name), encoded(text))
             return Handle(lib.connect(options), lib.disconnect)
         finally:
             lib.options_free(options)
@@ -162,10 +202,19 @@ class FileSystem:
         """Writes out everything and disconnects. Files that are open can then only be closed."""
         fs, self._fs = self._fs, None
         if fs is not None:
-            errors = fs.hear_errors()
+            ended = fs.ending(lib.sync)
             del fs
-            if errors:
-                raise errors[0]
+            ended()
+
+    def _closed_file(self) -> None:
+        if str(self._options.get("flush_on_close", 1)) in ("0", "false", "False"):
+            self._behind = True
+            _exit.remember(self)
+
+    def _write_out(self) -> None:
+        """The process ends."""
+        if self._behind and self._fs is not None:
+            self.sync()
 
     def __enter__(self) -> FileSystem:
         return self
@@ -203,33 +252,34 @@ class FileSystem:
         text = "b" not in mode
         if kind not in flags or len(set(mode)) != len(mode) or {"b", "t"} <= set(mode):
             raise ValueError(f"invalid mode: {mode!r}")
-        if not text and (encoding or errors or newline):
+        if not text and (encoding, errors, newline) != (None, None, None):
             raise ValueError("binary mode doesn't take an encoding, errors or newline argument")
-        if text and buffering == 0:
+        if signed(buffering, 32) == 0 and text:
             raise ValueError("can't have unbuffered text I/O")
         access = os.O_RDWR if "+" in mode else os.O_RDONLY if kind == "r" else os.O_WRONLY
-        raw = RawFile(self, path, flags[kind] | access, 0o666 & ~_umask())
+        raw = RawFile(self, path, flags[kind] | access, 0 if kind == "r" else 0o666 & ~umask())
         if kind == "a":
             raw.seek(0, os.SEEK_END)
         if buffering == 0:
             return raw
         size = buffering if buffering > 1 else BUFFER
-        wrapper: Any = io.BufferedRandom if "+" in mode else Reader if kind == "r" else io.BufferedWriter
+        wrapper: Any = Updater if "+" in mode else Reader if kind == "r" else Writer
         buffered = wrapper(raw, size)
         if not text:
             return buffered
-        wrapped: Any = io.TextIOWrapper(buffered, encoding, errors, newline, line_buffering=buffering == 1)
+        wrapper = io.TextIOWrapper if wrapper is Reader else Text
+        wrapped = wrapper(buffered, encoding, errors, newline, line_buffering=buffering == 1)
         wrapped.mode = mode
         return wrapped
 
     def truncate(self, path: StrPath, length: int) -> None:
-        lib.truncate(self.connection(), encoded(path), length)
+        lib.truncate(self.connection(), named(path), signed(length))
 
     # ---- attributes ----
 
     def stat(self, path: StrPath, *, follow_symlinks: bool = True) -> os.stat_result:
         stat = Stat()
-        (lib.stat if follow_symlinks else lib.lstat)(self.connection(), encoded(path), ctypes.byref(stat))
+        (lib.stat if follow_symlinks else lib.lstat)(self.connection(), named(path), ctypes.byref(stat))
         return _to_result(stat)
 
     def lstat(self, path: StrPath) -> os.stat_result:
@@ -244,44 +294,57 @@ class FileSystem:
     def isfile(self, path: StrPath) -> bool:
         return modes.S_ISREG(self._mode(path))
 
-    def _mode(self, path: StrPath) -> int:
+    def lexists(self, path: StrPath) -> bool:
+        return self._mode(path, follow_symlinks=False) != 0
+
+    def islink(self, path: StrPath) -> bool:
+        return modes.S_ISLNK(self._mode(path, follow_symlinks=False))
+
+    def _mode(self, path: StrPath, follow_symlinks: bool = True) -> int:
         try:
-            return self.stat(path).st_mode
-        except (FileNotFoundError, NotADirectoryError):
-            return 0
+            encoded(path)
+        except ValueError:
+            return 0  # no file can have this name
+        stat = _trees.look(self.stat if follow_symlinks else self.lstat, path)
+        return stat.st_mode if stat else 0
 
     def chmod(self, path: StrPath, mode: int) -> None:
-        lib.chmod(self.connection(), encoded(path), mode)
+        lib.chmod(self.connection(), named(path), signed(mode, 32) & 0o7777)
 
     def chown(self, path: StrPath, uid: int, gid: int) -> None:
-        lib.chown(self.connection(), encoded(path), uid & 0xffffffff, gid & 0xffffffff)
+        lib.chown(self.connection(), named(path), _to_id(uid), _to_id(gid))
 
     def utime(self, path: StrPath, times: Optional[tuple[float, float]] = None, *,
               ns: Optional[tuple[int, int]] = None) -> None:
+        if times is not None and ns is not None:
+            raise ValueError("utime takes either times or ns, not both")
+        if any(pair is not None and len(pair) != 2 for pair in (times, ns)):
+            raise TypeError("utime takes two times, of access and of modification")
         if times is not None:
-            ns = (int(times[0] * 1e9), int(times[1] * 1e9))
-        both = None if ns is None else (Timespec * 2)(*(Timespec(*divmod(t, 10**9)) for t in ns))
-        lib.utimens(self.connection(), encoded(path), both)
+            ns = (_to_nanoseconds(times[0]), _to_nanoseconds(times[1]))
+        both = None if ns is None else (Timespec * 2)(*map(_to_timespec, ns))
+        lib.utimens(self.connection(), named(path), both)
 
     def getxattr(self, path: StrPath, attribute: StrPath) -> bytes:
         buffer = ctypes.create_string_buffer(64 << 10)
-        size = lib.getxattr(self.connection(), encoded(path), encoded(attribute), buffer, len(buffer))
+        size = lib.getxattr(self.connection(), named(path), encoded(attribute), buffer, len(buffer))
         return buffer.raw[:size]
 
-    def setxattr(self, path: StrPath, attribute: StrPath, value: bytes) -> None:
-        lib.setxattr(self.connection(), encoded(path), encoded(attribute), bytes(value), len(value))
+    def setxattr(self, path: StrPath, attribute: StrPath, value: bytes, flags: int = 0) -> None:
+        data = memoryview(value).tobytes()
+        lib.setxattr_flags(self.connection(), named(path), encoded(attribute), data, len(data), signed(flags, 32))
 
     def listxattr(self, path: StrPath) -> list[str]:
         buffer = ctypes.create_string_buffer(64 << 10)
-        size = lib.listxattr(self.connection(), encoded(path), buffer, len(buffer))
+        size = lib.listxattr(self.connection(), named(path), buffer, len(buffer))
         return [os.fsdecode(name) for name in buffer.raw[:size].split(b"\0")[:-1]]
 
     def removexattr(self, path: StrPath, attribute: StrPath) -> None:
-        lib.removexattr(self.connection(), encoded(path), encoded(attribute))
+        lib.removexattr(self.connection(), named(path), encoded(attribute))
 
     def locate(self, path: StrPath, offset: int = 0, size: int = 1 << 52) -> list[Location]:
         """The machines that have each part of a file; none for a hole."""
-        found = Handle(lib.locate(self.connection(), encoded(path), offset, size), lib.locations_free)
+        found = Handle(lib.locate(self.connection(), named(path), signed(offset), signed(size)), lib.locations_free)
         parts: list[Location] = []
         while part := lib.location_at(found, len(parts)):
             here = part.contents
@@ -291,60 +354,80 @@ class FileSystem:
     # ---- names ----
 
     def mkdir(self, path: StrPath, mode: int = 0o777) -> None:
-        lib.mkdir(self.connection(), encoded(path), mode & ~_umask())
+        lib.mkdir(self.connection(), named(path), signed(mode, 32) & 0o1777 & ~umask())
 
     def makedirs(self, path: StrPath, mode: int = 0o777, exist_ok: bool = False) -> None:
-        if not exist_ok and self.exists(path):
-            self.mkdir(path, mode)  # raises FileExistsError
-        lib.mkdirs(self.connection(), encoded(path), mode & ~_umask())
+        """As os.makedirs: `mode` is that of the last directory only."""
+        _trees.makedirs(self, os.fsdecode(path), mode, exist_ok)
 
     def remove(self, path: StrPath) -> None:
-        lib.unlink(self.connection(), encoded(path))
+        lib.unlink(self.connection(), named(path))
 
     unlink = remove
 
     def rmdir(self, path: StrPath) -> None:
-        lib.rmdir(self.connection(), encoded(path))
+        lib.rmdir(self.connection(), named(path))
 
-    def rmtree(self, path: StrPath) -> None:
+    def rmtree(self, path: StrPath, ignore_errors: bool = False) -> None:
         """Removes whatever it is, with all that is in it. The servers do it by themselves."""
-        lib.remove_tree(self.connection(), encoded(path))
+        try:
+            lib.remove_tree(self.connection(), named(path))
+        except OSError:
+            if not ignore_errors:
+                raise
 
-    def copy(self, source: StrPath, target: StrPath) -> None:
-        """Copies a file, or a directory with all that is in it. The bytes pass from server to server."""
-        lib.copy_tree(self.connection(), encoded(source), encoded(target))
+    def copy(self, source: StrPath, target: StrPath, *, follow_symlinks: bool = True) -> None:
+        """Copies a file as shutil.copy2, or a directory as shutil.copytree with symlinks=True.
+
+        The bytes pass from server to server. A file that exists is replaced when the copy is whole.
+        """
+        source, target = os.fsdecode(source), os.fsdecode(target)
+        origin = _trees.follow(self, source) if follow_symlinks else source
+        kind = self.lstat(origin).st_mode
+        if not modes.S_ISDIR(kind):
+            if self.isdir(target):
+                target = os.path.join(target, os.path.basename(source))
+            _trees.refuse_same(self, source, target)
+            if not modes.S_ISLNK(kind):
+                target = _trees.follow(self, target)
+            if target.endswith("/") or self.isdir(target):
+                raise IsADirectoryError(errno.EISDIR, "a file can't take the name of a directory", target)
+        lib.copy_tree(self.connection(), named(origin), named(target))
 
     def rename(self, source: StrPath, target: StrPath) -> None:
-        lib.rename(self.connection(), encoded(source), encoded(target))
+        lib.rename(self.connection(), named(source), named(target))
 
     replace = rename
 
     def rename_noreplace(self, source: StrPath, target: StrPath) -> None:
         """As renameat2 with that flag: FileExistsError if there is a target."""
-        lib.rename_noreplace(self.connection(), encoded(source), encoded(target))
+        lib.rename_noreplace(self.connection(), named(source), named(target))
 
     def link(self, source: StrPath, target: StrPath) -> None:
-        lib.link(self.connection(), encoded(source), encoded(target))
+        lib.link(self.connection(), named(source), named(target))
 
     def symlink(self, source: StrPath, target: StrPath) -> None:
-        lib.symlink(self.connection(), encoded(source), encoded(target))
+        lib.symlink(self.connection(), named(source), named(target))
 
     def readlink(self, path: StrPath) -> str:
         buffer = ctypes.create_string_buffer(4096)
-        size = lib.readlink(self.connection(), encoded(path), buffer, len(buffer))
-        return os.fsdecode(buffer.raw[:size])
+        size = lib.readlink(self.connection(), named(path), buffer, len(buffer))
+        return _decoder(path)(buffer.raw[:size])
 
-    def scandir(self, path: StrPath = "/") -> Iterator[DirEntry]:
-        directory = Handle(lib.opendir(self.connection(), encoded(path)), lib.closedir)
-        return self._entries(directory, os.fsdecode(path))
+    def scandir(self, path: StrPath = "/") -> Listing:
+        directory = Handle(lib.opendir(self.connection(), named(path)), lib.closedir)
+        return Listing(self._entries(directory, os.fspath(path)))
 
-    def _entries(self, directory: Handle, path: str) -> Iterator[DirEntry]:
+    def _entries(self, directory: Handle, path: StrPath) -> Generator[DirEntry, None, None]:
+        decode = _decoder(path)
         while True:
             ctypes.set_errno(0)
             entry = lib.readdir(directory)
+            if signals.raised is not None:
+                signals.reraise()
             if entry:
                 found = entry.contents
-                yield DirEntry(self, path, os.fsdecode(found.name), _to_result(found.stat))
+                yield DirEntry(self, path, decode(found.name), _to_result(found.stat))
             elif ctypes.get_errno():
                 raise last_error(os.fsencode(path))
             else:
@@ -353,19 +436,10 @@ class FileSystem:
     def listdir(self, path: StrPath = "/") -> list[str]:
         return [entry.name for entry in self.scandir(path)]
 
-    def walk(self, top: StrPath, topdown: bool = True) -> Iterator[tuple[str, list[str], list[str]]]:
-        """As os.walk; links to directories are not followed."""
-        directories: list[str] = []
-        files: list[str] = []
-        for entry in self.scandir(top):
-            (directories if entry.is_dir(follow_symlinks=False) else files).append(entry.name)
-        here = os.fsdecode(top)
-        if topdown:
-            yield here, directories, files
-        for name in directories:
-            yield from self.walk(_join(here, name), topdown)
-        if not topdown:
-            yield here, directories, files
+    def walk(self, top: StrPath, topdown: bool = True, onerror: Optional[Callable[[OSError], object]] = None,
+             followlinks: bool = False) -> Iterator[tuple[str, list[str], list[str]]]:
+        """As os.walk. Without `onerror` the cluster's errors are raised, and only the others passed over."""
+        return _trees.walk(self, os.fspath(top), topdown, onerror, followlinks)
 
     # ---- the whole ----
 
@@ -376,14 +450,19 @@ class FileSystem:
 
     def sync(self) -> None:
         """Everything that was written here, or acknowledged to anyone, survives a power cut."""
-        lib.sync(self.connection())
+        behind, self._behind = self._behind, False
+        try:
+            lib.sync(self.connection())
+        except BaseException:
+            self._behind |= behind
+            raise
 
 
 def _remake(kind: type[FileSystem], options: dict[str, Any]) -> FileSystem:
     return kind(**options)
 
 
-def _umask() -> int:
-    mask = os.umask(0o077)  # what another thread makes in this moment is too private, and not too public
-    os.umask(mask)
-    return mask
+def _decoder(path: StrPath) -> Callable[[bytes], str]:
+    """As in os, who asks with bytes gets bytes."""
+    decoder: Any = bytes if isinstance(os.fspath(path), bytes) else os.fsdecode
+    return decoder  # type: ignore[no-any-return]  # the types know only the usual case

@@ -5,11 +5,13 @@ import atexit
 import ctypes
 import errno
 import functools
+import operator
 import os
 import threading
+import weakref
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Optional, Union
+from typing import Any, Callable, Optional, Union
 
 StrPath = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
 
@@ -60,6 +62,8 @@ _SIGNATURES: dict[str, list[Any]] = {
     "pread": [_I64, _POINTER, _POINTER, _SIZE, _I64],
     "pwrite": [_I64, _POINTER, _POINTER, _SIZE, _I64],
     "append": [_I64, _POINTER, _POINTER, _SIZE],
+    "copy_range": [_I64, _POINTER, _I64, _POINTER, _I64, _SIZE],
+    "flush": [_INT, _POINTER],
     "fsync": [_INT, _POINTER],
     "seek_data": [_I64, _POINTER, _I64],
     "seek_hole": [_I64, _POINTER, _I64],
@@ -73,11 +77,10 @@ _SIGNATURES: dict[str, list[Any]] = {
     "chown": [_INT, _POINTER, _TEXT, _U32, _U32],
     "utimens": [_INT, _POINTER, _TEXT, ctypes.POINTER(Timespec)],
     "getxattr": [_I64, _POINTER, _TEXT, _TEXT, _POINTER, _SIZE],
-    "setxattr": [_INT, _POINTER, _TEXT, _TEXT, _TEXT, _SIZE],
+    "setxattr_flags": [_INT, _POINTER, _TEXT, _TEXT, _TEXT, _SIZE, _INT],
     "listxattr": [_I64, _POINTER, _TEXT, _POINTER, _SIZE],
     "removexattr": [_INT, _POINTER, _TEXT, _TEXT],
     "mkdir": [_INT, _POINTER, _TEXT, _U32],
-    "mkdirs": [_INT, _POINTER, _TEXT, _U32],
     "unlink": [_INT, _POINTER, _TEXT],
     "rmdir": [_INT, _POINTER, _TEXT],
     "remove_tree": [_INT, _POINTER, _TEXT],
@@ -103,11 +106,27 @@ _TWO_PATHS = {"copy_tree", "rename", "rename_noreplace", "link", "symlink"}
 
 
 def encoded(path: StrPath) -> bytes:
-    """A path as the library takes it."""
+    """A text as the library takes it."""
     text = os.fsencode(path)
     if b"\0" in text:
         raise ValueError("embedded null byte")
     return text
+
+
+def named(path: StrPath) -> bytes:
+    """The same of a file. To the library an empty path is the root directory; to os it is nothing."""
+    text = encoded(path)
+    if not text:
+        raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
+    return text
+
+
+def signed(number: int, bits: int = 64) -> int:
+    """An integer as the library takes it. ctypes would cut off the bits that do not fit."""
+    number = operator.index(number)
+    if not -(1 << bits - 1) <= number < 1 << bits - 1:
+        raise OverflowError(f"{number} does not fit into {bits} bits")
+    return number
 
 
 def last_error(*paths: bytes) -> OSError:
@@ -158,19 +177,24 @@ class _Signals(threading.local):
 signals = _Signals()
 
 
+# A traceback keeps the variables of these two, so they drop `arguments`: a Handle among them could not end.
 def _check(result: Any, _: Any, arguments: tuple[Any, ...]) -> Any:
+    if signals.raised is None and result is not None and result >= 0:
+        return result
+    paths = [path for path in arguments[1:2] if isinstance(path, bytes)]
+    del arguments
     if signals.raised is not None:
         signals.reraise()
-    if result is None or result < 0:
-        raise last_error(*[path for path in arguments[1:2] if isinstance(path, bytes)])
-    return result
+    raise last_error(*paths)
 
 
 def _check_both(result: int, _: Any, arguments: tuple[Any, ...]) -> int:
+    paths = arguments[1:3]
+    del arguments
     if signals.raised is not None:
         signals.reraise()
     if result < 0:
-        raise last_error(*arguments[1:3])
+        raise last_error(*paths)
     return result
 
 
@@ -212,10 +236,22 @@ class Handle(ctypes.c_void_p):
         self._errors: list[BaseException] | None = None
         self.process = os.getpid()  # after a fork it is still the parent's
 
-    def hear_errors(self) -> list[BaseException]:
-        """Where an error of the end will be found. Otherwise Python prints it."""
-        self._errors = []
-        return self._errors
+    def ending(self, write_out: Callable[[Handle], object]) -> Callable[[], None]:
+        """What the owner calls once it has dropped its reference. It raises the error of the end, which Python would
+        only print. If a call of another thread puts the end off, it calls `write_out` instead."""
+        errors = self._errors = []
+        reference = weakref.ref(self)
+
+        def ended() -> None:
+            handle = reference()
+            if handle is not None:
+                handle._errors = None
+                if handle.process == os.getpid():
+                    write_out(handle)
+            elif errors:
+                raise errors[0]
+
+        return ended
 
     def __del__(self) -> None:
         if not self.value or self.process != os.getpid():
@@ -236,6 +272,8 @@ class Buffer(ctypes.Structure):
 
     def __init__(self, data: Any, writable: bool) -> None:
         super().__init__()
+        if writable and memoryview(data).readonly:
+            raise TypeError(f"a writable bytes-like object is required, not {type(data).__name__!r}")
         _get_buffer(data, ctypes.byref(self), int(writable))  # PyBUF_SIMPLE, PyBUF_WRITABLE
 
     def __enter__(self) -> Buffer:
@@ -245,8 +283,9 @@ class Buffer(ctypes.Structure):
         _release_buffer(ctypes.byref(self))
 
 
-_get_buffer = ctypes.pythonapi.PyObject_GetBuffer
+# By index, for objects of our own: the attributes are shared with other packages, which set other argtypes.
+_get_buffer = ctypes.pythonapi["PyObject_GetBuffer"]
 _get_buffer.argtypes = [ctypes.py_object, ctypes.POINTER(Buffer), _INT]
-_release_buffer = ctypes.pythonapi.PyBuffer_Release
+_release_buffer = ctypes.pythonapi["PyBuffer_Release"]
 _release_buffer.argtypes = [ctypes.POINTER(Buffer)]
 _release_buffer.restype = None

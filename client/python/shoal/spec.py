@@ -2,49 +2,43 @@
 from __future__ import annotations
 
 import datetime
+import errno
 import io
 import os
 import stat as modes
 import threading
-import uuid
-from functools import lru_cache
-from typing import Any, Optional
+from collections.abc import Iterator
+from typing import Any, Callable, Optional
 
-from fsspec.callbacks import DEFAULT_CALLBACK
+from fsspec.callbacks import Callback
+from fsspec.implementations.local import LocalFileSystem
 from fsspec.spec import AbstractFileSystem
 from fsspec.utils import isfilelike, stringify_path
 
-from shoal._file import BUFFER
+from shoal import _patterns, _spec_plans
+from shoal._file import BUFFER, copy_bytes
 from shoal._file_system import FileSystem
+from shoal._spec_files import CachedReader, DeferredUpdater, DeferredWriter, pending
+from shoal._trees import MISSING, is_about_path, look, refuse_same, same_file_error, traverse
 
-# What fsspec and its users tell every file system.
-_GENERAL = ("asynchronous", "batch_size", "listings_expiry_time", "loop", "max_paths", "use_listings_cache")
+# What fsspec and its users tell every file system. datasets adds the arguments of open, and those for HTTP.
+_GENERAL = ("asynchronous", "batch_size", "listings_expiry_time", "loop", "max_paths", "use_listings_cache",
+            "block_size", "buffering", "client_kwargs", "encoding", "errors", "newline")
+
+_MANY = (list, tuple, set, frozenset)
+
+_Options = tuple[tuple[str, Any], ...]
+_connections: dict[_Options, FileSystem] = {}  # each connects anew by itself after a fork
+_connecting: dict[_Options, threading.RLock] = {}  # one each: a cluster that is away holds up no other
+os.register_at_fork(after_in_child=_connecting.clear)
 
 
-@lru_cache(maxsize=None)
-def _connect(options: tuple[tuple[str, Any], ...], _process: int) -> FileSystem:
-    return FileSystem(**dict(options))
-
-
-_connecting = threading.Lock()
-
-
-class _Part(io.BufferedWriter):
-    """A file of a transaction: it has its name when that ends."""
-
-    def __init__(self, fs: FileSystem, path: str, replace: bool, size: int) -> None:
-        directory, _, name = path.rpartition("/")
-        self._part = f"{directory}/.{name[:200]}.{uuid.uuid4().hex}"
-        self._fs, self._path, self._replace = fs, path, replace
-        super().__init__(fs.open(self._part, "xb", buffering=0), size)
-
-    def commit(self) -> None:
-        self.close()
-        (self._fs.rename if self._replace else self._fs.rename_noreplace)(self._part, self._path)
-
-    def discard(self) -> None:
-        self.close()
-        self._fs.remove(self._part)
+def _connect(options: _Options) -> FileSystem:
+    if options not in _connections:
+        with _connecting.setdefault(options, threading.RLock()):
+            if options not in _connections:
+                _connections[options] = FileSystem(**dict(options))
+    return _connections[options]
 
 
 class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has no types
@@ -61,30 +55,54 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         super().__init__(**{name: options.pop(name) for name in _GENERAL if name in options})
         self.host = host
         self.auto_mkdir = auto_mkdir
-        if host:
-            options["meta"] = host
-        self._options = tuple((name, tuple(value) if isinstance(value, list) else value)
-                              for name, value in sorted(options.items()))
-        self.files.connection()  # an error of the options, or of the cluster, is told now
+        self._options = self._frozen({**options, "meta": host} if host else options)
+        self._reach(host, self._options).connection()  # an error of the options, or of the cluster, is told now
+        # fsspec calls it for the class, too, which knows no cluster.
+        self._strip_protocol = self._own_path  # type: ignore[method-assign]
+
+    @staticmethod
+    def _frozen(options: dict[str, Any]) -> _Options:
+        return tuple((name, tuple(value) if isinstance(value, list) else value)
+                     for name, value in sorted(options.items()))
+
+    @staticmethod
+    def _reach(host: str, options: _Options) -> FileSystem:
+        try:
+            return _connect(options)
+        except OSError as error:
+            if not host or ":" in host:
+                raise
+            raise OSError(error.errno, f"{error.strerror}; if {host} is a directory, write shoal:///{host}, or "
+                          f"shoalfs://{host} for a library that drops the third slash") from None
 
     @property
     def files(self) -> FileSystem:
         """The connection, which all threads share (fsspec makes an instance for each)."""
-        with _connecting:
-            return _connect(self._options, os.getpid())
+        return _connect(self._options)
 
     # ---- names of files ----
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
-        if isinstance(path, list):
+        if isinstance(path, _MANY):
             return [cls._strip_protocol(one) for one in path]
-        text = str(stringify_path(path))
+        text = _text(path)
         if text.startswith("shoal://"):
             text = text[len("shoal://"):].partition("/")[2]
-        elif text.startswith("shoal:"):
-            text = text[len("shoal:"):]
+        elif text.startswith(("shoal:", "shoalfs:")):
+            text = text.partition(":")[2]
         return "/" + text.strip("/")
+
+    def _own_path(self, path: Any) -> Any:
+        """The same, but a URL of another cluster is refused: it would hit the file of that name in this one."""
+        if isinstance(path, _MANY):
+            return [self._own_path(one) for one in path]
+        host = self._get_kwargs_from_urls(_text(path)).get("host", self.host)
+        if host != self.host:
+            other = self._reach(host, self._frozen({**dict(self._options), "meta": host}))
+            if other.cluster != self.files.cluster:
+                raise OSError(errno.EXDEV, "it is in another cluster: use fsspec.core.url_to_fs", _text(path))
+        return type(self)._strip_protocol(path)
 
     def unstrip_protocol(self, name: str) -> str:
         return f"shoal://{self.host}{self._strip_protocol(name)}"
@@ -104,14 +122,12 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         info: dict[str, Any] = {"name": path, "islink": modes.S_ISLNK(stat.st_mode)}
         if info["islink"]:
             info["destination"] = self.files.readlink(path)
-            try:
-                stat = self.files.stat(path)
-            except OSError:
-                pass  # it leads nowhere
+            stat = look(self.files.stat, path) or stat
         kind = "directory" if modes.S_ISDIR(stat.st_mode) else "file" if modes.S_ISREG(stat.st_mode) else "other"
         if listed and info["islink"] and kind == "directory":
             kind = "other"  # so that nobody walks in circles
-        info.update(type=kind, size=stat.st_size, created=stat.st_ctime, mtime=stat.st_mtime, mode=stat.st_mode,
+        size = 0 if modes.S_ISLNK(stat.st_mode) else stat.st_size  # a link that leads nowhere
+        info.update(type=kind, size=size, created=stat.st_ctime, mtime=stat.st_mtime, mode=stat.st_mode,
                     uid=stat.st_uid, gid=stat.st_gid, ino=stat.st_ino, nlink=stat.st_nlink)
         return info
 
@@ -119,27 +135,76 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         path = self._strip_protocol(path)
         return self._info(path, self.files.lstat(path))
 
+    def _infos(self, found: _patterns.Found) -> Iterator[dict[str, Any]]:
+        for path, stat in found.items():
+            try:
+                yield self._info(path, stat, listed=True)
+            except FileNotFoundError:
+                pass  # a link that was removed meanwhile
+
     def ls(self, path: Any, detail: bool = True, **_: Any) -> list[Any]:
         path = self._strip_protocol(path)
-        try:
-            entries = list(self.files.scandir(path))
-        except NotADirectoryError:
+        if not modes.S_ISDIR(self.files.stat(path).st_mode):
             return [self.info(path) if detail else path]
-        return [self._info(entry.path, entry.stat(follow_symlinks=False), True) if detail else entry.path
-                for entry in entries]
+        found = {entry.path: entry.stat(follow_symlinks=False) for entry in self.files.scandir(path)
+                 if entry.name not in pending}
+        return list(self._infos(found) if detail else found)
+
+    def walk(self, path: Any, maxdepth: Optional[int] = None, topdown: bool = True, on_error: Any = "omit",
+             detail: bool = False, **_: Any) -> Iterator[tuple[str, Any, Any]]:
+        """As fsspec's, but at any depth, and "omit" does not take a cluster that is away for an empty directory."""
+        _patterns.check_depth(maxdepth)
+
+        def visit(here: str, depth: int) -> Optional[tuple[tuple[str, Any, Any], Callable[[], list[str]]]]:
+            try:
+                infos = {"" if info["name"] == here else os.path.basename(info["name"]): info for info in self.ls(here)}
+            except OSError as error:
+                if callable(on_error):
+                    on_error(error)
+                elif on_error == "raise" or not is_about_path(error, self.files.stat):
+                    raise
+                return None
+            form: Any = dict if detail else list
+            directories = form({name: info for name, info in infos.items() if info["type"] == "directory"})
+            others = form({name: info for name, info in infos.items() if info["type"] != "directory"})
+            return (here, directories, others), lambda: [os.path.join(here, name) for name in directories
+                                                         if depth != maxdepth]
+
+        yield from traverse(self._strip_protocol(path), visit, topdown)
+
+    def glob(self, path: Any, maxdepth: Optional[int] = None, detail: bool = False, withdirs: bool = True,
+             **_: Any) -> Any:
+        """As fsspec's, but in each part of the path a name that exists is meant as it stands."""
+        _patterns.check_depth(maxdepth)
+        pattern = self._strip_protocol(path)
+        if not _patterns.is_pattern(self.files, pattern):
+            names = [pattern] if self.exists(pattern) else []
+            return {name: self.info(name) for name in names} if detail else names
+        slash = _text(path).endswith("/")
+        found = {name: stat for name, stat in _patterns.glob(self.files, pattern, maxdepth).items()
+                 if (withdirs if modes.S_ISDIR(stat.st_mode) else not slash)}
+        return {info["name"]: info for info in self._infos(found)} if detail else list(found)
+
+    def expand_path(self, path: Any, recursive: bool = False, maxdepth: Optional[int] = None, **_: Any) -> list[str]:
+        return list(_patterns.expand(self.files, self._paths(path), recursive, maxdepth))
+
+    def _paths(self, path: Any) -> list[str]:
+        return list(self._strip_protocol(path if isinstance(path, _MANY) else [path]))
 
     def exists(self, path: Any, **_: Any) -> bool:
         return self.files.exists(self._strip_protocol(path))
 
     def lexists(self, path: Any, **_: Any) -> bool:
-        try:
-            self.files.lstat(self._strip_protocol(path))
-            return True
-        except (FileNotFoundError, NotADirectoryError):
-            return False
+        return self.files.lexists(self._strip_protocol(path))
+
+    def isdir(self, path: Any) -> bool:
+        return self.files.isdir(self._strip_protocol(path))
+
+    def isfile(self, path: Any) -> bool:
+        return self.files.isfile(self._strip_protocol(path))
 
     def islink(self, path: Any) -> bool:
-        return self.lexists(path) and bool(self.info(path)["islink"])
+        return self.files.islink(self._strip_protocol(path))
 
     def created(self, path: Any) -> datetime.datetime:
         return datetime.datetime.fromtimestamp(self.info(path)["created"], tz=datetime.timezone.utc)
@@ -153,12 +218,12 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         if self.auto_mkdir:
             self.files.makedirs(self._parent(path), exist_ok=True)
 
-    def mkdir(self, path: Any, create_parents: bool = True, **_: Any) -> None:
+    def mkdir(self, path: Any, create_parents: bool = True, mode: int = 0o777, **_: Any) -> None:
         path = self._strip_protocol(path)
         if create_parents:
             self.files.makedirs(path)
         else:
-            self.files.mkdir(path)
+            self.files.mkdir(path, mode)
 
     def makedirs(self, path: Any, exist_ok: bool = False) -> None:
         self.files.makedirs(self._strip_protocol(path), exist_ok=exist_ok)
@@ -172,34 +237,35 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
     _rm = rm_file
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: Optional[int] = None) -> None:
-        for one in self.expand_path(path, recursive=False):
-            if not recursive or not self.files.isdir(one) or self.islink(one):
-                self.files.remove(one)
-            elif maxdepth is None:
-                self.files.rmtree(one)
-            else:
-                for below in reversed(self.expand_path(one, recursive=True, maxdepth=maxdepth)):
-                    (self.files.rmdir if self.files.isdir(below) else self.files.remove)(below)
+        _spec_plans.remove(self.files, self._paths(path), recursive, maxdepth)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: Optional[int] = None, **_: Any) -> None:
-        """Renames, which others see at once and as a whole. Into a directory if there is one, as mv does it."""
-        source, target = self._strip_protocol(path1), self._strip_protocol(path2)
-        if isinstance(source, list):
-            for number, one in enumerate(source):
-                self.mv(one, target[number] if isinstance(target, list) else target)
-            return
-        if self.files.isdir(target) and source != target:
-            target = f"{target.rstrip('/')}/{source.rpartition('/')[2]}"
-        self._make_parent(target)
-        self.files.rename(source, target)
+        """Renames, which others see at once and as a whole. Lists and patterns go into the directory `path2`."""
+        source, target = _argument(path1, self._strip_protocol), _argument(path2, self._strip_protocol)
+        _spec_plans.Mover(self.files, self._make_parent).move(source, target, maxdepth)
+
+    def copy(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: Optional[int] = None,
+             on_error: Optional[str] = None, **kwargs: Any) -> None:
+        ignoring = recursive if on_error is None else on_error != "raise"
+        for source, target in _spec_plans.copies(self.files, _argument(path1, self._strip_protocol), self.files,
+                                                 _argument(path2, self._strip_protocol), recursive, maxdepth):
+            try:
+                self.cp_file(source, target, **kwargs)
+            except OSError as error:  # only a source that is gone, or a link that leads nowhere, may be left out
+                if not ignoring or error.errno not in MISSING or self.files.exists(source):
+                    raise
 
     def cp_file(self, path1: Any, path2: Any, **_: Any) -> None:
+        """As shutil.copyfile: links are followed on both sides, and only the bytes are copied."""
         source, target = self._strip_protocol(path1), self._strip_protocol(path2)
+        self._make_parent(target)
         if self.files.isdir(source):
             self.files.makedirs(target, exist_ok=True)
             return
-        self._make_parent(target)
-        self.files.copy(source, target)
+        with self.files.open(source, "rb", buffering=0) as original:
+            refuse_same(self.files, source, target)
+            with self.files.open(target, "wb", buffering=0) as copy:
+                copy_bytes(original, copy)
 
     def link(self, src: Any, dst: Any) -> None:
         self.files.link(self._strip_protocol(src), self._strip_protocol(dst))
@@ -211,67 +277,149 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         self.files.chmod(self._strip_protocol(path), mode)
 
     def touch(self, path: Any, truncate: bool = True, **_: Any) -> None:
-        self.open(path, "wb" if truncate else "ab").close()
-        self.files.utime(self._strip_protocol(path))
+        path = self._strip_protocol(path)
+        exists = self.files.exists(path)
+        if self._intrans and (truncate or not exists):
+            file = self._make(path, lambda: DeferredWriter(self.files, path, "w" if truncate else "a", BUFFER))
+            self.transaction.files.append(file)
+            file.close()
+            return
+        if truncate or not exists:
+            self._open(path, "wb" if truncate else "ab").close()
+        if exists:
+            self.files.utime(path)
 
     # ---- bytes ----
 
-    def _open(self, path: str, mode: str = "rb", block_size: Optional[int] = None, autocommit: bool = True,
-              cache_options: Any = None, **_: Any) -> Any:
-        kind, size = mode.strip("b+"), block_size if isinstance(block_size, int) and block_size > 1 else BUFFER
-        if autocommit or kind == "r":
-            def make() -> Any:
-                return self.files.open(path, mode, size)
-        elif kind in ("w", "x"):
-            def make() -> Any:
-                return _Part(self.files, path, kind == "w", size)
-        else:
-            raise ValueError("a transaction can't append to a file")
+    def _make(self, path: str, make: Callable[[], Any]) -> Any:
         try:
             return make()
-        except FileNotFoundError:
-            if kind == "r" or not self.auto_mkdir:
+        except OSError as error:
+            if not self.auto_mkdir or error.errno not in MISSING:
                 raise
         self._make_parent(path)
         return make()
+
+    def _open(self, path: str, mode: str = "rb", block_size: Optional[int] = None, autocommit: bool = True,
+              cache_options: Any = None, **options: Any) -> Any:
+        path = self._strip_protocol(path)
+        kind, size = mode.strip("b+"), block_size if isinstance(block_size, int) and block_size > 1 else BUFFER
+        file: Any
+        if mode == "rb" and "cache_type" in options:  # as blockcache:: asks
+            file = CachedReader(self.files, path, size)
+        elif kind == "r":
+            file = self.files.open(path, mode, size)
+        elif autocommit:
+            file = self._make(path, lambda: self.files.open(path, mode, size))
+        elif kind in ("w", "x"):
+            deferred = DeferredUpdater if "+" in mode else DeferredWriter
+            file = self._make(path, lambda: deferred(self.files, path, kind, size))
+        else:
+            raise ValueError("a transaction can't append to a file")
+        file.fs, file.path, file.blocksize = self, path, size  # as all files of fsspec have them
+        return file
 
     def cat_file(self, path: Any, start: Optional[int] = None, end: Optional[int] = None, **_: Any) -> bytes:
         with self.files.open(self._strip_protocol(path), "rb", buffering=0) as file:
             if (start or 0) < 0 or (end or 0) < 0:
                 start, end = slice(start, end).indices(file.size)[:2]
             file.seek(start or 0)
-            return bytes((file.readall() if end is None else file.read(max(end - file.tell(), 0))) or b"")
+            return file.readall() if end is None else file.read(max(end - file.tell(), 0))
 
-    def pipe_file(self, path: Any, value: Any, mode: str = "overwrite", **_: Any) -> None:
-        with self.open(path, "xb" if mode == "create" else "wb") as file:
-            file.write(value)
+    def pipe_file(self, path: Any, value: Any, mode: str = "overwrite", **options: Any) -> None:
+        with memoryview(value) as data:  # a value that is no bytes empties no file
+            with self.open(path, "xb" if mode == "create" else "wb", compression=options.get("compression")) as file:
+                file.write(data)
 
-    def get_file(self, rpath: Any, lpath: Any, callback: Any = DEFAULT_CALLBACK, outfile: Any = None, **_: Any) -> None:
+    # ---- to and from this machine ----
+
+    def get(self, rpath: Any, lpath: Any, recursive: bool = False, callback: Any = None,
+            maxdepth: Optional[int] = None, **kwargs: Any) -> None:
+        source, target = _argument(rpath, self._strip_protocol), _argument(lpath, _local)
+        _each(self.get_file, _spec_plans.copies(self.files, source, os, target, recursive, maxdepth), callback, kwargs)
+
+    def put(self, lpath: Any, rpath: Any, recursive: bool = False, callback: Any = None,
+            maxdepth: Optional[int] = None, **kwargs: Any) -> None:
+        source, target = _argument(lpath, _local), _argument(rpath, self._strip_protocol)
+        _each(self.put_file, _spec_plans.copies(os, source, self.files, target, recursive, maxdepth), callback, kwargs)
+
+    def get_file(self, rpath: Any, lpath: Any = None, callback: Any = None, outfile: Any = None, **_: Any) -> None:
         source, target = self._strip_protocol(rpath), lpath if outfile is None else outfile
-        if not isfilelike(target) and self.files.isdir(source):
+        if isfilelike(target):
+            with self.files.open(source, "rb", buffering=0) as file:
+                _copy(file, target, file.size, callback)
+            return
+        target = _local(target)
+        if self.files.isdir(source):
             os.makedirs(target, exist_ok=True)
             return
         with self.files.open(source, "rb", buffering=0) as file:
-            callback.set_size(file.size)
-            if isfilelike(target):
-                _copy(file, target, callback)
-                return
-            os.makedirs(os.path.dirname(target) or ".", exist_ok=True)
-            with open(target, "wb", buffering=0) as local:
-                _copy(file, local, callback)
+            _refuse_mounted(self.files, source, target)
+            os.makedirs(os.path.dirname(target), exist_ok=True)
+            with open(target, "wb") as local:
+                _copy(file, local, file.size, callback)
 
-    def put_file(self, lpath: Any, rpath: Any, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite",
-                 **_: Any) -> None:
-        if os.path.isdir(lpath):
-            self.makedirs(rpath, exist_ok=True)
+    def put_file(self, lpath: Any, rpath: Any, callback: Any = None, mode: str = "overwrite", **_: Any) -> None:
+        source, target = _local(lpath), self._strip_protocol(rpath)
+        if os.path.isdir(source):
+            self.makedirs(target, exist_ok=True)
             return
-        with open(lpath, "rb", buffering=0) as local, self.open(rpath, "xb" if mode == "create" else "wb") as file:
-            callback.set_size(os.fstat(local.fileno()).st_size)
-            _copy(local, file, callback)
+        with open(source, "rb", buffering=0) as local:
+            _refuse_mounted(self.files, target, source)
+            with self.open(target, "xb" if mode == "create" else "wb") as file:
+                _copy(local, file, os.fstat(local.fileno()).st_size, callback)
 
 
-def _copy(source: Any, target: Any, callback: Any) -> None:
-    piece = memoryview(bytearray(4 << 20))
-    while count := source.readinto(piece):
-        target.write(piece[:count])
-        callback.relative_update(count)
+class HostlessFileSystem(ShoalFileSystem):
+    """shoalfs://path, in which no part is a host: for libraries that turn shoal:///a/b into shoal://a/b.
+
+    The cluster is the configured one, or that of the option `host`.
+    """
+
+    protocol = "shoalfs"
+
+    def unstrip_protocol(self, name: str) -> str:
+        return f"shoalfs:/{self._strip_protocol(name)}"
+
+
+def _text(path: Any) -> str:
+    return os.fsdecode(stringify_path(path))
+
+
+def _local(path: Any) -> str:
+    return str(LocalFileSystem._strip_protocol(_text(path)))
+
+
+def _argument(path: Any, strip: Callable[[Any], str]) -> _spec_plans.Paths:
+    if isinstance(path, _MANY):
+        return [_spec_plans.Path(strip(one), _text(one).endswith("/")) for one in path]
+    return _spec_plans.Path(strip(path), _text(path).endswith("/"))
+
+
+def _each(transfer: Any, pairs: list[tuple[str, str]], callback: Any, options: dict[str, Any]) -> None:
+    callback = Callback.as_callback(callback)
+    callback.set_size(len(pairs))
+    for source, target in callback.wrap(pairs):
+        if hasattr(type(callback), "branched"):  # since fsspec 2024.2
+            with callback.branched(source, target) as child:
+                transfer(source, target, callback=child, **options)
+        else:
+            callback.branch(source, target, options)
+            transfer(source, target, **options)
+
+
+def _refuse_mounted(files: FileSystem, path: str, local: str) -> None:
+    """The local file may be the same one, seen through a mount; opening the target would empty both."""
+    ours, theirs = look(files.stat, path), look(os.stat, local)
+    if ours and theirs and (ours.st_ino, ours.st_mtime_ns) == (theirs.st_ino, theirs.st_mtime_ns):
+        raise same_file_error(path, local)
+
+
+def _copy(source: Any, target: Any, size: int, callback: Any) -> None:
+    callback = Callback.as_callback(callback)
+    callback.set_size(size)
+    while piece := source.read(min(max(size, 64 << 10), 4 << 20)):
+        written = target.write(piece)
+        while isinstance(target, io.RawIOBase) and written < len(piece):  # a file without a buffer may take a part
+            written += target.write(piece[written:])
+        callback.relative_update(len(piece))

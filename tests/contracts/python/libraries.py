@@ -1,6 +1,8 @@
-"""What people do with pandas, pyarrow, dask, zarr, xarray and universal_pathlib, on the cluster of $SHOAL_CONFIG."""
+"""What people do with pandas, pyarrow, dask, zarr, xarray, datasets and universal_pathlib, with $SHOAL_CONFIG."""
 from __future__ import annotations
 
+import os
+import tempfile
 import warnings
 from typing import Any
 
@@ -56,6 +58,18 @@ def of_zarr() -> None:
         xarray.testing.assert_equal(xarray.open_zarr(f"{FOLDER}/data.zarr").load(), data)
 
 
+def of_datasets() -> None:
+    with tempfile.TemporaryDirectory() as home:
+        os.environ.update(HF_HUB_OFFLINE="1", HF_HOME=home)  # it reads them when it is imported
+        import datasets
+        TABLE[:3].to_json(f"{FOLDER}/rows/a.jsonl", orient="records", lines=True)
+        TABLE[:3].to_csv(f"{FOLDER}/rows/a.csv.gz", index=False)
+        TABLE[:3].to_parquet(f"{FOLDER}/rows/a.parquet")
+        for kind, name in (("json", "a.jsonl"), ("csv", "*.csv.gz"), ("parquet", "a.parquet"), ("text", "a.jsonl")):
+            rows = datasets.load_dataset(kind, data_files=f"shoalfs://libraries/rows/{name}", streaming=True)["train"]
+            assert len(list(rows)) == 3, kind
+
+
 def of_universal_pathlib() -> None:
     folder: Any = upath.UPath(f"{FOLDER}/paths")
     (folder / "a").mkdir(parents=True)
@@ -74,6 +88,7 @@ def main() -> None:
     of_dask("processes")
     of_zarr()
     of_universal_pathlib()
+    of_datasets()
     fsspec.filesystem("shoal").rm("/libraries", recursive=True)
     print("done")
 

@@ -1,0 +1,181 @@
+"""What goes where when fsspec copies, moves and removes.
+
+Patterns are expanded before anything is changed.
+"""
+from __future__ import annotations
+
+import errno
+import os
+import shutil
+import stat as modes
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Optional, Union
+
+from shoal._patterns import check_depth, expand, glob, is_pattern
+from shoal._trees import is_directory, look, same_file_error
+
+if TYPE_CHECKING:
+    from shoal._file_system import FileSystem
+
+
+class Path(NamedTuple):
+    """An argument: absolute and without a slash at its end, and whether it had one."""
+    name: str
+    slash: bool
+
+
+Paths = Union[Path, list[Path]]
+
+
+# Each is what LocalFileSystem raises, and what os would.
+class _IsDirectory(IsADirectoryError, ValueError):
+    pass
+
+
+class _Exists(FileExistsError, shutil.Error):
+    pass
+
+
+def _names(paths: Paths) -> list[str]:
+    return [path.name for path in paths] if isinstance(paths, list) else [paths.name]
+
+
+def _zip(sources: list[Any], targets: list[Any]) -> list[Any]:
+    if len(sources) != len(targets):
+        raise ValueError(f"there are {len(sources)} sources and {len(targets)} targets: give one target for each")
+    return [(source, targets[number]) for number, source in enumerate(sources)]
+
+
+def _moved(path: str, old: str, new: str) -> str:
+    return new.rstrip("/") + path[len(old.rstrip("/")):] or "/"
+
+
+def _common(paths: Iterable[str]) -> str:
+    return "/".join(os.path.commonprefix([path.split("/") for path in paths])) or "/"
+
+
+def _above(path: str) -> Iterator[str]:
+    while path != "/":
+        path = os.path.dirname(path)
+        yield path
+
+
+def copies(source_files: Any, source: Paths, target_files: Any, target: Paths, recursive: bool,
+           maxdepth: Optional[int]) -> list[tuple[str, str]]:
+    """Each file and directory that is copied, and its new name. Both `files` are a FileSystem or the module os."""
+    if isinstance(source, list) and (isinstance(target, list) or not source):
+        return _zip(_names(source), _names(target) if isinstance(target, list) else [])
+    found = expand(source_files, _names(source), recursive, maxdepth)
+    if not isinstance(source, list) and (not recursive or maxdepth is not None):
+        found = {path: False for path, is_dir in found.items() if not is_dir}
+    if isinstance(target, list):
+        return _zip(list(found), _names(target))
+    if isinstance(source, list):
+        return _side_by_side(found, target.name)
+    if is_pattern(source_files, source.name):
+        top = _common(found) if len(found) != 1 else os.path.dirname(_common(found))
+    else:
+        into = not source.slash and (target.slash or is_directory(target_files, target.name))
+        top = os.path.dirname(source.name) if into and not source.name.endswith("/..") else source.name
+    return [(path, _moved(path, top, target.name)) for path in found]
+
+
+def _side_by_side(found: dict[str, bool], directory: str) -> list[tuple[str, str]]:
+    pairs = [(path, os.path.join(directory, os.path.basename(path))) for path in found]
+    first: dict[str, str] = {}
+    for path, target in pairs:
+        if not found[path] and first.setdefault(target, path) != path:
+            raise _Exists(errno.EEXIST, f"{first[target]!r} would get the same name; give a list of targets",
+                          path, None, target)
+    return pairs
+
+
+def _matches(files: FileSystem, paths: list[str], maxdepth: Optional[int]) -> list[list[str]]:
+    """What each path names or matches."""
+    check_depth(maxdepth)
+    found = [list(glob(files, path, maxdepth)) if is_pattern(files, path) else [path] for path in paths]
+    if paths and not any(found):
+        raise FileNotFoundError(errno.ENOENT, "nothing has this name or matches it", ", ".join(paths))
+    return found
+
+
+def remove(files: FileSystem, paths: list[str], recursive: bool, maxdepth: Optional[int]) -> None:
+    removed: set[str] = set()
+    for path in [path for some in _matches(files, paths, maxdepth) for path in reversed(some)]:
+        if path in removed or not removed.isdisjoint(_above(path)):
+            continue
+        if not modes.S_ISDIR(files.lstat(path).st_mode):
+            files.remove(path)
+        elif not recursive:
+            raise _IsDirectory(errno.EISDIR, "it is a directory: set recursive=True", path)
+        elif maxdepth is None:
+            files.rmtree(path)
+        else:
+            for below in reversed(expand(files, [path], True, maxdepth)):
+                (files.rmdir if modes.S_ISDIR(files.lstat(below).st_mode) else files.remove)(below)
+        removed.add(path)
+
+
+class Mover:
+    """One call of mv. It replaces only a file that is named as the target, and none that the same call moves."""
+
+    def __init__(self, files: FileSystem, make_parent: Callable[[str], None]) -> None:
+        self._files, self._make_parent = files, make_parent
+        self._moving: set[int] = set()  # inodes
+
+    def move(self, source: Paths, target: Paths, maxdepth: Optional[int]) -> None:
+        if isinstance(target, list):
+            sources = _names(source) if isinstance(source, list) else _matches(self._files, [source.name], maxdepth)[0]
+            pairs = _zip(sources, target)
+            self._moving = {self._files.lstat(path).st_ino for path in sources}
+            for path, goal in pairs:
+                self._move_one(path, goal)
+        elif isinstance(source, list):
+            found = [path for some in _matches(self._files, _names(source), maxdepth) for path in self._tops(some)]
+            for path in dict.fromkeys(found):
+                self._put(path, os.path.join(target.name, os.path.basename(path)))
+        elif is_pattern(self._files, source.name):
+            found = self._tops(_matches(self._files, [source.name], maxdepth)[0])
+            top = _common(map(os.path.dirname, found))
+            for path in found:
+                if path != target.name:
+                    self._put(path, _moved(path, top, target.name))
+        else:
+            self._move_one(source.name, target)
+
+    @staticmethod
+    def _tops(found: list[str]) -> list[str]:
+        """Without what moves with another. D/** matches D, too, but means what is in it."""
+        if len(found) > 1 and _common(found) == found[0]:
+            found = found[1:]
+        known = set(found)
+        return [path for path in found if known.isdisjoint(_above(path))]
+
+    def _move_one(self, source: str, target: Path) -> None:
+        files = self._files
+        self._make_parent(target.name)
+        stat, goal = files.lstat(source), look(files.stat, target.name)
+        if goal and modes.S_ISDIR(goal.st_mode):
+            into = goal.st_ino != stat.st_ino and source != target.name
+        else:
+            into = target.slash and not modes.S_ISDIR(stat.st_mode)
+        if into:
+            self._put(source, os.path.join(target.name, os.path.basename(source)))
+            return
+        there = look(files.lstat, target.name)
+        if there and there.st_ino != stat.st_ino:
+            behind = look(files.stat, source)
+            if behind and behind.st_ino == there.st_ino:  # the link would replace its own file
+                raise same_file_error(source, target.name)
+            if there.st_ino in self._moving:
+                raise _Exists(errno.EEXIST, "it would replace another file of this move", source, None, target.name)
+        files.rename(source, target.name)
+
+    def _put(self, source: str, target: str) -> None:
+        self._files.lstat(source)  # no directory is made for nothing
+        self._make_parent(target)
+        try:
+            self._files.rename_noreplace(source, target)
+        except FileExistsError:
+            raise _Exists(errno.EEXIST, "the directory has that name already; to replace it, name it as the target",
+                          source, None, target) from None

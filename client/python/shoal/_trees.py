@@ -1,0 +1,130 @@
+"""What os and shutil build from single calls. Nothing here recurses, so trees may be of any depth.
+
+`files` is a FileSystem, or where it is of any type also the module os.
+"""
+from __future__ import annotations
+
+import errno
+import os
+import stat as modes
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, Callable, Optional, TypeVar
+
+if TYPE_CHECKING:
+    from shoal._file_system import FileSystem
+
+Seen = TypeVar("Seen")
+
+MISSING = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG})  # a path leads nowhere
+_MAX_LINKS = 40
+
+
+def is_about_path(error: OSError, stat: Callable[[Any], os.stat_result]) -> bool:
+    """Whether the error may be taken for "there is none". Others tell of the cluster, and nothing of the path."""
+    if error.errno in (errno.EACCES, errno.ESTALE):
+        stat("/")  # raises if it is the key that is refused, or the session that has ended
+        return True
+    return error.errno in MISSING
+
+
+def look(stat: Callable[[Any], os.stat_result], path: Any) -> Optional[os.stat_result]:
+    """What stat or lstat gives, if the path leads to something."""
+    try:
+        return stat(path)
+    except OSError as error:
+        if not is_about_path(error, stat):
+            raise
+        return None
+
+
+def is_directory(files: Any, path: str) -> bool:
+    stat = look(files.stat, path)
+    return stat is not None and modes.S_ISDIR(stat.st_mode)
+
+
+def follow(files: FileSystem, path: str) -> str:
+    """The name that a symbolic link leads to in the end, which need not exist. Any other path stays."""
+    end = path
+    for _ in range(_MAX_LINKS + 1):
+        if not files.islink(end):
+            return end
+        end = os.path.join(os.path.dirname(end), files.readlink(end))
+    raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), path)
+
+
+def same_file_error(source: str, target: str) -> OSError:
+    import shutil  # which takes longer than all the rest
+    return shutil.SameFileError(errno.EINVAL, "both are the same file", source, None, target)
+
+
+def refuse_same(files: FileSystem, source: str, target: str) -> None:
+    one, other = look(files.stat, source), look(files.stat, target)
+    if one and other and one.st_ino == other.st_ino:
+        raise same_file_error(source, target)
+
+
+def makedirs(files: FileSystem, path: str, mode: int, exist_ok: bool) -> None:
+    if exist_ok and files.isdir(path):
+        return
+    missing = [path]
+    while True:
+        above = os.path.dirname(missing[-1].rstrip("/"))
+        if not above.strip("/") or files.exists(above):
+            break
+        missing.append(above)
+    for above in reversed(missing[1:]):
+        try:
+            if os.path.basename(above) not in (".", ".."):
+                files.mkdir(above)
+        except FileExistsError:
+            pass  # somebody else was faster; if it is no directory, the next one fails
+    if len(missing) > 1 and os.path.basename(path.rstrip("/")) == ".":
+        return
+    try:
+        files.mkdir(path, mode)
+    except OSError:
+        if not exist_ok or not files.isdir(path):
+            raise
+
+
+def traverse(top: Any, visit: Callable[[Any, int], Optional[tuple[Seen, Callable[[], list[Any]]]]],
+             topdown: bool) -> Iterator[Seen]:
+    """Depth first. `visit` gets a path and its depth from 1 on, and gives what is yielded for it and a function that
+    names the paths below. If `topdown`, that is called after the yield, so the caller can prune."""
+    stack: list[tuple[Any, int]] = [(top, 1)]
+    while stack:
+        item, depth = stack.pop()
+        if depth == 0:  # all below it are done
+            yield item
+        elif visited := visit(item, depth):
+            seen, below = visited
+            if topdown:
+                yield seen
+            else:
+                stack.append((seen, 0))
+            stack.extend((path, depth + 1) for path in reversed(below()))
+
+
+def walk(files: FileSystem, top: Any, topdown: bool, onerror: Optional[Callable[[OSError], object]],
+         followlinks: bool) -> Iterator[tuple[str, list[str], list[str]]]:
+    def visit(here: str, _: int) -> Optional[tuple[tuple[str, list[str], list[str]], Callable[[], list[str]]]]:
+        directories: list[str] = []
+        others: list[str] = []
+        try:
+            for entry in files.scandir(here):
+                is_dir = files.isdir(entry.path) if entry.is_symlink() else entry.is_dir()
+                (directories if is_dir else others).append(entry.name)
+        except OSError as error:
+            if onerror is not None:
+                onerror(error)
+            elif not is_about_path(error, files.stat):
+                raise
+            return None
+
+        def below() -> list[str]:
+            paths = [os.path.join(here, name) for name in directories]
+            return [path for path in paths if followlinks or not files.islink(path)]
+
+        return (here, directories, others), below
+
+    return traverse(top, visit, topdown)

@@ -1,0 +1,30 @@
+"""What the tests get: connections to the cluster of $SHOAL_CONFIG, and a directory of their own in it."""
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from typing import Any
+
+import fsspec
+import pytest
+
+import shoal
+
+
+@pytest.fixture(scope="session")  # type: ignore[untyped-decorator]  # pytest need not be installed
+def files() -> Iterator[shoal.FileSystem]:
+    with shoal.FileSystem(timeout=60) as connection:
+        yield connection
+
+
+@pytest.fixture  # type: ignore[untyped-decorator]
+def fs() -> Any:
+    return fsspec.filesystem("shoal")
+
+
+@pytest.fixture  # type: ignore[untyped-decorator]
+def top(files: shoal.FileSystem) -> Iterator[str]:
+    path = f"/test-{os.urandom(6).hex()}"
+    files.mkdir(path)
+    yield path
+    files.rmtree(path)

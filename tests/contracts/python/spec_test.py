@@ -1,0 +1,196 @@
+"""Examples for shoal:// that fsspec's own tests lack. They run with the oldest fsspec that is supported, too."""
+from __future__ import annotations
+
+import errno
+import os
+import pathlib
+import shutil
+from typing import Any
+
+import fsspec
+import pytest
+
+import shoal
+import shoal.spec
+
+
+def make(fs: Any, top: str, *names: str) -> None:
+    """Each file has its name for its content."""
+    for name in names:
+        fs.pipe_file(f"{top}/{name}", name.encode())
+
+
+def there(fs: Any, top: str) -> dict[str, str]:
+    return {path[len(top) + 1:]: fs.cat_file(path).decode() for path in fs.find(top)}
+
+
+def test_a_name_that_exists_is_no_pattern(fs: Any, top: str) -> None:
+    make(fs, top, "t[1]", "t1", "r[1]/f", "r1/f", "r1/g", "s/*", "s/x")
+    assert fs.cat(f"{top}/t[1]") == b"t[1]" and fs.glob(f"{top}/r[1]/*") == [f"{top}/r[1]/f"]
+    assert fs.get_mapper(top)["t[1]"] == b"t[1]" and fs.glob(f"{top}/t[[]1]") == [f"{top}/t[1]"]
+    pytest.raises(FileNotFoundError, fs.rm, f"{top}/r[1]/g")
+    fs.copy(f"{top}/r[1]", f"{top}/c[1]", recursive=True)
+    fs.mv(f"{top}/c[1]/*", f"{top}/m")
+    fs.rm([f"{top}/t[1]", f"{top}/r[1]/*", f"{top}/s/*"])
+    assert there(fs, top) == {"t1": "t1", "r1/f": "r1/f", "r1/g": "r1/g", "s/x": "s/x", "m/f": "r[1]/f"}
+
+
+def test_get_and_put_take_names_as_they_are(fs: Any, top: str, tmp_path: pathlib.Path) -> None:
+    make(fs, top, "d[1]/t[1]", "d[1]/sub/t1", "d1/other")
+    (tmp_path / "l1").mkdir()
+    fs.get(f"{top}/d[1]", tmp_path / "l[1]", recursive=True)
+    fs.put(tmp_path / "l[1]", f"{top}/back", recursive=True, callback=(callback := fsspec.callbacks.Callback()))
+    assert there(fs, f"{top}/back") == there(fs, f"{top}/d[1]") and callback.value == callback.size == 4
+
+
+def test_mv_of_lists_and_patterns(fs: Any, top: str) -> None:
+    make(fs, top, "a", "b", "c", "d.csv", "e.csv", "x/f", "y/f")
+    fs.mv([f"{top}/a", f"{top}/b"], f"{top}/new/")
+    fs.mv(f"{top}/c", f"{top}/single/")
+    fs.mv(f"{top}/*.csv", f"{top}/tables")
+    fs.mv(f"{top}/?/f", f"{top}/deep")
+    fs.mv(f"{top}/deep/**", f"{top}/all")
+    assert there(fs, top) == {"new/a": "a", "new/b": "b", "single/c": "c", "tables/d.csv": "d.csv",
+                              "tables/e.csv": "e.csv", "all/x/f": "x/f", "all/y/f": "y/f"}
+
+
+def test_no_file_of_a_call_replaces_another(fs: Any, top: str) -> None:
+    make(fs, top, "a/f", "b/f", "x", "y")
+    a, b, x, y, z = (f"{top}/{name}" for name in ("a/f", "b/f", "x", "y", "z"))
+    fs.symlink(x, f"{top}/link")
+    pytest.raises(shutil.SameFileError, fs.mv, f"{top}/link", x)
+    pytest.raises(shutil.SameFileError, fs.copy, f"{top}/link", x)
+    fs.rm(f"{top}/link")
+    pytest.raises(FileExistsError, fs.copy, [a, b], f"{top}/c/")
+    pytest.raises(FileExistsError, fs.mv, [a, b], f"{top}/d/")
+    pytest.raises(ValueError, fs.mv, [x, y], [z])
+    pytest.raises(FileExistsError, fs.mv, [x, y], [y, z])
+    pytest.raises(FileExistsError, fs.mv, [x, y], [z, z])
+    pytest.raises(TypeError, fs.pipe_file, y, "no bytes")
+    assert there(fs, top) == {"d/f": "a/f", "b/f": "b/f", "z": "x", "y": "y"}
+
+
+def test_rm_of_what_overlaps(fs: Any, top: str) -> None:
+    make(fs, top, "d/e/f", "g/h", "kept/f")
+    fs.symlink(f"{top}/kept", f"{top}/g/link")
+    pytest.raises(ValueError, fs.rm, f"{top}/d")
+    fs.rm([f"{top}/d", f"{top}/d/e/f", f"{top}/d/"], recursive=True)
+    fs.rm(f"{top}/g", recursive=True, maxdepth=1)
+    fs.rm([])
+    assert fs.ls(top, detail=False) == [f"{top}/kept"] and there(fs, top) == {"kept/f": "kept/f"}
+    fs.rm(f"{top}/kept/**", recursive=True)
+    assert fs.ls(top) == []
+
+
+def test_copy_takes_the_bytes_behind_links(fs: Any, top: str) -> None:
+    make(fs, top, "f", "g")
+    fs.symlink(f"{top}/f", f"{top}/to-f")
+    fs.symlink(f"{top}/g", f"{top}/to-g")
+    fs.copy(f"{top}/to-f", f"{top}/copy")
+    fs.copy(f"{top}/f", f"{top}/to-g")
+    assert not fs.islink(f"{top}/copy") and fs.islink(f"{top}/to-g")
+    assert fs.cat(f"{top}/copy") == fs.cat(f"{top}/g") == b"f"
+
+
+def test_copy_passes_over_holes(fs: Any, top: str) -> None:
+    with fs.open(f"{top}/f", "wb") as file:
+        file.seek(1 << 49)
+        file.write(b"middle")
+        file.truncate(1 << 50)
+    fs.copy(f"{top}/f", f"{top}/g")
+    assert fs.size(f"{top}/g") == 1 << 50 and fs.cat_file(f"{top}/g", (1 << 49) - 1, (1 << 49) + 7) == b"\0middle\0"
+
+
+def test_a_file_is_not_copied_onto_itself_through_a_mount(fs: Any, top: str, monkeypatch: Any) -> None:
+    make(fs, top, "f")
+    stat = os.stat
+    monkeypatch.setattr(os, "stat", lambda path, **options: fs.files.stat(f"{top}/f") if path == "/dev/null"
+                        else stat(path, **options))
+    pytest.raises(shutil.SameFileError, fs.put_file, "/dev/null", f"{top}/f")
+    pytest.raises(shutil.SameFileError, fs.get_file, f"{top}/f", "/dev/null")
+    assert there(fs, top) == {"f": "f"}
+
+
+def test_transactions(fs: Any, top: str) -> None:
+    make(fs, top, "old", "kept")
+    long = "語" * 80
+    with fs.transaction:
+        fs.touch(f"{top}/new/empty")
+        fs.touch(f"{top}/old")
+        fs.touch(f"{top}/kept", truncate=False)
+        make(fs, top, long)
+        fs.touch(f"{top}/{long}", truncate=False)
+        with fs.open(f"{top}/both", "w+b") as file:
+            assert file.write(b"both") == 4 and file.seek(0) == 0 and file.read() == b"both"
+        pytest.raises(FileExistsError, fs.open, f"{top}/old", "xb")
+        assert there(fs, top) == {"old": "old", "kept": "kept"}
+    after = {"old": "", "kept": "kept", "new/empty": "", long: long, "both": "both"}
+    assert there(fs, top) == after
+    with pytest.raises(KeyError), fs.transaction:
+        fs.touch(f"{top}/kept")
+        make(fs, top, "never")
+        raise KeyError
+    assert there(fs, top) == after and len(fs.files.listdir(top)) == 5
+
+
+def test_caches(fs: Any, top: str, tmp_path: pathlib.Path) -> None:
+    block = 1 << 19
+    data = os.urandom(2 * block)
+    fs.pipe_file(f"{top}/f", data)
+    for kind in ("blockcache", "filecache", "simplecache"):
+        options = {kind: {"cache_storage": str(tmp_path / kind)}}
+        with fsspec.open(f"{kind}::shoal://{top}/f", **options) as file:
+            file.seek(block)
+            assert file.read() == data[block:]
+        with fsspec.open(f"{kind}::shoal://{top}/f", **options) as file:
+            assert file.read() == data
+        with fsspec.open(f"{kind}::shoal://{top}/{kind}", "w", **options) as file:
+            file.write(kind)
+        assert fs.cat(f"{top}/{kind}") == kind.encode()
+    assert data in [path.read_bytes() for path in (tmp_path / "blockcache").iterdir()]
+
+
+def test_a_cluster_that_is_away_or_refuses_is_not_empty(fs: Any, top: str, monkeypatch: Any) -> None:
+    def away(*_: Any, **__: Any) -> None:
+        raise OSError(number, "no answer")
+
+    monkeypatch.setattr(shoal.FileSystem, "stat", away)
+    monkeypatch.setattr(shoal.FileSystem, "scandir", away)
+    for call in (fs.exists, fs.isdir, fs.isfile, fs.find, lambda path: fs.glob(f"{path}/*"),
+                 lambda path: list(fs.files.walk(path))):
+        for number in (errno.ETIMEDOUT, errno.EACCES, errno.ESTALE):
+            assert pytest.raises(OSError, call, top).value.errno == number
+
+
+def test_a_recursive_copy_leaves_nothing_out_in_silence(fs: Any, top: str) -> None:
+    make(fs, top, "d/private/f")
+    for path, mode in (("", 0o777), ("/d", 0o755), ("/d/private", 0o700)):
+        fs.chmod(top + path, mode)
+    other = fsspec.filesystem("shoal", uid=54321, gid=54321)
+    assert not other.exists(f"{top}/d/private/f") and other.find(top) == []
+    for source in (f"{top}/d", [f"{top}/d/private/f"]):
+        pytest.raises(PermissionError, other.copy, source, f"{top}/copy", recursive=True)
+
+
+def test_a_url_of_another_cluster_hits_nothing_here(fs: Any, top: str, monkeypatch: Any) -> None:
+    def connect(options: Any) -> Any:
+        host = dict(options).get("meta")
+        if host == "directory":
+            raise OSError(errno.EINVAL, "no such host")
+        return type("Other", (), {"cluster": "other"}) if host == "other" else files
+
+    make(fs, top, "f")
+    files = fs.files
+    monkeypatch.setattr(shoal.spec, "_connect", connect)
+    assert pytest.raises(OSError, fs.rm, f"shoal://other{top}/f").value.errno == errno.EXDEV
+    assert "shoalfs://directory" in str(pytest.raises(OSError, fs.rm, f"shoal://directory{top}/f").value)
+    assert fs.cat(f"shoal://alias{top}/f") == b"f"
+
+
+def test_urls_without_a_host(fs: Any, top: str) -> None:
+    make(fs, top, "f")
+    for url in (f"shoalfs:/{top}/f", f"shoalfs://{top}/f"):
+        with fsspec.open(url) as file:
+            assert file.read() == b"f" and file.fs.unstrip_protocol(file.path) == f"shoalfs:/{top}/f"
+    assert fs.cat(os.fsencode(f"{top}/f")) == b"f"
+    pytest.raises(TypeError, fs.touch, None)
