@@ -140,13 +140,13 @@ class RawFile(io.RawIOBase):
     def flush(self) -> None:
         """What was written is at the servers: others see it, and it outlives this process."""
         super().flush()
-        if self._file is not None and not self._closing and self.writable():
+        if self._file is not None and not self._closing and self.writable() and self._process == os.getpid():
             self._call(lib.flush)
 
     def _write_out(self) -> None:
         """The process ends."""
         file = self._file
-        if file is not None:
+        if file is not None and self.fs._fs is not None:  # or disconnecting has done it
             self._naming(lib.flush, file)
 
     def _naming(self, function: Any, *arguments: Any) -> None:

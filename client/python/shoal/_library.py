@@ -272,9 +272,12 @@ class Buffer(ctypes.Structure):
 
     def __init__(self, data: Any, writable: bool) -> None:
         super().__init__()
-        if writable and memoryview(data).readonly:
-            raise TypeError(f"a writable bytes-like object is required, not {type(data).__name__!r}")
-        _get_buffer(data, ctypes.byref(self), int(writable))  # PyBUF_SIMPLE, PyBUF_WRITABLE
+        try:
+            _get_buffer(data, ctypes.byref(self), int(writable))  # PyBUF_SIMPLE, PyBUF_WRITABLE
+        except BufferError:
+            if not writable:
+                raise
+            raise TypeError(f"a writable bytes-like object is required, not {type(data).__name__!r}") from None
 
     def __enter__(self) -> Buffer:
         return self

@@ -99,20 +99,25 @@ def _matches(files: FileSystem, paths: list[str], maxdepth: Optional[int]) -> li
     return found
 
 
+def _is_real_directory(files: FileSystem, path: str) -> bool:
+    return modes.S_ISDIR(files.lstat(path).st_mode)
+
+
 def remove(files: FileSystem, paths: list[str], recursive: bool, maxdepth: Optional[int]) -> None:
     removed: set[str] = set()
     for path in [path for some in _matches(files, paths, maxdepth) for path in reversed(some)]:
         if path in removed or not removed.isdisjoint(_above(path)):
             continue
-        if not modes.S_ISDIR(files.lstat(path).st_mode):
-            files.remove(path)
-        elif not recursive:
-            raise _IsDirectory(errno.EISDIR, "it is a directory: set recursive=True", path)
-        elif maxdepth is None:
+        if recursive and maxdepth is None:
             files.rmtree(path)
+        elif recursive:
+            for below in reversed(expand(files, [path], True, maxdepth)) if _is_real_directory(files, path) else [path]:
+                (files.rmdir if _is_real_directory(files, below) else files.remove)(below)
         else:
-            for below in reversed(expand(files, [path], True, maxdepth)):
-                (files.rmdir if modes.S_ISDIR(files.lstat(below).st_mode) else files.remove)(below)
+            try:
+                files.remove(path)
+            except IsADirectoryError:
+                raise _IsDirectory(errno.EISDIR, "it is a directory: set recursive=True", path) from None
         removed.add(path)
 
 

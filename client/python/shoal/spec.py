@@ -18,6 +18,7 @@ from fsspec.utils import isfilelike, stringify_path
 from shoal import _patterns, _spec_plans
 from shoal._file import BUFFER, copy_bytes
 from shoal._file_system import FileSystem
+from shoal._library import Buffer
 from shoal._spec_files import CachedReader, DeferredUpdater, DeferredWriter, pending
 from shoal._trees import MISSING, is_about_path, look, refuse_same, same_file_error, traverse
 
@@ -186,7 +187,11 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         return {info["name"]: info for info in self._infos(found)} if detail else list(found)
 
     def expand_path(self, path: Any, recursive: bool = False, maxdepth: Optional[int] = None, **_: Any) -> list[str]:
-        return list(_patterns.expand(self.files, self._paths(path), recursive, maxdepth))
+        _patterns.check_depth(maxdepth)
+        paths = self._paths(path)
+        if paths and not recursive and not any(_patterns.is_pattern(self.files, one) for one in paths):
+            return sorted(set(paths))  # cat comes here for each file: no server is asked
+        return list(_patterns.expand(self.files, paths, recursive, maxdepth))
 
     def _paths(self, path: Any) -> list[str]:
         return list(self._strip_protocol(path if isinstance(path, _MANY) else [path]))
@@ -319,7 +324,10 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         file.fs, file.path, file.blocksize = self, path, size  # as all files of fsspec have them
         return file
 
-    def cat_file(self, path: Any, start: Optional[int] = None, end: Optional[int] = None, **_: Any) -> bytes:
+    def cat_file(self, path: Any, start: Optional[int] = None, end: Optional[int] = None, **options: Any) -> bytes:
+        if options.get("compression"):
+            with self.open(path, "rb", compression=options["compression"]) as unpacked:
+                return bytes(unpacked.read()[start:end])
         with self.files.open(self._strip_protocol(path), "rb", buffering=0) as file:
             if (start or 0) < 0 or (end or 0) < 0:
                 start, end = slice(start, end).indices(file.size)[:2]
@@ -327,9 +335,9 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
             return file.readall() if end is None else file.read(max(end - file.tell(), 0))
 
     def pipe_file(self, path: Any, value: Any, mode: str = "overwrite", **options: Any) -> None:
-        with memoryview(value) as data:  # a value that is no bytes empties no file
+        with Buffer(value, writable=False):  # a value that is no bytes empties no file
             with self.open(path, "xb" if mode == "create" else "wb", compression=options.get("compression")) as file:
-                file.write(data)
+                file.write(value)
 
     # ---- to and from this machine ----
 
@@ -393,7 +401,7 @@ def _local(path: Any) -> str:
 def _argument(path: Any, strip: Callable[[Any], str]) -> _spec_plans.Paths:
     if isinstance(path, _MANY):
         return [_spec_plans.Path(strip(one), _text(one).endswith("/")) for one in path]
-    return _spec_plans.Path(strip(path), _text(path).endswith("/"))
+    return _spec_plans.Path(strip(path), _text(path).endswith("/") or path == ".")
 
 
 def _each(transfer: Any, pairs: list[tuple[str, str]], callback: Any, options: dict[str, Any]) -> None:

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import errno
+import gzip
 import os
 import pathlib
 import shutil
@@ -41,6 +42,18 @@ def test_get_and_put_take_names_as_they_are(fs: Any, top: str, tmp_path: pathlib
     fs.get(f"{top}/d[1]", tmp_path / "l[1]", recursive=True)
     fs.put(tmp_path / "l[1]", f"{top}/back", recursive=True, callback=(callback := fsspec.callbacks.Callback()))
     assert there(fs, f"{top}/back") == there(fs, f"{top}/d[1]") and callback.value == callback.size == 4
+
+
+def test_put_of_the_working_directory(fs: Any, top: str, tmp_path: pathlib.Path, monkeypatch: Any) -> None:
+    (tmp_path / "f").write_text("f")
+    monkeypatch.chdir(tmp_path)
+    fs.put(".", top, recursive=True)
+    assert there(fs, top) == {"f": "f"}
+
+
+def test_pipe_and_cat_compress(fs: Any, top: str) -> None:
+    fs.pipe(f"{top}/f.gz", b"bytes", compression="infer")
+    assert gzip.decompress(fs.cat(f"{top}/f.gz")) == fs.cat(f"{top}/f.gz", compression="gzip") == b"bytes"
 
 
 def test_mv_of_lists_and_patterns(fs: Any, top: str) -> None:
