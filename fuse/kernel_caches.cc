@@ -13,6 +13,7 @@
 #include "common/fault_point.h"
 #include "fuse/convert.h"
 #include "fuse/mount_fs.h"
+#include "fuse/mount_table.h"
 
 namespace shoal::fuse {
 namespace {
@@ -102,9 +103,10 @@ Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
     } else {
       dropped = co_await DropPages(inode);
     }
-    if (dropped || !*alive_ || std::chrono::steady_clock::now() - begin > kGivenUp) co_return;
+    if (dropped || !*alive_ || std::chrono::steady_clock::now() - begin > kGivenUp) break;
     co_await fs_.loop().Sleep(kAskAgain);
   }
+  if (directory && *alive_ && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
 }
 
 Task<void> KernelCaches::ExpireNames(InodeId directory) {
@@ -135,8 +137,10 @@ Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> name
     // Names of a listing count as new when the kernel takes them in, not when it asked.
     const Duration since = std::chrono::steady_clock::now() - listed_at_;
     if (listed_ == directory && since < kTakenIn) co_await fs_.loop().Sleep(kTakenIn - since);
-    DropNames();
-    co_return;
+    if (DropNames()) co_return;
+    DropAttributes(directory);  // a mount that is cut off then lets no path through it
+    co_await WaitFor(calls, NameTimeout());
+    if (!AreDone(calls)) co_return;  // all have timed out
   }
 }
 
@@ -192,8 +196,26 @@ void KernelCaches::Exposed(const client::Attr& last) {
   if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
 }
 
-void KernelCaches::DropNames() {
-  if (names_) Send(fd_, kNotifyIncEpoch, nullptr, 0);
+bool KernelCaches::DropNames() {
+  if (!names_) return true;
+  if (HasNestedMounts(fs_.device())) return false;
+  Send(fd_, kNotifyIncEpoch, nullptr, 0);
+  return true;
+}
+
+Duration KernelCaches::NameTimeout() const {
+  const MountOptions& options = fs_.options();
+  const double seconds = CacheSeconds(std::max(options.entry_timeout_seconds, options.negative_timeout_seconds));
+  return std::chrono::ceil<Duration>(std::chrono::duration<double>(seconds)) + kTakenIn;
+}
+
+Task<void> KernelCaches::OutwaitNames() { co_await fs_.loop().Sleep(NameTimeout()); }
+
+Task<void> KernelCaches::OnThread(std::function<void()> work) {
+  Call what;
+  what.work = std::move(work);
+  const CallPtr call = Begin(std::move(what));
+  while (!call->done && *alive_) co_await changed_.Wait();
 }
 
 KernelCaches::CallPtr KernelCaches::BeginPages(uint64_t node, int64_t offset, int64_t length) {
@@ -264,10 +286,13 @@ Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string n
   const uint64_t node = fs_.NodeOf(directory);
   auto known = places_.find(node);
   if (known != places_.end() && known->second.first != parent && fd_ >= 0) {
-    const bool can_move = co_await CanMove(node, thread);  // g++ 12 would call it in any case behind a &&
+    // The kernel can't put a directory below what it takes for its own subdirectory (ELOOP).
+    const std::vector<uint64_t> line = LineOf(parent);
+    bool can_move = std::ranges::find(line, node) == line.end();
+    if (can_move) can_move = co_await CanMove(node, thread);  // g++ 12 would call it in any case behind a &&
     if (!can_move && fs_.NodeOf(directory) == node) {
       fs_.nodes().Renumber(directory);  // it has two places in the kernel until nothing is in use at the old one
-      DropNames();
+      if (!DropNames()) co_await ExpireNames(directory);
       DropAttributes(directory);
     }
   }
@@ -280,6 +305,21 @@ bool KernelCaches::PlacedNow(InodeId directory, uint64_t parent, const std::stri
 
 void KernelCaches::Placed(InodeId directory, uint64_t parent, std::string_view name) {
   places_[fs_.NodeOf(directory)] = {parent, std::string(name)};
+}
+
+std::vector<uint64_t> KernelCaches::LineOf(uint64_t directory) const {
+  std::vector<uint64_t> line = {directory};
+  // The size: answers that did not reach the kernel can leave a circle.
+  for (auto at = places_.find(directory); at != places_.end() && line.size() <= places_.size();
+       at = places_.find(line.back())) {
+    line.push_back(at->second.first);
+  }
+  return line;
+}
+
+std::string KernelCaches::NameOf(uint64_t directory) const {
+  const auto place = places_.find(directory);
+  return place == places_.end() ? std::string() : place->second.second;
 }
 
 void KernelCaches::Renamed(InodeId inode, uint64_t parent, std::string_view name) {
@@ -323,7 +363,9 @@ void KernelCaches::Notify(Call& call) const {
     body.append(name).push_back('\0');
     Send(fd_, FUSE_NOTIFY_INVAL_ENTRY, body.data(), body.size());
   };
-  if (!call.names.empty()) {
+  if (call.work) {
+    call.work();
+  } else if (!call.names.empty()) {
     for (uint64_t node : call.nodes) {
       for (const std::string& name : call.names) send_name(node, name, kExpireOnly);
     }

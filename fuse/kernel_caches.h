@@ -4,6 +4,7 @@
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -28,10 +29,10 @@ class MountFs;
 // Names expire: the kernel asks for them again, and keeps those that are still true. It must not drop one that is in
 // use: an open file would be called "(deleted)", and an overlay on top of this mount would get ESTALE for ever. That
 // waits for the lock of the directory, which a creation holds that may itself wait for another mount. Then all names of
-// the mount are dropped at once, which waits for nothing (FUSE_NOTIFY_INC_EPOCH, protocol 7.44 of Linux 6.16). Older
-// kernels are given no names to keep. Dropping pages waits for requests that have them locked. So this has threads of
-// its own, and the loop goes on answering. Owner: MountFs; on the loop. No errors: what the kernel does not know it has
-// not cached.
+// the mount are dropped at once, which waits for nothing (FUSE_NOTIFY_INC_EPOCH, protocol 7.44 of Linux 6.16), unless
+// that would unmount something. Older kernels are given no names to keep. Dropping pages waits for requests that have
+// them locked. So this has threads of its own, and the loop goes on answering. Owner: MountFs; on the loop. No errors:
+// what the kernel does not know it has not cached.
 class KernelCaches : public client::Caches {
  public:
   explicit KernelCaches(MountFs& fs);
@@ -80,8 +81,13 @@ class KernelCaches : public client::Caches {
   // The same, and waits for a moment. False: the kernel may not have it yet, as a write has locked the last page.
   Task<bool> ExtendNow(InodeId file, uint64_t size);
 
-  // All names, those in use, too: they are looked up again.
-  void DropNames();
+  // All names, those in use, too: they are looked up again. False: not done, as something is mounted inside this mount,
+  // and the kernel would unmount it with the name that leads there.
+  bool DropNames();
+  // Returns when all names that the kernel has cached until now have timed out.
+  Task<void> OutwaitNames();
+  // Runs what may wait for answers of the loop, and waits for it.
+  Task<void> OnThread(std::function<void()> work);
 
   // `thread` has asked for the name and is about to be told that it is this directory. The kernel knows a directory by
   // one name. If another mount has changed that, the old one goes first; if something there is in use, the kernel takes
@@ -94,6 +100,9 @@ class KernelCaches : public client::Caches {
   // The kernel has made or moved it itself.
   void Placed(InodeId directory, uint64_t parent, std::string_view name);
   void Renamed(InodeId inode, uint64_t parent, std::string_view name);
+  // A directory and its ancestors, as far as the kernel was told of them; and the name of one of them.
+  std::vector<uint64_t> LineOf(uint64_t directory) const;
+  std::string NameOf(uint64_t directory) const;
   void Forgotten(uint64_t node) {
     if (places_.erase(node)) changed_.WakeAll();
     paged_.erase(node);
@@ -109,6 +118,7 @@ class KernelCaches : public client::Caches {
     std::vector<std::string> names;  // not empty: they expire in the directories `nodes`
     std::vector<uint64_t> nodes;
     uint64_t size = 0;  // not 0: of Extend
+    std::function<void()> work;  // of OnThread
     bool known = true;  // false: the kernel did not know the inode
     bool done = false;  // on the loop
   };
@@ -127,6 +137,7 @@ class KernelCaches : public client::Caches {
   bool BeginAroundWaiting(InodeId inode, std::vector<CallPtr>* calls, std::vector<CallPtr>* locked);
   void BeginAround(InodeId inode, const std::vector<int64_t>& pages, std::vector<CallPtr>* calls,
                    std::vector<CallPtr>* locked);
+  Duration NameTimeout() const;
   Task<void> WaitFor(const std::vector<CallPtr>& calls, Duration limit);
   void Work();
   void Notify(Call& call) const;

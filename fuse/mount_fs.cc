@@ -80,6 +80,7 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, const MountOptions& op
       keeps_atimes_(!options.noatime && !options.read_only),
       caches_(*this),
       ends_(*this),
+      working_dirs_(*this),
       scratch_(std::make_unique_for_overwrite<char[]>(kScratch)),
       background_(loop),
       idle_(loop),
@@ -263,6 +264,7 @@ Task<void> MountFs::ReleaseAll() {
     if (!dir->released) RemoveDir(dir);
   }
   ends_.Stop();
+  working_dirs_.Stop();
   atime_timer_.reset();
   if (atimes_.empty()) co_return;
   background_.Spawn(SendAtimes());
@@ -280,6 +282,7 @@ Task<void> MountFs::Drain() {
   while (ops_ > 0) co_await idle_.Wait();
   co_await background_.Join();
   co_await ends_.Join();
+  co_await working_dirs_.Join();
 }
 
 }  // namespace shoal::fuse

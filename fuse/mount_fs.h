@@ -21,6 +21,7 @@
 #include "fuse/mount_options.h"
 #include "fuse/nodes.h"
 #include "fuse/removed.h"
+#include "fuse/working_dirs.h"
 
 struct fuse_lowlevel_ops;
 
@@ -103,6 +104,10 @@ class MountFs {
   const KernelCaches& caches() const { return caches_; }
   FileEnds& ends() { return ends_; }
   Removed& removed() { return removed_; }
+  WorkingDirs& working_dirs() { return working_dirs_; }
+  // "MAJOR:MINOR" of the file system. Set once, before anything is recalled.
+  const std::string& device() const { return device_; }
+  void SetDevice(std::string device) { device_ = std::move(device); }
   char* scratch() { return scratch_.get(); }  // kScratch bytes, for one answer being put together
   static constexpr size_t kScratch = 1 << 20;
 
@@ -173,6 +178,7 @@ class MountFs {
   Metrics& metrics_;
   const InodeId root_;
   bool keeps_atimes_;
+  std::string device_;
   Wire wire_;
   CredCache creds_;
   Freshness freshness_;
@@ -181,6 +187,7 @@ class MountFs {
   KernelCaches caches_;
   FileEnds ends_;
   Removed removed_;
+  WorkingDirs working_dirs_;
   std::unique_ptr<char[]> scratch_;
   uint64_t last_wait_id_ = 0;
 

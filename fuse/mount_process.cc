@@ -20,6 +20,7 @@
 #include "common/proto/meta.pb.h"
 #include "fuse/attach.h"
 #include "fuse/mount_table.h"
+#include "fuse/watchdog.h"
 
 namespace shoal::fuse {
 namespace {
@@ -270,6 +271,8 @@ void MountProcess::OnUsable() {
   auto mount = sharing_ ? std::nullopt : FindMount(options_.mountpoint);
   if (mount) device_ = mount->device;
   if (!device_.empty()) {
+    fs_->SetDevice(device_);
+    if (!StartWatchdog(device_)) LogInfo("there is no watchdog, as /sys/fs/fuse/connections is not mounted");
     SetReadAhead();
     ListenForUnmounts();
   }

@@ -16,6 +16,7 @@
 #include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <set>
 
 #include "fuse/control.h"
 
@@ -91,7 +92,7 @@ std::vector<MountEntry> ParseMountInfo(std::string_view text) {
     while (dash < words.size() && words[dash] != "-") ++dash;
     if (dash + 2 >= words.size()) continue;
     mounts.push_back({std::string(words[2]), Unescape(words[4]), std::string(words[dash + 1]),
-                      Unescape(words[dash + 2]), std::string(words[5])});
+                      Unescape(words[dash + 2]), std::string(words[5]), std::string(words[0]), std::string(words[1])});
   }
   return mounts;
 }
@@ -114,6 +115,30 @@ std::vector<MountEntry> MountsOf(const std::string& device) {
 
 // The file system's entry there goes with its last mount (generic_shutdown_super() in Linux's fs/super.c).
 bool IsMountedAnywhere(const std::string& device) { return access(("/sys/class/bdi/" + device).c_str(), F_OK) == 0; }
+
+std::vector<std::string> Processes() {
+  std::vector<std::string> processes;
+  std::error_code ignore;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc", ignore)) {
+    if (std::isdigit(entry.path().filename().c_str()[0]) != 0) processes.push_back(entry.path());
+  }
+  return processes;
+}
+
+bool HasNestedMounts(const std::string& device) {
+  std::set<std::filesystem::path> namespaces;
+  return std::ranges::any_of(Processes(), [&](const std::string& process) {
+    std::error_code hidden;
+    const std::filesystem::path space = std::filesystem::read_symlink(process + "/ns/mnt", hidden);
+    if (hidden || !namespaces.insert(space).second) return false;
+    const std::vector<MountEntry> mounts = ParseMountInfo(ReadAll(process + "/mountinfo"));
+    std::set<std::string> own;
+    for (const MountEntry& mount : mounts) {
+      if (mount.device == device) own.insert(mount.id);
+    }
+    return std::ranges::any_of(mounts, [&own](const MountEntry& mount) { return own.contains(mount.parent_id); });
+  });
+}
 
 bool IsDeadMount(const std::string& path) {
   struct statx st;  // not from the kernel's cache, which outlives the mount's process
@@ -151,14 +176,22 @@ Status TakeMountAway(const std::string& mountpoint, bool lazy) {
   return Fail(error == EBUSY ? ErrorCode::kBusy : ErrorFromErrno(error), mountpoint + ": " + std::strerror(error));
 }
 
+Descriptor OpenAbortFile(const std::string& device) {
+  const std::string name = device.substr(device.find(':') + 1) + "/abort";
+  Descriptor file(open(("/sys/fs/fuse/connections/" + name).c_str(), O_WRONLY | O_CLOEXEC));
+  if (file) return file;
+  const Descriptor context(fsopen("fusectl", FSOPEN_CLOEXEC));
+  if (!context || fsconfig(context.get(), FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) != 0) return file;
+  const Descriptor connections(fsmount(context.get(), FSMOUNT_CLOEXEC, 0));  // attached nowhere
+  return Descriptor(openat(connections.get(), name.c_str(), O_WRONLY | O_CLOEXEC));
+}
+
 void AbortConnection(const std::string& device, const std::string& mountpoint, int descriptor) {
-  const std::string number = device.substr(device.find(':') + 1);
-  const int file = open(("/sys/fs/fuse/connections/" + number + "/abort").c_str(), O_WRONLY | O_CLOEXEC);
+  const Descriptor file = OpenAbortFile(device);
   const std::optional<MountEntry> mount = FindMount(mountpoint);
   pollfd connection{descriptor, 0, 0};
   const bool stands = poll(&connection, 1, 0) == 0;  // then what was found above is its own
-  const bool aborted = stands && file >= 0 && write(file, "1", 1) == 1;
-  if (file >= 0) close(file);
+  const bool aborted = stands && file && write(file.get(), "1", 1) == 1;
   if (!stands || aborted || geteuid() != 0 || !mount || mount->device != device) return;
   umount2(mountpoint.c_str(), UMOUNT_NOFOLLOW | MNT_FORCE);  // /sys/fs/fuse/connections is not mounted everywhere
 }
@@ -193,14 +226,14 @@ std::vector<MountUser> UsersOfMount(const MountEntry& mount) {
     std::string target = fs::read_symlink(link, ignore).string();
     return target == mount.mountpoint || target.starts_with(prefix);
   };
-  for (const auto& process : fs::directory_iterator("/proc", ignore)) {
-    std::string pid = process.path().filename();
-    if (pid.find_first_not_of("0123456789") != pid.npos || std::atoi(pid.c_str()) == getpid()) continue;
-    bool directory = inside(process.path() / "cwd");
-    bool more = inside(process.path() / "root") || inside(process.path() / "exe");
-    for (const auto& file : fs::directory_iterator(process.path() / "fd", ignore)) more = more || inside(file.path());
+  for (const fs::path process : Processes()) {
+    std::string pid = process.filename();
+    if (std::atoi(pid.c_str()) == getpid()) continue;
+    bool directory = inside(process / "cwd");
+    bool more = inside(process / "root") || inside(process / "exe");
+    for (const auto& file : fs::directory_iterator(process / "fd", ignore)) more = more || inside(file.path());
     if (!directory && !more) continue;
-    std::string name = ReadAll(process.path() / "comm");
+    std::string name = ReadAll(process / "comm");
     if (name.ends_with('\n')) name.pop_back();
     users.push_back({std::atoi(pid.c_str()), std::move(name), !more});
   }

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/descriptor.h"
 #include "common/result.h"
 
 namespace shoal::fuse {
@@ -18,6 +19,7 @@ struct MountEntry {
   std::string type;
   std::string source;
   std::string options;  // of this mount alone: "rw,nosuid"
+  std::string id, parent_id;
 
   bool is_shoal() const { return type == "fuse.shoal"; }
 };
@@ -34,6 +36,11 @@ std::vector<MountEntry> MountsOf(const std::string& device);
 // `ip netns exec`, for instance) may keep the mount when it is taken away here.
 bool IsMountedAnywhere(const std::string& device);
 
+// Whether something is mounted on a directory or file of the file system, in any mount namespace that can be seen.
+bool HasNestedMounts(const std::string& device);
+// "/proc/PID" of each process.
+std::vector<std::string> Processes();
+
 // Whether the mount's server has died (ENOTCONN).
 bool IsDeadMount(const std::string& path);
 // The path without symlinks, relative parts and doubled slashes; its last component need not answer.
@@ -41,6 +48,9 @@ Result<std::string> AbsolutePath(const std::string& path);
 
 // Takes the mount away, as root by umount2(2), else by fusermount3. `lazy`: detaches a busy one. kBusy when it is.
 Status TakeMountAway(const std::string& mountpoint, bool lazy);
+// The file that ends a FUSE connection when something is written to it; it never comes to mean another connection.
+// None: /sys/fs/fuse/connections is not mounted, and this user can't mount it.
+Descriptor OpenAbortFile(const std::string& device);
 // Ends the connection between the kernel and the mount's process: whoever waits for an answer gets an error. As root it
 // may take the mount away, too. `descriptor`: /dev/fuse as the process itself has it open, which tells when the
 // device's number is another mount's by now.
