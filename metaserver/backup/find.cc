@@ -34,6 +34,19 @@ Result<std::vector<FoundBackup>> FindBackups(Files& files, const std::string& di
   return found;
 }
 
+Result<std::string> ChooseBackup(Files& files, const std::string& path) {
+  const Result<std::vector<FoundBackup>> found = FindBackups(files, path, "");
+  if (!found) return path;  // no directory: who reads it says what is wrong
+  if (found->empty())
+    return Fail(ErrorCode::kNotFound, path + " is a directory without a backup that a metaserver has made by itself");
+  const FoundBackup& newest = found->back();
+  const auto other = std::ranges::find_if(
+      *found, [&](const FoundBackup& b) { return b.header.cluster_uuid != newest.header.cluster_uuid; });
+  if (other == found->end()) return newest.path;
+  return Fail(ErrorCode::kWrongCluster,
+              fmt::format("{} has backups of several clusters, such as {} and {}", path, other->path, newest.path));
+}
+
 std::string WithBackup(std::string message, const std::string& path) {
   constexpr std::string_view kPlaceholder = " BACKUP ";
   const size_t at = message.find(kPlaceholder);
@@ -43,12 +56,8 @@ std::string WithBackup(std::string message, const std::string& path) {
 
 std::string NameBackup(std::string message, Files& files, const std::string& dir) {
   if (dir.empty()) return message;
-  Result<std::vector<FoundBackup>> found = FindBackups(files, dir, "");
-  if (!found || found->empty()) return message;
-  const FoundBackup& newest = found->back();
-  const bool one_cluster = std::ranges::all_of(
-      *found, [&](const FoundBackup& b) { return b.header.cluster_uuid == newest.header.cluster_uuid; });
-  return one_cluster ? WithBackup(std::move(message), newest.path) : message;
+  const Result<std::string> newest = ChooseBackup(files, dir);
+  return newest && *newest != dir ? WithBackup(std::move(message), *newest) : message;
 }
 
 }  // namespace shoal::meta

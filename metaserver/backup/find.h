@@ -23,6 +23,10 @@ std::string AutomaticName(const BackupHeader& header);
 Result<std::vector<FoundBackup>> FindBackups(Files& files, const std::string& dir, const std::string& cluster,
                                              std::vector<std::string>* partial = nullptr);
 
+// `path` itself, or if that is a directory, the newest such backup in it. kNotFound: it has none; kWrongCluster: it has
+// some of several clusters.
+Result<std::string> ChooseBackup(Files& files, const std::string& path);
+
 // A message that tells to use a BACKUP, with this path in its place.
 std::string WithBackup(std::string message, const std::string& path);
 // The same with the newest one in `dir`, if all there are of one cluster.

@@ -249,6 +249,18 @@ TEST_F(Meta, WhereTheBackupIsTooOldForARepairTheNextCommandGoesBackToIt) {
   ExpectClean({});
 }
 
+TEST_F(Meta, TheDirectoryOfBackupsStandsForTheNewest) {
+  fs::create_directory(backup_);
+  const Outcome none = Restore(backup_, {"--move-aside"});
+  EXPECT_EQ(none.exit, 1) << none.Text();
+  EXPECT_NE(none.err.find("is a directory without a backup"), std::string::npos) << none.Text();
+  const std::string newest = AutomaticBackup();
+  ExpectClean({backup_});
+  const Outcome restored = RunProgram({Program("shoal"), "meta", "restore", backup_ + "/", "--to", old_dir()});
+  EXPECT_EQ(restored.exit, 0) << restored.Text();
+  EXPECT_NE(restored.out.find(fs::path(newest).filename()), std::string::npos) << restored.Text();
+}
+
 TEST_F(Meta, ADamagedBackupIsRefusedByName) {
   ASSERT_NE(WritePattern(cluster_->Path("file"), kSize, 1), "");
   ASSERT_EQ(Backup().exit, 0);

@@ -42,7 +42,6 @@ def set_up(packages: pathlib.Path) -> tuple[Network, list[Host], Host]:
     print(servers[0].run(typed["m1"]))
     step("the others")
     running = [(host, host.start(typed["m2, m3"])) for host in servers[1:]]
-    client.run("mkdir -p /mnt/shoal")
     for host, process in [*running, (client, client.start(typed["any"]))]:
         output = process.communicate(timeout=100)[0]
         assert process.returncode == 0, f"{host.name}: {output}"

@@ -85,6 +85,12 @@ there diff -r /usr/include/linux /mnt/shoal/linux
 there shoal stat /mnt/shoal/linux/fuse.h | grep -q 'b'
 there umount /mnt/shoal
 
+step "a restore into a new directory"
+there shoal meta backup /root/backup
+there shoal meta restore /root/backup --to /srv/new/metaserver
+there setpriv --reuid shoal --regid shoal --clear-groups test -w /srv/new/metaserver/db/CURRENT ||
+	fail "the metaserver's user can't use what was restored"
+
 step python
 there /usr/bin/python3 - <<'PYTHON'
 import importlib.metadata

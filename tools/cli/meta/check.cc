@@ -13,6 +13,7 @@
 #include "common/proto/admin.pb.h"
 #include "common/proto/meta.pb.h"
 #include "common/report/table.h"
+#include "metaserver/backup/find.h"
 #include "metaserver/backup/format.h"
 #include "metaserver/backup/state_db.h"
 #include "metaserver/standby/member_file.h"
@@ -233,6 +234,9 @@ int RunMetaCheck(const Arguments& arguments) {
   std::string source = file.empty() ? dir.empty() ? "the running metaserver" : AbsolutePath(dir) : AbsolutePath(file);
   Result<meta::CheckResult> result;
   if (!file.empty()) {
+    const Result<std::string> backup = meta::ChooseBackup(RealFiles(), source);
+    if (!backup) return command.Fail(backup.error(), "name the file of one backup, or a metaserver's data with --dir");
+    source = *backup;
     result = CheckFile(source, scratch);
   } else if (!dir.empty()) {
     result = CheckDirectory(source, scratch, mend, &mended);

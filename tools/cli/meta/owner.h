@@ -8,8 +8,8 @@
 namespace shoal::cli {
 
 // Takes note of who owns `dir`, or the nearest directory above that is there, and gives everything in it to them in the
-// end: a server that runs as a user of its own could not open what root has written. Does nothing for other users. On a
-// command's stack.
+// end: a server that runs as a user of its own could not open what root has written. If that is root and `dir` is new
+// or empty, the owner is `shoal`, the user of the packages. Does nothing for other users. On a command's stack.
 class KeepOwner {
  public:
   explicit KeepOwner(const std::string& dir);
@@ -18,7 +18,7 @@ class KeepOwner {
   KeepOwner& operator=(const KeepOwner&) = delete;
 
  private:
-  const std::string dir_;
+  std::string top_;  // `dir`, or the highest directory that is made for it
   uid_t uid_ = 0;
   gid_t gid_ = 0;
 };

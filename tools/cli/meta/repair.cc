@@ -7,6 +7,7 @@
 
 #include "common/daemon/server_main.h"
 #include "common/report/values.h"
+#include "metaserver/backup/find.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/meta/owner.h"
 #include "tools/cli/progress.h"
@@ -33,7 +34,8 @@ int RunMetaRepair(const Arguments& arguments) {
       "meta repair",
       "Repairs a metaserver's data directory in which files are damaged or missing. Only what can't be read is taken from the backup, so nothing is lost. The metaserver must be stopped.");
   meta::RepairOptions options;
-  command.options().Argument("FILE", &options.backup, "A backup that is newer than the damaged files", true);
+  command.options().Argument("FILE", &options.backup,
+                             "A backup that is newer than the damaged files, or the directory of automatic ones", true);
   command.options().Text("dir", &options.dir, "The metaserver's data directory", "DIR");
   command.options().Epilogue(
       "If the backup is too old to have everything, nothing is changed. The damaged metadata is kept in the same directory under another name. Mounts go on when the metaserver is back.");
@@ -41,7 +43,9 @@ int RunMetaRepair(const Arguments& arguments) {
   if (options.dir.empty())
     return command.Fail(
         Failure::Usage("--dir DIR is missing: name the metaserver's data directory", "shoal meta repair --help"));
-  options.backup = AbsolutePath(options.backup);
+  const Result<std::string> backup = meta::ChooseBackup(RealFiles(), AbsolutePath(options.backup));
+  if (!backup) return command.Fail(backup.error(), "name the file of one backup; nothing was changed");
+  options.backup = *backup;
   options.dir = AbsolutePath(options.dir);
   auto repaired = [&] {
     KeepOwner owner(options.dir);

@@ -7,6 +7,7 @@
 
 #include "common/daemon/server_main.h"
 #include "common/report/values.h"
+#include "metaserver/backup/find.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/meta/owner.h"
 #include "tools/cli/progress.h"
@@ -66,7 +67,8 @@ int RunMetaRestore(const Arguments& arguments) {
   Command command("meta restore",
                   "Restores a metaserver's data directory from a backup. The metaserver must be stopped.");
   meta::RestoreOptions options;
-  command.options().Argument("FILE", &options.backup, "The backup", true);
+  command.options().Argument("FILE", &options.backup, "The backup, or the directory of automatic ones for the newest",
+                             true);
   command.options().Text("to", &options.dir, "The metaserver's data directory", "DIR");
   command.options().Flag("move-aside", &options.move_aside,
                          "Rename the metadata that is in DIR instead of refusing to replace it");
@@ -80,7 +82,9 @@ int RunMetaRestore(const Arguments& arguments) {
   if (options.dir.empty())
     return command.Fail(
         Failure::Usage("--to DIR is missing: name the metaserver's data directory", "shoal meta restore --help"));
-  options.backup = AbsolutePath(options.backup);
+  const Result<std::string> backup = meta::ChooseBackup(RealFiles(), AbsolutePath(options.backup));
+  if (!backup) return command.Fail(backup.error(), "name the file of one backup; nothing was changed");
+  options.backup = *backup;
   options.dir = AbsolutePath(options.dir);
   auto begun = std::chrono::steady_clock::now();
   auto restored = [&] {
@@ -95,10 +99,11 @@ int RunMetaRestore(const Arguments& arguments) {
   double seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - begun).count();
   const meta::BackupHeader& header = restored->header;
   std::string text = fmt::format(
-      "Restored cluster {1} in {0} as of {2} (transaction {3}): {4} records, {5}.\n"
+      "Restored cluster {1} in {0} from {8}, as of {2} (transaction {3}): {4} records, {5}.\n"
       "The new incarnation is {6}: older metaservers and mounts are refused. {7} closed.\n",
       options.dir, header.cluster_uuid, FormatTime(header.time_ns), header.txn, restored->trailer.records,
-      FormatSize(restored->trailer.bytes), restored->incarnation, Count(restored->sessions, "session"));
+      FormatSize(restored->trailer.bytes), restored->incarnation, Count(restored->sessions, "session"),
+      Printable(options.backup));
   if (!restored->moved_to.empty()) text += fmt::format("The previous metadata was moved to {}.\n", restored->moved_to);
   if (restored->lacking) text += LackingText(*restored->lacking);
   if (restored->client_keys) {
