@@ -3,6 +3,7 @@ import pathlib
 import random
 import re
 import signal
+import time
 
 from cells import WHOLE, Cell
 from harm import NoSuchFile, copy, harm, put_on_own_disk
@@ -10,6 +11,7 @@ from servers import Cluster, etcd_of, holds_within
 from writer import Model, Writer
 
 HEALS_WITHIN = 15  # seconds
+IDLE = 25  # seconds without a write, after which a chunkserver doubts nothing when it is killed
 CRASH = re.compile(r"CHECK failed|Sanitizer|runtime error: |terminate called")
 
 # How a cell may end.
@@ -89,6 +91,10 @@ class Trial:
             source = self.folder / "older"
         elif self.cell.fault in ("snapshot", "other-server"):
             source, server = self.folder / "copy", self.victim if self.cell.fault == "snapshot" else self.others[0]
+            writer.begin_stage()  # the first write after a restart raises a chunk's version, by which a copy is known
+            writer.wait()
+            if self.cell.role == "chunkserver" and self.cell.fault == "snapshot":
+                time.sleep(IDLE)
             with self.cluster.frozen(server):
                 copy(self.cluster.folder / server, source)
         writer.begin_stage()
@@ -96,17 +102,17 @@ class Trial:
         return source
 
     def strike(self, writer: Writer, source: pathlib.Path | None) -> None:
-        cluster, time = self.cluster, self.cell.time
+        cluster, when = self.cluster, self.cell.time
         rest = [server for server in cluster.servers if server != self.victim]
         writer.begin_stage()
         # One by one, so that each knows of those that went before it; the etcds note that, and go last.
-        stopping = {"running": [], "stopped": [self.victim], "all-stopped": [*reversed(rest), self.victim]}[time]
+        stopping = {"running": [], "stopped": [self.victim], "all-stopped": [*reversed(rest), self.victim]}[when]
         for server in sorted(stopping, key=lambda name: name in cluster.etcds):
             cluster.stop(server)
         print("harmed:", harm(self.cell, self.data, source, self.chance), flush=True)
-        if time != "running":
+        if when != "running":
             cluster.start(self.victim, seconds=1)
-        if time == "all-stopped":
+        if when == "all-stopped":
             cluster.start(*rest)
 
     def check(self, model: Model, may_fail: bool = False) -> bool:

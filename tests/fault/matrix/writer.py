@@ -80,7 +80,7 @@ class Writer:
 
     def _step(self) -> None:
         model, chance = self.model, self.chance
-        kind = chance.choice(["create", "close", "overwrite", "overwrite", "append"]) if len(model.files) >= 24 else "create"
+        kind = chance.choice(["create", "close", "overwrite", "overwrite", "append"]) if len(model.files) >= 30 else "create"
         creates = kind in ("create", "close")
         # The files that are changed move on with the stage: some differ from an older copy, and are then left alone.
         first = self.steps.value // STEPS * 4
