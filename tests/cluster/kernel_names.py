@@ -3,6 +3,7 @@
 
 PROGRAMS is the folder with `shoal` and the servers. Needs root.
 """
+
 import concurrent.futures
 import os
 import pathlib
@@ -13,7 +14,7 @@ import tempfile
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "fault/matrix"))
-from servers import Cluster, holds_within, state_of  # noqa: E402
+from dev_cluster import Cluster, holds_within, state_of  # noqa: E402
 
 DIRTY = """
 import mmap, os, sys
@@ -29,7 +30,9 @@ class TwoMounts(unittest.TestCase):
     programs: pathlib.Path
 
     def setUp(self) -> None:
-        self.cluster = Cluster(self.programs, pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "cluster"), 1, 1)
+        self.cluster = Cluster(
+            self.programs, pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "cluster"), 1, 1
+        )
         self.cluster.create()
         self.addCleanup(self.cluster.stop, *self.cluster.servers)
         self.a, self.b = self.mount(), self.mount()
@@ -70,7 +73,7 @@ class TwoMounts(unittest.TestCase):
         nested = self.a / "far/nested"
         nested.mkdir(parents=True)
         subprocess.run(["mount", "-t", "tmpfs", "nested", nested], check=True)
-        self.addCleanup(subprocess.run, ["umount", nested])
+        self.addCleanup(subprocess.call, ["umount", str(nested)])
         (nested / "mark").touch()
 
         def create(directory: pathlib.Path, prefix: str) -> None:
@@ -94,8 +97,11 @@ class TwoMounts(unittest.TestCase):
         self.cluster.start("metaserver")
         (self.b / "file").write_bytes(bytes(65536))
         mount = self.mount()
-        user = self.enterContext(subprocess.Popen([sys.executable, "-c", DIRTY, mount / "file"], stdin=subprocess.PIPE,
-                                                  stdout=subprocess.PIPE))
+        user = self.enterContext(
+            subprocess.Popen(
+                [sys.executable, "-c", DIRTY, mount / "file"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+            )
+        )
         assert user.stdout
         user.stdout.readline()
         pid = int(subprocess.check_output(["pgrep", "--oldest", "-f", f"shoal mount {mount} "]))

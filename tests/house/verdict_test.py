@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """What tools/verdict makes of a run of ctest, with scripts in the place of test programs."""
+
 import os
 import pathlib
 import subprocess
@@ -25,7 +26,8 @@ class Verdict(unittest.TestCase):
         with tempfile.TemporaryDirectory() as build:
             pathlib.Path(build, "t.sh").write_text(script)
             pathlib.Path(build, "CTestTestfile.cmake").write_text(
-                "add_test(t /bin/sh t.sh)\nset_tests_properties(t PROPERTIES SKIP_RETURN_CODE 77)\n")
+                "add_test(t /bin/sh t.sh)\nset_tests_properties(t PROPERTIES SKIP_RETURN_CODE 77)\n"
+            )
             done = subprocess.run([VERDICT, build], capture_output=True, text=True, env={**os.environ, "CI": ci})
         self.assertEqual(done.stderr.replace("Errors while running CTest\n", ""), "")
         return done.returncode, done.stdout
@@ -42,8 +44,13 @@ class Verdict(unittest.TestCase):
         self.assertEqual(self.judge(reports(SLOW) + "exit 1")[0], 1)
 
     def test_nothing_else_is_repeated(self) -> None:
-        for script in ("exit 1", reports(WRONG) + "exit 1", reports(SLOW + WRONG) + "exit 1",
-                       reports(SLOW) + "kill -SEGV $$", reports(SLOW) + "echo WARNING: ThreadSanitizer: data race; exit 66"):
+        for script in (
+            "exit 1",
+            reports(WRONG) + "exit 1",
+            reports(SLOW + WRONG) + "exit 1",
+            reports(SLOW) + "kill -SEGV $$",
+            reports(SLOW) + "echo WARNING: ThreadSanitizer: data race; exit 66",
+        ):
             with self.subTest(script):
                 status, output = self.judge(first_time(script))
                 self.assertEqual(status, 1)

@@ -1,15 +1,29 @@
 """The cells of the fault matrix: whose directory, which file in it, what happens to it, and when."""
+
 import itertools
 from typing import NamedTuple
 
 WHOLE = "directory"
-DATABASE = {"lock": "lock", "db-log": "db/*.log", "table": "db/*.ldb", "manifest": "db/MANIFEST-*",
-            "current": "db/CURRENT", "events": "events*"}
+DATABASE = {
+    "lock": "lock",
+    "db-log": "db/*.log",
+    "table": "db/*.ldb",
+    "manifest": "db/MANIFEST-*",
+    "current": "db/CURRENT",
+    "events": "events*",
+}
 MEMBER = {**DATABASE, "member": "standby/member", "standby-log": "standby/log.*"}
 # By role: the kinds of files, and the pattern of their names.
 FILES = {
-    "chunkserver": {"lock": "lock", "identity": "identity", "run": "run", "intent": "intent", "scrub": "scrub",
-                    "replica": "chunks/*/*", "pack": "packs/*"},
+    "chunkserver": {
+        "lock": "lock",
+        "identity": "identity",
+        "run": "run",
+        "intent": "intent",
+        "scrub": "scrub",
+        "replica": "chunks/*/*",
+        "pack": "packs/*",
+    },
     "lone": DATABASE,
     "primary": MEMBER,
     "standby": MEMBER,
@@ -37,6 +51,9 @@ def all_cells() -> list[Cell]:
     for role, files in FILES.items():
         for target in (WHOLE, *files):
             faults = OF_BOTH + (OF_DISKS if target == WHOLE else OF_FILES)
-            cells += [Cell(role, target, fault, time) for fault, time in itertools.product(faults, TIMES)
-                      if (role, fault) != ("lone", "other-server")]
+            cells += [
+                Cell(role, target, fault, time)
+                for fault, time in itertools.product(faults, TIMES)
+                if (role, fault) != ("lone", "other-server")
+            ]
     return cells

@@ -1,4 +1,5 @@
 """Does to a server's directory what a cell of the matrix says."""
+
 import contextlib
 import errno
 import itertools

@@ -2,12 +2,13 @@
 """The fault matrix: one fault at a time in a server's directory, on a real cluster with a writer at work.
 
 A cell is ROLE/FILE/FAULT/TIME. None may lose acknowledged data silently, return wrong bytes, or say "All is well"
-wrongly; what the redundancy covers may not even give an error. Each cell runs in namespaces of its own, which needs root.
+wrongly; what the redundancy covers may not even give an error. Each cell has namespaces of its own. Needs root.
 
     matrix.py build/bin --list
     matrix.py build/bin 'chunkserver/directory/older/*' 'lone/table/*/stopped'
     matrix.py build/bin --sample 2        so many cells of each role, chosen by SHOAL_SEED; all with SHOAL_LONG=1
 """
+
 import argparse
 import collections
 import concurrent.futures
@@ -38,7 +39,7 @@ def inside(programs: pathlib.Path, cell: Cell, seed: int, folder: pathlib.Path) 
     except Exception:
         failure = traceback.format_exc(limit=-3)
         for log in sorted((trial.cluster.folder / "log").glob("*.log")):
-            lines = log.read_text(errors="replace").splitlines()[-30 if log.stem == trial.victim else -8:]
+            lines = log.read_text(errors="replace").splitlines()[-30 if log.stem == trial.victim else -8 :]
             print(f"--- {log.name}", *(line[:400] for line in lines), sep="\n")
         print("--- shoal health", trial.cluster.shoal("health").stdout, failure, sep="\n")
         outcome = FAILED
@@ -48,11 +49,39 @@ def inside(programs: pathlib.Path, cell: Cell, seed: int, folder: pathlib.Path) 
 
 def outside(programs: pathlib.Path, cell: Cell, seed: int) -> str:
     begin = time.monotonic()
-    with tempfile.TemporaryDirectory(prefix="shoal-") as folder, tempfile.TemporaryFile("w+", errors="replace") as output:
+    with (
+        tempfile.TemporaryDirectory(prefix="shoal-") as folder,
+        tempfile.TemporaryFile("w+", errors="replace") as output,
+    ):
         # The shell is the namespace's first process, and reaps the servers that end.
-        subprocess.run(["timeout", "--signal=KILL", str(LIMIT), "unshare", "--mount", "--pid", "--net", "--kill-child",
-                        "--mount-proc", "bash", "-c", '"$@"; exit', "-", sys.executable, "-B", __file__, str(programs),
-                        str(cell), "--seed", str(seed), "--inside", folder], stdout=output, stderr=output)
+        subprocess.run(
+            [
+                "timeout",
+                "--signal=KILL",
+                str(LIMIT),
+                "unshare",
+                "--mount",
+                "--pid",
+                "--net",
+                "--kill-child",
+                "--mount-proc",
+                "bash",
+                "-c",
+                '"$@"; exit',
+                "-",
+                sys.executable,
+                "-B",
+                __file__,
+                str(programs),
+                str(cell),
+                "--seed",
+                str(seed),
+                "--inside",
+                folder,
+            ],
+            stdout=output,
+            stderr=output,
+        )
         ended = time.monotonic() - begin < LIMIT
         output.seek(0)
         text = output.read()

@@ -1,4 +1,5 @@
 """One cell of the matrix on a new cluster. An AssertionError says which promise was broken."""
+
 import pathlib
 import random
 import re
@@ -6,8 +7,8 @@ import signal
 import time
 
 from cells import WHOLE, Cell
+from dev_cluster import Cluster, etcd_of, holds_within
 from harm import NoSuchFile, copy, harm, put_on_own_disk
-from servers import Cluster, etcd_of, holds_within
 from writer import Model, Writer
 
 HEALS_WITHIN = 15  # seconds
@@ -125,10 +126,16 @@ class Trial:
         holds_within(HEALS_WITHIN, lambda: cluster.is_whole() or not cluster.pid(self.victim))
         if cluster.pid(self.victim):
             well = cluster.is_well()
-            assert not well or holds_within(HEALS_WITHIN, cluster.is_whole), "all is said to be well, but a standby stays behind"
+            assert not well or holds_within(HEALS_WITHIN, cluster.is_whole), (
+                "all is said to be well, but a standby stays behind"
+            )
             return well
-        assert holds_within(HEALS_WITHIN, lambda: not cluster.is_well()), f"all is said to be well without {self.victim}"
-        assert str(self.data) in "\n".join(cluster.log(self.victim).splitlines()[-20:]), "it has ended without naming its directory"
+        assert holds_within(HEALS_WITHIN, lambda: not cluster.is_well()), (
+            f"all is said to be well without {self.victim}"
+        )
+        assert str(self.data) in "\n".join(cluster.log(self.victim).splitlines()[-20:]), (
+            "it has ended without naming its directory"
+        )
         return False
 
     def judge(self, model: Model) -> str:
@@ -162,7 +169,9 @@ class Trial:
         if self.cell.role == "chunkserver":
             cluster.stop(*self.others)
         elif not self.alone:
-            other = self.chance.choice([name for name in cluster.metaservers if self.victim not in (name, etcd_of(name))])
+            other = self.chance.choice(
+                [name for name in cluster.metaservers if self.victim not in (name, etcd_of(name))]
+            )
             self.switch_to(other if self.cell.role == "etcd" else self.victim)
             cluster.stop(other, etcd_of(other), how=signal.SIGKILL)
         self.check(model)

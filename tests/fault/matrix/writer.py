@@ -1,4 +1,5 @@
 """A program at work in a mount, and the model of what it was told."""
+
 import dataclasses
 import errno
 import multiprocessing
@@ -6,7 +7,7 @@ import os
 import pathlib
 import random
 
-from servers import holds_within
+from dev_cluster import holds_within
 
 BLOCK = 4096
 STEPS = 40  # of a stage
@@ -17,15 +18,18 @@ SIZES = (100, 5000, 70_000, 300_000)  # small ones lie in packs
 class Model:
     files: dict[str, bytes] = dataclasses.field(default_factory=dict)  # acknowledged
     unsynced: set[str] = dataclasses.field(default_factory=set)  # written and closed, without fsync
-    failed: dict[str, bytes] = dataclasses.field(default_factory=dict)  # what a change that gave an error would have left
+    failed: dict[str, bytes] = dataclasses.field(
+        default_factory=dict
+    )  # what a change that gave an error would have left
     errors: list[str] = dataclasses.field(default_factory=list)
 
     def allows(self, name: str, found: bytes) -> bool:
         old = self.files[name]
         new = self.failed.get(name, old)
         return len(old) <= len(found) <= len(new) and all(
-            found[at:at + BLOCK] == old[at:at + BLOCK] or new.startswith(found[at:at + BLOCK], at)
-            for at in range(0, len(found), BLOCK))
+            found[at : at + BLOCK] == old[at : at + BLOCK] or new.startswith(found[at : at + BLOCK], at)
+            for at in range(0, len(found), BLOCK)
+        )
 
     def check(self, mount: pathlib.Path, may_fail: bool = False) -> bool:
         """Whether all could be read. A file that is missing or has other bytes is never allowed."""
@@ -40,7 +44,9 @@ class Model:
                 if errors == 3:  # each may take the mount's whole timeout
                     break
                 continue
-            assert self.allows(name, found), f"{name} has wrong bytes: {len(found)} for {len(self.files[name])} acknowledged"
+            assert self.allows(name, found), (
+                f"{name} has wrong bytes: {len(found)} for {len(self.files[name])} acknowledged"
+            )
         return errors == 0
 
 
@@ -80,15 +86,21 @@ class Writer:
 
     def _step(self) -> None:
         model, chance = self.model, self.chance
-        kind = chance.choice(["create", "close", "overwrite", "overwrite", "append"]) if len(model.files) >= 30 else "create"
+        kind = (
+            chance.choice(["create", "close", "overwrite", "overwrite", "append"])
+            if len(model.files) >= 30
+            else "create"
+        )
         creates = kind in ("create", "close")
         # The files that are changed move on with the stage: some differ from an older copy, and are then left alone.
         first = self.steps.value // STEPS * 4
-        name = f"file-{self.steps.value}" if creates else chance.choice(list(model.files)[first:first + 12])
+        name = f"file-{self.steps.value}" if creates else chance.choice(list(model.files)[first : first + 12])
         old = model.files.get(name, b"")
         at = 0 if kind == "overwrite" else len(old)
-        data = chance.randbytes(min(len(old), 2 * BLOCK) if kind == "overwrite" else chance.choice(SIZES if creates else SIZES[:2]))
-        new = old[:at] + data + old[at + len(data):]
+        data = chance.randbytes(
+            min(len(old), 2 * BLOCK) if kind == "overwrite" else chance.choice(SIZES if creates else SIZES[:2])
+        )
+        new = old[:at] + data + old[at + len(data) :]
         try:
             with open(self.mount / name, "xb" if creates else "r+b") as file:
                 file.seek(at)

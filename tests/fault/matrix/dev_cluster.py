@@ -1,4 +1,5 @@
 """A cluster that `shoal dev start` makes, whose servers are then started and stopped one by one, as systemd would."""
+
 import contextlib
 import json
 import os
@@ -42,13 +43,30 @@ class Cluster:
 
     def create(self) -> None:
         count = str(len(self.chunkservers))
-        done = self.shoal("dev", "start", "--dir", str(self.folder), "--no-mount", "--chunkservers", count, "--replicas", count,
-                          "--metaservers", str(len(self.metaservers)))
+        done = self.shoal(
+            "dev",
+            "start",
+            "--dir",
+            str(self.folder),
+            "--no-mount",
+            "--chunkservers",
+            count,
+            "--replicas",
+            count,
+            "--metaservers",
+            str(len(self.metaservers)),
+        )
         assert done.returncode == 0, done.stdout
 
     def shoal(self, *words: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([self.programs / "shoal", *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              errors="replace", env={**os.environ, "SHOAL_CONFIG": str(self.folder / "shoal.conf")})
+        return subprocess.run(
+            [self.programs / "shoal", *words],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            errors="replace",
+            env={**os.environ, "SHOAL_CONFIG": str(self.folder / "shoal.conf")},
+        )
 
     def mount(self, timeout: str) -> pathlib.Path | None:
         """A new one, which has nothing cached."""
@@ -56,7 +74,11 @@ class Cluster:
         at = self.folder.parent / f"mount-{self.mounts}"
         at.mkdir()
         log = self.folder / f"log/mount-{self.mounts}.log"
-        return at if self.shoal("mount", str(at), "-o", f"nosharecache,timeout={timeout},log={log}").returncode == 0 else None
+        return (
+            at
+            if self.shoal("mount", str(at), "-o", f"nosharecache,timeout={timeout},log={log}").returncode == 0
+            else None
+        )
 
     def is_well(self) -> bool:
         return self.shoal("status").returncode == 0
@@ -66,8 +88,11 @@ class Cluster:
 
     def is_whole(self) -> bool:
         """Well, and no standby is catching up, which is no reason for a warning."""
-        return self.is_well() and (not self.etcds or [one["state"] for one in self.standbys().get("members", [])].count(
-            "in_sync") == len(self.metaservers) - 1)
+        return self.is_well() and (
+            not self.etcds
+            or [one["state"] for one in self.standbys().get("members", [])].count("in_sync")
+            == len(self.metaservers) - 1
+        )
 
     def pid(self, server: str) -> int:
         """0 if it does not run."""
@@ -79,10 +104,17 @@ class Cluster:
     def begin_start(self, server: str) -> subprocess.Popen[bytes]:
         """The process ends when the server is ready or has refused; what it says is in the server's log."""
         kind, log = server.partition("-")[0], self.folder / f"log/{server}.log"
-        settings = (["--data", self.folder / server, "--log-file", log, "--pid-file", self.folder / f"run/{server}.pid"]
-                    if kind == "etcd" else ["--config", self.folder / f"etc/{server}.conf"])
+        settings = [f"--config={self.folder}/etc/{server}.conf"]
+        if kind == "etcd":
+            settings = [
+                f"--data={self.folder}/{server}",
+                f"--log-file={log}",
+                f"--pid-file={self.folder}/run/{server}.pid",
+            ]
         with open(log, "ab") as output:
-            return subprocess.Popen([self.programs / f"shoal-{kind}", "--daemon", *settings], stdout=output, stderr=output)
+            return subprocess.Popen(
+                [self.programs / f"shoal-{kind}", "--daemon", *settings], stdout=output, stderr=output
+            )
 
     def start(self, *servers: str, seconds: float = 15) -> None:
         """A server may refuse, or wait for something that never comes."""
