@@ -31,7 +31,12 @@ constexpr int kSilentHeartbeats = 8;       // unanswered, one after the other: t
 
 Control::Control(EventLoop& loop, Node& node, Registration self, const std::vector<Address>& metaservers,
                  const Dispatcher& dispatcher, Duration heartbeat)
-    : loop_(loop), node_(node), self_(std::move(self)), heartbeat_(heartbeat), tasks_(loop) {
+    : loop_(loop),
+      node_(node),
+      self_(std::move(self)),
+      heartbeat_(heartbeat),
+      marks_(loop, *node.store, self_.server_uuid, self_.name),
+      tasks_(loop) {
   if (!metaservers.empty()) metaservers_.emplace(loop, node.control, metaservers, &dispatcher);
 }
 
@@ -44,6 +49,7 @@ Task<void> Control::Stop() {
   stopping_ = true;
   node_.lease.End();
   Wake();
+  marks_.Stop();
   if (metaservers_) co_await metaservers_->Stop();
   co_await tasks_.Join();
 }
@@ -122,6 +128,7 @@ bool Control::RefusedForGood(const Error& why) {
 
 Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   callbacks_.connected();
+  CO_TRY(co_await marks_.Compare(connection, false));
   pb::RegisterRequest request;
   request.set_server_uuid(self_.server_uuid);
   request.set_cluster_uuid(self_.cluster_uuid);
@@ -161,6 +168,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   SetState(fmt::format("registered as server {} of cluster {} at {}", server_, self_.cluster_uuid, connection->peer()),
            false);
   if (!stopping_) node_.lease.RenewedAt(sent, response.lease_ms());
+  tasks_.Spawn(marks_.Keep(connection, heartbeat_));
   co_return Status();
 }
 
@@ -295,6 +303,10 @@ Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* se
                                                          kHeartbeatTimeout);
   if (!reply) co_return Fail(std::move(reply).error());
   node_.passes.Hear(reply->message.pass_rules());
+  // After a restore it is held until the others have registered, which may know more of its directories.
+  if (!node_.lease.valid()) {
+    CO_TRY(co_await marks_.Compare(connection, true));
+  }
   if (!stopping_) node_.lease.RenewedAt(sent, reply->message.lease_ms());
   *send_inventory = reply->message.send_inventory();
   const auto& draining = reply->message.draining_disks();

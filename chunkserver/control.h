@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "chunkserver/identity.h"
+#include "chunkserver/marks.h"
 #include "chunkserver/node.h"
 #include "common/event_loop.h"
 #include "common/metaservers.h"
@@ -93,6 +94,7 @@ class Control {
   Node& node_;
   Registration self_;
   Duration heartbeat_;
+  Marks marks_;
   uint32_t server_ = 0;
   std::weak_ptr<Connection> registered_;    // the connection that it is registered on
   std::optional<Metaservers> metaservers_;  // none: a server of a test that has no metaserver

@@ -140,7 +140,7 @@ Task<Status> Copying::Level(const SourceTable& table, bool verify_own, const std
   co_return co_await Lose(std::move(left));
 }
 
-Task<Result<WriteOperation>> Copying::Fetch(CopySource source, uint32_t first_block, uint32_t count) {
+Task<Result<WriteOperation>> Copying::Fetch(CopySource source, uint32_t first_block, uint32_t count, bool* suspect) {
   pb::ReadChunkRequest request;
   request.set_chunk(source.chunk.value);
   request.set_version(source.version.value);
@@ -154,6 +154,11 @@ Task<Result<WriteOperation>> Copying::Fetch(CopySource source, uint32_t first_bl
   if (reply->payload.size() != uint64_t{count} * kBlockSize ||
       reply->message.checksums_size() != static_cast<int>(count)) {
     co_return Fail(ErrorCode::kBadMessage, "the source sent a different number of blocks");
+  }
+  if (suspect) {
+    *suspect = reply->message.suspect();
+  } else if (reply->message.suspect()) {
+    co_return Fail(ErrorCode::kChainFailed, "the source may be an old copy");
   }
   WriteOperation write;
   write.ranges.push_back({first_block * kBlockSize, count * kBlockSize});
@@ -220,11 +225,12 @@ Task<Status> Copying::TakeFromOthers(uint32_t block, uint64_t wanted, size_t sur
   for (size_t i = 0; i < connected_.size(); ++i) {
     if (!connected_[i] || connected_[i]->connection->closed()) continue;
     CopySource from = *connected_[i];
-    Result<WriteOperation> got = co_await Fetch(from, block, 1);
+    bool suspect = false;
+    Result<WriteOperation> got = co_await Fetch(from, block, 1, &suspect);
     if (!got) continue;
     bool exact = got->kind == WriteOperation::Kind::kData && got->checksums[0] == wanted;
     if (exact) co_return co_await Apply(std::move(*got));
-    if (i < sure && !second) second = std::move(*got);
+    if (i < sure && !suspect && !second) second = std::move(*got);
   }
   if (second) co_return co_await Apply(std::move(*second));
   co_return Fail(ErrorCode::kChainFailed, fmt::format("block {} is damaged on every reachable replica", block));

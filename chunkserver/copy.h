@@ -77,7 +77,8 @@ class Copying {
   Task<Status> Lose(std::vector<BlockChange> blocks);
   Task<Status> CopyRun(uint32_t first_block, uint32_t count, const SourceTable& table, const std::set<uint32_t>& lost,
                        std::vector<BlockChange>* left);
-  Task<Result<WriteOperation>> Fetch(CopySource source, uint32_t first_block, uint32_t count);
+  // `suspect`: is told whether they may be old; without it that is an error.
+  Task<Result<WriteOperation>> Fetch(CopySource source, uint32_t first_block, uint32_t count, bool* suspect = nullptr);
   Task<Status> TakeFromOthers(uint32_t block, uint64_t wanted, size_t sure);
   Task<Status> ZeroBlocks(std::vector<ChunkRange> ranges);
   Task<Status> Apply(WriteOperation write);

@@ -44,7 +44,8 @@ void Disk::StopThreads() {
   syncs_->Finish();
 }
 
-Status Disk::Prepare() {
+Status Disk::Prepare(const DirectoryIdentity& identity) {
+  identity_ = identity;
   TRY(MakeDirectory(files_, path() + "/chunks"));
   TRY(MakeDirectory(files_, path() + "/tmp"));
   TRY_ASSIGN(auto present, files_.List(path() + "/chunks"));
@@ -56,19 +57,45 @@ Status Disk::Prepare() {
   // Also when they are there: whoever made them may have been killed before this.
   TRY(files_.SyncDirectory(path() + "/chunks"));
   run_.boot = files_.BootId();
-  TRY_ASSIGN(RunMark mark, BeginRun(files_, path()));  // with the names that were made here
+  const bool clean = history_.Open(identity);
+  TRY_ASSIGN(RunMark mark, BeginRun(files_, path(), clean));  // with the names that were made here
   run_.server = mark.run;
+  history_.SetRun(mark.run, mark.history);
   TRY_ASSIGN(auto unfinished, files_.List(path() + "/tmp"));
   for (const std::string& name : unfinished) {
     TRY(files_.Unlink(path() + "/tmp/" + name));
   }
   TRY_ASSIGN(intent_, WriteIntent::Open(files_, path() + "/intent"));
   RefreshSpace();
+  FindMount();
   return {};
+}
+
+void Disk::GiveUp(const Error& why) {
+  intent_ = nullptr;
+  failed_ = true;
+  LogError("{}. The chunkserver goes on with its other data directories", why.message);
+  std::lock_guard lock(mutex_);
+  reason_ = why.message;
+}
+
+void Disk::FindMount() {
+  for (mount_ = path(); mount_.size() > 1 && mount_.starts_with('/');) {
+    const std::string above = mount_.substr(0, std::max<size_t>(1, mount_.rfind('/')));
+    const Result<FileSystemSpace> space = files_.Space(above);
+    if (!space || space->id != fs_id_) return;
+    mount_ = above;
+  }
+}
+
+bool Disk::WasSwapped() {
+  auto named = files_.Open(path() + "/lock", Files::Mode::kRead);
+  return named ? (*named)->Number() != lock_->Number() : named.error().code == ErrorCode::kNotFound;
 }
 
 Status Disk::EndCleanly() {
   if (failed()) return Fail(ErrorCode::kIo, "the disk has failed");
+  TRY(history_.End());
   return EndRunCleanly(files_, path(), run_.server);
 }
 
@@ -84,6 +111,7 @@ void Disk::SettleLastWrite() {
     LogWarning("the last write to {} can't be completed: {}", ReplicaPath(left.chunk, left.instance),
                settled.error().message);
   } else if (*settled > 0) {
+    settled_.emplace(left.chunk, left.instance);
     LogInfo(
         "{}: corrected the checksums of {} blocks of chunk {:016x}, which were being written when the server was killed",
         path(), *settled, left.chunk.value);
@@ -124,21 +152,22 @@ Result<bool> Disk::RemoveReplica(ChunkId chunk, InstanceId instance) {
 
 Status Disk::AllowPacks() {
   std::lock_guard lock(identity_mutex_);
-  TRY_ASSIGN(std::optional<DirectoryIdentity> identity, ReadIdentity(files_, path()));
-  if (!identity) return Fail(ErrorCode::kIo, fmt::format("{}/{} is missing", path(), kIdentityName));
   TRY(MakeDirectory(files_, path() + "/" + kPacksName));
-  identity->packs = true;
-  return WriteIdentity(files_, path(), *identity);  // with the name that was made here
+  identity_.packs = true;
+  return WriteIdentity(files_, path(), identity_);  // with the name that was made here
 }
 
 Status Disk::SetIdentity(DirectoryIdentity identity) {
   std::lock_guard lock(identity_mutex_);
   TRY_ASSIGN(identity.packs, files_.Exists(path() + "/" + kPacksName));
+  TRY(history_.SetIdentity(identity));  // first: where the two differ, the start believes this copy
+  identity_ = identity;
   return WriteIdentity(files_, path(), identity);
 }
 
 Result<std::vector<std::pair<ChunkId, InstanceId>>> Disk::Scan() {
-  std::vector<std::pair<ChunkId, InstanceId>> found;
+  std::vector<std::pair<ChunkId, InstanceId>> found, replaced;
+  if (!intent_) return found;  // given up
   for (uint64_t i = 0; i < 256; ++i) {
     TRY_ASSIGN(auto names, files_.List(ReplicaDirectory(ChunkId{i})));
     for (const std::string& name : names) {
@@ -146,12 +175,14 @@ Result<std::vector<std::pair<ChunkId, InstanceId>>> Disk::Scan() {
       InstanceId instance;
       if (ParseReplicaFileName(name, chunk, instance) && (chunk.value & 0xff) == i) {
         found.emplace_back(chunk, instance);
+        if (history_.WasReplaced(ReplicaPath(chunk, instance))) replaced.push_back(found.back());
       } else {
         LogWarning("{}/{} is not the name of a replica: ignored", ReplicaDirectory(ChunkId{i}), name);
       }
     }
   }
-  TRY(packs_.Load(&found));
+  TRY(packs_.Load(&found, &replaced));
+  history_.Begin(found, replaced);
   SettleLastWrite();
   return found;
 }
@@ -168,6 +199,7 @@ pb::DiskReport Disk::Report() const {
   report.set_fs_free_bytes(fs_free_);
   report.set_failed(failed());
   report.set_replicas(static_cast<uint64_t>(std::max<int64_t>(0, replicas_.load())));
+  report.set_suspects(failed() ? 0 : history_.suspects().waiting());
   std::lock_guard lock(mutex_);
   report.set_reason(reason_);
   ReportShortage(&report);

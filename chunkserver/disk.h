@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "chunkserver/direct_io.h"
+#include "chunkserver/history.h"
 #include "chunkserver/identity.h"
 #include "chunkserver/layout.h"
 #include "chunkserver/name_sync.h"
@@ -29,7 +30,7 @@ namespace shoal {
 
 // A data directory that is open and locked:
 //   DIR/identity, DIR/lock, DIR/run, DIR/intent, DIR/chunks/XX/<chunk>.<instance>, DIR/packs/ (small replicas),
-//   DIR/tmp/ (copies that are not finished)
+//   DIR/tmp/ (copies that are not finished), DIR/history, DIR/suspects
 // Owner: the ReplicaStore. Any thread unless said. A failure of the disk is kept (failed()), logged and reported by
 // heartbeats; nothing new is placed on it from then on, what it still can read is read.
 class Disk {
@@ -41,7 +42,16 @@ class Disk {
   Files& files() { return files_; }
 
   // Makes the sub-directories that are missing, begins the run, removes unfinished copies, looks at the space.
-  Status Prepare();
+  // `identity`: what its file says.
+  Status Prepare(const DirectoryIdentity& identity);
+  // In place of Prepare, or after it has failed: the directory can't be used. It counts as failed and empty.
+  void GiveUp(const Error& why);
+  const std::string& mount() const { return mount_; }  // where its file system is mounted
+  // Its path leads to another directory than the one that was opened, or to none (blocks; on a disk thread).
+  bool WasSwapped();
+  History& history() { return history_; }
+  // The replica whose last write was completed by Scan.
+  const std::optional<History::Name>& settled() const { return settled_; }
   Run run() const { return run_; }
   // All replicas were synced, and nothing is written any more: the next start need not doubt any.
   Status EndCleanly();
@@ -87,7 +97,7 @@ class Disk {
   RecentMisses& misses() { return misses_; }
   // Makes all of the file system durable (blocks; on a disk thread). Errors since Prepare are seen, also those of files
   // that were closed. kNotSupported where that does nothing: sync the files.
-  Status SyncFileSystem() { return lock_->SyncFileSystem(); }
+  Status SyncFileSystem() { return lock_ ? lock_->SyncFileSystem() : Fail(ErrorCode::kNotSupported); }
   // Asks the file system, also whether it can still be written (blocks; on a disk thread).
   void RefreshSpace();
   pb::DiskReport Report() const;
@@ -137,6 +147,7 @@ class Disk {
   void Reconsider(const FileSystemSpace& space);
   void ReportShortage(pb::DiskReport* report) const;
   void SettleLastWrite();
+  void FindMount();
 
   Files& files_;
   const DataDirectory directory_;
@@ -147,7 +158,11 @@ class Disk {
   RecentMisses misses_;
   Run run_;
   Packs packs_{*this};
-  std::mutex identity_mutex_;  // held while that file is replaced
+  History history_{files_, directory_.path};
+  std::string mount_;
+  std::optional<History::Name> settled_;
+  std::mutex identity_mutex_;  // held while that file is replaced; guards identity_
+  DirectoryIdentity identity_;
 
   std::atomic<int64_t> used_{0};
   std::atomic<int64_t> replicas_{0};
@@ -187,7 +202,8 @@ struct OpenedDisks {
 };
 
 // Opens, checks and locks the data directories; new (empty) ones join the server that the others belong to, or make a
-// new one. Errors name the directory and say what to do.
+// new one. One that can't be used becomes a failed disk, as long as another says which server this is. Errors name the
+// directory and say what to do.
 Result<OpenedDisks> OpenDisks(Files& files, const std::vector<DataDirectory>& directories, uint64_t reserved_bytes);
 
 }  // namespace shoal

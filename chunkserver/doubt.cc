@@ -54,6 +54,7 @@ Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::v
   if (page.Blank()) known_pages_.fetch_and(~(1ull << p));
   if (page.Valid(PlaceOf(p))) return {};
   page.Seal(PlaceOf(p));
+  seals_[p] = 0;
   TRY(file_->Write(TablePageOffset(p), bytes));
   Edited(1ull << p);
   return {};
@@ -155,6 +156,36 @@ Status ReplicaFile::Lose(const std::vector<BlockChange>& blocks) {
   TRY(table.Flush());
   Edited(table.effect().table_pages);
   return {};
+}
+
+// ---- what tells it from an older copy ----
+
+bool ReplicaFile::IsAnnounced(const WriteOperation& write) const {
+  const RegionSet dirty = dirty_regions();
+  return std::ranges::all_of(write.ranges, [&](const ChunkRange& range) {
+    const uint32_t end = write.kind == WriteOperation::Kind::kTruncate ? kChunkSize : range.offset + range.length;
+    for (uint32_t region = range.offset / kRegionBytes; region * kRegionBytes < end; ++region) {
+      if (!dirty[region]) return false;
+    }
+    return true;
+  });
+}
+
+LastWrite ReplicaFile::Trace(const WriteOperation& write, uint64_t number) const {
+  const uint32_t page = last_page_.value_or(TablePageOf(write.ranges.front().offset / kBlockSize));
+  return {.number = number, .seal = seals_[page], .sequence = sequence(), .page = static_cast<uint8_t>(page)};
+}
+
+Result<bool> ReplicaFile::Shows(const LastWrite& write) {
+  if (write.seal == 0 || write.page >= kTablePages) return true;
+  TablePage page;
+  TRY(ReadTablePage(write.page, page, Wait::kYes));
+  return page.checksum == write.seal;
+}
+
+uint32_t ReplicaFile::sequence() const {
+  std::lock_guard lock(state_mutex_);
+  return static_cast<uint32_t>(state_.sequence);
 }
 
 // ---- blocks that are free ----

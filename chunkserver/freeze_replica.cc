@@ -85,15 +85,18 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
     const Result<uint64_t> digest = co_await read;
     if (digest) response.set_table_digest(*digest);
   }
+  OnQueue look(loop_, replica->disk.work(), [&] { return node_.store->LastNoted(*replica, **file); });
+  const uint64_t noted = co_await look;
   std::lock_guard lock(replica->mutex);
   if (replica->bad) co_return Fail(*replica->bad);
   response.set_exists(true);
   response.set_version(replica->version.value);
-  response.set_applied(replica->order.applied());
+  response.set_applied(replica->order.known() ? replica->order.applied() : noted);
   response.set_known(replica->order.known());
   response.set_damaged(replica->damaged.has_value());
-  response.set_in_doubt((*file)->in_doubt());
-  response.set_rebooted((*file)->rebooted());
+  response.set_suspect(replica->suspect());
+  response.set_in_doubt((*file)->in_doubt() || response.suspect());
+  response.set_rebooted((*file)->rebooted() || response.suspect());
   co_return response;
 }
 

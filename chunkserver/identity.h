@@ -25,6 +25,8 @@ struct DirectoryIdentity {
 
 inline constexpr char kIdentityName[] = "identity";
 inline constexpr char kPacksName[] = "packs";
+// Made by an operator: the directory is to be used although it is not on the disk that it was on.
+inline constexpr char kConfirmedName[] = "confirmed";
 
 // Nothing when the file is not there. Errors name the file.
 Result<std::optional<DirectoryIdentity>> ReadIdentity(Files& files, const std::string& directory);

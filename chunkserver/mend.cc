@@ -179,6 +179,7 @@ Result<bool> ReplicaFile::MendTablePage(uint32_t p, bool all, bool cut_off) {
     page.Seal(PlaceOf(p));
   }
   blocks_ = -1;
+  seals_[p] = 0;
   TRY(file_->Write(TablePageOffset(p), bytes));
   unsynced_ = true;
   Edited(1ull << p);

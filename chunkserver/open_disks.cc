@@ -2,80 +2,75 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <set>
 
 #include "chunkserver/disk.h"
+#include "chunkserver/examine.h"
 #include "common/log.h"
 
 namespace shoal {
 namespace {
 
 // A directory before its disk is made.
-struct Candidate {
+struct Candidate : Examined {
   DataDirectory directory;
-  std::unique_ptr<DiskFile> lock;
-  std::optional<DirectoryIdentity> identity;
+  Status usable;
 };
 
-Status RequireEmpty(const std::string& path, const std::vector<std::string>& names) {
-  static const std::set<std::string> harmless = {"lock",    "intent", "lost+found", "identity.new", "run",
-                                                 "run.new", "chunks", "tmp",        kPacksName};
-  for (const std::string& name : names) {
-    if (harmless.contains(name)) continue;
-    return Fail(
-        ErrorCode::kNotEmpty,
-        fmt::format(
-            "the data directory {} is not empty and has no identity file (it contains {}): name an empty directory, or an existing data directory",
-            path, name));
-  }
-  return {};
+// Also under another name, as by a symbolic link.
+bool AreOneDirectory(Files& files, const Candidate& locked, const std::string& path) {
+  if (locked.directory.path == path) return true;
+  const auto lock = files.Open(path + "/lock", Files::Mode::kRead);
+  const auto ours = files.Space(locked.directory.path), theirs = files.Space(path);
+  return locked.lock && lock && ours && theirs && ours->id == theirs->id && (*lock)->Number() != 0 &&
+         (*lock)->Number() == locked.lock->Number();
 }
 
-// Under a new identity the replicas would be those of a server that the metaserver does not know.
-Status RequireNoReplicas(Files& files, const std::string& path) {
-  auto directories = files.List(path + "/chunks");
-  if (!directories && directories.error().code == ErrorCode::kNotFound) return {};
-  if (!directories) return Fail(std::move(directories).error());
-  for (std::string& name : *directories) name.insert(0, "chunks/");
-  TRY_ASSIGN(const bool has_packs, files.Exists(path + "/" + kPacksName));
-  if (has_packs) directories->emplace_back(kPacksName);
-  for (const std::string& name : *directories) {
-    TRY_ASSIGN(auto replicas, files.List(path + "/" + name));
-    if (replicas.empty()) continue;
-    return Fail(
-        ErrorCode::kNotEmpty,
-        fmt::format(
-            "the data directory {} has replicas ({}/{}), but no identity file: copy that file from another data directory of this server, or name an empty directory",
-            path, name, replicas.front()));
+// Errors that mean that the server is not to run at all end it.
+Result<std::vector<Candidate>> ExamineAll(Files& files, const std::vector<DataDirectory>& directories) {
+  std::vector<Candidate> candidates;
+  for (const DataDirectory& directory : directories) {
+    for (const Candidate& other : candidates) {
+      if (!AreOneDirectory(files, other, directory.path)) continue;
+      return Fail(
+          ErrorCode::kInvalidArgument,
+          fmt::format("the data directory {} is named twice{}: remove one of its 'data =' lines or --data options",
+                      directory.path,
+                      other.directory.path == directory.path ? "" : ", also as " + other.directory.path));
+    }
+    Result<Examined> found = Examine(files, directory.path);
+    if (!found && (found.error().code == ErrorCode::kBusy || found.error().code == ErrorCode::kNotSupported))
+      return Fail(std::move(found).error());
+    Candidate& candidate = candidates.emplace_back();
+    candidate.directory = directory;
+    if (found) {
+      static_cast<Examined&>(candidate) = std::move(*found);
+    } else {
+      candidate.usable = Fail(std::move(found).error());
+    }
   }
-  return {};
+  return candidates;
 }
 
-Result<Candidate> Examine(Files& files, const DataDirectory& directory) {
-  const std::string& path = directory.path;
-  auto names = files.List(path);
-  if (!names && names.error().code == ErrorCode::kNotFound) {
-    return Fail(ErrorCode::kNotFound,
-                fmt::format("the data directory {} does not exist: create it, or mount its disk", path));
+// What a start has left in the place of a disk that was not mounted says nothing against the disks that are.
+void ForgetUnregistered(Files& files, std::vector<Candidate>& candidates) {
+  auto registered = [](const Candidate& c) { return c.identity && !c.identity->cluster_uuid.empty(); };
+  if (std::ranges::none_of(candidates, registered)) return;
+  for (Candidate& c : candidates) {
+    if (c.identity && !registered(c) && RequireNoReplicas(files, c.directory.path)) c.identity.reset();
   }
-  if (!names)
-    return Fail(names.error().code,
-                fmt::format("the data directory {} can't be used: {}", path, names.error().message));
-  Candidate candidate{directory, nullptr, std::nullopt};
-  auto lock = files.Lock(path + "/lock");
-  if (!lock && lock.error().code == ErrorCode::kBusy) {
-    return Fail(ErrorCode::kBusy,
-                fmt::format("the data directory {} is in use by another chunkserver: stop it first", path));
+}
+
+// Each would answer for the same replicas.
+void SetCopiesAside(std::vector<Candidate>& candidates) {
+  for (Candidate& c : candidates) {
+    auto is_better = [&](const Candidate& other) {
+      return other.disk == c.disk && (other.mark > c.mark || (other.mark == c.mark && &other < &c));
+    };
+    const auto better = std::ranges::find_if(candidates, is_better);
+    if (c.disk == 0 || better == candidates.end()) continue;
+    c.usable = Fail(ErrorCode::kExists, fmt::format("the data directory {} is a copy of {}: name only one of them",
+                                                    c.directory.path, better->directory.path));
   }
-  if (!lock)
-    return Fail(lock.error().code, fmt::format("the data directory {} can't be used: {}", path, lock.error().message));
-  candidate.lock = std::move(*lock);
-  TRY_ASSIGN(candidate.identity, ReadIdentity(files, path));
-  if (!candidate.identity) {
-    TRY(RequireEmpty(path, *names));
-    TRY(RequireNoReplicas(files, path));
-  }
-  return candidate;
 }
 
 // All must be of one server and one cluster; the first one with an identity says which.
@@ -112,31 +107,43 @@ Result<DirectoryIdentity> CommonIdentity(const std::vector<Candidate>& candidate
   return DirectoryIdentity{first ? first->identity->server_uuid : RandomUuid(), cluster, incarnation, life};
 }
 
+Status PrepareDisk(Disk& disk, const Candidate& c, const DirectoryIdentity& common) {
+  const bool same = c.identity && c.identity->cluster_uuid == common.cluster_uuid;
+  DirectoryIdentity own = same ? *c.identity : common;
+  own.packs = c.identity && c.identity->packs;
+  Status ready = same && c.repair.empty() ? Status() : WriteIdentity(disk.files(), disk.path(), own);
+  if (ready) ready = disk.Prepare(own);
+  if (!ready) {
+    return Fail(ready.error().code,
+                fmt::format("the data directory {} can't be used: {}", disk.path(), ready.error().message));
+  }
+  if (!c.repair.empty()) disk.history().Tell(c.repair);
+  if (!c.identity) LogInfo("{} is now a data directory of server {}", disk.path(), common.server_uuid);
+  return {};
+}
+
 }  // namespace
 
 Result<OpenedDisks> OpenDisks(Files& files, const std::vector<DataDirectory>& directories, uint64_t reserved_bytes) {
   if (directories.empty()) return Fail(ErrorCode::kInvalidArgument, "no data directory was given: use --data DIR");
-  std::vector<Candidate> candidates;
-  for (const DataDirectory& directory : directories) {
-    TRY_ASSIGN(Candidate candidate, Examine(files, directory));
-    candidates.push_back(std::move(candidate));
+  TRY_ASSIGN(std::vector<Candidate> candidates, ExamineAll(files, directories));
+  // The one that can't be used may be the one that says which server this is.
+  const bool known = std::ranges::any_of(candidates, [](const Candidate& c) { return c.identity.has_value(); });
+  for (const Candidate& c : candidates) {
+    if (!known && !c.usable) return Fail(c.usable.error());
   }
+  ForgetUnregistered(files, candidates);
+  SetCopiesAside(candidates);
   OpenedDisks opened;
   TRY_ASSIGN(opened.identity, CommonIdentity(candidates));
   for (Candidate& c : candidates) {
-    bool same = c.identity && c.identity->cluster_uuid == opened.identity.cluster_uuid;
-    if (!same) {
-      DirectoryIdentity own = opened.identity;
-      own.packs = c.identity && c.identity->packs;
-      TRY(WriteIdentity(files, c.directory.path, own));
-    }
-    if (!c.identity) LogInfo("{} is now a data directory of server {}", c.directory.path, opened.identity.server_uuid);
-    auto disk = std::make_unique<Disk>(files, c.directory, reserved_bytes, std::move(c.lock));
-    if (Status ready = disk->Prepare(); !ready) {
-      return Fail(ready.error().code,
-                  fmt::format("the data directory {} can't be used: {}", c.directory.path, ready.error().message));
-    }
-    opened.disks.push_back(std::move(disk));
+    opened.disks.push_back(std::make_unique<Disk>(files, c.directory, reserved_bytes, std::move(c.lock)));
+    if (c.usable) c.usable = PrepareDisk(*opened.disks.back(), c, opened.identity);
+  }
+  if (std::ranges::none_of(candidates, [](const Candidate& c) { return c.usable.has_value(); }))
+    return Fail(candidates.front().usable.error());
+  for (size_t i = 0; i < candidates.size(); ++i) {
+    if (!candidates[i].usable) opened.disks[i]->GiveUp(candidates[i].usable.error());
   }
   return opened;
 }

@@ -129,7 +129,7 @@ Status Pack::WriteSlot(DiskFile& file, uint32_t index, Slot slot) {
 
 Status Pack::Erase(const PackPlace& place) {
   Result<std::shared_ptr<DiskFile>> file = Open();
-  const bool gone = !file && (file.error().code == ErrorCode::kNotFound || file.error().code == ErrorCode::kCorrupt);
+  const bool gone = !file && IsGone(file.error());
   if (!file && !gone) return Fail(std::move(file).error());
   std::lock_guard lock(mutex_);
   if (!gone) {
@@ -167,8 +167,9 @@ Status Pack::SyncErased() {
   const uint64_t erased = last_erased_;
   lock.unlock();
   if (synced_ >= erased) return {};
-  TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
-  return Sync(*file, erased);
+  Result<std::shared_ptr<DiskFile>> file = Open();
+  if (!file) return IsGone(file.error()) ? Status() : Fail(std::move(file).error());
+  return Sync(**file, erased);
 }
 
 // A slot is durably free before its blocks go: else a power cut would bring the replica back, damaged.

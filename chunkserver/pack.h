@@ -42,6 +42,8 @@ class Pack {
   // That the next start would find this file. kNotFound, kCorrupt: no, and nothing new is put into it.
   Status CheckName();
 
+  static bool IsGone(const Error& why) { return why.code == ErrorCode::kNotFound || why.code == ErrorCode::kCorrupt; }
+
   // None: it takes no more, now or later.
   std::optional<PackPlace> Allocate(uint32_t blocks);
   bool IsLive(uint32_t slot) const { return live_[slot / kSlotsPerPage].load() >> slot % kSlotsPerPage & 1; }
@@ -57,7 +59,7 @@ class Pack {
   uint64_t changes() const { return changes_; }
   // Makes it durable up to that change; one fdatasync serves all that wait. After one has failed, so do all later ones.
   Status Sync(DiskFile& file, uint64_t change);
-  Status SyncErased();
+  Status SyncErased();  // of a pack that is gone nothing comes back
 
   // Gives back the space of erased replicas, with up to `*holes` calls, which it counts down. True: none is left.
   Result<bool> Clean(size_t* holes);

@@ -16,6 +16,7 @@ namespace shoal {
 namespace {
 
 constexpr size_t kHolesAtOnce = 1024;  // with each heartbeat
+constexpr size_t kWatchedAtOnce = 16;  // packs, likewise
 
 std::string PackName(uint64_t number) { return fmt::format("{:016x}", number); }
 
@@ -23,7 +24,7 @@ std::string PackName(uint64_t number) { return fmt::format("{:016x}", number); }
 
 std::string Packs::directory() const { return disk_.path() + "/" + kPacksName; }
 
-Status Packs::Load(std::vector<Name>* names) {
+Status Packs::Load(std::vector<Name>* names, std::vector<Name>* replaced) {
   auto files = disk_.files().List(directory());
   if (!files && files.error().code == ErrorCode::kNotFound) return {};
   if (!files) return Fail(std::move(files).error());
@@ -32,7 +33,7 @@ Status Packs::Load(std::vector<Name>* names) {
     uint64_t number = 0;
     std::from_chars(file.data(), file.data() + file.size(), number, 16);
     const std::string path = directory() + "/" + file;
-    Status loaded = file == PackName(number) ? LoadOne(std::make_shared<Pack>(disk_, path, number), &packed)
+    Status loaded = file == PackName(number) ? LoadOne(std::make_shared<Pack>(disk_, path, number), &packed, replaced)
                                              : Fail(ErrorCode::kCorrupt, "it is not the name of a pack");
     if (!loaded && IsScarcity(loaded.error().code)) return loaded;
     if (!loaded) LogError("{} is ignored: {}", path, loaded.error().message);
@@ -46,7 +47,8 @@ Status Packs::Load(std::vector<Name>* names) {
   return {};
 }
 
-Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* packed) {
+Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* packed, std::vector<Name>* replaced) {
+  const bool foreign = disk_.history().WasReplaced(pack->path());
   TRY_ASSIGN(const auto slots, pack->Load());
   for (const auto& [index, slot] : slots) {
     const Name name{ChunkId{slot.chunk}, InstanceId{slot.instance}};
@@ -61,10 +63,12 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* pack
     } else {
       packed->push_back(name);
     }
+    if (foreign) replaced->push_back(name);
     std::lock_guard lock(mutex_);
     entries_.insert_or_assign(name, std::move(entry));
   }
   std::lock_guard lock(mutex_);
+  watched_.push_back(pack);
   ++untidy_[pack];
   return {};
 }
@@ -101,7 +105,7 @@ Status Packs::CheckName(const Name& name) {
 
 // newest_mutex_ is held.
 Status Packs::BeginPack() {
-  if (!newest_) {
+  if (!newest_ || !disk_.files().Exists(directory()).value_or(true)) {
     TRY(disk_.AllowPacks());
   }
   std::random_device random;
@@ -112,6 +116,7 @@ Status Packs::BeginPack() {
   newest_file_ = std::move(file);
   newest_.swap(pack);
   std::lock_guard lock(mutex_);
+  watched_.push_back(newest_);
   if (pack) ++untidy_[pack];  // it may be empty already
   return {};
 }
@@ -194,6 +199,27 @@ Status Packs::SyncRemoved() {
   return all;
 }
 
+std::vector<Packs::Name> Packs::FindLost() {
+  std::vector<Name> lost;
+  std::unique_lock lock(mutex_);
+  for (size_t left = std::min(watched_.size(), kWatchedAtOnce); left > 0; --left) {
+    const std::shared_ptr<Pack> pack = watched_.front().lock();
+    watched_.pop_front();
+    if (!pack) continue;
+    lock.unlock();
+    const Status named = pack->CheckName();
+    lock.lock();
+    if (named || !Pack::IsGone(named.error())) {
+      watched_.push_back(pack);
+      continue;
+    }
+    for (const auto& [name, entry] : entries_) {
+      if (entry.pack == pack && !entry.released) lost.push_back(name);
+    }
+  }
+  return lost;
+}
+
 // True: nothing is left to do.
 Result<bool> Packs::CleanOne(Pack& pack, size_t* holes) {
   if (!pack.IsSpent()) return pack.Clean(holes);
@@ -217,7 +243,7 @@ void Packs::Clean() {
     if (holes == 0) return;
     const Result<bool> done = CleanOne(*pack, &holes);
     if (done ? !*done : IsScarcity(done.error().code)) continue;
-    if (!done && done.error().code != ErrorCode::kNotFound) {
+    if (!done && !Pack::IsGone(done.error())) {
       LogWarning("the space of deleted replicas could not be given back: {}", done.error().message);
       disk_.Note(done.error());
     }

@@ -1,6 +1,7 @@
 // Packs: the small replicas of one data directory, which share files (DIR/packs/NUMBER).
 #pragma once
 
+#include <deque>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -24,8 +25,8 @@ class Packs {
   explicit Packs(Disk& disk) : disk_(disk) {}
 
   // Once, before all else: reads the slots of all packs. `names` has the replicas with files of their own, and gets the
-  // packed ones.
-  Status Load(std::vector<Name>* names);
+  // packed ones. `replaced` gets those of packs that somebody else has changed (History::WasReplaced).
+  Status Load(std::vector<Name>* names, std::vector<Name>* replaced);
   bool Has(const Name& name) const;
   // kNotFound: it is not packed, or its pack is missing.
   Result<std::unique_ptr<DiskFile>> Open(const Name& name);
@@ -44,6 +45,8 @@ class Packs {
   Result<bool> Remove(const Name& name);
   // A pack that fails in this is named once.
   Status SyncRemoved();
+  // Looks at a few packs, each call at the next: the replicas of those that are not under their names any more, once.
+  std::vector<Name> FindLost();
   // Gives some space of removed replicas back, and deletes empty packs. One call at a time.
   void Clean();
 
@@ -59,7 +62,7 @@ class Packs {
   };
   std::string directory() const;
   std::optional<Entry> Find(const Name& name) const;
-  Status LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* packed);
+  Status LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* packed, std::vector<Name>* replaced);
   Status Erase(const Entry& entry);
   Status BeginPack();
   Result<bool> CleanOne(Pack& pack, size_t* holes);
@@ -71,6 +74,7 @@ class Packs {
   mutable std::mutex mutex_;  // guards what follows
   std::unordered_map<Name, Entry, HashOfName> entries_;
   std::map<std::shared_ptr<Pack>, uint64_t> untidy_;  // have something to be cleaned; how often they got more
+  std::deque<std::weak_ptr<Pack>> watched_;           // by FindLost, in turn
   std::shared_ptr<DiskFile> last_opened_;             // its neighbours are likely to be next
 };
 

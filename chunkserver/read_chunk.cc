@@ -31,17 +31,29 @@ Task<Result<std::shared_ptr<ReplicaFile>>> Service::OpenFor(std::shared_ptr<Repl
   co_return file;
 }
 
+static bool IsInDoubt(Replica& replica, const ReplicaFile& file, uint32_t offset, uint32_t length) {
+  if (file.InDoubt(offset / kBlockSize, (offset + length) / kBlockSize)) return true;
+  std::lock_guard lock(replica.mutex);
+  return replica.all_in_doubt;
+}
+
 Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica, ChunkVersion version, uint32_t offset,
                                                uint32_t length, bool verify, bool certain) {
   Result<std::shared_ptr<ReplicaFile>> opened = co_await OpenFor(replica, version);
   if (!opened) co_return Fail(std::move(opened).error());
   std::shared_ptr<ReplicaFile> file = std::move(*opened);
   verify |= file->in_doubt();
-  if (certain && file->InDoubt(offset / kBlockSize, (offset + length) / kBlockSize)) {
+  if (certain && file->in_doubt() && IsInDoubt(*replica, *file, offset, length)) {
     Error why{ErrorCode::kNotReady, "the data may be outdated until a recovery"};
     node_.store->ReportDoubt(replica, why);
     co_return Fail(std::move(why));
   }
+  // Asked afterwards: reading may show it.
+  auto vouched = [&](Result<ReadBlocks> read) -> Result<ReadBlocks> {
+    Status trusted = node_.store->CheckTrusted(replica, *file);
+    if (certain && !trusted) return Fail(std::move(trusted).error());
+    return read;
+  };
   // What is read only once need not get into the page cache.
   DirectIo* direct = &replica->disk.direct_io();
   if (!direct->Suits(length) || !file->IsFirstColdRead(offset, length)) direct = nullptr;
@@ -49,7 +61,7 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     auto cached = file->Read(offset, length, ReplicaFile::Wait::kNo, verify);
     if (cached) {
       node_.metrics.reads_cached.Add();
-      co_return cached;
+      co_return vouched(std::move(cached));
     }
     // Whatever else it is, the disk's thread will find it again, and judge it.
   }
@@ -77,7 +89,7 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     blocks = co_await again;
   }
   if (!blocks && blocks.error().code == ErrorCode::kNotReady) node_.store->ReportDoubt(replica, blocks.error());
-  co_return blocks;
+  co_return vouched(std::move(blocks));
 }
 
 static Status CheckRange(uint32_t offset, uint32_t length) {
@@ -116,6 +128,7 @@ Task<void> Service::ReadChunk(Request request) {
   node_.metrics.read_bytes.Add(message.length());
   pb::ReadChunkResponse response;
   response.mutable_checksums()->Add(blocks->checksums.begin(), blocks->checksums.end());
+  response.set_suspect(verify && replica->suspect());
   Payload payload;
   payload.push_back(std::move(blocks->data));
   if (!verify) {

@@ -45,6 +45,10 @@ Task<void> Service::ReadTable(Request request) {
     return table;
   });
   Result<std::vector<uint64_t>> table = co_await read;
+  if (ok = node_.store->CheckTrusted(replica, **file); !ok) {
+    request.AnswerError(ok.error());
+    co_return;
+  }
   if (ok = node_.lease.Check(node_.metrics); table && !ok) table = Fail(ok.error());
   if (!table) {
     if (table.error().code == ErrorCode::kCorrupt || table.error().code == ErrorCode::kIo) {

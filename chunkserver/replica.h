@@ -31,6 +31,8 @@ class Replica {
   const ChunkId chunk;
   const InstanceId instance;
   Disk& disk;
+  std::pair<ChunkId, InstanceId> name() const { return {chunk, instance}; }
+  bool suspect() const;  // it may be an old copy (Suspects)
 
   std::mutex sync;       // held by a sync or a version raise of the file (disk threads)
   std::shared_mutex io;  // exclusive: a write to the file; shared: reads (try only, on a loop)
@@ -46,6 +48,7 @@ class Replica {
   std::optional<Error> damaged;
   WriteOrder order;
   bool in_doubt = false;               // it was reported that a recovery must look at it (ReplicaFile::in_doubt)
+  bool all_in_doubt = false;           // while its file is in doubt, its clean regions are so, too
   bool applying = false;               // a disk thread is at work on `order`
   bool recovering = false;             // a SET_VERSION is at work
   bool name_synced = true;             // its directory entry is durable

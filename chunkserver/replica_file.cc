@@ -108,6 +108,10 @@ Status ReplicaFile::ReadTablePage(uint32_t page, TablePage& into, Wait wait) {
       return Fail(ErrorCode::kNotReady, "the checksum table may be outdated");
     return Fail(ErrorCode::kCorrupt, fmt::format("page {} of the checksum table is missing", page));
   }
+  if (const uint64_t seen = seals_[page].load(std::memory_order_relaxed); seen != into.checksum) {
+    if (seen != 0) overwritten_ = true;
+    seals_[page] = into.checksum;
+  }
   return {};
 }
 
@@ -429,6 +433,7 @@ Status ReplicaFile::SetVersion(ChunkVersion version) {
   {
     std::lock_guard lock(state_mutex_);
     in_doubt_ = false;
+    overwritten_ = false;
     state_.version = version;
     state_.synced_through = 0;
     TRY(WriteState());

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "chunkserver/direct_io.h"
+#include "chunkserver/history_file.h"
 #include "chunkserver/layout.h"
 #include "chunkserver/write_intent.h"
 #include "common/buffer.h"
@@ -136,6 +137,16 @@ class ReplicaFile {
   // The header or a state page did not match its checksum when the file was opened, and was not mended yet.
   bool header_damaged() const { return header_damaged_.load(std::memory_order_relaxed); }
 
+  // A page of the table was another one than this object had read or written, and yet sealed rightly: somebody has
+  // written over the file. Until SetVersion.
+  bool overwritten() const { return overwritten_.load(std::memory_order_relaxed); }
+  // Whether all regions of the write are dirty already.
+  bool IsAnnounced(const WriteOperation& write) const;
+  // What the write with that number has left, just after Apply; and whether the file has that.
+  LastWrite Trace(const WriteOperation& write, uint64_t number) const;
+  Result<bool> Shows(const LastWrite& write);
+  uint32_t sequence() const;  // as in LastWrite
+
   bool in_doubt() const { return in_doubt_.load(std::memory_order_relaxed); }
   // The operating system was started again since: a real power cut, and not only a process that was killed.
   bool rebooted() const { return in_doubt() && rebooted_; }
@@ -219,6 +230,9 @@ class ReplicaFile {
   uint32_t next_region_ = kRegions;  // behind those that were announced last
   std::atomic<bool> unsynced_{false};
   std::atomic<bool> header_damaged_{false};
+  std::array<std::atomic<uint64_t>, kTablePages> seals_{};  // as last read or written; 0: not known
+  std::optional<uint32_t> last_page_;                       // of the table, that was written; as Apply
+  std::atomic<bool> overwritten_{false};
   const Run run_;
   const bool rebooted_;
   std::atomic<bool> in_doubt_;

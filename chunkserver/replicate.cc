@@ -50,6 +50,11 @@ Status Publish(ReplicaStore& store, const std::shared_ptr<Replica>& copy) {
   // Opened again under the name, as it would be by anybody else.
   TRY_ASSIGN(auto file, OfDisk(disk.OpenReplica(copy->chunk, copy->instance, true)));
   TRY_ASSIGN(auto loaded, ReplicaFile::Load(std::move(file), copy->chunk, copy->instance, store.cluster(), disk.run()));
+  if (!packed) {  // the rename alone would make it look as if somebody else had put it there (History::WasReplaced)
+    Page header;
+    loaded->header().Encode(header);
+    (void)loaded->file().Write(0, header);
+  }
   {
     std::lock_guard lock(copy->mutex);
     copy->file = nullptr;

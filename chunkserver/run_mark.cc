@@ -24,7 +24,8 @@ Status RemoveMark(Files& files, const std::string& directory) {
 }  // namespace
 
 std::string RunMark::Encode() const {
-  return fmt::format("shoal run\nformat 1\nrun {:x}\n{}\n", run, clean ? "clean" : "open");
+  return fmt::format("shoal run\nformat 1\nrun {:x}\n{}\n{}", run, clean ? "clean" : "open",
+                     history ? "history\n" : "");
 }
 
 Result<RunMark> RunMark::Decode(const std::string& text) {
@@ -38,13 +39,20 @@ Result<RunMark> RunMark::Decode(const std::string& text) {
   bool good = in && title == "shoal run" && format_word == "format" && format == 1 && run_word == "run" &&
               mark.run != 0 && (mark.clean || state == "open");
   if (!good) return Fail(ErrorCode::kCorrupt, "it is not a valid run file");
+  std::string word;
+  mark.history = static_cast<bool>(in >> word);
   return mark;
 }
 
+Result<RunMark> ReadRunMark(Files& files, const std::string& directory) {
+  TRY_ASSIGN(const std::string text, ReadSmallFile(files, directory + "/" + kRunFile, 4096));
+  return RunMark::Decode(text);
+}
+
 // One that can't be read marks no clean stop.
-Result<RunMark> BeginRun(Files& files, const std::string& directory) {
-  auto text = ReadSmallFile(files, directory + "/" + kRunFile, 4096);
-  auto before = text ? RunMark::Decode(*text) : Result<RunMark>(Fail(text.error()));
+Result<RunMark> BeginRun(Files& files, const std::string& directory, bool believe) {
+  auto before = ReadRunMark(files, directory);
+  if (before && before->history && !believe) before->clean = false;
   if (!before && before.error().code != ErrorCode::kNotFound)
     LogWarning("{}/{}: {}", directory, kRunFile, before.error().message);
   RunMark now;
@@ -61,6 +69,7 @@ Result<RunMark> BeginRun(Files& files, const std::string& directory) {
   }
   TRY(std::move(marked));
   now.clean = before && before->clean;
+  now.history = !before || before->history;
   return now;
 }
 

@@ -91,7 +91,7 @@ Result<ScrubbedTable> ScrubTable(ReplicaStore& store, const std::shared_ptr<Repl
     result.applied = replica->order.applied();
     result.numbering = replica->order.numbering();
     result.known = replica->order.known();
-    result.in_doubt = (*file)->in_doubt();
+    result.in_doubt = (*file)->in_doubt() || replica->suspect();
   }
   if (!good) return Judge(store, replica, std::move(good).error(), in_places);
   result.entries.resize(kBlocksPerChunk);

@@ -204,6 +204,7 @@ Error ChunkServer::Impl::Explain(const Error& refusal) const {
 // metaserver of before counts any more.
 Task<Status> ChunkServer::Impl::Join(DirectoryIdentity identity) {
   for (const auto& disk : node_.store->disks()) {
+    if (disk->failed()) continue;  // the next start takes it from the others
     OnQueue write(*loops_.back(), disk->syncs(), [&] { return disk->SetIdentity(identity); });
     Status written = co_await write;
     if (!written)

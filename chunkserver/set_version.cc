@@ -35,6 +35,7 @@ Status RaiseOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica,
     std::lock_guard lock(replica->mutex);
     replica->version = version;
     if (whole) replica->damaged.reset();
+    replica->disk.history().suspects().Remove(replica->name());
     replica->synced_changes = replica->changes;
     replica->synced_bytes = replica->changed_bytes;
     replica->disk.RemoveDirty(*replica);
@@ -133,7 +134,7 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
   bool known, damaged;
   {
     std::lock_guard lock(replica->mutex);
-    known = replica->order.known();
+    known = replica->order.known() && !replica->suspect();
     damaged = replica->damaged.has_value();
   }
   *whole = false;

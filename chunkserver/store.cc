@@ -266,6 +266,7 @@ void ReplicaStore::Erase(const Replica& replica) {
   auto it = std::find_if(begin, end, [&](const auto& e) { return e.second.instance == replica.instance; });
   if (it == end) return;  // a drop that was repeated
   shard.entries.erase(it);
+  replica.disk.history().suspects().Remove(replica.name());
   replica.disk.AddReplicas(-1);
   std::lock_guard bad(bad_mutex_);
   bad_.erase(&replica);
@@ -404,7 +405,7 @@ void ReplicaStore::ReportDoubt(const std::shared_ptr<Replica>& replica, const Er
   {
     std::lock_guard lock(replica->mutex);
     // Whoever knows the order of its writes has seen them, or a recovery.
-    if (replica->order.known() || replica->bad || replica->dropped) return;
+    if ((replica->order.known() && !replica->suspect()) || replica->bad || replica->dropped) return;
     replica->in_doubt = true;
     report.set_version(replica->version.value);
     std::lock_guard reports(bad_mutex_);
@@ -417,7 +418,7 @@ void ReplicaStore::ReportDoubt(const std::shared_ptr<Replica>& replica, const Er
 
 void ReplicaStore::Settled(Replica& replica) {
   std::lock_guard lock(replica.mutex);
-  replica.in_doubt = false;
+  replica.in_doubt = replica.all_in_doubt = false;
   std::lock_guard reports(bad_mutex_);
   in_doubt_.erase(&replica);
   if (!replica.bad && !replica.damaged) bad_.erase(&replica);

@@ -113,6 +113,16 @@ class ReplicaStore {
   // nothing is better than before.
   bool Mend(const std::shared_ptr<Replica>& replica, ReplicaFile& file);
 
+  // Replicas that may be old copies (Suspects). kNotReady, told to the sink: this is one, also by what `file` has seen.
+  Status CheckTrusted(const std::shared_ptr<Replica>& replica, const ReplicaFile& file);
+  // The rest on a disk thread. All that are on that disk now become suspects: their number.
+  size_t SuspectAll(Disk& disk);
+  // The last process may have written to the chunk after the state in which the directory is.
+  void DoubtTouched(Disk& disk, ChunkId chunk);
+  // The number of its last write, if that was noted and the file has it; else 0.
+  uint64_t LastNoted(Replica& replica, ReplicaFile& file);
+  ChunkVersion VersionOf(ChunkId chunk, InstanceId instance);  // any thread; zero: not known
+
   // Part of it can be read only after a recovery: told to the sink (once).
   void ReportDoubt(const std::shared_ptr<Replica>& replica, const Error& why);
   // Of those on a disk, the first ones, also where they are damaged as well.
@@ -167,6 +177,9 @@ class ReplicaStore {
   bool AllTrusted(const Disk& disk) const;
   Status Sweep(Disk& disk, const std::vector<std::shared_ptr<Replica>>& dirty);
   void ScanDisk(uint32_t index);
+  void Suspect(const Replica& replica);
+  void CheckLastWrite(const Replica& replica, ReplicaFile& file);
+  void Watch(Disk& disk);
   bool Report(const std::shared_ptr<Replica>& replica, const Error& why, bool damaged);
   void ReadHeaders(uint32_t disk, std::shared_ptr<std::vector<std::pair<ChunkId, InstanceId>>> names, size_t next,
                    bool said = false);

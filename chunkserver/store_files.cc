@@ -54,6 +54,7 @@ Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
   }
   replica->disk.NoteReadable();
   if (Status complete = (*loaded)->Complete(); !complete) return complete;
+  CheckLastWrite(*replica, **loaded);
   ChunkVersion version = (*loaded)->header().version;
   const bool damaged = (*loaded)->header_damaged();
   std::shared_ptr<ReplicaFile> opened = std::move(*loaded);
@@ -197,6 +198,7 @@ Status ReplicaStore::Sync(const std::shared_ptr<Replica>& replica, ChunkVersion 
     through = replica->order.applied();
     name_synced = replica->name_synced;
   }
+  TRY(CheckTrusted(replica, *file));
   if (file->in_doubt()) {  // what it lacks a sync would not bring back
     Error why{ErrorCode::kNotReady, "the replica needs a recovery, as the server was killed or lost power"};
     ReportDoubt(replica, why);
@@ -276,6 +278,7 @@ void ReplicaStore::Upkeep(Duration write_back_after, Duration clean_after) {
   for (const auto& disk : disks_) {
     if (!disk->BeginUpkeep()) continue;
     disk->syncs().Push([this, disk = disk.get(), write_back_after, clean_after] {
+      Watch(*disk);
       disk->RefreshSpace();
       WriteBack(*disk, write_back_after);
       CleanIdle(*disk, clean_after);

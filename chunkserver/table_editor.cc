@@ -39,6 +39,8 @@ Status TableEditor::Flush() {
     if (page.checksum == 0 && p != 0) effect_.allocated_bytes += sizeof page;  // it was blank
     page.Seal(file_.PlaceOf(p));
     Status written = file_.file_->Write(TablePageOffset(p), {reinterpret_cast<const uint8_t*>(&page), sizeof page});
+    file_.seals_[p] = written ? page.checksum : 0;
+    file_.last_page_ = p;
     if (written) continue;
     file_.blocks_ = -1;
     return written;

@@ -33,7 +33,8 @@ Status CheckKind(const pb::WriteChunkRequest& message) {
 }
 
 // One write applied to the file. Replica::io is held.
-Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const WriteOperation& write) {
+Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const WriteOperation& write,
+                uint64_t number) {
   std::shared_ptr<ReplicaFile> file;
   bool create, dropped;
   {
@@ -50,6 +51,8 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
     file = replica->file;
   }
   CHECK(file != nullptr);
+  History& history = replica->disk.history();
+  if (!file->IsAnnounced(write)) history.Touch(replica->chunk);
   Result<WriteEffect> applied = file->Apply(write, replica->disk.intent(), &replica->disk.direct_io());
   if (!applied && applied.error().code == ErrorCode::kCorrupt) {
     store.MarkDamaged(replica, applied.error());
@@ -57,6 +60,9 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
     if (mended && *mended > 0) applied = file->Apply(write, replica->disk.intent());
   }
   TRY_ASSIGN(WriteEffect effect, std::move(applied));
+  // Of a new one there is no older copy.
+  if (!create) history.Wrote(replica->name(), file->header().version, file->Trace(write, number));
+  (void)store.CheckTrusted(replica, *file);  // the others have the write; the next one leads to a recovery
   if (write.kind == WriteOperation::Kind::kZero) FAULT_POINT("trim:applied");
   if (write.kind == WriteOperation::Kind::kTruncate) FAULT_POINT("truncate:applied");
   FAULT_POINT("chain-write:applied");
@@ -123,7 +129,7 @@ void ApplyWrites(ReplicaStore& store, std::shared_ptr<Replica> replica) {
     {
       std::unique_lock io(replica->io);
       const uint64_t bytes = job->write.payload.size();
-      status = ApplyOne(store, replica, job->write);
+      status = ApplyOne(store, replica, job->write, job->number);
       std::lock_guard lock(replica->mutex);
       ended = replica->order.Applied(job, status);
       // Part of a write that found no room is in the file, too: a clean stop syncs that, since it leaves nothing in
@@ -190,6 +196,7 @@ Status Service::AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOp
     return Fail(ErrorCode::kVersionMismatch,
                 fmt::format("the replica has version {}, not {}", replica.version.value, ticket.version.value));
   }
+  if (replica.suspect()) return Fail(ErrorCode::kChainFailed, "the replica may be an old copy, and needs a recovery");
   // Leases carry the incarnation in their top 16 bits from the first restore on. Session 0 is the metaserver.
   uint32_t incarnation = node_.control.incarnation.load();
   if (ticket.session && incarnation > 1 && (ticket.lease >> 48) < incarnation) {

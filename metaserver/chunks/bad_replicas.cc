@@ -19,7 +19,19 @@ void BadReplicas::Add(ChunkId chunk, InstanceId instance, uint32_t version, bool
   if (fresh) due_.emplace(SteadyTime{}, instance);
   it->second.damaged &= damaged;
   it->second.again = true;
+  it->second.forgotten = false;
   Tick();
+}
+
+void BadReplicas::AddAbsent(ChunkId chunk, InstanceId instance, uint32_t version, ServerId server) {
+  Add(chunk, instance, version);
+  if (auto it = replicas_.find(instance); it != replicas_.end()) it->second.absent_on = server;
+}
+
+void BadReplicas::ForgetAbsent(ServerId server) {
+  for (auto& [instance, replica] : replicas_) replica.forgotten |= replica.absent_on == server;
+  std::erase_if(due_,
+                [this](const auto& due) { return replicas_[due.second].forgotten && replicas_.erase(due.second); });
 }
 
 std::vector<std::pair<ChunkId, InstanceId>> BadReplicas::List() const {
@@ -58,7 +70,9 @@ Task<void> BadReplicas::Run(InstanceId instance) {
   Status done = co_await state_.recovery->Recover(request);
   running_--;
   auto lost = state_.lost_blocks.find(replica.chunk);
-  if (done && replica.again) {  // there is more to it
+  if (replica.forgotten) {
+    replicas_.erase(instance);
+  } else if (done && replica.again) {  // there is more to it
     due_.emplace(SteadyTime{}, instance);
   } else if (done && damaged && lost != state_.lost_blocks.end()) {
     Journal& journal = *state_.context.journal;

@@ -16,6 +16,10 @@ class BadReplicas {
   explicit BadReplicas(ChunkState& state) : state_(state) {}
   // Found bad while the chunk's record had at most `version`. Harmless when repeated.
   void Add(ChunkId chunk, InstanceId instance, uint32_t version, bool damaged = false);
+  // The same where its server does not have it, or on a disk that has failed.
+  void AddAbsent(ChunkId chunk, InstanceId instance, uint32_t version, ServerId server);
+  // The server was started again, perhaps with a disk that it lacked: its next inventory tells.
+  void ForgetAbsent(ServerId server);
   bool Contains(InstanceId instance) const { return replicas_.contains(instance); }
   // It is bad in places only, as far as is known.
   bool IsDamaged(InstanceId instance) const {
@@ -34,6 +38,8 @@ class BadReplicas {
     uint32_t version = 0;
     bool damaged = false;  // only in places
     bool again = false;    // reported since its recovery began
+    ServerId absent_on{};  // see AddAbsent
+    bool forgotten = false;  // while it was being worked on
     Duration pause{};      // after its last failure
   };
   Task<void> Run(InstanceId instance);

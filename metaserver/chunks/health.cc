@@ -10,8 +10,13 @@ ClusterHealth::ClusterHealth(const ChunkState& state) {
   BootTime now = state.now();
   for (const auto& [id, entry] : state.registry.all()) {
     bool live = state.registry.State(entry, now) == ServerState::kLive;
-    servers_[id.value] = Place{entry.rack,           entry.Domain(),        live, state.InMaintenance(entry),
-                               entry.marks.draining, state.IsGone(id.value)};
+    servers_[id.value] = Place{entry.rack,
+                               entry.Domain(),
+                               live,
+                               state.InMaintenance(entry),
+                               entry.marks.draining,
+                               state.IsGone(id.value),
+                               entry.suspects() > 0};
     if (!live || entry.marks.draining) continue;
     racks_.insert(entry.rack);
     hosts_.insert(entry.Domain());
@@ -81,7 +86,7 @@ ClusterHealth::Copies ClusterHealth::CopiesWithout(const pb::ChunkRecord& record
     const bool goes = stopped.contains(replica.server()) || (place.live && place.in_maintenance);
     copies.now += good;
     copies.taken += goes;
-    if (!good || goes) continue;
+    if (!good || goes || place.suspects) continue;
     copies.left++;
     copies.lasting += !place.draining;
   }

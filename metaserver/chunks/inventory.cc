@@ -267,7 +267,7 @@ Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId insta
   if (fine.error().code == ErrorCode::kVersionMismatch) {
     state_.AddStale(chunk, instance, version);
   } else {
-    state_.bad->Add(chunk, instance, version);
+    state_.bad->AddAbsent(chunk, instance, version, server);
   }
 }
 

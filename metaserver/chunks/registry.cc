@@ -62,6 +62,9 @@ SpaceSum ServerEntry::kept_space() const {
 uint64_t ServerEntry::replicas() const {
   return SumOver(disks, [](const DiskState& d) { return d.replicas; });
 }
+uint64_t ServerEntry::suspects() const {
+  return SumOver(disks, [](const DiskState& d) { return d.suspects; });
+}
 uint64_t ServerEntry::best_disk() const {
   uint64_t best = 0;
   for (const DiskState& disk : disks) {

@@ -77,6 +77,7 @@ struct ServerEntry {
   SpaceSum kept_space() const;  // of those that are not being emptied
   uint64_t best_disk() const;
   uint64_t replicas() const;
+  uint64_t suspects() const;  // of them: may be old copies; which ones is not known here
 };
 
 // The set of all chunkservers, rebuilt after a restart from the store (as suspects) and their registrations. Lives on

@@ -2,6 +2,7 @@
 
 #include "metaserver/chunks/health.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/server_word.h"
 
 namespace shoal::meta {
 namespace {
@@ -25,6 +26,33 @@ void SetDraining(const pb::ChangeServerRequest& request, int64_t now_ns, pb::Ser
     disks.erase(request.disk());
   }
   record->mutable_draining_disks()->Assign(disks.begin(), disks.end());
+}
+
+std::string WordOfServer(const ServerRegistry& registry, const ServerEntry& server) {
+  std::vector<std::string> names;
+  for (const auto& [id, entry] : registry.all()) names.push_back(entry.name);
+  return ServerWord(server.id.value, server.name, names);
+}
+
+// The newest other server of its name; null: there is none.
+const ServerEntry* FindNamesake(const ServerRegistry& registry, const ServerEntry& server) {
+  const ServerEntry* found = nullptr;
+  for (const auto& [id, entry] : registry.all()) {
+    if (entry.name == server.name && id != server.id) found = &entry;
+  }
+  return found;
+}
+
+// Whoever removes a name that two servers have may well mean the other one.
+Status CheckMeant(const ChunkState& state, const ServerEntry& found, const pb::ChangeServerRequest& request) {
+  const ServerEntry* other = request.server() == found.name ? FindNamesake(state.registry, found) : nullptr;
+  const bool in_use = !state.IsDead(found.id.value) && !found.marks.draining;
+  if (!other || !(in_use || request.force())) return {};
+  return Fail(
+      ErrorCode::kBusy,
+      fmt::format(
+          "two chunkservers are named {}: number {}, which is {}, and number {}. Give the number that 'shoal servers' shows for the one to be removed",
+          found.name, found.id.value, in_use ? "in use" : "newer", other->id.value));
 }
 
 }  // namespace
@@ -71,6 +99,10 @@ Task<Result<TxnId>> ServerAdmin::Change(CallInfo, const pb::ChangeServerRequest&
   CO_TRY_ASSIGN(const ServerEntry* found, FindServer(state_, request.server()));
   ServerId server = found->id;
   FillNotes(*found, response.add_servers());
+  if (request.change() == pb::ChangeServerRequest::REMOVE) {
+    CO_TRY(CheckMeant(state_, *found, request));
+    if (const ServerEntry* other = FindNamesake(state_.registry, *found)) FillNotes(*other, response.add_servers());
+  }
   CO_TRY(co_await Apply(&request, server, &response));
   if (const ServerEntry* entry = state_.registry.Find(server)) {
     response.clear_servers();
@@ -183,6 +215,7 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
         if (!record->written()) continue;
         uint32_t left = health.CopiesWithout(*record, {}).now;  // of a dead server none counts
         here.lost += left == 0;
+        here.needed += health.CopiesWithout(*record, {}).lasting == 0;
         here.few += left > 0 && left < record->copies();
       }
       return {};
@@ -190,6 +223,7 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
     CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
     needs.replicas += here.replicas;
     needs.lost += here.lost;
+    needs.needed += here.needed;
     needs.few += here.few;
     options.start = found.next;
   }
@@ -201,16 +235,19 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
   const std::string name = entry->name, uuid = entry->uuid;
   const bool dead = state_.IsDead(server.value);
   if (!dead && !entry->marks.draining) {
-    co_return Fail(
-        ErrorCode::kBusy,
-        fmt::format("chunkserver {0} is in use: drain it first (shoal drain {0} --wait), or stop it", name, name));
+    co_return Fail(ErrorCode::kBusy,
+                   fmt::format("chunkserver {} is in use: drain it first (shoal drain {} --wait), or stop it", name,
+                               WordOfServer(state_.registry, *entry)));
   }
+  // Its machine runs on with new disks, so waiting for it is no use.
+  const ServerEntry* namesake = FindNamesake(state_.registry, *entry);
+  const bool superseded = namesake && namesake->id > server && state_.IsLive(namesake->id.value);
   CO_TRY_ASSIGN(Needs needs, co_await CountNeeds(server));
   if (needs.replicas > 0 && !dead) {
     co_return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} is not empty yet: {} copies are still to be moved",
                                                  name, needs.replicas));
   }
-  if (needs.replicas > 0 && !force) {
+  if (needs.replicas > 0 && !force && !(superseded && needs.needed == 0)) {
     co_return Fail(
         ErrorCode::kBusy,
         fmt::format(

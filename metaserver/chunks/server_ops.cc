@@ -2,6 +2,7 @@
 
 #include "common/host_name.h"
 #include "common/log.h"
+#include "common/proto/marks.pb.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/drops.h"
 #include "metaserver/chunks/reconcile.h"
@@ -84,6 +85,7 @@ void ServerOps::Register() {
   driver.OnTask(pb::REGISTER, this, &ServerOps::RegisterServer);
   driver.OnTask(pb::HEARTBEAT, this, &ServerOps::Heartbeat);
   driver.OnTask(pb::REPORT_BAD_REPLICA, this, &ServerOps::BadReplica);
+  driver.OnTask(pb::MARKS, this, &ServerOps::Marks);
 }
 
 Task<Status> ServerOps::Start() {
@@ -188,6 +190,26 @@ Status ServerOps::CheckName(const pb::RegisterRequest& request) const {
   return {};
 }
 
+// Two processes with copies of one directory would take each other's place for ever.
+Task<Status> ServerOps::CheckNoTwin(const pb::RegisterRequest* request) {
+  const ServerEntry* entry = state_.registry.FindByUuid(request->server_uuid());
+  if (!entry || !entry->connection || entry->start_id == request->start_id() || entry->address == request->address() ||
+      state_.IsDead(entry->id.value)) {
+    co_return Status();
+  }
+  const std::string name = entry->name, address = entry->address;
+  const std::shared_ptr<Connection> first = entry->connection;
+  pb::PingRequest ping;
+  Payload nothing;
+  auto answer = co_await CallTyped<pb::PingResponse>(first, pb::PING, ping, std::move(nothing), kConnectBack);
+  if (!answer) co_return Status();
+  co_return Fail(
+      ErrorCode::kExists,
+      fmt::format(
+          "{} has a data directory of the chunkserver that runs as {} at {}: one of the two directories is a copy. Start each chunkserver with its own directories",
+          request->name(), name, address));
+}
+
 Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* request, uint64_t* create_floor) {
   const ServerEntry* known = state_.registry.FindByUuid(request->server_uuid());
   ServerId id = known ? known->id : ServerId(), fresh;
@@ -234,6 +256,7 @@ Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* reques
 Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterRequest& request,
                                               pb::RegisterResponse& response) {
   Status fine = CheckRegistration(info, request);
+  if (fine) fine = co_await CheckNoTwin(&request);
   if (!fine) {
     state_.context.journal->Note(
         {.kind = EventKind::kServerRefused,
@@ -302,6 +325,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   state_.drops->Noted(*id);
   state_.recovery->ServersChanged();
   state_.repairer->ServersChanged();
+  if (restarted) state_.bad->ForgetAbsent(*id);
   state_.bad->ServersChanged();
   response.set_server(id->value);
   response.set_cluster_uuid(state_.context.rpc.cluster_uuid);
@@ -411,11 +435,7 @@ Task<Result<TxnId>> ServerOps::BadReplica(CallInfo info, const pb::ReportBadRepl
     co_return Fail(ErrorCode::kOverloaded, "the metaserver is starting: report it again");
   ChunkId chunk(request.replica().chunk());
   if (request.replica().in_doubt()) {
-    bool begun = state_.recovery->Running(chunk) || state_.recovery->FailedLately(chunk);  // it is reported again
-    RecoveryRequest recovery = RecoveryOfInDoubt(request.replica());
-    if (!begun && recovering_.size() < kMaxChunksInDoubt && recovering_.emplace(chunk, recovery).second)
-      in_doubt_.push_back(chunk);
-    RecoverSome();
+    RecoverLater(request.replica());
     co_return TxnId();
   }
   state_.bad_replicas.Add();
@@ -425,8 +445,21 @@ Task<Result<TxnId>> ServerOps::BadReplica(CallInfo info, const pb::ReportBadRepl
                                                     entry->name, damaged ? "damaged" : "bad", request.why()),
                                 .chunk = chunk,
                                 .server = entry->id});
-  state_.bad->Add(chunk, InstanceId(request.replica().instance()), ~0u, damaged);
+  const InstanceId instance(request.replica().instance());
+  if (request.reason() == static_cast<uint32_t>(ErrorCode::kNoReplica)) {
+    state_.bad->AddAbsent(chunk, instance, ~0u, entry->id);
+  } else {
+    state_.bad->Add(chunk, instance, ~0u, damaged);
+  }
   co_return TxnId();
+}
+
+void ServerOps::RecoverLater(const pb::ReplicaReport& replica) {
+  const ChunkId chunk(replica.chunk());
+  bool begun = state_.recovery->Running(chunk) || state_.recovery->FailedLately(chunk);  // it is reported again
+  if (!begun && recovering_.size() < kMaxChunksInDoubt && recovering_.emplace(chunk, RecoveryOfInDoubt(replica)).second)
+    in_doubt_.push_back(chunk);
+  RecoverSome();
 }
 
 void ServerOps::RecoverSome() {

@@ -1,4 +1,4 @@
-// What chunkservers ask: REGISTER, HEARTBEAT, INVENTORY_DIGEST, INVENTORY_BUCKET, REPORT_BAD_REPLICA.
+// What chunkservers ask: REGISTER, HEARTBEAT, INVENTORY_DIGEST, INVENTORY_BUCKET, REPORT_BAD_REPLICA, MARKS.
 #pragma once
 
 #include <array>
@@ -13,6 +13,12 @@
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/state.h"
 #include "metaserver/chunks/unknown.h"
+
+namespace shoal::pb {
+class DiskMark;
+class MarksRequest;
+class MarksResponse;
+}  // namespace shoal::pb
 
 namespace shoal::meta {
 
@@ -29,6 +35,12 @@ class ServerOps {
   Task<Result<TxnId>> Heartbeat(CallInfo info, const pb::HeartbeatRequest& request, pb::HeartbeatResponse& response);
   Task<Result<TxnId>> BadReplica(CallInfo info, const pb::ReportBadReplicaRequest& request,
                                  pb::ReportBadReplicaResponse& response);
+  Task<Result<TxnId>> Marks(CallInfo info, const pb::MarksRequest& request, pb::MarksResponse& response);
+  void HearMark(const pb::DiskMark& disk);
+  Status FillKnown(View& view, const pb::MarksRequest& request, pb::MarksResponse* response) const;
+  void FillOthers(uint64_t behind, pb::MarksResponse* response) const;
+  Task<Status> RecoverSuspects(ServerId server, const pb::MarksRequest* request, pb::MarksResponse* response);
+  void RecoverLater(const pb::ReplicaReport& replica);
   void RecoverSome();
   Task<void> RecoverOne(ChunkId chunk, RecoveryRequest request);
   // Whether that server answers at the address that it has told.
@@ -38,6 +50,7 @@ class ServerOps {
   void NoteReach(ServerId server, const Status& connected);
   Status CheckRegistration(const CallInfo& info, const pb::RegisterRequest& request) const;
   Status CheckName(const pb::RegisterRequest& request) const;
+  Task<Status> CheckNoTwin(const pb::RegisterRequest* request);
   Status CheckNewest(const pb::RegisterRequest& request) const;
   Task<Result<ServerId>> RecordServer(const pb::RegisterRequest* request, uint64_t* create_floor);
 
@@ -47,6 +60,7 @@ class ServerOps {
   std::deque<ChunkId> in_doubt_;
   std::map<ChunkId, RecoveryRequest> recovering_;  // those waiting and those being recovered
   size_t recovering_now_ = 0;
+  std::map<uint64_t, uint64_t> marks_;  // of data directories, by their ids: the highest that anybody has told
 };
 
 // Compares what a server has with what the records say, in a few messages: digests of 256 buckets, then the list of

@@ -33,7 +33,7 @@ bool HasGoodReplica(const ChunkState& state, const pb::ChunkRecord& record) {
   return std::ranges::any_of(record.replicas(), [&](const pb::ReplicaRecord& r) {
     const ServerEntry* server = state.registry.Find(ServerId(r.server()));
     return server && !server->want_inventory && !server->inventory_open && state.IsLive(r.server()) &&
-           !state.bad->Contains(InstanceId(r.instance()));
+           server->suspects() == 0 && !state.bad->Contains(InstanceId(r.instance()));
   });
 }
 

@@ -12,6 +12,7 @@
 #include "common/printable.h"
 #include "common/proto/check.pb.h"
 #include "common/report/standbys.h"
+#include "metaserver/chunks/server_word.h"
 #include "metaserver/standby/version.h"
 
 namespace shoal::meta {
@@ -43,6 +44,9 @@ constexpr HealthCode kCodes[] = {
     {"DISK_FAILED", pb::ERROR,
      "A data directory has failed and is no longer used. Its chunks are repaired from other copies.",
      "repair its file system, or replace the disk and make an empty data directory there; then restart the chunkserver"},
+    {"OLD_COPY", pb::WARNING,
+     "A data directory has gone back in time, or files in it were put back. Those replicas are not used until they have been compared with the other copies, which needs the servers of those.",
+     "wait, and start the chunkservers that are down; to see what was found: shoal events"},
     {"UNREACHABLE", pb::WARNING,
      "A chunkserver has its connection to the metaserver, but others can't connect to it. New chunks go elsewhere, and reads use other copies.",
      "open its port in the firewalls between them"},
@@ -135,12 +139,25 @@ class Checks {
   std::vector<pb::HealthCheck> all_;
 };
 
+std::string WordFor(const pb::ClusterStatusResponse& status, uint32_t id, const std::string& name) {
+  std::vector<std::string> names;
+  for (const auto& server : status.servers()) names.push_back(server.name());
+  return ServerWord(id, name, names);
+}
+
+// It is dead, and one that has new disks runs under its name.
+bool IsSuperseded(const pb::ClusterStatusResponse& status, const pb::ServerStatus& server) {
+  return server.state() != "live" && std::ranges::any_of(status.servers(), [&](const pb::ServerStatus& other) {
+           return other.name() == server.name() && other.state() == "live";
+         });
+}
+
 // "start a, b again", of the servers that are down; else what to do if none is.
 std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view otherwise = {}) {
   constexpr size_t kShown = 5;
   std::vector<std::string> names;
   for (const auto& server : status.servers()) {
-    if (server.state() != "live") names.push_back(server.name());
+    if (server.state() != "live" && !IsSuperseded(status, server)) names.push_back(server.name());
   }
   if (names.empty()) return std::string(otherwise);
   const size_t more = names.size() - std::min(names.size(), kShown);
@@ -169,16 +186,22 @@ bool IsFull(const pb::ClusterStatusResponse& status) {
 }
 
 // `last`: no other server runs.
-void CheckAway(const pb::ServerStatus& server, bool last, Checks& checks) {
-  const std::string &name = server.name(), &state = server.state();
+void CheckAway(const pb::ClusterStatusResponse& status, const pb::ServerStatus& server, bool last, Checks& checks) {
+  const std::string &name = server.name(), &state = server.state(), word = WordFor(status, server.id(), name);
+  if (IsSuperseded(status, server)) {
+    return checks.Add("SERVER_AWAY",
+                      fmt::format("{} (number {}) is down, and a chunkserver with other data directories has its name",
+                                  name, server.id()),
+                      "start it with its own directories; if they are gone for good: shoal remove " + word);
+  }
   std::string is = "down",
-              next = last ? "start it again" : "start it again; if it is gone for good: shoal remove " + name;
+              next = last ? "start it again" : "start it again; if it is gone for good: shoal remove " + word;
   if (state == "maintenance") {
     is = "down for maintenance; its chunks are not copied elsewhere";
-    next = fmt::format("start it again, or end its maintenance: shoal maintenance {} --end", name);
+    next = fmt::format("start it again, or end its maintenance: shoal maintenance {} --end", word);
   } else if (state == "suspect") {
     is = "not responding";
-    next = "if it does not return within seconds, restart it; if it is gone for good: shoal remove " + name;
+    next = "if it does not return within seconds, restart it; if it is gone for good: shoal remove " + word;
   }
   checks.Add("SERVER_AWAY", fmt::format("{} ({}) is {}", name, server.address(), is), std::move(next));
 }
@@ -215,8 +238,14 @@ void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
   if (full) checks.Add("FULL", "the file system is full: writes fail");
   for (const auto& server : status.servers()) {
     if (server.state() == "live") other_version |= !server.version().empty() && server.version() != status.version();
-    else CheckAway(server, live == 0, checks);
+    else CheckAway(status, server, live == 0, checks);
     for (const auto& disk : server.disks()) {
+      if (disk.suspects() > 0 && server.state() == "live") {
+        checks.Add("OLD_COPY",
+                   fmt::format("disk {}:{} has {} that may be old, and must be compared with other copies",
+                               server.name(), disk.path(), Count(disk.suspects(), "replica")),
+                   StartAgain(status, "wait; to see what was found: shoal events"));
+      }
       if (disk.state() == "ok" || disk.state().empty() || (full && disk.state() == "full" && disk.reason().empty()))
         continue;
       checks.Add(disk.state() == "failed" ? "DISK_FAILED" : "DISK_FULL",
@@ -301,17 +330,17 @@ void CheckChunks(const pb::Overview& overview, Checks& checks) {
   }
 }
 
-void CheckBalance(const pb::RebalanceResponse& balance, Checks& checks) {
+void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceResponse& balance, Checks& checks) {
   std::string draining;
   for (const auto& server : balance.servers()) {
     if (server.state() == "draining") {
       checks.Add("DRAINING",
                  fmt::format("{} is being drained: {} left", server.name(), Count(server.replicas(), "replica")));
-      draining = server.name();
+      draining = WordFor(status, server.id(), server.name());
     }
     if (server.state() == "drained")
       checks.Add("DRAINING", fmt::format("{} is empty and can be removed", server.name()),
-                 "stop it, then run: shoal remove " + server.name());
+                 "stop it, then run: shoal remove " + WordFor(status, server.id(), server.name()));
   }
   if (balance.state() == "stuck") {
     checks.Add("DRAIN_STUCK", balance.reason(),
@@ -408,7 +437,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
   CheckServers(status, checks);
   CheckPaths(status, checks);
   CheckChunks(overview, checks);
-  CheckBalance(overview.rebalance(), checks);
+  CheckBalance(status, overview.rebalance(), checks);
   return checks.Take();
 }
 

@@ -69,6 +69,7 @@ void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) cons
     d->set_free_bytes(disk.free);
     d->set_state(disk.failed ? "failed" : disk.free <= kPlacementReserve ? "full" : "ok");
     d->set_reason(disk.reason);
+    d->set_suspects(disk.suspects);
     if (disk.scrub) *d->mutable_scrub() = *disk.scrub;
   }
 }

@@ -1,8 +1,10 @@
 // shoal drain SERVER|DISK, shoal undrain: empties a server or one of its data directories.
 #include <fmt/format.h>
 
+#include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "common/printable.h"
 #include "common/proto/servers.pb.h"
 #include "common/report/values.h"
 #include "tools/cli/balance/watch.h"
@@ -15,7 +17,11 @@ pb::ChangeServerRequest ChangeOf(const std::string& target, bool drain) {
   pb::ChangeServerRequest request;
   size_t colon = target.find(":/");
   request.set_server(target.substr(0, colon));
-  if (colon != target.npos) request.set_disk(target.substr(colon + 1));
+  if (colon != target.npos) {  // in the form in which chunkservers tell their paths
+    std::string disk = std::filesystem::path(target.substr(colon + 1)).lexically_normal();
+    while (disk.size() > 1 && disk.ends_with('/')) disk.pop_back();
+    request.set_disk(disk);
+  }
   request.set_change(drain ? pb::ChangeServerRequest::DRAIN : pb::ChangeServerRequest::UNDRAIN);
   return request;
 }
@@ -96,8 +102,8 @@ int RunDrain(const Arguments& arguments) {
     json["empty"] = false;
     return command.Answer(
         std::move(json),
-        fmt::format("Draining {0}. To follow it, run 'shoal rebalance status'; to cancel it, 'shoal undrain {0}'.",
-                    target));
+        fmt::format("Draining {}. To follow it, run 'shoal rebalance status'; to cancel it, 'shoal undrain {}'.",
+                    target, Quoted(target)));
   }
   Emptying last(*server, request.disk());
   auto status = WatchBalance(command, settings, [&](const pb::RebalanceResponse& s) {
@@ -116,7 +122,7 @@ int RunDrain(const Arguments& arguments) {
                 .code = "UNAVAILABLE",
                 .message = fmt::format("{} is not empty ({} left). Rebalancing is {}: {}", target,
                                        Count(last.replicas, "replica"), status->state(), status->reason()),
-                .next = status->state() == "stopped" ? "shoal rebalance start" : "shoal undrain " + target});
+                .next = status->state() == "stopped" ? "shoal rebalance start" : "shoal undrain " + Quoted(target)});
   }
   json["empty"] = true;
   return command.Answer(std::move(json), fmt::format("{} is empty and can be taken out of service.", target));

@@ -3,6 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/printable.h"
 #include "common/report/values.h"
 #include "tools/cli/server/change.h"
 
@@ -39,7 +40,7 @@ int RunMaintenance(const Arguments& arguments) {
         std::move(object),
         fmt::format(
             "{} may be down until {} ({}) without its chunks being copied elsewhere.\n  next: shoal safe-to-stop {}\n",
-            notes.name(), until, FormatDuration(duration), notes.name()));
+            notes.name(), until, FormatDuration(duration), Quoted(server)));
   });
 }
 

@@ -26,8 +26,16 @@ int RunRemove(const Arguments& arguments) {
   request.set_server(server);
   request.set_force(force);
   return ChangeServer(command, settings, request, [&](const pb::ChangeServerResponse& done) {
-    std::string text =
-        fmt::format("Removed {}. Delete its data directory before starting it again.\n", done.servers(0).name());
+    const pb::ServerNotes& removed = done.servers(0);
+    std::string text;
+    if (done.servers_size() > 1) {  // another has its name, and most likely its paths
+      text = fmt::format("Removed {} (number {}). Number {}, of the same name, stays.\n", removed.name(),
+                         removed.server(), done.servers(1).server());
+    } else if (done.chunks_lost()) {
+      text = fmt::format("Removed {}. Its data directories may hold the last copies: keep them.\n", removed.name());
+    } else {
+      text = fmt::format("Removed {}. Delete its data directory before starting it again.\n", removed.name());
+    }
     if (done.replicas()) {
       text += fmt::format("{} had a copy there: {} lost, {} being copied elsewhere.\n", Count(done.replicas(), "chunk"),
                           done.chunks_lost(), done.chunks_short());

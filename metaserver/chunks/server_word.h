@@ -1,0 +1,23 @@
+// How a printed command names a chunkserver.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "common/printable.h"
+
+namespace shoal::meta {
+
+// The word by which commands find exactly that server (ServerRegistry::FindNamed), ready for a shell: its name, or its
+// number if another has the same. `names`: of all servers.
+inline std::string ServerWord(uint32_t id, const std::string& name, const std::vector<std::string>& names) {
+  const bool plain = !name.empty() && !name.starts_with('-') && name.find(":/") == std::string::npos;
+  if (plain && std::ranges::count(names, name) <= 1) return Quoted(name);
+  std::string number = std::to_string(id);
+  while (std::ranges::count(names, number) > 0) number.insert(0, "0");  // names count before numbers
+  return number;
+}
+
+}  // namespace shoal::meta
