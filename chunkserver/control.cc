@@ -19,6 +19,7 @@ constexpr size_t kLeaving = 256;  // replicas for other disks that a heartbeat n
 constexpr Duration kConnectTimeout = 3s;
 constexpr Duration kHeartbeatTimeout = 3s;  // of a heartbeat: the lease is 5 s
 constexpr Duration kRegisterTimeout = 10s;
+constexpr int kInventoryPart = 100'000;  // replicas, which fit into one message
 constexpr Duration kInventoryTimeout = 30s;
 constexpr Duration kRetry = 200ms;
 constexpr Duration kTakeOverRetry = 20ms;  // a standby may serve any moment, and then waits for this server
@@ -382,11 +383,18 @@ Task<Status> Control::SendBucket(std::shared_ptr<Connection> connection, uint32_
   pb::InventoryBucketRequest request;
   request.set_server(server_);
   request.set_bucket(bucket);
-  for (pb::ReplicaReport& report : node_.store->Bucket(bucket)) *request.add_replicas() = std::move(report);
-  Payload nothing;
-  auto reply = co_await CallTyped<pb::InventoryBucketResponse>(connection, pb::INVENTORY_BUCKET, request,
-                                                               std::move(nothing), kInventoryTimeout);
-  if (!reply) co_return Fail(std::move(reply).error());
+  std::vector<pb::ReplicaReport> reports = node_.store->Bucket(bucket);
+  auto next = reports.begin();
+  do {
+    request.clear_replicas();
+    while (next != reports.end() && request.replicas_size() < kInventoryPart)
+      *request.add_replicas() = std::move(*next++);
+    request.set_more(next != reports.end());
+    Payload nothing;
+    auto reply = co_await CallTyped<pb::InventoryBucketResponse>(connection, pb::INVENTORY_BUCKET, request,
+                                                                 std::move(nothing), kInventoryTimeout);
+    if (!reply) co_return Fail(std::move(reply).error());
+  } while (request.more());
   co_return Status();
 }
 

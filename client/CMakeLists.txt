@@ -4,7 +4,8 @@ add_library(shoal_client STATIC
   early_files.cc engine.cc file_lease.cc files.cc fsync.cc gather.cc key_user.cc lease_keeper.cc leases.cc locator.cc
   lock_table.cc locks.cc loss_check.cc name_changes.cc names.cc open_files.cc patience.cc ranges.cc read_ahead.cc reader.cc
   servers.cc session.cc small_files.cc sync_all.cc uncommitted.cc unstable_writes.cc unsynced.cc write_admission.cc writer.cc
-  writer_append.cc writer_commit.cc writer_failures.cc writer_send.cc closed_files.cc)
+  writer_append.cc writer_commit.cc writer_failures.cc writer_send.cc closed_files.cc
+  lock_users.cc open_parts.cc)
 target_link_libraries(shoal_client PUBLIC shoal_common)
 shoal_precompile(shoal_client <client/engine_impl.h> <common/log.h>)
 set_target_properties(shoal_client PROPERTIES POSITION_INDEPENDENT_CODE ON)

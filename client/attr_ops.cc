@@ -98,9 +98,12 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
   // What was written before must not change times or bits afterwards.
   if (!state->IsClean()) co_await impl_->writer.Flush(state);
   const uint64_t old_size = state->size();
+  const Status usable = handle && change.size ? core.CheckLocks(*handle) : Status();
+  const CallKind kind = change.size ? Core::ChangeOf(*state) : CallKind::kMutate;
   const uint64_t since = core.leases.Now();
-  Result<pb::AttrResponse> response =
-      co_await core.session.Call<pb::AttrResponse>(pb::SET_ATTR, request, cred, CallKind::kMutate);
+  Result<pb::AttrResponse> response;
+  if (usable) response = co_await core.session.Call<pb::AttrResponse>(pb::SET_ATTR, request, cred, kind);
+  else response = Fail(usable.error());
   Attr attr;
   if (response) ApplyAttr(*state, attr = core.AttrOf(response->attr(), since, true), true);
   else core.leases.Changed(inode);

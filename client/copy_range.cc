@@ -68,6 +68,7 @@ class RangeCopy {
 
 Task<Result<uint64_t>> RangeCopy::Run(uint64_t length) {
   CO_TRY(co_await parts_.leases.Acquire(source_, LeaseMode::kShared));
+  CO_TRY(parts_.core.CheckLocks(from_));
   if (source_ != target_ && source_->size() - std::min(from_offset_, source_->size()) < kWorthServers) {
     Result<std::optional<uint64_t>> copied = co_await CopySmall(length);
     if (!copied) co_return Fail(std::move(copied).error());
@@ -174,6 +175,8 @@ Task<Status> RangeCopy::AcquireTarget(uint64_t begin, uint64_t length) {
     }
   }
   if (parts_.core.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+  CO_TRY(parts_.core.CheckLocks(from_));
+  CO_TRY(parts_.core.CheckLocks(to_));
   co_return parts_.core.may_write;
 }
 

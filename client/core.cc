@@ -110,6 +110,13 @@ void Core::MayBeCut(InodeId inode) {
   ++state->data_epoch;
 }
 
+Status Core::CheckLocks(const Handle& handle) {
+  const LockUsers& users = handle.state()->lock_users;
+  // A process that was stopped comes here before its timers: without a lease it has to ask the metaserver first.
+  if (users.HasLocks() && session.Silent() && !leases.held().empty()) session.LoseLeases(false);
+  return users.Check(handle.number());
+}
+
 StatePtr Core::Find(InodeId inode) const {
   auto it = states.find(inode);
   return it == states.end() ? nullptr : it->second;

@@ -75,6 +75,14 @@ struct Core {
   // must not go to a chunk that is none of the file's.
   void MayBeCut(InodeId inode);
 
+  // Whether the handle may still be used (LockUsers). An operation asks before it looks at its lease, and again when
+  // it has waited. Errors: kIo.
+  Status CheckLocks(const Handle& handle);
+  // Of a request that changes the file's bytes.
+  static CallKind ChangeOf(const InodeState& state) {
+    return state.lock_users.HasLocks() ? CallKind::kUnderLock : CallKind::kMutate;
+  }
+
   StatePtr State(InodeId inode);       // finds or makes it
   StatePtr Find(InodeId inode) const;  // or null
   void DropIfUnused(const StatePtr& state);

@@ -69,8 +69,11 @@ EngineImpl::EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics)
     if (method != pb::COMMIT_WRITE) return;
     auto& commit = static_cast<pb::CommitWriteRequest&>(request);
     const StatePtr state = core.Find(InodeId(commit.inode()));
-    if (state && commit.expected_change() == 0) commit.set_expected_change(state->lease.expected_change());
+    if (state && (commit.expected_change() == 0 || state->lease.IsDiscarding()))
+      commit.set_expected_change(state->lease.expected_change());
   });
+  core.session.OnLockLost([this](const pb::OpenSessionResponse& response) { locks.Lose(response); });
+  locks.OnLost([this](const StatePtr& state) { leases.Discard(state); });
   core.session.OnResumed([this] { core.leases.NamesTermOver(); });
   core.session.OnRecall([this](Request request) { leases.Recall(std::move(request)); });
   core.session.OnMode([this](Request request) { HearMode(std::move(request)); });

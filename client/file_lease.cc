@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "client/lock_users.h"
+
 namespace shoal::client {
 
 void FileLease::BeginRecall() {
@@ -33,7 +35,9 @@ void FileLease::EndDrop() {
 }
 
 void FileLease::UnguardPages() {
-  if (drops_ == 0 && !recalled_) pages_change_ = 0;
+  if (drops_ > 0 || recalled_) return;
+  pages_change_ = 0;
+  pages_void_ = false;
 }
 
 void FileLease::OwnChange(uint64_t change) {
@@ -44,6 +48,7 @@ void FileLease::OwnChange(uint64_t change) {
 
 Status FileLease::CheckMappedWrite(uint64_t change, bool exclusive) {
   if (pages_change_ == 0) return {};
+  if (pages_void_) return LockLost();
   if (change != pages_change_) {
     return Fail(
         ErrorCode::kStale,

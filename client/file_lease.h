@@ -15,9 +15,11 @@ namespace shoal::client {
 //    Reads and pages of mappings that were begun before go on under the old lease.
 //  - A lease may also be lost with the session, while there is data that was written under it. That data may reach the
 //    file only if nobody else has changed it since: the file's change counter says so.
+//  - What was written under a lock that is lost must not reach the file at all. It is discarded by naming a change
+//    counter that no file has.
 //  - Writes wait here for the exclusive lease.
 //
-// Owner: the file's InodeState; lives on the engine's loop. Errors: kStale (CheckMappedWrite).
+// Owner: the file's InodeState; lives on the engine's loop. Errors: kStale, kIo (CheckMappedWrite).
 class FileLease {
  public:
   using Range = std::pair<uint64_t, uint64_t>;  // offset, length
@@ -42,7 +44,7 @@ class FileLease {
   void EndDrop();
   // What the next request that writes must name, so that the metaserver refuses it if others have changed the file; 0:
   // nothing.
-  uint64_t expected_change() const { return expected_change_; }
+  uint64_t expected_change() const { return IsDiscarding() ? UINT64_MAX : expected_change_; }
   // The metaserver has compared it, or nothing is left of what was written under a lost lease.
   void ForgetExpectedChange() { expected_change_ = 0; }
   // This client has changed the file itself, which now has this change counter.
@@ -50,6 +52,14 @@ class FileLease {
   // Whether a mapping's page may be written to a file with this change counter. `exclusive`: that lease is held, so the
   // counter is right.
   Status CheckMappedWrite(uint64_t change, bool exclusive);
+
+  // ---- loss of a lock, after Lose ----
+  // Meanwhile nothing is read or written.
+  void BeginDiscard() { ++discards_; }
+  void EndDiscard() { --discards_; }
+  bool IsDiscarding() const { return discards_ > 0; }
+  // The pages that are being dropped are not written.
+  void DiscardPages() { pages_void_ = pages_change_ != 0; }
 
   // ---- requests for the exclusive lease ----
   // The kernel may hold locks on the pages of writes that wait.
@@ -72,6 +82,8 @@ class FileLease {
   uint64_t expected_change_ = 0;  // for data that is written out here; 0: none
   uint64_t pages_change_ = 0;     // for pages that a kernel may still write; 0: none
   int drops_ = 0;                 // of such pages, under way
+  bool pages_void_ = false;
+  int discards_ = 0;
   std::vector<Range> waiting_;
   bool mapping_request_ = false;
   Status mapping_refused_;

@@ -57,9 +57,11 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
   if (state->opens.HasUnreported() && !state->locations.Cover(state->size()))
     impl_->opens.ReportLate(state);  // only who has it open may ask, whatever its mode
   for (;;) {
+    CO_TRY(impl_->core.CheckLocks(handle));
     CO_TRY(co_await impl_->leases.Acquire(state, LeaseMode::kShared));
     const uint64_t since = leases.Now(), epoch = state->lease.epoch();
     Result<Payload> result = co_await ReadUnderLease(handle, offset, length);
+    CO_TRY(state->lock_users.Check(handle.number()));
     // Whoever asked may cache it: it must be true still, or be dropped with what the lease covers.
     if (!result || leases.HeldSince(state->inode, since)) co_return result;
     if (state->lease.AnswerRead(epoch)) co_return result;
@@ -99,8 +101,8 @@ bool Engine::CloseNow(Handle& handle) {
   const StatePtr& state = handle.state_;
   if (handle.errors_seen_ != state->errors.count()) return false;
   if (!handle.writes() || state->IsClean()) return true;
-  const Core& core = impl_->core;
-  if (core.options.flush_on_close || !core.space.IsPlenty() ||
+  Core& core = impl_->core;
+  if (!core.CheckLocks(handle) || core.options.flush_on_close || !core.space.IsPlenty() ||
       core.leases.ModeOf(state->inode) != LeaseMode::kExclusive)
     return false;
   impl_->closed.Push(state);
@@ -124,14 +126,17 @@ Task<Status> Engine::Release(HandlePtr handle, bool heard) {
   }
   impl_->opens.GotNone(*state);
   Status status = heard ? state->errors.Report(&handle->errors_seen_) : state->errors.Since(handle->errors_seen_);
+  state->lock_users.RemoveHandle(handle->number());
   handle.reset();
   impl_->opens.End(std::move(state));
   co_return status;
 }
 
 Task<Status> Engine::Fsync(Handle& handle, bool data_only) {
-  Status status = co_await impl_->fsync.Sync(handle.state_, data_only);
+  Status status = impl_->core.CheckLocks(handle);
+  if (status) status = co_await impl_->fsync.Sync(handle.state_, data_only);
   Status sticky = handle.state_->errors.Report(&handle.errors_seen_);
+  CO_TRY(impl_->core.CheckLocks(handle));
   if (!sticky) co_return sticky;
   co_return status;
 }
@@ -143,8 +148,23 @@ Task<Status> Engine::SetLock(const Cred& cred, InodeId inode, uint64_t owner, bo
   return impl_->locks.Lock(cred, {inode, owner, flock}, range, wait_id);
 }
 
+Task<Status> Engine::SetLock(const Cred& cred, const Handle& handle, uint64_t owner, bool flock, const LockRange& range,
+                             uint64_t wait_id) {
+  const Locks::Key key{handle.inode(), owner, flock};
+  CO_TRY(impl_->core.CheckLocks(handle));
+  CO_TRY(co_await impl_->locks.Lock(cred, key, range, wait_id));
+  const Status usable = handle.state_->lock_users.Check(handle.number());  // it may have lost another one meanwhile
+  if (usable) handle.state_->lock_users.Locked(handle.number(), owner, flock);
+  else (void)co_await impl_->locks.Unlock(cred, key, range);
+  co_return usable;
+}
+
 Task<Status> Engine::Unlock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range) {
-  return impl_->locks.Unlock(cred, {inode, owner, flock}, range);
+  const Locks::Key key{inode, owner, flock};
+  // Without the lease nothing would make the next holder wait for what was written under the lock.
+  const StatePtr state = impl_->core.Find(inode);
+  if (state && state->lease.expected_change() != 0) co_await impl_->writer.Flush(state);
+  co_return co_await impl_->locks.Unlock(cred, key, range);
 }
 
 void Engine::CancelLock(uint64_t wait_id) { impl_->locks.Cancel(wait_id); }

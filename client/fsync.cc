@@ -6,7 +6,8 @@ namespace shoal::client {
 namespace {
 
 constexpr Duration kSyncChunkTry = 10s;
-constexpr int kSyncRounds = 8;  // that brought nothing new
+constexpr int kSyncRounds = 8;              // that brought nothing new
+constexpr size_t kMaxToldSynced = 200'000;  // chunks, in one message; of others a later fsync may hear again
 
 // Whether the metaserver knows all that an fdatasync is about.
 bool OnlyTimesLeft(const InodeState& state) { return state.uncommitted.OnlyTimes(state.attr.size); }
@@ -76,6 +77,7 @@ Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
   CO_TRY(state->errors.Since(errors));
   for (int in_vain = 0; in_vain < kSyncRounds;) {
     std::vector<ChunkId> told(state->synced.begin(), state->synced.end());
+    told.resize(std::min(told.size(), kMaxToldSynced));
     state->synced.clear();
     const uint64_t epoch = state->lease.epoch();
     TxnId durable, committed;
@@ -89,7 +91,7 @@ Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
     if (!response) co_return Fail(std::move(response).error());
     if (response->remaining_size() == 0 && durable >= committed)
       co_return co_await losses_.CheckFile(state, TxnId(response->doubt_txn()));
-    if (state->lease.epoch() == epoch) state->synced.insert(told.begin(), told.end());
+    if (state->lease.epoch() == epoch && told.size() < kMaxToldSynced) state->synced.insert(told.begin(), told.end());
     for (const pb::Extent& extent : response->remaining()) {
       LocationPtr location = locator_.Put(*state, extent);
       Result<LocationPtr> synced = co_await SyncReplicas(state, extent.index(), location);

@@ -11,6 +11,7 @@
 #include "client/chunk_locations.h"
 #include "client/chunk_writer.h"
 #include "client/file_lease.h"
+#include "client/lock_users.h"
 #include "client/opens.h"
 #include "client/uncommitted.h"
 #include "client/write_errors.h"
@@ -29,6 +30,7 @@ struct InodeState {
   int pins = 0;  // operations that need it to stay in the table
 
   Opens opens;
+  LockUsers lock_users;
   FileLease lease;
   ChunkLocations locations;
   ChunkWriters writers;     // written here, and not yet applied or not yet on the servers' disks
@@ -54,6 +56,8 @@ struct InodeState {
     writers.ForgetUnstable(0, UINT64_MAX);
     ++data_epoch;
   }
+  // Bytes were written here that others can't read yet.
+  bool HasUnstored() const { return !IsClean() && (!writers.AllIdle() || !uncommitted.OnlyTimes(attr.size)); }
   // Nothing that was written here is on its way to a server.
   bool IsClean() const {
     return !uncommitted.IsPending() && !uncommitted.IsUnderWay() && !uncommitted.HasMtime() && writers.AllIdle();

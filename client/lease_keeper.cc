@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/log.h"
 #include "common/proto/lease.pb.h"
 
 namespace shoal::client {
@@ -20,14 +21,19 @@ void LeaseKeeper::DropCaches(InodeId inode, bool directory) {
 }
 
 bool LeaseKeeper::MayGather(const InodeState& state, bool mapped) const {
+  if (state.lease.IsDiscarding()) return false;
   return core_.leases.ModeOf(state.inode) == LeaseMode::kExclusive || (mapped && state.lease.IsRecalled());
 }
 
 // ---- taking ----
 
 Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
-  while (core_.leases.ModeOf(state->inode) < mode) {
+  while (core_.leases.ModeOf(state->inode) < mode || state->lease.IsDiscarding()) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+    if (state->lease.IsDiscarding()) {
+      co_await state->progress.Wait();
+      continue;
+    }
     if (state->lease.IsRecalled()) {
       if (mode == LeaseMode::kShared) co_return Status{};
       co_await state->progress.Wait();
@@ -60,7 +66,7 @@ Task<Status> LeaseKeeper::AcquireForMapping(StatePtr state) {
   while (!MayGather(*state, true)) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     CO_TRY(state->lease.mapping_refused());
-    if (state->lease.BeginMappingRequest()) core_.tasks.Spawn(AskForMapping(state));
+    if (!state->lease.IsDiscarding() && state->lease.BeginMappingRequest()) core_.tasks.Spawn(AskForMapping(state));
     co_await state->progress.Wait();
   }
   co_return Status{};
@@ -202,6 +208,30 @@ void LeaseKeeper::LoseAll(bool certain) {
     lost->push_back({inode, lease.attr, lease.directory, std::move(state)});
   }
   for (size_t i = std::min(lost->size(), kDropsAtOnce); i > 0; --i) core_.tasks.Spawn(DropLost(lost));
+}
+
+void LeaseKeeper::Discard(const StatePtr& state) {
+  state->lease.DiscardPages();
+  if (state->HasUnstored() && !core_.stopping) core_.tasks.Spawn(DiscardUnstored(state));
+}
+
+Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
+  LogError("{}: what was written under a lock that is lost now, and not yet stored, is discarded",
+           core_.leases.NameOf(state->inode));
+  uint64_t place = state->errors.count();
+  state->errors.Add(LockLost().error());
+  if (state->lock_users.HasLostHandles()) (void)state->errors.Report(&place);  // those tell, and not the next one
+  state->errors.Mute(true);
+  state->lease.BeginDiscard();
+  ++state->pins;
+  co_await core_.loop.Yield();  // the session may be in the middle of a change
+  co_await writer_.Flush(state);
+  state->lease.EndDiscard();
+  state->errors.Mute(state->lease.IsDiscarding());
+  --state->pins;
+  state->progress.WakeAll();
+  DropCaches(state->inode, false);  // its size may have been told meanwhile
+  core_.DropIfUnused(state);
 }
 
 Task<void> LeaseKeeper::DropLost(std::shared_ptr<std::vector<Lost>> left) {

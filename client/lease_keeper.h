@@ -43,6 +43,8 @@ class LeaseKeeper {
   void Recall(Request request);
   // The session has ended, or may have: others may have changed everything.
   void LoseAll(bool certain);
+  // After that, of a file with a lost lock: what was written to it and is not stored yet never will be.
+  void Discard(const StatePtr& state);
   // What a resumed session holds.
   void FillOpen(pb::OpenSessionRequest& request);
 
@@ -61,6 +63,7 @@ class LeaseKeeper {
   Task<void> GiveUp(InodeId inode, bool keep_shared);
   Task<void> WriteBackAndDrop(InodeId inode, bool keep_shared);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
+  Task<void> DiscardUnstored(StatePtr state);
   Task<void> DropLost(std::shared_ptr<std::vector<Lost>> left);
 
   Core& core_;

@@ -34,12 +34,15 @@ class LockTable {
   auto Of(InodeId inode) const {
     return std::ranges::subrange(held_.lower_bound({inode}), held_.upper_bound({inode, UINT64_MAX, true}));
   }
-  size_t Count(InodeId inode) const;  // ranges
+  // Whether the file has fewer ranges than that.
+  bool HasFewer(InodeId inode, size_t ranges) const;
+  // Whether the owner has a lock on each byte.
+  bool Covers(const Key& key, const LockRange& range) const;
   // Whether another owner's lock stands against this one.
   bool Blocks(const Key& key, const LockRange& range) const;
 
  private:
-  std::map<Key, std::vector<LockRange>> held_;  // never an empty vector
+  std::map<Key, std::vector<LockRange>> held_;  // ascending; never an empty vector
 };
 
 }  // namespace shoal::client

@@ -1,11 +1,15 @@
 // Locks: the locks of fcntl(2) and flock(2) that programs of this client hold.
 #pragma once
 
+#include <functional>
+#include <map>
 #include <optional>
 #include <unordered_map>
+#include <unordered_set>
 
 #include "client/core.h"
 #include "client/lock_table.h"
+#include "common/clock.h"
 
 namespace shoal::client {
 
@@ -14,11 +18,16 @@ namespace shoal::client {
 // them for a second: it decides by itself, and tells the metaserver what it holds when it returns them. It returns them
 // sooner if it gives up the lease, or a program has to wait for a lock.
 //
+// All locks are lost with the session, and single ones when the metaserver does not give them back after a restart.
+// Their handles are marked then (LockUsers).
+//
 // Owner: EngineImpl; lives on its loop. Errors: the metaserver's; kWouldBlock; kInterrupted after Cancel.
 class Locks {
  public:
   using Key = LockTable::Key;
   explicit Locks(Core& core) : core_(core), returned_(core.loop) {}
+  // Called with each file to which what was written under a lock must not go any more; the leases are lost by then.
+  void OnLost(std::function<void(const StatePtr&)> discard) { discard_ = std::move(discard); }
 
   // See Engine::SetLock and what follows it.
   Task<Status> Lock(const Cred& cred, Key key, LockRange range, uint64_t wait_id);
@@ -32,13 +41,15 @@ class Locks {
   void Tick();
   // Forgets the locks of a session that has ended, since others may have them now.
   void CheckSession();
+  // Forgets the answer's lost_locks.
+  void Lose(const pb::OpenSessionResponse& response);
   // What a resumed session holds.
   void FillOpen(pb::OpenSessionRequest& request);
 
  private:
   // A file whose locks were changed lately.
   struct File {
-    SteadyTime used{};       // when the last request was made
+    BootTime used{};         // when the last request was made
     int asked = 0;           // requests, since it was quiet
     int under_way = 0;       // of them
     bool granted = false;    // the metaserver takes this client for the keeper
@@ -46,20 +57,37 @@ class Locks {
     bool changed = false;    // the metaserver's table is outdated
     bool returning = false;  // RETURN_LOCKS is under way
   };
+  // A call of Lock that may wait; lives in its frame.
+  struct Wait {
+    uint64_t id = 0;
+    bool sent = false;
+    bool cancelled = false;
+  };
   // Null unless this client may decide about the file's locks now.
   File* Kept(InodeId inode);
-  Task<Status> Ask(const Cred& cred, pb::SetLockRequest request);
+  // `wait`, here and below: null when it is not to wait.
+  Task<Status> Take(const Cred& cred, Key key, LockRange range, Wait* wait);
+  // Takes it out of the table.
+  void Forget(const Key& key, const LockRange& range);
+  Task<Status> Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait = nullptr);
+  Task<Result<pb::SetLockResponse>> Send(const Cred& cred, pb::SetLockRequest* request, Wait* wait);
+  // `files`: more that have lost a lock.
+  void Lose(const LockTable& lost, std::unordered_set<InodeId> files);
   // Does nothing unless the locks are kept. Gives whether a return is under way, this one or an earlier one.
   bool BeginReturn(InodeId inode);
   // Return, for a program: it ends with the timeout, or when its wait is cancelled.
-  Task<Status> AwaitReturn(InodeId inode, uint64_t wait_id = 0);
+  Task<Status> AwaitReturn(InodeId inode, const Wait* wait = nullptr);
   Task<void> TellAll(InodeId inode, bool changed);
 
   Core& core_;
   LockTable table_;
   uint64_t session_ = 0;  // that has them
   std::unordered_map<InodeId, File> files_;
-  std::unordered_map<uint64_t, bool> unsent_waits_;  // by their ids: whether each was cancelled
+  std::multimap<uint64_t, Wait*> waits_;  // by their ids
+  size_t parked_ = 0;                     // requests under way that may wait at the metaserver
+  // Files that were unlocked before all was stored. The lease makes the next holder wait, until the session ends.
+  std::unordered_set<InodeId> unlocked_early_;
+  std::function<void(const StatePtr&)> discard_;
   WaitList returned_;
 };
 

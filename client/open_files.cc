@@ -24,6 +24,7 @@ HandlePtr OpenFiles::MakeHandle(const StatePtr& state, const Cred& cred, int fla
   handle->flags_ = flags;
   handle->cred_ = cred;
   handle->state_ = state;
+  handle->number_ = state->lock_users.AddHandle();
   handle->errors_seen_ = handle->writes() ? state->errors.unheard_place() : state->errors.count();
   state->opens.Add();
   if (handle->writes() || state->opens.count() == 1) state->cred = cred;

@@ -66,7 +66,8 @@ Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset,
 
 // The parts of [offset, end) that are less than a chunk; whole chunks are dropped by the metaserver. False: there was
 // nothing to write.
-Task<Result<bool>> WriteZeros(EngineImpl& engine, StatePtr state, uint64_t offset, uint64_t end) {
+Task<Result<bool>> WriteZeros(EngineImpl& engine, const Handle& handle, uint64_t offset, uint64_t end) {
+  const StatePtr state = handle.state();
   // Others may have made it longer, and have what they wrote there with them.
   CO_TRY(co_await engine.leases.Acquire(state, LeaseMode::kExclusive));
   uint64_t last = std::min(end, (state->size() + kBlockSize - 1) / kBlockSize * kBlockSize);
@@ -78,6 +79,7 @@ Task<Result<bool>> WriteZeros(EngineImpl& engine, StatePtr state, uint64_t offse
     if (stop - at < kChunkSize) {
       Result<LocationPtr> found = co_await engine.locator.Find(state, index);
       if (!found) co_return Fail(std::move(found).error());
+      CO_TRY(engine.core.CheckLocks(handle));
       if ((*found)->chunk && (*found)->written) {
         engine.writer.AddZeros(state, index, static_cast<uint32_t>(at - start), static_cast<uint32_t>(stop - start));
         any = true;
@@ -89,14 +91,14 @@ Task<Result<bool>> WriteZeros(EngineImpl& engine, StatePtr state, uint64_t offse
   co_return any;
 }
 
-Task<Status> Allocate(EngineImpl& engine, StatePtr state, const Cred& cred, int mode, uint64_t offset,
-                      uint64_t length) {
+Task<Status> Allocate(EngineImpl& engine, const Handle& handle, int mode, uint64_t offset, uint64_t length) {
+  const StatePtr state = handle.state();
   const uint64_t errors = state->errors.count();
   co_await engine.writer.Flush(state);
   bool zero = (mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0;
   uint64_t end = offset + length;
   if (zero) {
-    CO_TRY_ASSIGN(const bool written, co_await WriteZeros(engine, state, offset, end));
+    CO_TRY_ASSIGN(const bool written, co_await WriteZeros(engine, handle, offset, end));
     CO_TRY(state->errors.Since(errors));
     // Such zeros are a write like any other, of which the metaserver was told by now.
     const bool whole_chunks = (offset + kChunkSize - 1) / kChunkSize < end / kChunkSize;
@@ -112,11 +114,13 @@ Task<Status> Allocate(EngineImpl& engine, StatePtr state, const Cred& cred, int 
   // As writes do, this waits for the room of what the client has just deleted.
   const SteadyTime deadline = Core::Now() + (engine.core.space.IsComing() ? kDeletion : Duration{0});
   const auto ask = [&] {
-    return engine.core.session.Call<pb::AttrResponse>(pb::FALLOCATE, request, cred, CallKind::kMutate);
+    return engine.core.session.Call<pb::AttrResponse>(pb::FALLOCATE, request, handle.cred(), Core::ChangeOf(*state));
   };
+  CO_TRY(engine.core.CheckLocks(handle));
   Result<pb::AttrResponse> response = co_await ask();
   while (!response && FreeSpace::Refuses(response.error().code) && Core::Now() < deadline) {
     co_await engine.core.loop.Sleep(100ms);
+    CO_TRY(engine.core.CheckLocks(handle));
     response = co_await ask();
   }
   if (!response) {
@@ -142,11 +146,13 @@ Task<Status> Allocate(EngineImpl& engine, StatePtr state, const Cred& cred, int 
 
 Task<Result<uint64_t>> Engine::SeekData(Handle& handle, uint64_t offset) {
   Result<uint64_t> found = co_await Seek(*impl_, handle.state_, offset, true);
+  CO_TRY(impl_->core.CheckLocks(handle));
   co_return found;
 }
 
 Task<Result<uint64_t>> Engine::SeekHole(Handle& handle, uint64_t offset) {
   Result<uint64_t> found = co_await Seek(*impl_, handle.state_, offset, false);
+  CO_TRY(impl_->core.CheckLocks(handle));
   co_return found;
 }
 
@@ -178,7 +184,7 @@ Task<Status> Engine::Fallocate(Handle& handle, int mode, uint64_t offset, uint64
   }
   ++state->pins;
   co_await impl_->writer.BlockWrites(state);
-  Status status = co_await Allocate(*impl_, state, handle.cred_, mode, offset, length);
+  Status status = co_await Allocate(*impl_, handle, mode, offset, length);
   impl_->writer.AllowWrites(state);
   --state->pins;
   co_return status;

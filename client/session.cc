@@ -8,6 +8,8 @@
 #include <random>
 #include <ranges>
 
+#include "client/lock_users.h"
+#include "client/open_parts.h"
 #include "common/clock.h"
 #include "common/contact.h"
 #include "common/host_name.h"
@@ -20,6 +22,7 @@ namespace {
 
 constexpr uint32_t kMaxSlots = 256;
 constexpr size_t kReleaseBatch = 256;
+constexpr size_t kMaxReleased = 65536;  // in one message
 constexpr Duration kReleaseDelay = 10ms;
 constexpr Duration kUnsyncedPause = 1s;    // between two questions what is durable
 constexpr Duration kBriefPause = 500ms;    // between two signs of life: caches outlast the usual take-over
@@ -209,8 +212,12 @@ void Session::GiveSlot(const Slot& slot, bool answered) {
 
 Task<Result<Reply>> Session::Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller,
                                   CallKind kind, Duration try_time, uint64_t losses) {
-  if (kind == CallKind::kRead || kind == CallKind::kEarlyOpen) {
-    Result<Reply> reply = co_await Attempts(method, request, caller, kind, nullptr, try_time, losses);
+  const uint64_t lock_losses = lock_losses_;
+  if (kind == CallKind::kRead || kind == CallKind::kEarlyOpen || kind == CallKind::kUnqueued) {
+    const bool queued = kind == CallKind::kRead && method != pb::GET_EXTENTS;  // a recall may wait for a read
+    if (queued && !reads_.TryAcquire()) co_await reads_.Acquire();
+    Result<Reply> reply = co_await Attempts(method, request, caller, kind, nullptr, try_time, losses, lock_losses);
+    if (queued) reads_.Release();
     co_return reply;
   }
   const uint64_t early = kind == CallKind::kEarly ? ++last_early_ : 0;
@@ -220,7 +227,7 @@ Task<Result<Reply>> Session::Send(pb::Method method, google::protobuf::MessageLi
   }
   if (unsynced_.Full()) co_await WaitForRoom();
   Slot slot = co_await TakeSlot(method, early);
-  Result<Reply> reply = co_await Attempts(method, request, caller, kind, &slot, try_time, losses);
+  Result<Reply> reply = co_await Attempts(method, request, caller, kind, &slot, try_time, losses, lock_losses);
   if (early) {
     early_.erase(early);
     if (!early_answered_.empty()) early_answered_.WakeAll();
@@ -231,7 +238,8 @@ Task<Result<Reply>> Session::Send(pb::Method method, google::protobuf::MessageLi
 }
 
 Task<Result<Reply>> Session::Attempts(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller,
-                                      CallKind kind, Slot* slot, Duration try_time, uint64_t losses) {
+                                      CallKind kind, Slot* slot, Duration try_time, uint64_t losses,
+                                      uint64_t lock_losses) {
   const bool early = kind == CallKind::kEarly;  // its caller is gone: it must succeed, however long that takes
   const uint64_t before = early ? caller->early() : last_early_ + 1;
   const uint64_t told = told_;
@@ -247,6 +255,7 @@ Task<Result<Reply>> Session::Attempts(pb::Method method, google::protobuf::Messa
       if (!made) co_return Fail(std::move(made).error());
       connection = *made;
     }
+    if (kind == CallKind::kUnderLock && lock_losses != lock_losses_) co_return LockLost();
     if (slot && slot->epoch != epoch_) {
       if (sent && !MayRepeat(method, request, *caller, unsure)) {
         co_return Fail(ErrorCode::kSessionEnded,
@@ -390,8 +399,16 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
     request.set_durable_txn(unsynced_.durable().value);
     request.set_kept_txn(unsynced_.last().value);
     request.set_knows_standbys(true);
+    const Duration patience = 10s + request.locks_size() * 100us;  // each may have to be looked up
+    if (const Status ahead = co_await SendListsAhead(connection, &request); !ahead) {
+      if (ahead.error().code != ErrorCode::kTooLarge) co_return ahead;
+      LogError("this client's session can't go on: {}", ahead.error().message);
+      client_uuid_ = RandomHex();
+      session_ = 0;
+      continue;
+    }
     const Duration asked = BootNow();
-    PendingReply pending = connection->Call(pb::OPEN_SESSION, request, Payload(), 10s);
+    PendingReply pending = connection->Call(pb::OPEN_SESSION, request, Payload(), patience);
     Result<Reply> reply = co_await pending;
     if (!reply && reply.error().code == ErrorCode::kSessionEnded && session_ != 0) {
       session_ = 0;
@@ -465,6 +482,7 @@ void Session::SessionOpened(const pb::OpenSessionResponse& response, Duration as
   next_inode_ = inodes_end_ = more_inodes_ =
       0;  // a metaserver that was started again would have to look each of them up
   want_inodes_ = false;
+  max_waits_ = std::max<size_t>(kFewWaits, response.max_waits());
   knows_early_ = response.early();
   knows_early_links_ = response.early_links();
   refused_.clear();
@@ -479,6 +497,7 @@ void Session::SessionOpened(const pb::OpenSessionResponse& response, Duration as
   if (response.timeout_ms()) session_timeout_ = std::chrono::milliseconds(response.timeout_ms());
   if (session_ == response.session() && response.resumed()) {
     if (response.leases_lost()) LoseLeases();
+    if (response.lost_locks_size() > 0 && locks_lost_) locks_lost_(response);
     return;
   }
   bool first = !std::exchange(opened_, true);
@@ -500,6 +519,7 @@ void Session::DropSession(const std::shared_ptr<Connection>& connection, const E
   if (connection->closed()) return;  // somebody else saw it first
   session_ = 0;
   connection->Close(why);
+  LoseLeases();  // now: it may be long until there is another
 }
 
 Task<void> Session::Keeper() {
@@ -532,8 +552,8 @@ Task<void> Session::KeepAlive() {
   request.set_session(session_);
   const auto open = std::stable_partition(unsure_.begin(), unsure_.end(),
                                           [this](InodeId inode) { return is_closed_ && is_closed_(inode); });
-  const auto told = open - unsure_.begin();
-  for (auto it = unsure_.begin(); it != open; ++it) request.add_released(it->value);
+  const auto told = std::min<ptrdiff_t>(open - unsure_.begin(), kMaxReleased);
+  for (auto it = unsure_.begin(); it != unsure_.begin() + told; ++it) request.add_released(it->value);
   request.set_sync(unsynced_.Many());
   request.set_inodes(want_inodes_);
   request.set_brief_trust(brief_trust_);
@@ -591,7 +611,9 @@ Task<void> Session::SendReleases() {
     if (!connection) break;  // the keeper sends them when there is one
     pb::ReleaseRequest request;
     request.set_session(session_);
-    std::vector<InodeId> sent = std::exchange(released_, {});
+    const auto first = released_.end() - static_cast<ptrdiff_t>(std::min(released_.size(), kMaxReleased));
+    const std::vector<InodeId> sent(first, released_.end());
+    released_.erase(first, released_.end());
     for (InodeId inode : sent) request.add_inodes(inode.value);
     PendingReply pending = connection->Call(pb::RELEASE, request, Payload(), kTryTime);
     Result<Reply> reply = co_await pending;

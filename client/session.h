@@ -12,6 +12,7 @@
 #include "client/engine.h"
 #include "client/key_user.h"
 #include "client/round_trip.h"
+#include "client/semaphore.h"
 #include "client/unsynced.h"
 #include "common/metaservers.h"
 #include "common/proto/meta.pb.h"
@@ -21,8 +22,10 @@ namespace shoal::client {
 
 // Whether a request changes something: then it has a slot and a sequence number, and is executed once however often it
 // is sent. kEarly: the same, and whoever wants it has been told the outcome already (MayCallEarly). kEarlyOpen: it
-// changes nothing but that a file is open, which somebody has been told.
-enum class CallKind { kRead, kMutate, kEarly, kEarlyOpen };
+// changes nothing but that a file is open, which somebody has been told. kUnderLock: as kMutate, but it is not sent any
+// more once a lock was lost (kIo). Only so many of kRead are under way at once; kUnqueued is the same without that, for
+// what others may wait for, and for what has a limit of its own.
+enum class CallKind { kRead, kMutate, kEarly, kEarlyOpen, kUnderLock, kUnqueued };
 
 // The connection to the metaserver, the session and its slots, retries, keep-alive.
 // What was done and is not yet durable at the metaserver is kept, and handed in when it has lost it in a power cut.
@@ -51,6 +54,8 @@ class Session {
   void OnOutdated(std::function<void(pb::Method, google::protobuf::MessageLite&)> amend) { amend_ = std::move(amend); }
   // Called when the session goes on over a new connection, before anything is sent there.
   void OnResumed(std::function<void()> resumed) { resumed_ = std::move(resumed); }
+  // Called before that if the metaserver has not given back all locks (lost_locks).
+  void OnLockLost(std::function<void(const pb::OpenSessionResponse&)> lost) { locks_lost_ = std::move(lost); }
   // What else KEEP_ALIVE tells, and what its answer says; to tell it soon: KeepAliveSoon.
   void OnKeepAlive(std::function<void(pb::KeepAliveRequest&)> fill,
                    std::function<void(const pb::KeepAliveResponse&)> hear) {
@@ -66,6 +71,10 @@ class Session {
   void OnRefused(Engine::Renew renew) { renew_ = std::move(renew); }
   // The leases can't be counted on any more.
   void LoseLeases(bool certain = true);
+  // Nor can some lock.
+  void LoseLock() { ++lock_losses_; }
+  // How many requests may wait for locks at the metaserver.
+  size_t max_waits() const { return max_waits_; }
 
   Task<Status> Start();
   // Tells the metaserver that the session ends (shortly; no retry), then ends all calls with kCancelled.
@@ -151,6 +160,9 @@ class Session {
  private:
   static constexpr Duration kTryTime = 20s;
   static constexpr Duration kFar = 2ms;
+  // A server stops reading a connection with 4096 requests in work, and would hear no sign of life. An older one counts
+  // the waits for locks among them.
+  static constexpr size_t kMaxReads = 3072, kFewWaits = 512;
   struct Slot {
     uint32_t number = 0;
     uint64_t sequence = 0;
@@ -168,7 +180,7 @@ class Session {
   Task<Result<Reply>> Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller, CallKind kind,
                            Duration try_time, uint64_t losses);
   Task<Result<Reply>> Attempts(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller,
-                               CallKind kind, Slot* slot, Duration try_time, uint64_t losses);
+                               CallKind kind, Slot* slot, Duration try_time, uint64_t losses, uint64_t lock_losses);
   size_t SlotsToLeave(pb::Method method, uint64_t early) const;
   Task<Slot> TakeSlot(pb::Method method, uint64_t early);
   size_t EarlyWithoutSlot() const;
@@ -198,6 +210,7 @@ class Session {
   std::function<void(pb::OpenSessionRequest&)> fill_;
   std::function<void(bool)> lost_;
   std::function<void()> resumed_;
+  std::function<void(const pb::OpenSessionResponse&)> locks_lost_;
   std::function<void(pb::Method, google::protobuf::MessageLite&)> amend_;
   std::function<void(pb::KeepAliveRequest&)> fill_keep_alive_;
   std::function<void(const pb::KeepAliveResponse&)> hear_keep_alive_;
@@ -219,12 +232,15 @@ class Session {
   Duration heard_{};          // since the machine has booted: when the last request was sent that was answered
   uint64_t epoch_ = 1;        // raised when a session was replaced by a new one
   uint64_t losses_ = 0;       // how often the leases were lost
-  uint64_t told_ = 0;         // how often OPEN_SESSION has told what is open
+  uint64_t lock_losses_ = 0;
+  uint64_t told_ = 0;  // how often OPEN_SESSION has told what is open
   Duration session_timeout_ = kSessionTimeout;
   bool brief_trust_ = false;  // for good, once there were standbys: the metaserver counts on it
   uint32_t slots_ = 0;
   std::vector<Slot> free_slots_;
   WaitList slot_free_;
+  Semaphore reads_{loop_, kMaxReads};
+  size_t max_waits_ = kFewWaits;
   std::vector<InodeId> released_;
   // Files that may count as open too often, since the answer to a release or an open was lost: KEEP_ALIVE tells when
   // they are closed.

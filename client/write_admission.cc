@@ -13,6 +13,7 @@ std::optional<Result<uint64_t>> WriteAdmission::TryWrite(Handle& handle, uint64_
 Status WriteAdmission::MayWrite(const Handle& handle, bool mapped) const {
   if (core_.stopping) return Fail(ErrorCode::kCancelled, "the client is stopping");
   if (!handle.writes()) return Fail(ErrorCode::kBadHandle, "the file is not open for writing");
+  TRY(core_.CheckLocks(handle));
   return mapped ? Status() : core_.may_write;
 }
 
@@ -84,7 +85,7 @@ Task<Result<uint64_t>> WriteAdmission::Append(Handle& handle, Buffer record) {
     CO_TRY(state->errors.Since(errors));
     co_return begin;
   }
-  const auto mine = std::make_shared<Record>(Record{std::move(record), {}});
+  const auto mine = std::make_shared<Record>(Record{std::move(record), &handle, {}});
   records_[state->inode].push_back(mine);
   while (!mine->begin) {
     Status ready = MayWrite(handle, false);
@@ -124,9 +125,18 @@ bool WriteAdmission::ForgetRecord(InodeId inode, const RecordPtr& record) {
 
 // Many threads that append to one file wait for the servers together.
 Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
+  // True: it is answered with the error.
+  auto is_refused = [this](const RecordPtr& one) {
+    const Status usable = core_.CheckLocks(*one->handle);
+    if (!usable) one->begin = Fail(usable.error());
+    return !usable;
+  };
+  std::erase_if(records, is_refused);
+  if (records.empty()) co_return;
   Payload all;
   for (const RecordPtr& one : records) all.push_back(one->bytes);
   const Result<std::optional<uint64_t>> begin = co_await writer_.Append(state, std::move(all));
+  if (!begin) std::erase_if(records, is_refused);
   if (begin && !*begin) {
     Records& waiting = records_[state->inode];
     waiting.insert(waiting.begin(), records.begin(), records.end());

@@ -35,6 +35,7 @@ class WriteAdmission {
   // A record on its way to the end of a file. Owner: who appends it, and those who take it along.
   struct Record {
     Buffer bytes;
+    const Handle* handle = nullptr;
     std::optional<Result<uint64_t>> begin;  // or why there is none
   };
   using RecordPtr = std::shared_ptr<Record>;

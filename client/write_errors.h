@@ -15,10 +15,13 @@ class WriteErrors {
  public:
   uint64_t count() const { return count_; }
   void Add(Error error) {
+    if (muted_) return;
     ++count_;
     last_ = std::move(error);
     heard_ = false;
   }
+  // While data is given up whose loss was added already: handles that are opened meanwhile have no part in it.
+  void Mute(bool muted) { muted_ = muted; }
   // The last error, while nobody has heard of it. Null: there is none.
   const Error* unheard() const { return heard_ ? nullptr : &last_; }
   // The place before that.
@@ -37,6 +40,7 @@ class WriteErrors {
  private:
   uint64_t count_ = 0;
   bool heard_ = true;
+  bool muted_ = false;
   Error last_;
 };
 

@@ -13,7 +13,7 @@ namespace shoal::client {
 
 Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload record) {
   // What was written before is committed first: the file ends where its size says.
-  const uint64_t errors = state->errors.count();
+  const uint64_t errors = state->errors.count(), losses = core_.session.losses();
   co_await Flush(state);
   CO_TRY(state->errors.Since(errors));
   const size_t size = PayloadSize(record);
@@ -26,7 +26,7 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
   // From here on nothing is waited for until the record is on its way: who recalls the lease then waits for all of it.
   const bool alone = known && core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive;
   const bool settled = state->writers.AllIdle() && !state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay();
-  if (!alone || !settled) co_return std::nullopt;
+  if (!alone || !settled || losses != core_.session.losses()) co_return std::nullopt;  // a lock may be lost, too
   state->uncommitted.Settle();
   state->lease.ForgetExpectedChange();
   const uint64_t begin = state->attr.size, end = begin + size;

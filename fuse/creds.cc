@@ -132,6 +132,11 @@ client::Cred ReadCred(uint32_t uid, uint32_t gid, uint32_t pid) {
 
 std::string ReadProcStatus(uint32_t pid) { return ReadProc(pid, "status"); }
 
+uint32_t ProcessOf(uint32_t thread) {
+  const std::vector<uint32_t> numbers = NumbersOf(LineOf(ReadProcStatus(thread), "Tgid:"));
+  return numbers.empty() ? 0 : numbers.front();
+}
+
 std::optional<uint64_t> RunTime(uint32_t thread) {
   const std::string stat = ReadProc(thread, "stat");  // "PID (NAME) STATE ..."
   const size_t paren = stat.rfind(')');

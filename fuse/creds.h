@@ -61,6 +61,8 @@ std::vector<uint32_t> ParseMap(const std::string& map);
 bool ParseKillPending(std::string_view status);
 // /proc/PID/status ("" when the process is gone); also takes the id of a thread.
 std::string ReadProcStatus(uint32_t pid);
+// To which the thread belongs; 0: it is gone.
+uint32_t ProcessOf(uint32_t thread);
 // How many nanoseconds the thread has had a processor, if it wants one now; 0: the kernel doesn't count. Nothing: it
 // waits for something else, is gone, or can't be seen.
 std::optional<uint64_t> RunTime(uint32_t thread);

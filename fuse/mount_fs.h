@@ -46,6 +46,7 @@ struct FileHandle {
   // Who took fcntl(2) locks through it and has not closed a descriptor since. At the end these are the locks of the
   // open file itself (F_OFD_SETLK), which the kernel never gives back by itself.
   std::vector<uint64_t> lock_owners;
+  uint32_t used_by = 0;  // the thread whose process the engine takes for its user (NoteUser)
 
   InodeId inode() const { return handle->inode(); }
 };

@@ -58,6 +58,8 @@ void ReleasedirHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info);
 void FsyncdirHandler(fuse_req_t req, fuse_ino_t node, int data_only, fuse_file_info* info);
 
 // ops_locks.cc
+// Before a request reads or writes: a lost lock of fcntl(2) concerns all descriptors that its process had of the file.
+void NoteUser(FileHandle& file, fuse_req_t req);
 void GetlkHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info, struct flock* lock);
 void SetlkHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info, struct flock* lock, int sleep);
 void FlockHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info, int operation);

@@ -125,6 +125,7 @@ void GetattrHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info*) {
 void SetattrHandler(fuse_req_t req, fuse_ino_t node, struct stat* attr, int to_set, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
   client::AttrChange change = ToAttrChange(*attr, to_set, fs.wire().KillSuidSgid());
+  if (info && change.size) NoteUser(*FileOf(info), req);
   Call call(fs, req);
   if (info && change.size && IsOldSize(fs, *FileOf(info), call.thread())) return void(call.Error(EINTR));
   Setattr(fs, std::move(call), fs.InodeOf(node), change, info ? FileOf(info) : nullptr);

@@ -16,7 +16,9 @@ namespace {
 constexpr size_t kSharedFrom = 64 << 10;  // bytes of a write that waits in the buffer it came in
 
 // What the kernel shall do with an open file's pages.
-void SetCaching(MountFs& fs, const FileHandle& file, fuse_file_info& info) {
+void SetCaching(MountFs& fs, FileHandle& file, fuse_file_info& info) {
+  // The kernel would give its pages to who has lost a lock, without asking.
+  file.direct |= file.handle->state()->lock_users.HasLostHandles();
   if (!file.direct) fs.caches().MayHavePages(file.inode());
   info.direct_io = file.direct;
   info.keep_cache = !file.direct;  // what others change was dropped before (KernelCaches)
@@ -239,6 +241,7 @@ void OpenHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info) {
 void ReadHandler(fuse_req_t req, fuse_ino_t, size_t size, off_t offset, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
   FileHandle* file = FileOf(info);
+  NoteUser(*file, req);
   fs.NoteRead(*file);
   Read(fs, Call(fs, req), file, static_cast<uint64_t>(offset), size, IsForPages(*file, *info));
 }
@@ -250,6 +253,7 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   // fcntl(2) may have changed O_APPEND since the open. What the kernel writes out of a mapping comes through any handle
   // that is open for writing, and has its place.
   const bool mapped = info->writepage;
+  if (!mapped) NoteUser(*file, req);
   client::WriteHow how{
       .kill_suid_sgid = wire.KillSuidSgid(), .mapped = mapped, .append = (info->flags & O_APPEND) && !mapped};
   bool sync = IsSync(fs, *file, info->flags);
@@ -289,6 +293,7 @@ void FlushHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {
 
 void FsyncHandler(fuse_req_t req, fuse_ino_t, int data_only, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
+  NoteUser(*FileOf(info), req);
   Fsync(fs, Call(fs, req), FileOf(info), data_only != 0);
 }
 

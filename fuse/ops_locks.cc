@@ -1,10 +1,12 @@
 // Locks of fcntl(2) and flock(2). They hold between mounts (client/locks.h).
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <sys/file.h>
 
 #include <algorithm>
 #include <cerrno>
 
+#include "client/inode_state.h"
 #include "common/log.h"
 #include "fuse/convert.h"
 #include "fuse/ops.h"
@@ -31,7 +33,7 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
            uint64_t wait_id) {
   Using<FileHandle> use(fs, file);
   call.Arm(wait_id);
-  Status status = co_await fs.engine().SetLock(call.cred(), file->inode(), owner, flock, range, wait_id);
+  Status status = co_await fs.engine().SetLock(call.cred(), *file->handle, owner, flock, range, wait_id);
   if (call.Answer(status) || !status) co_return;
   // Its process was killed. If it has closed the file meanwhile, nobody gives this lock back.
   const bool closed =
@@ -48,7 +50,22 @@ Op Unlock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, 
   call.Answer(status);
 }
 
+// libfuse does not pass it on.
+uint32_t ProcessOfFlock(const Wire& wire) {
+  if (wire.size < sizeof(fuse_in_header) + sizeof(fuse_lk_in)) return 0;
+  return reinterpret_cast<const fuse_lk_in*>(wire.buffer.data() + sizeof(fuse_in_header))->lk.pid;
+}
+
 }  // namespace
+
+void NoteUser(FileHandle& file, fuse_req_t req) {
+  client::LockUsers& users = file.handle->state()->lock_users;
+  // Who locks through it has told who he is. Others cost a look into /proc.
+  if (!users.TellsProcessesApart() || !file.lock_owners.empty()) return;
+  const auto thread = static_cast<uint32_t>(fuse_req_ctx(req)->pid);
+  if (thread != 0 && std::exchange(file.used_by, thread) != thread)
+    users.UsedBy(file.handle->number(), ProcessOf(thread));
+}
 
 void GetlkHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, struct flock* lock) {
   MountFs& fs = FsOf(req);
@@ -60,6 +77,8 @@ void SetlkHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, struct flock
   Call call(fs, req);
   client::LockRange range = ToLockRange(*lock);
   if (lock->l_type == F_UNLCK) return void(Unlock(fs, std::move(call), FileOf(info), info->lock_owner, false, range));
+  FileOf(info)->handle->state()->lock_users.UsedBy(FileOf(info)->handle->number(), range.pid);
+  FileOf(info)->used_by = 0;
   std::vector<uint64_t>& owners = FileOf(info)->lock_owners;
   if (std::ranges::find(owners, info->lock_owner) == owners.end()) owners.push_back(info->lock_owner);
   SetLock(fs, std::move(call), FileOf(info), info->lock_owner, false, range, sleep ? fs.NextWaitId() : 0);
@@ -70,6 +89,7 @@ void FlockHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, int operatio
   Call call(fs, req);
   client::LockRange range;
   range.exclusive = (operation & LOCK_EX) != 0;
+  range.pid = ProcessOfFlock(fs.wire());
   if (operation & LOCK_UN) return void(Unlock(fs, std::move(call), FileOf(info), info->lock_owner, true, range));
   uint64_t wait_id = operation & LOCK_NB ? 0 : fs.NextWaitId();
   SetLock(fs, std::move(call), FileOf(info), info->lock_owner, true, range, wait_id);

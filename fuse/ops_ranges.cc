@@ -50,6 +50,7 @@ Op Copy(MountFs& fs, Call call, FileHandle* from, uint64_t from_offset, FileHand
 
 void FallocateHandler(fuse_req_t req, fuse_ino_t, int mode, off_t offset, off_t length, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
+  NoteUser(*FileOf(info), req);
   Fallocate(fs, Call(fs, req), FileOf(info), mode, static_cast<uint64_t>(offset), static_cast<uint64_t>(length));
 }
 
@@ -66,6 +67,8 @@ void CopyFileRangeHandler(fuse_req_t req, fuse_ino_t, off_t from_offset, fuse_fi
   MountFs& fs = FsOf(req);
   Call call(fs, req);
   if (flags) return void(call.Error(EINVAL));
+  NoteUser(*FileOf(from_info), req);
+  NoteUser(*FileOf(to_info), req);
   Copy(fs, std::move(call), FileOf(from_info), static_cast<uint64_t>(from_offset), FileOf(to_info),
        static_cast<uint64_t>(to_offset), std::min<uint64_t>(length, kCopyAtOnce));
 }

@@ -16,6 +16,7 @@
 #include "metaserver/chunks/truncate.h"
 #include "metaserver/chunks/unknown.h"
 #include "metaserver/hand_in.h"
+#include "metaserver/locks/client_ops.h"
 #include "metaserver/locks/lock_ops.h"
 #include "metaserver/mode.h"
 #include "metaserver/sessions.h"
@@ -60,6 +61,7 @@ class ChunkService final : public ChunkHooks {
         scrub_(state_, walks_),
         top_(state_, losses_, walks_),
         locks_(state_),
+        clients_(state_, locks_),
         copies_(state_),
         balancer_(state_) {
     state_.recovery = &recovery_;
@@ -93,6 +95,7 @@ class ChunkService final : public ChunkHooks {
     scrub_.Register();
     top_.Register();
     locks_.Register();
+    clients_.Register();
     copies_.Register();
     unknown_.Register();
     balancer_.Register();
@@ -151,6 +154,7 @@ class ChunkService final : public ChunkHooks {
   void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed) override {
     locks_.SessionOpened(session, request, resumed);
   }
+  Task<void> LocksChecked() override { return locks_.AwaitChecks(); }
 
  private:
   void ServersMayHaveChanged() {
@@ -232,6 +236,7 @@ class ChunkService final : public ChunkHooks {
   ScrubOps scrub_;
   TopOps top_;
   LockOps locks_;
+  ClientOps clients_;
   CopiesSetter copies_;
   Balancer balancer_;
   std::set<ServerId> dead_;  // noted as such

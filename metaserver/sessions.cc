@@ -6,6 +6,7 @@
 #include "common/command_name.h"
 #include "common/fault_point.h"
 #include "common/host_name.h"
+#include "common/limits.h"
 #include "common/log.h"
 #include "metaserver/chunk_hooks.h"
 #include "metaserver/commit.h"
@@ -23,7 +24,9 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kTick = 500ms;
-constexpr uint32_t kInodesAtOnce = 4096;  // reserved for a client
+constexpr uint32_t kInodesAtOnce = 4096;     // reserved for a client
+constexpr size_t kMaxToldBytes = 256 << 20;  // of all parts of an OPEN_SESSION: millions of locks
+constexpr size_t kMaxLostLocks = 10'000;     // that an answer names
 
 }  // namespace
 
@@ -75,6 +78,7 @@ Task<Status> Sessions::LoadSessions() {
       Session* session = Add(SessionId(found.key.number(0)), record);
       session->resumed = false;
       session->leases_void = record.leases_void();
+      session->ends_after = Now() + kKeptLocksTerm;  // its client may not have noticed the restart
       ++unresumed_;
     }
     options.start = page.next;
@@ -108,6 +112,10 @@ void Sessions::Tick() {
     session->ending = true;
     expired.push_back(id);
   }
+  std::erase_if(parts_, [](const auto& entry) {
+    const std::shared_ptr<Connection> connection = entry.first.lock();
+    return !connection || connection->closed();
+  });
   for (SessionId id : expired) context_.driver->Spawn(EndExpired(id, "the client stopped responding"));
   timer_ = context_.loop.RunAfter(std::min(kTick, context_.options.session_timeout / 4), [this] { Tick(); });
 }
@@ -132,6 +140,7 @@ Session* Sessions::Add(SessionId id, const pb::SessionRecord& record) {
   session->client_uuid = record.client_uuid();
   session->name = record.name();
   session->host = record.host();
+  session->opened_ns = record.opened_ns();
   session->last_seen = Now();
   session->client_key = record.client_key();
   session->brief_trust = record.brief_trust();
@@ -243,6 +252,46 @@ void SetName(Session& session, const std::string& name) {
 
 Task<Result<TxnId>> Sessions::OpenSession(CallInfo info, const pb::OpenSessionRequest& request,
                                           pb::OpenSessionResponse& response) {
+  if (request.part()) {
+    CO_TRY(TakePart(info.connection, request));
+    co_return TxnId();
+  }
+  auto parts = parts_.extract(info.connection);
+  if (parts) parts.mapped().lists.MergeFrom(request);
+  const pb::OpenSessionRequest& whole = parts ? parts.mapped().lists : request;
+  CO_TRY_ASSIGN(const TxnId txn, co_await OpenWhole(std::move(info), whole, response));
+  if (whole.locks_size() > 0) {
+    CO_TRY(co_await TellLostLocks(SessionId(response.session()), response));
+  }
+  co_return txn;
+}
+
+// Nothing of it counts before the last one has come.
+Status Sessions::TakePart(const std::shared_ptr<Connection>& connection, const pb::OpenSessionRequest& part) {
+  Parts& parts = parts_[connection];
+  parts.bytes += part.ByteSizeLong();
+  if (parts.bytes > kMaxToldBytes) {
+    parts_.erase(connection);
+    return Fail(ErrorCode::kTooLarge, "the client has too many locks and open files to tell them");
+  }
+  parts.lists.mutable_open_inodes()->MergeFrom(part.open_inodes());
+  parts.lists.mutable_locks()->MergeFrom(part.locks());
+  parts.lists.mutable_shared()->MergeFrom(part.shared());
+  parts.lists.mutable_exclusive()->MergeFrom(part.exclusive());
+  return {};
+}
+
+Task<Status> Sessions::TellLostLocks(SessionId id, pb::OpenSessionResponse& response) {
+  co_await context_.chunks->LocksChecked();
+  const Session* session = Find(id);
+  if (session && session->lost_locks.size() > kMaxLostLocks) Evict(id, "it has lost too many locks to be told which");
+  if (!session || session->ending) co_return NoSession();
+  response.mutable_lost_locks()->Add(session->lost_locks.begin(), session->lost_locks.end());
+  co_return Status();
+}
+
+Task<Result<TxnId>> Sessions::OpenWhole(CallInfo info, const pb::OpenSessionRequest& request,
+                                        pb::OpenSessionResponse& response) {
   if (request.client_uuid().empty()) co_return Fail(ErrorCode::kInvalidArgument, "the request has no client_uuid");
   if (request.session() && (request.session() >> 48) < context_.life.restored_incarnation) {
     co_return Fail(
@@ -301,6 +350,7 @@ Task<Result<TxnId>> Sessions::OpenSession(CallInfo info, const pb::OpenSessionRe
   response.set_resumed(resumed && request.session() != 0);
   response.set_default_copies(context_.default_copies);
   response.set_incarnation(context_.rpc.incarnation.load());
+  response.set_max_waits(kMaxParked);
   response.set_early(true);
   response.set_early_links(true);
   response.set_standbys(context_.primacy != nullptr);
@@ -396,6 +446,7 @@ Task<Result<TxnId>> Sessions::KeepAlive(CallInfo info, const pb::KeepAliveReques
   session->keys.assign(request.keys().begin(), request.keys().end());
   // On this connection it comes after the answer to OPEN_SESSION: the client knows that its leases were lost.
   const bool knows_loss = session->leases_void && info.connection == session->connection.lock();
+  if (info.connection == session->connection.lock()) session->lost_locks.clear();  // and which locks
   if (knows_loss || (request.brief_trust() && !session->brief_trust)) {
     session->leases_void &= !knows_loss;
     session->brief_trust |= request.brief_trust();
@@ -445,10 +496,14 @@ void Sessions::Evict(SessionId id, const std::string& why) {
   if (!session || session->ending) return;
   LogWarning("session {:x} ({}) is closed: {}", id.value, session->name, why);
   session->ending = true;
+  if (const std::shared_ptr<Connection> connection = session->connection.lock())
+    connection->Close(Error{ErrorCode::kSessionEnded, why});
   context_.driver->Spawn(EndExpired(id, why));
 }
 
 Task<void> Sessions::EndExpired(SessionId id, std::string why) {
+  if (const Session* session = Find(id); session && Now() < session->ends_after)
+    co_await context_.loop.Sleep(session->ends_after - Now());
   Result<TxnId> ended = co_await End(id, true, std::move(why));
   if (!ended && ended.error().code != ErrorCode::kCancelled) {
     LogError("closing session {:x} failed: {}", id.value, ToString(ended.error()));

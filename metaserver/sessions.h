@@ -71,7 +71,7 @@ struct Session {
   // It is not ended against its will before that: so long its client may grant locks by itself.
   SteadyTime ends_after{};
   std::vector<pb::LockOwnerState> lost_locks;  // that it could not reclaim, until its client has heard of it
-  bool remote = false;  // its client is on another machine
+  bool remote = false;                         // its client is on another machine
   bool ending = false;
   bool resumed = true;    // false: known from before a restart, and not heard of since
   bool was_late = false;  // it resumed when others might have its leases: what it sent before may still arrive

@@ -8,6 +8,7 @@ add_executable(shoal
   cli/balance/drain.cc cli/balance/rebalance.cc cli/balance/watch.cc
   cli/meta/backup.cc cli/meta/check.cc cli/meta/connection.cc cli/meta/owner.cc cli/meta/repair.cc cli/meta/restore.cc cli/meta/unknown.cc
   cli/meta/members.cc cli/meta/standby.cc cli/meta/standby_force.cc
+  cli/clients/evict.cc cli/clients/list.cc cli/clients/locks.cc
   cli/replicas/run.cc cli/replicas/set.cc cli/replicas/show.cc cli/placement/check.cc
   cli/server/change.cc cli/server/maintenance.cc cli/server/rack.cc cli/server/remove.cc cli/server/safe_to_stop.cc)
 add_subdirectory(cli/files)

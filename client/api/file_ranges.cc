@@ -87,7 +87,7 @@ Task<FsStatus> DoLock(FileState* state, bool flock, FileLock kind, client::LockR
   const uint64_t wait_id = wait ? ++shared.link->last_number : 0;
   work->lock_wait = wait_id;
   if (!work->given_up) {
-    done = co_await shared.engine->SetLock(shared.cred, inode, state->lock_owner, flock, range, wait_id);
+    done = co_await shared.engine->SetLock(shared.cred, call.handle, state->lock_owner, flock, range, wait_id);
   }
   work->lock_wait = 0;
   if (done && work->given_up) {  // nobody knows that it has the lock

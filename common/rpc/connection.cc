@@ -228,7 +228,14 @@ asio::awaitable<void> ConnectionImpl::WaitForCredit() {
 }
 
 bool ConnectionImpl::OverCredit() const {
-  return request_cost_ + queued_responses_ > kCreditBytes || requests_ > kCreditRequests || OverShare();
+  return request_cost_ + queued_responses_ > kCreditBytes || requests_ > kCreditRequests + parked_ || OverShare();
+}
+
+bool ConnectionImpl::Park() {
+  if (parked_ >= kMaxParked) return false;
+  ++parked_;
+  if (!OverCredit()) credit_.cancel();
+  return true;
 }
 
 // Requests in work are no part of it: other servers' may wait for one another.

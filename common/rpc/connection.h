@@ -74,6 +74,8 @@ class ConnectionImpl final : public Connection {
   uint16_t peer_port() const override { return peer_port_; }
   uint64_t received_bytes() const override { return received_total_; }
   Sent sent() const override;
+  bool Park() override;
+  void Unpark() override { --parked_; }
   // On the loop: the handshake is over.
   bool proved() const { return state_ == State::kReady; }
   // last_received() in nanoseconds of the steady clock, for any thread.
@@ -198,6 +200,7 @@ class ConnectionImpl final : public Connection {
   size_t queued_responses_ = 0;  // bytes of them in out_
   size_t request_cost_ = 0;      // bytes of requests being worked on
   size_t requests_ = 0;
+  size_t parked_ = 0;  // of them
   bool flush_scheduled_ = false;
   bool waiting_writable_ = false;
   asio::steady_timer credit_;  // never fires by itself: cancelled when credit comes back

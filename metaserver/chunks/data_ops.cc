@@ -552,6 +552,7 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
       !caller.read_only() &&
       (!caller.squashed() || state_.context.sessions->CheckOpened(caller, id, *inode, kWrite).has_value());
   SessionId self(caller.session());
+  const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());
   std::vector<uint64_t> indices(marked->begin(), marked->end());
   for (uint64_t index : indices) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
   for (uint64_t index : indices) {
@@ -565,8 +566,7 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
       view.OnApplied([this, id, index](TxnId) { state_.unsynced.Cleared(id, index); });
       continue;
     }
-    const auto& synced = request.synced_chunks();
-    if (std::find(synced.begin(), synced.end(), chunk.value) != synced.end()) {
+    if (synced.contains(chunk.value)) {
       if (believed) {
         TRY(ClearWriters(view, request, index, chunk, *record));
       }

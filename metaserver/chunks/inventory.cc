@@ -193,6 +193,12 @@ Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRe
     }
   }
   if (unknown) state_.unknown_replicas.Set(static_cast<int64_t>(found_.unknown + found_.newer));
+  if (request.more()) {  // what this part lacks may be in the next
+    if (const auto open = open_.find(server); open != open_.end())
+      std::erase_if(open->second.expected[request.bucket()],
+                    [&](const Expected& e) { return have.contains(e.instance); });
+    co_return TxnId();
+  }
   co_await CheckMissing(server, request.bucket(), std::move(have));
   EndBucket(server, request.bucket());
   co_return TxnId();

@@ -92,7 +92,7 @@ class Inventory {
   // An inventory that is not yet at its end. A plain value.
   struct Open {
     std::set<uint32_t> differing;  // buckets still to come
-    Buckets expected;
+    Buckets expected;              // and not yet reported
   };
   Task<Result<TxnId>> Digest(CallInfo info, const pb::InventoryDigestRequest& request,
                              pb::InventoryDigestResponse& response);

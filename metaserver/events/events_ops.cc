@@ -8,7 +8,8 @@
 namespace shoal::meta {
 namespace {
 
-constexpr uint32_t kMaxAnswered = 20'000;  // of one answer
+constexpr uint32_t kMaxAnswered = 20'000;      // of one answer
+constexpr size_t kMaxAnsweredBytes = 3 << 20;  // which must fit into a message
 constexpr Duration kLongestWait = 60s;
 
 bool IsWanted(const pb::EventsRequest& request, const pb::Event& event) {
@@ -29,7 +30,9 @@ void EventsOps::Collect(const pb::EventsRequest& request, pb::EventsResponse* re
   std::vector<Journal::EventPtr> events = context_.journal->After(request.after());
   std::erase_if(events, [&](const auto& event) { return !IsWanted(request, *event); });
   const size_t max = std::clamp<uint32_t>(request.max() ? request.max() : kMaxAnswered, 1, kMaxAnswered);
-  const size_t first = events.size() > max ? events.size() - max : 0;
+  size_t first = events.size();
+  for (size_t bytes = 0; first > 0 && events.size() - first < max && bytes < kMaxAnsweredBytes; --first)
+    bytes += events[first - 1]->ByteSizeLong();
   for (size_t i = first; i < events.size(); ++i) *response->add_events() = *events[i];
   response->set_last(context_.journal->last());
 }

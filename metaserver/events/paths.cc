@@ -1,5 +1,7 @@
 #include "metaserver/events/paths.h"
 
+#include <map>
+
 #include "metaserver/driver.h"
 #include "metaserver/store.h"
 
@@ -20,25 +22,36 @@ Task<Result<InodeId>> ParentOf(MetaContext& context, InodeId directory) {
   co_return parent;
 }
 
-Task<Result<std::string>> NameIn(MetaContext& context, InodeId parent, InodeId directory) {
-  std::string name;
+using NameByInode = std::map<InodeId, std::string>;
+
+// Gives a name to those of `names` that are in the directory.
+Task<Status> FindNames(MetaContext& context, InodeId parent, NameByInode* names) {
+  size_t left = names->size();
   Key next(KeyKind::kDentry, parent.value);
   Key end = next.PrefixEnd();
-  while (!next.empty() && name.empty()) {
+  while (!next.empty() && left > 0) {
     Store::ScanOptions options;
     options.start = next;
     options.end = end;
-    options.filter = [&name, directory](const Key&, std::string_view value) {
+    options.filter = [names, &left](const Key&, std::string_view value) {
       pb::DentryBucket bucket;
       if (!bucket.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
       for (const pb::DentryRecord& entry : bucket.entries()) {
-        if (entry.inode() == directory.value) name = entry.name();
+        const auto wanted = names->find(InodeId(entry.inode()));
+        if (wanted != names->end() && std::exchange(wanted->second, entry.name()).empty()) --left;
       }
       return false;
     };
     CO_TRY_ASSIGN(Store::ScanResult found, co_await context.store->Scan(std::move(options)));
     next = found.next;
   }
+  co_return Status();
+}
+
+Task<Result<std::string>> NameIn(MetaContext& context, InodeId parent, InodeId directory) {
+  NameByInode names;
+  const std::string& name = names[directory];
+  CO_TRY(co_await FindNames(context, parent, &names));
   if (name.empty()) co_return Fail(ErrorCode::kNotFound, "the directory was moved");
   co_return name;
 }
@@ -55,6 +68,37 @@ Task<Result<std::string>> PathOfDirectory(MetaContext& context, InodeId director
     directory = parent;
   }
   co_return path;
+}
+
+// Upwards, level by level.
+Task<Result<std::vector<std::string>>> PathsOfFiles(MetaContext& context, std::vector<InodeId> files) {
+  std::map<InodeId, std::pair<InodeId, std::string>> places;  // parent and name
+  for (std::vector<InodeId> level = files; !level.empty();) {
+    std::map<InodeId, NameByInode> by_parent;
+    for (const InodeId id : level) {
+      if (id == kRootInode || !places.try_emplace(id).second) continue;
+      const Result<InodeId> parent = co_await ParentOf(context, id);
+      if (!parent && parent.error().code != ErrorCode::kNotFound) co_return Fail(parent.error());
+      if (parent) by_parent[*parent].try_emplace(id);
+    }
+    level.clear();
+    for (auto& [parent, names] : by_parent) {
+      CO_TRY(co_await FindNames(context, parent, &names));
+      for (auto& [id, name] : names) places[id] = {parent, std::move(name)};
+      level.push_back(parent);
+    }
+  }
+  std::vector<std::string> paths;
+  for (const InodeId file : files) {
+    std::string& path = paths.emplace_back();
+    InodeId at = file;
+    for (int depth = 0; at != kRootInode && !places[at].second.empty() && depth < kMaxDepth; ++depth) {
+      path.insert(0, "/" + places[at].second);
+      at = places[at].first;
+    }
+    if (at != kRootInode) path.clear();
+  }
+  co_return paths;
 }
 
 }  // namespace shoal::meta

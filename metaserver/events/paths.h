@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "common/event_loop.h"
 #include "common/ids.h"
@@ -13,5 +14,8 @@ namespace shoal::meta {
 // The path of a directory from the root, without a "/" in front; "": the root. Looks through the directories above it,
 // on the threads that read the store. kNotFound when it was moved or removed meanwhile. Namespace thread.
 Task<Result<std::string>> PathOfDirectory(MetaContext& context, InodeId directory);
+// One path of each file, in their order and with a "/" in front; "": it has none, or none is known. Each of their
+// directories is looked through once.
+Task<Result<std::vector<std::string>>> PathsOfFiles(MetaContext& context, std::vector<InodeId> files);
 
 }  // namespace shoal::meta

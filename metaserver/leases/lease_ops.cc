@@ -45,6 +45,7 @@ Task<Result<TxnId>> Leases::List(CallInfo, const pb::ListLeasesRequest& request,
     const Session* session = context_.sessions->Find(id);
     holder->set_session(id.value);
     if (session) holder->set_name(session->name);
+    if (session) holder->set_host(session->host);
     holder->set_exclusive(mode == LeaseMode::kExclusive);
     holder->set_recalled(recalled);
     holder->set_leases(table_.CountOf(id));

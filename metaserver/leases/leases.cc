@@ -270,7 +270,11 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
   const auto term = context_.loop.RunAfter(kNamesTerm, [this, id, wanted] { EndNamesTerm(id, wanted); });
   while (!stopping_) {
     Session* session = context_.sessions->Find(id);
-    if (!session || session->ending) break;  // SessionEnded takes its leases
+    if (!session) break;    // SessionEnded takes its leases
+    if (session->ending) {  // that may take a second, in which nobody is to ask again and again
+      co_await context_.loop.Sleep(kTryAgain);
+      continue;
+    }
     std::shared_ptr<Connection> connection = session->connection.lock();
     const Duration left = until - Now();
     const auto gone = left_.find(id);

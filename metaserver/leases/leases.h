@@ -82,6 +82,7 @@ class Leases {
   bool Alone(SessionId session) const {
     return table_.sessions() == 0 || (table_.sessions() == 1 && table_.CountOf(session) > 0);
   }
+  size_t CountOf(SessionId session) const { return table_.CountOf(session); }
   // Nobody can have it any more.
   void Forget(InodeId id) { table_.DropInode(id); }
 

@@ -1,2 +1,2 @@
-# File locks; a part of the metaserver's library.
-target_sources(shoal_metaserver PRIVATE lock_ops.cc lock_table.cc)
+# File locks, and what operators ask about their holders; a part of the metaserver's library.
+target_sources(shoal_metaserver PRIVATE client_ops.cc lock_ops.cc lock_set.cc lock_table.cc)

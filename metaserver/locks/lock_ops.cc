@@ -1,8 +1,10 @@
 #include "metaserver/locks/lock_ops.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "common/clock.h"
+#include "common/limits.h"
 #include "common/log.h"
 #include "metaserver/admission.h"
 #include "metaserver/leases/leases.h"
@@ -23,6 +25,29 @@ Result<LockSpan> SpanOf(const pb::LockRange& range) {
     return Fail(ErrorCode::kInvalidArgument, "the lock's range ends before it starts, or beyond 2^63-1");
   }
   return span;
+}
+
+// Keeps a request parked (Connection::Park): the unlock that it waits for may come behind it. Owner: its coroutine.
+class Parked {
+ public:
+  explicit Parked(std::shared_ptr<Connection> connection)
+      : connection_(std::move(connection)), refused_(connection_ && !connection_->Park()) {}
+  ~Parked() {
+    if (connection_ && !refused_) connection_->Unpark();
+  }
+  Parked(const Parked&) = delete;
+  Parked& operator=(const Parked&) = delete;
+  Status status() const {
+    return refused_ ? Fail(ErrorCode::kOverloaded, "too many requests of this client wait for locks") : Status();
+  }
+
+ private:
+  std::shared_ptr<Connection> connection_;
+  bool refused_;
+};
+
+auto KeyOf(const pb::LockOwnerState& lock) {
+  return std::tuple(lock.inode(), lock.owner(), lock.flock(), lock.range().start());
 }
 
 }  // namespace
@@ -58,6 +83,7 @@ Task<Status> LockOps::WaitForReclaims(SteadyTime deadline) {
 Task<Result<TxnId>> LockOps::GetLock(CallInfo info, const pb::GetLockRequest& request, pb::GetLockResponse& response) {
   CO_TRY_ASSIGN(const LockSpan span, SpanOf(request.range()));
   LockOwner owner{SessionId(request.caller().session()), request.owner()};
+  const Parked parked(info.connection);
   CO_TRY(co_await AwaitTable(owner.session, InodeId(request.inode()), info.deadline));
   auto blocker = table_.Test(InodeId(request.inode()), false, owner, span);
   response.set_locked(blocker.has_value());
@@ -82,19 +108,26 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   const InodeId inode(request.inode());
   if (request.unlock()) {
     // A resumed session's list still has this lock, and would bring it back. Absent clients are not waited for.
-    while (checking_ > 0 && !state_.stopping()) co_await state_.changed.Wait();
+    if (checking_ > 0) co_await AwaitChecks();
     table_.Unlock(inode, request.flock(), {session, request.owner()}, span);
   } else {
     CO_TRY(co_await Take(std::move(info), request, span));
   }
   response.set_keep(request.keep() && MayKeep(session, inode));
-  if (response.keep()) keepers_[inode] = session;
+  if (response.keep()) {
+    keepers_[inode] = session;
+    state_.context.sessions->Find(session)->ends_after = Now() + kKeptLocksTerm;
+  }
   co_return TxnId();
 }
 
 Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, LockSpan span) {
   const InodeId inode(request.inode());
   const LockOwner owner{SessionId(request.caller().session()), request.owner()};
+  const Parked parked(info.connection);
+  if (request.wait()) {
+    CO_TRY(parked.status());
+  }
   const std::pair wait(owner.session, request.wait_id());
   const auto coming = coming_.insert(wait);
   Status ready;
@@ -131,6 +164,8 @@ SessionId LockOps::KeeperOf(InodeId inode) const {
 
 bool LockOps::MayKeep(SessionId session, InodeId inode) {
   Leases& leases = *state_.context.leases;
+  const Session* asker = state_.context.sessions->Find(session);
+  if (!asker || asker->ending || listing_ > 0) return false;
   return !Reclaiming() && leases.Held(session, inode) == LeaseMode::kExclusive && !leases.IsSharedLately(inode) &&
          table_.IsAlone(inode, session);
 }
@@ -152,12 +187,21 @@ Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime de
   co_return Status();
 }
 
+// Nothing is recalled for it: looking must not cost a silent client its session.
+Task<void> LockOps::AwaitKeepers(InodeId inode) {
+  const SteadyTime overdue = Now() + 2 * kKeptLocksTerm;
+  ++listing_;
+  while ((inode ? IsKept(inode) : !keepers_.empty()) && Now() < overdue && !state_.stopping())
+    co_await state_.changed.Wait();
+  --listing_;
+}
+
 // After a restart nobody keeps any: a client stops that when it connects, and tells its locks with its session.
 Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest& request, pb::ReturnLocksResponse&) {
   const SessionId session(request.caller().session());
   const InodeId inode(request.file());
   // A resumed session's list is older than what follows this request.
-  while (checking_ > 0 && !state_.stopping()) co_await state_.changed.Wait();
+  if (checking_ > 0) co_await AwaitChecks();
   if (!session || KeeperOf(inode) != session) co_return TxnId();
   keepers_.erase(inode);
   if (!request.changed()) co_return TxnId();
@@ -179,11 +223,24 @@ void LockOps::SessionOpened(SessionId session, const pb::OpenSessionRequest& req
   if (!resumed) return;
   table_.DropWaits(session);  // what it still waits for it asks again
   const Session* opened = state_.context.sessions->Find(session);
-  if (opened && opened->rights && opened->rights->squash()) {
-    ++checking_;
-    return state_.context.driver->Spawn(ReclaimPermitted(session, {request.locks().begin(), request.locks().end()}));
+  if (!opened) return;
+  // Its client has not heard of these yet, and others may have had them since.
+  std::set<decltype(KeyOf(pb::LockOwnerState()))> lost;
+  for (const pb::LockOwnerState& lock : opened->lost_locks) lost.insert(KeyOf(lock));
+  const bool squashed = opened->rights && opened->rights->squash();
+  std::vector<pb::LockOwnerState> to_check;
+  for (const pb::LockOwnerState& lock : request.locks()) {
+    if (lost.contains(KeyOf(lock))) continue;
+    if (squashed) to_check.push_back(lock);
+    else Reclaim(session, lock);
   }
-  for (const pb::LockOwnerState& lock : request.locks()) Reclaim(session, lock);
+  if (to_check.empty()) return;
+  ++checking_;
+  state_.context.driver->Spawn(ReclaimPermitted(session, std::move(to_check)));
+}
+
+Task<void> LockOps::AwaitChecks() {
+  while (checking_ > 0 && !state_.stopping()) co_await state_.changed.Wait();
 }
 
 void LockOps::Reclaim(SessionId session, const pb::LockOwnerState& lock) {
@@ -192,8 +249,15 @@ void LockOps::Reclaim(SessionId session, const pb::LockOwnerState& lock) {
   if (!span || KeeperOf(InodeId(lock.inode()))) return;
   LockOwner owner{session, lock.owner()};
   Status taken = table_.Reclaim(InodeId(lock.inode()), lock.flock(), owner, *span);
-  if (!taken)
-    LogWarning("session {} lost a lock on inode {}: {}", session.value, lock.inode(), ToString(taken.error()));
+  if (!taken) Lose(session, lock, taken.error());
+}
+
+void LockOps::Lose(SessionId id, const pb::LockOwnerState& lock, const Error& why) {
+  LogWarning("session {:x} has lost a lock on inode {}: {}", id.value, lock.inode(), ToString(why));
+  // Its client forgets the whole range, and would never unlock what is left of it.
+  if (const Result<LockSpan> span = SpanOf(lock.range()))
+    table_.Unlock(InodeId(lock.inode()), lock.flock(), {id, lock.owner()}, *span);
+  if (Session* session = state_.context.sessions->Find(id)) session->lost_locks.push_back(lock);
 }
 
 Task<void> LockOps::ReclaimPermitted(SessionId session, std::vector<pb::LockOwnerState> locks) {
@@ -201,7 +265,7 @@ Task<void> LockOps::ReclaimPermitted(SessionId session, std::vector<pb::LockOwne
     auto check = [&](View& view) { return CheckLock(view, session, InodeId(lock.inode())); };
     Result<TxnId> checked = co_await state_.context.driver->Execute(check);
     if (!checked) {
-      LogWarning("session {} gets no lock on inode {}: {}", session.value, lock.inode(), ToString(checked.error()));
+      Lose(session, lock, checked.error());
     } else if (state_.context.sessions->Find(session)) {  // else nobody would take it away again
       Reclaim(session, lock);
     }

@@ -3,33 +3,15 @@
 
 #include <cstdint>
 #include <functional>
-#include <list>
 #include <map>
 #include <optional>
-#include <unordered_map>
-#include <vector>
+#include <set>
+#include <tuple>
 
-#include "common/ids.h"
 #include "common/result.h"
+#include "metaserver/locks/lock_set.h"
 
 namespace shoal {
-
-inline constexpr uint64_t kLockEnd = (uint64_t{1} << 63) - 1;  // the end of a range that goes to the end of the file
-
-// Who holds a lock: `owner` is the client's number of a process (fcntl) or an open file (flock). A plain value.
-struct LockOwner {
-  SessionId session;
-  uint64_t owner = 0;
-  auto operator<=>(const LockOwner&) const = default;
-};
-
-// Bytes [start, end], both in it. A plain value.
-struct LockSpan {
-  uint64_t start = 0;
-  uint64_t end = kLockEnd;
-  bool exclusive = false;
-  uint32_t pid = 0;
-};
 
 // All locks of all files, with the waits for them. fcntl locks of one owner split and merge as POSIX says, and a wait
 // that would close a circle of waiting owners is refused (kDeadlock); flock locks cover the whole file, and changing
@@ -62,21 +44,23 @@ class LockTable {
   Status Reclaim(InodeId inode, bool flock, LockOwner owner, const LockSpan& span);
   // Whether no other session holds a lock on the file, and nobody waits for one.
   bool IsAlone(InodeId inode, SessionId session) const;
-  // Gives up all locks of a file on which nobody waits.
-  void Clear(InodeId inode) { files_.erase(inode); }
+  // Gives up all locks of a file.
+  void Clear(InodeId inode);
 
   size_t held() const;
   size_t waiting() const { return waits_.size(); }
-
- private:
-  struct Held {
+  // A lock, or a wait for one. A plain value.
+  struct Entry {
+    InodeId inode;
+    bool flock = false;
     LockOwner owner;
     LockSpan span;
+    bool waiting = false;
   };
-  struct File {
-    std::vector<Held> ranges;  // fcntl; those of one owner don't overlap
-    std::vector<Held> flocks;
-  };
+  // Calls `visit` for the files from `first` on, until it returns false: with the locks of each, then with its waits.
+  void Visit(InodeId first, FunctionRef<bool(const Entry&)> visit) const;
+
+ private:
   struct Wait {
     uint64_t id;
     InodeId inode;
@@ -85,17 +69,24 @@ class LockTable {
     LockSpan span;
     Granted granted;
   };
+  struct File {
+    LockSet ranges, flocks;
+    std::map<uint64_t, const Wait*> waits;  // by their numbers
+    LockSet& Of(bool flock) { return flock ? flocks : ranges; }
+    const LockSet& Of(bool flock) const { return flock ? flocks : ranges; }
+  };
 
-  static bool Blocks(const Held& held, LockOwner owner, const LockSpan& span);
-  const Held* FindBlocker(InodeId inode, bool flock, LockOwner owner, const LockSpan& span) const;
-  void Take(InodeId inode, bool flock, LockOwner owner, const LockSpan& span);
-  static void Carve(std::vector<Held>& held, LockOwner owner, uint64_t start, uint64_t end);
   bool WouldDeadlock(InodeId inode, LockOwner owner, const LockSpan& span) const;
   // Gives what has become free on this file.
   void Serve(InodeId inode);
+  Wait TakeWait(uint64_t number);
+  bool EndWaits(SessionId session, uint64_t first_id, uint64_t last_id, const Error& why);
 
-  std::unordered_map<InodeId, File> files_;
-  std::list<Wait> waits_;  // in the order of asking
+  std::map<InodeId, File> files_;   // that have a lock
+  std::map<uint64_t, Wait> waits_;  // numbered in the order of asking
+  uint64_t last_wait_ = 0;
+  std::set<std::tuple<SessionId, uint64_t, uint64_t>> waits_by_id_;  // and each one's number
+  std::set<std::pair<LockOwner, uint64_t>> waits_by_owner_;          // the same, of fcntl
 };
 
 }  // namespace shoal

@@ -252,6 +252,21 @@ Status StatusOps::StatFs(View&, const pb::StatFsRequest&, pb::StatFsResponse& re
   return {};
 }
 
+static void FillOpeners(const Sessions& sessions, InodeId inode, pb::StatPathResponse* response) {
+  constexpr int kMaxOpeners = 1000;
+  uint64_t count = 0;
+  for (const auto& [id, session] : sessions.all()) {
+    const auto open = session->opens.find(inode);
+    if (open == session->opens.end() || ++count > kMaxOpeners) continue;
+    pb::Opener* opener = response->add_openers();
+    opener->set_session(id.value);
+    opener->set_name(session->name);
+    opener->set_host(session->host);
+    opener->set_opens(open->second);
+  }
+  response->set_opener_count(count);
+}
+
 Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::StatPathResponse& response) {
   InodeId id(request.inode());
   if (!id) {
@@ -260,6 +275,7 @@ Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::S
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", id.value));
   FillAttr(id, *inode, response.mutable_attr());
+  if (request.first_index() == 0) FillOpeners(*state_.context.sessions, id, &response);
   if (!S_ISREG(inode->mode()) || inode->extents() == 0) return {};
   uint64_t chunks = (inode->size() + kChunkSize - 1) / kChunkSize;
   uint32_t max = std::clamp<uint32_t>(request.max_chunks() ? request.max_chunks() : 64, 1, 1024);

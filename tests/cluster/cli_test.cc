@@ -43,6 +43,14 @@ TEST_F(Cli, LayoutIsAsPromised) {
   EXPECT_EQ(st.st_mode & 0777, 0600u);
 }
 
+TEST_F(Cli, EvictHasItsSchema) {
+  const Outcome outcome = cluster_->Shoal({"evict", "nobody", "--json"});
+  EXPECT_EQ(outcome.exit, 1);
+  auto object = nlohmann::json::parse(outcome.out, nullptr, false);
+  EXPECT_EQ(object["schema"], "shoal.evict/1");
+  EXPECT_EQ(object["error"]["next"], "shoal clients");
+}
+
 TEST_F(Cli, EveryAnswerHasItsSchema) {
   ASSERT_NE(WritePattern(cluster_->Path("f"), 10000, 1), "");
   struct Case {
@@ -54,6 +62,9 @@ TEST_F(Cli, EveryAnswerHasItsSchema) {
        {Case{{"status"}, "shoal.status/1", "healthy"}, Case{{"servers"}, "shoal.servers/1", "servers"},
         Case{{"df"}, "shoal.df/1", "free_bytes"}, Case{{"df", cluster_->mount()}, "shoal.df/1", "capacity_bytes"},
         Case{{"stat", cluster_->Path("f")}, "shoal.stat/1", "chunks"},
+        Case{{"stat", cluster_->Path("f")}, "shoal.stat/1", "open_by"}, Case{{"health"}, "shoal.health/1", "notes"},
+        Case{{"clients"}, "shoal.clients/1", "clients"}, Case{{"locks"}, "shoal.locks/1", "locks"},
+        Case{{"locks", cluster_->Path("f")}, "shoal.locks/1", "waiting"},
         Case{{"sync", cluster_->mount()}, "shoal.sync/1", "took_seconds"},
         Case{{"sync"}, "shoal.sync/1", "took_seconds"}, Case{{"version"}, "shoal.version/1", "version"},
         Case{{"version", cluster_->mount()}, "shoal.version/1", "fuse_protocol"},

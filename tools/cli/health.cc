@@ -25,6 +25,24 @@ nlohmann::ordered_json CodeJson(const meta::HealthCode& code) {
       {"code", code.code}, {"severity", SeverityName(code.severity)}, {"meaning", code.meaning}, {"next", code.next}};
 }
 
+// No trouble, so it is no check. Of backups that were made with `shoal meta backup` the metaserver knows nothing.
+std::optional<pb::HealthCheck> BackupNote(const pb::Overview& overview) {
+  const pb::BackupState& backups = overview.backups();
+  if (!overview.has_backups() || backups.newest_ns() != 0) return std::nullopt;
+  pb::HealthCheck note;
+  note.set_code("NO_BACKUP");
+  if (backups.directory().empty()) {
+    note.set_text(
+        "there is no metadata backup, unless you make them yourself; without the metadata all files are lost");
+    note.set_next(
+        "set backup = DIR in /etc/shoal/metaserver.conf and restart the metaserver, or run: shoal meta backup FILE");
+  } else {
+    note.set_text("there is no metadata backup in " + backups.directory() + " yet");
+    note.set_next("to make one now: shoal meta backup FILE");
+  }
+  return note;
+}
+
 }  // namespace
 
 int RunHealth(const Arguments& arguments) {
@@ -71,7 +89,13 @@ int RunHealth(const Arguments& arguments) {
     text += fmt::format("{}{} ({}){}\n{}    {}\n{}", text.empty() ? "" : "\n", code.code, SeverityName(code.severity),
                         here ? "" : ": does not apply now", lines, code.meaning, next);
   }
-  return command.Answer({{"healthy", !trouble}, {"checks", std::move(checks)}}, text.empty() ? "All is well.\n" : text,
+  if (text.empty()) text = "All is well.\n";
+  nlohmann::ordered_json notes = nlohmann::ordered_json::array();
+  if (const auto note = BackupNote(top->overview()); note && wanted.empty()) {
+    notes.push_back({{"code", note->code()}, {"text", note->text()}, {"next", note->next()}});
+    text += fmt::format("\nNote: {}.\n    next: {}\n", Printable(note->text()), note->next());
+  }
+  return command.Answer({{"healthy", !trouble}, {"checks", std::move(checks)}, {"notes", std::move(notes)}}, text,
                         trouble ? kExitNo : kExitDone);
 }
 

@@ -4,22 +4,10 @@
 #include <nlohmann/json.hpp>
 
 #include "common/proto/lease.pb.h"
-#include "common/proto/meta.pb.h"
 #include "common/report/values.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/clients/clients.h"
 
 namespace shoal::cli {
-namespace {
-
-Result<InodeId> InodeOf(MetaConnection& metaserver, const Target& target) {
-  if (target.is_inode) return target.inode;
-  pb::StatPathRequest request;
-  request.set_path(target.path);
-  TRY_ASSIGN(pb::StatPathResponse found, metaserver.Call<pb::StatPathResponse>(pb::STAT_PATH, request));
-  return InodeId(found.attr().inode());
-}
-
-}  // namespace
 
 int RunLeases(const Arguments& arguments) {
   Command command(
@@ -48,13 +36,14 @@ int RunLeases(const Arguments& arguments) {
   if (!answer) return command.Fail(Failure::Unreachable(answer.error(), "shoal status"));
 
   nlohmann::ordered_json holders = nlohmann::ordered_json::array();
-  Table table({"client", "lease", ">leases in all"});
+  Table table({"client", "host", "lease", ">leases in all"});
   for (const pb::ListLeasesResponse::Holder& holder : answer->holders()) {
     const char* mode = path.empty() ? "" : holder.exclusive() ? "exclusive" : "shared";
-    nlohmann::ordered_json one{{"session", holder.session()}, {"name", holder.name()}, {"leases", holder.leases()}};
+    nlohmann::ordered_json one{
+        {"session", holder.session()}, {"name", holder.name()}, {"leases", holder.leases()}, {"host", holder.host()}};
     if (!path.empty()) one.update({{"mode", mode}, {"recalled", holder.recalled()}});
     holders.push_back(std::move(one));
-    table.Row({holder.name(), fmt::format("{}{}", mode, holder.recalled() ? ", being recalled" : ""),
+    table.Row({holder.name(), holder.host(), fmt::format("{}{}", mode, holder.recalled() ? ", being recalled" : ""),
                fmt::format("{}", holder.leases())});
   }
   std::string text = table.empty() ? "No client holds a lease.\n" : table.Text();

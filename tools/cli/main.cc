@@ -8,6 +8,7 @@
 #include "common/daemon/config.h"
 #include "common/daemon/help.h"
 #include "common/log.h"
+#include "tools/cli/clients/clients.h"
 #include "tools/cli/command.h"
 #include "tools/cli/complete.h"
 #include "tools/cli/files/commands.h"
@@ -55,6 +56,10 @@ const std::vector<Group>& Groups() {
         {"stat", "PATH", "Show a file's attributes, its chunks and where their copies are", RunStat},
         {"leases", "[PATH]", "List the leases under which mounts cache files", RunLeases},
         {"fsck", "[PATH]", "Check that every file has all its copies", RunFsck}}},
+      {"Clients",
+       {{"clients", "", "List the mounts and programs that use the cluster", RunClients},
+        {"locks", "[PATH]", "List who holds file locks, and who waits for them", RunLocks},
+        {"evict", "CLIENT", "End a client's session, which frees its locks", RunEvict}}},
       {"Maintaining chunkservers",
        {{"safe-to-stop", "SERVER...", "Check whether servers can be stopped without losing access to files",
          RunSafeToStop},

@@ -25,6 +25,8 @@ Result<pb::StatPathResponse> Ask(Cluster& cluster, const Target& target) {
         cred, target.is_inode ? "" : target.path, target.is_inode ? target.inode : InodeId{}, first, kChunksAtOnce));
     if (!part) return Fail(part.error());
     *all.mutable_attr() = part->attr();
+    if (part->has_opener_count()) all.set_opener_count(part->opener_count());
+    all.mutable_openers()->MergeFrom(part->openers());
     all.mutable_extents()->MergeFrom(part->extents());
     all.mutable_health()->MergeFrom(part->health());
     if (!part->more() || part->extents().empty()) return all;
@@ -65,6 +67,26 @@ const pb::ChunkHealth& HealthOf(const pb::StatPathResponse& stat, int i) {
   return i < stat.health_size() ? stat.health(i) : pb::ChunkHealth::default_instance();
 }
 
+// Null: the metaserver is older, and does not tell.
+nlohmann::ordered_json OpenersJson(const pb::StatPathResponse& stat) {
+  if (!stat.has_opener_count()) return nullptr;
+  nlohmann::ordered_json openers = nlohmann::ordered_json::array();
+  for (const pb::Opener& one : stat.openers())
+    openers.push_back({{"session", one.session()}, {"name", one.name()}, {"host", one.host()}, {"opens", one.opens()}});
+  return openers;
+}
+
+std::string OpenersText(const pb::StatPathResponse& stat) {
+  if (!stat.has_opener_count()) return {};
+  std::string text = stat.openers().empty() ? "  not open\n" : "";
+  for (const pb::Opener& one : stat.openers()) {
+    text += fmt::format("  open {} on {} by session {:x}: {}\n", one.opens() == 1 ? "once" : Count(one.opens(), "time"),
+                        Printable(one.host()), one.session(), Printable(one.name()));
+  }
+  const uint64_t more = stat.opener_count() - static_cast<uint64_t>(stat.openers_size());
+  return more ? text + fmt::format("  and by {}\n", Count(more, "more client")) : text;
+}
+
 nlohmann::ordered_json ToJson(const Target& target, const pb::StatPathResponse& stat) {
   const pb::Attr& a = stat.attr();
   nlohmann::ordered_json chunks = nlohmann::ordered_json::array(), object;
@@ -85,7 +107,8 @@ nlohmann::ordered_json ToJson(const Target& target, const pb::StatPathResponse& 
                  {"change_counter", a.change()},
                  {"copies", a.copies()},
                  {"chunk_size_bytes", kChunkSize},
-                 {"chunks", std::move(chunks)}});
+                 {"chunks", std::move(chunks)},
+                 {"open_by", OpenersJson(stat)}});
   return object;
 }
 
@@ -97,6 +120,7 @@ std::string ToText(const Target& target, const pb::StatPathResponse& stat) {
                   FormatSize(a.allocated_bytes()), a.copies() == 1 ? "1 copy" : fmt::format("{} copies", a.copies()));
   text += fmt::format("  mode {:04o}, owner {}:{}, {}\n", a.mode() & 07777, a.uid(), a.gid(), Count(a.nlink(), "link"));
   text += fmt::format("  modified {}\n", FormatTime(a.mtime_ns()));
+  text += OpenersText(stat);
   if (stat.extents().empty()) return text;
   Table table({">index", "chunk", ">version", "state", "copies (first is the head of the chain)"});
   for (int i = 0; i < stat.extents_size(); ++i) {
@@ -117,12 +141,13 @@ std::string ToText(const Target& target, const pb::StatPathResponse& stat) {
 }  // namespace
 
 int RunStat(const Arguments& arguments) {
-  Command command("stat", "Shows a file's attributes, its chunks, and the servers that hold their copies.");
+  Command command("stat", "Shows a file's attributes, who has it open, its chunks, and where their copies are.");
   ClientSettings settings;
   std::string path;
   settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount", true);
-  command.options().Epilogue("Data that a mount still buffers (for up to a second) is not shown.");
+  command.options().Epilogue(
+      "Data that a mount still buffers, and files that it has just opened, may take a second to show.");
   if (auto exit = command.Parse(arguments)) return *exit;
   auto target = ResolvePath(path, command.options(), settings);
   if (!target) return command.Fail(BadPath(target.error()));

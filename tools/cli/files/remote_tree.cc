@@ -76,7 +76,7 @@ class RemoteFile : public OpenFile {
     client::LockRange all;
     all.exclusive = true;
     Status locked =
-        shared_->Run(engine_.SetLock(shared_->cred, handle_->inode(), kLockOwner, true, all, wait ? kLockOwner : 0));
+        shared_->Run(engine_.SetLock(shared_->cred, *handle_, kLockOwner, true, all, wait ? kLockOwner : 0));
     if (!locked && locked.error().code == ErrorCode::kWouldBlock) return false;
     if (!locked) return Fail(std::move(locked).error());
     locked_ = true;

@@ -116,6 +116,21 @@ TEST(LockTable, ReclaimTakesBackUnlessAnotherHasIt) {
   EXPECT_EQ(lost.error().code, ErrorCode::kExists);
 }
 
+// With a look at every lock for each of these calls it would take many minutes.
+TEST(LockTable, TakesTimeForWhatIsNearOnly) {
+  constexpr uint64_t kMany = 110'000;
+  LockTable t;
+  for (uint64_t i = 0; i < kMany; ++i) {
+    const LockOwner owner{SessionId(1), i % 2 ? i : 0};
+    ASSERT_TRUE(t.Reclaim(kFile, false, owner, {2 * i, 2 * i, i % 3 == 0, 0}));
+  }
+  EXPECT_EQ(t.held(), kMany);
+  for (uint64_t i = 0; i < 2 * kMany; i += 7)
+    ASSERT_EQ(t.Test(kFile, false, kC, Exclusive(i, i)).has_value(), i % 2 == 0) << i;
+  t.ReleaseSession(SessionId(1));
+  EXPECT_EQ(t.held(), 0u);
+}
+
 // Every byte of a small file with who holds it and how.
 class Model {
  public:

@@ -1,0 +1,292 @@
+// Locks that are lost, and more locks and waits than one message or one connection used to have room for.
+#include <future>
+#include <latch>
+
+#include "client/open_parts.h"
+#include "common/proto/clients.pb.h"
+#include "tests/support/client.h"
+#include "tests/support/relay.h"
+
+namespace shoal::client {
+namespace {
+
+using test::Client;
+using test::Eventually;
+
+constexpr LockRange kWhole{.exclusive = true};
+
+template <typename T>
+ErrorCode CodeOf(const Result<T>& result) {
+  return result ? ErrorCode::kOk : result.error().code;
+}
+
+// Asks the metaserver without an engine.
+class Operator {
+ public:
+  explicit Operator(const Address& meta) : loop_("operator") {
+    context_.key = ClusterKey::ForTest();
+    loop_.Start();
+    loop_.Sync([&] { channel_ = std::make_unique<Channel>(loop_, context_, meta); });
+  }
+  ~Operator() {
+    RunOn(loop_, channel_->Stop());
+    loop_.Sync([&] { channel_.reset(); });
+  }
+  template <typename Response>
+  Response Ask(pb::Method method, const google::protobuf::MessageLite& request) {
+    auto answer = RunOn(loop_, CallTyped<Response>(Connected(), method, request, Payload(), 60s));
+    EXPECT_TRUE(answer) << ToString(answer.error());
+    return answer ? answer->message : Response();
+  }
+  pb::OpenSessionResponse Open(pb::OpenSessionRequest request) {
+    request.set_client_uuid("operator");
+    EXPECT_TRUE(RunOn(loop_, SendListsAhead(Connected(), &request)));
+    return Ask<pb::OpenSessionResponse>(pb::OPEN_SESSION, request);
+  }
+  // The n-th oldest.
+  pb::ListClientsResponse::Client Listed(int n) {
+    return Ask<pb::ListClientsResponse>(pb::LIST_CLIENTS, pb::ListClientsRequest()).clients().at(n);
+  }
+  void Evict(int n) {
+    pb::EvictRequest request;
+    request.set_target(Listed(n).session());
+    Ask<pb::EvictResponse>(pb::EVICT, request);
+  }
+  std::shared_ptr<Connection> Connected() { return RunOn(loop_, channel_->Get(60s, true)).value(); }
+  EventLoop& loop() { return loop_; }
+
+ private:
+  EventLoop loop_;
+  RpcContext context_;
+  std::unique_ptr<Channel> channel_;
+};
+
+class LockHolder : public testing::Test {
+ protected:
+  static ClientOptions Gathering() {
+    ClientOptions options = Client::Options();
+    options.gather_age = 1h;
+    return options;
+  }
+  void SetUp() override {
+    file = holder.Create("file");
+    holder.Write(*file, 0, "old");
+    ASSERT_TRUE(holder.Run(engine.Fsync(*file, false)));
+    ASSERT_EQ(Lock(holder, *file, 1), ErrorCode::kOk);
+  }
+  void TearDown() override { (void)holder.Run(engine.Release(std::move(file))); }
+
+  static ErrorCode Lock(Client& client, const Handle& handle, uint64_t owner, LockRange range = kWhole) {
+    return CodeOf(client.Run(client.engine().SetLock(client.cred(), handle, owner, false, range, 0)));
+  }
+  // Gives what the next holder reads. The first one has not noticed anything yet.
+  std::string CutOffAndTakeOver() {
+    relay.LoseRequests();
+    relay.LoseAnswers();
+    admin.Evict(0);
+    HandlePtr next = other.Open(file->inode());
+    EXPECT_EQ(Lock(other, *next, 1), ErrorCode::kOk);
+    std::string seen = other.Read(*next, 0, 100);
+    other.Close(std::move(next));
+    return seen;
+  }
+  std::string ReadAnew(Client& client) {
+    HandlePtr anew = client.Open(file->inode());
+    std::string seen = client.Read(*anew, 0, 100);
+    client.Close(std::move(anew));
+    return seen;
+  }
+  // Tasks of one client that are all under way at once.
+  class Together {
+   public:
+    Together(Client& client, std::vector<Task<Status>> tasks) : left_(static_cast<ptrdiff_t>(tasks.size())) {
+      client.Run(Begin(std::move(tasks)));
+    }
+    // Waits for them, and gives how many have succeeded.
+    size_t Good() {
+      left_.wait();
+      return good_;
+    }
+
+   private:
+    Task<void> Begin(std::vector<Task<Status>> tasks) {
+      for (Task<Status>& task : tasks) Count(std::move(task)).handle.resume();
+      co_return;
+    }
+    task_internal::Detached Count(Task<Status> task) {
+      const Status done = co_await task;
+      good_ += done ? 1 : 0;
+      left_.count_down();
+    }
+    std::latch left_;
+    size_t good_ = 0;
+  };
+  static Task<Status> Outcome(Task<Result<Attr>> task) {
+    CO_TRY(co_await task);
+    co_return Status{};
+  }
+
+  test::InProcessCluster cluster;
+  test::Relay relay{cluster.meta_address().port};
+  Client holder{relay.address(), Gathering()}, other{cluster};
+  Engine& engine = holder.engine();
+  Operator admin{cluster.meta_address()};
+  HandlePtr file;
+};
+
+TEST_F(LockHolder, FailsInEverythingOnceTheLockIsLost) {
+  HandlePtr bystander = holder.Open(file->inode());
+  CutOffAndTakeOver();
+  relay.Heal();
+  EXPECT_EQ(CodeOf(holder.Run(engine.Fsync(*file, false))), ErrorCode::kIo);
+  EXPECT_EQ(CodeOf(holder.Run(engine.Read(*file, 0, 3))), ErrorCode::kIo);
+  EXPECT_EQ(CodeOf(holder.Run(engine.Write(*file, 0, Buffer::CopyOf("new")))), ErrorCode::kIo);
+  EXPECT_EQ(CodeOf(holder.Run(engine.Append(*file, Buffer::CopyOf("new")))), ErrorCode::kIo);
+  EXPECT_EQ(CodeOf(holder.Run(engine.SetAttr(holder.cred(), file->inode(), {.size = 0}, file.get()))), ErrorCode::kIo);
+  EXPECT_EQ(CodeOf(holder.Run(engine.Fallocate(*file, 0, 0, 100))), ErrorCode::kIo);
+  EXPECT_EQ(CodeOf(holder.Run(engine.SeekData(*file, 0))), ErrorCode::kIo);
+  EXPECT_EQ(CodeOf(holder.Run(engine.CopyRange(*bystander, 0, *file, 10, 3))), ErrorCode::kIo);
+  EXPECT_EQ(CodeOf(holder.Run(engine.CopyRange(*file, 0, *bystander, 10, 3))), ErrorCode::kIo);
+  EXPECT_EQ(Lock(holder, *file, 1), ErrorCode::kIo);
+  EXPECT_EQ(holder.Read(*bystander, 0, 100), "old");
+  holder.Close(std::move(bystander));
+}
+
+// The next holder has only read so far: the file's change counter says nothing against them.
+TEST_F(LockHolder, NeverStoresWhatWasGatheredUnderIt) {
+  holder.Write(*file, 0, "newer");
+  const std::string seen = CutOffAndTakeOver();
+  relay.Heal();
+  EXPECT_EQ(CodeOf(holder.Run(engine.Fsync(*file, false))), ErrorCode::kIo);
+  EXPECT_EQ(ReadAnew(holder), seen);
+  EXPECT_EQ(ReadAnew(other), seen);
+  HandlePtr anew = holder.Open(file->inode());
+  holder.Write(*anew, 0, "again");
+  holder.Close(std::move(anew));
+  EXPECT_EQ(ReadAnew(other), "again");
+}
+
+TEST_F(LockHolder, NeverStoresItAfterAnUnlockEither) {
+  holder.Write(*file, 0, "newer");
+  ASSERT_TRUE(holder.Run(engine.Unlock(holder.cred(), file->inode(), 1, false, kWhole)));
+  const std::string seen = CutOffAndTakeOver();
+  relay.Heal();
+  EXPECT_EQ(CodeOf(holder.Run(engine.Fsync(*file, false))), ErrorCode::kIo);
+  EXPECT_EQ(ReadAnew(other), seen);
+}
+
+TEST_F(LockHolder, DoesNotTruncateInTheNextSession) {
+  CutOffAndTakeOver();
+  const AttrChange empty{.size = 0};
+  std::vector<Task<Status>> tasks;
+  tasks.push_back(Outcome(engine.SetAttr(holder.cred(), file->inode(), empty, file.get())));
+  Together truncation(holder, std::move(tasks));
+  relay.Heal();
+  EXPECT_EQ(truncation.Good(), 0u);
+  EXPECT_EQ(ReadAnew(other), "old");
+}
+
+TEST_F(LockHolder, GrantsNothingOnceItsSessionHasEnded) {
+  auto requests = [&] {
+    return cluster.meta().metrics().counter("shoal_metaserver_calls_total", "", "method=\"SET_LOCK\"").value();
+  };
+  ASSERT_TRUE(Eventually([&] {
+    const uint64_t before = requests();
+    return Lock(holder, *file, 1, {0, 0, true}) == ErrorCode::kOk && requests() == before;
+  }));
+  CutOffAndTakeOver();
+  auto again = std::async(std::launch::async, [&] { return Lock(holder, *file, 1); });
+  EXPECT_EQ(again.wait_for(100ms), std::future_status::timeout);
+  relay.Heal();
+  EXPECT_NE(again.get(), ErrorCode::kOk);
+}
+
+TEST_F(LockHolder, LosesOnlyWhatARestartedMetaserverDoesNotGiveBack) {
+  HandlePtr second = holder.Create("second");
+  ASSERT_EQ(Lock(holder, *second, 1), ErrorCode::kOk);
+  holder.Write(*file, 0, "newer");
+  pb::OpenSessionRequest rival;
+  rival.set_session(admin.Open({}).session());
+  pb::LockOwnerState* claimed = rival.add_locks();
+  claimed->set_inode(file->inode().value);
+  claimed->mutable_range()->set_exclusive(true);
+  relay.LoseRequests();
+  cluster.StopMeta();
+  cluster.StartMeta();
+  EXPECT_EQ(admin.Open(rival).lost_locks_size(), 0);
+  relay.Heal();
+  ASSERT_TRUE(holder.Run(engine.StatFs(holder.cred())));
+  EXPECT_EQ(CodeOf(holder.Run(engine.Read(*file, 0, 3))), ErrorCode::kIo);
+  EXPECT_EQ(ReadAnew(other), "old");
+  holder.Write(*second, 0, "fine");
+  EXPECT_EQ(Lock(holder, *second, 2), ErrorCode::kWouldBlock);
+  holder.Close(std::move(second));
+}
+
+TEST_F(LockHolder, KeepsMoreLocksThanOneMessageHasRoomFor) {
+  constexpr uint64_t kMany = 110'000, kFar = uint64_t{1} << 62;  // numbers that take many bytes
+  HandlePtr many = holder.Create("many");
+  for (uint64_t first = 0; first < kMany; first += 1000) {
+    std::vector<Task<Status>> tasks;
+    std::vector<LockRange> ranges(1000);
+    for (uint64_t i = 0; i < ranges.size(); ++i) {
+      ranges[i] = {kFar + 2 * (first + i), kFar + 2 * (first + i), true, 7};
+      tasks.push_back(engine.SetLock(holder.cred(), *many, kFar, false, ranges[i], 0));
+    }
+    ASSERT_EQ(Together(holder, std::move(tasks)).Good(), ranges.size());
+  }
+  cluster.StopMeta();
+  cluster.StartMeta();
+  ASSERT_TRUE(holder.Run(engine.Fsync(*many, false)));
+  EXPECT_EQ(admin.Listed(0).locks(), kMany + 1);
+  pb::ListLocksRequest request;
+  uint64_t listed = 0;
+  do {
+    const auto page = admin.Ask<pb::ListLocksResponse>(pb::LIST_LOCKS, request);
+    for (const auto& one : page.files()) listed += one.path() == "/many" ? static_cast<uint64_t>(one.locks_size()) : 0;
+    request.set_from_inode(page.from_inode());
+    request.set_skip(page.skip());
+  } while (request.from_inode() != 0);
+  EXPECT_EQ(listed, kMany);
+  holder.Close(std::move(many));
+}
+
+TEST_F(LockHolder, TellsMoreOpenFilesThanOneMessageHasRoomFor) {
+  constexpr uint64_t kMany = 430'000;
+  pb::OpenSessionRequest request;
+  for (uint64_t i = 0; i < kMany; ++i) request.add_open_inodes(UINT64_MAX - i);
+  admin.Open(request);
+  EXPECT_EQ(admin.Listed(2).open_files(), kMany);
+}
+
+TEST_F(LockHolder, DelaysNothingElseOfAClientThatWaitsForItThousandsOfTimes) {
+  relay.LoseRequests();
+  std::vector<Task<Status>> tasks;
+  for (int i = 0; i < 4200; ++i) tasks.push_back(Outcome(other.engine().GetAttr(other.cred(), file->inode())));
+  Together waiting(other, std::move(tasks));
+  EXPECT_TRUE(other.Run(other.engine().FsyncDir(other.cred(), kRootInode)));
+  EXPECT_EQ(admin.Listed(0).locks(), 1u) << "it was answered only when the holder's session had ended";
+  relay.Heal();
+  EXPECT_EQ(waiting.Good(), 4200u);
+}
+
+// As a client of an earlier version does, which sends all its waits.
+TEST_F(LockHolder, IsHeardBehindThousandsOfWaits) {
+  constexpr uint64_t kWaits = 4200;
+  pb::SetLockRequest request;
+  request.mutable_caller()->set_session(admin.Open({}).session());
+  request.set_inode(file->inode().value);
+  request.set_wait(true);
+  const std::shared_ptr<Connection> connection = admin.Connected();
+  admin.loop().Sync([&] {
+    for (uint64_t i = 1; i <= kWaits; ++i) {
+      request.set_owner(i);
+      request.set_wait_id(i);
+      connection->Call(pb::SET_LOCK, request, Payload(), 60s);
+    }
+  });
+  EXPECT_EQ(admin.Listed(2).waits(), kWaits);
+}
+
+}  // namespace
+}  // namespace shoal::client
