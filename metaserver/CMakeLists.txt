@@ -2,6 +2,7 @@
 add_library(shoal_metaserver STATIC
   acl.cc admission.cc attr.cc batch.cc chunk_service.cc client_keys.cc commit.cc compaction_gate.cc core.cc database.cc db_writer.cc dentry.cc disk_window.cc driver.cc file_flags.cc front.cc hand_in.cc ids.cc keys.cc leveldb_format.cc
   log_check.cc log_reader.cc manifest.cc meta_env.cc mode.cc parents.cc path.cc permission.cc reader_pool.cc reaper.cc roles.cc server.cc
+  damage_watch.cc durable_mark.cc
   sessions.cc store.cc table_reader.cc turns.cc unlinked.cc view.cc
   ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc ops/readdir.cc ops/remove_tree.cc
   ops/register.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc ops/unlink.cc ops/xattr.cc
@@ -15,7 +16,7 @@ add_library(shoal_metaserver STATIC
 target_link_libraries(shoal_metaserver PUBLIC shoal_common PRIVATE shoal_daemon shoal_report leveldb)
 shoal_precompile(shoal_metaserver <metaserver/driver.h> <common/log.h> <map> <set>)
 # LevelDB is built without RTTI: a class derived from one of its own must be, too.
-set_source_files_properties(compaction_gate.cc meta_env.cc PROPERTIES COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)
+set_source_files_properties(compaction_gate.cc damage_watch.cc meta_env.cc PROPERTIES COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)
 foreach(folder balance chunks leases locks standby survey web)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})

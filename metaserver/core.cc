@@ -57,6 +57,7 @@ Status Core::OpenDatabase() {
   }
   if (context_.rpc.cluster_uuid.empty()) context_.rpc.cluster_uuid = database_->cluster().uuid();
   writer_ = std::make_unique<DbWriter>(context_.loop, database_->db(), database_->log(), options.sync_interval);
+  writer_->Raise(&database_->mark());
   return {};
 }
 
@@ -128,13 +129,19 @@ Status Core::Start(MakeChunks make_chunks, Primacy* primacy) {
   check_ = std::make_unique<CheckOps>(context_, database_->db());
   backups_ = std::make_unique<Backups>(context_, database_->db(), *database_->log());
   context_.backups = backups_.get();
-  scrubber_ = std::make_unique<MetadataScrubber>(context_);
-  context_.scrubber = scrubber_.get();
+  if (!primacy) scrubber_ = std::make_unique<MetadataScrubber>(*database_, options, context_.metrics);
+  context_.scrubber = primacy ? &primacy->scrubber() : scrubber_.get();
   chunks_ = make_chunks(context_);
   context_.chunks = chunks_.get();
   chunks_->UseDatabase(database_->db());
   TRY(RunOn(context_.loop, StartParts()));
   backups_->Start();
+  if (primacy) return {};  // a member watches its database in every role
+  database_->damage().Listen([this](const std::string& what) {
+    context_.loop.Post([this, what] {
+      journal_->Note({.kind = EventKind::kMetadataDamaged, .text = "the metadata is damaged: " + what});
+    });
+  });
   scrubber_->Start();
   return {};
 }
@@ -206,6 +213,7 @@ void Core::Stop() {
   if (!commit_) return;
   if (backups_) backups_->Stop();
   if (scrubber_) scrubber_->Stop();
+  if (own_database_) own_database_->damage().Listen({});
   context_.loop.Sync([this] {
     journal_->Note({.kind = EventKind::kStopped,
                     .text = context_.primacy ? context_.primacy->name() + " is no longer the primary"

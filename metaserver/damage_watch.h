@@ -15,7 +15,7 @@ namespace shoal::meta {
 // Keeps the first finding. Owner: the database. Any thread. No errors.
 class DamageWatch {
  public:
-  void Note(const std::string& what);
+  void Note(const std::string& what);  // empty: nothing
   std::string found() const;  // empty: nothing
   // `listener` hears of the first finding, also of one made before. It is called before whoever has found the damage
   // goes on, on that thread, and must not call this object. Empty: nobody listens any more.

@@ -14,6 +14,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/printable.h"
 #include "common/uuid.h"
 #include "metaserver/backup/restore.h"
 #include "metaserver/backup/state_db.h"
@@ -104,6 +105,7 @@ Result<std::unique_ptr<Database>> Database::Open(const MetaServerOptions& option
   TRY(CheckLogs(dir, options.files));
   TRY(database->OpenLevelDb(options.write_buffer_bytes, !there));
   TRY(database->ReadHead());
+  TRY(database->CheckMark(options));
   if (database->cluster_.format() == 0) {
     TRY_ASSIGN(bool empty, database->Empty());
     if (!empty) {
@@ -121,7 +123,22 @@ Result<std::unique_ptr<Database>> Database::Open(const MetaServerOptions& option
     return Fail(ErrorCode::kWrongCluster, fmt::format("{} belongs to cluster {}, not to {}", dir,
                                                       database->cluster_.uuid(), options.cluster_uuid));
   }
+  database->mark_ = std::make_unique<DurableMark>(
+      files, options.data_dir, DurableMark::Mark{database->cluster_.uuid(), database->life_.incarnation()});
   return database;
+}
+
+// A database that has lost everything has no cluster record either.
+Status Database::CheckMark(const MetaServerOptions& options) const {
+  const std::optional<DurableMark::Mark> mark = DurableMark::Read(*options.files.files, options.data_dir);
+  if (!mark || cluster_.format() > kFormat || last_.txn() >= mark->txn) return {};
+  if (cluster_.format() != 0 && (mark->cluster != cluster_.uuid() || mark->incarnation != life_.incarnation()))
+    return {};
+  return Fail(ErrorCode::kCorrupt,
+              fmt::format("the metadata in {} ends at transaction {}, but {} was on the disk: its files were cut short "
+                          "or replaced by older ones. Put the right ones back, or {}. To go on with what is left, make "
+                          "that backup first: shoal meta backup BACKUP --dir {}",
+                          dir_, last_.txn(), mark->txn, HowToRestore(dir_), Quoted(options.data_dir)));
 }
 
 Status Database::OpenLevelDb(size_t write_buffer_bytes, bool create) {
@@ -139,7 +156,7 @@ Status Database::OpenLevelDb(size_t write_buffer_bytes, bool create) {
   options.compression = leveldb::kNoCompression;
   leveldb::DB* db = nullptr;
   leveldb::Status status = leveldb::DB::Open(options, dir_, &db);
-  db_.reset(db);
+  if (db) db_ = damage_.Watch(std::unique_ptr<leveldb::DB>(db));
   return Translate(status, dir_);
 }
 

@@ -8,6 +8,7 @@
 #include "common/log.h"
 #include "common/yielder.h"
 #include "metaserver/backup/restore.h"
+#include "metaserver/durable_mark.h"
 #include "metaserver/meta_env.h"
 
 namespace shoal::meta {
@@ -64,6 +65,7 @@ void DbWriter::Stop() {
   const Status synced = log_->Sync();
   if (!synced) LogError("the metadata could not be synced: {}", synced.error().message);
   listener_.logged(written);
+  if (synced && mark_) mark_->Raise(written.value);
   if (synced) listener_.durable(written);
 }
 
@@ -190,6 +192,7 @@ void DbWriter::SyncLoop() {
     FAULT_POINT("commit:synced");
     synced = target;
     Report([this, target] { listener_.durable(TxnId(target)); });
+    if (mark_) mark_->Raise(target);  // nobody has to wait for that
     lock.lock();
   }
 }

@@ -66,21 +66,33 @@ Error Damaged(const std::string& path, const std::string& what) {
                                                 path, what, HowToRestore(path.substr(0, path.rfind('/'))))};
 }
 
-// Cuts off a damaged last record. The number of the first log that counts: older ones are in tables, even if they come
+// Cuts off a damaged last record. Logs before the first that it names are in tables, even if they come
 // back. Damage in front of a good record is left to LevelDB, which refuses it.
-Result<uint64_t> CheckManifest(Files& files, const std::string& dir) {
+Result<Manifest> CheckManifest(Files& files, const std::string& dir) {
   Result<std::string> path = CurrentManifest(files, dir);
   Result<Manifest> manifest = path ? ReadManifest(files, *path) : Fail(path.error());
   if (!manifest) {
     const bool disk = manifest.error().code != ErrorCode::kNotFound && manifest.error().code != ErrorCode::kCorrupt;
-    return disk ? Result<uint64_t>(Fail(manifest.error())) : 0;  // CheckFiles or LevelDB says so
+    return disk ? manifest : Manifest();  // CheckFiles or LevelDB says so
   }
-  if (!manifest->damaged_at) return manifest->first_log;
-  if (!manifest->only_its_end) return 0;
+  if (!manifest->damaged_at) return manifest;
+  if (!manifest->only_its_end) return Manifest();
   LogWarning("the end of {} is damaged from byte {} on, as after a power failure: moved it to {}.cut", *path,
              *manifest->damaged_at, *path);
   TRY(CutFile(files, *path, *manifest->damaged_at));
-  return manifest->first_log;
+  return manifest;
+}
+
+// LevelDB would replay any log that has the right name, also an older one or another database's.
+Status CheckBeginning(const Manifest& manifest, const LogFile& log, std::string_view bytes) {
+  LogReader reader(bytes);
+  LogRecord first;
+  if (log.number != manifest.first_log || !reader.Next(&first) || reader.damaged()) return {};
+  const uint64_t next = manifest.last_sequence + 1;
+  if (manifest.log_was_empty ? first.sequence == next : first.sequence <= next) return {};
+  return Fail(ErrorCode::kCorrupt,
+              fmt::format("the metadata log {} does not belong to {}: put the right files back, or {}", log.path,
+                          manifest.path, HowToRestore(log.path.substr(0, log.path.rfind('/')))));
 }
 
 // The last transaction that the tables have.
@@ -109,9 +121,9 @@ Status CheckLogs(const std::string& dir, StateFiles state) {
   Files& files = *state.files;
   TRY_ASSIGN(bool there, files.Exists(dir));
   if (!there) return {};
-  TRY_ASSIGN(uint64_t first_log, CheckManifest(files, dir));
+  TRY_ASSIGN(const Manifest manifest, CheckManifest(files, dir));
   TRY_ASSIGN(std::vector<LogFile> logs, FindLogs(files, dir));
-  std::erase_if(logs, [&](const LogFile& log) { return log.number < first_log; });
+  std::erase_if(logs, [&](const LogFile& log) { return log.number < manifest.first_log; });
   uint64_t last = 0;  // transaction of the last good record
   const LogFile* bad = nullptr;
   size_t keep = 0;
@@ -119,6 +131,7 @@ Status CheckLogs(const std::string& dir, StateFiles state) {
     TRY_ASSIGN(std::string bytes, ReadAll(files, log.path));
     // An older log was synced before anything was written to this one.
     if (bad && !bytes.empty()) return Fail(Damaged(bad->path, fmt::format("at byte {}", keep)));
+    TRY(CheckBeginning(manifest, log, bytes));
     LogReader reader(bytes);
     LogRecord record;
     while (reader.Next(&record)) {

@@ -10,6 +10,7 @@ namespace shoal::meta {
 
 // One write batch of a log (of several transactions, when they were written together). A plain value.
 struct LogRecord {
+  uint64_t sequence = 0;   // LevelDB's own number of its first change
   uint64_t first_txn = 0;  // 0: the batch has no CommitRecord
   uint64_t last_txn = 0;
   uint64_t previous = 0;  // not 0: what precedes first_txn, where the numbers were made to leave a gap

@@ -18,7 +18,7 @@ constexpr std::string_view kFirstManifest = "MANIFEST-000001";  // that of a dat
 constexpr size_t kNamed = 3;
 
 // One record. False: it can't be understood.
-bool ApplyEdit(std::string_view edit, Manifest* manifest) {
+bool ApplyEdit(std::string_view edit, Manifest* manifest, uint64_t* sequence) {
   // As db/version_edit.cc numbers them.
   enum { kComparator = 1, kLog, kNextFile, kLastSequence, kCompactPointer, kDeletedFile, kNewFile, kPreviousLog = 9 };
   uint64_t tag, number, level, size;
@@ -32,7 +32,9 @@ bool ApplyEdit(std::string_view edit, Manifest* manifest) {
       good = TakeNumber(&edit, &manifest->first_log);
     } else if (tag == kNextFile) {
       good = TakeNumber(&edit, &manifest->next_file);
-    } else if (tag == kLastSequence || tag == kPreviousLog) {
+    } else if (tag == kLastSequence) {
+      good = TakeNumber(&edit, sequence);
+    } else if (tag == kPreviousLog) {
       good = TakeNumber(&edit, &number);
     } else if (tag == kCompactPointer) {
       good = TakeNumber(&edit, &level) && TakeBytes(&edit, &bytes);
@@ -40,10 +42,12 @@ bool ApplyEdit(std::string_view edit, Manifest* manifest) {
       good = TakeNumber(&edit, &level) && TakeNumber(&edit, &number);
       // A table that moves to another level is deleted and added in one record, in this order.
       if (good) manifest->tables.erase(number);
+      if (good) manifest->sizes.erase(number);
     } else if (tag == kNewFile) {
       good = TakeNumber(&edit, &level) && TakeNumber(&edit, &number) && TakeNumber(&edit, &size) &&
              TakeBytes(&edit, &first) && TakeBytes(&edit, &last);
       if (good) manifest->tables[number] = {std::string(UserKey(first)), std::string(UserKey(last))};
+      if (good) manifest->sizes[number] = size;
     }
     if (!good) return false;
   }
@@ -108,8 +112,13 @@ Result<Manifest> ReadManifest(Files& files, const std::string& path) {
   std::string_view edit;
   bool more = reader.NextRaw(&edit);
   for (; more && !reader.damaged(); more = reader.NextRaw(&edit)) {
-    if (!ApplyEdit(edit, &manifest))
+    const uint64_t log_before = manifest.first_log;
+    uint64_t sequence = 0;
+    if (!ApplyEdit(edit, &manifest, &sequence))
       return Fail(ErrorCode::kCorrupt, path + " has a record that is none of a manifest");
+    if (manifest.first_log == log_before) continue;
+    manifest.last_sequence = sequence;
+    manifest.log_was_empty = log_before == 0;  // each opening begins a new manifest, and a new log
   }
   if (reader.damaged()) manifest.damaged_at = reader.damaged_at();
   manifest.only_its_end = !more;

@@ -17,7 +17,12 @@ struct Manifest {
   std::string path;
   uint64_t first_log = 0;  // logs with a lower number are in tables
   uint64_t next_file = 0;  // the number of the next file; LevelDB goes on from it after a crash
+  // LevelDB's number of the last change when `first_log` became the first. If that was when the database was opened,
+  // the log was still empty.
+  uint64_t last_sequence = 0;
+  bool log_was_empty = false;
   std::map<uint64_t, KeyRange> tables;
+  std::map<uint64_t, uint64_t> sizes;  // of those
   // Where it is damaged, and whether that is its end, as a power cut leaves it. Records behind damage do not count.
   std::optional<size_t> damaged_at;
   bool only_its_end = false;

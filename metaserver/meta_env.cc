@@ -14,6 +14,7 @@ static thread_local bool cached_reads_only = false;
 
 CachedReadsOnly::CachedReadsOnly() { cached_reads_only = true; }
 CachedReadsOnly::~CachedReadsOnly() { cached_reads_only = false; }
+bool CachedReadsOnly::applies() { return cached_reads_only; }
 
 // A table. Any thread.
 class TableFile : public leveldb::RandomAccessFile {
@@ -114,6 +115,23 @@ Status LogTracker::Sync() {
     log = log_;
   }
   return log ? log->SyncData() : Status();
+}
+
+Status LogTracker::CheckLog() {
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<DiskFile> log = log_;
+  const std::string path = path_;
+  lock.unlock();
+  if (!log) return {};
+  const Result<std::unique_ptr<DiskFile>> named = files_.Open(path, Files::Mode::kRead);
+  const bool gone = named ? (*named)->Number() != log->Number() : named.error().code == ErrorCode::kNotFound;
+  TRY_ASSIGN(const uint64_t size, log->Size());
+  const bool same = std::exchange(checked_path_, path) == path;
+  const bool shorter = std::exchange(checked_size_, size) > size && same;
+  lock.lock();
+  if (path != path_ || !(gone || shorter)) return {};  // LevelDB deletes a log some time after it has begun the next
+  return Fail(ErrorCode::kCorrupt,
+              path + (gone ? " was deleted or replaced" : " was cut short") + " while it was written");
 }
 
 int TablesToKeepOpen() { return static_cast<int>(std::min<size_t>(AllowDescriptors(kDescriptors) / 4, INT_MAX)); }

@@ -14,6 +14,7 @@ class StandbyStatusResponse;
 namespace shoal::meta {
 
 class Database;
+class MetadataScrubber;
 
 // One term of a primary (docs/internals/standby.md). As a sink it copies each group to the standbys before LevelDB has
 // it; when the term is over it fails with kCancelled. Owner: the member's node; outlives the Core. On the loop.
@@ -21,11 +22,13 @@ class Primacy : public CommitSink {
  public:
   // It has everything that any primary has acknowledged.
   virtual Database& database() = 0;
+  virtual MetadataScrubber& scrubber() = 0;
   virtual uint64_t term() const = 0;
   virtual const std::string& name() const = 0;
   // From then on no client trusts a cache by the word of an earlier primary, if it does so for kBriefTrust.
   virtual BootTime brief_caches_end() const = 0;
-  // Hands over to a standby in sync that has enough free space. False: there is none.
+  // Hands over to a standby in sync that has enough free space, or stops serving for one that will be in sync in
+  // a moment. False: there is none.
   virtual bool GiveWay(const std::string& why) = 0;
   virtual void Fill(pb::StandbyStatusResponse* status) const = 0;
 };

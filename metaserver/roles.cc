@@ -126,7 +126,8 @@ Status Roles::StartNode() {
     leading_ = &primacy;
     in_turn([this, &primacy] {
       const Status started = StartCore(&primacy);
-      if (!started && started.error().code != ErrorCode::kCancelled) fatal_(started.error());
+      if (!started && started.error().code != ErrorCode::kCancelled)
+        loop_.Sync([this, &started] { node_->CoreFailed(started.error()); });
     });
   };
   host.follow = [this, in_turn](Callback done) {

@@ -30,6 +30,7 @@ Result<std::unique_ptr<TableReader>> TableReader::Open(Files& files, const std::
   TRY_ASSIGN(std::unique_ptr<DiskFile> file, files.Open(path, Files::Mode::kRead));
   TRY_ASSIGN(uint64_t size, file->Size());
   std::unique_ptr<TableReader> reader(new TableReader(std::move(file), path));
+  reader->size_ = size;
   TRY(reader->ReadIndex(size));
   return reader;
 }

@@ -25,6 +25,7 @@ class TableReader {
   static Result<std::unique_ptr<TableReader>> Open(Files& files, const std::string& path);
 
   const std::vector<Block>& blocks() const { return blocks_; }
+  uint64_t size() const { return size_; }
   Status Check(const Block& block);
 
  private:
@@ -36,6 +37,7 @@ class TableReader {
 
   DiskWindow window_;
   const std::string path_;
+  uint64_t size_ = 0;
   std::vector<Block> blocks_;
 };
 

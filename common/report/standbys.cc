@@ -59,7 +59,10 @@ std::string MemberText(const Member& member) {
   switch (member.state()) {
     case Member::PRIMARY: return "primary";
     case Member::IN_SYNC: return "in sync";
-    case Member::CATCHING_UP: return fmt::format("catching up: {} behind", FormatSize(member.behind_bytes()));
+    case Member::CATCHING_UP:
+      if (!member.condition().damage().empty()) return "damaged: it copies the metadata anew";
+      if (member.condition().gone_back()) return "older than it was: it lacks changes";
+      return fmt::format("catching up: {} behind", FormatSize(member.behind_bytes()));
     case Member::COPYING:
       return fmt::format("copying the metadata: {} so far", FormatSize(member.condition().copied_bytes()));
     case Member::AWAY:
@@ -101,6 +104,8 @@ nlohmann::ordered_json StandbysJson(const pb::StandbyStatusResponse& status) {
                        {"version", one.condition().version()},
                        {"protocol", one.condition().protocol()},
                        {"short_of_space", one.condition().short_of_space()},
+                       {"damage", one.condition().damage()},
+                       {"kept", one.condition().kept()},
                        {"etcd_votes", Votes(one)},
                        {"etcd_problem", one.condition().etcd_problem()}});
   }

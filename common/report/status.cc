@@ -94,7 +94,7 @@ std::string HealthText(const pb::Overview& overview) {
                          ? "Not all is well. To see what to do, run 'shoal health'.\n"
                          : "All is well.\n";
   for (const auto& check : overview.checks()) {
-    text += fmt::format("  {:<8}{:<19}{}\n", SeverityName(check.severity()), check.code(), check.text());
+    text += fmt::format("  {:<8}{:<18} {}\n", SeverityName(check.severity()), check.code(), check.text());
   }
   return text;
 }

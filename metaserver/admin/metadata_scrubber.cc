@@ -4,12 +4,13 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <charconv>
 #include <sstream>
 
+#include "common/clock.h"
 #include "common/log.h"
 #include "common/proto/events.pb.h"
-#include "metaserver/events/journal.h"
+#include "metaserver/database.h"
+#include "metaserver/manifest.h"
 #include "metaserver/table_reader.h"
 
 namespace shoal::meta {
@@ -19,7 +20,8 @@ constexpr char kScrubTitle[] = "shoal metadata scrub";
 constexpr int kScrubFormat = 1;
 constexpr Duration kSettling = 100ms;  // after the start
 constexpr Duration kKeepPosition = 60s;
-constexpr Duration kLookAtClock = 60s;
+constexpr Duration kLookAtFiles = 2s;
+constexpr int kLookPause = 200;          // times what a look took, if that is longer
 constexpr uint64_t kAtOnce = 256 << 10;  // bytes between two rests
 
 }  // namespace
@@ -47,38 +49,60 @@ Result<MetadataScrubPosition> MetadataScrubPosition::Decode(const std::string& t
   return p;
 }
 
-MetadataScrubber::MetadataScrubber(MetaContext& context)
-    : context_(context),
-      files_(*context.options.files.files),
-      dir_(context.options.data_dir + "/db"),
-      last_gauge_(context.metrics.gauge(
-          "shoal_metaserver_metadata_scrub_timestamp_seconds",
-          "End of the last complete scrubbing pass over the metadata, in seconds since 1970; 0: none")),
-      damaged_gauge_(context.metrics.gauge("shoal_metaserver_metadata_damaged_files",
-                                           "Files of the metadata that scrubbing found to be damaged")) {}
+MetadataScrubber::MetadataScrubber(Database& database, const MetaServerOptions& options, Metrics& metrics)
+    : database_(database),
+      options_(options),
+      cluster_(database.cluster().uuid()),
+      incarnation_(database.life().incarnation()),
+      files_(*options.files.files),
+      dir_(options.data_dir + "/db"),
+      last_gauge_(
+          metrics.gauge("shoal_metaserver_metadata_scrub_timestamp_seconds",
+                        "End of the last complete scrubbing pass over the metadata, in seconds since 1970; 0: none")),
+      damaged_gauge_(metrics.gauge("shoal_metaserver_metadata_damaged_files",
+                                   "Files of the metadata that scrubbing found to be damaged")) {}
 
 void MetadataScrubber::Start() {
-  if (context_.options.scrub_rate > 0) thread_.Start([this] { Run(); });
+  if (options_.scrub_rate > 0) thread_.Start([this] { Run(); });
 }
 
 std::string MetadataScrubber::PathOf(uint64_t number) const { return fmt::format("{}/{:06}.ldb", dir_, number); }
 
-std::vector<uint64_t> MetadataScrubber::Tables() const {
-  std::vector<uint64_t> tables;
-  Result<std::vector<std::string>> names = files_.List(dir_);
-  if (!names) return tables;
-  for (const std::string& name : *names) {
-    uint64_t number = 0;
-    const char* end = name.data() + name.size();
-    auto [rest, bad] = std::from_chars(name.data(), end, number);
-    if (bad == std::errc() && std::string_view(rest, end) == ".ldb") tables.push_back(number);
-  }
-  std::ranges::sort(tables);
-  return tables;
+// With their sizes. By the manifest: the directory also has those that are being written.
+std::map<uint64_t, uint64_t> MetadataScrubber::Tables() const {
+  const Result<std::string> path = CurrentManifest(files_, dir_);
+  return (path ? ReadManifest(files_, *path) : Fail(path.error())).value_or(Manifest()).sizes;
+}
+
+// Empty: nothing, or that can't be found out now.
+std::string MetadataScrubber::WhatIsGone() const {
+  const Result<bool> there = CheckFiles(files_, dir_);
+  if (!there) return there.error().code == ErrorCode::kCorrupt ? "files of " + dir_ + " are missing or damaged" : "";
+  if (!*there) return dir_ + " is missing or empty";
+  const Result<std::string> path = CurrentManifest(files_, dir_);
+  const Result<Manifest> manifest = path ? ReadManifest(files_, *path) : Fail(path.error());
+  const bool bad = manifest && (manifest->first_log == 0 || (manifest->damaged_at && !manifest->only_its_end));
+  return bad ? *path + " is damaged" : "";
+}
+
+// LevelDB goes on with files that it has open, and would miss them only at the next start.
+void MetadataScrubber::LookAtFiles() {
+  const SteadyTime began = Now();
+  if (began < look_at_) return;
+  std::string gone = WhatIsGone();
+  look_at_ = Now() + std::max<Duration>(kLookAtFiles, kLookPause * (Now() - began));
+  // A merge may have come between the listing and the manifest.
+  for (int again = 0; again < 3 && !gone.empty(); ++again) gone = thread_.Rest(kSettling) ? WhatIsGone() : "";
+  if (const Status log = database_.log()->CheckLog(); !log && log.error().code == ErrorCode::kCorrupt)
+    gone = log.error().message;
+  if (gone.empty()) return;
+  database_.damage().Note(gone);
+  const std::lock_guard lock(mutex_);
+  if (gone_.empty()) gone_ = std::move(gone);
 }
 
 void MetadataScrubber::Load() {
-  Result<std::string> text = ReadSmallFile(files_, context_.options.data_dir + "/" + kScrubFile);
+  Result<std::string> text = ReadSmallFile(files_, options_.data_dir + "/" + kScrubFile);
   if (!text) return;
   Result<MetadataScrubPosition> position = MetadataScrubPosition::Decode(*text);
   if (position) position_ = std::move(*position);
@@ -93,31 +117,35 @@ void MetadataScrubber::Keep(bool now) {
     for (const auto& [number, what] : damage_) damaged.insert(number);
     changed = damaged != position_.damaged;
     position_.damaged = std::move(damaged);
-    position_.cluster = context_.rpc.cluster_uuid;
-    position_.incarnation = context_.rpc.incarnation;
+    position_.cluster = cluster_;
+    position_.incarnation = incarnation_;
     shown_ = position_;
   }
   const SteadyTime at = std::chrono::steady_clock::now();
   if (!now && !changed && at - kept_ < kKeepPosition) return;
   kept_ = at;
   last_gauge_.Set(position_.last_ended_ns / 1'000'000'000);
-  Status kept = ReplaceFile(files_, context_.options.data_dir, kScrubFile, position_.Encode());
+  Status kept = ReplaceFile(files_, options_.data_dir, kScrubFile, position_.Encode());
   if (!kept) LogWarning("the position of scrubbing could not be saved: {}", kept.error().message);
 }
 
 void MetadataScrubber::Run() {
   if (!thread_.Rest(kSettling)) return;
   Load();
-  for (uint64_t number : std::set<uint64_t>(position_.damaged)) {
-    if (!Check(number)) return;
+  for (const auto& [number, size] : Tables()) {
+    if (position_.damaged.contains(number) && !Check(number, size)) return;
   }
   Keep(false);
-  const Duration every = context_.options.scrub_every;
+  const Duration every = options_.scrub_every;
+  bool searched = !position_.damaged.empty();  // for the table in which a read has found damage
   while (!thread_.stopping()) {
-    const Duration since = std::chrono::nanoseconds(context_.now_ns() - position_.last_started_ns);
+    LookAtFiles();
+    last_gauge_.Set(position_.last_ended_ns / 1'000'000'000);  // a primary that steps down clears all gauges
+    const Duration since = std::chrono::nanoseconds(WallClock() - position_.last_started_ns);
     const bool due = position_.pass_started_ns != 0 || position_.last_started_ns == 0 || since >= every || since < 0s;
-    if (!due) {
-      thread_.Rest(std::min<Duration>(every - since, kLookAtClock));
+    const bool searches = !database_.damage().found().empty() && !std::exchange(searched, true);
+    if (!due && !searches) {
+      thread_.Rest(std::min<Duration>(every - since, kLookAtFiles / 4));
     } else if (!Pass()) {
       return Keep(true);
     }
@@ -126,27 +154,29 @@ void MetadataScrubber::Run() {
 
 bool MetadataScrubber::Pass() {
   if (position_.pass_started_ns == 0) {
-    position_.pass_started_ns = context_.now_ns();
+    position_.pass_started_ns = WallClock();
     position_.table = 0;
   }
-  const std::vector<uint64_t> tables = Tables();
-  for (size_t i = 0; i < tables.size(); ++i) {
-    if (tables[i] <= position_.table) continue;
+  const std::map<uint64_t, uint64_t> tables = Tables();
+  size_t seen = 0;
+  for (const auto& [number, size] : tables) {
+    const size_t before = seen++;
+    if (number <= position_.table) continue;
     {
       std::lock_guard lock(mutex_);
-      part_ = static_cast<double>(i) / static_cast<double>(tables.size());
+      part_ = static_cast<double>(before) / static_cast<double>(tables.size());
       shown_ = position_;
     }
-    if (!Check(tables[i])) return false;
-    position_.table = tables[i];
+    if (!Check(number, size)) return false;
+    position_.table = number;
     Keep(false);
   }
   MetadataScrubPosition done;
   done.last_started_ns = position_.pass_started_ns;
-  done.last_ended_ns = context_.now_ns();
+  done.last_ended_ns = WallClock();
   {
     std::lock_guard lock(mutex_);
-    std::erase_if(damage_, [&](const auto& d) { return !std::ranges::binary_search(tables, d.first); });
+    std::erase_if(damage_, [&](const auto& d) { return !tables.contains(d.first); });
     done.last_errors = damage_.size();
     part_ = 0;
   }
@@ -157,7 +187,7 @@ bool MetadataScrubber::Pass() {
 }
 
 // A table that is gone was merged into others, and so read as a whole.
-bool MetadataScrubber::Check(uint64_t number) {
+bool MetadataScrubber::Check(uint64_t number, uint64_t size) {
   const std::string path = PathOf(number);
   Result<std::unique_ptr<TableReader>> table = TableReader::Open(files_, path);
   if (!table && table.error().code == ErrorCode::kNotFound) {
@@ -168,7 +198,9 @@ bool MetadataScrubber::Check(uint64_t number) {
   if (!table && IsDamage(table.error())) what = table.error().message;
   uint64_t bytes = 0;
   size_t bad = 0;
-  if (table) {
+  if (table && (*table)->size() != size) {
+    what = path + " is another table than the database has written";
+  } else if (table) {
     for (const TableReader::Block& block : (*table)->blocks()) {
       Status good = (*table)->Check(block);
       if (!good && IsDamage(good.error()) && bad++ == 0) what = good.error().message;
@@ -183,15 +215,15 @@ bool MetadataScrubber::Check(uint64_t number) {
 }
 
 bool MetadataScrubber::Pace(uint64_t bytes) {
-  return thread_.Rest(std::chrono::nanoseconds(bytes * 1'000'000'000 / context_.options.scrub_rate));
+  LookAtFiles();
+  return thread_.Rest(std::chrono::nanoseconds(bytes * 1'000'000'000 / options_.scrub_rate));
 }
 
 void MetadataScrubber::SetDamage(uint64_t number, std::string what) {
-  bool fresh;
+  if (!what.empty()) database_.damage().Note(what);
   size_t damaged;
   {
     std::lock_guard lock(mutex_);
-    fresh = !what.empty() && !damage_.contains(number);
     if (what.empty()) {
       damage_.erase(number);
     } else {
@@ -200,9 +232,6 @@ void MetadataScrubber::SetDamage(uint64_t number, std::string what) {
     damaged = damage_.size();
   }
   damaged_gauge_.Set(static_cast<int64_t>(damaged));
-  if (!fresh) return;
-  Event event{.kind = EventKind::kMetadataDamaged, .text = "the metadata is damaged: " + what};
-  context_.loop.Post([this, event = std::move(event)] { context_.journal->Note(event); });
 }
 
 void MetadataScrubber::Fill(pb::MetadataScrub* out) const {
@@ -214,6 +243,13 @@ void MetadataScrubber::Fill(pb::MetadataScrub* out) const {
   progress->set_last_ended_ns(shown_.last_ended_ns);
   progress->set_last_errors(shown_.last_errors);
   for (const auto& [number, what] : damage_) out->add_damage(what);
+  if (!gone_.empty()) {
+    out->add_damage(gone_);
+    out->set_next(
+        "the metaserver may not start again: while it runs, back the metadata up with 'shoal meta backup FILE'");
+  }
+  if (const std::string found = database_.damage().found(); out->damage().empty() && !found.empty())
+    out->add_damage(dir_ + ": " + found);
 }
 
 }  // namespace shoal::meta

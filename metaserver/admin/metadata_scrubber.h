@@ -5,17 +5,18 @@
 #include <mutex>
 #include <set>
 #include <string>
-#include <vector>
 
 #include "common/metrics.h"
 #include "metaserver/admin/quiet_thread.h"
-#include "metaserver/context.h"
+#include "metaserver/options.h"
 
 namespace shoal::pb {
 class MetadataScrub;
 }
 
 namespace shoal::meta {
+
+class Database;
 
 inline constexpr char kScrubFile[] = "check.scrub";
 
@@ -37,13 +38,14 @@ struct MetadataScrubPosition {
 // Compares every block of every table with its checksum, as the disk has it, at most so many bytes a second
 // (MetaServerOptions::scrub_rate), one pass after the other. LevelDB itself looks only at what somebody reads, and ends
 // all writes when it merges a damaged table. Tables never change, so nobody waits for it. A thread of its own does it.
-// Owner: Core; Start and Stop are called on a plain thread, Fill on any.
+// Every few seconds it also looks whether the database's files are still there. What it finds goes to the database's
+// DamageWatch. Owner: whoever owns the database, which outlives it. Stop is called on a plain thread, the rest on any.
 class MetadataScrubber {
  public:
-  explicit MetadataScrubber(MetaContext& context);
+  MetadataScrubber(Database& database, const MetaServerOptions& options, Metrics& metrics);
   void Start();
   void Stop() { thread_.Stop(); }
-  // Without what is to be done about it.
+  // With what reads have found. `next` stays empty where a repair is the way out.
   void Fill(pb::MetadataScrub* out) const;
 
  private:
@@ -52,23 +54,29 @@ class MetadataScrubber {
   void Keep(bool now);
   // False: it shall end.
   bool Pass();
-  bool Check(uint64_t number);
+  bool Check(uint64_t number, uint64_t size);
   void SetDamage(uint64_t number, std::string what);
   bool Pace(uint64_t bytes);
-  std::vector<uint64_t> Tables() const;
+  void LookAtFiles();
+  std::string WhatIsGone() const;
+  std::map<uint64_t, uint64_t> Tables() const;
   std::string PathOf(uint64_t number) const;
 
-  MetaContext& context_;
+  Database& database_;
+  const MetaServerOptions& options_;
+  const std::string cluster_;
+  const uint32_t incarnation_;
   Files& files_;
   const std::string dir_;  // of the database
   Gauge& last_gauge_;
   Gauge& damaged_gauge_;
   MetadataScrubPosition position_;
-  SteadyTime kept_{};
-  mutable std::mutex mutex_;  // guards the next three
+  SteadyTime kept_{}, look_at_{};
+  mutable std::mutex mutex_;  // guards the next four
   MetadataScrubPosition shown_;
   double part_ = 0;                         // of the pass under way
   std::map<uint64_t, std::string> damage_;  // by table
+  std::string gone_;                        // what LookAtFiles has found
   QuietThread thread_;                      // the last member: it uses the others
 };
 

@@ -9,6 +9,7 @@
 #include "common/files.h"
 #include "metaserver/admin/metadata_scrubber.h"
 #include "metaserver/backup/state_db.h"
+#include "metaserver/durable_mark.h"
 
 namespace shoal::meta {
 namespace {
@@ -82,10 +83,10 @@ Status PrepareState(const StateFiles& state, const std::string& dir, const std::
 }
 
 Result<std::string> SwitchState(Files& files, const std::string& dir) {
-  // It tells of the state that goes.
-  TRY_ASSIGN(bool scrubbed, files.Exists(dir + "/" + kScrubFile));
-  if (scrubbed) {
-    TRY(files.Unlink(dir + "/" + kScrubFile));
+  for (const char* name : {kScrubFile, kDurableFile}) {  // they tell of the state that goes
+    TRY_ASSIGN(const bool there, files.Exists(dir + "/" + name));
+    if (!there) continue;
+    TRY(files.Unlink(dir + "/" + name));
     TRY(files.SyncDirectory(dir));
   }
   TRY_ASSIGN(std::string moved_to, MoveAside(files, dir));

@@ -82,6 +82,12 @@ constexpr HealthCode kCodes[] = {
     {"METASERVER_AWAY", pb::WARNING,
      "A standby metaserver is down, or of a version that is too far from the primary's.",
      "start it again; if it is gone for good, let another one join in its place"},
+    {"STANDBY_DAMAGED", pb::WARNING,
+     "The database of a standby metaserver is damaged. It copies the primary's, and can't take over until then.",
+     "wait, and have its disk checked"},
+    {"METADATA_SET_ASIDE", pb::WARNING,
+     "A metaserver came back with changes that the primary lacks: the others went on without it, from an older copy or after a power failure. It has copied the primary's metadata, and kept its own.",
+     "look for what is missing in the file system; then move that directory elsewhere"},
     {"ETCD_NO_VOTE", pb::WARNING,
      "The etcd beside a metaserver has no vote. A take-over needs the votes of most of them.",
      "look into the log of shoal-etcd on that machine"},
@@ -387,7 +393,11 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
               : "start it again; if it is gone for good, let another one join, and run: shoal meta standby remove " +
                     Quoted(name));
   }
-  if (member.state() == pb::MemberStatus::CATCHING_UP || member.state() == pb::MemberStatus::COPYING) {
+  if (!condition.kept().empty())
+    checks.Add("METADATA_SET_ASIDE", fmt::format("{} has kept its metadata of before in {}", name, condition.kept()));
+  if (!condition.damage().empty() && member.state() != pb::MemberStatus::PRIMARY) {
+    checks.Add("STANDBY_DAMAGED", fmt::format("the metadata of {} is damaged: {}", name, condition.damage()));
+  } else if (member.state() == pb::MemberStatus::CATCHING_UP || member.state() == pb::MemberStatus::COPYING) {
     checks.Add("STANDBY_BEHIND", fmt::format("standby {} is {}", name, MemberText(member)));
   } else if (!condition.etcd_problem().empty()) {
     checks.Add("ETCD_NO_VOTE", fmt::format("beside {}: {}", name, condition.etcd_problem()));

@@ -1,5 +1,5 @@
 # How several metaservers are one. The protocol stands alone: neither sockets nor disks.
-add_library(shoal_standby STATIC protocol.cc)
+add_library(shoal_standby STATIC election.cc protocol.cc)
 add_library(shoal_standby_log STATIC log_file.cc)
 target_link_libraries(shoal_standby_log PUBLIC shoal_common)
 add_library(shoal_standby_etcd STATIC etcd_client.cc etcd_cluster.cc etcd_directory.cc wire.cc)
@@ -9,7 +9,7 @@ add_library(shoal_standby_version STATIC version.cc)  # by itself: tests link an
 
 target_sources(shoal_metaserver PRIVATE
   etcd_keeper.cc etcd_relay.cc member_disk.cc member_file.cc membership.cc peers.cc state_copy.cc changes.cc
-  node.cc node_members.cc node_term.cc)
+  node.cc node_damage.cc node_members.cc node_term.cc)
 target_link_libraries(shoal_metaserver PRIVATE shoal_standby_etcd shoal_standby_log shoal_standby_version)
 set_source_files_properties(changes.cc TARGET_DIRECTORY shoal_metaserver PROPERTIES
   COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)

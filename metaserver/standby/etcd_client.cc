@@ -3,9 +3,11 @@
 #include <poll.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <nlohmann/json.hpp>
 
+#include "common/checksum.h"
 #include "common/clock.h"
 #include "common/descriptor.h"
 #include "common/report/values.h"
@@ -49,12 +51,19 @@ class Exchange {
     }
     const size_t body = in.find("\r\n\r\n");
     if (!in.starts_with("HTTP/1.") || body == std::string::npos) return Unavailable(ECONNRESET);
-    return in.substr(body + 4);  // an error is JSON, too
+    if (in.compare(in.find(' ') + 1, 4, "200 ") != 0) return Refusal(in.substr(0, in.find('\r')), in.substr(body + 4));
+    return in.substr(body + 4);
   }
 
  private:
   static std::unexpected<Error> Unavailable(int error) {
     return Fail(ErrorCode::kUnavailable, ErrnoError(error, "etcd can't be reached").message);
+  }
+  // Only the status says so in every version: the body has "message", and in 3.4 "error" beside it.
+  static std::unexpected<Error> Refusal(const std::string& status_line, const std::string& body) {
+    const json told = json::parse(body, nullptr, false);
+    const bool says_why = told.is_object() && told.contains("message");
+    return Fail(ErrorCode::kUnavailable, "etcd answered " + (says_why ? told.at("message").dump() : status_line));
   }
   Status Wait(short event) {
     const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(end_ - Now());
@@ -79,8 +88,12 @@ Result<Record> FromRange(const json& range) {
   if (!range.contains("kvs")) return Fail(ErrorCode::kNotFound, "etcd has no record of the metaservers");
   const json& entry = range.at("kvs").at(0);
   pb::LeadRecord value;
-  if (!value.ParseFromString(FromBase64(entry.at("value").get<std::string>())))
-    return Fail(ErrorCode::kCorrupt, "etcd's record of the metaservers can't be parsed");
+  const bool parsed = value.ParseFromString(FromBase64(entry.at("value").get<std::string>()));
+  // etcd has no checksums in its database.
+  const uint64_t sum = value.checksum();
+  value.clear_checksum();
+  if (!parsed || (sum != 0 && sum != Checksum(value.SerializeAsString())))
+    return Fail(ErrorCode::kCorrupt, "etcd's record of the metaservers is damaged");
   value.set_revision(Revision(value.term(), Number(entry, "mod_revision")));
   return FromWire(value);
 }
@@ -110,7 +123,6 @@ Result<json> EtcdClient::Ask(const std::string& method, const json& question) co
   TRY_ASSIGN(const std::string text, Exchange(limit_).Run(at.address, "/v3/" + method, question.dump()));
   json answer = json::parse(text, nullptr, false);
   if (!answer.is_object()) return Fail(ErrorCode::kUnavailable, "etcd answered: " + text.substr(0, 100));
-  if (answer.contains("error")) return Fail(ErrorCode::kUnavailable, "etcd answered " + answer.at("error").dump());
   return answer;
 }
 
@@ -123,6 +135,7 @@ Result<Record> EtcdClient::Swap(const Record& next) const {
   pb::LeadRecord value;
   ToWire(next, &value);
   value.clear_revision();
+  value.set_checksum(Checksum(value.SerializeAsString()));
   // A second attempt changes nothing when the first was executed: the revision is another one then.
   const std::string revision = std::to_string(next.revision & ((uint64_t{1} << kRevisionBits) - 1));
   const json same = json::object({{"key", key}, {"target", "MOD"}, {"result", "EQUAL"}, {"mod_revision", revision}});
@@ -139,9 +152,13 @@ Result<Record> EtcdClient::Swap(const Record& next) const {
   });
 }
 
-bool EtcdClient::Votes() const {
-  const Result<json> status = Ask("maintenance/status", json::object());
-  return status && !status->contains("isLearner");
+Result<EtcdMember> EtcdClient::Self() const {
+  return Understand(Ask("cluster/member/list", json::object()), [](const json& told) -> Result<EtcdMember> {
+    TRY_ASSIGN(const std::vector<EtcdMember> members, MembersOf(told));
+    const auto self = std::ranges::find(members, Number(told.at("header"), "member_id"), &EtcdMember::id);
+    if (self == members.end()) return Fail(ErrorCode::kUnavailable, "etcd is no member of its cluster");
+    return *self;
+  });
 }
 
 Result<std::vector<EtcdMember>> EtcdClient::Members() const {

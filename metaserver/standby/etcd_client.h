@@ -34,9 +34,8 @@ class EtcdClient {
   // now, whether that is `next` or what somebody else has put.
   Result<Record> Swap(const Record& next) const;
 
-  // It runs, and is no learner.
-  bool Votes() const;
-  // As far as this one has heard.
+  // These two: as far as this one has heard. A learner refuses them.
+  Result<EtcdMember> Self() const;
   Result<std::vector<EtcdMember>> Members() const;
   // Gives all members. etcd allows one learner at a time.
   Result<std::vector<EtcdMember>> AddLearner(const std::string& peer_url) const;

@@ -6,10 +6,12 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "common/checksum.h"
 #include "common/event_loop.h"
+#include "common/host_name.h"
+#include "common/log.h"
 #include "common/printable.h"
 #include "metaserver/standby/epoch.h"
-#include "metaserver/standby/etcd_client.h"
 
 namespace shoal::meta::standby {
 namespace {
@@ -18,10 +20,18 @@ using Socket = EtcdDirectory::Socket;
 using State = EtcdDirectory::State;
 
 constexpr auto kTendTime = 1s;  // of one question
+constexpr int kSwapsAtOnce = 100;
 constexpr Duration kFoundingTime = 20s, kFoundingPause = 20ms;
 
+// By it a directory that two metaservers share is told from a copy of another one's.
+constexpr const char* kPlaceKey = "shoal-place";
+std::string PlaceOf(const EtcdDirectory& directory) {
+  return fmt::format("{:016x}", Checksum(HostName() + ":" + directory.path()));
+}
+
 // The settings are those of https://etcd.io/docs/v3.4/op-guide/configuration/; the file is YAML, which JSON is.
-std::string EtcdConfig(Member self, uint64_t epoch, const std::vector<EtcdMember>& all) {
+std::string EtcdConfig(const EtcdDirectory& directory, Member self, uint64_t epoch,
+                       const std::vector<EtcdMember>& all) {
   const std::string peers = EtcdDirectory::Url(Socket::kPeer, self),
                     clients = EtcdDirectory::Url(Socket::kClient, self);
   const auto name = [](const std::string& url) {
@@ -50,7 +60,8 @@ std::string EtcdConfig(Member self, uint64_t epoch, const std::vector<EtcdMember
       {"auto-compaction-retention", "1000"},
       {"logger", "zap"},
       {"log-level", "error"},
-      {"log-outputs", {"stderr"}}};
+      {"log-outputs", {"stderr"}},
+      {kPlaceKey, PlaceOf(directory)}};  // etcd ignores it
   return config.dump(2) + "\n";
 }
 
@@ -77,29 +88,51 @@ Result<std::vector<EtcdMember>> TidyMembers(const EtcdClient& etcd, Member self,
 }
 
 Status Enter(const EtcdDirectory& directory, Member self, uint64_t epoch, const EtcdClient& other,
-             std::vector<EtcdMember> members) {
+             std::vector<EtcdMember> members, bool replace) {
   const std::string url = EtcdDirectory::Url(Socket::kPeer, self);
   const auto own = std::ranges::find(members, url, &EtcdMember::peer_url);
   const State state = directory.Look();
   const std::string config = directory.Config();
-  if (state == State::kNone || !IsOf(config, self, epoch) || own == members.end()) {
+  if (replace || state == State::kNone || !IsOf(config, self, epoch) || own == members.end()) {
     TRY(directory.Cancel());
     if (own != members.end()) {
       TRY(other.Remove(own->id));
     }
     TRY_ASSIGN(members, other.AddLearner(url));
-    TRY(directory.Order(EtcdConfig(self, epoch, members)));
+    TRY(directory.Order(EtcdConfig(directory, self, epoch, members)));
   } else if (state == State::kNew) {
     // It starts only if its configuration names exactly those that there are.
-    if (const std::string now = EtcdConfig(self, epoch, members); now != config) {
+    if (const std::string now = EtcdConfig(directory, self, epoch, members); now != config) {
       TRY(directory.Order(now));
     }
   } else if (own->learner) {
-    return other.Promote(own->id);
+    if (const Status promoted = other.Promote(own->id); !promoted)
+      return Fail(ErrorCode::kStale, "etcd is a learner, without a vote: " + promoted.error().message);
   } else {
-    return Fail(ErrorCode::kUnavailable, "etcd is not running: see the log of shoal-etcd");
+    return Fail(ErrorCode::kStale, "etcd is not running, or is cut off: see the log of shoal-etcd");
   }
   return Fail(ErrorCode::kNotReady, "etcd is starting");
+}
+
+// An etcd with the files of another member would vote in that one's name: it is stopped at once.
+Status ExpectOwnConfig(const EtcdDirectory& directory, Member self, const Record& known) {
+  const std::string config = directory.Config();
+  for (const auto& [member, contact] : known.members) {
+    if (member == self || !IsOf(config, member, EpochOf(known.term))) continue;
+    if (config.contains(kPlaceKey) && !config.contains(PlaceOf(directory))) return directory.Cancel();
+    return Fail(ErrorCode::kBusy, fmt::format("{} is the etcd of {}: give this metaserver its own, with --etcd-data",
+                                              directory.path(), contact.name));
+  }
+  return {};
+}
+
+// Whether it runs, as this member's, and is no learner.
+Result<bool> IsVoter(const EtcdDirectory& directory, const EtcdClient& own, Member self, uint64_t epoch) {
+  if (directory.Look() != State::kStarted || !IsOf(directory.Config(), self, epoch)) return false;
+  const Result<EtcdMember> found = own.Self();
+  if (!found || found->peer_url == EtcdDirectory::Url(Socket::kPeer, self)) return found && !found->learner;
+  TRY(directory.Cancel());  // it has another's data
+  return false;
 }
 
 }  // namespace
@@ -114,7 +147,7 @@ Status ExpectSupervisor(const EtcdDirectory& directory) {
 
 Result<Record> FoundEtcd(const EtcdDirectory& directory, const Record& first) {
   TRY(ExpectSupervisor(directory));
-  TRY(directory.Order(EtcdConfig(first.primary, EpochOf(first.term), {})));
+  TRY(directory.Order(EtcdConfig(directory, first.primary, EpochOf(first.term), {})));
   const EtcdClient etcd(directory, first.primary, kTendTime);
   Result<Record> made = Fail(ErrorCode::kTimeout, "shoal-etcd has not started it");
   for (const auto deadline = Now() + kFoundingTime; Now() < deadline; std::this_thread::sleep_for(kFoundingPause)) {
@@ -125,30 +158,36 @@ Result<Record> FoundEtcd(const EtcdDirectory& directory, const Record& first) {
   return Fail(ErrorCode::kIo, "etcd does not start: see the log of shoal-etcd (" + made.error().message + ")");
 }
 
-Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known) {
+Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known, bool replace) {
   TRY(ExpectSupervisor(directory));
   const uint64_t epoch = EpochOf(known.term);
-  const State state = directory.Look();
-  if (state == State::kOrdered) return Fail(ErrorCode::kNotReady, "etcd is starting");
-  const std::string config = directory.Config();
-  for (const auto& [member, contact] : known.members) {
-    if (member == self || !IsOf(config, member, epoch)) continue;
-    return Fail(ErrorCode::kBusy, fmt::format("{} is the etcd of {}: give this metaserver its own, with --etcd-data",
-                                              directory.path(), contact.name));
-  }
+  if (directory.Look() == State::kOrdered) return Fail(ErrorCode::kNotReady, "etcd is starting");
+  TRY(ExpectOwnConfig(directory, self, known));
   const EtcdClient own(directory, self, kTendTime);
-  if (state == State::kStarted && IsOf(config, self, epoch) && own.Votes()) {
-    (void)TidyMembers(own, self, epoch);  // without a majority that has to wait
-    return {};
-  }
+  TRY_ASSIGN(const bool voter, IsVoter(directory, own, self, epoch));
+  if (voter && TidyMembers(own, self, epoch)) return {};
   for (const auto& [member, contact] : known.members) {
     if (member == self) continue;
     const EtcdClient other(directory, member, kTendTime);
     Result<std::vector<EtcdMember>> members = TidyMembers(other, self, epoch);
-    if (members) return Enter(directory, self, epoch, other, std::move(*members));
+    if (!members) continue;
+    if (voter && own.Read(epoch)) return {};  // the majority has only just come about
+    return Enter(directory, self, epoch, other, std::move(*members), replace);
   }
-  return Fail(ErrorCode::kUnavailable, state == State::kNone ? "etcd has no data, and the others have no majority"
-                                                             : "etcd is not running, and the others have no majority");
+  if (voter) return {};  // that there is no majority is told by who reads the record
+  return Fail(ErrorCode::kUnavailable, directory.Look() == State::kNone
+                                           ? "etcd has no data, and the others have no majority"
+                                           : "etcd is not running, and the others have no majority");
+}
+
+Result<Record> RestoreRecord(const EtcdClient& etcd, const Record& known, Record found) {
+  if (found.revision < known.revision) LogWarning("etcd has an older record than the metaservers: it gets theirs");
+  for (int swaps = 0; found.revision < known.revision && swaps < kSwapsAtOnce; ++swaps) {
+    Record next = known;
+    next.revision = found.revision;
+    TRY_ASSIGN(found, etcd.Swap(next));
+  }
+  return found;
 }
 
 }  // namespace shoal::meta::standby

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "common/result.h"
+#include "metaserver/standby/etcd_client.h"
 #include "metaserver/standby/etcd_directory.h"
 #include "metaserver/standby/protocol.h"
 
@@ -16,7 +17,12 @@ Result<Record> FoundEtcd(const EtcdDirectory& directory, const Record& first);
 
 // One step towards this member's etcd having a vote in the cluster of `known`'s epoch. An etcd that is new, of another
 // epoch or without its data enters as a learner, in the place of the one before. Takes out the etcds of members that
-// are no longer in the record. Ok: it has a vote; else why not yet.
-Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known);
+// are no longer in the record. Ok: it has a vote; else why not yet. kStale: it has data and does not work, though the
+// others have a majority; with `replace` it then enters anew.
+Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known, bool replace = false);
+
+// `found` is what that etcd has answered since `known` was known. An older record means that its majority was one of
+// older copies: then `known` is put there until the revisions agree again. Gives the record that is there.
+Result<Record> RestoreRecord(const EtcdClient& etcd, const Record& known, Record found);
 
 }  // namespace shoal::meta::standby

@@ -12,6 +12,7 @@ namespace {
 constexpr int kAskers = 6;
 constexpr auto kAskTime = 1s;
 constexpr Duration kTendEvery = 2s, kTendAgain = 100ms;
+constexpr Duration kReplaceAfter = 10s;  // an etcd with damaged or older data ends whenever it is started
 constexpr int kQuickTries = 50;
 
 }  // namespace
@@ -33,7 +34,9 @@ void EtcdKeeper::Stop() {
 Result<Record> EtcdKeeper::AskAnybody(const Record& record, bool swap) const {
   const auto ask = [&](Member member) {
     const EtcdClient etcd(directory_, member, kAskTime);
-    return swap ? etcd.Swap(record) : etcd.Read(EpochOf(record.term));
+    if (swap) return etcd.Swap(record);
+    Result<Record> found = etcd.Read(EpochOf(record.term));
+    return found ? RestoreRecord(etcd, record, std::move(*found)) : found;
   };
   Result<Record> own = ask(self_);
   for (const auto& [member, contact] : record.members) {
@@ -70,12 +73,13 @@ void EtcdKeeper::Tick(const Record& known, bool enters) {
   }
   if (tending_ || stopping_ || Now() < tend_at_) return;
   tending_ = true;
-  tender_.Run([this, known, enters] {
+  const bool replace = stale_since_ && Now() - *stale_since_ > kReplaceAfter;
+  tender_.Run([this, known, enters, replace] {
     loop_.Post([this, answer = AskAnybody(known, false)] { Answered(answer); });
     Status tended = ExpectSupervisor(directory_);
     if (tended && (!enters || stopping_))
       tended = Fail(ErrorCode::kNotReady, "etcd starts when the metadata is copied");
-    if (tended) tended = TendEtcd(directory_, self_, known);
+    if (tended) tended = TendEtcd(directory_, self_, known, replace);
     loop_.Post([this, tended, epoch = EpochOf(known.term)] {
       tending_ = false;
       if (epoch == epoch_) Tended(tended);
@@ -86,6 +90,11 @@ void EtcdKeeper::Tick(const Record& known, bool enters) {
 void EtcdKeeper::Tended(const Status& tended) {
   const std::string problem = tended ? "" : tended.error().message;
   const bool same = std::exchange(own_problem_, problem) == problem;
+  if (tended || tended.error().code != ErrorCode::kStale) {
+    stale_since_.reset();
+  } else if (!stale_since_) {
+    stale_since_ = Now();
+  }
   const bool well = tended && record_problem_.empty();
   failures_ = well || !same ? 0 : failures_ + 1;
   if (!same && !stopping_) LogInfo("this metaserver's etcd: {}", tended ? "it has a vote" : problem);

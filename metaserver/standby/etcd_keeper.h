@@ -48,6 +48,7 @@ class EtcdKeeper {
   bool tending_ = false;
   int failures_ = 0;  // of tending, one after the other
   std::chrono::steady_clock::time_point tend_at_{};
+  std::optional<SteadyTime> stale_since_;  // this member's etcd does not work, though the others do
   std::atomic<bool> stopping_{false};
   ReaderPool askers_, tender_;
 };

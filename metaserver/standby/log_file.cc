@@ -53,25 +53,9 @@ bool Replay(std::string_view record, GroupLog* log, Position* last) {
   return true;
 }
 
-}  // namespace
-
-Result<std::unique_ptr<LogFile>> LogFile::Open(Files& files, std::string dir, Position state, uint64_t max_bytes) {
-  std::unique_ptr<LogFile> log(new LogFile(files, std::move(dir), max_bytes));
-  TRY(log->Load());
-  if (!log->found_.Has(state)) {
-    if (log->found_.end() > state) {
-      return Fail(ErrorCode::kCorrupt, log->dir_ + " lacks what lies between the metadata and its own beginning");
-    }
-    // A power cut took more of the log than of the state, or there was none.
-    log->found_ = GroupLog(state);
-    TRY(log->Append(state, {}));
-    TRY(log->Sync());
-  }
-  return log;
-}
-
-Status LogFile::Load() {
-  TRY_ASSIGN(auto names, files_.List(dir_));
+// Of its files, rising.
+Result<std::vector<uint64_t>> LogNumbers(Files& files, const std::string& dir) {
+  TRY_ASSIGN(auto names, files.List(dir));
   std::vector<uint64_t> numbers;
   for (const std::string& name : names) {
     uint64_t number = 0;
@@ -80,6 +64,38 @@ Status LogFile::Load() {
     if (error == std::errc() && end == name.data() + name.size()) numbers.push_back(number);
   }
   std::sort(numbers.begin(), numbers.end());
+  return numbers;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<LogFile>> LogFile::Open(Files& files, std::string dir, std::optional<Position> state,
+                                               uint64_t max_bytes) {
+  std::unique_ptr<LogFile> log(new LogFile(files, std::move(dir), max_bytes));
+  TRY(log->Load());
+  if (state && !log->found_.Has(*state)) {
+    if (log->found_.end() > *state) {
+      return Fail(ErrorCode::kCorrupt, log->dir_ + " lacks what lies between the metadata and its own beginning");
+    }
+    // A power cut took more of the log than of the state, or there was none.
+    log->found_ = GroupLog(*state);
+    TRY(log->Append(*state, {}));
+    TRY(log->Sync());
+  }
+  return log;
+}
+
+Status LogFile::SetAside(Files& files, const std::string& dir) {
+  TRY_ASSIGN(const std::vector<uint64_t> numbers, LogNumbers(files, dir));
+  for (const uint64_t number : numbers) {
+    const std::string path = dir + "/log." + std::to_string(number);
+    TRY(files.Rename(path, path + ".damaged"));
+  }
+  return files.SyncDirectory(dir);
+}
+
+Status LogFile::Load() {
+  TRY_ASSIGN(std::vector<uint64_t> numbers, LogNumbers(files_, dir_));
   // After a power cut a file that was deleted may be there again, and one behind it not.
   for (size_t i = numbers.size(); i-- > 1;) {
     if (numbers[i - 1] + 1 == numbers[i]) continue;

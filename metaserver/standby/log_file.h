@@ -4,6 +4,7 @@
 #include <deque>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -20,9 +21,12 @@ class LogFile {
  public:
   // Reads the log, or begins one in an existing directory. `state`: where the member's state ends; the log has that
   // place or begins anew there. What a power cut has left damaged at the end is cut off, durably; then `damaged` is
-  // true. kCorrupt: files are missing or damaged that a power cut can't have touched.
-  static Result<std::unique_ptr<LogFile>> Open(Files& files, std::string dir, Position state,
+  // true. kCorrupt: files are missing or damaged that a power cut can't have touched. Without a `state` the log is
+  // taken as it is.
+  static Result<std::unique_ptr<LogFile>> Open(Files& files, std::string dir, std::optional<Position> state,
                                                uint64_t max_bytes = 64 << 20);
+  // Renames the files of a log that Open has refused to log.N.damaged, so that the next Open begins a new one.
+  static Status SetAside(Files& files, const std::string& dir);
 
   const GroupLog& found() const { return found_; }  // by Open
   GroupLog TakeFound() { return std::exchange(found_, GroupLog()); }

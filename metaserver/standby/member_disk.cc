@@ -2,6 +2,8 @@
 
 #include <leveldb/write_batch.h>
 
+#include <random>
+
 #include "common/fault_point.h"
 #include "common/log.h"
 #include "metaserver/backup/replace_state.h"
@@ -16,19 +18,25 @@ namespace shoal::meta::standby {
 namespace {
 
 constexpr uint64_t kLogFileBytes = 16 << 20;
+constexpr uint64_t kFewInodes = 32;  // a merge of tables may need so many
 constexpr Duration kStateSync = 5s;  // the log has it until then
 
 Position PositionOf(const Database& database) { return {database.last().term(), database.last().txn()}; }
 
+bool IsShort(const MetaServerOptions& options, const FileSystemSpace& space) {
+  return space.free_bytes < 2 * ReservedBytes(options, space) || (space.inodes != 0 && space.free_inodes < kFewInodes);
+}
+
 }  // namespace
 
-MemberDisk::MemberDisk(EventLoop& loop, const MetaServerOptions& options)
-    : loop_(loop), options_(options), files_(*options.files.files) {}
+MemberDisk::MemberDisk(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics)
+    : loop_(loop), options_(options), metrics_(metrics), files_(*options.files.files) {}
 
 MemberDisk::~MemberDisk() = default;
 
-Result<std::unique_ptr<MemberDisk>> MemberDisk::Open(EventLoop& loop, const MetaServerOptions& options) {
-  std::unique_ptr<MemberDisk> disk(new MemberDisk(loop, options));
+Result<std::unique_ptr<MemberDisk>> MemberDisk::Open(EventLoop& loop, const MetaServerOptions& options,
+                                                     Metrics& metrics) {
+  std::unique_ptr<MemberDisk> disk(new MemberDisk(loop, options, metrics));
   TRY(disk->Load());
   return disk;
 }
@@ -40,39 +48,67 @@ Status MemberDisk::Load() {
     return Fail(ErrorCode::kBusy, data + " is in use by another metaserver: stop it first");
   TRY_ASSIGN(lock_, std::move(lock));
   TRY_ASSIGN(member_, LoadMember(files_, data));
-  const auto with_way_out = [&data](const Error& error) {
-    if (error.code != ErrorCode::kCorrupt) return Fail(error);
-    return Fail(error.code, fmt::format("{}. While another metaserver serves, it is enough to {}", error.message,
-                                        HowToJoinAgain(data)));
-  };
-  if (HasState(data, files_)) {
-    if (const Status opened = OpenDatabase(); !opened) return with_way_out(opened.error());
-    member_.set_has_state(true);
-  } else if (member_.has_state()) {  // the others may count on what it had
-    return with_way_out({ErrorCode::kCorrupt, data + "/db is missing or empty"});
-  }
-  given_ = state_ = database_ ? PositionOf(*database_) : Position{};
+  TRY(LoadDatabase());
+  TRY(LoadLog());
+  given_ = state_ = database_ ? PositionOf(*database_) : log_->found().base();
   applied_txn_ = state_.txn;
-  auto log = LogFile::Open(files_, directory, state_, std::min(kLogFileBytes, options_.standby_log_bytes));
-  if (!log) return with_way_out(log.error());
-  log_ = std::move(*log);
-  member_.set_run(member_.run() + 1);
+  member_.set_run(member_.run() + 1 + std::random_device()() % kRunStep);
   return SaveMember(files_, data, member_);
 }
 
-Status MemberDisk::OpenDatabase() {
-  TRY_ASSIGN(database_, Database::Open(options_));
-  if (database_->cluster().uuid() != member_.cluster_uuid() ||
-      database_->life().incarnation() != member_.incarnation()) {
-    return Fail(ErrorCode::kCorrupt,
-                options_.data_dir + "/db is not the metadata with which this metaserver has become one of several");
+Status MemberDisk::LoadDatabase() {
+  const std::string& data = options_.data_dir;
+  Status opened;
+  if (HasState(data, files_)) {
+    opened = OpenDatabase();
+    member_.set_has_state(true);
+  } else if (member_.has_state()) {  // the others may count on what it had
+    opened = Fail(ErrorCode::kCorrupt, data + "/db is missing or empty");
   }
-  return database_->SetFormat(kFormatWithStandbys);
+  if (opened || opened.error().code != ErrorCode::kCorrupt || member_.record().members_size() < 2) return opened;
+  LogError("{}. That is not needed if another metaserver has the metadata: this one then copies it",
+           opened.error().message);
+  member_.set_damage(data + "/db can't be opened: see the metaserver's log");
+  return {};
+}
+
+// Without its log a member is like one that was away for a while.
+Status MemberDisk::LoadLog() {
+  const std::string directory = MemberDirectory(options_.data_dir);
+  const std::optional<Position> state = database_             ? PositionOf(*database_)
+                                        : member_.has_state() ? std::optional<Position>()
+                                                              : Position{};
+  const uint64_t file_bytes = std::min(kLogFileBytes, options_.standby_log_bytes);
+  auto log = LogFile::Open(files_, directory, state, file_bytes);
+  if (!log && log.error().code == ErrorCode::kCorrupt && member_.record().members_size() > 1) {
+    LogWarning("{}: the log is kept as log.N.damaged, and begins anew", log.error().message);
+    TRY(LogFile::SetAside(files_, directory));
+    log = LogFile::Open(files_, directory, state, file_bytes);
+  }
+  TRY_ASSIGN(log_, std::move(log));
+  return {};
+}
+
+Status MemberDisk::OpenDatabase() {
+  TRY_ASSIGN(std::unique_ptr<Database> database, Database::Open(options_));
+  if (database->cluster().uuid() != member_.cluster_uuid() || database->life().incarnation() != member_.incarnation()) {
+    return Fail(ErrorCode::kWrongCluster,
+                fmt::format("{}/db is not the metadata with which this metaserver has become one of several. While "
+                            "another metaserver serves, it is enough to {}",
+                            options_.data_dir, HowToJoinAgain(options_.data_dir)));
+  }
+  // It would count as the newest of all.
+  if (EpochOf(database->last().term()) > EpochOf(std::max(member_.term(), member_.record().term())))
+    return Fail(ErrorCode::kCorrupt,
+                options_.data_dir + "/db has changes of a term that this metaserver has never heard of");
+  TRY(database->SetFormat(kFormatWithStandbys));
+  database_ = std::move(database);
+  return {};
 }
 
 OnDisk MemberDisk::Start(Listener listener) {
   listener_ = std::move(listener);
-  StartWriter();
+  UseDatabase();
   // Always in doubt: a disk can lose its power while the machine goes on.
   return {.run = member_.run(), .term = member_.term(), .state = state_, .log = log_->TakeFound(), .in_doubt = true};
 }
@@ -83,6 +119,7 @@ void MemberDisk::Stop() {
     writer_.reset();
   });
   for (ReaderPool* thread : {&appender_, &syncer_, &keeper_}) thread->Stop();
+  scrubber_.reset();
   if (const Status synced = log_->Sync(); !synced) LogError("the log could not be synced: {}", synced.error().message);
   loop_.Sync([] {});  // what the threads have posted
 }
@@ -149,15 +186,18 @@ void MemberDisk::Tick() {
   Do(Sync{});
   if (std::exchange(looking_, true)) return;
   auto space = std::make_shared<Result<FileSystemSpace>>();
+  auto kept = std::make_shared<std::string>(member_.kept());
   Run(
       keeper_,
-      [this, space] {
+      [this, space, kept] {
         *space = files_.Space(options_.data_dir);
+        if (!kept->empty() && files_.Exists(*kept).value_or(true)) kept->clear();
         return Status();
       },
-      [this, space] {
+      [this, space, gone = kept] {
         looking_ = false;
-        if (*space) short_of_space_ = (*space)->free_bytes < 2 * ReservedBytes(options_, **space);
+        if (*space) short_of_space_ = IsShort(options_, **space);
+        if (*gone == member_.kept()) member_.clear_kept();
       });
 }
 
@@ -183,8 +223,9 @@ void MemberDisk::KeepRecord(const Record& record) {
 
 // ---- the database ----
 
-void MemberDisk::StartWriter() {
+void MemberDisk::UseDatabase() {
   if (!database_) return;
+  usable_ = true;
   writer_ = std::make_unique<DbWriter>(loop_, database_->db(), database_->log(), kStateSync);
   const auto logged = [this](TxnId txn) {
     applied_txn_ = std::max(applied_txn_, txn.value);
@@ -193,12 +234,39 @@ void MemberDisk::StartWriter() {
   const auto durable = [this](TxnId txn) {
     for (; !unsynced_.empty() && unsynced_.front().txn <= txn.value; unsynced_.pop_front()) state_ = unsynced_.front();
   };
-  writer_->Start({.logged = logged, .durable = durable, .failed = listener_.failed});
+  // LevelDB writes nothing more once it has tried to merge a damaged table.
+  const auto failed = [this](const Error& why) {
+    if (database_->damage().found().empty()) return listener_.failed(why);
+    GiveUpDatabase({why.code, database_->damage().found()});
+  };
+  writer_->Raise(&database_->mark());
+  writer_->Start({.logged = logged, .durable = durable, .failed = failed});
+  database_->damage().Note(member_.damage());  // of an earlier process
+  database_->damage().Listen([this](const std::string& what) { loop_.Post([this, what] { Damaged(what); }); });
+  scrubber_ = std::make_unique<MetadataScrubber>(*database_, options_, metrics_);
+  scrubber_->Start();
+}
+
+// It is kept in mind over a restart: nobody may read that part again for hours.
+void MemberDisk::Damaged(const std::string& what) {
+  if (stopping_) return;
+  if (member_.damage().empty() && member_.record().members_size() > 1) {
+    member_.set_damage(what);
+    Save({});
+  }
+  listener_.damaged(what);
+}
+
+void MemberDisk::GiveUpDatabase(const Error& why) {
+  if (member_.record().members_size() < 2) return listener_.failed(why);
+  usable_ = false;
+  Damaged(why.message);
 }
 
 void MemberDisk::Apply(const std::vector<Group>& groups) {
   if (groups.empty() || stopping_) return;
   given_ = groups.back().at;
+  if (!usable_ && member_.has_state()) return;  // the log keeps them until there is another database
   leveldb::WriteBatch batch;
   std::optional<Position> last;  // only a group with changes leaves its position in the database
   for (const Group& group : groups) {
@@ -212,35 +280,45 @@ void MemberDisk::Apply(const std::vector<Group>& groups) {
   writer_->Write(TxnId(last->txn), batch);
 }
 
-void MemberDisk::Install(Position at, Callback done) {
+void MemberDisk::Install(Position at, bool lacks, Callback done) {
   writer_.reset();
-  RunInOrder([this, at] { return Switch(at); },
-             [this, at, done = std::move(done)]() mutable {
-               given_ = state_ = at;
-               applied_txn_ = at.txn;
-               unsynced_.clear();
-               StartWriter();
-               member_.set_has_state(true);
-               Save(std::move(done));
-             });
+  // Of another epoch it may have what the member that was forced to go on lacked: the operator knows that.
+  const bool forced = EpochOf(given_.term) != EpochOf(at.term), loses = database_ && !forced && (lacks || at < given_);
+  const bool keep = !database_ || forced || loses;
+  usable_ = false;
+  auto kept = std::make_shared<std::string>();
+  const auto switch_state = [this, at, keep, kept]() -> Status {
+    TRY_ASSIGN(*kept, Switch(at, keep));
+    return {};
+  };
+  RunInOrder(switch_state, [this, at, loses, kept, done = std::move(done)]() mutable {
+    given_ = state_ = at;
+    applied_txn_ = at.txn;
+    unsynced_.clear();
+    member_.set_has_state(true);
+    member_.clear_damage();
+    if (loses) member_.set_kept(*kept);
+    UseDatabase();
+    Save(std::move(done));
+  });
 }
 
-// On a thread. The log follows the database: one that lacks its position begins anew at the next start.
-Status MemberDisk::Switch(Position at) {
-  const std::string& data = options_.data_dir;
-  // Of another epoch it may have what the member that was forced to go on lacked.
-  const bool keep = database_ && EpochOf(given_.term) != EpochOf(at.term);
+// On a thread. The log follows the database: one that lacks its position begins anew at the next start. Gives the
+// directory in which the database of before is kept, if it is.
+Result<std::string> MemberDisk::Switch(Position at, bool keep) {
+  scrubber_.reset();
   database_.reset();
-  TRY_ASSIGN(const std::string before, SwitchState(files_, data));
+  TRY_ASSIGN(const std::string before, SwitchState(files_, options_.data_dir));
   FAULT_POINT("standby:switched");
-  if (keep) {
-    LogWarning("the metadata of before is kept in {}; delete it if nothing is missing", before);
+  if (keep && !before.empty()) {
+    LogWarning("the metadata of before is kept in {}", before);
   } else if (!before.empty()) {
     TRY(RemoveTree(files_, before));
   }
   TRY(OpenDatabase());
   TRY(log_->Append(at, {}));
-  return log_->Sync();
+  TRY(log_->Sync());
+  return keep ? before : "";
 }
 
 }  // namespace shoal::meta::standby

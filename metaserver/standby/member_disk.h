@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "common/proto/standby.pb.h"
+#include "metaserver/admin/metadata_scrubber.h"
 #include "metaserver/database.h"
 #include "metaserver/db_writer.h"
 #include "metaserver/reader_pool.h"
@@ -24,10 +25,13 @@ class MemberDisk {
     std::function<void(uint64_t term)> term_kept;
     std::function<void()> applied;             // more is in the database
     std::function<void(const Error&)> failed;  // nothing more can be written
+    // The database; again when it is no longer usable. member().damage() has it, unless there is no other member.
+    std::function<void(const std::string& what)> damaged;
   };
 
-  // Of a directory with a member file. Errors name the next step.
-  static Result<std::unique_ptr<MemberDisk>> Open(EventLoop& loop, const MetaServerOptions& options);
+  // Of a directory with a member file. Errors name the next step. Damage to the log or the database is no error while
+  // there are other members: a log begins anew, and a database waits to be replaced.
+  static Result<std::unique_ptr<MemberDisk>> Open(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics);
   ~MemberDisk();
   // Gives what it has found.
   OnDisk Start(Listener listener);
@@ -35,7 +39,11 @@ class MemberDisk {
   void Stop();
 
   const pb::MemberFile& member() const { return member_; }
-  Database* database() { return database_.get(); }  // null: it has not copied the metadata yet, or does so now
+  Database* database() { return database_.get(); }  // these two: while it is usable
+  MetadataScrubber& scrubber() { return *scrubber_; }
+  // There is a database, and it takes what is committed. It may be damaged in parts.
+  bool is_usable() const { return usable_; }
+  void GiveUpDatabase(const Error& why);
   bool has_state() const { return member_.has_state(); }
   bool short_of_space() const { return short_of_space_; }
 
@@ -57,24 +65,29 @@ class MemberDisk {
   void Forget(Position through);
 
   // What PrepareState has made takes the place of the database, and the log begins anew where that ends. Nothing else
-  // may be asked for before `done`.
-  void Install(Position at, Callback done);
+  // may be asked for before `done`. The database of before is deleted only if it is known to have had nothing more;
+  // `lacks`: it is known to have had more.
+  void Install(Position at, bool lacks, Callback done);
 
  private:
-  MemberDisk(EventLoop& loop, const MetaServerOptions& options);
+  MemberDisk(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics);
   Status Load();
+  Status LoadDatabase();
+  Status LoadLog();
   Status OpenDatabase();
-  void StartWriter();
+  void UseDatabase();
+  void Damaged(const std::string& what);
   void Written(uint64_t number, const Status& status);
   void SyncIfDue();
   void Save(Callback done);
-  Status Switch(Position at);
+  Result<std::string> Switch(Position at, bool keep);
   // The job on that thread, then `done` on the loop if it has succeeded.
   void Run(ReaderPool& thread, std::move_only_function<Status()> job, Callback done);
   void RunInOrder(std::move_only_function<Status()> job, Callback done);
 
   EventLoop& loop_;
   const MetaServerOptions& options_;
+  Metrics& metrics_;
   Files& files_;
   Listener listener_;
   std::unique_ptr<DiskFile> lock_;
@@ -82,6 +95,8 @@ class MemberDisk {
   std::unique_ptr<LogFile> log_;
   std::unique_ptr<Database> database_;
   std::unique_ptr<DbWriter> writer_;
+  std::unique_ptr<MetadataScrubber> scrubber_;
+  bool usable_ = false;
 
   uint64_t last_write_ = 0, written_ = 0, wanted_sync_ = 0, synced_ = 0;  // numbers of Writes
   int in_order_ = 0;                                                      // jobs that later Writes must wait for

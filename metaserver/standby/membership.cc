@@ -36,6 +36,7 @@ Status Found(const MetaServerOptions& options, pb::MemberFile member, Record fir
   first.term = FirstTermAfter(std::max(first.term, member.term()));
   first.primary = member.id();
   first.in_sync = {member.id()};
+  first.floor = {};
   TRY_ASSIGN(const Record made, FoundEtcd(EtcdDirectory(options.etcd_dir), first));
   ToWire(made, member.mutable_record());
   member.set_term(made.term);

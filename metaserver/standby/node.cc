@@ -22,11 +22,18 @@ Error Removed(const std::string& data) {
           "this metaserver was removed from its cluster. To add it again, " + HowToJoinAgain(data)};
 }
 
+Error Misplaced(const std::string& data, const std::string& owner, const std::string& expected) {
+  return {ErrorCode::kNotPermitted,
+          fmt::format("{} is the directory of {}, but the others look for {} at this address. Put the right one back, "
+                      "or {}",
+                      data, owner, expected, HowToJoinAgain(data))};
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Node>> Node::Open(EventLoop& loop, const MetaServerOptions& options, RpcContext& context,
                                          Metrics& metrics, Host host) {
-  TRY_ASSIGN(std::unique_ptr<MemberDisk> disk, MemberDisk::Open(loop, options));
+  TRY_ASSIGN(std::unique_ptr<MemberDisk> disk, MemberDisk::Open(loop, options, metrics));
   if (WasRemoved(disk->member())) return Fail(Removed(options.data_dir));
   return std::unique_ptr<Node>(new Node(loop, options, context, metrics, std::move(host), std::move(disk)));
 }
@@ -48,7 +55,8 @@ Node::Node(EventLoop& loop, const MetaServerOptions& options, RpcContext& contex
                     if (halted_) return;
                     protocol_->Receive(message, BootNow());
                     Settle();
-                  }}),
+                  },
+              .mistaken = [this](Member other) { Fatal(Misplaced(options_.data_dir, NameOf(self_), NameOf(other))); }}),
       etcd_(loop, EtcdDirectory(options.etcd_dir), self_, [this](const Record& record) { Learn(record); }),
       relay_(loop, context, EtcdDirectory(options.etcd_dir), self_),
       copy_(loop, context, options),
@@ -73,7 +81,8 @@ void Node::Start() {
                                .failed =
                                    [this](const Error& why) {
                                      Fatal({why.code, "this metaserver leaves the work to the others: " + why.message});
-                                   }});
+                                   },
+                               .damaged = [this](const std::string& what) { OnDamage(what); }});
   std::vector<Member> members;
   for (const auto& [member, contact] : record_.members) members.push_back(member);
   protocol_ = std::make_unique<Protocol>(self_, std::move(members), std::move(found), BootNow(),
@@ -81,6 +90,7 @@ void Node::Start() {
   peers_.condition().set_version(kVersion);
   peers_.Update(record_);
   LogInfo("{} is one of the metaservers of cluster {}", NameOf(self_), context_.cluster_uuid);
+  if (!member().damage().empty()) OnDamage(member().damage());
   Tick();
 }
 
@@ -133,9 +143,14 @@ void Node::Tick() {
   condition.set_etcd_problem(etcd_.own_problem());
   condition.set_short_of_space(disk_->short_of_space());
   condition.set_copied_bytes(copy_.copied_bytes());
+  condition.set_kept(member().kept());
+  condition.set_gone_back(protocol_->gone_back());
+  if (protocol_->serves() || protocol_->followed() != 0) led_at_ = Now();
   peers_.Tick();
+  protocol_->SetReluctant(disk_->short_of_space());
   protocol_->Tick(BootNow());
   Settle();
+  if (!halted_) TendDamage();
   ticked_.WakeAll();
 }
 
@@ -198,7 +213,8 @@ void Node::Settle() {
     }
     if (paused_ || halted_) break;
     if (term_) term_->Advance();
-    if (!term_ && protocol_->serves() && disk_->has_applied_all()) StartCore();
+    if (!term_ && protocol_->serves() && disk_->is_usable() && disk_->has_applied_all() && Now() >= withholds_until_)
+      StartCore();
   } while (take());
   settling_ = false;
   if (term_) host_.may_answer();
@@ -243,12 +259,13 @@ void Node::BeginCopy(CopyState copy) {
   const Result<Address> address = Address::Parse(from == record_.members.end() ? "" : from->second.address, kMetaPort);
   if (!address) return (void)protocol_->Copied(copy.term, std::nullopt, BootNow());
   LogInfo("copying the metadata of {}", from->second.name);
-  copy_.Begin(*address, [this, term = copy.term](const Result<Position>& copied) {
+  copy_.Begin(*address, [this, term = copy.term, keep = copy.keep](const Result<Position>& copied) {
     if (!copied) LogWarning("the metadata could not be copied, and is asked for again: {}", copied.error().message);
     if (!protocol_->Copied(term, copied && !paused_ ? std::optional(*copied) : std::nullopt, BootNow()))
       return Settle();
     paused_ = true;
-    disk_->Install(*copied, [this, txn = copied->txn] {
+    disk_->Install(*copied, keep, [this, txn = copied->txn] {
+      peers_.condition().set_damage(member().damage());
       LogInfo("the metadata is copied, as of transaction {}", txn);
       paused_ = false;
       Settle();

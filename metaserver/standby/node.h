@@ -30,8 +30,8 @@ struct Host {
 };
 
 // As a standby it keeps log and database as the primary's are; as the primary it has a Core run on them for one term.
-// A disk that fails is fatal: the others go on without it. Owner: MetaServer. On the loop, but for Open, Stop and the
-// destructor.
+// A disk that fails is fatal: the others go on without it. A damaged database is replaced by the primary's. Owner:
+// MetaServer. On the loop, but for Open, Stop and the destructor.
 class Node {
  public:
   // Of a directory with a member file. `context` and `options` outlive it.
@@ -44,6 +44,9 @@ class Node {
   // Does nothing more, and has the Core stopped. Stop follows when that is done.
   void Halt();
   void Stop();
+
+  // The Core that Host::lead has asked for could not be started.
+  void CoreFailed(const Error& why);
 
   bool MayAnswer() const;
   // WHO_LEADS, STANDBY_STATUS, JOIN_STANDBY, STANDBY_MESSAGE, ETCD_STREAM.
@@ -83,6 +86,12 @@ class Node {
   void StopCore();
   void Fatal(const Error& why);
 
+  // node_damage.cc
+  void OnDamage(const std::string& what);
+  void TendDamage();
+  bool GiveWay(const std::string& why);
+  bool ExpectsSuccessor() const;
+
   void NoteChanges(const Record& before);
   bool Serves() const;
   void WhoLeads(Request request);
@@ -116,6 +125,9 @@ class Node {
   std::unique_ptr<Term> term_;  // while there is a Core
   uint64_t witnessed_txn_ = 0;
   SteadyTime upkeep_at_{};
+  SteadyTime led_at_ = Now();        // when it last knew of a primary
+  SteadyTime withholds_until_{};     // it starts no Core before: it waits for a successor
+  std::set<Member> damaged_others_;  // of which the events know
   std::unique_ptr<EventLoop::Timer> timer_;
   WaitList ticked_;
   TaskGroup tasks_;

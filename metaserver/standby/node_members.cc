@@ -14,6 +14,7 @@ namespace {
 
 constexpr Duration kAway = 1500ms;  // the primary has heard nothing of a member
 constexpr Duration kRecordTime = 10s, kLeaveTime = 2s;
+constexpr Duration kNobodyLeads = 15s;  // longer than any election takes
 constexpr size_t kMaxMembers = 7;
 
 }  // namespace
@@ -49,7 +50,8 @@ pb::MemberStatus::State Node::StateOf(Member member) const {
   if (peers_.SilenceOf(member) > kAway || !WorksWith(condition.protocol()) || condition.protocol() == 0)
     return pb::MemberStatus::AWAY;
   if (condition.copied_bytes() != 0) return pb::MemberStatus::COPYING;
-  return in_sync ? pb::MemberStatus::IN_SYNC : pb::MemberStatus::CATCHING_UP;
+  return in_sync && condition.damage().empty() && !condition.gone_back() ? pb::MemberStatus::IN_SYNC
+                                                                         : pb::MemberStatus::CATCHING_UP;
 }
 
 void Node::Fill(pb::StandbyStatusResponse* status) const {
@@ -162,6 +164,12 @@ Status Node::SwitchTo(const std::string& name) {
   TRY(ExpectRolesCanChange());
   if (StateOf(member) != pb::MemberStatus::IN_SYNC)
     return Fail(ErrorCode::kBusy, name + " is not in sync, so it can't take over");
+  if (peers_.ConditionOf(member).short_of_space()) {
+    return Fail(ErrorCode::kNoSpace,
+                fmt::format("the disk of {} is nearly full, so the file system could become read-only: free some space "
+                            "there, or name another standby",
+                            name));
+  }
   host_.note(EventKind::kStandbyChanged, fmt::format("{} hands over to {}", NameOf(self_), name));
   protocol_->Resign(member, BootNow());
   Settle();
@@ -169,18 +177,20 @@ Status Node::SwitchTo(const std::string& name) {
 }
 
 Task<void> Node::Leave() {
-  if (halted_ || !etcd_.record_problem().empty()) co_return;
+  if (halted_ || !etcd_.record_problem().empty() || IsOneOfLastTwo(record_, self_)) co_return;
   const bool waited_for = protocol_->serves() ? SwitchTo(NameOf(Successor())).has_value() : protocol_->followed() != 0;
   protocol_->Leave(BootNow());
   Settle();
   // Until then etcd may need this member's vote.
   const SteadyTime until = Now() + kLeaveTime;
-  while (waited_for && !halted_ && record_.in_sync.contains(self_) && Now() < until) co_await ticked_.Wait();
+  while (waited_for && !halted_ && record_.in_sync.contains(self_) && !IsOneOfLastTwo(record_, self_) && Now() < until)
+    co_await ticked_.Wait();
 }
 
 Status Node::ExpectForcible() const {
   if (!disk_->has_state()) return Fail(ErrorCode::kNotPermitted, NameOf(self_) + " has not copied the metadata yet");
-  if (!etcd_.record_problem().empty()) return {};
+  if (!disk_->is_usable()) return Fail(ErrorCode::kNotPermitted, "the metadata of " + NameOf(self_) + " is damaged");
+  if (!etcd_.record_problem().empty() || Now() - led_at_ > kNobodyLeads) return {};
   return Fail(ErrorCode::kNotPermitted, "etcd has a majority, so a metaserver in sync takes over by itself");
 }
 

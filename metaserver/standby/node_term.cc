@@ -2,7 +2,6 @@
 
 #include <leveldb/write_batch.h>
 
-#include "common/log.h"
 #include "metaserver/standby/changes.h"
 
 namespace shoal::meta::standby {
@@ -59,12 +58,6 @@ void Node::Term::Advance() {
     listener_.durable(TxnId(std::min(applied, durable.txn)));
 }
 
-bool Node::Term::GiveWay(const std::string& why) {
-  if (is_over()) return true;
-  const Member successor = node_.Successor();
-  if (successor == 0 || !node_.SwitchTo(node_.NameOf(successor))) return false;
-  LogWarning("{}", why);
-  return true;
-}
+bool Node::Term::GiveWay(const std::string& why) { return is_over() || node_.GiveWay(why); }
 
 }  // namespace shoal::meta::standby

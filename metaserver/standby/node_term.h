@@ -27,6 +27,7 @@ class Node::Term final : public Primacy {
   void Stop() override { listener_ = {}; }
 
   Database& database() override { return *node_.disk_->database(); }
+  MetadataScrubber& scrubber() override { return node_.disk_->scrubber(); }
   uint64_t term() const override { return term_; }
   const std::string& name() const override { return name_; }
   BootTime brief_caches_end() const override { return brief_caches_end_; }

@@ -9,6 +9,7 @@ namespace {
 
 constexpr Duration kPeerTime = 3s;  // for a connection, and for an answer
 constexpr Duration kDismissTime = 500ms;
+constexpr Duration kMisaddressedTime = 1s;  // less than an election takes
 constexpr size_t kPartBytes = 1 << 20;
 constexpr size_t kMaxQueued = 64 << 20, kMaxUnanswered = 2500;  // less than the other end takes (connection.cc)
 
@@ -149,12 +150,21 @@ void Peers::Serve(Request request) {
   pb::StandbyEnvelope envelope;
   const bool whole = envelope.ParseFromString(bytes);
   if (!whole) return request.AnswerError({ErrorCode::kBadMessage, "not a StandbyEnvelope"});
+  CheckAddressee(envelope.to());
   asker_ = envelope.from();
   response_ = &response;
   Take(envelope);
   asker_ = 0;
   response_ = nullptr;
   request.Answer(response);
+}
+
+// Two processes with copies of one directory would both speak as one member.
+void Peers::CheckAddressee(Member to) {
+  addressed_ |= to == self_;
+  if (addressed_ || !links_.contains(to)) return;
+  if (!misaddressed_) misaddressed_ = Now();
+  if (Now() - *misaddressed_ > kMisaddressedTime) listener_.mistaken(to);
 }
 
 void Peers::Take(pb::StandbyEnvelope& envelope) {

@@ -20,6 +20,7 @@ class Peers {
   struct Listener {
     std::function<void(const Record&)> record;
     std::function<void(const Message&)> message;
+    std::function<void(Member)> mistaken;  // only that other member is asked for here: the directory is not its own
   };
   Peers(EventLoop& loop, RpcContext& context, Member self, Listener listener);
   ~Peers();  // after Stop
@@ -48,6 +49,7 @@ class Peers {
   Task<void> Dismiss(Member member, std::shared_ptr<Link> link);
   static Task<void> Retire(std::shared_ptr<Link> link);
   void Take(pb::StandbyEnvelope& envelope);
+  void CheckAddressee(Member to);
 
   EventLoop& loop_;
   RpcContext& context_;
@@ -60,6 +62,8 @@ class Peers {
   // While a request is served: whose it is, and its answer. The first message to that member goes with it.
   Member asker_ = 0;
   pb::StandbyMessageResponse* response_ = nullptr;
+  bool addressed_ = false;                  // a request has come for this member
+  std::optional<SteadyTime> misaddressed_;  // when the first came for another
   bool stopping_ = false;
   TaskGroup tasks_;
 };

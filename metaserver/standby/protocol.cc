@@ -10,6 +10,7 @@ Protocol::Protocol(Member self, std::vector<Member> members, OnDisk disk, BootTi
       started_(now),
       now_(now),
       ticked_(now),
+      started_term_(disk.term),
       term_(disk.term),
       kept_term_(disk.term),
       log_(std::move(disk.log)),
@@ -37,17 +38,8 @@ void Protocol::Tick(BootTime now) {
     }
   } else if (proposal_) {
     AskAgain();
-  } else if (!won_ && now - waits_from_ >= Patience()) {
-    if (now - asked_ >= settings_.etcd_timeout) {
-      asked_ = now;
-      actions_.push_back(ReadRecord{});  // TakeOver follows when etcd answers: without it nobody can
-    }
-    if (in_doubt_ && now - questioned_ >= settings_.beat) {
-      questioned_ = now;
-      for (Member member : members_) {
-        if (member != self_) Tell(member, Standing{.asks = true, .in_doubt = true, .end = log_.end()});
-      }
-    }
+  } else if (!won_) {
+    Elect();
   }
 }
 
@@ -75,6 +67,11 @@ void Protocol::Learn(const Record& record, BootTime now) {
     const bool tried = proposal_.has_value();
     const bool won = tried && proposal_->term == record.term && record.primary == self_;
     proposal_.reset();  // it was executed, or never will be
+    if (!won && !won_ && record.primary == self_ && record.term > started_term_) {
+      // Who was appointed knows neither when the last primary was heard, nor whether it has all.
+      heard_ = now;
+      in_doubt_ |= record.in_sync.size() == 1;
+    }
     members_.clear();
     for (const auto& [member, contact] : record.members) members_.push_back(member);
     if (record.term > term_) {
@@ -121,7 +118,10 @@ bool Protocol::Copied(uint64_t term, std::optional<Position> state, BootTime now
   now_ = now;
   if (term != term_) return false;
   copying_ = false;
-  if (!state) return false;
+  if (!state || (same_history_ && *state < committed_ && On(Rule::kNoOlderCopy))) return false;
+  if (std::exchange(damaged_, false)) ++run_;  // what it has acknowledged beyond the copy is gone
+  in_doubt_ = true;
+  told_.reset();
   log_ = GroupLog(*state);
   written_ = durable_ = committed_ = matched_ = *state;
   writes_.clear();
@@ -241,7 +241,10 @@ void Protocol::ChangeMember(Member member, std::optional<Contact> contact, BootT
 void Protocol::Resign(Member successor, BootTime now) {
   now_ = now;
   if (!leads_) return;
-  Tell(successor, HandOver{});
+  if (const auto peer = peers_.find(successor); peer != peers_.end()) {
+    Feed(successor, peer->second);  // for the floor
+    Tell(successor, HandOver{});
+  }
   if (!On(Rule::kResignFirst)) return;
   StopLeading();
   waits_from_ = now;
@@ -299,11 +302,13 @@ void Protocol::Feed(Member to, Peer& peer) {
                 .committed = committed_,
                 .serves = serves_,
                 .sync = wanted_durable_,
-                .sent = now_};
+                .sent = now_,
+                .durable = durable_everywhere_};
   if (to == joining_) append.sync = std::max({append.sync, found_, durable_everywhere_});
   if (peer.run != 0 && HasRoom(peer)) append.groups = log_.Next(peer.next, settings_.groups_in_message);
   if (!append.groups.empty()) peer.next = append.groups.back().at;
   append.unknown = peer.unknown;
+  append.lacks = peer.unknown && *peer.unknown > log_.base();
   peer.sent = now_;
   Tell(to, std::move(append));
 }
@@ -318,6 +323,7 @@ void Protocol::OnAck(Member from, const Ack& ack) {
   }
   peer.lease = std::max(peer.lease, ack.sent);
   peer.leaves = ack.leaves;
+  peer.damaged = ack.damaged;
   const bool was_unknown = std::exchange(peer.unknown, std::nullopt).has_value();
   if (!log_.Has(ack.matched)) {
     peer.unknown = ack.matched;
@@ -351,8 +357,9 @@ void Protocol::ChangeInSync() {
   if (proposal_) return AskAgain();
   Record next = record_;
   for (const auto& [member, peer] : peers_) {
-    if (now_ - peer.whole > settings_.evict || peer.leaves) next.in_sync.erase(member);
+    if (now_ - peer.whole > settings_.evict || peer.damaged) next.in_sync.erase(member);
   }
+  DropLeavers(&next);
   if (Joins()) next.in_sync.insert(joining_);
   for (auto& [member, contact] : std::exchange(member_changes_, {})) {
     if (contact) {
@@ -362,7 +369,15 @@ void Protocol::ChangeInSync() {
       next.in_sync.erase(member);
     }
   }
+  next.floor = std::max(next.floor, durable_everywhere_);
   if (next.in_sync != record_.in_sync || next.members != record_.members) Propose(std::move(next));
+}
+
+// When all are stopped in turn, the last one does not get to acknowledge changes that only its own disk has.
+void Protocol::DropLeavers(Record* next) const {
+  for (const auto& [member, peer] : peers_) {
+    if (peer.leaves && !IsOneOfLastTwo(*next, member)) next->in_sync.erase(member);
+  }
 }
 
 // Whether `joining_` may be in sync. It is chosen here: commits wait for it from then on, so that it can catch up.
@@ -410,15 +425,23 @@ void Protocol::OnAppend(Member from, uint64_t term, const Append& append) {
   primary_ = from;
   heard_ = waits_from_ = now_;
   last_sent_ = std::max(last_sent_, append.sent);
-  if (append.unknown == Matched() && !copying_) {
-    copying_ = true;
-    actions_.push_back(CopyState{from, term_});
-  }
+  if (append.run > run_ && On(Rule::kLaterRun)) run_ = append.run + 1 + static_cast<uint64_t>(now_.count()) % kRunStep;
+  CopyIfNeeded(from, append);
   if (copying_ || (append.run != run_ && On(Rule::kThisRun))) return Acknowledge();
   const uint64_t before = last_write_;
   const bool accepted = Accept(append);
   SyncSoon(append.sync);
   if (!accepted || last_write_ == before) Acknowledge(!accepted);  // else when it is written
+}
+
+void Protocol::CopyIfNeeded(Member from, const Append& append) {
+  const bool unknown = append.unknown == Matched();
+  // Out of sync first: nobody waits for it then. And it has seen by then whether its log is the primary's.
+  const bool mends = damaged_ && told_ && append.serves && record_.term == term_ && !record_.in_sync.contains(self_);
+  if (copying_ || !(unknown || mends)) return;
+  copying_ = true;
+  same_history_ = !(unknown && append.lacks) && told_;
+  actions_.push_back(CopyState{from, term_, unknown && append.lacks});
 }
 
 // False: the log does not have what the groups stand on.
@@ -434,6 +457,7 @@ bool Protocol::Accept(const Append& append) {
   matched_ = std::max(matched_, append.groups.empty() ? append.previous : append.groups.back().at);
   told_ = std::max(told_.value_or(Position{}), append.committed);
   told_by_metaserver_ |= append.serves;
+  told_durable_ = std::max(told_durable_, append.durable);
   return true;
 }
 
@@ -443,50 +467,7 @@ void Protocol::Acknowledge(bool missed) {
     if (have >= *told_ && told_by_metaserver_) in_doubt_ = false;
     Commit(std::min(have, *told_));
   }
-  Tell(primary_, Ack{run_, have, std::min(durable_, matched_), missed, last_sent_, leaves_});
-}
-
-// How long a silent primary is waited for.
-BootTime Protocol::Patience() const {
-  if (record_.revision == 0 || record_.in_sync == std::set{self_}) return {};  // nobody else can lead
-  BootTime patience = On(Rule::kSilence) ? settings_.silence : 2 * settings_.beat;
-  for (Member member : record_.in_sync) {
-    if (member < self_ && member != record_.primary) patience += settings_.stagger;
-  }
-  return patience;
-}
-
-void Protocol::TakeOver() {
-  if (record_.term != term_ || kept_term_ < term_ || copying_ || leaves_ || DiskHangs()) return;
-  if (!record_.in_sync.contains(self_) && On(Rule::kOnlyInSync)) return;
-  if (now_ - waits_from_ < Patience() || !DoubtAllows()) return;
-  Record next = record_;
-  next.term = term_ + 1;
-  if (record_.primary != self_) next.in_sync.erase(record_.primary);
-  next.primary = self_;
-  next.in_sync.insert(self_);
-  Propose(std::move(next));
-}
-
-bool Protocol::DoubtAllows() const {
-  if (!in_doubt_ || !On(Rule::kDoubt)) return true;
-  for (Member member : record_.in_sync) {
-    if (member == self_) continue;
-    const auto found = said_.find(member);
-    const BootTime silent = now_ - (found == said_.end() ? started_ : found->second.at);
-    if (silent > settings_.patience) continue;
-    if (found == said_.end() || silent > 3 * settings_.beat || !found->second.standing.in_doubt) return false;
-    const Position end = found->second.standing.end;
-    if (end > log_.end() || (end == log_.end() && member < self_)) return false;
-  }
-  return true;
-}
-
-void Protocol::OnStanding(Member from, const Standing& standing) {
-  said_[from] = {standing, now_};
-  if (!standing.asks) return;
-  const bool follows = now_ - heard_ < settings_.silence;  // somebody who is not in doubt
-  Tell(from, Standing{.in_doubt = in_doubt_ && !follows, .end = log_.end()});
+  Tell(primary_, Ack{run_, have, std::min(durable_, matched_), missed, last_sent_, leaves_ || damaged_, damaged_});
 }
 
 }  // namespace shoal::meta::standby

@@ -27,8 +27,7 @@ using Member = uint32_t;  // not 0
 
 // ---- the rules ----
 
-// Each rule is named in protocol.cc where it is applied. Tests leave them out one by one, and then find what it was
-// for.
+// Each rule is named where it is applied. Tests leave them out one by one, and then find what it was for.
 enum class Rule {
   kNone,
   // A group is committed when every member in sync has it in its log: whoever takes over has it, too.
@@ -41,7 +40,7 @@ enum class Rule {
   kLease,
   // ... and a standby takes over only when it has heard nothing for `silence`, which is longer.
   kSilence,
-  // Only a member in sync takes over.
+  // Only a member in sync takes over, or appoints another.
   kOnlyInSync,
   // From the moment it tries to, it accepts nothing of the old term.
   kNothingOld,
@@ -70,7 +69,20 @@ enum class Rule {
   kStuck,
   // A primary that hands over has stopped to answer before: its successor does not wait for `silence`.
   kResignFirst,
+  // A disk may go back in time. So a member in doubt also asks those that are not in sync, and if one of them has a
+  // longer log, it appoints that one instead of taking over.
+  kNewest,
+  // That one may be away. So the record says what each member in sync has had on its disk, and nobody takes over with
+  // less.
+  kFloor,
+  // A member whose runs have gone back with its disk goes on above the run that the primary knows.
+  kLaterRun,
+  // A state is replaced by a copy of the same history only if that has all that the member has committed.
+  kNoOlderCopy,
 };
+
+// Runs rise by random steps below this, so that an older copy of a disk does not lead to the same run again.
+inline constexpr uint64_t kRunStep = 1 << 24;
 
 // Times, and what tests change. A plain value.
 struct Settings {
@@ -106,7 +118,13 @@ struct Record {
   Member primary = 0;
   std::set<Member> in_sync;
   std::map<Member, Contact> members;  // who takes over has read them, so it knows everybody in sync
+  Position floor;                     // up to here each member in sync has had the log on its disk
 };
+
+// Without this member one disk alone would have what is acknowledged, though there are more than two members.
+inline bool IsOneOfLastTwo(const Record& record, Member member) {
+  return record.members.size() > 2 && record.in_sync.size() == 2 && record.in_sync.contains(member);
+}
 
 // ---- what members tell each other; each message may be lost, late, or overtaken by others ----
 
@@ -121,15 +139,18 @@ struct Append {
   BootTime sent{};      // by the sender's clock
   // The receiver's `matched` is not in the primary's log: it has to copy the state, and goes on from there.
   std::optional<Position> unknown;
+  bool lacks = false;  // and that is not because this log has forgotten it
+  Position durable;    // on all members in sync
 };
 // Its answer. A plain value.
 struct Ack {
   uint64_t run = 0;
-  Position matched;     // up to here the log is the primary's, and survives the process
-  Position durable;     // and survives a power cut
-  bool missed = false;  // `previous` is not there
-  BootTime sent{};      // of the Append
-  bool leaves = false;  // its process is about to end: go on without it
+  Position matched;      // up to here the log is the primary's, and survives the process
+  Position durable;      // and survives a power cut
+  bool missed = false;   // `previous` is not there
+  BootTime sent{};       // of the Append
+  bool leaves = false;   // go on without it: its process is about to end,
+  bool damaged = false;  // or it has to copy the state
 };
 // How a member stands; those in doubt ask for it. A plain value.
 struct Standing {
@@ -188,6 +209,7 @@ struct Follow {};
 struct CopyState {
   Member from = 0;
   uint64_t term = 0;
+  bool keep = false;  // the own one has committed groups that the other lacks: it must not be deleted
 };
 // What can't happen has happened: end the process before it does harm.
 struct Halt {
@@ -197,7 +219,7 @@ using Action = std::variant<Send, Write, Sync, KeepTerm, ReadRecord, SwapRecord,
 
 // What a member has on its disk when its process starts. All of it is durable. A plain value.
 struct OnDisk {
-  uint64_t run = 0;       // one more than in the process before, also durable
+  uint64_t run = 0;       // that of no process before, also if the disk has gone back; usually a higher one
   uint64_t term = 0;      // the last that was kept
   Position state;         // all up to here is committed, and in the state
   GroupLog log;           // has `state`; else the owner begins a new one there
@@ -213,7 +235,7 @@ struct Peer {
   BootTime lease{};                 // when the last message was sent that it has acknowledged
   BootTime whole{};                 // when it last said that it has all that is committed
   std::optional<Position> unknown;  // its `matched`, if this log does not have it
-  bool leaves = false;
+  bool leaves = false, damaged = false;
 };
 
 // One member. Owner: whoever runs it, on one thread. `now` is CLOCK_BOOTTIME of this machine; it never goes back.
@@ -240,6 +262,11 @@ class Protocol {
 
   // The process is about to end: it asks to be taken out of sync, and takes over no more.
   void Leave(BootTime now);
+  // The state can't be trusted; the log can. The member has itself taken out of sync, and copies the state. Until then
+  // it may still lead, so that the others get what only its log has; its owner hands over as soon as one is in sync.
+  void Damaged() { damaged_ = true; }
+  // It lets others take over first.
+  void SetReluctant(bool reluctant) { reluctant_ = reluctant; }
 
   // ---- for the primary ----
 
@@ -257,7 +284,7 @@ class Protocol {
   const std::map<Member, Peer>& peers() const { return peers_; }
   // Puts a member into the record, or (nothing) takes it out, when etcd answers.
   void ChangeMember(Member member, std::optional<Contact> contact, BootTime now);
-  // Leads no longer, and tells that member to take over.
+  // Leads no longer, and tells that member to take over. Itself: whoever comes first does.
   void Resign(Member successor, BootTime now);
 
   // ---- for everybody ----
@@ -267,6 +294,8 @@ class Protocol {
   const Record& record() const { return record_; }
   const GroupLog& log() const { return log_; }
   bool in_doubt() const { return in_doubt_; }
+  // Its log lacks what it has had on its disk.
+  bool gone_back() const { return record_.in_sync.contains(self_) && log_.end() < record_.floor; }
   Member followed() const { return now_ - heard_ < settings_.silence ? primary_ : 0; }  // 0: none
 
  private:
@@ -301,6 +330,7 @@ class Protocol {
   void Advance();
   void ChangeInSync();
   bool Joins();
+  void DropLeavers(Record* next) const;
   void Propose(Record next);
   void AskAgain();
 
@@ -309,20 +339,27 @@ class Protocol {
   bool Accept(const Append& append);
   Position Matched() const { return std::min(written_, matched_); }
   void Acknowledge(bool missed = false);
+  void CopyIfNeeded(Member from, const Append& append);
+
+  // Who leads next (election.cc).
+  void Elect();
   BootTime Patience() const;
   void TakeOver();
   bool DoubtAllows() const;
+  Member Newest() const;
+  BootTime SilenceOf(Member member) const;
   void OnStanding(Member from, const Standing& standing);
 
   const Settings settings_;
   const Member self_;
   std::vector<Member> members_;
-  const uint64_t run_;
+  uint64_t run_;
   const BootTime started_;
   std::vector<Action> actions_;
   BootTime now_, ticked_;
-  bool leaves_ = false;
+  bool leaves_ = false, damaged_ = false, reluctant_ = false;
 
+  const uint64_t started_term_;
   uint64_t term_, kept_term_;
   Record record_;                   // the newest that is known
   std::optional<Record> proposal_;  // what this member wants it to be, and it may be already
@@ -351,11 +388,13 @@ class Protocol {
   Position matched_;              // up to here the log is the primary's
   std::optional<Position> told_;  // what is committed, from a primary that knows this run
   bool told_by_metaserver_ = false;
-  BootTime last_sent_{};  // by the primary's clock, of what was accepted
-  BootTime heard_;        // after the last word of a primary no answer of it counts for long
-  BootTime waits_from_;   // `silence` begins
+  Position told_durable_;  // on all members in sync
+  BootTime last_sent_{};   // by the primary's clock, of what was accepted
+  BootTime heard_;         // after the last word of a primary no answer of it counts for long
+  BootTime waits_from_;    // `silence` begins
   BootTime questioned_{};
   bool copying_ = false;
+  bool same_history_ = false;  // of that copy
   std::map<Member, Said> said_;
 };
 

@@ -17,6 +17,8 @@ void BodyToWire(const Append& append, pb::StandbyEnvelope* envelope) {
   ToWire(append.sync, out->mutable_sync());
   out->set_sent_ns(append.sent.count());
   if (append.unknown) ToWire(*append.unknown, out->mutable_unknown());
+  out->set_lacks(append.lacks);
+  ToWire(append.durable, out->mutable_durable());
 }
 
 void BodyToWire(const Ack& ack, pb::StandbyEnvelope* envelope) {
@@ -27,6 +29,7 @@ void BodyToWire(const Ack& ack, pb::StandbyEnvelope* envelope) {
   out->set_missed(ack.missed);
   out->set_sent_ns(ack.sent.count());
   out->set_leaves(ack.leaves);
+  out->set_damaged(ack.damaged);
 }
 
 void BodyToWire(const Standing& standing, pb::StandbyEnvelope* envelope) {
@@ -44,7 +47,9 @@ Append AppendOf(pb::StandbyAppend& in) {
                 .committed = FromWire(in.committed()),
                 .serves = in.serves(),
                 .sync = FromWire(in.sync()),
-                .sent = BootTime(in.sent_ns())};
+                .sent = BootTime(in.sent_ns()),
+                .lacks = in.lacks(),
+                .durable = FromWire(in.durable())};
   for (pb::StandbyAppend::Group& group : *in.mutable_groups())
     append.groups.push_back({FromWire(group.at()), std::make_shared<std::string>(std::move(*group.mutable_changes()))});
   if (in.has_unknown()) append.unknown = FromWire(in.unknown());
@@ -73,11 +78,13 @@ void ToWire(const Record& record, pb::LeadRecord* out) {
   out->set_primary(record.primary);
   out->mutable_in_sync()->Add(record.in_sync.begin(), record.in_sync.end());
   for (const auto& [id, contact] : record.members) ToWire(id, contact, out->add_members());
+  ToWire(record.floor, out->mutable_floor());
 }
 
 Record FromWire(const pb::LeadRecord& record) {
   Record out{record.revision(), record.term(), record.primary(), {record.in_sync().begin(), record.in_sync().end()}};
   for (const pb::MemberRecord& member : record.members()) out.members[member.id()] = {member.name(), member.address()};
+  out.floor = FromWire(record.floor());
   return out;
 }
 
@@ -93,8 +100,9 @@ std::optional<Message> FromWire(pb::StandbyEnvelope& envelope) {
     message.body = AppendOf(*envelope.mutable_append());
   } else if (envelope.has_ack()) {
     const pb::StandbyAck& in = envelope.ack();
-    message.body =
-        Ack{in.run(), FromWire(in.matched()), FromWire(in.durable()), in.missed(), BootTime(in.sent_ns()), in.leaves()};
+    message.body = Ack{in.run(),    FromWire(in.matched()), FromWire(in.durable()),
+                       in.missed(), BootTime(in.sent_ns()), in.leaves(),
+                       in.damaged()};
   } else if (envelope.has_standing()) {
     const pb::StandbyStanding& in = envelope.standing();
     message.body = Standing{in.asks(), in.in_doubt(), FromWire(in.end())};

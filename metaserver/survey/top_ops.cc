@@ -132,8 +132,14 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   }
   context.backups->Fill(out->mutable_backups());
   context.scrubber->Fill(out->mutable_metadata_scrub());
-  if (!out->metadata_scrub().damage().empty())
-    out->mutable_metadata_scrub()->set_next(context.backups->NameIn("stop the metaserver, then " + HowToRepair(db)));
+  if (pb::MetadataScrub& scrub = *out->mutable_metadata_scrub(); !scrub.damage().empty()) {
+    if (out->standbys().members_size() > 1) {
+      scrub.set_next(
+          "it hands over, and copies the metadata anew, once a standby is in sync: shoal meta standby status");
+    } else if (scrub.next().empty()) {
+      scrub.set_next(context.backups->NameIn("stop the metaserver, then " + HowToRepair(db)));
+    }
+  }
   Status writable = context.commit->health();
   if (!writable) writable = Fail(writable.error().code, context.backups->NameIn(writable.error().message));
   if (writable) writable = context.mode->Writable();

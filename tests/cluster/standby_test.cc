@@ -301,7 +301,9 @@ TEST_F(Standbys, APrimaryWhoseDiskIsNearlyFullHandsOver) {
   ASSERT_EQ(Shell("fallocate -l 58M " + cluster_->dir() + "/metaserver/ballast").exit, 0);
   EXPECT_TRUE(Eventually([&] { return PrimaryOf(*cluster_) != "metaserver"; }));
   Write("after");
-  EXPECT_TRUE(Eventually([&] { return HasCheck("STANDBY_SHORT_OF_SPACE"); }));
+  EXPECT_TRUE(Eventually([&] { return Shoal({"status"}).out.contains("STANDBY_SHORT_OF_SPACE the disk of"); }));
+  EXPECT_TRUE(Eventually([&] { return Says(Shoal({"meta", "switch-to", "metaserver"}), 1, "is nearly full"); }));
+  EXPECT_TRUE(Says(Shoal({"health", "--help"}), 0, "STANDBY_SHORT_OF_SPACE  The disk"));
 }
 
 TEST_F(Standbys, TheNextReleaseWorksWithThisOneAndTheOneAfterItDoesNot) {

@@ -16,7 +16,9 @@ namespace {
 
 std::string AllCodes() {
   std::string text = "Codes:\n";
-  for (const auto& code : meta::HealthCodes()) text += fmt::format("  {:<20}{}\n", code.code, code.meaning);
+  size_t width = 0;
+  for (const auto& code : meta::HealthCodes()) width = std::max(width, code.code.size());
+  for (const auto& code : meta::HealthCodes()) text += fmt::format("  {:<{}}  {}\n", code.code, width, code.meaning);
   return text;
 }
 

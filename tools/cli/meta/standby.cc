@@ -37,7 +37,9 @@ std::string NobodyServes(const pb::StandbyStatusResponse& status) {
                                    : "NAME";
   const std::string next =
       status.record_problem().empty()
-          ? "A metaserver in sync takes over within seconds. If none of those above is, start the one that served last."
+          ? "A metaserver in sync takes over within seconds. If none of those above is, start those that are away.\n"
+            "If they have lost their metadata: shoal meta standby force " +
+                survivor
           : fmt::format(
                 "etcd has no majority ({}).\nStart the metaservers that are away, and shoal-etcd beside each. If "
                 "they are gone for good: shoal meta standby force {}",

@@ -53,6 +53,10 @@ std::optional<Failure> Objection(const MemberView& chosen, const std::vector<Mem
                          "shoal meta standby force " + Quoted(its));
     }
   }
+  for (const MemberView& other : views) {
+    if (other.self().condition().gone_back())
+      return MayLack(name, fmt::format("the directory of {} is older than it was", other.self().member().name()));
+  }
   const std::string silent = Silent(chosen, views);
   if (silent.empty()) return std::nullopt;
   const uint64_t has = chosen.status.log_end().txn(), known = chosen.status.witnessed_txn();

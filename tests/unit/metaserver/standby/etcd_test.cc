@@ -1,9 +1,13 @@
 // The record in a real etcd, of Debian's etcd-server, as shoal-etcd runs it.
 #include <gtest/gtest.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 #include <filesystem>
 #include <fstream>
+#include <thread>
 
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/etcd_client.h"
@@ -23,6 +27,7 @@ void ExpectEqual(const Result<Record>& found, const Record& expected) {
   EXPECT_EQ(found->primary, expected.primary);
   EXPECT_EQ(found->in_sync, expected.in_sync);
   EXPECT_EQ(found->members, expected.members);
+  EXPECT_EQ(found->floor, expected.floor);
 }
 
 class StandbyEtcd : public testing::Test {
@@ -101,6 +106,43 @@ TEST_F(StandbyEtcd, OneThatHasLostItsDataIsNotStartedAsNew) {
   EXPECT_EQ(directory_.Look(), EtcdDirectory::State::kNone);
   EXPECT_EQ(TendEtcd(directory_, 1, first_).error().message, "etcd has no data, and the others have no majority");
   EXPECT_EQ(etcd_.Read(kEpoch).error().code, ErrorCode::kUnavailable);
+}
+
+TEST_F(StandbyEtcd, ARefusalIsAnError) {
+  const auto members = etcd_.AddLearner(EtcdDirectory::Url(EtcdDirectory::Socket::kPeer, 2));
+  ASSERT_TRUE(members) << ToString(members.error());
+  const Status promoted = etcd_.Promote(std::ranges::find(*members, true, &EtcdMember::learner)->id);
+  ASSERT_FALSE(promoted) << "it has never run";
+  EXPECT_TRUE(promoted.error().message.contains("learner")) << promoted.error().message;
+  EXPECT_FALSE(etcd_.Remove(12345));
+}
+
+// As Debian 13's etcd 3.5 answers, whichever is installed.
+TEST(StandbyEtcdClient, ARefusalIsKnownByItsStatus) {
+  const test::TempDir dir;
+  const EtcdDirectory directory(dir.path());
+  const auto at = directory.AddressOf(EtcdDirectory::Socket::kClient, 1);
+  const Descriptor listener(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  ASSERT_EQ(bind(listener.get(), reinterpret_cast<const sockaddr*>(&at->address), sizeof at->address), 0);
+  ASSERT_EQ(listen(listener.get(), 1), 0);
+  const std::jthread etcd([&listener] {
+    const Descriptor client(accept4(listener.get(), nullptr, nullptr, SOCK_CLOEXEC));
+    char question[4096];
+    const std::string_view answer = "HTTP/1.0 400 Bad Request\r\n\r\n{\"code\":9, \"message\":\"not in sync\"}";
+    EXPECT_GT(read(client.get(), question, sizeof question), 0);
+    EXPECT_GT(write(client.get(), answer.data(), answer.size()), 0);
+  });
+  const Status promoted = EtcdClient(directory, 1, 30s).Promote(2);
+  ASSERT_FALSE(promoted);
+  EXPECT_EQ(promoted.error().message, "etcd answered \"not in sync\"");
+}
+
+TEST_F(StandbyEtcd, ARecordThatHasGoneBackIsPutThereAgain) {
+  Record known = Next(2);
+  known.revision += 3;
+  known.floor = {kTerm, 99};
+  ExpectEqual(RestoreRecord(etcd_, known, first_), known);
+  ExpectEqual(etcd_.Read(kEpoch), known);
 }
 
 TEST_F(StandbyEtcd, TwoMetaserversDoNotShareOne) {

@@ -7,10 +7,13 @@
 #include <cstdlib>
 #include <string>
 
+#include "tests/support/seed.h"
 #include "tests/unit/metaserver/standby/simulation.h"
 
 namespace shoal::meta::standby {
 namespace {
+
+constexpr int kBadDiskSeconds = 100;
 
 uint64_t FromEnvironment(const char* name, uint64_t otherwise) {
   const char* given = std::getenv(name);
@@ -45,12 +48,31 @@ TEST(StandbyProtocol, KeepsWhatItPromises) {
   EXPECT_GT(all.lost_histories, 0u);
 }
 
-// All members in sync lose power, and with it groups that were not synced. One of them begins a term, and passes its
-// log on before it has served. The next primary, which is in no doubt itself, lacks those groups rightly.
+TEST(StandbyProtocol, OneBadDiskAtATimeCostsNothing) {
+  const uint64_t first = test::TestSeed(),
+                 count = FromEnvironment("SHOAL_SEEDS", FromEnvironment("SHOAL_LONG", 0) != 0 ? 3000 : 40);
+  const bool trace = FromEnvironment("SHOAL_TRACE", 0) != 0;
+  Outcome all;
+  for (uint64_t seed = first; seed < first + count; ++seed) {
+    const Outcome one = Simulate({.seed = seed, .seconds = kBadDiskSeconds, .bad_disks = true, .trace = trace});
+    EXPECT_EQ(one.broken, "") << "SHOAL_SEEDS=1 SHOAL_SEED=" << seed;
+    all.faults += one.faults;
+    all.copies += one.copies;
+    all.appointments += one.appointments;
+  }
+  printf("%lu faults, %lu copies of the state, %lu appointments\n", all.faults, all.copies, all.appointments);
+  if (count < 40) return;
+  EXPECT_GT(all.copies, 0u);
+  EXPECT_GT(all.appointments, 0u);
+}
+
+// The only member in sync loses power, and with it groups that were not synced. It appoints one that has more, but not
+// all: that one has had no power cut, and lacks those groups rightly.
 TEST(StandbyProtocol, ALossThatPowerCutsAllowMayShowOnlyInALaterTerm) {
-  const Outcome outcome = Simulate({.seed = 96955064});
+  const Outcome outcome = Simulate({.seed = 7382});
   EXPECT_EQ(outcome.broken, "");
   EXPECT_GT(outcome.lost_histories, 0u);
+  EXPECT_GT(outcome.appointments, 0u);
 }
 
 TEST(StandbyProtocol, AMemberComesIntoSyncWhenItsSlowDiskHasCaughtUp) {
@@ -64,6 +86,7 @@ struct Needed {
   Rule rule;
   const char* name;
   uint64_t seed;
+  bool bad_disks = false;
 };
 
 // Without any of the rules something goes wrong. Where the simulation has changed, it may be another seed: up to 3000
@@ -71,28 +94,36 @@ struct Needed {
 TEST(StandbyProtocol, NeedsEachRule) {
   constexpr Needed kRules[] = {
       {Rule::kAllHaveIt, "kAllHaveIt", 1},
-      {Rule::kBothSets, "kBothSets", 4},
-      {Rule::kLease, "kLease", 49},
+      {Rule::kBothSets, "kBothSets", 8},
+      {Rule::kLease, "kLease", 51},
       {Rule::kSilence, "kSilence", 167},
-      {Rule::kOnlyInSync, "kOnlyInSync", 7},
-      {Rule::kNothingOld, "kNothingOld", 127},
+      {Rule::kOnlyInSync, "kOnlyInSync", 9},
+      {Rule::kNothingOld, "kNothingOld", 6365},
       {Rule::kOldGroupsFirst, "kOldGroupsFirst", 1},
       {Rule::kOwnGroup, "kOwnGroup", 136},
       {Rule::kOldLeases, "kOldLeases", 6},
-      {Rule::kTermOnDisk, "kTermOnDisk", 653},
-      {Rule::kThisRun, "kThisRun", 1003},
-      {Rule::kDoubt, "kDoubt", 767},
+      {Rule::kTermOnDisk, "kTermOnDisk", 1034},
+      {Rule::kThisRun, "kThisRun", 1058},
+      {Rule::kDoubt, "kDoubt", 1719},
       {Rule::kHasAll, "kHasAll", 4162},
       {Rule::kHasAllOnDisk, "kHasAllOnDisk", 907},
       {Rule::kHangingDisk, "kHangingDisk", 87},
       {Rule::kStuck, "kStuck", 42},
-      {Rule::kResignFirst, "kResignFirst", 3335},
+      {Rule::kResignFirst, "kResignFirst", 4477},
+      {Rule::kNewest, "kNewest", 2, true},
+      {Rule::kFloor, "kFloor", 6, true},
+      {Rule::kLaterRun, "kLaterRun", 3, true},
+      {Rule::kNoOlderCopy, "kNoOlderCopy", 12, true},
   };
   for (const Needed& needed : kRules) {
     uint64_t seed = needed.seed;
     std::string broken;
     while (broken.empty() && seed < needed.seed + 3000)
-      broken = Simulate({.seed = seed++, .left_out = needed.rule}).broken;
+      broken = Simulate({.seed = seed++,
+                         .seconds = needed.bad_disks ? kBadDiskSeconds : Plan().seconds,
+                         .left_out = needed.rule,
+                         .bad_disks = needed.bad_disks})
+                   .broken;
     EXPECT_NE(broken, "") << needed.name << " could be left out";
     printf("without %s: seed %lu, %s\n", needed.name, seed - 1, broken.c_str());
   }

@@ -35,19 +35,22 @@ struct Answer {
   Position at;  // of the change, or of the state that was read
 };
 
-// A machine with the process on it, and the little of a metaserver that the protocol needs.
-struct Machine {
-  Member id = 0;
-  double rate = 1;  // of its clock
-  BootTime offset{};
-
-  // On the disk. Processes come and go.
+// What is on a disk. Processes come and go.
+struct Disk {
   uint64_t run = 0, term = 0;
   std::vector<Write> file;  // the log, as it was written
   size_t file_synced = 0;
   std::vector<Group> state;  // all groups that were applied
   size_t state_synced = 0;
   bool power_was_cut = false;
+  bool damaged = false;  // the state
+};
+
+// A machine with the process on it, and the little of a metaserver that the protocol needs.
+struct Machine : Disk {
+  Member id = 0;
+  double rate = 1;  // of its clock
+  BootTime offset{};
   BootTime hangs_until{}, slow_until{}, free_at{}, sync_free_at{};
 
   // Of the process.
@@ -99,6 +102,11 @@ enum class Fault {
   kHandOver,
   kLeave,
   kRemoved,
+  kBlankDisk,
+  kOlderCopy,
+  kDiskFails,
+  kDamage,
+  kLastIsHarmed,
 };
 constexpr const char* kFaultNames[] = {
     "killed",
@@ -121,11 +129,17 @@ constexpr const char* kFaultNames[] = {
     "the primary hands over",
     "leaves, and is started again",
     "is taken out of the record, and put in again",
+    "is started with a blank disk",
+    "is started twice, and then with an older copy of its disk",
+    "its disk fails",
+    "its state is damaged",
+    "all are stopped in turn, and the disk of this one, the last, is harmed",
 };
 
 class World {
  public:
-  explicit World(const Plan& plan) : plan_(plan), random_(plan.seed * 7919 + 17), single_(plan.seed % 3 == 0) {}
+  explicit World(const Plan& plan)
+      : plan_(plan), random_(plan.seed * 7919 + 17), single_(plan.seed % 3 == 0 || plan.bad_disks) {}
   Outcome Run();
 
  private:
@@ -160,6 +174,7 @@ class World {
   void Do(Machine& m, const Apply& apply, bool doubtful);
   void Do(Machine& m, const CopyState& copy);
   void Etcd(Machine& m, std::optional<Record> swap);
+  void NoteSwap(const Record& next);
   bool Lose(Machine& m, size_t left, bool doubtful);
 
   // ---- the metaserver and its clients ----
@@ -172,6 +187,11 @@ class World {
   // ---- faults ----
   std::vector<Fault> Kinds();
   void Break();
+  BootTime BreakDisk(Fault kind, Machine& m, BootTime lasts);
+  BootTime StopAllAndHarm(Machine& last);
+  void PutBack(Machine& m, Disk disk);
+  void LoseState(Machine& m);
+  void GiveWay(Machine& m);
   void CheckEnd();
 
   struct Event {
@@ -190,6 +210,7 @@ class World {
   std::priority_queue<Event> events_;
   uint64_t order_ = 0;
   bool calm_ = false;
+  BootTime quiet_until_{}, excused_until_{};  // clients change nothing; nobody has to go on
   std::vector<Fault> kinds_;
 
   BootTime cut_[kPlaces][kPlaces] = {};
@@ -260,7 +281,8 @@ void World::On(Machine& m, uint64_t life, std::function<void()> what) {
 
 void World::Start(Machine& m) {
   if (m.process) return;
-  ++m.run;
+  m.run += plan_.bad_disks ? 1 + random_() % kRunStep : 1;
+  m.power_was_cut |= plan_.bad_disks;  // as in a real metaserver, every start is in doubt
   ++m.life;
   m.frozen = false;
   m.meanwhile.clear();
@@ -287,6 +309,7 @@ void World::Start(Machine& m) {
   m.process =
       std::make_unique<Protocol>(m.id, std::vector<Member>{1, 2, 3},
                                  OnDisk{m.run, m.term, state, std::move(log), m.power_was_cut}, Clock(m), settings);
+  if (m.damaged) m.process->Damaged();
   Ticks(m, m.life);
 }
 
@@ -306,6 +329,7 @@ void World::Ticks(Machine& m, uint64_t life) {
   if (m.life != life || !m.process) return;
   After(50ms, [this, &m, life] { Ticks(m, life); });
   if (!m.frozen) On(m, life, [this, &m] { m.process->Tick(Clock(m)); });
+  if (m.damaged) On(m, life, [this, &m] { GiveWay(m); });
 }
 
 // Does what the protocol asks for.
@@ -424,6 +448,11 @@ void World::Do(Machine& m, const Apply& apply, bool doubtful) {
 // A new primary does not have all of the history. After some power cuts that may be.
 bool World::Lose(Machine& m, size_t left, bool doubtful) {
   const Position end = left == 0 ? Position{} : history_[left - 1].at;
+  const auto is_change = [](const Group& group) { return !group.changes->empty(); };
+  if (plan_.bad_disks && std::none_of(history_.begin() + static_cast<ptrdiff_t>(left), history_.end(), is_change)) {
+    history_.resize(left);  // the last one has begun a term alone, and done nothing in it
+    return true;
+  }
   if (!doubtful || single_) {
     Broken("member %u lacks %zu groups that were committed", m.id, history_.size() - left);
   } else if (known_durable_ > end) {
@@ -444,14 +473,22 @@ void World::Do(Machine& m, const CopyState& copy) {
   Trace("member %u copies the state of %u", m.id, from.id);
   const uint64_t life = m.life, term = copy.term;
   const BootTime takes = Between(10ms, 2s);
-  After(takes / 2, [this, &m, &from, life, term, takes] {
+  // The database of a primary may lag behind its log.
+  const size_t most = plan_.bad_disks && Chance(0.3) ? std::max<size_t>(from.state.size(), 3) - 2 : SIZE_MAX;
+  After(takes / 2, [this, &m, &from, life, term, takes, most, keep = copy.keep] {
     std::optional<std::vector<Group>> state;
-    if (from.process && !from.frozen && cut_[from.id][m.id] <= now_ && !from.state.empty()) state = from.state;
-    After(takes / 2, [this, &m, life, term, state = std::move(state)] {
-      On(m, life, [this, &m, term, state] {
+    if (from.process && !from.frozen && !from.damaged && cut_[from.id][m.id] <= now_ && !from.state.empty()) {
+      state = from.state;
+      state->resize(std::min(state->size(), most));
+    }
+    After(takes / 2, [this, &m, life, term, keep, state = std::move(state)] {
+      On(m, life, [this, &m, term, keep, state] {
         std::optional<Position> at;
         if (state) at = state->back().at;
         if (!m.process->Copied(term, at, Clock(m))) return;
+        if (plan_.bad_disks && !keep && state->size() < m.state.size())
+          Broken("member %u gives up its state for less", m.id);
+        m.damaged = false;
         m.state = *state;
         m.state_synced = m.state.size();
         m.file.clear();
@@ -459,6 +496,21 @@ void World::Do(Machine& m, const CopyState& copy) {
       });
     });
   });
+}
+
+void World::NoteSwap(const Record& next) {
+  if (!record_.in_sync.contains(next.primary)) {
+    ++outcome_.appointments;
+    machines_[next.primary].power_was_cut = true;  // it inherits the doubt, also over a restart
+  }
+  for (const Member member : next.in_sync) {
+    if (record_.in_sync.contains(member) || member == next.primary) continue;
+    const Machine& m = machines_[member];
+    Position synced = m.state_synced == 0 ? Position{} : m.state[m.state_synced - 1].at;
+    if (m.file_synced > 0) synced = std::max(synced, m.file[m.file_synced - 1].groups.back().at);
+    if (synced < next.floor && !plan_.bad_disks)
+      Broken("member %u comes into sync without the floor on its disk", member);
+  }
 }
 
 void World::Etcd(Machine& m, std::optional<Record> swap) {
@@ -473,6 +525,7 @@ void World::Etcd(Machine& m, std::optional<Record> swap) {
             if (!record_.in_sync.contains(member) && Chance(0.5)) Restart(machines_[member], true, 100ms);
           }
         }
+        NoteSwap(*swap);
         record_ = *swap;
         ++record_.revision;
         std::string in_sync;
@@ -509,7 +562,8 @@ void World::Serve(Machine& m, const Request& request, uint64_t attempt) {
       OnAnswer(client, attempt, Answer{kind, {}});
     });
   };
-  if (!m.process->serves()) return refuse(Answer::kNotHere);
+  if (!m.process->serves() || m.damaged) return refuse(Answer::kNotHere);
+  if (now_ < quiet_until_) return refuse(Answer::kNotNow);
   const BootTime now = Clock(m);
   Position at = m.view;
   if (request.kind >= Request::kChange) {
@@ -614,7 +668,7 @@ void World::OnAnswer(int client, uint64_t attempt, const Answer& answer) {
     }
   }
   if (single_ && change) {
-    const BootTime standstill = now_ - last_change_;
+    const BootTime standstill = now_ - std::max(last_change_, excused_until_);
     outcome_.longest_standstill = std::max(outcome_.longest_standstill, standstill);
     if (standstill > 7s) Broken("nothing could be changed for %.1f s", static_cast<double>(standstill.count()) / 1e9);
   }
@@ -631,6 +685,7 @@ std::vector<Fault> World::Kinds() {
   using enum Fault;
   const std::vector<Fault> alone = {kKill,     kPower,    kFreeze,   kOneWay,  kCutOff,   kDiskHangs,
                                     kEtcdAway, kEtcdSlow, kHalfDeaf, kNetwork, kHandOver, kLeave};
+  if (plan_.bad_disks) return {kBlankDisk, kOlderCopy, kDiskFails, kDamage, kLastIsHarmed, kLastIsHarmed, kHandOver};
   if (single_) return alone;
   switch (Pick(4)) {
     case 0: spaced_ = true; return {kUnheard, kForgotten, kBackAtOnce, kNewcomer};
@@ -751,8 +806,83 @@ void World::Break() {
         if (each.id != 0 && Chance(0.8)) Restart(each, kind == kPowerOfSome, Between(100ms, 4s));
       }
       break;
+    default: lasts = BreakDisk(kind, m, lasts);
   }
   After(single_ || spaced_ ? lasts + Between(6s, 9s) : Between(0s, 3s), [this] { Break(); });
+}
+
+// ---- bad disks ----
+
+// While no process runs. A copy of a running member is as its disk after a power cut.
+void World::PutBack(Machine& m, Disk disk) {
+  if (m.process) return;
+  Trace("member %u has a disk with %zu groups in its state instead of %zu", m.id, disk.state.size(), m.state.size());
+  static_cast<Disk&>(m) = std::move(disk);
+}
+
+// The database can't be opened: what the log has is all that is known.
+void World::LoseState(Machine& m) {
+  if (m.process) return;
+  m.damaged = true;
+  if (!m.file.empty()) std::erase_if(m.state, [&m](const Group& group) { return group.at > m.file.front().after; });
+}
+
+// As the node of a damaged member does.
+void World::GiveWay(Machine& m) {
+  if (!m.process->serves()) return;
+  for (const Member other : m.process->record().in_sync) {
+    if (other != m.id) return m.process->Resign(other, Clock(m));
+  }
+}
+
+// Gives how long it lasts. One fault at a time: all are in sync before.
+BootTime World::BreakDisk(Fault kind, Machine& m, BootTime lasts) {
+  const BootTime left = std::chrono::seconds(plan_.seconds) - kCalm - now_;
+  if (record_.in_sync.size() != kMembers || left < (kind == Fault::kLastIsHarmed ? 30s : 12s)) return {};
+  if (kind == Fault::kLastIsHarmed) return StopAllAndHarm(m);
+  if (kind == Fault::kOlderCopy) {
+    for (const BootTime when : {1s, 2s}) After(when, [this, &m] { Restart(m, false, 100ms); });
+    After(6s, [this, &m, lasts, copy = Disk(m)] {
+      Restart(m, false, lasts);
+      PutBack(m, copy);
+    });
+    return 6s + lasts;
+  }
+  if (kind == Fault::kDamage && Chance(0.5)) {
+    m.damaged = true;
+    On(m, m.life, [&m] { m.process->Damaged(); });
+    return lasts;
+  }
+  if (kind == Fault::kDiskFails) m.hangs_until = now_ + lasts;  // it takes nothing more, until the process gives up
+  After(kind == Fault::kDiskFails ? lasts : 0s, [this, kind, &m, lasts] {
+    Restart(m, kind == Fault::kDiskFails, lasts);
+    if (kind == Fault::kBlankDisk) PutBack(m, {});
+    if (kind == Fault::kDamage) LoseState(m);
+  });
+  return 2 * lasts;
+}
+
+// One of the others may come back much later than the rest.
+BootTime World::StopAllAndHarm(Machine& last) {
+  Machine& first = machines_[1 + (last.id + static_cast<Member>(Pick(2))) % kMembers];
+  Machine& second = machines_[6 - last.id - first.id];
+  const bool damage = Chance(0.3);
+  // With damage its log still has what it has done alone. Else that is nothing.
+  const bool quiet = !damage && Chance(0.5);
+  const BootTime back = 14s, late = Chance(0.5) ? Between(0s, 1s) : 12s;
+  const bool second_is_late = Chance(0.7);
+  After(3s, [this, &first, when = back + (second_is_late ? 0s : late) - 3s] { Restart(first, false, when); });
+  if (quiet) After(7s, [this, back] { quiet_until_ = now_ + back - 7s; });
+  After(10s, [this, &second, etcd_goes = !quiet && !damage, back, when = back + (second_is_late ? late : 0s) - 10s] {
+    if (etcd_goes) etcd_away_ = now_ + back - 10s;
+    Restart(second, false, when);
+  });
+  After(13s, [this, &last, damage, back, copy = Chance(0.3) ? Disk() : Disk(last)] {
+    Restart(last, false, back - 13s);
+    damage ? LoseState(last) : PutBack(last, copy);
+  });
+  excused_until_ = now_ + back + late + 3s;
+  return back + late + 5s;
 }
 
 void World::CheckEnd() {

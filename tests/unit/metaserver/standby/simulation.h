@@ -14,6 +14,7 @@ struct Plan {
   int seconds = 60;
   Rule left_out = Rule::kNone;
   bool caches_from_answer = false;  // clients count their leases from the answer, not from the request: too long
+  bool bad_disks = false;           // blank disks, older copies, failing disks and damage, one at a time
   bool trace = false;               // tell on stdout what happens
 };
 
@@ -25,6 +26,7 @@ struct Outcome {
   uint64_t faults = 0;
   uint64_t copies = 0;            // of the state
   uint64_t lost_histories = 0;    // after power cuts of all that had the newest
+  uint64_t appointments = 0;      // of a member that was not in sync
   BootTime longest_standstill{};  // without a change, with one fault at a time
 };
 

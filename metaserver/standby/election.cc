@@ -1,0 +1,95 @@
+// Protocol: who leads next.
+#include "metaserver/standby/protocol.h"
+
+namespace shoal::meta::standby {
+
+// At each tick of a member that neither leads nor tries to.
+void Protocol::Elect() {
+  const bool waited = now_ - waits_from_ >= Patience();
+  const bool awaits_eviction = damaged_ && (record_.term != term_ || record_.in_sync.contains(self_));
+  if ((waited || awaits_eviction) && now_ - asked_ >= settings_.etcd_timeout) {
+    asked_ = now_;
+    actions_.push_back(ReadRecord{});  // TakeOver follows when etcd answers: without it nobody can
+  }
+  if (!in_doubt_ || now_ - questioned_ < settings_.beat) return;
+  questioned_ = now_;
+  for (Member member : members_) {
+    if (member != self_) Tell(member, Standing{.asks = true, .in_doubt = waited, .end = log_.end()});
+  }
+}
+
+// How long a silent primary is waited for.
+BootTime Protocol::Patience() const {
+  if (record_.revision == 0 || record_.in_sync == std::set{self_}) return {};  // nobody else can lead
+  BootTime patience = On(Rule::kSilence) ? settings_.silence : 2 * settings_.beat;
+  for (Member member : record_.in_sync) {
+    if (member < self_ && member != record_.primary) patience += settings_.stagger;
+  }
+  return reluctant_ || damaged_ ? patience + 2 * settings_.stagger : patience;
+}
+
+void Protocol::TakeOver() {
+  if (record_.term != term_ || kept_term_ < term_ || copying_ || leaves_ || DiskHangs()) return;
+  if (!record_.in_sync.contains(self_) && On(Rule::kOnlyInSync)) return;
+  if (now_ - waits_from_ < Patience() || !DoubtAllows()) return;
+  const Member primary = Newest();
+  if (primary == 0) return;
+  Record next = record_;
+  next.term = term_ + 1;
+  next.primary = primary;
+  if (primary != self_) {
+    next.in_sync.clear();  // alone in sync, that one takes over as soon as it learns of it
+  } else {
+    if (record_.primary != self_) next.in_sync.erase(record_.primary);
+    next.floor = std::max(next.floor, std::min(told_durable_, committed_));
+  }
+  next.in_sync.insert(primary);
+  Propose(std::move(next));
+}
+
+BootTime Protocol::SilenceOf(Member member) const {
+  const auto found = said_.find(member);
+  return now_ - (found == said_.end() ? started_ : found->second.at);
+}
+
+bool Protocol::DoubtAllows() const {
+  if (!in_doubt_ || !On(Rule::kDoubt)) return true;
+  for (Member member : record_.in_sync) {
+    if (member == self_) continue;
+    const auto found = said_.find(member);
+    const BootTime silent = SilenceOf(member);
+    // Who knows that it has gone back does not give up on one that should have everything.
+    if (silent > settings_.patience && !(gone_back() && On(Rule::kFloor))) continue;
+    if (found == said_.end() || silent > 3 * settings_.beat || !found->second.standing.in_doubt) return false;
+    const Position end = found->second.standing.end;
+    if (end > log_.end() || (end == log_.end() && member < self_)) return false;
+  }
+  return true;
+}
+
+// Of this member and those that are not in sync. 0: that is not known yet, or the longest log is not enough.
+Member Protocol::Newest() const {
+  if (!in_doubt_) return self_;
+  Member newest = self_;
+  Position longest = log_.end();
+  for (Member member : members_) {
+    if (member == self_ || record_.in_sync.contains(member) || !On(Rule::kNewest)) continue;
+    const BootTime silent = SilenceOf(member);
+    if (silent > settings_.silence) continue;
+    const auto found = said_.find(member);
+    if (found == said_.end() || silent > 3 * settings_.beat) return 0;
+    if (found->second.standing.end <= longest) continue;
+    newest = member;
+    longest = found->second.standing.end;
+  }
+  return longest < record_.floor && On(Rule::kFloor) ? 0 : newest;
+}
+
+void Protocol::OnStanding(Member from, const Standing& standing) {
+  said_[from] = {standing, now_};
+  if (!standing.asks) return;
+  const bool follows = now_ - heard_ < settings_.silence;  // somebody who is not in doubt
+  Tell(from, Standing{.in_doubt = in_doubt_ && !follows, .end = log_.end()});
+}
+
+}  // namespace shoal::meta::standby

@@ -1,0 +1,82 @@
+// Node: a member whose database is damaged or whose disk is nearly full leaves the lead to the others.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "common/log.h"
+#include "metaserver/standby/node_term.h"
+
+namespace shoal::meta::standby {
+namespace {
+
+// For a standby that is about to come into sync; clients wait meanwhile. Then the member serves as well as it can.
+constexpr Duration kSuccessorTime = 10s, kBetweenWaits = 60s;
+
+}  // namespace
+
+void Node::OnDamage(const std::string& what) {
+  if (halted_) return;
+  if (peers_.condition().damage().empty())
+    host_.note(EventKind::kMetadataDamaged, fmt::format("the metadata of {} is damaged: {}", NameOf(self_), what));
+  if (member().damage().empty()) return;  // there is nobody to copy from
+  peers_.condition().set_damage(member().damage());
+  protocol_->Damaged();
+  // At once: the error of whoever has found it must not reach a client, if another member can answer instead.
+  if (protocol_->serves()) GiveWay("its metadata is damaged");
+  if (!disk_->is_usable()) StopCore();
+}
+
+void Node::CoreFailed(const Error& why) {
+  if (halted_) return;
+  if (why.code != ErrorCode::kCorrupt && member().damage().empty()) return Fatal(why);
+  disk_->GiveUpDatabase(why);
+}
+
+// One that is not in sync yet, and would do.
+bool Node::ExpectsSuccessor() const {
+  return std::ranges::any_of(record_.members, [this](const auto& entry) {
+    const pb::MemberCondition& condition = peers_.ConditionOf(entry.first);
+    return entry.first != self_ && StateOf(entry.first) == pb::MemberStatus::CATCHING_UP &&
+           condition.damage().empty() && !condition.short_of_space();
+  });
+}
+
+bool Node::GiveWay(const std::string& why) {
+  if (!etcd_.record_problem().empty()) return false;
+  Member successor = Successor();
+  if (successor != 0) {
+    LogWarning("{} hands over to {}: {}", NameOf(self_), NameOf(successor), why);
+    host_.note(EventKind::kStandbyChanged, fmt::format("{} hands over to {}", NameOf(self_), NameOf(successor)));
+    withholds_until_ = {};
+  } else if (term_ && ExpectsSuccessor() &&
+             (withholds_until_ == SteadyTime{} || Now() > withholds_until_ + kBetweenWaits)) {
+    LogWarning("{} stops serving until a standby is in sync: {}", NameOf(self_), why);
+    withholds_until_ = Now() + kSuccessorTime;
+    successor = self_;  // a term has one Core; the next term begins without one
+  } else {
+    return false;
+  }
+  protocol_->Resign(successor, BootNow());
+  Settle();
+  return true;
+}
+
+// At each tick.
+void Node::TendDamage() {
+  if (protocol_->serves() && !member().damage().empty()) {
+    GiveWay("its metadata is damaged");
+  } else if (protocol_->serves() && Now() < withholds_until_) {
+    GiveWay("its disk is nearly full");
+  }
+  for (const auto& [other, contact] : record_.members) {
+    const std::string& damage = peers_.ConditionOf(other).damage();
+    if (other == self_ || damage.empty() || !protocol_->serves()) {
+      damaged_others_.erase(other);
+    } else if (host_.has_core() && damaged_others_.insert(other).second) {
+      host_.note(EventKind::kMetadataDamaged,
+                 fmt::format("the metadata of {} is damaged, so it copies the primary's: {}", contact.name, damage));
+    }
+  }
+}
+
+}  // namespace shoal::meta::standby
