@@ -212,6 +212,7 @@ Task<Status> ChunkServer::Impl::Join(DirectoryIdentity identity) {
                      "the identity of the data directory can't be written: " + written.error().message);
   }
   identity_ = identity;
+  node_.network.BelongTo(identity.cluster_uuid);
   node_.store->SetCluster(identity.cluster_uuid);
   LogInfo("server {} now belongs to cluster {}, incarnation {}", identity.server_uuid, identity.cluster_uuid,
           identity.incarnation);

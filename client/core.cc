@@ -45,6 +45,7 @@ Core::Core(EventLoop& l, ClientOptions o, Metrics& m)
   context.key = options.key;
   context.role = pb::ROLE_CLIENT;
   context.name = options.name;
+  context.cluster_uuid = options.cluster;
 }
 
 StatePtr Core::State(InodeId inode) {

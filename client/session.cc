@@ -384,6 +384,7 @@ Task<Result<std::shared_ptr<Connection>>> Session::Connect(SteadyTime deadline) 
 }
 
 Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
+  cluster_uuid_ = context_.cluster();
   if (!options_.open_session) co_return Status{};
   for (int attempt = 0; attempt < 2; ++attempt) {
     pb::OpenSessionRequest request;
@@ -419,6 +420,11 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
     if (!reply) co_return Fail(std::move(reply).error());
     pb::OpenSessionResponse response;
     CO_TRY(ParseReply(*reply, response));
+    if (created_ns_ != 0 && response.created_ns() != 0 && response.created_ns() != created_ns_) {
+      co_return Fail(ErrorCode::kWrongCluster,
+                     connection->peer() + " has a new file system that was given the UUID of this client's");
+    }
+    if (created_ns_ == 0) created_ns_ = response.created_ns();
     bool same = response.session() == session_ && response.resumed();
     // An older metaserver, which refuses what is under way in the other slots: that goes on in another session.
     if (same && response.slots() < slots_ && response.hand_in_above() == 0) {
@@ -477,8 +483,6 @@ bool Session::Silent() const {
 void Session::SessionOpened(const pb::OpenSessionResponse& response, Duration asked) {
   heard_ = std::max(heard_, std::min<Duration>(asked, BootNow() - 1s));
   brief_trust_ |= response.standbys();
-  // Among several addresses one may soon be a stranger's: the handshake refuses that.
-  if (response.standbys() && context_.cluster_uuid.empty()) context_.cluster_uuid = response.cluster_uuid();
   next_inode_ = inodes_end_ = more_inodes_ =
       0;  // a metaserver that was started again would have to look each of them up
   want_inodes_ = false;

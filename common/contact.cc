@@ -13,6 +13,11 @@ Status ExpectMetaserver(const Connection& connection) {
               "what answers at " + connection.peer() + " is a chunkserver, not the metaserver: check the port");
 }
 
+Error TwoClusters(const std::string& one, const Address& at, const std::string& other, const Address& other_at) {
+  return {ErrorCode::kWrongCluster, "two clusters have this key, so neither is used: cluster " + one + " at " +
+                                        at.ToString() + ", and cluster " + other + " at " + other_at.ToString()};
+}
+
 // It has this text of asio for getaddrinfo(3)'s EAI_NONAME, and others for a name service that gives no answer.
 bool IsUnknownHost(const Error& error) {
   return WhyUnreached(error) == asio::error_code(asio::error::host_not_found).message();
@@ -30,7 +35,9 @@ std::string NextAfter(const Error& error, const Address& address, bool installed
   const std::string port = std::to_string(address.port), usual = std::to_string(kMetaPort);
   const std::string why = WhyUnreached(error);
   const auto says = [&why](std::string_view part) { return why.find(part) != why.npos; };
-  if (error.code == ErrorCode::kAuthFailed || error.code == ErrorCode::kWrongCluster) {
+  if (error.code == ErrorCode::kWrongCluster)
+    return "look at each with 'shoal status --meta HOST:PORT', and stop the metaserver that has not your files";
+  if (error.code == ErrorCode::kAuthFailed) {
     if (!installed) return "use the key file of that cluster: --key FILE";
     return "install the key of that cluster: ssh " + (here ? "HOST" : address.host) +
            " cat /etc/shoal/cluster.key | shoal key install --replace";

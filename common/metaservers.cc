@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "common/contact.h"
+#include "common/log.h"
 #include "common/proto/standby.pb.h"
 
 namespace shoal {
@@ -14,7 +15,13 @@ constexpr Duration kSilence = 1300ms;  // less than a standby waits before it ta
 constexpr Duration kProbeEvery = 50ms;
 constexpr Duration kLongSilence = 10s, kSlowProbeEvery = 500ms;
 constexpr Duration kAnswerTime = 2s;
+constexpr Duration kCompareTime = 500ms;  // what an address at which nobody answers costs a new client
 constexpr size_t kMaxAddresses = 64;
+
+Task<void> AskCluster(Channel& channel, std::string* cluster) {
+  const Result<std::shared_ptr<Connection>> connection = co_await channel.Get(kCompareTime);
+  if (connection && (*connection)->peer_role() == pb::ROLE_METASERVER) *cluster = (*connection)->peer_cluster();
+}
 
 }  // namespace
 
@@ -78,8 +85,13 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
     if (turn_ == index) Next();
     // A stranger at the address of one of them, such as its replacement before it has joined, is no reason to give up.
     ErrorCode& code = made.error().code;
-    if (has_standbys() && (code == ErrorCode::kWrongCluster || code == ErrorCode::kBadMessage))
+    if (has_standbys() && code == ErrorCode::kBadMessage) code = ErrorCode::kUnavailable;
+    if (code == ErrorCode::kWrongCluster && !context_.cluster().empty() &&
+        (has_standbys() || context_.role == pb::ROLE_CLIENT)) {
       code = ErrorCode::kUnavailable;
+      if (std::exchange(stranger_, made.error().message) != stranger_)
+        LogWarning("{} is not used: {}", entries_[index].channel.address().ToString(), stranger_);
+    }
     co_return made;
   }
 }
@@ -96,6 +108,7 @@ void Metaservers::Turn(size_t to, const Error& why) {
 
 Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connection) {
   CO_TRY(ExpectMetaserver(*connection));
+  CO_TRY(co_await ChooseCluster(index, connection->peer_cluster()));
   if (connection->peer_has_standbys()) {
     CO_TRY_ASSIGN(const bool serves, co_await AskWhoLeads(index, connection));
     if (!serves) {
@@ -108,6 +121,27 @@ Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connec
   }
   if (!connection->peer_has_standbys()) term_ = seen_txn_ = 0;
   if (has_standbys()) Arm();
+  co_return Status();
+}
+
+// The order of the addresses must not decide in which file system the files end up.
+Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
+  if (cluster.empty() || !context_.cluster().empty()) co_return Status();
+  std::vector<std::string> others(size());
+  TaskGroup asking(loop_);
+  for (size_t other = 0; other < others.size(); ++other) {
+    if (other != index) asking.Spawn(AskCluster(entries_[other].probe, &others[other]));
+  }
+  co_await asking.Join();
+  for (size_t other = 0; other < others.size(); ++other) {
+    if (others[other].empty() || others[other] == cluster) continue;
+    co_return Fail(
+        TwoClusters(cluster, entries_[index].channel.address(), others[other], entries_[other].channel.address()));
+  }
+  context_.BelongTo(cluster);
+  for (Entry& entry : entries_) {
+    if (!entry.asking) entry.probe.Disconnect({ErrorCode::kCancelled, "the cluster is known"});
+  }
   co_return Status();
 }
 

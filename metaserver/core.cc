@@ -86,6 +86,7 @@ Status Core::Start(MakeChunks make_chunks, Primacy* primacy) {
   const pb::LifeRecord& life = database_->life();
   context_.life = {life.restored_incarnation(), life.restored_ns(), life.id(),
                    life.restored_incarnation() == 0 || life.reconciled()};
+  context_.created_ns = database_->cluster().created_ns();
   context_.hash_seed = database_->cluster().hash_seed();
   context_.hash_bits = options.dentry_hash_bits;
   const pb::CommitRecord& last = database_->last();

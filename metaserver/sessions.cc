@@ -346,6 +346,7 @@ Task<Result<TxnId>> Sessions::OpenWhole(CallInfo info, const pb::OpenSessionRequ
   response.set_session(session->id.value);
   response.set_timeout_ms(context_.options.session_timeout / 1ms);
   response.set_cluster_uuid(context_.rpc.cluster_uuid);
+  response.set_created_ns(context_.created_ns);
   response.set_slots(context_.options.slots);
   response.set_resumed(resumed && request.session() != 0);
   response.set_default_copies(context_.default_copies);

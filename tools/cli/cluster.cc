@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
+
 #include "common/command_name.h"
 #include "common/contact.h"
 #include "common/daemon/server_main.h"
@@ -14,6 +16,27 @@ namespace shoal::cli {
 const std::vector<std::string>& MountKeys() {
   static const std::vector<std::string> keys = {"timeout", "options", "log-file", "log-level"};
   return keys;
+}
+
+bool KnownCluster::Learn(const std::string& uuid, const std::vector<Address>& addresses) {
+  const std::lock_guard lock(mutex_);
+  if (uuid.empty()) return true;
+  if (uuid_.empty()) uuid_ = uuid;
+  if (uuid_ != uuid) return false;
+  for (const Address& address : addresses) {
+    if (std::ranges::count(addresses_, address) == 0) addresses_.push_back(address);
+  }
+  return true;
+}
+
+std::string KnownCluster::uuid() const {
+  const std::lock_guard lock(mutex_);
+  return uuid_;
+}
+
+std::vector<Address> KnownCluster::addresses() const {
+  const std::lock_guard lock(mutex_);
+  return addresses_;
 }
 
 void ClientSettings::Declare(Options& options) {
@@ -114,11 +137,13 @@ std::expected<std::unique_ptr<Cluster>, Failure> Cluster::Connect(const ClientSe
   options.name = CommandName(verb);
   options.timeout = settings.patience;
   options.open_session = session;
+  options.cluster = settings.known->uuid();
   std::unique_ptr<Cluster> cluster(new Cluster());
   cluster->loop_.Start();
   cluster->engine_ = std::make_unique<client::Engine>(cluster->loop_, options, cluster->metrics_);
   Status status = cluster->Run(cluster->engine_->Start());
   if (!status) return std::unexpected(NoContact(status.error(), settings));
+  cluster->loop_.Sync([&] { settings.known->Learn(cluster->engine_->cluster_uuid()); });
   return cluster;
 }
 

@@ -84,6 +84,7 @@ Result<Target> ResolvePath(const std::string& path, const Options& options, Clie
   target.is_inode = true;
   target.inode = InodeId{st.st_ino};
   settings.TakeFromConfig(options, SplitList((*info)->meta), (*info)->key_file);
+  settings.known->Learn((*info)->cluster_uuid);  // in any other, the number is another file's
   return target;
 }
 

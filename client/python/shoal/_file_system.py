@@ -140,17 +140,19 @@ class FileSystem:
     """The files of a cluster. Functions do what those of `os` do that have their names, and raise the same errors.
 
     Options are those of shoal.h: config, meta, key, name, root, timeout, write_memory, read_ahead, uid, gid, groups,
-    flush_on_close. Any thread may use it. After a fork, and when it was pickled, it connects anew; files that are
-    open don't.
+    flush_on_close. Any thread may use it. After a fork, and when it was pickled, it connects anew to the same
+    cluster; files that are open don't.
     """
 
     def __init__(self, **options: Any) -> None:
         self._options = {name: value for name, value in options.items() if value is not None}
         self._behind = False  # files were closed whose bytes may still be here
-        self._fs: Optional[Handle] = self._connect()
+        fs = self._connect()
+        self._fs: Optional[Handle] = fs
+        self._cluster = str(lib.cluster(fs).decode())
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return _remake, (type(self), self._options)
+        return _remake, (type(self), self._options, self._cluster)
 
     def _connect(self) -> Handle:
         if signals.watch is None and threading.current_thread() is threading.main_thread():
@@ -195,8 +197,13 @@ class FileSystem:
             return fs
         with _connecting:
             if self._fs is fs:
-                self._fs = self._connect()
+                self._fs = self._connect_again()
         return self.connection()
+
+    def _connect_again(self) -> Handle:
+        fs = self._connect()
+        _expect_cluster(self._cluster, str(lib.cluster(fs).decode()))
+        return fs
 
     def close(self) -> None:
         """Writes out everything and disconnects. Files that are open can then only be closed."""
@@ -458,8 +465,15 @@ class FileSystem:
             raise
 
 
-def _remake(kind: type[FileSystem], options: dict[str, Any]) -> FileSystem:
-    return kind(**options)
+def _expect_cluster(own: str, found: str) -> None:
+    if found != own:
+        raise OSError(errno.EPERM, f"this client belongs to cluster {own}, but the metaserver to {found}")
+
+
+def _remake(kind: type[FileSystem], options: dict[str, Any], cluster: str = "") -> FileSystem:
+    fs = kind(**options)
+    _expect_cluster(cluster or fs.cluster, fs.cluster)
+    return fs
 
 
 def _decoder(path: StrPath) -> Callable[[bytes], str]:

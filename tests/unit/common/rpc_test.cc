@@ -164,6 +164,31 @@ TEST_F(RpcTest, AnotherClusterIsRefusedByName) {
   EXPECT_NE(c.error().message.find("uuid-two"), std::string::npos);
 }
 
+// As a chunkserver with a blank disk, at the address of one that a client knows.
+TEST_F(RpcTest, AServerThatJoinsAnotherClusterEndsTheConnectionsOfBefore) {
+  client_context_.BelongTo("uuid-two");
+  const auto c = Connected();
+  ASSERT_TRUE(RunOn(client_loop_, Echo(c, "x", 0, 5s)));
+  server_context_.BelongTo("uuid-one");
+  EXPECT_FALSE(RunOn(client_loop_, Echo(c, "x", 0, 5s)));
+}
+
+TEST_F(RpcTest, AServerHearsOfAnotherClusterWhichLearnsNothingOfIt) {
+  std::string heard;
+  server_context_.admit = [&heard](const Visitor& visitor) {
+    heard = visitor.cluster;
+    return Status();
+  };
+  server_context_.cluster_uuid = "uuid-one";
+  server_context_.incarnation = 7;
+  client_context_.BelongTo("uuid-two");
+  const auto c = RunOn(client_loop_, Connect(channel_.get()));
+  ASSERT_FALSE(c);
+  EXPECT_EQ(c.error().code, ErrorCode::kWrongCluster);
+  EXPECT_EQ(heard, "uuid-two");
+  EXPECT_EQ(client_context_.incarnation, 0u);
+}
+
 TEST_F(RpcTest, AMetaserverOfAnEarlierLifeIsRefused) {
   server_context_.incarnation = 3;
   ASSERT_TRUE(RunOn(client_loop_, Echo(Connected(), "x", 0, 5s)));

@@ -110,6 +110,7 @@ std::expected<std::unique_ptr<RemoteTree>, Failure> RemoteTree::Connect(ClientSe
                                                                         const std::string& cluster,
                                                                         const std::string& verb) {
   if (!cluster.empty()) settings.meta = {cluster};
+  settings.known = std::make_shared<KnownCluster>();  // a command may have trees in several
   // If nobody answers now, that is said soon. Servers that go away later are waited for.
   if (auto reached = Cluster::Connect(settings, verb, false); !reached) return std::unexpected(reached.error());
   auto addresses = settings.Addresses();
@@ -120,6 +121,7 @@ std::expected<std::unique_ptr<RemoteTree>, Failure> RemoteTree::Connect(ClientSe
   options.meta = *addresses;
   options.key = *key;
   options.name = CommandName(verb);
+  options.cluster = settings.known->uuid();
   auto link = api_internal::Link::Make();
   Status started = link->Start(std::move(options));
   if (!started) return std::unexpected(NoContact(started.error(), settings));

@@ -1,5 +1,7 @@
 #include "tools/cli/meta/connection.h"
 
+#include <algorithm>
+
 #include "common/clock.h"
 #include "common/command_name.h"
 #include "common/contact.h"
@@ -46,10 +48,13 @@ std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Connect(
   auto made = Make(settings, verb);
   if (!made) return made;
   MetaConnection& it = **made;
+  it.context_.BelongTo(settings.known->uuid());
+  std::ranges::copy(settings.known->addresses(), std::back_inserter(*addresses));
   it.loop_.Sync([&] { it.metaservers_ = std::make_unique<Metaservers>(it.loop_, it.context_, *addresses); });
   auto connection = RunOn(it.loop_, FindPrimary(it.loop_, *it.metaservers_, settings.patience));
   if (!connection) return std::unexpected(NoContact(connection.error(), settings));
   it.connection_ = std::move(*connection);
+  it.loop_.Sync([&] { settings.known->Learn(it.cluster(), it.metaservers_->addresses()); });
   return made;
 }
 
@@ -64,7 +69,10 @@ std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::ConnectT
   if (connection) it.connection_ = std::move(*connection);
   const Status found = connection ? ExpectMetaserver(*it.connection_) : Fail(connection.error());
   if (!found) return std::unexpected(NoContact(found.error(), settings));
-  return made;
+  if (settings.known->Learn(it.cluster(), {address})) return made;
+  const std::vector<Address> before = settings.known->addresses();
+  return std::unexpected(NoContact(
+      TwoClusters(settings.known->uuid(), before.empty() ? address : before.front(), it.cluster(), address), settings));
 }
 
 MetaConnection::~MetaConnection() {

@@ -50,6 +50,7 @@ std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings&
     for (auto& answer : answers) {
       auto view = answer.get();
       if (!view) failure = view.error();
+      if (!view && failure.code == ErrorName(ErrorCode::kWrongCluster)) return std::unexpected(failure);
       const auto same = [&view](const MemberView& other) { return other.status.self() == view->status.self(); };
       if (!view || std::ranges::any_of(views, same)) continue;
       for (const pb::MemberStatus& member : view->status.members()) {
