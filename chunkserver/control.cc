@@ -97,7 +97,9 @@ Task<void> Control::Run() {
       registered = Fail(connection.error());
       std::string& text = registered.error().message;
       if (connection.error().code == ErrorCode::kWrongCluster) {  // the handshake compares clusters, and says no more
-        text += ". Give the address of its own metaserver with --meta, or an empty directory with --data";
+        text +=
+            ". Keep these files: see that the metaserver has its own disk, or give the address of the right one with "
+            "--meta. To join that other cluster, name a new directory with --data";
       } else if (server_ == 0 && connection.error().code != ErrorCode::kNotReady) {
         text += "; " + NextAfter(connection.error(), address, true);
       }

@@ -7,6 +7,7 @@ add_library(shoal_metaserver STATIC
   ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc ops/readdir.cc ops/remove_tree.cc
   ops/register.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc ops/unlink.cc ops/xattr.cc
   events/events_ops.cc events/history.cc events/journal.cc events/health.cc events/journal_file.cc events/kinds.cc events/paths.cc events/top.cc
+  events/mirror.cc origin/founding.cc origin/guard.cc origin/guard_watch.cc origin/inquiry.cc origin/mark.cc
   admin/backup_ops.cc admin/backups.cc admin/check_ops.cc admin/metadata_scrubber.cc admin/quiet_thread.cc
   backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc backup/replace_state.cc backup/restore.cc backup/state_db.cc
   backup/write.cc

@@ -59,7 +59,7 @@ Status PrepareDirectory(Files& files, const std::string& dir) {
         fmt::format("contains other files (\"{}\") and no metadata: name an empty or new directory", name);
     if (name.starts_with("events") || name.starts_with("check")) {
       what = "contained metadata, but its directory db is missing or empty: put it back, or " + HowToRestore(dir) +
-             "; for a new file system, name an empty or new directory";
+             "; to start anew, with an empty file system: shoal meta init --dir " + Quoted(dir);
     }
     if (name.starts_with("db."))
       what = fmt::format("contains no metadata, but {}: a restore was interrupted, run it again", name);
@@ -110,6 +110,10 @@ Result<std::unique_ptr<Database>> Database::Open(const MetaServerOptions& option
     TRY_ASSIGN(bool empty, database->Empty());
     if (!empty) {
       return Fail(ErrorCode::kCorrupt, dir + " is a LevelDB database, but not a metaserver's");
+    }
+    if (!options.may_create) {
+      return Fail(ErrorCode::kCorrupt,
+                  fmt::format("{} has lost all its records: put it back, or {}", dir, HowToRestore(dir)));
     }
     TRY(database->CreateFileSystem(options));
   }

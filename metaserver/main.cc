@@ -1,9 +1,13 @@
 // shoal-metaserver: options -> MetaServer.
 #include <fmt/format.h>
 
+#include <filesystem>
+
 #include "common/contact.h"
+#include "common/daemon/ini.h"
 #include "common/daemon/server_main.h"
 #include "common/proto/events.pb.h"
+#include "metaserver/origin/mark.h"
 #include "metaserver/server.h"
 #include "metaserver/standby/etcd_directory.h"
 #include "metaserver/web/pages.h"
@@ -15,14 +19,20 @@ namespace {
 struct Settings : ServerSettings {
   MetaServerOptions server;
   std::string sync = "periodic";
-  std::vector<std::string> join;
+  std::vector<std::string> join, meta;
   std::string advertise;
 };
 
 void Declare(Options& options, Settings& settings) {
   options.ConfigFile("/etc/shoal/metaserver.conf");
-  options.Text("data", &settings.server.data_dir,
-               "Directory of the metadata. In an empty directory, a new file system is created", "DIR");
+  options.Text(
+      "data", &settings.server.data_dir,
+      "Directory of the metadata. With an empty one it joins the other metaservers; a new file system is created only where there has been none",
+      "DIR");
+  options.Text(
+      "mark-dir", &settings.server.mark_dir,
+      "Directory, on another disk than --data, in which it notes that there is a file system (default: /var/lib/shoal-marks if the key is in /etc, else that of the key)",
+      "DIR");
   settings.Declare(options);
   options.Text("name", &settings.server.name,
                "Name of this server in logs and status pages (default: metaserver; among several, the machine's name)");
@@ -54,9 +64,14 @@ void Declare(Options& options, Settings& settings) {
   options.Size(
       "reserved", &settings.server.reserved_bytes,
       "The file system becomes read-only when the disk of --data has less free space than this (at most an eighth of the disk)");
-  options.List("join", &settings.join,
-               "With an empty --data: become a standby of the metaservers at these addresses. Ignored once it is one",
-               "HOST[:PORT]");
+  options.List(
+      "join", &settings.join,
+      "With an empty --data: become a standby of the metaservers at these addresses, and never create a file system",
+      "HOST[:PORT]");
+  options.List(
+      "meta", &settings.meta,
+      "Addresses of the cluster's metaservers, besides those in the key file: with an empty --data it joins them",
+      "HOST[:PORT]");
   options.Text(
       "advertise", &settings.advertise,
       "Address at which everybody finds this metaserver, when it becomes one of several (default: found out then)",
@@ -77,6 +92,9 @@ Status CheckStandby(Settings& settings, const Options& options) {
     return Fail(ErrorCode::kInvalidArgument, "--standby-log must be at least 64KiB");
   for (const std::string& text : settings.join) {
     TRY_ASSIGN(server.join.emplace_back(), ParseAddressOption("--join", text, kMetaPort));
+  }
+  for (const std::string& text : settings.meta) {
+    TRY_ASSIGN(server.meta.emplace_back(), ParseAddressOption("--meta", text, kMetaPort));
   }
   if (settings.advertise.empty()) return {};
   TRY_ASSIGN(server.advertise, ParseAddressOption("--advertise", settings.advertise, 0));
@@ -105,6 +123,20 @@ Status Check(Settings& settings, const Options& options) {
   return CheckStandby(settings, options);
 }
 
+// Wherever this machine is told of the cluster's metaservers: in the key file, and in the configurations beside it.
+void AddKnownMetaservers(MetaServerOptions& server) {
+  server.meta.insert(server.meta.begin(), server.key.meta.begin(), server.key.meta.end());
+  for (const char* name : {"chunkserver.conf", "client.conf"}) {
+    const std::string path = std::filesystem::path(server.key.file).replace_filename(name);
+    for (const IniEntry& entry : ReadIni(path).value_or(std::vector<IniEntry>())) {
+      if (entry.key != "meta") continue;
+      for (const std::string& text : SplitList(entry.Plain())) {
+        if (const Result<Address> address = Address::Parse(text, kMetaPort)) server.meta.push_back(*address);
+      }
+    }
+  }
+}
+
 // The metaserver as RunServer sees it.
 class Running : public RunningServer {
  public:
@@ -112,6 +144,7 @@ class Running : public RunningServer {
   Status Start() override { return server_.Start(); }
   void Stop() override { server_.Stop(); }
   void OnFatal(std::function<void(const Error&)> callback) override { server_.OnFatal(std::move(callback)); }
+  bool WasRemoved() const override { return server_.WasRemoved(); }
   uint16_t port() const override { return server_.port(); }
   void AddPages(HttpServer& http) override {
     shoal::AddPages(
@@ -145,6 +178,10 @@ int Main(int argc, char** argv) {
   if (!start) return start.error();
   settings.server.listen = start->listen;
   settings.server.key = start->key;
+  settings.server.guarded = true;
+  std::string& mark_dir = settings.server.mark_dir;
+  mark_dir = mark_dir.empty() ? meta::UsualMarkDirectory(start->key.file) : AbsolutePath(mark_dir);
+  AddKnownMetaservers(settings.server);
   return RunServer(settings, [&settings] { return std::make_unique<Running>(settings.server); });
 }
 

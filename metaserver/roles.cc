@@ -1,9 +1,11 @@
 #include "metaserver/roles.h"
 
+#include <algorithm>
 #include <future>
 
 #include "common/contact.h"
 #include "common/log.h"
+#include "metaserver/events/mirror.h"
 #include "metaserver/primacy.h"
 #include "metaserver/standby/etcd_cluster.h"
 #include "metaserver/standby/member_file.h"
@@ -82,9 +84,17 @@ Result<MetaContext*> Roles::Serving() const {
 
 Status Roles::StandbyHealth() const { return node_ ? node_->Health() : Fail(Serving().error()); }
 
+std::vector<std::string> Roles::MemberAddresses() const {
+  std::vector<std::string> addresses;
+  if (!node_) return addresses;
+  for (const auto& [member, contact] : node_->record().members) addresses.push_back(contact.address);
+  return addresses;
+}
+
 // ---- the Core ----
 
 Status Roles::StartCore(Primacy* primacy) {
+  mirror_.reset();
   running_ = std::make_unique<Running>(*this);
   TRY(running_->core.Start(MakeChunkService, primacy));
   loop_.Sync([this, primacy] {
@@ -114,6 +124,20 @@ void Roles::StopCore() {
 
 // ---- the Node ----
 
+// The primary, if that is another one.
+std::optional<Address> Roles::Followed() const {
+  pb::StandbyStatusResponse status;
+  if (node_) node_->Fill(&status);
+  const auto primary = std::ranges::find(status.members(), pb::MemberStatus::PRIMARY, &pb::MemberStatus::state);
+  if (primary == status.members().end() || primary->member().id() == status.self()) return std::nullopt;
+  const Result<Address> address = Address::Parse(primary->member().address(), kMetaPort);
+  return address ? std::optional(*address) : std::nullopt;
+}
+
+void Roles::StartMirror() {
+  if (!mirror_) mirror_ = std::make_unique<Mirror>(loop_, rpc_, options_, [this] { return Followed(); });
+}
+
 Status Roles::StartNode() {
   standby::Host host;
   // What it has asked for is void once StopNode has done everything.
@@ -135,6 +159,7 @@ Status Roles::StartNode() {
     in_turn([this, done = std::move(done)]() mutable {
       StopCore();
       loop_.Sync(std::move(done));
+      StartMirror();
     });
   };
   host.has_core = [this] { return serving_ != nullptr; };
@@ -145,6 +170,7 @@ Status Roles::StartNode() {
   };
   host.fatal = fatal_;
   TRY_ASSIGN(auto node, standby::Node::Open(loop_, options_, rpc_, metrics_, std::move(host)));
+  in_turn([this] { StartMirror(); });
   loop_.Sync([&] {
     node_ = std::move(node);
     node_->Start();
@@ -156,6 +182,7 @@ void Roles::StopNode() {
   if (!node_) return;
   loop_.Sync([this] { node_->Halt(); });
   StopCore();
+  mirror_.reset();
   node_->Stop();
   loop_.Sync([this] { node_.reset(); });
   ++nodes_stopped_;
@@ -235,6 +262,7 @@ Status Roles::Enable(const std::string& local_host) {
 Status Roles::Disable() {
   StopNode();
   (void)standby::EtcdDirectory(options_.etcd_dir).Cancel();  // else it runs for nobody
+  if (on_alone_) on_alone_();
   // In this order: with its member file a metaserver raises the format again.
   Status changed = SetFormatAlone(options_);
   if (changed) changed = standby::DeleteMember(*options_.files.files, options_.data_dir);

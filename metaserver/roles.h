@@ -3,6 +3,8 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
+#include <vector>
 
 #include "metaserver/core.h"
 #include "metaserver/front.h"
@@ -13,6 +15,7 @@ class ChangeStandbysRequest;
 }
 
 namespace shoal::meta {
+class Mirror;
 namespace standby {
 class Node;
 }
@@ -26,6 +29,8 @@ class Roles {
         std::function<void(const Error&)> fatal);
   ~Roles();
 
+  // Before Start. `callback` is called on a plain thread, before the directory stops being that of one of several.
+  void OnAlone(std::function<void()> callback) { on_alone_ = std::move(callback); }
   // On a plain thread, in this order. `listen` is called when requests may come, and gives the port.
   Status Start(const std::function<Result<uint16_t>()>& listen);
   // Nobody will have to wait for this metaserver.
@@ -37,6 +42,8 @@ class Roles {
   Result<MetaContext*> Serving() const;
   // On the loop: of a metaserver that does not serve.
   Status StandbyHealth() const;
+  // On the loop: the addresses of all members; none without standbys.
+  std::vector<std::string> MemberAddresses() const;
 
  private:
   // A Core with its handlers.
@@ -49,6 +56,7 @@ class Roles {
   // On the thread.
   Status StartCore(Primacy* primacy);
   void StopCore();
+  void StartMirror();
   Status StartNode();
   void StopNode();
   Status Enable(const std::string& local_host);
@@ -58,6 +66,7 @@ class Roles {
 
   // On the loop.
   void CloseFront();
+  std::optional<Address> Followed() const;
   void Serve(Request request);
   Task<void> Change(Request request);
   Task<Status> Make(const pb::ChangeStandbysRequest* change, const Connection* asker);
@@ -69,10 +78,12 @@ class Roles {
   RpcContext& rpc_;
   Front& front_;
   const std::function<void(const Error&)> fatal_;
+  std::function<void()> on_alone_;
   uint16_t port_ = 0;
 
   // Of the thread.
   std::unique_ptr<Running> running_;
+  std::unique_ptr<Mirror> mirror_;  // while there is a Node and no Core: both write the files of the events
   uint64_t nodes_stopped_ = 0;
   bool forced_ = false;  // and the events do not say so yet
 

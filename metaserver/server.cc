@@ -2,9 +2,13 @@
 
 #include "common/event_loop.h"
 #include "common/log.h"
+#include "common/proto/standby.pb.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/mode.h"
+#include "metaserver/origin/guard.h"
 #include "metaserver/roles.h"
+#include "metaserver/standby/etcd_directory.h"
+#include "metaserver/standby/member_file.h"
 
 namespace shoal {
 namespace {
@@ -26,9 +30,35 @@ struct MetaServer::Impl {
   EventLoop loop;
   meta::Front front;
   std::unique_ptr<meta::Roles> roles;
+  std::unique_ptr<meta::Guard> guard;
   std::unique_ptr<RpcServer> server;
   bool running = false;
+
+  Status Start();
+  Result<uint16_t> Listen();
 };
+
+Status MetaServer::Impl::Start() {
+  if (options.guarded) {
+    guard = std::make_unique<meta::Guard>(loop, options, rpc, *roles, fatal);
+    TRY(guard->Prepare());
+  }
+  const Status started = roles->Start([this] { return Listen(); });
+  if (!guard) return started;
+  if (!started) return Fail(guard->Explain(started.error()));
+  guard->Watch();
+  return {};
+}
+
+Result<uint16_t> MetaServer::Impl::Listen() {
+  if (guard) {
+    TRY(guard->Opened());
+  }
+  server = std::make_unique<RpcServer>(std::vector<EventLoop*>{&loop}, rpc, front.dispatcher());
+  server->OnConnection([this](const std::shared_ptr<Connection>& connection) { front.Connected(connection); });
+  TRY(server->Listen(options.listen));
+  return server->port();
+}
 
 MetaServer::MetaServer(MetaServerOptions options) : impl_(std::make_unique<Impl>(std::move(options))) {}
 
@@ -43,12 +73,7 @@ Status MetaServer::Start() {
   s.rpc.name = s.options.name;
   s.loop.Start();
   s.roles = std::make_unique<meta::Roles>(s.loop, s.options, s.metrics, s.rpc, s.front, s.fatal);
-  Status started = s.roles->Start([&s]() -> Result<uint16_t> {
-    s.server = std::make_unique<RpcServer>(std::vector<EventLoop*>{&s.loop}, s.rpc, s.front.dispatcher());
-    s.server->OnConnection([&s](const std::shared_ptr<Connection>& connection) { s.front.Connected(connection); });
-    TRY(s.server->Listen(s.options.listen));
-    return s.server->port();
-  });
+  Status started = s.Start();
   s.running = true;
   if (!started) {
     Stop();
@@ -62,10 +87,18 @@ void MetaServer::Stop() {
   Impl& s = *impl_;
   if (!s.running) return;
   s.running = false;
+  if (s.guard) s.guard->Stop();
   s.roles->Leave();
   if (s.server) s.server->Stop();
   s.roles->Stop();
   s.loop.Stop();
+  // Its etcd is no member any more either, and would end and be started again for ever.
+  if (WasRemoved()) (void)meta::standby::EtcdDirectory(s.options.etcd_dir).Cancel();
+}
+
+bool MetaServer::WasRemoved() const {
+  const Result<pb::MemberFile> member = meta::standby::LoadMember(*impl_->options.files.files, impl_->options.data_dir);
+  return member && meta::standby::WasRemoved(*member);
 }
 
 uint16_t MetaServer::port() const { return impl_->server->port(); }

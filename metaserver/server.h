@@ -13,7 +13,7 @@
 
 namespace shoal {
 
-// Opens the metadata in `data_dir` (creating a new file system when there is none), serves it on `listen`; or, as one
+// Opens the metadata in `data_dir` (or a new file system: see origin/guard.h), serves it on `listen`; or, as one
 // of several, keeps it ready to do so. Start and Stop are called once each, from a plain thread; Stop (or the
 // destructor) leaves everything on the disk, synced.
 class MetaServer {
@@ -23,12 +23,14 @@ class MetaServer {
   MetaServer(const MetaServer&) = delete;
   MetaServer& operator=(const MetaServer&) = delete;
 
-  // Before Start. `callback` is called on any thread when one of several can't go on: the process is to end.
+  // Before Start. `callback` is called on any thread when it can't go on: the process is to end.
   void OnFatal(std::function<void(const Error&)> callback);
   // Errors name the thing and the next step: a directory in use, a newer format, a port in use, damaged metadata.
   Status Start();
   void Stop();
 
+  // After Stop, or a Start that has failed: it was one of several, and was taken out.
+  bool WasRemoved() const;
   uint16_t port() const;                    // after Start
   const std::string& cluster_uuid() const;  // after Start
   Metrics& metrics();

@@ -7,7 +7,7 @@ add_executable(shoal
   cli/key/change.cc cli/key/client.cc cli/key/create.cc cli/key/file.cc cli/key/install.cc cli/key/list.cc cli/key/rights.cc cli/key/until.cc
   cli/balance/drain.cc cli/balance/rebalance.cc cli/balance/watch.cc
   cli/meta/backup.cc cli/meta/check.cc cli/meta/connection.cc cli/meta/owner.cc cli/meta/repair.cc cli/meta/restore.cc cli/meta/unknown.cc
-  cli/meta/members.cc cli/meta/standby.cc cli/meta/standby_force.cc
+  cli/meta/directory.cc cli/meta/members.cc cli/meta/standby.cc cli/meta/standby_force.cc
   cli/clients/evict.cc cli/clients/list.cc cli/clients/locks.cc
   cli/replicas/run.cc cli/replicas/set.cc cli/replicas/show.cc cli/placement/check.cc
   cli/server/change.cc cli/server/maintenance.cc cli/server/rack.cc cli/server/remove.cc cli/server/safe_to_stop.cc)

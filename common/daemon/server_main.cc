@@ -149,13 +149,14 @@ int RunServer(const ServerSettings& settings, std::function<std::unique_ptr<Runn
     if (!taken) return (*daemon)->Failed(taken.error());
     pid_file = std::move(*taken);
   }
-  auto fail = [&](const Error& error) {
-    LogError("{} is stopping: {}", settings.program, error.message);
-    return (*daemon)->Failed(error);
-  };
   EventLoop loop("main", Duration::zero());
   std::optional<Error> fatal;  // of the loop
   std::unique_ptr<RunningServer> server = make();
+  auto fail = [&](const Error& error) {
+    LogError("{} is stopping: {}", settings.program, error.message);
+    const int exit_code = (*daemon)->Failed(error);
+    return server->WasRemoved() ? 2 : exit_code;
+  };
   server->OnFatal([&](const Error& error) {
     loop.Post([&fatal, &loop, error] {
       fatal = error;

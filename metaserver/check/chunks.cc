@@ -55,8 +55,9 @@ Status CheckChunk(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk) {
                 kNext);
   }
   if (chunk.written() && chunk.replicas().empty()) {
-    run.Problem("chunks", key, "it has data but no replica: these 64 MiB of its file are lost",
-                "look for its replicas with 'shoal meta unknown', restore a backup, or delete the file");
+    run.Problem(
+        "chunks", key, "it has data but no replica: these 64 MiB of its file are lost",
+        "look for its replicas with 'shoal meta unknown', or restore a backup; delete the file only when you have saved the rest of it");
   }
   std::set<uint32_t> servers;
   for (const pb::ReplicaRecord& replica : chunk.replicas()) {

@@ -23,7 +23,7 @@ Status CheckExtent(CheckRun& run, const Key& key, const pb::ExtentRecord& extent
     run.Problem(
         "extents", key,
         fmt::format("it refers to chunk {:x}, which does not exist: these 64 MiB of the file are lost", extent.chunk()),
-        "restore a backup, or delete the file");
+        "restore a backup; delete the file only when you have saved the rest of it");
     return {};
   }
   map->written += chunk->written();

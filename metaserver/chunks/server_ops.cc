@@ -154,9 +154,11 @@ Status ServerOps::CheckRegistration(const CallInfo& info, const pb::RegisterRequ
                                                       request.name(), request.cluster_uuid(), ours));
   }
   if (state_.registry.removed().contains(request.server_uuid())) {
-    return Fail(ErrorCode::kWrongCluster,
-                fmt::format("{} was removed from this cluster. To add it again, give it an empty data directory",
-                            request.name()));
+    return Fail(
+        ErrorCode::kWrongCluster,
+        fmt::format(
+            "{} was removed from this cluster. To add it again, give it a new data directory, and keep the old one until 'shoal fsck' finds nothing lost",
+            request.name()));
   }
   TRY(CheckNewest(request));
   if (request.incarnation() == state_.context.rpc.incarnation) state_.context.hand_in->Seen(request.txn());

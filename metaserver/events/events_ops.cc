@@ -30,11 +30,14 @@ void EventsOps::Collect(const pb::EventsRequest& request, pb::EventsResponse* re
   std::vector<Journal::EventPtr> events = context_.journal->After(request.after());
   std::erase_if(events, [&](const auto& event) { return !IsWanted(request, *event); });
   const size_t max = std::clamp<uint32_t>(request.max() ? request.max() : kMaxAnswered, 1, kMaxAnswered);
-  size_t first = events.size();
-  for (size_t bytes = 0; first > 0 && events.size() - first < max && bytes < kMaxAnsweredBytes; --first)
-    bytes += events[first - 1]->ByteSizeLong();
+  size_t count = 0;
+  for (size_t bytes = 0; count < std::min(events.size(), max) && bytes < kMaxAnsweredBytes; ++count)
+    bytes += events[request.oldest() ? count : events.size() - 1 - count]->ByteSizeLong();
+  const bool cut = request.oldest() && count < events.size();
+  if (cut) events.resize(count);
+  const size_t first = events.size() - count;
   for (size_t i = first; i < events.size(); ++i) *response->add_events() = *events[i];
-  response->set_last(context_.journal->last());
+  response->set_last(cut ? events.back()->number() : context_.journal->last());
 }
 
 Task<Result<TxnId>> EventsOps::Events(CallInfo info, const pb::EventsRequest& request, pb::EventsResponse& response) {

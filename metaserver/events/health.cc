@@ -29,7 +29,7 @@ constexpr HealthCode kCodes[] = {
      "stop the metaserver, then run: shoal meta repair BACKUP --dir DIR"},
     {"CHUNKS_LOST", pb::ERROR,
      "Some chunks have no good copy left. Reading those parts of files fails with \"Input/output error\".",
-     "list the files with 'shoal fsck', then put other copies in their place, or delete them"},
+     "bring back every disk and server that had a copy; list the files with 'shoal fsck', and put other copies in their place"},
     {"CHUNKS_UNAVAILABLE", pb::ERROR,
      "The only good copies of some chunks are on servers that are down. They are available again when those servers return.",
      "start the chunkservers that are down; to list them: shoal servers"},
@@ -47,6 +47,9 @@ constexpr HealthCode kCodes[] = {
     {"OLD_COPY", pb::WARNING,
      "A data directory has gone back in time, or files in it were put back. Those replicas are not used until they have been compared with the other copies, which needs the servers of those.",
      "wait, and start the chunkservers that are down; to see what was found: shoal events"},
+    {"OTHER_CLUSTER", pb::WARNING,
+     "A server of another cluster has come with this cluster's key, and was refused. Either it has the wrong data directory, or this metaserver has, and serves another file system than the one that you expect.",
+     "see that both have their own disks mounted, and delete nothing before you know which has your files"},
     {"UNREACHABLE", pb::WARNING,
      "A chunkserver has its connection to the metaserver, but others can't connect to it. New chunks go elsewhere, and reads use other copies.",
      "open its port in the firewalls between them"},
@@ -442,6 +445,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
   if (restoring)
     checks.Add("RESTORING", "the metadata was restored: waiting for the chunkservers to report their chunks",
                StartAgain(status));
+  if (!overview.other_cluster().empty()) checks.Add("OTHER_CLUSTER", overview.other_cluster());
   CheckMetadata(overview, checks);
   CheckStandbys(overview.standbys(), status.version(), checks);
   CheckServers(status, checks);

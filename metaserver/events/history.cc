@@ -3,11 +3,17 @@
 #include <algorithm>
 
 #include "common/checksum.h"
+#include "common/log.h"
 
 namespace shoal::meta {
 namespace {
 
 constexpr size_t kSumBytes = 8;
+constexpr char kHistoryFile[] = "/events.history";
+constexpr size_t kMostHistory = 4 << 20;
+constexpr int64_t kHourNs = 3600'000'000'000;
+
+size_t LevelFor(uint32_t seconds) { return seconds <= 3600 ? 0 : seconds <= 24 * 3600 ? 1 : 2; }
 
 }  // namespace
 
@@ -27,6 +33,8 @@ void History::Sum(const pb::Sample& sample, pb::Sample* into) {
 }
 
 void History::Add(const pb::Sample& sample) {
+  std::deque<pb::Sample>& recent = levels_[0].samples;  // which may be of before a long stop
+  while (!recent.empty() && recent.front().time_ns() < sample.time_ns() - kHourNs) recent.pop_front();
   for (Level& level : levels_) {
     Sum(sample, &level.open);
     if (level.open.window_ms() < level.step_ms) continue;
@@ -37,17 +45,44 @@ void History::Add(const pb::Sample& sample) {
 }
 
 void History::Fill(uint32_t seconds, pb::TopResponse* out) const {
-  const Level& level = levels_[seconds <= 3600 ? 0 : seconds <= 24 * 3600 ? 1 : 2];
+  const Level& level = levels_[LevelFor(seconds)];
   for (const pb::Sample& sample : level.samples) *out->add_history() = sample;
   if (level.open.window_ms() > 0) *out->add_history() = level.open;
 }
 
-// All samples one after the other: those of a level are as long as it says. Led by their checksum.
+void History::Take(uint32_t seconds, const pb::TopResponse& filled) {
+  Level& level = levels_[LevelFor(seconds)];
+  level.samples.assign(filled.history().begin(), filled.history().end());
+  level.open.Clear();
+  if (!level.samples.empty() && level.samples.back().window_ms() < level.step_ms) {
+    level.open = level.samples.back();
+    level.samples.pop_back();
+  }
+  while (level.samples.size() > level.kept) level.samples.pop_front();
+}
+
+void History::Load(Files& files, const std::string& dir) {
+  const Result<std::string> bytes = ReadSmallFile(files, dir + kHistoryFile, kMostHistory);
+  if (bytes && !Decode(*bytes)) LogWarning("the history of the cluster's activity is damaged: it begins anew");
+}
+
+// As the journal's files: never synced. Half a file has another checksum.
+void History::Save(Files& files, const std::string& dir, const std::string& bytes) {
+  const std::string path = dir + kHistoryFile, fresh = path + ".new";
+  (void)files.Unlink(fresh);
+  Result<std::unique_ptr<DiskFile>> file = files.Open(fresh, Files::Mode::kCreate);
+  Status kept =
+      file ? (*file)->Write(0, {reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size()}) : Fail(file.error());
+  if (kept) kept = files.Rename(fresh, path);
+  if (!kept) LogWarning("the history of the cluster's activity could not be saved: {}", kept.error().message);
+}
+
+// The sums one after the other: those of a level are as long as it says. Led by their checksum.
 std::string History::Encode() const {
-  pb::TopResponse all;
+  pb::HistoryFile all;
   for (const Level& level : levels_) {
-    if (level.step_ms == 0) continue;
-    for (const pb::Sample& sample : level.samples) *all.add_history() = sample;
+    for (const pb::Sample& sample : level.samples) *(level.step_ms == 0 ? all.add_recent() : all.add_sums()) = sample;
+    if (level.step_ms != 0) *all.add_open() = level.open;
   }
   const std::string bytes = all.SerializeAsString();
   const uint64_t sum = Checksum(bytes);
@@ -55,14 +90,19 @@ std::string History::Encode() const {
 }
 
 bool History::Decode(const std::string& bytes) {
-  pb::TopResponse all;
+  pb::HistoryFile all;
   uint64_t sum = 0;
   if (bytes.size() >= kSumBytes) bytes.copy(reinterpret_cast<char*>(&sum), kSumBytes);
   const std::string_view rest = std::string_view(bytes).substr(std::min(kSumBytes, bytes.size()));
   if (bytes.size() < kSumBytes || sum != Checksum(rest) ||
       !all.ParseFromArray(rest.data(), static_cast<int>(rest.size())))
     return false;
-  for (const pb::Sample& sample : all.history()) {
+  levels_[0].samples.assign(all.recent().begin(), all.recent().end());
+  if (all.open_size() == 2) {
+    levels_[1].open = all.open(0);
+    levels_[2].open = all.open(1);
+  }
+  for (const pb::Sample& sample : all.sums()) {
     Level& level = levels_[sample.window_ms() < levels_[2].step_ms ? 1 : 2];
     if (level.samples.size() < level.kept) level.samples.push_back(sample);
   }

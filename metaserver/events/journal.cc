@@ -75,6 +75,25 @@ uint64_t Journal::Note(Event event) {
   return last_;
 }
 
+void Journal::Take(pb::Event event) {
+  const EventKindInfo* info = FindEventKind(event.kind());  // null: of a later version
+  last_ = event.number();
+  Keep((info ? info->of_chunk : event.chunk() != 0) ? chunks_ : cluster_,
+       std::make_shared<pb::Event>(std::move(event)));
+  WriteSoon();
+}
+
+void Journal::Clear() {
+  for (Track* track : {&cluster_, &chunks_}) {
+    track->events.clear();
+    track->written = 0;
+    Write([file = track->file.get()] { file->Clear(); });
+  }
+  about_chunk_.clear();
+  about_server_.clear();
+  last_ = 0;
+}
+
 // Something that fails again and again is one event.
 uint64_t Journal::SaidBefore(const EventKindInfo& info, const Event& event) const {
   uint64_t number = event.chunk ? About(event.chunk) : event.server ? About(event.server) : 0;
@@ -125,6 +144,15 @@ std::vector<Journal::EventPtr> Journal::After(uint64_t after) const {
   std::merge(FirstAfter(cluster_.events, after), cluster_.events.end(), FirstAfter(chunks_.events, after),
              chunks_.events.end(), std::back_inserter(found), by_number);
   return found;
+}
+
+Journal::EventPtr Journal::Newest() const {
+  EventPtr newest;
+  for (const Track* track : {&cluster_, &chunks_}) {
+    if (!track->events.empty() && (!newest || newest->number() < track->events.back()->number()))
+      newest = track->events.back();
+  }
+  return newest;
 }
 
 Journal::EventPtr Journal::Find(uint64_t number) const {

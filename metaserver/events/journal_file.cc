@@ -70,6 +70,12 @@ Status JournalFile::Write(std::string_view bytes) {
   return {};
 }
 
+void JournalFile::Clear() {
+  file_.reset();
+  size_ = 0;
+  for (const std::string& path : {path_ + ".old", path_}) (void)files_.Unlink(path);
+}
+
 void JournalFile::Append(const std::vector<std::shared_ptr<const pb::Event>>& events) {
   std::string bytes;
   for (const auto& event : events) AppendFrame(*event, &bytes);

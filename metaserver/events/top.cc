@@ -5,8 +5,6 @@
 #include <algorithm>
 #include <bit>
 
-#include "common/files.h"
-#include "common/log.h"
 #include "common/proto/control.pb.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/driver.h"
@@ -19,8 +17,6 @@ namespace {
 
 constexpr Duration kWindow = 5s;
 constexpr Duration kKeepEvery = 300s;
-constexpr char kHistoryFile[] = "/events.history";
-constexpr size_t kMostHistory = 4 << 20;
 constexpr size_t kShown = 20;  // of each sort
 constexpr Duration kNamesFor = 60s;
 constexpr size_t kMaxClients = 1000;
@@ -86,29 +82,17 @@ void ActivitySums::Fill(pb::Activity* out) const {
 Top::Top(MetaContext& context)
     : context_(context), now_(std::make_shared<Window>()), next_(context.loop), homes_(kHomes) {}
 
-void Top::Open() {
-  const MetaServerOptions& options = context_.options;
-  Result<std::string> bytes = ReadSmallFile(*options.files.files, options.data_dir + kHistoryFile, kMostHistory);
-  if (bytes && !history_.Decode(*bytes)) LogWarning("the history of the cluster's activity is damaged: it begins anew");
-}
+void Top::Open() { history_.Load(*context_.options.files.files, context_.options.data_dir); }
 
 void Top::Start() {
   now_->start = kept_ = std::chrono::steady_clock::now();
   timer_ = context_.loop.RunAfter(kWindow, [this] { Roll(); });
 }
 
-// As the journal's files: never synced. Half a file has another checksum.
 void Top::Keep() {
   kept_ = std::chrono::steady_clock::now();
-  Files& files = *context_.options.files.files;
-  context_.journal->Write([&files, path = context_.options.data_dir + kHistoryFile, bytes = history_.Encode()] {
-    const std::string fresh = path + ".new";
-    (void)files.Unlink(fresh);
-    Result<std::unique_ptr<DiskFile>> file = files.Open(fresh, Files::Mode::kCreate);
-    Status kept =
-        file ? (*file)->Write(0, {reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size()}) : Fail(file.error());
-    if (kept) kept = files.Rename(fresh, path);
-    if (!kept) LogWarning("the history of the cluster's activity could not be saved: {}", kept.error().message);
+  context_.journal->Write([&options = context_.options, bytes = history_.Encode()] {
+    History::Save(*options.files.files, options.data_dir, bytes);
   });
 }
 

@@ -62,7 +62,9 @@ Status DeleteMember(Files& files, const std::string& data) {
 }
 
 std::string HowToJoinAgain(const std::string& data) {
-  return fmt::format("empty {} and start the metaserver with --join", Quoted(data));
+  return fmt::format(
+      "move its metadata aside (shoal meta set-aside --dir {}) and start the metaserver, which then joins the others",
+      Quoted(data));
 }
 
 }  // namespace shoal::meta::standby

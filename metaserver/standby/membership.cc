@@ -99,9 +99,9 @@ Status BecomeStandby(EventLoop& loop, RpcContext& context, const MetaServerOptio
   for (const std::string& name : names) {
     if (name == "standby" || name == "lock" || name == "lost+found" || name.starts_with(".")) continue;
     return Fail(ErrorCode::kNotEmpty,
-                fmt::format("--join needs an empty data directory, but {} contains \"{}\". If this metaserver has only "
-                            "been started once without --join, empty it; else take --join away",
-                            options.data_dir, Printable(name)));
+                fmt::format("--join needs an empty data directory, but {} contains \"{}\". If that is a "
+                            "metaserver's, {}; else name another directory",
+                            options.data_dir, Printable(name), HowToJoinAgain(options.data_dir)));
   }
   TRY(DeleteMember(files, options.data_dir));
   pb::MemberFile member;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/clock.h"
 #include "metaserver/admin/backups.h"
 #include "metaserver/admin/metadata_scrubber.h"
 #include "metaserver/backup/restore.h"
@@ -130,6 +131,7 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
     context.primacy->Fill(out->mutable_standbys());
     context.hand_in->Fill(out->mutable_standbys());
   }
+  if (Now() < context.stranger.until) out->set_other_cluster(context.stranger.text);
   context.backups->Fill(out->mutable_backups());
   context.scrubber->Fill(out->mutable_metadata_scrub());
   if (pb::MetadataScrub& scrub = *out->mutable_metadata_scrub(); !scrub.damage().empty()) {

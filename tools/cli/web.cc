@@ -7,7 +7,9 @@
 #include <unistd.h>
 
 #include <nlohmann/json.hpp>
+#include <thread>
 
+#include "common/clock.h"
 #include "common/daemon/http.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/web/pages.h"
@@ -18,9 +20,11 @@ namespace {
 
 constexpr uint32_t kUsualPort = kMetaPort + 1;  // where the metaserver's own machine has the page
 constexpr Duration kAnswerTime = 5s;
+constexpr Duration kTakeOverTime = 9s;  // a little less than the page waits
+constexpr Duration kWebPause = 50ms;
 
-// Puts the page's questions to the metaserver, over a connection that is made anew when the one before was lost. Owner:
-// the command; called on the HTTP thread.
+// Puts the page's questions to the metaserver, over a connection that is made anew when the one before was lost; where
+// there are standbys, it waits for one to take over. Owner: the command; called on the HTTP thread.
 class Questions {
  public:
   Questions(ClientSettings settings, std::unique_ptr<MetaConnection> connection)
@@ -29,6 +33,20 @@ class Questions {
   }
   template <typename Response, typename Request>
   Result<Response> Ask(pb::Method method, const Request& request) {
+    const bool waits = answered_ && settings_.known->addresses().size() > 1;
+    const SteadyTime deadline = Now() + (waits ? kTakeOverTime : Duration{0});
+    // A connection may have ended at any time since it was last used.
+    for (bool fresh = !connection_;; fresh = true) {
+      Result<Response> answer = AskOnce<Response>(method, request);
+      answered_ = answer.has_value();
+      if (answer || (fresh && Now() >= deadline)) return answer;
+      std::this_thread::sleep_for(kWebPause);
+    }
+  }
+
+ private:
+  template <typename Response, typename Request>
+  Result<Response> AskOnce(pb::Method method, const Request& request) {
     if (!connection_) {
       auto connected = MetaConnection::Connect(settings_, "web");
       if (!connected) return ::shoal::Fail(ErrorCode::kUnavailable, connected.error().message);
@@ -39,9 +57,9 @@ class Questions {
     return answer;
   }
 
- private:
   ClientSettings settings_;
   std::unique_ptr<MetaConnection> connection_;
+  bool answered_ = true;  // the last question; else the next ones don't wait, as they would one after the other
 };
 
 // On loopback only: whoever reaches this port sees the page without a key.

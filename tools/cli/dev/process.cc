@@ -19,6 +19,7 @@
 #include "common/daemon/daemon.h"
 #include "fuse/mount_table.h"
 #include "metaserver/backup/state_db.h"
+#include "metaserver/origin/founding.h"
 #include "metaserver/standby/member_file.h"
 #include "tools/cli/meta/members.h"
 
@@ -211,6 +212,10 @@ bool WasRemoved(const Layout& layout, const Server& server) {
 
 Result<std::vector<std::string>> StartServers(Layout& layout) {
   std::vector<std::string> started;
+  if (layout.is_new) {
+    TRY(meta::SaveFounding(RealFiles(), layout.dir + "/" + layout.metaserver.name,
+                           {.state = meta::Founding::State::kInit}));
+  }
   std::vector<Server> servers = layout.Servers();
   std::ranges::stable_partition(servers, [&layout](const Server& server) { return !Joins(layout, server); });
   for (const Server& server : servers) {

@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/printable.h"
 #include "common/report/table.h"
 #include "tools/cli/dev/process.h"
 
@@ -50,7 +51,9 @@ std::string ReportText(const Layout& layout) {
   for (const Server& server : layout.Servers()) {
     auto pid = Running(layout, server.name);
     const std::string state =
-        !pid && WasRemoved(layout, server) ? "removed (empty its directory to add it again)" : ProcessState(pid);
+        !pid && WasRemoved(layout, server)
+            ? "removed (to add it again: shoal meta set-aside --dir " + Quoted(layout.dir + "/" + server.name) + ")"
+            : ProcessState(pid);
     table.Row({server.name, state, pid ? fmt::format("{}", *pid) : "-", server.address(), HttpOf(server)});
   }
   if (!layout.mount.empty()) {

@@ -52,9 +52,8 @@ std::string Alone(const std::vector<MemberView>& views) {
   if (views.size() == 1) return fmt::format("{} To get some: shoal meta standby enable\n", kAlone);
   std::string text = fmt::format("The metaserver at {} has no standbys.\n", views.front().address.ToString());
   for (const MemberView& other : views | std::views::drop(1)) {
-    text += fmt::format(
-        "{} ({}) is still running as one. If standbys were disabled, stop it and empty its data directory.\n",
-        Printable(other.self().member().name()), other.address.ToString());
+    text += fmt::format("{} ({}) is still running as one. If standbys were disabled, stop it.\n",
+                        Printable(other.self().member().name()), other.address.ToString());
   }
   return text;
 }
@@ -113,15 +112,15 @@ int RunMetaStandbyRemove(const Arguments& arguments) {
   if (!status) return command.Fail(status.error());
   return command.Answer(
       StandbysJson(*status),
-      fmt::format("Removed {}. It exits if it is running. Empty its data directory before starting it again.\n\n{}",
-                  Printable(name), StandbysText(*status)));
+      fmt::format(
+          "Removed {}. It exits if it is running. To add it again, run there: shoal meta set-aside --dir DIR\n\n{}",
+          Printable(name), StandbysText(*status)));
 }
 
 int RunMetaStandbyDisable(const Arguments& arguments) {
   Command command("meta standby disable", "Removes all standbys: the primary goes on alone, without etcd.");
   ClientSettings settings;
   settings.Declare(command.options());
-  command.options().Epilogue("Take a join setting out of its configuration before its next start.");
   if (auto exit = command.Parse(arguments)) return *exit;
   const auto before = AwaitMembers(settings, command.verb(), [](const auto&) { return true; });
   if (!before) return command.Fail(before.error());
@@ -132,8 +131,8 @@ int RunMetaStandbyDisable(const Arguments& arguments) {
   return command.Answer(
       {{"address", left.address()}},
       fmt::format(
-          "{} ({}) is the only metaserver now. The others exit; empty their data directories before they join again.\nStop shoal-etcd everywhere, and name this "
-          "address in the key files. Take join out of its configuration, if it is there.\n",
+          "{} ({}) is the only metaserver now. The others exit; on their machines: systemctl disable --now shoal-metaserver\n"
+          "Everywhere: systemctl disable --now shoal-etcd, and name this address in the key files.\n",
           Printable(left.name()), Printable(left.address())));
 }
 

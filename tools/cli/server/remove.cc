@@ -34,7 +34,7 @@ int RunRemove(const Arguments& arguments) {
     } else if (done.chunks_lost()) {
       text = fmt::format("Removed {}. Its data directories may hold the last copies: keep them.\n", removed.name());
     } else {
-      text = fmt::format("Removed {}. Delete its data directory before starting it again.\n", removed.name());
+      text = fmt::format("Removed {}. To add it again, give it a new data directory.\n", removed.name());
     }
     if (done.replicas()) {
       text += fmt::format("{} had a copy there: {} lost, {} being copied elsewhere.\n", Count(done.replicas(), "chunk"),

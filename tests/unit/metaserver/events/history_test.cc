@@ -47,6 +47,19 @@ TEST(HistoryTest, GoesBackAnHourADayAndAMonth) {
   EXPECT_EQ(Fill(history, kMonth).history_size(), 5);
 }
 
+TEST(HistoryTest, GoesOnAtAStandbyAsIfNothingHadHappened) {
+  History primary, standby, next;
+  int64_t now = 0;
+  Pass(primary, 2 * kHour + 10, &now);
+  for (const uint32_t seconds : {kHour, kDay, kMonth}) standby.Take(seconds, Fill(primary, seconds));
+  ASSERT_TRUE(next.Decode(standby.Encode()));
+  int64_t same = now;
+  Pass(primary, 100, &now);
+  Pass(next, 100, &same);
+  for (const uint32_t seconds : {kHour, kDay, kMonth})
+    EXPECT_EQ(Fill(next, seconds).SerializeAsString(), Fill(primary, seconds).SerializeAsString()) << seconds;
+}
+
 TEST(HistoryTest, ADayIsKeptAsADayAndGoesOnAfterARestart) {
   History history;
   int64_t now = 0;

@@ -1,0 +1,339 @@
+#!/usr/bin/env python3
+"""A cluster is one cluster, whatever disk a metaserver starts with: one_cluster.py PROGRAMS [TEST...]
+
+PROGRAMS is the folder with `shoal` and the servers. A TEST is a class below, or CLASS.METHOD.
+"""
+import contextlib
+import json
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+import urllib.request
+from collections.abc import Callable
+from typing import Any
+
+PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
+PATIENCE = 60
+WAYS_OUT = ("mount it", "shoal meta restore", "shoal meta init --dir")
+Ended = subprocess.CompletedProcess[str]
+
+
+def run(program: str, *words: object) -> Ended:
+    return subprocess.run([str(PROGRAMS / program), *map(str, words)], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True, timeout=2 * PATIENCE, check=False)
+
+
+def await_that(what: str, holds: Callable[[], object]) -> None:
+    deadline = time.monotonic() + PATIENCE
+    while not holds():
+        assert time.monotonic() < deadline, f"it did not happen that {what}"
+        time.sleep(0.05)
+
+
+def free_address() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+class Case(unittest.TestCase):
+    """A cluster of `shoal dev start` with one file, whose servers are then started by hand."""
+    metaservers = 1
+
+    def setUp(self) -> None:
+        self.top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        self.dir = self.top / "dev"
+        self.data, self.key = self.dir / "metaserver", self.dir / "cluster.key"
+        self.addCleanup(run, "shoal", "dev", "wipe", "--force", "--dir", self.dir)
+        self.start_all("--metaservers", self.metaservers, "--chunkservers", 1)
+        self.says(self.shoal("cp", __file__, "shoal:/kept"), 0)
+        self.says(self.shoal("sync"), 0)
+        self.cluster = self.json("status")["cluster"]
+
+    def says(self, ended: Ended, code: int, *parts: str) -> str:
+        self.assertEqual(ended.returncode, code, ended.stdout)
+        for part in parts:
+            self.assertIn(part, ended.stdout)
+        return ended.stdout
+
+    def shoal(self, *words: object) -> Ended:
+        return run("shoal", *words, "--config", self.dir / "shoal.conf")
+
+    def json(self, *words: object) -> Any:
+        return json.loads(self.shoal(*words, "--json").stdout)
+
+    def type_in(self, said: str, verb: str) -> None:
+        """Runs the command that a message has printed."""
+        found = re.search(rf"shoal meta {verb} --dir [^\s,)]+", said)
+        assert found, said
+        self.says(run(*shlex.split(found[0])), 0)
+
+    def start_all(self, *words: object) -> None:
+        self.says(run("shoal", "dev", "start", "--no-mount", "--dir", self.dir, *words), 0)
+
+    def config(self, name: str) -> pathlib.Path:
+        return self.dir / f"etc/{name}.conf"
+
+    def address(self, name: str = "metaserver") -> str:
+        return str(re.findall(r"^listen = (.*)", self.config(name).read_text(), re.MULTILINE)[0])
+
+    def start(self, name: str = "metaserver", *words: object) -> Ended:
+        return run("shoal-" + name.split("-")[0], "--daemon", "--config", self.config(name), *words)
+
+    def pid(self, name: str) -> int:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
+            pid = int((self.dir / f"run/{name}.pid").read_text())
+            if pathlib.Path(f"/proc/{pid}/cmdline").read_bytes():
+                return pid
+        return 0
+
+    def stop(self, *names: str, how: signal.Signals = signal.SIGTERM) -> None:
+        for name in names:
+            if pid := self.pid(name):
+                os.kill(pid, how)
+        await_that(f"{names} end", lambda: not any(map(self.pid, names)))
+
+    def log(self, name: str = "metaserver") -> str:
+        return (self.dir / f"log/{name}.log").read_text()
+
+    def take_disk(self) -> None:
+        self.stop("metaserver")
+        self.data.rename(self.top / "disk")
+
+    def put_disk_back(self) -> None:
+        self.stop("metaserver")
+        shutil.rmtree(self.data, ignore_errors=True)
+        (self.top / "disk").rename(self.data)
+
+    def lose_marks(self) -> None:
+        for mark in self.dir.glob("*.mark"):
+            mark.unlink()
+
+    def start_twin(self, address: str, *words: object) -> str:
+        """Another cluster with the same key, as if from another machine. Returns its UUID."""
+        home = pathlib.Path(tempfile.mkdtemp(dir=self.top))
+        key = shutil.copy(self.key, home)
+        run("shoal", "meta", "init", "--dir", home / "data")
+        self.addCleanup(self.stop, "twin")
+        self.says(run("shoal-metaserver", "--daemon", "--data", home / "data", "--key", key, "--listen", address,
+                      "--http", "none", "--pid-file", self.dir / "run/twin.pid", "--log-file",
+                      self.dir / "log/twin.log", *words), 0)
+        return str(self.json("status", "--meta", address)["cluster"])
+
+    def expect_kept(self) -> None:
+        self.assertEqual(self.json("status")["cluster"], self.cluster)
+        self.assertEqual(self.shoal("cat", "shoal:/kept").stdout, pathlib.Path(__file__).read_text())
+
+
+class Clients(Case):
+    def mount_meets_twin(self, *words: object) -> None:
+        mount = self.top / "mnt"
+        mount.mkdir()
+        self.says(self.shoal("mount", "--log-file", self.dir / "log/own.log", mount), 0)
+        self.addCleanup(run, "shoal", "umount", "--force", mount)
+        self.stop("metaserver")
+        self.start_twin(self.address(), *words)
+        writer = subprocess.Popen(["sh", "-c", f"echo new >{mount}/new && sync {mount}/new"])
+        self.addCleanup(writer.kill)
+        await_that("the mount meets the twin",
+                   lambda: "is not used" in self.log("own") or self.shoal("ls", "shoal:/").stdout)
+        self.assertEqual(self.shoal("ls", "shoal:/").stdout, "")
+        self.stop("twin")
+        self.says(self.start(), 0)
+        self.assertEqual(writer.wait(PATIENCE), 0)
+        self.assertEqual(self.shoal("cat", "shoal:/new").stdout, "new\n")
+        self.expect_kept()
+
+    def test_a_mount_waits_for_its_own_cluster(self) -> None:
+        self.mount_meets_twin()
+
+    def test_a_mount_refuses_a_new_file_system_with_its_uuid(self) -> None:
+        self.mount_meets_twin("--cluster", self.cluster)
+
+    def test_a_command_that_connects_again_keeps_its_cluster(self) -> None:
+        url = start_web(self)
+        self.stop("metaserver")
+        self.start_twin(self.address())
+        for page in ("api/events", "api/status"):
+            with self.assertRaisesRegex(OSError, "503"):
+                fetch(url + page)
+        await_that("health names the chunkserver", lambda: "OTHER_CLUSTER" in self.shoal("health").stdout)
+
+    def test_two_clusters_with_one_key_are_refused_and_named(self) -> None:
+        other = free_address()
+        twin = self.start_twin(other)
+        (self.top / "mnt").mkdir()
+        self.addCleanup(run, "shoal", "umount", "--force", self.top / "mnt")
+        for words in (["status"], ["mkdir", "shoal:/d"], ["meta", "standby", "status"], ["mount", self.top / "mnt"]):
+            for meta in (f"{other},{self.address()}", f"{self.address()},{other}"):
+                ended = self.shoal(*words, "--meta", meta)
+                self.assertNotEqual(ended.returncode, 0, (words, ended.stdout))
+                self.says(ended, ended.returncode, twin, self.cluster, other, self.address())
+        self.says(self.shoal("ls", "shoal:/", "--meta", f"{free_address()},{self.address()}"), 0, "kept")
+
+
+class Alone(Case):
+    def test_its_mark_keeps_it_from_starting_anew_until_it_is_told_to(self) -> None:
+        self.stop("chunkserver-1")
+        self.take_disk()
+        self.says(self.start("metaserver", "--data", self.top / "typo"), 1, self.cluster, *WAYS_OUT)
+        self.type_in(self.says(self.start(), 1, self.cluster, *WAYS_OUT), "init")
+        self.says(self.start(), 0)
+        self.assertNotEqual(self.json("status")["cluster"], self.cluster)
+        self.says(self.start("chunkserver-1"), 1, "belongs to cluster")
+        self.says(self.shoal("ls", "shoal:/"), 0)
+        # That was for one start. And now it is the old disk that is another cluster's.
+        self.stop("metaserver")
+        shutil.rmtree(self.data)
+        self.says(self.start(), 1, *WAYS_OUT)
+        self.put_disk_back()
+        self.type_in(self.says(self.start(), 1, self.cluster, "Mount the right disk"), "adopt")
+        self.start_all()
+        self.expect_kept()
+
+    def test_a_chunkserver_tells_of_the_file_system_and_a_backup_brings_it_back(self) -> None:
+        self.says(self.shoal("meta", "backup", self.top / "backup"), 0)
+        self.take_disk()
+        self.lose_marks()
+        self.says(self.start(), 1, "chunkserver-1", self.cluster, *WAYS_OUT)
+        self.stop("chunkserver-1")
+        self.says(self.start(), 1, self.cluster, *WAYS_OUT)
+        self.says(run("shoal", "meta", "restore", self.top / "backup", "--to", self.data, "--move-aside"), 0)
+        self.start_all()
+        self.expect_kept()
+
+    def test_it_stops_when_a_chunkserver_comes_late(self) -> None:
+        self.stop("chunkserver-1")
+        self.take_disk()
+        self.lose_marks()
+        self.says(self.start(), 0)  # nothing tells this from a first start
+        self.start("chunkserver-1")
+        await_that("the metaserver ends", lambda: not self.pid("metaserver"))
+        self.stop("chunkserver-1")
+        self.says(self.start(), 1, "chunkserver-1", self.cluster, "mount it", "shoal meta restore", "shoal meta adopt")
+        self.put_disk_back()
+        self.start_all()
+        self.expect_kept()
+
+    def test_remains_tell_of_a_file_system(self) -> None:
+        self.stop("chunkserver-1", "metaserver")
+        self.lose_marks()
+        for path in self.data.rglob("*"):
+            if path.is_file() and path.name != "lock":
+                path.unlink()
+        self.says(self.start(), 1, "is left", *WAYS_OUT)
+
+    def test_it_ends_when_its_directory_goes(self) -> None:
+        self.data.rename(self.top / "disk")
+        await_that("the metaserver ends", lambda: not self.pid("metaserver"))
+        self.assertIn("put it back", self.log())
+        self.put_disk_back()
+        self.start_all()
+        self.expect_kept()
+
+    def test_of_those_that_a_new_key_names_the_first_makes_the_file_system(self) -> None:
+        self.stop("chunkserver-1")
+        self.take_disk()
+        self.key.unlink()
+        first, second = self.address(), free_address()
+        self.says(run("shoal", "key", "create", self.key), 0)
+        with self.key.open("a") as key:
+            key.write(f"meta = {first}, {second}\n")
+        as_second = ("metaserver", "--listen", second, "--data", self.top / "second", "--http", "none", "--pid-file",
+                     self.dir / "run/second.pid")
+        self.addCleanup(self.stop, "second")
+        self.says(self.start(*as_second), 1, first, *WAYS_OUT)
+        self.says(self.start(), 0)
+        self.says(self.start(*as_second), 1, "shoal meta standby enable")
+
+
+class Three(Case):
+    metaservers = 3
+    others = ("metaserver-2", "metaserver-3")
+
+    def await_three(self) -> None:
+        await_that("all are in sync", lambda: "any one may fail" in self.shoal("meta", "standby", "status").stdout)
+
+    def test_an_empty_directory_joins_the_others(self) -> None:
+        self.take_disk()
+        self.says(self.start(), 0)  # by its mark
+        self.await_three()
+        self.expect_kept()
+        self.stop("metaserver")
+        shutil.rmtree(self.data)
+        self.lose_marks()
+        with self.key.open("a") as key:
+            key.write(f"meta = {self.address()}, {', '.join(map(self.address, self.others))}\n")
+        self.says(self.start(), 0)  # by the key file
+        self.await_three()
+        self.expect_kept()
+
+    def test_a_copy_from_before_the_standbys_is_not_served(self) -> None:
+        self.says(self.shoal("meta", "standby", "disable"), 0)
+        self.stop("metaserver", *self.others)
+        shutil.copytree(self.data, self.top / "disk")
+        for name in self.others:
+            self.type_in(self.says(self.start(name), 1, "was removed"), "set-aside")
+        self.start_all()
+        self.stop("metaserver", *self.others)
+        self.put_disk_back()
+        self.type_in(self.says(self.start(), 1, "from before"), "set-aside")
+        self.assertTrue(list(self.data.glob(".before-*/db/CURRENT")))
+
+    def test_after_disable_the_primary_ignores_join_and_the_others_stay_down(self) -> None:
+        self.says(self.shoal("meta", "standby", "disable"), 0)
+        self.stop("metaserver", how=signal.SIGKILL)
+        self.says(self.start("metaserver", "--join", self.address("metaserver-2")), 0)
+        self.expect_kept()
+        await_that("a standby ends", lambda: not self.pid("metaserver-2"))
+        self.assertFalse((self.dir / "etcd-2/etcd.json").exists())
+        self.says(run("shoal-metaserver", "--config", self.config("metaserver-2")), 2)  # RestartPreventExitStatus
+
+    def test_the_page_its_events_and_charts_outlast_take_overs(self) -> None:
+        url = start_web(self, "--meta", self.address())
+        self.says(self.shoal("rack", "chunkserver-1", "before"), 0)
+        await_that("there are two samples", lambda: len(fetch(url + "api/history")["samples"]) >= 2)
+        events, sample = fetch(url + "api/events")["events"], fetch(url + "api/history")["samples"][0]
+        self.assertIn("before", json.dumps(events))
+
+        def expect_all() -> None:
+            self.assertEqual(fetch(url + "api/history")["samples"][0], sample)
+            self.assertGreaterEqual(fetch(url + "api/history/day")["samples"][0]["window_seconds"], 5)
+            self.assertEqual(fetch(url + "api/events")["events"][:len(events)], events)
+
+        self.stop("metaserver", how=signal.SIGKILL)
+        await_that("the page tells of the take-over", lambda: fetch(url + "api/events")["events"] != events)
+        expect_all()
+        self.says(self.start(), 0)
+        self.await_three()
+        events = fetch(url + "api/events")["events"]
+        self.says(self.shoal("meta", "switch-to", "metaserver"), 0)
+        await_that("the page tells of the switch", lambda: "metaserver has taken over" in
+                   json.dumps(fetch(url + "api/events")["events"][len(events):]))
+        expect_all()
+
+
+def start_web(case: Case, *words: str) -> str:
+    web = case.enterContext(subprocess.Popen(
+        [str(PROGRAMS / "shoal"), "web", "--json", "--port", "0", "--config", str(case.dir / "shoal.conf"), *words],
+        stdout=subprocess.PIPE))
+    case.addCleanup(web.kill)
+    assert web.stdout
+    return str(json.loads(web.stdout.readline())["url"])
+
+
+def fetch(url: str) -> Any:
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=PATIENCE) as answer:
+        return json.load(answer)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
