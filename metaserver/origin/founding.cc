@@ -52,6 +52,10 @@ Result<std::string> SetAside(Files& files, const std::string& data) {
   std::erase_if(names, std::not_fn(IsOfMetaserver));
   if (names.empty()) return std::string();
   TRY_ASSIGN(const auto lock, LockStateDirectory(data, files));
+  std::unique_ptr<DiskFile> member_lock;  // a member that is copying the metadata holds only this one
+  if (std::ranges::count(names, "standby") > 0) {
+    TRY_ASSIGN(member_lock, LockStateDirectory(data + "/standby", files));
+  }
   const std::string base =
       fmt::format("{}/{}{:%Y%m%dT%H%M%SZ}", data, kSetAsidePrefix, fmt::gmtime(std::time(nullptr)));
   std::string folder = base;

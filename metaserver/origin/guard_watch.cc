@@ -129,7 +129,8 @@ Status Guard::ExpectDirectory() {
   if (!seen && errno != ENOENT) return {};  // a disk that fails is noticed by those who write to it
   const std::pair<uint64_t, uint64_t> found{now.st_dev, now.st_ino};
   if (!directory_) directory_ = found;
-  if (seen && found == directory_ && !(IsMissing(data + "/lock") && IsMissing(data + "/db"))) return {};
+  const bool emptied = IsMissing(data + "/lock") && IsMissing(data + "/db") && IsMissing(data + "/standby");
+  if (seen && found == directory_ && !emptied) return {};
   return Fail(ErrorCode::kStale, data +
                                      " was removed, emptied or replaced while the metaserver ran: put it back, and "
                                      "start the metaserver again");
