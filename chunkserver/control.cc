@@ -308,7 +308,8 @@ Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* se
   node_.passes.Hear(reply->message.pass_rules());
   // After a restore it is held until the others have registered, which may know more of its directories.
   if (!node_.lease.valid()) {
-    CO_TRY(co_await marks_.Compare(connection, true));
+    const Status compared = co_await marks_.Compare(connection, true);
+    if (!compared) LogDebug("the marks could not be compared again: {}", compared.error().message);
   }
   if (!stopping_) node_.lease.RenewedAt(sent, reply->message.lease_ms());
   *send_inventory = reply->message.send_inventory();

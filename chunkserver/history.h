@@ -53,8 +53,9 @@ class History {
 
   // ---- marks ----
 
-  // The chunk's replica is about to get a new dirty region.
+  // The chunk's replica is about to get a new dirty region; or it has got none after all.
   void Touch(ChunkId chunk);
+  void Untouch(ChunkId chunk);
   // A replica that was there before has been written. Into the page cache only.
   void Wrote(const Name& name, ChunkVersion version, LastWrite write);
   // Of that version. Of replicas that were written long ago it is forgotten.

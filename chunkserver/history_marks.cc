@@ -24,6 +24,11 @@ void History::Touch(ChunkId chunk) {
   if (touched_.size() < kMaxTouched && touched_.insert(chunk.value).second && on_news_) on_news_();
 }
 
+void History::Untouch(ChunkId chunk) {
+  std::lock_guard lock(mutex_);
+  if (touched_.erase(chunk.value) > 0 && on_news_) on_news_();
+}
+
 void History::Wrote(const Name& name, ChunkVersion version, LastWrite write) {
   write.replica = KeyOfReplica(name, version);
   write.Seal();

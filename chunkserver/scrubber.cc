@@ -235,6 +235,7 @@ Task<void> Scrubber::SendGood(Run* run) {
 }
 
 Task<void> Scrubber::Keep(Run* run, bool now) {
+  if (run->disk.failed()) co_return;  // what is at its path may not be this server's
   auto at = std::chrono::steady_clock::now();
   if ((!now && at < run->kept + kKeepEvery) || run->position.last_started_ns + run->position.pass_started_ns == 0)
     co_return;

@@ -52,7 +52,8 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
   }
   CHECK(file != nullptr);
   History& history = replica->disk.history();
-  if (!file->IsAnnounced(write)) history.Touch(replica->chunk);
+  const bool touches = !file->IsAnnounced(write);
+  if (touches) history.Touch(replica->chunk);
   Result<WriteEffect> applied = file->Apply(write, replica->disk.intent(), &replica->disk.direct_io());
   if (!applied && applied.error().code == ErrorCode::kCorrupt) {
     store.MarkDamaged(replica, applied.error());
@@ -60,6 +61,7 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
     if (mended && *mended > 0) applied = file->Apply(write, replica->disk.intent());
   }
   TRY_ASSIGN(WriteEffect effect, std::move(applied));
+  if (touches && file->dirty_regions().none()) history.Untouch(replica->chunk);  // it has changed nothing
   // Of a new one there is no older copy.
   if (!create) history.Wrote(replica->name(), file->header().version, file->Trace(write, number));
   (void)store.CheckTrusted(replica, *file);  // the others have the write; the next one leads to a recovery

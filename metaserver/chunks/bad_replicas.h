@@ -36,11 +36,11 @@ class BadReplicas {
   struct Replica {
     ChunkId chunk;
     uint32_t version = 0;
-    bool damaged = false;  // only in places
-    bool again = false;    // reported since its recovery began
-    ServerId absent_on{};  // see AddAbsent
+    bool damaged = false;    // only in places
+    bool again = false;      // reported since its recovery began
+    ServerId absent_on{};    // see AddAbsent
     bool forgotten = false;  // while it was being worked on
-    Duration pause{};      // after its last failure
+    Duration pause{};        // after its last failure
   };
   Task<void> Run(InstanceId instance);
 

@@ -49,7 +49,7 @@ class ClusterHealth {
   struct Place {
     std::string rack, host;
     bool live = false, in_maintenance = false, draining = false;
-    bool gone = false;  // for longer than the grace
+    bool gone = false;      // for longer than the grace
     bool suspects = false;  // some of its replicas may be old
   };
   bool IsGood(const pb::ReplicaRecord& replica) const;  // in reach, and not known to be bad anywhere
