@@ -7,6 +7,7 @@
 
 #include "chunkserver/advertised.h"
 #include "common/contact.h"
+#include "common/durable_mark.h"
 #include "common/log.h"
 #include "common/proto/check.pb.h"
 #include "common/proto/control.pb.h"
@@ -28,6 +29,28 @@ constexpr Duration kHeldHeartbeat = 50ms;  // while the metaserver answers witho
 constexpr size_t kReportsAtOnce = 200;     // replicas that are bad, and that need a recovery, told after one heartbeat
 constexpr int kSilentHeartbeats = 8;       // unanswered, one after the other: the connection is given up
 
+// So that it knows an older copy of the metadata also after everything was stopped.
+void KeepDurable(Store& store, const Registration& self, uint64_t txn) {
+  for (const auto& disk : store.disks()) {
+    if (disk->failed()) continue;
+    const DurableMark::Mark mark{self.cluster_uuid, self.incarnation};
+    disk->syncs().Push(
+        [&files = disk->files(), path = disk->path(), mark, txn] { DurableMark(files, path, mark).Raise(txn); });
+  }
+}
+
+// The identity names no incarnation before the first restore: then the mark does.
+uint64_t KeptDurable(Store& store, Registration* self) {
+  uint64_t txn = 0;
+  for (const auto& disk : store.disks()) {
+    const auto mark = disk->failed() ? std::nullopt : DurableMark::Read(disk->files(), disk->path());
+    if (!mark || mark->cluster != self->cluster_uuid || mark->incarnation != std::max(self->incarnation, 1u)) continue;
+    self->incarnation = mark->incarnation;
+    txn = std::max(txn, mark->txn);
+  }
+  return txn;
+}
+
 }  // namespace
 
 Control::Control(EventLoop& loop, Node& node, Registration self, const std::vector<Address>& metaservers,
@@ -38,6 +61,7 @@ Control::Control(EventLoop& loop, Node& node, Registration self, const std::vect
       heartbeat_(heartbeat),
       marks_(loop, *node.store, self_.server_uuid, self_.name),
       tasks_(loop) {
+  durable_txn_ = KeptDurable(*node.store, &self_);
   if (!metaservers.empty()) metaservers_.emplace(loop, node.control, metaservers, &dispatcher);
 }
 
@@ -315,7 +339,10 @@ Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* se
   *send_inventory = reply->message.send_inventory();
   const auto& draining = reply->message.draining_disks();
   node_.store->SetDraining({draining.begin(), draining.end()});
-  durable_txn_ = std::max(durable_txn_, reply->message.durable_txn());
+  if (reply->message.durable_txn() > durable_txn_) {
+    durable_txn_ = reply->message.durable_txn();
+    KeepDurable(*node_.store, self_, durable_txn_);
+  }
   node_.unreached.Forget(reply->message.not_serving());
   if (callbacks_.beat) callbacks_.beat();
   co_return Status();

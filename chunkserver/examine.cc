@@ -8,14 +8,15 @@
 #include "chunkserver/history_file.h"
 #include "chunkserver/run_mark.h"
 #include "chunkserver/suspects.h"
+#include "common/durable_mark.h"
 
 namespace shoal {
 namespace {
 
 Status RequireEmpty(const std::string& path, const std::vector<std::string>& names) {
-  static const std::set<std::string> harmless = {"lock",     "intent",     "lost+found",  "identity.new",
-                                                 "run",      "run.new",    "chunks",      "tmp",
-                                                 kPacksName, kHistoryName, kSuspectsName, kConfirmedName};
+  static const std::set<std::string> harmless = {
+      "lock", "intent",   "lost+found", "identity.new", "run",          "run.new",   "chunks",
+      "tmp",  kPacksName, kHistoryName, kSuspectsName,  kConfirmedName, kDurableFile};
   for (const std::string& name : names) {
     if (harmless.contains(name)) continue;
     return Fail(

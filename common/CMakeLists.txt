@@ -30,7 +30,7 @@ add_custom_target(shoal_proto_headers DEPENDS ${proto_headers})
 
 # The wire and what everybody uses.
 add_library(shoal_common STATIC
-  buffer.cc checksum.cc clock.cc descriptors.cc event_loop.cc fault_point.cc file_error.cc files.cc held_file.cc host_name.cc
+  buffer.cc checksum.cc clock.cc descriptors.cc durable_mark.cc event_loop.cc fault_point.cc file_error.cc files.cc held_file.cc host_name.cc
   inventory.cc log.cc metaservers.cc methods.cc metrics.cc printable.cc result.cc saved_text.cc secrets.cc uncached.cc unreached.cc uuid.cc
   contact.cc daemon/ini.cc rpc/address.cc rpc/auth.cc rpc/channel.cc rpc/client_key.cc rpc/cluster_key.cc rpc/connect.cc
   rpc/connection.cc rpc/connection_tls.cc rpc/frame.cc rpc/pass.cc rpc/plain_networks.cc rpc/server.cc rpc/tls_handshake.cc

@@ -4,11 +4,11 @@
 #include <memory>
 #include <string>
 
+#include "common/durable_mark.h"
 #include "common/files.h"
 #include "common/proto/record.pb.h"
 #include "common/result.h"
 #include "metaserver/damage_watch.h"
-#include "metaserver/durable_mark.h"
 #include "metaserver/meta_env.h"
 #include "metaserver/options.h"
 

@@ -4,11 +4,11 @@
 #include <leveldb/write_batch.h>
 
 #include "common/clock.h"
+#include "common/durable_mark.h"
 #include "common/fault_point.h"
 #include "common/log.h"
 #include "common/yielder.h"
 #include "metaserver/backup/restore.h"
-#include "metaserver/durable_mark.h"
 #include "metaserver/meta_env.h"
 
 namespace shoal::meta {

@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <chrono>
 
+#include "common/durable_mark.h"
 #include "common/files.h"
 #include "metaserver/admin/metadata_scrubber.h"
 #include "metaserver/backup/state_db.h"
-#include "metaserver/durable_mark.h"
 
 namespace shoal::meta {
 namespace {

@@ -191,10 +191,22 @@ def alone_it_misses_its_log(site: Site) -> None:
     assert holds_within(WITHIN, lambda: "shoal meta backup" in site.shoal("health").stdout and not site.is_well())
 
 
+def alone_it_comes_back_older(site: Site) -> None:
+    older = site.snapshot("metaserver")
+    site.put("files", 50)
+    durable = (site.folder / "metaserver/check.durable").read_text()
+    kept = site.folder / site.chunkservers[0] / "check.durable"
+    assert holds_within(WITHIN, lambda: kept.exists() and kept.read_text() >= durable)
+    site.stop(*site.servers)
+    site.put_back(older)
+    site.start(*site.servers)
+    assert holds_within(WITHIN, lambda: "it is an older copy" in site.shoal("health").stdout)
+
+
 TESTS: list[Callable[[Site], None]] = [
     the_last_to_stop_comes_back_older, the_only_one_in_sync_comes_back_older,
     a_standby_and_its_etcd_come_back_two_restarts_older, a_damaged_primary_hands_over_and_copies_anew,
-    a_learner_has_no_vote, alone_it_tells_of_damage, alone_it_misses_its_log]
+    a_learner_has_no_vote, alone_it_tells_of_damage, alone_it_misses_its_log, alone_it_comes_back_older]
 
 
 def passes(programs: pathlib.Path, test: Callable[[Site], None]) -> bool:

@@ -1,4 +1,4 @@
-#include "metaserver/durable_mark.h"
+#include "common/durable_mark.h"
 
 #include <fmt/format.h>
 
@@ -6,7 +6,7 @@
 
 #include "common/checksum.h"
 
-namespace shoal::meta {
+namespace shoal {
 namespace {
 
 // Numbers of a fixed width: it is overwritten in place.
@@ -38,4 +38,4 @@ void DurableMark::Raise(uint64_t txn) {
   (void)file_->Write(0, {reinterpret_cast<const uint8_t*>(text.data()), text.size()});
 }
 
-}  // namespace shoal::meta
+}  // namespace shoal

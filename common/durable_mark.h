@@ -1,4 +1,4 @@
-// DIR/check.durable: how far the database was durable (docs/formats.md).
+// DIR/check.durable: how far the metadata was durable (docs/formats.md).
 #pragma once
 
 #include <cstdint>
@@ -8,13 +8,13 @@
 
 #include "common/files.h"
 
-namespace shoal::meta {
+namespace shoal {
 
 inline constexpr char kDurableFile[] = "check.durable";
 
-// LevelDB takes a log that was cut short, emptied or replaced by an older one for a whole one. This file says what a
-// database must have at least. It is never synced, so it may say too little or nothing, but never too much. Owner: the
-// database. One thread at a time; the calls block.
+// Says what a metaserver's database must have at least. One lies beside the database, as LevelDB takes a log that was
+// cut short for a whole one; and one in each data directory, as the metaserver's may come back older as a whole. It is
+// never synced, so it may say too little or nothing, but never too much. One thread at a time; the calls block.
 class DurableMark {
  public:
   // A plain value.
@@ -39,4 +39,4 @@ class DurableMark {
   std::unique_ptr<DiskFile> file_;
 };
 
-}  // namespace shoal::meta
+}  // namespace shoal
