@@ -13,7 +13,7 @@ set_target_properties(shoal_client PROPERTIES POSITION_INDEPENDENT_CODE ON)
 # The public API, in C++ and C: shoal_api for programs in this tree, the shared libshoal for those that install it.
 add_library(shoal_api STATIC 
   api/acl.cc api/c.cc api/c_beyond.cc api/copy_tree.cc api/directories.cc api/file.cc api/file_ranges.cc api/file_system.cc
-  api/places.cc api/remove_tree.cc api/shared.cc api/waiting.cc)
+  api/names.cc api/places.cc api/remove_tree.cc api/shared.cc api/waiting.cc)
 target_include_directories(shoal_api PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 target_link_libraries(shoal_api PUBLIC shoal_client)
 set_target_properties(shoal_api PROPERTIES POSITION_INDEPENDENT_CODE ON)

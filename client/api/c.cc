@@ -9,6 +9,7 @@
 #include <cstring>
 
 #include "client/api/c_objects.h"
+#include "client/api/shared.h"
 #include "common/daemon/ini.h"
 
 // Programs that were compiled with earlier headers run with this library: these keep their sizes.
@@ -126,10 +127,15 @@ std::optional<bool> SetOption(shoal_options& all, std::string_view name, std::st
   return std::nullopt;
 }
 
-std::optional<FileTime> ToTime(const timespec* time) {
-  if (time && time->tv_nsec == UTIME_OMIT) return std::nullopt;
-  if (!time || time->tv_nsec == UTIME_NOW) return std::chrono::system_clock::now();
-  return FileTime(std::chrono::seconds(time->tv_sec) + std::chrono::nanoseconds(time->tv_nsec));
+// False: it is no time. One that can't be stored becomes the nearest that can, as with utimensat(2).
+bool SetTime(const timespec* time, std::optional<int64_t>* into, bool* now) {
+  constexpr int64_t kSecond = 1'000'000'000, kLast = INT64_MAX / kSecond;
+  *now = !time || time->tv_nsec == UTIME_NOW;
+  if (*now || time->tv_nsec == UTIME_OMIT) return true;
+  if (time->tv_nsec < 0 || time->tv_nsec >= kSecond) return false;
+  const int64_t seconds = std::clamp<int64_t>(time->tv_sec, -kLast, kLast);
+  *into = seconds * kSecond + (seconds == time->tv_sec && seconds < kLast ? time->tv_nsec : 0);
+  return true;
 }
 
 File::Done CallWith(shoal_done done, void* argument) {
@@ -380,8 +386,11 @@ int shoal_chown(shoal_fs* fs, const char* path, uid_t uid, gid_t gid) {
 
 int shoal_utimens(shoal_fs* fs, const char* path, const struct timespec* times) {
   return With(fs, -1, {path}, [&] {
-    return Report(
-        fs->fs->Utimens(path, shoal::c_api::ToTime(times), shoal::c_api::ToTime(times ? times + 1 : nullptr)));
+    shoal::client::AttrChange change;
+    if (!shoal::c_api::SetTime(times, &change.atime_ns, &change.atime_now) ||
+        !shoal::c_api::SetTime(times ? times + 1 : nullptr, &change.mtime_ns, &change.mtime_now))
+      return Refuse("the nanoseconds of a time are not from 0 to 999999999");
+    return Report(shoal::api_internal::Shared::SetAttr(*fs->fs, path, change));
   });
 }
 
@@ -457,6 +466,7 @@ int shoal_symlink(shoal_fs* fs, const char* target, const char* path) {
 // As readlink(2): what does not fit is cut off.
 ssize_t shoal_readlink(shoal_fs* fs, const char* path, char* buffer, size_t size) {
   return With<ssize_t>(fs, -1, {path}, [&]() -> ssize_t {
+    if (!buffer || size == 0) return Refuse("there is no room for the target");
     const shoal::FsResult<std::string> target = fs->fs->Readlink(path);
     if (!target) return Report(target.error());
     const size_t length = std::min(size, target->size());

@@ -7,15 +7,16 @@
 
 #include "client/api/trees.h"
 #include "client/copied.h"
+#include "client/tree_path.h"
 #include "common/limits.h"
 
 namespace shoal::api_internal {
 namespace {
 
-constexpr size_t kAtOnce = 32;            // files
-constexpr uint64_t kCopyStep = 64 << 20;  // between two looks at whether anybody still waits
+constexpr size_t kAtOnce = 32;  // files
 
 using client::Attr;
+using client::TreePath;
 
 // Copies a tree, several files at the same time. Lives in the coroutine that awaits Run.
 class TreeCopy {
@@ -33,20 +34,20 @@ class TreeCopy {
   struct Target {
     InodeId directory;
     std::string name;
-    std::string path;  // below the top, for errors
+    TreePath path;  // below the top, for errors
   };
   // A directory whose attributes come when everything is in it.
   struct Filled {
     Attr from;
     InodeId copy;
-    std::string path;
+    TreePath path;
   };
 
   bool Ends() const { return !fatal_ || work_->given_up; }
-  void Failed(const std::string& path, Error error);
+  void Failed(const TreePath& path, Error error);
   Task<Status> CheckOutside(InodeId from, InodeId directory);
   Task<void> CopyDirectory(Attr from, Target to);
-  Task<void> CopyNames(InodeId from, InodeId copy, std::string path);
+  Task<void> CopyNames(InodeId from, InodeId copy, TreePath path);
   Task<void> Copy(Attr from, Target to);
   Task<void> CopyOne(Attr from, Target to);
   Task<Result<InodeId>> CopyFile(const Attr& from, const Target& to);
@@ -68,11 +69,11 @@ class TreeCopy {
   std::vector<std::pair<InodeId, Target>> links_;  // their other names
 };
 
-void TreeCopy::Failed(const std::string& path, Error error) {
+void TreeCopy::Failed(const TreePath& path, Error error) {
   const bool ends = error.code == ErrorCode::kTimeout || error.code == ErrorCode::kCancelled ||
                     error.code == ErrorCode::kNoSpace || error.code == ErrorCode::kRestored;
   if (ends && fatal_) fatal_ = Fail(error);
-  if (!ends) work_->AddFailure(path, std::move(error));
+  if (!ends) work_->AddFailure(path.Text(), std::move(error));
 }
 
 // A directory can't be copied into itself.
@@ -88,10 +89,13 @@ Task<Status> TreeCopy::CheckOutside(InodeId from, InodeId directory) {
 }
 
 Task<Status> TreeCopy::Run(Attr from, InodeId to_parent, std::string to_name) {
-  Target top{to_parent, std::move(to_name), ""};
+  Target top{to_parent, std::move(to_name), TreePath()};
   if (S_ISDIR(from.mode)) {
     CO_TRY(co_await CheckOutside(from.inode, to_parent));
     co_await CopyDirectory(std::move(from), std::move(top));
+    for (size_t next = 0; next < directories_.size(); ++next) {  // it grows meanwhile
+      co_await CopyNames(directories_[next].from.inode, directories_[next].copy, directories_[next].path);
+    }
   } else {
     co_await CopyOne(std::move(from), std::move(top));
   }
@@ -114,12 +118,10 @@ Task<void> TreeCopy::CopyDirectory(Attr from, Target to) {
     co_return;
   }
   ++work_->files;
-  const InodeId source = from.inode, copy = made->inode;
-  directories_.push_back({std::move(from), copy, to.path});
-  co_await CopyNames(source, copy, std::move(to.path));
+  directories_.push_back({std::move(from), made->inode, std::move(to.path)});
 }
 
-Task<void> TreeCopy::CopyNames(InodeId from, InodeId copy, std::string path) {
+Task<void> TreeCopy::CopyNames(InodeId from, InodeId copy, TreePath path) {
   for (uint64_t cookie = 0; !Ends();) {
     Result<client::DirPage> page = co_await engine_.ReadDir(shared_.cred, from, cookie, kListEntries, kListBytes, true);
     if (!page) {
@@ -130,10 +132,11 @@ Task<void> TreeCopy::CopyNames(InodeId from, InodeId copy, std::string path) {
       if (Ends()) co_return;
       cookie = entry.cookie;
       Attr attr = entry.attr;
-      Target to{copy, entry.name, path.empty() ? entry.name : path + "/" + entry.name};
+      Target to{copy, entry.name, path.Below(entry.name)};
       if (!attr.inode) {
         Result<Attr> now = co_await engine_.GetAttr(shared_.cred, entry.inode);
-        if (!now) continue;  // removed meanwhile
+        if (!now && !IsGone(now.error())) Failed(to.path, now.error());
+        if (!now) continue;
         attr = *now;
       }
       co_await Copy(std::move(attr), std::move(to));
@@ -142,7 +145,7 @@ Task<void> TreeCopy::CopyNames(InodeId from, InodeId copy, std::string path) {
   }
 }
 
-// Ends for a file when it has begun.
+// Ends for a file when it has begun, for a directory when it is made.
 Task<void> TreeCopy::Copy(Attr from, Target to) {
   if (S_ISDIR(from.mode)) {
     co_await CopyDirectory(std::move(from), std::move(to));
@@ -207,11 +210,10 @@ Task<Status> TreeCopy::PutInPlace(Status made, std::string part, const Target& t
 Task<Status> TreeCopy::CopyBytes(client::Handle& from, client::Handle& to) {
   for (uint64_t at = 0;;) {
     if (work_->given_up) co_return Fail(ErrorCode::kCancelled, "the copy was given up");
-    Result<uint64_t> copied = co_await engine_.CopyRange(from, at, to, at, kCopyStep);
-    if (!copied) co_return Fail(std::move(copied).error());
-    at += *copied;
-    work_->bytes += *copied;
-    if (*copied < kCopyStep) co_return Status{};
+    CO_TRY_ASSIGN(const CopiedStep step, co_await CopyStep(engine_, from, at, to, at, UINT64_MAX - at, at == 0));
+    at += step.bytes;
+    work_->bytes += step.bytes;
+    if (step.all) co_return Status{};
   }
 }
 

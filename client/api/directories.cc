@@ -52,7 +52,8 @@ Task<Result<Page>> ReadPage(Shared* shared, InodeId directory, uint64_t cookie) 
     page.cookie = entry.cookie;
     if (!entry.attr.inode) {
       Result<Attr> attr = co_await shared->engine->GetAttr(shared->cred, entry.inode);
-      if (!attr) continue;  // removed meanwhile
+      if (!attr && api_internal::IsGone(attr.error())) continue;
+      if (!attr) co_return Fail(std::move(attr).error());
       entry.attr = *attr;
     }
     page.entries.push_back({std::move(entry.name), ToFileInfo(entry.attr)});
@@ -73,7 +74,8 @@ Task<Status> RemovePath(Shared* shared, std::string path, std::shared_ptr<TreeWo
   Result<Shared::Place> place = co_await shared->WalkParent(std::move(path));
   if (!place) co_return Fail(std::move(place).error());
   if (place->name.empty()) co_return Fail(ErrorCode::kBusy, "the root directory can't be removed");
-  Result<Attr> what = co_await shared->engine->Lookup(shared->cred, place->parent, place->name);
+  if (!place->IsName()) co_return Fail(ErrorCode::kInvalidArgument, "the path ends with . or ..");
+  Result<Attr> what = co_await shared->FindAt(*place);
   if (!what) co_return Fail(std::move(what).error());
   Status done =
       co_await api_internal::RemoveTree(shared, place->parent, std::move(place->name), std::move(*what), work);
@@ -81,14 +83,22 @@ Task<Status> RemovePath(Shared* shared, std::string path, std::shared_ptr<TreeWo
 }
 
 Task<Status> CopyPath(Shared* shared, std::string from, std::string to, std::shared_ptr<TreeWork> work) {
-  Result<Attr> source = co_await shared->Walk(std::move(from), false);
+  Result<Attr> source = co_await shared->Walk(from, false);
   if (!source) co_return Fail(std::move(source).error());
   Result<Shared::Place> place = co_await shared->WalkParent(std::move(to));
   if (!place) co_return Fail(std::move(place).error());
-  if (place->name.empty()) co_return Fail(ErrorCode::kExists, "the root directory exists");
+  if (!place->IsName()) co_return Fail(ErrorCode::kExists, "there is a directory with the new name");
+  if (place->slash && !S_ISDIR(source->mode))
+    co_return Fail(ErrorCode::kNotDirectory, "the new name ends with a slash, and the source is not a directory");
   Result<Attr> there = co_await shared->engine->Lookup(shared->cred, place->parent, place->name);
   if (there && there->inode == source->inode) co_return Fail(ErrorCode::kInvalidArgument, "both are the same file");
   if (there && S_ISDIR(there->mode)) co_return Fail(ErrorCode::kExists, "there is a directory with the new name");
+  if (!there && there.error().code != ErrorCode::kNotFound) co_return Fail(std::move(there).error());
+  if (there && S_ISLNK(source->mode)) {  // it would take the place of the bytes that it leads to
+    Result<Attr> behind = co_await shared->Walk(std::move(from), true);
+    if (behind && behind->inode == there->inode) co_return Fail(ErrorCode::kInvalidArgument, "both are the same file");
+    if (!behind && behind.error().code >= ErrorCode::kIo) co_return Fail(std::move(behind).error());
+  }
   Status done =
       co_await api_internal::CopyTree(shared, std::move(*source), place->parent, std::move(place->name), work);
   co_return done;

@@ -25,6 +25,7 @@ constexpr size_t kPiece = 1 << 20;        // of one write: what a request carrie
 constexpr size_t kWritePart = 4 << 20;    // that is copied at once
 constexpr size_t kAppendPart = 16 << 20;  // that stays in one piece
 constexpr size_t kReadPiece = 8 << 20;    // of one read
+constexpr const char* kNotForWriting = "the file is not open for writing";
 
 Task<FsResult<Payload>> ReadPiece(FileState* state, size_t length, uint64_t offset) {
   if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
@@ -78,10 +79,13 @@ std::vector<Buffer> CopyIn(const FileState& state, const char* from, size_t leng
 Task<FsResult<size_t>> WritePieces(FileState* state, std::vector<Buffer> pieces, uint64_t offset) {
   if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
   FileCall call(state);
+  if (!state->writes) co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, kNotForWriting}));
+  client::WriteHow how;
+  how.kill_suid_sgid = call.handle.cred().uid != 0;
   size_t done = 0;
   for (Buffer& piece : pieces) {
     const size_t size = piece.size();
-    Result<uint64_t> written = co_await state->shared->engine->Write(call.handle, offset + done, std::move(piece));
+    Result<uint64_t> written = co_await state->shared->engine->Write(call.handle, offset + done, std::move(piece), how);
     if (!written) co_return std::unexpected(ToFsError(written.error()));
     done += size;
   }
@@ -135,6 +139,7 @@ Task<FsResult<FileInfo>> DoStat(FileState* state) {
 Task<FsStatus> DoTruncate(FileState* state, uint64_t size) {
   if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
   FileCall call(state);
+  if (!state->writes) co_return std::unexpected(ToFsError({ErrorCode::kInvalidArgument, kNotForWriting}));
   Shared& shared = *state->shared;
   client::AttrChange change;
   change.size = size;

@@ -52,15 +52,22 @@ Task<FsResult<uint64_t>> DoCopy(FileState* from, uint64_t offset, FileState* to,
   FileCall source(from), target(to);
   if ((source.handle.flags() & O_ACCMODE) == O_WRONLY)
     co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, "the file is not open for reading"}));
+  Shared& shared = *from->shared;
+  if (length > kCopyStep && source.handle.inode() == target.handle.inode()) {  // each step sees only its own part
+    Result<client::Attr> attr = co_await shared.engine->GetAttr(shared.cred, source.handle.inode());
+    if (!attr) co_return std::unexpected(ToFsError(attr.error()));
+    length = std::min(length, attr->size - std::min(offset, attr->size));
+    if (std::max(offset, to_offset) - std::min(offset, to_offset) < length)
+      co_return std::unexpected(ToFsError({ErrorCode::kInvalidArgument, "the ranges overlap"}));
+  }
   uint64_t done = 0;
   while (done < length && !work->given_up) {
-    const uint64_t step = std::min(length - done, kCopyStep);
-    Result<uint64_t> copied =
-        co_await from->shared->engine->CopyRange(source.handle, offset + done, target.handle, to_offset + done, step);
-    if (!copied) co_return std::unexpected(ToFsError(copied.error()));
-    done += *copied;
+    Result<api_internal::CopiedStep> step = co_await api_internal::CopyStep(
+        *shared.engine, source.handle, offset + done, target.handle, to_offset + done, length - done, done == 0);
+    if (!step) co_return std::unexpected(ToFsError(step.error()));
+    done += step->bytes;
     work->bytes = done;
-    if (*copied < step) break;
+    if (step->all) break;
   }
   co_return done;
 }
@@ -97,6 +104,20 @@ Task<FsStatus> DoLock(FileState* state, bool flock, FileLock kind, client::LockR
 }
 
 }  // namespace
+
+Task<Result<api_internal::CopiedStep>> api_internal::CopyStep(client::Engine& engine, client::Handle& from,
+                                                              uint64_t offset, client::Handle& to, uint64_t to_offset,
+                                                              uint64_t length, bool first) {
+  uint64_t step = std::min(length, kCopyStep);
+  if (!first && step < length) {
+    Result<uint64_t> data = co_await engine.SeekData(from, offset);
+    if (data) step = std::min(length, *data - offset + kCopyStep);
+    if (!data && data.error().code == ErrorCode::kNoDevice) step = length;
+  }
+  CO_TRY_ASSIGN(const uint64_t copied, co_await engine.CopyRange(from, offset, to, to_offset, step));
+  const CopiedStep done{copied, copied < step || copied == length};
+  co_return done;
+}
 
 FsStatus File::Fallocate(int mode, uint64_t offset, uint64_t length) {
   if (!state_) return NotOpen();

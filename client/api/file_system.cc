@@ -20,8 +20,6 @@ using Place = Shared::Place;
 
 namespace {
 
-constexpr uint32_t kNoReplace = 1;  // RENAME_NOREPLACE
-
 int FlagsOf(const OpenOptions& options) {
   int flags = options.write ? (options.read ? O_RDWR : O_WRONLY) : O_RDONLY;
   if (options.create) flags |= O_CREAT;
@@ -31,22 +29,30 @@ int FlagsOf(const OpenOptions& options) {
   return flags;
 }
 
+// The name may be a symbolic link: then what it points to is opened, or made.
+Task<Result<client::Opened>> CreatePath(Shared* shared, std::string path, OpenOptions options) {
+  InodeId start = shared->root;
+  for (int links = 0; links <= api_internal::kMaxLinks; ++links) {
+    CO_TRY_ASSIGN(const Place place, co_await shared->WalkParentFrom(start, std::move(path)));
+    if (!place.IsName() && options.exclusive) co_return Fail(ErrorCode::kExists, "the path is a directory");
+    if (!place.IsName() || place.slash) co_return Fail(ErrorCode::kIsDirectory, "the path is that of a directory");
+    Result<client::Opened> created =
+        co_await shared->engine->Create(shared->cred, place.parent, place.name, options.mode, FlagsOf(options));
+    if (created || options.exclusive) co_return created;
+    Result<Attr> there = co_await shared->engine->Lookup(shared->cred, place.parent, place.name);
+    if (!there || !S_ISLNK(there->mode)) co_return created;
+    CO_TRY_ASSIGN(path, co_await shared->engine->Readlink(shared->cred, there->inode));
+    start = path.starts_with('/') ? shared->root : place.parent;
+  }
+  co_return Fail(ErrorCode::kTooManySymlinks);
+}
+
 Task<Result<client::Opened>> OpenPath(Shared* shared, std::string path, OpenOptions options) {
   int flags = FlagsOf(options);
   bool changes = options.create || options.truncate || options.append;
   if (changes && !options.write)
     co_return Fail(ErrorCode::kInvalidArgument, "create, truncate and append require write");
-  if (options.create) {
-    Result<Place> place = co_await shared->WalkParent(path);
-    if (!place) co_return Fail(std::move(place).error());
-    if (place->name.empty()) co_return Fail(ErrorCode::kIsDirectory, "the path is the root directory");
-    Result<client::Opened> created =
-        co_await shared->engine->Create(shared->cred, place->parent, place->name, options.mode, flags);
-    if (created || options.exclusive) co_return created;
-    // The name may be a symbolic link: then what it points to is opened.
-    Result<Attr> there = co_await shared->engine->Lookup(shared->cred, place->parent, place->name);
-    if (!there || !S_ISLNK(there->mode)) co_return created;
-  }
+  if (options.create) co_return co_await CreatePath(shared, std::move(path), options);
   Result<Attr> attr = co_await shared->Walk(std::move(path), true, options.read);
   if (!attr) co_return Fail(std::move(attr).error());
   if (S_ISDIR(attr->mode)) co_return Fail(ErrorCode::kIsDirectory, "the path is a directory");
@@ -59,75 +65,6 @@ Task<Result<Attr>> ChangePath(Shared* shared, std::string path, AttrChange chang
   if (!attr) co_return attr;
   Result<Attr> changed = co_await shared->engine->SetAttr(shared->cred, attr->inode, change);
   co_return changed;
-}
-
-Task<Status> MkdirPath(Shared* shared, std::string path, uint32_t mode) {
-  Result<Place> place = co_await shared->WalkParent(std::move(path));
-  if (!place) co_return Fail(std::move(place).error());
-  if (place->name.empty()) co_return Fail(ErrorCode::kExists, "the root directory already exists");
-  Result<Attr> made = co_await shared->engine->Mkdir(shared->cred, place->parent, place->name, mode);
-  if (!made) co_return Fail(std::move(made).error());
-  co_return Status{};
-}
-
-Task<Status> MkdirsPath(Shared* shared, std::string path, uint32_t mode) {
-  Result<Attr> there = co_await shared->Walk(path, true);
-  if (there) {
-    if (S_ISDIR(there->mode)) co_return Status{};
-    co_return Fail(ErrorCode::kExists, path + " exists and is not a directory");
-  }
-  if (there.error().code != ErrorCode::kNotFound) co_return Fail(std::move(there).error());
-  for (size_t slash = path.find('/', 1);; slash = path.find('/', slash + 1)) {
-    std::string part = path.substr(0, slash);
-    Status made = co_await MkdirPath(shared, std::move(part), mode);
-    if (!made && made.error().code != ErrorCode::kExists) co_return made;
-    if (slash == std::string::npos || slash + 1 >= path.size()) co_return Status{};
-  }
-}
-
-// What a path is expected to be.
-enum class Victim { kAny, kFile, kDirectory };
-
-Task<Status> RemovePath(Shared* shared, std::string path, Victim victim) {
-  Result<Place> place = co_await shared->WalkParent(std::move(path));
-  if (!place) co_return Fail(std::move(place).error());
-  if (place->name.empty()) co_return Fail(ErrorCode::kBusy, "the root directory can't be removed");
-  Result<Attr> gone = Fail(ErrorCode::kIsDirectory);
-  if (victim != Victim::kDirectory) gone = co_await shared->engine->Unlink(shared->cred, place->parent, place->name);
-  if (victim != Victim::kFile && !gone && gone.error().code == ErrorCode::kIsDirectory) {
-    gone = co_await shared->engine->Rmdir(shared->cred, place->parent, place->name);
-  }
-  if (!gone) co_return Fail(std::move(gone).error());
-  co_return Status{};
-}
-
-Task<Status> RenamePath(Shared* shared, std::string from, std::string to, bool replace) {
-  Result<Place> source = co_await shared->WalkParent(std::move(from));
-  if (!source) co_return Fail(std::move(source).error());
-  Result<Place> target = co_await shared->WalkParent(std::move(to));
-  if (!target) co_return Fail(std::move(target).error());
-  Result<client::Engine::Renamed> renamed = co_await shared->engine->Rename(
-      shared->cred, source->parent, source->name, target->parent, target->name, replace ? 0 : kNoReplace);
-  if (!renamed) co_return Fail(std::move(renamed).error());
-  co_return Status{};
-}
-
-Task<Status> LinkPath(Shared* shared, std::string existing, std::string path) {
-  Result<Attr> attr = co_await shared->Walk(std::move(existing), false);
-  if (!attr) co_return Fail(std::move(attr).error());
-  Result<Place> place = co_await shared->WalkParent(std::move(path));
-  if (!place) co_return Fail(std::move(place).error());
-  Result<Attr> linked = co_await shared->engine->Link(shared->cred, attr->inode, place->parent, place->name);
-  if (!linked) co_return Fail(std::move(linked).error());
-  co_return Status{};
-}
-
-Task<Status> SymlinkPath(Shared* shared, std::string target, std::string path) {
-  Result<Place> place = co_await shared->WalkParent(std::move(path));
-  if (!place) co_return Fail(std::move(place).error());
-  Result<Attr> made = co_await shared->engine->Symlink(shared->cred, place->parent, place->name, target);
-  if (!made) co_return Fail(std::move(made).error());
-  co_return Status{};
 }
 
 Task<Result<std::string>> ReadlinkPath(Shared* shared, std::string path) {
@@ -234,38 +171,6 @@ FsResult<bool> FileSystem::Exists(std::string_view path) {
   return Failed(attr);
 }
 
-FsStatus FileSystem::Mkdir(std::string_view path, uint32_t mode) {
-  return ToFsStatus(shared_->Run(MkdirPath(shared_.get(), std::string(path), mode)));
-}
-
-FsStatus FileSystem::Mkdirs(std::string_view path, uint32_t mode) {
-  return ToFsStatus(shared_->Run(MkdirsPath(shared_.get(), std::string(path), mode)));
-}
-
-FsStatus FileSystem::Remove(std::string_view path) {
-  return ToFsStatus(shared_->Run(RemovePath(shared_.get(), std::string(path), Victim::kAny)));
-}
-
-FsStatus FileSystem::Unlink(std::string_view path) {
-  return ToFsStatus(shared_->Run(RemovePath(shared_.get(), std::string(path), Victim::kFile)));
-}
-
-FsStatus FileSystem::Rmdir(std::string_view path) {
-  return ToFsStatus(shared_->Run(RemovePath(shared_.get(), std::string(path), Victim::kDirectory)));
-}
-
-FsStatus FileSystem::Rename(std::string_view from, std::string_view to, bool replace) {
-  return ToFsStatus(shared_->Run(RenamePath(shared_.get(), std::string(from), std::string(to), replace)));
-}
-
-FsStatus FileSystem::Link(std::string_view existing, std::string_view path) {
-  return ToFsStatus(shared_->Run(LinkPath(shared_.get(), std::string(existing), std::string(path))));
-}
-
-FsStatus FileSystem::Symlink(std::string_view target, std::string_view path) {
-  return ToFsStatus(shared_->Run(SymlinkPath(shared_.get(), std::string(target), std::string(path))));
-}
-
 FsResult<std::string> FileSystem::Readlink(std::string_view path) {
   Result<std::string> target = shared_->Run(ReadlinkPath(shared_.get(), std::string(path)));
   if (!target) return Failed(target);
@@ -279,6 +184,10 @@ FsStatus Change(Shared& shared, std::string_view path, AttrChange change) {
   return {};
 }
 }  // namespace
+
+FsStatus Shared::SetAttr(FileSystem& fs, std::string_view path, const AttrChange& change) {
+  return Change(*fs.shared_, path, change);
+}
 
 FsStatus FileSystem::Truncate(std::string_view path, uint64_t size) {
   AttrChange change;

@@ -21,23 +21,17 @@ namespace {
 // itself apart at exit, as it does unless it is told so before its first use: OPENSSL_init_crypto(3).
 [[maybe_unused]] const int kOpenSslStays = OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
 
-constexpr int kMaxLinks = 40;
 constexpr const char* kDefaultConfig = "/etc/shoal/client.conf";
 
 // Takes the first component off the path: empty at its end.
-std::string TakeComponent(std::string& path) {
-  size_t begin = path.find_first_not_of('/');
-  if (begin == std::string::npos) {
-    path.clear();
-    return {};
-  }
-  size_t end = std::min(path.find('/', begin), path.size());
-  std::string name = path.substr(begin, end - begin);
-  path.erase(0, end);
+std::string_view TakeComponent(std::string_view& path) {
+  path.remove_prefix(std::min(path.find_first_not_of('/'), path.size()));
+  const std::string_view name = path.substr(0, path.find('/'));
+  path.remove_prefix(name.size());
   return name;
 }
 
-bool OnlySlashes(const std::string& path) { return path.find_first_not_of('/') == std::string::npos; }
+bool OnlySlashes(std::string_view path) { return path.find_first_not_of('/') == path.npos; }
 
 }  // namespace
 
@@ -259,53 +253,54 @@ Task<Result<client::Attr>> Shared::Walk(std::string path, bool follow_last, bool
 Task<Result<client::Attr>> Shared::WalkFrom(InodeId start, std::string path, bool follow_last, bool to_read) {
   InodeId at = start;
   int links = 0;
+  std::string_view rest = path;
   for (;;) {
-    std::string name = TakeComponent(path);
+    const std::string name(TakeComponent(rest));
     if (name.empty()) {
       Result<client::Attr> attr = co_await engine->GetAttr(cred, at);
       co_return attr;
     }
-    bool last = OnlySlashes(path);
-    bool wants_directory = last && !path.empty();
-    if (name == "." || (name == ".." && at == root)) continue;
+    bool last = OnlySlashes(rest);
+    bool wants_directory = !rest.empty();
+    if ((name == "." && !last) || (name == ".." && at == root)) continue;
     Result<client::Attr> attr = co_await engine->Lookup(cred, at, name, to_read && last);
     if (!attr) co_return attr;
     bool is_link = S_ISLNK(attr->mode);
-    if (is_link && (!last || follow_last || wants_directory)) {
+    if (is_link && (follow_last || wants_directory)) {
       if (++links > kMaxLinks) co_return Fail(ErrorCode::kTooManySymlinks, "too many symbolic links at " + name);
       Result<std::string> target = co_await engine->Readlink(cred, attr->inode);
       if (!target) co_return Fail(std::move(target).error());
       if (target->starts_with('/')) at = root;
-      path = *target + path;
+      path = *target + std::string(rest);
+      rest = path;
       continue;
     }
-    if (last) {
-      if (wants_directory && !S_ISDIR(attr->mode))
-        co_return Fail(ErrorCode::kNotDirectory, name + " is not a directory");
-      co_return attr;
-    }
+    if (wants_directory && !S_ISDIR(attr->mode)) co_return Fail(ErrorCode::kNotDirectory, name + " is not a directory");
+    if (last) co_return attr;
     at = attr->inode;
   }
 }
 
-Task<Result<Shared::Place>> Shared::WalkParent(std::string path) {
-  while (path.ends_with('/')) path.pop_back();
-  size_t slash = path.rfind('/');
+Task<Result<Shared::Place>> Shared::WalkParentFrom(InodeId start, std::string path) {
   Place place;
+  place.parent = start;
+  place.slash = path.ends_with('/');
+  while (path.ends_with('/')) path.pop_back();
+  const size_t slash = path.rfind('/');
   place.name = slash == std::string::npos ? path : path.substr(slash + 1);
-  place.parent = root;
-  if (place.name == "." || place.name == "..") {
-    co_return Fail(ErrorCode::kInvalidArgument, "the path ends with . or ..");
-  }
   if (slash != std::string::npos && slash > 0) {
-    std::string above = path.substr(0, slash);
-    Result<client::Attr> parent = co_await Walk(std::move(above), true);
-    if (!parent) co_return Fail(std::move(parent).error());
-    if (!S_ISDIR(parent->mode))
-      co_return Fail(ErrorCode::kNotDirectory, "the parent of " + place.name + " is not a directory");
-    place.parent = parent->inode;
+    path.resize(slash + 1);
+    CO_TRY_ASSIGN(const client::Attr parent, co_await WalkFrom(start, std::move(path), true));
+    place.parent = parent.inode;
   }
   co_return place;
+}
+
+Task<Result<client::Attr>> Shared::FindAt(const Place& place) {
+  Result<client::Attr> found = co_await engine->Lookup(cred, place.parent, place.name);
+  if (found && place.slash && !S_ISDIR(found->mode))
+    co_return Fail(ErrorCode::kNotDirectory, place.name + " is not a directory");
+  co_return found;
 }
 
 }  // namespace shoal::api_internal

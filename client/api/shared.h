@@ -15,6 +15,8 @@
 
 namespace shoal::api_internal {
 
+inline constexpr int kMaxLinks = 40;  // that are followed in one path
+
 FsError ToFsError(const Error& error);
 FileInfo ToFileInfo(const client::Attr& attr);
 inline FsStatus ToFsStatus(const Status& status) {
@@ -120,6 +122,9 @@ struct Shared : std::enable_shared_from_this<Shared> {
   std::mutex mutex;  // guards the next
   std::vector<std::weak_ptr<FileState>> files;
 
+  // For the C interface, which can ask for more than FileSystem has functions for.
+  static FsStatus SetAttr(FileSystem& fs, std::string_view path, const client::AttrChange& change);
+
   // Null: it can be used here.
   const char* WhyRefused() const {
     if (getpid() != link->process) return Link::kForked;
@@ -147,8 +152,14 @@ struct Shared : std::enable_shared_from_this<Shared> {
   struct Place {
     InodeId parent;
     std::string name;
+    bool slash = false;  // follows the name: it must be a directory's
+    // Whether it is one that can be made or removed.
+    bool IsName() const { return !name.empty() && name != "." && name != ".."; }
   };
-  Task<Result<Place>> WalkParent(std::string path);
+  Task<Result<Place>> WalkParent(std::string path) { return WalkParentFrom(root, std::move(path)); }
+  Task<Result<Place>> WalkParentFrom(InodeId start, std::string path);
+  // What has the name; a link is not followed.
+  Task<Result<client::Attr>> FindAt(const Place& place);
   // Walk, but the work continues from a directory.
   Task<Result<client::Attr>> WalkFrom(InodeId start, std::string path, bool follow_last, bool to_read = false);
 };
@@ -197,5 +208,14 @@ inline Error Closed() { return {ErrorCode::kBadHandle, "the file is closed"}; }
 std::unexpected<FsError> NotOpen();
 
 Task<FsStatus> FlushFile(FileState* state);
+
+// A step of a long copy, so that it can be given up between two: up to 64 MiB, and before them, unless it is the
+// `first`, a hole of any length. `all`: nothing is left of `length`, or of the source.
+struct CopiedStep {
+  uint64_t bytes = 0;
+  bool all = false;
+};
+Task<Result<CopiedStep>> CopyStep(client::Engine& engine, client::Handle& from, uint64_t offset, client::Handle& to,
+                                  uint64_t to_offset, uint64_t length, bool first);
 
 }  // namespace shoal::api_internal

@@ -12,6 +12,9 @@ namespace shoal::api_internal {
 inline constexpr uint32_t kListEntries = 1000;
 inline constexpr uint32_t kListBytes = 256 << 10;
 
+// Whether what was listed has been removed meanwhile. After any other error a listing without it would be wrong.
+inline bool IsGone(const Error& error) { return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kStale; }
+
 // What a tree's removal or copy has done. `failures` belongs to the task until that ends.
 struct TreeWork : Work {
   static constexpr size_t kMaxFailures = 1000;

@@ -206,6 +206,7 @@ class SHOAL_API FileSystem {
   std::string cluster_uuid() const;
 
  private:
+  friend struct api_internal::Shared;
   explicit FileSystem(std::shared_ptr<api_internal::Shared> shared);
   std::shared_ptr<api_internal::Shared> shared_;
 };

@@ -43,6 +43,37 @@ class ApiTrees : public ApiTest {
   }
 };
 
+TEST_F(ApiTrees, NothingTakesThePlaceOfWhatItLeadsTo) {
+  auto fs = Connect();
+  ASSERT_TRUE(fs->Mkdirs("/same/d") && fs->Symlink("f", "/same/l") && fs->Symlink("d", "/same/ld"));
+  Put(*fs, "/same/f", "bytes");
+  EXPECT_FALSE(fs->CopyTree("/same/l", "/same/f"));
+  EXPECT_FALSE(fs->CopyTree("/same/f", "/same/new/"));
+  for (const char* path : {"/same/f/", "/same/ld/", "/same/d/.", "/same/d/.."})
+    EXPECT_FALSE(fs->RemoveTree(path)) << path;
+  EXPECT_EQ(Get(*fs, "/same/f"), "bytes");
+  EXPECT_EQ(fs->List("/same")->size(), 4u);
+}
+
+TEST_F(ApiTrees, HolesOfAnyLengthAreCopiedAtOnce) {
+  constexpr uint64_t kPiB = 1ull << 50;
+  auto fs = Connect();
+  OpenOptions both = OpenOptions::Write();
+  both.read = true;
+  auto file = fs->Open("/holes", both), range = fs->Open("/holes-range", both);
+  ASSERT_TRUE(file && range && file->Pwrite("x", 1, kPiB) && file->Truncate(2 * kPiB));
+  ASSERT_TRUE(fs->CopyTree("/holes", "/holes-tree"));
+  EXPECT_EQ(file->CopyRange(0, *range, 0, 3 * kPiB).value_or(0), 2 * kPiB);
+  for (const char* path : {"/holes-tree", "/holes-range"}) {
+    auto copy = fs->Open(path);
+    char byte = 0;
+    ASSERT_TRUE(copy && copy->Pread(&byte, 1, kPiB));
+    EXPECT_EQ(byte, 'x');
+    EXPECT_EQ(copy->Size().value_or(0), 2 * kPiB);
+  }
+  EXPECT_FALSE(file->CopyRange(0, *file, 100 << 20, 200 << 20)) << "they overlap, though no 64 MiB of them do";
+}
+
 TEST_F(ApiTrees, AreCopiedWithAllAndRemoved) {
   auto fs = Connect();
   ASSERT_TRUE(fs->Mkdirs("/tree/a/b/c") && fs->Mkdirs("/tree/closed", 0700));
