@@ -126,8 +126,18 @@ Status Options::Impl::ReadCommandLine(const Values& arguments) {
   CLI::App app;
   Values positional;
   Declare(app, &positional);
+  // CLI11 takes "[a,b]" for a list, and "++", "%%" and "{}" for words of its own. No argument has a NUL: behind one
+  // they stay what they are.
+  Values guarded(arguments.rbegin(), arguments.rend());
+  for (std::string& word : guarded) {
+    if (!word.starts_with('-')) word.insert(0, 1, '\0');
+  }
+  const auto unguard = [](Values words) {
+    for (std::string& word : words) std::erase(word, '\0');
+    return words;
+  };
   try {
-    app.parse(Values(arguments.rbegin(), arguments.rend()));
+    app.parse(std::move(guarded));
   } catch (const CLI::ArgumentMismatch& e) {  // "--key: 1 required  missing"
     const std::string what = e.what(), flag = what.substr(0, what.find(':'));
     const Entry* entry = flag.starts_with("--") ? Find(flag.substr(2)) : nullptr;
@@ -143,11 +153,11 @@ Status Options::Impl::ReadCommandLine(const Values& arguments) {
   }
   for (const auto& entry : entries) {
     if (!entry->cli || entry->cli->count() == 0) continue;
-    Values values = entry->cli->results();
+    Values values = unguard(entry->cli->results());
     if (!entry->many && !values.empty()) values = {values.back()};
     TRY(Set(*entry, values, "--" + entry->name));
   }
-  return help ? Status{} : TakeArguments(std::move(positional));
+  return help ? Status{} : TakeArguments(unguard(std::move(positional)));
 }
 
 Status Options::Impl::TakeArguments(Values arguments) {

@@ -3,10 +3,10 @@
 
 #include <atomic>
 #include <chrono>
+#include <deque>
 #include <map>
 #include <memory>
-#include <mutex>
-#include <set>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -28,6 +28,7 @@ struct CopyOptions {
 
 // Copies with modes, times, links, extended attributes and, for root, owners. A file gets its name when it is whole,
 // has been compared with the original, and has its attributes. After an error it goes on with the rest.
+// copier.cc decides what goes where; copier_work.cc copies.
 //
 // Owner: the command, on whose thread all is called. Errors go to FileCommand::Complain.
 class Copier {
@@ -36,17 +37,20 @@ class Copier {
   struct Target {
     std::shared_ptr<const Node> directory;
     std::string name;
-    std::string Path() const { return Join(directory->path, name); }
+    TreePath Path() const { return directory->path.Below(name); }
   };
 
   Copier(FileCommand& run, FileTree& from, FileTree& to, const CopyOptions& options, const CopyMark& mark);
   ~Copier();
 
-  void Copy(const Node& source, const Target& target);
+  // False: it has complained, or what is there is to be kept. A file may still be on its way.
+  bool Copy(const Node& source, const Target& target);
   // What is in a directory, into one that exists.
   void CopyContents(const Node& source, const std::shared_ptr<const Node>& directory);
   // What comes from a pipe or a device.
-  void CopyStream(OpenFile& in, const std::string& name, const Target& target);
+  bool CopyStream(OpenFile& in, const Node& source, const Target& target);
+  // Waits for all that was begun: before something is looked at or replaced that it may read or write.
+  void Settle();
   // Waits for all that was begun, and completes directories. False: the same command may do more than this run.
   bool Finish();
 
@@ -60,25 +64,59 @@ class Copier {
     Node source;
     std::shared_ptr<const Node> copy;
   };
-  // Another name of a file that is copied already.
+  // A directory whose copy is made, and whose names are yet to be copied.
+  struct Pending {
+    Node source;
+    std::shared_ptr<const Node> copy;
+    bool existed = false;
+    bool is_source = false;  // the copy is a directory that is being copied itself
+  };
+  // Where something that is no directory goes, and what it replaces.
+  struct Slot {
+    Target target;
+    std::optional<Node> there;
+    bool through_link = false;
+  };
+  // The first copy of a file with several names.
+  struct First {
+    Target target;
+    std::optional<Node> copy;  // once it is whole; set on the pool's threads
+  };
+  // Another name of it.
   struct Name {
-    Target first, name;
+    Node source;
+    std::shared_ptr<First> first;
+    Target name;
     bool replaces;
   };
 
-  void Copy(const Node& source, const Target& target, const Node* there);
-  void CopyDirectory(const Node& source, const Target& target, const Node* there);
-  void CopyContents(const Node& source, const std::shared_ptr<const Node>& directory, bool existed);
+  Result<std::optional<Node>> LookAt(const Target& target);
+  bool Copy(const Node& source, const Target& target, const Node* there);
+  bool MakeDirectory(const Node& source, const Target& target, const Node* there);
+  bool IsAbove(const Node& source, const Node& directory);
+  void CopyPending();
+  void CopyNames(const Pending& directory);
+  // `bytes`: they are written to what a link leads to. Nothing: as Copy's false.
+  std::optional<Slot> Admit(const Node& source, bool bytes, const Target& target, const Node* there);
   bool MayReplace(const Node& source, const Target& target, const Node& there);
-  // On the pool's threads.
-  Status CopyFile(Node source, const Target& target);
-  void CheckCopy(Node source, Node there, const Target& target);
+  void Begin(const Node& source, const Slot& slot);
+  // Both give false.
+  bool Refuse(const Node& source, ErrorCode code, const std::string& message);
+  bool Failed(const std::string& what, const Where& where, const Error& error);
+  Where From(const Node& source) const { return {&from_, source.path}; }
+  Where To(const Target& target) const { return {&to_, target.Path()}; }
+
+  // On the pool's threads. They give the copy.
+  std::optional<Node> CopyNow(const Node& source, const Target& target);
+  std::optional<Node> CheckCopy(Node source, Node there, const Target& target);
+  Result<Node> CopyFile(Node source, const Target& target);
+  Result<Node> CopySpecial(const Node& source, const Target& target);
   void CountBefore(const Node& source);
   Status Fill(const Node& source, OpenFile& in, FileTree::Created& part, const Target& target);
-  Status Publish(FileTree::Created& part, const std::string& part_name, const Target& target);
-  Status CopySpecial(const Node& source, const Target& target);
+  Status FillFromStream(OpenFile& in, const Node& source, const Slot& slot);
+  Status Publish(const std::string& part_name, const Target& target);
   Status KeepAttributes(const Node& source, const Node& copy);
-  void End(const Status& done, const std::string& from, const Target& target);
+  void End(const Status& done, const Node& source, const Target& target);
 
   void MakeLink(const Name& link);
   Status LinkTo(const Node& first, const Target& name, bool replaces);
@@ -94,11 +132,13 @@ class Copier {
 
   std::vector<Filled> directories_;
   std::vector<Name> links_;
-  std::map<std::pair<uint64_t, InodeId>, Target> first_names_;  // of files with several
-  std::vector<Target> parts_;                                   // that an interrupted run has left
-  std::shared_ptr<const Node> top_;                             // the copy of the directory that was named
-  std::mutex mutex_;                                            // guards the next
-  std::set<std::string> not_copied_;                            // paths of targets
+  std::map<std::pair<uint64_t, InodeId>, std::shared_ptr<First>> first_names_;  // of files with several
+  std::deque<Pending> pending_;                                                 // the next one last
+  std::vector<Target> parts_;                                                   // that an interrupted run has left
+  bool looked_for_parts_ = false;
+  std::vector<Node> above_;          // the directory of the targets, and those above it
+  std::shared_ptr<const Node> top_;  // the copy of the directory that was named
+  Node source_top_;                  // that itself
 
   std::atomic<uint64_t> found_files_{0}, found_bytes_{0};
   std::atomic<uint64_t> files_{0}, moved_{0};                // copied by this run

@@ -6,12 +6,13 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
-#include <cstdlib>
 #include <cstring>
+#include <random>
 
 #include "common/daemon/server_main.h"
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/copier.h"
+#include "tools/cli/files/cp_sources.h"
 #include "tools/cli/files/data_copy.h"
 #include "tools/cli/files/interrupt.h"
 #include "tools/cli/files/stream.h"
@@ -21,19 +22,13 @@ namespace {
 
 constexpr int kExitInterrupted = 130;  // as shells say it of SIGINT
 
-// Where the copies go. A plain value.
-struct Destination {
-  std::shared_ptr<const Node> directory;
-  std::string name;           // of the only source's copy; empty: each has its own
-  bool is_directory = false;  // its name was written with a slash at the end
-};
-
 // `one`: there is only one source. `mark`: the name of the mark that an interrupted run has left.
 Result<Destination> FindDestination(const Named& target, bool one, const std::string& mark) {
   FileTree& tree = *target.tree;
   Result<Node> there = tree.Find(target.path, true);
   const bool into = there && there->IsDirectory();
-  if (!one && !into) return Fail(there ? Error{ErrorCode::kNotDirectory, ""} : there.error());
+  if (!into && (!one || (!there && !IsAboutPath(there.error()))))
+    return Fail(there ? Error{ErrorCode::kNotDirectory, ""} : there.error());
   Result<Spot> spot = FindSpot(tree, target.path);
   // An interrupted run may have made the directory: then it is the copy, and not where another one belongs.
   const bool ours = into && one && spot && !spot->name.empty() && tree.Child(spot->directory, mark);
@@ -70,22 +65,6 @@ int CopyOut(FileCommand& run, const std::vector<Named>& sources, const std::stri
   return run.End({{"files", files}});
 }
 
-// One source: a file, a directory, what is in one ("dir/."), or, without -r, what a pipe or device gives.
-void CopyOne(FileCommand& run, Copier& copier, const Named& source, const Destination& to, const CopyOptions& options) {
-  Result<Node> node = source.tree->Find(source.path, !options.recursive || source.path.ends_with('/'));
-  if (!node) return run.Complain("cannot stat", source.Shown(), node.error());
-  const std::string own = NameOf(source.path);
-  const bool contents = own.empty() || own == "." || own == "..";
-  if (contents && to.name.empty() && options.recursive) return copier.CopyContents(*node, to.directory);
-  if (to.is_directory && !node->IsDirectory())
-    return run.Complain("cannot create regular file", to.name + "/", Error{ErrorCode::kNotDirectory, ""});
-  const Copier::Target target{to.directory, to.name.empty() ? own : to.name};
-  if (options.recursive || node->IsFile() || node->IsDirectory()) return copier.Copy(*node, target);
-  Result<std::unique_ptr<OpenFile>> stream = source.tree->Open(*node);
-  if (!stream) return run.Complain("cannot open", source.Shown(), stream.error());
-  copier.CopyStream(**stream, source.Shown(), target);
-}
-
 // Whether the copy may take so long that it is worth going on after an interruption.
 bool TakesLong(const std::vector<Named>& sources, const CopyOptions& options) {
   return options.recursive || std::ranges::any_of(sources, [](const Named& source) {
@@ -99,15 +78,18 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
   const auto start = std::chrono::steady_clock::now();
   const bool from_input = sources.empty();
   std::string what = Describe(sources, target, local);
-  if (from_input) what += std::to_string(getpid()) + "/" + std::to_string(start.time_since_epoch().count());
+  std::random_device random;  // not the process id: each container has the same ones
+  const std::string this_run = fmt::format("/{}/{}", random(), random());
+  if (from_input) what += this_run;
   Result<Destination> to = FindDestination(target, sources.size() <= 1, CopyMark::NameFor(what));
   if (to && to->name.empty() && from_input) to = Fail(ErrorCode::kIsDirectory);
+  if (to && to->is_directory && from_input) to = Fail(ErrorCode::kNotDirectory);
   if (!to) {
     run.Complain("target", target.Shown(), to.error());
     return run.End({{"files", 0}});
   }
   const bool long_work = !from_input && TakesLong(sources, options);
-  if (!long_work) what += "/" + std::to_string(getpid());  // nobody goes on with its parts
+  if (!long_work) what += this_run;  // nobody goes on with its parts
   CopyMark mark(*target.tree, *to->directory, what);
   if (long_work) {
     // Without it everything can be copied all the same; if the directory can't be written to, the copies tell.
@@ -118,8 +100,8 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
   WatchInterrupts();
   FileTree* from = from_input ? local : sources.front().tree;
   Copier copier(run, *from, *target.tree, options, mark);
-  if (from_input) copier.CopyStream(*OpenStandardInput(), "-", {to->directory, to->name});
-  for (const Named& source : sources) CopyOne(run, copier, source, *to, options);
+  if (from_input) copier.CopyStream(*OpenStandardInput(), Node{TreePath("-"), {}, 0}, {to->directory, to->name});
+  CopySources(run, copier, sources, *target.tree, *to, options);
   const bool finished = copier.Finish();
   if (finished) mark.Remove();
   const double seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
@@ -185,9 +167,8 @@ int RunCp(const Arguments& arguments) {
     // /dev/stdout is a link, and what it leads to is written to.
     const Result<Node> there = target->tree->Find(last, true);
     if (there && !there->IsDirectory() && !there->IsFile()) return CopyOut(run, *sources, last);
-    char* real = there && there->IsFile() ? realpath(last.c_str(), nullptr) : nullptr;
-    if (real) target->path = real;
-    free(real);
+    const bool descriptor = last == "/dev/stdout" || last == "/dev/fd/1" || last == "/proc/self/fd/1";
+    if (descriptor) return CopyOut(run, *sources, "-");  // a new file of its name would not be the shell's
   }
   return Copy(run, *sources, *target, options, local->tree);
 }

@@ -9,7 +9,12 @@
 namespace shoal::cli {
 
 // What went wrong with a file, as the coreutils say it: "error writing 'x': No space left on device".
-Error Said(const std::string& what, const std::string& path, const Error& error);
+Error Said(const std::string& what, const Where& path, const Error& error);
+
+// Whether the same command may succeed later: then what is there of a long file is kept for it.
+inline bool MayPass(const Error& error) {
+  return error.code == ErrorCode::kCancelled || error.code == ErrorCode::kNoSpace || IsRetryable(error.code);
+}
 
 // How far two files are the same, up to `size`: some place before the first difference, and before what can't be read.
 uint64_t SameUntil(OpenFile& one, OpenFile& other, uint64_t size);
@@ -23,8 +28,7 @@ class DataCopy {
   static constexpr uint64_t kToTheEnd = UINT64_MAX;  // of a stream, whose size nobody knows
 
   // `moved` counts the bytes.
-  DataCopy(OpenFile& from, std::string from_name, OpenFile& to, std::string to_name, bool verify,
-           std::atomic<uint64_t>& moved)
+  DataCopy(OpenFile& from, Where from_name, OpenFile& to, Where to_name, bool verify, std::atomic<uint64_t>& moved)
       : from_(from),
         to_(to),
         from_name_(std::move(from_name)),
@@ -43,11 +47,12 @@ class DataCopy {
     uint64_t sum;
   };
   Result<uint64_t> CopySegment(uint64_t at, uint64_t end, uint64_t size, bool sparse);
+  Result<Piece> Write(uint64_t offset, const Buffer& data, bool sparse);
   Status Compare(const Piece& piece);
 
   OpenFile& from_;
   OpenFile& to_;
-  const std::string from_name_, to_name_;
+  const Where from_name_, to_name_;
   const bool verify_;
   std::atomic<uint64_t>& moved_;
 };

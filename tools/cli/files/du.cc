@@ -5,6 +5,7 @@
 
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
+#include "tools/cli/files/walk_tree.h"
 
 namespace shoal::cli {
 namespace {
@@ -15,19 +16,28 @@ struct DuOptions {
   uint64_t depth = UINT64_MAX;
 };
 
-// Adds up what is below paths, and prints it. A file with several names counts once.
-class DiskUsage {
+// Adds up what is below paths, and prints it. What has several names, or is below several of the paths, counts once.
+class DiskUsage : public TreeVisitor {
  public:
   DiskUsage(FileCommand& run, const DuOptions& options) : run_(run), options_(options) {}
 
-  uint64_t Count(FileTree& tree, const Node& node, uint64_t depth);
+  // Gives the sum of all.
+  uint64_t Count(const std::vector<Named>& paths);
   void Print(const std::string& path, uint64_t bytes);
   nlohmann::ordered_json TakeEntries() { return std::move(entries_); }
 
  private:
+  bool Enter(const Node* above, const Node& node, uint64_t depth) override;
+  void Leave(const Node* above, const Node& node, uint64_t depth) override;
+  void CannotList(const Node& directory, const Error& error) override {
+    run_.Complain("cannot read directory", tree_->Shown(directory), error);
+  }
+
   FileCommand& run_;
   const DuOptions options_;
-  std::set<std::pair<FileTree*, InodeId>> seen_;  // files with several names
+  FileTree* tree_ = nullptr;
+  std::set<std::pair<FileTree*, InodeId>> named_, seen_;  // only those are noted that can come again
+  std::vector<std::optional<uint64_t>> sums_ = {0};       // of all, and of each level; none: it was counted before
   nlohmann::ordered_json entries_ = nlohmann::ordered_json::array();
 };
 
@@ -41,20 +51,40 @@ void DiskUsage::Print(const std::string& path, uint64_t bytes) {
   run_.Print(path);
 }
 
-uint64_t DiskUsage::Count(FileTree& tree, const Node& node, uint64_t depth) {
-  if (!node.IsDirectory() && node.attr.nlink > 1 && !seen_.emplace(&tree, node.attr.inode).second) return 0;
-  uint64_t bytes = options_.apparent ? node.attr.size : node.attr.allocated_bytes;
-  if (node.IsDirectory()) {
-    Result<std::vector<Node>> nodes = tree.List(node);
-    if (!nodes) {
-      run_.Complain("cannot read directory", tree.Shown(node.path), nodes.error());
+bool DiskUsage::Enter(const Node*, const Node& node, uint64_t) {
+  const std::pair key(tree_, node.attr.inode);
+  const bool may_repeat = (!node.IsDirectory() && node.attr.nlink > 1) || named_.contains(key);
+  sums_.emplace_back();
+  if (may_repeat && !seen_.insert(key).second) return false;
+  sums_.back() = options_.apparent ? node.attr.size : node.attr.allocated_bytes;
+  return true;
+}
+
+void DiskUsage::Leave(const Node*, const Node& node, uint64_t depth) {
+  const std::optional<uint64_t> bytes = sums_.back();
+  sums_.pop_back();
+  if (!bytes) return;
+  *sums_.back() += *bytes;
+  if (depth == 0 || (depth <= options_.depth && (options_.all || node.IsDirectory())))
+    Print(tree_->Shown(node), *bytes);
+}
+
+uint64_t DiskUsage::Count(const std::vector<Named>& paths) {
+  std::vector<std::pair<FileTree*, Node>> tops;
+  for (const Named& path : paths) {
+    Result<Node> node = path.tree->Find(path.path, false);
+    if (node) {
+      named_.emplace(path.tree, node->attr.inode);
+      tops.emplace_back(path.tree, std::move(*node));
     } else {
-      for (const Node& below : *nodes) bytes += Count(tree, below, depth + 1);
+      run_.Complain("cannot access", path.Shown(), node.error());
     }
   }
-  if (depth == 0 || (depth <= options_.depth && (options_.all || node.IsDirectory())))
-    Print(tree.Shown(node.path), bytes);
-  return bytes;
+  for (const auto& [tree, node] : tops) {
+    tree_ = tree;
+    WalkTree(*tree, node, *this);
+  }
+  return *sums_.front();
 }
 
 }  // namespace
@@ -72,7 +102,7 @@ int RunDu(const Arguments& arguments) {
   run.options().Flag("human-readable", &count.human, "Show sizes like 1.5 GiB; also -h beside other arguments");
   run.options().Arguments("PATH", &paths, "shoal:/a/b, also with the wildcards * ? [...] (default: shoal:/)", false);
   if (auto exit = run.Parse(WithHumanSizes(arguments))) return *exit;
-  if (!depth.empty()) {
+  if (run.options().Given("max-depth")) {
     Result<uint64_t> levels = ParseCount("--max-depth", depth);
     if (!levels) return run.Fail(Failure::Usage(levels.error().message));
     count.depth = *levels;
@@ -82,15 +112,7 @@ int RunDu(const Arguments& arguments) {
   auto named = run.Expand(paths);
   if (!named) return run.Fail(named.error());
   DiskUsage usage(run, count);
-  uint64_t total = 0;
-  for (const Named& path : *named) {
-    Result<Node> node = path.tree->Find(path.path, false);
-    if (node) {
-      total += usage.Count(*path.tree, *node, 0);
-    } else {
-      run.Complain("cannot access", path.Shown(), node.error());
-    }
-  }
+  const uint64_t total = usage.Count(*named);
   if (count.total && !run.json()) usage.Print("total", total);
   return run.End({{"paths", usage.TakeEntries()}, {"total_bytes", total}});
 }

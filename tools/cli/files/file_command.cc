@@ -24,7 +24,7 @@ bool IsLetters(const std::string& argument) {
 }  // namespace
 
 std::string Why(const Error& error) {
-  if (error.code < ErrorCode::kIo) {
+  if (IsAboutPath(error)) {
     const std::string usual = std::strerror(ErrorErrno(error.code));
     // The client's key is, or the whole cluster.
     const bool told = error.code == ErrorCode::kReadOnly && !error.message.empty() && error.message != usual;
@@ -75,9 +75,12 @@ std::expected<std::vector<Named>, Failure> FileCommand::Expand(const std::vector
       all.push_back(*named);  // the shell has seen to it
       continue;
     }
-    for (std::string& found : ExpandWildcards(*named->tree, named->path)) {
-      all.push_back(Named{named->tree, std::move(found)});
+    Result<std::vector<std::string>> found = ExpandWildcards(*named->tree, named->path);
+    if (!found) {
+      const Error why{found.error().code, fmt::format("cannot expand '{}': {}", path, Why(found.error()))};
+      return std::unexpected(Failure::Of(why, "shoal status"));
     }
+    for (std::string& one : *found) all.push_back(Named{named->tree, std::move(one)});
   }
   return all;
 }
@@ -96,8 +99,15 @@ void FileCommand::Complain(const std::string& what, const std::string& path, con
   Complain(path, error.code, fmt::format("{} '{}': {}", what, path, Why(error)));
 }
 
+void FileCommand::Warn(const std::string& message) {
+  std::lock_guard lock(mutex_);
+  if (command_.json()) return;
+  progress_.Clear();
+  fmt::print(stderr, "shoal {}: {}\n", command_.verb(), Printable(message));
+}
+
 void FileCommand::Print(std::string_view name, char end) {
-  std::string shown = at_terminal_ ? Printable(name) : std::string(name);
+  std::string shown = at_terminal_ && end != '\0' ? Printable(name) : std::string(name);
   shown += end;
   fwrite(shown.data(), 1, shown.size(), stdout);
 }
@@ -113,8 +123,8 @@ int FileCommand::End(nlohmann::ordered_json answer, int failed) {
     if (!errors_.empty()) answer["errors"] = errors_;
     return command_.Answer(std::move(answer), "", errors_.empty() ? kExitDone : failed);
   }
-  if (fflush(stdout) != 0) {
-    const int error = errno;
+  if (const bool flushed = fflush(stdout) == 0; !flushed || ferror(stdout)) {
+    const int error = flushed ? EIO : errno;
     Complain("standard output", ErrorFromErrno(error), fmt::format("write error: {}", std::strerror(error)));
   }
   return errors_.empty() ? kExitDone : failed;
@@ -122,7 +132,7 @@ int FileCommand::End(nlohmann::ordered_json answer, int failed) {
 
 nlohmann::ordered_json NodeJson(const FileTree& tree, const Node& node) {
   const client::Attr& attr = node.attr;
-  return {{"path", tree.Shown(node.path)},
+  return {{"path", tree.Shown(node)},
           {"type", FileTypeName(attr.mode)},
           {"mode", fmt::format("{:04o}", attr.mode & 07777)},
           {"links", attr.nlink},

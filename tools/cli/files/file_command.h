@@ -43,14 +43,16 @@ class FileCommand {
 
   // The tree in which a path lies; its cluster is connected to. Local paths are refused, unless `local`.
   std::expected<Named, Failure> Resolve(const std::string& path, bool local = false);
-  // The same for several. In those of clusters, *, ? and [...] stand for names as in a shell, unless there is a file
-  // whose name has them. What matches nothing stays as it is.
+  // The same for several. In those of clusters, *, ? and [...] stand for names as in a shell, unless a directory has
+  // that very name. What matches nothing stays as it is.
   std::expected<std::vector<Named>, Failure> Expand(const std::vector<std::string>& paths, bool local = false);
 
   // Any thread: an error after which the command goes on. `path`: what it is about, as people write it.
   void Complain(const std::string& path, ErrorCode code, const std::string& message);
   // "cannot remove 'shoal:/x': No such file or directory"
   void Complain(const std::string& what, const std::string& path, const Error& error);
+  // Any thread: something that is no error.
+  void Warn(const std::string& message);
   bool has_complained() const { return !errors_.empty(); }
 
   // Any thread: a line on standard output, or a part that ends otherwise: as it is, or printable at a terminal.
@@ -74,7 +76,7 @@ class FileCommand {
 };
 
 // The paths that a pattern stands for; the pattern itself if there are none.
-std::vector<std::string> ExpandWildcards(FileTree& tree, const std::string& pattern);
+Result<std::vector<std::string>> ExpandWildcards(FileTree& tree, const std::string& pattern);
 
 // What --json says of a file.
 nlohmann::ordered_json NodeJson(const FileTree& tree, const Node& node);

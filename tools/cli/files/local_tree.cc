@@ -1,7 +1,9 @@
 // The files of this machine.
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <sys/file.h>
+#include <sys/vfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -9,10 +11,12 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <filesystem>
 
 #include "client/copied.h"
 #include "common/host_name.h"
 #include "common/limits.h"
+#include "fuse/ioctl.h"
 #include "tools/cli/files/interrupt.h"
 #include "tools/cli/files/tree.h"
 
@@ -51,10 +55,32 @@ client::Attr ToAttr(const struct stat& st) {
   return attr;
 }
 
-Result<Node> Look(const std::string& path, bool follow) {
+Result<Node> Look(TreePath path, bool follow) {
   struct stat st;
-  if (fstatat(AT_FDCWD, path.c_str(), &st, follow ? 0 : AT_SYMLINK_NOFOLLOW) != 0) return Fail(LastError());
-  return Node{path, ToAttr(st), st.st_dev};
+  if (fstatat(AT_FDCWD, path.Text().c_str(), &st, follow ? 0 : AT_SYMLINK_NOFOLLOW) != 0) return Fail(LastError());
+  return Node{std::move(path), ToAttr(st), st.st_dev};
+}
+
+std::string Join(const Node& directory, const std::string& name) { return directory.path.Below(name).Text(); }
+
+// Asks the mount, by the node or the nearest directory above it that can be opened.
+std::string MountedCluster(const Node& node) {
+  std::filesystem::path at = node.path.Text();
+  std::error_code failed;
+  at = std::filesystem::canonical(node.IsLink() ? at.parent_path() / "." : at, failed);
+  for (struct stat st; !failed && stat(at.c_str(), &st) == 0 && st.st_dev == node.device; at = at.parent_path()) {
+    struct statfs system;
+    if (statfs(at.c_str(), &system) != 0 || system.f_type != FUSE_SUPER_MAGIC) break;
+    const bool plain = S_ISDIR(st.st_mode) || S_ISREG(st.st_mode);
+    if (const int fd = plain ? open(at.c_str(), O_RDONLY | O_CLOEXEC) : -1; fd >= 0) {
+      const auto info = std::make_unique<fuse::MountInfo>();
+      const bool ours = ioctl(fd, fuse::kIoctlMountInfo, info.get()) == 0 && info->magic == fuse::MountInfo::kMagic;
+      close(fd);
+      return ours ? std::string(info->cluster_uuid) : std::string();
+    }
+    if (!at.has_relative_path()) break;
+  }
+  return {};
 }
 
 // A file, or something that can only be read and written from its start to its end, such as a pipe.
@@ -125,16 +151,16 @@ class LocalFile : public OpenFile {
 class LocalTree : public FileTree {
  public:
   std::string Epoch(bool) override { return MachineId(); }  // another one after each start
-  std::string Shown(const std::string& path) const override { return path; }
+  std::string ClusterOf(const Node& node) const override { return MountedCluster(node); }
 
-  Result<Node> Find(const std::string& path, bool follow) override { return Look(path, follow); }
+  Result<Node> Find(const std::string& path, bool follow) override { return Look(TreePath(path), follow); }
 
   Result<Node> Child(const Node& directory, const std::string& name) override {
-    return Look(Join(directory.path, name), false);
+    return Look(directory.path.Below(name), false);
   }
 
   Result<std::vector<Node>> List(const Node& directory) override {
-    const std::unique_ptr<DIR, int (*)(DIR*)> open(opendir(directory.path.c_str()), closedir);
+    const std::unique_ptr<DIR, int (*)(DIR*)> open(opendir(directory.path.Text().c_str()), closedir);
     if (!open) return Fail(LastError());
     std::vector<Node> nodes;
     for (;;) {
@@ -145,22 +171,24 @@ class LocalTree : public FileTree {
       const std::string name = entry->d_name;
       if (name == "." || name == "..") continue;
       Result<Node> node = Child(directory, name);
-      if (node) nodes.push_back(std::move(*node));  // else it was removed meanwhile
+      if (!node && node.error().code == ErrorCode::kNotFound) continue;  // removed meanwhile
+      if (!node) return Fail(std::move(node).error());
+      nodes.push_back(std::move(*node));
     }
-    std::ranges::sort(nodes, {}, &Node::path);
+    std::ranges::sort(nodes, {}, [](const Node& node) -> const std::string& { return node.path.last(); });
     return nodes;
   }
 
   Result<std::string> Readlink(const Node& link) override {
     std::string target(kMaxSymlink + 1, '\0');
-    const ssize_t size = readlink(link.path.c_str(), target.data(), target.size());
+    const ssize_t size = readlink(link.path.Text().c_str(), target.data(), target.size());
     if (size < 0) return Fail(LastError());
     target.resize(static_cast<size_t>(size));
     return target;
   }
 
   Result<std::unique_ptr<OpenFile>> Open(Node& node) override {
-    const int fd = open(node.path.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    const int fd = open(node.path.Text().c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (fd < 0) return Fail(LastError());
     std::unique_ptr<OpenFile> file = std::make_unique<LocalFile>(fd, !node.IsFile());
     TRY_ASSIGN(node.attr, file->Stat());
@@ -168,13 +196,13 @@ class LocalTree : public FileTree {
   }
 
   Result<Created> Create(const Node& directory, const std::string& name) override {
-    const std::string path = Join(directory.path, name);
+    const std::string path = Join(directory, name);
     constexpr int kFlags = O_RDWR | O_CLOEXEC | O_NOFOLLOW;
     int fd = open(path.c_str(), kFlags | O_CREAT | O_EXCL, 0600);
     const bool made = fd >= 0;
     if (!made && errno == EEXIST) fd = open(path.c_str(), kFlags);
     if (fd < 0) return Fail(LastError());
-    Created created{Node{path, {}, 0}, std::make_unique<LocalFile>(fd, false), made};
+    Created created{Node{directory.path.Below(name), {}, 0}, std::make_unique<LocalFile>(fd, false), made};
     struct stat st;
     if (fstat(fd, &st) != 0) return Fail(LastError());
     // In a directory like /tmp somebody else may have made it, to read or change what is written there.
@@ -185,40 +213,41 @@ class LocalTree : public FileTree {
   }
 
   Result<Node> Mkdir(const Node& directory, const std::string& name, uint32_t mode, uint32_t umask) override {
-    const std::string path = Join(directory.path, name);
+    const std::string path = Join(directory, name);
     TRY(Done(mkdir(path.c_str(), mode & ~umask)));
-    return Look(path, false);
+    return Child(directory, name);
   }
 
   Result<Node> Symlink(const Node& directory, const std::string& name, const std::string& target) override {
-    const std::string path = Join(directory.path, name);
+    const std::string path = Join(directory, name);
     TRY(Done(symlink(target.c_str(), path.c_str())));
-    return Look(path, false);
+    return Child(directory, name);
   }
 
   Result<Node> Mknod(const Node& directory, const std::string& name, const client::Attr& like) override {
-    const std::string path = Join(directory.path, name);
+    const std::string path = Join(directory, name);
     TRY(Done(mknod(path.c_str(), (like.mode & S_IFMT) | 0600, like.rdev)));
-    return Look(path, false);
+    return Child(directory, name);
   }
 
   Status Link(const Node& existing, const Node& directory, const std::string& name) override {
-    return Done(linkat(AT_FDCWD, existing.path.c_str(), AT_FDCWD, Join(directory.path, name).c_str(), 0));
+    return Done(linkat(AT_FDCWD, existing.path.Text().c_str(), AT_FDCWD, Join(directory, name).c_str(), 0));
   }
 
   Status Rename(const Node& directory, const std::string& name, const Node& new_directory, const std::string& new_name,
                 bool replace) override {
-    return Done(renameat2(AT_FDCWD, Join(directory.path, name).c_str(), AT_FDCWD,
-                          Join(new_directory.path, new_name).c_str(), replace ? 0 : RENAME_NOREPLACE));
+    return Done(renameat2(AT_FDCWD, Join(directory, name).c_str(), AT_FDCWD, Join(new_directory, new_name).c_str(),
+                          replace ? 0 : RENAME_NOREPLACE));
   }
 
   Status Remove(const Node& directory, const std::string& name, bool is_directory) override {
-    return Done(unlinkat(AT_FDCWD, Join(directory.path, name).c_str(), is_directory ? AT_REMOVEDIR : 0));
+    return Done(unlinkat(AT_FDCWD, Join(directory, name).c_str(), is_directory ? AT_REMOVEDIR : 0));
   }
 
   // Some file systems keep no owners (FAT) or let nobody change them (NFS with root_squash): EPERM.
   Status SetAttr(const Node& node, const client::AttrChange& change) override {
-    const char* path = node.path.c_str();
+    const std::string text = node.path.Text();
+    const char* path = text.c_str();
     constexpr uint32_t kSame = ~0u;
     uint32_t lost = 0;
     if ((change.uid || change.gid) && lchown(path, change.uid.value_or(kSame), change.gid.value_or(kSame)) != 0) {
@@ -233,7 +262,8 @@ class LocalTree : public FileTree {
 
   Result<Xattrs> ReadXattrs(const Node& node) override {
     Xattrs all;
-    const char* path = node.path.c_str();
+    const std::string text = node.path.Text();
+    const char* path = text.c_str();
     std::string names, value(kMaxXattrValue, '\0');
     const ssize_t size = llistxattr(path, nullptr, 0);
     if (size <= 0) return all;
@@ -252,7 +282,7 @@ class LocalTree : public FileTree {
   }
 
   Status SetXattr(const Node& node, const std::string& name, const std::string& value) override {
-    return Done(lsetxattr(node.path.c_str(), name.c_str(), value.data(), value.size(), 0));
+    return Done(lsetxattr(node.path.Text().c_str(), name.c_str(), value.data(), value.size(), 0));
   }
 };
 

@@ -40,12 +40,16 @@ std::string ModeText(uint32_t mode) {
 
 // Names of this machine, as a mount shows them.
 std::string UserName(uint32_t uid) {
-  const passwd* user = getpwuid(uid);
-  return user ? user->pw_name : std::to_string(uid);
+  static std::map<uint32_t, std::string> names;  // each question reads a file, or asks a server
+  const auto [name, is_new] = names.try_emplace(uid, std::to_string(uid));
+  if (const passwd* user = is_new ? getpwuid(uid) : nullptr) name->second = user->pw_name;
+  return name->second;
 }
 std::string GroupName(uint32_t gid) {
-  const group* known = getgrgid(gid);
-  return known ? known->gr_name : std::to_string(gid);
+  static std::map<uint32_t, std::string> names;
+  const auto [name, is_new] = names.try_emplace(gid, std::to_string(gid));
+  if (const group* known = is_new ? getgrgid(gid) : nullptr) name->second = known->gr_name;
+  return name->second;
 }
 
 // Prints directories and files, one after the other.
@@ -54,10 +58,13 @@ class Lister {
   Lister(FileCommand& run, const LsOptions& options) : run_(run), options_(options) {}
 
   void Files(FileTree& tree, std::vector<Node> nodes, bool names_only);
-  void Directory(FileTree& tree, const Node& directory, bool with_heading);
+  // With -R those below them, too.
+  void Directories(FileTree& tree, std::vector<Node> nodes, bool with_headings);
   nlohmann::ordered_json TakeEntries() { return std::move(entries_); }
 
  private:
+  // Gives those to be listed next.
+  std::vector<Node> Directory(FileTree& tree, const Node& directory, bool with_heading);
   void Sort(std::vector<Node>* nodes) const;
   void Lengthy(FileTree& tree, const std::vector<Node>& nodes, bool names_only);
 
@@ -68,7 +75,7 @@ class Lister {
 };
 
 void Lister::Sort(std::vector<Node>* nodes) const {
-  std::ranges::sort(*nodes, {}, &Node::path);
+  std::ranges::sort(*nodes, {}, [](const Node& n) -> const std::string& { return n.path.last(); });
   if (options_.by_size) {
     std::ranges::stable_sort(*nodes, std::greater(), [](const Node& n) { return n.attr.size; });
   } else if (options_.by_time) {
@@ -88,7 +95,7 @@ void Lister::Lengthy(FileTree& tree, const std::vector<Node>& nodes, bool names_
   }
   for (size_t i = 0; i < nodes.size(); ++i) {
     const Node& node = nodes[i];
-    std::string name = names_only ? NameOf(node.path) : tree.Shown(node.path);
+    std::string name = names_only ? node.Name() : tree.Shown(node);
     if (node.IsLink()) {
       if (Result<std::string> target = tree.Readlink(node)) name += " -> " + *target;
     }
@@ -112,18 +119,21 @@ void Lister::Files(FileTree& tree, std::vector<Node> nodes, bool names_only) {
   } else if (options_.lengthy) {
     Lengthy(tree, nodes, names_only);
   } else {
-    for (const Node& node : nodes) run_.Print(names_only ? NameOf(node.path) : tree.Shown(node.path));
+    for (const Node& node : nodes) run_.Print(names_only ? node.Name() : tree.Shown(node));
   }
 }
 
-void Lister::Directory(FileTree& tree, const Node& directory, bool with_heading) {
+std::vector<Node> Lister::Directory(FileTree& tree, const Node& directory, bool with_heading) {
   Result<std::vector<Node>> nodes = tree.List(directory);
-  if (!nodes) return run_.Complain("cannot open directory", tree.Shown(directory.path), nodes.error());
+  if (!nodes) {
+    run_.Complain("cannot open directory", tree.Shown(directory), nodes.error());
+    return {};
+  }
   if (!options_.all && !options_.almost_all)
-    std::erase_if(*nodes, [](const Node& node) { return NameOf(node.path).starts_with('.'); });
+    std::erase_if(*nodes, [](const Node& node) { return node.Name().starts_with('.'); });
   if (with_heading && !run_.json()) {
     if (!first_) run_.Print("");
-    run_.Print(tree.Shown(directory.path) + ":");
+    run_.Print(tree.Shown(directory) + ":");
   }
   first_ = false;
   std::vector<Node> below;
@@ -131,14 +141,32 @@ void Lister::Directory(FileTree& tree, const Node& directory, bool with_heading)
   if (options_.all) {
     std::vector<Node> dots;
     for (const char* name : {".", ".."}) {
-      Result<Node> dot = tree.Find(Join(directory.path, name), true);
+      Result<Node> dot = tree.Child(directory, name);
       if (dot) dots.push_back(std::move(*dot));
     }
     nodes->insert(nodes->begin(), dots.begin(), dots.end());
   }
   Files(tree, std::move(*nodes), true);
-  Sort(&below);
-  for (const Node& node : below) Directory(tree, node, true);
+  return below;
+}
+
+void Lister::Directories(FileTree& tree, std::vector<Node> nodes, bool with_headings) {
+  std::vector<Node> left;  // the next one last
+  for (;;) {
+    Sort(&nodes);
+    left.insert(left.end(), nodes.rbegin(), nodes.rend());
+    if (left.empty()) return;
+    nodes = Directory(tree, left.back(), with_headings);
+    left.pop_back();
+  }
+}
+
+// A link to a directory stands for that, but where its own attributes are asked for.
+Result<Node> FindListed(const Named& path, const LsOptions& options) {
+  Result<Node> node = path.tree->Find(path.path, false);
+  if (!node || !node->IsLink() || options.lengthy || options.itself) return node;
+  Result<Node> behind = path.tree->Find(path.path, true);
+  return (behind ? behind->IsDirectory() : !IsAboutPath(behind.error())) ? behind : node;
 }
 
 }  // namespace
@@ -167,10 +195,7 @@ int RunLs(const Arguments& arguments) {
 
   std::map<FileTree*, std::vector<Node>> files, directories;
   for (const Named& path : *named) {
-    // A link to a directory stands for that, but where its own attributes are asked for.
-    const bool follow = !show.lengthy && !show.itself;
-    Result<Node> node = path.tree->Find(path.path, follow);
-    if (!node && follow) node = path.tree->Find(path.path, false);
+    Result<Node> node = FindListed(path, show);
     if (!node) {
       run.Complain("cannot access", path.Shown(), node.error());
     } else {
@@ -179,10 +204,8 @@ int RunLs(const Arguments& arguments) {
   }
   Lister lister(run, show);
   for (auto& [tree, nodes] : files) lister.Files(*tree, std::move(nodes), false);
-  for (auto& [tree, nodes] : directories) {
-    std::ranges::sort(nodes, {}, &Node::path);
-    for (const Node& node : nodes) lister.Directory(*tree, node, named->size() > 1 || show.recursive);
-  }
+  for (auto& [tree, nodes] : directories)
+    lister.Directories(*tree, std::move(nodes), named->size() > 1 || show.recursive);
   return run.End({{"files", lister.TakeEntries()}}, 2);
 }
 

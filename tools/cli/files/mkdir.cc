@@ -28,9 +28,15 @@ struct MkdirOptions {
 Result<Node> MakeOne(FileCommand& run, FileTree& tree, const Node& directory, const std::string& name,
                      const MkdirOptions& options, bool last) {
   const bool exact = last && options.mode;
-  Result<Node> made = tree.Mkdir(directory, name, exact ? *options.mode : 0777, exact ? 0 : options.umask);
+  const uint32_t umask = last ? options.umask : options.umask & ~uint32_t{S_IWUSR | S_IXUSR};  // the next goes into it
+  Result<Node> made = tree.Mkdir(directory, name, exact ? *options.mode : 0777, exact ? 0 : umask);
+  if (made && exact && (*options.mode & ~made->attr.mode & (S_ISUID | S_ISGID))) {  // mkdir(2) leaves these out
+    client::AttrChange change;
+    change.mode = *options.mode | (made->attr.mode & S_ISGID);
+    TRY(tree.SetAttr(*made, change));
+  }
   if (made && options.verbose && !run.json())
-    run.Print(fmt::format("shoal mkdir: created directory '{}'", tree.Shown(made->path)));
+    run.Print(fmt::format("shoal mkdir: created directory '{}'", tree.Shown(*made)));
   return made;
 }
 
@@ -42,12 +48,15 @@ Status MakeWithParents(FileCommand& run, const Named& path, const MkdirOptions& 
     const size_t end = std::min(path.path.find('/', begin), path.path.size());
     const std::string name = path.path.substr(begin, end - begin);
     begin = path.path.find_first_not_of('/', end);
-    const std::string below = Join(at.path, name);
-    Result<Node> next = tree.Find(below, true);
+    Result<Node> next = tree.Child(at, name);
     if (!next && next.error().code == ErrorCode::kNotFound) {
       next = MakeOne(run, tree, at, name, options, begin == path.path.npos);
       // Somebody else was faster.
-      if (!next && next.error().code == ErrorCode::kExists) next = tree.Find(below, true);
+      if (!next && next.error().code == ErrorCode::kExists) next = tree.Child(at, name);
+    }
+    if (next && next->IsLink()) {
+      next = tree.Find(next->path.Text(), true);
+      if (!next && next.error().code == ErrorCode::kNotFound) return Fail(ErrorCode::kExists);
     }
     if (!next) return Fail(std::move(next).error());
     if (!next->IsDirectory()) return Fail(begin == path.path.npos ? ErrorCode::kExists : ErrorCode::kNotDirectory);
@@ -59,7 +68,7 @@ Status MakeWithParents(FileCommand& run, const Named& path, const MkdirOptions& 
 Status MakeDirectory(FileCommand& run, const Named& path, const MkdirOptions& options) {
   if (options.parents) return MakeWithParents(run, path, options);
   TRY_ASSIGN(const Spot spot, FindSpot(*path.tree, path.path));
-  if (spot.name.empty() || spot.name == "." || spot.name == "..") return Fail(ErrorCode::kExists);
+  if (!IsName(spot.name)) return Fail(ErrorCode::kExists);
   TRY(MakeOne(run, *path.tree, spot.directory, spot.name, options, true));
   return {};
 }
@@ -76,7 +85,7 @@ int RunMkdir(const Arguments& arguments) {
   run.options().Flag("v,verbose", &options.verbose, "Say what is made");
   run.options().Arguments("PATH", &paths, "shoal:/a/b", true);
   if (auto exit = run.Parse(arguments)) return *exit;
-  if (!mode.empty()) {
+  if (run.options().Given("mode")) {
     Result<uint32_t> parsed = ParseMode(mode);
     if (!parsed) return run.Fail(Failure::Usage(parsed.error().message));
     options.mode = *parsed;

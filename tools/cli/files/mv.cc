@@ -1,8 +1,11 @@
 // shoal mv SOURCE... TARGET: renames and moves within one cluster.
 #include <fmt/format.h>
 
+#include <set>
+
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
+#include "tools/cli/files/same_file.h"
 
 namespace shoal::cli {
 namespace {
@@ -13,41 +16,60 @@ struct MvOptions {
   bool to_directory = false;  // the new name ends with a slash
 };
 
-// Moves one path to directory/name. False: it has complained, or there is something that is to be kept.
-bool MoveOne(FileCommand& run, const Named& path, const Node& directory, const std::string& name,
-             const MvOptions& options) {
+// Why `source` must not take the place of `there`; kOk: it may.
+Error CheckReplace(FileTree& tree, const Node& source, const Node& there, const Spot& target) {
+  const std::string from = tree.Shown(source), to = tree.Shown(there);
+  const Result<bool> leads = LeadsTo(tree, source, tree, there);
+  if (!leads) return {leads.error().code, fmt::format("cannot stat '{}': {}", from, Why(leads.error()))};
+  bool same = there.IsSame(source) || *leads;
+  if (*leads && !there.IsDirectory() && there.attr.nlink > 1) {  // the link may lead to another name of it
+    Result<Spot> behind = FindSpot(tree, source.path.Text());
+    if (behind) behind = FollowLinks(tree, std::move(*behind));
+    same = !behind || (behind->name == target.name && behind->directory.IsSame(target.directory));
+  }
+  if (same) return {ErrorCode::kExists, fmt::format("'{}' and '{}' are the same file", from, to)};
+  if (there.IsDirectory() && !source.IsDirectory())
+    return {ErrorCode::kIsDirectory, fmt::format("cannot overwrite directory '{}' with non-directory '{}'", to, from)};
+  if (!there.IsDirectory() && source.IsDirectory())
+    return {ErrorCode::kNotDirectory, fmt::format("cannot overwrite non-directory '{}' with directory '{}'", to, from)};
+  return {ErrorCode::kOk, ""};
+}
+
+// Moves one path to `target`, which an earlier source has got if `taken`. False: it has complained, or there is
+// something that is to be kept.
+bool MoveOne(FileCommand& run, const Named& path, const Spot& target, bool taken, const MvOptions& options) {
   FileTree& tree = *path.tree;
-  const std::string from = path.Shown(), to = tree.Shown(Join(directory.path, name));
+  const std::string from = path.Shown(), to = tree.Shown(target.directory.path.Below(target.name).Text());
   const auto refuse = [&](ErrorCode code, const std::string& message) {
     run.Complain(from, code, message);
     return false;
   };
+  const auto cannot_move = [&](const Error& why) {
+    return refuse(why.code, fmt::format("cannot move '{}' to '{}': {}", from, to, Why(why)));
+  };
   const std::string own = NameOf(path.path);
-  if (own.empty() || own == "." || own == "..")
-    return refuse(ErrorCode::kBusy, fmt::format("cannot move '{}' to '{}': Device or resource busy", from, to));
+  if (!IsName(own)) return cannot_move({ErrorCode::kBusy, ""});
   Result<Spot> spot = FindSpot(tree, path.path);
   Result<Node> source = spot ? tree.Child(spot->directory, own) : Result<Node>(Fail(spot.error()));
+  if (source && path.path.ends_with('/') && !source->IsDirectory()) source = Fail(ErrorCode::kNotDirectory);
   if (!source) return refuse(source.error().code, fmt::format("cannot stat '{}': {}", from, Why(source.error())));
   if (options.to_directory && !source->IsDirectory())
     return refuse(ErrorCode::kNotDirectory, fmt::format("cannot move '{}' to '{}/': Not a directory", from, to));
-  if (Result<Node> there = tree.Child(directory, name)) {
+  const Result<Node> there = tree.Child(target.directory, target.name);
+  if (!there && there.error().code != ErrorCode::kNotFound) return cannot_move(there.error());
+  if (there) {
     if (options.keep) return false;
-    if (there->IsSame(*source))
-      return refuse(ErrorCode::kExists, fmt::format("'{}' and '{}' are the same file", from, to));
-    if (there->IsDirectory() && !source->IsDirectory())
-      return refuse(ErrorCode::kIsDirectory,
-                    fmt::format("cannot overwrite directory '{}' with non-directory '{}'", to, from));
-    if (!there->IsDirectory() && source->IsDirectory())
-      return refuse(ErrorCode::kNotDirectory,
-                    fmt::format("cannot overwrite non-directory '{}' with directory '{}'", to, from));
+    if (const Error why = CheckReplace(tree, *source, *there, target); why.code != ErrorCode::kOk)
+      return refuse(why.code, why.message);
+    if (taken && !there->IsDirectory())
+      return refuse(ErrorCode::kExists, fmt::format("will not overwrite just-created '{}' with '{}'", to, from));
   }
-  Status moved = tree.Rename(spot->directory, own, directory, name, !options.keep);
+  Status moved = tree.Rename(spot->directory, own, target.directory, target.name, !options.keep);
   if (!moved && options.keep && moved.error().code == ErrorCode::kExists) return false;
   if (!moved && moved.error().code == ErrorCode::kInvalidArgument && source->IsDirectory())
     return refuse(ErrorCode::kInvalidArgument,
                   fmt::format("cannot move '{}' to a subdirectory of itself, '{}'", from, to));
-  if (!moved)
-    return refuse(moved.error().code, fmt::format("cannot move '{}' to '{}': {}", from, to, Why(moved.error())));
+  if (!moved) return cannot_move(moved.error());
   if (options.verbose && !run.json()) run.Print(fmt::format("renamed '{}' -> '{}'", from, to));
   return true;
 }
@@ -78,7 +100,7 @@ int RunMv(const Arguments& arguments) {
 
   Result<Node> there = target->tree->Find(target->path, true);
   const bool into = there && there->IsDirectory();
-  if (sources->size() > 1 && !into) {
+  if (!into && (sources->size() > 1 || (!there && !IsAboutPath(there.error())))) {
     const Error why = there ? Error{ErrorCode::kNotDirectory, ""} : there.error();
     run.Complain("target", target->Shown(), why);
     return run.End({{"moved", 0}});
@@ -86,9 +108,15 @@ int RunMv(const Arguments& arguments) {
   size_t moved = 0;
   options.to_directory = !into && target->path.ends_with('/');
   if (into) {
-    for (const Named& source : *sources) moved += MoveOne(run, source, *there, NameOf(source.path), options);
+    std::set<std::string> taken;
+    for (const Named& source : *sources) {
+      const Spot spot{*there, NameOf(source.path)};
+      if (!MoveOne(run, source, spot, taken.contains(spot.name), options)) continue;
+      taken.insert(spot.name);
+      ++moved;
+    }
   } else if (Result<Spot> spot = FindSpot(*target->tree, target->path)) {
-    moved += MoveOne(run, sources->front(), spot->directory, spot->name, options);
+    moved += MoveOne(run, sources->front(), *spot, false, options);
   } else {
     run.Complain(
         target->Shown(), spot.error().code,

@@ -20,7 +20,7 @@ constexpr uint32_t kListEntries = 1000;
 constexpr uint32_t kListBytes = 256 << 10;
 constexpr uint64_t kLockOwner = 1;  // a process takes each lock once
 
-Result<Node> ToNode(std::string path, Result<client::Attr> attr) {
+Result<Node> ToNode(TreePath path, Result<client::Attr> attr) {
   if (!attr) return Fail(std::move(attr).error());
   return Node{std::move(path), std::move(*attr), 0};
 }
@@ -138,14 +138,20 @@ std::string RemoteTree::Epoch(bool sure) {
   return status && status->doubt_txn() ? std::to_string(status->doubt_txn()) : "";
 }
 
+int64_t RemoteTree::Now() {
+  int64_t now = 0;
+  shared_->link->loop.Sync([&] { now = shared_->engine->Clock(); });
+  return now;
+}
+
 // ---- looking ----
 
 Result<Node> RemoteTree::Find(const std::string& path, bool follow) {
-  return ToNode(path, Run(shared_->Walk(path, follow)));
+  return ToNode(TreePath(path), Run(shared_->Walk(path, follow)));
 }
 
 Result<Node> RemoteTree::Child(const Node& directory, const std::string& name) {
-  return ToNode(Join(directory.path, name), Run(shared_->engine->Lookup(shared_->cred, directory.attr.inode, name)));
+  return ToNode(directory.path.Below(name), Run(shared_->engine->Lookup(shared_->cred, directory.attr.inode, name)));
 }
 
 Result<std::vector<Node>> RemoteTree::List(const Node& directory) {
@@ -158,14 +164,15 @@ Result<std::vector<Node>> RemoteTree::List(const Node& directory) {
       cookie = entry.cookie;
       if (!entry.attr.inode) {
         Result<client::Attr> attr = Run(shared_->engine->GetAttr(shared_->cred, entry.inode));
-        if (!attr) continue;  // removed meanwhile
+        if (!attr && api_internal::IsGone(attr.error())) continue;
+        if (!attr) return Fail(std::move(attr).error());
         entry.attr = *attr;
       }
-      nodes.push_back(Node{Join(directory.path, entry.name), entry.attr, 0});
+      nodes.push_back(Node{directory.path.Below(entry.name), entry.attr, 0});
     }
     if (page->end || page->entries.empty()) break;
   }
-  std::ranges::sort(nodes, {}, &Node::path);
+  std::ranges::sort(nodes, {}, [](const Node& node) -> const std::string& { return node.path.last(); });
   return nodes;
 }
 
@@ -188,23 +195,23 @@ Result<FileTree::Created> RemoteTree::Create(const Node& directory, const std::s
   Result<client::Opened> opened =
       Run(shared_->engine->Create(shared_->cred, directory.attr.inode, name, 0600, O_RDWR | O_CREAT));
   if (!opened) return Fail(std::move(opened).error());
-  return Created{Node{Join(directory.path, name), opened->attr, 0},
+  return Created{Node{directory.path.Below(name), opened->attr, 0},
                  std::make_unique<RemoteFile>(shared_, std::move(opened->handle)), opened->created};
 }
 
 Result<Node> RemoteTree::Mkdir(const Node& directory, const std::string& name, uint32_t mode, uint32_t umask) {
-  return ToNode(Join(directory.path, name),
+  return ToNode(directory.path.Below(name),
                 Run(shared_->engine->Mkdir(shared_->cred, directory.attr.inode, name, mode, umask)));
 }
 
 Result<Node> RemoteTree::Symlink(const Node& directory, const std::string& name, const std::string& target) {
-  return ToNode(Join(directory.path, name),
+  return ToNode(directory.path.Below(name),
                 Run(shared_->engine->Symlink(shared_->cred, directory.attr.inode, name, target)));
 }
 
 Result<Node> RemoteTree::Mknod(const Node& directory, const std::string& name, const client::Attr& like) {
   const uint32_t mode = (like.mode & S_IFMT) | 0600;
-  return ToNode(Join(directory.path, name),
+  return ToNode(directory.path.Below(name),
                 Run(shared_->engine->Mknod(shared_->cred, directory.attr.inode, name, mode, like.rdev)));
 }
 
@@ -232,7 +239,8 @@ Result<std::vector<FileTree::Left>> RemoteTree::RemoveAll(const Node& directory,
   if (!done) return Fail(std::move(done).error());
   std::vector<Left> left;
   for (api_internal::TreeWork::Failure& failure : work->failures)
-    left.push_back({failure.path.empty() ? node.path : Join(node.path, failure.path), std::move(failure.error)});
+    left.push_back(
+        {(failure.path.empty() ? node.path : node.path.Below(failure.path)).Text(), std::move(failure.error)});
   return left;
 }
 

@@ -22,7 +22,8 @@ class RemoteTree : public FileTree {
 
   std::string Id() const override { return id_; }
   std::string Epoch(bool sure) override;
-  std::string Shown(const std::string& path) const override { return prefix_ + path; }
+  int64_t Now() override;
+  std::string Prefix() const override { return prefix_; }
   Result<Node> Find(const std::string& path, bool follow) override;
   Result<Node> Child(const Node& directory, const std::string& name) override;
   Result<std::vector<Node>> List(const Node& directory) override;

@@ -6,6 +6,7 @@
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
 #include "tools/cli/files/pool.h"
+#include "tools/cli/files/walk_tree.h"
 
 namespace shoal::cli {
 namespace {
@@ -19,7 +20,7 @@ struct RmOptions {
 
 // Has the servers remove directories; or, to tell of each name, removes files on several threads, and directories when
 // they are empty.
-class Remover {
+class Remover : public TreeVisitor {
  public:
   Remover(FileCommand& run, const RmOptions& options) : run_(run), options_(options), pool_(kRemovers) {}
 
@@ -32,10 +33,16 @@ class Remover {
     Node above, directory;
   };
 
+  bool Enter(const Node*, const Node&, uint64_t) override { return true; }
+  void Leave(const Node* above, const Node& node, uint64_t depth) override;
+  void CannotList(const Node& directory, const Error& error) override {
+    run_.Complain("cannot remove", tree_->Shown(directory), error);
+  }
   void RemoveAll(FileTree& tree, const Node& above, const Node& node);
-  void Empty(FileTree& tree, const Node& above, const Node& directory, std::vector<Emptied>* emptied);
   void RemoveOne(FileTree& tree, const Node& above, const Node& node);
 
+  FileTree* tree_ = nullptr;      // that is walked
+  std::vector<Emptied> emptied_;  // those below come first
   FileCommand& run_;
   const RmOptions options_;
   std::atomic<uint64_t> removed_{0};
@@ -43,35 +50,27 @@ class Remover {
 };
 
 void Remover::RemoveOne(FileTree& tree, const Node& above, const Node& node) {
-  const std::string shown = tree.Shown(node.path);
-  Status removed = tree.Remove(above, NameOf(node.path), node.IsDirectory());
+  Status removed = tree.Remove(above, node.Name(), node.IsDirectory());
   if (!removed && options_.force && removed.error().code == ErrorCode::kNotFound) return;
-  if (!removed) return run_.Complain("cannot remove", shown, removed.error());
+  if (!removed) return run_.Complain("cannot remove", tree.Shown(node), removed.error());
   ++removed_;
   if (options_.verbose && !run_.json())
-    run_.Print(fmt::format("removed {}'{}'", node.IsDirectory() ? "directory " : "", shown));
+    run_.Print(fmt::format("removed {}'{}'", node.IsDirectory() ? "directory " : "", tree.Shown(node)));
 }
 
 // In one call, unless each name is to be told.
 void Remover::RemoveAll(FileTree& tree, const Node& above, const Node& node) {
   uint64_t removed = 0;
-  Result<std::vector<FileTree::Left>> left = tree.RemoveAll(above, NameOf(node.path), node, &removed);
+  Result<std::vector<FileTree::Left>> left = tree.RemoveAll(above, node.Name(), node, &removed);
   removed_ += removed;
-  if (!left) return run_.Complain("cannot remove", tree.Shown(node.path), left.error());
+  if (!left) return run_.Complain("cannot remove", tree.Shown(node), left.error());
   for (const FileTree::Left& one : *left) run_.Complain("cannot remove", tree.Shown(one.path), one.error);
 }
 
-void Remover::Empty(FileTree& tree, const Node& above, const Node& directory, std::vector<Emptied>* emptied) {
-  emptied->push_back({above, directory});
-  Result<std::vector<Node>> nodes = tree.List(directory);
-  if (!nodes) return run_.Complain("cannot remove", tree.Shown(directory.path), nodes.error());
-  for (Node& node : *nodes) {
-    if (node.IsDirectory()) {
-      Empty(tree, directory, node, emptied);
-    } else {
-      pool_.Add([this, &tree, directory, node = std::move(node)] { RemoveOne(tree, directory, node); });
-    }
-  }
+void Remover::Leave(const Node* above, const Node& node, uint64_t) {
+  if (!above) return;
+  if (node.IsDirectory()) return emptied_.push_back({*above, node});
+  pool_.Add([this, directory = *above, node] { RemoveOne(*tree_, directory, node); });
 }
 
 void Remover::Remove(const Named& path) {
@@ -82,30 +81,36 @@ void Remover::Remove(const Named& path) {
         shown, ErrorCode::kBusy,
         fmt::format("'{}' is the root of the file system: to remove what is in it, write '{}*'", shown, shown));
   }
-  if (name == "." || name == "..") {
+  if (!IsName(name) && tree.Find(path.path, false)) {
     return run_.Complain(shown, ErrorCode::kInvalidArgument,
                          fmt::format("refusing to remove '.' or '..' directory: skipping '{}'", shown));
   }
   Result<Spot> spot = FindSpot(tree, path.path);
   Result<Node> node = spot ? tree.Child(spot->directory, name) : Result<Node>(Fail(spot.error()));
+  if (node && path.path.ends_with('/') && !node->IsDirectory()) {
+    node = tree.Find(path.path, true);
+    if (node) {  // rm(1) would empty the directory, and then fail at the link
+      return run_.Complain(shown, ErrorCode::kNotDirectory,
+                           fmt::format("cannot remove '{}': it is a symbolic link: leave out the slash to remove that, "
+                                       "or add * for what is in its directory",
+                                       shown));
+    }
+  }
   if (!node) {
     const bool absent = node.error().code == ErrorCode::kNotFound || node.error().code == ErrorCode::kNotDirectory;
     if (!absent || !options_.force) run_.Complain("cannot remove", shown, node.error());
     return;
   }
-  node->path = path.path;  // as it was written
-  if (path.path.ends_with('/') && !node->IsDirectory()) {
-    if (!options_.force) run_.Complain("cannot remove", shown, Error{ErrorCode::kNotDirectory, ""});
-    return;
-  }
+  node->path = TreePath(path.path);  // as it was written
   if (node->IsDirectory() && !options_.recursive && !options_.directories)
     return run_.Complain("cannot remove", shown, Error{ErrorCode::kIsDirectory, ""});
   if (!node->IsDirectory() || !options_.recursive) return RemoveOne(tree, spot->directory, *node);
   if (!options_.verbose || run_.json()) return RemoveAll(tree, spot->directory, *node);
-  std::vector<Emptied> emptied;
-  Empty(tree, spot->directory, *node, &emptied);
+  tree_ = &tree;
+  WalkTree(tree, *node, *this);
   pool_.Wait();
-  for (auto it = emptied.rbegin(); it != emptied.rend(); ++it) RemoveOne(tree, it->above, it->directory);
+  for (const Emptied& one : std::exchange(emptied_, {})) RemoveOne(tree, one.above, one.directory);
+  RemoveOne(tree, spot->directory, *node);
 }
 
 }  // namespace
@@ -118,9 +123,11 @@ int RunRm(const Arguments& arguments) {
   run.options().Flag("f,force", &options.force, "No error for what does not exist");
   run.options().Flag("d,dir", &options.directories, "Empty directories");
   run.options().Flag("v,verbose", &options.verbose, "Say what is removed");
-  run.options().Arguments("PATH", &paths, "shoal:/a/b, also with the wildcards * ? [...]", true);
+  run.options().Arguments("PATH", &paths, "shoal:/a/b, also with the wildcards * ? [...]; with -f none is needed",
+                          false);
   run.options().Epilogue("Nobody is asked, and there is no way back.");
   if (auto exit = run.Parse(WithSmallR(arguments))) return *exit;
+  if (paths.empty() && !options.force) return run.Fail(Failure::Usage("PATH is missing"));
   auto named = run.Expand(paths);
   if (!named) return run.Fail(named.error());
   Remover remover(run, options);

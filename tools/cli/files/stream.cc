@@ -8,6 +8,7 @@
 
 #include "common/limits.h"
 #include "tools/cli/files/file_command.h"
+#include "tools/cli/files/same_file.h"
 
 namespace shoal::cli {
 
@@ -21,22 +22,26 @@ Status WriteAll(int descriptor, const Buffer& data) {
   return {};
 }
 
-Result<uint64_t> WriteOut(OpenFile& file, const std::string& shown, uint64_t offset, int descriptor) {
-  for (;;) {
-    Result<Buffer> data = file.Read(offset, kMaxIo);
-    if (!data) return Fail(data.error().code, fmt::format("{}: {}", shown, Why(data.error())));
-    if (data->empty()) return offset;
+Status WriteOut(FileTree& tree, Node node, int descriptor) {
+  const std::string shown = tree.Shown(node);
+  const auto failed = [&](const Error& error) { return Fail(error.code, fmt::format("{}: {}", shown, Why(error))); };
+  Result<std::unique_ptr<OpenFile>> file = tree.Open(node);
+  if (!file) return failed(file.error());
+  if (node.attr.size > 0 && IsOutput(tree, node, descriptor))
+    return Fail(ErrorCode::kInvalidArgument, shown + ": input file is output file");
+  for (uint64_t offset = 0;;) {
+    Result<Buffer> data = (*file)->Read(offset, kMaxIo);
+    if (!data) return failed(data.error());
+    if (data->empty()) return {};
     offset += data->size();
     TRY(WriteAll(descriptor, *data));
   }
 }
 
-Status WriteOut(FileTree& tree, Node node, int descriptor) {
-  const std::string shown = tree.Shown(node.path);
-  Result<std::unique_ptr<OpenFile>> file = tree.Open(node);
-  if (!file) return Fail(file.error().code, fmt::format("{}: {}", shown, Why(file.error())));
-  TRY(WriteOut(**file, shown, 0, descriptor));
-  return {};
+bool IsOutput(FileTree& tree, const Node& node, int descriptor) {
+  const std::unique_ptr<FileTree> local = MakeLocalTree();
+  const Result<Node> out = local->Find(fmt::format("/proc/self/fd/{}", descriptor), true);
+  return out && out->IsFile() && SameFile(tree, node, *local, *out);
 }
 
 Status WriteInputOut(int descriptor) {

@@ -9,10 +9,10 @@ namespace shoal::cli {
 
 // Writes all of it.
 Status WriteAll(int descriptor, const Buffer& data);
-// Writes the bytes from `offset` on; gives where they end. Errors: their message says what was done with `shown`.
-Result<uint64_t> WriteOut(OpenFile& file, const std::string& shown, uint64_t offset, int descriptor);
-// The same for a whole file that is yet to be opened.
+// Writes a whole file. Errors: their message names it.
 Status WriteOut(FileTree& tree, Node node, int descriptor);
+// Whether the descriptor writes to that file, which then would grow as long as it is read.
+bool IsOutput(FileTree& tree, const Node& node, int descriptor);
 // What was typed or piped into this command.
 Status WriteInputOut(int descriptor);
 

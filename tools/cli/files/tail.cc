@@ -1,11 +1,11 @@
 // shoal tail PATH...: the ends of files; -f goes on with what is appended.
 #include <fmt/format.h>
+#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstring>
-#include <thread>
+#include <csignal>
 
 #include "common/limits.h"
 #include "tools/cli/files/commands.h"
@@ -17,6 +17,9 @@ namespace {
 
 // How often files are looked at with -f. As long as nobody writes, their attributes are cached here.
 constexpr auto kLookAgain = 500ms;
+// A file may be cut and grow beyond its former end between two looks. So many of its last bytes are read again, to
+// tell.
+constexpr size_t kRemembered = 4096;
 
 // "10": the last ten; "+10": from the tenth on. A plain value.
 struct Amount {
@@ -54,10 +57,14 @@ Result<uint64_t> FindLine(OpenFile& file, uint64_t line) {
   for (uint64_t left = std::max<uint64_t>(line, 1) - 1; left > 0;) {
     TRY_ASSIGN(const Buffer piece, file.Read(at, kMaxIo));
     if (piece.empty()) return at;
-    const void* newline = std::memchr(piece.data(), '\n', piece.size());
-    const uint8_t* byte = static_cast<const uint8_t*>(newline);
-    at += byte ? static_cast<uint64_t>(byte - piece.data()) + 1 : piece.size();
-    if (byte) --left;
+    const std::string_view text = piece.view();
+    size_t used = 0;
+    for (; left > 0 && used < text.size(); --left) {
+      const size_t newline = text.find('\n', used);
+      used = newline == text.npos ? text.size() : newline + 1;
+      if (newline == text.npos) break;
+    }
+    at += used;
   }
   return at;
 }
@@ -66,25 +73,31 @@ Result<uint64_t> FindLine(OpenFile& file, uint64_t line) {
 struct Tailed {
   std::string shown;
   std::unique_ptr<OpenFile> file;
-  uint64_t at = 0;  // shown up to here
+  size_t number = 0;  // from 1 on
+  uint64_t at = 0;    // shown up to here
+  std::string last;   // the bytes before that
+  client::Attr seen;  // before they were read
 };
 
 class Tailer {
  public:
-  Tailer(FileCommand& run, const Amount& amount, bool bytes, bool headings)
-      : run_(run), amount_(amount), bytes_(bytes), headings_(headings) {}
+  Tailer(FileCommand& run, const Amount& amount, bool bytes, bool headings, bool follow)
+      : run_(run), amount_(amount), bytes_(bytes), headings_(headings), follow_(follow) {}
 
   void Begin(const Named& path);
   void Follow();
 
  private:
   Result<uint64_t> FindBegin(OpenFile& file, uint64_t size) const;
+  void Head(const Tailed& tailed);
   Status Show(Tailed& tailed);
+  Status LookAgain(Tailed& tailed);
 
   FileCommand& run_;
   const Amount amount_;
-  const bool bytes_, headings_;
-  const Tailed* last_ = nullptr;  // whose heading was printed last
+  const bool bytes_, headings_, follow_;
+  size_t begun_ = 0;
+  size_t headed_ = 0;  // whose heading was printed last
   std::vector<std::unique_ptr<Tailed>> files_;
 };
 
@@ -96,14 +109,33 @@ Result<uint64_t> Tailer::FindBegin(OpenFile& file, uint64_t size) const {
   return amount_.from_start ? FindLine(file, amount_.count) : FindLastLines(file, size, amount_.count);
 }
 
+void Tailer::Head(const Tailed& tailed) {
+  if (!headings_ || headed_ == tailed.number) return;
+  if (headed_) run_.Print("");
+  run_.Print(fmt::format("==> {} <==", tailed.shown));
+  fflush(stdout);
+  headed_ = tailed.number;
+}
+
+// What has come, each time together with the bytes before it: if those are others now, the file was cut.
 Status Tailer::Show(Tailed& tailed) {
-  if (headings_ && last_ != &tailed) {
-    run_.Print(fmt::format("{}==> {} <==", last_ ? "\n" : "", tailed.shown));
-    fflush(stdout);
-    last_ = &tailed;
+  for (;;) {
+    const size_t known = tailed.last.size();
+    const Result<Buffer> data = tailed.file->Read(tailed.at - known, kMaxIo);
+    if (!data) return Fail(data.error().code, fmt::format("{}: {}", tailed.shown, Why(data.error())));
+    const std::string_view text = data->view();
+    if (!text.starts_with(tailed.last)) {
+      run_.Warn(tailed.shown + ": file truncated");
+      tailed.at = 0;
+      tailed.last.clear();
+      continue;
+    }
+    if (text.size() == known) return {};
+    Head(tailed);
+    TRY(WriteAll(STDOUT_FILENO, data->Slice(known, text.size() - known)));
+    tailed.at += text.size() - known;
+    if (follow_) tailed.last = text.substr(text.size() - std::min(text.size(), kRemembered));
   }
-  TRY_ASSIGN(tailed.at, WriteOut(*tailed.file, tailed.shown, tailed.at, STDOUT_FILENO));
-  return {};
 }
 
 void Tailer::Begin(const Named& path) {
@@ -114,28 +146,45 @@ void Tailer::Begin(const Named& path) {
   if (!node) return refuse(node.error());
   auto tailed = std::make_unique<Tailed>();
   tailed->shown = path.Shown();
+  tailed->number = ++begun_;
   Result<std::unique_ptr<OpenFile>> file = path.tree->Open(*node);
+  if (file || node->IsDirectory()) Head(*tailed);
   if (!file) return refuse(file.error());
+  if (IsOutput(*path.tree, *node, STDOUT_FILENO))
+    return run_.Complain(path.Shown(), ErrorCode::kInvalidArgument, path.Shown() + ": input file is output file");
   tailed->file = std::move(*file);
+  tailed->seen = node->attr;
   Result<uint64_t> begin = FindBegin(*tailed->file, node->attr.size);
   if (!begin) return run_.Complain("error reading", path.Shown(), begin.error());
   tailed->at = *begin;
+  if (const size_t before = std::min<uint64_t>(*begin, kRemembered); follow_ && before > 0) {
+    const Result<Buffer> last = tailed->file->Read(*begin - before, before);
+    if (!last) return run_.Complain("error reading", path.Shown(), last.error());
+    tailed->last = last->view();
+    if (last->size() < before) tailed->last.resize(before);  // cut meanwhile, which Show finds
+  }
   if (Status shown = Show(*tailed); !shown)
     return run_.Complain(path.Shown(), shown.error().code, shown.error().message);
-  files_.push_back(std::move(tailed));
+  if (follow_) files_.push_back(std::move(tailed));
+}
+
+Status Tailer::LookAgain(Tailed& tailed) {
+  const Result<client::Attr> now = tailed.file->Stat();
+  if (!now) return Fail(now.error().code, tailed.shown + ": " + Why(now.error()));
+  if (now->size == tailed.at && now->change == tailed.seen.change && now->mtime_ns == tailed.seen.mtime_ns) return {};
+  tailed.seen = *now;
+  return Show(tailed);
 }
 
 void Tailer::Follow() {
   while (!files_.empty()) {
-    std::this_thread::sleep_for(kLookAgain);
+    pollfd out{.fd = STDOUT_FILENO, .events = 0, .revents = 0};
+    if (poll(&out, 1, static_cast<int>(kLookAgain.count())) > 0) {  // nobody reads any more
+      raise(SIGPIPE);
+      return;
+    }
     std::erase_if(files_, [this](const std::unique_ptr<Tailed>& tailed) {
-      Result<client::Attr> now = tailed->file->Stat();
-      if (now && now->size < tailed->at) {
-        run_.Complain(tailed->shown, ErrorCode::kOk, fmt::format("{}: file truncated", tailed->shown));
-        tailed->at = now->size;
-      }
-      if (now && now->size == tailed->at) return false;
-      Status shown = now ? Show(*tailed) : Status(Fail(now.error().code, tailed->shown + ": " + Why(now.error())));
+      const Status shown = LookAgain(*tailed);
       if (!shown) run_.Complain(tailed->shown, shown.error().code, shown.error().message);
       return !shown;
     });
@@ -156,11 +205,13 @@ int RunTail(const Arguments& arguments) {
   run.options().Arguments("PATH", &paths, "shoal:/a/b, also with the wildcards * ? [...]", true);
   if (auto exit = run.Parse(arguments)) return *exit;
   if (run.json()) return run.Fail(Failure::Usage("the answer is the bytes of the files: leave out --json"));
-  Result<Amount> amount = bytes.empty() ? ParseAmount("--lines", lines) : ParseAmount("--bytes", bytes);
+  const bool by_bytes = run.options().Given("bytes");
+  Result<Amount> amount = by_bytes ? ParseAmount("--bytes", bytes) : ParseAmount("--lines", lines);
   if (!amount) return run.Fail(Failure::Usage(amount.error().message));
   auto named = run.Expand(paths);
   if (!named) return run.Fail(named.error());
-  Tailer tailer(run, *amount, !bytes.empty(), named->size() > 1 && !quiet);
+  const bool nothing = amount->count == 0 && !amount->from_start && !follow;
+  Tailer tailer(run, *amount, by_bytes, named->size() > 1 && !quiet && !nothing, follow);
   for (const Named& path : *named) tailer.Begin(path);
   if (follow) tailer.Follow();
   return run.End({{"files", named->size()}});

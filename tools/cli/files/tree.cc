@@ -2,10 +2,6 @@
 
 namespace shoal::cli {
 
-std::string Join(const std::string& directory, const std::string& name) {
-  return directory + (directory.ends_with('/') ? "" : "/") + name;
-}
-
 std::string NameOf(const std::string& path) {
   const size_t last = path.find_last_not_of('/');
   if (last == path.npos) return "";

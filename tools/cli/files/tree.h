@@ -10,17 +10,29 @@
 #include <vector>
 
 #include "client/attr.h"
+#include "client/tree_path.h"
 #include "common/buffer.h"
+#include "common/clock.h"
 #include "common/result.h"
 
 namespace shoal::cli {
 
+using client::TreePath;
+
+// The last name of a path: "" of "/".
+std::string NameOf(const std::string& path);
+// Whether what NameOf gave can be made or removed.
+inline bool IsName(const std::string& name) { return !name.empty() && name != "." && name != ".."; }
+// Whether the file system has answered so, as opposed to servers that are away or damaged.
+inline bool IsAboutPath(const Error& error) { return error.code < ErrorCode::kIo; }
+
 // Something that exists: where, and what it was like when it was looked at. A plain value.
 struct Node {
-  std::string path;
+  TreePath path;
   client::Attr attr;
   uint64_t device = 0;  // of this machine; a cluster is one
 
+  std::string Name() const { return NameOf(path.last()); }
   bool IsDirectory() const { return S_ISDIR(attr.mode); }
   bool IsFile() const { return S_ISREG(attr.mode); }
   bool IsLink() const { return S_ISLNK(attr.mode); }
@@ -64,15 +76,21 @@ class FileTree {
   virtual ~FileTree() = default;
   // Which cluster it is; "": this machine.
   virtual std::string Id() const { return {}; }
+  // In which cluster a node lies, also through a mount; "": in none.
+  virtual std::string ClusterOf(const Node&) const { return Id(); }
+  // By the clock that gives files their times.
+  virtual int64_t Now() { return WallClock(); }
   // The same text as before: all that was written since is still there, synced or not. Another one: a power cut may
   // have taken some of it. Empty: not known. `sure`: waits until servers that have lost something have told so.
   virtual std::string Epoch(bool sure) = 0;
   // A path of this tree as people write it.
-  virtual std::string Shown(const std::string& path) const = 0;
+  virtual std::string Prefix() const { return {}; }
+  std::string Shown(const std::string& path) const { return Prefix() + path; }
+  std::string Shown(const Node& node) const { return Shown(node.path.Text()); }
 
   virtual Result<Node> Find(const std::string& path, bool follow) = 0;
   virtual Result<Node> Child(const Node& directory, const std::string& name) = 0;
-  // All but "." and "..", by name.
+  // All but "." and "..", by name; or an error, never a part.
   virtual Result<std::vector<Node>> List(const Node& directory) = 0;
   virtual Result<std::string> Readlink(const Node& link) = 0;
   // To read. The node's attributes are then those that the open file has.
@@ -110,9 +128,12 @@ std::unique_ptr<FileTree> MakeLocalTree();
 // Standard input as a file that can be read from its start to its end.
 std::unique_ptr<OpenFile> OpenStandardInput();
 
-std::string Join(const std::string& directory, const std::string& name);
-// The last name of a path: "" of "/".
-std::string NameOf(const std::string& path);
+// A path for messages, which is put together only if there is one. A plain value.
+struct Where {
+  const FileTree* tree = nullptr;
+  TreePath path;
+  std::string Shown() const { return tree->Shown(path.Text()); }
+};
 
 // Where the last name of a path is, or would be. A plain value.
 struct Spot {

@@ -10,39 +10,56 @@ namespace {
 
 bool HasWildcard(const std::string& name) { return name.find_first_of("*?[") != name.npos; }
 
-// What is in a directory and matches, as paths below `base`.
-void Match(FileTree& tree, const std::string& base, const std::string& pattern, std::vector<std::string>* found) {
-  Result<Node> directory = tree.Find(base.empty() ? "/" : base, true);
-  if (!directory || !directory->IsDirectory()) return;
-  Result<std::vector<Node>> nodes = tree.List(*directory);
-  if (!nodes) return;  // as for a shell: nothing matches
+// As for a shell, what is not there or may not be read matches nothing. But a server that is away says nothing of that.
+Status NoMatch(const Error& error) { return IsAboutPath(error) ? Status() : Fail(error); }
+
+// The name itself if `base` has it, else those that match it; as paths.
+Status Match(FileTree& tree, const std::string& base, const std::string& pattern, std::vector<std::string>* found) {
+  const Result<Node> directory = tree.Find(base + "/", true);
+  if (!directory) return NoMatch(directory.error());
+  const Result<Node> literal = tree.Child(*directory, pattern);
+  if (literal) {
+    found->push_back(base + "/" + pattern);
+    return {};
+  }
+  TRY(NoMatch(literal.error()));
+  const Result<std::vector<Node>> nodes = tree.List(*directory);
+  if (!nodes) return NoMatch(nodes.error());
   for (const Node& node : *nodes) {
-    const std::string name = NameOf(node.path);
+    const std::string& name = node.path.last();
     if (fnmatch(pattern.c_str(), name.c_str(), FNM_PERIOD) == 0) found->push_back(base + "/" + name);
   }
+  return {};
 }
 
 }  // namespace
 
-std::vector<std::string> ExpandWildcards(FileTree& tree, const std::string& pattern) {
-  if (!HasWildcard(pattern) || tree.Find(pattern, false)) return {pattern};
+Result<std::vector<std::string>> ExpandWildcards(FileTree& tree, const std::string& pattern) {
+  if (!HasWildcard(pattern)) return std::vector<std::string>{pattern};
   std::vector<std::string> bases = {""};
+  bool exist = false;
   for (size_t at = 1; at <= pattern.size();) {
     const size_t end = std::min(pattern.find('/', at), pattern.size());
     const std::string name = pattern.substr(at, end - at);
-    std::vector<std::string> next;
-    for (const std::string& base : bases) {
-      if (HasWildcard(name)) {
-        Match(tree, base, name, &next);
-      } else {
-        next.push_back(base + "/" + name);
-      }
-    }
-    bases = std::move(next);
     at = end + 1;
+    exist = HasWildcard(name);
+    if (!exist) {
+      for (std::string& base : bases) base += "/" + name;
+      continue;
+    }
+    for (const std::string& base : std::exchange(bases, {})) {
+      TRY(Match(tree, base, name, &bases));
+    }
   }
-  std::erase_if(bases, [&](const std::string& path) { return !tree.Find(path, false); });
-  return bases.empty() ? std::vector<std::string>{pattern} : bases;
+  if (!exist) {
+    std::erase_if(bases, [&](const std::string& path) {
+      const Result<Node> node = tree.Find(path, false);
+      return !node && IsAboutPath(node.error());
+    });
+  }
+  if (bases.empty()) bases = {pattern};
+  std::ranges::sort(bases);
+  return bases;
 }
 
 }  // namespace shoal::cli

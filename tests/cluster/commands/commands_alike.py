@@ -1,0 +1,255 @@
+#!/usr/bin/env python3
+"""Random commands of shoal, and of coreutils and findutils on a local directory: commands_alike.py SHOAL [SERVERS]
+
+Output, exit status and the trees must be the same, but for what docs/files.md lists. SHOAL_SEED chooses the commands,
+SHOAL_ROUNDS says how many trees they work on.
+"""
+import contextlib
+import fnmatch
+import os
+import random
+import re
+import stat
+import sys
+import time
+
+from command_support import LONG, Cluster, cluster, entries, snapshot
+
+STEPS = 20  # for each tree
+NAMES = ["a", "b", "f"] * 5 + [".a", "r1", "r[1]", "[a,b]", "*", "a b", "a\nb", "-f", "a-", "A", "..a", "\\a", "é",
+                                 "語" * 85, "\udcff\udcfe"]
+PATTERNS = ["*", "*", "?", "[ab]", "r[1]", ".*", "a*", "[!a]*"]
+AGES = [150, 210, 43200, 129600, 734400, 3499200, -43200]  # seconds: half a minute or half a day from any bound
+Argument = tuple[str, str]  # where ("": a flag), and the path from there on
+
+
+def build(seed: float, root: str, now: int) -> None:
+    dice = random.Random(seed)
+    os.makedirs(root)
+    folders: list[str] = [root]
+    others: list[str] = []
+    for number in range(dice.randint(8, 25)):
+        path = os.path.join(dice.choice(folders), dice.choice(NAMES))
+        kind = dice.random()
+        if os.path.lexists(path):
+            continue
+        if kind < 0.3:
+            os.mkdir(path, dice.choice([0o755, 0o700, 0o750]))
+            folders.append(path)
+            continue
+        if kind < 0.4 and others:
+            os.link(dice.choice(others), path, follow_symlinks=False)
+            continue
+        if kind < 0.6:
+            existing = os.path.relpath(dice.choice(folders + others * 3), os.path.dirname(path))
+            os.symlink(dice.choice([existing, existing, existing, dice.choice(NAMES)]), path)
+        else:
+            with open(os.open(path, os.O_WRONLY | os.O_CREAT, dice.choice([0o644, 0o600, 0o755])), "wb") as file:
+                for _ in range(dice.choice([0, 1, 1, 1, 3])):
+                    file.seek(dice.choice([0] * 6 + [9000, 400000]), os.SEEK_CUR)
+                    file.write(bytes(dice.choices(b"xyz\n\0", k=dice.choice([1, 30, 512, 1025]))))
+                file.truncate(file.tell() + dice.choice([0] * 5 + [20000]))
+        when = (now - dice.choice(AGES)) * 10**9 + number
+        os.utime(path, ns=(when, when), follow_symlinks=False)
+        others.append(path)
+
+
+def expand(root: str, pattern: str) -> list[str]:
+    """As a shell does it, but a name that exists wins."""
+    bases = [""]
+    for name in pattern.split("/")[1:]:
+        found = []
+        for base in bases:
+            if not re.search(r"[*?[]", name) or os.path.lexists(f"{root}{base}/{name}"):
+                found.append(f"{base}/{name}")
+            elif os.path.isdir(root + base):
+                found += [f"{base}/{one}" for one in os.listdir(root + base)
+                          if fnmatch.fnmatchcase(one, name) and (one[0] != "." or name[0] == ".")]
+        bases = found
+    return sorted((base for base in bases if os.path.lexists(root + base)), key=os.fsencode) or [pattern]
+
+
+class Round:
+    """Two trees, one in the cluster ("w"; "m" through the mount) and a local one ("x"), and their models."""
+
+    def __init__(self, place: Cluster, seed: str) -> None:
+        self.place = place
+        self.dice = random.Random(seed)
+        deep = f"{seed}/1/2/3/4/5/6/top"  # links that were moved lead upwards, where nothing is to be found
+        self.model = {"w": f"{place.own}/w{deep}", "m": f"{place.own}/w{deep}", "x": f"{place.own}/x{deep}"}
+        self.real = {"w": f"shoal:/{deep}", "m": f"{place.mount}/{deep}", "x": f"{place.own}/y{deep}"}
+        now = int(time.time())
+        for tree in "mx":
+            shape = self.dice.random()
+            build(shape, self.model[tree], now)
+            build(shape, self.real[tree], now)
+
+    def inside(self, tree: str, path: str) -> bool:
+        parts = path.split("/")
+        ways = (os.path.realpath(self.model[tree] + "/".join(parts[:end + 1])) for end in range(len(parts)))
+        return all((way + "/").startswith(self.model[tree] + "/") for way in ways)
+
+    def path(self, tree: str, wild: bool = True, folder: bool = False) -> Argument:
+        dice, root = self.dice, self.model[tree]
+        while True:
+            known = [""] + ["/" + name for name in entries(root)]
+            path = dice.choice([one for one in known if os.path.isdir(root + one)] if folder else known)
+            if dice.random() < (0.05 if folder else 0.2):
+                path += "/" + dice.choice(NAMES)
+            parts = path.split("/")
+            if wild and tree == "w" and len(parts) > 1 and dice.random() < 0.25:
+                parts[dice.randrange(1, len(parts))] = dice.choice(PATTERNS)
+            path = "/".join(parts) + dice.choice([""] * 16 + ["/", "/", "/.", "/..", "//", "/./"])
+            if (path or folder) and all(self.inside(tree, one) for one in [path, *expand(root, path)]):
+                return tree, path
+
+    def paths(self, tree: str = "w") -> list[Argument]:
+        chosen = [self.path(tree) for _ in range(self.dice.choice([1, 1, 1, 2, 3]))]
+        name = os.path.basename(chosen[0][1])
+        namesakes = [(tree, "/" + one) for one in entries(self.model[tree]) if os.path.basename(one) == name]
+        return chosen + [self.dice.choice(chosen + namesakes * 2)] if self.dice.random() < 0.25 else chosen
+
+    def flags(self, *choices: str) -> list[Argument]:
+        return [("", word) for choice in choices if self.dice.random() < 0.3 for word in choice.split()]
+
+    def target(self, tree: str, sources: list[Argument]) -> Argument:
+        first = self.model[sources[0][0]] + sources[0][1]
+        if len(sources) == 1 and self.dice.random() < 0.3 and os.path.exists(first):  # the same file by another name
+            root = self.model[tree]
+            same = [one for one in entries(root) if os.path.exists(f"{root}/{one}") and
+                    os.path.samefile(f"{root}/{one}", first)]
+            if same:
+                return tree, "/" + self.dice.choice(same)
+        return self.path(tree, False, self.dice.random() < (0.9 if len(sources) > 1 else 0.3))
+
+    def find(self) -> list[Argument]:
+        dice = self.dice
+        words = [word for _, word in self.flags(f"-maxdepth {dice.randrange(3)}", f"-mindepth {dice.randrange(3)}")]
+        for _ in range(dice.randrange(4)):
+            sign = dice.choice(["", "+", "-"])
+            words += dice.choice([
+                [dice.choice(["-name", "-iname"]), dice.choice(PATTERNS + NAMES[12:] + [""])],
+                ["-path", "*/top/" + dice.choice(PATTERNS)], ["-type", dice.choice(["f", "d", "l", "f,l"])], ["-empty"],
+                ["-type", "f,l", "-size", sign + dice.choice(["0", "1", "2", "30c", "1k", "2k", "1M"])],
+                ["-mtime", sign + dice.choice(["0", "1", "7", "8", "30"])], ["-mmin", sign + dice.choice("234")]])
+        words += dice.choice([[], [], ["-print0"], ["-print", "-print0"], ["-delete"], ["-delete", "-print"]])
+        return self.paths() + [("", word) for word in words]
+
+    def command(self) -> tuple[str, list[Argument]]:
+        dice = self.dice
+        verb = dice.choice(["cp"] * 6 + ["mv"] * 3 + ["find"] * 3 + ["rm", "rm", "mkdir", "ls", "cat", "tail", "du"])
+        if verb in ("cp", "mv"):
+            source, target = dice.choice(["ww", "ww", "ww", "wx", "xw", "wm", "mw"]) if verb == "cp" else "ww"
+            sources = self.paths(source[0])
+            flags = [("", dice.choice(["-r", "-R", "-a"]))] if verb == "cp" and dice.random() < 0.6 else []
+            flags += [("", "-n")] if dice.random() < 0.15 else []
+            return verb, flags + sources + [self.target(target[0], sources)]
+        if verb == "mkdir":
+            new = [self.path("w", False)[1] + dice.choice(["", "/a", "/b/", "/a/f", "/f/."]) for _ in range(2)]
+            mode = "-m " + dice.choice(["700", "777", "1777", "2750"])
+            return verb, self.flags("-p", "-p", mode) + [("w", path) for path in new if self.inside("w", path)]
+        if verb == "find":
+            return verb, self.find()
+        amount = dice.choice(["-n ", "-c "]) + dice.choice(["", "+", "-"]) + dice.choice(["1", "2", "7", "600"])
+        choices = {"rm": ["-r", "-R", "-f", "-d", "-v"], "cat": [], "tail": [amount, amount, "-q"],
+                   "ls": [dice.choice(["-a", "-A"]), "-d", "-R", "-r", dice.choice(["-t", "-S"])],
+                   "du": [dice.choice(["-s", "-a", "-d 1"]), "-b", "-c"]}
+        return verb, self.flags(*choices[verb]) + self.paths()
+
+    def unlike(self, verb: str, flags: list[str], paths: list[str]) -> bool:
+        """Whether it is meant to differ."""
+        if verb == "rm":
+            return any(path.endswith("/") and os.path.islink(path.rstrip("/")) and os.path.isdir(path) for path in paths)
+        if verb == "cp" and not {"-r", "-R", "-a"} & set(flags):  # the model needs a flag that would link them
+            files = {(os.path.basename(path), os.stat(path).st_ino) for path in paths[:-1] if os.path.isfile(path)}
+            return len({inode for _, inode in files}) < len(files)
+        return not paths
+
+    def step(self) -> bool:
+        """False: the trees may differ from now on."""
+        verb, arguments = self.command()
+        flags = [word for tree, word in arguments if not tree]
+        # Sizes and times of directories are the file system's own affair: for those the model looks through the mount.
+        roots = {"w": self.real["m"]} if verb == "du" or (verb == "ls" and {"-t", "-S"} & set(flags)) else self.model
+        words: list[str] = []
+        for number, (tree, word) in enumerate(arguments):
+            wild = tree == "w" and verb != "mkdir" and (verb not in ("cp", "mv") or number < len(arguments) - 1)
+            words += [roots.get(tree, "") + one for one in (expand(roots[tree], word) if wild else [word])]
+        paths = [word for word in words if word.startswith("/")]
+        if self.unlike(verb, flags, paths):
+            return True
+        folders = {path: os.lstat(path).st_mode for root in self.model.values() for name in ["", *entries(root)]
+                   if stat.S_ISDIR(os.lstat(path := f"{root}/{name}").st_mode)}
+        quirk = verb == "cp" and self.writes_through_link_to_several_names()
+        expected = self.place.run([verb, *(["--preserve=all"] if verb == "cp" else []), *words])
+        command = [self.place.shoal, verb, *(self.real.get(tree, "") + word for tree, word in arguments)]
+        got = self.place.run(command)
+        if verb == "cp":
+            if b"into itself" in got.stderr and got.returncode == 1 and (expected.returncode == 1 or "-n" in flags):
+                return False  # cp(1) copies a part first
+            if b"will not create hard link" in expected.stderr:  # to a directory that is among the sources twice
+                return False
+            self.settle_modes(folders, len(paths) > 2)
+        wrong = self.differences(verb, flags, roots["w"], expected.stdout, got.stdout)
+        if got.returncode != expected.returncode or (got.returncode and not got.stderr):
+            wrong.append(f"exit status {got.returncode}, not {expected.returncode}")
+        if wrong and not quirk:
+            raise AssertionError("\n".join([ascii(command[1:]), *wrong, f"{got.stderr=}", f"{expected.stderr=}"]))
+        return not wrong
+
+    def writes_through_link_to_several_names(self) -> bool:
+        """`cp -a` replaces such a link, and plain `cp` does not."""
+        paths = (f"{root}/{name}" for root in self.model.values() for name in entries(root))
+        return any(os.path.islink(path) and os.path.isfile(path) and os.stat(path).st_nlink > 1 for path in paths)
+
+    def settle_modes(self, before: dict[str, int], merged: bool) -> None:
+        """A directory that exists keeps its mode, also if an earlier source has made it."""
+        for tree in "mx":
+            for name in ["", *entries(self.model[tree])]:
+                path, real = f"{self.model[tree]}/{name}", f"{self.real[tree]}/{name}"
+                if path in before:
+                    os.chmod(path, before[path])
+                elif merged and stat.S_ISDIR(os.lstat(path).st_mode):
+                    with contextlib.suppress(OSError):
+                        os.chmod(path, os.lstat(real).st_mode)
+
+    def differences(self, verb: str, flags: list[str], root: str, expected: bytes, got: bytes) -> list[str]:
+        wrong = []
+        expected, got = expected.replace(root.encode(), b"@"), got.replace(self.real["w"].encode(), b"@")
+        if verb in ("ls", "du"):
+            expected, got = re.sub(b"/+", b"/", expected), re.sub(b"/+", b"/", got)
+        if verb == "du" and any(kept[1:2] not in ((), (name,)) for name, kept in snapshot(self.model["w"]).items()):
+            if "-s" not in flags:  # the order says which of a file's names counts
+                expected, got = expected.split(b"\t")[-1], got.split(b"\t")[-1]
+        if verb in ("find", "du"):
+            expected, got = (b"\n".join(sorted(re.split(b"[\n\0]", text))) for text in (expected, got))
+        if got != expected and verb != "rm":
+            wrong.append(f"output {got[:2000]!r},\n   not {expected[:2000]!r}")
+        for tree in "mx" if verb in ("cp", "mv", "rm", "mkdir", "find") else "":
+            model, real = snapshot(self.model[tree]), snapshot(self.real[tree])
+            wrong += [f"{tree} {name!a}: {real.get(name)!a}, not {model.get(name)!a}"
+                      for name in sorted(model.keys() | real.keys()) if model.get(name) != real.get(name)]
+        return wrong
+
+
+def main() -> int:
+    seed = os.environ.get("SHOAL_SEED", "1")
+    print(f"SHOAL_SEED={seed}", flush=True)
+    failed = compared = 0
+    with cluster(*sys.argv[1:]) as place:
+        for number in range(int(os.environ.get("SHOAL_ROUNDS", 600 if LONG else 25))):
+            this = Round(place, f"{seed}-{number}")
+            try:
+                for _ in range(STEPS):
+                    if not this.step():
+                        break
+                    compared += 1
+            except AssertionError as error:
+                print(f"round {number}: {error}\n".replace(f"{seed}-{number}/1/2/3/4/5/6/", ""), flush=True)
+                failed += 1
+    print(f"{compared} commands alike, {failed} not")
+    return 1 if failed or not compared else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+"""Processor time and memory of the commands on files, at one and ten times a job: commands_growth.py SHOAL [SERVERS]
+
+Fails if ten times the depth, width or size costs much more than ten times as much.
+"""
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+
+from command_support import LONG, Cluster, cluster
+
+Jobs = dict[str, list[str]]
+FACTOR = 25  # between ten and its square
+NOISE_SECONDS, NOISE_MIB = 0.5, 16
+# Linux counts the memory of whoever forked into the peak of the child. A small program in between keeps ours out.
+MEASURE = ("import os, sys; child = os.spawnv(os.P_NOWAIT, sys.argv[1], sys.argv[1:]); _, status, used = os.wait4(child, 0);"
+           "print(used.ru_utime + used.ru_stime, used.ru_maxrss / 1024, file=sys.stderr); sys.exit(status != 0)")
+
+
+def deep(place: Cluster, depth: int) -> Jobs:
+    top, name = f"shoal:/deep{depth}", "/directory-name"
+    return {"mkdir -p": ["mkdir", "-p", top + name * depth], "du -s": ["du", "-s", top],
+            "find": ["find", top, "-name", "none"], "cp -r": ["cp", "-r", top, top + "-copy"],
+            "find -delete": ["find", top + "-copy", "-mindepth", "1", "-delete"], "rm -r": ["rm", "-r", top]}
+
+
+def wide(place: Cluster, width: int) -> Jobs:
+    top, local = f"shoal:/wide{width}", f"{place.own}/wide{width}"
+    os.mkdir(local)
+    for number in range(width):
+        os.close(os.open(f"{local}/{number}", os.O_CREAT))
+    return {"cp -r": ["cp", "-r", local, top], "ls -l": ["ls", "-l", top], "du -a": ["du", "-a", top],
+            "find": ["find", top], "cat *": ["cat", top + "/*"], "tail *": ["tail", top + "/*"],
+            "mkdir": ["mkdir", top + "-to", *(f"{top}-to/d{number}" for number in range(width))],
+            "mv *": ["mv", top + "/*", top + "-to"], "rm -rv": ["rm", "-rv", top + "-to"]}
+
+
+def large(place: Cluster, mib: int) -> Jobs:
+    path, local = f"shoal:/large{mib}", f"{place.own}/large{mib}"
+    with open(local, "wb") as file:
+        for _ in range(mib):
+            file.write((b"x" * 63 + b"\n") * 16384)
+    return {"cp": ["cp", local, path], "cp within": ["cp", path, path + "-copy"], "cp back": ["cp", path, local],
+            "cat": ["cat", path], "tail -n +N": ["tail", "-n", f"+{mib * 16000}", path],
+            "tail -n N": ["tail", "-n", str(mib * 16000), path]}
+
+
+def cost(place: Cluster, arguments: list[str]) -> tuple[float, float]:
+    """Seconds and MiB."""
+    done = subprocess.run([sys.executable, "-S", "-c", MEASURE, place.shoal, *arguments], env=place.environment,
+                          stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=False)
+    assert done.returncode == 0, f"{arguments[0]}: {done.stderr[-500:]!r}"
+    seconds, mib = done.stderr.split()[-2:]
+    return float(seconds), float(mib)
+
+
+def main() -> int:
+    shapes: list[tuple[Callable[[Cluster, int], Jobs], int]] = [
+        (deep, 800 if LONG else 250), (wide, 3000 if LONG else 200), (large, 50 if LONG else 3)]
+    failed = 0
+    with cluster(*sys.argv[1:]) as place:
+        _, idle = cost(place, ["ls", "shoal:/"])
+        for shape, size in shapes:
+            small, big = ({name: cost(place, job) for name, job in shape(place, n).items()} for n in (size, size * 10))
+            for name, (seconds, mib) in big.items():
+                fine = (seconds <= small[name][0] * FACTOR + NOISE_SECONDS and
+                        mib - idle <= max(small[name][1] - idle, 0) * FACTOR + NOISE_MIB)
+                failed += not fine
+                print(f"{shape.__name__} {size} and {size * 10}, {name}: {small[name][0]:.2f} and {seconds:.2f} s, "
+                      f"{small[name][1]:.0f} and {mib:.0f} MiB{'' if fine else ': TOO MUCH'}", flush=True)
+    print(f"{failed} commands grow faster than their job")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
