@@ -1,5 +1,5 @@
 # The chunks' side of the metaserver: chunkservers, placement, grants, recovery, re-replication.
-target_sources(shoal_metaserver PRIVATE make_room.cc roll_call.cc room.cc)
+target_sources(shoal_metaserver PRIVATE make_room.cc roll_call.cc room.cc sync_failure.cc)
 target_sources(shoal_metaserver PRIVATE
   server_marks.cc
   bad_replicas.cc choices.cc data_ops.cc drops.cc fallocate.cc health.cc inventory.cc placement.cc reach.cc reconcile.cc

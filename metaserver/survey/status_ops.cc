@@ -10,6 +10,7 @@
 #include "metaserver/attr.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/room.h"
+#include "metaserver/chunks/sync_failure.h"
 #include "metaserver/path.h"
 #include "metaserver/sessions.h"
 
@@ -202,7 +203,7 @@ Task<void> StatusOps::SyncServer(ServerId server, SteadyTime deadline, ServerSyn
 }
 
 // All servers sync. Those that die before, or were dead, matter only where nobody else has the bytes: they are waited
-// for then.
+// for then. One whose disk fails matters only there, too.
 Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
   std::map<ServerId, ServerSync> servers;
   for (const auto& [id, entry] : state_.registry.all()) servers[id];
@@ -212,9 +213,17 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
       if (!sync.done) group.Spawn(SyncServer(id, deadline, &sync));
     }
     co_await group.Join();
-    bool dead = false;
+    std::set<ServerId> synced;
     for (const auto& [id, sync] : servers) {
-      if (!sync.status) co_return Fail(sync.status.error());
+      if (sync.done && sync.status) synced.insert(id);
+    }
+    bool dead = false;
+    for (auto& [id, sync] : servers) {
+      if (!sync.status && !sync.done) {
+        if (!IsReplicaError(sync.status.error().code)) co_return sync.status;
+        CO_TRY_ASSIGN(sync.done, co_await IsSyncedElsewhere(state_, id, &synced));
+        if (!sync.done) co_return sync.status;
+      }
       dead |= !sync.done;
     }
     if (!dead) co_return Status();
