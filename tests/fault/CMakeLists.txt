@@ -1,5 +1,5 @@
 # The storm: real processes, real faults, and a model of what every acknowledged operation allows.
-add_executable(storm storm.cc actors.cc faults.cc file_actor.cc names_actor.cc standby_faults.cc)
+add_executable(storm storm.cc actors.cc disk_faults.cc faults.cc file_actor.cc names_actor.cc standby_faults.cc)
 set_target_properties(storm PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
 target_link_libraries(storm PRIVATE shoal_cluster_test shoal_api)
 shoal_reuse_precompiled(storm shoal_cluster_test)
@@ -9,6 +9,11 @@ add_test(NAME standby_storm_test COMMAND storm --metaservers 3 --seconds 60)
 shoal_test_limits(storm_test 900)
 shoal_test_limits(standby_storm_test 900)
 set_tests_properties(storm_test standby_storm_test PROPERTIES LABELS cluster RUN_SERIAL TRUE)
+
+# Disks that turn read-only, or run out of bytes or inodes. 77: not without root.
+add_test(NAME bad_disks_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bad_disks.py ${CMAKE_BINARY_DIR}/bin/shoal)
+shoal_test_limits(bad_disks_test 600)
+set_tests_properties(bad_disks_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77)
 
 # The corruption run: replica files are damaged by the thousand.
 add_executable(corruption corruption.cc damage.cc data_set.cc pack_damage.cc)

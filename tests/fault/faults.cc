@@ -16,6 +16,7 @@
 #include <sstream>
 
 #include "chunkserver/layout.h"
+#include "tests/fault/disk_faults.h"
 
 namespace fs = std::filesystem;
 
@@ -59,7 +60,8 @@ const std::vector<std::string>& ServerFaults::Kinds() {
   static const std::vector<std::string> kinds{
       "kill-chunkserver",  "stop-chunkserver", "freeze-chunkserver", "cut-chunkserver", "fill-chunkserver",
       "flip-data",         "flip-table",       "flip-header",        "kill-metaserver", "stop-metaserver",
-      "freeze-metaserver", "cut-metaserver",   "change-key",         "revoke-key"};
+      "freeze-metaserver", "cut-metaserver",   "change-key",         "revoke-key",      "blank-disk",
+      "older-disk",        "fail-disk"};
   return kinds;
 }
 
@@ -71,6 +73,7 @@ std::string ServerFaults::AnyChunkserver() {
 Milliseconds ServerFaults::Duration(const std::string& kind) {
   if (kind.starts_with("flip")) return Milliseconds(500);
   if (kind.ends_with("key")) return Milliseconds(1000);
+  if (kind.ends_with("disk")) return Milliseconds(1000 + Below(2000));
   if (kind.starts_with("cut")) return Milliseconds(200);
   if (kind == "kill-chunkserver" && Below(3) == 0) return Milliseconds(14000);  // its chunks are copied meanwhile
   return Milliseconds(1000 + Below(6000));
@@ -80,6 +83,7 @@ std::string ServerFaults::Strike(const std::string& kind) {
   std::string verb = kind.substr(0, kind.find('-'));
   if (verb == "flip") return Flip(kind.substr(5));
   if (verb == "fill") return Fill();
+  if (kind.ends_with("disk")) return StrikeDisk(verb);
   if (verb == "change") return ChangeKey();
   if (verb == "revoke") return RevokeKey();
   victim_ = kind.ends_with("metaserver") ? "metaserver" : AnyChunkserver();
@@ -91,11 +95,29 @@ std::string ServerFaults::Strike(const std::string& kind) {
   return {};
 }
 
+std::string ServerFaults::StrikeDisk(const std::string& verb) {
+  victim_ = verb == "fail" ? kOnFailingDisk : AnyChunkserver();
+  const bool running = Below(2) == 0;
+  const std::string failed = verb == "fail"    ? FailDisk(cluster_, victim_)
+                             : verb == "blank" ? BlankDisk(cluster_, victim_)
+                                               : CopyDisk(cluster_, victim_, running);
+  if (!failed.empty()) return failed;
+  state_ = verb == "fail"    ? State::kFailed
+           : verb == "blank" ? State::kBlank
+           : running         ? State::kSnapshot
+                             : State::kCopied;
+  return {};
+}
+
 void ServerFaults::Heal() {
   if (!ballast_.empty()) unlink(std::exchange(ballast_, "").c_str());
   switch (std::exchange(state_, State::kUp)) {
     case State::kUp: return;
     case State::kFrozen: return cluster_.Thaw(victim_);
+    case State::kFailed: return RepairDisk(cluster_, victim_);
+    case State::kBlank: return ReplaceBlankDisk(cluster_, victim_);
+    case State::kSnapshot: return PutBackCopy(cluster_, victim_, true);
+    case State::kCopied: return PutBackCopy(cluster_, victim_, false);
     case State::kDown:
       EXPECT_TRUE(Eventually([&] { return cluster_.Pid(victim_) <= 0; }, Milliseconds(60000)))
           << victim_ << " does not end";

@@ -33,11 +33,14 @@ class Faults {
 };
 
 // Faults of servers and disks on this machine. At most one chunkserver suffers at once, and no block is flipped twice.
-// Healing starts what was killed or stopped, thaws what was frozen, and gives the disk room again.
+// Healing starts what was killed or stopped, thaws what was frozen, gives the disk room again, and does with
+// whole disks what disk_faults.h says.
 class ServerFaults : public Faults {
  public:
   ServerFaults(Cluster& cluster, uint64_t seed) : cluster_(cluster), random_(seed) {}
   ~ServerFaults() override { Heal(); }
+
+  static constexpr const char* kOnFailingDisk = "chunkserver-2";  // see FailingDisk
 
   // Their names, as --faults takes them.
   static const std::vector<std::string>& Kinds();
@@ -52,10 +55,11 @@ class ServerFaults : public Faults {
   std::string RevokeKey();
   std::string Cut(const std::string& server);
   std::string Fill();
+  std::string StrikeDisk(const std::string& verb);
   std::string Flip(const std::string& part);
   bool FlipIn(const std::string& path, const std::string& part);
 
-  enum class State { kUp, kFrozen, kDown };
+  enum class State { kUp, kFrozen, kDown, kFailed, kBlank, kSnapshot, kCopied };
   Cluster& cluster_;
   std::mt19937_64 random_;
   State state_ = State::kUp;       // of the victim

@@ -1,7 +1,9 @@
 // storm: several writers, readers, renamers, fsyncers and appenders at work, over a mount and over the API, while
-// servers are killed, frozen, stopped, cut off and filled and bits flip on their disks. No operation may fail,
-// everything read must be what was acknowledged last, and in the end all of it must be there.
+// servers are killed, frozen, stopped, cut off and filled, bits flip on their disks, and disks fail or come back blank
+// or older. No operation may fail, everything read must be what was acknowledged last, and in the end all of it must be
+// there.
 #include <gtest/gtest.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
@@ -9,6 +11,7 @@
 
 #include "tests/cluster/standbys.h"
 #include "tests/fault/actors.h"
+#include "tests/fault/disk_faults.h"
 #include "tests/fault/faults.h"
 #include "tests/fault/standby_faults.h"
 #include "tests/support/seed.h"
@@ -92,17 +95,30 @@ void Storm::SetUp() {
   }
   ClusterOptions shape;
   shape.chunkservers = kServers;
-  bool small_disk = false;
-  shape.prepare = [&small_disk](const std::string& dir) {
-    auto disk = std::make_shared<SmallDisk>(dir + "/chunkserver-1", "400m");
-    small_disk = disk->mounted();
-    return disk;
+  struct Disks {
+    explicit Disks(const std::string& dir)
+        : small(dir + "/chunkserver-1", "400m"), failing(dir + "/" + ServerFaults::kOnFailingDisk) {}
+    SmallDisk small;
+    FailingDisk failing;
+  };
+  bool small_disk = false, failing_disk = false;
+  shape.prepare = [&](const std::string& dir) {
+    auto disks = std::make_shared<Disks>(dir);
+    small_disk = disks->small.mounted();
+    failing_disk = disks->failing.mounted();
+    return disks;
   };
   cluster_ = Cluster::Start(shape);
   ASSERT_NE(cluster_, nullptr);
   if (!small_disk) {
     Say("no small disk could be mounted (not root?): nothing is filled");
     std::erase(options.faults, "fill-chunkserver");
+  }
+  if (geteuid() == 0) {
+    ASSERT_TRUE(failing_disk) << "no ext4 could be mounted on a loop device";
+  } else {
+    Say("only root can mount a disk: none fails");
+    std::erase(options.faults, "fail-disk");
   }
   faults_ = std::make_unique<ServerFaults>(*cluster_, options.seed + 1);
   MakeActors();

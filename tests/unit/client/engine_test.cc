@@ -184,6 +184,18 @@ TEST(ClientData, AFullServerIsAnAnswerAndNoFailure) {
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
 
+TEST(ClientData, WhatWasGatheredWaitsForAServerWithRoomThatIsDown) {
+  FakeCluster c;
+  c.Start();
+  HandlePtr file = c.Create(O_RDWR);
+  c.chunk[0]->SetHook(pb::WRITE_CHUNK, AnswerError(ErrorCode::kNoSpace, 16));  // more than Writer::kNoSpaceRounds
+  c.meta.SetHook(pb::REPORT_REPLICA, AnswerError(ErrorCode::kNotEnoughServers));
+  ASSERT_TRUE(c.Write(*file, 0, "abc"));
+  Status written = c.Run(c.engine->Flush(*file));
+  EXPECT_TRUE(written) << ToString(written.error());
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
+}
+
 // A metaserver that does not say that there is plenty of space.
 TEST(ClientData, WithoutPlentyOfSpaceAWriteHasTheAnswerOfTheChain) {
   FakeCluster c;

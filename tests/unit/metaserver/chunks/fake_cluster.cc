@@ -113,6 +113,8 @@ Status FakeServer::Freeze(const pb::FreezeReplicaRequest& request, pb::FreezeRep
   response->set_in_doubt(replica.in_doubt);
   response->set_rebooted(replica.rebooted);
   response->set_damaged(replica.damaged);
+  response->set_suspect(replica.suspect);
+  if (!replica.known) response->set_table_digest(replica.digest);
   return {};
 }
 

@@ -33,7 +33,8 @@ struct FakeReplica {
   bool damaged = false;          // until SET_VERSION has levelled it or, as the source, could ask all `others`
   std::vector<uint32_t> lost{};  // blocks of it that it finds good nowhere, as the source
   uint32_t found_with = 0;       // ... but for so many others that are sure; 0: none has them
-  uint64_t digest = 1;           // what SCRUB_REPLICA tells of its content
+  uint64_t digest = 1;           // what SCRUB_REPLICA and FREEZE_REPLICA tell of its content
+  bool suspect = false;
 };
 
 // A chunkserver that does what a test says: it keeps no bytes, remembers its orders as text, and can fail or ignore

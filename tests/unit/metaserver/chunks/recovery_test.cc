@@ -48,6 +48,11 @@ class RecoveryTest : public testing::Test {
   void AwaitCommit(uint32_t version) {
     EXPECT_TRUE(test::Eventually([&] { return cluster.Chunk(extent.chunk()).version() == version; }));
   }
+  void Fill(int i) {
+    cluster.loop.Sync([&] { member(i).free = 0; });
+    ASSERT_EQ(member(i).Heartbeat(), ErrorCode::kOk);
+  }
+  Result<pb::Extent> ReportNoSpace() { return client->Report(inode, extent, 0, true, ErrorCode::kNoSpace); }
   // The client's session ends without a word.
   void Lapse() {
     cluster.options.session_timeout = 100ms;
@@ -412,18 +417,78 @@ TEST_F(RecoveryTest, AMemberWithoutRoomToBeLevelledIsLeftOut) {
   EXPECT_EQ(fresh->version(), 2u);
 }
 
-// A full member makes room for another server, which gets a copy; as long as no other has room, nothing happens.
-TEST_F(RecoveryTest, AFullMemberIsLeftOutWhenAnotherServerHasRoom) {
-  cluster.loop.Sync([&] { member(1).free = 0; });
-  ASSERT_EQ(member(1).Heartbeat(), ErrorCode::kOk);
-  replica(1).applied = 7;  // what it has is not lost
-  auto none = client->Report(inode, extent, 0, true, ErrorCode::kNoSpace);
-  ASSERT_FALSE(none);
-  EXPECT_EQ(none.error().code, ErrorCode::kNoSpace);
-  EXPECT_EQ(cluster.Chunk(extent.chunk()).version(), extent.version());
+TEST_F(RecoveryTest, AFullMemberIsLeftOutWhileMinCopiesStay) {
+  Fill(1);
+  auto fresh = ReportNoSpace();
+  ASSERT_TRUE(fresh) << ToString(fresh.error());
+  EXPECT_EQ(Servers(cluster.Chunk(extent.chunk())), (std::set{member(0).id, member(2).id}));
+}
+
+// As long as no other has room, nothing happens.
+TEST_F(RecoveryTest, WhereTooFewWouldStayAnotherServerGetsACopyFirst) {
+  Fill(1);
+  Fill(2);
+  EXPECT_EQ(ReportNoSpace().error().code, ErrorCode::kNoSpace);
   EXPECT_FALSE(HasOrder(member(1), "freeze"));
+  const FakeServer& spare = cluster.AddServer();
+  auto fresh = ReportNoSpace();
+  ASSERT_TRUE(fresh) << ToString(fresh.error());
+  EXPECT_EQ(Servers(cluster.Chunk(extent.chunk())), (std::set{member(0).id, spare.id}));
+}
+
+// ENOSPC would make the client give up what it has gathered.
+TEST_F(RecoveryTest, AServerWithRoomThatIsDownIsWaitedFor) {
+  Fill(1);
+  member(2).Die();
+  ASSERT_TRUE(cluster.Eventually([&] { return !cluster.core->context().chunks->Spacious(); }));
+  EXPECT_EQ(ReportNoSpace().error().code, ErrorCode::kNotEnoughServers);
+  EXPECT_EQ(client->Grant(inode, 1).error().code, ErrorCode::kNotEnoughServers);
+}
+
+TEST_F(RecoveryTest, ASyncOfAllFailsOnlyWhenNoCopyOfAChunkIsSynced) {
+  pb::SyncAllRequest request;
+  for (int failing = 1; failing <= 3; ++failing) {
+    *request.mutable_caller() = client->caller(true);
+    cluster.loop.Sync([&] {
+      for (int i = 0; i < failing; ++i) member(i).fail[pb::SYNC_REPLICAS] = {ErrorCode::kIo};
+    });
+    EXPECT_EQ(client->Call<pb::SyncAllResponse>(pb::SYNC_ALL, request).has_value(), failing < 3);
+  }
+}
+
+TEST_F(RecoveryTest, AnOverloadIsNoReasonForARecovery) {
+  auto same = client->Report(inode, extent, 0, true, ErrorCode::kOverloaded);
+  ASSERT_TRUE(same) << ToString(same.error());
+  EXPECT_EQ(same->version(), extent.version());
+}
+
+TEST_F(RecoveryTest, TheHeadDoesNotOverwriteTwoThatAgree) {
+  cluster.loop.Sync([&] {
+    for (int i : {0, 1, 2}) replica(i).known = false;
+    replica(0).digest = 2;
+  });
+  ASSERT_TRUE(client->Report(inode, extent, 0));
+  EXPECT_TRUE(HasOrder(member(0), "v2 from "));
+}
+
+TEST_F(RecoveryTest, SuspectReplicasWaitForAnotherBeyondTheGracePeriod) {
+  cluster.loop.Sync([&] {
+    cluster.options.rereplication_grace = 0s;
+    replica(0).suspect = replica(1).suspect = true;
+  });
+  member(2).Die();
+  EXPECT_EQ(client->Report(inode, extent, 0).error().code, ErrorCode::kUnavailable);
+  member(2).Connect();
+  ASSERT_TRUE(client->Report(inode, extent, 0));
+  EXPECT_TRUE(HasOrder(member(2), "v2 with 2 others, 0 sure"));
+}
+
+// It is raised with the others, and another server gets a copy afterwards.
+TEST_F(RecoveryTest, AFullMemberIsLeftOutWhenAnotherServerHasRoom) {
+  Fill(1);
+  replica(1).applied = 7;  // what it has is not lost
   cluster.AddServer();
-  auto fresh = client->Report(inode, extent, 0, true, ErrorCode::kNoSpace);
+  auto fresh = ReportNoSpace();
   ASSERT_TRUE(fresh) << ToString(fresh.error());
   EXPECT_EQ(fresh->replicas_size(), 2);
   EXPECT_FALSE(Servers(cluster.Chunk(extent.chunk())).contains(extent.replicas(1).server()));

@@ -1,0 +1,246 @@
+#!/usr/bin/env python3
+"""Disks that turn read-only or run out of something, on real ext4 and tmpfs: bad_disks.py SHOAL [BadDisks.test_NAME...]
+
+One of three costs nothing. Where more are short, a write fails or its bytes are stored. Needs root.
+"""
+import contextlib
+import errno
+import json
+import os
+import pathlib
+import random
+import resource
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from collections.abc import Callable
+from typing import Any
+
+SHOAL = ""
+MIB = 1 << 20
+ALL = ("chunkserver-1", "chunkserver-2", "chunkserver-3")
+UNPACKED = 70_000  # a replica of so many bytes needs an inode
+
+
+def run(*command: object) -> str:
+    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=120)
+    assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
+    return done.stdout
+
+
+class BadDisks(unittest.TestCase):
+    def setUp(self) -> None:
+        self.stack = contextlib.ExitStack()
+        self.addCleanup(self.stack.close)
+        self.own = pathlib.Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="shoal-disks-")))
+        self.folder = self.own / "c"
+        self.mount = self.folder / "mnt"
+        os.environ["SHOAL_CONFIG"] = str(self.folder / "shoal.conf")
+        self.accepted: dict[str, bytes] = {}
+
+    def disk(self, server: str, *how: object) -> pathlib.Path:
+        at = self.folder / server
+        at.mkdir(parents=True)
+        run("mount", *how, at)
+        self.stack.callback(run, "umount", "--lazy", at)
+        return at
+
+    def tmpfs(self, server: str, options: str) -> pathlib.Path:
+        return self.disk(server, "-t", "tmpfs", "-o", options, "tmpfs")
+
+    def ext4(self, server: str, *options: str) -> pathlib.Path:
+        """So large that clients gather what is written."""
+        image = self.own / f"{server}.img"
+        run("mkfs.ext4", "-q", "-J", "size=4", "-E", "lazy_itable_init,lazy_journal_init", *options, image, "6G")
+        return self.disk(server, "-o", "loop,noinit_itable", image)
+
+    def start(self, *options: str) -> None:
+        self.stack.callback(run, SHOAL, "dev", "stop", "--force", "--dir", self.folder)
+        run(SHOAL, "dev", "start", "--dir", self.folder, *options)
+
+    def shoal(self, *words: object) -> str:
+        return run(SHOAL, *words)
+
+    def ask(self, *words: str) -> Any:
+        return json.loads(subprocess.run([SHOAL, *words, "--json"], capture_output=True, timeout=120).stdout)
+
+    def health(self, code: str) -> str:
+        return " ".join(text for check in self.ask("health")["checks"] if check["code"] == code for text in check["found"])
+
+    def eventually(self, condition: Callable[[], object]) -> None:
+        end = time.monotonic() + 30
+        while not condition():
+            self.assertLess(time.monotonic(), end, self.ask("health"))
+            time.sleep(0.1)
+
+    def append(self, name: str, size: int) -> None:
+        """What `write` and `close` have accepted must be there in the end."""
+        data = random.Random(f"{name} {len(self.accepted.get(name, b''))}").randbytes(size)
+        with open(self.mount / name, "ab", buffering=0) as file:
+            for at in range(0, size, MIB):
+                self.assertEqual(file.write(data[at:at + MIB]), len(data[at:at + MIB]))
+        self.accepted[name] = self.accepted.get(name, b"") + data
+
+    def append_to_many(self, prefix: str, count: int, size: int) -> None:
+        for number in range(count):
+            self.append(f"{prefix}{number}", size)
+
+    def fill(self, disk: pathlib.Path) -> None:
+        with open(disk / "ballast", "wb") as file:
+            space = os.statvfs(disk)
+            os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize)
+
+    def use_inodes(self, disk: pathlib.Path, left: int) -> None:
+        (disk / "ballast").mkdir()
+        for number in range(os.statvfs(disk).f_favail - left):
+            (disk / f"ballast/{number}").touch()
+
+    def verify(self) -> None:
+        self.shoal("umount", self.mount)
+        self.shoal("mount", self.mount)
+        self.stack.callback(self.shoal, "umount", self.mount)
+        wrong = [name for name, data in self.accepted.items() if (self.mount / name).read_bytes() != data]
+        self.assertEqual(len(wrong), 0, f"of {len(self.accepted)} files: {wrong[:5]}")
+
+    def test_a_disk_that_turns_read_only_costs_nothing(self) -> None:
+        disk = self.ext4(ALL[0])
+        self.start()
+        self.append_to_many("old", 20, 5000)
+        self.shoal("sync", self.mount)
+        self.append_to_many("unsynced", 20, UNPACKED)
+        run("mount", "-o", "remount,abort", disk)
+        self.append_to_many("new", 300, 3000)
+        self.append_to_many("old", 20, 5000)
+        self.shoal("sync", self.mount)
+        self.eventually(lambda: ALL[0] in self.health("DISK_FAILED"))
+        self.verify()
+
+    def test_read_only_disks_are_noticed_before_anybody_writes(self) -> None:
+        disks = [self.ext4(server) for server in ALL[:2]]
+        self.start()
+        for disk in disks:
+            run("mount", "-o", "remount,abort", disk)
+        self.eventually(lambda: "1 chunkserver with a disk that works" in self.health("WRITES_WAIT"))
+        self.assertEqual(self.health("FULL"), "")
+
+    def test_a_full_disk_costs_nothing(self) -> None:
+        disk = self.tmpfs(ALL[0], "size=200m")
+        self.start()
+        for copies in (1, 2, 3):  # with fewer than three, another server has to step in
+            (self.mount / str(copies)).mkdir()
+            self.shoal("replicas", "set", copies, self.mount / str(copies))
+        for _ in range(2):
+            for copies in (1, 2, 3):
+                self.append_to_many(f"{copies}/", 12, UNPACKED)
+            self.shoal("sync", self.mount)
+            if not (disk / "ballast").exists():
+                self.fill(disk)
+                self.eventually(lambda: ALL[0] in self.health("DISK_FULL"))
+        self.append_to_many("new", 20, UNPACKED)
+        with open(self.mount / "allocated", "wb") as file:
+            os.posix_fallocate(file.fileno(), 0, MIB)
+        self.assertGreater(os.statvfs(self.mount).f_bavail, 0)
+        self.eventually(lambda: self.health("CHUNKS_SHORT"))
+        self.verify()
+        (disk / "ballast").unlink()
+        self.eventually(lambda: self.ask("health")["healthy"])
+
+    def test_a_directory_that_wants_more_copies_than_there_is_room_for(self) -> None:
+        self.tmpfs(ALL[0], "size=90m")
+        self.start("--replicas", "2")
+        (self.mount / "three").mkdir()
+        self.shoal("replicas", "set", 3, self.mount / "three")
+        self.append("three/file", 30 * MIB)
+        self.verify()
+
+    def test_one_copy_by_default_is_no_room_for_two(self) -> None:
+        for server in ALL[:2]:
+            self.tmpfs(server, "size=90m")
+        self.start("--replicas", "1")
+        (self.mount / "two").mkdir()
+        self.shoal("replicas", "set", 2, self.mount / "two")
+        with self.assertRaises(OSError) as refused:
+            self.append_to_many("two/", 100, MIB)
+        self.assertEqual(refused.exception.errno, errno.ENOSPC)
+        self.verify()
+
+    def test_a_disk_without_inodes_costs_nothing(self) -> None:
+        disk = self.ext4(ALL[0], "-T", "largefile4")
+        self.start()
+        self.append_to_many("packed", 20, 1000)
+        self.shoal("sync", self.mount)
+        self.use_inodes(disk, left=0)
+        self.append_to_many("new", 50, UNPACKED)
+        self.append_to_many("packed", 20, UNPACKED)
+        self.eventually(lambda: "inodes" in self.health("DISK_FULL"))
+        self.verify()
+
+    def test_without_inodes_anywhere_writes_are_refused_and_df_says_so(self) -> None:
+        for server in ALL:
+            self.ext4(server, "-N", "600")
+        self.start()
+        promised = os.statvfs(self.mount).f_favail
+        with self.assertRaises(OSError) as refused:
+            self.append_to_many("file", 1000, UNPACKED)
+        self.assertEqual(refused.exception.errno, errno.ENOSPC)
+        self.assertAlmostEqual(len(self.accepted), promised, delta=40)
+        self.eventually(lambda: self.health("FULL") and "inodes" in self.health("DISK_FULL"))
+        self.verify()
+        space = os.statvfs(self.mount)
+        self.assertEqual((space.f_bavail, space.f_favail), (0, 0))
+
+    def test_a_server_without_descriptors_costs_nothing(self) -> None:
+        self.start()
+        self.append_to_many("old", 5, UNPACKED)
+        self.shoal("sync", self.mount)
+        pid = int((self.folder / f"run/{ALL[0]}.pid").read_text())
+        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+        self.append_to_many("new", 20, UNPACKED)
+        self.append_to_many("old", 5, UNPACKED)
+        self.eventually(lambda: "open files" in self.health("DISK_FULL"))
+        self.verify()
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+        self.eventually(lambda: not self.health("DISK_FULL"))
+
+    def test_draining_too_many_servers_loses_nothing(self) -> None:
+        self.start()
+        for server in ALL[:2]:
+            self.shoal("drain", server)
+        self.append_to_many("new", 20, UNPACKED)
+        self.verify()
+
+    def test_nothing_is_gathered_when_a_key_is_about_to_expire(self) -> None:
+        self.start()
+        key, other = self.own / "key", self.own / "other"
+        key.touch(0o600)
+        key.write_text(self.shoal("key", "client", "brief", "--until", "4s"))
+        other.mkdir()
+        self.shoal("mount", other, "--key", key, "-o", f"log={self.own}/other.log")
+        self.stack.callback(run, "umount", "--lazy", other)
+        written = 0
+        with self.assertRaises(PermissionError), open(other / "file", "wb", buffering=0) as file:
+            while file.write(b"x"):
+                written += 1
+                time.sleep(0.01)
+        self.assertGreaterEqual((self.mount / "file").stat().st_size, written)
+
+    def test_the_metaserver_stops_changes_before_its_inodes_are_gone(self) -> None:
+        disk = self.tmpfs("metaserver", "size=200m,nr_inodes=600")
+        self.start()
+        self.append_to_many("old", 20, 5000)
+        self.use_inodes(disk, left=20)
+        self.eventually(lambda: "inodes" in self.health("READ_ONLY"))
+        self.verify()
+        run("rm", "-r", disk / "ballast")
+        self.eventually(lambda: not self.health("READ_ONLY"))
+
+
+if __name__ == "__main__":
+    if os.geteuid() != 0:
+        print("only root can mount a disk")
+        sys.exit(77)
+    SHOAL = os.path.abspath(sys.argv.pop(1))
+    unittest.main(verbosity=2)
