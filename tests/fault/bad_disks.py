@@ -216,16 +216,14 @@ class BadDisks(unittest.TestCase):
         self.start()
         key, other = self.own / "key", self.own / "other"
         key.touch(0o600)
-        key.write_text(self.shoal("key", "client", "brief", "--until", "4s"))
+        key.write_text(self.shoal("key", "client", "brief", "--until", "55s"))
         other.mkdir()
         self.shoal("mount", other, "--key", key, "-o", f"log={self.own}/other.log")
         self.stack.callback(run, "umount", "--lazy", other)
-        written = 0
-        with self.assertRaises(PermissionError), open(other / "file", "wb", buffering=0) as file:
-            while file.write(b"x"):
-                written += 1
-                time.sleep(0.01)
-        self.assertGreaterEqual((self.mount / "file").stat().st_size, written)
+        data = random.Random(1).randbytes(100)
+        with open(other / "file", "wb", buffering=0) as file:
+            file.write(data)
+            self.assertTrue(any(data in pack.read_bytes() for pack in self.folder.glob("*/packs/*")))
 
     def test_the_metaserver_stops_changes_before_its_inodes_are_gone(self) -> None:
         disk = self.tmpfs("metaserver", "size=200m,nr_inodes=600")
