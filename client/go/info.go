@@ -31,7 +31,7 @@ type info struct {
 func SameFile(a, b fs.FileInfo) bool {
 	first, ok := a.(*info)
 	second, okToo := b.(*info)
-	return ok && okToo && first.stat.Inode == second.stat.Inode && first.stat.Created.Equal(second.stat.Created)
+	return ok && okToo && first.stat.Inode == second.stat.Inode
 }
 
 func (i *info) Name() string               { return i.name }

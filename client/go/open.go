@@ -85,7 +85,7 @@ func (f *File) openToRead(flags int, mode fs.FileMode) error {
 		return f.open(flags|os.O_RDWR, mode)
 	}
 	err := f.open(flags&^(os.O_CREATE|os.O_EXCL), 0)
-	if creates && os.IsNotExist(err) {
+	if creates && (os.IsNotExist(err) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP)) {
 		return f.open(flags|os.O_RDWR, mode)
 	}
 	if !creates && errors.Is(err, syscall.EISDIR) {

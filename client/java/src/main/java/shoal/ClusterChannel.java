@@ -59,6 +59,9 @@ final class ClusterChannel extends FileChannel {
         if (!isNew && (deletes || options.contains(LinkOption.NOFOLLOW_LINKS)) && isLink(client, path)) {
             throw new ShoalException(path, null, "it is a symbolic link", Errors.ELOOP);
         }
+        if (isNew && path.endsWith("/.")) {
+            throw new FileAlreadyExistsException(path); // whatever is before it, as with the default provider
+        }
         OpenFile file;
         try {
             file = client.open(path, options, mode);
