@@ -53,6 +53,8 @@ function(shoal_test name)
   add_executable(${name} ${T_SOURCES})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
   target_link_libraries(${name} PRIVATE ${T_LIBS} GTest::gtest GTest::gtest_main)
+  # Tests take longer to compile than to run. -O0 could not use the libraries' precompiled headers.
+  target_compile_options(${name} PRIVATE "$<$<CONFIG:RelWithDebInfo>:-Og;-Wno-maybe-uninitialized>")
   if(TARGET shoal_test_support)
     target_link_libraries(${name} PRIVATE shoal_test_support)
   endif()
