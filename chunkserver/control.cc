@@ -30,7 +30,7 @@ constexpr size_t kReportsAtOnce = 200;     // replicas that are bad, and that ne
 constexpr int kSilentHeartbeats = 8;       // unanswered, one after the other: the connection is given up
 
 // So that it knows an older copy of the metadata also after everything was stopped.
-void KeepDurable(Store& store, const Registration& self, uint64_t txn) {
+void KeepDurable(ReplicaStore& store, const Registration& self, uint64_t txn) {
   for (const auto& disk : store.disks()) {
     if (disk->failed()) continue;
     const DurableMark::Mark mark{self.cluster_uuid, self.incarnation};
@@ -40,7 +40,7 @@ void KeepDurable(Store& store, const Registration& self, uint64_t txn) {
 }
 
 // The identity names no incarnation before the first restore: then the mark does.
-uint64_t KeptDurable(Store& store, Registration* self) {
+uint64_t KeptDurable(ReplicaStore& store, Registration* self) {
   uint64_t txn = 0;
   for (const auto& disk : store.disks()) {
     const auto mark = disk->failed() ? std::nullopt : DurableMark::Read(disk->files(), disk->path());

@@ -7,6 +7,7 @@
 #include <mutex>
 #include <thread>
 
+#include "common/durable_mark.h"
 #include "common/event_loop.h"
 #include "metaserver/commit_sink.h"
 
@@ -16,7 +17,6 @@ class DB;
 
 namespace shoal::meta {
 
-class DurableMark;
 class LogTracker;  // metaserver/meta_env.h: knows the file that LevelDB's log is
 
 // It writes on the loop itself while that means a few microseconds: one system call and some insertions into LevelDB's
