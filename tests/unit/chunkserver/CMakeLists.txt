@@ -7,6 +7,7 @@ shoal_test(chunkserver_write_order SOURCES write_order_test.cc LIBS shoal_chunks
 shoal_test(chunkserver_replica_file SOURCES replica_file_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_direct_io SOURCES direct_io_test.cc recent_misses_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_disks SOURCES disks_test.cc LIBS shoal_chunkserver_test)
+shoal_test(chunkserver_history SOURCES history_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_server SOURCES server_test.cc space_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_scrub SOURCES scrub_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_chain SOURCES chain_test.cc LIBS shoal_chunkserver_test)

@@ -1,0 +1,131 @@
+// What a data directory remembers of itself, through kills, power cuts and copies.
+#include <gtest/gtest.h>
+
+#include "chunkserver/store.h"
+#include "common/checksum.h"
+#include "tests/support/eventually.h"
+#include "tests/support/fake_files.h"
+
+namespace shoal {
+namespace {
+
+class HistoryTest : public testing::Test {
+ protected:
+  static constexpr ChunkId kChunk{7};
+  static constexpr InstanceId kInstance{1};
+
+  void SetUp() override {
+    ASSERT_TRUE(files_->CreateDirectory("/d").has_value());
+    files_->SyncAll();
+    Start(std::move(files_));
+    auto made = store_->FindOrCreate(kChunk, kInstance, ChunkVersion{1}, disk());
+    ASSERT_TRUE(store_->CreateFile(*made).has_value());
+    Write("one", 1);
+  }
+  // Another process, on these files.
+  void Start(std::unique_ptr<test::FakeFiles> files) {
+    store_.reset();
+    files_ = std::move(files);
+    auto opened = OpenDisks(*files_, {{"/d", 0}}, 0);
+    ASSERT_TRUE(opened.has_value()) << opened.error().message;
+    store_ = std::make_unique<ReplicaStore>(std::move(opened->disks), 8, metrics_, nullptr);
+    store_->Start();
+    ASSERT_TRUE(test::Eventually([&] { return store_->inventory_ready(); }));
+  }
+  Disk& disk() { return *store_->disks()[0]; }
+  History& history() { return disk().history(); }
+  std::shared_ptr<Replica> replica() {
+    std::shared_ptr<Replica> found = store_->Find(kChunk, kInstance);
+    EXPECT_TRUE(store_->Load(found).has_value());
+    return found;
+  }
+  // As the chain does it, and synced.
+  void Write(const std::string& bytes, uint64_t number) {
+    const std::shared_ptr<Replica> target = replica();
+    WriteOperation write;
+    write.ranges = {{0, static_cast<uint32_t>(bytes.size())}};
+    write.payload = Buffer::CopyOf(bytes);
+    write.checksums = {BlockChecksum(bytes.data(), bytes.size())};
+    ASSERT_TRUE(target->file->Apply(write, disk().intent()).has_value());
+    history().Wrote(target->name(), ChunkVersion{1}, target->file->Trace(write, number));
+    ++target->changes;
+    ASSERT_TRUE(store_->Sync(target).has_value());
+  }
+  void MakeClean() {
+    store_->CleanIdle(disk(), Duration{0});
+    ASSERT_TRUE(replica()->file->dirty_regions().none());
+    files_->SyncAll();
+  }
+
+  std::unique_ptr<test::FakeFiles> files_ = std::make_unique<test::FakeFiles>();
+  Metrics registry_;
+  ChunkMetrics metrics_{registry_};
+  std::unique_ptr<ReplicaStore> store_;
+};
+
+TEST_F(HistoryTest, AWriteCostsNoFurtherSync) {
+  const uint64_t before = files_->syncs();
+  for (uint64_t number = 2; number < 12; ++number) Write(std::to_string(number), number);
+  EXPECT_EQ(files_->syncs() - before, 10U);
+}
+
+TEST_F(HistoryTest, NoPowerCutLeavesItBehindTheMarkThatIsTold) {
+  ASSERT_TRUE(history().BeginAdvance(1h)) << "the first write after a pause";
+  history().Touch(kChunk);
+  EXPECT_EQ(history().position().touched, std::set<uint64_t>{kChunk.value});
+  ASSERT_TRUE(history().Advance().has_value());
+  const History::Position told = history().position();
+  EXPECT_EQ(told.mark, 1U);
+  EXPECT_TRUE(told.touched.empty());
+  EXPECT_FALSE(history().BeginAdvance(Duration{0})) << "nothing was written since";
+  Start(files_->AfterPowerCut());
+  EXPECT_TRUE(history().position() == told);
+}
+
+TEST_F(HistoryTest, SuspectsAreDurableBeforeTheMarkHidesThem) {
+  EXPECT_EQ(store_->SuspectAll(disk()), 1U);
+  ASSERT_TRUE(history().Advance(5).has_value());
+  Start(files_->AfterPowerCut());
+  EXPECT_EQ(history().position().mark, 6U);
+  EXPECT_TRUE(replica()->suspect());
+  files_->FlipBit("/d/suspects", 0);
+  Start(files_->Copy());
+  EXPECT_TRUE(replica()->suspect());
+  EXPECT_EQ(store_->Sync(replica()).error().code, ErrorCode::kNotReady);
+}
+
+TEST_F(HistoryTest, AReplicaThatWasTouchedAfterASnapshotIsNotTrusted) {
+  std::unique_ptr<test::FakeFiles> dirty = files_->Copy();
+  MakeClean();
+  Start(files_->Copy());
+  EXPECT_FALSE(replica()->suspect());
+  store_->DoubtTouched(disk(), kChunk);
+  EXPECT_TRUE(replica()->suspect());
+  Start(std::move(dirty));  // as after any kill
+  store_->DoubtTouched(disk(), kChunk);
+  EXPECT_FALSE(replica()->suspect());
+  EXPECT_TRUE(replica()->all_in_doubt);
+}
+
+TEST_F(HistoryTest, OfTwoReplicasInDoubtTheSnapshotHasTheLowerNumber) {
+  std::unique_ptr<test::FakeFiles> snapshot = files_->Copy();
+  Write("two", 2);
+  Start(files_->Copy());
+  EXPECT_EQ(store_->LastNoted(*replica(), *replica()->file), 2U);
+  Start(std::move(snapshot));
+  EXPECT_EQ(store_->LastNoted(*replica(), *replica()->file), 1U);
+}
+
+TEST_F(HistoryTest, ANoteThatAPowerCutHasTakenRaisesNoAlarm) {
+  files_->SyncAll();
+  Write("two", 2);
+  store_->CleanIdle(disk(), Duration{0});
+  ASSERT_TRUE(replica()->file->file().SyncData().has_value());
+  Start(files_->AfterPowerCut());
+  ASSERT_EQ(history().LastWriteOf(replica()->name(), ChunkVersion{1}).value_or(LastWrite()).number, 1U);
+  EXPECT_FALSE(replica()->file->in_doubt());
+  EXPECT_FALSE(replica()->suspect());
+}
+
+}  // namespace
+}  // namespace shoal
