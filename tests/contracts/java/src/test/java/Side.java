@@ -47,6 +47,9 @@ final class Side implements Closeable {
 
     /** Where the default provider has no class for an error, Shoal may have one. */
     static boolean same(Object wanted, Object got) {
+        if (Runtime.version().feature() > 17 && wanted instanceof IOException && got instanceof NotDirectoryException) {
+            return true; // later versions have other exceptions for a name below a file
+        }
         if (wanted instanceof Exception) {
             return wanted.getClass() == got.getClass() || PLAIN.contains(wanted.getClass()) && FINER.contains(got.getClass());
         }
