@@ -276,26 +276,22 @@ class Three(Case):
         self.await_three()
         self.expect_kept()
 
-    def test_a_copy_from_before_the_standbys_is_not_served(self) -> None:
+    def test_to_one_and_back_to_three(self) -> None:
         self.says(self.shoal("meta", "standby", "disable"), 0)
-        self.stop("metaserver", *self.others)
+        self.stop("metaserver", how=signal.SIGKILL)
         shutil.copytree(self.data, self.top / "disk")
-        for name in self.others:
-            self.type_in(self.says(self.start(name), 1, "was removed"), "set-aside")
+        self.says(self.start("metaserver", "--join", self.address("metaserver-2")), 0)
+        self.expect_kept()
+        await_that("the standbys end", lambda: not any(map(self.pid, self.others)))
+        self.assertFalse((self.dir / "etcd-2/etcd.json").exists())
+        for name in self.others:  # 2: the unit's RestartPreventExitStatus
+            self.type_in(self.says(run("shoal-metaserver", "--config", self.config(name)), 2), "set-aside")
         self.start_all()
+        # The copy from when it was alone would serve beside the others.
         self.stop("metaserver", *self.others)
         self.put_disk_back()
         self.type_in(self.says(self.start(), 1, "from before"), "set-aside")
         self.assertTrue(list(self.data.glob(".before-*/db/CURRENT")))
-
-    def test_after_disable_the_primary_ignores_join_and_the_others_stay_down(self) -> None:
-        self.says(self.shoal("meta", "standby", "disable"), 0)
-        self.stop("metaserver", how=signal.SIGKILL)
-        self.says(self.start("metaserver", "--join", self.address("metaserver-2")), 0)
-        self.expect_kept()
-        await_that("a standby ends", lambda: not self.pid("metaserver-2"))
-        self.assertFalse((self.dir / "etcd-2/etcd.json").exists())
-        self.says(run("shoal-metaserver", "--config", self.config("metaserver-2")), 2)  # RestartPreventExitStatus
 
     def test_the_page_its_events_and_charts_outlast_take_overs(self) -> None:
         url = start_web(self, "--meta", self.address())
