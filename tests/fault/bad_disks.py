@@ -94,8 +94,9 @@ class BadDisks(unittest.TestCase):
 
     def use_inodes(self, disk: pathlib.Path, left: int) -> None:
         (disk / "ballast").mkdir()
-        for number in range(os.statvfs(disk).f_favail - left):
-            (disk / f"ballast/{number}").touch()
+        with contextlib.suppress(OSError):  # the server may take one, too
+            for number in range(os.statvfs(disk).f_favail - left):
+                (disk / f"ballast/{number}").touch()
 
     def verify(self) -> None:
         self.shoal("umount", self.mount)
