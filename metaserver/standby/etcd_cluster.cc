@@ -3,11 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <nlohmann/json.hpp>
 #include <thread>
 
 #include "common/checksum.h"
 #include "common/event_loop.h"
+#include "common/files.h"
 #include "common/host_name.h"
 #include "common/log.h"
 #include "common/printable.h"
@@ -126,6 +128,18 @@ Status ExpectOwnConfig(const EtcdDirectory& directory, Member self, const Record
   return {};
 }
 
+// etcd writes only when roles change, and would find a failed or full disk just when its vote is needed.
+Status ExpectWritable(const EtcdDirectory& directory) {
+  const std::string path = directory.path() + "/etcd.probe";
+  const std::array<uint8_t, 4096> block{};
+  (void)RealFiles().Unlink(path);
+  const Result<std::unique_ptr<DiskFile>> file = RealFiles().Open(path, Files::Mode::kCreate);
+  const Status written = file ? (*file)->Write(0, block) : Fail(file.error());
+  (void)RealFiles().Unlink(path);
+  if (written || written.error().code == ErrorCode::kExists) return {};
+  return Fail(ErrorCode::kIo, "etcd can't write: " + written.error().message);
+}
+
 // Whether it runs, as this member's, and is no learner.
 Result<bool> IsVoter(const EtcdDirectory& directory, const EtcdClient& own, Member self, uint64_t epoch) {
   if (directory.Look() != State::kStarted || !IsOf(directory.Config(), self, epoch)) return false;
@@ -163,6 +177,7 @@ Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known
   const uint64_t epoch = EpochOf(known.term);
   if (directory.Look() == State::kOrdered) return Fail(ErrorCode::kNotReady, "etcd is starting");
   TRY(ExpectOwnConfig(directory, self, known));
+  TRY(ExpectWritable(directory));
   const EtcdClient own(directory, self, kTendTime);
   TRY_ASSIGN(const bool voter, IsVoter(directory, own, self, epoch));
   if (voter && TidyMembers(own, self, epoch)) return {};
