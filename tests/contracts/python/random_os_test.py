@@ -25,16 +25,21 @@ def facts(stat: os.stat_result) -> tuple[int, ...]:
     return stat.st_mode, stat.st_uid, *sizes
 
 
+def either_fault(expected: BaseException, actual: BaseException) -> bool:
+    """A name that is too long may be noticed before or after what is wrong with the other path."""
+    numbers = [getattr(error, "errno", None) for error in (expected, actual)]
+    return (errno.ENAMETOOLONG in numbers and None not in numbers) or models.same_error(expected, actual)
+
+
 def copy(source: str, target: str) -> None:
     """What FileSystem.copy does: a file that exists is replaced, and a directory's parent is not made."""
     if modes.S_ISDIR(os.stat(source).st_mode):
         os.stat(os.path.dirname(target.rstrip("/")))
         shutil.copytree(source, target, symlinks=True)
         return
-    if os.path.isdir(target):
-        target = os.path.join(target, os.path.basename(source))
-    if os.path.isfile(target) and not os.path.samefile(source, target):
-        os.remove(os.path.realpath(target))
+    old = os.path.join(target, os.path.basename(source)) if os.path.isdir(target) else target
+    if os.path.isfile(old) and not os.path.samefile(source, old):
+        os.remove(os.path.realpath(old))
     shutil.copy2(source, target)
 
 
@@ -57,7 +62,8 @@ class Calls(models.Twins):
     def both(self, name: str, *arguments: Any, then: Any = lambda result: result, **options: Any) -> Any:
         model = getattr(os if hasattr(os, name) else os.path, name)
         return self.compare((name, arguments, options), lambda: then(model(*arguments, **options)),
-                            lambda: then(getattr(self.files, name)(*arguments, **options)))
+                            lambda: then(getattr(self.files, name)(*arguments, **options)),
+                            either_fault if name in ("rename", "replace", "link") else models.same_error)
 
     def name(self, data: Any) -> Any:
         path = self.path(data, ENDS)
