@@ -40,6 +40,11 @@ class Model(LocalFileSystem):  # type: ignore[misc]  # fsspec has no types
         with mock.patch("fsspec.spec.has_magic", glob.has_magic):
             return super().glob(escaped(path), **options)
 
+    def expand_path(self, path: Any, *arguments: Any, **options: Any) -> Any:
+        if options.get("assume_literal") and path and not any(map(self.exists, path)):
+            return []  # fsspec looks below what a pattern has matched
+        return super().expand_path(path, *arguments, **options)
+
     def matches(self, paths: Any) -> list[list[str]]:
         paths = [path.rstrip("/") for path in (paths if isinstance(paths, list) else [paths])]
         found = [self.glob(path) if is_pattern(path) else [path] for path in paths]
