@@ -52,6 +52,7 @@ Task<FsResult<uint64_t>> DoCopy(FileState* from, uint64_t offset, FileState* to,
   FileCall source(from), target(to);
   if ((source.handle.flags() & O_ACCMODE) == O_WRONLY)
     co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, "the file is not open for reading"}));
+  if (!to->writes) co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, "the file is not open for writing"}));
   Shared& shared = *from->shared;
   if (length > kCopyStep && source.handle.inode() == target.handle.inode()) {  // each step sees only its own part
     Result<client::Attr> attr = co_await shared.engine->GetAttr(shared.cred, source.handle.inode());

@@ -139,11 +139,11 @@ class Round:
         dice = self.dice
         verb = dice.choice(["cp"] * 6 + ["mv"] * 3 + ["find"] * 3 + ["rm", "rm", "mkdir", "ls", "cat", "tail", "du"])
         if verb in ("cp", "mv"):
-            source, target = dice.choice(["ww", "ww", "ww", "wx", "xw", "wm", "mw"]) if verb == "cp" else "ww"
-            sources = self.paths(source[0])
+            trees = dice.choice(["ww", "ww", "ww", "wx", "xw", "wm", "mw"]) if verb == "cp" else "ww"
+            sources = self.paths(trees[0])
             flags = [("", dice.choice(["-r", "-R", "-a"]))] if verb == "cp" and dice.random() < 0.6 else []
             flags += [("", "-n")] if dice.random() < 0.15 else []
-            return verb, flags + sources + [self.target(target[0], sources)]
+            return verb, flags + sources + [self.target(trees[1], sources)]
         if verb == "mkdir":
             new = [self.path("w", False)[1] + dice.choice(["", "/a", "/b/", "/a/f", "/f/."]) for _ in range(2)]
             mode = "-m " + dice.choice(["700", "777", "1777", "2750"])
@@ -159,14 +159,18 @@ class Round:
     def unlike(self, verb: str, flags: list[str], paths: list[str]) -> bool:
         """Whether it is meant to differ."""
         if verb == "rm":
-            return any(path.endswith("/") and os.path.islink(path.rstrip("/")) and os.path.isdir(path) for path in paths)
+            return any(one.endswith("/") and os.path.islink(one.rstrip("/")) and os.path.isdir(one) for one in paths)
+        if verb == "tail" and "-c" in flags:
+            return any(os.path.isdir(path) for path in paths)
+        if verb == "mv" and "-n" in flags:
+            return any(path.endswith(("/", "/.", "/..")) for path in paths[:-1])
         if verb == "cp" and not {"-r", "-R", "-a"} & set(flags):  # the model needs a flag that would link them
             files = {(os.path.basename(path), os.stat(path).st_ino) for path in paths[:-1] if os.path.isfile(path)}
             return len({inode for _, inode in files}) < len(files)
         return not paths
 
     def step(self) -> bool:
-        """False: the trees may differ from now on."""
+        """False: the trees may differ from now on, or are gone."""
         verb, arguments = self.command()
         flags = [word for tree, word in arguments if not tree]
         # Sizes and times of directories are the file system's own affair: for those the model looks through the mount.
@@ -195,7 +199,7 @@ class Round:
             wrong.append(f"exit status {got.returncode}, not {expected.returncode}")
         if wrong and not quirk:
             raise AssertionError("\n".join([ascii(command[1:]), *wrong, f"{got.stderr=}", f"{expected.stderr=}"]))
-        return not wrong
+        return not wrong and os.path.isdir(self.model["w"])
 
     def writes_through_link_to_several_names(self) -> bool:
         """`cp -a` replaces such a link, and plain `cp` does not."""

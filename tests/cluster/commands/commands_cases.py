@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Commands on files that once hit the wrong file, lost bytes or took for ever: commands_cases.py SHOAL [SERVERS]
 
-Each case is a script for bash, with what it must print. It runs in a directory of the mount, which is $S in the cluster;
-$L is a local one.
+Each case is a script for bash, with what it must print. It runs in a directory of the mount, which is $S in the
+cluster; $L is a local one.
 """
 import os
 import sys
@@ -23,8 +23,8 @@ CASES = {
     "onto its own source": ("mkdir -p a/b/b; echo 1 >a/b/f; echo 2 >a/b/b/f; s cp -r $S/a/b/. $S/a; cat a/f a/b/f",
                             "=0 1 2"),
     "its own output": ("echo 1 >f; ulimit -f 100; timeout 60 shoal cat $S/f >>f; echo $?; cat f", "1 1"),
-    "just created": ("mkdir a b d e; echo 1 >a/f; echo 2 >b/f; s cp $S/[ab]/f $S/e; s mv $S/[ab]/f $S/d; cat e/f d/f b/f",
-                     "=1 =1 1 1 2"),
+    "just created": ("mkdir a b d e; echo 1 >a/f; echo 2 >b/f; s cp $S/[ab]/f $S/e; s mv $S/[ab]/f $S/d;"
+                     "cat e/f d/f b/f", "=1 =1 1 1 2"),
     "through a link just created": ("mkdir a b d; ln -s g a/f; echo 1 >b/f; echo 2 >d/g; s cp -r $S/a/f $S/b/f $S/d;"
                                     "cat d/g", "=1 2"),
     "named twice": ("mkdir d; echo 1 >f; s cp $S/f $S/./f $S/d; cat d/f", "=0 1"),
@@ -40,10 +40,15 @@ CASES = {
                        "s find $S -mtime +7 -mtime -30 -delete; s find $S -type f -name '' -delete;"
                        "s find $S -name b -name c -delete; s find $S -type f -size +18446744073709551615 -delete; ls;"
                        "s find $S/m -mmin +1 -delete; s find $S -delete -name c; ls", "=0 =0 =0 =0 b c m =0 =0 b"),
-    "a name that exists wins": ("mkdir 'r[1]' r1; touch 'r[1]/f' r1/g; s rm \"$S/r[1]/*\"; find . -type f", "=0 ./r1/g"),
+    "a name that exists wins": ("mkdir 'r[1]' r1; touch 'r[1]/f' r1/g; s rm \"$S/r[1]/*\"; find . -type f",
+                                "=0 ./r1/g"),
     "names like lists": ("echo 1 >f; cd $L; echo 2 >x; s cp $S/f '[x]'; s cp $S/f ++; cat x '[x]' ++", "=0 =0 2 1 1"),
     "slashes": ("mkdir d; touch f d/g; ln -s d l; s mv $S/f/ $S/g; s mv $S/l/ $S/g; s rm -rf $S/l/; s cp $S/f $S/n/;"
                 "s mkdir -p $S/p/./; s rm -f; ls . d", "=1 =1 =1 =1 =0 =0 .: d f l p d: g"),
+    "links onto themselves": ("echo 1 >f; ln -s f l; ln -s none n; ln -P n m; mkdir d; ln -s d ld;"
+                              "s cp -a $S/l $S/n $S/.; s cp -a $S/n $S/m; s cp $S/f $S/l/; s rm -d $S/ld//; ls",
+                              "=1 =0 =1 =1 d f l ld m n"),
+    "brackets below": ("mkdir -p 's/[a b]_x' t; echo 1 >'s/[a b]_x/f'; s cp -R $S/s/* $S/t; cat t/*/f", "=0 1"),
     "nothing is left out in silence": ("cd $L; n=$(printf %0200d 0); mkdir -p $(printf $n/%.0s $(seq 25));"
                                        "s cp -r $n $S/deep; rm -r $n", "=1"),
     "counted once": ("mkdir -p d/e; echo 1 >d/e/f; [ $(shoal du -bc $S/d $S/d/e $S/d/e/f $S/d | tail -1 | cut -f1) = "
@@ -51,8 +56,10 @@ CASES = {
     "after a truncation": ("echo first >f; timeout 60 shoal tail -f $S/f >$L/out & await first $L/out; echo 2 >f;"
                            "await 2 $L/out; echo longer >f; await ger $L/out; kill $!; cat $L/out", "first 2 longer"),
     "nobody reads": ("echo 1 >f; SECONDS=0; timeout 30 shoal tail -f $S/f | head -n 1; echo $((SECONDS < 25))", "1 1"),
-    "holes": ("for at in 0 549755813888 1099511627775; do echo $at | dd of=f bs=1k seek=$at conv=notrunc status=none; done;"
-              "truncate -s 2P f; s cp $S/f $S/g; s cp f $S/h; for f in g h; do stat -c %s $f; echo $(($(stat -c %b $f) < 100));"
+    "holes": ("for at in 0 549755813888 1099511627775; do "
+              "echo $at | dd of=f bs=1k seek=$at conv=notrunc status=none; done;"
+              "truncate -s 2P f; s cp $S/f $S/g; s cp f $S/h;"
+              "for f in g h; do stat -c %s $f; echo $(($(stat -c %b $f) < 100));"
               "dd if=$f bs=1k skip=549755813888 count=1 status=none | head -n 1; done",
               "=0 =0" + " 2251799813685248 1 549755813888" * 2),
 }

@@ -14,7 +14,8 @@ Jobs = dict[str, list[str]]
 FACTOR = 25  # between ten and its square
 NOISE_SECONDS, NOISE_MIB = 0.5, 16
 # Linux counts the memory of whoever forked into the peak of the child. A small program in between keeps ours out.
-MEASURE = ("import os, sys; child = os.spawnv(os.P_NOWAIT, sys.argv[1], sys.argv[1:]); _, status, used = os.wait4(child, 0);"
+MEASURE = ("import os, sys; child = os.spawnv(os.P_NOWAIT, sys.argv[1], sys.argv[1:]);"
+           "_, status, used = os.wait4(child, 0);"
            "print(used.ru_utime + used.ru_stime, used.ru_maxrss / 1024, file=sys.stderr); sys.exit(status != 0)")
 
 

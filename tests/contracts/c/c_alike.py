@@ -70,8 +70,9 @@ def filled(library: ctypes.CDLL, name: str, before: list[Any], size: int, *after
 
 
 def two_errors(ours: object, theirs: object) -> bool:
-    """A name that is too long is refused before anything is looked up."""
-    return ours == -errno.ENAMETOOLONG and isinstance(theirs, int) and theirs < 0
+    """A name that is too long, and a slash behind a file's, are refused before the other name is looked at."""
+    too_long = ours == -errno.ENAMETOOLONG and isinstance(theirs, int) and theirs < 0
+    return too_long or (ours == -errno.ENOTDIR and theirs in (-errno.EEXIST, -errno.ENAMETOOLONG))
 
 
 class Round:
@@ -119,7 +120,8 @@ class Round:
         if name == "open":
             more = sum(flag for flag in (os.O_EXCL, os.O_TRUNC, os.O_APPEND) if dice.random() < 0.2)
             flags = dice.choice([os.O_WRONLY, os.O_RDWR, os.O_RDWR]) | dice.choice([os.O_CREAT, os.O_CREAT, 0]) | more
-            return self.open(path, dice.choice([flags] * 4 + [os.O_RDONLY]), dice.choice([0o644, 0o100600, 0o4755, 0o400]))
+            mode = dice.choice([0o644, 0o100600, 0o4755, 0o400])
+            return self.open(path, dice.choice([flags] * 4 + [os.O_RDONLY]), mode)
         if name == "mkdirs":
             made = subprocess.run([b"mkdir", b"-p", path], stderr=subprocess.DEVNULL, umask=0o022, check=False)
             return call(shoal, name, self.fs, path, 0o755) == 0, made.returncode == 0
@@ -131,7 +133,8 @@ class Round:
             return our_stat(name, self.fs, path), their_stat(lambda: os.stat(path, follow_symlinks=name == "stat"))
         if name == "utimens":
             nanoseconds = [0, 999999999, NOW, NOW, 10**9]
-            times = dice.choice([None, struct.pack("4q", 5, dice.choice(nanoseconds + [OMIT]), 7, dice.choice(nanoseconds))])
+            given = struct.pack("4q", 5, dice.choice(nanoseconds + [OMIT]), 7, dice.choice(nanoseconds))
+            times = dice.choice([None, given])
             pair = call(shoal, name, self.fs, path, times), call(libc, "utimensat", -100, path, times, 0)
             if pair == (0, 0) and os.stat(path).st_mtime < 10:
                 call(shoal, "stat", self.fs, path, into := ctypes.create_string_buffer(128))
@@ -150,9 +153,9 @@ class Round:
             arguments = [path, attribute, b"value", dice.randrange(6), dice.randrange(3)]
             return call(shoal, "setxattr_flags", self.fs, *arguments), call(libc, name, *arguments)
         rest: dict[str, list[object]] = {
-            "mkdir": [dice.choice([0o755, 0o1777, 0o700])], "rename": [other], "link": [other], "removexattr": [attribute],
+            "mkdir": [dice.choice([0o755, 0o1777, 0o700])], "rename": [other], "link": [other],
             "chmod": [dice.choice([0o755, 0o700, 0o4755, 0o500])], "truncate": [dice.choice(OFFSETS + [-1])],
-            "chown": [dice.choice([os.geteuid(), os.geteuid(), 1]), -1]}
+            "chown": [dice.choice([os.geteuid(), os.geteuid(), 1]), -1], "removexattr": [attribute]}
         return self.both(name, path, *rest.get(name, []))
 
     def by_file(self, name: str) -> tuple[object, object]:
@@ -201,11 +204,12 @@ class Round:
             return
         assert self.open(path, os.O_RDONLY, 0) == (0, 0)
         (ours, theirs, _), size = self.files[-1], os.path.getsize(path) + 1
-        assert filled(shoal, "pread", [ours], size, 0) == filled(libc, "pread", [theirs], size, 0), f"the bytes of {path!r}"
+        assert filled(shoal, "pread", [ours], size, 0) == filled(libc, "pread", [theirs], size, 0), f"in {path!r}"
 
     def run(self) -> None:
-        by_name = ("open open open mkdir mkdir mkdirs rename rename rename_noreplace link symlink unlink rmdir remove stat lstat "
-                   "utimens opendir readlink getxattr listxattr setxattr removexattr chmod chown truncate").split()
+        by_name = ("open open open mkdir mkdir mkdirs rename rename rename_noreplace link symlink unlink rmdir remove "
+                   "stat lstat utimens opendir readlink getxattr listxattr setxattr removexattr chmod chown "
+                   "truncate").split()
         by_file = "pwrite pwrite pread append fstat ftruncate fallocate copy_range lock flock fdatasync close".split()
         try:
             for step in range(STEPS):
