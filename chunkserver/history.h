@@ -12,7 +12,7 @@
 
 #include "chunkserver/history_file.h"
 #include "chunkserver/suspects.h"
-#include "common/event_loop.h"
+#include "common/rpc/rpc.h"
 
 namespace shoal {
 

@@ -281,7 +281,7 @@ class Directories(unittest.TestCase):
             cluster.stop(SERVERS[:1])
             shutil.rmtree(cluster.own / SERVERS[0])
             cluster.start(SERVERS[:1])
-            self.assertRegex(cluster.says("health"), f"DISK_FAILED.*{cluster.own / SERVERS[0]} does not exist")
+            self.assertRegex(cluster.says("health"), f"(?s)DISK_FAILED.*{cluster.own / SERVERS[0]} does not exist")
             for name in ["small-2", "large-2"]:  # a slot is freed in the pack that is then missing
                 (cluster.dir / "mnt" / name).unlink()
             for pack in [*cluster.dir.glob(f"{SERVERS[1]}/packs/*"), *cluster.own.glob(f"{SERVERS[1]}/packs/*")]:
