@@ -19,7 +19,6 @@ namespace {
 constexpr int kMembers = 3, kClients = 3, kKeys = 12;
 constexpr int kEtcd = 0;  // places: etcd, members from 1 on, then clients
 constexpr int kPlaces = 1 + kMembers + kClients;
-constexpr BootTime kNever = std::chrono::hours(1000);
 constexpr BootTime kCalm = 16s;  // at the end, without faults
 
 using Changes = std::shared_ptr<const std::string>;
