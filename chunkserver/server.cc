@@ -191,9 +191,9 @@ void ChunkServer::Impl::NoteTry(const Status& status) {
   if (options_.on_refused) options_.on_refused(outcome.error());
 }
 
-// Of another cluster, or removed from this one: which directories that is about.
+// Of another cluster or server, or removed from this one: which directories that is about.
 Error ChunkServer::Impl::Explain(const Error& refusal) const {
-  if (refusal.code != ErrorCode::kWrongCluster) return refusal;
+  if (refusal.code != ErrorCode::kWrongCluster && refusal.code != ErrorCode::kExists) return refusal;
   std::string directories;
   for (const DataDirectory& directory : options_.directories)
     directories += (directories.empty() ? "" : ", ") + directory.path;

@@ -78,6 +78,21 @@ std::string DomainOf(const std::string& machine, const std::string& host, bool h
   return host == HostName() && !host_given ? MachineId() : host;
 }
 
+// With a copy of another server's directory it would take that one's place, and report as lost what the copy lacks.
+Status CheckOwnDirectories(const ServerRegistry& registry, const ServerEntry& owner,
+                           const pb::RegisterRequest& request) {
+  if (owner.name == request.name()) return {};
+  for (const auto& [id, entry] : registry.all()) {
+    if (entry.name != request.name() || entry.address != request.address()) continue;
+    return Fail(
+        ErrorCode::kExists,
+        fmt::format(
+            "{0} has the data directories of {1}, or a copy of them: give it its own. If the disks of {1} were moved there, set name = {1} in its configuration",
+            request.name(), owner.name));
+  }
+  return {};
+}
+
 }  // namespace
 
 void ServerOps::Register() {
@@ -178,7 +193,9 @@ Status ServerOps::CheckRegistration(const CallInfo& info, const pb::RegisterRequ
 // Commands name servers: a new one may not have the name of another that is there. One that the cluster knows comes
 // back whatever its name is, for it has copies.
 Status ServerOps::CheckName(const pb::RegisterRequest& request) const {
-  if (request.name().empty() || state_.registry.FindByUuid(request.server_uuid())) return {};
+  if (const ServerEntry* own = state_.registry.FindByUuid(request.server_uuid()))
+    return CheckOwnDirectories(state_.registry, *own, request);
+  if (request.name().empty()) return {};
   for (const auto& [id, entry] : state_.registry.all()) {
     if (entry.name != request.name() || !entry.registered_here) continue;
     ServerState state = state_.registry.State(entry, state_.now());

@@ -89,6 +89,9 @@ class Cluster:
     def json(self, *words: str) -> Any:
         return json.loads(self.run(*words, "--json").stdout)
 
+    def chunk(self, name: str) -> Any:
+        return self.json("stat", f"shoal:/{name}")["chunks"][0]
+
     def add_disk(self, name: str, path: pathlib.Path) -> None:
         path.mkdir(exist_ok=True)
         with open(self.dir / "etc" / f"{name}.conf", "a") as config:
@@ -121,7 +124,7 @@ class Cluster:
 
     def head(self) -> tuple[str, list[str]]:
         """The server that wins a tie for the first file, and the others."""
-        first = str(self.json("stat", "shoal:/small-1")["chunks"][0]["replicas"][0]["name"])
+        first = str(self.chunk("small-1")["replicas"][0]["name"])
         return first, [name for name in SERVERS if name != first]
 
     def save(self, path: pathlib.Path) -> None:
@@ -262,7 +265,8 @@ class Directories(unittest.TestCase):
         faults: dict[str, Callable[[pathlib.Path, pathlib.Path], object]] = {
             "missing": lambda path, other: path.unlink(),
             "empty": lambda path, other: path.write_bytes(b""),
-            "flipped": lambda path, other: path.write_bytes(bytes(b ^ (i == 40) for i, b in enumerate(path.read_bytes()))),
+            "flipped": lambda path, other: path.write_bytes(
+                bytes(byte ^ (at == 30) for at, byte in enumerate(path.read_bytes()))),
             "another's": lambda path, other: shutil.copy(other, path),
         }
         with Cluster() as cluster:
@@ -286,7 +290,8 @@ class Directories(unittest.TestCase):
                 (cluster.dir / "mnt" / name).unlink()
             for pack in [*cluster.dir.glob(f"{SERVERS[1]}/packs/*"), *cluster.own.glob(f"{SERVERS[1]}/packs/*")]:
                 pack.unlink()
-            wait_until("the pack is missed", lambda: "pack is missing" in (cluster.dir / "log" / f"{SERVERS[1]}.log").read_text())
+            log = cluster.dir / "log" / f"{SERVERS[1]}.log"
+            wait_until("the pack is missed", lambda: "pack is missing" in log.read_text())
             wait_until("all copies are made again", lambda: cluster.run("scrub", "shoal:/").returncode == 0 and
                        cluster.run("fsck").returncode == 0)
             self.assertEqual(cluster.says("health").count("is failed"), 1, cluster.says("health"))
@@ -294,15 +299,15 @@ class Directories(unittest.TestCase):
     def test_the_only_copies_come_back_with_their_directory(self) -> None:
         with Cluster() as cluster:
             self.assertEqual(cluster.run("replicas", "set", "1", "shoal:/large-1").returncode, 0)
-            wait_until("one copy is left", lambda: len(cluster.json("stat", "shoal:/large-1")["chunks"][0]["replicas"]) == 1)
-            victim, = [r["name"] for r in cluster.json("stat", "shoal:/large-1")["chunks"][0]["replicas"]]
+            wait_until("one copy is left", lambda: len(cluster.chunk("large-1")["replicas"]) == 1)
+            victim = cluster.chunk("large-1")["replicas"][0]["name"]
             cluster.add_disk(victim, cluster.own / "second")
             cluster.stop([victim])
             cluster.start([victim])
             cluster.stop([victim])
             (cluster.dir / victim).rename(cluster.own / "away")
             cluster.start([victim])
-            wait_until("the file is missed", lambda: cluster.json("stat", "shoal:/large-1")["chunks"][0]["state"] == "lost")
+            wait_until("the file is missed", lambda: cluster.chunk("large-1")["state"] == "lost")
             cluster.stop([victim])
             (cluster.own / "away").rename(cluster.dir / victim)
             cluster.start([victim])
@@ -352,7 +357,12 @@ class Directories(unittest.TestCase):
             cluster.stop([name])
             cluster.save(cluster.dir / SERVERS[1])
             cluster.put_back(cluster.dir / name, COPY)
-            self.assertIn("one of the two directories is a copy", cluster.try_start(name).stderr)
+            cluster.stop(SERVERS[1:2])  # also when the copy comes first
+            self.assertIn(f"has the data directories of {SERVERS[1]}", cluster.try_start(name).stderr)
+            cluster.start(SERVERS[1:2])
+            twin = subprocess.run([SHOAL.with_name("shoal-chunkserver"), "--config", cluster.dir / f"etc/{name}.conf",
+                                   "--name", "clone"], capture_output=True, text=True, timeout=60, check=False)
+            self.assertIn("one of the two directories is a copy", twin.stderr)
             shutil.rmtree(cluster.dir / name)  # a new disk
             (cluster.dir / name).mkdir()
             cluster.start([name])
