@@ -14,8 +14,8 @@ from models import contents, names, rule
 
 ENDS = ("/", "//", "/.", "/..", "/a/b", "/../b", "/./a", "\0", "x" * 256)
 one_of = strategies.sampled_from
-TOO_LARGE = [2**63, 2**64, 2**64 + 1, -2**63 - 1, 1.5]
-offsets = one_of([0, 1, 2, 5, 17, 4096, 65536, 70_001, 1 << 20, -1, -3, *TOO_LARGE, *[(64 << 20) + 1] * models.LONG])
+UNFIT = [2**63, 2**64, 2**64 + 1, -2**63 - 1, "1"]
+offsets = one_of([0, 1, 2, 5, 17, 4096, 65536, 70_001, 1 << 20, -1, -3, *UNFIT, *[(64 << 20) + 1] * models.LONG])
 permissions = one_of([0o700, 0o750, 0o777, 0o1777, 0o4755, 0o100711, 2**32 + 0o700])  # the owner may go on
 times = one_of([0, 1, -1, 1.5, -0.25, 1_700_000_001, 1_700_000_000.1, 2**64, float("nan"), "1"])
 
