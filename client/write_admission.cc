@@ -67,7 +67,11 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
     const uint64_t since = core_.next_seq;
     std::optional<Result<uint64_t>> done = Take(handle, offset, data, how);
     if (done && *done && !gathers) {
-      CO_TRY(co_await writer_.PutThrough(state, since));
+      const Status stored = co_await writer_.PutThrough(state, since);
+      if (!stored) {  // the metaserver's refusal does not say that it is for the lock
+        CO_TRY(core_.CheckLocks(handle));
+      }
+      CO_TRY(stored);
     }
     if (done) co_return std::move(*done);
     CO_TRY(co_await WaitForAdmission(state, offset, data.size(), how.mapped));

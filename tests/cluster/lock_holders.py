@@ -226,4 +226,5 @@ class Running(TwoMounts):
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda *unused: sys.exit("terminated"))  # the test's cleanups run
     unittest.main()

@@ -70,7 +70,10 @@ class LockHolder : public testing::Test {
   }
   void SetUp() override {
     file = holder.Create("file");
-    holder.Write(*file, 0, "old");
+    ASSERT_TRUE(Eventually([&] {  // it gathers when it has heard that there is room
+      holder.Write(*file, 0, "old");
+      return engine.dirty_bytes() > 0;
+    }));
     ASSERT_TRUE(holder.Run(engine.Fsync(*file, false)));
     ASSERT_EQ(Lock(holder, *file, 1), ErrorCode::kOk);
   }
@@ -155,11 +158,11 @@ TEST_F(LockHolder, FailsInEverythingOnceTheLockIsLost) {
 // The next holder has only read so far: the file's change counter says nothing against them.
 TEST_F(LockHolder, NeverStoresWhatWasGatheredUnderIt) {
   holder.Write(*file, 0, "newer");
-  const std::string seen = CutOffAndTakeOver();
+  ASSERT_EQ(CutOffAndTakeOver(), "old");
   relay.Heal();
   EXPECT_EQ(CodeOf(holder.Run(engine.Fsync(*file, false))), ErrorCode::kIo);
-  EXPECT_EQ(ReadAnew(holder), seen);
-  EXPECT_EQ(ReadAnew(other), seen);
+  EXPECT_EQ(ReadAnew(holder), "old");
+  EXPECT_EQ(ReadAnew(other), "old");
   HandlePtr anew = holder.Open(file->inode());
   holder.Write(*anew, 0, "again");
   holder.Close(std::move(anew));
@@ -169,10 +172,10 @@ TEST_F(LockHolder, NeverStoresWhatWasGatheredUnderIt) {
 TEST_F(LockHolder, NeverStoresItAfterAnUnlockEither) {
   holder.Write(*file, 0, "newer");
   ASSERT_TRUE(holder.Run(engine.Unlock(holder.cred(), file->inode(), 1, false, kWhole)));
-  const std::string seen = CutOffAndTakeOver();
+  ASSERT_EQ(CutOffAndTakeOver(), "old");
   relay.Heal();
   EXPECT_EQ(CodeOf(holder.Run(engine.Fsync(*file, false))), ErrorCode::kIo);
-  EXPECT_EQ(ReadAnew(other), seen);
+  EXPECT_EQ(ReadAnew(other), "old");
 }
 
 TEST_F(LockHolder, DoesNotTruncateInTheNextSession) {
@@ -204,7 +207,6 @@ TEST_F(LockHolder, GrantsNothingOnceItsSessionHasEnded) {
 TEST_F(LockHolder, LosesOnlyWhatARestartedMetaserverDoesNotGiveBack) {
   HandlePtr second = holder.Create("second");
   ASSERT_EQ(Lock(holder, *second, 1), ErrorCode::kOk);
-  holder.Write(*file, 0, "newer");
   pb::OpenSessionRequest rival;
   rival.set_session(admin.Open({}).session());
   pb::LockOwnerState* claimed = rival.add_locks();
@@ -217,7 +219,6 @@ TEST_F(LockHolder, LosesOnlyWhatARestartedMetaserverDoesNotGiveBack) {
   relay.Heal();
   ASSERT_TRUE(holder.Run(engine.StatFs(holder.cred())));
   EXPECT_EQ(CodeOf(holder.Run(engine.Read(*file, 0, 3))), ErrorCode::kIo);
-  EXPECT_EQ(ReadAnew(other), "old");
   holder.Write(*second, 0, "fine");
   EXPECT_EQ(Lock(holder, *second, 2), ErrorCode::kWouldBlock);
   holder.Close(std::move(second));

@@ -620,6 +620,32 @@ TEST_F(ServiceTest, AnInventoryNamesBadReplicas) {
   EXPECT_TRUE(VersionBecomes(2));
 }
 
+TEST_F(ServiceTest, ABucketOfAnInventoryIsJudgedWhenAllItsPartsHaveCome) {
+  FakeServer& s = cluster.server(extent.replicas(0).server());
+  cluster.loop.Sync([&] { s.replicas[extent.chunk()].bad = true; });  // it is given up as soon as it is missed
+  pb::InventoryDigestRequest digest;
+  digest.set_server(s.id);
+  for (size_t i = 0; i < kInventoryBuckets; i++) digest.add_digests(1);
+  ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryDigestResponse>(s.connection, pb::INVENTORY_DIGEST, digest,
+                                                                         Payload(), 20s)));
+  for (const int part : {0, 1, 2}) {
+    pb::InventoryBucketRequest request;
+    request.set_server(s.id);
+    request.set_bucket(InventoryBucket(ChunkId(extent.chunk())));
+    request.set_more(part < 2);
+    if (part == 1) {
+      auto* report = request.add_replicas();
+      report->set_chunk(extent.chunk());
+      report->set_version(1);
+      report->set_instance(extent.replicas(0).instance());
+    }
+    ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryBucketResponse>(s.connection, pb::INVENTORY_BUCKET, request,
+                                                                           Payload(), 20s)));
+  }
+  ASSERT_TRUE(client->Grant(inode));  // would wait for a recovery
+  EXPECT_EQ(cluster.Chunk(extent.chunk()).version(), 1u);
+}
+
 TEST_F(ServiceTest, AnInventoryThatWasInterruptedIsAskedForAgain) {
   FakeServer& s = *cluster.servers[0];
   EXPECT_EQ(s.SendInventory(), 0);
