@@ -34,7 +34,7 @@ shoal_test(overload_test SOURCES overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz
 set(actors ${CMAKE_SOURCE_DIR}/tests/fault)
 shoal_test(kill_points_test SOURCES kill_points_test.cc ${actors}/actors.cc ${actors}/file_actor.cc ${actors}/names_actor.cc
            LIBS shoal_cluster_test shoal_api LABELS cluster TIMEOUT 900 SERIAL)
-shoal_test(standby_test SOURCES standby_test.cc ${actors}/faults.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 900 SERIAL)
+shoal_test(standby_test SOURCES standby_test.cc ${actors}/disk_faults.cc ${actors}/faults.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 900 SERIAL)
 foreach(version 2 3)  # they stand for the next two releases
   set(next metaserver-protocol-${version})
   add_executable(${next} $<TARGET_OBJECTS:shoal-metaserver> ${CMAKE_SOURCE_DIR}/metaserver/standby/version.cc)
