@@ -75,6 +75,9 @@ class Program:
         answer = self.run(line)
         assert answer == "ok", f"{line}: {answer}"
 
+    def await_answer(self, line: str, answer: str) -> None:
+        await_that(f"{line} gives {answer}", lambda: self.run(line) == answer, PATIENCE)
+
     def end(self) -> None:
         self.process.kill()
         self.process.communicate(timeout=PATIENCE)
@@ -153,11 +156,11 @@ class Frozen(TwoMounts):
             holder.do("os.pwrite(fd, b'1', 0); pages[4096] = ord('1')")
         with self.frozen(self.a):
             holders["posix"].begin("os.pwrite(second, b'2', 1)")
-            seen = {kind: successor.run(f"fd = opened('{kind}'); {kind}(fd); value = os.pread(fd, 9000, 0); os.close(fd)")
-                    for kind in holders}
+            read = "value = os.pread(fd, 9000, 0); os.close(fd)"
+            seen = {kind: successor.run(f"fd = opened('{kind}'); {kind}(fd); {read}") for kind in holders}
         self.assertEqual(holders["posix"].answer(), "EIO")
         for kind, holder in holders.items():
-            await_that("the kernel forgets", lambda one=holder: one.run("os.pread(fd, 1, 5000)") == "EIO", PATIENCE)
+            holder.await_answer("os.pread(fd, 1, 5000)", "EIO")  # the kernel forgets its pages
             for line in ("os.pread(fd, 1, 0)", "os.pwrite(fd, b'3', 0)", "os.ftruncate(fd, 0)", "os.fsync(fd)",
                          "os.posix_fallocate(fd, 0, 9000)", "pages.flush()", f"{kind}(fd)"):
                 self.assertEqual(holder.run(line), "EIO", f"{kind}: {line}")
@@ -193,9 +196,11 @@ class Running(TwoMounts):
         held, waiting = self.ask("locks", "shoal:/d/f")["locks"]
         columns = ("path", "state", "kind", "start", "end", "host", "pid")
         self.assertEqual([held[one] for one in columns], ["/d/f", "held", "fcntl", 5, 14, host, holder.process.pid])
-        self.assertEqual([waiting[one] for one in columns], ["/d/f", "waiting", "fcntl", 0, None, host, waiter.process.pid])
+        self.assertEqual([waiting[one] for one in columns],
+                         ["/d/f", "waiting", "fcntl", 0, None, host, waiter.process.pid])
         self.assertEqual(self.ask("locks", str(self.a / "d"))["locks"], [held, waiting])
-        self.assertRegex(self.shoal("locks", str(self.b)), rf"/g +held +flock +exclusive +all +{host} +{holder.process.pid}")
+        self.assertRegex(self.shoal("locks", str(self.b)),
+                         rf"/g +held +flock +exclusive +all +{host} +{holder.process.pid}")
         self.assertEqual([(one["locks"], one["waits"]) for one in self.ask("clients")["clients"]], [(2, 0), (0, 1)])
         self.assertIn(held["session_hex"], self.shoal("clients"))
         await_that("both opens show", lambda: len(self.ask("stat", "shoal:/d/f")["open_by"]) == 2, PATIENCE)
@@ -226,5 +231,4 @@ class Running(TwoMounts):
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *unused: sys.exit("terminated"))  # the test's cleanups run
     unittest.main()
