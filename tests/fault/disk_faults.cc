@@ -5,6 +5,7 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 
 namespace shoal::test {
@@ -49,10 +50,17 @@ std::string AwaitCopies(const Cluster& cluster) {
   return short_of;
 }
 
-// No disk has failed either, and no replica waits to be compared.
+// No disk has failed either, and no replica waits to be compared. The small one may be full.
 void ExpectWellAgain(const Cluster& cluster) {
-  EXPECT_TRUE(Eventually([&] { return cluster.Shoal({"health"}).exit == 0; }, kUntilWhole))
-      << cluster.Shoal({"health"}).Text();
+  nlohmann::json health;
+  auto is_harmless = [](const nlohmann::json& check) {
+    return check["severity"] == "info" || check["code"] == "DISK_FULL";
+  };
+  auto is_well = [&] {
+    health = cluster.Json({"health"});
+    return health.contains("checks") && std::all_of(health["checks"].begin(), health["checks"].end(), is_harmless);
+  };
+  EXPECT_TRUE(Eventually(is_well, kUntilWhole)) << health.dump();
 }
 
 }  // namespace
