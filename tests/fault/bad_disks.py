@@ -67,7 +67,8 @@ class BadDisks(unittest.TestCase):
         return json.loads(subprocess.run([SHOAL, *words, "--json"], capture_output=True, timeout=120).stdout)
 
     def health(self, code: str) -> str:
-        return " ".join(text for check in self.ask("health")["checks"] if check["code"] == code for text in check["found"])
+        checks = self.ask("health")["checks"]
+        return " ".join(text for check in checks if check["code"] == code for text in check["found"])
 
     def eventually(self, condition: Callable[[], object]) -> None:
         end = time.monotonic() + 30
