@@ -16,7 +16,7 @@ namespace shoal::meta {
 class DamageWatch {
  public:
   void Note(const std::string& what);  // empty: nothing
-  std::string found() const;  // empty: nothing
+  std::string found() const;           // empty: nothing
   // `listener` hears of the first finding, also of one made before. It is called before whoever has found the damage
   // goes on, on that thread, and must not call this object. Empty: nobody listens any more.
   void Listen(std::function<void(const std::string&)> listener);

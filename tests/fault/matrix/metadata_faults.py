@@ -160,8 +160,9 @@ def a_learner_has_no_vote(site: Site) -> None:
     stuck.chmod(0o755)
     site.stop(etcd)
     shutil.rmtree(site.folder / etcd / "data")
-    subprocess.run([site.programs / "shoal-etcd", "--daemon", "--data", site.folder / etcd, "--etcd", stuck, "--pid-file",
-                    site.folder / f"run/{etcd}.pid", "--log-file", site.folder / f"log/{etcd}.log"], check=True)
+    files = ["--pid-file", str(site.folder / f"run/{etcd}.pid"), "--log-file", str(site.folder / f"log/{etcd}.log")]
+    supervisor = [str(site.programs / "shoal-etcd"), "--daemon", "--data", str(site.folder / etcd)]
+    subprocess.run([*supervisor, "--etcd", str(stuck), *files], check=True)
     assert holds_within(WITHIN, lambda: "etcd is a learner" in site.shoal("status").stdout), site.shoal("status").stdout
     site.expect(1, "one more failure can stop the file system", "status")
     site.expect(1, "etcd would have no majority", "safe-to-stop", primary)

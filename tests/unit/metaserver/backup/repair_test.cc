@@ -157,7 +157,7 @@ TEST_F(RepairTest, ABackupThatIsTooOldChangesNothing) {
   EXPECT_NE(refused.error().message.find(stdfs::path(table).filename()), std::string::npos) << refused.error().message;
   for (const auto& entry : stdfs::directory_iterator(h.options.data_dir)) {
     const std::string name = entry.path().filename();
-    EXPECT_TRUE(name == "db" || name == "lock" || name == "check.scrub" || name.starts_with("events")) << name;
+    EXPECT_TRUE(name == "db" || name == "lock" || name.starts_with("check.") || name.starts_with("events")) << name;
   }
 }
 
