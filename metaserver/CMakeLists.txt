@@ -1,6 +1,6 @@
 # The metaserver: everything but main().
 add_library(shoal_metaserver STATIC
-  acl.cc admission.cc attr.cc batch.cc chunk_service.cc client_keys.cc commit.cc compaction_gate.cc core.cc database.cc db_writer.cc dentry.cc disk_window.cc driver.cc file_flags.cc front.cc hand_in.cc ids.cc keys.cc leveldb_format.cc
+  acl.cc admission.cc attr.cc batch.cc chunk_service.cc client_keys.cc commit.cc compaction_gate.cc core.cc database.cc db_writer.cc dentry.cc disk_window.cc driver.cc file_flags.cc front.cc gaps.cc hand_in.cc ids.cc keys.cc leveldb_format.cc
   log_check.cc log_reader.cc manifest.cc meta_env.cc mode.cc parents.cc path.cc permission.cc reader_pool.cc reaper.cc roles.cc server.cc
   damage_watch.cc
   sessions.cc store.cc table_reader.cc turns.cc unlinked.cc view.cc

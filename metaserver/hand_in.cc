@@ -31,7 +31,12 @@ HandIn::HandIn(MetaContext& context, TxnId above)
       handed_in_(context.metrics.counter("shoal_metaserver_handed_in_total",
                                          "Requests lost in a power failure and repeated by clients")),
       failed_(context.metrics.counter("shoal_metaserver_handed_in_failed_total",
-                                      "Requests lost in a power failure that could not be repeated exactly")) {}
+                                      "Requests lost in a power failure that could not be repeated exactly")) {
+  if (context.primacy) return;  // members tell an older copy by each other
+  gaps_ = Gaps::Add(*context.options.files.files, context.options.data_dir,
+                    fmt::format("{} {}", context.rpc.cluster_uuid, uint32_t{context.rpc.incarnation}),
+                    context.commit->recovered().value, context.commit->first().value - 1);
+}
 
 HandIn::~HandIn() = default;
 
@@ -66,14 +71,16 @@ bool HandIn::Missing(uint64_t txn) const { return txn > above_.value && txn < co
 
 Status HandIn::CheckDurable(const std::string& who, uint64_t durable) const {
   const Commit& commit = *context_.commit;
-  const bool of_before = durable <= commit.recovered().value;
+  const std::optional<uint64_t> earlier_end = gaps_.EndBefore(durable);
+  const bool of_before = durable <= commit.recovered().value && !earlier_end;
   const bool of_now = durable >= commit.first().value && durable <= commit.submitted().value;
   if (of_before || of_now) return {};
   return Fail(
       ErrorCode::kOldIncarnation,
       fmt::format(
           "{} knows that transaction {} was durable, but this metadata ends at {}: it is an older copy. Restore a backup with 'shoal meta restore' instead of copying files",
-          who, durable, (durable < commit.first().value ? commit.recovered() : commit.submitted()).value));
+          who, durable,
+          earlier_end.value_or((durable < commit.first().value ? commit.recovered() : commit.submitted()).value)));
 }
 
 // ---- who comes back ----

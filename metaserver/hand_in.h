@@ -11,6 +11,7 @@
 #include "common/result.h"
 #include "metaserver/call_info.h"
 #include "metaserver/context.h"
+#include "metaserver/gaps.h"
 
 namespace shoal::pb {
 class StandbyStatusResponse;
@@ -88,6 +89,7 @@ class HandIn {
 
   MetaContext& context_;
   const TxnId above_;
+  Gaps gaps_;
   Phase phase_ = Phase::kWaiting;
   SteadyTime started_{};
   bool missing_ = false, took_over_ = false;

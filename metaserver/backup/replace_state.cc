@@ -10,6 +10,7 @@
 #include "common/files.h"
 #include "metaserver/admin/metadata_scrubber.h"
 #include "metaserver/backup/state_db.h"
+#include "metaserver/gaps.h"
 
 namespace shoal::meta {
 namespace {
@@ -83,7 +84,7 @@ Status PrepareState(const StateFiles& state, const std::string& dir, const std::
 }
 
 Result<std::string> SwitchState(Files& files, const std::string& dir) {
-  for (const char* name : {kScrubFile, kDurableFile}) {  // they tell of the state that goes
+  for (const char* name : {kScrubFile, kDurableFile, kGapsFile}) {  // they tell of the state that goes
     TRY_ASSIGN(const bool there, files.Exists(dir + "/" + name));
     if (!there) continue;
     TRY(files.Unlink(dir + "/" + name));

@@ -200,8 +200,10 @@ def alone_it_comes_back_older(site: Site) -> None:
     assert holds_within(WITHIN, lambda: kept.exists() and kept.read_text() >= durable)
     site.stop(*site.servers)
     site.put_back(older)
-    site.start(*site.servers)
-    assert holds_within(WITHIN, lambda: "it is an older copy" in site.shoal("health").stdout)
+    for _ in range(3):  # each start raises its transaction numbers
+        site.start(*site.servers)
+        assert holds_within(WITHIN, lambda: "it is an older copy" in site.shoal("health").stdout)
+        site.stop(*site.servers)
 
 
 TESTS: list[Callable[[Site], None]] = [
