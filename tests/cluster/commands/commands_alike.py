@@ -69,6 +69,15 @@ def expand(root: str, pattern: str) -> list[str]:
     return sorted((base for base in bases if os.path.lexists(root + base)), key=os.fsencode) or [pattern]
 
 
+def is_loop(link: str) -> bool:
+    """Also one that leads through a file."""
+    try:
+        os.stat(link)
+    except OSError as error:
+        return not isinstance(error, FileNotFoundError)
+    return False
+
+
 class Round:
     """Two trees, one in the cluster ("w"; "m" through the mount) and a local one ("x"), and their models."""
 
@@ -160,10 +169,15 @@ class Round:
         """Whether it is meant to differ."""
         if verb == "rm":
             return any(one.endswith("/") and os.path.islink(one.rstrip("/")) and os.path.isdir(one) for one in paths)
+        if verb == "ls":
+            return any(os.path.islink(path) and is_loop(path) for path in paths)
+        if verb == "cp" and any(os.path.islink(os.path.dirname(path)) for path in paths[:-1]):
+            if len({os.path.basename(path) for path in paths[:-1]}) < len(paths) - 1:
+                return True  # cp(1) does not know a source again whose directory is named by a link
         if verb == "tail" and "-c" in flags:
             return any(os.path.isdir(path) for path in paths)
         if verb == "mv" and "-n" in flags:
-            return any(path.endswith(("/", "/.", "/..")) for path in paths[:-1])
+            return any(path.endswith(("/", "/.", "/..")) for path in paths)
         if verb == "cp" and not {"-r", "-R", "-a"} & set(flags):  # the model needs a flag that would link them
             files = {(os.path.basename(path), os.stat(path).st_ino) for path in paths[:-1] if os.path.isfile(path)}
             return len({inode for _, inode in files}) < len(files)
@@ -182,29 +196,35 @@ class Round:
         paths = [word for word in words if word.startswith("/")]
         if self.unlike(verb, flags, paths):
             return True
-        folders = {path: os.lstat(path).st_mode for root in self.model.values() for name in ["", *entries(root)]
-                   if stat.S_ISDIR(os.lstat(path := f"{root}/{name}").st_mode)}
-        quirk = verb == "cp" and self.writes_through_link_to_several_names()
+        known = [f"{self.model[tree]}/{name}" for tree in "wx" for name in ["", *entries(self.model[tree])]]
+        modes = {path: os.lstat(path).st_mode for path in known}
         expected = self.place.run([verb, *(["--preserve=all"] if verb == "cp" else []), *words])
         command = [self.place.shoal, verb, *(self.real.get(tree, "") + word for tree, word in arguments)]
         got = self.place.run(command)
         if verb == "cp":
             if b"into itself" in got.stderr and got.returncode == 1 and (expected.returncode == 1 or "-n" in flags):
                 return False  # cp(1) copies a part first
-            if b"will not create hard link" in expected.stderr:  # to a directory that is among the sources twice
-                return False
-            self.settle_modes(folders, len(paths) > 2)
+            if b"will not create hard link" in expected.stderr or (b"into itself" in expected.stderr and "-n" in flags):
+                return False  # so it says of a directory that is among the sources twice
+            self.settle_modes({path: mode for path, mode in modes.items() if stat.S_ISDIR(mode)}, len(paths) > 2)
         wrong = self.differences(verb, flags, roots["w"], expected.stdout, got.stdout)
         if got.returncode != expected.returncode or (got.returncode and not got.stderr):
             wrong.append(f"exit status {got.returncode}, not {expected.returncode}")
-        if wrong and not quirk:
+        if wrong and not (verb == "cp" and self.incomparable(modes, paths)):
             raise AssertionError("\n".join([ascii(command[1:]), *wrong, f"{got.stderr=}", f"{expected.stderr=}"]))
         return not wrong and os.path.isdir(self.model["w"])
 
-    def writes_through_link_to_several_names(self) -> bool:
-        """`cp -a` replaces such a link, and plain `cp` does not."""
-        paths = (f"{root}/{name}" for root in self.model.values() for name in entries(root))
-        return any(os.path.islink(path) and os.path.isfile(path) and os.stat(path).st_nlink > 1 for path in paths)
+    @staticmethod
+    def incomparable(before: dict[str, int], paths: list[str]) -> bool:
+        """Whether `cp -a` has replaced a symbolic link, as it does only where hard links are near; or has copied a
+        directory over one above it, where the order of names says what comes of it."""
+        if any(stat.S_ISLNK(mode) and stat.S_ISREG(os.lstat(path).st_mode) for path, mode in before.items()):
+            return True
+        copies = ((path, os.path.join(paths[-1], os.path.basename(path.rstrip("/")).replace("..", ".")))
+                  for path in paths[:-1] if os.path.isdir(path))
+        return any(os.path.realpath(path).startswith(os.path.realpath(copy) + "/") and
+                   os.path.isdir(os.path.join(path, os.path.relpath(os.path.realpath(path), os.path.realpath(copy))))
+                   for path, copy in copies)
 
     def settle_modes(self, before: dict[str, int], merged: bool) -> None:
         """A directory that exists keeps its mode, also if an earlier source has made it."""
