@@ -71,7 +71,7 @@ void Disk::TryOpening() {
 // After a write that found no room. Where the file system says that there is some, a quota may have refused it.
 void Disk::Reconsider(const FileSystemSpace& space) {
   const bool explained = space.free_bytes < std::max(kProbeBytes, KeptBack(false)) || free_inodes_ <= 0;
-  const Status probed = explained ? Status() : OfDisk(ProbeForRoom(files_, path() + "/probe"));
+  const Status probed = explained ? Status() : OfDisk(ProbeForRoom(files_, path() + "/tmp/probe"));
   if (probed) {
     refusing_ = false;
   } else if (probed.error().code != ErrorCode::kNoSpace) {

@@ -94,9 +94,11 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   response.set_applied(replica->order.known() ? replica->order.applied() : noted);
   response.set_known(replica->order.known());
   response.set_damaged(replica->damaged.has_value());
-  response.set_suspect(replica->suspect());
+  const std::optional<Suspects::Sign> sign = replica->disk.history().suspects().Find(replica->name());
+  response.set_suspect(sign.has_value());
   response.set_in_doubt((*file)->in_doubt() || response.suspect());
-  response.set_rebooted((*file)->rebooted() || response.suspect());
+  // Of a suspect it says whether more than the times of its file speak against it.
+  response.set_rebooted(sign ? *sign == Suspects::Sign::kContent : (*file)->rebooted());
   co_return response;
 }
 

@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <random>
 
 #include "common/clock.h"
@@ -45,21 +46,21 @@ bool History::Open(const DirectoryIdentity& identity) {
 void History::SetRun(uint64_t run, bool kept) {
   header_.run = run;
   judge_times_ = before_ && kept;
-  if (judge_times_ && before_->clean) JudgeStop();
 }
 
-// A directory that was copied as a whole after a clean stop, or given to another owner, is as good as it was: every
-// later write has raised the version of its chunk.
-void History::JudgeStop() {
-  const Result<FileTimes> times = files_.Times(path());
-  if (times && (WasPlaced(*times) || times->changed_ns > before_->seen_ns + kSecondNs)) judge_times_ = false;
+// Files that were copied with their times after a clean stop, or given to another owner, are as good as they were. An
+// older one has another mtime.
+bool History::IsAsAtStop() {
+  if (!as_at_stop_) as_at_stop_ = before_->files != 0 && before_->files == DigestOfFiles(files_, directory_);
+  return *as_at_stop_;
 }
 
-bool History::WasReplaced(const std::string& path) const {
+bool History::WasReplaced(const std::string& path) {
   if (!judge_times_) return false;
   const Result<FileTimes> times = files_.Times(path);
   if (!times || times->changed_ns <= before_->started_ns) return false;
-  return WasPlaced(*times) || times->changed_ns > before_->seen_ns + (before_->clean ? 0 : kUnseenNs);
+  if (before_->clean && times->changed_ns > before_->seen_ns) return !IsAsAtStop();
+  return WasPlaced(*times) || times->changed_ns > before_->seen_ns + kUnseenNs;
 }
 
 void History::Begin(const std::vector<Name>& all, const std::vector<Name>& replaced) {
@@ -67,7 +68,7 @@ void History::Begin(const std::vector<Name>& all, const std::vector<Name>& repla
   const Status listed = header_.listed ? suspects_.Load(files_, directory_, all) : Status();
   if (!listed) Tell(fmt::format("{}: all its replicas are compared with other copies", listed.error().message));
   if (!listed || header_.all_suspect) suspects_.Add(all);
-  suspects_.Add(replaced);
+  suspects_.Add(replaced, Suspects::Sign::kFileTimes);
   if (!replaced.empty()) {
     Tell(fmt::format(
         "{}: the files of {} of {} replicas were put back or changed by somebody else. They are not used until they have been compared with other copies",
@@ -75,7 +76,8 @@ void History::Begin(const std::vector<Name>& all, const std::vector<Name>& repla
   }
   begun_ = true;
   header_.clean = false;
-  header_.started_ns = WallClock();
+  header_.files = 0;
+  header_.started_ns = std::max(header_.seen_ns, WallClock());
   if (!before_) (void)files_.Unlink(path());  // nothing of it counts
   if (Status written = Write(header_, true); !written)
     LogWarning("an older copy of {} may not be recognised: {}", directory_, written.error().message);
@@ -88,6 +90,7 @@ Status History::End() {
     return Fail(ErrorCode::kCorrupt, path() + " was changed by somebody else");
   HistoryHeader header = header_;
   header.clean = true;
+  header.files = DigestOfFiles(files_, directory_);
   return Write(header, true);
 }
 
@@ -128,7 +131,7 @@ void History::Upkeep(Fate fate) {
   }
   const Result<bool> listed = suspects_.Save(files_, directory_, false);
   const bool same = listed ? !header_.all_suspect && *listed == (header_.listed != 0) : header_.all_suspect != 0;
-  if (stored_ && same && std::abs(WallClock() - header_.seen_ns) < kSeenEveryNs) return;
+  if (stored_ && same && WallClock() - header_.seen_ns < kSeenEveryNs) return;
   if (Status written = Write(header_, false); !written) LogDebug("{}", written.error().message);
 }
 
@@ -148,7 +151,7 @@ Status History::Write(HistoryHeader header, bool exact) {
   const Result<bool> listed = suspects_.Save(files_, directory_, exact);
   header.listed = listed.value_or(false);
   header.all_suspect = put_back_ || (!listed && !suspects_.empty());
-  header.seen_ns = WallClock();
+  header.seen_ns = std::max(header.seen_ns, WallClock());  // files keep their times when the clock is set back
   if (!file()) {
     TRY(OpenFile());
   }

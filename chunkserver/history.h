@@ -34,7 +34,7 @@ class History {
   // `kept`: the last process kept this file, as programs of earlier versions do not.
   void SetRun(uint64_t run, bool kept);
   // Whether somebody else has changed that file of the directory since the last process began to use it.
-  bool WasReplaced(const std::string& path) const;
+  bool WasReplaced(const std::string& path);
   // Before a replica is changed. `all` are in the directory; those in `replaced` become suspects, durably.
   void Begin(const std::vector<Name>& all, const std::vector<Name>& replaced);
   // All replicas are durable, and nothing is written any more.
@@ -88,7 +88,7 @@ class History {
 
  private:
   std::string path() const { return directory_ + "/" + kHistoryName; }
-  void JudgeStop();
+  bool IsAsAtStop();
   Status OpenFile();
   Fate LookAtFile();
   Status Write(HistoryHeader header, bool exact);
@@ -100,6 +100,7 @@ class History {
   // Set by the start.
   std::optional<HistoryHeader> before_;
   bool judge_times_ = false;
+  std::optional<bool> as_at_stop_;
 
   std::mutex writing_;  // held while the header is read or written; guards what follows; taken before mutex_
   HistoryHeader header_;

@@ -1,6 +1,7 @@
 #include "chunkserver/history_file.h"
 
 #include <cstring>
+#include <vector>
 
 namespace shoal {
 
@@ -24,6 +25,23 @@ bool LastWrite::Valid() const {
   LastWrite sealed = *this;
   sealed.Seal();
   return sealed.check == check;
+}
+
+uint64_t DigestOfFiles(Files& files, const std::string& directory) {
+  Result<std::vector<std::string>> folders = files.List(directory + "/chunks");
+  if (!folders) return 0;
+  for (std::string& folder : *folders) folder.insert(0, "/chunks/");
+  folders->push_back(std::string("/") + kPacksName);
+  uint64_t digest = 1;
+  for (const std::string& folder : *folders) {
+    const std::string path = directory + folder + "/";
+    for (const std::string& name : files.List(directory + folder).value_or(std::vector<std::string>())) {
+      const Result<FileTimes> times = files.Times(path + name);
+      if (!times) return 0;
+      digest += Checksum(name, static_cast<uint64_t>(times->modified_ns));
+    }
+  }
+  return digest;
 }
 
 std::optional<HistoryHeader> ReadHistoryHeader(DiskFile& file) {

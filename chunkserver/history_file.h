@@ -34,7 +34,8 @@ struct HistoryHeader {
   uint64_t run = 0;                  // RunMark::run
   int64_t started_ns = 0;            // when its process began to use the directory
   int64_t seen_ns = 0;               // when it wrote this
-  std::array<char, 448> identity{};  // a copy of DIR/identity, padded with zeros
+  std::array<char, 440> identity{};  // a copy of DIR/identity, padded with zeros
+  uint64_t files = 0;                // with `clean`: DigestOfFiles
   uint64_t checksum = 0;
 
   void SetIdentity(const DirectoryIdentity& value);
@@ -92,6 +93,9 @@ std::optional<T> ReadSealed(DiskFile& file, uint64_t offset) {
   if (!read || *read != sizeof value || value.checksum != Checksum(&value, offsetof(T, checksum))) return std::nullopt;
   return value;
 }
+
+// Of the names and mtimes of all replica files and packs. 0: not known.
+uint64_t DigestOfFiles(Files& files, const std::string& directory);
 
 // Nothing: the file is missing or damaged, or of another format.
 std::optional<HistoryHeader> ReadHistoryHeader(DiskFile& file);

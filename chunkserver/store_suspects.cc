@@ -41,9 +41,10 @@ void ReplicaStore::CheckLastWrite(const Replica& replica, ReplicaFile& file) {
 }
 
 void ReplicaStore::Suspect(const Replica& replica) {
-  if (replica.suspect()) return;
   History& history = replica.disk.history();
+  const bool told = replica.suspect();
   history.suspects().Add({replica.name()});
+  if (told) return;
   history.Tell(fmt::format(
       "{}: the replica of chunk {:016x} was put back or changed by somebody else. It is not used until it has been compared with other copies",
       replica.disk.path(), replica.chunk.value));

@@ -2,8 +2,9 @@
 #pragma once
 
 #include <atomic>
+#include <map>
 #include <mutex>
-#include <set>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -22,9 +23,14 @@ class Suspects {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
 
-  bool Has(const Name& name) const;
+  // kFileTimes: nothing else speaks against it, and chown changes them, too.
+  enum class Sign { kFileTimes, kContent };
+
+  std::optional<Sign> Find(const Name& name) const;
+  bool Has(const Name& name) const { return Find(name).has_value(); }
   bool empty() const { return size_.load(std::memory_order_relaxed) == 0; }
-  void Add(const std::vector<Name>& names);
+  // The stronger sign stays.
+  void Add(const std::vector<Name>& names, Sign sign = Sign::kContent);
   // It was recovered, or deleted.
   void Remove(const Name& name);
 
@@ -44,7 +50,7 @@ class Suspects {
  private:
   std::atomic<size_t> size_{0};  // of both sets
   mutable std::mutex mutex_;     // guards what follows
-  std::set<Name> waiting_, unwanted_;
+  std::map<Name, Sign> waiting_, unwanted_;
   Name last_;           // that Next gave
   size_t saved_ = 0;    // names in the file
   bool grown_ = false;  // since it was written

@@ -91,8 +91,18 @@ class Roll {
     return dead != members_.end();
   }
 
+  // Only the times of its file speak against it, as after chown, and the same holds of another that is equal to it.
+  // Then it counts as in doubt.
+  bool IsVouchedFor(const MemberFacts& m) const {
+    auto by_times = [](const MemberFacts& x) { return x.suspect && x.in_doubt && !x.rebooted; };
+    return by_times(m) && m.digest && Count([&](const MemberFacts& other) {
+                                        return other.answer == Answer::kFrozen && by_times(other) &&
+                                               other.version == m.version && other.digest == m.digest;
+                                      }) > 1;
+  }
+
   Verdict JudgeSource(const MemberFacts& source) {
-    if (source.suspect && Await(Answer::kGone)) return Verdict::kAwaitSynced;
+    if (source.suspect && !IsVouchedFor(source) && Await(Answer::kGone)) return Verdict::kAwaitSynced;
     if (source.in_doubt && Await(Answer::kJustDied)) return Verdict::kAwaitUnsynced;
     return Verdict::kRaise;
   }

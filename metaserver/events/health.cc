@@ -33,6 +33,9 @@ constexpr HealthCode kCodes[] = {
     {"CHUNKS_UNAVAILABLE", pb::ERROR,
      "The only good copies of some chunks are on servers that are down. They are available again when those servers return.",
      "start the chunkservers that are down; to list them: shoal servers"},
+    {"OLD_COPY_WAITS", pb::ERROR,
+     "Some replicas may be old, and the servers with the other copies are down. Reads of those chunks wait until one of these servers returns, or all are removed.",
+     "start the chunkservers that are down"},
     {"NO_SERVERS", pb::ERROR, "No chunkserver is running: files can be neither read nor written.",
      "start a chunkserver; if one runs, its log says why it does not reach the metaserver"},
     {"FULL", pb::ERROR,
@@ -215,6 +218,24 @@ void CheckAway(const pb::ClusterStatusResponse& status, const pb::ServerStatus& 
   checks.Add("SERVER_AWAY", fmt::format("{} ({}) is {}", name, server.address(), is), std::move(next));
 }
 
+// Which chunks are suspect only their servers know: there are enough such servers, with those that are down, for all
+// copies of a chunk.
+void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
+  uint32_t with_suspects = 0, down = 0;
+  std::string remove;
+  for (const auto& server : status.servers()) {
+    if (server.state() == "live") {
+      with_suspects += std::ranges::any_of(server.disks(), [](const auto& disk) { return disk.suspects() > 0; });
+    } else if (down++ == 0) {
+      remove = "shoal remove " + WordFor(status, server.id(), server.name()) + " --force";
+    }
+  }
+  if (with_suspects == 0 || down == 0 || with_suspects + down < status.default_copies()) return;
+  checks.Add("OLD_COPY_WAITS", "files may be unreadable: their live copies may be old, and the others are down",
+             StartAgain(status, "start the chunkservers that are down") +
+                 "; only if a server is gone for good, and its newer bytes are given up: " + remove);
+}
+
 void CheckCount(const pb::ClusterStatusResponse& status, uint32_t live, Checks& checks) {
   const auto working = static_cast<uint32_t>(std::ranges::count_if(
       status.servers(), [](const auto& server) { return server.state() == "live" && !HasFailed(server); }));
@@ -262,6 +283,7 @@ void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
                              disk.reason().empty() ? "" : ": " + disk.reason()));
     }
   }
+  CheckOldCopies(status, checks);
   CheckCount(status, live, checks);
   if (other_version) checks.Add("VERSIONS_DIFFER", "some servers do not run version " + status.version());
   if (!full && status.capacity_bytes() && status.used_bytes() > status.capacity_bytes() / 100 * kNearlyFullPercent) {

@@ -185,7 +185,7 @@ class OldCopies(unittest.TestCase):
                 cluster.wait_live(1)
                 cluster.check_nothing_old_is_read()
                 # Killed before its new mark was told, it is only in doubt.
-                recognised = "OLD_COPY" in cluster.says("health")
+                recognised = "OLD_COPY_WAITS" in cluster.says("health")
                 self.assertTrue(recognised or (how, end) == (SNAPSHOT, signal.SIGKILL))
                 cluster.stop([victim], end)  # it does not forget
                 cluster.start([victim])
@@ -244,6 +244,28 @@ class OldCopies(unittest.TestCase):
             cluster.check_nothing_old_is_read()
             cluster.start(others)
             cluster.check_heals(victim)
+
+    def test_a_new_owner_hides_no_old_files(self) -> None:
+        with Cluster() as cluster:
+            victim, others = cluster.head()
+            cluster.save(cluster.dir / victim)
+            cluster.write()
+            cluster.stop(SERVERS)
+            cluster.put_replicas_back(cluster.dir / victim, COPY)
+            os.truncate(cluster.dir / victim / "history", 8192)  # as if other writes had taken the notes' places
+            subprocess.run(["chmod", "-R", "g+r", cluster.dir / victim], check=True)
+            cluster.start([victim])
+            cluster.check_nothing_old_is_read()
+            cluster.start(others)
+            cluster.check_heals(victim)
+
+    def test_a_new_owner_everywhere_and_a_dead_server_leave_the_files_readable(self) -> None:
+        with Cluster() as cluster:
+            cluster.stop(SERVERS, signal.SIGKILL)
+            subprocess.run(["chmod", "-R", "g+r", *(cluster.dir / name for name in SERVERS)], check=True)
+            cluster.start(SERVERS[:2])
+            for name, content in cluster.content.items():
+                self.assertTrue(cluster.run("cat", f"shoal:/{name}").stdout == content, name)
 
     def test_a_kill_and_a_move_raise_no_alarm(self) -> None:
         with Cluster() as cluster:

@@ -85,6 +85,7 @@ std::string ChunkSyncRules::RuleOf(FakeFiles& files, const std::string& call, co
   if (path.ends_with(".new")) return path.substr(6, path.size() - 10);  // ReplaceFile
   if (temporary) return copies_.contains(path) ? "copy" : "unpacked";
   if (path.starts_with("/data/packs/")) return RuleOfPack();
+  if (path == "/data/history") return "history";
   if (!IsReplica(path)) return "unknown: " + path;
   Pages now = PagesOf(files, path);
   auto [before, first] = synced_.try_emplace(path, now);

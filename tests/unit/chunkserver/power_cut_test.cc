@@ -54,8 +54,9 @@ TEST_P(SyncTest, IsNeeded) {
   });
 }
 
+// Not "run" and "history": each says that the directory is open, so either can stand in for the other.
 INSTANTIATE_TEST_SUITE_P(Rules, SyncTest,
-                         ::testing::Values("identity", "run", "data-directory", "replica", "name-of-replica",
+                         ::testing::Values("identity", "data-directory", "replica", "name-of-replica",
                                            "region-before-write", "data-before-version", "version", "copy",
                                            "name-of-copy", "name-of-dropped"),
                          test::NameOfRule);

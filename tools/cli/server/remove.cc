@@ -31,8 +31,9 @@ int RunRemove(const Arguments& arguments) {
     if (done.servers_size() > 1) {  // another has its name, and most likely its paths
       text = fmt::format("Removed {} (number {}). Number {}, of the same name, stays.\n", removed.name(),
                          removed.server(), done.servers(1).server());
-    } else if (done.chunks_lost()) {
-      text = fmt::format("Removed {}. Its data directories may hold the last copies: keep them.\n", removed.name());
+    } else if (done.replicas()) {
+      text = fmt::format("Removed {}. Its data directories may hold the last good copies: keep them for now.\n",
+                         removed.name());
     } else {
       text = fmt::format("Removed {}. To add it again, give it a new data directory.\n", removed.name());
     }

@@ -35,7 +35,11 @@ const char* WrongSource(const Members& all, const RollCall& call) {
   const MemberFacts& source = all[call.source];
   if (!Has(source) || call.roles[call.source] != Role::kStays) return "the source has a replica, and stays";
   if (call.doubtful != (source.in_doubt || source.suspect)) return "a doubt is told";
-  if (source.suspect && Any(all, MayReturn)) return "a suspect replica waits for all that may return";
+  const auto alike = std::ranges::count_if(all, [&](const MemberFacts& m) {
+    return IsFrozen(m) && m.suspect && m.in_doubt && !m.rebooted && m.digest && m.digest == source.digest;
+  });
+  const bool only_times = source.in_doubt && !source.rebooted && alike > 1;
+  if (source.suspect && !only_times && Any(all, MayReturn)) return "a suspect replica waits for all that may return";
   if (source.in_doubt && Any(all, HasJustDied)) return "one in doubt waits for those that have just died";
   for (size_t i = 0; i < all.size(); ++i) {
     const MemberFacts& m = all[i];
@@ -183,6 +187,17 @@ TEST(RollCall, OneDoesNotOverwriteTwoThatAgreeWhereverItStands) {
       EXPECT_NE(CallRoll(all, true, 2).source, odd);
     }
   }
+}
+
+TEST(RollCall, TwoEqualOnesThatOnlyTheirTimesAccuseDoNotWaitForEver) {
+  Members all(3, {.suspect = true, .in_doubt = true, .known = false, .digest = 7});
+  all[2].answer = MemberFacts::Answer::kAway;
+  EXPECT_EQ(CallRoll(all, true, 2).verdict, RollCall::Verdict::kRaise);
+  all[1].rebooted = true;
+  EXPECT_EQ(CallRoll(all, true, 2).verdict, RollCall::Verdict::kAwaitSynced);
+  all[1].rebooted = false;
+  all[1].digest = 8;
+  EXPECT_EQ(CallRoll(all, true, 2).verdict, RollCall::Verdict::kAwaitSynced);
 }
 
 TEST(RollCall, SuspectOnesDoNotOutvoteAnother) {
