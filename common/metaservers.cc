@@ -23,6 +23,15 @@ Task<void> AskCluster(Channel& channel, std::string* cluster) {
   if (connection && (*connection)->peer_role() == pb::ROLE_METASERVER) *cluster = (*connection)->peer_cluster();
 }
 
+// Whether it has no standbys. Its answer tells the context its incarnation.
+Task<bool> IsAlone(Channel& channel) {
+  const Result<std::shared_ptr<Connection>> connection = co_await channel.Get(kCompareTime);
+  if (!connection || (*connection)->peer_has_standbys()) co_return false;
+  const pb::PingRequest ping;
+  const auto answer = co_await CallTyped<pb::PingResponse>(*connection, pb::PING, ping, Payload(), kCompareTime);
+  co_return answer.has_value();
+}
+
 }  // namespace
 
 Metaservers::Metaservers(EventLoop& loop, RpcContext& context, const std::vector<Address>& addresses,
@@ -137,6 +146,16 @@ Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
     if (others[other].empty() || others[other] == cluster) continue;
     co_return Fail(
         TwoClusters(cluster, entries_[index].channel.address(), others[other], entries_[other].channel.address()));
+  }
+  // One without standbys beside a primary is a copy from before it had them, unless it was restored since: then the
+  // primary's answer is refused for its incarnation.
+  for (size_t other = 0; other < others.size(); ++other) {
+    const std::shared_ptr<Connection> member = others[other].empty() ? nullptr : entries_[other].probe.current();
+    if (!member || !member->peer_has_standbys()) continue;
+    const bool alone = co_await IsAlone(entries_[index].probe);
+    if (!alone) break;
+    const Result<bool> serves = co_await AskWhoLeads(other, member);
+    if (serves && *serves) co_return Fail(ErrorCode::kNotReady, "it is not the primary: that is " + member->peer());
   }
   context_.BelongTo(cluster);
   for (Entry& entry : entries_) {

@@ -1,6 +1,7 @@
 // shoal-metaserver: options -> MetaServer.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <filesystem>
 
 #include "common/contact.h"
@@ -128,7 +129,11 @@ void AddKnownMetaservers(MetaServerOptions& server) {
   server.meta.insert(server.meta.begin(), server.key.meta.begin(), server.key.meta.end());
   for (const char* name : {"chunkserver.conf", "client.conf"}) {
     const std::string path = std::filesystem::path(server.key.file).replace_filename(name);
-    for (const IniEntry& entry : ReadIni(path).value_or(std::vector<IniEntry>())) {
+    const std::vector<IniEntry> entries = ReadIni(path).value_or(std::vector<IniEntry>());
+    const auto named = std::ranges::find(entries, "key", &IniEntry::key);
+    const std::string key = named == entries.end() ? kDefaultKey : FileNamedIn(path, named->value);
+    if (std::error_code missing; !std::filesystem::equivalent(key, server.key.file, missing)) continue;
+    for (const IniEntry& entry : entries) {
       if (entry.key != "meta") continue;
       for (const std::string& text : SplitList(entry.Plain())) {
         if (const Result<Address> address = Address::Parse(text, kMetaPort)) server.meta.push_back(*address);

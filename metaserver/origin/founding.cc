@@ -6,8 +6,11 @@
 #include <algorithm>
 #include <array>
 #include <ctime>
+#include <filesystem>
+#include <regex>
 #include <sstream>
 
+#include "common/printable.h"
 #include "metaserver/backup/state_db.h"
 
 namespace shoal::meta {
@@ -16,9 +19,12 @@ namespace {
 constexpr const char* kFoundingName = ".founding";
 constexpr std::array<std::string_view, 5> kStateWords = {"settled", "init", "adopt", "unconfirmed", "contested"};
 
+// docs/formats.md has them.
 bool IsOfMetaserver(const std::string& name) {
-  return name == "db" || name == "standby" || name.starts_with("db.") || name.starts_with("events") ||
-         name.starts_with("check");
+  static const std::regex kNames(
+      R"(db(\.(check|restoring|other|before-restore-.+))?|standby|events(\.chunks)?(\.old)?|events\.history(\.new)?|)"
+      R"(check\.(scrub|durable|gaps)(\.new)?|check-(restore|[0-9A-Za-z]{6}))");
+  return std::regex_match(name, kNames);
 }
 
 }  // namespace
@@ -47,7 +53,25 @@ Status SaveFounding(Files& files, const std::string& data, const Founding& found
   return files.SyncDirectory(data);
 }
 
+bool FoundingIsOlderThan(const std::string& data, const std::string& path) {
+  std::error_code missing;  // gives the earliest time
+  return std::filesystem::last_write_time(data + "/" + kFoundingName, missing) <
+         std::filesystem::last_write_time(path, missing);
+}
+
+Status ExpectNothingForeign(Files& files, const std::string& data) {
+  TRY_ASSIGN(const std::vector<std::string> names, files.List(data));
+  for (const std::string& name : names) {
+    if (IsOfMetaserver(name) || name == "lock" || name == "lost+found" || name.starts_with('.')) continue;
+    return Fail(ErrorCode::kNotEmpty, fmt::format("{} contains \"{}\", which is not a metaserver's, so nothing was "
+                                                  "changed: name the right directory, or move that elsewhere",
+                                                  data, Printable(name)));
+  }
+  return {};
+}
+
 Result<std::string> SetAside(Files& files, const std::string& data) {
+  TRY(ExpectNothingForeign(files, data));
   TRY_ASSIGN(std::vector<std::string> names, files.List(data));
   std::erase_if(names, std::not_fn(IsOfMetaserver));
   if (names.empty()) return std::string();

@@ -26,9 +26,15 @@ Founding LoadFounding(Files& files, const std::string& data);
 // Durable when it returns.
 Status SaveFounding(Files& files, const std::string& data, const Founding& founding);
 
+// Whether it was written before the file at `path`.
+bool FoundingIsOlderThan(const std::string& data, const std::string& path);
+
+// kNotEmpty if the directory has something that no metaserver has made.
+Status ExpectNothingForeign(Files& files, const std::string& data);
+
 inline constexpr const char* kSetAsidePrefix = ".before-";
 // Moves all that a metaserver has into a new folder of its directory, which then counts as empty. Returns the folder;
-// empty: there was nothing. kBusy: a metaserver runs there.
+// empty: there was nothing. kBusy: a metaserver runs there; and as ExpectNothingForeign.
 Result<std::string> SetAside(Files& files, const std::string& data);
 
 }  // namespace shoal::meta

@@ -48,6 +48,10 @@ Status Guard::Prepare() {
   options_.may_create = false;
   mark_ = LoadMark(options_);
   founding_ = LoadFounding(files_, data);
+  told_ = !options_.join.empty();
+  // Each start writes the mark: an older word was left on a bare mount point, or has come back with a copy.
+  const bool asked = founding_.state == Founding::State::kInit || founding_.state == Founding::State::kAdopt;
+  if (asked && mark_ && FoundingIsOlderThan(data, MarkPath(options_))) founding_ = {};
   if (standby::IsMember(files_, data)) {
     const Result<pb::MemberFile> member = standby::LoadMember(files_, data);
     return member ? ExpectMarked(member->cluster_uuid()) : Status();
@@ -55,10 +59,6 @@ Status Guard::Prepare() {
   // Also where a start has ended while it made the file system.
   options_.may_create = founding_.state == Founding::State::kInit ||
                         (founding_.state == Founding::State::kUnconfirmed && founding_.cluster.empty() && !mark_);
-  if (founding_.state == Founding::State::kInit) {
-    options_.join.clear();
-    return {};
-  }
   if (HasState(data, files_)) return PrepareWithState();
   TRY(MakeDirectories(files_, data));
   TRY_ASSIGN(const std::vector<std::string> names, files_.List(data));
@@ -69,7 +69,8 @@ Status Guard::Prepare() {
 
 Status Guard::PrepareWithState() {
   if (founding_.state == Founding::State::kAdopt) options_.join.clear();
-  const bool doubted = !options_.join.empty() || !Members().empty() || founding_.state == Founding::State::kContested;
+  const bool doubted =
+      told_ || !Members().empty() || options_.meta.size() > 1 || founding_.state == Founding::State::kContested;
   if (!doubted || founding_.state == Founding::State::kAdopt) return {};
   const std::vector<Address> join = std::exchange(options_.join, {});
   Result<std::unique_ptr<Database>> database = Database::Open(options_);
@@ -81,12 +82,21 @@ Status Guard::PrepareWithState() {
   const std::string cluster = (*database)->cluster().uuid();
   const uint32_t incarnation = (*database)->life().incarnation();
   const bool unused = (*database)->last().inodes() == 1 && incarnation == 1;
+  const uint64_t txn = (*database)->last().txn();
   database->reset();
   TRY(ExpectMarked(cluster));
 
   const bool contested = founding_.state == Founding::State::kContested && founding_.cluster == cluster;
   const std::vector<Address> others = Concat(join, contested ? options_.meta : Members());
-  TRY_ASSIGN(const Findings findings, Inquire(loop_, options_, others, contested ? kListenTime : Duration{0}));
+  TRY_ASSIGN(Findings findings,
+             Inquire(loop_, options_, Concat(others, options_.meta), contested ? kListenTime : Duration{0}));
+  for (const Neighbour& other : findings.neighbours) {
+    if (Supersedes(other, cluster, incarnation)) return Fail(OldCopy("the primary is at " + other.address.ToString()));
+  }
+  // Another cluster at an address that is only named may be the one that was made by accident.
+  if (!contested)
+    std::erase_if(findings.neighbours,
+                  [&others](const Neighbour& one) { return std::ranges::count(others, one.address) == 0; });
   const auto is_real = [&cluster](const Neighbour& one) {
     return Answers(one) && one.cluster != cluster && one.has_standbys;
   };
@@ -98,12 +108,13 @@ Status Guard::PrepareWithState() {
   }
   if (contested) return Fail(Contested(founding_.why));
   TRY(ExpectAlone(cluster, findings));
-  if (Members().empty() || incarnation > mark_->incarnation) return {};
-  return Fail(ErrorCode::kStale,
-              fmt::format("{0} is a copy from before this metaserver was one of several, so nothing is served from it. "
-                          "To go on with the others, {1}. If they are gone for good, make a backup of it and restore "
-                          "that: shoal meta backup FILE --dir {2}; shoal meta restore FILE --to {2} --move-aside",
-                          options_.data_dir, standby::HowToJoinAgain(options_.data_dir), Quoted(options_.data_dir)));
+  // One that has come further than the mark has gone on alone under a version that keeps no mark.
+  if (Members().empty() || incarnation > mark_->incarnation || (mark_->txn != 0 && txn > mark_->txn)) return {};
+  return Fail(OldCopy("its mark says so"));
+}
+
+bool Guard::Supersedes(const Neighbour& other, const std::string& cluster, uint32_t incarnation) {
+  return other.cluster == cluster && other.has_standbys && other.serves && other.incarnation >= incarnation;
 }
 
 Status Guard::ExpectAlone(const std::string& cluster, const Findings& findings) const {
@@ -135,9 +146,18 @@ Status Guard::ExpectMarked(const std::string& cluster) const {
 
 Status Guard::PrepareEmpty(const std::vector<std::string>& names) {
   if (!mark_) mark_ = FindMarkOfAddress(options_);
-  const bool told = !options_.join.empty();
+  const bool told = told_, init = founding_.state == Founding::State::kInit && !told;
+  if (init && options_.meta.empty() && Members().empty()) return {};
   TRY_ASSIGN(const Findings findings, Inquire(loop_, options_, Concat(options_.join, Concat(options_.meta, Members())),
-                                              told || !Members().empty() ? Duration{0} : kListenTime));
+                                              told || init || !Members().empty() ? Duration{0} : kListenTime));
+  others_run_ = std::ranges::any_of(findings.neighbours, Answers);
+  if (init && !others_run_) return {};
+  if (founding_.state == Founding::State::kInit) {
+    LogWarning("'shoal meta init' counts for nothing, as {}", told ? "join is set" : "another metaserver answers");
+    options_.may_create = false;
+    founding_ = {};
+    TRY(SaveFounding(files_, options_.data_dir, founding_));
+  }
   const std::string evidence = Evidence(names, findings);
   if (!mark_ && !findings.visitors.empty()) {  // at the next start they may be silent
     mark_ = Mark{.cluster = findings.visitors.front().cluster, .keys = KeyIds(options_.key)};
@@ -201,9 +221,10 @@ std::string Guard::Evidence(const std::vector<std::string>& names, const Finding
     return &one != &named.front() &&
            !(one.is_self && IsLoopback(one.address.host) && !IsLoopback(named.front().address.host));
   };
-  if (std::ranges::any_of(named, is_another) && !named.front().is_self)
-    return fmt::format("another metaserver is named first, {}, and does not answer", named.front().address.ToString());
-  return {};
+  if (named.empty() || named.front().is_self) return {};
+  if (IsLoopback(named.front().address.host) && std::ranges::none_of(named, is_another)) return {};
+  return fmt::format("{} is named as the cluster's first metaserver, and neither answers nor leads to this one",
+                     named.front().address.ToString());
 }
 
 std::vector<Address> Guard::Members() const {
@@ -218,11 +239,24 @@ std::vector<Address> Guard::Members() const {
 // ---- what operators are told ----
 
 std::string Guard::WaysOut() const {
+  if (others_run_)
+    return "If its disk is not mounted, mount it. Else start the other metaservers, and this one joins them; to see "
+           "which serves: shoal meta standby status";
   return fmt::format(
       "If its disk is not mounted, mount it. If there are other metaservers, start them, and this one joins them (name "
-      "them with --join if the key file does not). If the metadata is lost, {}. To start anew, with an empty file "
-      "system: shoal meta init --dir {}",
-      NameBackup(HowToRestore(options_.data_dir + "/db"), files_, options_.backup_dir), Quoted(options_.data_dir));
+      "them with --join if the key file does not). If the metadata is lost, {}. For a first start, or to start anew "
+      "with an empty file system{}: shoal meta init --dir {}",
+      NameBackup(HowToRestore(options_.data_dir + "/db"), files_, options_.backup_dir),
+      told_ ? ", take join away, and run" : "", Quoted(options_.data_dir));
+}
+
+Error Guard::OldCopy(const std::string& why) const {
+  return {
+      ErrorCode::kStale,
+      fmt::format("{} is a copy from before this metaserver was one of several ({}), so nothing is served from it. "
+                  "Only if standbys were disabled since, and this is the newest metadata: shoal meta adopt --dir {}. "
+                  "To go on with the others, {}",
+                  options_.data_dir, why, Quoted(options_.data_dir), standby::HowToJoinAgain(options_.data_dir))};
 }
 
 Error Guard::Contested(const std::string& why) const {

@@ -47,12 +47,15 @@ class Guard {
   Status ExpectAlone(const std::string& cluster, const Findings& findings) const;
   std::vector<Address> Members() const;
   std::string WaysOut() const;
+  Error OldCopy(const std::string& why) const;
+  static bool Supersedes(const Neighbour& other, const std::string& cluster, uint32_t incarnation);
   Error Contested(const std::string& why) const;
 
   // guard_watch.cc
   Status Admit(const Visitor& visitor);  // on the loop
   void Refresh();
   Status ExpectDirectory();
+  Status ExpectNoPrimary();
 
   EventLoop& loop_;
   MetaServerOptions& options_;
@@ -61,16 +64,20 @@ class Guard {
   Roles& roles_;
   const std::function<void(const Error&)> fatal_;
   std::string joins_because_;  // the evidence, if it is to join without having been told to
+  bool told_ = false;          // to join
+  bool others_run_ = false;    // a metaserver has answered
 
   // Of the loop.
   bool unconfirmed_ = false;
   std::string contested_by_;
-  SteadyTime note_stranger_at_{};
+  std::string member_host_;  // of a metaserver of this cluster that has come, although this one has no standbys
+  SteadyTime note_stranger_at_{}, ask_member_at_{};
 
   std::mutex mutex_;          // guards what follows, from Opened on; never taken on the loop
   std::optional<Mark> mark_;  // as on the disk, or as it could not be written
   Founding founding_;
   std::optional<std::pair<uint64_t, uint64_t>> directory_;  // its device and inode
+  bool superseded_ = false;                                 // the mark says so, and stays
   bool stopping_ = false;
   std::condition_variable wake_;
   std::thread thread_;

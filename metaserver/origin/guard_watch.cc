@@ -17,6 +17,7 @@ namespace {
 
 constexpr Duration kGuardLooksEvery = 250ms;
 constexpr Duration kStrangerShown = 15s;  // one that goes on trying stays in `shoal health`
+constexpr Duration kAskMemberEvery = 1s;
 constexpr Duration kStrangerNotedEvery = 600s;
 
 bool IsMissing(const std::string& path) { return access(path.c_str(), F_OK) != 0 && errno == ENOENT; }
@@ -44,8 +45,9 @@ Status Guard::Opened() {
   }
   founding_ = next;
   loop_.Sync([this] { unconfirmed_ = founding_.state == Founding::State::kUnconfirmed; });
-  mark_ = LoadMark(options_);
-  Refresh();  // first: the operator's word holds until the mark agrees with it
+  mark_ = cluster.empty() ? std::nullopt : LoadMark(options_);
+  if (mark_) mark_->keys.clear();  // so that it is written anew: its time is that of the last start
+  Refresh();                       // first: the operator's word holds until the mark agrees with it
   return SaveFounding(files_, options_.data_dir, founding_);
 }
 
@@ -53,8 +55,9 @@ void Guard::Watch() {
   Refresh();
   thread_ = std::thread([this] {
     for (;;) {
-      const Status there = ExpectDirectory();
-      if (!there) return fatal_(there.error());
+      Status right = ExpectDirectory();
+      if (right) right = ExpectNoPrimary();
+      if (!right) return fatal_(right.error());
       Refresh();
       std::unique_lock lock(mutex_);
       if (founding_.state == Founding::State::kContested) return fatal_(Contested(founding_.why));
@@ -90,6 +93,10 @@ Status Guard::Admit(const Visitor& visitor) {
       context.journal->Note({.kind = EventKind::kOtherCluster, .text = context.stranger.text});
     }
   }
+  if (!rpc_.standbys && visitor.role == pb::ROLE_METASERVER && !visitor.cluster.empty() &&
+      visitor.cluster == rpc_.cluster() && Now() >= ask_member_at_) {
+    member_host_ = visitor.host;
+  }
   if (contested_by_.empty()) return {};
   return Fail(ErrorCode::kNotReady, "the metaserver has a new file system where there was another: see its log");
 }
@@ -107,18 +114,47 @@ void Guard::Refresh() {
     founding = {contested_by_.empty() ? Founding::State::kUnconfirmed : Founding::State::kContested, mark.cluster,
                 contested_by_};
   });
-  if (mark.cluster.empty()) return;  // it has not joined yet
+  if (mark.cluster.empty() || superseded_) return;  // the first: it has not joined yet
   if (founding.state != std::exchange(founding_, founding).state) {
     const Status saved = SaveFounding(files_, options_.data_dir, founding);
     if (!saved) LogWarning("{}", saved.error().message);
   }
-  if (std::exchange(mark_, mark) == mark) return;
+  if (mark_ && mark_->cluster == mark.cluster && mark_->txn != UINT64_MAX) mark.txn = mark_->txn;
+  if (mark_ == mark) return;
+  mark.txn = std::max(mark.txn, rpc_.txn.load());
+  mark_ = mark;
   if (const Status saved = SaveMark(options_, mark); !saved) {
     LogWarning(
         "without its mark, this metaserver may take a disk that is not mounted for a new one: {}; name a "
         "directory for it with --mark-dir",
         saved.error().message);
   }
+}
+
+// A machine that was put back as it was before it had standbys knows nothing of them, but they keep calling. So does
+// one that has missed `standby disable`; that one has no primary.
+Status Guard::ExpectNoPrimary() {
+  std::string host;
+  loop_.Sync([&] {
+    host = std::exchange(member_host_, {});
+    if (!host.empty()) ask_member_at_ = Now() + kAskMemberEvery;
+  });
+  if (host.empty()) return {};
+  MetaServerOptions asking = options_;
+  asking.key = *rpc_.current_key();
+  asking.listen = {"127.0.0.1", 0};
+  asking.meta.push_back({host, options_.listen.port});  // as a rule, all have one port
+  const Findings findings = Inquire(loop_, asking, asking.meta, Duration{0}).value_or(Findings());
+  const std::lock_guard lock(mutex_);
+  for (const Neighbour& other : findings.neighbours) {
+    if (rpc_.standbys || !mark_ || !Supersedes(other, mark_->cluster, rpc_.incarnation)) continue;
+    superseded_ = true;
+    mark_->members = {other.address.ToString()};
+    mark_->txn = UINT64_MAX;
+    (void)SaveMark(options_, *mark_);  // else the next start finds it out in the same way
+    return Fail(OldCopy("the primary is at " + other.address.ToString()));
+  }
+  return {};
 }
 
 // The database would go on in files that have no names any more, and put its new ones elsewhere.

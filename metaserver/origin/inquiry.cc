@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <deque>
 
 #include "common/clock.h"
 #include "common/printable.h"
@@ -19,10 +20,9 @@ constexpr ErrorCode kOwnDoor = ErrorCode::kExists;  // how it tells itself that 
 class Inquiry {
  public:
   Inquiry(EventLoop& loop, const MetaServerOptions& options) : loop_(loop) {
-    asking_.key = door_.key = options.key;
-    asking_.name = door_.name = options.name;
-    asking_.role = pb::ROLE_METASERVER;  // which takes answers of any incarnation
-    door_.role = pb::ROLE_NONE;          // of a metaserver, visitors would believe the incarnation
+    door_.key = options.key;
+    door_.name = options.name;
+    door_.role = pb::ROLE_NONE;  // of a metaserver, visitors would believe the incarnation
     door_.admit = [this](const Visitor& visitor) { return TurnAway(visitor); };
   }
   RpcContext& door() { return door_; }
@@ -43,7 +43,8 @@ class Inquiry {
 
  private:
   Status TurnAway(const Visitor& visitor) {
-    if (visitor.instance == asking_.instance) return Fail(kOwnDoor, "this is the metaserver that asks");
+    if (std::ranges::count(asking_, visitor.instance, &RpcContext::instance) > 0)
+      return Fail(kOwnDoor, "this is the metaserver that asks");
     std::vector<Visitor>& visitors = findings_.visitors;
     if (!visitor.cluster.empty() && visitors.size() < kMaxVisitors &&
         std::ranges::count(visitors, visitor.instance, &Visitor::instance) == 0) {
@@ -64,7 +65,10 @@ class Inquiry {
   }
 
   Task<void> Ask(Neighbour* neighbour) {
-    Channel channel(loop_, asking_, neighbour->address);
+    RpcContext& asking = asking_.emplace_back();
+    asking.key = door_.key;
+    asking.name = door_.name;
+    Channel channel(loop_, asking, neighbour->address);
     const Result<std::shared_ptr<Connection>> made = co_await channel.Get(kNeighbourTime);
     neighbour->is_self = !made && made.error().code == kOwnDoor;
     if (made && (*made)->peer_role() == pb::ROLE_METASERVER) {
@@ -77,12 +81,14 @@ class Inquiry {
       const auto answer =
           co_await CallTyped<pb::WhoLeadsResponse>(*made, pb::WHO_LEADS, request, Payload(), kNeighbourTime);
       neighbour->serves = answer && answer->message.serves();
+      neighbour->incarnation = asking.incarnation;
     }
     co_await channel.Stop();
   }
 
   EventLoop& loop_;
-  RpcContext asking_, door_;
+  RpcContext door_;
+  std::deque<RpcContext> asking_;  // one for each address, as it learns the incarnation there
   Findings findings_;
 };
 

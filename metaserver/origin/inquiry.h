@@ -14,6 +14,7 @@ struct Neighbour {
   bool is_self = false;
   std::string cluster;  // empty: no metaserver with this key and a file system answers there
   bool has_standbys = false, serves = false;
+  uint32_t incarnation = 0;  // known of one that has standbys
 };
 
 // A plain value.

@@ -30,6 +30,7 @@ Mark ReadMark(const std::string& path, std::string* listen) {
     const std::string& value = entry.value;
     if (entry.key == "cluster") mark.cluster = value;
     if (entry.key == "incarnation") mark.incarnation = static_cast<uint32_t>(std::strtoul(value.c_str(), nullptr, 10));
+    if (entry.key == "txn") mark.txn = std::strtoull(value.c_str(), nullptr, 10);
     if (entry.key == "confirmed") mark.confirmed = value == "yes";
     if (entry.key == "listen") *listen = value;
     if (entry.key == "members") mark.members = SplitList(value);
@@ -47,8 +48,10 @@ bool HasKeyOf(const Mark& mark, const MetaServerOptions& options) {
 
 std::string UsualMarkDirectory(const std::string& key_file) {
   std::string beside = std::filesystem::path(key_file).parent_path();
-  const bool closed = key_file.starts_with("/etc/") || access(beside.c_str(), W_OK) != 0;
-  return closed && access(kPackagedMarks, F_OK) == 0 ? kPackagedMarks : beside;
+  const bool writable = access(beside.c_str(), W_OK) == 0, closed = key_file.starts_with("/etc/") || !writable;
+  if (closed && access(kPackagedMarks, W_OK) == 0) return kPackagedMarks;
+  const char* home = std::getenv("HOME");
+  return writable || !home || *home != '/' ? beside : std::string(home) + "/.local/state/shoal";
 }
 
 std::string MarkPath(const MetaServerOptions& options) { return options.mark_dir + "/" + MarkName(options); }
@@ -79,9 +82,9 @@ Status SaveMark(const MetaServerOptions& options, const Mark& mark) {
       RealFiles(), options.mark_dir, MarkName(options),
       fmt::format("# Written by shoal-metaserver, which makes no new file system in {}\n"
                   "cluster = {}\nincarnation = {}\nconfirmed = {}\nlisten = {}\nmembers = {}\n"
-                  "keys = {:016x}\n",
+                  "txn = {}\nkeys = {:016x}\n",
                   Printable(options.data_dir), mark.cluster, mark.incarnation, mark.confirmed ? "yes" : "no",
-                  options.listen.ToString(), fmt::join(mark.members, ", "), fmt::join(mark.keys, ", ")));
+                  options.listen.ToString(), fmt::join(mark.members, ", "), mark.txn, fmt::join(mark.keys, ", ")));
 }
 
 }  // namespace shoal::meta

@@ -17,11 +17,12 @@ struct Mark {
   bool confirmed = false;            // false: it may be a file system that was made by accident
   std::vector<std::string> members;  // addresses; none without standbys
   std::vector<uint64_t> keys;        // KeyIds
+  uint64_t txn = 0;                  // the metadata had come at least so far when the rest was noted; 0: not known
   bool operator==(const Mark&) const = default;
 };
 
 // Beside the key file, as that is there whenever a metaserver starts. A service can't write to /etc: the package has a
-// directory for it.
+// directory for it. Failing both, it is the user's ~/.local/state/shoal.
 std::string UsualMarkDirectory(const std::string& key_file);
 
 std::string MarkPath(const MetaServerOptions& options);

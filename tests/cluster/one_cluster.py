@@ -139,6 +139,7 @@ class Clients(Case):
         mount.mkdir()
         self.says(self.shoal("mount", "--log-file", self.dir / "log/own.log", mount), 0)
         self.addCleanup(run, "shoal", "umount", "--force", mount)
+        self.stop("chunkserver-1")  # it would tell a twin with its UUID to serve nobody
         self.stop("metaserver")
         self.start_twin(self.address(), *words)
         writer = subprocess.Popen(["sh", "-c", f"echo new >{mount}/new && sync {mount}/new"])
@@ -147,7 +148,7 @@ class Clients(Case):
                    lambda: "is not used" in self.log("own") or self.shoal("ls", "shoal:/").stdout)
         self.assertEqual(self.shoal("ls", "shoal:/").stdout, "")
         self.stop("twin")
-        self.says(self.start(), 0)
+        self.start_all()
         self.assertEqual(writer.wait(PATIENCE), 0)
         self.assertEqual(self.shoal("cat", "shoal:/new").stdout, "new\n")
         self.expect_kept()
@@ -223,6 +224,35 @@ class Alone(Case):
         self.start_all()
         self.expect_kept()
 
+    def test_an_init_that_was_forgotten_under_the_disk_counts_for_nothing(self) -> None:
+        self.take_disk()
+        self.says(run("shoal", "meta", "init", "--dir", self.data), 0)
+        self.data.rename(self.top / "mount-point")
+        self.put_disk_back()
+        self.says(self.start(), 0)
+        self.take_disk()
+        (self.top / "mount-point").rename(self.data)
+        self.says(self.start(), 1, self.cluster, *WAYS_OUT)
+
+    def test_commands_leave_the_files_of_others_alone(self) -> None:
+        for name in ("db.sqlite", "events.csv", "checkpoints"):
+            folder = pathlib.Path(tempfile.mkdtemp(dir=self.top))
+            (folder / name).touch()
+            for verb in ("init", "set-aside"):
+                self.says(run("shoal", "meta", verb, "--dir", folder), 1, name, "nothing was changed")
+            self.assertEqual(os.listdir(folder), [name])
+
+    def test_whom_a_first_start_waits_for(self) -> None:
+        self.stop("chunkserver-1")
+        self.take_disk()
+        self.lose_marks()
+        # Not a loopback address, but of this machine; nobody listens there.
+        silent = free_address().replace("127.0.0.1", "0.0.0.0")
+        (self.dir / "client.conf").write_text(f"key = {self.key}\nmeta = {silent}\n")
+        self.says(self.start(), 1, silent, *WAYS_OUT)
+        (self.dir / "client.conf").write_text(f"key = another.key\nmeta = {silent}\n")
+        self.says(self.start(), 0)
+
     def test_remains_tell_of_a_file_system(self) -> None:
         self.stop("chunkserver-1", "metaserver")
         self.lose_marks()
@@ -264,6 +294,7 @@ class Three(Case):
 
     def test_an_empty_directory_joins_the_others(self) -> None:
         self.take_disk()
+        self.says(run("shoal", "meta", "init", "--dir", self.data), 0)  # counts for nothing while the others run
         self.says(self.start(), 0)  # by its mark
         self.await_three()
         self.expect_kept()
@@ -288,9 +319,26 @@ class Three(Case):
             self.type_in(self.says(run("shoal-metaserver", "--config", self.config(name)), 2), "set-aside")
         self.start_all()
         # The copy from when it was alone would serve beside the others.
-        self.stop("metaserver", *self.others)
+        self.await_three()
+        self.says(self.shoal("meta", "switch-to", "metaserver-2"), 0)
         self.put_disk_back()
-        self.type_in(self.says(self.start(), 1, "from before"), "set-aside")
+        for name in self.others:
+            os.kill(self.pid(name), signal.SIGSTOP)
+        self.says(self.start(), 1, "from before")
+        # So would an image of the whole machine, which has no mark.
+        self.lose_marks()
+        named = ("--meta", ",".join(map(self.address, ("metaserver", *self.others))))
+        self.says(self.start("metaserver", *named), 0)
+        for name in self.others:
+            os.kill(self.pid(name), signal.SIGCONT)
+        await_that("the copy gives way", lambda: not self.pid("metaserver"))
+        self.says(self.start(), 1, "from before")
+        self.lose_marks()
+        self.says(self.start("metaserver", *named), 1, "from before", "the primary is at")
+        self.says(self.start(), 0)  # it has no way to find the others, but clients have
+        self.says(self.shoal("meta", "switch-to", self.json("meta", "standby", "status")["primary"]), 0)
+        self.stop("metaserver")
+        self.type_in(self.says(self.start("metaserver", *named), 1), "set-aside")
         self.assertTrue(list(self.data.glob(".before-*/db/CURRENT")))
 
     def test_the_page_its_events_and_charts_outlast_take_overs(self) -> None:

@@ -26,13 +26,17 @@ std::optional<int> ParseDirectory(Command& command, const Arguments& arguments, 
   return std::nullopt;
 }
 
-bool HasMetadata(const std::string& dir) { return meta::HasState(dir) || meta::standby::IsMember(RealFiles(), dir); }
+bool HasMetadata(const std::string& dir) {
+  return RealFiles().Exists(dir + "/db/CURRENT").value_or(false) || meta::standby::IsMember(RealFiles(), dir);
+}
 
-// The old events would pass for the remains of lost metadata.
-Status PrepareNew(const std::string& dir) {
+// Gives the folder to which remains were moved: old events would pass for those of lost metadata.
+Result<std::string> PrepareNew(const std::string& dir) {
+  const KeepOwner owner(dir);
   TRY(MakeDirectories(RealFiles(), dir));
-  TRY(meta::SetAside(RealFiles(), dir));
-  return meta::SaveFounding(RealFiles(), dir, {.state = meta::Founding::State::kInit});
+  TRY_ASSIGN(std::string folder, meta::SetAside(RealFiles(), dir));
+  TRY(meta::SaveFounding(RealFiles(), dir, {.state = meta::Founding::State::kInit}));
+  return folder;
 }
 
 }  // namespace
@@ -43,17 +47,22 @@ int RunMetaInit(const Arguments& arguments) {
       "The metaserver makes it at its next start. The first start of a cluster needs no such command.\nChunkservers and mounts of the old file system stay out of the new one, and keep what they have.");
   std::string dir;
   if (auto exit = ParseDirectory(command, arguments, &dir)) return *exit;
-  const KeepOwner owner(dir);
-  if (HasMetadata(dir)) {
+  const Status own = meta::ExpectNothingForeign(RealFiles(), dir);
+  if (!own && own.error().code != ErrorCode::kNotFound) return command.Fail(own.error());
+  if (meta::HasState(dir) || HasMetadata(dir)) {
     return command.Fail(Error{ErrorCode::kNotEmpty, dir + " has metadata, or can't be read; nothing was changed"},
                         "to keep it and start anew all the same, first run: shoal meta set-aside --dir " + Quoted(dir));
   }
-  if (const Status prepared = PrepareNew(dir); !prepared) return command.Fail(prepared.error());
+  const Result<std::string> folder = PrepareNew(dir);
+  if (!folder) return command.Fail(folder.error());
+  const std::string moved =
+      folder->empty() ? "" : fmt::format("What was left there is now in {}.\n", Printable(*folder));
   return command.Answer(
       {{"directory", dir}},
-      fmt::format("At its next start the metaserver makes a new, empty file system in {}.\n"
-                  "Chunkservers of the old one need new data directories, and clients must mount again.\n",
-                  Printable(dir)));
+      moved + fmt::format("At its next start the metaserver makes a new, empty file system in {},\n"
+                          "unless it has a join setting, or another metaserver answers.\n"
+                          "Chunkservers of the old one need new data directories, and clients must mount again.\n",
+                          Printable(dir)));
 }
 
 int RunMetaAdopt(const Arguments& arguments) {
@@ -84,6 +93,7 @@ int RunMetaSetAside(const Arguments& arguments) {
       "Nothing is deleted: all goes into a new folder .before-TIME in the same directory. To undo it, move that folder's contents back.");
   std::string dir;
   if (auto exit = ParseDirectory(command, arguments, &dir)) return *exit;
+  if (const Status own = meta::ExpectNothingForeign(RealFiles(), dir); !own) return command.Fail(own.error());
   const Result<std::string> folder = [&dir] {
     const KeepOwner owner(dir);
     return meta::SetAside(RealFiles(), dir);
