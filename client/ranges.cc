@@ -67,7 +67,7 @@ Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset,
 // The parts of [offset, end) that are less than a chunk; whole chunks are dropped by the metaserver. False: there was
 // nothing to write.
 Task<Result<bool>> WriteZeros(EngineImpl& engine, const Handle& handle, uint64_t offset, uint64_t end) {
-  const StatePtr state = handle.state();
+  const StatePtr& state = handle.state();
   // Others may have made it longer, and have what they wrote there with them.
   CO_TRY(co_await engine.leases.Acquire(state, LeaseMode::kExclusive));
   uint64_t last = std::min(end, (state->size() + kBlockSize - 1) / kBlockSize * kBlockSize);
@@ -92,7 +92,7 @@ Task<Result<bool>> WriteZeros(EngineImpl& engine, const Handle& handle, uint64_t
 }
 
 Task<Status> Allocate(EngineImpl& engine, const Handle& handle, int mode, uint64_t offset, uint64_t length) {
-  const StatePtr state = handle.state();
+  const StatePtr& state = handle.state();
   const uint64_t errors = state->errors.count();
   co_await engine.writer.Flush(state);
   bool zero = (mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0;

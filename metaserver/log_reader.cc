@@ -90,7 +90,7 @@ bool LogReader::ParseBatch(std::string_view batch, LogRecord* record) {
   constexpr size_t kBatchHeader = 12;  // sequence number and count
   *record = LogRecord();
   if (batch.size() < kBatchHeader) return false;
-  record->sequence = Fixed32(batch.data()) | uint64_t{Fixed32(batch.data() + 4)} << 32;
+  record->sequence = Fixed32(&batch[0]) | uint64_t{Fixed32(&batch[4])} << 32;
   batch.remove_prefix(kBatchHeader);
   static const Key commit_key = CommitKey();
   while (!batch.empty()) {

@@ -110,7 +110,7 @@ class TwoMounts(unittest.TestCase):
         at.mkdir()
         subprocess.run([os.environ.get("SHOAL_MOUNTER", BIN / "shoal"), "mount", at, "-o", "nosharecache", *self.where,
                         "--pid-file", f"{at}.pid", "--log-file", f"{at}.log"], check=True, stdout=subprocess.DEVNULL)
-        self.addCleanup(subprocess.run, ["fusermount3", "-uz", at], check=True)
+        self.addCleanup(subprocess.check_call, ["fusermount3", "-uz", str(at)])
         self.addCleanup(os.kill, self.pid(at), signal.SIGKILL)
         return at
 
