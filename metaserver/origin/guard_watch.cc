@@ -94,7 +94,7 @@ Status Guard::Admit(const Visitor& visitor) {
     }
   }
   if (!rpc_.standbys && visitor.role == pb::ROLE_METASERVER && !visitor.cluster.empty() &&
-      visitor.cluster == rpc_.cluster() && Now() >= ask_member_at_) {
+      visitor.cluster == rpc_.cluster()) {
     member_host_ = visitor.host;
   }
   if (contested_by_.empty()) return {};
@@ -136,6 +136,7 @@ void Guard::Refresh() {
 Status Guard::ExpectNoPrimary() {
   std::string host;
   loop_.Sync([&] {
+    if (Now() < ask_member_at_ || rpc_.standbys) return;
     host = std::exchange(member_host_, {});
     if (!host.empty()) ask_member_at_ = Now() + kAskMemberEvery;
   });
@@ -147,6 +148,7 @@ Status Guard::ExpectNoPrimary() {
   const Findings findings = Inquire(loop_, asking, asking.meta, Duration{0}).value_or(Findings());
   const std::lock_guard lock(mutex_);
   for (const Neighbour& other : findings.neighbours) {
+    if (other.has_standbys) loop_.Sync([&] { member_host_ = host; });  // it calls once, and may have a primary later
     if (rpc_.standbys || !mark_ || !Supersedes(other, mark_->cluster, rpc_.incarnation)) continue;
     superseded_ = true;
     mark_->members = {other.address.ToString()};
