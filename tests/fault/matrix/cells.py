@@ -11,6 +11,7 @@ DATABASE = {
     "manifest": "db/MANIFEST-*",
     "current": "db/CURRENT",
     "events": "events*",
+    "notes": "check.*",
 }
 MEMBER = {**DATABASE, "member": "standby/member", "standby-log": "standby/log.*"}
 # By role: the kinds of files, and the pattern of their names.
@@ -19,6 +20,8 @@ FILES = {
         "lock": "lock",
         "identity": "identity",
         "run": "run",
+        "history": "history",
+        "durable": "check.durable",
         "intent": "intent",
         "scrub": "scrub",
         "replica": "chunks/*/*",
