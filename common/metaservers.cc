@@ -117,7 +117,9 @@ void Metaservers::Turn(size_t to, const Error& why) {
 
 Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connection) {
   CO_TRY(ExpectMetaserver(*connection));
-  CO_TRY(co_await ChooseCluster(index, connection->peer_cluster()));
+  if (context_.cluster().empty() || !connection->peer_has_standbys()) {
+    CO_TRY(co_await ChooseCluster(index, connection->peer_cluster()));
+  }
   if (connection->peer_has_standbys()) {
     CO_TRY_ASSIGN(const bool serves, co_await AskWhoLeads(index, connection));
     if (!serves) {
@@ -135,7 +137,7 @@ Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connec
 
 // The order of the addresses must not decide in which file system the files end up.
 Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
-  if (cluster.empty() || !context_.cluster().empty()) co_return Status();
+  if (cluster.empty()) co_return Status();
   std::vector<std::string> others(size());
   TaskGroup asking(loop_);
   for (size_t other = 0; other < others.size(); ++other) {
