@@ -117,10 +117,10 @@ class KernelCaches : public client::Caches {
     std::string name;                // not empty: of an entry of the directory `node`
     std::vector<std::string> names;  // not empty: they expire in the directories `nodes`
     std::vector<uint64_t> nodes;
-    uint64_t size = 0;  // not 0: of Extend
+    uint64_t size = 0;           // not 0: of Extend
     std::function<void()> work;  // of OnThread
-    bool known = true;  // false: the kernel did not know the inode
-    bool done = false;  // on the loop
+    bool known = true;           // false: the kernel did not know the inode
+    bool done = false;           // on the loop
   };
   using CallPtr = std::shared_ptr<Call>;
   static bool AreDone(const std::vector<CallPtr>& calls);
