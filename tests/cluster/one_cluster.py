@@ -290,7 +290,11 @@ class Three(Case):
     others = ("metaserver-2", "metaserver-3")
 
     def await_three(self) -> None:
-        await_that("all are in sync", lambda: "any one may fail" in self.shoal("meta", "standby", "status").stdout)
+        def are_whole() -> bool:
+            said = self.shoal("meta", "standby", "status").stdout
+            return "any one may fail" in said and said.count(" in sync ") == 2  # that is said with one in sync, too
+
+        await_that("all are in sync", are_whole)
 
     def test_an_empty_directory_joins_the_others(self) -> None:
         self.take_disk()
