@@ -6,7 +6,7 @@ import errno
 import io
 import os
 import threading
-from typing import TYPE_CHECKING, Any, Optional
+from typing import TYPE_CHECKING, Any, Callable, Optional
 
 from shoal import _exit
 from shoal._library import Buffer, Handle, Stat, StrPath, lib, named, signed
@@ -259,13 +259,21 @@ def _reopen(fs: FileSystem, path: StrPath, inode: int, position: int) -> Reader:
     return reader
 
 
+class _Positioning(threading.local):
+    buffer: Any = None  # of the text file whose tell or seek this thread is in
+
+
+_positioning = _Positioning()
+
+
 class _Flushing:
     """The buffers of io only write to their raw file when they are flushed. Ours gathers bytes, too."""
     raw: Any
 
     def flush(self) -> None:
         super().flush()  # type: ignore[misc]  # of the buffer that this is mixed with
-        self.raw.flush()
+        if _positioning.buffer is not self:
+            self.raw.flush()
 
     def close(self) -> None:
         self.raw._closing = True
@@ -288,6 +296,20 @@ class Updater(_Flushing, io.BufferedRandom):
 class Text(io.TextIOWrapper):
     """A text file that is written."""
     buffer: Any
+
+    def _without_waiting(self, call: Callable[..., int], *arguments: int) -> int:
+        """io flushes to learn the position, for which the servers need not have the bytes."""
+        before, _positioning.buffer = _positioning.buffer, self.buffer
+        try:
+            return call(*arguments)
+        finally:
+            _positioning.buffer = before
+
+    def tell(self) -> int:
+        return self._without_waiting(super().tell)
+
+    def seek(self, cookie: int, whence: int = os.SEEK_SET, /) -> int:
+        return self._without_waiting(super().seek, cookie, whence)
 
     def close(self) -> None:
         self.buffer.raw._closing = True

@@ -12,7 +12,11 @@ from shoal._trees import follow
 if TYPE_CHECKING:
     from shoal._file_system import FileSystem
 
-pending: set[str] = set()  # the temporary names of this process's transactions, which its listings leave out
+pending: set[str] = set()  # the temporary names of this process's files, which its listings leave out
+
+
+def part_name() -> str:
+    return f".shoal-part-{os.urandom(16).hex()}"
 
 
 class _Deferred:
@@ -31,7 +35,7 @@ class _Deferred:
                 raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), path)
             if files.isdir(target):
                 raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), path)
-        self._name = f".shoal-part-{os.urandom(16).hex()}"
+        self._name = part_name()
         self._part = os.path.join(os.path.dirname(target), self._name)
         self._files, self._target, self._kind = files, target, kind
         self._whole = False
@@ -47,6 +51,7 @@ class _Deferred:
     def close(self) -> None:
         if self.closed:
             return
+        self.raw._closing = False  # a text file above has set it
         try:
             super().flush()  # type: ignore[misc]  # also with flush_on_close=False: no name for half a file
         finally:

@@ -5,6 +5,7 @@ Patterns are expanded before anything is changed.
 from __future__ import annotations
 
 import errno
+import functools
 import os
 import shutil
 import stat as modes
@@ -12,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Optional, Union
 
 from shoal._patterns import check_depth, expand, glob, is_pattern
-from shoal._trees import is_directory, look, same_file_error
+from shoal._trees import MAX_LINKS, is_directory, look, same_file_error
 
 if TYPE_CHECKING:
     from shoal._file_system import FileSystem
@@ -25,6 +26,7 @@ class Path(NamedTuple):
 
 
 Paths = Union[Path, list[Path]]
+_Place = tuple[int, int, str]  # the device and inode of a file and "", or those of a directory and a name that it lacks
 
 
 # Each is what LocalFileSystem raises, and what os would.
@@ -63,6 +65,14 @@ def _above(path: str) -> Iterator[str]:
 def copies(source_files: Any, source: Paths, target_files: Any, target: Paths, recursive: bool,
            maxdepth: Optional[int]) -> list[tuple[str, str]]:
     """Each file and directory that is copied, and its new name. Both `files` are a FileSystem or the module os."""
+    pairs = _pairs(source_files, source, target_files, target, recursive, maxdepth)
+    if len(pairs) > 1:
+        _refuse_losses(source_files, target_files, pairs)
+    return pairs
+
+
+def _pairs(source_files: Any, source: Paths, target_files: Any, target: Paths, recursive: bool,
+           maxdepth: Optional[int]) -> list[tuple[str, str]]:
     if isinstance(source, list) and (isinstance(target, list) or not source):
         return _zip(_names(source), _names(target) if isinstance(target, list) else [])
     found = expand(source_files, _names(source), recursive, maxdepth)
@@ -71,7 +81,7 @@ def copies(source_files: Any, source: Paths, target_files: Any, target: Paths, r
     if isinstance(target, list):
         return _zip(list(found), _names(target))
     if isinstance(source, list):
-        return _side_by_side(found, target.name)
+        return [(path, os.path.join(target.name, os.path.basename(path))) for path in found]
     if is_pattern(source_files, source.name):
         top = _common(found) if len(found) != 1 else os.path.dirname(_common(found))
     else:
@@ -80,22 +90,55 @@ def copies(source_files: Any, source: Paths, target_files: Any, target: Paths, r
     return [(path, _moved(path, top, target.name)) for path in found]
 
 
-def _side_by_side(found: dict[str, bool], directory: str) -> list[tuple[str, str]]:
-    pairs = [(path, os.path.join(directory, os.path.basename(path))) for path in found]
-    first: dict[str, str] = {}
-    for path, target in pairs:
-        if not found[path] and first.setdefault(target, path) != path:
-            raise _Exists(errno.EEXIST, f"{first[target]!r} would get the same name; give a list of targets",
-                          path, None, target)
-    return pairs
+def _places(files: Any, paths: list[str]) -> Iterator[Optional[_Place]]:
+    """What a write to each path would hit; None for a directory or a device."""
+    directory = functools.cache(lambda path: look(files.stat, path))
+    for path in paths:
+        for _ in range(MAX_LINKS + 1):  # one that leads nowhere is written through, too
+            above = directory(os.path.dirname(path))
+            stat = look(files.lstat, path) if above else None
+            if not stat or not modes.S_ISLNK(stat.st_mode):
+                break
+            path = os.path.join(os.path.dirname(path), files.readlink(path))
+        if stat:
+            yield (stat.st_dev, stat.st_ino, "") if modes.S_ISREG(stat.st_mode) else None
+        else:
+            yield (above.st_dev, above.st_ino, os.path.basename(path)) if above else (0, 0, os.path.normpath(path))
 
 
-def _matches(files: FileSystem, paths: list[str], maxdepth: Optional[int]) -> list[list[str]]:
-    """What each path names or matches."""
+def _refuse_losses(source_files: Any, target_files: Any, pairs: list[tuple[str, str]]) -> None:
+    """No copy may replace another one, or a source that is still to be read, by whatever names."""
+    places = list(_places(target_files, [target for _, target in pairs]))
+    known = [place for place in places if place]
+    replacing = source_files is target_files and any(not name for _, _, name in known)
+    if not replacing and len(set(known)) == len(known):
+        return  # the sources need not be looked at
+    written: dict[_Place, tuple[str, _Place]] = {}  # by which source
+    for number, origin in enumerate(_places(source_files, [source for source, _ in pairs])):
+        (source, target), place = pairs[number], places[number]
+        if origin is None or origin[2]:
+            continue  # it has no bytes, or is missing
+        if replacing and origin in written and written[origin][1] != origin:
+            raise _Exists(errno.EEXIST, "it would replace a file that is still to be copied; copy to another place",
+                          written[origin][0], None, source)
+        if place and written.setdefault(place, (source, origin))[1] != origin:
+            raise _Exists(errno.EEXIST, f"{written[place][0]!r} would go to the same file; give each its own target",
+                          source, None, target)
+
+
+def _match(files: FileSystem, path: Path, maxdepth: Optional[int]) -> list[str]:
+    if not is_pattern(files, path.name):
+        return [path.name]
+    return [name for name, stat in glob(files, path.name, maxdepth).items()
+            if modes.S_ISDIR(stat.st_mode) or not path.slash]
+
+
+def _matches(files: FileSystem, paths: list[Path], maxdepth: Optional[int]) -> list[list[str]]:
+    """What each path names or matches. A pattern that ends in a slash matches only directories."""
     check_depth(maxdepth)
-    found = [list(glob(files, path, maxdepth)) if is_pattern(files, path) else [path] for path in paths]
+    found = [_match(files, path, maxdepth) for path in paths]
     if paths and not any(found):
-        raise FileNotFoundError(errno.ENOENT, "nothing has this name or matches it", ", ".join(paths))
+        raise FileNotFoundError(errno.ENOENT, "nothing has this name or matches it", ", ".join(_names(paths)))
     return found
 
 
@@ -103,9 +146,11 @@ def _is_real_directory(files: FileSystem, path: str) -> bool:
     return modes.S_ISDIR(files.lstat(path).st_mode)
 
 
-def remove(files: FileSystem, paths: list[str], recursive: bool, maxdepth: Optional[int]) -> None:
+def remove(files: FileSystem, paths: list[Path], recursive: bool, maxdepth: Optional[int], literal: bool) -> None:
+    """`literal`: no path is a pattern."""
+    found = [_names(paths)[::-1]] if literal else _matches(files, paths, maxdepth)
     removed: set[str] = set()
-    for path in [path for some in _matches(files, paths, maxdepth) for path in reversed(some)]:
+    for path in [path for some in found for path in reversed(some)]:
         if path in removed or not removed.isdisjoint(_above(path)):
             continue
         if recursive and maxdepth is None:
@@ -130,17 +175,18 @@ class Mover:
 
     def move(self, source: Paths, target: Paths, maxdepth: Optional[int]) -> None:
         if isinstance(target, list):
-            sources = _names(source) if isinstance(source, list) else _matches(self._files, [source.name], maxdepth)[0]
+            sources = _names(source) if isinstance(source, list) else _matches(self._files, [source], maxdepth)[0]
             pairs = _zip(sources, target)
             self._moving = {self._files.lstat(path).st_ino for path in sources}
             for path, goal in pairs:
                 self._move_one(path, goal)
         elif isinstance(source, list):
-            found = [path for some in _matches(self._files, _names(source), maxdepth) for path in self._tops(some)]
+            found = [path for number, some in enumerate(_matches(self._files, source, maxdepth))
+                     for path in self._tops(source[number], some)]
             for path in dict.fromkeys(found):
                 self._put(path, os.path.join(target.name, os.path.basename(path)))
         elif is_pattern(self._files, source.name):
-            found = self._tops(_matches(self._files, [source.name], maxdepth)[0])
+            found = self._tops(source, _matches(self._files, [source], maxdepth)[0])
             top = _common(map(os.path.dirname, found))
             for path in found:
                 if path != target.name:
@@ -149,9 +195,9 @@ class Mover:
             self._move_one(source.name, target)
 
     @staticmethod
-    def _tops(found: list[str]) -> list[str]:
+    def _tops(pattern: Path, found: list[str]) -> list[str]:
         """Without what moves with another. D/** matches D, too, but means what is in it."""
-        if len(found) > 1 and _common(found) == found[0]:
+        if found and pattern.name.endswith("/**") and _common(found) == found[0] and not found[0].endswith("/**"):
             found = found[1:]
         known = set(found)
         return [path for path in found if known.isdisjoint(_above(path))]

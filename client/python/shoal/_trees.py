@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 Seen = TypeVar("Seen")
 
 MISSING = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG})  # a path leads nowhere
-_MAX_LINKS = 40
+MAX_LINKS = 40
 
 
 def is_about_path(error: OSError, stat: Callable[[Any], os.stat_result]) -> bool:
@@ -45,7 +45,7 @@ def is_directory(files: Any, path: str) -> bool:
 def follow(files: FileSystem, path: str) -> str:
     """The name that a symbolic link leads to in the end, which need not exist. Any other path stays."""
     end = path
-    for _ in range(_MAX_LINKS + 1):
+    for _ in range(MAX_LINKS + 1):
         if not files.islink(end):
             return end
         end = os.path.join(os.path.dirname(end), files.readlink(end))

@@ -6,6 +6,7 @@ import errno
 import io
 import os
 import stat as modes
+import sys
 import threading
 from collections.abc import Iterator
 from typing import Any, Callable, Optional
@@ -16,11 +17,12 @@ from fsspec.spec import AbstractFileSystem
 from fsspec.utils import isfilelike, stringify_path
 
 from shoal import _patterns, _spec_plans
-from shoal._file import BUFFER, copy_bytes
+from shoal._file import BUFFER, Text, Updater, Writer
 from shoal._file_system import FileSystem
 from shoal._library import Buffer
+from shoal._spec_copy import copy_file
 from shoal._spec_files import CachedReader, DeferredUpdater, DeferredWriter, pending
-from shoal._trees import MISSING, is_about_path, look, refuse_same, same_file_error, traverse
+from shoal._trees import MISSING, is_about_path, look, same_file_error, traverse
 
 # What fsspec and its users tell every file system. datasets adds the arguments of open, and those for HTTP.
 _GENERAL = ("asynchronous", "batch_size", "listings_expiry_time", "loop", "max_paths", "use_listings_cache",
@@ -242,7 +244,9 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
     _rm = rm_file
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: Optional[int] = None) -> None:
-        _spec_plans.remove(self.files, self._paths(path), recursive, maxdepth)
+        paths = _argument(path, self._strip_protocol)
+        _spec_plans.remove(self.files, paths if isinstance(paths, list) else [paths], recursive, maxdepth,
+                           literal=_is_called_by_mapper())
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: Optional[int] = None, **_: Any) -> None:
         """Renames, which others see at once and as a whole. Lists and patterns go into the directory `path2`."""
@@ -261,16 +265,13 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
                     raise
 
     def cp_file(self, path1: Any, path2: Any, **_: Any) -> None:
-        """As shutil.copyfile: links are followed on both sides, and only the bytes are copied."""
+        """As shutil.copyfile: links are followed on both sides, and the bytes are copied. What is private stays so."""
         source, target = self._strip_protocol(path1), self._strip_protocol(path2)
         self._make_parent(target)
         if self.files.isdir(source):
             self.files.makedirs(target, exist_ok=True)
-            return
-        with self.files.open(source, "rb", buffering=0) as original:
-            refuse_same(self.files, source, target)
-            with self.files.open(target, "wb", buffering=0) as copy:
-                copy_bytes(original, copy)
+        else:
+            copy_file(self.files, source, target)
 
     def link(self, src: Any, dst: Any) -> None:
         self.files.link(self._strip_protocol(src), self._strip_protocol(dst))
@@ -305,6 +306,13 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         self._make_parent(path)
         return make()
 
+    def open(self, path: Any, mode: str = "rb", *arguments: Any, **options: Any) -> Any:
+        file = super().open(path, mode, *arguments, **options)
+        if isinstance(file, io.TextIOWrapper) and isinstance(file.buffer, (Writer, Updater)):
+            encoding, errors = file.encoding, file.errors
+            return Text(file.detach(), encoding, errors, options.get("newline"))  # whose tell does not wait
+        return file
+
     def _open(self, path: str, mode: str = "rb", block_size: Optional[int] = None, autocommit: bool = True,
               cache_options: Any = None, **options: Any) -> Any:
         path = self._strip_protocol(path)
@@ -323,6 +331,21 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
             raise ValueError("a transaction can't append to a file")
         file.fs, file.path, file.blocksize = self, path, size  # as all files of fsspec have them
         return file
+
+    def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **options: Any) -> Any:
+        if not _is_called_by_mapper():
+            return super().cat(path, recursive, on_error, **options)
+        if not isinstance(path, list):
+            return self.cat_file(path)
+        values: dict[str, Any] = {}
+        for one in path:
+            try:
+                values[one] = self.cat_file(one)
+            except OSError as error:
+                if on_error == "raise":
+                    raise
+                values[one] = error  # the mapper omits it, if it is asked to
+        return values
 
     def cat_file(self, path: Any, start: Optional[int] = None, end: Optional[int] = None, **options: Any) -> bytes:
         if options.get("compression"):
@@ -388,6 +411,15 @@ class HostlessFileSystem(ShoalFileSystem):
 
     def unstrip_protocol(self, name: str) -> str:
         return f"shoalfs:/{self._strip_protocol(name)}"
+
+
+def _is_called_by_mapper() -> bool:
+    """Of the method that asks. FSMap gives its keys to cat and rm, and they are no patterns.
+
+    A subclass of FSMap would not do: fsspec.get_mapper and pickle make a plain one.
+    """
+    caller = sys._getframe(1).f_back
+    return caller is not None and caller.f_globals.get("__name__") == "fsspec.mapping"
 
 
 def _text(path: Any) -> str:

@@ -114,6 +114,20 @@ def test_reading_and_writing_in_turns(files: shoal.FileSystem, top: str) -> None
         assert file.read(6) == data[:6] and file.write(b"new") == 3 and file.read(None) == data[9:]
 
 
+def test_the_position_of_text_waits_for_nobody(files: shoal.FileSystem, fs: Any, top: str, monkeypatch: Any) -> None:
+    flushed: list[object] = []
+    opener: Any
+    for opener in (files.open, fs.open):
+        with opener(f"{top}/f", "w", encoding="utf-16-le", newline="\r\n") as file, monkeypatch.context() as patch:
+            flushed.clear()
+            patch.setattr(file.buffer.raw, "flush", lambda: flushed.append(True))
+            file.write("a\n")
+            assert file.tell() == file.seek(0, os.SEEK_CUR) == 6 and not flushed
+            file.flush()
+            assert flushed
+        assert read(files, f"{top}/f") == "a\r\n".encode("utf-16-le")
+
+
 def test_a_file_outlives_the_name_of_its_file_system(top: str, files: shoal.FileSystem) -> None:
     with shoal.FileSystem(root=None).open(f"{top}/f", "wb") as file:
         file.write(b"bytes")

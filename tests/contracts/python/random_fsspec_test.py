@@ -46,8 +46,8 @@ class Model(LocalFileSystem):  # type: ignore[misc]  # fsspec has no types
         return super().expand_path(path, *arguments, **options)
 
     def matches(self, paths: Any) -> list[list[str]]:
-        paths = [path.rstrip("/") for path in (paths if isinstance(paths, list) else [paths])]
-        found = [self.glob(path) if is_pattern(path) else [path] for path in paths]
+        paths = paths if isinstance(paths, list) else [paths]
+        found = [self.glob(path) if is_pattern(path) else [path.rstrip("/")] for path in paths]
         if not any(found):
             raise FileNotFoundError(paths)
         return found
@@ -58,6 +58,18 @@ class Model(LocalFileSystem):  # type: ignore[misc]  # fsspec has no types
             if not any(f"{one}/".startswith(f"{gone}/") for gone in removed):
                 super().rm(one, recursive=recursive)
                 removed.append(one)
+
+    def copy(self, *arguments: Any, **options: Any) -> None:
+        with mock.patch.object(self, "cp_file") as planned:
+            super().copy(*arguments, **options)
+        holds: dict[Any, Any] = {}  # whose bytes a file has got
+        for source, target in (call.args for call in planned.call_args_list):
+            if os.path.isfile(source) and not os.path.isdir(target):
+                origin = os.stat(source).st_ino
+                place = os.stat(target).st_ino if os.path.exists(target) else os.path.realpath(target)
+                if holds.get(origin, origin) != origin or holds.setdefault(place, origin) != origin:
+                    raise FileExistsError(target)
+        super().copy(*arguments, **options)
 
     def mv(self, source: Any, target: str) -> None:
         if isinstance(source, list) or is_pattern(source):

@@ -5,7 +5,9 @@ import errno
 import gzip
 import os
 import pathlib
+import pickle
 import shutil
+import struct
 from typing import Any
 
 import fsspec
@@ -103,6 +105,116 @@ def test_copy_takes_the_bytes_behind_links(fs: Any, top: str) -> None:
     fs.copy(f"{top}/f", f"{top}/to-g")
     assert not fs.islink(f"{top}/copy") and fs.islink(f"{top}/to-g")
     assert fs.cat(f"{top}/copy") == fs.cat(f"{top}/g") == b"f"
+
+
+def test_a_pattern_with_a_slash_takes_only_directories(fs: Any, top: str) -> None:
+    make(fs, top, "x/f", "x/d/g", "y/f", "y/d/g")
+    fs.rm(f"{top}/x/*/", recursive=True)
+    fs.mv(f"{top}/y/*/", f"{top}/n/")
+    fs.mv(f"{top}/y/**/", f"{top}/n/")
+    pytest.raises(FileNotFoundError, fs.rm, [f"{top}/x/*/"], recursive=True)
+    pytest.raises(FileNotFoundError, fs.mv, [f"{top}/y/*/"], f"{top}/n/")
+    assert there(fs, top) == {"x/f": "x/f", "y/f": "y/f", "n/d/g": "y/d/g"}
+
+
+def test_a_match_moves_with_the_matches_in_it(fs: Any, top: str) -> None:
+    make(fs, top, "d/x/f", "d/x/x/f")
+    fs.mv(f"{top}/d/**/x", f"{top}/n")
+    assert there(fs, top) == {"n/x/f": "d/x/f", "n/x/x/f": "d/x/x/f"}
+
+
+def test_no_copy_replaces_another(fs: Any, top: str, tmp_path: pathlib.Path) -> None:
+    make(fs, top, "a", "b")
+    fs.symlink(top, f"{top}/here")
+    fs.symlink(f"{top}/c", f"{top}/to-c")
+    both = [f"{top}/a", f"{top}/b"]
+    fs.get(both, [tmp_path / "a", tmp_path / "b"])
+    for targets in ([f"{top}/c"] * 2, [f"{top}/new/c"] * 2, [f"{top}/to-c", f"{top}/here/c"]):
+        pytest.raises(FileExistsError, fs.copy, both, targets)
+        pytest.raises(FileExistsError, fs.copy, f"{top}/?", targets)
+        pytest.raises(FileExistsError, fs.put, [tmp_path / "a", tmp_path / "b"], targets)
+    pytest.raises(FileExistsError, fs.get, both, [tmp_path / "c"] * 2)
+    assert not fs.exists(f"{top}/c") and not fs.exists(f"{top}/new") and not (tmp_path / "c").exists()
+    fs.copy([f"{top}/a"] * 2, [f"{top}/c"] * 2)
+    assert fs.cat(f"{top}/c") == b"a"
+
+
+def test_no_copy_replaces_a_later_source(fs: Any, top: str) -> None:
+    make(fs, top, "a/b/f", "a/b/b/f", "x", "y")
+    x, y, z = (f"{top}/{name}" for name in "xyz")
+    fs.link(y, f"{top}/also-y")
+    before = there(fs, top)
+    pytest.raises(FileExistsError, fs.copy, f"{top}/a/b/", f"{top}/a", recursive=True)
+    pytest.raises(FileExistsError, fs.copy, [x, y], [y, x])
+    pytest.raises(FileExistsError, fs.copy, [x, y], [f"{top}/also-y", z])
+    assert there(fs, top) == before
+    fs.copy([y, x], [z, y])
+    assert there(fs, top) == {**before, "z": "y", "y": "x", "also-y": "x"}
+
+
+def test_keys_are_no_patterns(fs: Any, top: str) -> None:
+    make(fs, top, "r1/a1")
+    root = f"{top}/r1"
+    for mapper in (fs.get_mapper(root), fsspec.get_mapper(f"shoal://{root}"),
+                   pickle.loads(pickle.dumps(fs.get_mapper(root)))):
+        mapper["a[1]"] = b"2"
+        assert mapper.getitems(["a[1]"]) == {"a[1]": b"2"}
+        del mapper["a[1]"]
+        for call in (mapper.__delitem__, mapper.__getitem__):
+            pytest.raises(KeyError, call, "a[1]")
+        pytest.raises(FileNotFoundError, mapper.delitems, ["*"])
+        pytest.raises(KeyError, mapper.getitems, ["a1", "a?"])
+        assert mapper.getitems(["a1", "a?"], on_error="omit") == {"a1": b"r1/a1"}
+    fs.get_mapper(f"{top}/r[1]").clear()
+    assert there(fs, top) == {"r1/a1": "r1/a1"}
+
+
+def test_a_copy_of_a_private_file_is_private(fs: Any, top: str) -> None:
+    make(fs, top, "private", "public", "old", "linked", "shared")
+    fs.link(f"{top}/linked", f"{top}/other-name")
+    fs.chmod(f"{top}/private", 0o600)
+    entries = ((1, 6, -1), (2, 4, 54321), (4, 0, -1), (16, 4, -1), (32, 0, -1))  # u::rw,u:54321:r,g::-,m::r,o::-
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    fs.files.setxattr(f"{top}/shared", "system.posix_acl_access", acl)
+    for source, target in (("private", "new"), ("private", "old"), ("private", "linked"), ("public", "new"),
+                           ("shared", "unshared")):
+        fs.copy(f"{top}/{source}", f"{top}/{target}")
+        assert fs.info(f"{top}/{target}")["mode"] & 0o777 == 0o600 and fs.cat(f"{top}/{target}") == source.encode()
+    assert fs.cat(f"{top}/other-name") == b"private"
+
+
+def test_a_target_keeps_its_owner_and_attributes(fs: Any, top: str) -> None:
+    make(fs, top, "f", "open/theirs", "closed/theirs")
+    for path, mode in (("", 0o755), ("/f", 0o444), ("/open", 0o777), ("/closed", 0o755)):
+        fs.chmod(top + path, mode)
+    other = fsspec.filesystem("shoal", uid=54321, gid=54321)
+    for _ in range(2):
+        other.copy(f"{top}/f", f"{top}/open/own")
+    for path in (f"{top}/open/theirs", f"{top}/closed/theirs"):
+        fs.chmod(path, 0o644)
+        pytest.raises(PermissionError, other.copy, f"{top}/f", path)
+        fs.chmod(path, 0o666)
+        fs.files.setxattr(path, "user.a", b"1")
+        before = fs.files.stat(path)
+        for copier in (other, fs):
+            copier.copy(f"{top}/f", path)
+            after = fs.files.stat(path)
+            assert (after.st_mode, after.st_uid, after.st_gid) == (before.st_mode, before.st_uid, before.st_gid)
+            assert fs.cat(path) == b"f" and fs.files.getxattr(path, "user.a") == b"1"
+    assert sorted(fs.files.listdir(f"{top}/open")) == ["own", "theirs"]
+
+
+def test_a_failed_copy_leaves_the_target(fs: Any, top: str, monkeypatch: Any) -> None:
+    def fail(_: Any, target: Any) -> None:
+        target.write(b"half")
+        raise OSError(errno.ENOSPC, "no space")
+
+    make(fs, top, "f", "old")
+    fs.symlink(f"{top}/old", f"{top}/link")
+    monkeypatch.setattr("shoal._spec_copy.copy_bytes", fail)
+    for target in ("old", "link", "new"):
+        assert pytest.raises(OSError, fs.copy, f"{top}/f", f"{top}/{target}").value.errno == errno.ENOSPC
+    assert sorted(fs.files.listdir(top)) == ["f", "link", "old"] and fs.cat(f"{top}/old") == b"old"
 
 
 def test_copy_passes_over_holes(fs: Any, top: str) -> None:
