@@ -84,8 +84,6 @@ Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr 
     if (!core_.space.IsComing()) GiveUpAwaited(state, *writer, error);
     co_return Status{};
   }
-  // A server with room may come back, and is waited for as long as any other.
-  if (code == ErrorCode::kNotEnoughServers) writer->failures.ForgetFull();
   if (IsRetryable(code) && code != ErrorCode::kTimeout) co_return Status{};
   co_return Fail(again.error());
 }

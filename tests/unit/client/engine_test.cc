@@ -188,8 +188,9 @@ TEST(ClientData, WhatWasGatheredWaitsForAServerWithRoomThatIsDown) {
   FakeCluster c;
   c.Start();
   HandlePtr file = c.Create(O_RDWR);
-  c.chunk[0]->SetHook(pb::WRITE_CHUNK, AnswerError(ErrorCode::kNoSpace, 16));  // more than Writer::kNoSpaceRounds
-  c.meta.SetHook(pb::REPORT_REPLICA, AnswerError(ErrorCode::kNotEnoughServers));
+  c.chunk[0]->SetHook(pb::WRITE_CHUNK, AnswerError(ErrorCode::kNoSpace));
+  // More often than Writer::kNoSpaceRounds; then it is back, and the full one is left out.
+  c.meta.SetHook(pb::REPORT_REPLICA, AnswerError(ErrorCode::kNotEnoughServers, 16));
   ASSERT_TRUE(c.Write(*file, 0, "abc"));
   Status written = c.Run(c.engine->Flush(*file));
   EXPECT_TRUE(written) << ToString(written.error());
