@@ -1,5 +1,6 @@
 #include "metaserver/standby/etcd_relay.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <asio/local/stream_protocol.hpp>
@@ -12,6 +13,12 @@ namespace shoal::meta::standby {
 namespace {
 
 using Local = asio::local::stream_protocol;
+
+// Device and inode; zeros if it is missing. A copy of a socket's file has the same name, and leads to nobody.
+std::pair<dev_t, ino_t> SocketFile(const char* path) {
+  struct stat st {};
+  return stat(path, &st) == 0 ? std::pair(st.st_dev, st.st_ino) : std::pair<dev_t, ino_t>();
+}
 using Step = pb::EtcdStreamRequest;
 
 constexpr size_t kPipeBytes = 16 << 10;
@@ -70,6 +77,7 @@ struct EtcdRelay::Gateway {
   const Member member;
   Channel channel;
   std::map<EtcdDirectory::Socket, std::shared_ptr<Local::acceptor>> acceptors;
+  std::map<EtcdDirectory::Socket, std::pair<dev_t, ino_t>> files;  // that they were bound to
 };
 
 EtcdRelay::EtcdRelay(EventLoop& loop, RpcContext& context, EtcdDirectory directory, Member self)
@@ -122,7 +130,7 @@ Task<void> EtcdRelay::Retire(std::shared_ptr<Gateway> gateway) {
 // What fails here is tried again with the next Update: shoal-etcd may not have made the directory yet.
 void EtcdRelay::Listen(const std::shared_ptr<Gateway>& gateway, EtcdDirectory::Socket kind) {
   const auto at = directory_.AddressOf(kind, gateway->member);
-  if (!at || (gateway->acceptors.contains(kind) && access(at->address.sun_path, F_OK) == 0)) return;
+  if (!at || (gateway->acceptors.contains(kind) && SocketFile(at->address.sun_path) == gateway->files[kind])) return;
   gateway->StopListening(kind);
   unlink(at->address.sun_path);
   auto acceptor = std::make_shared<Local::acceptor>(loop_.impl().io);
@@ -132,6 +140,7 @@ void EtcdRelay::Listen(const std::shared_ptr<Gateway>& gateway, EtcdDirectory::S
   if (!error) acceptor->listen(Local::acceptor::max_listen_connections, error);
   if (error) return;
   gateway->acceptors[kind] = std::move(acceptor);
+  gateway->files[kind] = SocketFile(at->address.sun_path);
   tasks_.Spawn(Accept(gateway, kind));
 }
 

@@ -33,6 +33,7 @@ FILES = {
     "etcd": {"settings": "etcd.json", "wal": "data/member/wal/*.wal", "db": "data/member/snap/db"},
 }
 OF_BOTH = ("missing", "empty", "older", "other-server", "other-cluster", "read-only")
+OF_LOCKS = ("missing", "read-only")  # they have no bytes
 OF_FILES = ("cut-short", "bit-flipped")
 OF_DISKS = ("snapshot", "no-bytes", "no-inodes")  # snapshot: older, and copied while the server ran
 # stopped: only that server. all-stopped: every server; it stops last and starts first.
@@ -53,7 +54,7 @@ def all_cells() -> list[Cell]:
     cells = []
     for role, files in FILES.items():
         for target in (WHOLE, *files):
-            faults = OF_BOTH + (OF_DISKS if target == WHOLE else OF_FILES)
+            faults = OF_LOCKS if target == "lock" else OF_BOTH + (OF_DISKS if target == WHOLE else OF_FILES)
             cells += [
                 Cell(role, target, fault, time)
                 for fault, time in itertools.product(faults, TIMES)

@@ -137,6 +137,18 @@ def a_standby_and_its_etcd_come_back_two_restarts_older(site: Site) -> None:
     site.expect_all_files()
 
 
+def an_etcd_that_was_copied_with_its_sockets_is_replaced(site: Site) -> None:
+    etcd = site.folder / "etcd-2"
+    site.stop("etcd-2")
+    with site.frozen("metaserver-2"):  # else it finds its sockets missing, and makes them anew
+        before = etcd.rename(site.folder.parent / "etcd-before")
+        copy(before, etcd)
+        shutil.rmtree(etcd / "data")
+    assert holds_within(WITHIN, lambda: not site.is_well())
+    site.start("etcd-2")
+    site.expect_whole()
+
+
 def a_damaged_primary_hands_over_and_copies_anew(site: Site) -> None:
     victim = site.metaservers[1]
     site.put("files", 400)
@@ -209,6 +221,7 @@ def alone_it_comes_back_older(site: Site) -> None:
 TESTS: list[Callable[[Site], None]] = [
     the_last_to_stop_comes_back_older, the_only_one_in_sync_comes_back_older,
     a_standby_and_its_etcd_come_back_two_restarts_older, a_damaged_primary_hands_over_and_copies_anew,
+    an_etcd_that_was_copied_with_its_sockets_is_replaced,
     a_learner_has_no_vote, alone_it_tells_of_damage, alone_it_misses_its_log, alone_it_comes_back_older]
 
 

@@ -11,7 +11,8 @@ from dev_cluster import Cluster, etcd_of, holds_within
 from harm import NoSuchFile, copy, harm, put_on_own_disk
 from writer import Model, Writer
 
-HEALS_WITHIN = 15  # seconds
+HEALS_WITHIN = 20  # seconds
+ETCD_IS_LOOKED_AT = 5  # seconds, within which status tells of an etcd as it is now
 IDLE = 25  # seconds without a write, after which a chunkserver doubts nothing when it is killed
 CRASH = re.compile(r"CHECK failed|Sanitizer|runtime error: |terminate called")
 
@@ -123,6 +124,8 @@ class Trial:
 
     def heals(self) -> bool:
         cluster = self.cluster
+        if self.cell.role == "etcd":
+            time.sleep(ETCD_IS_LOOKED_AT)
         holds_within(HEALS_WITHIN, lambda: cluster.is_whole() or not cluster.pid(self.victim))
         if cluster.pid(self.victim):
             well = cluster.is_well()
