@@ -300,12 +300,18 @@ Task<Result<TxnId>> Sessions::OpenWhole(CallInfo info, const pb::OpenSessionRequ
                     "mount again",
                     context_.life.restored_incarnation));
   }
+  const pb::ClientRights* rights = info.connection ? info.connection->rights() : nullptr;
   Status newest = context_.hand_in->CheckDurable(request.name(), request.durable_txn());
   if (request.session() && !newest) {
     LogError("{}", newest.error().message);
+    // Else its numbers would soon overtake what the client knows. No stranger or client key may stop the cluster so.
+    const Session* known = Find(SessionId(request.session()));
+    if (known && known->client_uuid == request.client_uuid() && !rights && !context_.primacy)
+      context_.commit->Refuse(newest.error());
     co_return Fail(newest.error());
   }
-  const pb::ClientRights* rights = info.connection ? info.connection->rights() : nullptr;
+  if (const Status& health = context_.commit->health(); !health && health.error().code == ErrorCode::kOldIncarnation)
+    co_return Fail(health.error());  // it would show old names and sizes
   const uint32_t client_key = rights ? rights->serial() : 0;
   Session* session = request.session() ? Find(SessionId(request.session())) : FindClient(request.client_uuid());
   if (session &&

@@ -56,7 +56,7 @@ def fill(folder: pathlib.Path, fault: str) -> None:
 def harm_directory(fault: str, folder: pathlib.Path, source: pathlib.Path | None) -> None:
     if fault == "missing":
         run("umount", "--lazy", folder)
-        folder.rmdir()
+        folder.rename(folder.with_suffix(".gone"))  # a running server may have put something there already
     elif fault == "read-only":
         run("mount", "-o", "remount,abort", folder)  # as after an error of the disk
     elif fault in ("no-bytes", "no-inodes"):

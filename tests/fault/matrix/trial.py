@@ -12,7 +12,7 @@ from harm import NoSuchFile, copy, harm, put_on_own_disk
 from writer import Model, Writer
 
 HEALS_WITHIN = 20  # seconds
-ETCD_IS_LOOKED_AT = 5  # seconds, within which status tells of an etcd as it is now
+NOTICED_WITHIN = 5  # seconds, in which a running server looks at its directory and its etcd, and status tells of it
 IDLE = 25  # seconds without a write, after which a chunkserver doubts nothing when it is killed
 CRASH = re.compile(r"CHECK failed|Sanitizer|runtime error: |terminate called")
 
@@ -124,8 +124,8 @@ class Trial:
 
     def heals(self) -> bool:
         cluster = self.cluster
-        if self.cell.role == "etcd":
-            time.sleep(ETCD_IS_LOOKED_AT)
+        if self.cell.role == "etcd" or self.cell.time == "running":
+            time.sleep(NOTICED_WITHIN)
         holds_within(HEALS_WITHIN, lambda: cluster.is_whole() or not cluster.pid(self.victim))
         if cluster.pid(self.victim):
             well = cluster.is_well()

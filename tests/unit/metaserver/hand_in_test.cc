@@ -317,6 +317,12 @@ TEST_F(HandInTest, AnOlderCopyIsRefused) {
   auto opened = h.Call<pb::OpenSessionResponse>(pb::OPEN_SESSION, request);
   ASSERT_FALSE(opened);
   EXPECT_EQ(opened.error().code, ErrorCode::kOldIncarnation);
+  // Nor is anybody served who knows nothing of it.
+  pb::OpenSessionRequest fresh;
+  fresh.set_client_uuid("newcomer");
+  opened = h.Call<pb::OpenSessionResponse>(pb::OPEN_SESSION, fresh);
+  ASSERT_FALSE(opened);
+  EXPECT_EQ(opened.error().code, ErrorCode::kOldIncarnation);
 }
 
 // Nothing that is handed in can take an id that is in use, or one that was never given.
