@@ -36,6 +36,8 @@ class ClientKeys {
   bool IsOurs(const pb::Caller& caller, const pb::Recipe& recipe);
   // What a chunkserver says of its keys, and has to know.
   void Hear(const pb::HeartbeatRequest& request, const std::string& name, const std::string& host);
+  // It was removed: no change of the key waits for it.
+  void ForgetServer(uint32_t server) { servers_.erase(server); }
   void FillRules(pb::PassRules* rules) const;
 
  private:

@@ -3,6 +3,7 @@
 #include "metaserver/chunks/health.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/server_word.h"
+#include "metaserver/client_keys.h"
 
 namespace shoal::meta {
 namespace {
@@ -265,6 +266,7 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
                            server.value, name, needs.replicas, needs.lost),
        .server = server});
   state_.registry.Remove(server, uuid);
+  state_.context.client_keys->ForgetServer(server.value);
   state_.tasks.Spawn(CleanUp(server));
   co_return Status();
 }
