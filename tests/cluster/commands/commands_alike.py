@@ -6,6 +6,7 @@ SHOAL_ROUNDS says how many trees they work on.
 """
 import contextlib
 import fnmatch
+import itertools
 import os
 import random
 import re
@@ -169,6 +170,8 @@ class Round:
         """Whether it is meant to differ."""
         if verb == "rm":
             return any(one.endswith("/") and os.path.islink(one.rstrip("/")) and os.path.isdir(one) for one in paths)
+        if verb == "find" and ("-mtime", "-0") in itertools.pairwise(flags):
+            return True  # find(1) takes in what was changed in the last second, as a directory of this test may be
         if verb == "ls":
             return any(os.path.islink(path) and is_loop(path) for path in paths)
         if verb == "cp" and any(os.path.islink(os.path.dirname(path)) for path in paths[:-1]):

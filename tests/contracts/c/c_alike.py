@@ -72,7 +72,7 @@ def filled(library: ctypes.CDLL, name: str, before: list[Any], size: int, *after
 def two_errors(ours: object, theirs: object) -> bool:
     """A name that is too long, and a slash behind a file's, are refused before the other name is looked at."""
     too_long = ours == -errno.ENAMETOOLONG and isinstance(theirs, int) and theirs < 0
-    return too_long or (ours == -errno.ENOTDIR and theirs in (-errno.EEXIST, -errno.ENAMETOOLONG))
+    return too_long or (ours == -errno.ENOTDIR and theirs in (-errno.EEXIST, -errno.ENAMETOOLONG, -errno.ENOTEMPTY))
 
 
 class Round:
