@@ -75,7 +75,7 @@ pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)
 
-# shoal_unity(TARGET...): where SHOAL_UNITY is on, eight sources of a folder are compiled as one, since most of the time goes
+# shoal_unity(TARGET...): where SHOAL_UNITY is on, twelve sources of a folder are compiled as one, since most of the time goes
 # into what all of them include and instantiate. So their unnamed namespaces may not use a name twice in a folder.
 # CMake's own unity builds name the sources by absolute paths, with which ccache finds nothing from another checkout.
 function(shoal_unity)
@@ -103,7 +103,7 @@ function(shoal_unity)
       string(MAKE_C_IDENTIFIER ${folder} folder)
       math(EXPR count "0${count_${target}_${folder}} + 1")
       set(count_${target}_${folder} ${count})
-      math(EXPR number "(${count} - 1) / 8")
+      math(EXPR number "(${count} - 1) / 12")
       set(unit ${folder}_${number})
       list(APPEND units ${unit})
       if(before)

@@ -1,10 +1,15 @@
 # Replicas of chunks on local disks, and the replication chain.
 add_library(shoal_chunkserver STATIC
-  advertised.cc control.cc copy.cc direct_io.cc disk.cc doubt.cc drop_replica.cc freeze_replica.cc identity.cc layout.cc leaving.cc mend.cc name_sync.cc node.cc open_disks.cc pass_control.cc
-  read_chunk.cc read_table.cc replica_file.cc replicate.cc run_mark.cc scrub.cc scrub_replica.cc scrubber.cc server.cc service.cc set_version.cc store.cc
-  store_files.cc sync_chunk.cc table_editor.cc traffic.cc verify_chunk.cc work_queue.cc write_chunk.cc write_intent.cc write_order.cc write_source.cc
-  examine.cc history.cc history_file.cc history_marks.cc marks.cc marks_compare.cc store_suspects.cc suspects.cc
-  pack.cc packed_file.cc packs.cc slot.cc)
-target_sources(shoal_chunkserver PRIVATE disk_space.cc)
+  replica/direct_io.cc replica/doubt.cc replica/history_file.cc replica/identity.cc replica/layout.cc replica/mend.cc
+  replica/replica_file.cc replica/table_editor.cc replica/write_intent.cc replica/write_order.cc
+  disk/disk.cc disk/disk_space.cc disk/examine.cc disk/history.cc disk/history_marks.cc disk/name_sync.cc
+  disk/open_disks.cc disk/pack.cc disk/packed_file.cc disk/packs.cc disk/run_mark.cc disk/slot.cc disk/suspects.cc
+  disk/work_queue.cc
+  store/leaving.cc store/marks.cc store/marks_compare.cc store/scrub.cc store/store.cc store/store_files.cc
+  store/store_suspects.cc
+  ops/copy.cc ops/drop_replica.cc ops/freeze_replica.cc ops/node.cc ops/pass_control.cc ops/read_chunk.cc
+  ops/read_table.cc ops/replicate.cc ops/scrub_replica.cc ops/service.cc ops/set_version.cc ops/sync_chunk.cc
+  ops/traffic.cc ops/verify_chunk.cc ops/write_chunk.cc ops/write_source.cc
+  server/advertised.cc server/control.cc server/scrubber.cc server/server.cc)
 target_link_libraries(shoal_chunkserver PUBLIC shoal_common)
-shoal_precompile(shoal_chunkserver <chunkserver/service.h> <chunkserver/store.h> <common/log.h>)
+shoal_precompile(shoal_chunkserver <chunkserver/ops/service.h> <chunkserver/store/store.h> <common/base/log.h>)

@@ -1,11 +1,11 @@
 // shoal-chunkserver: options -> ChunkServer.
 #include <fmt/format.h>
 
-#include "chunkserver/server.h"
-#include "common/contact.h"
+#include "chunkserver/server/server.h"
+#include "common/cluster/contact.h"
 #include "common/daemon/capacity.h"
 #include "common/daemon/server_main.h"
-#include "common/host_name.h"
+#include "common/os/host_name.h"
 
 namespace shoal {
 namespace {

@@ -1,13 +1,20 @@
 # libshoal: the engine (for the mount and the tools) and the public C++ API.
 add_library(shoal_client STATIC
-  ahead.cc attr.cc attr_ops.cc chunk_locations.cc chunk_writer.cc cluster.cc cluster_clock.cc copy_range.cc core.cc early.cc early_calls.cc
-  early_files.cc engine.cc file_lease.cc files.cc fsync.cc gather.cc key_user.cc lease_keeper.cc leases.cc locator.cc
-  lock_table.cc locks.cc loss_check.cc name_changes.cc names.cc open_files.cc patience.cc ranges.cc read_ahead.cc reader.cc
-  servers.cc session.cc small_files.cc sync_all.cc uncommitted.cc unstable_writes.cc unsynced.cc write_admission.cc writer.cc
-  writer_append.cc writer_commit.cc writer_failures.cc writer_send.cc closed_files.cc
-  lock_users.cc open_parts.cc)
+  base/attr.cc
+  session/cluster_clock.cc session/key_user.cc session/lock_users.cc session/open_parts.cc session/patience.cc
+  session/servers.cc session/session.cc session/unsynced.cc
+  state/chunk_locations.cc state/chunk_writer.cc state/core.cc state/file_lease.cc state/gather.cc state/leases.cc
+  state/locator.cc state/uncommitted.cc state/unstable_writes.cc
+  write/closed_files.cc write/writer.cc write/writer_append.cc write/writer_commit.cc write/writer_failures.cc
+  write/writer_send.cc
+  read/read_ahead.cc read/reader.cc
+  sync/fsync.cc sync/loss_check.cc sync/sync_all.cc
+  cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/lease_keeper.cc cache/lock_table.cc
+  cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/small_files.cc
+  ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/write_admission.cc
+  engine.cc)
 target_link_libraries(shoal_client PUBLIC shoal_common)
-shoal_precompile(shoal_client <client/engine_impl.h> <common/log.h>)
+shoal_precompile(shoal_client <client/ops/engine_impl.h> <common/base/log.h>)
 set_target_properties(shoal_client PROPERTIES POSITION_INDEPENDENT_CODE ON)
 
 # The public API, in C++ and C: shoal_api for programs in this tree, the shared libshoal for those that install it.

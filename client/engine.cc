@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "client/engine_impl.h"
-#include "client/read_ahead.h"
-#include "common/log.h"
+#include "client/ops/engine_impl.h"
+#include "client/read/read_ahead.h"
+#include "common/base/log.h"
 #include "common/proto/mode.pb.h"
 
 namespace shoal::client {

@@ -10,12 +10,12 @@
 #include <string_view>
 #include <vector>
 
-#include "client/attr.h"
-#include "common/buffer.h"
-#include "common/event_loop.h"
-#include "common/limits.h"
-#include "common/metrics.h"
-#include "common/result.h"
+#include "client/base/attr.h"
+#include "common/base/buffer.h"
+#include "common/base/event_loop.h"
+#include "common/base/limits.h"
+#include "common/base/metrics.h"
+#include "common/base/result.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::pb {
@@ -57,8 +57,8 @@ struct ClientOptions {
   Duration read_try = 1500ms;
   Duration write_try = 2s;     // without an answer, from when a write has arrived; then the metaserver looks into it
   Duration avoid_server = 5s;  // a server that failed is not the first choice for so long
-  // With the answer to the oldest early operation (client/early.h): nobody may be there to give one. Not used far from
-  // the metaserver.
+  // With the answer to the oldest early operation (client/cache/early.h): nobody may be there to give one. Not used far
+  // from the metaserver.
   Duration early_patience = 20ms;
   std::string cluster{};  // the UUID of the only one that will do; empty: the first that answers, from then on
 };
@@ -109,9 +109,9 @@ struct Opened {
 // (other threads use RunOn), and nothing blocks it. Every reference, pointer and string_view given to a task must live
 // until that task ends; names are single components of at most 255 bytes, without NUL and '/'.
 //
-// Errors: what the metaserver answered, as codes of common/result.h. While no metaserver answers, an operation waits
-// and is repeated (mutating ones with the same slot and sequence, so they are done once) until options.timeout, then
-// fails with kTimeout.
+// Errors: what the metaserver answered, as codes of common/base/result.h. While no metaserver answers, an operation
+// waits and is repeated (mutating ones with the same slot and sequence, so they are done once) until options.timeout,
+// then fails with kTimeout.
 //
 // Durability: namespace operations, when they return, survive the death of any one process, and power loss after Fsync
 // of the file or of the directory (FsyncDir), SyncAll, or two seconds. Under exclusive leases they return while the
@@ -134,7 +134,7 @@ class Engine {
   // begun later fail with kCancelled. The status is the first failure of writing out.
   Task<Status> Stop(Duration timeout = 30s);
 
-  // Tells who caches above this engine what is to be dropped (client/leases.h). Before Start; it outlives Stop.
+  // Tells who caches above this engine what is to be dropped (client/state/leases.h). Before Start; it outlives Stop.
   void UseCaches(Caches* caches);
   // Who reads credentials from processes may keep them for a while. So when the metaserver refuses something, `renew`
   // gives those of now, and it is asked once more; null: they are the same. Before Start; outlives Stop.

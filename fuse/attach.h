@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "fuse/descriptor.h"
 #include "fuse/mount_options.h"
 

@@ -8,7 +8,7 @@
 #include <unordered_set>
 #include <vector>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
 
 namespace shoal::fuse {
 

@@ -9,9 +9,9 @@
 #include <exception>
 #include <span>
 
-#include "client/attr.h"
-#include "common/buffer.h"
-#include "common/result.h"
+#include "client/base/attr.h"
+#include "common/base/buffer.h"
+#include "common/base/result.h"
 #include "fuse/creds.h"
 #include "fuse/fuse_api.h"
 

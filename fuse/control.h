@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "common/event_loop.h"
-#include "common/result.h"
+#include "common/base/event_loop.h"
+#include "common/base/result.h"
 #include "fuse/descriptor.h"
 
 namespace shoal::fuse {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <ctime>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "fuse/mount_fs.h"
 
 namespace shoal::fuse {

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "client/attr.h"
+#include "client/base/attr.h"
 #include "fuse/fuse_api.h"
 
 namespace shoal::fuse {

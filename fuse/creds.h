@@ -10,7 +10,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "client/attr.h"
+#include "client/base/attr.h"
 
 namespace shoal::fuse {
 

@@ -5,7 +5,7 @@
 
 #include <string_view>
 
-#include "common/descriptor.h"
+#include "common/os/descriptor.h"
 
 namespace shoal::fuse {
 

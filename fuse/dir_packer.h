@@ -9,8 +9,8 @@
 #include <string>
 #include <unordered_map>
 
-#include "client/attr.h"
-#include "common/ids.h"
+#include "client/base/attr.h"
+#include "common/base/ids.h"
 
 struct fuse_entry_param;
 

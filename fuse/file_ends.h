@@ -5,9 +5,9 @@
 #include <memory>
 #include <unordered_map>
 
-#include "client/attr.h"
-#include "common/event_loop.h"
-#include "common/ids.h"
+#include "client/base/attr.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
 
 namespace shoal::fuse {
 

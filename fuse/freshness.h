@@ -4,7 +4,7 @@
 #include <array>
 #include <cstdint>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
 
 namespace shoal::fuse {
 

@@ -10,7 +10,7 @@
 #include <cerrno>
 #include <tuple>
 
-#include "common/fault_point.h"
+#include "common/base/fault_point.h"
 #include "fuse/convert.h"
 #include "fuse/mount_fs.h"
 #include "fuse/mount_table.h"

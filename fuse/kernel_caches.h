@@ -13,10 +13,10 @@
 #include <unordered_set>
 #include <vector>
 
-#include "client/leases.h"
-#include "common/event_loop.h"
+#include "client/state/leases.h"
+#include "common/base/event_loop.h"
+#include "common/base/under_way.h"
 #include "common/rpc/rpc.h"
-#include "common/under_way.h"
 #include "fuse/cached_names.h"
 
 namespace shoal::fuse {

@@ -15,9 +15,9 @@
 #include <cstring>
 #include <filesystem>
 
+#include "common/base/held_file.h"
+#include "common/base/log.h"
 #include "common/daemon/daemon.h"
-#include "common/held_file.h"
-#include "common/log.h"
 #include "fuse/attach.h"
 #include "fuse/mount_process.h"
 #include "fuse/mount_table.h"

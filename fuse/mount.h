@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "common/event_loop.h"
-#include "common/result.h"
+#include "common/base/event_loop.h"
+#include "common/base/result.h"
 #include "fuse/mount_options.h"
 
 namespace shoal::fuse {

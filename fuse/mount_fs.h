@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "client/engine.h"
-#include "common/event_loop.h"
-#include "common/metrics.h"
+#include "common/base/event_loop.h"
+#include "common/base/metrics.h"
 #include "fuse/creds.h"
 #include "fuse/dir_packer.h"
 #include "fuse/file_ends.h"

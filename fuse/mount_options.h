@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/event_loop.h"
-#include "common/limits.h"
-#include "common/result.h"
+#include "common/base/event_loop.h"
+#include "common/base/limits.h"
+#include "common/base/result.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::fuse {

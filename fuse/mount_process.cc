@@ -13,10 +13,10 @@
 #include <fstream>
 #include <ranges>
 
+#include "common/base/held_file.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
 #include "common/daemon/server_main.h"
-#include "common/held_file.h"
-#include "common/limits.h"
-#include "common/log.h"
 #include "common/proto/meta.pb.h"
 #include "fuse/attach.h"
 #include "fuse/mount_table.h"

@@ -7,10 +7,10 @@
 #include <thread>
 
 #include "client/engine.h"
+#include "common/base/event_loop.h"
+#include "common/base/metrics.h"
+#include "common/base/result.h"
 #include "common/daemon/http.h"
-#include "common/event_loop.h"
-#include "common/metrics.h"
-#include "common/result.h"
 #include "fuse/control.h"
 #include "fuse/descriptor.h"
 #include "fuse/mount_fs.h"

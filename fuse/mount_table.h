@@ -7,8 +7,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/descriptor.h"
-#include "common/result.h"
+#include "common/base/result.h"
+#include "common/os/descriptor.h"
 
 namespace shoal::fuse {
 

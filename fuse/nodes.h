@@ -7,7 +7,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
 
 namespace shoal::fuse {
 

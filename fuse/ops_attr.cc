@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "fuse/convert.h"
 #include "fuse/ops.h"
 

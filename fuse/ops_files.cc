@@ -6,8 +6,8 @@
 #include <cerrno>
 #include <utility>
 
-#include "client/inode_state.h"
-#include "common/log.h"
+#include "client/state/inode_state.h"
+#include "common/base/log.h"
 #include "fuse/ops.h"
 
 namespace shoal::fuse {

@@ -5,7 +5,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "common/file_flags.h"
+#include "common/cluster/file_flags.h"
 #include "fuse/ioctl.h"
 #include "fuse/ops.h"
 

@@ -1,4 +1,4 @@
-// Locks of fcntl(2) and flock(2). They hold between mounts (client/locks.h).
+// Locks of fcntl(2) and flock(2). They hold between mounts (client/cache/locks.h).
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <sys/file.h>
@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "client/inode_state.h"
-#include "common/log.h"
+#include "client/state/inode_state.h"
+#include "common/base/log.h"
 #include "fuse/convert.h"
 #include "fuse/ops.h"
 

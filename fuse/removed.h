@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <unordered_map>
 
-#include "client/attr.h"
-#include "common/ids.h"
+#include "client/base/attr.h"
+#include "common/base/ids.h"
 
 namespace shoal::fuse {
 

@@ -8,8 +8,8 @@
 #include <cerrno>
 #include <cstring>
 
-#include "common/limits.h"
-#include "common/log.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
 #include "fuse/fuse_api.h"
 #include "fuse/mount_table.h"
 #include "fuse/ops.h"

@@ -9,7 +9,7 @@
 #include <cerrno>
 #include <filesystem>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 #include "common/daemon/server_main.h"
 #include "common/rpc/rpc.h"
 #include "fuse/control.h"

@@ -4,9 +4,9 @@
 #include <functional>
 #include <string>
 
-#include "common/event_loop.h"
-#include "common/result.h"
-#include "common/task.h"
+#include "common/base/event_loop.h"
+#include "common/base/result.h"
+#include "common/base/task.h"
 #include "fuse/descriptor.h"
 #include "fuse/mount_options.h"
 

@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
-#include "common/event_loop.h"
-#include "common/ids.h"
-#include "common/result.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
+#include "common/base/result.h"
 
 namespace shoal::fuse {
 

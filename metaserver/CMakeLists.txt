@@ -1,25 +1,42 @@
 # The metaserver: everything but main().
 add_library(shoal_metaserver STATIC
-  acl.cc admission.cc attr.cc batch.cc chunk_service.cc client_keys.cc commit.cc compaction_gate.cc core.cc database.cc db_writer.cc dentry.cc disk_window.cc driver.cc file_flags.cc front.cc gaps.cc hand_in.cc ids.cc keys.cc leveldb_format.cc
-  log_check.cc log_reader.cc manifest.cc meta_env.cc mode.cc parents.cc path.cc permission.cc reader_pool.cc reaper.cc roles.cc server.cc
-  damage_watch.cc
-  sessions.cc store.cc table_reader.cc turns.cc unlinked.cc view.cc
-  ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc ops/readdir.cc ops/remove_tree.cc
-  ops/register.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc ops/unlink.cc ops/xattr.cc
-  events/events_ops.cc events/history.cc events/journal.cc events/health.cc events/journal_file.cc events/kinds.cc events/paths.cc events/top.cc
-  events/mirror.cc origin/founding.cc origin/guard.cc origin/guard_watch.cc origin/inquiry.cc origin/mark.cc
-  admin/backup_ops.cc admin/backups.cc admin/check_ops.cc admin/metadata_scrubber.cc admin/quiet_thread.cc
-  backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc backup/replace_state.cc backup/restore.cc backup/state_db.cc
-  backup/write.cc
-  check/by_server.cc check/check.cc check/chunks.cc check/copies.cc check/directories.cc check/extents.cc check/inodes.cc check/links.cc
-  check/orders.cc check/records.cc check/run.cc check/sessions.cc check/totals.cc check/unlinked.cc check/xattrs.cc)
+  db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc db/gaps.cc
+  db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
+  db/metadata_scrubber.cc db/quiet_thread.cc db/reader_pool.cc db/state_db.cc db/store.cc db/table_reader.cc
+  events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
+  events/top.cc
+  txn/batch.cc txn/driver.cc txn/ids.cc txn/mode.cc txn/turns.cc txn/view.cc
+  namespace/acl.cc namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc
+  namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
+  namespace/ops/acl.cc namespace/ops/create.cc namespace/ops/getattr.cc namespace/ops/link.cc namespace/ops/lookup.cc
+  namespace/ops/mkdir.cc namespace/ops/mknod.cc namespace/ops/parts.cc namespace/ops/readdir.cc
+  namespace/ops/register.cc namespace/ops/remove_tree.cc namespace/ops/rename.cc namespace/ops/rmdir.cc
+  namespace/ops/setattr.cc namespace/ops/symlink.cc namespace/ops/unlink.cc namespace/ops/xattr.cc
+  sessions/admission.cc sessions/client_keys.cc sessions/client_ops.cc sessions/hand_in.cc sessions/lease_ops.cc
+  sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc sessions/lock_table.cc
+  sessions/sessions.cc
+  chunks/bad_replicas.cc chunks/choices.cc chunks/data_ops.cc chunks/drops.cc chunks/fallocate.cc chunks/health.cc
+  chunks/inventory.cc chunks/kept_chains.cc chunks/make_room.cc chunks/placement.cc chunks/reach.cc
+  chunks/reconcile.cc chunks/recovery.cc chunks/registry.cc chunks/repair.cc chunks/replica_copy.cc
+  chunks/roll_call.cc chunks/room.cc chunks/server_admin.cc chunks/server_marks.cc chunks/server_ops.cc
+  chunks/set_copies.cc chunks/set_copies_fit.cc chunks/set_copies_mark.cc chunks/state.cc chunks/surplus.cc
+  chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc
+  backup/backup_ops.cc backup/backups.cc backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc
+  backup/replace_state.cc backup/restore.cc backup/write.cc
+  check/by_server.cc check/check.cc check/check_ops.cc check/chunks.cc check/copies.cc check/directories.cc
+  check/extents.cc check/inodes.cc check/links.cc check/orders.cc check/records.cc check/run.cc check/sessions.cc
+  check/totals.cc check/unlinked.cc check/xattrs.cc
+  survey/chunk_check.cc survey/copies_count.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
+  survey/health.cc survey/loss_watch.cc survey/placement_check.cc survey/repair_progress.cc survey/scrub_ops.cc
+  survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
+  server/chunk_service.cc server/core.cc server/founding.cc server/front.cc server/guard.cc server/guard_watch.cc
+  server/inquiry.cc server/mark.cc server/roles.cc server/server.cc)
 # Not leveldb::leveldb: that target asks for the development files of snappy, too.
 target_link_libraries(shoal_metaserver PUBLIC shoal_common PRIVATE shoal_daemon shoal_report leveldb)
-shoal_precompile(shoal_metaserver <metaserver/driver.h> <common/log.h> <map> <set>)
+shoal_precompile(shoal_metaserver <metaserver/txn/driver.h> <common/base/log.h> <map> <set>)
 # LevelDB is built without RTTI: a class derived from one of its own must be, too.
-set_source_files_properties(compaction_gate.cc damage_watch.cc meta_env.cc PROPERTIES COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)
-foreach(folder balance chunks leases locks standby survey web)
-  if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
-    add_subdirectory(${folder})
-  endif()
-endforeach()
+set_source_files_properties(db/compaction_gate.cc db/damage_watch.cc db/meta_env.cc PROPERTIES
+  COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)
+add_subdirectory(balance)
+add_subdirectory(standby)
+add_subdirectory(web)

@@ -4,12 +4,12 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "common/contact.h"
-#include "common/daemon/ini.h"
+#include "common/base/ini.h"
+#include "common/cluster/contact.h"
 #include "common/daemon/server_main.h"
 #include "common/proto/events.pb.h"
-#include "metaserver/origin/mark.h"
-#include "metaserver/server.h"
+#include "metaserver/server/mark.h"
+#include "metaserver/server/server.h"
 #include "metaserver/standby/etcd_directory.h"
 #include "metaserver/web/pages.h"
 

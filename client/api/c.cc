@@ -10,7 +10,7 @@
 
 #include "client/api/c_objects.h"
 #include "client/api/shared.h"
-#include "common/daemon/ini.h"
+#include "common/base/ini.h"
 
 // Programs that were compiled with earlier headers run with this library: these keep their sizes.
 static_assert(sizeof(struct shoal_stat) == 128 && sizeof(struct shoal_statfs) == 64);

@@ -5,10 +5,10 @@
 #include <map>
 #include <random>
 
+#include "client/api/copied.h"
+#include "client/api/tree_path.h"
 #include "client/api/trees.h"
-#include "client/copied.h"
-#include "client/tree_path.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 namespace shoal::api_internal {
 namespace {

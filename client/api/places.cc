@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "client/api/shared.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/proto/copies.pb.h"
 #include "common/proto/meta.pb.h"
 

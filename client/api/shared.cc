@@ -11,7 +11,7 @@
 #include <system_error>
 #include <thread>
 
-#include "common/daemon/ini.h"
+#include "common/base/ini.h"
 #include "common/rpc/client_key.h"
 
 namespace shoal::api_internal {

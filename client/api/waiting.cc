@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "client/include/shoal/file_system.h"
-#include "common/yielder.h"
+#include "common/base/yielder.h"
 
 namespace shoal {
 namespace api_internal {

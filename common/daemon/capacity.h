@@ -3,8 +3,8 @@
 
 #include <fmt/format.h>
 
+#include "common/base/result.h"
 #include "common/daemon/config.h"
-#include "common/result.h"
 
 namespace shoal {
 

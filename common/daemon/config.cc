@@ -12,9 +12,9 @@
 #include <map>
 #include <set>
 
+#include "common/base/ini.h"
+#include "common/base/secrets.h"
 #include "common/daemon/help.h"
-#include "common/daemon/ini.h"
-#include "common/secrets.h"
 
 namespace shoal {
 namespace {

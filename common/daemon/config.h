@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/event_loop.h"
-#include "common/result.h"
+#include "common/base/event_loop.h"
+#include "common/base/result.h"
 
 namespace shoal {
 

@@ -8,8 +8,8 @@
 #include <optional>
 #include <string>
 
-#include "common/event_loop.h"
-#include "common/result.h"
+#include "common/base/event_loop.h"
+#include "common/base/result.h"
 
 namespace shoal {
 

@@ -15,9 +15,9 @@
 #include <set>
 #include <thread>
 
+#include "common/base/printable.h"
 #include "common/daemon/process_metrics.h"
-#include "common/host_name.h"
-#include "common/printable.h"
+#include "common/os/host_name.h"
 
 namespace shoal {
 namespace {

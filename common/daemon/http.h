@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "common/metrics.h"
-#include "common/result.h"
+#include "common/base/metrics.h"
+#include "common/base/result.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal {

@@ -8,9 +8,9 @@
 #include <chrono>
 #include <filesystem>
 
+#include "common/base/printable.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/http.h"
-#include "common/printable.h"
 
 namespace shoal {
 namespace {

@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "common/base/log.h"
+#include "common/base/metrics.h"
+#include "common/base/result.h"
 #include "common/daemon/config.h"
-#include "common/log.h"
-#include "common/metrics.h"
-#include "common/result.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal {

@@ -4,8 +4,8 @@
 #include <nlohmann/json_fwd.hpp>
 #include <string>
 
+#include "common/base/result.h"
 #include "common/report/table.h"
-#include "common/result.h"
 
 namespace shoal::pb {
 class Event;

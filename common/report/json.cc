@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <span>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 #include "common/report/values.h"
 
 namespace shoal {

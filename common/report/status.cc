@@ -8,7 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/daemon/config.h"
 #include "common/proto/events.pb.h"
 #include "common/report/balance.h"

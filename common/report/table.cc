@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 
 namespace shoal {
 namespace {

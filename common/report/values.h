@@ -4,7 +4,7 @@
 #include <nlohmann/json_fwd.hpp>
 #include <string>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 #include "common/report/table.h"
 
 namespace shoal::pb {

@@ -1,7 +1,7 @@
 #include <asio/ip/tcp.hpp>
 #include <optional>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "common/rpc/connect.h"
 #include "common/rpc/connection.h"
 

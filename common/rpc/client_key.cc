@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "common/methods.h"
 #include "common/rpc/auth.h"
+#include "common/rpc/methods.h"
 #include "common/rpc/tls_handshake.h"
 
 namespace shoal {

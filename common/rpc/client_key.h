@@ -25,7 +25,7 @@ std::string HomeKeyFile();
 // Where a client looks for its key if nothing names one: the file above if it exists, else /etc/shoal/cluster.key.
 std::string ClientKeyFile();
 
-// Whether the key allows this method, by the table in common/methods.cc: kAccessDenied, or kReadOnly.
+// Whether the key allows this method, by the table in common/rpc/methods.cc: kAccessDenied, or kReadOnly.
 Status CheckMethod(const pb::ClientRights& rights, pb::Method method);
 
 // All that count; the first is the one in use.

@@ -10,17 +10,17 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "common/daemon/ini.h"
-#include "common/descriptor.h"
-#include "common/files.h"
-#include "common/held_file.h"
-#include "common/limits.h"
-#include "common/log.h"
+#include "common/base/held_file.h"
+#include "common/base/ini.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
+#include "common/base/saved_text.h"
+#include "common/base/secrets.h"
+#include "common/os/descriptor.h"
+#include "common/os/files.h"
 #include "common/rpc/client_key.h"
 #include "common/rpc/hex.h"
 #include "common/rpc/rpc.h"
-#include "common/saved_text.h"
-#include "common/secrets.h"
 
 namespace shoal {
 namespace {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/rpc/asio_loop.h"
+#include "common/base/asio_loop.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::rpc_internal {

@@ -11,8 +11,8 @@
 #include <asio/redirect_error.hpp>
 #include <asio/use_awaitable.hpp>
 
-#include "common/log.h"
-#include "common/raise.h"
+#include "common/base/log.h"
+#include "common/base/raise.h"
 #include "common/rpc/auth.h"
 #include "common/rpc/client_key.h"
 

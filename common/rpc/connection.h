@@ -6,7 +6,7 @@
 #include <deque>
 #include <list>
 
-#include "common/rpc/asio_loop.h"
+#include "common/base/asio_loop.h"
 #include "common/rpc/frame.h"
 #include "common/rpc/rpc.h"
 #include "common/rpc/tls_handshake.h"

@@ -3,7 +3,7 @@
 #include <bit>
 #include <cstring>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 
 namespace shoal::rpc_internal {
 namespace {

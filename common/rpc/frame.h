@@ -19,7 +19,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/result.h"
+#include "common/base/result.h"
 
 namespace shoal::rpc_internal {
 

@@ -17,12 +17,12 @@
 #include <utility>
 #include <vector>
 
-#include "common/buffer.h"
-#include "common/event_loop.h"
-#include "common/ids.h"
-#include "common/limits.h"
+#include "common/base/buffer.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
+#include "common/base/limits.h"
+#include "common/base/result.h"
 #include "common/proto/methods.pb.h"
-#include "common/result.h"
 #include "common/rpc/plain_networks.h"
 
 namespace google::protobuf {

@@ -6,8 +6,8 @@
 #include <mutex>
 #include <set>
 
-#include "common/descriptors.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/os/descriptors.h"
 #include "common/rpc/connection.h"
 
 namespace shoal {

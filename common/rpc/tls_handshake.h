@@ -11,8 +11,8 @@
 #include <string>
 #include <string_view>
 
+#include "common/base/result.h"
 #include "common/proto/methods.pb.h"
-#include "common/result.h"
 #include "common/rpc/rpc.h"
 #include "common/rpc/tls_records.h"
 

@@ -13,8 +13,8 @@
 #include <string_view>
 #include <utility>
 
-#include "common/buffer.h"
-#include "common/result.h"
+#include "common/base/buffer.h"
+#include "common/base/result.h"
 
 namespace shoal::rpc_internal {
 

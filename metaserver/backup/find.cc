@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 
 namespace shoal::meta {
 

@@ -5,7 +5,7 @@
 
 #include <cstring>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 #include "common/proto/record.pb.h"
 
 namespace shoal::meta {

@@ -8,10 +8,10 @@
 #include <string_view>
 #include <vector>
 
-#include "common/files.h"
-#include "common/result.h"
-#include "metaserver/disk_window.h"
-#include "metaserver/keys.h"
+#include "common/base/result.h"
+#include "common/os/files.h"
+#include "metaserver/db/disk_window.h"
+#include "metaserver/db/keys.h"
 
 namespace shoal::meta {
 

@@ -10,9 +10,9 @@
 #include <unordered_set>
 
 #include "common/proto/record.pb.h"
-#include "metaserver/keys.h"
-#include "metaserver/slice.h"
-#include "metaserver/verified.h"
+#include "metaserver/db/keys.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 namespace {

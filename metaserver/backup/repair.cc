@@ -7,16 +7,16 @@
 #include <algorithm>
 #include <vector>
 
-#include "common/files.h"
+#include "common/os/files.h"
 #include "common/proto/record.pb.h"
-#include "metaserver/admin/metadata_scrubber.h"
 #include "metaserver/backup/replace_state.h"
-#include "metaserver/backup/state_db.h"
-#include "metaserver/manifest.h"
-#include "metaserver/slice.h"
+#include "metaserver/db/manifest.h"
+#include "metaserver/db/metadata_scrubber.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/state_db.h"
+#include "metaserver/db/table_reader.h"
+#include "metaserver/db/verified.h"
 #include "metaserver/standby/member_file.h"
-#include "metaserver/table_reader.h"
-#include "metaserver/verified.h"
 
 namespace shoal::meta {
 namespace {

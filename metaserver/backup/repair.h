@@ -5,7 +5,7 @@
 #include <functional>
 #include <string>
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "metaserver/backup/format.h"
 
 namespace shoal::meta {

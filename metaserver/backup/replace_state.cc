@@ -6,11 +6,11 @@
 #include <algorithm>
 #include <chrono>
 
-#include "common/durable_mark.h"
-#include "common/files.h"
-#include "metaserver/admin/metadata_scrubber.h"
-#include "metaserver/backup/state_db.h"
-#include "metaserver/gaps.h"
+#include "common/os/durable_mark.h"
+#include "common/os/files.h"
+#include "metaserver/db/gaps.h"
+#include "metaserver/db/metadata_scrubber.h"
+#include "metaserver/db/state_db.h"
 
 namespace shoal::meta {
 namespace {

@@ -5,8 +5,8 @@
 #include <functional>
 #include <string>
 
-#include "common/result.h"
-#include "metaserver/state_files.h"
+#include "common/base/result.h"
+#include "metaserver/db/state_files.h"
 
 namespace shoal::meta {
 

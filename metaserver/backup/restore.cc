@@ -10,19 +10,19 @@
 #include <utility>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/files.h"
-#include "common/log.h"
-#include "common/printable.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/base/printable.h"
+#include "common/os/files.h"
 #include "common/proto/keys.pb.h"
 #include "common/proto/record.pb.h"
 #include "metaserver/backup/replace_state.h"
-#include "metaserver/backup/state_db.h"
-#include "metaserver/batch.h"
-#include "metaserver/database.h"
-#include "metaserver/slice.h"
+#include "metaserver/db/database.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/state_db.h"
+#include "metaserver/db/verified.h"
 #include "metaserver/standby/member_file.h"
-#include "metaserver/verified.h"
+#include "metaserver/txn/batch.h"
 
 namespace shoal::meta {
 namespace {

@@ -6,10 +6,10 @@
 #include <optional>
 #include <string>
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "metaserver/backup/format.h"
 #include "metaserver/backup/lacking.h"
-#include "metaserver/state_files.h"
+#include "metaserver/db/state_files.h"
 
 namespace shoal::meta {
 

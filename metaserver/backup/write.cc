@@ -4,8 +4,8 @@
 
 #include <map>
 
-#include "metaserver/database.h"
-#include "metaserver/verified.h"
+#include "metaserver/db/database.h"
+#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 namespace {

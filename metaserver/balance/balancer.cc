@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <ctime>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "metaserver/chunks/repair.h"
 
 namespace shoal::meta {

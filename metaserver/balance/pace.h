@@ -3,7 +3,7 @@
 
 #include <cstdint>
 
-#include "common/event_loop.h"
+#include "common/base/event_loop.h"
 
 namespace shoal {
 

@@ -6,7 +6,7 @@
 #include <random>
 #include <set>
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "metaserver/balance/levels.h"
 
 namespace shoal {

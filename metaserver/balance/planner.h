@@ -5,7 +5,7 @@
 #include <span>
 #include <vector>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
 
 namespace shoal {
 

@@ -5,17 +5,17 @@
 #include <algorithm>
 #include <memory>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/proto/record.pb.h"
-#include "metaserver/held_snapshot.h"
-#include "metaserver/slice.h"
-#include "metaserver/verified.h"
+#include "metaserver/db/held_snapshot.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 namespace {
 
 // Of a replica file, beside the data: its first pages, and a page of checksums for each 511 blocks
-// (chunkserver/layout.h).
+// (chunkserver/replica/layout.h).
 constexpr uint64_t kHeadBytes = 16 << 10;
 constexpr uint64_t kBlocksPerPage = 511;
 constexpr size_t kLookAtStop = 4096;  // chunks between two looks

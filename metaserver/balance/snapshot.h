@@ -4,7 +4,7 @@
 #include <atomic>
 #include <unordered_map>
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "metaserver/balance/planner.h"
 
 namespace leveldb {

@@ -5,11 +5,11 @@
 
 #include <map>
 
-#include "metaserver/backup/state_db.h"
-#include "metaserver/batch.h"
 #include "metaserver/check/invariants.h"
-#include "metaserver/database.h"
-#include "metaserver/verified.h"
+#include "metaserver/db/database.h"
+#include "metaserver/db/state_db.h"
+#include "metaserver/db/verified.h"
+#include "metaserver/txn/batch.h"
 
 namespace shoal::meta {
 namespace {

@@ -4,9 +4,9 @@
 
 #include <set>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "metaserver/check/invariants.h"
-#include "metaserver/dentry.h"
+#include "metaserver/namespace/dentry.h"
 
 namespace shoal::meta {
 namespace {

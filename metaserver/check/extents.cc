@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 #include <sys/stat.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "metaserver/check/invariants.h"
 
 namespace shoal::meta {

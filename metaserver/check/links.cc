@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "metaserver/check/invariants.h"
-#include "metaserver/parents.h"
+#include "metaserver/namespace/parents.h"
 
 namespace shoal::meta {
 namespace {

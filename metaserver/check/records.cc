@@ -8,7 +8,7 @@
 #include "common/proto/keys.pb.h"
 #include "common/proto/mode.pb.h"
 #include "metaserver/check/invariants.h"
-#include "metaserver/verified.h"
+#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 namespace {

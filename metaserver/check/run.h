@@ -10,13 +10,13 @@
 #include <string>
 #include <vector>
 
+#include "common/base/result.h"
 #include "common/proto/admin.pb.h"
 #include "common/proto/record.pb.h"
-#include "common/result.h"
-#include "metaserver/keys.h"
-#include "metaserver/slice.h"
-#include "metaserver/store.h"
-#include "metaserver/verified.h"
+#include "metaserver/db/keys.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/store.h"
+#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "metaserver/chunks/recovery.h"
 
 namespace shoal::meta {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
 #include "metaserver/chunks/placement.h"
 
 namespace shoal::meta {

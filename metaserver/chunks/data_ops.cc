@@ -6,20 +6,20 @@
 #include <algorithm>
 #include <functional>
 
-#include "common/clock.h"
-#include "common/fault_point.h"
-#include "common/log.h"
-#include "metaserver/attr.h"
+#include "common/base/clock.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
 #include "metaserver/chunks/make_room.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/room.h"
-#include "metaserver/client_keys.h"
-#include "metaserver/file_flags.h"
-#include "metaserver/leases/leases.h"
-#include "metaserver/ops/parts.h"
-#include "metaserver/permission.h"
-#include "metaserver/sessions.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/sessions/client_keys.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 namespace {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "common/clock.h"
-#include "common/fault_point.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/reconcile.h"

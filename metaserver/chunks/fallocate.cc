@@ -2,13 +2,13 @@
 #include <linux/capability.h>
 #include <linux/falloc.h>
 
-#include "metaserver/attr.h"
 #include "metaserver/chunks/data_ops.h"
 #include "metaserver/chunks/room.h"
-#include "metaserver/file_flags.h"
-#include "metaserver/leases/leases.h"
-#include "metaserver/ops/parts.h"
-#include "metaserver/permission.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/sessions/leases.h"
 
 namespace shoal::meta {
 

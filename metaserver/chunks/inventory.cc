@@ -1,4 +1,4 @@
-#include "common/log.h"
+#include "common/base/log.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/server_ops.h"

@@ -4,14 +4,14 @@
 #include <unordered_map>
 #include <vector>
 
-#include "common/event_loop.h"
+#include "common/base/event_loop.h"
 #include "metaserver/chunks/placement.h"
 
 namespace shoal::meta {
 
-// Their first writes then travel together (client/closed_files.h). How large a file will be nobody knows when it gets
-// its chunk, so the client's last new chunk tells: large files are spread as ever, and so are those that are written
-// one by one. In memory. Owner: DataOps; namespace thread.
+// Their first writes then travel together (client/write/closed_files.h). How large a file will be nobody knows when it
+// gets its chunk, so the client's last new chunk tells: large files are spread as ever, and so are those that are
+// written one by one. In memory. Owner: DataOps; namespace thread.
 class KeptChains {
  public:
   static constexpr uint32_t kUses = 32;

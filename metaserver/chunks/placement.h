@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
 #include "common/proto/check.pb.h"
 
 namespace shoal {

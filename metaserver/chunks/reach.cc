@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/unreached.h"
+#include "common/cluster/unreached.h"
 
 namespace shoal::meta {
 namespace {

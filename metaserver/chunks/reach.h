@@ -6,9 +6,9 @@
 #include <unordered_map>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/ids.h"
-#include "common/result.h"
+#include "common/base/clock.h"
+#include "common/base/ids.h"
+#include "common/base/result.h"
 
 namespace shoal::meta {
 

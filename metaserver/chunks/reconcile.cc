@@ -2,7 +2,7 @@
 
 #include <fmt/ranges.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "metaserver/chunks/drops.h"
 #include "metaserver/chunks/recovery.h"
 

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 
-#include "common/fault_point.h"
-#include "common/limits.h"
-#include "common/log.h"
+#include "common/base/fault_point.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/room.h"
-#include "metaserver/sessions.h"
+#include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 namespace {

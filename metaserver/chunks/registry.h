@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/event_loop.h"
-#include "common/ids.h"
+#include "common/base/clock.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/chunks/placement.h"
 

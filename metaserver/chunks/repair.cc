@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/fault_point.h"
-#include "common/log.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/room.h"

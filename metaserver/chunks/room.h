@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <vector>
 
-#include "common/ids.h"
-#include "common/result.h"
+#include "common/base/ids.h"
+#include "common/base/result.h"
 
 namespace shoal {
 struct ServerEntry;

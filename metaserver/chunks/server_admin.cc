@@ -3,7 +3,7 @@
 #include "metaserver/chunks/health.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/server_word.h"
-#include "metaserver/client_keys.h"
+#include "metaserver/sessions/client_keys.h"
 
 namespace shoal::meta {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "common/proto/marks.pb.h"
 #include "metaserver/chunks/server_ops.h"
-#include "metaserver/hand_in.h"
+#include "metaserver/sessions/hand_in.h"
 
 namespace shoal::meta {
 namespace {

@@ -1,7 +1,7 @@
 #include "metaserver/chunks/server_ops.h"
 
-#include "common/host_name.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/os/host_name.h"
 #include "common/proto/marks.pb.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/drops.h"
@@ -9,10 +9,10 @@
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/server_admin.h"
-#include "metaserver/client_keys.h"
-#include "metaserver/commit.h"
+#include "metaserver/db/commit.h"
 #include "metaserver/events/top.h"
-#include "metaserver/hand_in.h"
+#include "metaserver/sessions/client_keys.h"
+#include "metaserver/sessions/hand_in.h"
 
 namespace shoal::meta {
 namespace {

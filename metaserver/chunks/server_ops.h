@@ -8,7 +8,7 @@
 #include <string>
 #include <unordered_map>
 
-#include "common/inventory.h"
+#include "common/cluster/inventory.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/state.h"

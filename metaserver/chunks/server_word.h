@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 
 namespace shoal::meta {
 

@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "metaserver/chunks/room.h"
-#include "metaserver/path.h"
-#include "metaserver/permission.h"
+#include "metaserver/namespace/path.h"
+#include "metaserver/namespace/permission.h"
 
 namespace shoal::meta {
 namespace {

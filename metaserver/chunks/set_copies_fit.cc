@@ -1,8 +1,8 @@
 // CopiesSetter: making and giving up the copies of the chunks that were listed.
 #include <algorithm>
 
-#include "common/fault_point.h"
-#include "common/log.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/set_copies.h"
 

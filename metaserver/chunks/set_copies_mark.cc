@@ -3,9 +3,9 @@
 
 #include <algorithm>
 
-#include "common/fault_point.h"
-#include "common/limits.h"
-#include "common/log.h"
+#include "common/base/fault_point.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
 #include "metaserver/chunks/set_copies.h"
 
 namespace shoal::meta {

@@ -5,8 +5,8 @@
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/drops.h"
 #include "metaserver/chunks/repair.h"
-#include "metaserver/ids.h"
-#include "metaserver/sessions.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/ids.h"
 
 namespace shoal::meta {
 

@@ -15,10 +15,10 @@
 #include "metaserver/chunks/choices.h"
 #include "metaserver/chunks/reach.h"
 #include "metaserver/chunks/registry.h"
-#include "metaserver/context.h"
-#include "metaserver/driver.h"
 #include "metaserver/events/journal.h"
-#include "metaserver/view.h"
+#include "metaserver/txn/context.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/view.h"
 
 namespace shoal::meta {
 

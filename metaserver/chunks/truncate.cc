@@ -2,12 +2,12 @@
 
 #include <algorithm>
 
-#include "common/fault_point.h"
-#include "common/log.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
 #include "common/proto/chunk.pb.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
-#include "metaserver/sessions.h"
+#include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/checksum.h"
-#include "common/log.h"
+#include "common/base/checksum.h"
+#include "common/base/log.h"
 
 namespace shoal::meta {
 namespace {

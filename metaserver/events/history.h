@@ -6,7 +6,7 @@
 #include <deque>
 #include <string>
 
-#include "common/files.h"
+#include "common/os/files.h"
 #include "common/proto/events.pb.h"
 
 namespace shoal::meta {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/events/journal_file.h"
 

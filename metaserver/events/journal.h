@@ -13,11 +13,11 @@
 #include <unordered_map>
 #include <vector>
 
-#include "common/event_loop.h"
-#include "common/files.h"
-#include "common/ids.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
+#include "common/os/files.h"
+#include "metaserver/db/reader_pool.h"
 #include "metaserver/events/kinds.h"
-#include "metaserver/reader_pool.h"
 
 namespace shoal::pb {
 class Event;

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/files.h"
+#include "common/os/files.h"
 #include "common/proto/events.pb.h"
 
 namespace shoal::meta {

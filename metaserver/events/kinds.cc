@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/result.h"
+#include "common/base/result.h"
 
 namespace shoal::meta {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 namespace shoal::meta {
 namespace {

@@ -5,9 +5,9 @@
 #include <memory>
 #include <optional>
 
+#include "metaserver/db/options.h"
 #include "metaserver/events/history.h"
 #include "metaserver/events/journal.h"
-#include "metaserver/options.h"
 
 namespace shoal::meta {
 

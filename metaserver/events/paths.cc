@@ -2,8 +2,8 @@
 
 #include <map>
 
-#include "metaserver/driver.h"
-#include "metaserver/store.h"
+#include "metaserver/db/store.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 namespace {

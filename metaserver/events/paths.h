@@ -4,10 +4,10 @@
 #include <string>
 #include <vector>
 
-#include "common/event_loop.h"
-#include "common/ids.h"
-#include "common/result.h"
-#include "metaserver/context.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
+#include "common/base/result.h"
+#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
 

@@ -7,10 +7,10 @@
 
 #include "common/proto/control.pb.h"
 #include "common/proto/events.pb.h"
-#include "metaserver/driver.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/events/paths.h"
-#include "metaserver/sessions.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 namespace {
@@ -33,7 +33,7 @@ std::vector<std::pair<Key, ActivitySums>> Sorted(std::vector<std::pair<Key, Acti
   return all;
 }
 
-// As chunkservers tell clients apart (chunkserver/traffic.h).
+// As chunkservers tell clients apart (chunkserver/ops/traffic.h).
 std::string NameOf(const Session& session, const std::string& name) {
   std::shared_ptr<Connection> connection = session.connection.lock();
   const std::string& host = connection ? connection->peer_host() : session.host;

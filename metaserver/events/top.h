@@ -8,11 +8,11 @@
 #include <unordered_map>
 #include <vector>
 
-#include "common/busiest.h"
-#include "common/event_loop.h"
-#include "common/ids.h"
-#include "metaserver/context.h"
+#include "common/base/busiest.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
 #include "metaserver/events/history.h"
+#include "metaserver/txn/context.h"
 
 namespace shoal::pb {
 class Activity;

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <cstring>
 
-#include "common/result.h"
+#include "common/base/result.h"
 
 namespace shoal::meta::standby {
 namespace {

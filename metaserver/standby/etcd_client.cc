@@ -7,9 +7,9 @@
 #include <cerrno>
 #include <nlohmann/json.hpp>
 
-#include "common/checksum.h"
-#include "common/clock.h"
-#include "common/descriptor.h"
+#include "common/base/checksum.h"
+#include "common/base/clock.h"
+#include "common/os/descriptor.h"
 #include "common/report/values.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/wire.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "metaserver/standby/etcd_directory.h"
 #include "metaserver/standby/protocol.h"
 

@@ -7,12 +7,12 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
-#include "common/checksum.h"
-#include "common/event_loop.h"
-#include "common/files.h"
-#include "common/host_name.h"
-#include "common/log.h"
-#include "common/printable.h"
+#include "common/base/checksum.h"
+#include "common/base/event_loop.h"
+#include "common/base/log.h"
+#include "common/base/printable.h"
+#include "common/os/files.h"
+#include "common/os/host_name.h"
 #include "metaserver/standby/epoch.h"
 
 namespace shoal::meta::standby {

@@ -1,7 +1,7 @@
 // etcd's own cluster: founded by one member, and entered by the others. Any thread; the calls block for seconds.
 #pragma once
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "metaserver/standby/etcd_client.h"
 #include "metaserver/standby/etcd_directory.h"
 #include "metaserver/standby/protocol.h"

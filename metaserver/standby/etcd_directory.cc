@@ -10,7 +10,7 @@
 #include <cerrno>
 
 #include "common/daemon/daemon.h"
-#include "common/files.h"
+#include "common/os/files.h"
 
 namespace shoal::meta::standby {
 namespace {

@@ -7,8 +7,8 @@
 #include <string>
 #include <utility>
 
-#include "common/descriptor.h"
-#include "common/result.h"
+#include "common/base/result.h"
+#include "common/os/descriptor.h"
 
 namespace shoal::meta::standby {
 

@@ -1,6 +1,6 @@
 #include "metaserver/standby/etcd_keeper.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/etcd_client.h"
 #include "metaserver/standby/etcd_cluster.h"

@@ -6,8 +6,8 @@
 #include <optional>
 #include <string>
 
-#include "common/event_loop.h"
-#include "metaserver/reader_pool.h"
+#include "common/base/event_loop.h"
+#include "metaserver/db/reader_pool.h"
 #include "metaserver/standby/etcd_directory.h"
 #include "metaserver/standby/protocol.h"
 

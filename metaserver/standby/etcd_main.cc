@@ -10,10 +10,10 @@
 #include <sstream>
 #include <thread>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/server_main.h"
-#include "common/files.h"
+#include "common/os/files.h"
 #include "metaserver/standby/etcd_directory.h"
 
 namespace shoal::meta::standby {

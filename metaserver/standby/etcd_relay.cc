@@ -6,8 +6,8 @@
 #include <asio/local/stream_protocol.hpp>
 #include <asio/write.hpp>
 
+#include "common/base/asio_loop.h"
 #include "common/proto/standby.pb.h"
-#include "common/rpc/asio_loop.h"
 
 namespace shoal::meta::standby {
 namespace {

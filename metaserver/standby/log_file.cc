@@ -4,7 +4,7 @@
 #include <charconv>
 #include <cstring>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 
 namespace shoal::meta::standby {
 namespace {

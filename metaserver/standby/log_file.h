@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "common/files.h"
+#include "common/os/files.h"
 #include "metaserver/standby/group_log.h"
 
 namespace shoal::meta::standby {

@@ -6,10 +6,10 @@
 #include <memory>
 
 #include "common/proto/standby.pb.h"
-#include "metaserver/admin/metadata_scrubber.h"
-#include "metaserver/database.h"
-#include "metaserver/db_writer.h"
-#include "metaserver/reader_pool.h"
+#include "metaserver/db/database.h"
+#include "metaserver/db/db_writer.h"
+#include "metaserver/db/metadata_scrubber.h"
+#include "metaserver/db/reader_pool.h"
 #include "metaserver/standby/log_file.h"
 #include "metaserver/standby/protocol.h"
 

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "common/checksum.h"
-#include "common/printable.h"
+#include "common/base/checksum.h"
+#include "common/base/printable.h"
 #include "common/proto/standby.pb.h"
 
 namespace shoal::meta::standby {

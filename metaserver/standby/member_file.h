@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "common/files.h"
-#include "common/result.h"
+#include "common/base/result.h"
+#include "common/os/files.h"
 
 namespace shoal::pb {
 class MemberFile;

@@ -4,11 +4,11 @@
 
 #include <random>
 
-#include "common/contact.h"
-#include "common/host_name.h"
-#include "common/log.h"
-#include "common/metaservers.h"
-#include "common/printable.h"
+#include "common/base/log.h"
+#include "common/base/printable.h"
+#include "common/cluster/contact.h"
+#include "common/cluster/metaservers.h"
+#include "common/os/host_name.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/etcd_cluster.h"
 #include "metaserver/standby/member_file.h"

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "common/rpc/rpc.h"
-#include "metaserver/options.h"
+#include "metaserver/db/options.h"
 
 namespace shoal::pb {
 class MemberFile;

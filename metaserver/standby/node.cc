@@ -1,9 +1,9 @@
 #include "metaserver/standby/node.h"
 
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
 #include "common/daemon/config.h"
 #include "common/daemon/server_main.h"
-#include "common/fault_point.h"
-#include "common/log.h"
 #include "common/rpc/client_key.h"
 #include "metaserver/standby/member_file.h"
 #include "metaserver/standby/node_term.h"

@@ -5,7 +5,7 @@
 #include <functional>
 #include <memory>
 
-#include "common/metrics.h"
+#include "common/base/metrics.h"
 #include "metaserver/events/kinds.h"
 #include "metaserver/standby/etcd_keeper.h"
 #include "metaserver/standby/etcd_relay.h"

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "metaserver/standby/node_term.h"
 
 namespace shoal::meta::standby {

@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "metaserver/primacy.h"
 #include "metaserver/standby/node.h"
+#include "metaserver/txn/primacy.h"
 
 namespace shoal::meta::standby {
 

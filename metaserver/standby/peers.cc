@@ -1,6 +1,6 @@
 #include "metaserver/standby/peers.h"
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "metaserver/standby/version.h"
 #include "metaserver/standby/wire.h"
 

@@ -16,7 +16,7 @@
 #include <variant>
 #include <vector>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "metaserver/standby/group_log.h"
 
 namespace shoal::meta::standby {

@@ -4,13 +4,13 @@
 
 #include <thread>
 
-#include "common/clock.h"
-#include "common/fault_point.h"
+#include "common/base/clock.h"
+#include "common/base/fault_point.h"
 #include "common/proto/admin.pb.h"
 #include "common/proto/record.pb.h"
 #include "metaserver/backup/replace_state.h"
-#include "metaserver/backup/state_db.h"
-#include "metaserver/keys.h"
+#include "metaserver/db/keys.h"
+#include "metaserver/db/state_db.h"
 
 namespace shoal::meta::standby {
 namespace {

@@ -6,8 +6,8 @@
 #include <memory>
 
 #include "common/rpc/rpc.h"
-#include "metaserver/options.h"
-#include "metaserver/reader_pool.h"
+#include "metaserver/db/options.h"
+#include "metaserver/db/reader_pool.h"
 #include "metaserver/standby/group_log.h"
 
 namespace shoal::meta {

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "metaserver/slice.h"
-#include "metaserver/verified.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 namespace {

@@ -6,7 +6,7 @@
 #include <set>
 
 #include "metaserver/chunks/health.h"
-#include "metaserver/held_snapshot.h"
+#include "metaserver/db/held_snapshot.h"
 #include "metaserver/survey/walk_runs.h"
 
 namespace shoal::meta {

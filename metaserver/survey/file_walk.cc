@@ -6,10 +6,10 @@
 
 #include <memory>
 
-#include "common/limits.h"
-#include "common/log.h"
-#include "metaserver/slice.h"
-#include "metaserver/verified.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 namespace {

@@ -5,10 +5,10 @@
 #include <unordered_set>
 #include <vector>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
+#include "common/base/result.h"
 #include "common/proto/record.pb.h"
-#include "common/result.h"
-#include "metaserver/keys.h"
+#include "metaserver/db/keys.h"
 
 namespace leveldb {
 class DB;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/repair.h"
 

@@ -3,7 +3,7 @@
 
 #include <deque>
 
-#include "common/event_loop.h"
+#include "common/base/event_loop.h"
 
 namespace shoal::pb {
 class Progress;

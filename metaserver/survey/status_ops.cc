@@ -5,14 +5,14 @@
 #include <algorithm>
 #include <map>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/proto/control.pb.h"
-#include "metaserver/attr.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/room.h"
 #include "metaserver/chunks/sync_failure.h"
-#include "metaserver/path.h"
-#include "metaserver/sessions.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/path.h"
+#include "metaserver/sessions/sessions.h"
 
 #ifndef SHOAL_VERSION
 #define SHOAL_VERSION "0.1.0"

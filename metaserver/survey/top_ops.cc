@@ -2,17 +2,17 @@
 
 #include <algorithm>
 
-#include "common/clock.h"
-#include "metaserver/admin/backups.h"
-#include "metaserver/admin/metadata_scrubber.h"
+#include "common/base/clock.h"
+#include "metaserver/backup/backups.h"
 #include "metaserver/backup/restore.h"
 #include "metaserver/chunks/repair.h"
-#include "metaserver/commit.h"
-#include "metaserver/events/health.h"
+#include "metaserver/db/commit.h"
+#include "metaserver/db/metadata_scrubber.h"
 #include "metaserver/events/top.h"
-#include "metaserver/hand_in.h"
-#include "metaserver/mode.h"
-#include "metaserver/primacy.h"
+#include "metaserver/sessions/hand_in.h"
+#include "metaserver/survey/health.h"
+#include "metaserver/txn/mode.h"
+#include "metaserver/txn/primacy.h"
 
 namespace shoal::meta {
 namespace {

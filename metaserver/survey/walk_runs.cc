@@ -1,6 +1,6 @@
 #include "metaserver/survey/walk_runs.h"
 
-#include "metaserver/path.h"
+#include "metaserver/namespace/path.h"
 
 namespace shoal::meta {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "common/proto/check.pb.h"
 #include "metaserver/chunks/state.h"
-#include "metaserver/reader_pool.h"
+#include "metaserver/db/reader_pool.h"
 #include "metaserver/survey/file_walk.h"
 
 namespace shoal::meta {

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <map>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "metaserver/chunks/health.h"
 #include "metaserver/chunks/server_admin.h"
-#include "metaserver/path.h"
+#include "metaserver/namespace/path.h"
 
 namespace shoal::meta {
 namespace {

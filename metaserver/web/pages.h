@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "common/result.h"
+#include "common/base/result.h"
 
 namespace shoal {
 

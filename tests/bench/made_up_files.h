@@ -6,11 +6,11 @@
 #include <leveldb/write_batch.h>
 #include <sys/stat.h>
 
-#include "common/clock.h"
-#include "metaserver/batch.h"
-#include "metaserver/database.h"
-#include "metaserver/dentry.h"
-#include "metaserver/keys.h"
+#include "common/base/clock.h"
+#include "metaserver/db/database.h"
+#include "metaserver/db/keys.h"
+#include "metaserver/namespace/dentry.h"
+#include "metaserver/txn/batch.h"
 
 namespace shoal::meta {
 

@@ -22,8 +22,8 @@
 #include <cstdlib>
 #include <thread>
 
+#include "common/base/asio_loop.h"
 #include "common/proto/meta.pb.h"
-#include "common/rpc/asio_loop.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal {

@@ -13,9 +13,9 @@
 #include <random>
 #include <vector>
 
-#include "metaserver/database.h"
-#include "metaserver/slice.h"
-#include "metaserver/verified.h"
+#include "metaserver/db/database.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/verified.h"
 #include "tests/bench/made_up_files.h"
 
 namespace shoal::meta {

@@ -10,7 +10,7 @@
 #include <fstream>
 #include <future>
 
-#include "common/descriptor.h"
+#include "common/os/descriptor.h"
 #include "tests/cluster/cluster.h"
 
 namespace shoal::test {

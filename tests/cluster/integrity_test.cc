@@ -6,8 +6,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "chunkserver/layout.h"
-#include "common/checksum.h"
+#include "chunkserver/replica/layout.h"
+#include "common/base/checksum.h"
 #include "tests/cluster/cluster.h"
 
 namespace shoal::test {

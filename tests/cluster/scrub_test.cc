@@ -8,8 +8,8 @@
 #include <cstring>
 #include <filesystem>
 
-#include "chunkserver/replica_file.h"
-#include "common/checksum.h"
+#include "chunkserver/replica/replica_file.h"
+#include "common/base/checksum.h"
 #include "tests/cluster/cluster.h"
 
 namespace shoal::test {

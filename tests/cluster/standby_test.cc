@@ -11,8 +11,8 @@
 #include <fstream>
 #include <regex>
 
-#include "common/descriptor.h"
-#include "common/metaservers.h"
+#include "common/cluster/metaservers.h"
+#include "common/os/descriptor.h"
 #include "common/proto/meta.pb.h"
 #include "tests/cluster/load.h"
 #include "tests/cluster/standbys.h"

@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <regex>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 
 namespace fs = std::filesystem;
 

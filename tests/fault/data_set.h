@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "chunkserver/layout.h"
+#include "chunkserver/replica/layout.h"
 #include "tests/cluster/load.h"
 #include "tests/support/packed.h"
 

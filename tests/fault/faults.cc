@@ -15,7 +15,7 @@
 #include <regex>
 #include <sstream>
 
-#include "chunkserver/layout.h"
+#include "chunkserver/replica/layout.h"
 #include "tests/fault/disk_faults.h"
 
 namespace fs = std::filesystem;

@@ -1,4 +1,4 @@
-// What common/files.h promises, on the kernel's own file systems over a disk that forgets and fails.
+// What common/os/files.h promises, on the kernel's own file systems over a disk that forgets and fails.
 #include "tests/fault/loop_disk.h"
 
 #include <fcntl.h>
@@ -11,7 +11,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "common/files.h"
+#include "common/os/files.h"
 
 namespace shoal {
 namespace {

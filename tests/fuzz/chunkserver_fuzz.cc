@@ -3,8 +3,8 @@
 //
 // An input is a role, then calls: the method, how its request is made, the request. Writes can be given a payload and
 // checksums that fit.
-#include "chunkserver/server.h"
-#include "common/checksum.h"
+#include "chunkserver/server/server.h"
+#include "common/base/checksum.h"
 #include "common/proto/chunk.pb.h"
 #include "common/proto/control.pb.h"
 #include "tests/fuzz/messages.h"

@@ -2,8 +2,8 @@
 #include <iostream>
 #include <sstream>
 
+#include "common/base/ini.h"
 #include "common/daemon/config.h"
-#include "common/daemon/ini.h"
 #include "common/rpc/rpc.h"
 #include "tests/fuzz/fuzz.h"
 

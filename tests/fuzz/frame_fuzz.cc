@@ -1,6 +1,6 @@
 // The header of a frame: 48 arbitrary bytes, and a message behind them.
-#include "common/checksum.h"
-#include "common/limits.h"
+#include "common/base/checksum.h"
+#include "common/base/limits.h"
 #include "common/rpc/frame.h"
 #include "tests/fuzz/fuzz.h"
 

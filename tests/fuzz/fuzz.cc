@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "common/rpc/auth.h"
 
 // Every line of the log is made, and goes nowhere; what protobuf says of bad messages, too.

@@ -12,9 +12,9 @@
 #include <iterator>
 
 #include "common/proto/record.pb.h"
-#include "metaserver/batch.h"
-#include "metaserver/log_check.h"
-#include "metaserver/log_reader.h"
+#include "metaserver/db/log_check.h"
+#include "metaserver/db/log_reader.h"
+#include "metaserver/txn/batch.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace shoal;

@@ -4,11 +4,11 @@
 #include <cmath>
 #include <map>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
+#include "common/base/result.h"
 #include "common/proto/chunk.pb.h"
 #include "common/proto/control.pb.h"
 #include "common/proto/meta.pb.h"
-#include "common/result.h"
 
 namespace shoal::fuzz {
 namespace {

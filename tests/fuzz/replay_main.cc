@@ -17,7 +17,7 @@
 #include <iterator>
 #include <random>
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "tests/fuzz/fuzz.h"
 
 extern "C" int LLVMFuzzerInitialize(int* argc, char*** argv);

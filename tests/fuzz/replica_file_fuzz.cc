@@ -5,8 +5,8 @@
 // then the numbers on the page are looked at, and only the file's own rules can hold.
 #include <algorithm>
 
-#include "chunkserver/replica_file.h"
-#include "common/checksum.h"
+#include "chunkserver/replica/replica_file.h"
+#include "common/base/checksum.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/fake_files.h"
 

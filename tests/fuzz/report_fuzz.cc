@@ -2,7 +2,7 @@
 // control characters.
 #include <nlohmann/json.hpp>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 #include "common/proto/balance.pb.h"
 #include "common/proto/events.pb.h"
 #include "common/proto/mode.pb.h"

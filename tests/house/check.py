@@ -98,7 +98,7 @@ def fault_points(root):
     points = {}
     for path in files(root):
         name = os.path.relpath(path, root)
-        if name.startswith("tests/") or name == "common/fault_point.h" or not path.endswith((".cc", ".h")):
+        if name.startswith("tests/") or name == "common/base/fault_point.h" or not path.endswith((".cc", ".h")):
             continue
         for point in re.findall(r'\bFAULT_POINT\("([^"]*)"\)', read(path)):
             if point in points:

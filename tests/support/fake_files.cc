@@ -5,7 +5,7 @@
 #include <cstring>
 #include <set>
 
-#include "common/file_error.h"
+#include "common/os/file_error.h"
 
 namespace shoal::test {
 namespace {

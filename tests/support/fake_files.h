@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "common/files.h"
+#include "common/os/files.h"
 
 namespace shoal::test {
 

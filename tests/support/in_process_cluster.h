@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "chunkserver/server.h"
-#include "metaserver/server.h"
+#include "chunkserver/server/server.h"
+#include "metaserver/server/server.h"
 #include "tests/support/eventually.h"
 #include "tests/support/held_port.h"
 #include "tests/support/temp_dir.h"

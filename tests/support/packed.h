@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "chunkserver/slot.h"
-#include "common/files.h"
+#include "chunkserver/disk/slot.h"
+#include "common/os/files.h"
 
 namespace shoal::test {
 

@@ -15,7 +15,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::test {

@@ -5,10 +5,10 @@
 
 #include <algorithm>
 
-#include "common/command_name.h"
-#include "common/contact.h"
+#include "common/base/printable.h"
+#include "common/cluster/command_name.h"
+#include "common/cluster/contact.h"
 #include "common/daemon/server_main.h"
-#include "common/printable.h"
 #include "tools/cli/dev/layout.h"
 
 namespace shoal::cli {

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "client/engine.h"
+#include "common/base/event_loop.h"
+#include "common/base/metrics.h"
 #include "common/daemon/config.h"
-#include "common/event_loop.h"
-#include "common/metrics.h"
 #include "common/rpc/client_key.h"
 #include "tools/cli/command.h"
 

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "common/base/printable.h"
+#include "common/base/result.h"
 #include "common/daemon/config.h"
-#include "common/printable.h"
-#include "common/result.h"
 
 namespace shoal::cli {
 
@@ -23,7 +23,7 @@ using Arguments = std::vector<std::string>;
 // Why a command ends without having done its work: for people and, with --json, for programs. A plain value.
 struct Failure {
   int exit = kExitNo;
-  std::string code;     // "NOT_FOUND", as in common/result.cc
+  std::string code;     // "NOT_FOUND", as in common/base/result.cc
   std::string message;  // what failed, and why
   std::string next;     // what to run or look at next; empty: the command's --help
 

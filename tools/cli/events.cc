@@ -4,7 +4,7 @@
 #include <chrono>
 #include <nlohmann/json.hpp>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/proto/events.pb.h"
 #include "common/report/event.h"
 #include "metaserver/events/kinds.h"

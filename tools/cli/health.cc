@@ -1,5 +1,5 @@
 // shoal health [CODE]: what is wrong, what it means, and what to do.
-#include "metaserver/events/health.h"
+#include "metaserver/survey/health.h"
 
 #include <fmt/format.h>
 

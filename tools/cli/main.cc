@@ -5,9 +5,9 @@
 #include <cstdlib>
 #include <string_view>
 
+#include "common/base/log.h"
 #include "common/daemon/config.h"
 #include "common/daemon/help.h"
-#include "common/log.h"
 #include "tools/cli/clients/clients.h"
 #include "tools/cli/command.h"
 #include "tools/cli/complete.h"

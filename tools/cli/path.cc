@@ -9,7 +9,7 @@
 #include <cerrno>
 #include <memory>
 
-#include "common/daemon/ini.h"
+#include "common/base/ini.h"
 #include "common/daemon/server_main.h"
 #include "fuse/ioctl.h"
 #include "tools/cli/cluster.h"

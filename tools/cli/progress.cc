@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 
 namespace shoal::cli {
 

@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/report/values.h"
 #include "tools/cli/walk.h"
 

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/proto/check.pb.h"
 #include "common/proto/meta.pb.h"
 #include "common/report/values.h"

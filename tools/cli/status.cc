@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "common/proto/events.pb.h"
-#include "metaserver/events/health.h"
+#include "metaserver/survey/health.h"
 #include "tools/cli/meta/connection.h"
 
 namespace shoal::cli {

@@ -4,7 +4,7 @@
 #include <functional>
 #include <string>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 #include "common/proto/check.pb.h"
 #include "tools/cli/cluster.h"
 #include "tools/cli/meta/connection.h"

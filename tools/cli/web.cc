@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/daemon/http.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/web/pages.h"

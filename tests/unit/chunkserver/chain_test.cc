@@ -1,7 +1,7 @@
 // Writes and reads through a chain of three servers in this process.
 #include <thread>
 
-#include "chunkserver/layout.h"
+#include "chunkserver/replica/layout.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/chunkserver/cluster.h"
 

@@ -1,7 +1,7 @@
 #include "tests/unit/chunkserver/cluster.h"
 
-#include "chunkserver/layout.h"
-#include "common/checksum.h"
+#include "chunkserver/replica/layout.h"
+#include "common/base/checksum.h"
 #include "common/proto/check.pb.h"
 
 namespace shoal::test {

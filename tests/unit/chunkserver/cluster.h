@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "chunkserver/server.h"
+#include "chunkserver/server/server.h"
 #include "common/proto/chunk.pb.h"
 #include "common/proto/control.pb.h"
 #include "common/rpc/rpc.h"

@@ -1,12 +1,12 @@
 // Large reads and writes that bypass the page cache: when they do, and that they give the same bytes.
-#include "chunkserver/direct_io.h"
+#include "chunkserver/replica/direct_io.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "chunkserver/layout.h"
-#include "common/uncached.h"
+#include "chunkserver/replica/layout.h"
+#include "common/os/uncached.h"
 #include "tests/support/temp_dir.h"
 #include "tests/unit/chunkserver/cluster.h"
 

@@ -10,9 +10,9 @@
 #include <future>
 #include <set>
 
-#include "chunkserver/run_mark.h"
-#include "chunkserver/store.h"
-#include "common/checksum.h"
+#include "chunkserver/disk/run_mark.h"
+#include "chunkserver/store/store.h"
+#include "common/base/checksum.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
 #include "tests/support/temp_dir.h"

@@ -1,8 +1,8 @@
 // What a data directory remembers of itself, through kills, power cuts and copies.
 #include <gtest/gtest.h>
 
-#include "chunkserver/store.h"
-#include "common/checksum.h"
+#include "chunkserver/store/store.h"
+#include "common/base/checksum.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
 

@@ -1,12 +1,12 @@
 // The bytes of a replica file are a promise: docs/formats.md.
-#include "chunkserver/layout.h"
+#include "chunkserver/replica/layout.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <cstring>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 
 namespace shoal {
 namespace {

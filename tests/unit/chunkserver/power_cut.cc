@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "chunkserver/layout.h"
+#include "chunkserver/replica/layout.h"
 
 namespace shoal::test {
 namespace {

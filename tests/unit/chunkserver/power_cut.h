@@ -11,7 +11,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
 #include "tests/support/fake_files.h"
 
 namespace shoal::test {

@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "chunkserver/store.h"
-#include "common/checksum.h"
-#include "common/log.h"
+#include "chunkserver/store/store.h"
+#include "common/base/checksum.h"
+#include "common/base/log.h"
 
 namespace shoal::test {
 namespace {

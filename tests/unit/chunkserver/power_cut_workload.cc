@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "chunkserver/layout.h"
-#include "common/log.h"
+#include "chunkserver/replica/layout.h"
+#include "common/base/log.h"
 
 namespace shoal::test {
 

@@ -1,9 +1,9 @@
 // Small reads that miss the page cache: when their whole region is read.
-#include "chunkserver/recent_misses.h"
+#include "chunkserver/disk/recent_misses.h"
 
 #include <random>
 
-#include "chunkserver/layout.h"
+#include "chunkserver/replica/layout.h"
 #include "tests/unit/chunkserver/cluster.h"
 
 namespace shoal {

@@ -2,8 +2,8 @@
 #include <atomic>
 #include <thread>
 
-#include "chunkserver/layout.h"
-#include "chunkserver/node.h"
+#include "chunkserver/ops/node.h"
+#include "chunkserver/replica/layout.h"
 #include "tests/unit/chunkserver/cluster.h"
 
 namespace shoal {

@@ -1,11 +1,11 @@
-#include "chunkserver/replica_file.h"
+#include "chunkserver/replica/replica_file.h"
 
 #include <gtest/gtest.h>
 
 #include <cstring>
 #include <random>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 #include "tests/support/fake_files.h"
 
 namespace shoal {

@@ -1,7 +1,7 @@
 // Scrubbing: asked for by the metaserver, and by itself.
-#include "chunkserver/layout.h"
-#include "chunkserver/scrubber.h"
-#include "common/clock.h"
+#include "chunkserver/replica/layout.h"
+#include "chunkserver/server/scrubber.h"
+#include "common/base/clock.h"
 #include "common/proto/check.pb.h"
 #include "tests/unit/chunkserver/cluster.h"
 

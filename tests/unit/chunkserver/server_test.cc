@@ -1,9 +1,9 @@
 // One server and its metaserver: registration, leases, reports, failing disks, bad input.
 #include <thread>
 
-#include "chunkserver/advertised.h"
-#include "chunkserver/layout.h"
-#include "common/host_name.h"
+#include "chunkserver/replica/layout.h"
+#include "chunkserver/server/advertised.h"
+#include "common/os/host_name.h"
 #include "tests/unit/chunkserver/cluster.h"
 
 namespace shoal {

@@ -1,4 +1,4 @@
-#include "chunkserver/write_order.h"
+#include "chunkserver/replica/write_order.h"
 
 #include <gtest/gtest.h>
 

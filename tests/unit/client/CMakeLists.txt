@@ -21,8 +21,9 @@ shoal_test(client_api_test SOURCES api_calls_test.cc api_test.cc api_trees_test.
 # libshoal's public and internal classes share a namespace. If two had one name, the linker would silently give both the
 # same destructor. Here the compiler sees all their headers at once, and refuses that.
 file(GLOB headers CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
-  ${PROJECT_SOURCE_DIR}/client/include/shoal/*.h ${PROJECT_SOURCE_DIR}/client/*.h ${PROJECT_SOURCE_DIR}/client/api/*.h
-  ${PROJECT_SOURCE_DIR}/common/*.h ${PROJECT_SOURCE_DIR}/common/rpc/*.h)
+  ${PROJECT_SOURCE_DIR}/client/include/shoal/*.h ${PROJECT_SOURCE_DIR}/client/*.h ${PROJECT_SOURCE_DIR}/client/*/*.h
+  ${PROJECT_SOURCE_DIR}/common/*/*.h)
+list(FILTER headers EXCLUDE REGEX "^(client/(go|java|python)|common/(daemon|report))/")
 list(TRANSFORM headers REPLACE "(.+)" "#include \"\\1\"\n")
 string(JOIN "" includes ${headers})
 file(CONFIGURE OUTPUT all_headers.cc CONTENT "${includes}")

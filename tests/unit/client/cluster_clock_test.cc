@@ -1,4 +1,4 @@
-#include "client/cluster_clock.h"
+#include "client/session/cluster_clock.h"
 
 #include <gtest/gtest.h>
 

@@ -6,7 +6,7 @@
 #include <map>
 #include <random>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "tests/support/client.h"
 #include "tests/support/eventually.h"
 #include "tests/support/relay.h"

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "client/engine.h"
-#include "client/leases.h"
-#include "common/checksum.h"
+#include "client/state/leases.h"
+#include "common/base/checksum.h"
 #include "common/proto/chunk.pb.h"
 #include "common/proto/lease.pb.h"
 #include "common/proto/meta.pb.h"

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "client/leases.h"
-#include "client/round_trip.h"
+#include "client/session/round_trip.h"
+#include "client/state/leases.h"
 #include "tests/support/client.h"
 #include "tests/support/relay.h"
 

@@ -1,11 +1,11 @@
-#include "client/gather.h"
+#include "client/state/gather.h"
 
 #include <gtest/gtest.h>
 
 #include <optional>
 #include <random>
 
-#include "client/lock_table.h"
+#include "client/cache/lock_table.h"
 
 namespace shoal::client {
 namespace {

@@ -1,10 +1,10 @@
 // The rules that the parts of an InodeState keep.
-#include "client/inode_state.h"
+#include "client/state/inode_state.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 namespace shoal::client {
 namespace {

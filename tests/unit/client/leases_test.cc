@@ -1,10 +1,10 @@
 // LeaseBook: what may be answered without asking.
-#include "client/leases.h"
+#include "client/state/leases.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 namespace shoal::client {
 namespace {

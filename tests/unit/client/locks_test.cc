@@ -2,7 +2,7 @@
 #include <future>
 #include <random>
 
-#include "metaserver/locks/lock_table.h"
+#include "metaserver/sessions/lock_table.h"
 #include "tests/support/client.h"
 #include "tests/support/relay.h"
 

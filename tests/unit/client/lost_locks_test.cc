@@ -2,7 +2,7 @@
 #include <future>
 #include <latch>
 
-#include "client/open_parts.h"
+#include "client/session/open_parts.h"
 #include "common/proto/clients.pb.h"
 #include "tests/support/client.h"
 #include "tests/support/relay.h"

@@ -7,15 +7,15 @@
 #include <map>
 #include <sstream>
 
-#include "common/checksum.h"
-#include "common/clock.h"
-#include "common/file_flags.h"
-#include "common/methods.h"
+#include "common/base/checksum.h"
+#include "common/base/clock.h"
+#include "common/cluster/file_flags.h"
 #include "common/proto/admin.pb.h"
 #include "common/proto/keys.pb.h"
 #include "common/proto/meta.pb.h"
 #include "common/proto/mode.pb.h"
 #include "common/rpc/client_key.h"
+#include "common/rpc/methods.h"
 #include "tests/support/client.h"
 
 namespace shoal::client {

@@ -1,9 +1,9 @@
 // Small files that are fetched before a program opens them: which are, and that what it reads is true all the same.
 #include <leveldb/db.h>
 
-#include "client/leases.h"
-#include "metaserver/keys.h"
-#include "metaserver/slice.h"
+#include "client/state/leases.h"
+#include "metaserver/db/keys.h"
+#include "metaserver/db/slice.h"
 #include "tests/support/client.h"
 #include "tests/support/eventually.h"
 

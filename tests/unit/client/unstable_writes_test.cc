@@ -1,12 +1,12 @@
-#include "client/unstable_writes.h"
+#include "client/state/unstable_writes.h"
 
 #include <gtest/gtest.h>
 
 #include <map>
 #include <random>
 
-#include "common/checksum.h"
-#include "common/limits.h"
+#include "common/base/checksum.h"
+#include "common/base/limits.h"
 
 namespace shoal::client {
 namespace {

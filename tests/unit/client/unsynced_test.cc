@@ -1,4 +1,4 @@
-#include "client/unsynced.h"
+#include "client/session/unsynced.h"
 
 #include <gtest/gtest.h>
 

@@ -11,15 +11,15 @@
 #include <random>
 #include <thread>
 
-#include "common/buffer.h"
-#include "common/checksum.h"
-#include "common/event_loop.h"
-#include "common/file_error.h"
-#include "common/ids.h"
-#include "common/inventory.h"
-#include "common/metrics.h"
-#include "common/posix_rules.h"
-#include "common/result.h"
+#include "common/base/buffer.h"
+#include "common/base/checksum.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
+#include "common/base/metrics.h"
+#include "common/base/result.h"
+#include "common/cluster/inventory.h"
+#include "common/cluster/posix_rules.h"
+#include "common/os/file_error.h"
 #include "common/rpc/rpc.h"
 #include "tests/support/temp_dir.h"
 

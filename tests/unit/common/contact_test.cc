@@ -1,4 +1,4 @@
-#include "common/contact.h"
+#include "common/cluster/contact.h"
 
 #include <gtest/gtest.h>
 

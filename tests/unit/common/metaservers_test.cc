@@ -1,4 +1,4 @@
-#include "common/metaservers.h"
+#include "common/cluster/metaservers.h"
 
 #include <gtest/gtest.h>
 

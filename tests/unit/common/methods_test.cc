@@ -1,6 +1,6 @@
 // The table of methods. Each trait is spelt out once more: what a method lost by mistake would show in a power cut, or
 // in a client of another version.
-#include "common/methods.h"
+#include "common/rpc/methods.h"
 
 #include <google/protobuf/descriptor.h>
 #include <gtest/gtest.h>

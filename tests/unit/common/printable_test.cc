@@ -1,9 +1,9 @@
 // Names are bytes: what a terminal, a log, JSON and /metrics get of them.
-#include "common/printable.h"
+#include "common/base/printable.h"
 
 #include <gtest/gtest.h>
 
-#include "common/metrics.h"
+#include "common/base/metrics.h"
 
 namespace shoal {
 namespace {

@@ -1,6 +1,6 @@
-// The rule at the head of common/task.h: in each form that it allows, every object is destroyed once, and lives as long
-// as the awaited coroutine needs it.
-#include "common/task.h"
+// The rule at the head of common/base/task.h: in each form that it allows, every object is destroyed once, and lives as
+// long as the awaited coroutine needs it.
+#include "common/base/task.h"
 
 #include <gtest/gtest.h>
 
@@ -9,8 +9,8 @@
 #include <set>
 #include <string>
 
-#include "common/function_ref.h"
-#include "common/result.h"
+#include "common/base/function_ref.h"
+#include "common/base/result.h"
 
 namespace shoal {
 namespace {

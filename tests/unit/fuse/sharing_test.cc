@@ -6,7 +6,7 @@
 
 #include <thread>
 
-#include "common/event_loop.h"
+#include "common/base/event_loop.h"
 
 namespace shoal::fuse {
 namespace {

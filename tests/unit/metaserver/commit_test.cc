@@ -1,4 +1,4 @@
-#include "metaserver/commit.h"
+#include "metaserver/db/commit.h"
 
 #include <gtest/gtest.h>
 #include <leveldb/db.h>
@@ -7,8 +7,8 @@
 
 #include <thread>
 
-#include "metaserver/db_writer.h"
-#include "metaserver/meta_env.h"
+#include "metaserver/db/db_writer.h"
+#include "metaserver/db/meta_env.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {

@@ -1,5 +1,5 @@
 // The metadata's own files: missing, damaged, unreadable.
-#include "metaserver/database.h"
+#include "metaserver/db/database.h"
 
 #include <gtest/gtest.h>
 #include <leveldb/db.h>
@@ -12,8 +12,8 @@
 #include <fstream>
 #include <optional>
 
-#include "metaserver/meta_env.h"
-#include "metaserver/verified.h"
+#include "metaserver/db/meta_env.h"
+#include "metaserver/db/verified.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
 #include "tests/support/temp_dir.h"

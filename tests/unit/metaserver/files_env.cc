@@ -1,4 +1,4 @@
-// Compiled without RTTI, as LevelDB is (metaserver/meta_env.cc).
+// Compiled without RTTI, as LevelDB is (metaserver/db/meta_env.cc).
 #include "tests/unit/metaserver/files_env.h"
 
 #include <leveldb/env.h>

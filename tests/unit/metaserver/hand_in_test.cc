@@ -1,12 +1,12 @@
 // A metaserver that comes back with an older state, as after a power cut, and sessions that hand in what is missing.
-#include "metaserver/hand_in.h"
+#include "metaserver/sessions/hand_in.h"
 
 #include <sys/stat.h>
 
 #include <map>
 #include <thread>
 
-#include "metaserver/commit.h"
+#include "metaserver/db/commit.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "common/limits.h"
-#include "metaserver/core.h"
+#include "common/base/limits.h"
+#include "metaserver/server/core.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {

@@ -1,4 +1,4 @@
-#include "metaserver/keys.h"
+#include "metaserver/db/keys.h"
 
 #include <gtest/gtest.h>
 

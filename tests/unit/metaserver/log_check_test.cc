@@ -1,4 +1,4 @@
-#include "metaserver/log_check.h"
+#include "metaserver/db/log_check.h"
 
 #include <gtest/gtest.h>
 #include <leveldb/db.h>
@@ -8,7 +8,7 @@
 #include <fstream>
 
 #include "common/proto/record.pb.h"
-#include "metaserver/batch.h"
+#include "metaserver/txn/batch.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {

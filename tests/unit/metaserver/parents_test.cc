@@ -1,12 +1,12 @@
 // In which directories files know that they have names.
-#include "metaserver/parents.h"
+#include "metaserver/namespace/parents.h"
 
 #include <linux/fs.h>
 
 #include <random>
 
-#include "metaserver/backup/state_db.h"
 #include "metaserver/check/check.h"
+#include "metaserver/db/state_db.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {

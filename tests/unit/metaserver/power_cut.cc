@@ -4,10 +4,10 @@
 #include <leveldb/db.h>
 #include <leveldb/env.h>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 #include "metaserver/check/check.h"
-#include "metaserver/database.h"
-#include "metaserver/log_reader.h"
+#include "metaserver/db/database.h"
+#include "metaserver/db/log_reader.h"
 #include "tests/unit/metaserver/files_env.h"
 
 namespace shoal::meta {

@@ -12,7 +12,7 @@
 #include <thread>
 #include <vector>
 
-#include "metaserver/options.h"
+#include "metaserver/db/options.h"
 #include "tests/support/fake_files.h"
 
 namespace leveldb {

@@ -3,8 +3,8 @@
 
 #include <leveldb/env.h>
 
-#include "common/log.h"
-#include "metaserver/commit.h"
+#include "common/base/log.h"
+#include "metaserver/db/commit.h"
 #include "tests/support/seed.h"
 #include "tests/support/sync_rules.h"
 #include "tests/support/temp_dir.h"

@@ -1,9 +1,9 @@
 // Power cuts at every step of a restore.
 #include <leveldb/env.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "metaserver/backup/restore.h"
-#include "metaserver/database.h"
+#include "metaserver/db/database.h"
 #include "tests/support/fake_files.h"
 #include "tests/unit/metaserver/files_env.h"
 #include "tests/unit/metaserver/state_fixture.h"

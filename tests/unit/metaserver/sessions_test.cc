@@ -1,7 +1,7 @@
-#include "metaserver/sessions.h"
+#include "metaserver/sessions/sessions.h"
 
-#include "metaserver/locks/lock_table.h"
-#include "metaserver/unlinked.h"
+#include "metaserver/namespace/unlinked.h"
+#include "metaserver/sessions/lock_table.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/names.h"
 

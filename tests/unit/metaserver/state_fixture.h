@@ -9,10 +9,10 @@
 #include <filesystem>
 #include <string>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 #include "common/proto/record.pb.h"
-#include "metaserver/backup/state_db.h"
-#include "metaserver/batch.h"
+#include "metaserver/db/state_db.h"
+#include "metaserver/txn/batch.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {

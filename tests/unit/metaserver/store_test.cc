@@ -1,11 +1,11 @@
-#include "metaserver/store.h"
+#include "metaserver/db/store.h"
 
 #include <gtest/gtest.h>
 #include <leveldb/db.h>
 #include <leveldb/write_batch.h>
 
 #include "common/proto/record.pb.h"
-#include "metaserver/batch.h"
+#include "metaserver/txn/batch.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {

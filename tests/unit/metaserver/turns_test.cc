@@ -1,7 +1,7 @@
 // Early requests: executed in their order, with what their client has chosen.
 #include <future>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/names.h"
 

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 #include "common/proto/servers.pb.h"
 #include "common/report/values.h"
 #include "tools/cli/balance/watch.h"

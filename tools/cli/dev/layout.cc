@@ -17,7 +17,7 @@
 #include <sstream>
 #include <thread>
 
-#include "common/files.h"
+#include "common/os/files.h"
 #include "common/report/values.h"
 #include "common/rpc/rpc.h"
 #include "tools/cli/dev/process.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/result.h"
+#include "common/base/result.h"
 #include "tools/cli/cluster.h"
 
 namespace shoal::cli::dev {

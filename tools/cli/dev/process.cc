@@ -18,8 +18,8 @@
 
 #include "common/daemon/daemon.h"
 #include "fuse/mount_table.h"
-#include "metaserver/backup/state_db.h"
-#include "metaserver/origin/founding.h"
+#include "metaserver/db/state_db.h"
+#include "metaserver/server/founding.h"
 #include "metaserver/standby/member_file.h"
 #include "tools/cli/meta/members.h"
 

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 #include "common/report/table.h"
 #include "tools/cli/dev/process.h"
 

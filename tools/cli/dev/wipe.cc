@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/daemon/server_main.h"
-#include "common/files.h"
+#include "common/os/files.h"
 #include "tools/cli/command.h"
 #include "tools/cli/dev/process.h"
 #include "tools/cli/dev/stop.h"

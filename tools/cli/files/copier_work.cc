@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <condition_variable>
 
-#include "client/copied.h"
+#include "client/api/copied.h"
 #include "tools/cli/files/copier.h"
 #include "tools/cli/files/data_copy.h"
 #include "tools/cli/files/interrupt.h"

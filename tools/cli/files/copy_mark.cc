@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 
 namespace shoal::cli {
 namespace {

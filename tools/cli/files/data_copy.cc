@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <vector>
 
-#include "common/checksum.h"
-#include "common/limits.h"
+#include "common/base/checksum.h"
+#include "common/base/limits.h"
 #include "tools/cli/files/file_command.h"
 #include "tools/cli/files/interrupt.h"
 

@@ -13,9 +13,9 @@
 #include <cstring>
 #include <filesystem>
 
-#include "client/copied.h"
-#include "common/host_name.h"
-#include "common/limits.h"
+#include "client/api/copied.h"
+#include "common/base/limits.h"
+#include "common/os/host_name.h"
 #include "fuse/ioctl.h"
 #include "tools/cli/files/interrupt.h"
 #include "tools/cli/files/tree.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::cli {

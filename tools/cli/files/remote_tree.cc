@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <cstdio>
 
+#include "client/api/copied.h"
 #include "client/api/trees.h"
-#include "client/copied.h"
-#include "common/command_name.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
+#include "common/cluster/command_name.h"
 #include "common/proto/meta.pb.h"
 
 namespace shoal::cli {

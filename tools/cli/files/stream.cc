@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "tools/cli/files/file_command.h"
 #include "tools/cli/files/same_file.h"
 

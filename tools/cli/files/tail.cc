@@ -7,7 +7,7 @@
 #include <chrono>
 #include <csignal>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
 #include "tools/cli/files/stream.h"

@@ -9,11 +9,11 @@
 #include <utility>
 #include <vector>
 
-#include "client/attr.h"
-#include "client/tree_path.h"
-#include "common/buffer.h"
-#include "common/clock.h"
-#include "common/result.h"
+#include "client/api/tree_path.h"
+#include "client/base/attr.h"
+#include "common/base/buffer.h"
+#include "common/base/clock.h"
+#include "common/base/result.h"
 
 namespace shoal::cli {
 
@@ -62,7 +62,7 @@ class OpenFile {
 };
 
 // Names in it are bytes, and no link is followed, except by Find. Owner: the command; any thread may call any function.
-// Errors: codes of common/result.h; Why (tools/cli/files/file_command.h) says them as the coreutils do.
+// Errors: codes of common/base/result.h; Why (tools/cli/files/file_command.h) says them as the coreutils do.
 class FileTree {
  public:
   // What Create gives. `made`: it did not exist.

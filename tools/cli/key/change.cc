@@ -6,10 +6,10 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
-#include "common/clock.h"
-#include "common/command_name.h"
-#include "common/host_name.h"
-#include "common/printable.h"
+#include "common/base/clock.h"
+#include "common/base/printable.h"
+#include "common/cluster/command_name.h"
+#include "common/os/host_name.h"
 #include "common/proto/keys.pb.h"
 #include "common/rpc/client_key.h"
 #include "tools/cli/key/file.h"

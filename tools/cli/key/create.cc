@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "common/contact.h"
+#include "common/cluster/contact.h"
 #include "common/daemon/server_main.h"
 #include "common/rpc/rpc.h"
 #include "tools/cli/key/file.h"

@@ -8,7 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/daemon/server_main.h"
-#include "common/files.h"
+#include "common/os/files.h"
 #include "common/rpc/client_key.h"
 #include "common/rpc/rpc.h"
 #include "tools/cli/key/file.h"

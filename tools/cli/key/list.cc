@@ -5,8 +5,8 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "common/clock.h"
-#include "common/printable.h"
+#include "common/base/clock.h"
+#include "common/base/printable.h"
 #include "common/report/event.h"
 #include "common/report/table.h"
 #include "common/report/values.h"

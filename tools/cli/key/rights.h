@@ -3,8 +3,8 @@
 
 #include <string>
 
+#include "common/base/result.h"
 #include "common/proto/keys.pb.h"
-#include "common/result.h"
 
 namespace shoal::cli {
 

@@ -3,12 +3,12 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/daemon/server_main.h"
 #include "common/proto/admin.pb.h"
 #include "common/report/values.h"
-#include "metaserver/backup/state_db.h"
 #include "metaserver/backup/write.h"
+#include "metaserver/db/state_db.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/meta/owner.h"
 #include "tools/cli/progress.h"

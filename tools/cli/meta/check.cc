@@ -15,7 +15,7 @@
 #include "common/report/table.h"
 #include "metaserver/backup/find.h"
 #include "metaserver/backup/format.h"
-#include "metaserver/backup/state_db.h"
+#include "metaserver/db/state_db.h"
 #include "metaserver/standby/member_file.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/meta/owner.h"

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "common/clock.h"
-#include "common/command_name.h"
-#include "common/contact.h"
+#include "common/base/clock.h"
+#include "common/cluster/command_name.h"
+#include "common/cluster/contact.h"
 
 namespace shoal::cli {
 namespace {

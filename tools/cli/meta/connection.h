@@ -3,7 +3,7 @@
 
 #include <memory>
 
-#include "common/metaservers.h"
+#include "common/cluster/metaservers.h"
 #include "common/rpc/rpc.h"
 #include "tools/cli/cluster.h"
 

@@ -3,10 +3,10 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/printable.h"
 #include "common/daemon/server_main.h"
-#include "common/printable.h"
-#include "metaserver/backup/state_db.h"
-#include "metaserver/origin/founding.h"
+#include "metaserver/db/state_db.h"
+#include "metaserver/server/founding.h"
 #include "metaserver/standby/member_file.h"
 #include "tools/cli/command.h"
 #include "tools/cli/meta/owner.h"

@@ -5,7 +5,7 @@
 #include <thread>
 #include <tuple>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tools/cli/meta/connection.h"
 
 namespace shoal::cli {

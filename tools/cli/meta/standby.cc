@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <ranges>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/report/standbys.h"
 #include "tools/cli/meta/members.h"
 

@@ -3,7 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/proto/servers.pb.h"
 #include "common/report/values.h"
 #include "tools/cli/meta/connection.h"

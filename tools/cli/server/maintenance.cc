@@ -3,7 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/printable.h"
+#include "common/base/printable.h"
 #include "common/report/values.h"
 #include "tools/cli/server/change.h"
 

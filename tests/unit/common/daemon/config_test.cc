@@ -7,8 +7,8 @@
 #include <filesystem>
 #include <fstream>
 
+#include "common/base/ini.h"
 #include "common/daemon/help.h"
-#include "common/daemon/ini.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal {

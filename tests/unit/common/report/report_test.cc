@@ -3,7 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/proto/events.pb.h"
 #include "common/report/event.h"
 #include "common/report/json.h"

@@ -1,9 +1,9 @@
 // Backups that the metaserver makes by itself: whole or not there, and nothing of anybody else's is deleted.
-#include "metaserver/admin/backups.h"
+#include "metaserver/backup/backups.h"
 
 #include <fstream>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/backup/restore.h"
 #include "tests/support/eventually.h"

@@ -2,7 +2,7 @@
 #include <fstream>
 
 #include "common/proto/events.pb.h"
-#include "metaserver/admin/metadata_scrubber.h"
+#include "metaserver/db/metadata_scrubber.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/names.h"
 

@@ -8,12 +8,12 @@
 #include <map>
 #include <random>
 
-#include "common/clock.h"
-#include "metaserver/backup/state_db.h"
+#include "common/base/clock.h"
 #include "metaserver/backup/write.h"
 #include "metaserver/check/check.h"
-#include "metaserver/manifest.h"
-#include "metaserver/table_reader.h"
+#include "metaserver/db/manifest.h"
+#include "metaserver/db/state_db.h"
+#include "metaserver/db/table_reader.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/names.h"
 

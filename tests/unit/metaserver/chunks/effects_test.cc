@@ -6,8 +6,8 @@
 #include <iostream>
 #include <sstream>
 
-#include "metaserver/database.h"
-#include "metaserver/keys.h"
+#include "metaserver/db/database.h"
+#include "metaserver/db/keys.h"
 #include "tests/support/fake_files.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 #include "tests/unit/metaserver/files_env.h"

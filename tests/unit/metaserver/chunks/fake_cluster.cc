@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 #include <stdlib.h>
 
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 #include "metaserver/chunks/server_ops.h"
 #include "tests/support/eventually.h"
 

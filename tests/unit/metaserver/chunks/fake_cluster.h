@@ -14,7 +14,7 @@
 #include "common/proto/chunk.pb.h"
 #include "common/proto/control.pb.h"
 #include "common/proto/meta.pb.h"
-#include "metaserver/core.h"
+#include "metaserver/server/core.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {

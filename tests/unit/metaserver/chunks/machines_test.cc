@@ -1,7 +1,7 @@
 // Which machine a chunkserver counts for when replicas are spread, with scripted ones.
 #include <gtest/gtest.h>
 
-#include "common/host_name.h"
+#include "common/os/host_name.h"
 #include "common/proto/copies.pb.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 

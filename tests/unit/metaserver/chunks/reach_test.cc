@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/host_name.h"
+#include "common/os/host_name.h"
 #include "common/proto/events.pb.h"
 #include "tests/support/eventually.h"
 #include "tests/support/held_port.h"

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "metaserver/chunks/registry.h"
-#include "metaserver/sessions.h"
+#include "metaserver/sessions/sessions.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 

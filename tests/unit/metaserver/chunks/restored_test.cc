@@ -3,11 +3,11 @@
 #include <leveldb/db.h>
 #include <leveldb/write_batch.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/proto/admin.pb.h"
-#include "metaserver/backup/state_db.h"
-#include "metaserver/batch.h"
-#include "metaserver/commit.h"
+#include "metaserver/db/commit.h"
+#include "metaserver/db/state_db.h"
+#include "metaserver/txn/batch.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 
 namespace shoal::meta {

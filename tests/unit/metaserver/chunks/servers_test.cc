@@ -3,7 +3,7 @@
 
 #include "common/proto/events.pb.h"
 #include "common/proto/servers.pb.h"
-#include "metaserver/chunk_hooks.h"
+#include "metaserver/txn/chunk_hooks.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 

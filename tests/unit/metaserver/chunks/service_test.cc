@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 #include <linux/falloc.h>
 
-#include "common/file_flags.h"
+#include "common/cluster/file_flags.h"
 #include "common/proto/lease.pb.h"
 #include "common/proto/mode.pb.h"
 #include "metaserver/chunks/registry.h"

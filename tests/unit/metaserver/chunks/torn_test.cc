@@ -1,8 +1,8 @@
 // Bytes behind a file's end whose writer died before it committed them: nobody gets to see them.
 #include <gtest/gtest.h>
 
-#include "common/limits.h"
-#include "metaserver/sessions.h"
+#include "common/base/limits.h"
+#include "metaserver/sessions/sessions.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 

@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "common/proto/events.pb.h"
 #include "tests/support/fake_files.h"
 

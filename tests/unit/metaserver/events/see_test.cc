@@ -1,14 +1,14 @@
 // Events over the wire, what goes on at this moment, and health.
 #include <thread>
 
-#include "common/busiest.h"
-#include "common/clock.h"
-#include "common/command_name.h"
+#include "common/base/busiest.h"
+#include "common/base/clock.h"
+#include "common/cluster/command_name.h"
 #include "common/proto/control.pb.h"
 #include "common/proto/events.pb.h"
-#include "metaserver/events/health.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/events/top.h"
+#include "metaserver/survey/health.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {

@@ -1,4 +1,4 @@
-#include "metaserver/locks/lock_table.h"
+#include "metaserver/sessions/lock_table.h"
 
 #include <gtest/gtest.h>
 

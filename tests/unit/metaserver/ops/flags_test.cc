@@ -1,7 +1,7 @@
 // chattr +i and +a: what a local file system refuses then.
 #include <fcntl.h>
 
-#include "common/file_flags.h"
+#include "common/cluster/file_flags.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {

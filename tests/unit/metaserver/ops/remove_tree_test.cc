@@ -1,8 +1,8 @@
 // REMOVE_TREE: everything goes that may, however small the parts are in which it is done.
 #include <map>
 
-#include "common/event_loop.h"
-#include "metaserver/ops/ops.h"
+#include "common/base/event_loop.h"
+#include "metaserver/namespace/ops/ops.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {

@@ -4,7 +4,7 @@
 
 #include <thread>
 
-#include "metaserver/chunk_hooks.h"
+#include "metaserver/txn/chunk_hooks.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 

@@ -1,0 +1,313 @@
+#include "chunkserver/disk/disk.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "chunkserver/disk/disk_error.h"
+#include "chunkserver/disk/run_mark.h"
+#include "common/base/log.h"
+
+namespace shoal {
+namespace {
+
+constexpr size_t kWorkLimit = 1024;  // requests waiting for one disk before new ones are refused
+
+constexpr size_t kCleanedAtOnce = 1024;  // replicas, with each heartbeat
+constexpr size_t kUnreadableFiles = 4;   // in a row: the disk has failed
+
+Status MakeDirectory(Files& files, const std::string& path) {
+  Status made = files.CreateDirectory(path);
+  if (!made && made.error().code != ErrorCode::kExists) return made;
+  return {};
+}
+
+}  // namespace
+
+Disk::Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::unique_ptr<DiskFile> lock)
+    : files_(files),
+      directory_(std::move(directory)),
+      reserved_bytes_(reserved_bytes),
+      lock_(std::move(lock)),
+      work_(std::make_unique<WorkQueue>("disk", kWorkLimit, 1)),
+      syncs_(std::make_unique<WorkQueue>("disk-sync", kWorkLimit, 2)),
+      removals_(std::make_unique<WorkQueue>("disk-remove", kWorkLimit, 1, Duration{0})),
+      names_(files, path(), packs_, *removals_) {}
+
+Disk::~Disk() { StopThreads(); }
+
+void Disk::StopThreads() {
+  // Work may queue syncs, and syncs may queue more of themselves until the store stops.
+  work_->Finish();
+  removals_->Finish();
+  syncs_->Finish();
+}
+
+Status Disk::Prepare(const DirectoryIdentity& identity) {
+  identity_ = identity;
+  TRY(MakeDirectory(files_, path() + "/chunks"));
+  TRY(MakeDirectory(files_, path() + "/tmp"));
+  TRY_ASSIGN(auto present, files_.List(path() + "/chunks"));
+  if (present.size() < 256) {
+    for (uint64_t i = 0; i < 256; ++i) {
+      TRY(MakeDirectory(files_, ReplicaDirectory(ChunkId{i})));
+    }
+  }
+  // Also when they are there: whoever made them may have been killed before this.
+  TRY(files_.SyncDirectory(path() + "/chunks"));
+  run_.boot = files_.BootId();
+  const bool clean = history_.Open(identity);
+  TRY_ASSIGN(RunMark mark, BeginRun(files_, path(), clean));  // with the names that were made here
+  run_.server = mark.run;
+  history_.SetRun(mark.run, mark.history);
+  TRY_ASSIGN(auto unfinished, files_.List(path() + "/tmp"));
+  for (const std::string& name : unfinished) {
+    TRY(files_.Unlink(path() + "/tmp/" + name));
+  }
+  TRY_ASSIGN(intent_, WriteIntent::Open(files_, path() + "/intent"));
+  RefreshSpace();
+  FindMount();
+  return {};
+}
+
+void Disk::GiveUp(const Error& why) {
+  intent_ = nullptr;
+  failed_ = true;
+  LogError("{}. The chunkserver goes on with its other data directories", why.message);
+  std::lock_guard lock(mutex_);
+  reason_ = why.message;
+}
+
+void Disk::FindMount() {
+  for (mount_ = path(); mount_.size() > 1 && mount_.starts_with('/');) {
+    const std::string above = mount_.substr(0, std::max<size_t>(1, mount_.rfind('/')));
+    const Result<FileSystemSpace> space = files_.Space(above);
+    if (!space || space->id != fs_id_) return;
+    mount_ = above;
+  }
+}
+
+bool Disk::WasSwapped() {
+  auto named = files_.Open(path() + "/lock", Files::Mode::kRead);
+  return named ? (*named)->Number() != lock_->Number() : named.error().code == ErrorCode::kNotFound;
+}
+
+Status Disk::EndCleanly() {
+  if (failed()) return Fail(ErrorCode::kIo, "the disk has failed");
+  TRY(history_.End());
+  return EndRunCleanly(files_, path(), run_.server);
+}
+
+// Whatever is wrong with that replica is found again by whoever uses it.
+void Disk::SettleLastWrite() {
+  const WriteIntent::Content& left = intent_->left_behind();
+  if (left.changes.empty()) return;
+  auto file = OpenReplica(left.chunk, left.instance, true);
+  if (!file) return;  // dropped since
+  auto replica = ReplicaFile::Load(std::move(*file), left.chunk, left.instance, "", run());
+  auto settled = replica ? (*replica)->Settle(left.changes) : Result<uint32_t>(Fail(replica.error()));
+  if (!settled) {
+    LogWarning("the last write to {} can't be completed: {}", ReplicaPath(left.chunk, left.instance),
+               settled.error().message);
+  } else if (*settled > 0) {
+    settled_.emplace(left.chunk, left.instance);
+    LogInfo(
+        "{}: corrected the checksums of {} blocks of chunk {:016x}, which were being written when the server was killed",
+        path(), *settled, left.chunk.value);
+  }
+}
+
+std::string Disk::ReplicaDirectory(ChunkId chunk) const { return path() + "/chunks/" + ReplicaDirectoryName(chunk); }
+
+std::string Disk::ReplicaPath(ChunkId chunk, InstanceId instance) const {
+  return ReplicaDirectory(chunk) + "/" + ReplicaFileName(chunk, instance);
+}
+
+std::string Disk::TemporaryPath(ChunkId chunk, InstanceId instance) const {
+  return path() + "/tmp/" + ReplicaFileName(chunk, instance);
+}
+
+Result<std::unique_ptr<DiskFile>> Disk::OpenToWrite(const std::string& file) {
+  auto opened = files_.Open(file, Files::Mode::kReadWrite);
+  if (opened || opened.error().code != ErrorCode::kReadOnly) return opened;
+  Note(opened.error());
+  return files_.Open(file, Files::Mode::kRead);
+}
+
+// In this order: one that is being unpacked has its file before it leaves the pack.
+Result<std::unique_ptr<DiskFile>> Disk::OpenReplica(ChunkId chunk, InstanceId instance, bool writes) {
+  auto packed = packs_.Open({chunk, instance});
+  if (packed || packed.error().code != ErrorCode::kNotFound || packs_.Has({chunk, instance})) return packed;
+  const std::string file = ReplicaPath(chunk, instance);
+  return writes ? OpenToWrite(file) : files_.Open(file, Files::Mode::kRead);
+}
+
+Result<bool> Disk::RemoveReplica(ChunkId chunk, InstanceId instance) {
+  TRY_ASSIGN(const bool packed, packs_.Remove({chunk, instance}));
+  if (packed) return true;
+  TRY(files_.Unlink(ReplicaPath(chunk, instance)));
+  return false;
+}
+
+Status Disk::AllowPacks() {
+  std::lock_guard lock(identity_mutex_);
+  TRY(MakeDirectory(files_, path() + "/" + kPacksName));
+  identity_.packs = true;
+  return WriteIdentity(files_, path(), identity_);  // with the name that was made here
+}
+
+Status Disk::SetIdentity(DirectoryIdentity identity) {
+  std::lock_guard lock(identity_mutex_);
+  TRY_ASSIGN(identity.packs, files_.Exists(path() + "/" + kPacksName));
+  TRY(history_.SetIdentity(identity));  // first: where the two differ, the start believes this copy
+  identity_ = identity;
+  return WriteIdentity(files_, path(), identity);
+}
+
+Result<std::vector<std::pair<ChunkId, InstanceId>>> Disk::Scan() {
+  std::vector<std::pair<ChunkId, InstanceId>> found, replaced;
+  if (!intent_) return found;  // given up
+  for (uint64_t i = 0; i < 256; ++i) {
+    TRY_ASSIGN(auto names, files_.List(ReplicaDirectory(ChunkId{i})));
+    for (const std::string& name : names) {
+      ChunkId chunk;
+      InstanceId instance;
+      if (ParseReplicaFileName(name, chunk, instance) && (chunk.value & 0xff) == i) {
+        found.emplace_back(chunk, instance);
+        if (history_.WasReplaced(ReplicaPath(chunk, instance))) replaced.push_back(found.back());
+      } else {
+        LogWarning("{}/{} is not the name of a replica: ignored", ReplicaDirectory(ChunkId{i}), name);
+      }
+    }
+  }
+  TRY(packs_.Load(&found, &replaced));
+  history_.Begin(found, replaced);
+  SettleLastWrite();
+  return found;
+}
+
+pb::DiskReport Disk::Report() const {
+  pb::DiskReport report;
+  report.set_path(path());
+  report.set_capacity_bytes(directory_.capacity ? std::min(directory_.capacity, fs_capacity_.load())
+                                                : fs_capacity_.load());
+  report.set_used_bytes(static_cast<uint64_t>(std::max<int64_t>(0, used_.load())));
+  report.set_free_bytes(Available());
+  report.set_file_system(fs_id_);
+  report.set_fs_capacity_bytes(fs_capacity_);
+  report.set_fs_free_bytes(fs_free_);
+  report.set_failed(failed());
+  report.set_replicas(static_cast<uint64_t>(std::max<int64_t>(0, replicas_.load())));
+  report.set_suspects(failed() ? 0 : history_.suspects().waiting());
+  std::lock_guard lock(mutex_);
+  report.set_reason(reason_);
+  ReportShortage(&report);
+  return report;
+}
+
+double Disk::FreeShare() const {
+  uint64_t capacity = directory_.capacity ? std::min(directory_.capacity, fs_capacity_.load()) : fs_capacity_.load();
+  return capacity ? static_cast<double>(Available()) / static_cast<double>(capacity) : 0;
+}
+
+void Disk::Note(const Error& error) {
+  if (error.code == ErrorCode::kNoSpace) {
+    refusing_ = true;
+    return;
+  }
+  if (error.code != ErrorCode::kIo && error.code != ErrorCode::kReadOnly) return;
+  if (failed_.exchange(true)) return;
+  LogError("the data directory {} has failed: {}. It gets no new data; check its file system, or replace the disk",
+           path(), error.message);
+  std::lock_guard lock(mutex_);
+  reason_ = error.message;
+}
+
+Error Disk::JudgeUnreadable(ChunkId chunk, InstanceId instance, Error why) {
+  why = DiskError(std::move(why));
+  if (why.code != ErrorCode::kIo) return why;
+  std::lock_guard lock(mutex_);
+  unreadable_.emplace(chunk, instance);
+  if (unreadable_.size() < kUnreadableFiles) why.code = ErrorCode::kCorrupt;
+  return why;
+}
+
+void Disk::NoteReadable() {
+  std::lock_guard lock(mutex_);
+  unreadable_.clear();
+}
+
+void Disk::AddDirty(std::shared_ptr<Replica> replica) {
+  std::lock_guard lock(mutex_);
+  const Replica* key = replica.get();
+  dirty_.emplace(key, Dirty{std::move(replica), std::chrono::steady_clock::now()});
+}
+
+void Disk::RemoveDirty(const Replica& replica) {
+  std::lock_guard lock(mutex_);
+  dirty_.erase(&replica);
+}
+
+void Disk::SyncedSince(const Replica& replica, SteadyTime began) {
+  std::lock_guard lock(mutex_);
+  auto it = dirty_.find(&replica);
+  if (it != dirty_.end()) it->second.since = began;
+}
+
+void Disk::LoseDirty(const Replica& replica, const Error& why) {
+  std::lock_guard lock(mutex_);
+  // Of a file that is gone, or another's, the metaserver hears, and others have the writes.
+  const bool lost = dirty_.erase(&replica) > 0 && why.code != ErrorCode::kCorrupt && why.code != ErrorCode::kNoReplica;
+  if (lost && !sync_error_) sync_error_ = why;
+}
+
+std::optional<Error> Disk::TakeSyncError() {
+  std::lock_guard lock(mutex_);
+  return std::exchange(sync_error_, std::nullopt);
+}
+
+void Disk::AddCleanable(std::shared_ptr<Replica> replica) {
+  if (std::exchange(replica->cleaning, true)) return;
+  std::lock_guard lock(mutex_);
+  cleanable_.emplace_back(std::chrono::steady_clock::now(), std::move(replica));
+}
+
+std::vector<std::shared_ptr<Replica>> Disk::TakeCleanable(Duration idle) {
+  const SteadyTime before = std::chrono::steady_clock::now() - idle;
+  std::lock_guard lock(mutex_);
+  std::vector<std::shared_ptr<Replica>> replicas;
+  while (replicas.size() < kCleanedAtOnce && !cleanable_.empty() && cleanable_.front().first <= before) {
+    replicas.push_back(std::move(cleanable_.front().second));
+    cleanable_.pop_front();
+  }
+  return replicas;
+}
+
+std::vector<std::shared_ptr<Replica>> Disk::DirtyReplicas() const {
+  std::lock_guard lock(mutex_);
+  std::vector<std::shared_ptr<Replica>> replicas;
+  for (const auto& [key, dirty] : dirty_) replicas.push_back(dirty.replica);
+  return replicas;
+}
+
+std::vector<std::shared_ptr<Replica>> Disk::DirtySince(Duration age) const {
+  const SteadyTime before = std::chrono::steady_clock::now() - age;
+  std::lock_guard lock(mutex_);
+  std::vector<std::shared_ptr<Replica>> replicas;
+  for (const auto& [key, dirty] : dirty_) {
+    if (dirty.since <= before) replicas.push_back(dirty.replica);
+  }
+  return replicas;
+}
+
+uint64_t Disk::UnsyncedBytes() const {
+  uint64_t bytes = 0;
+  for (const auto& replica : DirtyReplicas()) {
+    std::lock_guard lock(replica->mutex);
+    bytes += replica->changed_bytes - replica->synced_bytes;
+  }
+  return bytes;
+}
+
+}  // namespace shoal

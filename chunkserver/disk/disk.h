@@ -1,0 +1,209 @@
+// Disk: one data directory, its threads and its space.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "chunkserver/disk/history.h"
+#include "chunkserver/disk/name_sync.h"
+#include "chunkserver/disk/packs.h"
+#include "chunkserver/disk/recent_misses.h"
+#include "chunkserver/disk/work_queue.h"
+#include "chunkserver/replica/direct_io.h"
+#include "chunkserver/replica/identity.h"
+#include "chunkserver/replica/layout.h"
+#include "chunkserver/replica/replica.h"
+#include "chunkserver/replica/write_intent.h"
+#include "chunkserver/server/server.h"
+#include "common/base/metrics.h"
+#include "common/os/files.h"
+#include "common/proto/control.pb.h"
+
+namespace shoal {
+
+// A data directory that is open and locked:
+//   DIR/identity, DIR/lock, DIR/run, DIR/intent, DIR/chunks/XX/<chunk>.<instance>, DIR/packs/ (small replicas),
+//   DIR/tmp/ (copies that are not finished), DIR/history, DIR/suspects
+// Owner: the ReplicaStore. Any thread unless said. A failure of the disk is kept (failed()), logged and reported by
+// heartbeats; nothing new is placed on it from then on, what it still can read is read.
+class Disk {
+ public:
+  Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::unique_ptr<DiskFile> lock);
+  ~Disk();
+
+  const std::string& path() const { return directory_.path; }
+  Files& files() { return files_; }
+
+  // Makes the sub-directories that are missing, begins the run, removes unfinished copies, looks at the space.
+  // `identity`: what its file says.
+  Status Prepare(const DirectoryIdentity& identity);
+  // In place of Prepare, or after it has failed: the directory can't be used. It counts as failed and empty.
+  void GiveUp(const Error& why);
+  const std::string& mount() const { return mount_; }  // where its file system is mounted
+  // Its path leads to another directory than the one that was opened, or to none (blocks; on a disk thread).
+  bool WasSwapped();
+  History& history() { return history_; }
+  // The replica whose last write was completed by Scan.
+  const std::optional<History::Name>& settled() const { return settled_; }
+  Run run() const { return run_; }
+  // All replicas were synced, and nothing is written any more: the next start need not doubt any.
+  Status EndCleanly();
+
+  std::string ReplicaDirectory(ChunkId chunk) const;
+  std::string ReplicaPath(ChunkId chunk, InstanceId instance) const;
+  std::string TemporaryPath(ChunkId chunk, InstanceId instance) const;
+
+  // Packed or not. kNotFound: it has no file.
+  Result<std::unique_ptr<DiskFile>> OpenReplica(ChunkId chunk, InstanceId instance, bool writes);
+  // On a file system that became read-only: to be read, at least. The disk counts as failed from then on.
+  Result<std::unique_ptr<DiskFile>> OpenToWrite(const std::string& file);
+  // Packed (true) or not. Not durable.
+  Result<bool> RemoveReplica(ChunkId chunk, InstanceId instance);
+  Packs& packs() { return packs_; }
+  // Makes their directory, and raises the format. Durable when it returns.
+  Status AllowPacks();
+  // Durable when it returns; the format stays.
+  Status SetIdentity(DirectoryIdentity identity);
+
+  // The names of all replicas; settles the write that a killed process left. Once, before any is used. May take long.
+  Result<std::vector<std::pair<ChunkId, InstanceId>>> Scan();
+
+  // Reads and writes of replicas, in order of arrival; syncs beside them, so that writes need not wait for them.
+  WorkQueue& work() const { return *work_; }
+  WorkQueue& syncs() { return *syncs_; }
+  // Replicas are removed beside both, and their names made durable together.
+  WorkQueue& removals() { return *removals_; }
+  NameSync& names() { return names_; }
+  // Finishes what is queued and ends the threads; nothing may be queued after that.
+  void StopThreads();
+
+  // Whether `bytes` more fit: half of the reserve is for forwarded writes, which others have applied already.
+  Status CheckSpace(uint64_t bytes, bool forwarded) const;
+  Status CheckInodes() const;                          // whether a replica can get a file
+  Status CheckInodeFor(const Replica& replica) const;  // the same, if it is packed: it may outgrow its place
+  void TookInode() { free_inodes_.fetch_sub(1); }
+  void AddUsed(int64_t bytes) { used_.fetch_add(bytes); }
+  void AddReplicas(int64_t count) { replicas_.fetch_add(count); }
+  // What the write under way replaces; on the thread of work().
+  WriteIntent& intent() { return *intent_; }
+  DirectIo& direct_io() { return direct_io_; }
+  RecentMisses& misses() { return misses_; }
+  // Makes all of the file system durable (blocks; on a disk thread). Errors since Prepare are seen, also those of files
+  // that were closed. kNotSupported where that does nothing: sync the files.
+  Status SyncFileSystem() { return lock_ ? lock_->SyncFileSystem() : Fail(ErrorCode::kNotSupported); }
+  // Asks the file system, also whether it can still be written (blocks; on a disk thread).
+  void RefreshSpace();
+  pb::DiskReport Report() const;
+  // What could still be placed here; 0 when failed or full.
+  uint64_t Available() const;
+  double FreeShare() const;  // of its capacity, 0 to 1
+
+  // Looks at the error of an operation on this disk: an I/O error marks it failed, and after kNoSpace it is full
+  // until RefreshSpace finds that it takes data again.
+  void Note(const Error& error);
+  bool failed() const { return failed_.load(); }
+  // What it means that a replica's file can't be opened, or its header not be read: nearly every disk has a bad sector
+  // now and then, and then only that replica is bad (kCorrupt). It stays an I/O error, of the disk, when several in a
+  // row are so.
+  Error JudgeUnreadable(ChunkId chunk, InstanceId instance, Error why);
+  void NoteReadable();  // one that could be
+  // An operator wants it empty: nothing new is placed on it while another has room.
+  void SetDraining(bool draining) { draining_ = draining; }
+  bool draining() const { return draining_.load(); }
+
+  // Replicas with writes that were not synced; the ones that have been so for long enough.
+  void AddDirty(std::shared_ptr<Replica> replica);
+  std::vector<std::shared_ptr<Replica>> DirtySince(Duration age) const;
+  void RemoveDirty(const Replica& replica);
+  // All of it that is older than the beginning of a sync is synced: one that is written all the time waits for its next
+  // turn.
+  void SyncedSince(const Replica& replica, SteadyTime began);
+  std::vector<std::shared_ptr<Replica>> DirtyReplicas() const;
+  uint64_t UnsyncedBytes() const;  // of writes that this process has applied
+  // The replica is bad. If writes to it were not synced, whoever asks for a sync of all next hears of it (once): the
+  // kernel says only once that they are lost, perhaps to somebody for whom nobody waits.
+  void LoseDirty(const Replica& replica, const Error& why);
+  std::optional<Error> TakeSyncError();
+  // Replicas that were synced (Replica::mutex is held); the ones that became so long enough ago, a few at a time.
+  void AddCleanable(std::shared_ptr<Replica> replica);
+  std::vector<std::shared_ptr<Replica>> TakeCleanable(Duration idle);
+  // One at a time. False: it is under way.
+  bool BeginTidying() { return !tidying_.exchange(true); }
+  void EndTidying() { tidying_ = false; }
+  bool BeginUpkeep() { return !upkeep_.exchange(true); }
+  void EndUpkeep() { upkeep_ = false; }
+
+ private:
+  uint64_t FreeOfCapacity() const;
+  uint64_t KeptBack(bool forwarded) const;  // of that, for writes under way
+  void TryOpening();
+  void Reconsider(const FileSystemSpace& space);
+  void ReportShortage(pb::DiskReport* report) const;
+  void SettleLastWrite();
+  void FindMount();
+
+  Files& files_;
+  const DataDirectory directory_;
+  const uint64_t reserved_bytes_;
+  std::unique_ptr<DiskFile> lock_;
+  std::unique_ptr<WriteIntent> intent_;
+  DirectIo direct_io_;
+  RecentMisses misses_;
+  Run run_;
+  Packs packs_{*this};
+  History history_{files_, directory_.path};
+  std::string mount_;
+  std::optional<History::Name> settled_;
+  std::mutex identity_mutex_;  // held while that file is replaced; guards identity_
+  DirectoryIdentity identity_;
+
+  std::atomic<int64_t> used_{0};
+  std::atomic<int64_t> replicas_{0};
+  std::atomic<uint64_t> fs_capacity_{0};
+  std::atomic<uint64_t> fs_free_{0};
+  std::atomic<uint64_t> fs_id_{0};
+  static constexpr uint64_t kCountedInodes = uint64_t{1} << 40;  // more are no limit
+  static constexpr int64_t kUnlimitedInodes = INT64_MAX;
+  std::atomic<int64_t> free_inodes_{kUnlimitedInodes};  // for replicas
+  std::atomic<bool> refusing_{false};                   // a write found no room
+  std::atomic<bool> starved_{false};                    // no file can be opened
+  std::atomic<bool> failed_{false}, draining_{false};
+  std::atomic<bool> tidying_{false}, upkeep_{false};
+  mutable std::mutex mutex_;  // guards what follows
+  std::string reason_;
+  SteadyTime hidden_limit_until_{};
+  // Dirty replicas, and since when. A plain value.
+  struct Dirty {
+    std::shared_ptr<Replica> replica;
+    SteadyTime since;
+  };
+  std::unordered_map<const Replica*, Dirty> dirty_;
+  std::optional<Error> sync_error_;
+  std::set<std::pair<ChunkId, InstanceId>> unreadable_;  // since one could be read
+  std::deque<std::pair<SteadyTime, std::shared_ptr<Replica>>> cleanable_;
+
+  std::unique_ptr<WorkQueue> work_;
+  std::unique_ptr<WorkQueue> syncs_;
+  std::unique_ptr<WorkQueue> removals_;
+  NameSync names_;
+};
+
+// The disks of a server, checked together. A plain value.
+struct OpenedDisks {
+  std::vector<std::unique_ptr<Disk>> disks;
+  DirectoryIdentity identity;  // the same in all
+};
+
+// Opens, checks and locks the data directories; new (empty) ones join the server that the others belong to, or make a
+// new one. One that can't be used becomes a failed disk, as long as another says which server this is. Errors name the
+// directory and say what to do.
+Result<OpenedDisks> OpenDisks(Files& files, const std::vector<DataDirectory>& directories, uint64_t reserved_bytes);
+
+}  // namespace shoal

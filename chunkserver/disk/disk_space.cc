@@ -1,0 +1,126 @@
+// The part of Disk that knows what can still be written: bytes, inodes, descriptors, and limits that nobody tells.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "chunkserver/disk/disk.h"
+#include "chunkserver/disk/disk_error.h"
+#include "common/base/log.h"
+
+namespace shoal {
+namespace {
+
+constexpr uint64_t kReservedInodes = 32;  // for the directory's own files, which are replaced at each start
+constexpr uint64_t kProbeBytes = 2 * kMaxIo;
+constexpr Duration kHiddenLimitRemembered = 1h;
+
+// Whether the file system takes the largest write, to a new file.
+Status ProbeForRoom(Files& files, const std::string& path) {
+  (void)files.Unlink(path);  // of a process that was killed
+  Status written;
+  {
+    TRY_ASSIGN(const std::unique_ptr<DiskFile> file, files.Open(path, Files::Mode::kCreate));
+    written = file->Write(0, std::vector<uint8_t>(kProbeBytes, 1));
+  }
+  (void)files.Unlink(path);
+  return written;
+}
+
+}  // namespace
+
+uint64_t Disk::FreeOfCapacity() const {
+  if (refusing_) return 0;
+  uint64_t used = static_cast<uint64_t>(std::max<int64_t>(0, used_.load()));
+  uint64_t free = fs_free_.load();
+  if (directory_.capacity == 0) return free;
+  return std::min(free, directory_.capacity > used ? directory_.capacity - used : 0);
+}
+
+uint64_t Disk::KeptBack(bool forwarded) const {
+  uint64_t keep = forwarded ? reserved_bytes_ / 2 : reserved_bytes_;
+  if (directory_.capacity != 0) {
+    // Of a capacity, a sixteenth is the most that is kept back.
+    keep = std::min(keep, directory_.capacity / (forwarded ? 32 : 16));
+  }
+  return keep;
+}
+
+Status Disk::CheckSpace(uint64_t bytes, bool forwarded) const {
+  if (FreeOfCapacity() >= KeptBack(forwarded) + bytes) return {};
+  return Fail(ErrorCode::kNoSpace, fmt::format("the data directory {} is full", path()));
+}
+
+Status Disk::CheckInodes() const {
+  if (free_inodes_ > 0) return {};
+  return Fail(ErrorCode::kNoSpace, fmt::format("the data directory {} has no free inodes", path()));
+}
+
+Status Disk::CheckInodeFor(const Replica& replica) const {
+  return free_inodes_ <= 0 && packs_.Has({replica.chunk, replica.instance}) ? CheckInodes() : Status();
+}
+
+// A file system that has turned read-only after an error need not say so to statvfs, but opens nothing for writing.
+void Disk::TryOpening() {
+  const auto opened = files_.Open(path() + "/lock", Files::Mode::kReadWrite);
+  const bool starved = !opened && opened.error().code == ErrorCode::kOverloaded;
+  if (starved_.exchange(starved) != starved && starved)
+    LogWarning("{} gets no new data while no file can be opened: {}", path(), opened.error().message);
+  if (!opened) Note(opened.error());
+}
+
+// After a write that found no room. Where the file system says that there is some, a quota may have refused it.
+void Disk::Reconsider(const FileSystemSpace& space) {
+  const bool explained = space.free_bytes < std::max(kProbeBytes, KeptBack(false)) || free_inodes_ <= 0;
+  const Status probed = explained ? Status() : OfDisk(ProbeForRoom(files_, path() + "/tmp/probe"));
+  if (probed) {
+    refusing_ = false;
+  } else if (probed.error().code != ErrorCode::kNoSpace) {
+    Note(probed.error());
+  } else {
+    std::lock_guard lock(mutex_);
+    hidden_limit_until_ = std::chrono::steady_clock::now() + kHiddenLimitRemembered;
+  }
+}
+
+void Disk::RefreshSpace() {
+  auto space = files_.Space(path());
+  if (!space) {
+    Note(DiskError(space.error()));
+    return;
+  }
+  fs_capacity_ = space->capacity_bytes;
+  fs_free_ = space->free_bytes;
+  fs_id_ = space->id;
+  const bool limited = space->inodes > 0 && space->free_inodes < kCountedInodes;
+  free_inodes_ = limited ? static_cast<int64_t>(space->free_inodes - std::min(space->free_inodes, kReservedInodes))
+                         : kUnlimitedInodes;
+  if (failed()) return;
+  TryOpening();
+  if (refusing_) Reconsider(*space);
+}
+
+uint64_t Disk::Available() const {
+  if (failed() || starved_) return 0;
+  const uint64_t free = FreeOfCapacity(), kept = KeptBack(false);
+  const uint64_t bytes = free > kept ? free - kept : 0;
+  const auto files = static_cast<uint64_t>(std::max<int64_t>(0, free_inodes_.load()));
+  return files > bytes / kChunkSize ? bytes : files * kChunkSize;
+}
+
+// mutex_ is held.
+void Disk::ReportShortage(pb::DiskReport* report) const {
+  const int64_t inodes = std::max<int64_t>(0, free_inodes_.load());
+  if (inodes < int64_t{kCountedInodes}) report->set_free_inodes(static_cast<uint64_t>(inodes));
+  report->set_out_of_descriptors(starved_);
+  report->set_hidden_limit(std::chrono::steady_clock::now() < hidden_limit_until_);
+  if (failed()) return;
+  if (starved_) {
+    report->set_reason("its chunkserver can't open files: raise its limit of open files (LimitNOFILE)");
+  } else if (inodes == 0) {
+    report->set_reason("its file system has no free inodes");
+  } else if (refusing_ && report->hidden_limit()) {
+    report->set_reason("its file system has free space, but refuses more data: look at its quotas");
+  }
+}
+
+}  // namespace shoal

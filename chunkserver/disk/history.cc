@@ -1,0 +1,198 @@
+// The part of History that keeps its file, and judges what happened while no server ran.
+#include "chunkserver/disk/history.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <random>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+
+namespace shoal {
+namespace {
+
+constexpr int64_t kSecondNs = 1'000'000'000;
+constexpr int64_t kSeenEveryNs = 30 * kSecondNs;
+constexpr int64_t kUnseenNs = 120 * kSecondNs;  // a process that was killed may have worked so long after it was seen
+
+// A write sets both times. Whoever copies a file with its times, or renames it, sets only one.
+bool WasPlaced(const FileTimes& times) { return times.changed_ns - times.modified_ns > kSecondNs / 2000; }
+
+}  // namespace
+
+History::History(Files& files, std::string directory)
+    : files_(files), directory_(std::move(directory)), last_writes_(LastWrite::kPlaces) {}
+
+bool History::Open(const DirectoryIdentity& identity) {
+  auto file = files_.Open(path(), Files::Mode::kRead);
+  if (file) before_ = ReadHistoryHeader(**file);
+  const std::optional<DirectoryIdentity> whose = before_ ? before_->Identity() : std::nullopt;
+  if (!whose || whose->server_uuid != identity.server_uuid) before_.reset();
+  if (before_) {
+    header_ = *before_;
+    witnessed_ = ReadSealed<WitnessedMarks>(**file, WitnessedMarks::kOffset).value_or(WitnessedMarks());
+    // What is not read is not valid.
+    (void)(*file)->Read(LastWrite::kOffset,
+                        {reinterpret_cast<uint8_t*>(last_writes_.data()), last_writes_.size() * sizeof(LastWrite)});
+  } else {
+    std::random_device random;
+    header_.disk = (uint64_t{random()} << 32 | random()) | 1;
+  }
+  header_.SetIdentity(identity);
+  return !before_ || before_->clean;
+}
+
+void History::SetRun(uint64_t run, bool kept) {
+  header_.run = run;
+  judge_times_ = before_ && kept;
+}
+
+// Files that were copied with their times after a clean stop, or given to another owner, are as good as they were. An
+// older one has another mtime.
+bool History::IsAsAtStop() {
+  if (!as_at_stop_) as_at_stop_ = before_->files != 0 && before_->files == DigestOfFiles(files_, directory_);
+  return *as_at_stop_;
+}
+
+bool History::WasReplaced(const std::string& path) {
+  if (!judge_times_) return false;
+  const Result<FileTimes> times = files_.Times(path);
+  if (!times || times->changed_ns <= before_->started_ns) return false;
+  if (before_->clean && times->changed_ns > before_->seen_ns) return !IsAsAtStop();
+  return WasPlaced(*times) || times->changed_ns > before_->seen_ns + kUnseenNs;
+}
+
+void History::Begin(const std::vector<Name>& all, const std::vector<Name>& replaced) {
+  std::lock_guard writing(writing_);
+  const Status listed = header_.listed ? suspects_.Load(files_, directory_, all) : Status();
+  if (!listed) Tell(fmt::format("{}: all its replicas are compared with other copies", listed.error().message));
+  if (!listed || header_.all_suspect) suspects_.Add(all);
+  suspects_.Add(replaced, Suspects::Sign::kFileTimes);
+  if (!replaced.empty()) {
+    Tell(fmt::format(
+        "{}: the files of {} of {} replicas were put back or changed by somebody else. They are not used until they have been compared with other copies",
+        directory_, replaced.size(), all.size()));
+  }
+  begun_ = true;
+  header_.clean = false;
+  header_.files = 0;
+  header_.started_ns = std::max(header_.seen_ns, WallClock());
+  if (!before_) (void)files_.Unlink(path());  // nothing of it counts
+  if (Status written = Write(header_, true); !written)
+    LogWarning("an older copy of {} may not be recognised: {}", directory_, written.error().message);
+}
+
+Status History::End() {
+  std::lock_guard writing(writing_);
+  if (!file()) return {};
+  if (LookAtFile() != Fate::kUntouched || put_back_)
+    return Fail(ErrorCode::kCorrupt, path() + " was changed by somebody else");
+  HistoryHeader header = header_;
+  header.clean = true;
+  header.files = DigestOfFiles(files_, directory_);
+  return Write(header, true);
+}
+
+Status History::SetIdentity(const DirectoryIdentity& identity) {
+  std::lock_guard writing(writing_);
+  HistoryHeader header = header_;
+  header.SetIdentity(identity);
+  if (file()) return Write(header, false);
+  header_ = header;
+  return {};
+}
+
+// writing_ is held.
+History::Fate History::LookAtFile() {
+  const std::shared_ptr<DiskFile> ours = file();
+  if (!ours || !stored_) return Fate::kUntouched;
+  auto named = files_.Open(path(), Files::Mode::kRead);
+  if (!named) return named.error().code == ErrorCode::kNotFound ? Fate::kGone : Fate::kUntouched;
+  const std::optional<HistoryHeader> found = ReadHistoryHeader(**named);
+  if (found && *found != header_) return Fate::kPutBack;
+  return found && (*named)->Number() == ours->Number() ? Fate::kUntouched : Fate::kGone;
+}
+
+History::Fate History::Look() {
+  std::lock_guard writing(writing_);
+  return std::exchange(put_back_, false) ? Fate::kPutBack : LookAtFile();
+}
+
+void History::Upkeep(Fate fate) {
+  std::lock_guard writing(writing_);
+  if (!begun_) return;
+  if (fate != Fate::kUntouched) {
+    if (fate == Fate::kGone) Tell(path() + " was deleted or damaged, and is written again");
+    (void)files_.Unlink(path());
+    stored_ = false;
+    std::lock_guard lock(mutex_);
+    file_ = nullptr;
+  }
+  const Result<bool> listed = suspects_.Save(files_, directory_, false);
+  const bool same = listed ? !header_.all_suspect && *listed == (header_.listed != 0) : header_.all_suspect != 0;
+  if (stored_ && same && WallClock() - header_.seen_ns < kSeenEveryNs) return;
+  if (Status written = Write(header_, false); !written) LogDebug("{}", written.error().message);
+}
+
+Status History::OpenFile() {
+  auto file = files_.Open(path(), Files::Mode::kReadWrite);
+  if (!file && file.error().code == ErrorCode::kNotFound) file = files_.Open(path(), Files::Mode::kCreate);
+  if (!file) return Fail(std::move(file).error());
+  TRY(files_.SyncDirectory(directory_));
+  std::lock_guard lock(mutex_);
+  file_ = std::move(*file);
+  return {};
+}
+
+// writing_ is held. Once the header is new nothing shows any more why the suspects are so: they are durable before.
+Status History::Write(HistoryHeader header, bool exact) {
+  put_back_ |= LookAtFile() == Fate::kPutBack;
+  const Result<bool> listed = suspects_.Save(files_, directory_, exact);
+  header.listed = listed.value_or(false);
+  header.all_suspect = put_back_ || (!listed && !suspects_.empty());
+  header.seen_ns = std::max(header.seen_ns, WallClock());  // files keep their times when the clock is set back
+  if (!file()) {
+    TRY(OpenFile());
+  }
+  stored_ = false;
+  TRY(WriteSealed(*file(), 0, header));
+  header_ = header;
+  TRY(file()->SyncData());
+  stored_ = true;
+  std::lock_guard lock(mutex_);
+  disk_ = header.disk;
+  mark_ = header.mark;
+  return {};
+}
+
+std::shared_ptr<DiskFile> History::file() const {
+  std::lock_guard lock(mutex_);
+  return file_;
+}
+
+void History::Witness(WitnessedMarks marks) {
+  if (const std::shared_ptr<DiskFile> open = file()) (void)WriteSealed(*open, WitnessedMarks::kOffset, marks);
+  std::lock_guard lock(mutex_);
+  witnessed_ = marks;
+}
+
+WitnessedMarks History::witnessed() const {
+  std::lock_guard lock(mutex_);
+  return witnessed_;
+}
+
+void History::Tell(std::string finding) {
+  constexpr size_t kMaxFindings = 16;
+  LogWarning("{}", finding);
+  std::lock_guard lock(mutex_);
+  if (findings_.size() < kMaxFindings) findings_.push_back(std::move(finding));
+  if (on_news_) on_news_();
+}
+
+std::vector<std::string> History::TakeFindings() {
+  std::lock_guard lock(mutex_);
+  return std::exchange(findings_, {});
+}
+
+}  // namespace shoal

@@ -1,0 +1,99 @@
+// The part of History that follows the writes.
+#include <algorithm>
+
+#include "chunkserver/disk/history.h"
+#include "common/base/clock.h"
+
+namespace shoal {
+namespace {
+
+// A snapshot holds writes up for a moment: the first one after a pause raises the mark at once, though not each time.
+constexpr Duration kWritePause = 30ms;
+constexpr Duration kResumedEvery = 250ms;
+constexpr size_t kMaxTouched = 512;  // with one mark; then it rises
+
+uint64_t KeyOfReplica(const History::Name& name, ChunkVersion version) {
+  const uint64_t whose[] = {name.first.value, name.second.value};
+  return Checksum(whose, sizeof whose, version.value);
+}
+
+}  // namespace
+
+void History::Touch(ChunkId chunk) {
+  std::lock_guard lock(mutex_);
+  if (touched_.size() < kMaxTouched && touched_.insert(chunk.value).second && on_news_) on_news_();
+}
+
+void History::Untouch(ChunkId chunk) {
+  std::lock_guard lock(mutex_);
+  if (touched_.erase(chunk.value) > 0 && on_news_) on_news_();
+}
+
+void History::Wrote(const Name& name, ChunkVersion version, LastWrite write) {
+  write.replica = KeyOfReplica(name, version);
+  write.Seal();
+  const size_t place = name.first.value % LastWrite::kPlaces;
+  const SteadyTime now = Now();
+  std::unique_lock lock(mutex_);
+  last_writes_[place] = write;
+  const bool resumed = now - last_write_ >= kWritePause && now - last_resumed_ >= kResumedEvery;
+  last_write_ = now;
+  if (resumed) last_resumed_ = now;
+  resumed_ |= resumed;
+  if ((!std::exchange(written_, true) || resumed) && on_news_) on_news_();
+  const std::shared_ptr<DiskFile> open = file_;
+  lock.unlock();
+  // One that is missing proves nothing, and so does no harm.
+  if (open) (void)open->Write(LastWrite::kOffset + place * sizeof write, RawBytes(write));
+}
+
+std::optional<LastWrite> History::LastWriteOf(const Name& name, ChunkVersion version) const {
+  std::lock_guard lock(mutex_);
+  const LastWrite& write = last_writes_[name.first.value % LastWrite::kPlaces];
+  return write.replica == KeyOfReplica(name, version) && write.Valid() ? std::optional(write) : std::nullopt;
+}
+
+bool History::BeginAdvance(Duration interval) {
+  std::lock_guard lock(mutex_);
+  const bool due = resumed_ || touched_.size() >= kMaxTouched || Now() - last_advance_ >= interval;
+  if (!written_ || !due || advancing_) return false;
+  advancing_ = true;
+  return true;
+}
+
+Status History::Advance(uint64_t above) {
+  std::lock_guard writing(writing_);
+  {
+    std::lock_guard lock(mutex_);
+    written_ = resumed_ = false;
+    last_advance_ = Now();
+    touched_before_ = std::exchange(touched_, {});
+  }
+  HistoryHeader header = header_;
+  header.mark = std::max(header.mark, above) + 1;
+  Status written = begun_ ? Write(header, false) : Fail(ErrorCode::kIo, directory_ + " is not in use");
+  std::lock_guard lock(mutex_);
+  advancing_ = false;
+  if (written) touched_before_.clear();
+  if (on_news_) on_news_();
+  return written;
+}
+
+History::Position History::position() const {
+  std::lock_guard lock(mutex_);
+  Position position{disk_, mark_, touched_};
+  position.touched.insert(touched_before_.begin(), touched_before_.end());
+  return position;
+}
+
+bool History::written() const {
+  std::lock_guard lock(mutex_);
+  return written_;
+}
+
+void History::OnNews(std::function<void()> callback) {
+  std::lock_guard lock(mutex_);
+  on_news_ = std::move(callback);
+}
+
+}  // namespace shoal

@@ -1,0 +1,205 @@
+#include "chunkserver/disk/pack.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "chunkserver/disk/disk.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
+
+namespace shoal {
+namespace {
+
+constexpr uint32_t kSlotPagesAtOnce = 64;
+
+std::span<uint8_t> BytesOfSlots(std::span<Slot> slots) {
+  return {reinterpret_cast<uint8_t*>(slots.data()), slots.size_bytes()};
+}
+
+uint16_t BitOfSlot(uint32_t slot) { return static_cast<uint16_t>(1u << slot % kSlotsPerPage); }
+
+}  // namespace
+
+Result<std::shared_ptr<DiskFile>> Pack::Create() {
+  TRY_ASSIGN(std::shared_ptr<DiskFile> file, disk_.files().Open(path_, Files::Mode::kCreate));
+  // The full length from the start, as of a replica file.
+  if (Status sized = file->Truncate(uint64_t{kPackPages} * kBlockSize); !sized) {
+    (void)disk_.files().Unlink(path_);  // else by the next start
+    return Fail(std::move(sized).error());
+  }
+  file_number_ = file->Number();
+  growing_ = true;
+  std::lock_guard lock(mutex_);
+  open_ = file;
+  return file;
+}
+
+// Those of a page that can't be read are given as bytes that are no slots.
+void Pack::ReadSlots(DiskFile& file, uint32_t first_page, std::span<Slot> into) {
+  std::ranges::fill(into, Slot());
+  if (file.Read(uint64_t{first_page} * kBlockSize, BytesOfSlots(into))) return;
+  if (into.size() == kSlotsPerPage) return void(std::ranges::fill(BytesOfSlots(into), 0xff));
+  for (size_t at = 0; at < into.size(); at += kSlotsPerPage)
+    ReadSlots(file, first_page++, into.subspan(at, kSlotsPerPage));
+}
+
+Result<std::vector<std::pair<uint16_t, Slot>>> Pack::Load() {
+  TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
+  TRY_ASSIGN(const uint64_t allocated, file->AllocatedBytes());
+  std::lock_guard lock(mutex_);
+  std::vector<std::pair<uint16_t, Slot>> found;
+  std::vector<Slot> slots(size_t{kSlotPagesAtOnce} * kSlotsPerPage);
+  Pages used;
+  size_t damaged = 0;
+  for (uint32_t index = 0; index < kSlotsPerPack; ++index) {
+    if (index % slots.size() == 0) ReadSlots(*file, index / kSlotsPerPage, slots);
+    const Slot& slot = slots[index % slots.size()];
+    if (slot.Blank()) continue;
+    if (!slot.Valid(number_, index)) {
+      ++damaged;
+      continue;
+    }
+    found.emplace_back(index, slot);
+    live_[index / kSlotsPerPage] |= BitOfSlot(index);
+    used.set(index / kSlotsPerPage);
+    for (uint32_t block = 0; block < slot.blocks; ++block) used.set(slot.first_page + block);
+  }
+  damaged_ = damaged > 0;
+  if (damaged_) LogError("{}: {} slots are damaged: their replicas count as missing", path_, damaged);
+  // The last process did not get to clean it, or was killed between a replica's blocks and its slot.
+  if (!damaged_ && allocated > used.count() * kBlockSize) garbage_ = ~used;
+  if (garbage_.any()) last_erased_ = changes_;
+  return found;
+}
+
+Result<std::unique_ptr<DiskFile>> Pack::OpenAnew() {
+  TRY_ASSIGN(std::unique_ptr<DiskFile> file, disk_.OpenToWrite(path_));
+  uint64_t known = 0;
+  const uint64_t number = file->Number();
+  if (number == 0 || file_number_.compare_exchange_strong(known, number) || known == number) return file;
+  return Fail(ErrorCode::kCorrupt, path_ + " was replaced by another file");
+}
+
+Result<std::shared_ptr<DiskFile>> Pack::Open() {
+  std::lock_guard lock(mutex_);
+  if (std::shared_ptr<DiskFile> open = open_.lock()) return open;
+  TRY_ASSIGN(std::shared_ptr<DiskFile> file, OpenAnew());
+  open_ = file;
+  return file;
+}
+
+Status Pack::CheckName() {
+  auto file = OpenAnew();
+  if (file) return {};
+  if (!IsScarcity(file.error().code)) growing_ = false;
+  return Fail(std::move(file).error());
+}
+
+std::optional<PackPlace> Pack::Allocate(uint32_t blocks) {
+  std::lock_guard lock(mutex_);
+  if (next_slot_ == kSlotsPerPack || next_page_ + blocks > kPackPages) growing_ = false;
+  if (!growing_) return std::nullopt;
+  const PackPlace place{static_cast<uint16_t>(next_slot_++), static_cast<uint16_t>(next_page_),
+                        static_cast<uint16_t>(blocks)};
+  next_page_ += blocks;
+  live_[place.slot / kSlotsPerPage] |= BitOfSlot(place.slot);
+  garbage_.reset(place.slot / kSlotsPerPage);
+  return place;
+}
+
+Result<Slot> Pack::ReadSlot(DiskFile& file, uint32_t index, bool from_disk) {
+  std::lock_guard lock(mutex_);
+  if (!IsLive(index)) return Fail(ErrorCode::kNotFound, path_ + " no longer has the replica");
+  std::array<Slot, kSlotsPerPage> page{};
+  Slot& slot = page[index % kSlotsPerPage];
+  TRY(from_disk ? file.ReadDisk(uint64_t{index / kSlotsPerPage} * kBlockSize, BytesOfSlots(page))
+                : file.Read(uint64_t{index} * kSlotBytes, BytesOfSlots({&slot, 1})));
+  if (slot.Valid(number_, index)) return slot;
+  return Fail(ErrorCode::kCorrupt, fmt::format("slot {} of {} does not match its checksum", index, path_));
+}
+
+Status Pack::WriteSlot(DiskFile& file, uint32_t index, Slot slot) {
+  slot.Seal(number_, index);
+  std::lock_guard lock(mutex_);
+  if (!IsLive(index)) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
+  return file.Write(uint64_t{index} * kSlotBytes, BytesOfSlots({&slot, 1}));
+}
+
+Status Pack::Erase(const PackPlace& place) {
+  Result<std::shared_ptr<DiskFile>> file = Open();
+  const bool gone = !file && IsGone(file.error());
+  if (!file && !gone) return Fail(std::move(file).error());
+  std::lock_guard lock(mutex_);
+  if (!gone) {
+    Slot blank;
+    TRY((*file)->Write(uint64_t{place.slot} * kSlotBytes, BytesOfSlots({&blank, 1})));
+    last_erased_ = Changed();
+  }
+  const uint32_t page = place.slot / kSlotsPerPage;
+  live_[page] &= static_cast<uint16_t>(~BitOfSlot(place.slot));
+  if (gone) return {};
+  if (live_[page] == 0 && !damaged_) garbage_.set(page);
+  for (uint32_t block = 0; block < place.blocks; ++block) garbage_.set(place.first_page + block);
+  return {};
+}
+
+Status Pack::Sync(DiskFile& file, uint64_t change) {
+  if (synced_ >= change) return {};
+  std::lock_guard lock(sync_mutex_);
+  if (synced_ >= change) return {};
+  if (sync_error_) return Fail(*sync_error_);
+  const uint64_t covered = changes_;
+  Status synced = file.SyncData();
+  if (synced) {
+    synced_ = covered;
+  } else {
+    // The kernel tells one caller, and may have thrown away the pages of all.
+    sync_error_ = synced.error();
+    growing_ = false;
+  }
+  return synced;
+}
+
+Status Pack::SyncErased() {
+  std::unique_lock lock(mutex_);
+  const uint64_t erased = last_erased_;
+  lock.unlock();
+  if (synced_ >= erased) return {};
+  Result<std::shared_ptr<DiskFile>> file = Open();
+  if (!file) return IsGone(file.error()) ? Status() : Fail(std::move(file).error());
+  return Sync(**file, erased);
+}
+
+// A slot is durably free before its blocks go: else a power cut would bring the replica back, damaged.
+Result<bool> Pack::Clean(size_t* holes) {
+  std::unique_lock lock(mutex_);
+  const Pages due = garbage_;
+  lock.unlock();
+  if (due.none()) return true;
+  TRY(SyncErased());
+  TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
+  FAULT_POINT("pack:cleaning");
+  for (uint32_t page = 0; page<kPackPages&& * holes> 0; ++page) {
+    if (!due[page]) continue;
+    // Under the lock, since a page of slots may be in use again.
+    std::lock_guard punching(mutex_);
+    const uint32_t first = page;
+    while (page < kPackPages && due[page] && garbage_[page]) ++page;
+    if (page == first) continue;
+    --*holes;
+    Status punched = file->PunchHole(uint64_t{first} * kBlockSize, uint64_t{page - first} * kBlockSize);
+    if (!punched && punched.error().code != ErrorCode::kNotSupported) return Fail(std::move(punched).error());
+    for (uint32_t done = first; done < page; ++done) garbage_.reset(done);
+  }
+  lock.lock();
+  return garbage_.none();
+}
+
+bool Pack::IsSpent() const {
+  std::lock_guard lock(mutex_);
+  return !growing_ && !damaged_ && std::ranges::all_of(live_, [](const auto& bits) { return bits == 0; });
+}
+
+}  // namespace shoal

@@ -1,0 +1,224 @@
+#include "chunkserver/disk/packed_file.h"
+
+#include <algorithm>
+#include <cstring>
+
+#include "chunkserver/disk/disk.h"
+#include "chunkserver/disk/disk_error.h"
+#include "common/base/fault_point.h"
+
+namespace shoal {
+
+uint64_t PackedFile::Inside(uint64_t offset, uint64_t length) const {
+  const uint64_t end = kDataOffset + uint64_t{slot_.blocks} * kBlockSize;
+  return offset < end ? std::min(length, end - offset) : 0;
+}
+
+Status PackedFile::CheckLive() const {
+  return pack_->IsLive(index_) ? Status() : Fail(ErrorCode::kNoReplica, "the replica was deleted");
+}
+
+// ---- reading ----
+
+// mutex_ is held.
+Result<size_t> PackedFile::ReadPacked(Reader read, uint64_t offset, std::span<uint8_t> into) {
+  if (own_file_) return (*own_file_.*read)(offset, into);
+  CHECK(offset % sizeof(Page) == 0 && into.size() % sizeof(Page) == 0);
+  size_t done = 0;
+  for (Page page; done < into.size() && offset + done < kDataOffset; done += sizeof page) {
+    slot_.Give(offset + done, page);
+    std::ranges::copy(page, into.subspan(done).begin());
+  }
+  if (const uint64_t inside = Inside(offset + done, into.size() - done); inside > 0) {
+    TRY_ASSIGN(const size_t n, (*shared_.*read)(InPack(offset + done), into.subspan(done, inside)));
+    TRY(CheckLive());  // else its blocks may have been holes already
+    done += n;
+  }
+  std::ranges::fill(into.subspan(done), 0);  // also where a power cut has left the pack short
+  return into.size();
+}
+
+Result<size_t> PackedFile::Read(uint64_t offset, std::span<uint8_t> into) {
+  if (DiskFile* own = own_) return own->Read(offset, into);
+  std::lock_guard lock(mutex_);
+  return ReadPacked(&DiskFile::Read, offset, into);
+}
+
+Result<size_t> PackedFile::ReadCached(uint64_t offset, std::span<uint8_t> into) {
+  if (DiskFile* own = own_) return own->ReadCached(offset, into);
+  std::unique_lock lock(mutex_, std::try_to_lock);
+  if (!lock.owns_lock()) return Fail(ErrorCode::kWouldBlock);
+  return ReadPacked(&DiskFile::ReadCached, offset, into);
+}
+
+// A slot that the disk has lost shows as a damaged header page; writing that page brings it back.
+Result<size_t> PackedFile::ReadDisk(uint64_t offset, std::span<uint8_t> into) {
+  if (DiskFile* own = own_) return own->ReadDisk(offset, into);
+  std::lock_guard lock(mutex_);
+  TRY_ASSIGN(const size_t n, ReadPacked(&DiskFile::ReadDisk, offset, into));
+  if (offset != 0 || own_file_) return n;
+  Result<Slot> stored = pack_->ReadSlot(*shared_, index_, true);
+  TRY(CheckLive());
+  if (!stored && stored.error().code != ErrorCode::kCorrupt) return Fail(std::move(stored).error());
+  if (!stored || std::memcmp(&*stored, &slot_, offsetof(Slot, checksum)) != 0)
+    std::ranges::fill(into.first(sizeof(Page)), 0xff);
+  return n;
+}
+
+Result<size_t> PackedFile::ReadDirect(uint64_t offset, std::span<uint8_t> into) {
+  DiskFile* own = own_;
+  return own ? own->ReadDirect(offset, into) : Read(offset, into);
+}
+
+bool PackedFile::IsCached(uint64_t offset, size_t length) {
+  DiskFile* own = own_;
+  return !own || own->IsCached(offset, length);
+}
+
+void PackedFile::Prefetch(uint64_t offset, size_t length) {
+  if (DiskFile* own = own_) own->Prefetch(offset, length);
+}
+
+Result<uint64_t> PackedFile::Size() {
+  DiskFile* own = own_;
+  return own ? own->Size() : kReplicaFileSize;
+}
+
+Result<uint64_t> PackedFile::AllocatedBytes() {
+  std::lock_guard lock(mutex_);
+  return own_file_ ? own_file_->AllocatedBytes() : kSlotBytes + uint64_t{slot_.WrittenBlocks()} * kBlockSize;
+}
+
+uint64_t PackedFile::Number() {
+  DiskFile* own = own_;
+  return own ? own->Number() : 0;
+}
+
+// ---- writing ----
+
+// mutex_ is held. False: there is no room for it.
+Result<bool> PackedFile::WritePacked(uint64_t offset, std::span<const uint8_t> bytes) {
+  CHECK(offset % sizeof(Page) == 0 && bytes.size() % sizeof(Page) == 0);
+  TRY(CheckLive());
+  Status written;
+  if (offset >= kDataOffset) {
+    if (Inside(offset, bytes.size()) < bytes.size()) return false;
+    written = shared_->Write(InPack(offset), bytes);
+  } else {
+    Slot slot = slot_;
+    Page page;
+    for (size_t at = 0; at < bytes.size(); at += sizeof page) {
+      std::ranges::copy(bytes.subspan(at, sizeof page), page.begin());
+      if (!slot.Take(offset + at, page)) return false;
+    }
+    written = pack_->WriteSlot(*shared_, index_, slot);
+    if (written) slot_ = slot;
+  }
+  last_change_ = pack_->Changed();
+  TRY(std::move(written));
+  return true;
+}
+
+Status PackedFile::Write(uint64_t offset, std::span<const uint8_t> bytes) {
+  if (std::lock_guard lock(mutex_); !own_file_) {
+    TRY_ASSIGN(const bool written, WritePacked(offset, bytes));
+    if (written) return {};
+    TRY(Unpack());
+  }
+  TRY_ASSIGN(DiskFile* const own, Own());
+  return own->Write(offset, bytes);
+}
+
+Status PackedFile::WriteDirect(uint64_t offset, std::span<const uint8_t> bytes) {
+  if (!own_) return Write(offset, bytes);
+  TRY_ASSIGN(DiskFile* const own, Own());
+  return own->WriteDirect(offset, bytes);
+}
+
+Status PackedFile::SyncData() {
+  if (std::unique_lock lock(mutex_); !own_file_) {
+    const std::shared_ptr<DiskFile> shared = shared_;
+    const uint64_t change = last_change_;
+    lock.unlock();
+    return pack_->Sync(*shared, change);
+  }
+  TRY_ASSIGN(DiskFile* const own, Own());
+  return own->SyncData();
+}
+
+Status PackedFile::Truncate(uint64_t size) {
+  if (DiskFile* own = own_) return own->Truncate(size);
+  return size == kReplicaFileSize ? Status() : Fail(ErrorCode::kNotSupported, "a packed replica has its full length");
+}
+
+// Durable at once: AllocatedBytes can't tell a recovery whether there was something to free (ReplicaFile::ClearBlocks).
+Status PackedFile::PunchHole(uint64_t offset, uint64_t length) {
+  CHECK(offset >= kDataOffset);
+  if (std::unique_lock lock(mutex_); !own_file_) {
+    const uint64_t inside = Inside(offset, length);
+    if (inside == 0) return {};
+    Status punched = shared_->PunchHole(InPack(offset), inside);
+    if (!punched && (punched.error().code == ErrorCode::kNotSupported || punched.error().code == ErrorCode::kNoSpace))
+      punched = shared_->Write(InPack(offset), std::vector<uint8_t>(inside));
+    last_change_ = pack_->Changed();
+    lock.unlock();
+    return punched ? SyncData() : punched;
+  }
+  TRY_ASSIGN(DiskFile* const own, Own());
+  return own->PunchHole(offset, length);
+}
+
+// ---- unpacking ----
+
+// A block that can't be read stays a hole, which its checksum does not match: damaged as before.
+Status PackedFile::CopyTo(DiskFile& file) {
+  std::array<uint8_t, ReplicaFile::kFormatBytes> head;
+  TRY(ReadPacked(&DiskFile::Read, 0, head));
+  TRY(file.Write(0, head));
+  TRY(file.Truncate(kReplicaFileSize));
+  for (uint64_t at = kDataOffset; Inside(at, kBlockSize) > 0; at += kBlockSize) {
+    Page block;
+    Result<size_t> read = ReadPacked(&DiskFile::Read, at, block);
+    if (!read && read.error().code != ErrorCode::kIo) return Fail(std::move(read).error());
+    // Also what the table does not know yet: this may be the middle of a write.
+    if (read && (slot_.entries[(at - kDataOffset) / kBlockSize] != 0 || !IsBlank(block))) {
+      TRY(file.Write(at, block));
+    }
+  }
+  return file.SyncData();
+}
+
+// mutex_ is held. The file is whole and durable before it has the replica's name, since it counts from then on.
+Status PackedFile::Unpack() {
+  const ChunkId chunk{slot_.chunk};
+  const InstanceId instance{slot_.instance};
+  const std::string temporary = disk_.TemporaryPath(chunk, instance);
+  auto file = OfDisk(disk_.files().Open(temporary, Files::Mode::kCreate));
+  Status made = file ? CopyTo(**file) : Fail(file.error());
+  FAULT_POINT("unpack:copied");
+  if (made) made = OfDisk(disk_.files().Rename(temporary, disk_.ReplicaPath(chunk, instance)));
+  if (!made) {
+    (void)disk_.files().Unlink(temporary);  // else by the next start
+    return made;
+  }
+  FAULT_POINT("unpack:named");
+  disk_.TookInode();
+  disk_.AddUsed(ReplicaFile::kFormatBytes - kSlotBytes);
+  // For the sake of error messages, which name the path.
+  if (auto named = disk_.OpenToWrite(disk_.ReplicaPath(chunk, instance))) file = std::move(named);
+  own_file_ = std::move(*file);
+  own_ = own_file_.get();
+  shared_ = nullptr;
+  return {};
+}
+
+// Nothing is written to the new file before its name is durable: the slot would come back, old and not in doubt.
+Result<DiskFile*> PackedFile::Own() {
+  if (!released_) {
+    TRY(disk_.packs().Release({ChunkId{slot_.chunk}, InstanceId{slot_.instance}}));
+    released_ = true;
+  }
+  return own_.load();
+}
+
+}  // namespace shoal

@@ -1,0 +1,255 @@
+#include "chunkserver/disk/packs.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <random>
+#include <set>
+
+#include "chunkserver/disk/disk.h"
+#include "chunkserver/disk/disk_error.h"
+#include "chunkserver/disk/packed_file.h"
+#include "common/base/log.h"
+
+namespace shoal {
+namespace {
+
+constexpr size_t kHolesAtOnce = 1024;  // with each heartbeat
+constexpr size_t kWatchedAtOnce = 16;  // packs, likewise
+
+std::string PackName(uint64_t number) { return fmt::format("{:016x}", number); }
+
+}  // namespace
+
+std::string Packs::directory() const { return disk_.path() + "/" + kPacksName; }
+
+Status Packs::Load(std::vector<Name>* names, std::vector<Name>* replaced) {
+  auto files = disk_.files().List(directory());
+  if (!files && files.error().code == ErrorCode::kNotFound) return {};
+  if (!files) return Fail(std::move(files).error());
+  std::vector<Name> packed;
+  for (const std::string& file : *files) {
+    uint64_t number = 0;
+    std::from_chars(file.data(), file.data() + file.size(), number, 16);
+    const std::string path = directory() + "/" + file;
+    Status loaded = file == PackName(number) ? LoadOne(std::make_shared<Pack>(disk_, path, number), &packed, replaced)
+                                             : Fail(ErrorCode::kCorrupt, "it is not the name of a pack");
+    if (!loaded && IsScarcity(loaded.error().code)) return loaded;
+    if (!loaded) LogError("{} is ignored: {}", path, loaded.error().message);
+  }
+  std::set<Name> unpacked;  // by a process that ended before it had freed their slots
+  std::ranges::copy_if(*names, std::inserter(unpacked, unpacked.end()), [this](const Name& name) { return Has(name); });
+  for (const Name& name : unpacked) {
+    if (Status released = Release(name); !released) LogWarning("{}", released.error().message);
+  }
+  std::ranges::copy_if(packed, std::back_inserter(*names), [&](const Name& name) { return !unpacked.contains(name); });
+  return {};
+}
+
+Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* packed, std::vector<Name>* replaced) {
+  const bool foreign = disk_.history().WasReplaced(pack->path());
+  TRY_ASSIGN(const auto slots, pack->Load());
+  for (const auto& [index, slot] : slots) {
+    const Name name{ChunkId{slot.chunk}, InstanceId{slot.instance}};
+    Entry entry{pack, {index, slot.first_page, slot.blocks}};
+    const std::optional<Entry> twin = Find(name);
+    if (twin) {
+      // One of the two could not be read for a while, and a recovery has made the replica anew, with a higher version.
+      TRY_ASSIGN(const std::shared_ptr<DiskFile> file, twin->pack->Open());
+      TRY_ASSIGN(const Slot other, twin->pack->ReadSlot(*file, twin->place.slot, false));
+      TRY(Erase(other.version < slot.version ? *twin : entry));
+      if (other.version >= slot.version) continue;
+    } else {
+      packed->push_back(name);
+    }
+    if (foreign) replaced->push_back(name);
+    std::lock_guard lock(mutex_);
+    entries_.insert_or_assign(name, std::move(entry));
+  }
+  std::lock_guard lock(mutex_);
+  watched_.push_back(pack);
+  ++untidy_[pack];
+  return {};
+}
+
+std::optional<Packs::Entry> Packs::Find(const Name& name) const {
+  std::lock_guard lock(mutex_);
+  const auto found = entries_.find(name);
+  return found == entries_.end() ? std::nullopt : std::optional(found->second);
+}
+
+bool Packs::Has(const Name& name) const {
+  const std::optional<Entry> entry = Find(name);
+  return entry && !entry->released;
+}
+
+Result<std::unique_ptr<DiskFile>> Packs::Open(const Name& name) {
+  const std::optional<Entry> entry = Find(name);
+  if (entry && entry->released) {
+    TRY(Release(name));
+  }
+  if (!entry || entry->released) return Fail(ErrorCode::kNotFound);
+  TRY_ASSIGN(std::shared_ptr<DiskFile> file, entry->pack->Open());
+  TRY_ASSIGN(const Slot slot, entry->pack->ReadSlot(*file, entry->place.slot, false));
+  auto opened = std::make_unique<PackedFile>(disk_, entry->pack, file, entry->place.slot, slot);
+  std::lock_guard lock(mutex_);
+  last_opened_.swap(file);
+  return opened;
+}
+
+Status Packs::CheckName(const Name& name) {
+  const std::optional<Entry> entry = Find(name);
+  return entry ? entry->pack->CheckName() : Status();
+}
+
+// newest_mutex_ is held.
+Status Packs::BeginPack() {
+  if (!newest_ || !disk_.files().Exists(directory()).value_or(true)) {
+    TRY(disk_.AllowPacks());
+  }
+  std::random_device random;
+  const uint64_t number = uint64_t{random()} << 32 | random();
+  auto pack = std::make_shared<Pack>(disk_, directory() + "/" + PackName(number), number);
+  TRY_ASSIGN(std::shared_ptr<DiskFile> file, pack->Create());
+  TRY(disk_.files().SyncDirectory(directory()));
+  newest_file_ = std::move(file);
+  newest_.swap(pack);
+  std::lock_guard lock(mutex_);
+  watched_.push_back(newest_);
+  if (pack) ++untidy_[pack];  // it may be empty already
+  return {};
+}
+
+Result<std::unique_ptr<DiskFile>> Packs::Create(const Name& name, uint32_t blocks) {
+  CHECK(blocks > 0 && blocks <= kMaxPackedBlocks);
+  std::lock_guard creating(newest_mutex_);
+  if (Find(name)) return Fail(ErrorCode::kExists, "the replica is in a pack already");
+  std::optional<PackPlace> place = newest_ ? newest_->Allocate(blocks) : std::nullopt;
+  if (!place) {
+    TRY(BeginPack());
+    place = newest_->Allocate(blocks);
+  }
+  CHECK(place.has_value());
+  const Slot slot{.first_page = place->first_page, .blocks = place->blocks};
+  std::lock_guard lock(mutex_);
+  entries_.emplace(name, Entry{newest_, *place});
+  return std::make_unique<PackedFile>(disk_, newest_, newest_file_, place->slot, slot);
+}
+
+Result<bool> Packs::Import(const Name& name, DiskFile& from, uint32_t blocks) {
+  std::array<Page, ReplicaFile::kFormatBytes / sizeof(Page)> head{};
+  TRY(from.Read(0, {head[0].data(), sizeof head}));
+  Slot trial{.blocks = static_cast<uint16_t>(blocks)};
+  for (size_t i = 0; i < head.size(); ++i) {
+    if (!trial.Take(i * sizeof(Page), head[i])) return false;
+  }
+  std::vector<uint8_t> data(size_t{blocks} * kBlockSize);
+  TRY(from.Read(kDataOffset, data));
+  TRY_ASSIGN(const std::unique_ptr<DiskFile> file, Create(name, blocks));
+  Status done = file->Write(kDataOffset, data);
+  if (done) done = file->SyncData();
+  if (done) done = file->Write(0, {head[0].data(), sizeof head});
+  if (done) done = file->SyncData();
+  if (done) return true;
+  (void)Remove(name);
+  return Fail(std::move(done).error());
+}
+
+Status Packs::Release(const Name& name) {
+  {
+    std::lock_guard lock(mutex_);
+    const auto found = entries_.find(name);
+    if (found == entries_.end()) return {};
+    found->second.released = true;
+  }
+  TRY(OfDisk(disk_.files().SyncDirectory(disk_.ReplicaDirectory(name.first))));
+  TRY(Remove(name));
+  return {};
+}
+
+Status Packs::Erase(const Entry& entry) {
+  TRY(OfDisk(entry.pack->Erase(entry.place)));
+  std::lock_guard lock(mutex_);
+  ++untidy_[entry.pack];
+  return {};
+}
+
+Result<bool> Packs::Remove(const Name& name) {
+  const std::optional<Entry> entry = Find(name);
+  if (!entry) return false;
+  TRY(Erase(*entry));
+  std::lock_guard lock(mutex_);
+  entries_.erase(name);
+  return !entry->released;
+}
+
+Status Packs::SyncRemoved() {
+  std::unique_lock lock(mutex_);
+  const auto untidy = untidy_;
+  lock.unlock();
+  Status all;
+  for (const auto& [pack, times] : untidy) {
+    Status synced = OfDisk(pack->SyncErased());
+    if (synced) continue;
+    std::lock_guard failed(mutex_);
+    if (!IsScarcity(synced.error().code)) untidy_.erase(pack);
+    all = std::move(synced);
+  }
+  return all;
+}
+
+std::vector<Packs::Name> Packs::FindLost() {
+  std::vector<Name> lost;
+  std::unique_lock lock(mutex_);
+  for (size_t left = std::min(watched_.size(), kWatchedAtOnce); left > 0; --left) {
+    const std::shared_ptr<Pack> pack = watched_.front().lock();
+    watched_.pop_front();
+    if (!pack) continue;
+    lock.unlock();
+    const Status named = pack->CheckName();
+    lock.lock();
+    if (named || !Pack::IsGone(named.error())) {
+      watched_.push_back(pack);
+      continue;
+    }
+    for (const auto& [name, entry] : entries_) {
+      if (entry.pack == pack && !entry.released) lost.push_back(name);
+    }
+  }
+  return lost;
+}
+
+// True: nothing is left to do.
+Result<bool> Packs::CleanOne(Pack& pack, size_t* holes) {
+  if (!pack.IsSpent()) return pack.Clean(holes);
+  TRY(pack.SyncErased());  // so it does not matter whether the file comes back
+  TRY(disk_.files().Unlink(pack.path()));
+  *holes -= std::min(*holes, kHolesAtOnce / 16);
+  return true;
+}
+
+void Packs::Clean() {
+  std::unique_lock creating(newest_mutex_);
+  const std::shared_ptr<Pack> newest = newest_;
+  creating.unlock();
+  if (newest) (void)newest->CheckName();  // what is put into a deleted file is lost with this process
+  std::unique_lock lock(mutex_);
+  const auto untidy = untidy_;
+  const std::shared_ptr<DiskFile> closing = std::move(last_opened_);
+  lock.unlock();
+  size_t holes = kHolesAtOnce;
+  for (const auto& [pack, times] : untidy) {
+    if (holes == 0) return;
+    const Result<bool> done = CleanOne(*pack, &holes);
+    if (done ? !*done : IsScarcity(done.error().code)) continue;
+    if (!done && !Pack::IsGone(done.error())) {
+      LogWarning("the space of deleted replicas could not be given back: {}", done.error().message);
+      disk_.Note(done.error());
+    }
+    std::lock_guard cleaned(mutex_);
+    if (const auto now = untidy_.find(pack); now != untidy_.end() && now->second == times) untidy_.erase(now);
+  }
+}
+
+}  // namespace shoal

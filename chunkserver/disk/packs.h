@@ -1,0 +1,81 @@
+// Packs: the small replicas of one data directory, which share files (DIR/packs/NUMBER).
+#pragma once
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "chunkserver/disk/pack.h"
+
+namespace shoal {
+
+// Knows which replicas are packed, and where. Each is opened as a DiskFile with the layout of a replica file
+// (PackedFile), so ReplicaFile and all above it treat both kinds alike. Where a replica is in a pack and has a file of
+// its own, the file counts. Owner: the Disk. Any thread; all but Has may wait for the disk.
+class Packs {
+ public:
+  using Name = std::pair<ChunkId, InstanceId>;
+
+  explicit Packs(Disk& disk) : disk_(disk) {}
+
+  // Once, before all else: reads the slots of all packs. `names` has the replicas with files of their own, and gets the
+  // packed ones. `replaced` gets those of packs that somebody else has changed (History::WasReplaced).
+  Status Load(std::vector<Name>* names, std::vector<Name>* replaced);
+  bool Has(const Name& name) const;
+  // kNotFound: it is not packed, or its pack is missing.
+  Result<std::unique_ptr<DiskFile>> Open(const Name& name);
+  // See Pack::CheckName.
+  Status CheckName(const Name& name);
+
+  // An empty file with room for so many blocks. It is in the pack when its header is written, and needs no name synced.
+  Result<std::unique_ptr<DiskFile>> Create(const Name& name, uint32_t blocks);
+  // Packs a replica file whose data ends with so many blocks. All of it is durable when this returns, and nothing is
+  // there after a power cut before. False: it does not fit.
+  Result<bool> Import(const Name& name, DiskFile& from, uint32_t blocks);
+  // The replica has a complete file of its own under its name: makes that name durable, then frees the slot. After an
+  // error the next Open tries again.
+  Status Release(const Name& name);
+  // Frees its slot, if it has one; durably by SyncRemoved. True: it had no file of its own.
+  Result<bool> Remove(const Name& name);
+  // A pack that fails in this is named once.
+  Status SyncRemoved();
+  // Looks at a few packs, each call at the next: the replicas of those that are not under their names any more, once.
+  std::vector<Name> FindLost();
+  // Gives some space of removed replicas back, and deletes empty packs. One call at a time.
+  void Clean();
+
+ private:
+  // A packed replica. A plain value.
+  struct Entry {
+    std::shared_ptr<Pack> pack;
+    PackPlace place;
+    bool released = false;
+  };
+  struct HashOfName {
+    size_t operator()(const Name& name) const noexcept { return name.first.value; }
+  };
+  std::string directory() const;
+  std::optional<Entry> Find(const Name& name) const;
+  Status LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* packed, std::vector<Name>* replaced);
+  Status Erase(const Entry& entry);
+  Status BeginPack();
+  Result<bool> CleanOne(Pack& pack, size_t* holes);
+
+  Disk& disk_;
+  std::mutex newest_mutex_;  // guards what follows; taken before any other
+  std::shared_ptr<Pack> newest_;
+  std::shared_ptr<DiskFile> newest_file_;
+  mutable std::mutex mutex_;  // guards what follows
+  std::unordered_map<Name, Entry, HashOfName> entries_;
+  std::map<std::shared_ptr<Pack>, uint64_t> untidy_;  // have something to be cleaned; how often they got more
+  std::deque<std::weak_ptr<Pack>> watched_;           // by FindLost, in turn
+  std::shared_ptr<DiskFile> last_opened_;             // its neighbours are likely to be next
+};
+
+}  // namespace shoal

@@ -1,0 +1,80 @@
+#include "chunkserver/disk/run_mark.h"
+
+#include <fmt/format.h>
+
+#include <random>
+#include <sstream>
+
+#include "common/base/log.h"
+
+namespace shoal {
+namespace {
+
+constexpr char kRunFile[] = "run";
+
+// Durable when it returns. The next start then knows of no clean stop, as if this run were marked as open.
+Status RemoveMark(Files& files, const std::string& directory) {
+  for (const char* name : {"run.new", kRunFile}) {
+    Status gone = files.Unlink(directory + "/" + name);
+    if (!gone && gone.error().code != ErrorCode::kNotFound) return gone;
+  }
+  return files.SyncDirectory(directory);
+}
+
+}  // namespace
+
+std::string RunMark::Encode() const {
+  return fmt::format("shoal run\nformat 1\nrun {:x}\n{}\n{}", run, clean ? "clean" : "open",
+                     history ? "history\n" : "");
+}
+
+Result<RunMark> RunMark::Decode(const std::string& text) {
+  std::istringstream in(text);
+  std::string title, format_word, run_word, state;
+  int format = 0;
+  RunMark mark;
+  std::getline(in, title);
+  in >> format_word >> format >> run_word >> std::hex >> mark.run >> state;
+  mark.clean = state == "clean";
+  bool good = in && title == "shoal run" && format_word == "format" && format == 1 && run_word == "run" &&
+              mark.run != 0 && (mark.clean || state == "open");
+  if (!good) return Fail(ErrorCode::kCorrupt, "it is not a valid run file");
+  std::string word;
+  mark.history = static_cast<bool>(in >> word);
+  return mark;
+}
+
+Result<RunMark> ReadRunMark(Files& files, const std::string& directory) {
+  TRY_ASSIGN(const std::string text, ReadSmallFile(files, directory + "/" + kRunFile, 4096));
+  return RunMark::Decode(text);
+}
+
+// One that can't be read marks no clean stop.
+Result<RunMark> BeginRun(Files& files, const std::string& directory, bool believe) {
+  auto before = ReadRunMark(files, directory);
+  if (before && before->history && !believe) before->clean = false;
+  if (!before && before.error().code != ErrorCode::kNotFound)
+    LogWarning("{}/{}: {}", directory, kRunFile, before.error().message);
+  RunMark now;
+  if (before && before->clean) {
+    now.run = before->run;
+  } else {
+    std::random_device random;
+    now.run = (uint64_t{random()} << 32 | random()) | 1;
+  }
+  Status marked = ReplaceFile(files, directory, kRunFile, now.Encode());
+  if (!marked && marked.error().code == ErrorCode::kNoSpace) {  // what is there can be read all the same
+    LogWarning("{} is too full to write {}: the next start will treat this one as killed", directory, kRunFile);
+    marked = RemoveMark(files, directory);
+  }
+  TRY(std::move(marked));
+  now.clean = before && before->clean;
+  now.history = !before || before->history;
+  return now;
+}
+
+Status EndRunCleanly(Files& files, const std::string& directory, uint64_t run) {
+  return ReplaceFile(files, directory, kRunFile, RunMark{run, true}.Encode());
+}
+
+}  // namespace shoal

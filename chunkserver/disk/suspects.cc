@@ -1,0 +1,109 @@
+#include "chunkserver/disk/suspects.h"
+
+#include <algorithm>
+#include <cstring>
+
+#include "common/base/checksum.h"
+
+namespace shoal {
+namespace {
+
+constexpr size_t kLongestList = size_t{1} << 32;  // bytes
+
+}  // namespace
+
+std::optional<Suspects::Sign> Suspects::Find(const Name& name) const {
+  if (empty()) return std::nullopt;
+  std::lock_guard lock(mutex_);
+  for (const std::map<Name, Sign>* names : {&waiting_, &unwanted_}) {
+    if (const auto found = names->find(name); found != names->end()) return found->second;
+  }
+  return std::nullopt;
+}
+
+void Suspects::Add(const std::vector<Name>& names, Sign sign) {
+  std::lock_guard lock(mutex_);
+  for (const Name& name : names) {
+    const auto [entry, fresh] = (unwanted_.contains(name) ? unwanted_ : waiting_).emplace(name, sign);
+    grown_ |= fresh || entry->second < sign;
+    entry->second = std::max(entry->second, sign);
+  }
+  size_ = waiting_.size() + unwanted_.size();
+}
+
+void Suspects::Remove(const Name& name) {
+  if (empty()) return;
+  std::lock_guard lock(mutex_);
+  waiting_.erase(name);
+  unwanted_.erase(name);
+  size_ = waiting_.size() + unwanted_.size();
+}
+
+size_t Suspects::waiting() const {
+  std::lock_guard lock(mutex_);
+  return waiting_.size();
+}
+
+std::vector<Suspects::Name> Suspects::Next(size_t max) {
+  std::lock_guard lock(mutex_);
+  std::vector<Name> names;
+  for (auto next = waiting_.upper_bound(last_); names.size() < std::min(max, waiting_.size()); ++next) {
+    if (next == waiting_.end()) next = waiting_.begin();
+    names.push_back(last_ = next->first);
+  }
+  return names;
+}
+
+void Suspects::SetUnwanted(const Name& name) {
+  std::lock_guard lock(mutex_);
+  unwanted_.insert(waiting_.extract(name));
+}
+
+void Suspects::WantAll() {
+  std::lock_guard lock(mutex_);
+  waiting_.merge(unwanted_);
+}
+
+Status Suspects::Load(Files& files, const std::string& directory, const std::vector<Name>& present) {
+  const std::string path = directory + "/" + kSuspectsName;
+  TRY_ASSIGN(const std::string bytes, ReadSmallFile(files, path, kLongestList));
+  std::vector<uint64_t> numbers(bytes.size() / 8);
+  if (bytes.size() % 24 != 8) return Fail(ErrorCode::kCorrupt, path + " is cut short");
+  std::memcpy(numbers.data(), bytes.data(), bytes.size());
+  if (numbers.back() != Checksum(numbers.data(), bytes.size() - 8))
+    return Fail(ErrorCode::kCorrupt, path + " does not match its checksum");
+  std::map<Name, Sign> listed;
+  for (size_t i = 0; i + 1 < numbers.size(); i += 3)
+    listed[{ChunkId{numbers[i]}, InstanceId{numbers[i + 1]}}] = numbers[i + 2] ? Sign::kContent : Sign::kFileTimes;
+  std::lock_guard lock(mutex_);
+  for (const Name& name : present) {
+    if (const auto found = listed.find(name); found != listed.end()) waiting_.insert(*found);
+  }
+  saved_ = listed.size();
+  size_ = waiting_.size() + unwanted_.size();
+  return {};
+}
+
+Result<bool> Suspects::Save(Files& files, const std::string& directory, bool exact) {
+  std::vector<uint64_t> numbers;
+  {
+    std::lock_guard lock(mutex_);
+    const bool shrunk = size_ < saved_ && (exact || size_ <= saved_ / 2);
+    if (!std::exchange(grown_, false) && !shrunk) return saved_ > 0;
+    for (const std::map<Name, Sign>* names : {&waiting_, &unwanted_}) {
+      for (const auto& [name, sign] : *names)
+        numbers.insert(numbers.end(), {name.first.value, name.second.value, static_cast<uint64_t>(sign)});
+    }
+  }
+  const size_t count = numbers.size() / 3;
+  numbers.push_back(Checksum(numbers.data(), numbers.size() * 8));
+  Status written =
+      ReplaceFile(files, directory, kSuspectsName, {reinterpret_cast<const char*>(numbers.data()), numbers.size() * 8});
+  std::lock_guard lock(mutex_);
+  grown_ |= !written;
+  TRY(std::move(written));
+  saved_ = count;
+  return count > 0;
+}
+
+}  // namespace shoal

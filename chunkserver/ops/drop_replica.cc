@@ -1,0 +1,47 @@
+// DROP_REPLICA: deletes exactly the instance that the metaserver names, or serves it no more.
+#include "chunkserver/ops/completion.h"
+#include "chunkserver/ops/service.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
+
+namespace shoal {
+
+Task<Result<pb::DropReplicaResponse>> Service::DropReplica(const pb::DropReplicaRequest& message) {
+  pb::DropReplicaResponse response;
+  if (message.instance() == 0) co_return Fail(ErrorCode::kInvalidArgument, "the request does not name an instance");
+  if (auto making = copying_.find({ChunkId{message.chunk()}, InstanceId{message.instance()}});
+      making != copying_.end()) {
+    making->second = true;
+    co_return Fail(ErrorCode::kNotReady, "the replica is still being created: try again");
+  }
+  auto replica = node_.store->Find(ChunkId{message.chunk()}, InstanceId{message.instance()});
+  if (!replica && message.keep_file()) co_return Fail(ErrorCode::kNoReplica, "this server has no such replica");
+  if (!replica) co_return response;
+  WriteJobs refused;
+  {
+    std::lock_guard lock(replica->mutex);
+    refused = replica->order.Freeze();
+  }
+  for (const auto& job : refused) {
+    for (auto& waiter : job->waiters) waiter(Fail(ErrorCode::kNoReplica, "the replica is being deleted"));
+  }
+  if (message.keep_file()) {
+    node_.store->SetAside(*replica);
+    co_return response;
+  }
+  FAULT_POINT("delete:dropping");
+  const bool packed = replica->disk.packs().Has({replica->chunk, replica->instance});
+  Completion done(loop_);
+  node_.store->Drop(replica, [done](const Status& dropped) { done.Set(dropped); });
+  OneShot<Status>& shot = done.shot();
+  CO_TRY(co_await shot);
+  FAULT_POINT("delete:dropped");
+  const LogLevel level = packed ? LogLevel::kDebug : LogLevel::kInfo;  // small ones go by the million
+  if (LogEnabled(level)) {
+    LogLine(level, fmt::format("deleted chunk {:016x} version {} instance {:x}", message.chunk(), message.version(),
+                               message.instance()));
+  }
+  co_return response;
+}
+
+}  // namespace shoal

@@ -1,0 +1,105 @@
+// FREEZE_REPLICA: the first step of a recovery. Nothing is written from here to SET_VERSION.
+#include <fmt/format.h>
+
+#include "chunkserver/ops/service.h"
+#include "common/base/checksum.h"
+#include "common/base/fault_point.h"
+
+namespace shoal {
+namespace {
+
+// On a disk thread. Whatever is wrong with the table SET_VERSION finds again.
+Result<uint64_t> DigestOfTable(Replica& replica, ReplicaFile& file) {
+  std::shared_lock io(replica.io);
+  TRY_ASSIGN(const std::vector<uint64_t> table, file.ReadTable());
+  return Checksum(table.data(), table.size() * sizeof(uint64_t));
+}
+
+// For the largest write; `replica` is null where that would make it.
+Status CheckRoomToWrite(ReplicaStore& store, const Replica* replica) {
+  if (!replica) {
+    TRY(store.ChooseDisk(kMaxIo, false));
+    return {};
+  }
+  TRY(replica->disk.CheckSpace(kMaxIo, false));
+  return replica->disk.CheckInodeFor(*replica);
+}
+
+bool KnowsOrder(Replica& replica) {
+  std::lock_guard lock(replica.mutex);
+  return replica.order.known();
+}
+
+}  // namespace
+
+Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeReplicaRequest& message) {
+  pb::FreezeReplicaResponse response;
+  for (std::string& address : node_.unreached.addresses()) response.add_unreachable(std::move(address));
+  ChunkId chunk{message.chunk()};
+  InstanceId instance{message.instance()};
+  auto replica = node_.store->Find(chunk, instance);
+  if (!replica) {
+    node_.create_floor.Raise(chunk, message.lease());
+    replica = node_.store->Find(chunk, instance);  // a first write may have come in between
+  }
+  const Status room = CheckRoomToWrite(*node_.store, replica.get());
+  response.set_full(!room);
+  response.set_failed(replica ? replica->disk.failed() : !room && room.error().code == ErrorCode::kIo);
+  if (!replica && response.failed() && !message.knows_failed()) co_return Fail(room.error());
+  if (!replica) co_return response;
+  Status loaded = co_await EnsureLoaded(replica);
+  if (!loaded) co_return Fail(std::move(loaded).error());
+  WriteJobs refused;
+  {
+    std::lock_guard lock(replica->mutex);
+    if (replica->bad) co_return Fail(*replica->bad);
+    if (replica->version.value < message.version()) {
+      co_return Fail(ErrorCode::kVersionMismatch,
+                     fmt::format("the replica has version {}, not {}", replica->version.value, message.version()));
+    }
+    replica->order.RaiseFence(message.lease());
+    refused = replica->order.Freeze();
+  }
+  for (const auto& job : refused) {
+    for (auto& waiter : job->waiters) waiter(Fail(ErrorCode::kNotReady, "the chunk is being recovered"));
+  }
+  co_await WaitIdle(replica);
+  FAULT_POINT("version-raise:frozen");
+  bool exists;
+  {
+    std::lock_guard lock(replica->mutex);
+    if (replica->bad) co_return Fail(*replica->bad);
+    exists = replica->exists;
+  }
+  if (!exists) {
+    // Its first write never came to be applied. Kept, it would stand in the way of a copy.
+    node_.create_floor.Raise(chunk, message.lease());
+    node_.store->Forget(replica);
+    co_return response;
+  }
+  // The file knows whether it is in doubt, and may have been closed meanwhile.
+  Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, ChunkVersion{});
+  if (!file) co_return Fail(std::move(file).error());
+  if (!KnowsOrder(*replica)) {  // else the number of its last write says what it has
+    OnQueue read(loop_, replica->disk.work(), [&] { return DigestOfTable(*replica, **file); });
+    const Result<uint64_t> digest = co_await read;
+    if (digest) response.set_table_digest(*digest);
+  }
+  OnQueue look(loop_, replica->disk.work(), [&] { return node_.store->LastNoted(*replica, **file); });
+  const uint64_t noted = co_await look;
+  std::lock_guard lock(replica->mutex);
+  if (replica->bad) co_return Fail(*replica->bad);
+  response.set_exists(true);
+  response.set_version(replica->version.value);
+  response.set_applied(replica->order.known() ? replica->order.applied() : noted);
+  response.set_known(replica->order.known());
+  response.set_damaged(replica->damaged.has_value());
+  const std::optional<Suspects::Sign> sign = replica->disk.history().suspects().Find(replica->name());
+  response.set_suspect(sign.has_value());
+  response.set_in_doubt((*file)->in_doubt() || response.suspect());
+  // Of a suspect it says whether more than the times of its file speak against it.
+  response.set_rebooted(sign ? *sign == Suspects::Sign::kContent : (*file)->rebooted());
+  co_return response;
+}
+
+}  // namespace shoal

@@ -1,0 +1,120 @@
+#include "chunkserver/ops/service.h"
+
+#include <fmt/format.h>
+
+#include <functional>
+
+#include "chunkserver/ops/order.h"
+#include "common/base/log.h"
+#include "common/rpc/methods.h"
+
+namespace shoal {
+
+Task<Result<std::shared_ptr<Connection>>> Peers::Get(std::string address, int lane, Duration timeout) {
+  auto found = channels_.find({address, lane});
+  if (found == channels_.end()) {
+    auto parsed = Address::ParseAll(address, kChunkPort);
+    if (!parsed) co_return Fail(std::move(parsed).error());
+    found = channels_.emplace(std::pair(address, lane), std::make_unique<Channel>(loop_, context_, *parsed)).first;
+  }
+  Channel& channel = *found->second;
+  Result<std::shared_ptr<Connection>> connection = co_await channel.Get(timeout);
+  Status outcome;
+  if (!connection) outcome = Fail(connection.error());
+  unreached_.Note(address, outcome);
+  co_return connection;
+}
+
+std::shared_ptr<Connection> Peers::current(const std::string& address, int lane) {
+  auto it = channels_.find({address, lane});
+  return it == channels_.end() ? nullptr : it->second->current();
+}
+
+void Peers::Close() {
+  for (auto& [key, channel] : channels_) channel->Close();
+}
+
+Service::Service(EventLoop& loop, Node& node)
+    : loop_(loop), node_(node), peers_(loop, node.network, node.unreached), tasks_(loop) {}
+
+void Service::TryUnreached() {
+  for (const std::string& address : node_.unreached.addresses()) {
+    if (!stopping_ && trying_.insert(address).second) tasks_.Spawn(TryPeer(address));
+  }
+}
+
+Task<void> Service::TryPeer(std::string address) {
+  (void)co_await peers_.Get(address, 0, 5s);
+  trying_.erase(address);
+}
+
+Task<void> Service::Stop() {
+  stopping_ = true;
+  peers_.Close();
+  co_await tasks_.Join();
+}
+
+void Service::Register(Dispatcher& dispatcher, std::vector<Service*> services) {
+  const auto on = [&](pb::Method method, auto work) {
+    dispatcher.On(method, [services, work](Request request) {
+      EventLoop& loop = request.connection()->loop();
+      for (Service* service : services) {
+        if (&service->loop_ != &loop) continue;
+        if (service->stopping_) {
+          return request.AnswerError({ErrorCode::kUnavailable, "the chunkserver is stopping"});
+        }
+        if (HasTrait(request.method(), kOrder) && request.connection()->peer_role() != pb::ROLE_METASERVER) {
+          return request.AnswerError({ErrorCode::kNotPermitted, "only the metaserver may send this request"});
+        }
+        Task<void> answer = std::invoke(work, service, std::move(request));
+        return service->tasks_.Spawn(service->Guard(std::move(answer)));
+      }
+      request.AnswerError({ErrorCode::kInternal, "the service is not running on this thread"});
+    });
+  };
+  const auto on_order = [&](pb::Method method, auto work) {
+    on(method, [work](Service* service, Request request) { return service->Order(std::move(request), work); });
+  };
+  on(pb::WRITE_CHUNK, &Service::WriteChunk);
+  on(pb::READ_CHUNK, &Service::ReadChunk);
+  on(pb::SYNC_CHUNK, &Service::SyncChunk);
+  on(pb::VERIFY_CHUNK, &Service::VerifyChunk);
+  on(pb::READ_TABLE, &Service::ReadTable);
+  on(pb::SYNC_REPLICAS, &Service::SyncReplicas);
+  on(pb::SCRUB_REPLICA, &Service::ScrubReplica);
+  on_order(pb::FREEZE_REPLICA, &Service::FreezeReplica);
+  on_order(pb::SET_VERSION, &Service::SetVersion);
+  on_order(pb::DROP_REPLICA, &Service::DropReplica);
+  on_order(pb::REPLICATE, &Service::Replicate);
+}
+
+Task<void> Service::Guard(Task<void> work) {
+  node_.requests.fetch_add(1);
+  co_await work;
+  node_.requests.fetch_sub(1);
+}
+
+Task<Status> Service::EnsureLoaded(std::shared_ptr<Replica> replica) {
+  replica->touched.store(true, std::memory_order_relaxed);
+  {
+    std::lock_guard lock(replica->mutex);
+    if (replica->dropped) co_return Fail(ErrorCode::kNoReplica, "the replica was deleted");
+    if (replica->file || !replica->exists) co_return Status();
+  }
+  ReplicaStore& store = *node_.store;
+  OnQueue load(loop_, replica->disk.work(), [&store, &replica] { return store.Load(replica); });
+  co_return co_await load;
+}
+
+Task<void> Service::WaitIdle(std::shared_ptr<Replica> replica) {
+  Completion idle(loop_);
+  {
+    std::lock_guard lock(replica->mutex);
+    if (!replica->applying) co_return;
+    replica->idle_waiters.push_back([idle] { idle.Set({}); });
+  }
+  OneShot<Status>& shot = idle.shot();
+  co_await shot;
+}
+
+}  // namespace shoal

@@ -1,0 +1,399 @@
+// WRITE_CHUNK: one write on its way down the chain.
+#include <fmt/format.h>
+
+#include "chunkserver/ops/service.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
+
+namespace shoal {
+namespace {
+
+constexpr Duration kPredecessorTimeout = 5s;  // a write that has not come by then was lost with its head
+constexpr int kWritesInARow = 16;             // of one replica, before others on the disk get their turn
+
+Duration Remaining(SteadyTime deadline) {
+  return std::chrono::duration_cast<Duration>(deadline - std::chrono::steady_clock::now());
+}
+
+WriteOperation OperationOf(const pb::WriteChunkRequest& message, const Buffer& payload) {
+  WriteOperation op;
+  op.kind = message.kind() == pb::WRITE_ZERO       ? WriteOperation::Kind::kZero
+            : message.kind() == pb::WRITE_TRUNCATE ? WriteOperation::Kind::kTruncate
+                                                   : WriteOperation::Kind::kData;
+  op.ranges.reserve(static_cast<size_t>(message.segments_size()));
+  for (const pb::Segment& s : message.segments()) op.ranges.push_back({s.offset(), s.length()});
+  op.checksums.assign(message.checksums().begin(), message.checksums().end());
+  op.payload = payload;
+  return op;
+}
+
+Status CheckKind(const pb::WriteChunkRequest& message) {
+  if (pb::WriteKind_IsValid(message.kind())) return {};
+  return Fail(ErrorCode::kNotSupported, fmt::format("unknown kind of write {}", static_cast<int>(message.kind())));
+}
+
+// One write applied to the file. Replica::io is held.
+Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const WriteOperation& write,
+                uint64_t number) {
+  std::shared_ptr<ReplicaFile> file;
+  bool create, dropped;
+  {
+    std::lock_guard lock(replica->mutex);
+    create = !replica->exists;
+    dropped = replica->dropped;
+    file = replica->file;
+  }
+  if (dropped) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
+  if (create) {
+    const uint32_t end = write.payload.empty() ? 0 : write.ranges.back().offset + write.ranges.back().length;
+    TRY(store.CreateFile(replica, (end + kBlockSize - 1) / kBlockSize));
+    std::lock_guard lock(replica->mutex);
+    file = replica->file;
+  }
+  CHECK(file != nullptr);
+  History& history = replica->disk.history();
+  const bool touches = !file->IsAnnounced(write);
+  if (touches) history.Touch(replica->chunk);
+  Result<WriteEffect> applied = file->Apply(write, replica->disk.intent(), &replica->disk.direct_io());
+  if (!applied && applied.error().code == ErrorCode::kCorrupt) {
+    store.MarkDamaged(replica, applied.error());
+    auto mended = file->Mend(false);
+    if (mended && *mended > 0) applied = file->Apply(write, replica->disk.intent());
+  }
+  TRY_ASSIGN(WriteEffect effect, std::move(applied));
+  if (touches && file->dirty_regions().none()) history.Untouch(replica->chunk);  // it has changed nothing
+  // Of a new one there is no older copy.
+  if (!create) history.Wrote(replica->name(), file->header().version, file->Trace(write, number));
+  (void)store.CheckTrusted(replica, *file);  // the others have the write; the next one leads to a recovery
+  if (write.kind == WriteOperation::Kind::kZero) FAULT_POINT("trim:applied");
+  if (write.kind == WriteOperation::Kind::kTruncate) FAULT_POINT("truncate:applied");
+  FAULT_POINT("chain-write:applied");
+  (void)file->CountBlocks();  // for the answer; of a damaged table it is not known
+  replica->disk.AddUsed(effect.allocated_bytes);
+  store.metrics().writes.Add();
+  store.metrics().write_bytes.Add(write.payload.size());
+  return {};
+}
+
+bool LeavesGoodReplica(ErrorCode code) { return IsScarcity(code) || code == ErrorCode::kCorrupt; }
+
+// What a failed write means for the replica and its disk.
+void JudgeFailure(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const Error& error) {
+  bool exists;
+  {
+    std::lock_guard lock(replica->mutex);
+    exists = replica->exists;
+  }
+  replica->disk.Note(error);
+  if (!exists) {
+    // Nothing was made: the next attempt may choose another disk.
+    store.Forget(replica);
+  } else if (!IsScarcity(error.code) && error.code != ErrorCode::kNoReplica) {
+    store.Judge(replica, error);
+  }
+}
+
+void Tell(const WriteJobs& ended, const Status& first, const Status& others) {
+  for (const auto& job : ended) {
+    for (auto& waiter : job->waiters) waiter(job == ended.front() ? first : others);
+  }
+}
+
+// Tells all that wait for the write, of a retry too.
+void GiveUp(Replica& replica, const std::shared_ptr<WriteJob>& job) {
+  {
+    std::lock_guard lock(replica.mutex);
+    if (!replica.order.GiveUp(job)) return;
+  }
+  Tell({job}, Fail(ErrorCode::kChainFailed, "earlier writes did not arrive in time"), {});
+}
+
+}  // namespace
+
+void ApplyWrites(ReplicaStore& store, std::shared_ptr<Replica> replica) {
+  for (int i = 0; i < kWritesInARow; ++i) {
+    std::shared_ptr<WriteJob> job;
+    std::vector<Callback> idle;
+    {
+      std::lock_guard lock(replica->mutex);
+      job = replica->order.Next();
+      if (!job) {
+        replica->applying = false;
+        idle.swap(replica->idle_waiters);
+      }
+    }
+    if (!job) {
+      for (auto& callback : idle) callback();
+      return;
+    }
+    Status status;
+    WriteJobs ended;
+    {
+      std::unique_lock io(replica->io);
+      const uint64_t bytes = job->write.payload.size();
+      status = ApplyOne(store, replica, job->write, job->number);
+      std::lock_guard lock(replica->mutex);
+      ended = replica->order.Applied(job, status);
+      // Part of a write that found no room is in the file, too: a clean stop syncs that, since it leaves nothing in
+      // doubt. After an I/O error nothing is trusted.
+      if (status || (replica->exists && LeavesGoodReplica(status.error().code))) {
+        ++replica->changes;
+        if (status) replica->changed_bytes += bytes;
+        replica->disk.AddDirty(replica);
+      }
+    }
+    if (!status) JudgeFailure(store, replica, status.error());
+    Tell(ended, status, Fail(ErrorCode::kChainFailed, "an earlier write to this replica failed"));
+  }
+  WorkQueue& queue = replica->disk.work();
+  queue.Push([&store, replica = std::move(replica)]() mutable { ApplyWrites(store, std::move(replica)); });
+}
+
+// The part of a write that is done on this server. Lives in the request's coroutine.
+struct Service::LocalWrite {
+  explicit LocalWrite(EventLoop& loop) : done(loop) {}
+  std::shared_ptr<Replica> replica;
+  WriteOrder::Admission admission;
+  Completion done;
+  bool starts = false;  // the disk is to be set to work on the replica
+};
+
+// Asked before the write has a place in the order: a refusal leaves nothing behind.
+Status Service::CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes) {
+  const bool head = message.number() == 0;
+  if (head && (disk.work().overloaded() || node_.head_bytes.load() > kMaxHeadBytes)) {
+    node_.metrics.overloaded.Add();
+    return Fail(ErrorCode::kOverloaded, "too many writes are waiting");
+  }
+  // Zeros and truncations give space back.
+  return message.kind() == pb::WRITE_DATA ? disk.CheckSpace(bytes, !head) : Status();
+}
+
+Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& message, size_t bytes) {
+  ChunkId chunk{message.chunk()};
+  InstanceId instance{message.instance()};
+  std::shared_ptr<Replica> replica = node_.store->Find(chunk, instance);
+  if (!replica && !message.create())
+    return Fail(ErrorCode::kNoReplica, fmt::format("this server has no replica of chunk {:016x}", chunk.value));
+  Disk* disk = replica ? &replica->disk : nullptr;
+  if (!disk) {
+    TRY_ASSIGN(disk, node_.store->ChooseDisk(bytes, message.number() != 0));
+  }
+  TRY(CheckCanWrite(*disk, message, bytes));
+  if (replica && message.kind() == pb::WRITE_DATA) {
+    TRY(disk->CheckInodeFor(*replica));
+  }
+  if (replica) return replica;
+  return node_.store->FindOrCreate(chunk, instance, ChunkVersion{message.version()}, *disk);
+}
+
+// Takes the write in. FinishLocal must follow, without a suspension in between.
+Status Service::AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOperation& operation, bool sync) {
+  Replica& replica = *local.replica;
+  std::lock_guard lock(replica.mutex);
+  if (replica.dropped) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
+  if (replica.bad) return Fail(replica.bad->code, "the replica is bad: " + replica.bad->message);
+  if (!replica.file && replica.exists) return Fail(ErrorCode::kWouldBlock);  // closed meanwhile: load it again
+  if (replica.version != ticket.version) {
+    return Fail(ErrorCode::kVersionMismatch,
+                fmt::format("the replica has version {}, not {}", replica.version.value, ticket.version.value));
+  }
+  if (replica.suspect()) return Fail(ErrorCode::kChainFailed, "the replica may be an old copy, and needs a recovery");
+  // Leases carry the incarnation in their top 16 bits from the first restore on. Session 0 is the metaserver.
+  uint32_t incarnation = node_.control.incarnation.load();
+  if (ticket.session && incarnation > 1 && (ticket.lease >> 48) < incarnation) {
+    return Fail(ErrorCode::kLeaseLapsed, "the write was granted before the metadata was restored from a backup");
+  }
+  // Looked at when the replica can be found: a recovery raises the floor first, then looks for it.
+  if (!replica.exists && !node_.create_floor.Allows(replica.chunk, ticket.lease)) {
+    return Fail(ErrorCode::kLeaseLapsed, fmt::format("write lease {} is too old to create a replica", ticket.lease));
+  }
+  TRY_ASSIGN(local.admission, replica.order.Admit(ticket, std::move(operation)));
+  if (!local.admission.job) return {};
+  local.admission.job->waiters.push_back(
+      [done = local.done, sync, &store = *node_.store, shared = local.replica](const Status& status) {
+        if (!status || !sync) return done.Set(status);
+        // Straight from one disk thread to the next, not by way of the loop.
+        shared->disk.syncs().Push([done, &store, shared] { done.Set(store.Sync(shared)); });
+      });
+  local.starts = !replica.applying && !replica.order.idle();
+  replica.applying |= local.starts;
+  return {};
+}
+
+// Waits until the write is applied here (and synced). A write whose predecessors don't come is given up after a while.
+Task<Status> Service::FinishLocal(LocalWrite& local, SteadyTime deadline, bool sync) {
+  if (local.starts)
+    local.replica->disk.work().Push([&store = *node_.store, shared = local.replica] { ApplyWrites(store, shared); });
+  if (local.admission.job) {
+    std::shared_ptr<Replica> replica = local.replica;
+    std::shared_ptr<WriteJob> job = local.admission.job;
+    std::unique_ptr<EventLoop::Timer> timer;
+    bool waits;
+    {
+      std::lock_guard lock(replica->mutex);
+      waits = replica->order.IsWaiting(job);
+    }
+    if (waits) {
+      timer =
+          loop_.RunAfter(std::min(Remaining(deadline), kPredecessorTimeout), [replica, job] { GiveUp(*replica, job); });
+    }
+    OneShot<Status>& shot = local.done.shot();
+    co_return co_await shot;
+  }
+  if (!sync) co_return Status();
+  co_return co_await SyncOne(local.replica);
+}
+
+Task<Status> Service::SyncOne(std::shared_ptr<Replica> replica) {
+  ReplicaStore& store = *node_.store;
+  OnQueue sync(loop_, replica->disk.syncs(), [&store, &replica] { return store.Sync(replica); });
+  co_return co_await sync;
+}
+
+// What goes to the next member: the same write, numbered.
+static pb::WriteChunkRequest ForwardOf(const pb::WriteChunkRequest& message, const WriteOrder::Admission& admission) {
+  pb::WriteChunkRequest next = message;
+  next.set_number(admission.number);
+  next.set_numbering(admission.numbering);
+  next.set_instance(message.chain(0).instance());
+  next.mutable_chain()->DeleteSubrange(0, 1);
+  return next;
+}
+
+// Runs from its first step beside the local write; the answer of the rest of the chain.
+static Task<Status> Forward(Peers& peers, Node& node, pb::WriteChunkRequest next, std::string address, Buffer payload,
+                            SteadyTime deadline) {
+  int lane = next.chain_size();
+  std::shared_ptr<Connection> connection = peers.current(address, lane);
+  if (!connection) {
+    auto got = co_await peers.Get(address, lane, std::min<Duration>(Remaining(deadline), 2s));
+    if (!got) co_return Fail(ErrorCode::kChainFailed, address + ": " + got.error().message);
+    connection = *got;
+  }
+  Payload parts;
+  if (!payload.empty()) parts.push_back(payload);
+  node.metrics.forwards.Add();
+  PendingReply pending = connection->Call(pb::WRITE_CHUNK, next, std::move(parts), Remaining(deadline));
+  // The next disk begins sooner if this leaves before the disk's thread is woken, which may take the processor.
+  if (next.sync()) connection->Flush();
+  Result<Reply> reply = co_await pending;
+  if (reply) co_return Status();
+  // A full or busy member, or one that waits for its lease, is an answer: the same write may be sent again, without a
+  // recovery.
+  ErrorCode code = reply.error().code;
+  bool answer = code == ErrorCode::kNoSpace || code == ErrorCode::kOverloaded || code == ErrorCode::kLeaseLapsed;
+  co_return Fail(answer ? code : ErrorCode::kChainFailed,
+                 fmt::format("{}: {} ({})", address, reply.error().message, ErrorName(reply.error().code)));
+}
+
+static Task<void> RunInto(Task<Status> work, std::shared_ptr<OneShot<Status>> result) {
+  Status status = co_await work;
+  result->Set(std::move(status));
+}
+
+// The write with its bytes, checked. kNoData: its source does not have them.
+Task<Result<WriteOperation>> Service::Receive(const Request* request, pb::WriteChunkRequest* message) {
+  CO_TRY(request->Parse(*message));
+  CO_TRY(node_.lease.Check(node_.metrics));
+  CO_TRY(node_.passes.CheckWrite(*request->connection(), *message));
+  CO_TRY(CheckKind(*message));
+  Buffer payload = request->payload();
+  const bool sourced = message->has_source();
+  if (sourced) {
+    CO_TRY(co_await TakeSource(message, &payload));
+  }
+  WriteOperation operation = OperationOf(*message, payload);
+  CO_TRY(ValidateWrite(operation));
+  Status intact = VerifyPayload(operation);
+  if (!intact && sourced) co_return Fail(ErrorCode::kNoData, "the source data has changed");
+  if (!intact) {
+    node_.metrics.payload_mismatches.Add();
+    co_return Fail(std::move(intact).error());
+  }
+  // Nobody knows of it yet: its sender may have given it up, sent it again, and written over that.
+  if (sourced && Remaining(request->deadline()) <= Duration{0}) {
+    co_return Fail(ErrorCode::kTimeout, "the source did not send the data in time");
+  }
+  if (sourced) node_.metrics.sourced_bytes.Add(payload.size());
+  co_return operation;
+}
+
+Task<void> Service::WriteChunk(Request request) {
+  auto start = std::chrono::steady_clock::now();
+  pb::WriteChunkRequest message;
+  Result<WriteOperation> received = co_await Receive(&request, &message);
+  if (!received && received.error().code == ErrorCode::kNoData) {
+    pb::WriteChunkResponse response;
+    response.set_no_source(true);
+    request.Answer(response);
+    co_return;
+  }
+  if (!received) {
+    request.AnswerError(received.error());
+    co_return;
+  }
+  WriteOperation operation = std::move(*received);
+  const Buffer payload = operation.payload;
+  Status ok;
+  const bool head = message.number() == 0;
+  LocalWrite local(loop_);
+  auto target = TargetOf(message, operation.payload.size());
+  if (target) local.replica = std::move(*target);
+  if (!target) ok = Fail(std::move(target).error());
+  const int64_t counted = ok && head ? static_cast<int64_t>(operation.payload.size()) : 0;
+  node_.head_bytes.fetch_add(counted);
+  WriteTicket ticket{ChunkVersion{message.version()},
+                     message.lease(),
+                     SessionId{message.session()},
+                     message.write_id(),
+                     message.number(),
+                     message.numbering()};
+  for (int attempt = 0; ok && attempt < 8; ++attempt) {
+    ok = co_await EnsureLoaded(local.replica);
+    if (!ok) break;
+    ok = AdmitWrite(local, ticket, operation, message.sync());
+    if (ok || ok.error().code != ErrorCode::kWouldBlock) break;
+    ok = attempt == 7 ? Fail(ErrorCode::kOverloaded, "the limit of open files is reached") : Status();
+  }
+  if (ok) {
+    FAULT_POINT("chain-write:admitted");
+    std::shared_ptr<OneShot<Status>> rest;
+    if (message.chain_size() > 0) {
+      rest = std::make_shared<OneShot<Status>>(loop_);
+      pb::WriteChunkRequest next = ForwardOf(message, local.admission);
+      std::string address = message.chain(0).address();
+      Task<Status> forward = Forward(peers_, node_, std::move(next), std::move(address), payload, request.deadline());
+      Task<void> run = RunInto(std::move(forward), rest);
+      tasks_.Spawn(std::move(run));
+      FAULT_POINT("chain-write:forwarded");
+    }
+    ok = co_await FinishLocal(local, request.deadline(), message.sync());
+    if (ok && rest) {
+      OneShot<Status>& answer = *rest;
+      ok = co_await answer;
+    }
+  }
+  node_.head_bytes.fetch_sub(counted);
+  if (ok) ok = node_.lease.Check(node_.metrics);
+  node_.metrics.write_latency.Record(std::chrono::steady_clock::now() - start);
+  if (!ok) {
+    request.AnswerError(ok.error());
+    co_return;
+  }
+  if (head) {
+    node_.traffic.CountWrite(*request.connection(), ChunkId{message.chunk()}, payload.size(),
+                             std::chrono::steady_clock::now() - start);
+  }
+  FAULT_POINT("chain-write:acknowledging");
+  pb::WriteChunkResponse response;
+  response.set_number(local.admission.number);
+  {
+    std::lock_guard lock(local.replica->mutex);
+    std::optional<uint32_t> blocks = local.replica->file ? local.replica->file->blocks() : std::nullopt;
+    if (blocks) response.set_blocks(*blocks);
+  }
+  request.Answer(response);
+}
+
+}  // namespace shoal

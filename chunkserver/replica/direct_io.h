@@ -1,0 +1,51 @@
+// DirectIo: large reads and writes bypass the page cache, while the disk is fast enough for that.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <span>
+
+#include "common/base/clock.h"
+#include "common/base/metrics.h"
+#include "common/os/files.h"
+
+namespace shoal {
+
+// The page cache costs a copy and fresh pages, which takes longer than a fast disk does. A slow disk needs it: there
+// the kernel merges requests and keeps several under way. So one that falls behind kRate is left to the page cache for
+// a while. Owner: the Disk. Read and Write on the thread of Disk::work(), the rest on any. Errors as of DiskFile.
+class DirectIo {
+ public:
+  using Time = std::chrono::steady_clock::time_point;
+  static constexpr size_t kSmallest = 256 << 10;
+  static constexpr uint64_t kRate = 500'000'000;           // bytes a second
+  static constexpr std::chrono::milliseconds kSlack{500};  // how far it may fall behind
+  static constexpr std::chrono::seconds kPause{10};        // at least
+  static constexpr uint64_t kIdleBytes = 64 << 20;
+
+  explicit DirectIo(Time (*now)() = Now) : now_(now) {}
+  // Nothing is direct before this call, which precedes all others. `bytes` counts what is, and outlives this.
+  void Enable(Counter& bytes) { bytes_ = &bytes; }
+
+  // Whether so many bytes would be direct now.
+  bool Suits(size_t bytes) const { return bytes_ && bytes >= kSmallest && !paused(); }
+  // Direct if that suits, else through the page cache. Offsets and lengths are whole blocks.
+  Result<size_t> Read(DiskFile& file, uint64_t offset, std::span<uint8_t> into);
+  Status Write(DiskFile& file, uint64_t offset, std::span<const uint8_t> bytes);
+
+  bool paused() const { return paused_; }
+  // Ends a pause that is over, unless more than kIdleBytes wait to be written: a direct write would queue behind them.
+  void Resume(uint64_t unsynced_bytes);
+
+ private:
+  void Account(size_t bytes, Time began);
+
+  Time (*const now_)();
+  Counter* bytes_ = nullptr;
+  std::atomic<bool> paused_{false};
+  std::atomic<Time> paused_at_{};
+  std::chrono::nanoseconds behind_{0};
+};
+
+}  // namespace shoal

@@ -1,0 +1,237 @@
+// What a power cut has left of a replica file: finding what may be wrong, and making it right before anything counts on
+// it.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "chunkserver/replica/replica_file.h"
+#include "chunkserver/replica/table_editor.h"
+#include "common/base/checksum.h"
+
+namespace shoal {
+
+bool ReplicaFile::InDoubt(uint32_t first_block, uint32_t end_block) const {
+  if (!in_doubt()) return false;
+  std::lock_guard lock(state_mutex_);
+  bool dirty = false;
+  for (uint32_t r = RegionOf(first_block); r <= RegionOf(end_block - 1); ++r) dirty |= state_.dirty_regions[r];
+  return dirty;
+}
+
+std::unexpected<Error> ReplicaFile::Mismatch(uint32_t first_block, uint32_t end_block, std::string what) const {
+  if (!InDoubt(first_block, end_block)) return Fail(ErrorCode::kCorrupt, what + " does not match its checksum");
+  return Fail(ErrorCode::kNotReady, what + " may have been damaged by a power failure, and needs a recovery");
+}
+
+Status ReplicaFile::Complete() {
+  if (!in_doubt()) return {};
+  TRY_ASSIGN(uint64_t size, file_->Size());
+  return size < kReplicaFileSize ? file_->Truncate(kReplicaFileSize) : Status();
+}
+
+// Of a page that is torn each entry is an old one or a new one; where nothing was written the two are the same.
+Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::vector<uint32_t>& unwritten) {
+  const uint32_t first = p * kEntriesPerPage;
+  TablePage page;
+  std::span<uint8_t> bytes(reinterpret_cast<uint8_t*>(&page), sizeof page);
+  TRY(ReadExactly(*file_, TablePageOffset(p), bytes, Wait::kYes, "checksum table"));
+  if (page.Foreign(PlaceOf(p))) {
+    return Fail(ErrorCode::kCorrupt, fmt::format("page {} of the checksum table belongs to another replica", p));
+  }
+  const RegionSet dirty = dirty_regions();
+  for (uint32_t block = first; block < FirstBlockAfter(p); ++block) {
+    uint64_t entry = page.entries[block - first];
+    if (!dirty[RegionOf(block)]) continue;
+    if (entry == 0) {
+      unwritten.push_back(block);
+      continue;
+    }
+    Page data;
+    TRY(ReadData(block * kBlockSize, data, Wait::kYes));
+    if (BlockChecksum(data.data(), data.size()) != entry) doubtful.push_back(block);
+  }
+  // One that was ever synced is not blank: this one was not.
+  if (page.Blank()) known_pages_.fetch_and(~(1ull << p));
+  if (page.Valid(PlaceOf(p))) return {};
+  page.Seal(PlaceOf(p));
+  seals_[p] = 0;
+  TRY(file_->Write(TablePageOffset(p), bytes));
+  Edited(1ull << p);
+  return {};
+}
+
+// Of a block that was freed the file system may have forgotten that, and the table not. Its old bytes must be gone
+// before it is written again: else the next power cut may leave them beneath the new entry, and they are accepted.
+Result<std::vector<uint32_t>> ReplicaFile::FindDoubtful() {
+  TRY(CheckHeader(Wait::kYes));
+  std::vector<uint32_t> doubtful, unwritten;
+  for (uint32_t p = 0; p < kTablePages; ++p) {
+    if (InDoubt(p * kEntriesPerPage, FirstBlockAfter(p))) {
+      TRY(MendPage(p, doubtful, unwritten));
+    }
+  }
+  TRY_ASSIGN(const bool cleared, ClearBlocks(unwritten));
+  if (cleared) {
+    TRY(file_->SyncData());
+  }
+  return doubtful;
+}
+
+// What no block was to match stays unreadable.
+Result<uint32_t> ReplicaFile::Accept(const std::vector<uint32_t>& blocks) {
+  std::set<uint32_t> lost;
+  {
+    std::lock_guard lock(state_mutex_);
+    lost = state_.lost;
+  }
+  TableEditor table(*this);
+  uint32_t accepted = 0;
+  for (uint32_t block : blocks) {
+    TRY_ASSIGN(const uint64_t entry, table.Get(block));
+    if (entry == kUnreadable || lost.contains(block)) continue;
+    Page data;
+    Status read = ReadExactly(*file_, kDataOffset + uint64_t{block} * kBlockSize, data, Wait::kYes, "data");
+    if (!read && read.error().code == ErrorCode::kIo) continue;  // stays damaged
+    TRY(std::move(read));
+    TRY(table.Set(block, BlockChecksum(data.data(), data.size())));
+    ++accepted;
+  }
+  TRY(table.Flush());
+  Edited(table.effect().table_pages);
+  return accepted;
+}
+
+Status ReplicaFile::KeepLost(const std::vector<uint32_t>& blocks) {
+  if (blocks.empty()) return {};
+  std::lock_guard lock(state_mutex_);
+  state_.lost.insert(blocks.begin(), blocks.end());
+  TRY(WriteState());
+  return file_->SyncData();
+}
+
+// A lost block that is written stays one until the write is there: a power cut may leave what was in it. When it is
+// written once more, what it holds now may have been synced: from then on it is a block like any other, also after a
+// power cut in the middle of that.
+Status ReplicaFile::ForgetLost(const WriteOperation& write) {
+  std::vector<uint32_t> listed, good;
+  {
+    std::lock_guard lock(state_mutex_);
+    for (const ChunkRange& range : write.ranges) {
+      const uint32_t end = write.kind == WriteOperation::Kind::kTruncate ? kChunkSize : range.offset + range.length;
+      for (auto it = state_.lost.lower_bound(range.offset / kBlockSize);
+           it != state_.lost.end() && *it * kBlockSize < end; ++it) {
+        listed.push_back(*it);
+      }
+    }
+  }
+  if (listed.empty()) return {};
+  TableEditor table(*this);
+  for (uint32_t block : listed) {
+    TRY_ASSIGN(const uint64_t entry, table.Get(block));
+    Page data;
+    if (ReadBlock(block, entry, data)) good.push_back(block);
+  }
+  if (good.empty()) return {};
+  TRY(file_->SyncData());
+  std::lock_guard lock(state_mutex_);
+  for (uint32_t block : good) state_.lost.erase(block);
+  TRY(WriteState());
+  return file_->SyncData();
+}
+
+Status ReplicaFile::Lose(const std::vector<BlockChange>& blocks) {
+  TableEditor table(*this);
+  std::vector<uint32_t> lost;
+  for (const BlockChange& block : blocks) {
+    TRY(table.Set(block.block, block.checksum));
+    lost.push_back(block.block);
+  }
+  TRY(KeepLost(lost));
+  TRY(Announce(table.regions()));
+  unsynced_ = true;
+  {
+    std::lock_guard lock(state_mutex_);
+    written_ |= table.regions();
+  }
+  TRY(table.Flush());
+  Edited(table.effect().table_pages);
+  return {};
+}
+
+// ---- what tells it from an older copy ----
+
+bool ReplicaFile::IsAnnounced(const WriteOperation& write) const {
+  const RegionSet dirty = dirty_regions();
+  return std::ranges::all_of(write.ranges, [&](const ChunkRange& range) {
+    const uint32_t end = write.kind == WriteOperation::Kind::kTruncate ? kChunkSize : range.offset + range.length;
+    for (uint32_t region = range.offset / kRegionBytes; region * kRegionBytes < end; ++region) {
+      if (!dirty[region]) return false;
+    }
+    return true;
+  });
+}
+
+LastWrite ReplicaFile::Trace(const WriteOperation& write, uint64_t number) const {
+  const uint32_t page = last_page_.value_or(TablePageOf(write.ranges.front().offset / kBlockSize));
+  return {.number = number, .seal = seals_[page], .sequence = sequence(), .page = static_cast<uint8_t>(page)};
+}
+
+Result<bool> ReplicaFile::Shows(const LastWrite& write) {
+  if (write.seal == 0 || write.page >= kTablePages) return true;
+  TablePage page;
+  TRY(ReadTablePage(write.page, page, Wait::kYes));
+  return page.checksum == write.seal;
+}
+
+uint32_t ReplicaFile::sequence() const {
+  std::lock_guard lock(state_mutex_);
+  return static_cast<uint32_t>(state_.sequence);
+}
+
+// ---- blocks that are free ----
+
+Status ReplicaFile::ClearUnwritten(const std::vector<uint32_t>& blocks) {
+  TableEditor table(*this);
+  std::vector<uint32_t> unwritten;
+  for (uint32_t block : blocks) {
+    TRY_ASSIGN(const uint64_t entry, table.Get(block));
+    if (entry == 0) unwritten.push_back(block);
+  }
+  TRY(ClearBlocks(unwritten));
+  return {};
+}
+
+Result<bool> ReplicaFile::ClearBlocks(const std::vector<uint32_t>& blocks) {
+  if (blocks.empty()) return false;
+  TRY_ASSIGN(const uint64_t before, file_->AllocatedBytes());
+  bool cleared = false;
+  for (size_t i = 0; i < blocks.size();) {
+    uint32_t count = 1;
+    while (i + count < blocks.size() && blocks[i + count] == blocks[i] + count) ++count;
+    TRY_ASSIGN(const bool written, Free(blocks[i] * kBlockSize, count * kBlockSize));
+    cleared |= written;
+    i += count;
+  }
+  TRY_ASSIGN(const uint64_t after, file_->AllocatedBytes());
+  return cleared || after != before;
+}
+
+// Where there can be no hole, because the file system knows none or is full, what is not zero is written over.
+Result<bool> ReplicaFile::Free(uint32_t offset, uint32_t length) {
+  Status punched = file_->PunchHole(kDataOffset + offset, length);
+  if (punched) return false;
+  const ErrorCode why = punched.error().code;
+  if (why != ErrorCode::kNotSupported && why != ErrorCode::kNoSpace) return Fail(std::move(punched).error());
+  const Page zeros{};
+  bool written = false;
+  for (uint32_t at = offset; at < offset + length; at += kBlockSize) {
+    Page data;
+    TRY(ReadData(at, data, Wait::kYes));
+    if (IsBlank(data)) continue;
+    TRY(file_->Write(kDataOffset + at, zeros));
+    written = true;
+  }
+  return written;
+}
+
+}  // namespace shoal

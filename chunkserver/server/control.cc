@@ -1,0 +1,431 @@
+#include "chunkserver/server/control.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iterator>
+
+#include "chunkserver/server/advertised.h"
+#include "common/base/log.h"
+#include "common/cluster/contact.h"
+#include "common/os/durable_mark.h"
+#include "common/proto/check.pb.h"
+#include "common/proto/control.pb.h"
+#include "common/rpc/client_key.h"
+
+namespace shoal {
+namespace {
+
+constexpr size_t kLeaving = 256;  // replicas for other disks that a heartbeat names
+constexpr Duration kConnectTimeout = 3s;
+constexpr Duration kHeartbeatTimeout = 3s;  // of a heartbeat: the lease is 5 s
+constexpr Duration kRegisterTimeout = 10s;
+constexpr int kInventoryPart = 100'000;  // replicas, which fit into one message
+constexpr Duration kInventoryTimeout = 30s;
+constexpr Duration kRetry = 200ms;
+constexpr Duration kTakeOverRetry = 20ms;  // a standby may serve any moment, and then waits for this server
+constexpr Duration kRefusedRetry = 1s;     // after an answer that was no
+constexpr Duration kHeldHeartbeat = 50ms;  // while the metaserver answers without a lease
+constexpr size_t kReportsAtOnce = 200;     // replicas that are bad, and that need a recovery, told after one heartbeat
+constexpr int kSilentHeartbeats = 8;       // unanswered, one after the other: the connection is given up
+
+// So that it knows an older copy of the metadata also after everything was stopped.
+void KeepDurable(ReplicaStore& store, const Registration& self, uint64_t txn) {
+  for (const auto& disk : store.disks()) {
+    if (disk->failed()) continue;
+    const DurableMark::Mark mark{self.cluster_uuid, self.incarnation};
+    disk->syncs().Push(
+        [&files = disk->files(), path = disk->path(), mark, txn] { DurableMark(files, path, mark).Raise(txn); });
+  }
+}
+
+// The identity names no incarnation before the first restore: then the mark does.
+uint64_t KeptDurable(ReplicaStore& store, Registration* self) {
+  uint64_t txn = 0;
+  for (const auto& disk : store.disks()) {
+    const auto mark = disk->failed() ? std::nullopt : DurableMark::Read(disk->files(), disk->path());
+    if (!mark || mark->cluster != self->cluster_uuid || mark->incarnation != std::max(self->incarnation, 1u)) continue;
+    self->incarnation = mark->incarnation;
+    txn = std::max(txn, mark->txn);
+  }
+  return txn;
+}
+
+}  // namespace
+
+Control::Control(EventLoop& loop, Node& node, Registration self, const std::vector<Address>& metaservers,
+                 const Dispatcher& dispatcher, Duration heartbeat)
+    : loop_(loop),
+      node_(node),
+      self_(std::move(self)),
+      heartbeat_(heartbeat),
+      marks_(loop, *node.store, self_.server_uuid, self_.name),
+      tasks_(loop) {
+  durable_txn_ = KeptDurable(*node.store, &self_);
+  if (!metaservers.empty()) metaservers_.emplace(loop, node.control, metaservers, &dispatcher);
+}
+
+void Control::Start(Callbacks callbacks) {
+  callbacks_ = std::move(callbacks);
+  tasks_.Spawn(Run());
+}
+
+Task<void> Control::Stop() {
+  stopping_ = true;
+  node_.lease.End();
+  Wake();
+  marks_.Stop();
+  if (metaservers_) co_await metaservers_->Stop();
+  co_await tasks_.Join();
+}
+
+void Control::SetState(std::string state, bool problem) {
+  std::lock_guard lock(mutex_);
+  if (state == state_) return;
+  if (problem) {
+    LogWarning("{}", state);
+  } else {
+    LogInfo("{}", state);
+  }
+  state_ = std::move(state);
+}
+
+std::string Control::state() const {
+  std::lock_guard lock(mutex_);
+  return state_;
+}
+
+Task<void> Control::Nap(Duration duration) {
+  if (stopping_) co_return;
+  nap_ = std::make_shared<OneShot<bool>>(loop_);
+  auto nap = nap_;
+  auto timer = loop_.RunAfter(duration, [nap] { nap->Set(true); });
+  OneShot<bool>& shot = *nap;  // g++ 12 would copy what `*nap` names
+  co_await shot;
+}
+
+void Control::Wake() {
+  if (nap_) nap_->Set(true);
+}
+
+Task<void> Control::Run() {
+  while (!stopping_ && metaservers_) {
+    const Address address = metaservers_->address();
+    Result<std::shared_ptr<Connection>> connection = co_await metaservers_->Get(kConnectTimeout);
+    if (stopping_) break;
+    Status registered;
+    if (connection) {
+      registered = co_await Register(*connection);
+      if (!registered && metaservers_->current()) metaservers_->Next();
+    } else {
+      registered = Fail(connection.error());
+      std::string& text = registered.error().message;
+      if (connection.error().code == ErrorCode::kWrongCluster) {  // the handshake compares clusters, and says no more
+        text +=
+            ". Keep these files: see that the metaserver has its own disk, or give the address of the right one with "
+            "--meta. To join that other cluster, name a new directory with --data";
+      } else if (server_ == 0 && connection.error().code != ErrorCode::kNotReady) {
+        text += "; " + NextAfter(connection.error(), address, true);
+      }
+    }
+    if (registered) {
+      callbacks_.tried({});
+      std::shared_ptr<Connection> live = *connection;
+      co_await Serve(live);
+      continue;
+    }
+    SetState(fmt::format("not registered with metaserver {}: {} ({})", address.ToString(), registered.error().message,
+                         ErrorName(registered.error().code)),
+             true);
+    bool over = RefusedForGood(registered.error());
+    callbacks_.tried(over ? registered : Status());
+    if (over) break;
+    const bool refused = connection && registered.error().code != ErrorCode::kUnavailable;
+    co_await Nap(refused ? kRefusedRetry : metaservers_->has_standbys() ? kTakeOverRetry : kRetry);
+  }
+}
+
+// One that was registered by this process goes on: a metaserver that was started with wrong data will be put right.
+bool Control::RefusedForGood(const Error& why) {
+  const bool final = why.code == ErrorCode::kWrongCluster || why.code == ErrorCode::kExists ||
+                     why.code == ErrorCode::kAuthFailed || why.code == ErrorCode::kBadMessage;
+  refusals_ = final ? refusals_ + 1 : 0;
+  return refusals_ >= metaservers_->size() && server_ == 0;
+}
+
+Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
+  callbacks_.connected();
+  CO_TRY(co_await marks_.Compare(connection, false));
+  pb::RegisterRequest request;
+  request.set_server_uuid(self_.server_uuid);
+  request.set_cluster_uuid(self_.cluster_uuid);
+  request.set_name(self_.name);
+  const std::string here = connection->local_host();
+  request.set_address(AdvertisedAddress(self_.advertised, self_.listening, here));
+  if (!here.empty()) request.set_seen_from(Address{here, connection->local_port()}.ToString());
+  request.set_machine(self_.machine);
+  request.set_host(self_.host);
+  request.set_host_given(self_.host_given);
+  request.set_rack(self_.rack);
+  request.set_version(self_.version);
+  request.set_start_id(self_.start_id);
+  uint32_t incarnation = std::max(self_.incarnation, node_.control.incarnation.load());
+  request.set_incarnation(incarnation);
+  request.set_txn(node_.control.txn.load());
+  if (incarnation == self_.incarnation) {  // else it is new, and nothing more is known of it
+    request.set_life(self_.life);
+    request.set_durable_txn(durable_txn_);
+  }
+  for (const auto& disk : node_.store->disks()) *request.add_disks() = disk->Report();
+  int64_t sent = ServerLease::NowNs();
+  Payload nothing;
+  auto reply =
+      co_await CallTyped<pb::RegisterResponse>(connection, pb::REGISTER, request, std::move(nothing), kRegisterTimeout);
+  if (!reply) co_return Fail(std::move(reply).error());
+  const pb::RegisterResponse& response = reply->message;
+  CO_TRY(CheckMetaserver(response, connection->peer()));
+  CO_TRY(co_await Join(&response));
+  server_ = response.server();
+  registered_ = connection;
+  told_.clear();
+  if (response.heartbeat_ms() != 0) heartbeat_ = std::chrono::milliseconds(response.heartbeat_ms());
+  node_.create_floor.RaiseAll(response.create_floor());
+  node_.passes.Hear(response.pass_rules());
+  // Said before it serves, so that no one who finds it serving reads the state of before.
+  SetState(fmt::format("registered as server {} of cluster {} at {}", server_, self_.cluster_uuid, connection->peer()),
+           false);
+  if (!stopping_) node_.lease.RenewedAt(sent, response.lease_ms());
+  tasks_.Spawn(marks_.Keep(connection, heartbeat_));
+  co_return Status();
+}
+
+// Whether it is the one of this cluster, and of the newest state that this server knows of.
+Status Control::CheckMetaserver(const pb::RegisterResponse& response, const std::string& peer) const {
+  if (!self_.cluster_uuid.empty() && response.cluster_uuid() != self_.cluster_uuid) {
+    return Fail(ErrorCode::kWrongCluster,
+                fmt::format("the data directories belong to cluster {}, but the metaserver to cluster {}",
+                            self_.cluster_uuid, response.cluster_uuid()));
+  }
+  if (self_.cluster_uuid.empty() && response.cluster_uuid().empty()) {
+    return Fail(ErrorCode::kBadMessage, "the metaserver did not name its cluster");
+  }
+  if (response.incarnation() < self_.incarnation) {
+    return Fail(
+        ErrorCode::kOldIncarnation,
+        fmt::format(
+            "metaserver {} has incarnation {} of the metadata, but this chunkserver knows the newer incarnation {}: the metaserver was replaced or restored elsewhere, so stop it",
+            peer, response.incarnation(), self_.incarnation));
+  }
+  if (response.incarnation() > self_.incarnation) return {};
+  if (response.life() != self_.life) {
+    return Fail(
+        ErrorCode::kOldIncarnation,
+        fmt::format(
+            "metaserver {} was restored as incarnation {}, which this cluster had before: restore again with --incarnation-above {}",
+            peer, response.incarnation(), self_.incarnation));
+  }
+  if (response.last_txn() != 0 && response.last_txn() < durable_txn_) {
+    return Fail(
+        ErrorCode::kOldIncarnation,
+        fmt::format(
+            "the metadata of metaserver {} ends at transaction {}, but {} was durable: it is an older copy. Restore a backup with 'shoal meta restore' instead of copying files",
+            peer, response.last_txn(), durable_txn_));
+  }
+  return {};
+}
+
+// What is new of the cluster is durable before this server serves under it.
+Task<Status> Control::Join(const pb::RegisterResponse* response) {
+  bool first = self_.cluster_uuid.empty();
+  bool newer = response->incarnation() > self_.incarnation;
+  if (newer) {  // numbers of another history
+    durable_txn_ = 0;
+    node_.control.txn = 0;
+  }
+  durable_txn_ = std::max(durable_txn_, response->durable_txn());
+  if (first || (newer && response->life() != 0)) {
+    DirectoryIdentity identity{self_.server_uuid, response->cluster_uuid(), response->incarnation(), response->life()};
+    CO_TRY(co_await callbacks_.joined(identity));
+  }
+  self_.cluster_uuid = response->cluster_uuid();
+  self_.incarnation = response->incarnation();
+  self_.life = response->life();
+  co_return Status();
+}
+
+// Heartbeats until the connection is gone.
+Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
+  connection->OnClose([this](const Error&, bool) { Wake(); });
+  int silent = 0;
+  while (!stopping_ && !connection->closed()) {
+    auto begin = std::chrono::steady_clock::now();
+    bool send_inventory = false;
+    Status beat = co_await Heartbeat(connection, &send_inventory);
+    silent = beat ? 0 : silent + 1;
+    if (!beat && beat.error().code == ErrorCode::kNotReady) {
+      // The metaserver does not know this server on this connection: once more.
+      Status registered = co_await Register(connection);
+      if (!registered) SetState("the metaserver refused the registration: " + registered.error().message, true);
+    } else if (!beat && beat.error().code != ErrorCode::kTimeout && beat.error().code != ErrorCode::kUnavailable) {
+      SetState("the metaserver refused a heartbeat: " + beat.error().message, true);
+      Leave(*connection, beat.error());
+      co_await Nap(kRetry);
+      co_return;
+    }
+    if (silent >= kSilentHeartbeats) {
+      Leave(*connection, Error{ErrorCode::kTimeout, "the metaserver does not answer heartbeats"});
+      break;
+    }
+    if (beat) {
+      Status sent = co_await SendBadReports(connection);
+      if (!sent) LogWarning("a bad replica could not be reported yet: {}", sent.error().message);
+    }
+    if (send_inventory && node_.store->inventory_ready() && !inventory_running_) {
+      inventory_running_ = true;
+      tasks_.Spawn(SendInventory(connection));
+    }
+    if (!stopping_) node_.store->Upkeep(node_.write_back_after, node_.clean_after);
+    Duration took = std::chrono::steady_clock::now() - begin;
+    Duration interval = beat && !node_.lease.valid() ? std::min(heartbeat_, kHeldHeartbeat) : heartbeat_;
+    if (!stopping_ && !connection->closed() && took < interval) co_await Nap(interval - took);
+  }
+  if (!stopping_) SetState("the connection to the metaserver was lost", true);
+}
+
+// The metaserver takes the end of the connection for the end of the server: nothing is served from before that.
+void Control::Leave(Connection& connection, Error why) {
+  node_.lease.End();
+  connection.Close(std::move(why));
+}
+
+Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* send_inventory) {
+  pb::HeartbeatRequest request;
+  request.set_server(server_);
+  request.set_load(static_cast<uint32_t>(std::max<int64_t>(0, node_.requests.load())));
+  request.set_last_order(node_.last_order.load());
+  uint64_t unsynced = 0;
+  for (const auto& disk : node_.store->disks()) {
+    *request.add_disks() = disk->Report();
+    unsynced += disk->UnsyncedBytes();
+  }
+  if (callbacks_.add_scrubbing) callbacks_.add_scrubbing(&request);
+  request.set_unsynced_bytes(unsynced);
+  node_.traffic.Take(&request);
+  const Histogram &reads = node_.metrics.read_latency, &writes = node_.metrics.write_latency;
+  request.set_client_calls(reads.count() + writes.count());
+  request.set_client_wait_ns(reads.sum_ns() + writes.sum_ns());
+  for (auto [chunk, instance] :
+       node_.store->Leaving(kLeaving, static_cast<uint64_t>(ServerLease::NowNs()) * 0x9e3779b97f4a7c15ull >> 20)) {
+    pb::LeavingReplica* leaving = request.add_leaving();
+    leaving->set_chunk(chunk.value);
+    leaving->set_instance(instance.value);
+  }
+  node_.unreached.Fill(request.mutable_unreachable());
+  node_.network.RefreshKey();
+  node_.control.RefreshKey();
+  for (uint64_t id : KeyIds(*node_.network.current_key())) request.add_keys(id);
+  int64_t sent = ServerLease::NowNs();
+  Payload nothing;
+  auto reply = co_await CallTyped<pb::HeartbeatResponse>(connection, pb::HEARTBEAT, request, std::move(nothing),
+                                                         kHeartbeatTimeout);
+  if (!reply) co_return Fail(std::move(reply).error());
+  node_.passes.Hear(reply->message.pass_rules());
+  // After a restore it is held until the others have registered, which may know more of its directories.
+  if (!node_.lease.valid()) {
+    const Status compared = co_await marks_.Compare(connection, true);
+    if (!compared) LogDebug("the marks could not be compared again: {}", compared.error().message);
+  }
+  if (!stopping_) node_.lease.RenewedAt(sent, reply->message.lease_ms());
+  *send_inventory = reply->message.send_inventory();
+  const auto& draining = reply->message.draining_disks();
+  node_.store->SetDraining({draining.begin(), draining.end()});
+  if (reply->message.durable_txn() > durable_txn_) {
+    durable_txn_ = reply->message.durable_txn();
+    KeepDurable(*node_.store, self_, durable_txn_);
+  }
+  node_.unreached.Forget(reply->message.not_serving());
+  if (callbacks_.beat) callbacks_.beat();
+  co_return Status();
+}
+
+void Control::ReportSoon() {
+  loop_.Post([this] { Wake(); });
+}
+
+// One that the metaserver does not take is sent again with a later heartbeat, and keeps no other from being sent. The
+// next heartbeat waits for these: the rest comes after it.
+Task<Status> Control::SendBadReports(std::shared_ptr<Connection> connection) {
+  Status all;
+  auto key = [](const pb::ReplicaReport& r) { return std::tuple{r.chunk(), r.instance(), r.version(), r.damaged()}; };
+  auto unreported = [&](const pb::ReplicaReport& r) { return !r.in_doubt() && !told_.contains(key(r)); };
+  ReplicaStore::BadReports reports = node_.store->NextBadReports(kReportsAtOnce, unreported);
+  auto is_in_doubt = [](const pb::ReplicaReport& r) { return r.in_doubt(); };
+  ReplicaStore::BadReports in_doubt = node_.store->NextBadReports(kReportsAtOnce, is_in_doubt);
+  std::ranges::move(in_doubt, std::back_inserter(reports));
+  for (const auto& [replica, why] : reports) {
+    pb::ReportBadReplicaRequest request;
+    request.set_server(server_);
+    *request.mutable_replica() = replica;
+    request.set_why(why.message);
+    request.set_reason(static_cast<uint32_t>(why.code));
+    Payload nothing;
+    auto reply = co_await CallTyped<pb::ReportBadReplicaResponse>(connection, pb::REPORT_BAD_REPLICA, request,
+                                                                  std::move(nothing), kHeartbeatTimeout);
+    if (stopping_ || connection->closed()) break;
+    if (reply && replica.bad()) told_.insert(key(replica));  // what needs a recovery is told until there was one
+    if (!reply) all = Fail(std::move(reply).error());
+    if (!all && all.error().code == ErrorCode::kTimeout) break;
+  }
+  co_return all;
+}
+
+Task<void> Control::ReportScrubbed(std::vector<uint64_t> chunks) {
+  std::shared_ptr<Connection> connection = registered_.lock();
+  if (!connection || connection->closed() || stopping_) co_return;
+  pb::ScrubbedRequest request;
+  request.set_server(server_);
+  request.mutable_chunks()->Add(chunks.begin(), chunks.end());
+  Payload nothing;
+  auto reply = co_await CallTyped<pb::ScrubbedResponse>(connection, pb::SCRUBBED, request, std::move(nothing),
+                                                        kHeartbeatTimeout);
+  if (!reply) LogDebug("the progress of scrubbing could not be reported: {}", reply.error().message);
+}
+
+Task<void> Control::SendInventory(std::shared_ptr<Connection> connection) {
+  pb::InventoryDigestRequest request;
+  request.set_server(server_);
+  for (uint32_t bucket = 0; bucket < ReplicaStore::kBuckets; ++bucket) {
+    request.add_digests(node_.store->Digest(bucket));
+    if (bucket % 16 == 15) co_await loop_.Yield();  // heartbeats go before
+  }
+  Payload nothing;
+  auto reply = co_await CallTyped<pb::InventoryDigestResponse>(connection, pb::INVENTORY_DIGEST, request,
+                                                               std::move(nothing), kInventoryTimeout);
+  Status status = reply ? Status() : Fail(reply.error());
+  for (int i = 0; status && i < reply->message.differing_size() && !stopping_; ++i) {
+    status = co_await SendBucket(connection, reply->message.differing(i));
+  }
+  if (!status && !stopping_) LogWarning("the inventory could not be sent completely: {}", status.error().message);
+  inventory_running_ = false;
+}
+
+Task<Status> Control::SendBucket(std::shared_ptr<Connection> connection, uint32_t bucket) {
+  pb::InventoryBucketRequest request;
+  request.set_server(server_);
+  request.set_bucket(bucket);
+  std::vector<pb::ReplicaReport> reports = node_.store->Bucket(bucket);
+  auto next = reports.begin();
+  do {
+    request.clear_replicas();
+    while (next != reports.end() && request.replicas_size() < kInventoryPart)
+      *request.add_replicas() = std::move(*next++);
+    request.set_more(next != reports.end());
+    Payload nothing;
+    auto reply = co_await CallTyped<pb::InventoryBucketResponse>(connection, pb::INVENTORY_BUCKET, request,
+                                                                 std::move(nothing), kInventoryTimeout);
+    if (!reply) co_return Fail(std::move(reply).error());
+  } while (request.more());
+  co_return Status();
+}
+
+}  // namespace shoal

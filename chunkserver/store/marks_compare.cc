@@ -1,0 +1,124 @@
+// The part of Marks that judges the data directories by what the metaserver knows of them.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "chunkserver/store/marks.h"
+#include "common/base/printable.h"
+#include "common/proto/marks.pb.h"
+
+namespace shoal {
+namespace {
+
+constexpr Duration kAskTimeout = 10s;
+
+// By its id, as it may have another path now; else what was at its path.
+const pb::DiskMark* FindKnown(const pb::MarksResponse& response, uint64_t disk, const std::string& path) {
+  auto found = std::ranges::find(response.known(), disk, &pb::DiskMark::disk);
+  if (found == response.known().end()) found = std::ranges::find(response.known(), path, &pb::DiskMark::path);
+  return found == response.known().end() ? nullptr : &*found;
+}
+
+bool LiesAbove(const std::string& upper, const std::string& lower) {
+  return !upper.empty() && upper != lower && lower.starts_with(upper == "/" ? upper : upper + "/");
+}
+
+void AddWitnessed(const WitnessedMarks& witnessed, pb::MarksRequest* request) {
+  for (const auto& [disk, mark] : witnessed.marks) {
+    if (disk == 0) break;
+    pb::DiskMark* other = request->add_witnessed();
+    other->set_disk(disk);
+    other->set_mark(mark);
+  }
+}
+
+}  // namespace
+
+Task<Status> Marks::Compare(std::shared_ptr<Connection> connection, bool registered) {
+  if (registered && !supported_) co_return Status();
+  pb::MarksRequest request;
+  request.set_server_uuid(server_uuid_);
+  request.set_name(name_);
+  request.set_ask(true);
+  for (const Directory& directory : directories_) {
+    request.add_disks()->set_disk(directory.disk->history().position().disk);
+    if (!registered) AddWitnessed(directory.disk->history().witnessed(), &request);
+  }
+  Payload nothing;
+  auto reply = co_await CallTyped<pb::MarksResponse>(connection, pb::MARKS, request, std::move(nothing), kAskTimeout);
+  if (!reply && reply.error().code != ErrorCode::kUnknownMethod) co_return Fail(std::move(reply).error());
+  supported_ = reply.has_value();
+  if (!supported_) co_return Status();
+  for (Directory& directory : directories_) {
+    if (directory.disk->failed()) continue;
+    CO_TRY(co_await Judge(&directory, &reply->message));
+  }
+  const bool none = std::ranges::all_of(directories_, [](const Directory& d) { return d.disk->failed(); });
+  if (!none || !reply->message.new_server()) co_return Status();
+  const Disk& first = *directories_.front().disk;
+  co_return Fail(ErrorCode::kExists,
+                 fmt::format("the data directory {} can't be used: {}", first.path(), first.Report().reason()));
+}
+
+Task<Status> Marks::Judge(Directory* directory, const pb::MarksResponse* response) {
+  Disk* disk = directory->disk;
+  const History::Position own = disk->history().position();
+  const pb::DiskMark* known = FindKnown(*response, own.disk, disk->path());
+  const bool first = !std::exchange(directory->compared, true);
+  if (!known || known->disk() == directory->accepted) co_return Status();
+  if (known->disk() == own.disk) {
+    if (own.mark < known->mark()) co_return co_await WentBack(disk, known->mark(), false);
+    if (own.mark == known->mark() && first && !disk->history().was_clean()) co_await DoubtTouched(disk, known);
+    co_return Status();
+  }
+  directory->accepted = known->disk();
+  const bool unmounted = co_await IsUnmounted(disk, known);
+  if (unmounted) {
+    disk->Note(
+        {ErrorCode::kIo,
+         fmt::format(
+             "it was on a disk that is not mounted at {} now. Mount that, and start the chunkserver again; to store data on the file system at {} instead, run before: touch {}",
+             known->mount(), disk->mount(), Quoted(disk->path() + "/" + kConfirmedName))});
+    co_return Status();
+  }
+  if (disk->Report().replicas() > 0 && !response->new_server()) co_return co_await WentBack(disk, 0, true);
+  disk->history().Tell(fmt::format(
+      "{} is not the data directory that was there before, and is used as a new one. If its disk is only not mounted: stop the chunkserver, mount it, and start it again",
+      disk->path()));
+  co_return Status();
+}
+
+// What can't be made durable on a disk that is full is found again by the next start.
+Task<Status> Marks::WentBack(Disk* disk, uint64_t above, bool other) {
+  OnQueue suspect(loop_, disk->syncs(), [&] {
+    const size_t count = store_.SuspectAll(*disk);
+    disk->history().Tell(
+        fmt::format("{} {}. Its {} replicas are not used until they have been compared with other copies", disk->path(),
+                    other ? "has lost its history, or is another directory than before"
+                          : "has gone back in time: it is an older copy",
+                    count));
+    return disk->history().Advance(above);
+  });
+  const Status kept = co_await suspect;
+  if (!kept && !IsScarcity(kept.error().code)) disk->Note(kept.error());
+  co_return Status();
+}
+
+Task<void> Marks::DoubtTouched(Disk* disk, const pb::DiskMark* known) {
+  if (known->touched().empty()) co_return;
+  OnQueue doubt(loop_, disk->syncs(), [&] {
+    for (uint64_t chunk : known->touched()) store_.DoubtTouched(*disk, ChunkId{chunk});
+    return true;
+  });
+  co_await doubt;
+}
+
+// The operator's word counts once: the next time that the directory shows, a disk is missing again.
+Task<bool> Marks::IsUnmounted(Disk* disk, const pb::DiskMark* known) {
+  if (!LiesAbove(disk->mount(), known->mount())) co_return false;
+  OnQueue confirmed(loop_, disk->syncs(), [&] { return disk->files().Unlink(disk->path() + "/" + kConfirmedName); });
+  const Status found = co_await confirmed;
+  co_return !found;
+}
+
+}  // namespace shoal

@@ -1,0 +1,238 @@
+#include "client/cache/ahead.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <bit>
+#include <utility>
+
+#include "common/proto/lease.pb.h"
+
+namespace shoal::client {
+namespace {
+
+constexpr uint32_t kListed = 2000, kListedBytes = 256 << 10;  // at once: 0.2 s of a link of 10 Mbit/s
+constexpr size_t kFirstWindow = 2, kUnderWay = 32;            // listings
+constexpr size_t kMaxUnread = 20'000;                         // entries of listings that wait for a program
+constexpr size_t kMaxLeases = 150'000;  // more than Engine::Forgotten keeps of those that the kernel has used
+constexpr size_t kMaxBelow = 4096;
+constexpr size_t kMaxDirectories = 10'000;  // whose look-ups are counted
+constexpr Duration kInARow = 2s;            // between two steps of one program
+// Exclusive leases are in the way of others: they are only for who removes whole trees.
+constexpr int kManyRemovals = 8;
+constexpr Duration kRemovalsInARow = 5s;  // most need no question
+constexpr size_t kAlone = 4096, kMaxSearched = 50'000;
+
+}  // namespace
+
+// ---- listings ----
+
+Task<Result<DirPage>> Ahead::Read(const Cred& cred, pb::ReadDirRequest request) {
+  const InodeId directory(request.inode());
+  // After the machine has slept, others may have changed everything.
+  const bool begins = request.cookie() == 0 && IsUseful() && !core_.session.Silent();
+  if (begins && pages_.contains(directory)) {
+    std::optional<DirPage> page = co_await Take(cred, directory);
+    Continue(cred);
+    if (page) co_return std::move(*page);
+  }
+  if (begins) {
+    MakeRoom();
+    if (GoesDown(directory)) Continue(cred);
+  }
+  if (IsUseful()) request.set_complete(AreLookedUp());
+  Result<DirPage> page = co_await Ask(cred, std::move(request));
+  if (begins && page && page->end) {
+    NoteBelow(*page);
+    Continue(cred);
+  }
+  co_return page;
+}
+
+Task<Result<DirPage>> Ahead::Ask(const Cred& cred, pb::ReadDirRequest request) {
+  const InodeId directory(request.inode());
+  const uint64_t since = core_.leases.Now();
+  Result<pb::ReadDirResponse> response =
+      co_await core_.session.Call<pb::ReadDirResponse>(pb::READ_DIR, request, cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  DirPage page;
+  page.end = response->end();
+  page.parent = InodeId(response->parent());
+  page.entries.reserve(static_cast<size_t>(response->entries_size()));
+  const bool whole = request.with_attr() && request.cookie() == 0 && page.end;
+  for (pb::DirEntry& from : *response->mutable_entries()) {
+    DirEntry& entry = page.entries.emplace_back();
+    entry.name = std::move(*from.mutable_name());
+    entry.cookie = from.cookie();
+    entry.inode = InodeId(from.inode());
+    entry.type = from.type();
+    if (from.has_attr()) entry.attr = core_.Seen(from.attr(), since);
+    if (from.has_attr() && !whole) core_.leases.LearnName(directory, entry.name, entry.inode, since);
+  }
+  if (whole) core_.leases.LearnNames(directory, page.entries, since);
+  co_return page;
+}
+
+// What came for a directory before it was read, as it is now. Nothing: it must be asked for.
+Task<std::optional<DirPage>> Ahead::Take(const Cred& cred, InodeId directory) {
+  const PagePtr page = pages_.at(directory);
+  while (!page->arrived) co_await arrived_.Wait();
+  Step();
+  const auto there = pages_.find(directory);
+  if (there != pages_.end() && there->second == page) pages_.erase(there);
+  const Attr* attr = core_.leases.Find(directory);
+  const bool may_read = attr && attr->no_xattrs && MayAccess(*attr, cred, R_OK);
+  if (!page->listing || !may_read || !core_.leases.UnchangedSince(directory, page->since)) co_return std::nullopt;
+  // Names are as they were then; attributes may be newer, or others may be changing them.
+  DirPage now = *page->listing;
+  for (DirEntry& entry : now.entries) {
+    const Attr* known = core_.leases.Find(entry.inode);
+    const StatePtr state = known ? core_.Find(entry.inode) : nullptr;
+    entry.attr = Attr();
+    if (known) entry.attr = state ? WithLocal(*state, *known) : *known;
+  }
+  co_return now;
+}
+
+void Ahead::Begin(const Cred& cred, InodeId directory) {
+  auto page = std::make_shared<Page>();
+  page->since = core_.leases.Now();
+  page->complete = AreLookedUp();
+  pages_[directory] = page;
+  ++under_way_;
+  core_.tasks.Spawn(Fetch(cred, directory, std::move(page)));
+}
+
+Task<void> Ahead::Fetch(Cred cred, InodeId directory, PagePtr page) {
+  co_await core_.loop.Yield();  // what a program waits for goes first
+  pb::ReadDirRequest request;
+  request.set_inode(directory.value);
+  request.set_max_entries(kListed);
+  request.set_max_bytes(kListedBytes);
+  request.set_with_attr(true);
+  request.set_complete(page->complete);
+  Result<DirPage> listing = co_await Ask(cred, std::move(request));
+  --under_way_;
+  page->arrived = true;
+  const bool whole = listing && listing->end;
+  if (whole) NoteBelow(*listing);
+  if (whole) page->listing = std::move(*listing);
+  arrived_.WakeAll();
+  if (listing) Continue(cred);
+}
+
+// ---- walks ----
+
+// Programs want to know more than names. What other clients know must be asked for, and is in their way.
+bool Ahead::AreLookedUp() const { return Core::Now() - last_look_up_ < kInARow; }
+
+void Ahead::Step() {
+  const SteadyTime now = Core::Now();
+  window_ = now < walks_until_ ? std::min(2 * window_, kUnderWay) : kFirstWindow;
+  left_ = window_;
+  walks_until_ = now + kInARow;
+}
+
+// A program asks for something in a directory. True: that lies in another one that was listed.
+bool Ahead::GoesDown(InodeId directory) {
+  if (std::erase(below_, directory) == 0) return false;
+  Step();
+  return true;
+}
+
+void Ahead::NoteBelow(const DirPage& page) {
+  std::vector<InodeId> directories;
+  for (const DirEntry& entry : page.entries) {
+    if (S_ISDIR(entry.type) && !pages_.contains(entry.inode)) directories.push_back(entry.inode);
+  }
+  below_.insert(below_.begin(), directories.begin(), directories.end());
+  if (below_.size() > kMaxBelow) below_.resize(kMaxBelow);
+}
+
+bool Ahead::IsFull() const {
+  size_t entries = 0;
+  for (const auto& [directory, page] : pages_) entries += 1 + (page->listing ? page->listing->entries.size() : 0);
+  return entries > kMaxUnread || core_.leases.held().size() > kMaxLeases;
+}
+
+// A program asks for something else than what is here.
+void Ahead::MakeRoom() {
+  if (IsFull()) std::erase_if(pages_, [](const auto& one) { return one.second->arrived; });
+}
+
+// Lists what is below only where this client holds a lease: else nothing of the answer could be kept.
+void Ahead::Continue(const Cred& cred) {
+  if (Core::Now() > walks_until_ || !IsUseful() || below_.empty() || IsFull()) return;
+  while (left_ > 0 && !below_.empty() && under_way_ < kUnderWay) {
+    const InodeId next = below_.front();
+    below_.pop_front();
+    const Attr* known = core_.leases.Find(next);
+    if (!known || known->nlink == 0 || pages_.contains(next)) continue;
+    --left_;
+    Begin(cred, next);
+  }
+}
+
+// The second look-up in a directory brings its listing, in one below a listing the first. Should that not help, as when
+// others change names there all the time, it is tried again after twice as many each time.
+void Ahead::LooksUp(const Cred& cred, InodeId directory) {
+  if (!IsUseful() || !core_.leases.Find(directory)) return;
+  last_look_up_ = Core::Now();
+  if (look_ups_.size() > kMaxDirectories) look_ups_.clear();
+  const uint32_t count = ++look_ups_[directory];
+  if (!GoesDown(directory) && (count < 2 || !std::has_single_bit(count))) return;
+  MakeRoom();
+  const auto there = pages_.find(directory);
+  const bool told_all = there != pages_.end() && (there->second->complete || !there->second->arrived);
+  if (!told_all && !IsFull()) Begin(cred, directory);
+  Continue(cred);
+}
+
+// ---- removals ----
+
+void Ahead::Removes(const Cred& cred, pb::Method method, InodeId directory) {
+  if (!IsUseful()) return;
+  const SteadyTime now = Core::Now();
+  const bool in_a_row = now - std::exchange(last_removal_, now) < kRemovalsInARow;
+  removals_ = in_a_row ? removals_ + 1 : 1;
+  if (!in_a_row) emptied_ = {};
+  if (method == pb::RMDIR) emptied_ = directory;
+  if (removals_ >= kManyRemovals && !taking_) core_.tasks.Spawn(TakeAlone(cred, directory));
+}
+
+// What is known there and below under shared leases, nearest first; and where directories are being removed.
+std::vector<InodeId> Ahead::FindShared(InodeId directory) const {
+  std::vector<InodeId> found, directories = {directory};
+  if (emptied_ && emptied_ != directory) directories.push_back(emptied_);
+  size_t searched = 0;
+  for (size_t i = 0; i < directories.size(); ++i) {
+    const auto held = core_.leases.held().find(directories[i]);
+    if (held == core_.leases.held().end()) continue;
+    for (const auto& [name, inode] : held->second.names) {
+      if (found.size() == kAlone || ++searched > kMaxSearched) return found;
+      const Attr* known = core_.leases.Find(inode);
+      if (!known) continue;
+      if (core_.leases.ModeOf(inode) == LeaseMode::kShared) found.push_back(inode);
+      if (S_ISDIR(known->mode) && inode != directory) directories.push_back(inode);
+    }
+  }
+  return found;
+}
+
+Task<void> Ahead::TakeAlone(Cred cred, InodeId directory) {
+  pb::AcquireLeaseRequest request;
+  request.set_inode(directory.value);
+  for (InodeId inode : FindShared(directory)) request.add_alone(inode.value);
+  if (request.alone_size() == 0) co_return;
+  const uint64_t since = core_.leases.Now();
+  taking_ = true;
+  Result<pb::AcquireLeaseResponse> response =
+      co_await core_.session.Call<pb::AcquireLeaseResponse>(pb::ACQUIRE_LEASE, request, cred, CallKind::kRead);
+  taking_ = false;
+  if (!response) co_return;
+  (void)core_.Seen(response->attr(), since);
+  for (uint64_t inode : response->alone()) core_.leases.Raise(InodeId(inode), since);
+}
+
+}  // namespace shoal::client

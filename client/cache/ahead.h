@@ -1,0 +1,78 @@
+// Ahead: what a client far from the metaserver asks for before a program does.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "client/state/core.h"
+#include "common/proto/meta.pb.h"
+
+namespace shoal::client {
+
+// Programs go through trees: they list a directory or look at its names one by one, do something with each, and go on
+// in the directories below. Where an answer has a long way (Session::IsFar), a program that has to wait for one gives
+// the occasion to ask for more, for which nobody waits:
+//  - who looks up names one by one gets the listing of their directory, with what other clients know of it,
+//  - who goes from a listing down to the next gets those beside and below it,
+//  - who removes many names gets the leases under which EarlyOperations can remove the others.
+//
+// What comes is leased, and counts as long as the LeaseBook says: so only time depends on all this. Owner: EngineImpl;
+// lives on its loop. Errors: the metaserver's (Read).
+class Ahead {
+ public:
+  explicit Ahead(Core& core) : core_(core), arrived_(core.loop) {}
+
+  // One READ_DIR, or what came for it before.
+  Task<Result<DirPage>> Read(const Cred& cred, pb::ReadDirRequest request);
+  // The metaserver is about to be asked for a name there.
+  void LooksUp(const Cred& cred, InodeId directory);
+  // The same for UNLINK and RMDIR.
+  void Removes(const Cred& cred, pb::Method method, InodeId directory);
+
+ private:
+  // A listing that no program has read yet.
+  struct Page {
+    uint64_t since = 0;     // LeaseBook::Now, before it was asked for
+    bool complete = false;  // with what other clients know
+    bool arrived = false;
+    std::optional<DirPage> listing;  // none: on its way, refused, or too long
+  };
+  using PagePtr = std::shared_ptr<Page>;
+
+  bool IsUseful() const { return core_.session.IsFar() && !core_.stopping; }
+  Task<Result<DirPage>> Ask(const Cred& cred, pb::ReadDirRequest request);
+  Task<std::optional<DirPage>> Take(const Cred& cred, InodeId directory);
+  void Begin(const Cred& cred, InodeId directory);
+  Task<void> Fetch(Cred cred, InodeId directory, PagePtr page);
+  bool AreLookedUp() const;
+  void Step();
+  bool GoesDown(InodeId directory);
+  void NoteBelow(const DirPage& page);
+  void Continue(const Cred& cred);
+  bool IsFull() const;
+  void MakeRoom();
+  std::vector<InodeId> FindShared(InodeId directory) const;
+  Task<void> TakeAlone(Cred cred, InodeId directory);
+
+  Core& core_;
+  std::unordered_map<InodeId, PagePtr> pages_;
+  WaitList arrived_;
+  size_t under_way_ = 0;
+  std::deque<InodeId> below_;  // directories in listings that were read, in their order
+  // A program goes from one to the next. After each step so many more are listed, twice as many as after the one
+  // before.
+  SteadyTime walks_until_{};
+  size_t window_ = 0, left_ = 0;
+  SteadyTime last_look_up_{};
+  std::unordered_map<InodeId, uint32_t> look_ups_;  // that were asked for, by directory
+
+  SteadyTime last_removal_{};
+  int removals_ = 0;  // that were asked for, one after the other
+  InodeId emptied_;   // from which directories are being removed
+  bool taking_ = false;
+};
+
+}  // namespace shoal::client

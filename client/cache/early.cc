@@ -1,0 +1,219 @@
+// Early operations on names.
+#include "client/cache/early.h"
+
+#include <linux/fs.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/limits.h"
+#include "common/cluster/posix_rules.h"
+
+namespace shoal::client {
+namespace {
+
+bool IsDots(std::string_view name) { return name == "." || name == ".."; }
+
+Ownership OwnershipOf(const Attr& attr) { return {attr.mode, attr.uid, attr.gid}; }
+
+// An inode that `cred` has made there, as the metaserver makes it (metaserver/namespace/ops/parts.cc).
+Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mode, int64_t now) {
+  Ownership made{mode, cred.uid, cred.gid};
+  InheritGroup(OwnershipOf(directory), &made);
+  Attr attr;
+  attr.inode = inode;
+  attr.mode = made.mode;
+  attr.nlink = S_ISDIR(mode) ? 2 : 1;
+  attr.uid = made.uid;
+  attr.gid = made.gid;
+  if (S_ISDIR(mode)) attr.size = attr.allocated_bytes = kBlockSize;
+  attr.copies = S_ISDIR(mode) && directory.inode == kRootInode ? 0 : directory.copies;
+  attr.atime_ns = attr.mtime_ns = attr.ctime_ns = attr.btime_ns = now;
+  attr.change = 1;
+  attr.no_xattrs = attr.leased = true;
+  return attr;
+}
+
+// A directory in which a name was made or removed; `directories`: how many more there are in it.
+Attr WithNewNames(Attr directory, int64_t now, int directories = 0) {
+  directory.mtime_ns = directory.ctime_ns = now;
+  directory.nlink += static_cast<uint32_t>(directories);
+  ++directory.change;
+  return directory;
+}
+
+// An inode that has got a name, or lost one.
+Attr Touched(Attr attr, int64_t now) {
+  attr.ctime_ns = now;
+  ++attr.change;
+  return attr;
+}
+
+// Whether the metaserver has the file as it is known here when it gets the next request: bytes may be on their way to
+// the chunkservers, but it hears of them later.
+bool IsAsTold(const StatePtr& state) { return !state || (!state->writes_blocked && !state->uncommitted.IsUnderWay()); }
+
+Attr Unlinked(Attr attr, int64_t now) {
+  attr.nlink = S_ISDIR(attr.mode) ? 0 : attr.nlink - 1;
+  return Touched(std::move(attr), now);
+}
+
+}  // namespace
+
+// ---- what is known ----
+
+// The directory, if names may be changed there without asking. Null: ask.
+const Attr* EarlyOperations::OwnDirectory(const Cred& cred, InodeId id) const {
+  const Attr* directory = core_.leases.Own(id);
+  const bool may = directory && S_ISDIR(directory->mode) && directory->nlink > 0 && directory->no_xattrs &&
+                   MayAccess(*directory, cred, W_OK | X_OK);
+  return may ? directory : nullptr;
+}
+
+// The same if this name can be made there: it is known that there is none.
+const Attr* EarlyOperations::MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const {
+  const Attr* directory =
+      IsPossible() && !IsDots(name) && !(mode & kSpecialBits) ? OwnDirectory(cred, parent) : nullptr;
+  const InodeId* known = directory ? names_.Find(parent, name) : nullptr;
+  return known && !*known ? directory : nullptr;
+}
+
+// The same for what a name is, if it can be removed. Null: ask, or there is none.
+const Attr* EarlyOperations::OwnVictim(const Cred& cred, const Attr& directory, const std::string& name) const {
+  const InodeId* known = names_.Find(directory.inode, name);
+  const Attr* victim = known && *known ? core_.leases.Own(*known) : nullptr;
+  // Who has extended attributes may be immutable.
+  if (!victim || victim->nlink == 0 || !victim->no_xattrs ||
+      !StickyAllows(OwnershipOf(directory), OwnershipOf(*victim), cred.uid))
+    return nullptr;
+  // The last name takes the data along, so nothing of it may be on its way.
+  const StatePtr state = core_.Find(*known);
+  return IsAsTold(state) && (!state || state->IsClean() || victim->nlink > 1) ? victim : nullptr;
+}
+
+void EarlyOperations::ChangedTo(const Attr& attr) {
+  core_.leases.ChangedTo(attr);
+  if (StatePtr state = core_.Find(attr.inode)) ApplyAttr(*state, attr, true);
+}
+
+// ---- the operations ----
+
+std::optional<Opened> EarlyOperations::Create(const Cred& cred, pb::CreateRequest& request, int flags) {
+  const InodeId parent(request.parent());
+  const Attr* directory = MayMake(cred, parent, request.name(), request.mode());
+  const InodeId inode = directory ? core_.session.NextInode() : InodeId();
+  if (!inode) return std::nullopt;
+  const int64_t now = core_.session.Clock();
+  const Attr now_there = WithNewNames(*directory, now);
+  Opened opened;
+  opened.attr = NewAttr(inode, *directory, cred, S_IFREG | (request.mode() & ~request.umask()), now);
+  if (opened.attr.copies == 0) opened.attr.copies = core_.session.default_copies();
+  opened.created = true;
+  core_.leases.Made(opened.attr);
+  core_.leases.ChangedName(parent, request.name(), inode, true);
+  ChangedTo(now_there);
+  StatePtr state = core_.State(inode);
+  ApplyAttr(*state, opened.attr);
+  state->made_here = true;
+  opened.handle = opens_.MakeHandle(state, cred, flags);
+  request.set_inode(inode.value);
+  request.set_exclusive(true);
+  calls_.Begin(request, now);
+  std::vector<Attr> foreseen = {opened.attr, now_there};
+  core_.tasks.Spawn(TellCreate(std::move(state), std::move(request), cred, std::move(foreseen)));
+  core_.session.SendNow();
+  return opened;
+}
+
+Task<void> EarlyOperations::TellCreate(StatePtr state, pb::CreateRequest request, Cred cred,
+                                       std::vector<Attr> foreseen) {
+  const uint64_t report = state->opens.BeginReport(true);
+  Result<pb::OpenResponse> response =
+      co_await calls_.Call<pb::OpenResponse>(pb::CREATE, &request, &cred, std::move(foreseen));
+  state->opens.EndReport(report);
+  if (response) opens_.TakeAnswer(*state, *response);
+  else state->errors.Add(response.error());
+  state->progress.WakeAll();
+}
+
+std::optional<Attr> EarlyOperations::Mkdir(const Cred& cred, pb::MkdirRequest& request) {
+  const InodeId parent(request.parent());
+  const Attr* directory = MayMake(cred, parent, request.name(), request.mode());
+  const InodeId inode = directory ? core_.session.NextInode() : InodeId();
+  if (!inode) return std::nullopt;
+  const int64_t now = core_.session.Clock();
+  const Attr now_there = WithNewNames(*directory, now, 1);
+  const Attr made = NewAttr(inode, *directory, cred, S_IFDIR | (request.mode() & ~request.umask()), now);
+  core_.leases.Made(made);
+  core_.leases.ChangedName(parent, request.name(), inode, true);
+  ChangedTo(now_there);
+  request.set_inode(inode.value);
+  calls_.Tell<pb::AttrResponse>(pb::MKDIR, std::move(request), cred, now, {made, now_there});
+  return made;
+}
+
+std::optional<Attr> EarlyOperations::Link(const Cred& cred, pb::LinkRequest& request) {
+  const InodeId parent(request.new_parent());
+  const Attr* directory = core_.session.MayLinkEarly() ? MayMake(cred, parent, request.new_name(), 0) : nullptr;
+  const Attr* known = directory ? core_.leases.Own(InodeId(request.inode())) : nullptr;
+  const bool may = known && known->no_xattrs && !S_ISDIR(known->mode) && known->nlink > 0 && known->nlink < kMaxLinks;
+  const StatePtr state = may ? core_.Find(known->inode) : nullptr;
+  if (!may || !IsAsTold(state)) return std::nullopt;
+  const int64_t now = core_.session.Clock();
+  const Attr now_there = WithNewNames(*directory, now);
+  Attr linked = Touched(*known, now);
+  ++linked.nlink;
+  request.set_change(known->change);
+  core_.leases.ChangedName(parent, request.new_name(), linked.inode, true);
+  ChangedTo(now_there);
+  ChangedTo(linked);
+  calls_.Tell<pb::AttrResponse>(pb::LINK, std::move(request), cred, now, {linked, now_there});
+  return state ? WithLocal(*state, linked) : linked;
+}
+
+std::optional<Attr> EarlyOperations::Remove(const Cred& cred, pb::Method method, pb::UnlinkRequest& request) {
+  const InodeId parent(request.parent());
+  const Attr* directory = IsPossible() ? OwnDirectory(cred, parent) : nullptr;
+  const Attr* victim = directory ? OwnVictim(cred, *directory, request.name()) : nullptr;
+  const bool directories = method == pb::RMDIR;
+  if (!victim || S_ISDIR(victim->mode) != directories || (directories && !core_.leases.IsEmpty(victim->inode)))
+    return std::nullopt;
+  const int64_t now = core_.session.Clock();
+  const Attr now_there = WithNewNames(*directory, now, directories ? -1 : 0), left = Unlinked(*victim, now);
+  core_.leases.ChangedName(parent, request.name(), {}, true);
+  ChangedTo(now_there);
+  ChangedTo(left);
+  request.set_inode(left.inode.value);
+  request.set_change(left.change - 1);
+  calls_.Tell<pb::UnlinkResponse>(method, std::move(request), cred, now, {left, now_there});
+  return left;
+}
+
+std::optional<Engine::Renamed> EarlyOperations::Rename(const Cred& cred, pb::RenameRequest& request) {
+  const InodeId from(request.parent()), to(request.new_parent());
+  const Attr* directory =
+      IsPossible() && !(request.flags() & ~uint32_t{RENAME_NOREPLACE}) ? OwnDirectory(cred, from) : nullptr;
+  const Attr* new_directory = directory ? OwnDirectory(cred, to) : nullptr;
+  const Attr* source =
+      new_directory && !IsDots(request.new_name()) ? OwnVictim(cred, *directory, request.name()) : nullptr;
+  if (!source || S_ISDIR(source->mode)) return std::nullopt;
+  const InodeId* there = names_.Find(to, request.new_name());
+  const Attr* target = there && *there ? OwnVictim(cred, *new_directory, request.new_name()) : nullptr;
+  const bool replaces = target && !S_ISDIR(target->mode) && target != source && !request.flags();
+  if (!there || (*there && !replaces)) return std::nullopt;
+  const int64_t now = core_.session.Clock();
+  std::vector<Attr> foreseen = {WithNewNames(*directory, now), Touched(*source, now)};
+  if (from == to) foreseen[0] = WithNewNames(std::move(foreseen[0]), now);
+  else foreseen.push_back(WithNewNames(*new_directory, now));
+  Engine::Renamed renamed{source->inode, target ? Unlinked(*target, now) : Attr()};
+  if (target) foreseen.push_back(renamed.replaced);
+  request.set_inode(renamed.inode.value);
+  request.set_replaced(renamed.replaced.inode.value);
+  if (target) request.set_replaced_change(target->change);
+  core_.leases.ChangedName(from, request.name(), {}, true);
+  core_.leases.ChangedName(to, request.new_name(), renamed.inode, true);
+  for (const Attr& attr : foreseen) ChangedTo(attr);
+  calls_.Tell<pb::RenameResponse>(pb::RENAME, std::move(request), cred, now, std::move(foreseen));
+  return renamed;
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,50 @@
+// EarlyOperations: changes that are answered before the metaserver has done them.
+#pragma once
+
+#include <sys/stat.h>
+
+#include <optional>
+#include <string>
+
+#include "client/cache/early_calls.h"
+#include "client/cache/name_changes.h"
+
+namespace shoal::client {
+
+// What this client does under its exclusive leases nobody else can see or disturb, so it knows the outcome: whoever
+// asked is answered at once, and the metaserver hears of it meanwhile (Session::MayCallEarly).
+//
+// Each operation gives nothing where the metaserver must be asked first; the request is as it was then. Owner:
+// EngineImpl; lives on its loop. No errors: an operation that might fail is not done here.
+class EarlyOperations {
+ public:
+  EarlyOperations(Core& core, OpenFiles& opens, LeaseKeeper& leases, NameChanges& names)
+      : core_(core), opens_(opens), names_(names), calls_(core, leases) {}
+
+  std::optional<Opened> Create(const Cred& cred, pb::CreateRequest& request, int flags);
+  std::optional<Attr> Mkdir(const Cred& cred, pb::MkdirRequest& request);
+  // UNLINK or RMDIR.
+  std::optional<Attr> Remove(const Cred& cred, pb::Method method, pb::UnlinkRequest& request);
+  std::optional<Attr> Link(const Cred& cred, pb::LinkRequest& request);
+  // Of a file, over nothing or over another file.
+  std::optional<Engine::Renamed> Rename(const Cred& cred, pb::RenameRequest& request);
+  // Mode, owner and times.
+  std::optional<Attr> SetAttr(const Cred& cred, pb::SetAttrRequest& request);
+  std::optional<Opened> Open(const Cred& cred, InodeId inode, int flags);
+
+ private:
+  static constexpr uint32_t kSpecialBits = S_ISUID | S_ISGID | S_ISVTX;
+  bool IsPossible() const { return core_.may_write && !core_.stopping && core_.session.MayCallEarly(); }
+  const Attr* OwnDirectory(const Cred& cred, InodeId id) const;
+  const Attr* MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const;
+  const Attr* OwnVictim(const Cred& cred, const Attr& directory, const std::string& name) const;
+  void ChangedTo(const Attr& attr);
+  Task<void> TellCreate(StatePtr state, pb::CreateRequest request, Cred cred, std::vector<Attr> foreseen);
+
+  Core& core_;
+  OpenFiles& opens_;
+  NameChanges& names_;
+  EarlyCalls calls_;
+};
+
+}  // namespace shoal::client

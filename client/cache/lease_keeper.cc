@@ -1,0 +1,269 @@
+#include "client/cache/lease_keeper.h"
+
+#include <algorithm>
+
+#include "common/base/log.h"
+#include "common/proto/lease.pb.h"
+
+namespace shoal::client {
+namespace {
+constexpr int kDropRounds = 100;     // of dropping what somebody reads all the time
+constexpr size_t kDropsAtOnce = 64;  // each may wait for a server
+
+// The file is not there any more, or not for this client: no later try can succeed.
+bool IsGone(ErrorCode code) {
+  return code == ErrorCode::kStale || code == ErrorCode::kNotFound || code == ErrorCode::kRestored;
+}
+}  // namespace
+
+void LeaseKeeper::DropCaches(InodeId inode, bool directory) {
+  if (caches_) core_.tasks.Spawn(caches_->Drop(inode, directory));
+}
+
+bool LeaseKeeper::MayGather(const InodeState& state, bool mapped) const {
+  if (state.lease.IsDiscarding()) return false;
+  return core_.leases.ModeOf(state.inode) == LeaseMode::kExclusive || (mapped && state.lease.IsRecalled());
+}
+
+// ---- taking ----
+
+Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
+  while (core_.leases.ModeOf(state->inode) < mode || state->lease.IsDiscarding()) {
+    if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+    if (state->lease.IsDiscarding()) {
+      co_await state->progress.Wait();
+      continue;
+    }
+    if (state->lease.IsRecalled()) {
+      if (mode == LeaseMode::kShared) co_return Status{};
+      co_await state->progress.Wait();
+      continue;
+    }
+    // Whoever reads has pages locked, for which a recall waits that comes before the answer; and the answer may wait
+    // for that.
+    auto asked = std::make_shared<std::optional<Status>>();
+    core_.tasks.Spawn(AskInto(state, mode, asked));
+    while (!*asked && (mode != LeaseMode::kShared || !state->lease.IsRecalled())) co_await state->progress.Wait();
+    if (*asked) {
+      CO_TRY(**asked);
+    }
+  }
+  co_return Status{};
+}
+
+Task<Status> LeaseKeeper::AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length) {
+  const FileLease::Range here(offset, length);
+  state->lease.AddWaiting(here);
+  Status acquired = co_await Acquire(state, LeaseMode::kExclusive);
+  state->lease.RemoveWaiting(here);
+  co_return acquired;
+}
+
+// Pages of a mapping are written out while the lease that they were read under is given up, and the one who asked for
+// it waits for them: so they wait for no lease longer than until that begins.
+Task<Status> LeaseKeeper::AcquireForMapping(StatePtr state) {
+  state->lease.ForgetRefusal();
+  while (!MayGather(*state, true)) {
+    if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+    CO_TRY(state->lease.mapping_refused());
+    if (!state->lease.IsDiscarding() && state->lease.BeginMappingRequest()) core_.tasks.Spawn(AskForMapping(state));
+    co_await state->progress.Wait();
+  }
+  co_return Status{};
+}
+
+Task<void> LeaseKeeper::AskForMapping(StatePtr state) {
+  Status asked = co_await Ask(state, LeaseMode::kExclusive);
+  if (!asked && !IsGone(asked.error().code)) {
+    co_await core_.loop.Sleep(100ms);
+    asked = {};
+  }
+  state->lease.EndMappingRequest(std::move(asked));
+  state->progress.WakeAll();
+}
+
+Task<void> LeaseKeeper::AskInto(StatePtr state, LeaseMode mode, std::shared_ptr<std::optional<Status>> answer) {
+  *answer = co_await Ask(state, mode);
+  state->progress.WakeAll();
+}
+
+Task<Status> LeaseKeeper::Ask(StatePtr state, LeaseMode mode) {
+  pb::AcquireLeaseRequest request;
+  request.set_inode(state->inode.value);
+  request.set_exclusive(mode == LeaseMode::kExclusive);
+  const uint64_t since = core_.leases.Now();
+  Result<pb::AcquireLeaseResponse> response =
+      co_await core_.session.Call<pb::AcquireLeaseResponse>(pb::ACQUIRE_LEASE, request, state->cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  (void)core_.Seen(response->attr(), since);
+  co_return Status{};
+}
+
+// ---- giving up ----
+
+void LeaseKeeper::Recall(Request request) {
+  if (!core_.stopping) core_.tasks.Spawn(AnswerRecall(std::make_shared<Request>(std::move(request))));
+}
+
+Task<void> LeaseKeeper::AnswerRecall(std::shared_ptr<Request> request) {
+  pb::RecallLeasesRequest message;
+  if (Status parsed = request->Parse(message); !parsed) {
+    request->AnswerError(parsed.error());
+    co_return;
+  }
+  // What came before this has woken somebody, who may wake another: they go first, under the lease that it may have
+  // brought.
+  co_await core_.loop.Yield();
+  co_await core_.loop.Yield();
+  size_t left = static_cast<size_t>(message.leases_size());
+  WaitList done(core_.loop);
+  for (const pb::RecallLeasesRequest::One& one : message.leases()) {
+    core_.tasks.Spawn(GiveUpOne(InodeId(one.inode()), one.keep_shared(), &left, &done));
+  }
+  while (left > 0) co_await done.Wait();
+  request->Answer(pb::RecallLeasesResponse());
+}
+
+Task<void> LeaseKeeper::GiveUpOne(InodeId inode, bool keep_shared, size_t* left, WaitList* done) {
+  co_await GiveUp(inode, keep_shared);
+  if (--*left == 0) done->WakeAll();
+}
+
+Task<void> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared) {
+  // A metaserver that was started again asks a second time.
+  while (giving_up_.contains(inode)) co_await given_up_.Wait();
+  giving_up_[inode] = unreturned_.erase(inode) ? LeaseMode::kExclusive : core_.leases.ModeOf(inode);
+  co_await WriteBackAndDrop(inode, keep_shared);
+  co_await locks_.Return(inode);
+  giving_up_.erase(inode);
+  given_up_.WakeAll();
+}
+
+Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
+  LeaseBook::Held held = core_.leases.Recall(inode, keep_shared ? LeaseMode::kShared : LeaseMode::kNone);
+  const bool drop = !keep_shared && held.mode != LeaseMode::kNone && caches_ != nullptr;
+  if (drop && held.attr.inode) caches_->Exposed(held.attr);
+  // Also of a file that nobody has open: who opens and reads it now has pages locked, for which dropping waits, so it
+  // must not wait for a lease itself.
+  StatePtr state = drop && !held.directory ? core_.State(inode) : core_.Find(inode);
+  if (!state) {
+    co_await core_.session.EarlyAnswered();
+    if (drop) co_await caches_->Drop(inode, held.directory);
+    co_return;
+  }
+  if (held.attr.inode) ApplyAttr(*state, held.attr);  // what is written out of a mapping ends where the file does
+  ++state->pins;
+  state->lease.BeginRecall();
+  state->progress.WakeAll();
+  // What was done under it must be known to the metaserver.
+  opens_.ReportLate(state);
+  co_await core_.session.EarlyAnswered();
+  if (state->opens.HasReports()) (void)co_await core_.OpensReported(state);
+  co_await FlushAndDrop(state, drop, held.directory);
+  if (!keep_shared) {
+    state->locations.Clear();
+    state->synced.clear();
+    ++state->data_epoch;
+  }
+  state->lease.EndRecall();
+  --state->pins;
+  state->progress.WakeAll();
+  core_.DropIfUnused(state);
+}
+
+// Dropping may bring more to write. What was read meanwhile may have been cached behind it: that is little, and goes
+// fast.
+Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) {
+  for (int round = 0; round < kDropRounds && (drop || !state->IsClean()); ++round) {
+    if (!state->IsClean()) co_await writer_.Flush(state);
+    if (!drop) continue;
+    const uint64_t reads = state->lease.reads_answered();
+    co_await caches_->Drop(state->inode, directory);
+    drop = state->lease.reads_answered() != reads;
+  }
+}
+
+// ---- losing ----
+
+void LeaseKeeper::LoseAll(bool certain) {
+  std::unordered_map<InodeId, LeaseBook::Held> held = core_.leases.Clear();
+  if (certain) unreturned_.clear();
+  for (const auto& [inode, lease] : held) {
+    if (!certain && lease.mode == LeaseMode::kExclusive) unreturned_.insert(inode);
+  }
+  for (auto& [inode, state] : core_.states) {
+    state->locations.Clear();
+    state->synced.clear();
+    ++state->data_epoch;
+    // What was not yet written may go on only over what it was written for.
+    const bool cached = caches_ && (held.contains(inode) || state->lease.IsRecalled());
+    state->lease.Lose(state->attr.change, !state->IsClean(), cached);
+  }
+  if (!caches_ || core_.stopping) return;
+  auto lost = std::make_shared<std::vector<Lost>>();
+  for (auto& [inode, lease] : held) {
+    StatePtr state = core_.Find(inode);
+    if (state) ++state->pins;
+    if (state) state->lease.BeginDrop();
+    lost->push_back({inode, lease.attr, lease.directory, std::move(state)});
+  }
+  for (size_t i = std::min(lost->size(), kDropsAtOnce); i > 0; --i) core_.tasks.Spawn(DropLost(lost));
+}
+
+void LeaseKeeper::Discard(const StatePtr& state) {
+  state->lease.DiscardPages();
+  if (state->HasUnstored() && !core_.stopping) core_.tasks.Spawn(DiscardUnstored(state));
+}
+
+Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
+  LogError("{}: what was written under a lock that is lost now, and not yet stored, is discarded",
+           core_.leases.NameOf(state->inode));
+  uint64_t place = state->errors.count();
+  state->errors.Add(LockLost().error());
+  if (state->lock_users.HasLostHandles()) (void)state->errors.Report(&place);  // those tell, and not the next one
+  state->errors.Mute(true);
+  state->lease.BeginDiscard();
+  ++state->pins;
+  co_await core_.loop.Yield();  // the session may be in the middle of a change
+  co_await writer_.Flush(state);
+  state->lease.EndDiscard();
+  state->errors.Mute(state->lease.IsDiscarding());
+  --state->pins;
+  state->progress.WakeAll();
+  DropCaches(state->inode, false);  // its size may have been told meanwhile
+  core_.DropIfUnused(state);
+}
+
+Task<void> LeaseKeeper::DropLost(std::shared_ptr<std::vector<Lost>> left) {
+  while (!left->empty() && !core_.stopping) {
+    const Lost one = std::move(left->back());
+    left->pop_back();
+    if (one.attr.inode) caches_->Exposed(one.attr);
+    co_await caches_->Drop(one.inode, one.directory);
+    if (!one.state) continue;
+    one.state->lease.EndDrop();
+    --one.state->pins;
+    core_.DropIfUnused(one.state);
+  }
+}
+
+void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
+  constexpr size_t kMaxTold = 200'000;  // of 8 bytes each, in one message
+  core_.leases.Reconnected();
+  if (core_.leases.held().size() + unreturned_.size() > kMaxTold) core_.session.LoseLeases();
+  request.set_leases(true);
+  for (const auto& [inode, held] : core_.leases.held()) {
+    if (held.mode == LeaseMode::kExclusive) {
+      request.add_exclusive(inode.value);
+    } else {
+      request.add_shared(inode.value);
+    }
+  }
+  for (const InodeId inode : unreturned_) request.add_exclusive(inode.value);
+  for (const auto& [inode, mode] : giving_up_) {
+    if (mode == LeaseMode::kExclusive) request.add_exclusive(inode.value);
+    if (mode == LeaseMode::kShared && core_.leases.ModeOf(inode) == LeaseMode::kNone) request.add_shared(inode.value);
+  }
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,81 @@
+// LeaseKeeper: takes leases, and gives them up when the metaserver asks for them.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <unordered_map>
+#include <unordered_set>
+#include <vector>
+
+#include "client/cache/locks.h"
+#include "client/cache/open_files.h"
+#include "client/write/writer.h"
+
+namespace shoal::client {
+
+// What is held stands in Core::leases, what happens to one file's lease in its FileLease. A lease is given up when
+// everything written under it is at the metaserver and the chunkservers, and nothing is cached above any more; until
+// then it counts as held for whoever asks.
+//
+// Owner: EngineImpl; lives on its loop. Errors: the metaserver's, and kCancelled when the engine stops.
+class LeaseKeeper {
+ public:
+  LeaseKeeper(Core& core, Writer& writer, OpenFiles& opens, Locks& locks)
+      : core_(core), writer_(writer), opens_(opens), locks_(locks), given_up_(core.loop) {}
+
+  // Of a mount; null: nobody caches anything above. It outlives the engine's Stop.
+  void UseCaches(Caches* caches) { caches_ = caches; }
+  bool HasCaches() const { return caches_ != nullptr; }
+  bool MayBeCached(InodeId file) const { return caches_ && caches_->HasPages(file); }
+  // What is cached there of an inode was not as foreseen.
+  void DropCaches(InodeId inode, bool directory);
+
+  // Return when the lease is held: what follows without a suspension may count on it. Whoever reads a file under recall
+  // goes on under the old lease.
+  Task<Status> Acquire(StatePtr state, LeaseMode mode);
+  Task<Status> AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length);
+  Task<Status> AcquireForMapping(StatePtr state);
+  // Whether bytes may be gathered: nobody else has the file cached. `mapped`: they are a mapping's pages.
+  bool MayGather(const InodeState& state, bool mapped) const;
+
+  // ---- what the session tells ----
+  // RECALL_LEASES.
+  void Recall(Request request);
+  // The session has ended, or may have: others may have changed everything.
+  void LoseAll(bool certain);
+  // After that, of a file with a lost lock: what was written to it and is not stored yet never will be.
+  void Discard(const StatePtr& state);
+  // What a resumed session holds.
+  void FillOpen(pb::OpenSessionRequest& request);
+
+ private:
+  struct Lost {
+    InodeId inode;
+    Attr attr;
+    bool directory = false;
+    StatePtr state;  // null: it was not open here
+  };
+  Task<Status> Ask(StatePtr state, LeaseMode mode);
+  Task<void> AskInto(StatePtr state, LeaseMode mode, std::shared_ptr<std::optional<Status>> answer);
+  Task<void> AskForMapping(StatePtr state);
+  Task<void> AnswerRecall(std::shared_ptr<Request> request);
+  Task<void> GiveUpOne(InodeId inode, bool keep_shared, size_t* left, WaitList* done);
+  Task<void> GiveUp(InodeId inode, bool keep_shared);
+  Task<void> WriteBackAndDrop(InodeId inode, bool keep_shared);
+  Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
+  Task<void> DiscardUnstored(StatePtr state);
+  Task<void> DropLost(std::shared_ptr<std::vector<Lost>> left);
+
+  Core& core_;
+  Writer& writer_;
+  OpenFiles& opens_;
+  Locks& locks_;
+  Caches* caches_ = nullptr;
+  std::unordered_map<InodeId, LeaseMode> giving_up_;  // as they were held before
+  WaitList given_up_;
+  // Exclusive leases that were given up only because the metaserver was silent, and that it has not recalled. They are
+  // claimed from its successor, so that others wait for what was done under them and is not written out yet.
+  std::unordered_set<InodeId> unreturned_;
+};
+
+}  // namespace shoal::client

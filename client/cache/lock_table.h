@@ -1,0 +1,48 @@
+// LockTable: which locks this client holds.
+#pragma once
+
+#include <map>
+#include <ranges>
+#include <vector>
+
+#include "client/base/attr.h"
+
+namespace shoal::client {
+
+// Byte ranges by inode, owner and kind (flock or fcntl), as POSIX joins and cuts them. Owner: Locks; lives on its
+// loop. No errors.
+class LockTable {
+ public:
+  // Who holds locks of one kind on one file. A plain value.
+  struct Key {
+    InodeId inode;
+    uint64_t owner = 0;
+    bool flock = false;
+    auto operator<=>(const Key&) const = default;
+  };
+
+  void Lock(const Key& key, const LockRange& range);
+  void Unlock(const Key& key, const LockRange& range);
+  bool Holds(const Key& key) const { return held_.contains(key); }
+  // A flock of this kind.
+  bool Holds(const Key& key, bool exclusive) const {
+    auto it = held_.find(key);
+    return it != held_.end() && it->second.front().exclusive == exclusive;
+  }
+  const std::map<Key, std::vector<LockRange>>& held() const { return held_; }
+  // The part of that which is of one file.
+  auto Of(InodeId inode) const {
+    return std::ranges::subrange(held_.lower_bound({inode}), held_.upper_bound({inode, UINT64_MAX, true}));
+  }
+  // Whether the file has fewer ranges than that.
+  bool HasFewer(InodeId inode, size_t ranges) const;
+  // Whether the owner has a lock on each byte.
+  bool Covers(const Key& key, const LockRange& range) const;
+  // Whether another owner's lock stands against this one.
+  bool Blocks(const Key& key, const LockRange& range) const;
+
+ private:
+  std::map<Key, std::vector<LockRange>> held_;  // ascending; never an empty vector
+};
+
+}  // namespace shoal::client

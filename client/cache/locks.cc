@@ -1,0 +1,307 @@
+#include "client/cache/locks.h"
+
+#include <sys/stat.h>
+
+#include "common/base/log.h"
+
+namespace shoal::client {
+namespace {
+
+constexpr Duration kWaitTry = 1800s;  // one wait for a lock; then it is asked for again
+constexpr Duration kPlainTry = 20s;
+constexpr Duration kPoll = 1s;  // of a wait for which the metaserver has no room
+constexpr Duration kReturnAgain = 100ms;
+constexpr int kOften = 2;         // requests: a program that takes one lock and holds it would gain nothing
+constexpr size_t kMaxKept = 256;  // ranges of one file: they are searched one by one, and returned in one message
+
+void SetRange(pb::LockRange* to, const LockRange& range) {
+  to->set_start(range.start);
+  to->set_end(range.end);
+  to->set_exclusive(range.exclusive);
+  to->set_pid(range.pid);
+}
+
+// SET_LOCK, or an entry in a list of locks.
+template <typename Message>
+Message Describe(const LockTable::Key& key, const LockRange& range) {
+  Message message;
+  message.set_inode(key.inode.value);
+  message.set_owner(key.owner);
+  message.set_flock(key.flock);
+  SetRange(message.mutable_range(), range);
+  return message;
+}
+
+// `held`: the table's entries, or a part of them.
+template <typename Held, typename Request>
+void AddLocks(const Held& held, Request& request) {
+  for (const auto& [key, ranges] : held) {
+    for (const LockRange& range : ranges) *request.add_locks() = Describe<pb::LockOwnerState>(key, range);
+  }
+}
+
+// Invalid ranges go to the metaserver, which reports the error.
+bool IsValid(const LockRange& range) { return range.start <= range.end && range.end <= LockRange::kEnd; }
+
+Task<void> SendCancel(Session& session, uint64_t wait_id) {
+  Cred cred;
+  pb::SetLockRequest request;
+  request.set_cancel(wait_id);
+  Result<pb::SetLockResponse> ignored =
+      co_await session.Call<pb::SetLockResponse>(pb::SET_LOCK, request, cred, CallKind::kUnqueued);
+}
+
+std::unexpected<Error> WaitCancelled() { return Fail(ErrorCode::kInterrupted, "the wait for the lock was cancelled"); }
+
+}  // namespace
+
+// ---- what programs ask for ----
+
+Task<Status> Locks::Lock(const Cred& cred, Key key, LockRange range, uint64_t wait_id) {
+  if (wait_id == 0) co_return co_await Take(cred, key, range, nullptr);
+  Wait wait{.id = wait_id};
+  const auto entry = waits_.emplace(wait_id, &wait);
+  const Status taken = co_await Take(cred, key, range, &wait);
+  waits_.erase(entry);
+  co_return taken;
+}
+
+Task<Status> Locks::Take(const Cred& cred, Key key, LockRange range, Wait* wait) {
+  // flock(2) gives the lock of the other kind up first, whether or not it gets this one.
+  auto convert = [&] {
+    if (key.flock && !table_.Holds(key, range.exclusive)) Forget(key, range);
+  };
+  if (File* file = IsValid(range) ? Kept(key.inode) : nullptr) {
+    file->changed = true;
+    convert();
+    if (!table_.Blocks(key, range)) {
+      table_.Lock(key, range);
+      co_return Status{};
+    }
+    if (!wait) co_return Fail(ErrorCode::kWouldBlock, "the range is locked by another owner");
+  }
+  CO_TRY(co_await AwaitReturn(key.inode, wait));
+  convert();
+  // Others may get a share before the answer is here: a restarted metaserver must not be told of the exclusive lock.
+  if (!range.exclusive && IsValid(range) && table_.Covers(key, range)) table_.Lock(key, range);
+  auto request = Describe<pb::SetLockRequest>(key, range);
+  CO_TRY(co_await Ask(cred, std::move(request), wait));
+  table_.Lock(key, range);
+  co_return Status{};
+}
+
+Task<Status> Locks::Unlock(const Cred& cred, Key key, LockRange range) {
+  if (File* file = IsValid(range) ? Kept(key.inode) : nullptr) {
+    file->changed = true;
+    Forget(key, range);
+    co_return Status{};
+  }
+  const Status returned = co_await AwaitReturn(key.inode);
+  if (IsValid(range)) Forget(key, range);
+  CO_TRY(returned);
+  auto request = Describe<pb::SetLockRequest>(key, range);
+  request.set_unlock(true);
+  co_return co_await Ask(cred, std::move(request));
+}
+
+void Locks::Forget(const Key& key, const LockRange& range) {
+  if (!table_.Holds(key)) return;
+  table_.Unlock(key, range);
+  const StatePtr state = core_.Find(key.inode);
+  if (state && !table_.Holds(key)) state->lock_users.Unlocked(key.owner, key.flock);
+  if (state && state->HasUnstored()) unlocked_early_.insert(key.inode);
+}
+
+void Locks::Cancel(uint64_t wait_id) {
+  bool sent = false;
+  for (auto [it, end] = waits_.equal_range(wait_id); it != end; ++it) {
+    it->second->cancelled = true;
+    sent |= it->second->sent;
+  }
+  returned_.WakeAll();
+  if (sent && !core_.stopping) core_.tasks.Spawn(SendCancel(core_.session, wait_id));
+}
+
+Task<Result<std::optional<LockRange>>> Locks::Test(const Cred& cred, Key key, LockRange range) {
+  std::optional<LockRange> found;
+  if (IsValid(range) && Kept(key.inode) && !table_.Blocks(key, range)) co_return found;
+  CO_TRY(co_await AwaitReturn(key.inode));  // only the metaserver joins neighbouring ranges, as the answer must
+  pb::GetLockRequest request;
+  request.set_inode(key.inode.value);
+  request.set_owner(key.owner);
+  SetRange(request.mutable_range(), range);
+  Result<pb::GetLockResponse> response =
+      co_await core_.session.Call<pb::GetLockResponse>(pb::GET_LOCK, request, cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  if (response->locked()) {
+    const pb::LockRange& other = response->range();
+    found = LockRange{other.start(), other.end(), other.exclusive(), other.pid()};
+  }
+  co_return found;
+}
+
+// Setting the same lock twice is setting it once: no slot, which a wait would keep for long.
+Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait) {
+  const InodeId inode(request.inode());
+  File& file = files_[inode];  // it stays while something is under way
+  const StatePtr state = core_.Find(inode);
+  // The lease of a directory can end without this client's answer.
+  request.set_keep(file.asked >= kOften && file.under_way == 0 && state && S_ISREG(state->attr.mode) &&
+                   table_.HasFewer(inode, kMaxKept / 2));
+  const int number = ++file.asked;
+  const uint64_t since = core_.leases.Now();
+  ++file.under_way;
+  file.used = BootNow();
+  Result<pb::SetLockResponse> response = co_await Send(cred, &request, wait);
+  --file.under_way;
+  CheckSession();
+  if (!response) co_return Fail(std::move(response).error());
+  if (response->keep()) {
+    file.granted = true;
+    file.since = file.asked == number ? since : 0;  // else the table here may lack what another request brings
+  }
+  co_return Status{};
+}
+
+Task<Result<pb::SetLockResponse>> Locks::Send(const Cred& cred, pb::SetLockRequest* request, Wait* wait) {
+  Session& session = core_.session;
+  if (request->unlock())
+    co_return co_await session.Call<pb::SetLockResponse>(pb::SET_LOCK, *request, cred, CallKind::kUnqueued, kPlainTry);
+  while (!wait || !wait->cancelled) {
+    // Without room it polls: waiting for its turn here, it might stand for ever behind those for other locks.
+    const bool parks = parked_ < session.max_waits();
+    request->set_wait(wait && parks);
+    if (wait) request->set_wait_id(wait->id);
+    if (wait) wait->sent = true;
+    if (parks) ++parked_;
+    Result<pb::SetLockResponse> response = co_await session.Call<pb::SetLockResponse>(
+        pb::SET_LOCK, *request, cred, parks ? CallKind::kUnqueued : CallKind::kRead,
+        request->wait() ? kWaitTry : kPlainTry);
+    if (parks) --parked_;
+    if (wait) wait->sent = false;
+    // kCancelled: the session has ended, or the metaserver stops. The program waits for the lock all the same.
+    const ErrorCode code = response ? ErrorCode::kOk : response.error().code;
+    const bool again = code == ErrorCode::kTimeout || code == ErrorCode::kCancelled || code == ErrorCode::kWouldBlock;
+    if (!wait || !again || core_.stopping || session.closed()) co_return response;
+    if (!wait->cancelled) co_await core_.loop.Sleep(parks ? kReturnAgain : kPoll);
+  }
+  co_return WaitCancelled();
+}
+
+// ---- keeping ----
+
+Locks::File* Locks::Kept(InodeId inode) {
+  const auto found = files_.find(inode);
+  if (found == files_.end()) return nullptr;
+  File& file = found->second;
+  const bool kept = file.since != 0 && BootNow() - file.used < kKeptLocksTerm &&
+                    core_.leases.OwnedSince(inode, file.since) && core_.session.connected() &&
+                    !core_.session.Silent() && table_.HasFewer(inode, kMaxKept);
+  return kept ? &file : nullptr;
+}
+
+bool Locks::BeginReturn(InodeId inode) {
+  const auto found = files_.find(inode);
+  if (found == files_.end()) return false;
+  File& file = found->second;
+  if (!file.returning && std::exchange(file.granted, false)) {
+    file.since = 0;
+    file.returning = true;
+    core_.tasks.Spawn(TellAll(inode, std::exchange(file.changed, false)));
+  }
+  return file.returning;
+}
+
+Task<void> Locks::Return(InodeId inode) {
+  while (BeginReturn(inode)) co_await returned_.Wait();
+}
+
+Task<Status> Locks::AwaitReturn(InodeId inode, const Wait* wait) {
+  if (!BeginReturn(inode)) co_return Status{};
+  Status status;
+  const SteadyTime deadline = Core::Now() + core_.options.timeout;
+  const auto alarm = core_.loop.RunAfter(core_.options.timeout, [this] { returned_.WakeAll(); });
+  do {
+    co_await returned_.Wait();
+    if (wait && wait->cancelled) status = WaitCancelled();
+    if (!wait && Core::Now() >= deadline) status = Fail(ErrorCode::kTimeout, "the metaserver does not answer");
+  } while (status && BeginReturn(inode));
+  co_return status;
+}
+
+// Until it succeeds, others could get a lock that a program holds here: so it does not give up with the timeout.
+Task<void> Locks::TellAll(InodeId inode, bool changed) {
+  const Cred cred;
+  pb::ReturnLocksRequest request;
+  request.set_file(inode.value);
+  request.set_changed(changed);
+  AddLocks(table_.Of(inode), request);
+  while (!core_.stopping) {
+    Result<pb::ReturnLocksResponse> told =
+        co_await core_.session.Call<pb::ReturnLocksResponse>(pb::RETURN_LOCKS, request, cred, CallKind::kUnqueued);
+    if (told || core_.stopping) break;
+    if (!IsRetryable(told.error().code)) {
+      LogWarning("{}: its locks could not be returned: {}", core_.leases.NameOf(inode), ToString(told.error()));
+      break;
+    }
+    co_await core_.loop.Sleep(kReturnAgain);
+  }
+  files_.at(inode).returning = false;
+  returned_.WakeAll();
+}
+
+void Locks::Tick() {
+  std::erase_if(unlocked_early_, [this](InodeId inode) {
+    const StatePtr state = core_.Find(inode);
+    return !state || !state->HasUnstored();
+  });
+  const BootTime now = BootNow();
+  for (auto it = files_.begin(); it != files_.end();) {
+    const bool over = it->second.under_way == 0 && now - it->second.used >= kKeptLocksTerm && !BeginReturn(it->first);
+    it = over ? files_.erase(it) : std::next(it);
+  }
+}
+
+// ---- the session ----
+
+void Locks::CheckSession() {
+  if (std::exchange(session_, core_.session.id()) == core_.session.id()) return;
+  const LockTable lost = std::exchange(table_, {});
+  Lose(lost, std::exchange(unlocked_early_, {}));
+}
+
+void Locks::Lose(const pb::OpenSessionResponse& response) {
+  LockTable lost;
+  for (const pb::LockOwnerState& lock : response.lost_locks()) {
+    const Key key{InodeId(lock.inode()), lock.owner(), lock.flock()};
+    const LockRange range{lock.range().start(), lock.range().end(), lock.range().exclusive(), lock.range().pid()};
+    if (!IsValid(range)) continue;
+    table_.Unlock(key, range);
+    lost.Lock(key, range);
+  }
+  Lose(lost, {});
+}
+
+void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
+  if (lost.held().empty() && files.empty()) return;
+  for (const auto& [key, ranges] : lost.held()) {
+    files.insert(key.inode);
+    if (const StatePtr state = core_.Find(key.inode)) state->lock_users.Lose(key.owner, key.flock, ranges.front().pid);
+  }
+  if (!lost.held().empty()) {
+    LogError("locks on {} files are lost, as on {}: programs that had one get errors until they open the file again",
+             files.size(), core_.leases.NameOf(lost.held().begin()->first.inode));
+  }
+  core_.session.LoseLock();
+  core_.session.LoseLeases();  // and with them the write grants, and what the kernel has cached
+  for (const InodeId inode : files) {
+    if (const StatePtr state = core_.Find(inode)) discard_(state);
+  }
+}
+
+void Locks::FillOpen(pb::OpenSessionRequest& request) {
+  CheckSession();
+  AddLocks(table_.held(), request);
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,123 @@
+#include "client/cache/open_files.h"
+
+#include <fcntl.h>
+
+#include <algorithm>
+
+#include "common/base/log.h"
+
+namespace shoal::client {
+namespace {
+constexpr uint64_t kFirstExtents = 8;  // which an answer tells
+}  // namespace
+
+// Chunks that are not among the first extents are holes.
+template <typename Answer>
+void OpenFiles::TakeExtents(InodeState& state, const Answer& answer) {
+  for (const pb::Extent& extent : answer.extents()) locator_.Put(state, extent);
+  state.locations.FillHoles(std::min((answer.attr().size() + kChunkSize - 1) / kChunkSize, kFirstExtents));
+}
+
+HandlePtr OpenFiles::MakeHandle(const StatePtr& state, const Cred& cred, int flags) {
+  HandlePtr handle(new Handle);
+  handle->inode_ = state->inode;
+  handle->flags_ = flags;
+  handle->cred_ = cred;
+  handle->state_ = state;
+  handle->number_ = state->lock_users.AddHandle();
+  handle->errors_seen_ = handle->writes() ? state->errors.unheard_place() : state->errors.count();
+  state->opens.Add();
+  if (handle->writes() || state->opens.count() == 1) state->cred = cred;
+  return handle;
+}
+
+void OpenFiles::End(StatePtr state) { core_.tasks.Spawn(EndOpen(std::move(state))); }
+
+Task<void> OpenFiles::EndOpen(StatePtr state) {
+  // Only who has it open may commit whatever its mode.
+  while (state->opens.count() == 1 && state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
+  const bool reported = !state->opens.DropUnreported();
+  // The metaserver hears of an end only when it knows of the open.
+  if (reported && state->opens.HasReports()) (void)co_await core_.OpensReported(state);
+  // A file that is not open here holds no write grant: the metaserver counts on it.
+  if (state->opens.Remove()) state->locations.DropGrants();
+  if (reported) core_.session.Released(state->inode);
+  core_.DropIfUnused(state);
+}
+
+void OpenFiles::TakeAnswer(InodeState& state, const pb::OpenResponse& response) {
+  core_.space.HearOnOpen(response.spacious());
+  TakeExtents(state, response);
+}
+
+void OpenFiles::Expect(const pb::AttrResponse& found) {
+  const StatePtr state = core_.State(InodeId(found.attr().inode()));
+  TakeExtents(*state, found);
+  core_.DropIfUnused(state);  // which keeps them for the next who opens it
+}
+
+// ---- reports ----
+
+void OpenFiles::Report(const StatePtr& state, const Cred& cred, int flags) {
+  core_.tasks.Spawn(SendReport(state, cred, flags));
+}
+
+void OpenFiles::ReportLater(const StatePtr& state, const Cred& cred) {
+  state->opens.AddUnreported(cred);
+  report_later_.push_back(state->inode);
+}
+
+void OpenFiles::ReportLate(const StatePtr& state) {
+  for (const Cred& cred : state->opens.TakeUnreported()) Report(state, cred, O_RDONLY);
+}
+
+void OpenFiles::ReportAllLate() {
+  for (InodeId inode : std::exchange(report_later_, {})) {
+    if (StatePtr state = core_.Find(inode)) ReportLate(state);
+  }
+}
+
+Task<void> OpenFiles::ReportBeforeRemoval(const InodeId* inode) {
+  if (!inode) {
+    ReportAllLate();
+    while (unanswered_ > 0) co_await answered_.Wait();
+    co_return;
+  }
+  StatePtr state = *inode ? core_.Find(*inode) : nullptr;
+  if (state) ReportLate(state);
+  while (state && state->opens.HasUnorderedReports()) co_await state->progress.Wait();
+}
+
+Task<void> OpenFiles::SendReport(StatePtr state, Cred cred, int flags) {
+  const uint64_t report = state->opens.BeginReport(false);
+  ++unanswered_;
+  pb::OpenRequest request;
+  request.set_inode(state->inode.value);
+  request.set_flags(static_cast<uint32_t>(flags & O_ACCMODE));
+  request.set_answered(true);
+  const uint64_t since = core_.leases.Now();
+  Result<pb::OpenResponse> response =
+      co_await core_.session.Call<pb::OpenResponse>(pb::OPEN, request, cred, CallKind::kEarlyOpen);
+  state->opens.EndReport(report);
+  if (--unanswered_ == 0) answered_.WakeAll();
+  if (response) {
+    ApplyAttr(*state, core_.AttrOf(response->attr(), since));
+    TakeAnswer(*state, *response);
+  } else {
+    LogWarning("inode {:x} was opened under a lease, but the metaserver refused it: {}", state->inode.value,
+               ToString(response.error()));
+  }
+  state->progress.WakeAll();
+}
+
+// ---- first chunks ----
+
+void OpenFiles::GotData(InodeState& state) {
+  if (std::exchange(state.made_here, false)) expect_data_ = std::min(expect_data_ + 1, 4);
+}
+
+void OpenFiles::GotNone(InodeState& state) {
+  if (std::exchange(state.made_here, false)) expect_data_ = std::max(expect_data_ - 1, -2);
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,59 @@
+// SmallFiles: fetches small files before programs read them.
+#pragma once
+
+#include <array>
+#include <memory>
+#include <unordered_map>
+#include <unordered_set>
+
+#include "client/cache/lease_keeper.h"
+#include "client/read/reader.h"
+
+namespace shoal::client {
+
+// A program that opens a small file to read it wants all of it: so that is on its way before the read is. And files
+// that were made one after the other, and so have neighbouring inode numbers, are mostly read together (grep -r, cp -r,
+// tar, a build). When programs open two such files, their neighbours are fetched, too, as far as they are leased and
+// may be read. Each one that is then opened allows two more fetches, so fetching stops when the guesses are wrong.
+//
+// What was fetched waits for a second in a ReadAhead, and counts under its rules. Owner: EngineImpl; lives on its loop.
+// No errors: those of a fetch are left to the ReadAhead.
+class SmallFiles {
+ public:
+  SmallFiles(Core& core, Reader& reader, LeaseKeeper& leases) : core_(core), reader_(reader), leases_(leases) {}
+
+  // The file was opened under a lease. What the handle is to read from; may be null.
+  std::shared_ptr<ReadAhead> Open(const Handle& handle);
+  // A program has read a small file just now, so the next name that is looked up may be another.
+  bool AreRead() const { return Core::Now() - last_open_ < kLately; }
+  void Tick();
+
+ private:
+  // A file that no program has opened yet.
+  struct Fetched {
+    StatePtr state;  // pinned: writes and recalls must find it
+    std::shared_ptr<ReadAhead> bytes;
+    uint64_t change = 0;
+    SteadyTime when{};
+  };
+  static constexpr Duration kLately = 1s;
+  static constexpr int kPrice = 4;  // of a guess; an open that none has served earns 1
+  static constexpr int kFirstCredit = 16 * kPrice;
+
+  std::shared_ptr<ReadAhead> Fetch(StatePtr state);
+  std::shared_ptr<ReadAhead> Take(InodeId inode);
+  bool FollowsNeighbour(InodeId inode);
+  bool IsWorthFetching(InodeId inode, const Cred& cred) const;
+  void FetchAround(InodeId inode, const Cred& cred, size_t at_least);
+
+  Core& core_;
+  Reader& reader_;
+  LeaseKeeper& leases_;
+  std::unordered_map<InodeId, Fetched> fetched_;
+  std::unordered_set<InodeId> seen_;  // opened or fetched since programs began to read
+  std::array<InodeId, 8> latest_{};   // that were opened, newest first: there may be several programs, or trees
+  SteadyTime last_open_{};
+  int credit_ = kFirstCredit;
+};
+
+}  // namespace shoal::client

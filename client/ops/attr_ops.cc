@@ -1,0 +1,225 @@
+// The operations on attributes: stat, chmod and the like, truncate, extended attributes, statfs.
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
+
+#include <cstring>
+
+#include "client/ops/engine_impl.h"
+#include "client/ops/flag_check.h"
+#include "common/cluster/file_flags.h"
+
+namespace shoal::client {
+namespace {
+constexpr std::string_view kCapability = "security.capability", kAccessAcl = "system.posix_acl_access";
+
+// Whether an inode without extended attributes has none of this name. Other names are not for every caller, or for
+// nobody.
+bool IsPlainXattr(std::string_view name) {
+  for (std::string_view prefix : {"user.", "security.", "system.posix_acl_"}) {
+    if (name.starts_with(prefix)) return name.size() > prefix.size();
+  }
+  return false;
+}
+
+// The permission bits, if that is all an ACL says.
+std::optional<uint32_t> ModeOfAcl(std::string_view value) {
+  struct {
+    posix_acl_xattr_header header;
+    posix_acl_xattr_entry owner, group, others;
+  } acl;
+  if (value.size() != sizeof acl) return std::nullopt;
+  std::memcpy(&acl, value.data(), sizeof acl);
+  const bool plain = acl.header.a_version == POSIX_ACL_XATTR_VERSION && acl.owner.e_tag == ACL_USER_OBJ &&
+                     acl.group.e_tag == ACL_GROUP_OBJ && acl.others.e_tag == ACL_OTHER &&
+                     (acl.owner.e_perm | acl.group.e_perm | acl.others.e_perm) <= 7;
+  if (!plain) return std::nullopt;
+  return acl.owner.e_perm << 6 | acl.group.e_perm << 3 | acl.others.e_perm;
+}
+
+// What was written before comes first: it takes the capabilities away, and set-ID bits as the mode was then.
+Task<void> WriteOutFor(EngineImpl& engine, InodeId inode) {
+  StatePtr state = engine.core.Find(inode);
+  if (state && !state->IsClean()) co_await engine.writer.Flush(state);
+}
+
+}  // namespace
+
+Task<Result<Attr>> Engine::GetAttr(const Cred& cred, InodeId inode) {
+  if (const Attr* known = impl_->core.leases.Find(inode)) {
+    StatePtr state = impl_->core.Find(inode);
+    co_return state ? WithLocal(*state, *known) : *known;
+  }
+  pb::GetAttrRequest request;
+  request.set_inode(inode.value);
+  const uint64_t since = impl_->core.leases.Now();
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::GET_ATTR, request, cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  co_return impl_->core.Seen(response->attr(), since);
+}
+
+namespace {
+
+pb::SetAttrRequest MakeRequest(InodeId inode, const AttrChange& change, bool opened) {
+  pb::SetAttrRequest request;
+  request.set_inode(inode.value);
+  if (change.mode) request.set_mode(*change.mode & 07777);
+  if (change.uid) request.set_uid(*change.uid);
+  if (change.gid) request.set_gid(*change.gid);
+  if (change.size) request.set_size(*change.size);
+  if (change.atime_ns) request.set_atime_ns(*change.atime_ns);
+  if (change.mtime_ns) request.set_mtime_ns(*change.mtime_ns);
+  request.set_atime_now(change.atime_now);
+  request.set_mtime_now(change.mtime_now);
+  request.set_opened_for_write(opened);
+  request.set_kill_suid_sgid(change.kill_suid_sgid);
+  return request;
+}
+
+}  // namespace
+
+Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrChange& change, Handle* handle) {
+  Core& core = impl_->core;
+  if (change.size && *change.size > kMaxFileSize)
+    co_return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
+  pb::SetAttrRequest request = MakeRequest(inode, change, handle != nullptr);
+  if (std::optional<Attr> early = impl_->early.SetAttr(core.session.Acting(cred), request)) co_return std::move(*early);
+  StatePtr state = change.size ? core.State(inode) : core.Find(inode);
+  if (!state) {
+    const uint64_t since = core.leases.Now();
+    Result<pb::AttrResponse> response =
+        co_await core.session.Call<pb::AttrResponse>(pb::SET_ATTR, request, cred, CallKind::kMutate);
+    if (!response) core.leases.Changed(inode);  // it may have been
+    if (!response) co_return Fail(std::move(response).error());
+    co_return impl_->core.Seen(response->attr(), since, true);
+  }
+  ++state->pins;
+  if (change.size) co_await impl_->writer.BlockWrites(state);
+  // What was written before must not change times or bits afterwards.
+  if (!state->IsClean()) co_await impl_->writer.Flush(state);
+  const uint64_t old_size = state->size();
+  const Status usable = handle && change.size ? core.CheckLocks(*handle) : Status();
+  const CallKind kind = change.size ? Core::ChangeOf(*state) : CallKind::kMutate;
+  const uint64_t since = core.leases.Now();
+  Result<pb::AttrResponse> response;
+  if (usable) response = co_await core.session.Call<pb::AttrResponse>(pb::SET_ATTR, request, cred, kind);
+  else response = Fail(usable.error());
+  Attr attr;
+  if (response) ApplyAttr(*state, attr = core.AttrOf(response->attr(), since, true), true);
+  else core.leases.Changed(inode);
+  if (change.size) {
+    if (response && old_size > *change.size) core.space.GiveBack(old_size - *change.size);
+    state->locations.Forget(*change.size / kChunkSize, UINT64_MAX);
+    if (response) state->writers.ForgetUnstable(*change.size, UINT64_MAX);
+    ++state->data_epoch;
+    impl_->writer.AllowWrites(state);
+  }
+  --state->pins;
+  core.DropIfUnused(state);
+  if (!response) co_return Fail(std::move(response).error());
+  co_return WithLocal(*state, attr);
+}
+
+int64_t Engine::Clock() const { return impl_->core.session.Clock(); }
+
+Task<void> Engine::TouchAtime(InodeId inode, int64_t atime_ns) {
+  if (!impl_->core.may_write) co_return;
+  Cred cred;
+  pb::SetAttrRequest request;
+  request.set_inode(inode.value);
+  request.set_atime_ns(atime_ns);
+  request.set_lazy_atime(true);
+  const uint64_t since = impl_->core.leases.Now();
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::SET_ATTR, request, cred, CallKind::kMutate);
+  if (response) (void)impl_->core.Seen(response->attr(), since);
+}
+
+Task<Result<std::string>> Engine::GetXattr(const Cred& cred, InodeId inode, std::string_view name) {
+  const Attr* known = impl_->core.leases.Find(inode);
+  if (known && known->no_xattrs && IsPlainXattr(name)) co_return Fail(ErrorCode::kNoData);
+  if (name == kCapability) co_await WriteOutFor(*impl_, inode);
+  pb::GetXattrRequest request;
+  request.set_inode(inode.value);
+  request.set_name(name.data(), name.size());
+  Result<pb::GetXattrResponse> response =
+      co_await impl_->core.session.Call<pb::GetXattrResponse>(pb::GET_XATTR, request, cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  co_return std::move(*response->mutable_value());
+}
+
+Task<Status> CheckFlags(Engine& engine, const Attr* known, InodeId inode, const Cred& cred, uint32_t forbidden) {
+  if (known && known->no_xattrs) co_return Status{};
+  Result<std::string> value = co_await engine.GetXattr(cred, inode, kFlagsXattr);
+  const uint32_t flags = value ? ParseFlags(*value).value_or(0) : 0;
+  if (!(flags & forbidden)) co_return Status{};
+  co_return Fail(ErrorCode::kNotPermitted, "the file is immutable or append-only");
+}
+
+Task<Status> Engine::SetXattr(const Cred& cred, InodeId inode, std::string_view name, std::string_view value,
+                              uint32_t flags) {
+  // That is how `cp -a` sets the mode. Where a chmod is answered early, it has the same effect.
+  const Attr* known = name == kAccessAcl ? impl_->core.leases.Find(inode) : nullptr;
+  if (const std::optional<uint32_t> mode = known && !S_ISLNK(known->mode) ? ModeOfAcl(value) : std::nullopt) {
+    pb::SetAttrRequest chmod = MakeRequest(inode, {.mode = (known->mode & ~0777u) | *mode}, false);
+    if (impl_->early.SetAttr(impl_->core.session.Acting(cred), chmod)) co_return Status{};
+  }
+  if (name == kCapability || name == kAccessAcl) co_await WriteOutFor(*impl_, inode);
+  pb::SetXattrRequest request;
+  request.set_inode(inode.value);
+  request.set_name(name.data(), name.size());
+  request.set_value(value.data(), value.size());
+  request.set_flags(flags);
+  const uint64_t since = impl_->core.leases.Now();
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::SET_XATTR, request, cred, CallKind::kMutate);
+  if (!response) {
+    impl_->core.leases.Changed(inode);
+    co_return Fail(std::move(response).error());
+  }
+  (void)impl_->core.Seen(response->attr(), since, true);
+  co_return Status{};
+}
+
+Task<Result<std::vector<std::string>>> Engine::ListXattr(const Cred& cred, InodeId inode) {
+  if (const Attr* known = impl_->core.leases.Find(inode); known && known->no_xattrs)
+    co_return std::vector<std::string>();
+  pb::ListXattrRequest request;
+  request.set_inode(inode.value);
+  Result<pb::ListXattrResponse> response =
+      co_await impl_->core.session.Call<pb::ListXattrResponse>(pb::LIST_XATTR, request, cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  std::vector<std::string> names(response->names().begin(), response->names().end());
+  co_return names;
+}
+
+Task<Status> Engine::RemoveXattr(const Cred& cred, InodeId inode, std::string_view name) {
+  pb::RemoveXattrRequest request;
+  request.set_inode(inode.value);
+  request.set_name(name.data(), name.size());
+  const uint64_t since = impl_->core.leases.Now();
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::REMOVE_XATTR, request, cred, CallKind::kMutate);
+  if (!response) {
+    impl_->core.leases.Changed(inode);
+    co_return Fail(std::move(response).error());
+  }
+  (void)impl_->core.Seen(response->attr(), since, true);
+  co_return Status{};
+}
+
+Task<Result<FsStat>> Engine::StatFs(const Cred& cred) {
+  pb::StatFsRequest request;
+  Result<pb::StatFsResponse> response =
+      co_await impl_->core.session.Call<pb::StatFsResponse>(pb::STAT_FS, request, cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  FsStat stat;
+  stat.capacity_bytes = response->capacity_bytes();
+  stat.free_bytes = response->free_bytes();
+  stat.inodes = response->inodes();
+  stat.free_inodes = response->free_inodes();
+  stat.copies = response->copies();
+  co_return stat;
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,69 @@
+// EngineImpl: the parts of an Engine together.
+#pragma once
+
+#include <memory>
+#include <utility>
+
+#include "client/cache/ahead.h"
+#include "client/cache/early.h"
+#include "client/cache/lease_keeper.h"
+#include "client/cache/locks.h"
+#include "client/cache/name_changes.h"
+#include "client/cache/open_files.h"
+#include "client/cache/small_files.h"
+#include "client/engine.h"
+#include "client/ops/write_admission.h"
+#include "client/read/reader.h"
+#include "client/state/core.h"
+#include "client/state/locator.h"
+#include "client/sync/fsync.h"
+#include "client/sync/loss_check.h"
+#include "client/sync/sync_all.h"
+#include "client/write/closed_files.h"
+#include "client/write/writer.h"
+#include "common/proto/meta.pb.h"
+
+namespace shoal::client {
+
+// See Engine, whose operations use these parts; each part knows those above it. Owner: the Engine; lives on its loop.
+class EngineImpl {
+ public:
+  EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics);
+  Task<Status> Start();
+  Task<Status> Stop(Duration timeout);
+  InodeId root() const { return root_; }
+
+  Core core;
+  Locator locator{core};
+  Writer writer{core, locator};
+  ClosedFiles closed{core, writer};
+  Reader reader{core, locator, writer};
+  OpenFiles opens{core, locator};
+  Locks locks{core};
+  LeaseKeeper leases{core, writer, opens, locks};
+  SmallFiles small_files{core, reader, leases};
+  NameChanges names{core};
+  Ahead ahead{core};
+  EarlyOperations early{core, opens, leases, names};
+  WriteAdmission admission{core, writer, opens, leases};
+  LossCheck losses{core, locator, writer, reader};
+  Fsync fsync{core, locator, writer, losses};
+  SyncAll sync_all{core, losses};
+
+ private:
+  Task<Status> FindRoot();
+  Task<void> TryUnreached(std::string address);
+  void ArmTick();
+  // What the session must know when it is opened or resumed.
+  void FillOpen(pb::OpenSessionRequest& request);
+  // Browse-only mode begins or ends. Answered when all is written out.
+  void HearMode(Request request);
+  Task<void> WriteOut(Request request);
+
+  InodeId root_ = kRootInode;
+  uint32_t key_ = 0;   // serial number of the client's key; 0: it has the cluster's
+  Status key_allows_;  // an error with a key that is read-only
+  std::unique_ptr<EventLoop::Timer> tick_;
+};
+
+}  // namespace shoal::client

@@ -1,0 +1,181 @@
+// The operations on open files: open, read, write, flush, fsync, close, lock.
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include "client/ops/engine_impl.h"
+#include "client/read/read_ahead.h"
+#include "common/base/limits.h"
+#include "common/cluster/posix_rules.h"
+
+namespace shoal::client {
+
+Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
+  if (std::optional<Opened> early = impl_->early.Open(impl_->core.session.Acting(cred), inode, flags)) {
+    early->handle->read_ahead_ = impl_->small_files.Open(*early->handle);
+    co_return std::move(*early);
+  }
+  Core& core = impl_->core;
+  StatePtr state = core.State(inode);
+  bool truncates = (flags & O_TRUNC) != 0;
+  ++state->pins;
+  if (truncates) {
+    // Written out first: it must not be lost if the truncation is refused.
+    co_await impl_->writer.BlockWrites(state);
+    if (!state->IsClean()) co_await impl_->writer.Flush(state);
+  }
+  const uint64_t old_size = state->size();
+  pb::OpenRequest request;
+  request.set_inode(inode.value);
+  request.set_flags(static_cast<uint32_t>(flags & (O_ACCMODE | O_TRUNC | O_APPEND | kOpenToExecute)));
+  // An open counts for the session, but only a truncating one changes anything that is kept.
+  const uint64_t since = core.leases.Now();
+  Result<pb::OpenResponse> response = co_await core.session.Call<pb::OpenResponse>(
+      pb::OPEN, request, cred, truncates ? CallKind::kMutate : CallKind::kRead);
+  Opened opened;
+  if (response) {
+    opened.handle = impl_->opens.MakeHandle(state, cred, flags);
+    ApplyAttr(*state, opened.attr = core.AttrOf(response->attr(), since, truncates), truncates);
+    if (truncates) core.space.GiveBack(old_size);
+    if (truncates) state->Truncated();
+    impl_->opens.TakeAnswer(*state, *response);
+  } else if (truncates) {
+    core.MayBeCut(inode);
+  }
+  if (truncates) impl_->writer.AllowWrites(state);
+  --state->pins;
+  core.DropIfUnused(state);
+  if (!response) co_return Fail(std::move(response).error());
+  opened.attr = WithLocal(*state, opened.attr);
+  co_return opened;
+}
+
+// ---- reading and writing ----
+
+Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t length) {
+  StatePtr state = handle.state_;
+  const LeaseBook& leases = impl_->core.leases;
+  if (state->opens.HasUnreported() && !state->locations.Cover(state->size()))
+    impl_->opens.ReportLate(state);  // only who has it open may ask, whatever its mode
+  for (;;) {
+    CO_TRY(impl_->core.CheckLocks(handle));
+    CO_TRY(co_await impl_->leases.Acquire(state, LeaseMode::kShared));
+    const uint64_t since = leases.Now(), epoch = state->lease.epoch();
+    Result<Payload> result = co_await ReadUnderLease(handle, offset, length);
+    CO_TRY(state->lock_users.Check(handle.number()));
+    // Whoever asked may cache it: it must be true still, or be dropped with what the lease covers.
+    if (!result || leases.HeldSince(state->inode, since)) co_return result;
+    if (state->lease.AnswerRead(epoch)) co_return result;
+  }
+}
+
+Task<Result<Payload>> Engine::ReadUnderLease(Handle& handle, uint64_t offset, size_t length) {
+  StatePtr state = handle.state_;
+  const bool only_small_files = impl_->core.options.read_ahead <= kSmallFileBytes;
+  if ((only_small_files && !handle.read_ahead_) || !state->IsClean()) {
+    Result<Payload> result = co_await impl_->reader.Read(state, offset, length);
+    co_return result;
+  }
+  if (!handle.read_ahead_) {
+    handle.read_ahead_ = std::make_shared<ReadAhead>(impl_->core, impl_->reader, state);
+  }
+  std::shared_ptr<ReadAhead> ahead = handle.read_ahead_;
+  Result<Payload> result = co_await ahead->Read(offset, length);
+  co_return result;
+}
+
+std::optional<Result<uint64_t>> Engine::TryWrite(Handle& handle, uint64_t offset, const Buffer& data, WriteHow how) {
+  return impl_->admission.TryWrite(handle, offset, data, how);
+}
+
+Task<Result<uint64_t>> Engine::Write(Handle& handle, uint64_t offset, Buffer data, WriteHow how) {
+  return impl_->admission.Write(handle, offset, std::move(data), how);
+}
+
+Task<Result<uint64_t>> Engine::Append(Handle& handle, Buffer record) {
+  return impl_->admission.Append(handle, std::move(record));
+}
+
+// ---- writing out ----
+
+bool Engine::CloseNow(Handle& handle) {
+  const StatePtr& state = handle.state_;
+  if (handle.errors_seen_ != state->errors.count()) return false;
+  if (!handle.writes() || state->IsClean()) return true;
+  Core& core = impl_->core;
+  if (!core.CheckLocks(handle) || core.options.flush_on_close || !core.space.IsPlenty() ||
+      core.leases.ModeOf(state->inode) != LeaseMode::kExclusive)
+    return false;
+  impl_->closed.Push(state);
+  return true;
+}
+
+Task<Status> Engine::Flush(Handle& handle) {
+  if (handle.writes() && !handle.state_->IsClean()) co_await impl_->writer.Flush(handle.state_);
+  co_return handle.state_->errors.Report(&handle.errors_seen_);
+}
+
+Task<Status> Engine::Release(HandlePtr handle, bool heard) {
+  StatePtr state = handle->state_;
+  if (handle->writes() && !state->IsClean()) {
+    if (heard) {
+      co_await impl_->writer.Settle(state);
+    } else {
+      co_await impl_->closed.Settle(state);
+    }
+    co_await impl_->writer.CommitEarly(state);
+  }
+  impl_->opens.GotNone(*state);
+  Status status = heard ? state->errors.Report(&handle->errors_seen_) : state->errors.Since(handle->errors_seen_);
+  state->lock_users.RemoveHandle(handle->number());
+  handle.reset();
+  impl_->opens.End(std::move(state));
+  co_return status;
+}
+
+Task<Status> Engine::Fsync(Handle& handle, bool data_only) {
+  Status status = impl_->core.CheckLocks(handle);
+  if (status) status = co_await impl_->fsync.Sync(handle.state_, data_only);
+  Status sticky = handle.state_->errors.Report(&handle.errors_seen_);
+  CO_TRY(impl_->core.CheckLocks(handle));
+  if (!sticky) co_return sticky;
+  co_return status;
+}
+
+// ---- locks ----
+
+Task<Status> Engine::SetLock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range,
+                             uint64_t wait_id) {
+  return impl_->locks.Lock(cred, {inode, owner, flock}, range, wait_id);
+}
+
+Task<Status> Engine::SetLock(const Cred& cred, const Handle& handle, uint64_t owner, bool flock, const LockRange& range,
+                             uint64_t wait_id) {
+  const Locks::Key key{handle.inode(), owner, flock};
+  CO_TRY(impl_->core.CheckLocks(handle));
+  CO_TRY(co_await impl_->locks.Lock(cred, key, range, wait_id));
+  const Status usable = handle.state_->lock_users.Check(handle.number());  // it may have lost another one meanwhile
+  if (usable) handle.state_->lock_users.Locked(handle.number(), owner, flock);
+  else (void)co_await impl_->locks.Unlock(cred, key, range);
+  co_return usable;
+}
+
+Task<Status> Engine::Unlock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range) {
+  const Locks::Key key{inode, owner, flock};
+  // Without the lease nothing would make the next holder wait for what was written under the lock.
+  const StatePtr state = impl_->core.Find(inode);
+  if (state && state->lease.expected_change() != 0) co_await impl_->writer.Flush(state);
+  co_return co_await impl_->locks.Unlock(cred, key, range);
+}
+
+void Engine::CancelLock(uint64_t wait_id) { impl_->locks.Cancel(wait_id); }
+
+Task<Result<std::optional<LockRange>>> Engine::GetLock(const Cred& cred, InodeId inode, uint64_t owner,
+                                                       const LockRange& range) {
+  return impl_->locks.Test(cred, {inode, owner}, range);
+}
+
+bool Engine::HoldsLocks(InodeId inode, uint64_t owner, bool flock) const {
+  return impl_->locks.Holds({inode, owner, flock});
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,303 @@
+// The operations on names: lookup, create, remove, rename, list.
+#include <fcntl.h>
+#include <linux/fs.h>
+
+#include "client/ops/engine_impl.h"
+
+namespace shoal::client {
+namespace {
+
+void FillText(std::string* to, std::string_view name) { to->assign(name.data(), name.size()); }
+
+// UNLINK or RMDIR.
+Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method method, InodeId parent,
+                          std::string_view name) {
+  CO_TRY(CheckName(name));
+  pb::UnlinkRequest request;
+  request.set_parent(parent.value);
+  FillText(request.mutable_name(), name);
+  const UnderWay::Mark removal = engine.names.BeginRemoval();
+  co_await engine.opens.ReportBeforeRemoval(engine.names.Find(parent, request.name()));
+  if (std::optional<Attr> early = engine.early.Remove(engine.core.session.Acting(cred), method, request))
+    co_return std::move(*early);
+  engine.ahead.Removes(cred, method, parent);
+  const NameChanges::Request change(engine.names, parent, name);
+  Result<pb::UnlinkResponse> response =
+      co_await engine.core.session.Call<pb::UnlinkResponse>(method, request, cred, CallKind::kMutate);
+  engine.names.AnsweredRemoval(response, parent, name, change);
+  if (!response) co_return Fail(std::move(response).error());
+  Attr attr = engine.core.Seen(response->attr(), change.since(), true);
+  attr.inode = InodeId(response->inode());
+  co_return attr;
+}
+
+}  // namespace
+
+Task<Result<Attr>> Engine::Lookup(const Cred& cred, InodeId parent, std::string_view name, bool to_read) {
+  CO_TRY(CheckName(name));
+  const bool plain = name != "." && name != "..";  // those are in no listing
+  LeaseBook& leases = impl_->core.leases;
+  const InodeId* known = nullptr;
+  bool with_directory = false;
+  if (impl_->leases.HasCaches()) {
+    // A mount's kernel has seen to the permission to look, and lets nobody change the name meanwhile.
+    if (plain) known = leases.FindName(parent, std::string(name));
+  } else {
+    // After the machine has slept, others may have changed everything.
+    if (impl_->core.session.Silent() && !leases.held().empty()) impl_->core.session.LoseLeases(false);
+    const Attr* directory = leases.Find(parent);
+    with_directory = !directory;
+    if (plain && directory && directory->no_xattrs && MayAccess(*directory, cred, X_OK))
+      known = impl_->names.Find(parent, std::string(name));
+  }
+  if (known && !*known) co_return Fail(ErrorCode::kNotFound);
+  if (known && leases.Find(*known)) co_return co_await GetAttr(cred, *known);
+  pb::LookupRequest request;
+  request.set_parent(parent.value);
+  FillText(request.mutable_name(), name);
+  request.set_to_read(to_read);
+  request.set_may_read(impl_->small_files.AreRead());
+  request.set_with_directory(with_directory);
+  if (plain) impl_->ahead.LooksUp(cred, parent);
+  const uint64_t since = leases.Now();
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::LOOKUP, request, cred, CallKind::kRead);
+  if (response && response->has_directory()) (void)impl_->core.Seen(response->directory(), since);
+  const bool absent = !response && response.error().code == ErrorCode::kNotFound;
+  if (plain && (response || absent)) {
+    leases.LearnName(parent, name, InodeId(response ? response->attr().inode() : 0), since);
+  }
+  if (!response) co_return Fail(std::move(response).error());
+  const Attr attr = impl_->core.Seen(response->attr(), since);
+  if (attr.leased && response->extents_size() > 0) impl_->opens.Expect(*response);
+  co_return attr;
+}
+
+Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::string_view name, uint32_t mode, int flags,
+                                    uint32_t umask) {
+  const bool unnamed = (flags & O_TMPFILE) == O_TMPFILE;
+  if (!unnamed) {
+    CO_TRY(CheckName(name));
+  }
+  bool for_writing = (flags & O_ACCMODE) != O_RDONLY;
+  pb::CreateRequest request;
+  request.set_parent(parent.value);
+  if (!unnamed) FillText(request.mutable_name(), name);
+  request.set_unnamed(unnamed);
+  request.set_mode(mode & 07777);
+  request.set_umask(umask);
+  request.set_exclusive((flags & O_EXCL) != 0);
+  request.set_open(true);
+  request.set_open_flags(static_cast<uint32_t>(flags & (O_ACCMODE | O_TRUNC | O_APPEND)));
+  request.set_first_chunk(for_writing && impl_->opens.ExpectsData());
+  request.set_truncate((flags & O_TRUNC) != 0);
+  if (std::optional<Opened> early =
+          unnamed ? std::nullopt : impl_->early.Create(impl_->core.session.Acting(cred), request, flags))
+    co_return std::move(*early);
+  const InodeId* known = impl_->names.Find(parent, request.name());
+  const InodeId there = known ? *known : InodeId();
+  const NameChanges::Request change(impl_->names, parent, name);  // none has the name ""
+  Result<pb::OpenResponse> response =
+      co_await impl_->core.session.Call<pb::OpenResponse>(pb::CREATE, request, cred, CallKind::kMutate);
+  if (!unnamed && (!response || response->created())) impl_->names.Answered(response, parent, name, change);
+  if (!response && there && (flags & O_TRUNC)) impl_->core.MayBeCut(there);
+  if (!response) co_return Fail(std::move(response).error());
+  Opened opened;
+  opened.created = response->created();
+  StatePtr state = impl_->core.State(InodeId(response->attr().inode()));
+  opened.handle = impl_->opens.MakeHandle(state, cred, flags);
+  if (!opened.created && (flags & O_TRUNC) && !state->IsClean()) {
+    // Data written here before the truncation was still on its way.
+    AttrChange to_nothing;
+    to_nothing.size = 0;
+    Result<Attr> truncated = co_await SetAttr(cred, state->inode, to_nothing, opened.handle.get());
+    if (!truncated) {
+      (void)co_await Release(std::move(opened.handle));
+      co_return Fail(std::move(truncated).error());
+    }
+  } else {
+    if (!opened.created && (flags & O_TRUNC)) state->Truncated();
+    impl_->opens.TakeAnswer(*state, *response);
+  }
+  if (opened.created) state->made_here = true;
+  opened.attr = impl_->core.Seen(response->attr(), change.since());
+  co_return opened;
+}
+
+Task<Result<Attr>> Engine::Mkdir(const Cred& cred, InodeId parent, std::string_view name, uint32_t mode,
+                                 uint32_t umask) {
+  CO_TRY(CheckName(name));
+  pb::MkdirRequest request;
+  request.set_parent(parent.value);
+  FillText(request.mutable_name(), name);
+  request.set_mode(mode & 07777);
+  request.set_umask(umask);
+  if (std::optional<Attr> early = impl_->early.Mkdir(impl_->core.session.Acting(cred), request))
+    co_return std::move(*early);
+  const NameChanges::Request change(impl_->names, parent, name);
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::MKDIR, request, cred, CallKind::kMutate);
+  impl_->names.Answered(response, parent, name, change);
+  if (!response) co_return Fail(std::move(response).error());
+  const Attr made = impl_->core.Seen(response->attr(), change.since());
+  if (made.leased) impl_->core.leases.LearnNames(made.inode, {}, impl_->core.leases.Now());
+  co_return made;
+}
+
+Task<Result<Attr>> Engine::Mknod(const Cred& cred, InodeId parent, std::string_view name, uint32_t mode, uint64_t rdev,
+                                 uint32_t umask) {
+  CO_TRY(CheckName(name));
+  pb::MknodRequest request;
+  request.set_parent(parent.value);
+  FillText(request.mutable_name(), name);
+  request.set_mode(mode);
+  request.set_rdev(rdev);
+  request.set_umask(umask);
+  const NameChanges::Request change(impl_->names, parent, name);
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::MKNOD, request, cred, CallKind::kMutate);
+  impl_->names.Answered(response, parent, name, change);
+  if (!response) co_return Fail(std::move(response).error());
+  co_return impl_->core.Seen(response->attr(), change.since());
+}
+
+Task<Result<Attr>> Engine::Symlink(const Cred& cred, InodeId parent, std::string_view name, std::string_view target) {
+  CO_TRY(CheckName(name));
+  if (target.size() > kMaxSymlink)
+    co_return Fail(ErrorCode::kNameTooLong, "the target of a symbolic link can have at most 4095 bytes");
+  pb::SymlinkRequest request;
+  request.set_parent(parent.value);
+  FillText(request.mutable_name(), name);
+  FillText(request.mutable_target(), target);
+  const NameChanges::Request change(impl_->names, parent, name);
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::SYMLINK, request, cred, CallKind::kMutate);
+  impl_->names.Answered(response, parent, name, change);
+  if (!response) co_return Fail(std::move(response).error());
+  co_return impl_->core.Seen(response->attr(), change.since());
+}
+
+Task<Result<std::string>> Engine::Readlink(const Cred& cred, InodeId inode) {
+  pb::ReadlinkRequest request;
+  request.set_inode(inode.value);
+  Result<pb::ReadlinkResponse> response =
+      co_await impl_->core.session.Call<pb::ReadlinkResponse>(pb::READLINK, request, cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  co_return std::move(*response->mutable_target());
+}
+
+Task<Result<Attr>> Engine::Link(const Cred& cred, InodeId inode, InodeId new_parent, std::string_view new_name) {
+  CO_TRY(CheckName(new_name));
+  pb::LinkRequest request;
+  request.set_inode(inode.value);
+  request.set_new_parent(new_parent.value);
+  FillText(request.mutable_new_name(), new_name);
+  if (std::optional<Attr> early = impl_->early.Link(impl_->core.session.Acting(cred), request))
+    co_return std::move(*early);
+  const NameChanges::Request change(impl_->names, new_parent, new_name);
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::LINK, request, cred, CallKind::kMutate);
+  impl_->names.Answered(response, new_parent, new_name, change);
+  if (!response) co_return Fail(std::move(response).error());
+  co_return impl_->core.Seen(response->attr(), change.since(), true);
+}
+
+Task<Result<Attr>> Engine::Unlink(const Cred& cred, InodeId parent, std::string_view name) {
+  Result<Attr> removed = co_await Remove(*impl_, cred, pb::UNLINK, parent, name);
+  if (removed && removed->nlink == 0) impl_->core.space.GiveBack(removed->size);
+  co_return removed;
+}
+
+Task<Result<pb::RemoveTreeResponse>> Engine::RemoveTree(const Cred& cred, pb::RemoveTreeRequest& request) {
+  // What this client has cached there is recalled from it, too.
+  Result<pb::RemoveTreeResponse> response =
+      co_await impl_->core.session.Call<pb::RemoveTreeResponse>(pb::REMOVE_TREE, request, cred, CallKind::kRead);
+  if (response) impl_->core.space.GiveBack(response->bytes());
+  co_return response;
+}
+
+Task<Result<Attr>> Engine::Rmdir(const Cred& cred, InodeId parent, std::string_view name) {
+  return Remove(*impl_, cred, pb::RMDIR, parent, name);
+}
+
+// Programs replace a file by writing a new one and giving it the name: all replicas have its bytes before that, or the
+// old file stays.
+static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode) {
+  Core& core = impl.core;
+  if (!core.Find(inode) && !core.unheard_errors.contains(inode)) co_return Status{};
+  StatePtr state = core.State(inode);
+  ++state->pins;
+  uint64_t place = state->errors.unheard_place();
+  if (!state->IsClean()) co_await impl.writer.Flush(state);
+  Status written = state->errors.Report(&place);
+  --state->pins;
+  core.DropIfUnused(state);
+  co_return written;
+}
+
+Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, std::string_view name,
+                                             InodeId new_parent, std::string_view new_name, uint32_t flags) {
+  CO_TRY(CheckName(name));
+  CO_TRY(CheckName(new_name));
+  const InodeId* known = impl_->core.leases.FindName(parent, std::string(name));
+  InodeId source = known ? *known : InodeId();
+  if (!known && impl_->core.HasUnwritten()) {
+    Result<Attr> found = co_await Lookup(cred, parent, name);
+    if (found) source = found->inode;
+  }
+  CO_TRY(co_await WriteOutBeforeRename(*impl_, source));
+  pb::RenameRequest request;
+  request.set_parent(parent.value);
+  FillText(request.mutable_name(), name);
+  request.set_new_parent(new_parent.value);
+  FillText(request.mutable_new_name(), new_name);
+  request.set_flags(flags);
+  const UnderWay::Mark removal = impl_->names.BeginRemoval();
+  co_await impl_->opens.ReportBeforeRemoval(impl_->names.Find(new_parent, request.new_name()));
+  if (std::optional<Renamed> early = impl_->early.Rename(impl_->core.session.Acting(cred), request))
+    co_return std::move(*early);
+  const NameChanges::Request change(impl_->names, parent, name), new_change(impl_->names, new_parent, new_name);
+  Result<pb::RenameResponse> response =
+      co_await impl_->core.session.Call<pb::RenameResponse>(pb::RENAME, request, cred, CallKind::kMutate);
+  LeaseBook& leases = impl_->core.leases;
+  const bool from = response && impl_->core.AttrOf(response->directory(), change.since()).leased;
+  const bool to =
+      response && (parent == new_parent ? from : impl_->core.AttrOf(response->new_directory(), change.since()).leased);
+  const InodeId inode(response ? response->inode() : 0), replaced(response ? response->replaced_inode() : 0);
+  // The answer does not tell what a whiteout is.
+  leases.ChangedName(parent, name, flags & RENAME_EXCHANGE ? replaced : InodeId(), from && !(flags & RENAME_WHITEOUT));
+  leases.ChangedName(new_parent, new_name, inode, to);
+  if (!response) co_return Fail(std::move(response).error());
+  for (InodeId changed : {inode, replaced}) {
+    leases.Changed(changed);
+    // The answer does not tell how they are, and what is open here compares change counters when a lease is lost.
+    if (StatePtr state = impl_->core.Find(changed); state && state->opens.count() > 0)
+      impl_->core.RefreshInBackground(std::move(state));
+  }
+  Renamed renamed{inode, FromProto(response->replaced())};
+  renamed.replaced.inode = replaced;
+  co_return renamed;
+}
+
+Task<Result<DirPage>> Engine::ReadDir(const Cred& cred, InodeId inode, uint64_t cookie, uint32_t max_entries,
+                                      uint32_t max_bytes, bool with_attr) {
+  pb::ReadDirRequest request;
+  request.set_inode(inode.value);
+  request.set_cookie(cookie <= 2 ? 0 : cookie);
+  request.set_max_entries(max_entries);
+  request.set_max_bytes(max_bytes);
+  request.set_with_attr(with_attr);
+  Result<DirPage> page = co_await impl_->ahead.Read(cred, std::move(request));
+  co_return page;
+}
+
+Task<Status> Engine::FsyncDir(const Cred& cred, InodeId inode) {
+  pb::FsyncRequest request;
+  request.set_inode(inode.value);
+  Result<pb::FsyncResponse> response =
+      co_await impl_->core.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
+  if (!response) co_return Fail(std::move(response).error());
+  co_return Status{};
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,193 @@
+// The operations on ranges of open files: holes, preallocation.
+#include <linux/falloc.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "client/ops/engine_impl.h"
+#include "client/ops/flag_check.h"
+#include "common/cluster/file_flags.h"
+
+namespace shoal::client {
+namespace {
+
+constexpr uint64_t kAskedAtOnce = 64;
+constexpr uint64_t kSearched = 300'000;  // holes of whole chunks, 18 TiB: some seconds
+constexpr Duration kDeletion = 8s;       // chunkservers that are not full delete files after five seconds
+
+// The first chunk from `index` on that may have data. Holes can be as long as the longest file.
+Task<uint64_t> SkipHoles(EngineImpl& engine, StatePtr state, uint64_t index) {
+  pb::FindExtentRequest request;
+  request.set_inode(state->inode.value);
+  request.set_first_index(index);
+  Result<pb::FindExtentResponse> response =
+      co_await engine.core.session.Call<pb::FindExtentResponse>(pb::FIND_EXTENT, request, state->cred, CallKind::kRead);
+  if (!response) co_return index;  // an earlier metaserver, which can't tell; else asking for the chunk fails as well
+  co_return response->found() ? std::max(index, response->index()) : kMaxFileSize / kChunkSize;
+}
+
+Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset, bool data) {
+  CO_TRY(co_await engine.leases.Acquire(state, LeaseMode::kShared));
+  co_await engine.writer.Settle(state);
+  uint64_t size = state->size();
+  if (offset >= size) co_return Fail(ErrorCode::kNoDevice, "the offset is at or beyond the end of the file");
+  for (uint64_t index = offset / kChunkSize, looked = 0; index * kChunkSize < size; ++index, ++looked) {
+    // A file system may take a hole for data (lseek(2)): one that an earlier metaserver can't skip would take hours.
+    if (data && looked > kSearched) co_return index* kChunkSize;
+    if (index > offset / kChunkSize && !state->locations.Find(index)) {
+      if (data) index = co_await SkipHoles(engine, state, index);
+      if (index * kChunkSize >= size) break;
+      CO_TRY(co_await engine.locator.Prefetch(state, index, std::min(kAskedAtOnce, size / kChunkSize - index + 1)));
+    }
+    uint64_t start = index * kChunkSize;
+    uint64_t begin = std::max(offset, start);
+    Result<LocationPtr> found = co_await engine.locator.Find(state, index);
+    if (!found) co_return Fail(std::move(found).error());
+    LocationPtr location = *found;
+    if (!location->chunk || !location->written) {
+      if (!data) co_return begin;
+      continue;
+    }
+    Result<std::vector<uint64_t>> table = co_await engine.reader.ReadTable(state, index, location);
+    if (!table) {  // data may always be said to be there
+      if (data) co_return begin;
+      continue;
+    }
+    uint64_t end = std::min(size - start, kChunkSize);
+    for (uint64_t at = begin - start; at < end; at = (at / kBlockSize + 1) * kBlockSize) {
+      uint64_t block = at / kBlockSize;
+      bool is_data = block < table->size() && (*table)[block] != 0;
+      if (is_data == data) co_return start + at;
+    }
+  }
+  if (data) co_return Fail(ErrorCode::kNoDevice, "there is no data after the offset");
+  co_return size;
+}
+
+// The parts of [offset, end) that are less than a chunk; whole chunks are dropped by the metaserver. False: there was
+// nothing to write.
+Task<Result<bool>> WriteZeros(EngineImpl& engine, const Handle& handle, uint64_t offset, uint64_t end) {
+  const StatePtr& state = handle.state();
+  // Others may have made it longer, and have what they wrote there with them.
+  CO_TRY(co_await engine.leases.Acquire(state, LeaseMode::kExclusive));
+  uint64_t last = std::min(end, (state->size() + kBlockSize - 1) / kBlockSize * kBlockSize);
+  bool any = false;
+  for (uint64_t at = offset; at < last;) {
+    uint64_t index = at / kChunkSize;
+    uint64_t start = index * kChunkSize;
+    uint64_t stop = std::min(end, start + kChunkSize);
+    if (stop - at < kChunkSize) {
+      Result<LocationPtr> found = co_await engine.locator.Find(state, index);
+      if (!found) co_return Fail(std::move(found).error());
+      CO_TRY(engine.core.CheckLocks(handle));
+      if ((*found)->chunk && (*found)->written) {
+        engine.writer.AddZeros(state, index, static_cast<uint32_t>(at - start), static_cast<uint32_t>(stop - start));
+        any = true;
+      }
+    }
+    at = stop;
+  }
+  co_await engine.writer.Flush(state);
+  co_return any;
+}
+
+Task<Status> Allocate(EngineImpl& engine, const Handle& handle, int mode, uint64_t offset, uint64_t length) {
+  const StatePtr& state = handle.state();
+  const uint64_t errors = state->errors.count();
+  co_await engine.writer.Flush(state);
+  bool zero = (mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0;
+  uint64_t end = offset + length;
+  if (zero) {
+    CO_TRY_ASSIGN(const bool written, co_await WriteZeros(engine, handle, offset, end));
+    CO_TRY(state->errors.Since(errors));
+    // Such zeros are a write like any other, of which the metaserver was told by now.
+    const bool whole_chunks = (offset + kChunkSize - 1) / kChunkSize < end / kChunkSize;
+    const bool grows = (mode & FALLOC_FL_KEEP_SIZE) == 0 && end > state->size();
+    if (written && !whole_chunks && !grows && (state->attr.mode & (S_ISUID | S_ISGID)) == 0) co_return Status{};
+  }
+  pb::FallocateRequest request;
+  request.set_inode(state->inode.value);
+  request.set_mode(static_cast<uint32_t>(mode));
+  request.set_offset(offset);
+  request.set_length(length);
+  const uint64_t since = engine.core.leases.Now();
+  // As writes do, this waits for the room of what the client has just deleted.
+  const SteadyTime deadline = Core::Now() + (engine.core.space.IsComing() ? kDeletion : Duration{0});
+  const auto ask = [&] {
+    return engine.core.session.Call<pb::AttrResponse>(pb::FALLOCATE, request, handle.cred(), Core::ChangeOf(*state));
+  };
+  CO_TRY(engine.core.CheckLocks(handle));
+  Result<pb::AttrResponse> response = co_await ask();
+  while (!response && FreeSpace::Refuses(response.error().code) && Core::Now() < deadline) {
+    co_await engine.core.loop.Sleep(100ms);
+    CO_TRY(engine.core.CheckLocks(handle));
+    response = co_await ask();
+  }
+  if (!response) {
+    engine.core.MayBeCut(state->inode);
+    co_return Fail(std::move(response).error());
+  }
+  if (zero) {
+    state->locations.Forget(offset / kChunkSize, end / kChunkSize);
+    // Whole chunks are gone. The zeros in the others are unstable, too: old bytes must not come back beneath an fsync.
+    const uint64_t first = (offset + kChunkSize - 1) / kChunkSize, behind = end / kChunkSize;
+    if (first < behind) state->writers.ForgetUnstable(first * kChunkSize, behind * kChunkSize);
+  }
+  ++state->data_epoch;
+  if (response->has_attr()) {
+    (void)engine.core.Seen(response->attr(), since, true);
+  } else {
+    CO_TRY(co_await engine.core.Refresh(state));
+  }
+  co_return Status{};
+}
+
+}  // namespace
+
+Task<Result<uint64_t>> Engine::SeekData(Handle& handle, uint64_t offset) {
+  Result<uint64_t> found = co_await Seek(*impl_, handle.state_, offset, true);
+  CO_TRY(impl_->core.CheckLocks(handle));
+  co_return found;
+}
+
+Task<Result<uint64_t>> Engine::SeekHole(Handle& handle, uint64_t offset) {
+  Result<uint64_t> found = co_await Seek(*impl_, handle.state_, offset, false);
+  CO_TRY(impl_->core.CheckLocks(handle));
+  co_return found;
+}
+
+Task<Result<pb::GetExtentsResponse>> Engine::GetExtents(const Cred& cred, InodeId inode, uint64_t first_index,
+                                                        uint32_t count) {
+  StatePtr state = impl_->core.Find(inode);
+  if (state && !state->IsClean()) co_await impl_->writer.Flush(state);
+  pb::GetExtentsRequest request;
+  request.set_inode(inode.value);
+  request.set_first_index(first_index);
+  request.set_count(count);
+  Result<pb::GetExtentsResponse> response =
+      co_await impl_->core.session.Call<pb::GetExtentsResponse>(pb::GET_EXTENTS, request, cred, CallKind::kRead);
+  co_return response;
+}
+
+Task<Status> Engine::Fallocate(Handle& handle, int mode, uint64_t offset, uint64_t length) {
+  CO_TRY(impl_->core.may_write);
+  if (length == 0) co_return Fail(ErrorCode::kInvalidArgument, "the length is zero");
+  if (offset > kMaxFileSize || length > kMaxFileSize - offset)
+    co_return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
+  bool known = mode == 0 || mode == FALLOC_FL_KEEP_SIZE || mode == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE) ||
+               mode == FALLOC_FL_ZERO_RANGE || mode == (FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE);
+  if (!known) co_return Fail(ErrorCode::kNotSupported, "fallocate mode " + std::to_string(mode) + " is not supported");
+  StatePtr state = handle.state_;
+  if ((mode & ~FALLOC_FL_KEEP_SIZE) != 0) {  // the metaserver would refuse it when the zeros are written
+    CO_TRY(co_await CheckFlags(*this, impl_->core.leases.Find(state->inode), state->inode, handle.cred_,
+                               FS_IMMUTABLE_FL | FS_APPEND_FL));
+  }
+  ++state->pins;
+  co_await impl_->writer.BlockWrites(state);
+  Status status = co_await Allocate(*impl_, handle, mode, offset, length);
+  impl_->writer.AllowWrites(state);
+  --state->pins;
+  co_return status;
+}
+
+}  // namespace shoal::client

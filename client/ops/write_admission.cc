@@ -1,0 +1,179 @@
+#include "client/ops/write_admission.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+namespace shoal::client {
+
+std::optional<Result<uint64_t>> WriteAdmission::TryWrite(Handle& handle, uint64_t offset, const Buffer& data,
+                                                         const WriteHow& how) {
+  return MayGather() ? Take(handle, offset, data, how) : std::nullopt;
+}
+
+Status WriteAdmission::MayWrite(const Handle& handle, bool mapped) const {
+  if (core_.stopping) return Fail(ErrorCode::kCancelled, "the client is stopping");
+  if (!handle.writes()) return Fail(ErrorCode::kBadHandle, "the file is not open for writing");
+  TRY(core_.CheckLocks(handle));
+  return mapped ? Status() : core_.may_write;
+}
+
+std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t offset, const Buffer& data,
+                                                     const WriteHow& how) {
+  const InodeState& state = *handle.state();
+  TRY(MayWrite(handle, how.mapped));
+  if (state.writes_blocked || !leases_.MayGather(state, how.mapped) || !writer_.HasRoom(data.size()))
+    return std::nullopt;
+  const Attr* known = core_.leases.Find(state.inode);
+  const bool size_known = !known || known->change <= state.attr.change;
+  if (how.append.value_or((handle.flags() & O_APPEND) != 0)) {
+    if (!known || !size_known) return std::nullopt;
+    offset = state.size();
+  }
+  if (offset > kMaxFileSize || data.size() > kMaxFileSize - offset) {
+    return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
+  }
+  if (data.empty()) return offset;
+  return Add(handle, offset, data, how, size_known);
+}
+
+Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how,
+                                     bool size_known) {
+  const StatePtr& state = handle.state();
+  if (how.mapped) {
+    const bool exclusive = core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive;
+    TRY(state->lease.CheckMappedWrite(state->attr.change, exclusive));
+  }
+  opens_.GotData(*state);
+  // The kernel says so of every write of an ordinary user. With nothing to clear, fdatasync needs no commit for it.
+  const Attr* known = how.kill_suid_sgid ? core_.leases.Own(state->inode) : nullptr;
+  if (how.kill_suid_sgid && (!known || (known->mode & (S_ISUID | S_ISGID))))
+    state->uncommitted.KillSetIds(handle.cred(), state->attr.gid);
+  if (how.mapped && size_known && state->attr.change > 0 && offset + data.size() > state->size()) {
+    // Others have cut it off since the kernel has looked: a mapping makes no file longer.
+    if (offset < state->size()) writer_.Add(state, offset, data.Slice(0, state->size() - offset));
+    return offset;
+  }
+  writer_.Add(state, offset, data);
+  return offset;
+}
+
+Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Buffer data, WriteHow how) {
+  const StatePtr state = handle.state();
+  for (;;) {
+    if (how.asker.waits && !how.asker.waits(how.asker.who))
+      co_return Fail(ErrorCode::kInterrupted, "the write was cancelled");
+    const bool gathers = MayGather();
+    if (!gathers) writer_.Push(state);
+    const uint64_t since = core_.next_seq;
+    std::optional<Result<uint64_t>> done = Take(handle, offset, data, how);
+    if (done && *done && !gathers) {
+      const Status stored = co_await writer_.PutThrough(state, since);
+      if (!stored) {  // the metaserver's refusal does not say that it is for the lock
+        CO_TRY(core_.CheckLocks(handle));
+      }
+      CO_TRY(stored);
+    }
+    if (done) co_return std::move(*done);
+    CO_TRY(co_await WaitForAdmission(state, offset, data.size(), how.mapped));
+  }
+}
+
+Task<Result<uint64_t>> WriteAdmission::Append(Handle& handle, Buffer record) {
+  const StatePtr state = handle.state();
+  if (record.size() > kMaxRecord) {  // others would wait too long for the lease
+    const uint64_t errors = state->errors.count();
+    WriteHow how;
+    how.append = true;
+    CO_TRY_ASSIGN(const uint64_t begin, co_await Write(handle, 0, std::move(record), how));
+    co_await writer_.Flush(state);
+    CO_TRY(state->errors.Since(errors));
+    co_return begin;
+  }
+  const auto mine = std::make_shared<Record>(Record{std::move(record), &handle, {}});
+  records_[state->inode].push_back(mine);
+  while (!mine->begin) {
+    Status ready = MayWrite(handle, false);
+    if (ready) ready = co_await leases_.Acquire(state, LeaseMode::kExclusive);
+    if (!ready && ForgetRecord(state->inode, mine)) co_return Fail(std::move(ready).error());
+    // Others may be on their way, and this one with them.
+    while (state->writes_blocked && !mine->begin) co_await state->progress.Wait();
+    if (!ready || mine->begin) continue;
+    co_await writer_.BlockWrites(state);
+    co_await AppendAll(state, TakeRecords(state->inode));
+    writer_.AllowWrites(state);
+  }
+  opens_.GotData(*state);
+  co_return std::move(*mine->begin);
+}
+
+// As many as may be appended at once.
+WriteAdmission::Records WriteAdmission::TakeRecords(InodeId inode) {
+  Records& waiting = records_[inode];
+  size_t size = 0, count = 0;
+  while (count < waiting.size() && (count == 0 || size + waiting[count]->bytes.size() <= kMaxRecord))
+    size += waiting[count++]->bytes.size();
+  const auto end = waiting.begin() + static_cast<ptrdiff_t>(count);
+  Records taken(waiting.begin(), end);
+  waiting.erase(waiting.begin(), end);
+  if (waiting.empty()) records_.erase(inode);
+  return taken;
+}
+
+// False: somebody has taken it along.
+bool WriteAdmission::ForgetRecord(InodeId inode, const RecordPtr& record) {
+  const auto waiting = records_.find(inode);
+  if (waiting == records_.end() || std::erase(waiting->second, record) == 0) return false;
+  if (waiting->second.empty()) records_.erase(waiting);
+  return true;
+}
+
+// Many threads that append to one file wait for the servers together.
+Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
+  // True: it is answered with the error.
+  auto is_refused = [this](const RecordPtr& one) {
+    const Status usable = core_.CheckLocks(*one->handle);
+    if (!usable) one->begin = Fail(usable.error());
+    return !usable;
+  };
+  std::erase_if(records, is_refused);
+  if (records.empty()) co_return;
+  Payload all;
+  for (const RecordPtr& one : records) all.push_back(one->bytes);
+  const Result<std::optional<uint64_t>> begin = co_await writer_.Append(state, std::move(all));
+  if (!begin) std::erase_if(records, is_refused);
+  if (begin && !*begin) {
+    Records& waiting = records_[state->inode];
+    waiting.insert(waiting.begin(), records.begin(), records.end());
+    co_return;
+  }
+  const bool too_large =
+      !begin && (begin.error().code == ErrorCode::kNoSpace || begin.error().code == ErrorCode::kFileTooBig);
+  if (too_large && records.size() > 1) {  // the others may find room
+    for (const RecordPtr& one : records) {
+      Records alone(1, one);
+      co_await AppendAll(state, std::move(alone));
+    }
+    co_return;
+  }
+  uint64_t offset = begin ? **begin : 0;
+  for (const RecordPtr& one : records) {
+    if (begin) one->begin = std::exchange(offset, offset + one->bytes.size());
+    else one->begin = Fail(begin.error());
+  }
+}
+
+// For the first of the conditions that is not met.
+Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, size_t bytes, bool mapped) {
+  if (!leases_.MayGather(*state, mapped)) {
+    if (mapped) co_return co_await leases_.AcquireForMapping(state);
+    co_return co_await leases_.AcquireForWrite(state, offset, bytes);
+  }
+  if (state->writes_blocked) {
+    co_await state->progress.Wait();
+    co_return Status{};
+  }
+  if (!writer_.HasRoom(bytes)) co_return co_await writer_.MakeRoom(bytes);
+  co_return co_await core_.Refresh(state);  // an append: where is the end?
+}
+
+}  // namespace shoal::client

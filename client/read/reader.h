@@ -1,0 +1,59 @@
+// Reader: bytes of files from the replicas of their chunks.
+#pragma once
+
+#include <map>
+#include <unordered_map>
+
+#include "client/state/core.h"
+#include "client/state/locator.h"
+#include "client/write/writer.h"
+
+namespace shoal::client {
+
+// Reads ranges: in parallel over chunks and MiBs, each piece from one replica, from another too when nothing has come
+// for options.hedge_after, from the next at once when one fails. A replica is given up when nothing has come for
+// options.read_try; while bytes come on its connection, and not more than were asked for before, it is not. Every block
+// is checked against the checksum that came with it; where no replica has all of a piece right, its halves are read,
+// down to single blocks. A hole is only what the metadata or the checksum table says is one.
+//
+// Owner: EngineImpl; lives on its loop. Errors: kTimeout when no replica gave the bytes for options.timeout, kCorrupt
+// when all have answered and none had right bytes.
+class Reader {
+ public:
+  Reader(Core& core, Locator& locator, Writer& writer) : core_(core), locator_(locator), writer_(writer) {}
+
+  // Fewer bytes than asked for only at the end of the file.
+  Task<Result<Payload>> Read(StatePtr state, uint64_t offset, size_t length);
+  // [begin, end) of a chunk, whatever the size of the file says; at most kMaxIo with its whole blocks.
+  Task<Result<Payload>> ReadPiece(StatePtr state, uint64_t index, uint32_t begin, uint32_t end);
+  // The checksums of all blocks of a chunk (0: a hole), from any replica.
+  Task<Result<std::vector<uint64_t>>> ReadTable(StatePtr state, uint64_t index, LocationPtr location);
+
+ private:
+  struct Race;
+  struct Turn;
+  struct Pieces;
+  Task<void> ReadOneOf(StatePtr state, uint64_t index, uint32_t begin, uint32_t end, Pieces* pieces, size_t which);
+  Task<Result<Buffer>> RunRace(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin, uint32_t length);
+  Task<Result<Buffer>> ReadHalves(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
+                                  uint32_t length);
+  Task<void> TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn);
+  Task<Result<Reply>> Ask(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn, std::shared_ptr<Connection> from);
+  Duration GiveUpIdle(Race& race);
+  Task<void> Verify(std::shared_ptr<Connection> connection, LocationPtr location, uint32_t offset, uint32_t length);
+  Task<void> ReportBad(StatePtr state, uint64_t index, LocationPtr location, ServerId server, ErrorCode reason);
+  std::vector<size_t> Order(const Location& location, uint32_t begin, bool is_small) const;
+  uint64_t Awaited(const std::string& address) const;
+  static Error WhyLost(const Race& race);
+  Result<Buffer> Check(Race& race, size_t which, const Reply& reply, const std::shared_ptr<Connection>& connection);
+
+  Core& core_;
+  Locator& locator_;
+  Writer& writer_;
+  std::unordered_map<const Connection*, uint64_t> awaited_;  // bytes asked for on each
+  // Replicas that gave wrong bytes or none, until when they are nobody's first choice.
+  std::map<std::pair<ChunkId, InstanceId>, SteadyTime> bad_until_;
+  std::unordered_map<ChunkId, SteadyTime> reported_;  // when a chunk was last reported for a read
+};
+
+}  // namespace shoal::client

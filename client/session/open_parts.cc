@@ -1,0 +1,65 @@
+#include "client/session/open_parts.h"
+
+#include <algorithm>
+
+#include "common/base/log.h"
+
+namespace shoal::client {
+namespace {
+
+constexpr int kOfEachList = 16384;     // in one part
+constexpr size_t kLongestNumber = 10;  // bytes
+constexpr size_t kListHead = 16;
+constexpr Duration kPartTry = 10s;
+
+// False: the list has ended before.
+template <typename List>
+bool CopyPart(const List& all, int first, List* part) {
+  if (first >= all.size()) return false;
+  part->Add(all.begin() + first, all.begin() + std::min(all.size(), first + kOfEachList));
+  return true;
+}
+
+Task<Status> SendParts(std::shared_ptr<Connection> connection, const pb::OpenSessionRequest* request) {
+  for (int first = 0;; first += kOfEachList) {
+    pb::OpenSessionRequest part;
+    part.set_part(true);
+    bool any = CopyPart(request->open_inodes(), first, part.mutable_open_inodes());
+    any |= CopyPart(request->locks(), first, part.mutable_locks());
+    any |= CopyPart(request->shared(), first, part.mutable_shared());
+    any |= CopyPart(request->exclusive(), first, part.mutable_exclusive());
+    if (!any) co_return Status{};
+    PendingReply pending = connection->Call(pb::OPEN_SESSION, part, Payload(), kPartTry);
+    Result<Reply> reply = co_await pending;
+    if (!reply) co_return Fail(std::move(reply).error());
+  }
+}
+
+// What it does not know to be open it may delete, once that has no name: who reads it then gets an error.
+Status LeaveOutOpens(pb::OpenSessionRequest* request) {
+  google::protobuf::RepeatedField<uint64_t> opens;
+  opens.Swap(request->mutable_open_inodes());
+  const size_t rest = request->ByteSizeLong() + kListHead;
+  if (rest > kMaxMessage)
+    return Fail(ErrorCode::kTooLarge, "the metaserver is of a version that can't be told of so many locks: upgrade it");
+  opens.Truncate(std::min(opens.size(), static_cast<int>((kMaxMessage - rest) / kLongestNumber)));
+  LogWarning("the metaserver is of a version that can be told of only {} open files: upgrade it", opens.size());
+  opens.Swap(request->mutable_open_inodes());
+  return {};
+}
+
+}  // namespace
+
+Task<Status> SendListsAhead(std::shared_ptr<Connection> connection, pb::OpenSessionRequest* request) {
+  if (request->ByteSizeLong() <= kMaxMessage) co_return Status{};
+  const Status sent = co_await SendParts(std::move(connection), request);
+  if (!sent && sent.error().code == ErrorCode::kInvalidArgument) co_return LeaveOutOpens(request);
+  CO_TRY(sent);
+  request->clear_open_inodes();
+  request->clear_locks();
+  request->clear_shared();
+  request->clear_exclusive();
+  co_return Status{};
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,62 @@
+#include "client/session/patience.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace shoal::client {
+namespace {
+
+constexpr Duration kLook = 200ms;
+
+// Looks at the connection now and then while somebody waits for the answer, and ends the wait.
+class Watcher {
+ public:
+  Watcher(EventLoop& loop, Connection& connection, PendingReply pending, Duration patience, CountsFrom from)
+      : loop_(loop),
+        connection_(connection),
+        pending_(std::move(pending)),
+        patience_(patience),
+        from_(from),
+        sent_(from == CountsFrom::kArrival ? connection.sent().queued : 0),
+        last_(Arrived()),
+        since_(std::chrono::steady_clock::now()) {
+    Arm(std::min(kLook, patience_));
+  }
+
+ private:
+  void Arm(Duration after) {
+    timer_ = loop_.RunAfter(after, [this] { Look(); });
+  }
+  // The bytes that the patience counts from.
+  uint64_t Arrived() const {
+    return from_ == CountsFrom::kLastByte ? connection_.received_bytes()
+                                          : std::min(sent_, connection_.sent().acknowledged);
+  }
+  void Look() {
+    const auto now = std::chrono::steady_clock::now();
+    if (const uint64_t arrived = Arrived(); arrived != std::exchange(last_, arrived)) since_ = now;
+    const Duration left = patience_ - (now - since_);
+    if (left > Duration{0}) return Arm(std::min(kLook, left));
+    pending_.GiveUp(Error{ErrorCode::kTimeout, "no answer from " + connection_.peer() + " in time"});
+  }
+
+  EventLoop& loop_;
+  Connection& connection_;
+  PendingReply pending_;
+  const Duration patience_;
+  const CountsFrom from_;
+  const uint64_t sent_;  // up to the request
+  uint64_t last_;
+  SteadyTime since_;
+  std::unique_ptr<EventLoop::Timer> timer_;
+};
+
+}  // namespace
+
+Task<Result<Reply>> AwaitPatiently(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
+                                   Duration patience, CountsFrom from) {
+  const Watcher watcher(loop, *connection, pending, patience, from);
+  co_return co_await pending;
+}
+
+}  // namespace shoal::client

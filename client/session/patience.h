@@ -1,0 +1,22 @@
+// How long the answer to a request is awaited: a slow connection is not a dead one.
+#pragma once
+
+#include <memory>
+
+#include "common/base/event_loop.h"
+#include "common/rpc/rpc.h"
+
+namespace shoal::client {
+
+// What the patience with a server counts from.
+enum class CountsFrom {
+  kLastByte,  // that came on the connection
+  kArrival,   // of all that was sent before now; while it is on its way, from the last byte that arrived
+};
+
+// The answer to a request that was just sent on `connection`, with a long time-out. On `loop`, that of the connection.
+// Errors: the call's; kTimeout when the patience is over.
+Task<Result<Reply>> AwaitPatiently(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
+                                   Duration patience, CountsFrom from);
+
+}  // namespace shoal::client

@@ -1,0 +1,240 @@
+#include "client/state/core.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <random>
+
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/cluster/posix_rules.h"
+
+namespace shoal::client {
+namespace {
+
+Task<void> RefreshAlone(Core& core, StatePtr state) { (void)co_await core.Refresh(std::move(state)); }
+
+}  // namespace
+
+Core::Core(EventLoop& l, ClientOptions o, Metrics& m)
+    : loop(l),
+      options(std::move(o)),
+      session(l, options, context),
+      servers(l, context),
+      tasks(l),
+      room(l),
+      rotation(std::random_device{}()),
+      bytes_read(m.counter("shoal_client_read_bytes_total", "Bytes read from chunkservers")),
+      bytes_written(m.counter("shoal_client_written_bytes_total", "Bytes written to chunkservers and acknowledged")),
+      checksum_mismatches(
+          m.counter("shoal_client_checksum_mismatches_total", "Received blocks that did not match their checksums")),
+      hedged_reads(
+          m.counter("shoal_client_hedged_reads_total", "Reads sent to a second replica because the first was slow")),
+      failed_reads(m.counter("shoal_client_failed_read_tries_total", "Failed attempts to read from a replica")),
+      write_recoveries(
+          m.counter("shoal_client_write_recoveries_total", "Chunks reported to the metaserver after a failed write")),
+      write_errors(m.counter("shoal_client_write_errors_total", "Writes that failed, with their data lost")),
+      closed_groups(m.counter("shoal_client_closed_groups_total", "Groups in which closed small files were sent")),
+      prefetched(m.counter("shoal_client_prefetched_files_total", "Small files fetched before a program opened them")),
+      prefetched_used(
+          m.counter("shoal_client_prefetched_files_used_total", "Those of them that a program opened then")),
+      early_calls(m.counter("shoal_client_early_calls_total",
+                            "Metadata changes answered under an exclusive lease, before the metaserver executed them")),
+      early_surprises(m.counter("shoal_client_early_surprises_total",
+                                "Inodes that differed from what was predicted for such changes")) {
+  context.key = options.key;
+  context.role = pb::ROLE_CLIENT;
+  context.name = options.name;
+  context.cluster_uuid = options.cluster;
+}
+
+StatePtr Core::State(InodeId inode) {
+  StatePtr& state = states[inode];
+  if (!state) {
+    state = std::make_shared<InodeState>(loop, inode);
+    state->attr.inode = inode;
+    if (const Attr* known = leases.Find(inode)) {
+      state->attr = *known;
+      state->locations = ChunkLocations(leases.TakeLocations(inode));
+    }
+    if (auto it = unsynced.find(inode); it != unsynced.end()) {
+      for (UnsyncedChunk& chunk : it->second) {
+        state->writers.Get(chunk.index)->disks.Resume(std::move(chunk.unstable));
+      }
+      unsynced.erase(it);
+    }
+    if (auto it = unheard_errors.find(inode); it != unheard_errors.end()) {
+      state->errors.Add(std::move(it->second));
+      unheard_errors.erase(it);
+    }
+  }
+  return state;
+}
+
+Attr Core::AttrOf(const pb::Attr& from, uint64_t since, bool own) {
+  session.HearStamp(from.ctime_ns());
+  Attr attr = FromProto(from);
+  const auto mode = static_cast<LeaseMode>(std::min(from.lease(), 2u));
+  attr.leased = (mode != LeaseMode::kNone && leases.Take(attr.inode, mode, S_ISDIR(attr.mode), since)) ||
+                leases.HeldSince(attr.inode, since);
+  attr.leased = attr.leased && leases.Learn(attr, since);
+  if (own && !attr.leased) leases.Changed(attr.inode);
+  return attr;
+}
+
+Attr Core::Seen(const pb::Attr& from, uint64_t since, bool own) {
+  Attr attr = AttrOf(from, since, own);
+  StatePtr state = Find(attr.inode);
+  if (!state) return attr;
+  ApplyAttr(*state, attr, own);
+  return WithLocal(*state, attr);
+}
+
+Task<Status> Core::Refresh(StatePtr state) {
+  pb::GetAttrRequest request;
+  request.set_inode(state->inode.value);
+  const uint64_t since = leases.Now();
+  Result<pb::AttrResponse> response =
+      co_await session.Call<pb::AttrResponse>(pb::GET_ATTR, request, state->cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  (void)Seen(response->attr(), since);
+  co_return Status{};
+}
+
+void Core::RefreshInBackground(StatePtr state) { tasks.Spawn(RefreshAlone(*this, std::move(state))); }
+
+void Core::MayBeCut(InodeId inode) {
+  leases.Changed(inode);
+  const StatePtr state = Find(inode);
+  if (!state) return;
+  state->locations.Clear();
+  ++state->data_epoch;
+}
+
+Status Core::CheckLocks(const Handle& handle) {
+  const LockUsers& users = handle.state()->lock_users;
+  // A process that was stopped comes here before its timers: without a lease it has to ask the metaserver first.
+  if (users.HasLocks() && session.Silent() && !leases.held().empty()) session.LoseLeases(false);
+  return users.Check(handle.number());
+}
+
+StatePtr Core::Find(InodeId inode) const {
+  auto it = states.find(inode);
+  return it == states.end() ? nullptr : it->second;
+}
+
+// Whoever waited for the same answer as another may have a state in hand that is dropped already: what was unstable has
+// been taken out of it, and the file may have a new one.
+void Core::DropIfUnused(const StatePtr& state) {
+  if (Find(state->inode) != state) return;
+  if (state->opens.count() > 0 || state->pins > 0 || !state->IsClean() || state->writes_blocked) return;
+  to_write.erase(state);
+  // change == 0: attr was never filled in, so nlink == 0 proves nothing.
+  if (state->attr.change > 0 && state->attr.nlink == 0) {
+    leases.Forget(state->inode);
+  } else {
+    const bool refreshed = state->locations.refreshed();
+    leases.KeepLocations(state->inode, state->locations.Take(), refreshed);
+    if (const Error* error = state->errors.unheard()) unheard_errors.insert_or_assign(state->inode, *error);
+    for (const auto& [index, writer] : state->writers) {
+      if (!writer->disks.IsDurable()) unsynced[state->inode].push_back({index, writer->disks.TakeUnstable(), next_seq});
+    }
+  }
+  states.erase(state->inode);
+}
+
+Task<Status> Core::OpensReported(StatePtr state, SteadyTime until) {
+  const uint64_t next = state->opens.next_report();
+  std::unique_ptr<EventLoop::Timer> alarm;
+  while (state->opens.HasReportsBefore(next)) {
+    if (Now() >= until) co_return Fail(ErrorCode::kTimeout, "the metaserver did not answer the open");
+    if (!alarm && until != SteadyTime::max())
+      alarm = loop.RunAfter(until - Now(), [state] { state->progress.WakeAll(); });
+    co_await state->progress.Wait();
+  }
+  co_return Status{};
+}
+
+Attr FromProto(const pb::Attr& from) {
+  Attr attr;
+  attr.inode = InodeId(from.inode());
+  attr.mode = from.mode();
+  attr.nlink = from.nlink();
+  attr.uid = from.uid();
+  attr.gid = from.gid();
+  attr.copies = from.copies();
+  attr.rdev = from.rdev();
+  attr.size = from.size();
+  attr.allocated_bytes = from.allocated_bytes();
+  attr.atime_ns = from.atime_ns();
+  attr.mtime_ns = from.mtime_ns();
+  attr.ctime_ns = from.ctime_ns();
+  attr.btime_ns = from.btime_ns();
+  attr.change = from.change();
+  attr.no_xattrs = from.no_xattrs();
+  return attr;
+}
+
+void ApplyAttr(InodeState& state, const Attr& attr, bool own) {
+  if (attr.change < state.attr.change) return;
+  if (attr.change > state.attr.change + (own ? 1 : 0) || attr.size < state.attr.size) {
+    // Somebody else may have changed the file: what is where is asked again.
+    state.locations.ForgetUngranted();
+  }
+  if (own) state.lease.OwnChange(attr.change);
+  state.attr = attr;
+}
+
+namespace {
+
+// Blocks of one chunk that a file of this size can have.
+int64_t BlocksUpTo(uint64_t size, uint64_t index) {
+  const uint64_t start = index * kChunkSize;
+  return size <= start ? 0 : static_cast<int64_t>((std::min(size - start, kChunkSize) + kBlockSize - 1) / kBlockSize);
+}
+
+// Blocks that this client has written, or is about to write, and that the metaserver does not count yet: like those
+// that ext4 has not placed on the disk yet. Where data may go over older data or into a hole, a hole is assumed.
+// `known`: the size of the file as the metaserver knows it.
+int64_t BlocksUntold(const InodeState& state, uint64_t known) {
+  int64_t sum = 0;
+  auto add = [&](uint64_t index, const std::optional<uint32_t>& stored, const ChunkWriter* writer) {
+    const int64_t coming = writer ? writer->blocks() : 0, full = BlocksUpTo(state.size(), index);
+    const LocationPtr location = state.locations.Find(index);
+    if (location && location->blocks) {
+      const int64_t told = *location->blocks, now = stored.value_or(*location->blocks);
+      sum += std::max(now, std::min(full, now + coming)) - told;
+    } else {  // it counts as full
+      sum += std::clamp<int64_t>(full - BlocksUpTo(known, index), 0, coming);
+    }
+  };
+  for (const auto& [index, sent] : state.uncommitted.sent()) {
+    add(index, sent.blocks, state.writers.Find(index).get());
+  }
+  for (const auto& [index, writer] : state.writers) {
+    if (!writer->IsIdle() && !state.uncommitted.HasSent(index)) add(index, {}, writer.get());
+  }
+  return sum;
+}
+
+}  // namespace
+
+Attr WithLocal(const InodeState& state, Attr attr) {
+  if (attr.change < state.attr.change) {
+    const bool leased = attr.leased;
+    attr = state.attr;
+    attr.leased = leased;
+  }
+  const uint64_t known = attr.size;
+  state.uncommitted.ApplyTo(attr);
+  if (state.uncommitted.HasMtime() && attr.size > 0) {
+    const int64_t blocks = static_cast<int64_t>(attr.allocated_bytes / kBlockSize) + BlocksUntold(state, known);
+    // Some programs take a file without blocks for one that is all holes.
+    const uint64_t full = (attr.size + kBlockSize - 1) / kBlockSize;
+    attr.allocated_bytes =
+        std::clamp<uint64_t>(static_cast<uint64_t>(std::max<int64_t>(blocks, 1)), 1, full) * kBlockSize;
+  }
+  return attr;
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,68 @@
+#include "client/state/file_lease.h"
+
+#include <algorithm>
+
+#include "client/session/lock_users.h"
+
+namespace shoal::client {
+
+void FileLease::BeginRecall() {
+  CHECK(!recalled_);
+  recalled_ = true;
+}
+
+void FileLease::EndRecall() {
+  recalled_ = false;
+  ++epoch_;
+  UnguardPages();
+}
+
+bool FileLease::AnswerRead(uint64_t epoch) {
+  if (!recalled_ || epoch_ != epoch) return false;
+  ++reads_answered_;
+  return true;
+}
+
+void FileLease::Lose(uint64_t change, bool unwritten, bool cached) {
+  ++epoch_;
+  if (unwritten && expected_change_ == 0) expected_change_ = change;
+  if (cached && pages_change_ == 0) pages_change_ = change;
+}
+
+void FileLease::EndDrop() {
+  --drops_;
+  UnguardPages();
+}
+
+void FileLease::UnguardPages() {
+  if (drops_ > 0 || recalled_) return;
+  pages_change_ = 0;
+  pages_void_ = false;
+}
+
+void FileLease::OwnChange(uint64_t change) {
+  for (uint64_t* before : {&expected_change_, &pages_change_}) {
+    if (*before != 0 && *before + 1 == change) *before = change;
+  }
+}
+
+Status FileLease::CheckMappedWrite(uint64_t change, bool exclusive) {
+  if (pages_change_ == 0) return {};
+  if (pages_void_) return LockLost();
+  if (change != pages_change_) {
+    return Fail(
+        ErrorCode::kStale,
+        "another client changed the file after this client lost its lease: data written through mmap before that is discarded");
+  }
+  if (!exclusive && expected_change_ == 0) expected_change_ = pages_change_;  // the metaserver compares
+  return {};
+}
+
+void FileLease::RemoveWaiting(const Range& write) { waiting_.erase(std::ranges::find(waiting_, write)); }
+
+void FileLease::EndMappingRequest(Status refused) {
+  mapping_refused_ = std::move(refused);
+  mapping_request_ = false;
+}
+
+}  // namespace shoal::client

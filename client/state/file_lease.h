@@ -1,0 +1,92 @@
+// FileLease: what a file's lease, its recall and its loss mean for the data that is cached and written here.
+#pragma once
+
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "common/base/result.h"
+
+namespace shoal::client {
+
+// Which lease is held stands in the LeaseBook. This is what happens around it:
+//
+//  - A recall is under way until everything written under the lease is written out and the caches above are dropped.
+//    Reads and pages of mappings that were begun before go on under the old lease.
+//  - A lease may also be lost with the session, while there is data that was written under it. That data may reach the
+//    file only if nobody else has changed it since: the file's change counter says so.
+//  - What was written under a lock that is lost must not reach the file at all. It is discarded by naming a change
+//    counter that no file has.
+//  - Writes wait here for the exclusive lease.
+//
+// Owner: the file's InodeState; lives on the engine's loop. Errors: kStale, kIo (CheckMappedWrite).
+class FileLease {
+ public:
+  using Range = std::pair<uint64_t, uint64_t>;  // offset, length
+
+  // ---- recall ----
+  void BeginRecall();
+  void EndRecall();
+  bool IsRecalled() const { return recalled_; }
+  // Changes whenever the lease was given up or lost.
+  uint64_t epoch() const { return epoch_; }
+  // A read begun in `epoch` has its bytes, and the lease is not held any more. True: it may be answered, since the
+  // recall under way will drop what is cached of it.
+  bool AnswerRead(uint64_t epoch);
+  // How many were answered so: whoever drops caches must do it again when there were more meanwhile.
+  uint64_t reads_answered() const { return reads_answered_; }
+
+  // ---- loss ----
+  // The file had this change counter. `unwritten`: there is data to write out. `cached`: a kernel may have pages that
+  // are written through a mapping, until they are dropped.
+  void Lose(uint64_t change, bool unwritten, bool cached);
+  void BeginDrop() { ++drops_; }
+  void EndDrop();
+  // What the next request that writes must name, so that the metaserver refuses it if others have changed the file; 0:
+  // nothing.
+  uint64_t expected_change() const { return IsDiscarding() ? UINT64_MAX : expected_change_; }
+  // The metaserver has compared it, or nothing is left of what was written under a lost lease.
+  void ForgetExpectedChange() { expected_change_ = 0; }
+  // This client has changed the file itself, which now has this change counter.
+  void OwnChange(uint64_t change);
+  // Whether a mapping's page may be written to a file with this change counter. `exclusive`: that lease is held, so the
+  // counter is right.
+  Status CheckMappedWrite(uint64_t change, bool exclusive);
+
+  // ---- loss of a lock, after Lose ----
+  // Meanwhile nothing is read or written.
+  void BeginDiscard() { ++discards_; }
+  void EndDiscard() { --discards_; }
+  bool IsDiscarding() const { return discards_ > 0; }
+  // The pages that are being dropped are not written.
+  void DiscardPages() { pages_void_ = pages_change_ != 0; }
+
+  // ---- requests for the exclusive lease ----
+  // The kernel may hold locks on the pages of writes that wait.
+  void AddWaiting(const Range& write) { waiting_.push_back(write); }
+  void RemoveWaiting(const Range& write);
+  const std::vector<Range>& waiting() const { return waiting_; }
+  // One request serves all mappings. False: it is under way.
+  bool BeginMappingRequest() { return !std::exchange(mapping_request_, true); }
+  // `refused`: there will be no lease for them.
+  void EndMappingRequest(Status refused);
+  const Status& mapping_refused() const { return mapping_refused_; }
+  void ForgetRefusal() { mapping_refused_ = {}; }
+
+ private:
+  void UnguardPages();
+
+  bool recalled_ = false;
+  uint64_t epoch_ = 0;
+  uint64_t reads_answered_ = 0;
+  uint64_t expected_change_ = 0;  // for data that is written out here; 0: none
+  uint64_t pages_change_ = 0;     // for pages that a kernel may still write; 0: none
+  int drops_ = 0;                 // of such pages, under way
+  bool pages_void_ = false;
+  int discards_ = 0;
+  std::vector<Range> waiting_;
+  bool mapping_request_ = false;
+  Status mapping_refused_;
+};
+
+}  // namespace shoal::client

@@ -1,0 +1,76 @@
+// InodeState: what the client knows of a file that is open here or has data on its way.
+#pragma once
+
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <unordered_map>
+#include <vector>
+
+#include "client/base/attr.h"
+#include "client/session/lock_users.h"
+#include "client/state/chunk_locations.h"
+#include "client/state/chunk_writer.h"
+#include "client/state/file_lease.h"
+#include "client/state/opens.h"
+#include "client/state/uncommitted.h"
+#include "client/state/write_errors.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
+
+namespace shoal::client {
+
+// One type for each concern, which keeps its rules. Owner: the engine's table of inodes, the handles, and coroutines at
+// work on it; lives on the engine's loop. It stays in the table while a handle is open or data is on its way.
+struct InodeState {
+  InodeState(EventLoop& loop, InodeId i) : inode(i), progress(loop) {}
+  const InodeId inode;
+  Attr attr;     // as the metaserver told it last
+  Cred cred;     // of the last who opened it for writing
+  int pins = 0;  // operations that need it to stay in the table
+
+  Opens opens;
+  LockUsers lock_users;
+  FileLease lease;
+  ChunkLocations locations;
+  ChunkWriters writers;     // written here, and not yet applied or not yet on the servers' disks
+  Uncommitted uncommitted;  // what the metaserver does not know of that
+  TxnId committed;          // of the last commit that was answered
+  WriteErrors errors;
+
+  // Chunks that all replicas have on their disks, up to this client's last write there: told by the next FSYNC.
+  // Forgotten with the lease: others may write there then.
+  std::set<ChunkId> synced;
+  uint64_t raises = 0;  // how often chunks with unstable writes were found to have another version
+
+  bool writes_blocked = false;  // a truncation, fallocate or append is under way: writes wait
+  bool made_here = false;       // by Create, and neither written nor closed yet
+  uint64_t data_epoch = 0;      // raised by every write and truncation: prefetched data is old
+  WaitList progress;            // woken whenever something above has changed for those who wait
+  size_t awaited = 0;           // how many programs or other clients wait until its data is written
+
+  uint64_t size() const { return std::max(attr.size, uncommitted.end()); }
+  // It was truncated to nothing: its chunks are gone.
+  void Truncated() {
+    locations.Clear();
+    writers.ForgetUnstable(0, UINT64_MAX);
+    ++data_epoch;
+  }
+  // Bytes were written here that others can't read yet.
+  bool HasUnstored() const { return !IsClean() && (!writers.AllIdle() || !uncommitted.OnlyTimes(attr.size)); }
+  // Nothing that was written here is on its way to a server.
+  bool IsClean() const {
+    return !uncommitted.IsPending() && !uncommitted.IsUnderWay() && !uncommitted.HasMtime() && writers.AllIdle();
+  }
+};
+using StatePtr = std::shared_ptr<InodeState>;
+
+// A chunk of a closed file that was written here and not synced since. A plain value.
+struct UnsyncedChunk {
+  uint64_t index = 0;
+  std::unique_ptr<UnstableWrites> unstable;
+  uint64_t marked = 0;  // when: Core::next_seq
+};
+using UnsyncedFiles = std::unordered_map<InodeId, std::vector<UnsyncedChunk>>;
+
+}  // namespace shoal::client

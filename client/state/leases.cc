@@ -1,0 +1,194 @@
+#include "client/state/leases.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "common/base/event_loop.h"
+
+namespace shoal::client {
+namespace {
+constexpr size_t kFewChunks = 4;
+constexpr Duration kLocated = 30s;  // later they may have been moved
+}  // namespace
+
+bool LeaseBook::Take(InodeId inode, LeaseMode mode, bool directory, uint64_t since) {
+  if (recalled_[Slot(inode)] > since || reconnected_ > since) return false;
+  Held& held = held_[inode];
+  if (held.mode == LeaseMode::kNone) held.taken = ++clock_;
+  held.mode = std::max(held.mode, mode);
+  held.directory = directory;
+  return true;
+}
+
+void LeaseBook::Raise(InodeId inode, uint64_t since) {
+  auto it = held_.find(inode);
+  if (it != held_.end() && it->second.taken <= since) Take(inode, LeaseMode::kExclusive, it->second.directory, since);
+}
+
+bool LeaseBook::Learn(const Attr& attr, uint64_t since) {
+  auto it = held_.find(attr.inode);
+  if (it == held_.end() || it->second.changed > since || attr.change < it->second.attr.change) return false;
+  if (changed_[Slot(attr.inode)] > since) return false;
+  it->second.attr = attr;
+  it->second.sure = true;
+  return true;
+}
+
+void LeaseBook::Forget(InodeId inode) {
+  auto it = held_.find(inode);
+  if (it == held_.end()) return;
+  changed_[Slot(inode)] = std::max(changed_[Slot(inode)], it->second.changed);
+  held_.erase(it);
+}
+
+void LeaseBook::Changed(InodeId inode) {
+  auto it = held_.find(inode);
+  if (it == held_.end()) {
+    changed_[Slot(inode)] = ++clock_;
+    return;
+  }
+  it->second.changed = ++clock_;
+  it->second.sure = false;
+}
+
+void LeaseBook::ChangedTo(const Attr& attr) {
+  auto it = held_.find(attr.inode);
+  if (it == held_.end()) return;
+  it->second.changed = ++clock_;
+  it->second.attr = attr;
+}
+
+void LeaseBook::Made(const Attr& attr) {
+  const bool directory = S_ISDIR(attr.mode);
+  Take(attr.inode, LeaseMode::kExclusive, directory, Now());
+  Learn(attr, Now());
+  if (directory) LearnNames(attr.inode, {}, Now());
+}
+
+void LeaseBook::NamesTermOver() {
+  for (auto& [inode, held] : held_) {
+    if (held.directory) held.mode = std::min(held.mode, LeaseMode::kShared);
+  }
+}
+
+void LeaseBook::KeepLocations(InodeId inode, Locations locations, bool fresh) {
+  auto it = held_.find(inode);
+  if (it == held_.end()) return;
+  it->second.locations.clear();
+  if (locations.empty() || locations.size() > kFewChunks) return;
+  if (++located_ > kMaxLocated) {
+    for (auto& [id, held] : held_) held.locations.clear();
+    located_ = 1;
+  }
+  it->second.locations = std::move(locations);
+  if (fresh) it->second.located = std::chrono::steady_clock::now();
+}
+
+Locations LeaseBook::TakeLocations(InodeId inode) {
+  auto it = held_.find(inode);
+  if (it == held_.end()) return {};
+  Locations kept = std::exchange(it->second.locations, {});
+  return std::chrono::steady_clock::now() - it->second.located < kLocated ? std::move(kept) : Locations();
+}
+
+void LeaseBook::SetName(Held& directory, std::string_view name, InodeId inode) {
+  const bool said_by_absence = directory.complete ? !inode : inode == kUnsure;
+  if (said_by_absence) {
+    directory.names.erase(std::string(name));
+    return;
+  }
+  if (++names_ > kMaxNames) {
+    for (auto& [id, held] : held_) {
+      held.names.clear();
+      held.complete = false;
+    }
+    names_ = 0;
+  }
+  directory.names.insert_or_assign(std::string(name), inode);
+}
+
+void LeaseBook::LearnName(InodeId directory, std::string_view name, InodeId inode, uint64_t since) {
+  auto it = held_.find(directory);
+  if (it == held_.end() || !UnchangedSince(directory, since)) return;
+  SetName(it->second, name, inode);
+}
+
+void LeaseBook::LearnNames(InodeId directory, const std::vector<DirEntry>& all, uint64_t since) {
+  auto it = held_.find(directory);
+  if (it == held_.end() || !UnchangedSince(directory, since) || all.size() > kMaxNames / 2) return;
+  Held& held = it->second;
+  held.names.clear();
+  held.complete = false;
+  if (names_ + all.size() > kMaxNames) names_ = kMaxNames;  // the first of them makes room for all
+  for (const DirEntry& entry : all) SetName(held, entry.name, entry.inode);
+  held.complete = true;
+}
+
+const InodeId* LeaseBook::FindName(InodeId directory, const std::string& name) const {
+  static constexpr InodeId kNone;
+  auto it = held_.find(directory);
+  if (it == held_.end()) return nullptr;
+  auto found = it->second.names.find(name);
+  if (found == it->second.names.end()) return it->second.complete ? &kNone : nullptr;
+  return found->second == kUnsure ? nullptr : &found->second;
+}
+
+bool LeaseBook::FindParent(InodeId* inode, std::string* path, size_t* searched) const {
+  for (const auto& [directory, held] : held_) {
+    for (const auto& [name, child] : held.names) {
+      if (++*searched > kMaxSearched) return false;
+      if (child != *inode) continue;
+      *path = "/" + name + *path;
+      *inode = directory;
+      return true;
+    }
+  }
+  return false;
+}
+
+std::string LeaseBook::NameOf(InodeId inode) const {
+  std::string path;
+  InodeId top = inode;
+  size_t searched = 0;
+  while (top != kRootInode && FindParent(&top, &path, &searched)) {
+  }
+  if (path.empty()) return "inode " + std::to_string(inode.value);
+  // A name must not begin a new line of the log.
+  std::ranges::replace_if(
+      path, [](unsigned char c) { return c < 0x20 || c == 0x7f; }, '?');
+  return top == kRootInode ? path : "..." + path;
+}
+
+bool LeaseBook::IsEmpty(InodeId directory) const {
+  auto it = held_.find(directory);
+  return it != held_.end() && it->second.complete && it->second.names.empty();
+}
+
+void LeaseBook::ChangedName(InodeId directory, std::string_view name, InodeId now, bool sure) {
+  auto it = held_.find(directory);
+  if (it == held_.end()) {
+    changed_[Slot(directory)] = ++clock_;
+    return;
+  }
+  it->second.changed = ++clock_;
+  it->second.sure &= sure;
+  SetName(it->second, name, sure ? now : kUnsure);
+}
+
+LeaseBook::Held LeaseBook::Recall(InodeId inode, LeaseMode left) {
+  recalled_[Slot(inode)] = ++clock_;
+  auto it = held_.find(inode);
+  if (it == held_.end()) return {};
+  if (left == LeaseMode::kNone) return std::move(held_.extract(it).mapped());  // a directory may have many names
+  Held before = it->second;
+  it->second.mode = std::min(before.mode, left);
+  return before;
+}
+
+std::unordered_map<InodeId, LeaseBook::Held> LeaseBook::Clear() {
+  Reconnected();
+  return std::exchange(held_, {});
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,150 @@
+// LeaseBook: what this client may cache.
+#pragma once
+
+#include <array>
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "client/base/attr.h"
+#include "client/state/chunk_locations.h"
+#include "common/base/ids.h"
+#include "common/base/task.h"
+#include "common/cluster/lease_mode.h"
+
+namespace shoal::client {
+
+// The leases that the metaserver has given this session (metaserver/sessions/leases.h), and whether an answer still
+// says the truth: answers and recalls cross on their way, so whoever asks remembers Now() before. Owner: Core; lives on
+// the engine's loop. No errors.
+class LeaseBook {
+ public:
+  struct Held {
+    LeaseMode mode = LeaseMode::kNone;
+    bool directory = false;
+    uint64_t taken = 0;
+    uint64_t changed = 0;  // by this client, last
+    Attr attr;             // as the metaserver told it last; no inode: never
+    bool sure = false;     // and it is so still
+    // Of a directory, as far as they are known; no inode: there is none. `complete`: there are none but these.
+    std::unordered_map<std::string, InodeId> names;
+    bool complete = false;
+    // Of a file that nobody has open here: where its chunks were a short while ago.
+    Locations locations;
+    std::chrono::steady_clock::time_point located{};
+  };
+  uint64_t Now() const { return clock_; }
+  // An answer to what was asked at `since` gives this lease. False: it was recalled meanwhile.
+  bool Take(InodeId inode, LeaseMode mode, bool directory, uint64_t since);
+  // The same for a lease that is held: nobody else has one, so it is the exclusive one from now on.
+  void Raise(InodeId inode, uint64_t since);
+  LeaseMode ModeOf(InodeId inode) const {
+    auto it = held_.find(inode);
+    return it == held_.end() ? LeaseMode::kNone : it->second.mode;
+  }
+  // What was said of the inode to one who asked at `since` is still true.
+  bool HeldSince(InodeId inode, uint64_t since) const {
+    auto it = held_.find(inode);
+    return it != held_.end() && it->second.taken <= since;
+  }
+  // The same, and this client has not changed it since.
+  bool UnchangedSince(InodeId inode, uint64_t since) const {
+    auto it = held_.find(inode);
+    return it != held_.end() && it->second.taken <= since && it->second.changed <= since &&
+           changed_[Slot(inode)] <= since;
+  }
+  // The exclusive lease is held, and was neither recalled since nor claimed over a new connection.
+  bool OwnedSince(InodeId inode, uint64_t since) const {
+    return ModeOf(inode) == LeaseMode::kExclusive && recalled_[Slot(inode)] <= since && reconnected_ <= since;
+  }
+  // The inode's attributes, as an answer to what was asked at `since` says. False: this client has changed it since.
+  bool Learn(const Attr& attr, uint64_t since);
+  // Null: to be asked for.
+  const Attr* Find(InodeId inode) const {
+    auto it = held_.find(inode);
+    return it == held_.end() || !it->second.sure ? nullptr : &it->second.attr;
+  }
+  // This client has changed it, and does not know how it is now.
+  void Changed(InodeId inode);
+  // Null unless the exclusive lease is held, too: then nobody else can see what is done to it here before that was
+  // recalled.
+  const Attr* Own(InodeId inode) const { return ModeOf(inode) == LeaseMode::kExclusive ? Find(inode) : nullptr; }
+  // This client has changed it, and it is like this now.
+  void ChangedTo(const Attr& attr);
+  // This client has made it: nobody else knows of it.
+  void Made(const Attr& attr);
+
+  // The same for names in a directory.
+  void LearnName(InodeId directory, std::string_view name, InodeId inode, uint64_t since);
+  // A whole listing. (One of no entries: the directory was just made.)
+  void LearnNames(InodeId directory, const std::vector<DirEntry>& all, uint64_t since);
+  const InodeId* FindName(InodeId directory, const std::string& name) const;
+  // For messages: "/a/b", ".../b" where the names above are not cached, else "inode 7". Searches a bounded number of
+  // names.
+  std::string NameOf(InodeId inode) const;
+  // It is known that there are no names.
+  bool IsEmpty(InodeId directory) const;
+  // This client has made or removed a name, which now is this inode; `sure`: it knows the directory as it was after
+  // that.
+  void ChangedName(InodeId directory, std::string_view name, InodeId now, bool sure);
+
+  // Where a file's chunks are, from its last close to its next open. `fresh`: that was told since they were taken from
+  // here.
+  void KeepLocations(InodeId inode, Locations locations, bool fresh);
+  Locations TakeLocations(InodeId inode);
+
+  // The metaserver wants it back; `left` stays. Gives what was held.
+  Held Recall(InodeId inode, LeaseMode left);
+  // The inode is in nobody's cache here any more; the metaserver may think otherwise.
+  void Forget(InodeId inode);
+  // Answers that are on their way give no leases: they may come from a metaserver that has forgotten it.
+  void Reconnected() { reconnected_ = ++clock_; }
+  // The metaserver may have let others read names meanwhile (metaserver/sessions/leases.h): directories are held as
+  // shared ones.
+  void NamesTermOver();
+  // All are lost. Gives what was held.
+  std::unordered_map<InodeId, Held> Clear();
+  const std::unordered_map<InodeId, Held>& held() const { return held_; }
+
+ private:
+  static constexpr InodeId kUnsure{~0ull};         // a name that must be asked for
+  static constexpr size_t kMaxNames = 500'000;     // of all directories; beyond that all are asked for again
+  static constexpr size_t kMaxLocated = 100'000;   // files closed since their locations were forgotten; the same
+  static constexpr size_t kMaxSearched = 100'000;  // by NameOf: some milliseconds
+  static constexpr size_t kSlots = 4096;
+  static size_t Slot(InodeId inode) { return (inode.value * 0x9e3779b97f4a7c15ull) >> 52; }
+  static_assert(1ull << (64 - 52) == kSlots);
+
+  void SetName(Held& directory, std::string_view name, InodeId inode);
+  // Goes one step up: puts the inode's name before the path. False: not found.
+  bool FindParent(InodeId* inode, std::string* path, size_t* searched) const;
+
+  uint64_t clock_ = 1;
+  uint64_t reconnected_ = 0;
+  size_t names_ = 0;  // learnt since they were forgotten
+  size_t located_ = 0;
+  // When; inodes share slots, which may only void an answer too many. Changed: while no lease was held, or before it
+  // was forgotten.
+  std::array<uint64_t, kSlots> recalled_{}, changed_{};
+  std::unordered_map<InodeId, Held> held_;
+};
+
+// What is cached above the engine: a mount's kernel. Owner: the mount; on the engine's loop.
+class Caches {
+ public:
+  virtual ~Caches() = default;
+  // Ends when nothing of the inode is cached any more: attributes, a file's pages, a directory's names. Pages that were
+  // written through a mapping are written to the engine before.
+  virtual Task<void> Drop(InodeId inode, bool directory) = 0;
+  // Others may change the inode from now on, or remove it. `last`: how it was.
+  virtual void Exposed(const Attr& last) = 0;
+  // Whether reads of the file may be answered there.
+  virtual bool HasPages(InodeId) const { return false; }
+};
+
+}  // namespace shoal::client

@@ -1,0 +1,139 @@
+#include "client/state/locator.h"
+
+#include <algorithm>
+
+#include "common/base/limits.h"
+#include "common/base/log.h"
+
+namespace shoal::client {
+namespace {
+constexpr uint32_t kFetchCount = 16;  // chunks asked for at once
+constexpr uint32_t kMaxFetch = 64;    // the metaserver's limit
+}  // namespace
+
+LocationPtr Locator::Put(InodeState& state, const pb::Extent& extent) {
+  auto location = std::make_shared<Location>();
+  location->chunk = ChunkId(extent.chunk());
+  location->version = ChunkVersion(extent.version());
+  location->written = extent.written();
+  location->lease = extent.lease();
+  location->pass = extent.pass();
+  location->write_pass = extent.write_pass();
+  location->blocks = extent.has_blocks() ? std::optional(extent.blocks()) : std::nullopt;
+  for (const pb::Replica& replica : extent.replicas()) {
+    location->replicas.push_back({ServerId(replica.server()), InstanceId(replica.instance()), replica.address(),
+                                  replica.live(), replica.proof()});
+  }
+  if (state.uncommitted.HasFirst(extent.index(), location->chunk)) location->written = true;
+  return state.locations.Put(extent.index(), std::move(location));
+}
+
+Task<Result<LocationPtr>> Locator::Find(StatePtr state, uint64_t index) {
+  LocationPtr cached = state->locations.Find(index);
+  if (!cached && state->opens.HasReports()) {  // the answer to the open tells
+    CO_TRY(co_await core_.OpensReported(state, Core::Now() + core_.options.timeout));
+    cached = state->locations.Find(index);
+  }
+  if (cached) co_return cached;
+  CO_TRY(co_await Fetch(state, index, state->size() <= kChunkSize ? 1 : kFetchCount));
+  cached = state->locations.Find(index);
+  if (!cached) co_return Fail(ErrorCode::kNotReady, "the chunk's locations changed while they were read");
+  co_return cached;
+}
+
+Task<Result<LocationPtr>> Locator::Refetch(StatePtr state, uint64_t index) {
+  CO_TRY(co_await Fetch(state, index, 1));
+  LocationPtr cached = state->locations.Find(index);
+  if (!cached) co_return Fail(ErrorCode::kNotReady, "the chunk's locations changed while they were read");
+  co_return cached;
+}
+
+Task<Status> Locator::Prefetch(StatePtr state, uint64_t first, uint64_t count) {
+  while (count > 0 && state->locations.Find(first)) {
+    ++first;
+    --count;
+  }
+  if (count == 0) co_return Status{};
+  Status status = co_await Fetch(state, first, std::max<uint64_t>(count, kFetchCount));
+  co_return status;
+}
+
+Task<Status> Locator::Fetch(StatePtr state, uint64_t first, uint64_t count) {
+  if (state->opens.HasReports()) {  // only who has it open may ask, whatever its mode
+    CO_TRY(co_await core_.OpensReported(state, Core::Now() + core_.options.timeout));
+  }
+  count = std::min<uint64_t>(count, kMaxFetch);
+  pb::GetExtentsRequest request;
+  request.set_inode(state->inode.value);
+  request.set_first_index(first);
+  request.set_count(static_cast<uint32_t>(count));
+  // Chunks may be given to this very client while the answer is on its way: those stay.
+  const uint64_t since = core_.leases.Now();
+  Result<pb::GetExtentsResponse> response =
+      co_await core_.session.Call<pb::GetExtentsResponse>(pb::GET_EXTENTS, request, state->cred, CallKind::kRead);
+  if (!response) co_return Fail(std::move(response).error());
+  state->locations.Trim();
+  if (response->has_attr()) ApplyAttr(*state, core_.AttrOf(response->attr(), since));
+  state->locations.SetHoles(first, count);
+  for (const pb::Extent& extent : response->extents()) {
+    LocationPtr known = state->locations.Find(extent.index());
+    if (known && known->lease && known->version.value > extent.version() && known->chunk.value == extent.chunk())
+      continue;
+    Put(*state, extent);
+  }
+  co_return Status{};
+}
+
+Task<Result<LocationPtr>> Locator::Grant(StatePtr state, uint64_t index) {
+  pb::GrantWriteRequest request;
+  request.set_inode(state->inode.value);
+  request.set_first_index(index);
+  request.set_count(1);
+  request.set_expected_change(state->lease.expected_change());
+  request.set_settled(state->lease.expected_change() == 0 && !state->uncommitted.HasSent(index));
+  const uint64_t losses = core_.session.losses();
+  Result<pb::GrantWriteResponse> response =
+      co_await core_.session.Call<pb::GrantWriteResponse>(pb::GRANT_WRITE, request, state->cred, CallKind::kMutate);
+  if (!response) co_return Fail(std::move(response).error());
+  if (losses != core_.session.losses())  // others may have changed the file since: it is asked for again
+    co_return Fail(ErrorCode::kSessionEnded, "the lease was lost while a write grant was asked for");
+  state->lease.ForgetExpectedChange();
+  for (const pb::Extent& extent : response->extents()) {
+    LocationPtr put = Put(*state, extent);
+    if (extent.index() == index) {
+      if (put->replicas.empty())
+        co_return Fail(ErrorCode::kNotEnoughServers, "the chunk has no live replica to write to");
+      co_return put;
+    }
+  }
+  co_return Fail(ErrorCode::kBadMessage, "the metaserver granted no chunk");
+}
+
+Task<Result<LocationPtr>> Locator::Report(StatePtr state, uint64_t index, LocationPtr location, ServerId server,
+                                          ErrorCode reason, bool for_write) {
+  LogInfo("inode {} chunk {:016x} version {}: reporting {} ({})", state->inode.value, location->chunk.value,
+          location->version.value, server ? fmt::format("server {}", server.value) : "the chain", ErrorName(reason));
+  pb::ReportReplicaRequest request;
+  request.set_inode(state->inode.value);
+  request.set_index(index);
+  request.set_chunk(location->chunk.value);
+  request.set_version(location->version.value);
+  request.set_server(server.value);
+  request.set_reason(static_cast<uint32_t>(reason));
+  request.set_for_write(for_write);
+  Result<pb::ReportReplicaResponse> response = co_await core_.session.Call<pb::ReportReplicaResponse>(
+      pb::REPORT_REPLICA, request, state->cred, CallKind::kMutate);
+  if (!response) co_return Fail(std::move(response).error());
+  if (!response->has_extent() || response->extent().chunk() == 0) {
+    state->locations.Forget(index);
+    co_return Fail(ErrorCode::kStale, "the chunk is no longer part of the file");
+  }
+  pb::Extent extent = response->extent();
+  extent.set_index(index);
+  // That others have not changed the file since the lease was lost only GRANT_WRITE finds out.
+  if (state->lease.expected_change() != 0) extent.clear_lease();
+  LocationPtr put = Put(*state, extent);
+  co_return put;
+}
+
+}  // namespace shoal::client

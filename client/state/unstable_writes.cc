@@ -1,0 +1,88 @@
+#include "client/state/unstable_writes.h"
+
+#include <algorithm>
+#include <map>
+
+#include "common/base/limits.h"
+
+namespace shoal::client {
+namespace {
+
+constexpr size_t kWorthCompacting = 4096;
+
+// Ranges that do not touch. Adds [begin, end); true if none of it was there.
+bool AddRange(std::map<uint32_t, uint32_t>& ranges, uint32_t begin, uint32_t end) {
+  auto it = ranges.upper_bound(begin);
+  if (it != ranges.begin() && std::prev(it)->second >= begin) --it;
+  bool fresh = true;
+  uint32_t from = begin, to = end;
+  while (it != ranges.end() && it->first <= end) {
+    fresh &= it->second <= begin || it->first >= end;
+    from = std::min(from, it->first);
+    to = std::max(to, it->second);
+    it = ranges.erase(it);
+  }
+  ranges.emplace(from, to);
+  return fresh;
+}
+
+}  // namespace
+
+void UnstableWrites::Add(std::span<const std::pair<uint32_t, uint32_t>> segments, std::span<const uint64_t> sums,
+                         ChunkVersion version, TxnId seen) {
+  if (pieces_.empty()) {
+    version_ = version;
+    mixed_ = false;
+    since_ = seen;
+  }
+  mixed_ |= version != version_;
+  const size_t before = pieces_.size();
+  size_t next = 0;
+  for (auto [offset, length] : segments) {
+    if (sums.empty()) {
+      pieces_.push_back({.begin = offset, .length = length, .zeros = 1});
+      continue;
+    }
+    for (uint32_t at = offset; at < offset + length;) {
+      uint32_t end = std::min<uint32_t>(offset + length, (at / kBlockSize + 1) * kBlockSize);
+      pieces_.push_back({.begin = at, .length = end - at, .sum = sums[next++]});
+      at = end;
+    }
+  }
+  total_ += pieces_.size() - before;
+  if (pieces_.size() < std::max(kWorthCompacting, 2 * compacted_)) return;
+  Replace(Current());
+  compacted_ = pieces_.size();
+}
+
+std::vector<UnstableWrites::Piece> UnstableWrites::Current() const {
+  std::vector<Piece> current;
+  std::map<uint32_t, uint32_t> newer;
+  for (size_t i = pieces_.size(); i-- > 0;) {
+    if (AddRange(newer, pieces_[i].begin, pieces_[i].end())) current.push_back(pieces_[i]);
+  }
+  std::ranges::sort(current, {}, &Piece::begin);
+  return current;
+}
+
+void UnstableWrites::Forget(uint32_t begin, uint32_t end) {
+  std::vector<Piece> kept;
+  for (const Piece& piece : Current()) {
+    if (piece.end() <= begin || piece.begin >= end) {
+      kept.push_back(piece);
+      continue;
+    }
+    if (!piece.zeros) continue;
+    if (piece.begin < begin) kept.push_back({.begin = piece.begin, .length = begin - piece.begin, .zeros = 1});
+    if (piece.end() > end) kept.push_back({.begin = end, .length = piece.end() - end, .zeros = 1});
+  }
+  Replace(std::move(kept));
+}
+
+void UnstableWrites::Replace(std::vector<Piece> pieces) {
+  total_ += pieces.size();
+  total_ -= pieces_.size();
+  pieces_ = std::move(pieces);
+}
+
+}  // namespace shoal::client

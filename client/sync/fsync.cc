@@ -1,0 +1,190 @@
+#include "client/sync/fsync.h"
+
+#include <algorithm>
+
+namespace shoal::client {
+namespace {
+
+constexpr Duration kSyncChunkTry = 10s;
+constexpr int kSyncRounds = 8;              // that brought nothing new
+constexpr size_t kMaxToldSynced = 200'000;  // chunks, in one message; of others a later fsync may hear again
+
+// Whether the metaserver knows all that an fdatasync is about.
+bool OnlyTimesLeft(const InodeState& state) { return state.uncommitted.OnlyTimes(state.attr.size); }
+
+// Whether what is on its way goes into blocks that the metaserver knows to be written, under grants that are here.
+bool OnlyOverwrites(const InodeState& state) {
+  if (!OnlyTimesLeft(state) || state.uncommitted.end() > state.attr.size) return false;
+  return std::ranges::all_of(state.writers, [&](const auto& entry) {
+    LocationPtr location = state.locations.Find(entry.first);
+    return entry.second->IsIdle() || (location && location->chunk && location->written && location->lease != 0);
+  });
+}
+
+}  // namespace
+
+Task<Result<pb::FsyncResponse>> Fsync::Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced,
+                                           TxnId* durable) {
+  pb::FsyncRequest request;
+  request.set_inode(state->inode.value);
+  request.set_data_only(data_only);
+  for (ChunkId chunk : synced) request.add_synced_chunks(chunk.value);
+  co_return co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, state->cred, CallKind::kMutate, durable);
+}
+
+Task<void> Fsync::AskBeside(StatePtr state, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer) {
+  answer->Set(co_await Ask(state, true, {}));
+}
+
+Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
+  const uint64_t errors = state->errors.count(), raises = state->raises;
+  // Overwritten blocks change nothing that the metaserver knows: it is asked while the chains are at work.
+  std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> beside;
+  if (data_only && OnlyOverwrites(*state)) {
+    beside = std::make_shared<OneShot<Result<pb::FsyncResponse>>>(core_.loop);
+    core_.tasks.Spawn(AskBeside(state, beside));
+  }
+  co_await writer_.Settle(state, true);
+  if (beside) {
+    OneShot<Result<pb::FsyncResponse>>& answer = *beside;
+    Result<pb::FsyncResponse> asked = co_await answer;
+    bool same = state->errors.count() == errors && state->raises == raises && OnlyTimesLeft(*state) &&
+                state->writers.AllSynced();
+    if (same && !asked) co_return Fail(std::move(asked).error());
+    if (same && asked->remaining_size() == 0) co_return co_await losses_.CheckFile(state, TxnId(asked->doubt_txn()));
+  }
+  CO_TRY(co_await SyncLate(state));
+  co_return co_await Finish(state, data_only, errors);
+}
+
+Task<void> Fsync::CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed) {
+  co_await writer_.Commit(state);
+  committed->Set(state->committed);
+}
+
+// The size, and what others have written. FSYNC does not wait for the answer to the commit, since it is nearly always
+// executed behind it; their transactions tell, and else it is sent again.
+Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
+  std::shared_ptr<OneShot<TxnId>> commit;
+  const bool commits = !data_only || !OnlyTimesLeft(*state);
+  if (commits && state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay() &&
+      state->errors.count() == errors) {
+    commit = std::make_shared<OneShot<TxnId>>(core_.loop);
+    core_.tasks.Spawn(CommitBeside(state, commit));
+  } else if (commits) {
+    co_await writer_.Commit(state);
+  }
+  CO_TRY(state->errors.Since(errors));
+  for (int in_vain = 0; in_vain < kSyncRounds;) {
+    std::vector<ChunkId> told(state->synced.begin(), state->synced.end());
+    told.resize(std::min(told.size(), kMaxToldSynced));
+    state->synced.clear();
+    const uint64_t epoch = state->lease.epoch();
+    TxnId durable, committed;
+    Result<pb::FsyncResponse> response = co_await Ask(state, data_only, told, &durable);
+    if (commit) {
+      OneShot<TxnId>& answer = *commit;
+      committed = co_await answer;
+      commit = nullptr;
+      CO_TRY(state->errors.Since(errors));
+    }
+    if (!response) co_return Fail(std::move(response).error());
+    if (response->remaining_size() == 0 && durable >= committed)
+      co_return co_await losses_.CheckFile(state, TxnId(response->doubt_txn()));
+    if (state->lease.epoch() == epoch && told.size() < kMaxToldSynced) state->synced.insert(told.begin(), told.end());
+    for (const pb::Extent& extent : response->remaining()) {
+      LocationPtr location = locator_.Put(*state, extent);
+      Result<LocationPtr> synced = co_await SyncReplicas(state, extent.index(), location);
+      if (!synced) co_return Fail(std::move(synced).error());
+      state->synced.insert(location->chunk);
+    }
+    if (state->synced.size() <= told.size()) ++in_vain;  // an answer names some of the chunks, where there are many
+  }
+  co_return Fail(ErrorCode::kBusy, "the file is being written faster than it can be synced");
+}
+
+// Chunks whose last write went out without the flag.
+Task<Status> Fsync::SyncLate(StatePtr state) {
+  std::vector<std::pair<ChunkWriterPtr, uint64_t>> unsynced;
+  for (const auto& [index, chunk] : state->writers) {
+    if (!chunk->disks.AllSynced()) unsynced.emplace_back(chunk, chunk->disks.applied());
+  }
+  for (auto& [chunk, applied] : unsynced) {
+    Result<LocationPtr> found = co_await locator_.Find(state, chunk->index);
+    if (!found) co_return Fail(std::move(found).error());
+    LocationPtr location = *found;
+    if (!location->chunk) {
+      chunk->disks.Sync(applied, ChunkVersion());
+      continue;
+    }
+    Result<LocationPtr> synced = co_await SyncReplicas(state, chunk->index, location);
+    if (!synced) co_return Fail(std::move(synced).error());
+    chunk->disks.Sync(applied, (*synced)->version);
+    if (chunk->disks.AllSynced()) state->synced.insert(location->chunk);
+  }
+  co_return Status{};
+}
+
+// Every replica has what it was given on its disk, or is no replica any more. The location it was done at.
+Task<Result<LocationPtr>> Fsync::SyncReplicas(StatePtr state, uint64_t index, LocationPtr location) {
+  SteadyTime deadline = Core::Now() + core_.options.timeout;
+  for (;;) {
+    std::vector<Status> results(location->replicas.size());
+    size_t left = results.size();
+    WaitList done(core_.loop);
+    for (size_t i = 0; i < results.size(); ++i) core_.tasks.Spawn(SyncOneReplica(location, i, &results, &left, &done));
+    while (left > 0) co_await done.Wait();
+    size_t bad = 0;
+    while (bad < results.size() && results[bad]) ++bad;
+    if (bad == results.size() && bad > 0) co_return location;
+    Error error{ErrorCode::kUnavailable, "the chunk has no replica"};
+    if (bad < results.size()) error = results[bad].error();
+    if (core_.stopping || Core::Now() >= deadline) co_return Fail(error);
+    ServerId blamed = bad < results.size() ? location->replicas[bad].server : ServerId{};
+    Result<LocationPtr> again = Fail(error);
+    if (error.code == ErrorCode::kLeaseLapsed && !location->pass.empty()) {  // it may be this client's pass
+      again = co_await locator_.Refetch(state, index);
+      if (again && (*again)->chunk == location->chunk && (*again)->pass != location->pass) {
+        location = *again;
+        continue;
+      }
+    }
+    bool old = error.code == ErrorCode::kVersionMismatch;
+    if (old) again = co_await locator_.Refetch(state, index);
+    // Not our place that is old: the replica.
+    bool report = !old || (again && (*again)->chunk == location->chunk && (*again)->version == location->version);
+    if (report) {
+      again = co_await locator_.Report(state, index, location, blamed, error.code, true);
+    }
+    if (!again) co_return Fail(std::move(again).error());
+    if (!(*again)->chunk) co_return location;  // cut off meanwhile
+    // A new version has everything of the one before on the disks: who can't be reached from here need not be asked.
+    const bool unreached =
+        std::ranges::all_of(results, [](const Status& s) { return s || s.error().code == ErrorCode::kUnavailable; });
+    if (unreached && (*again)->version > location->version) co_return *again;
+    if ((*again)->version == location->version) co_await core_.loop.Sleep(50ms);
+    location = *again;
+  }
+}
+
+Task<void> Fsync::SyncOneReplica(LocationPtr location, size_t which, std::vector<Status>* results, size_t* left,
+                                 WaitList* done) {
+  const ReplicaPlace& place = location->replicas[which];
+  Result<std::shared_ptr<Connection>> connection = co_await core_.servers.Connect(place.address, 2s);
+  if (!connection) {
+    (*results)[which] = Fail(std::move(connection).error());
+  } else {
+    pb::SyncChunkRequest request;
+    auto* one = request.add_chunks();
+    one->set_chunk(location->chunk.value);
+    one->set_version(location->version.value);
+    one->set_instance(place.instance.value);
+    one->set_pass(location->pass);
+    PendingReply pending = (*connection)->Call(pb::SYNC_CHUNK, request, Payload(), kSyncChunkTry);
+    Result<Reply> reply = co_await pending;
+    if (!reply) (*results)[which] = Fail(std::move(reply).error());
+  }
+  if (--*left == 0) done->WakeAll();
+}
+
+}  // namespace shoal::client

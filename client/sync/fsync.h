@@ -1,0 +1,40 @@
+// Fsync: makes a file durable: its data on the disks of all replicas, then size and metadata.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "client/sync/loss_check.h"
+
+namespace shoal::client {
+
+// What this client has written is sent with a flag that makes it durable at once; of what others have written the
+// metaserver names the chunks. Owner: EngineImpl; lives on its loop. Errors: the first of writing out, the
+// metaserver's, kIo for bytes that all servers have lost, kBusy when others write all the time.
+class Fsync {
+ public:
+  Fsync(Core& core, Locator& locator, Writer& writer, LossCheck& losses)
+      : core_(core), locator_(locator), writer_(writer), losses_(losses) {}
+
+  // `data_only`: as fdatasync(2).
+  Task<Status> Sync(StatePtr state, bool data_only);
+
+ private:
+  // `durable`: gets the transaction up to which all is, if the answer names no chunks.
+  Task<Result<pb::FsyncResponse>> Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced,
+                                      TxnId* durable = nullptr);
+  Task<Status> Finish(StatePtr state, bool data_only, uint64_t errors);
+  Task<void> CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed);
+  Task<void> AskBeside(StatePtr state, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer);
+  Task<Status> SyncLate(StatePtr state);
+  Task<Result<LocationPtr>> SyncReplicas(StatePtr state, uint64_t index, LocationPtr location);
+  Task<void> SyncOneReplica(LocationPtr location, size_t which, std::vector<Status>* results, size_t* left,
+                            WaitList* done);
+
+  Core& core_;
+  Locator& locator_;
+  Writer& writer_;
+  LossCheck& losses_;
+};
+
+}  // namespace shoal::client

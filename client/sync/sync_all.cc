@@ -1,0 +1,84 @@
+#include "client/sync/sync_all.h"
+
+#include <algorithm>
+
+#include "common/base/log.h"
+
+namespace shoal::client {
+
+void SyncAll::SyncIfMany() {
+  if (core_.ManyUnsynced() && !std::exchange(syncing_, true)) core_.tasks.Spawn(SyncBehind());
+}
+
+Task<void> SyncAll::SyncBehind() {
+  const Cred root;
+  if (Status synced = co_await Sync(root); !synced)
+    LogWarning("syncing written data failed: {}", ToString(synced.error()));
+  syncing_ = false;
+}
+
+// Of the files that are closed, all that was marked before stays where an fsync finds it until it is known to be safe.
+Task<Status> SyncAll::Sync(Cred cred) {
+  struct Open {
+    StatePtr state;
+    ChunkWriterPtr chunk;
+    uint64_t applied;
+  };
+  std::vector<Open> open;
+  for (auto& [inode, state] : core_.states) {
+    for (const auto& [index, chunk] : state->writers) {
+      if (chunk->disks.unstable()) open.push_back({state, chunk, chunk->disks.applied()});
+    }
+  }
+  std::vector<InodeId> closed;
+  for (const auto& [inode, chunks] : core_.unsynced) closed.push_back(inode);
+  const uint64_t began = ++core_.next_seq;
+  pb::SyncAllRequest request;
+  Result<pb::SyncAllResponse> response =
+      co_await core_.session.Call<pb::SyncAllResponse>(pb::SYNC_ALL, request, cred, CallKind::kMutate);
+  if (!response) co_return Fail(std::move(response).error());
+  const TxnId doubt_txn(response->doubt_txn());
+  Status all;
+  for (InodeId inode : closed) {
+    if (SyncedClosed(inode, began, doubt_txn)) continue;
+    if (Status kept = co_await Check(inode, doubt_txn); !kept) all = kept;
+  }
+  for (Open& o : open) {
+    SyncProgress& disks = o.chunk->disks;
+    const bool closed_since = core_.Find(o.state->inode) != o.state;
+    const bool known = closed_since ? SyncedClosed(o.state->inode, began, doubt_txn)
+                                    : !disks.unstable() || disks.unstable()->since() >= doubt_txn;
+    if (!known) {
+      if (Status kept = co_await Check(o.state->inode, doubt_txn); !kept) all = kept;
+    }
+    if (disks.unstable() && disks.applied() == o.applied && disks.unstable()->since() >= doubt_txn)
+      disks.ForgetUnstable();
+  }
+  co_return all;
+}
+
+// Everything that was marked before `began` is on the disks, unless it was lost before: false, if that may be.
+bool SyncAll::SyncedClosed(InodeId inode, uint64_t began, TxnId doubt_txn) {
+  const auto marked = core_.unsynced.find(inode);
+  if (marked == core_.unsynced.end()) return !core_.Find(inode);  // it was opened meanwhile, perhaps closed again
+  std::vector<UnsyncedChunk>& chunks = marked->second;
+  auto in_doubt = [&](const UnsyncedChunk& c) { return c.unstable && c.unstable->since() < doubt_txn; };
+  if (std::ranges::any_of(chunks, in_doubt)) return false;
+  std::erase_if(chunks, [&](const UnsyncedChunk& c) { return c.marked < began; });
+  if (chunks.empty()) core_.unsynced.erase(marked);
+  return true;
+}
+
+Task<Status> SyncAll::Check(InodeId inode, TxnId doubt_txn) {
+  StatePtr state = core_.State(inode);
+  ++state->pins;
+  Status kept = co_await losses_.CheckFile(state, doubt_txn);
+  const bool gone = !kept && (kept.error().code == ErrorCode::kStale || kept.error().code == ErrorCode::kNotFound);
+  if (gone) state->writers.ForgetUnstable(0, UINT64_MAX);
+  --state->pins;
+  core_.DropIfUnused(state);
+  if (gone) co_return Status{};
+  co_return kept;
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,289 @@
+#include "client/write/writer.h"
+
+#include <algorithm>
+
+#include "common/base/checksum.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
+
+namespace shoal::client {
+namespace {
+
+// One checksum for each part of the segment within one block.
+void AddChecksums(uint32_t offset, std::span<const uint8_t> bytes, std::vector<uint64_t>& sums) {
+  size_t at = 0;
+  while (at < bytes.size()) {
+    size_t in_block = (offset + at) % kBlockSize;
+    size_t n = std::min(bytes.size() - at, kBlockSize - in_block);
+    sums.push_back(BlockChecksum(bytes.data() + at, n));
+    at += n;
+  }
+}
+
+}  // namespace
+
+// ---- gathering ----
+
+void Writer::Add(const StatePtr& state, uint64_t offset, const Buffer& data) {
+  ++state->data_epoch;
+  core_.to_write.insert(state);
+  for (size_t at = 0; at < data.size();) {
+    uint64_t index = (offset + at) / kChunkSize;
+    auto in_chunk = static_cast<uint32_t>((offset + at) % kChunkSize);
+    size_t n = std::min<size_t>(data.size() - at, kChunkSize - in_chunk);
+    const ChunkWriterPtr writer = state->writers.Get(index);
+    if (writer->gather.empty()) writer->oldest = Core::Now();
+    size_t before = writer->gather.bytes();
+    writer->gather.Insert(in_chunk, n == data.size() ? data : data.Slice(at, n));
+    core_.dirty_bytes += writer->gather.bytes() - before;
+    if (writer->gather.bytes() >= core_.options.gather_bytes) Cut(state, writer, false);
+    at += n;
+  }
+  state->uncommitted.Write(offset + data.size(), core_.session.Clock());
+}
+
+void Writer::AddZeros(const StatePtr& state, uint64_t index, uint32_t begin, uint32_t end) {
+  ++state->data_epoch;
+  core_.to_write.insert(state);
+  const ChunkWriterPtr writer = state->writers.Get(index);
+  auto op = std::make_shared<WriteOp>();
+  op->kind = pb::WRITE_ZERO;
+  op->segments.emplace_back(begin, end - begin);
+  op->begin = begin;
+  op->end = end;
+  state->uncommitted.Write(core_.session.Clock());
+  Enqueue(state, writer, std::move(op));
+}
+
+WriteOpPtr Writer::AddCopy(const StatePtr& state, uint64_t index, uint32_t begin, CopySource source,
+                           std::vector<uint64_t> checksums) {
+  ++state->data_epoch;
+  core_.to_write.insert(state);
+  const ChunkWriterPtr writer = state->writers.Get(index);
+  Cut(state, writer, true);  // what was written before comes before it
+  auto op = std::make_shared<WriteOp>();
+  const auto length = static_cast<uint32_t>(checksums.size() * kBlockSize);
+  op->segments.emplace_back(begin, length);
+  op->begin = begin;
+  op->end = begin + length;
+  op->source = std::move(source);
+  op->awaited = true;
+  op->checksums = std::move(checksums);
+  state->uncommitted.Write(core_.session.Clock());
+  Enqueue(state, writer, op);
+  return op;
+}
+
+void Writer::Extend(const StatePtr& state, uint64_t size) {
+  if (size <= state->size()) return;
+  ++state->data_epoch;
+  core_.to_write.insert(state);
+  state->uncommitted.Write(size, core_.session.Clock());
+  state->uncommitted.Apply(size, Core::Now());
+}
+
+Task<Status> Writer::MakeRoom(size_t bytes) {
+  while (!HasRoom(bytes)) {
+    if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+    // Everything goes: the memory is used up, whoever used it.
+    std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
+    for (const StatePtr& state : all) Push(state);
+    if (!HasRoom(bytes)) co_await core_.room.Wait();
+  }
+  co_return Status{};
+}
+
+void Writer::Credit(size_t bytes) {
+  if (bytes == 0) return;
+  core_.dirty_bytes -= bytes;
+  if (!core_.room.empty()) core_.room.WakeAll();
+}
+
+// ---- requests ----
+
+WriteOpPtr Writer::MakeOp(WriteBatch batch) {
+  auto op = std::make_shared<WriteOp>();
+  op->bytes = batch.bytes;
+  op->begin = batch.pieces.front().offset;
+  for (WriteBatch::Piece& piece : batch.pieces) {
+    auto length = static_cast<uint32_t>(piece.bytes.size());
+    if (!op->segments.empty() && op->end == piece.offset) {
+      op->segments.back().second += length;
+    } else {
+      op->segments.emplace_back(piece.offset, length);
+    }
+    op->end = piece.offset + length;
+    op->payload.push_back(std::move(piece.bytes));
+  }
+  // A block whose bytes lie in several pieces has one checksum: they are brought together.
+  bool split = false;
+  for (size_t i = 1; i < batch.pieces.size(); ++i) {
+    split |= batch.pieces[i].offset % kBlockSize != 0 &&
+             batch.pieces[i - 1].offset + op->payload[i - 1].size() == batch.pieces[i].offset;
+  }
+  if (split) op->payload = {Flatten(op->payload)};
+  if (op->payload.size() == 1) {
+    size_t at = 0;
+    for (auto [offset, length] : op->segments) {
+      AddChecksums(offset, op->payload[0].bytes().subspan(at, length), op->checksums);
+      at += length;
+    }
+  } else {
+    for (size_t i = 0; i < batch.pieces.size(); ++i) {
+      AddChecksums(batch.pieces[i].offset, op->payload[i].bytes(), op->checksums);
+    }
+  }
+  return op;
+}
+
+void Writer::Enqueue(const StatePtr& state, const ChunkWriterPtr& writer, WriteOpPtr op) {
+  op->seq = op->write_id = core_.next_seq++;
+  writer->queue.push_back(std::move(op));
+  Start(state, writer);
+}
+
+void Writer::Cut(const StatePtr& state, const ChunkWriterPtr& writer, bool all) {
+  while (!writer->gather.empty() && (all || writer->gather.bytes() >= core_.options.gather_bytes)) {
+    Enqueue(state, writer, MakeOp(writer->gather.Take()));
+  }
+  writer->oldest = Core::Now();
+}
+
+void Writer::Push(const StatePtr& state, bool sync) {
+  for (const ChunkWriterPtr& writer : state->writers.All()) {
+    if (sync && !writer->gather.empty()) {
+      // The last request is made last: it gets the flag before it is sent.
+      std::vector<WriteBatch> batches;
+      while (!writer->gather.empty()) batches.push_back(writer->gather.Take());
+      bool was_running = std::exchange(writer->running, true);  // nothing is sent while they are made
+      for (WriteBatch& batch : batches) Enqueue(state, writer, MakeOp(std::move(batch)));
+      writer->queue.back()->sync = true;
+      writer->running = was_running;
+      Start(state, writer);
+    } else {
+      Cut(state, writer, true);
+      if (sync && !writer->queue.empty() && !writer->queue.back()->sent && !writer->queue.back()->done) {
+        writer->queue.back()->sync = true;
+      }
+    }
+  }
+}
+
+void Writer::Start(const StatePtr& state, const ChunkWriterPtr& writer) {
+  if (writer->running) {
+    state->progress.WakeAll();
+    return;
+  }
+  if (writer->queue.empty()) return;
+  writer->running = true;
+  state->writers.Keep(writer);
+  core_.tasks.Spawn(Run(state, writer));
+}
+
+// ---- waiting ----
+
+Task<Status> Writer::AllArrived(StatePtr state, const std::vector<WriteOpPtr>* ops) {
+  Status status;
+  for (const WriteOpPtr& op : *ops) {
+    while (!op->done && !op->failure) co_await state->progress.Wait();
+    if (op->failure && status) status = Fail(*op->failure);
+  }
+  co_return status;
+}
+
+Task<Status> Writer::PutThrough(StatePtr state, uint64_t since) {
+  Push(state);
+  std::vector<WriteOpPtr> ops;
+  for (const auto& [index, writer] : state->writers) {
+    for (const WriteOpPtr& op : writer->queue) {
+      if (op->seq >= since) ops.push_back(op);
+    }
+  }
+  for (const WriteOpPtr& op : ops) op->awaited = true;
+  Status status = co_await AllArrived(state, &ops);
+  if (status) co_return status;
+  // The file is no longer than it was.
+  while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
+  state->uncommitted.TakeBack(state->writers.written_end());
+  co_return status;
+}
+
+Task<void> Writer::Settle(StatePtr state, bool sync) {
+  ++state->awaited;
+  turns_.WakeAll();
+  Push(state, sync);
+  co_await AllSettled(state);
+  --state->awaited;
+}
+
+Task<void> Writer::SettleQuietly(StatePtr state) {
+  Push(state);
+  co_await AllSettled(state);
+}
+
+Task<void> Writer::AllSettled(StatePtr state) {
+  const uint64_t last = core_.next_seq;
+  auto waits = [last](const auto& entry) { return entry.second->HasOlderThan(last); };
+  while (std::ranges::any_of(state->writers, waits)) co_await state->progress.Wait();
+}
+
+Task<void> Writer::SettleChunk(StatePtr state, uint64_t index) {
+  ChunkWriterPtr writer = state->writers.Find(index);
+  if (!writer) co_return;
+  ++state->awaited;
+  turns_.WakeAll();
+  Cut(state, writer, true);
+  const uint64_t last = core_.next_seq;
+  while (writer->HasOlderThan(last)) co_await state->progress.Wait();
+  --state->awaited;
+}
+
+Task<void> Writer::Flush(StatePtr state) {
+  co_await Settle(state);
+  co_await Commit(state);
+}
+
+Task<void> Writer::FlushOne(StatePtr state, size_t* left, WaitList* done) {
+  co_await Flush(state);
+  if (--*left == 0) done->WakeAll();
+}
+
+Task<void> Writer::FlushAll() {
+  std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
+  size_t left = all.size();
+  WaitList done(core_.loop);
+  for (const StatePtr& state : all) core_.tasks.Spawn(FlushOne(state, &left, &done));
+  while (left > 0) co_await done.Wait();
+}
+
+Task<void> Writer::BlockWrites(StatePtr state) {
+  while (state->writes_blocked) co_await state->progress.Wait();
+  state->writes_blocked = true;
+}
+
+void Writer::AllowWrites(const StatePtr& state) {
+  state->writes_blocked = false;
+  state->progress.WakeAll();
+  Rest(state);
+}
+
+void Writer::Tick() {
+  turns_.WakeAll();
+  auto now = Core::Now();
+  std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
+  for (const StatePtr& state : all) {
+    std::vector<ChunkWriterPtr> old;
+    for (const auto& [index, writer] : state->writers) {
+      if (!writer->gather.empty() && now - writer->oldest >= core_.options.gather_age) old.push_back(writer);
+    }
+    for (const ChunkWriterPtr& writer : old) Cut(state, writer, true);
+    const Uncommitted& uncommitted = state->uncommitted;
+    if (uncommitted.IsPending() && !uncommitted.IsUnderWay() && uncommitted.Age(now) >= core_.options.gather_age) {
+      core_.tasks.Spawn(CommitInBackground(state));
+    } else if (old.empty()) {
+      Rest(state);
+    }
+  }
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,133 @@
+// How a writer makes a record the end of a file, as a whole or not at all.
+//
+// What stands behind the end of a file is no part of it. So the bytes are sent there first, and when all replicas have
+// them, one commit of the size makes all of them part of the file. That commit names the change after which the end was
+// looked up (expected_change), and the metaserver refuses it after any other: whatever becomes of leases, sessions and
+// late requests, no two records get the same place.
+#include <algorithm>
+
+#include "client/write/writer.h"
+#include "common/base/limits.h"
+
+namespace shoal::client {
+
+Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload record) {
+  // What was written before is committed first: the file ends where its size says.
+  const uint64_t errors = state->errors.count(), losses = core_.session.losses();
+  co_await Flush(state);
+  CO_TRY(state->errors.Since(errors));
+  const size_t size = PayloadSize(record);
+  CO_TRY(co_await MakeRoom(size));
+  const Attr* known = core_.leases.Find(state->inode);
+  if (!known || known->change > state->attr.change) {
+    CO_TRY(co_await core_.Refresh(state));
+    known = core_.leases.Find(state->inode);
+  }
+  // From here on nothing is waited for until the record is on its way: who recalls the lease then waits for all of it.
+  const bool alone = known && core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive;
+  const bool settled = state->writers.AllIdle() && !state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay();
+  if (!alone || !settled || losses != core_.session.losses()) co_return std::nullopt;  // a lock may be lost, too
+  state->uncommitted.Settle();
+  state->lease.ForgetExpectedChange();
+  const uint64_t begin = state->attr.size, end = begin + size;
+  if (end > kMaxFileSize) co_return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
+  if (size == 0) co_return begin;
+  ++state->data_epoch;
+  core_.to_write.insert(state);
+  state->uncommitted.BeginRecord(core_.session.Clock());
+  const uint64_t epoch = state->lease.epoch();
+  const std::vector<WriteOpPtr> ops = SendRecord(state, begin, record);
+  Status arrived = co_await AllArrived(state, &ops);
+  Result<bool> whole = false;
+  if (arrived) {
+    whole = co_await CommitRecord(state, begin, end, epoch);
+  } else if (arrived.error().code != ErrorCode::kStale || state->lease.epoch() == epoch) {
+    whole = Fail(std::move(arrived).error());
+  }  // else others have changed the file since the lease was lost
+  if (!whole || !*whole) DropRecord(state, begin, whole ? ErrorCode::kOk : whole.error().code);
+  state->progress.WakeAll();
+  if (!whole) co_return Fail(std::move(whole).error());
+  if (!*whole) co_return std::nullopt;
+  co_return begin;
+}
+
+std::vector<WriteOpPtr> Writer::SendRecord(const StatePtr& state, uint64_t begin, const Payload& record) {
+  std::vector<WriteOpPtr> ops;
+  WriteBatch batch;
+  uint64_t offset = begin;
+  auto send = [&] {
+    if (batch.empty()) return;
+    core_.dirty_bytes += batch.bytes;
+    WriteOpPtr op = MakeOp(std::exchange(batch, {}));
+    op->awaited = op->of_record = true;
+    ops.push_back(op);
+    Enqueue(state, state->writers.Get((offset - 1) / kChunkSize), std::move(op));
+  };
+  for (const Buffer& bytes : record) {
+    for (size_t at = 0; at < bytes.size();) {
+      const size_t size = std::min<size_t>(bytes.size() - at, kMaxIo - offset % kMaxIo);
+      batch.pieces.push_back({static_cast<uint32_t>(offset % kChunkSize), bytes.Slice(at, size)});
+      batch.bytes += size;
+      offset += size;
+      at += size;
+      if (offset % kMaxIo == 0) send();
+    }
+  }
+  send();
+  return ops;
+}
+
+// False: it was certainly not executed, and never will be.
+Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t end, uint64_t epoch) {
+  Uncommitted::Commit commit = state->uncommitted.Begin();
+  commit.end = end;
+  pb::CommitWriteRequest request = RequestFor(*state, commit);
+  const Attr& now = state->attr;
+  // Without the lease somebody else may be writing there.
+  while (state->lease.epoch() == epoch && now.size == begin) {
+    const uint64_t change = now.change;
+    request.set_expected_change(change);
+    const uint64_t since = core_.leases.Now();
+    Result<pb::CommitWriteResponse> response = co_await core_.session.Call<pb::CommitWriteResponse>(
+        pb::COMMIT_WRITE, request, state->uncommitted.Committer(state->cred), CallKind::kMutate);
+    if (response) {
+      state->uncommitted.End(commit, state->writers.AllIdle());
+      Committed(*state, commit, *response, since);
+      co_return true;
+    }
+    const ErrorCode code = response.error().code;
+    if (code != ErrorCode::kStale && code != ErrorCode::kSessionEnded) {
+      // It may have been executed before that: nobody here knows how long the file is.
+      core_.leases.Forget(state->inode);
+      co_return Fail(code == ErrorCode::kCancelled ? code : ErrorCode::kTimeout,
+                     "the record may be part of the file, or not: " + ToString(response.error()));
+    }
+    Status asked = co_await core_.Refresh(state);
+    if (code == ErrorCode::kStale) {  // refused: this client has changed something else of the file meanwhile
+      CO_TRY(std::move(asked));
+      if (now.change == change) co_return Fail(std::move(response).error());
+      continue;
+    }
+    // The session has ended, and with it the answer is lost.
+    if (asked && now.change == change) co_return false;
+    const bool done = asked && now.change == change + 1 && now.size == end && now.mtime_ns == request.mtime_ns();
+    if (!done)
+      co_return Fail(ErrorCode::kTimeout,
+                     "the record may be part of the file, or not: the connection was lost while it was appended");
+    state->uncommitted.End(commit, state->writers.AllIdle());
+    co_return true;
+  }
+  co_return false;
+}
+
+// Whoever writes there next has cleared what was sent. `why`: kOk: the lease was lost.
+void Writer::DropRecord(const StatePtr& state, uint64_t begin, ErrorCode why) {
+  state->lease.ForgetExpectedChange();  // it was for this record
+  state->writers.ForgetUnstable(begin, UINT64_MAX);
+  state->uncommitted.DropRecord(!IsOver(why), Core::Now());
+  for (const auto& [index, sent] : state->uncommitted.sent()) {
+    if (LocationPtr location = state->locations.Find(index)) state->locations.DropGrant(index, *location);
+  }
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,279 @@
+// How a writer sends one chunk's requests to the head of its chain.
+#include <algorithm>
+
+#include "client/session/patience.h"
+#include "client/write/writer.h"
+#include "common/base/limits.h"
+
+namespace shoal::client {
+namespace {
+
+constexpr Duration kSyncWriteTry = 5s;  // a sync request waits for disks
+constexpr Duration kLongestTry = 60s;
+constexpr int kRecoveriesThatHelp = 3;
+constexpr Duration kWriteConnectTry = 2s;
+constexpr uint64_t kCommitBytes = 16 << 20;  // a file that grew by that much is committed
+
+// The replica that is on the server itself first, if there is one; else each takes its share.
+pb::WriteSource SourceFor(const WriteOp& op, ServerId server) {
+  const Location& from = *op.source->location;
+  pb::WriteSource source;
+  source.set_chunk(from.chunk.value);
+  source.set_version(from.version.value);
+  source.set_offset(op.source->offset);
+  source.set_pass(from.pass);
+  if (from.replicas.empty()) return source;
+  auto own = std::ranges::find(from.replicas, server, &ReplicaPlace::server);
+  const size_t first = own == from.replicas.end() ? op.write_id : static_cast<size_t>(own - from.replicas.begin());
+  const ReplicaPlace& place = from.replicas[(first + op.source->refusals) % from.replicas.size()];
+  source.set_address(place.address);
+  source.set_proof(place.proof);
+  source.set_instance(place.instance.value);
+  return source;
+}
+
+bool Overlap(const WriteOp& a, const WriteOp& b) {
+  if (a.end <= b.begin || b.end <= a.begin) return false;
+  for (auto [offset, length] : a.segments) {
+    for (auto [other, other_length] : b.segments) {
+      if (offset < other + other_length && other < offset + length) return true;
+    }
+  }
+  return false;
+}
+
+}  // namespace
+
+Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
+  while (!writer->queue.empty()) {
+    if (core_.stopping) {
+      Error stopped{ErrorCode::kCancelled, "the client was stopped before the data was written"};
+      GiveUp(state, *writer, stopped);
+      break;
+    }
+    if (writer->failures.IsPending() && writer->in_flight > 0) {
+      co_await state->progress.Wait();
+      continue;
+    }
+    LocationPtr location = state->locations.Find(writer->index);
+    if (writer->failures.IsPending()) {
+      Status recovered = co_await Recover(state, writer, location, writer->failures.error());
+      writer->failures.Recovered();
+      if (!recovered) GiveUp(state, *writer, recovered.error());
+      continue;
+    }
+    // Only who has the file open may write to it whatever its mode; and a new one comes with its first chunk.
+    if (state->opens.HasReports() && (!location || location->lease == 0)) {
+      const SteadyTime deadline = StartClock(*writer->queue.front());
+      Status reported = co_await core_.OpensReported(state, deadline);
+      if (!reported) GiveUp(state, *writer, reported.error());
+      continue;
+    }
+    // A grant is of a session: without one, nothing would fence the write.
+    if (!location || !location->chunk || location->lease == 0 || core_.session.id() == 0) {
+      co_await AskForGrant(state, writer);
+      continue;
+    }
+    const std::string& head = location->replicas.front().address;
+    std::shared_ptr<Connection> connection = core_.servers.Live(head);
+    if (!connection) {
+      Result<std::shared_ptr<Connection>> made = co_await core_.servers.Connect(head, kWriteConnectTry);
+      if (!made) {
+        writer->failures.AddUnsent(made.error());
+        if (!writer->queue.empty()) StartClock(*writer->queue.front());
+        continue;
+      }
+      connection = *made;
+    }
+    SendWindow(state, writer, location, connection);
+    if (!writer->queue.empty() && !writer->failures.IsPending()) co_await state->progress.Wait();
+  }
+  writer->running = false;
+  Rest(state);
+}
+
+Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
+  // What was given up there is cleared by the grant, when the metaserver knows of it.
+  if (state->uncommitted.IsTorn(writer->index)) co_await Commit(state);
+  if (writer->queue.empty()) co_return;
+  const SteadyTime deadline = StartClock(*writer->queue.front());
+  const bool of_record = writer->queue.front()->of_record;
+  const uint64_t expected = state->lease.expected_change();
+  Result<LocationPtr> granted = co_await locator_.Grant(state, writer->index);
+  if (granted) co_return;
+  const ErrorCode code = granted.error().code;
+  if (code == ErrorCode::kStale && !of_record) {
+    // It may have been a commit of this client that has changed the file in between.
+    while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
+    if (state->lease.expected_change() != expected) co_return;
+  }
+  if (FreeSpace::Refuses(code) && !core_.space.IsComing()) GiveUpAwaited(state, *writer, granted.error());
+  if (writer->queue.empty()) co_return;
+  // Space may have been given back by the next round.
+  const bool full = FreeSpace::Refuses(code) && writer->failures.AddFull() < kNoSpaceRounds;
+  const bool again = full || IsRetryable(code) || code == ErrorCode::kSessionEnded;
+  if (again && Core::Now() < deadline) {
+    co_await core_.loop.Sleep(writer->failures.NextPause());
+    co_return;
+  }
+  writer->failures.ForgetFull();
+  GiveUp(state, *writer, granted.error());
+}
+
+// Sends what may be sent now: in order, nothing that overlaps an earlier request without an answer.
+void Writer::SendWindow(const StatePtr& state, const ChunkWriterPtr& writer, const LocationPtr& location,
+                        const std::shared_ptr<Connection>& connection) {
+  for (size_t i = 0; i < writer->queue.size() && writer->in_flight < kWindow && !writer->failures.IsPending(); ++i) {
+    WriteOpPtr op = writer->queue[i];
+    if (op->sent || op->done) continue;
+    for (size_t j = 0; j < i; ++j) {
+      if (!writer->queue[j]->done && Overlap(*writer->queue[j], *op)) return;
+    }
+    op->sent = op->tried = true;
+    state->uncommitted.Send(writer->index, location->chunk);
+    StartClock(*op);
+    ++writer->in_flight;
+    core_.tasks.Spawn(SendOne(state, writer, op, location, connection));
+  }
+}
+
+Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op, LocationPtr location,
+                           std::shared_ptr<Connection> connection) {
+  pb::WriteChunkRequest request;
+  request.set_chunk(location->chunk.value);
+  request.set_version(location->version.value);
+  request.set_instance(location->replicas.front().instance.value);
+  request.set_lease(location->lease);
+  request.set_pass(location->write_pass);
+  request.set_session(core_.session.id());
+  request.set_write_id(op->write_id);
+  request.set_kind(op->kind);
+  request.set_create(!location->written);
+  request.set_sync(op->sync);
+  for (auto [offset, length] : op->segments) {
+    pb::Segment* segment = request.add_segments();
+    segment->set_offset(offset);
+    segment->set_length(length);
+  }
+  request.mutable_checksums()->Assign(op->checksums.begin(), op->checksums.end());
+  if (op->source) *request.mutable_source() = SourceFor(*op, location->replicas.front().server);
+  for (size_t i = 1; i < location->replicas.size(); ++i) {
+    const ReplicaPlace& place = location->replicas[i];
+    pb::Replica* next = request.add_chain();
+    next->set_server(place.server.value);
+    next->set_instance(place.instance.value);
+    next->set_address(place.address);
+    next->set_live(place.live);
+  }
+  const std::string& head = location->replicas.front().address;
+  const Duration patience = PatienceWith(*op, head);
+  op->seen = TxnId(core_.context.txn.load());
+  const SteadyTime began = Core::Now();
+  // The server compares the time-out of a copy with its clock, since the same bytes may be written anew after that.
+  PendingReply pending = connection->Call(pb::WRITE_CHUNK, request, op->payload, op->source ? patience : kLongestTry);
+  Result<Reply> reply = co_await AwaitPatiently(core_.loop, connection, pending, patience, CountsFrom::kArrival);
+  if (reply) NoteAnswer(head, Core::Now() - began);
+  op->waited = !reply && reply.error().code == ErrorCode::kTimeout ? patience : Duration{0};
+  --writer->in_flight;
+  op->sent = false;
+  pb::WriteChunkResponse response;
+  if (reply) {
+    if (Status parsed = ParseReply(*reply, response); !parsed) reply = Fail(parsed.error());
+  }
+  // Older servers ignore `source` and reject the write for its missing payload.
+  const bool refused = op->source && (reply ? response.no_source() : reply.error().code == ErrorCode::kInvalidArgument);
+  if (refused) {
+    Refused(*writer, op, location->version);
+  } else if (reply) {
+    Applied(state, *writer, op, location, response);
+  } else if (reply.error().code == ErrorCode::kCorrupt && CorruptAgain(*op, location->version)) {
+    GiveUpLost(*state, *writer, op, reply.error());
+  } else {
+    if (op->waited > Duration{0}) ++op->timeouts;
+    op->failed_at = location->version;
+    writer->failures.Add(reply.error());
+  }
+  state->progress.WakeAll();
+}
+
+// A disk or a link that is slow, not dead, gets more time with each try: raising the version makes it no faster.
+Duration Writer::PatienceWith(const WriteOp& op, const std::string& head) {
+  const auto known = patience_.find(head);
+  const Duration usual = known == patience_.end() ? core_.options.write_try : known->second;
+  return std::min<Duration>((op.sync ? std::max(kSyncWriteTry, usual) : usual) * (1 << std::min(op.timeouts, 5)),
+                            kLongestTry);
+}
+
+void Writer::NoteAnswer(const std::string& head, Duration took) {
+  const auto known = patience_.find(head);
+  if (known == patience_.end() || 4 * took >= known->second) return;
+  known->second /= 2;
+  if (known->second <= core_.options.write_try) patience_.erase(known);
+}
+
+// After a recovery that has left nobody out: the chain is slow. From the silence of a dead server others learn nothing,
+// or they would wait longer for the next one.
+void Writer::NoteSlow(const ChunkWriter& writer, const std::string& head) {
+  for (const WriteOpPtr& op : writer.queue) {
+    const Duration waited = std::exchange(op->waited, Duration{0});
+    if (waited == Duration{0}) continue;
+    Duration& usual = patience_[head];
+    usual = std::max(usual, std::min<Duration>(2 * waited, kLongestTry));
+  }
+}
+
+// Each recovery heals what can be healed, and leaves out a replica that is bad as a whole. What is still damaged after
+// several is lost.
+bool Writer::CorruptAgain(WriteOp& op, ChunkVersion version) {
+  if (std::exchange(op.corrupt_at, version) != version) ++op.corrupt_versions;
+  return op.corrupt_versions > kRecoveriesThatHelp;
+}
+
+// The source's next replica is asked, and at last nobody. Then nothing may be left of an earlier try: the chain is
+// levelled first.
+void Writer::Refused(ChunkWriter& writer, const WriteOpPtr& op, ChunkVersion version) {
+  if (++op->source->refusals < op->source->location->replicas.size()) return;
+  if (op->failed_at == version)
+    return writer.failures.Add({ErrorCode::kChainFailed, "the source of a copy changed while it was being copied"});
+  op->done = op->refused = true;
+  Retire(writer);
+}
+
+// Those at the front that are done.
+void Writer::Retire(ChunkWriter& writer) {
+  while (!writer.queue.empty() && writer.queue.front()->done) {
+    Credit(writer.queue.front()->bytes);
+    writer.queue.pop_front();
+  }
+}
+
+void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPtr& op, const LocationPtr& location,
+                     const pb::WriteChunkResponse& answer) {
+  op->done = true;
+  writer.failures.Succeeded();
+  if (!writer.disks.Apply(*op, location->version, answer.number(), core_.unstable)) ++state->raises;
+  // Without the lease others may write there next.
+  const bool alone = core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive || state->lease.IsRecalled();
+  if (writer.disks.AllSynced() && alone) {
+    state->synced.insert(location->chunk);
+  } else {
+    state->synced.erase(location->chunk);
+  }
+  core_.bytes_written.Add(op->bytes);
+  const bool first = op->kind == pb::WRITE_DATA && !location->written;
+  state->uncommitted.Arrive(writer.index, location->chunk, first);
+  if (answer.has_blocks())
+    state->uncommitted.CountBlocks(writer.index, location->version, answer.number(), answer.blocks());
+  if (first) state->locations.MarkWritten(writer.index, *location);
+  if (op->kind != pb::WRITE_DATA) {
+    state->uncommitted.Apply(Core::Now());
+  } else if (!op->of_record) {  // a record counts when all of it is there
+    state->uncommitted.Apply(writer.index * kChunkSize + op->end, Core::Now());
+  }
+  Retire(writer);
+  if (state->uncommitted.applied_end() > state->attr.size + kCommitBytes && !state->uncommitted.IsUnderWay()) {
+    core_.tasks.Spawn(CommitInBackground(state));
+  }
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,244 @@
+#include "common/cluster/metaservers.h"
+
+#include <algorithm>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/cluster/contact.h"
+#include "common/proto/standby.pb.h"
+
+namespace shoal {
+namespace {
+
+constexpr Duration kConfirmEvery = 1s;
+constexpr Duration kSilence = 1300ms;  // less than a standby waits before it takes over
+constexpr Duration kProbeEvery = 50ms;
+constexpr Duration kLongSilence = 10s, kSlowProbeEvery = 500ms;
+constexpr Duration kAnswerTime = 2s;
+constexpr Duration kCompareTime = 500ms;  // what an address at which nobody answers costs a new client
+constexpr size_t kMaxAddresses = 64;
+
+Task<void> AskCluster(Channel& channel, std::string* cluster) {
+  const Result<std::shared_ptr<Connection>> connection = co_await channel.Get(kCompareTime);
+  if (connection && (*connection)->peer_role() == pb::ROLE_METASERVER) *cluster = (*connection)->peer_cluster();
+}
+
+// Whether it has no standbys. Its answer tells the context its incarnation.
+Task<bool> IsAlone(Channel& channel) {
+  const Result<std::shared_ptr<Connection>> connection = co_await channel.Get(kCompareTime);
+  if (!connection || (*connection)->peer_has_standbys()) co_return false;
+  const pb::PingRequest ping;
+  const auto answer = co_await CallTyped<pb::PingResponse>(*connection, pb::PING, ping, Payload(), kCompareTime);
+  co_return answer.has_value();
+}
+
+}  // namespace
+
+Metaservers::Metaservers(EventLoop& loop, RpcContext& context, const std::vector<Address>& addresses,
+                         const Dispatcher* dispatcher)
+    : loop_(loop), context_(context), dispatcher_(dispatcher), confirmed_(Now() - kSilence), tasks_(loop) {
+  CHECK(!addresses.empty());
+  for (const Address& address : addresses) Add(address);
+}
+
+Metaservers::~Metaservers() = default;
+
+size_t Metaservers::Add(const Address& address) {
+  const auto is_it = [&address](const Entry& entry) { return entry.channel.address() == address; };
+  const auto index = static_cast<size_t>(std::ranges::find_if(entries_, is_it) - entries_.begin());
+  if (index < entries_.size()) return index;
+  entries_.emplace_back(loop_, context_, address, dispatcher_)
+      .channel.OnConnect([this, index](std::shared_ptr<Connection> made) { return Greet(index, std::move(made)); });
+  return index;
+}
+
+std::vector<Address> Metaservers::addresses() const {
+  std::vector<Address> all;
+  all.reserve(entries_.size());
+  for (const Entry& entry : entries_) all.push_back(entry.channel.address());
+  return all;
+}
+
+void Metaservers::Close() {
+  closed_ = true;
+  timer_.reset();
+  for (Entry& entry : entries_) {
+    entry.channel.Close();
+    entry.probe.Close();
+  }
+}
+
+Task<void> Metaservers::Stop() {
+  Close();
+  for (Entry& entry : entries_) {
+    co_await entry.channel.Stop();
+    co_await entry.probe.Stop();
+  }
+  co_await tasks_.Join();
+}
+
+// ---- connecting ----
+
+Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
+  const SteadyTime deadline = Now() + timeout;
+  for (;;) {
+    const size_t index = turn_;
+    ++getting_;
+    if (!timer_) Arm();
+    Result<std::shared_ptr<Connection>> made = co_await entries_[index].channel.Get(deadline - Now());
+    --getting_;
+    if (made || closed_) co_return made;
+    if (turn_ != index && entries_[turn_].leads && Now() < deadline) continue;
+    if (entries_[index].leads && Now() >= deadline) co_return made;  // it is slow, and the attempt goes on
+    entries_[index].leads = false;
+    if (turn_ == index) Next();
+    // A stranger at the address of one of them, such as its replacement before it has joined, is no reason to give up.
+    ErrorCode& code = made.error().code;
+    if (has_standbys() && code == ErrorCode::kBadMessage) code = ErrorCode::kUnavailable;
+    if (code == ErrorCode::kWrongCluster && !context_.cluster().empty() &&
+        (has_standbys() || context_.role == pb::ROLE_CLIENT)) {
+      code = ErrorCode::kUnavailable;
+      if (std::exchange(stranger_, made.error().message) != stranger_)
+        LogWarning("{} is not used: {}", entries_[index].channel.address().ToString(), stranger_);
+    }
+    co_return made;
+  }
+}
+
+void Metaservers::Next() {
+  if (size() > 1) Turn((turn_ + 1) % size(), {ErrorCode::kUnavailable, "another metaserver is tried"});
+}
+
+void Metaservers::Turn(size_t to, const Error& why) {
+  Entry& before = entries_[std::exchange(turn_, to)];
+  before.leads = false;
+  before.channel.Disconnect(why);
+}
+
+Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connection) {
+  CO_TRY(ExpectMetaserver(*connection));
+  if (context_.cluster().empty() || !connection->peer_has_standbys()) {
+    CO_TRY(co_await ChooseCluster(index, connection->peer_cluster()));
+  }
+  if (connection->peer_has_standbys()) {
+    CO_TRY_ASSIGN(const bool serves, co_await AskWhoLeads(index, connection));
+    if (!serves) {
+      co_return Fail(ErrorCode::kNotReady, connection->peer() + " is not the primary, or may not answer now");
+    }
+  }
+  entries_[index].leads = index == turn_;
+  if (on_connect_) {
+    CO_TRY(co_await on_connect_(connection));
+  }
+  if (!connection->peer_has_standbys()) term_ = seen_txn_ = 0;
+  if (has_standbys()) Arm();
+  co_return Status();
+}
+
+// The order of the addresses must not decide in which file system the files end up.
+Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
+  if (cluster.empty()) co_return Status();
+  std::vector<std::string> others(size());
+  TaskGroup asking(loop_);
+  for (size_t other = 0; other < others.size(); ++other) {
+    if (other != index) asking.Spawn(AskCluster(entries_[other].probe, &others[other]));
+  }
+  co_await asking.Join();
+  for (size_t other = 0; other < others.size(); ++other) {
+    if (others[other].empty() || others[other] == cluster) continue;
+    co_return Fail(
+        TwoClusters(cluster, entries_[index].channel.address(), others[other], entries_[other].channel.address()));
+  }
+  // One without standbys beside a primary is a copy from before it had them, unless it was restored since: then the
+  // primary's answer is refused for its incarnation.
+  for (size_t other = 0; other < others.size(); ++other) {
+    const std::shared_ptr<Connection> member = others[other].empty() ? nullptr : entries_[other].probe.current();
+    if (!member || !member->peer_has_standbys()) continue;
+    const bool alone = co_await IsAlone(entries_[index].probe);
+    if (!alone) break;
+    const Result<bool> serves = co_await AskWhoLeads(other, member);
+    if (serves && *serves) co_return Fail(ErrorCode::kNotReady, "it is not the primary: that is " + member->peer());
+  }
+  context_.BelongTo(cluster);
+  for (Entry& entry : entries_) {
+    if (!entry.asking) entry.probe.Disconnect({ErrorCode::kCancelled, "the cluster is known"});
+  }
+  co_return Status();
+}
+
+// ---- who leads ----
+
+// Whether that one does.
+Task<Result<bool>> Metaservers::AskWhoLeads(size_t index, std::shared_ptr<Connection> connection) {
+  pb::WhoLeadsRequest request;
+  request.set_seen_txn(seen_txn_);
+  auto answer = co_await CallTyped<pb::WhoLeadsResponse>(connection, pb::WHO_LEADS, request, Payload(), kAnswerTime);
+  if (!answer) co_return Fail(std::move(answer).error());
+  co_return !closed_ && Hear(index, answer->message);
+}
+
+bool Metaservers::Hear(size_t index, const pb::WhoLeadsResponse& answer) {
+  for (const std::string& text : answer.addresses()) {
+    const Result<Address> address = Address::Parse(text, kMetaPort);
+    if (address && size() < kMaxAddresses) Add(*address);
+  }
+  if (!answer.serves() || answer.term() < term_) return false;
+  const bool newer = std::exchange(term_, answer.term()) < answer.term();
+  seen_txn_ = answer.txn();
+  // A connection belongs to the term in which it was made, whoever is at its other end.
+  if (index == turn_ ? newer && current() : newer || !(current() || entries_[turn_].leads))
+    Turn(index, {ErrorCode::kUnavailable, "another metaserver has taken over"});
+  if (index != turn_) return true;  // another address of the one in use
+  entries_[index].leads = true;
+  entries_[index].channel.EndBackoff();
+  confirmed_ = Now();
+  return true;
+}
+
+void Metaservers::Arm() {
+  timer_.reset();
+  if (closed_ || !(has_standbys() || (getting_ > 0 && size() > 1))) return;
+  const Duration silent = Now() - confirmed_;
+  const Duration pause = current() && silent < kConfirmEvery ? kConfirmEvery - silent
+                         : silent < kLongSilence             ? kProbeEvery
+                                                             : kSlowProbeEvery;
+  timer_ = loop_.RunAfter(pause, [this] {
+    Look();
+    Arm();
+  });
+}
+
+void Metaservers::Look() {
+  const std::shared_ptr<Connection> connection = current();
+  if (connection && !has_standbys()) return;
+  const Duration silent = Now() - confirmed_;
+  if (connection && silent >= kConfirmEvery && !entries_[turn_].asking) tasks_.Spawn(Confirm(turn_, connection));
+  const bool found = connection ? silent < kSilence : entries_[turn_].leads && silent < kConfirmEvery;
+  for (size_t index = 0; index < size(); ++index) {
+    if (entries_[index].asking) continue;
+    if (!found) {
+      tasks_.Spawn(Probe(index));
+    } else if (entries_[index].probe.current()) {
+      entries_[index].probe.Disconnect({ErrorCode::kCancelled, "the primary is known"});
+    }
+  }
+}
+
+Task<void> Metaservers::Confirm(size_t index, std::shared_ptr<Connection> connection) {
+  entries_[index].asking = true;
+  (void)co_await AskWhoLeads(index, connection);
+  entries_[index].asking = false;
+}
+
+Task<void> Metaservers::Probe(size_t index) {
+  Entry& entry = entries_[index];
+  entry.asking = true;
+  Result<std::shared_ptr<Connection>> connection = co_await entry.probe.Get(kAnswerTime);
+  if (connection && (*connection)->peer_has_standbys()) {
+    const Result<bool> answered = co_await AskWhoLeads(index, *connection);
+    if (!answered) entry.probe.Disconnect(answered.error());
+  }
+  entry.asking = false;
+}
+
+}  // namespace shoal

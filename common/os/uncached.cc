@@ -1,0 +1,122 @@
+#include "common/os/uncached.h"
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <vector>
+
+#include "common/base/buffer.h"
+#include "common/os/descriptor.h"
+#include "common/os/file_error.h"
+
+namespace shoal {
+namespace {
+
+constexpr uint64_t kBlock = 4096;
+constexpr uint64_t kLargestFolio = 2 << 20;  // of the page cache: they are dropped as a whole or not at all
+
+// Some file systems take O_DIRECT and read through the cache all the same (ext4_should_use_dio); those say by statx
+// that the file has no direct I/O.
+bool HasDirectIo(int fd) {
+  struct statx st {};
+  if (statx(fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &st) != 0 || !(st.stx_mask & STATX_DIOALIGN)) return true;
+  return st.stx_dio_offset_align != 0 && std::max(st.stx_dio_offset_align, st.stx_dio_mem_align) <= kBlock;
+}
+
+// A second descriptor of a file, since O_DIRECT would hold for all who use the first one. Empty: there is none.
+Descriptor OpenDirect(int fd, int access) {
+  if (!HasDirectIo(fd)) return Descriptor();
+  return Descriptor(open(("/proc/self/fd/" + std::to_string(fd)).c_str(), access | O_DIRECT | O_CLOEXEC));
+}
+
+bool IsAligned(const void* memory) { return reinterpret_cast<uintptr_t>(memory) % kBlock == 0; }
+
+// EINVAL: the file system wants another alignment (open(2), "O_DIRECT").
+std::unexpected<Error> FailDirect(int error, const std::string& what) {
+  return error == EINVAL ? Fail(ErrorCode::kNotSupported) : Fail(FileError(error, what));
+}
+
+// The number of bytes; -1 with errno.
+ssize_t ReadAll(int fd, uint64_t offset, uint8_t* into, size_t size) {
+  size_t done = 0;
+  while (done < size) {
+    ssize_t n = pread(fd, into + done, size - done, static_cast<off_t>(offset + done));
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0) return -1;
+    done += static_cast<size_t>(n);
+    if (static_cast<size_t>(n) % kBlock != 0 || n == 0) break;  // the end of the file
+  }
+  return static_cast<ssize_t>(done);
+}
+
+bool HasDisk(int fd) {
+  struct statfs fs;
+  return fstatfs(fd, &fs) != 0 || fs.f_type != TMPFS_MAGIC;
+}
+
+}  // namespace
+
+Result<size_t> ReadDirect(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into) {
+  const Descriptor direct = OpenDirect(fd, O_RDONLY);
+  if (!direct) return Fail(ErrorCode::kNotSupported);
+  Buffer aligned = IsAligned(into.data()) ? Buffer() : Buffer::Allocate(into.size());
+  const ssize_t n = ReadAll(direct.get(), offset, aligned.empty() ? into.data() : aligned.mutable_data(), into.size());
+  if (const int error = errno; n < 0) return FailDirect(error, "read " + path);
+  if (!aligned.empty()) std::memcpy(into.data(), aligned.data(), static_cast<size_t>(n));
+  return static_cast<size_t>(n);
+}
+
+// The kernel writes out what the page cache has of the range and drops it, before the write and after it
+// (kiocb_invalidate_pages and kiocb_invalidate_post_direct_write in Linux's mm/filemap.c).
+Status WriteDirect(int fd, const std::string& path, uint64_t offset, std::span<const uint8_t> bytes) {
+  const Descriptor direct = OpenDirect(fd, O_WRONLY);
+  if (!direct) return Fail(ErrorCode::kNotSupported);
+  Buffer aligned;
+  if (!IsAligned(bytes.data())) {
+    aligned = Buffer::CopyOf({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
+    bytes = aligned.bytes();
+  }
+  for (size_t done = 0; done < bytes.size();) {
+    const ssize_t n = pwrite(direct.get(), bytes.data() + done, bytes.size() - done, static_cast<off_t>(offset + done));
+    if (n >= 0) done += static_cast<size_t>(n);
+    else if (const int error = errno; error != EINTR) return FailDirect(error, "write " + path);
+  }
+  return {};
+}
+
+std::optional<Cached> Residence(int fd, uint64_t offset, size_t size) {
+  const uint64_t page = static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+  const uint64_t begin = offset / page * page;
+  size += offset - begin;
+  void* mapped = mmap(nullptr, size, PROT_READ, MAP_SHARED, fd, static_cast<off_t>(begin));
+  if (mapped == MAP_FAILED) return std::nullopt;
+  std::vector<unsigned char> pages((size + page - 1) / page);
+  const bool known = mincore(mapped, size, pages.data()) == 0;
+  munmap(mapped, size);
+  if (!known) return std::nullopt;
+  const auto cached = std::ranges::count_if(pages, [](unsigned char p) { return p & 1; });
+  return cached == 0 ? Cached::kNone : cached == std::ssize(pages) ? Cached::kAll : Cached::kSome;
+}
+
+Result<size_t> ReadDisk(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into) {
+  Result<size_t> read = ReadDirect(fd, path, offset, into);
+  if (read || read.error().code != ErrorCode::kNotSupported) return read;
+  const uint64_t begin = offset / kLargestFolio * kLargestFolio;
+  const uint64_t end = (offset + into.size() + kLargestFolio - 1) / kLargestFolio * kLargestFolio;
+  posix_fadvise(fd, static_cast<off_t>(begin), static_cast<off_t>(end - begin), POSIX_FADV_DONTNEED);
+  if (HasDisk(fd) && Residence(fd, offset, into.size()) != Cached::kNone)
+    return Fail(ErrorCode::kOverloaded, path + " has not all been written to its disk yet");
+  const ssize_t n = ReadAll(fd, offset, into.data(), into.size());
+  const int error = errno;
+  if (n < 0) return Fail(FileError(error, "read " + path));
+  return static_cast<size_t>(n);
+}
+
+}  // namespace shoal

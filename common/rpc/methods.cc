@@ -1,0 +1,119 @@
+#include "common/rpc/methods.h"
+
+namespace shoal {
+
+// No default: -Werror=switch asks for the row of each new method.
+uint32_t TraitsOf(pb::Method method) {
+  switch (method) {
+    case pb::METHOD_NONE: return 0;
+    case pb::HELLO: return 0;
+    case pb::PROVE: return kForClients;
+    case pb::PING: return kForClients;
+
+    case pb::OPEN_SESSION: return kForClients | kDuringHandIn;
+    case pb::KEEP_ALIVE: return kForClients | kDuringHandIn;
+    case pb::CLOSE_SESSION: return kForClients;
+    case pb::HAND_IN: return kForClients | kDuringHandIn;
+
+    case pb::LOOKUP: return kForClients;
+    case pb::GET_ATTR: return kForClients;
+    case pb::SET_ATTR: return kForWriters | kChanges | kHandedIn | kRepeatable | kMayDiscard;
+    case pb::CREATE: return kForWriters | kChanges | kHandedIn | kOpens;
+    case pb::MKDIR: return kForWriters | kChanges | kHandedIn;
+    case pb::MKNOD: return kForWriters | kChanges | kHandedIn;
+    case pb::SYMLINK: return kForWriters | kChanges | kHandedIn;
+    case pb::READLINK: return kForClients;
+    case pb::LINK: return kForWriters | kChanges | kHandedIn;
+    case pb::UNLINK: return kForWriters | kChanges | kHandedIn | kFreesSpace;
+    case pb::RMDIR: return kForWriters | kChanges | kHandedIn | kFreesSpace;
+    case pb::RENAME: return kForWriters | kChanges | kHandedIn;
+    case pb::READ_DIR: return kForClients;
+    case pb::OPEN: return kForClients | kChanges | kHandedIn | kRepeatable | kMayDiscard | kOpens;
+    case pb::RELEASE: return kForClients | kDuringHandIn;
+    case pb::GET_XATTR: return kForClients;
+    case pb::SET_XATTR: return kForWriters | kChanges | kHandedIn;
+    case pb::LIST_XATTR: return kForClients;
+    case pb::REMOVE_XATTR: return kForWriters | kChanges | kHandedIn;
+    case pb::STAT_FS: return kForClients;
+    case pb::GET_LOCK: return kForClients;
+    case pb::SET_LOCK: return kForClients | kRepeatable;
+    case pb::RETURN_LOCKS: return kForClients | kRepeatable;
+    case pb::REMOVE_TREE: return kForWriters | kChanges | kFreesSpace | kRepeatable;
+
+    case pb::GET_EXTENTS: return kForClients;
+    case pb::GRANT_WRITE: return kForWriters | kHandedIn | kWritesOut;
+    case pb::COMMIT_WRITE: return kForWriters | kHandedIn | kWritesOut;
+    case pb::FSYNC: return kForClients | kRepeatable | kWritesOut;
+    case pb::REPORT_REPLICA: return kForClients | kRepeatable | kWritesOut;
+    case pb::FALLOCATE: return kForWriters | kChanges | kRepeatable | kMayDiscard;
+    case pb::SYNC_ALL: return kForClients | kRepeatable;
+    case pb::FIND_EXTENT: return kForClients;
+    case pb::ACQUIRE_LEASE: return kForClients;
+
+    case pb::LIST_CLIENTS: return 0;
+    case pb::LIST_LOCKS: return 0;
+    case pb::EVICT: return 0;
+
+    case pb::CLUSTER_STATUS: return kDuringHandIn;
+    case pb::LIST_SERVERS: return kDuringHandIn;
+    case pb::STAT_PATH: return 0;
+    case pb::SAFE_TO_STOP: return 0;
+    case pb::CHANGE_SERVER: return 0;
+    case pb::REBALANCE: return 0;
+    case pb::SET_COPIES: return 0;
+    case pb::CHECK_PLACEMENT: return 0;
+    case pb::FSCK: return 0;
+    case pb::SCRUB: return 0;
+    case pb::EVENTS: return kDuringHandIn;
+    case pb::WHY: return 0;
+    case pb::TOP: return kDuringHandIn;
+    case pb::SET_MODE: return 0;
+    case pb::LIST_LEASES: return 0;
+    case pb::META_BACKUP_OPEN: return 0;
+    case pb::META_BACKUP_READ: return 0;
+    case pb::META_BACKUP_CLOSE: return 0;
+    case pb::META_CHECK_START: return 0;
+    case pb::META_CHECK_POLL: return 0;
+    case pb::META_CHECK_STOP: return 0;
+    case pb::META_UNKNOWN: return 0;
+    case pb::ADD_CLIENT_KEY: return 0;
+    case pb::LIST_KEYS: return 0;
+    case pb::REVOKE_CLIENT_KEY: return 0;
+
+    case pb::WHO_LEADS: return kForClients;
+    case pb::STANDBY_STATUS: return 0;
+    case pb::CHANGE_STANDBYS: return 0;
+    case pb::JOIN_STANDBY: return 0;
+    case pb::STANDBY_MESSAGE: return 0;
+    case pb::ETCD_STREAM: return 0;
+
+    case pb::REGISTER: return kDuringHandIn;
+    case pb::HEARTBEAT: return kDuringHandIn;
+    case pb::INVENTORY_DIGEST: return 0;
+    case pb::INVENTORY_BUCKET: return 0;
+    case pb::REPORT_BAD_REPLICA: return kDuringHandIn;  // refused, and told again
+    case pb::SCRUBBED: return 0;
+    case pb::MARKS: return kDuringHandIn;
+
+    case pb::FREEZE_REPLICA: return kOrder;
+    case pb::SET_VERSION: return kOrder;
+    case pb::DROP_REPLICA: return kOrder;
+    case pb::REPLICATE: return kOrder;
+    case pb::SYNC_REPLICAS: return kOrder;
+    case pb::SCRUB_REPLICA: return kOrder;
+
+    case pb::RECALL_LEASES: return 0;
+
+    case pb::WRITE_CHUNK: return kForWriters;
+    case pb::READ_CHUNK: return kForClients;
+    case pb::SYNC_CHUNK: return kForClients;
+    case pb::VERIFY_CHUNK: return kForClients;
+    case pb::READ_TABLE: return kForClients;
+
+    case pb::Method_INT_MIN_SENTINEL_DO_NOT_USE_:  // protoc's own
+    case pb::Method_INT_MAX_SENTINEL_DO_NOT_USE_: break;
+  }
+  return 0;
+}
+
+}  // namespace shoal

@@ -1,0 +1,114 @@
+#include "metaserver/backup/backup_ops.h"
+
+#include <fmt/format.h>
+#include <leveldb/db.h>
+
+#include <random>
+
+#include "common/base/log.h"
+#include "metaserver/backup/write.h"
+#include "metaserver/db/manifest.h"
+#include "metaserver/db/meta_env.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kMaxHeld = 8;
+constexpr Duration kIdle = 60s, kBackupTick = 5s;
+
+}  // namespace
+
+BackupOps::BackupOps(MetaContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool)
+    : context_(context), db_(db), log_(log), pool_(pool) {}
+
+BackupOps::~BackupOps() {
+  for (auto& [id, held] : held_) db_->ReleaseSnapshot(held.snapshot);
+}
+
+void BackupOps::Register() {
+  Driver& driver = *context_.driver;
+  driver.OnTask(pb::META_BACKUP_OPEN, this, &BackupOps::Open);
+  driver.OnTask(pb::META_BACKUP_READ, this, &BackupOps::Read);
+  driver.OnTask(pb::META_BACKUP_CLOSE, this, &BackupOps::Close);
+  Arm();
+}
+
+void BackupOps::Arm() {
+  timer_ = context_.loop.RunAfter(kBackupTick, [this] {
+    GiveUpIdle(kIdle);
+    Arm();
+  });
+}
+
+void BackupOps::Stop() {
+  timer_.reset();
+  GiveUpIdle(Duration{});
+}
+
+void BackupOps::GiveUpIdle(Duration idle) {
+  auto now = std::chrono::steady_clock::now();
+  std::erase_if(held_, [&](auto& entry) {
+    if (entry.second.reading > 0 || now - entry.second.used < idle) return false;
+    db_->ReleaseSnapshot(entry.second.snapshot);
+    return true;
+  });
+}
+
+Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, pb::MetaBackupOpenResponse& response) {
+  OneShot<uint64_t> newest(context_.loop);
+  pool_.Run([this, &newest] {
+    const uint64_t number = NewestFile(*context_.options.files.files, log_.dir());
+    context_.loop.Post([&newest, number] { newest.Set(number); });
+  });
+  response.set_newest_file(co_await newest);  // before the snapshot: that has all that is in these files
+  if (held_.size() >= kMaxHeld) {
+    co_return Fail(ErrorCode::kBusy, fmt::format("{} backups are already running: try again later", held_.size()));
+  }
+  static thread_local std::mt19937_64 random{std::random_device{}()};
+  uint64_t id = random() | 1;
+  held_[id] = {db_->GetSnapshot(), std::chrono::steady_clock::now(), 0};
+  const std::string begin(1, '\0'), end(1, '\xff');
+  leveldb::Range all(begin, end);
+  uint64_t bytes = 0;
+  db_->GetApproximateSizes(&all, 1, &bytes);
+  response.set_id(id);
+  response.set_estimated_bytes(bytes);
+  LogInfo("a backup of the metadata as of transaction {} has started", context_.commit->logged().value);
+  co_return TxnId();
+}
+
+Task<Result<TxnId>> BackupOps::Read(CallInfo, const pb::MetaBackupReadRequest& request,
+                                    pb::MetaBackupReadResponse& response) {
+  auto it = held_.find(request.id());
+  if (it == held_.end()) {
+    co_return Fail(
+        ErrorCode::kNotFound,
+        "this backup was cancelled, as the metaserver was restarted or nothing was read for a minute: start it again");
+  }
+  Held& held = it->second;  // stays while it is being read
+  ++held.reading;
+  using Piece = Result<pb::MetaBackupReadResponse>;
+  OneShot<Piece> done(context_.loop);
+  pool_.Run([this, snapshot = held.snapshot, &request, &done] {
+    auto piece = std::make_shared<Piece>(ReadBackupPiece(db_, snapshot, request.after()));
+    context_.loop.Post([&done, piece] { done.Set(std::move(*piece)); });
+  });
+  Piece read = co_await done;
+  --held.reading;
+  held.used = std::chrono::steady_clock::now();
+  if (!read) co_return Fail(read.error());
+  response = std::move(*read);
+  co_return TxnId();
+}
+
+Task<Result<TxnId>> BackupOps::Close(CallInfo, const pb::MetaBackupCloseRequest& request,
+                                     pb::MetaBackupCloseResponse&) {
+  auto it = held_.find(request.id());
+  if (it != held_.end() && it->second.reading == 0) {
+    db_->ReleaseSnapshot(it->second.snapshot);
+    held_.erase(it);
+  }
+  co_return TxnId();
+}
+
+}  // namespace shoal::meta

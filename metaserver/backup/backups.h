@@ -1,0 +1,61 @@
+// Backups: the metaserver backs its metadata up by itself.
+#pragma once
+
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "common/base/metrics.h"
+#include "metaserver/backup/find.h"
+#include "metaserver/db/quiet_thread.h"
+#include "metaserver/txn/context.h"
+
+namespace leveldb {
+class DB;
+}
+namespace shoal::pb {
+class BackupState;
+}
+
+namespace shoal::meta {
+
+class LogTracker;
+
+// Writes a backup of a snapshot every so often (MetaServerOptions::backup_...), as `shoal meta backup` does, and
+// deletes the oldest of its own: those whose names, headers and cluster are as it makes them. It never deletes the
+// newest, nor anything before a new one is whole. After a failure it tries again soon. A thread of its own does all of
+// it, and rests half of the time. Owner: Core; Start and Stop are called on a plain thread, all else on any.
+class Backups {
+ public:
+  Backups(MetaContext& context, leveldb::DB* db, const LogTracker& log);
+  void Start();
+  void Stop() { thread_.Stop(); }
+  void Fill(pb::BackupState* out) const;
+  // A message that tells to use a BACKUP, with the path of the newest in its place, if there is one.
+  std::string NameIn(std::string message) const;
+
+ private:
+  void Run();
+  Duration UntilNext() const;
+  Status MakeOne();
+  void DeleteOldest(int64_t newest_ns, std::vector<FoundBackup>* kept) const;
+  void Note(const Status& made);
+  void SetKept(std::vector<FoundBackup> kept);
+
+  MetaContext& context_;
+  leveldb::DB* db_;
+  const LogTracker& log_;
+  Files& files_;
+  const std::string dir_;
+  const int64_t started_ns_;
+  Gauge& newest_gauge_;
+  Gauge& failed_gauge_;
+  mutable std::mutex mutex_;  // guards the next four
+  std::vector<FoundBackup> kept_;
+  int64_t failed_ns_ = 0;
+  std::string failure_;
+  int64_t tried_ns_ = 0;
+  QuietThread thread_;  // the last member: it uses the others
+};
+
+}  // namespace shoal::meta

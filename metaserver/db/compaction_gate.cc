@@ -1,0 +1,70 @@
+// Compiled without RTTI, as LevelDB itself is.
+#include "metaserver/db/compaction_gate.h"
+
+#include <leveldb/db.h>
+#include <leveldb/env.h>
+
+#include <cmath>
+#include <sstream>
+#include <utility>
+
+namespace shoal::meta {
+
+// The limits are those of VersionSet::Finalize in LevelDB's db/version_set.cc, the table is DBImpl::GetProperty's.
+bool CompactionGate::IsOverfull(const std::string& stats) {
+  constexpr int kLevel0Files = 4;
+  const size_t rule = stats.rfind("---\n");
+  if (rule == std::string::npos) return true;
+  std::istringstream rows(stats.substr(rule + 4));
+  for (std::string row; std::getline(rows, row);) {
+    int level = 0, files = 0;
+    double mib = 0;
+    if (!(std::istringstream(row) >> level >> files >> mib)) return true;
+    if (level == 0 ? files >= kLevel0Files : mib > std::pow(10, level)) return true;
+  }
+  return false;
+}
+
+void CompactionGate::Guard(leveldb::DB* db, std::chrono::milliseconds pause) {
+  std::unique_lock lock(mutex_);
+  guarding_ = false;
+  lock.unlock();
+  changed_.notify_one();
+  if (thread_.joinable()) thread_.join();
+  if (!db) return;
+  lock.lock();
+  guarding_ = true;
+  thread_ = std::thread([this, db, pause] { Run(db, pause); });
+}
+
+void CompactionGate::Schedule(Work work, void* argument) {
+  const std::lock_guard lock(mutex_);
+  if (!guarding_) return env_.Schedule(work, argument);
+  work_ = work;
+  argument_ = argument;
+  changed_.notify_one();
+}
+
+void CompactionGate::Rotated() {
+  const std::lock_guard lock(mutex_);
+  rotated_ = true;
+  changed_.notify_one();
+}
+
+// Levels change only by the work that is let through, so one look at them is enough.
+void CompactionGate::Run(leveldb::DB* db, std::chrono::milliseconds pause) {
+  std::unique_lock lock(mutex_);
+  while (true) {
+    changed_.wait(lock, [this] { return work_ || !guarding_; });
+    if (!work_) return;
+    lock.unlock();
+    std::string stats;
+    const bool necessary = !db->GetProperty("leveldb.stats", &stats) || IsOverfull(stats);
+    lock.lock();
+    if (!necessary) changed_.wait_for(lock, pause, [this] { return rotated_ || !guarding_; });
+    rotated_ = false;
+    env_.Schedule(std::exchange(work_, nullptr), argument_);
+  }
+}
+
+}  // namespace shoal::meta

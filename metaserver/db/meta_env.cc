@@ -1,0 +1,144 @@
+// Compiled without RTTI, as LevelDB itself is: its EnvWrapper has no type information to derive from.
+#include "metaserver/db/meta_env.h"
+
+#include <leveldb/env.h>
+
+#include <algorithm>
+#include <climits>
+
+#include "common/os/descriptors.h"
+
+namespace shoal::meta {
+
+static thread_local bool cached_reads_only = false;
+
+CachedReadsOnly::CachedReadsOnly() { cached_reads_only = true; }
+CachedReadsOnly::~CachedReadsOnly() { cached_reads_only = false; }
+bool CachedReadsOnly::applies() { return cached_reads_only; }
+
+// A table. Any thread.
+class TableFile : public leveldb::RandomAccessFile {
+ public:
+  TableFile(std::unique_ptr<DiskFile> file, std::string path) : file_(std::move(file)), path_(std::move(path)) {}
+
+  // LevelDB never asks for more than the table had when it was written. What can't be read is damaged, whatever the
+  // disk calls it.
+  leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result, char* scratch) const override {
+    *result = leveldb::Slice();
+    const std::span<uint8_t> into(reinterpret_cast<uint8_t*>(scratch), n);
+    Result<size_t> read = cached_reads_only ? file_->ReadCached(offset, into) : file_->Read(offset, into);
+    if (!read) return leveldb::Status::Corruption(read.error().message);
+    if (*read < n) return leveldb::Status::Corruption(path_, "it was cut off");
+    *result = leveldb::Slice(scratch, n);
+    return leveldb::Status::OK();
+  }
+
+ private:
+  const std::unique_ptr<DiskFile> file_;
+  const std::string path_;
+};
+
+// LevelDB's own Env, with an ear for new files. Belongs to the LogTracker; LevelDB's threads call it.
+class MetaEnv : public leveldb::EnvWrapper {
+ public:
+  MetaEnv(LogTracker* tracker, leveldb::Env* env) : EnvWrapper(env), tracker_(tracker) {}
+
+  leveldb::Status NewRandomAccessFile(const std::string& path, leveldb::RandomAccessFile** table) override {
+    *table = nullptr;
+    // LevelDB does not remember this (TableCache::FindTable in its db/table_cache.cc). It would keep a table without
+    // its filter, if only that could not be read (Table::ReadMeta in table/table.cc).
+    if (cached_reads_only) return leveldb::Status::IOError(path, "it is not open");
+    Result<std::unique_ptr<DiskFile>> file = tracker_->OpenToRead(path);
+    const bool passes = !file && file.error().code == ErrorCode::kOverloaded;  // no descriptors left
+    if (!file) {
+      return passes ? leveldb::Status::IOError(file.error().message)
+                    : leveldb::Status::Corruption(file.error().message);
+    }
+    *table = new TableFile(std::move(*file), path);
+    return leveldb::Status::OK();
+  }
+
+  leveldb::Status NewWritableFile(const std::string& name, leveldb::WritableFile** file) override {
+    leveldb::Status status = target()->NewWritableFile(name, file);
+    if (!status.ok()) return status;
+    Status durable;
+    if (name.ends_with(".log")) durable = tracker_->Rotated(name);
+    if (name.ends_with(".ldb")) durable = tracker_->SyncNames();
+    if (durable) return status;
+    delete *file;
+    *file = nullptr;
+    return leveldb::Status::IOError(name, durable.error().message);
+  }
+
+  leveldb::Status RenameFile(const std::string& from, const std::string& to) override {
+    leveldb::Status status = target()->RenameFile(from, to);
+    if (!status.ok() || !to.ends_with("/CURRENT")) return status;
+    Status synced = tracker_->SyncNames();
+    return synced ? status : leveldb::Status::IOError(to, synced.error().message);
+  }
+
+  void Schedule(void (*work)(void*), void* argument) override { tracker_->compactions().Schedule(work, argument); }
+
+ private:
+  LogTracker* tracker_;
+};
+
+static leveldb::Env* EnvOf(const StateFiles& files) { return files.env ? files.env : leveldb::Env::Default(); }
+
+LogTracker::LogTracker(std::string dir, StateFiles files)
+    : dir_(std::move(dir)),
+      files_(*files.files),
+      compactions_(*EnvOf(files)),
+      env_(std::make_unique<MetaEnv>(this, EnvOf(files))) {}
+LogTracker::~LogTracker() = default;
+
+leveldb::Env* LogTracker::env() { return env_.get(); }
+
+Status LogTracker::Rotated(const std::string& path) {
+  // The old log first: batches in the new one must not be durable without those before them.
+  TRY(Sync());
+  TRY(SyncNames());
+  TRY_ASSIGN(std::shared_ptr<DiskFile> log, files_.Open(path, Files::Mode::kRead));
+  if (rotations() > 0) compactions_.Rotated();  // the first log follows no memory table
+  std::lock_guard lock(mutex_);
+  rotations_.fetch_add(1, std::memory_order_relaxed);
+  log_ = std::move(log);
+  path_ = path;
+  return {};
+}
+
+Status LogTracker::Sync() {
+  std::shared_ptr<DiskFile> log;
+  {
+    std::lock_guard lock(mutex_);
+    if (fail_) return Fail(ErrorCode::kIo, "syncing " + path_ + ": made to fail by a test");
+    log = log_;
+  }
+  return log ? log->SyncData() : Status();
+}
+
+Status LogTracker::CheckLog() {
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<DiskFile> log = log_;
+  const std::string path = path_;
+  lock.unlock();
+  if (!log) return {};
+  const Result<std::unique_ptr<DiskFile>> named = files_.Open(path, Files::Mode::kRead);
+  const bool gone = named ? (*named)->Number() != log->Number() : named.error().code == ErrorCode::kNotFound;
+  TRY_ASSIGN(const uint64_t size, log->Size());
+  const bool same = std::exchange(checked_path_, path) == path;
+  const bool shorter = std::exchange(checked_size_, size) > size && same;
+  lock.lock();
+  if (path != path_ || !(gone || shorter)) return {};  // LevelDB deletes a log some time after it has begun the next
+  return Fail(ErrorCode::kCorrupt,
+              path + (gone ? " was deleted or replaced" : " was cut short") + " while it was written");
+}
+
+int TablesToKeepOpen() { return static_cast<int>(std::min<size_t>(AllowDescriptors(kDescriptors) / 4, INT_MAX)); }
+
+void LogTracker::FailSyncsForTest() {
+  std::lock_guard lock(mutex_);
+  fail_ = true;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,83 @@
+// LogTracker: makes LevelDB's log durable in the right order, and on demand.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "common/base/result.h"
+#include "common/os/files.h"
+#include "metaserver/db/compaction_gate.h"
+#include "metaserver/db/state_files.h"
+
+namespace leveldb {
+class Env;
+}
+
+namespace shoal::meta {
+
+// Wraps LevelDB's Env. LevelDB itself never syncs a log that it leaves behind when its memory table is full, nor in
+// time the directory: when a log is made, before a manifest names a table, before it deletes what only the manifest of
+// before needed. Here all that is done when a log or a table is made, and when a manifest has become the current one.
+// Tables are read with pread: LevelDB's own way is to map them, and then a sector that can't be read ends the process
+// (SIGBUS) instead of a call. So each table that LevelDB keeps open has a descriptor.
+//
+// Sync makes everything that was written before the call durable. Owner: MetaServer; outlives the database. Sync is
+// called on any thread.
+class LogTracker {
+ public:
+  explicit LogTracker(std::string dir, StateFiles files = {});
+  ~LogTracker();
+
+  const std::string& dir() const { return dir_; }
+  leveldb::Env* env();
+  CompactionGate& compactions() { return compactions_; }
+  // fdatasync of the current log. An error is final: pages that failed to reach the disk are marked clean.
+  Status Sync();
+  // kCorrupt: the log that is being written was deleted, replaced or cut short. On one thread at a time.
+  Status CheckLog();
+  // How many logs were begun so far: changes when LevelDB's memory table was full.
+  uint64_t rotations() const { return rotations_.load(std::memory_order_relaxed); }
+  // Tests: the next syncs fail.
+  void FailSyncsForTest();
+
+ private:
+  friend class MetaEnv;
+  Result<std::unique_ptr<DiskFile>> OpenToRead(const std::string& path) {
+    return files_.Open(path, Files::Mode::kRead);
+  }
+  Status Rotated(const std::string& path);
+  Status SyncNames() { return files_.SyncDirectory(dir_); }
+
+  const std::string dir_;
+  Files& files_;
+  CompactionGate compactions_;
+  std::unique_ptr<leveldb::Env> env_;
+  std::mutex mutex_;               // guards log_, path_ and fail_
+  std::shared_ptr<DiskFile> log_;  // opened a second time; closed by the last of those who sync it
+  std::string path_;
+  bool fail_ = false;
+  std::string checked_path_;  // by CheckLog
+  uint64_t checked_size_ = 0;
+  std::atomic<uint64_t> rotations_{0};
+};
+
+// While one lives, LevelDB's reads on its thread fail rather than wait for the disk: they use only tables that are
+// open, and pages that the kernel has.
+class CachedReadsOnly {
+ public:
+  CachedReadsOnly();
+  ~CachedReadsOnly();
+  static bool applies();  // on this thread
+  CachedReadsOnly(const CachedReadsOnly&) = delete;
+  CachedReadsOnly& operator=(const CachedReadsOnly&) = delete;
+};
+
+// How many LevelDB may keep open (Options::max_open_files): a quarter of the descriptors that the system lets this
+// process have; half are for connections. With fewer than there are tables, a read that is not cached first has to read
+// the index and the filter of its table again: some 180 KB, which is also what an open one costs in memory.
+int TablesToKeepOpen();
+
+}  // namespace shoal::meta

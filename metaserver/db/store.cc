@@ -1,0 +1,332 @@
+#include "metaserver/db/store.h"
+
+#include <google/protobuf/message_lite.h>
+#include <leveldb/db.h>
+
+#include <algorithm>
+#include <optional>
+
+#include "metaserver/db/meta_env.h"
+#include "metaserver/db/reader_pool.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/verified.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kMinRecords = 1024;  // never evicted below this: what an attempt has just fetched stays
+constexpr size_t kMaxFresh = 200000;
+// Bytes in memory, with what malloc adds: of an entry, and of a decoded record beside twice its encoded size.
+constexpr uint32_t kEntryCost = 112, kRecordCost = 112;
+
+void Unlink(StoreEntry* entry) {
+  entry->newer->older = entry->older;
+  entry->older->newer = entry->newer;
+}
+
+KeyKind FreshKindOf(KeyKind kind) {
+  switch (kind) {
+    case KeyKind::kDentry:
+    case KeyKind::kXattrs:
+    case KeyKind::kExtent:
+    case KeyKind::kOrphan:
+    case KeyKind::kReap:
+    case KeyKind::kTruncate: return KeyKind::kInode;
+    case KeyKind::kSlot: return KeyKind::kSession;
+    case KeyKind::kBackref:
+    case KeyKind::kWork: return KeyKind::kChunk;
+    default: return KeyKind::kCommit;  // none
+  }
+}
+
+// A record as it is stored. Empty: there is none.
+using Encoded = std::optional<std::string>;
+
+Result<Encoded> ReadCold(leveldb::DB& db, const Key& key) {
+  std::string value;
+  const leveldb::Status status = db.Get(Verified(), SliceOf(key), &value);
+  if (status.ok()) return Encoded(std::move(value));
+  if (status.IsNotFound()) return Encoded();
+  return Fail(status.IsCorruption() ? ErrorCode::kCorrupt : ErrorCode::kIo,
+              "reading " + key.ToString() + ": " + status.ToString());
+}
+
+// On the loop, like all else that makes records: glibc's malloc gives other threads arenas of their own, and would not
+// use there what the evicted records have left free here. Null: there is none.
+Result<std::unique_ptr<Message>> Decode(const ColdKey& cold, const Result<Encoded>& read) {
+  if (!read) return Fail(read.error());
+  if (!*read) return nullptr;
+  std::unique_ptr<Message> record(cold.prototype->New());
+  if (!record->ParseFromString(**read)) return Fail(ErrorCode::kCorrupt, cold.key.ToString() + " can't be parsed");
+  return record;
+}
+
+}  // namespace
+
+// A Fetch that waits.
+struct Store::FetchState {
+  explicit FetchState(EventLoop& loop) : done(loop) {}
+  size_t pending = 0;
+  Status status;
+  OneShot<int> done;
+};
+
+// Keys on their way through the pool.
+struct Store::Load {
+  std::vector<ColdKey> keys;
+  std::vector<Result<Encoded>> read;  // ends with the first error
+};
+
+Store::Store(EventLoop& loop, leveldb::DB* db, const Options& options, Metrics& metrics)
+    : loop_(loop),
+      db_(db),
+      options_(options),
+      pool_(std::make_unique<ReaderPool>(options.reader_threads)),
+      hits_(metrics.counter("shoal_metaserver_cache_hits_total", "Records found in the cache")),
+      misses_(metrics.counter("shoal_metaserver_cache_misses_total", "Records read from LevelDB")) {
+  entries_.reserve(1 << 16);
+}
+
+Store::~Store() { Stop(); }
+
+void Store::Stop() {
+  if (stopped_) return;
+  stopped_ = true;
+  pool_->Stop();
+}
+
+bool Store::Covers(KeyKind fresh, KeyKind kind) { return FreshKindOf(kind) == fresh; }
+
+bool Store::KnownAbsent(const Key& key) const {
+  KeyKind kind = FreshKindOf(key.kind());
+  return kind != KeyKind::kCommit && fresh_.contains(Fresh{kind, key.number(0)});
+}
+
+const StoreEntry* Store::Find(const Key& key) {
+  auto it = entries_.find(key);
+  if (it != entries_.end()) {
+    hits_.Add();
+    Touch(&it->second);
+    return &it->second;
+  }
+  return KnownAbsent(key) ? &absent_ : nullptr;
+}
+
+const StoreEntry* Store::ReadCached(const ColdKey& cold) {
+  if (!reads_cached_) return nullptr;
+  const CachedReadsOnly no_waiting;
+  Result<std::unique_ptr<Message>> record = Decode(cold, ReadCold(*db_, cold.key));
+  if (!record) return nullptr;
+  misses_.Add();
+  StoreEntry* entry = Insert(cold.key);
+  SetRecord(entry, std::move(*record));
+  return entry;
+}
+
+void Store::Touch(StoreEntry* entry) {
+  Unlink(entry);
+  entry->newer = &ring_;
+  entry->older = std::exchange(ring_.older, entry);
+  entry->older->newer = entry;
+}
+
+StoreEntry* Store::Insert(const Key& key) {
+  auto [it, inserted] = entries_.try_emplace(key);
+  StoreEntry* entry = &it->second;
+  if (inserted) entry->key = &it->first;
+  Touch(entry);
+  return entry;
+}
+
+void Store::SetRecord(StoreEntry* entry, std::unique_ptr<const Message> record) {
+  uint32_t cost = kEntryCost + (record ? kRecordCost + 2 * static_cast<uint32_t>(record->ByteSizeLong()) : 0);
+  bytes_ += cost;
+  bytes_ -= entry->cost;
+  entry->cost = cost;
+  entry->record = std::move(record);
+}
+
+void Store::Evict() {
+  while (bytes_ > options_.cache_bytes && entries_.size() > kMinRecords) {
+    StoreEntry* last = ring_.newer;
+    if (last->txn > logged_) return;
+    EvictOne(last);
+  }
+}
+
+void Store::EvictOne(StoreEntry* entry) {
+  const Key key = *entry->key;  // the entry goes with its own key
+  KeyKind kind = FreshKindOf(key.kind());
+  if (entry->record && kind != KeyKind::kCommit) fresh_.erase(Fresh{kind, key.number(0)});
+  bytes_ -= entry->cost;
+  Unlink(entry);
+  entries_.erase(key);
+}
+
+void Store::DropCacheForTest() {
+  reads_cached_ = false;
+  for (StoreEntry* next = ring_.newer; next != &ring_;) {
+    StoreEntry* entry = std::exchange(next, next->newer);
+    if (entry->txn <= logged_) EvictOne(entry);
+  }
+}
+
+void Store::MarkFresh(KeyKind kind, uint64_t id) {
+  Fresh fresh{kind, id};
+  if (!fresh_.insert(fresh).second) return;
+  fresh_order_.push_back(fresh);
+  if (fresh_order_.size() > kMaxFresh) {
+    fresh_.erase(fresh_order_.front());
+    fresh_order_.pop_front();
+  }
+}
+
+void Store::Apply(TxnId txn, std::vector<RecordChange> changes) {
+  for (RecordChange& change : changes) {
+    StoreEntry* entry = Insert(change.key);
+    SetRecord(entry, std::move(change.record));
+    entry->txn = txn;
+    pinned_.emplace_back(txn, change.key);
+    if (!loading_.empty()) {
+      auto it = loading_.find(change.key);
+      if (it != loading_.end()) it->second.stale = true;
+    }
+  }
+}
+
+void Store::Logged(TxnId txn) {
+  logged_ = txn;
+  while (!pinned_.empty() && pinned_.front().first <= txn) pinned_.pop_front();
+  Evict();
+}
+
+Task<Status> Store::Fetch(std::vector<ColdKey> keys) {
+  auto state = std::make_shared<FetchState>(loop_);
+  auto load = std::make_shared<Load>();
+  for (const ColdKey& cold : keys) {
+    if (entries_.contains(cold.key)) continue;
+    auto [it, inserted] = loading_.try_emplace(cold.key);
+    it->second.waiters.push_back(state);
+    ++state->pending;
+    if (inserted) load->keys.push_back(cold);
+  }
+  if (!load->keys.empty()) {
+    misses_.Add(load->keys.size());
+    pool_->Run([this, load] {
+      for (const ColdKey& cold : load->keys) {
+        if (!load->read.emplace_back(ReadCold(*db_, cold.key))) break;
+      }
+      loop_.Post([this, load] { Loaded(*load); });
+    });
+  }
+  if (state->pending > 0) co_await state->done;
+  co_return state->status;
+}
+
+void Store::Loaded(Load& load) {
+  std::vector<std::unique_ptr<Message>> records;
+  Status status;
+  for (size_t i = 0; i < load.read.size() && status; ++i) {
+    Result<std::unique_ptr<Message>> record = Decode(load.keys[i], load.read[i]);
+    if (record) records.push_back(std::move(*record));
+    else status = Fail(std::move(record).error());
+  }
+  for (size_t i = 0; i < load.keys.size(); ++i) {
+    auto it = loading_.find(load.keys[i].key);
+    if (it == loading_.end()) continue;
+    Loading loading = std::move(it->second);
+    loading_.erase(it);
+    if (status && !loading.stale && !entries_.contains(load.keys[i].key)) {
+      SetRecord(Insert(load.keys[i].key), std::move(records[i]));
+    }
+    for (auto& waiter : loading.waiters) {
+      if (!status) waiter->status = status;
+      if (--waiter->pending == 0) waiter->done.Set(0);
+    }
+  }
+  Evict();
+}
+
+std::vector<ScannedRecord> Store::Overlay(const Key& start, const Key& end) const {
+  std::vector<ScannedRecord> overlay;
+  for (const auto& [txn, key] : pinned_) {
+    if (key < start || !(key < end)) continue;
+    overlay.push_back({key, {}});
+  }
+  std::sort(overlay.begin(), overlay.end(), [](const auto& a, const auto& b) { return a.key < b.key; });
+  overlay.erase(
+      std::unique(overlay.begin(), overlay.end(), [](const auto& a, const auto& b) { return a.key == b.key; }),
+      overlay.end());
+  for (ScannedRecord& record : overlay) {
+    auto it = entries_.find(record.key);
+    CHECK(it != entries_.end());
+    record.deleted = !it->second.record;
+    if (!record.deleted) record.value = it->second.record->SerializeAsString();
+  }
+  return overlay;
+}
+
+namespace {
+
+// One scan on a pool thread: LevelDB's snapshot, with the overlay's records in place of its own.
+Result<Store::ScanResult> RunScan(leveldb::DB* db, const leveldb::Snapshot* snapshot, const Store::ScanOptions& options,
+                                  std::vector<ScannedRecord>& overlay) {
+  std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(snapshot)));
+  Store::ScanResult result;
+  size_t bytes = 0, steps = 0, next = 0;
+  it->Seek(SliceOf(options.start));
+  while (true) {
+    bool from_db = it->Valid() && ViewOf(it->key()) < options.end.view();
+    bool from_overlay = next < overlay.size();
+    if (!from_db && !from_overlay) break;
+    if (from_db && from_overlay) {
+      int order = ViewOf(it->key()).compare(overlay[next].key.view());
+      from_overlay = order >= 0;
+      if (order == 0) it->Next();  // the overlay's is newer
+      from_db = order < 0;
+    }
+    Key key = from_overlay ? overlay[next].key : Key::FromBytes(ViewOf(it->key()));
+    if (++steps > options.max_steps || result.records.size() >= options.max_records || bytes >= options.max_bytes) {
+      result.next = key;
+      break;
+    }
+    if (from_overlay) {
+      ScannedRecord& record = overlay[next++];
+      if (record.deleted || (options.filter && !options.filter(key, record.value))) continue;
+      bytes += record.value.size();
+      result.records.push_back(std::move(record));
+    } else {
+      std::string_view value = ViewOf(it->value());
+      if (!options.filter || options.filter(key, value)) {
+        bytes += value.size();
+        result.records.push_back({key, std::string(value)});
+      }
+      it->Next();
+    }
+  }
+  if (!it->status().ok()) return Fail(ErrorCode::kIo, "scanning metadata: " + it->status().ToString());
+  return result;
+}
+
+}  // namespace
+
+Task<Result<Store::ScanResult>> Store::Scan(ScanOptions options) {
+  struct Job {
+    Job(EventLoop& loop, ScanOptions o) : options(std::move(o)), done(loop) {}
+    ScanOptions options;
+    std::vector<ScannedRecord> overlay;
+    const leveldb::Snapshot* snapshot = nullptr;
+    OneShot<Result<ScanResult>> done;
+  };
+  auto job = std::make_shared<Job>(loop_, std::move(options));
+  job->overlay = Overlay(job->options.start, job->options.end);
+  job->snapshot = db_->GetSnapshot();
+  pool_->Run([this, job] {
+    auto result = std::make_shared<Result<ScanResult>>(RunScan(db_, job->snapshot, job->options, job->overlay));
+    db_->ReleaseSnapshot(job->snapshot);
+    loop_.Post([job, result] { job->done.Set(std::move(*result)); });
+  });
+  co_return co_await job->done;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,49 @@
+#include "metaserver/namespace/attr.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "common/base/limits.h"
+#include "common/cluster/posix_rules.h"
+#include "metaserver/namespace/permission.h"
+
+namespace shoal::meta {
+
+void FillAttr(InodeId id, const pb::InodeRecord& inode, pb::Attr* attr) {
+  attr->set_inode(id.value);
+  attr->set_mode(inode.mode());
+  attr->set_nlink(inode.nlink());
+  attr->set_uid(inode.uid());
+  attr->set_gid(inode.gid());
+  attr->set_rdev(inode.rdev());
+  attr->set_size(inode.size());
+  if (S_ISREG(inode.mode())) {
+    const uint64_t full = (inode.size() + kBlockSize - 1) / kBlockSize * kBlockSize;
+    const uint64_t uncounted = inode.written_chunks() - std::min(inode.written_chunks(), inode.counted_chunks());
+    // GNU tar takes a file without blocks for one hole and does not read it. A restored state, or one whose last writer
+    // has died, may know of fewer than there are: so a file that was ever written has one.
+    const uint64_t least = inode.written_chunks() > 0 ? kBlockSize : 0;
+    const uint64_t allocated = std::max(least, uncounted * kChunkSize + inode.blocks() * kBlockSize);
+    attr->set_allocated_bytes(std::min(full, allocated));
+  } else if (S_ISDIR(inode.mode())) {
+    attr->set_allocated_bytes(kBlockSize);
+  }
+  attr->set_atime_ns(inode.atime_ns());
+  attr->set_mtime_ns(inode.mtime_ns());
+  attr->set_ctime_ns(inode.ctime_ns());
+  attr->set_btime_ns(inode.btime_ns());
+  attr->set_change(inode.change());
+  attr->set_copies(inode.copies());
+  attr->set_no_xattrs(!inode.has_xattrs() && inode.access_acl().empty() && inode.default_acl().empty());
+}
+
+bool ClearSetIds(const pb::Caller& caller, pb::InodeRecord* inode) {
+  if (S_ISDIR(inode->mode())) return false;
+  const uint32_t clear = SetIdsToClear(inode->mode(), MaySetGroupId(caller, *inode));
+  if (!clear) return false;
+  inode->set_mode(inode->mode() & ~clear);
+  return true;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,13 @@
+// GET_ATTR: the attributes of an inode. Whoever has its number may see them, as with fstat(2).
+#include "metaserver/namespace/ops/ops.h"
+#include "metaserver/namespace/ops/parts.h"
+
+namespace shoal::meta {
+
+Status GetAttr(View& view, const pb::GetAttrRequest& request, pb::AttrResponse& response) {
+  const InodeId id(request.inode());
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  return TellAttr(view, id, *inode, response.mutable_attr());
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,181 @@
+#include "metaserver/namespace/ops/parts.h"
+
+#include <fmt/format.h>
+#include <linux/capability.h>
+#include <sys/stat.h>
+
+#include "common/base/limits.h"
+#include "common/cluster/posix_rules.h"
+#include "metaserver/namespace/acl.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/file_flags.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/txn/context.h"
+#include "metaserver/txn/mode.h"
+
+namespace shoal::meta {
+
+Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return Fail(ErrorCode::kStale, fmt::format("inode {:x} no longer exists", id.value));
+  return inode;
+}
+
+Result<const pb::InodeRecord*> NeedDirectory(View& view, InodeId id, uint32_t access) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return Fail(ErrorCode::kNotFound, "the directory was removed");  // in which there are no names
+  if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
+  if (access) {
+    TRY(view.context().leases->ReadNames(view, view.session(), id));
+    if (access & kWrite) {
+      TRY(CheckFlags(view, id, *inode, FS_IMMUTABLE_FL));
+    }
+    TRY(CheckAccess(view.caller(), *inode, access));
+  }
+  if ((access & kWrite) && inode->nlink() == 0) return Fail(ErrorCode::kNotFound, "the directory was removed");
+  return inode;
+}
+
+Status CheckMayRemove(View& view, InodeId directory, const pb::InodeRecord& directory_record, InodeId id,
+                      const pb::InodeRecord& inode) {
+  TRY(CheckSticky(view.caller(), directory_record, inode));
+  TRY(CheckFlags(view, directory, directory_record, FS_APPEND_FL));
+  return CheckFlags(view, id, inode, FS_IMMUTABLE_FL | FS_APPEND_FL);
+}
+
+Status CheckIsInode(const Dentry& entry, uint64_t expected) {
+  if (!expected || entry.inode.value == expected) return {};
+  return Fail(ErrorCode::kStale,
+              fmt::format("the name refers to inode {:x} now, not {:x}", entry.inode.value, expected));
+}
+
+Result<const pb::InodeRecord*> MadeBefore(View& view, InodeId id) {
+  if (!view.caller().late()) return nullptr;
+  return view.GetInode(id);
+}
+
+Status CheckUnchanged(View& view, const pb::InodeRecord& inode, uint64_t change) {
+  // What others did after the lease was lost is newer than what the client did under it. The counter alone can't tell
+  // their change from an earlier one of the client that was refused.
+  const bool same = inode.change() == change && inode.ctime_ns() <= view.caller().now_ns();
+  if (!view.caller().late() || same) return {};
+  return Fail(ErrorCode::kStale, "another client changed it after this client lost its lease");
+}
+
+Result<const pb::InodeRecord*> NeedNamed(View& view, const Dentry& entry, std::string_view name) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(entry.inode));
+  if (!inode) {
+    return Fail(ErrorCode::kCorrupt,
+                fmt::format("the entry \"{}\" refers to inode {:x}, which does not exist; run 'shoal meta check'", name,
+                            entry.inode.value));
+  }
+  return inode;
+}
+
+Status TellAttr(View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr, LeaseMode want) {
+  TRY_ASSIGN(LeaseMode mode, view.context().leases->Tell(view, view.session(), id, want));
+  FillAttr(id, inode, attr);
+  attr->set_lease(static_cast<uint32_t>(mode));
+  return {};
+}
+
+Status TellDirectory(View& view, InodeId id, pb::Attr* attr) {
+  Leases& leases = *view.context().leases;
+  if (leases.Held(view.session(), id) == LeaseMode::kNone) return {};
+  TRY_ASSIGN(const pb::InodeRecord* directory, NeedInode(view, id));
+  return TellAttr(view, id, *directory, attr, leases.IsSharedLately(id) ? LeaseMode::kShared : LeaseMode::kExclusive);
+}
+
+Status TellExtents(View& view, InodeId id, const pb::InodeRecord& inode,
+                   google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
+  constexpr size_t kInAnswer = 8;
+  if (!S_ISREG(inode.mode()) || inode.extents() == 0) return {};
+  return view.context().chunks->FillExtents(view, id, inode, kInAnswer, extents);
+}
+
+Result<NewInode> MakeInode(View& view, const pb::InodeRecord& parent, uint32_t mode, uint32_t umask, InodeId chosen) {
+  const pb::Caller& caller = view.caller();
+  TRY_ASSIGN(InodeId id, view.NewInodeId(chosen));
+  Ownership made{mode, caller.uid(), caller.gid()};
+  InheritGroup({parent.mode(), parent.uid(), parent.gid()}, &made);
+  mode = made.mode;
+  const bool may_set_group_id = InGroup(caller, made.gid) || IsCapable(caller, CAP_FSETID, parent);
+  if (!S_ISDIR(mode) && (mode & S_ISGID) && (mode & S_IXGRP) && !may_set_group_id) mode &= ~S_ISGID;
+  pb::InodeRecord* inode = view.PutInode(id);
+  const bool inherits = !parent.default_acl().empty() && !S_ISLNK(mode);
+  inode->set_mode(inherits ? mode : mode & ~(umask & 0777));
+  if (inherits) InheritAcl(parent, inode);
+  inode->set_nlink(S_ISDIR(mode) ? 2 : 1);
+  inode->set_uid(made.uid);
+  inode->set_gid(made.gid);
+  inode->set_atime_ns(view.now_ns());
+  inode->set_mtime_ns(view.now_ns());
+  inode->set_ctime_ns(view.now_ns());
+  inode->set_btime_ns(view.now_ns());
+  inode->set_change(1);
+  if (S_ISREG(mode)) inode->set_copies(parent.copies() ? parent.copies() : view.context().default_copies);
+  if (S_ISDIR(mode)) inode->set_size(kBlockSize);
+  view.stats().inodes += 1;
+  return NewInode{id, inode};
+}
+
+pb::InodeRecord* TouchParent(View& view, InodeId parent, int entries) {
+  pb::InodeRecord* directory = view.MutableInode(parent);
+  directory->set_entries(directory->entries() + entries);
+  TouchModified(directory, view.now_ns());
+  return directory;
+}
+
+Status NameInode(View& view, InodeId parent, std::string_view name, const NewInode& inode) {
+  const bool is_directory = S_ISDIR(inode.record->mode());
+  inode.record->set_parent(parent.value);
+  TRY(AddDentry(view, parent, name, inode.id, inode.record->mode() & S_IFMT));
+  pb::InodeRecord* directory = TouchParent(view, parent, 1);
+  if (is_directory) directory->set_nlink(directory->nlink() + 1);
+  if (is_directory && parent != kRootInode) inode.record->set_copies(directory->copies());
+  return {};
+}
+
+Result<const pb::InodeRecord*> PrepareNew(View& view, InodeId parent, std::string_view name) {
+  TRY(CheckName(name));
+  WantDentry(view, parent, name);
+  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(view, parent, kExecute));
+  TRY_ASSIGN(Dentry entry, FindDentry(view, parent, name));
+  if (entry) return Fail(ErrorCode::kExists);
+  TRY(NeedDirectory(view, parent, kWrite | kExecute));
+  return directory;
+}
+
+Status CheckWritable(View& view) {
+  if (view.caller().read_only()) return Fail(ErrorCode::kReadOnly, "the client's key is read-only");
+  return view.answered() ? Status() : view.context().mode->Allows(pb::OPEN);
+}
+
+Status TruncateForOpen(View& view, InodeId id) {
+  TRY(view.context().leases->Change(view, view.session(), id));
+  TRY(view.WaitWhileBusy(id));
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  if (inode->size() > 0 || inode->extents() > 0) {
+    TRY(view.context().chunks->Truncate(view, id, 0));
+  }
+  TRY(DropCapability(view, id, *inode));
+  pb::InodeRecord* changed = view.MutableInode(id);
+  if (!IsCapable(view.caller(), CAP_FSETID)) ClearSetIds(view.caller(), changed);
+  TouchModified(changed, view.now_ns());
+  return {};
+}
+
+Status DropCapability(View& view, InodeId id, const pb::InodeRecord& inode) {
+  if (!inode.has_xattrs()) return {};
+  TRY_ASSIGN(const pb::XattrsRecord* xattrs, view.GetXattrs(id));
+  if (!xattrs) return {};
+  for (int i = 0; i < xattrs->xattrs_size(); ++i) {
+    if (xattrs->xattrs(i).name() != "security.capability") continue;
+    view.Mutable<pb::XattrsRecord>(XattrsKey(id))->mutable_xattrs()->DeleteSubrange(i, 1);
+    break;
+  }
+  return {};
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,126 @@
+// READ_DIR: a part of a directory in the order of its cookies, read from a snapshot on the pool's threads; so an
+// entry that exists all the while is listed exactly once whatever else changes.
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "common/base/clock.h"
+#include "metaserver/db/store.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/ops/ops.h"
+#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/txn/driver.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr uint32_t kMaxEntries = 4096;
+constexpr size_t kMaxBytes = 1 << 20;
+constexpr size_t kEntryBytes = 32;  // of an entry beside its name
+constexpr size_t kAttrBytes = 110;
+constexpr Duration kOthersTell = 1s;  // what other clients have not told by then is left out
+
+// `attributes`: whether those of what is in it may be told. A mount's kernel asks that by itself.
+Status CheckDirectory(View& view, const pb::ReadDirRequest& request, pb::ReadDirResponse& response, bool* attributes) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, InodeId(request.inode())));
+  if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
+  TRY(view.context().leases->ReadNames(view, SessionId(request.caller().session()), InodeId(request.inode())));
+  // As with open(2): who began to read may go on.
+  if (request.cookie() == 0 || request.caller().squashed()) {
+    TRY(CheckAccess(request.caller(), *inode, kRead));
+  }
+  *attributes =
+      request.with_attr() && (!request.caller().squashed() || CheckAccess(request.caller(), *inode, kExecute));
+  response.set_parent(inode->parent());
+  return {};
+}
+
+// False: the answer is full.
+bool AddBucket(const Key& key, const pb::DentryBucket& bucket, const pb::ReadDirRequest& request, uint32_t max_entries,
+               size_t max_bytes, size_t* bytes, pb::ReadDirResponse& response) {
+  for (const auto& entry : bucket.entries()) {
+    uint64_t cookie = key.number(1) | entry.collision();
+    if (cookie <= request.cookie()) continue;
+    size_t size = kEntryBytes + entry.name().size() + (request.with_attr() ? kAttrBytes : 0);
+    bool full = response.entries_size() >= static_cast<int>(max_entries) || *bytes + size > max_bytes;
+    if (full && response.entries_size() > 0) return false;
+    *bytes += size;
+    pb::DirEntry* out = response.add_entries();
+    out->set_name(entry.name());
+    out->set_cookie(cookie);
+    out->set_inode(entry.inode());
+    out->set_type(entry.type());
+  }
+  return true;
+}
+
+Status HearOthers(View& view, SessionId session, const pb::ReadDirResponse& response) {
+  std::vector<InodeId> listed;
+  for (const auto& entry : response.entries()) listed.emplace_back(entry.inode());
+  for (InodeId id : listed) view.Want<pb::InodeRecord>(InodeKey(id));
+  return view.context().leases->TellLater(view, session, listed);
+}
+
+Status FillAttrs(View& view, SessionId session, pb::ReadDirResponse& response) {
+  for (const auto& entry : response.entries()) view.Want<pb::InodeRecord>(InodeKey(InodeId(entry.inode())));
+  for (auto& entry : *response.mutable_entries()) {
+    entry.clear_attr();  // of an attempt before
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(entry.inode())));
+    if (!inode) continue;  // removed since the snapshot: listed without attributes
+    // So is what another client may be writing: who wants to know asks for it.
+    std::optional<LeaseMode> lease = view.context().leases->TellNow(session, InodeId(entry.inode()));
+    if (!lease) continue;
+    FillAttr(InodeId(entry.inode()), *inode, entry.mutable_attr());
+    entry.mutable_attr()->set_lease(static_cast<uint32_t>(*lease));
+  }
+  return {};
+}
+
+}  // namespace
+
+Task<Result<TxnId>> ReadDir(MetaContext* context, const pb::ReadDirRequest& request, pb::ReadDirResponse& response) {
+  bool attributes = false;
+  auto check = [&](View& view) { return CheckDirectory(view, request, response, &attributes); };
+  CO_TRY(co_await context->driver->Execute(check));
+
+  const uint32_t max_entries = std::clamp<uint32_t>(request.max_entries(), 1, kMaxEntries);
+  const size_t max_bytes = std::clamp<size_t>(request.max_bytes(), 512, kMaxBytes);
+  Store::ScanOptions options;
+  options.start = DentryKey(InodeId(request.inode()), request.cookie() & ~uint64_t{0xff});
+  options.end = Key(KeyKind::kDentry, request.inode()).PrefixEnd();
+  options.max_records = max_entries + 1;
+  options.max_bytes = max_bytes;
+  const TxnId submitted = context->commit->submitted();
+  size_t bytes = 0;
+  while (true) {
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await context->store->Scan(options));
+    bool full = false;
+    for (const ScannedRecord& record : page.records) {
+      pb::DentryBucket bucket;
+      if (!bucket.ParseFromString(record.value)) co_return Fail(ErrorCode::kCorrupt, record.key.ToString());
+      full = !AddBucket(record.key, bucket, request, max_entries, max_bytes, &bytes, response);
+      if (full) break;
+    }
+    if (full) break;
+    if (page.next.empty()) {
+      response.set_end(true);
+      break;
+    }
+    options.start = page.next;
+  }
+  const SessionId session(request.caller().session());
+  if (attributes && request.complete() && response.entries_size() > 0) {
+    auto hear = [&](View& view) { return HearOthers(view, session, response); };
+    (void)co_await context->driver->Execute(hear, CommitLevel::kLogged, Now() + kOthersTell);
+  }
+  if (attributes && response.entries_size() > 0) {
+    auto fill = [&](View& view) { return FillAttrs(view, session, response); };
+    CO_TRY(co_await context->driver->Execute(fill));
+  }
+  // The snapshot has seen what was submitted then.
+  CO_TRY(co_await context->commit->Wait(submitted, CommitLevel::kLogged));
+  co_return submitted;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,269 @@
+// REMOVE_TREE: removes a name with all that is below it, as `rm -r` does, a part with each call. Nothing is kept
+// between the calls: the client says where to go on.
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <deque>
+#include <span>
+
+#include "metaserver/namespace/ops/ops.h"
+#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/txn/context.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/mode.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kNamesInBatch = 64;
+constexpr uint32_t kPageEntries = 1024;
+constexpr uint32_t kPageBytes = 128 << 10;
+constexpr int kMaxFailures = 1000;  // in one answer
+constexpr size_t kMaxPath = 2000;   // of one of them; longer ones lack their begin
+constexpr Duration kPartTime = 500ms;
+
+// What became of some names of one directory, in their order: of all, or of those before one that is to be emptied
+// first. A plain value.
+struct Outcome {
+  std::vector<Status> removed;
+  InodeId below;  // that one; none: there was no such
+  uint64_t names = 0, bytes = 0;
+};
+
+Status RemoveOne(View& view, const pb::UnlinkRequest& name, Outcome* outcome) {
+  pb::UnlinkResponse response;
+  Status removed = Unlink(view, name, response);
+  if (!removed && !view.abandoned() && removed.error().code == ErrorCode::kIsDirectory)
+    removed = Rmdir(view, name, response);
+  if (!removed) return removed;
+  ++outcome->names;
+  if (response.attr().nlink() == 0) outcome->bytes += response.attr().size();
+  return {};
+}
+
+// A directory that can't be removed from where it is may have names in it that can be.
+Result<InodeId> BelowRefused(View& view, InodeId directory, const std::string& name) {
+  if (!NeedDirectory(view, directory, kExecute)) return InodeId();
+  TRY_ASSIGN(Dentry found, FindDentry(view, directory, name));
+  if (!found) return InodeId();
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedNamed(view, found, name));
+  if (!S_ISDIR(inode->mode())) return InodeId();
+  TRY(view.context().leases->ReadNames(view, view.session(), found.inode));
+  return inode->entries() > 0 ? found.inode : InodeId();
+}
+
+// One batch. `expected`: the name is to be removed only if it is this inode. `emptied`: the first name has been gone
+// through already, so what is in it now was made since.
+Status RemoveNames(View& view, InodeId directory, std::span<const pb::DirEntry> names, uint64_t expected, bool emptied,
+                   Outcome* outcome) {
+  *outcome = {};
+  TRY(view.context().mode->Allows(pb::REMOVE_TREE));  // it may have waited for a lease
+  for (const pb::DirEntry& entry : names) {
+    WantDentry(view, directory, entry.name());
+    if (entry.inode()) view.Want<pb::InodeRecord>(InodeKey(InodeId(entry.inode())));
+  }
+  pb::UnlinkRequest request;
+  request.set_parent(directory.value);
+  for (const pb::DirEntry& entry : names) {
+    request.set_name(entry.name());
+    request.set_inode(expected ? expected : entry.inode());
+    Status removed = RemoveOne(view, request, outcome);
+    if (view.abandoned()) return removed;
+    const ErrorCode code = removed ? ErrorCode::kOk : removed.error().code;
+    const bool was_below = emptied && outcome->removed.empty();
+    if (code == ErrorCode::kNotEmpty && !was_below) {
+      TRY_ASSIGN(Dentry found, FindDentry(view, directory, entry.name()));
+      outcome->below = found.inode;
+      return {};
+    }
+    if ((code == ErrorCode::kAccessDenied || code == ErrorCode::kNotPermitted) && !was_below) {
+      TRY_ASSIGN(outcome->below, BelowRefused(view, directory, entry.name()));
+      if (outcome->below) return {};
+    }
+    const bool gone = code == ErrorCode::kNotFound || code == ErrorCode::kStale;  // somebody else was faster
+    outcome->removed.push_back(gone ? Status() : removed);
+  }
+  return {};
+}
+
+// One call. Lives in the coroutine that awaits it.
+class TreeRemover {
+ public:
+  TreeRemover(MetaContext& context, const pb::RemoveTreeRequest& request, pb::RemoveTreeResponse& response)
+      : context_(context), request_(request), response_(response) {
+    // It gets no leases, and those of its session are recalled like all others: it does not hear what is removed.
+    caller_ = request.caller();
+    caller_.clear_session();
+    caller_.clear_sequence();
+    for (const pb::TreePlace& place : request.places()) levels_.emplace_back().place = place;
+  }
+  Task<Result<TxnId>> Run(SteadyTime until);
+
+ private:
+  // A directory that is being emptied, and what comes next in it.
+  struct Level {
+    pb::TreePlace place;
+    std::deque<pb::DirEntry> names;
+    bool is_read = false;  // nothing follows those
+  };
+
+  Task<Status> Step();
+  Task<Status> RemoveTop(bool emptied);
+  Task<Status> ReadNames(Level* level);
+  Task<Status> RemoveSome(Level* level);
+  Task<Status> Execute(FunctionRef<Status(View&)> remove, const Outcome* outcome);
+  void Leave();
+  void Enter(InodeId directory, const std::string& name);
+  void Failed(const std::string& name, const Error& error);
+
+  MetaContext& context_;
+  const pb::RemoveTreeRequest& request_;
+  pb::RemoveTreeResponse& response_;
+  pb::Caller caller_;
+  std::deque<Level> levels_;  // references stay good while others are added
+  TxnId last_;
+};
+
+Task<Result<TxnId>> TreeRemover::Run(SteadyTime until) {
+  if (levels_.empty()) {
+    CO_TRY(co_await RemoveTop(false));
+  }
+  while (!levels_.empty()) {
+    CO_TRY(co_await Step());
+    if (std::chrono::steady_clock::now() >= until || response_.failures_size() >= kMaxFailures) break;
+    if (context_.driver->stopping()) co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
+  }
+  for (Level& level : levels_) {
+    if (!level.names.empty()) level.place.set_cookie(level.names.front().cookie());
+    response_.add_places()->Swap(&level.place);
+  }
+  // No client can hand this in after a power cut.
+  CO_TRY(co_await context_.commit->Wait(last_, CommitLevel::kDurable));
+  co_return last_;
+}
+
+Task<Status> TreeRemover::Step() {
+  Level* level = &levels_.back();
+  if (level->names.empty() && !level->is_read) {
+    CO_TRY(co_await ReadNames(level));
+  }
+  if (!level->names.empty()) co_return co_await RemoveSome(level);
+  const bool failed = level->place.failed();
+  levels_.pop_back();
+  if (levels_.empty()) {
+    if (!failed) co_return co_await RemoveTop(true);
+    co_return Status();
+  }
+  level = &levels_.back();
+  if (failed) {
+    level->place.set_failed(true);
+    if (!level->names.empty()) {
+      level->names.pop_front();
+    } else {  // of a call before: its names are read from there on
+      level->place.set_cookie(level->place.cookie() + 1);
+    }
+  } else {
+    level->place.set_emptied(true);
+  }
+  co_return Status();
+}
+
+Task<Status> TreeRemover::Execute(FunctionRef<Status(View&)> remove, const Outcome* outcome) {
+  CO_TRY_ASSIGN(const TxnId done, co_await context_.driver->ExecuteFor(&caller_, remove));
+  last_ = std::max(last_, done);
+  response_.set_removed(response_.removed() + outcome->names);
+  response_.set_bytes(response_.bytes() + outcome->bytes);
+  co_return Status();
+}
+
+// The name that was given.
+Task<Status> TreeRemover::RemoveTop(bool emptied) {
+  pb::DirEntry top;
+  top.set_name(request_.name());
+  Outcome outcome;
+  const auto remove = [&](View& view) {
+    return RemoveNames(view, InodeId(request_.parent()), std::span(&top, 1), request_.inode(), emptied, &outcome);
+  };
+  CO_TRY(co_await Execute(remove, &outcome));
+  if (outcome.below) Enter(outcome.below, "");
+  if (!outcome.removed.empty() && !outcome.removed[0]) Failed("", outcome.removed[0].error());
+  co_return Status();
+}
+
+void TreeRemover::Enter(InodeId directory, const std::string& name) {
+  Level& level = levels_.emplace_back();
+  level.place.set_inode(directory.value);
+  level.place.set_name(name);
+}
+
+void TreeRemover::Failed(const std::string& name, const Error& error) {
+  pb::TreeFailure* failure = response_.add_failures();
+  std::string path = name;
+  auto level = levels_.rbegin();
+  for (; level != levels_.rend() && path.size() < kMaxPath; ++level) {
+    const std::string& above = level->place.name();
+    if (!above.empty()) path = path.empty() ? above : above + "/" + path;
+  }
+  if (level != levels_.rend()) path = ".../" + path;
+  failure->set_path(path);
+  failure->set_error(static_cast<uint32_t>(error.code));
+  failure->set_message(error.message);
+  if (!levels_.empty()) levels_.back().place.set_failed(true);
+}
+
+Task<Status> TreeRemover::ReadNames(Level* level) {
+  pb::ReadDirRequest request;
+  *request.mutable_caller() = caller_;
+  request.set_inode(level->place.inode());
+  request.set_cookie(level->place.cookie() ? level->place.cookie() - 1 : 0);  // it gives what comes behind that
+  request.set_max_entries(kPageEntries);
+  request.set_max_bytes(kPageBytes);
+  pb::ReadDirResponse page;
+  Result<TxnId> read = co_await ReadDir(&context_, request, page);
+  level->is_read = !read || page.end();
+  if (!read) {
+    const ErrorCode code = read.error().code;
+    const bool gone = code == ErrorCode::kStale || code == ErrorCode::kNotFound;
+    if (!gone) Failed("", read.error());
+    co_return Status();
+  }
+  const bool same = page.entries_size() > 0 && page.entries(0).cookie() == level->place.cookie();
+  if (!same) level->place.set_emptied(false);
+  for (pb::DirEntry& entry : *page.mutable_entries()) level->names.push_back(std::move(entry));
+  if (!level->names.empty()) level->place.set_cookie(level->names.back().cookie() + 1);
+  co_return Status();
+}
+
+Task<Status> TreeRemover::RemoveSome(Level* level) {
+  const size_t count = std::min(level->names.size(), kNamesInBatch);
+  const std::vector<pb::DirEntry> names(level->names.begin(), level->names.begin() + static_cast<ptrdiff_t>(count));
+  const bool emptied = level->place.emptied();
+  Outcome outcome;
+  const auto remove = [&](View& view) {
+    return RemoveNames(view, InodeId(level->place.inode()), names, 0, emptied, &outcome);
+  };
+  CO_TRY(co_await Execute(remove, &outcome));
+  for (size_t i = 0; i < outcome.removed.size(); ++i) {
+    if (!outcome.removed[i]) Failed(names[i].name(), outcome.removed[i].error());
+    level->names.pop_front();
+  }
+  if (!outcome.removed.empty()) level->place.set_emptied(false);
+  if (outcome.below) Enter(outcome.below, names[outcome.removed.size()].name());
+  co_return Status();
+}
+
+}  // namespace
+
+Task<Result<TxnId>> RemoveTreePart(MetaContext* context, Duration time, const pb::RemoveTreeRequest& request,
+                                   pb::RemoveTreeResponse& response) {
+  TreeRemover remover(*context, request, response);
+  co_return co_await remover.Run(std::chrono::steady_clock::now() + time);
+}
+
+Task<Result<TxnId>> RemoveTree(MetaContext* context, const pb::RemoveTreeRequest& request,
+                               pb::RemoveTreeResponse& response) {
+  return RemoveTreePart(context, kPartTime, request, response);
+}
+
+}  // namespace shoal::meta

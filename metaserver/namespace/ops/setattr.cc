@@ -1,0 +1,144 @@
+// SET_ATTR: chmod, chown, truncate, utimens, in one batch.
+#include <linux/capability.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "common/base/limits.h"
+#include "metaserver/namespace/acl.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/ops/ops.h"
+#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/txn/context.h"
+
+namespace shoal::meta {
+namespace {
+
+using Request = pb::SetAttrRequest;
+
+Status CheckOwnership(const pb::Caller& caller, const Request& request, const pb::InodeRecord& inode) {
+  if (request.has_mode() && !MayActAsOwner(caller, inode))
+    return Fail(ErrorCode::kNotPermitted, "only the owner can change the mode");
+  if (IsCapable(caller, CAP_CHOWN, inode)) return {};
+  const bool owner = caller.uid() == inode.uid();
+  if (request.has_uid() && (!owner || request.uid() != inode.uid())) {
+    return Fail(ErrorCode::kNotPermitted, "only the superuser can change the owner");
+  }
+  if (request.has_gid() && (!owner || (request.gid() != inode.gid() && !InGroup(caller, request.gid())))) {
+    return Fail(ErrorCode::kNotPermitted, "only the owner can change the group, to one of their own groups");
+  }
+  return {};
+}
+
+// The client has opened it to write, and was permitted to do that then. Not all are believed.
+bool IsOpenToWrite(View& view, const Request& request, const pb::InodeRecord& inode) {
+  if (!request.opened_for_write() || !view.caller().squashed()) return request.opened_for_write();
+  return view.context().sessions->CheckOpened(view.caller(), InodeId(request.inode()), inode, kWrite).has_value();
+}
+
+Status CheckWrite(View& view, const Request& request, const pb::InodeRecord& inode) {
+  return IsOpenToWrite(view, request, inode) ? Status() : CheckAccess(view.caller(), inode, kWrite);
+}
+
+Status CheckTimes(View& view, const Request& request, const pb::InodeRecord& inode) {
+  const pb::Caller& caller = view.caller();
+  const bool set = (request.has_atime_ns() && !request.atime_now()) || (request.has_mtime_ns() && !request.mtime_now());
+  const bool any = set || request.atime_now() || request.mtime_now();
+  if (!any || MayActAsOwner(caller, inode)) return {};
+  // "Now" for both, or along with a truncation: who may write may do that.
+  const bool touch = (request.atime_now() && request.mtime_now()) || request.has_size();
+  if (set || !touch) return Fail(ErrorCode::kNotPermitted, "only the owner can set times");
+  return CheckWrite(view, request, inode);
+}
+
+// touch(1), which an append-only file allows.
+bool OnlySetsNow(const Request& request) {
+  return !request.has_mode() && !request.has_uid() && !request.has_gid() && !request.has_size() &&
+         !(request.has_atime_ns() && !request.atime_now()) && !(request.has_mtime_ns() && !request.mtime_now());
+}
+
+Status CheckSize(View& view, const Request& request, const pb::InodeRecord& inode) {
+  if (!request.has_size()) return {};
+  if (S_ISDIR(inode.mode())) return Fail(ErrorCode::kIsDirectory);
+  if (!S_ISREG(inode.mode())) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
+  if (request.size() > kMaxFileSize) return Fail(ErrorCode::kFileTooBig);
+  return CheckWrite(view, request, inode);
+}
+
+// An implicit change of atime by reading: no permission, no ctime.
+Status LazyAtime(View& view, InodeId id, const Request& request, const pb::InodeRecord& inode,
+                 pb::AttrResponse& response) {
+  if (view.caller().squashed()) {
+    TRY(view.context().sessions->CheckOpened(view.caller(), id, inode, kRead));
+  }
+  view.LeaveCaches();
+  if (request.atime_ns() > inode.atime_ns()) view.MutableInode(id)->set_atime_ns(request.atime_ns());
+  TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
+  FillAttr(id, *now, response.mutable_attr());
+  return {};
+}
+
+void ApplyOwner(View& view, const Request& request, pb::InodeRecord* inode) {
+  const pb::Caller& caller = view.caller();
+  // chown(2) to nobody looks like this, too, and others have no right to that.
+  const bool may_clear = MayActAsOwner(caller, *inode) || request.has_size() || IsOpenToWrite(view, request, *inode);
+  if (request.has_uid() || request.has_gid()) ClearSetIds(caller, inode);
+  if (request.has_uid()) inode->set_uid(request.uid());
+  if (request.has_gid()) inode->set_gid(request.gid());
+  if (request.has_mode()) {
+    uint32_t mode = request.mode() & 07777;
+    if (!MaySetGroupId(caller, *inode)) mode &= ~S_ISGID;
+    inode->set_mode((inode->mode() & S_IFMT) | mode);
+    FollowMode(inode);
+  } else if ((request.kill_suid_sgid() && may_clear) || (request.has_size() && !IsCapable(caller, CAP_FSETID))) {
+    ClearSetIds(caller, inode);
+  }
+}
+
+void ApplyTimes(int64_t now, const Request& request, pb::InodeRecord* inode) {
+  if (request.atime_now()) {
+    inode->set_atime_ns(now);
+  } else if (request.has_atime_ns()) {
+    inode->set_atime_ns(request.atime_ns());
+  }
+  if (request.mtime_now() || (request.has_size() && !request.has_mtime_ns())) {
+    inode->set_mtime_ns(now);
+  } else if (request.has_mtime_ns()) {
+    inode->set_mtime_ns(request.mtime_ns());
+  }
+}
+
+}  // namespace
+
+Status SetAttr(View& view, const Request& request, pb::AttrResponse& response) {
+  const InodeId id(request.inode());
+  const pb::Caller& caller = view.caller();
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  if (request.lazy_atime()) return LazyAtime(view, id, request, *inode, response);
+  TRY(CheckUnchanged(view, *inode, request.change()));
+  TRY(CheckFlags(view, id, *inode, FS_IMMUTABLE_FL | (OnlySetsNow(request) ? 0 : FS_APPEND_FL)));
+  TRY(CheckOwnership(caller, request, *inode));
+  TRY(CheckTimes(view, request, *inode));
+  TRY(CheckSize(view, request, *inode));
+  const bool content = request.has_size() || request.kill_suid_sgid();
+  if (content || request.has_uid() || request.has_gid()) {
+    TRY(DropCapability(view, id, *inode));
+  }
+  if (request.has_size()) {
+    TRY(CheckWritable(view));
+    TRY(view.context().leases->Change(view, view.session(), id));
+    TRY(view.WaitWhileBusy(id));
+    TRY(view.context().chunks->Truncate(view, id, request.size()));
+  }
+  pb::InodeRecord* changed = view.MutableInode(id);
+  ApplyOwner(view, request, changed);
+  ApplyTimes(view.now_ns(), request, changed);
+  TouchChanged(changed, view.now_ns());
+  return TellAttr(view, id, *changed, response.mutable_attr());
+}
+
+}  // namespace shoal::meta

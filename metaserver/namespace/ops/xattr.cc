@@ -1,0 +1,194 @@
+// GET_XATTR, SET_XATTR, LIST_XATTR, REMOVE_XATTR. All of an inode's stand in one record.
+#include <linux/capability.h>
+#include <sys/stat.h>
+
+#include "common/base/limits.h"
+#include "metaserver/namespace/acl.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/ops/ops.h"
+#include "metaserver/namespace/ops/parts.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr uint32_t kCreateOnly = 1, kReplaceOnly = 2;
+constexpr size_t kMaxRecord = 256 << 10;  // bytes of all names and values of an inode
+
+bool HasPrefix(std::string_view name, std::string_view prefix) { return name.starts_with(prefix); }
+
+Status CheckXattrName(std::string_view name) {
+  if (name.empty() || name.size() > kMaxXattrName)
+    return Fail(ErrorCode::kRange, "the name of an extended attribute must have 1 to 255 bytes");
+  for (std::string_view prefix : {"user.", "trusted.", "security."}) {
+    if (!HasPrefix(name, prefix)) continue;
+    if (name.size() == prefix.size()) return Fail(ErrorCode::kInvalidArgument, "the extended attribute has no name");
+    return {};
+  }
+  return Fail(ErrorCode::kNotSupported,
+              "only extended attributes user.*, trusted.*, security.* and ACLs are supported");
+}
+
+// What ext4 and the VFS ask of the caller.
+Status CheckXattrAccess(const pb::Caller& caller, const pb::InodeRecord& inode, std::string_view name, bool change) {
+  if (HasPrefix(name, "trusted.")) {
+    if (IsCapable(caller, CAP_SYS_ADMIN)) return {};
+    return Fail(change ? ErrorCode::kNotPermitted : ErrorCode::kNoData);
+  }
+  if (HasPrefix(name, "security.")) {
+    const bool may =
+        name == "security.capability" ? IsCapable(caller, CAP_SETFCAP, inode) : IsCapable(caller, CAP_SYS_ADMIN);
+    return !change || may ? Status() : Fail(ErrorCode::kNotPermitted);
+  }
+  if (!S_ISREG(inode.mode()) && !S_ISDIR(inode.mode())) {
+    return Fail(change ? ErrorCode::kNotPermitted : ErrorCode::kNoData,
+                "only files and directories can have user.* attributes");
+  }
+  if (change && S_ISDIR(inode.mode()) && (inode.mode() & S_ISVTX) && !MayActAsOwner(caller, inode)) {
+    return Fail(ErrorCode::kNotPermitted);
+  }
+  return CheckAccess(caller, inode, change ? kWrite : kRead);
+}
+
+Result<const pb::XattrsRecord*> Read(View& view, InodeId id, const pb::InodeRecord& inode) {
+  if (!inode.has_xattrs()) return nullptr;
+  return view.GetXattrs(id);
+}
+
+int Find(const pb::XattrsRecord* xattrs, std::string_view name) {
+  if (!xattrs) return -1;
+  for (int i = 0; i < xattrs->xattrs_size(); ++i) {
+    if (xattrs->xattrs(i).name() == name) return i;
+  }
+  return -1;
+}
+
+Status CheckRoom(const pb::XattrsRecord* xattrs, int replaced, std::string_view name, std::string_view value) {
+  size_t bytes = name.size() + value.size(), names = name.size() + 1;
+  for (int i = 0; xattrs && i < xattrs->xattrs_size(); ++i) {
+    if (i == replaced) continue;
+    bytes += xattrs->xattrs(i).name().size() + xattrs->xattrs(i).value().size();
+    names += xattrs->xattrs(i).name().size() + 1;
+  }
+  if (bytes > kMaxRecord || names > kMaxXattrList) {
+    return Fail(ErrorCode::kNoSpace, "the extended attributes of an inode can have at most 256 KiB");
+  }
+  return {};
+}
+
+Status Put(View& view, const pb::InodeRecord& inode, const pb::SetXattrRequest& request, pb::AttrResponse& response) {
+  const InodeId id(request.inode());
+  TRY_ASSIGN(const pb::XattrsRecord* xattrs, Read(view, id, inode));
+  int place = Find(xattrs, request.name());
+  if (place >= 0 && (request.flags() & kCreateOnly)) return Fail(ErrorCode::kExists);
+  if (place < 0 && (request.flags() & kReplaceOnly)) return Fail(ErrorCode::kNoData);
+  if (place >= 0 && xattrs->xattrs(place).value() == request.value()) {  // no change, as on ext4
+    FillAttr(id, inode, response.mutable_attr());
+    return {};
+  }
+  TRY(CheckRoom(xattrs, place, request.name(), request.value()));
+  auto* changed = xattrs ? view.Mutable<pb::XattrsRecord>(XattrsKey(id)) : view.Put<pb::XattrsRecord>(XattrsKey(id));
+  auto* one = place >= 0 ? changed->mutable_xattrs(place) : changed->add_xattrs();
+  one->set_name(request.name());
+  one->set_value(request.value());
+  pb::InodeRecord* record = view.MutableInode(id);
+  record->set_has_xattrs(true);
+  TouchChanged(record, view.now_ns());
+  FillAttr(id, *record, response.mutable_attr());
+  return {};
+}
+
+Status Drop(View& view, InodeId id, const pb::InodeRecord& inode, std::string_view name, pb::AttrResponse& response) {
+  TRY_ASSIGN(const pb::XattrsRecord* xattrs, Read(view, id, inode));
+  int place = Find(xattrs, name);
+  if (place < 0) return Fail(ErrorCode::kNoData);
+  pb::InodeRecord* record = view.MutableInode(id);
+  if (xattrs->xattrs_size() == 1) {
+    view.Delete(XattrsKey(id));
+    record->set_has_xattrs(false);
+  } else {
+    view.Mutable<pb::XattrsRecord>(XattrsKey(id))->mutable_xattrs()->DeleteSubrange(place, 1);
+  }
+  TouchChanged(record, view.now_ns());
+  FillAttr(id, *record, response.mutable_attr());
+  return {};
+}
+
+Status SetFlags(View& view, const pb::SetXattrRequest& request, pb::AttrResponse& response) {
+  const InodeId id(request.inode());
+  const std::optional<uint32_t> flags = ParseFlags(request.value());
+  if (!flags) return Fail(ErrorCode::kInvalidArgument);
+  if (*flags & ~kKnownFlags) return Fail(ErrorCode::kNotSupported, "files can only be immutable or append-only");
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  if (!MayActAsOwner(view.caller(), *inode)) return Fail(ErrorCode::kNotPermitted, "only the owner can change flags");
+  TRY_ASSIGN(const uint32_t now, FlagsOf(view, id, *inode));
+  if (*flags != now && !IsCapable(view.caller(), CAP_LINUX_IMMUTABLE))
+    return Fail(ErrorCode::kNotPermitted, "only the superuser can change these flags");
+  if (*flags) return Put(view, *inode, request, response);
+  if (now) return Drop(view, id, *inode, request.name(), response);
+  FillAttr(id, *inode, response.mutable_attr());
+  return {};
+}
+
+}  // namespace
+
+Status GetXattr(View& view, const pb::GetXattrRequest& request, pb::GetXattrResponse& response) {
+  if (IsAclName(request.name())) return GetAcl(view, request, response);
+  const InodeId id(request.inode());
+  if (request.name() == kFlagsXattr) {
+    TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+    TRY_ASSIGN(const uint32_t flags, FlagsOf(view, id, *inode));
+    response.set_value(FlagsValue(flags));
+    return {};
+  }
+  TRY(CheckXattrName(request.name()));
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  TRY(CheckXattrAccess(view.caller(), *inode, request.name(), false));
+  TRY_ASSIGN(const pb::XattrsRecord* xattrs, Read(view, id, *inode));
+  int place = Find(xattrs, request.name());
+  if (place < 0) return Fail(ErrorCode::kNoData);
+  response.set_value(xattrs->xattrs(place).value());
+  return {};
+}
+
+Status SetXattr(View& view, const pb::SetXattrRequest& request, pb::AttrResponse& response) {
+  if (IsAclName(request.name()))
+    return SetAcl(view, InodeId(request.inode()), request.name(), request.value(), response);
+  if (request.name() == kFlagsXattr) return SetFlags(view, request, response);
+  const InodeId id(request.inode());
+  TRY(CheckXattrName(request.name()));
+  if (request.flags() & ~(kCreateOnly | kReplaceOnly)) return Fail(ErrorCode::kInvalidArgument);
+  if (request.value().size() > kMaxXattrValue)
+    return Fail(ErrorCode::kListTooBig, "the value of an extended attribute can have at most 64 KiB");
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  TRY(CheckFlags(view, id, *inode, FS_IMMUTABLE_FL | FS_APPEND_FL));
+  TRY(CheckXattrAccess(view.caller(), *inode, request.name(), true));
+  return Put(view, *inode, request, response);
+}
+
+Status ListXattr(View& view, const pb::ListXattrRequest& request, pb::ListXattrResponse& response) {
+  const InodeId id(request.inode());
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  if (!inode->access_acl().empty()) response.add_names(std::string(kAccessAcl));
+  if (!inode->default_acl().empty()) response.add_names(std::string(kDefaultAcl));
+  TRY_ASSIGN(const pb::XattrsRecord* xattrs, Read(view, id, *inode));
+  if (!xattrs) return {};
+  const bool trusted = IsCapable(view.caller(), CAP_SYS_ADMIN);
+  for (const auto& one : xattrs->xattrs()) {
+    if ((HasPrefix(one.name(), "trusted.") && !trusted) || one.name() == kFlagsXattr) continue;
+    response.add_names(one.name());
+  }
+  return {};
+}
+
+Status RemoveXattr(View& view, const pb::RemoveXattrRequest& request, pb::AttrResponse& response) {
+  if (IsAclName(request.name())) return SetAcl(view, InodeId(request.inode()), request.name(), "", response);
+  const InodeId id(request.inode());
+  TRY(CheckXattrName(request.name()));
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  TRY(CheckFlags(view, id, *inode, FS_IMMUTABLE_FL | FS_APPEND_FL));
+  TRY(CheckXattrAccess(view.caller(), *inode, request.name(), true));
+  return Drop(view, id, *inode, request.name(), response);
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,116 @@
+#include "metaserver/namespace/parents.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "common/base/log.h"
+#include "metaserver/db/store.h"
+#include "metaserver/namespace/dentry.h"
+#include "metaserver/sessions/hand_in.h"
+#include "metaserver/txn/driver.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kBucketsAtOnce = 256;
+constexpr Duration kPause = 5ms;  // others are served meanwhile
+
+struct Name {
+  InodeId directory, file;
+  std::string text;
+};
+
+// All but those of directories.
+Result<std::vector<Name>> NamesOf(const std::vector<ScannedRecord>& buckets) {
+  std::vector<Name> names;
+  for (const ScannedRecord& record : buckets) {
+    pb::DentryBucket bucket;
+    if (!bucket.ParseFromString(record.value)) return Fail(ErrorCode::kCorrupt, record.key.ToString());
+    for (const pb::DentryRecord& entry : bucket.entries()) {
+      if (entry.type() != S_IFDIR)
+        names.push_back({InodeId(record.key.number(0)), InodeId(entry.inode()), entry.name()});
+    }
+  }
+  return names;
+}
+
+Status AddMissing(View& view, const std::vector<Name>& names) {
+  for (const Name& name : names) view.Want<pb::InodeRecord>(InodeKey(name.file));
+  std::vector<const Name*> missing;
+  for (const Name& name : names) {
+    TRY_ASSIGN(const pb::InodeRecord* file, view.GetInode(name.file));
+    if (file && !file->parent() && file->nlink() == 1) missing.push_back(&name);
+  }
+  for (const Name* name : missing) WantDentry(view, name->directory, name->text);
+  for (const Name* name : missing) {
+    TRY_ASSIGN(const Dentry now, FindDentry(view, name->directory, name->text));
+    if (now.inode == name->file) view.MutableInode(name->file)->set_parent(name->directory.value);
+  }
+  return {};
+}
+
+}  // namespace
+
+void AddParent(pb::InodeRecord* file, InodeId directory) {
+  if (!file->parent()) return;  // not known of its other names
+  if (file->other_parents_size() + 2 <= kMostParents) return file->add_other_parents(directory.value);
+  file->clear_parent();
+  file->clear_other_parents();
+}
+
+// After the last name is gone the directory still counts for who has the file open.
+void RemoveParent(pb::InodeRecord* file, InodeId directory) {
+  auto* others = file->mutable_other_parents();
+  if (others->empty()) return;
+  if (file->parent() == directory.value) {
+    file->set_parent(*others->rbegin());
+    return others->RemoveLast();
+  }
+  const auto found = std::ranges::find(*others, directory.value);
+  if (found != others->end()) others->erase(found);
+}
+
+void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to) {
+  if (file->nlink() == 1) return file->set_parent(to.value);
+  RemoveParent(file, from);
+  AddParent(file, to);
+}
+
+Task<Status> FindParents(MetaContext* context) {
+  co_await context->hand_in->WaitUntilOver();
+  bool known = false;
+  auto look = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::LifeRecord* life, view.Get<pb::LifeRecord>(LifeKey()));
+    known = life && life->parents_known();
+    return {};
+  };
+  CO_TRY(co_await context->driver->Execute(look));
+  if (known) co_return Status();
+  LogInfo("looking for the directories of files that an earlier version has made");
+  Store::ScanOptions options;
+  options.start = Key(KeyKind::kDentry);
+  options.end = options.start.PrefixEnd();
+  options.max_records = kBucketsAtOnce;
+  while (!options.start.empty()) {
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await context->store->Scan(options));
+    CO_TRY_ASSIGN(const std::vector<Name> names, NamesOf(page.records));
+    auto add = [&](View& view) { return AddMissing(view, names); };
+    CO_TRY(co_await context->driver->Execute(add));
+    options.start = page.next;
+    if (context->driver->stopping()) co_return Fail(ErrorCode::kCancelled);
+    co_await context->loop.Sleep(kPause);
+  }
+  auto end = [](View& view) -> Status {
+    TRY(view.Get<pb::LifeRecord>(LifeKey()));
+    view.Mutable<pb::LifeRecord>(LifeKey())->set_parents_known(true);
+    return {};
+  };
+  CO_TRY(co_await context->driver->Execute(end));
+  LogInfo("the directories of all files with one name are known");
+  co_return Status();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,91 @@
+#include "metaserver/namespace/permission.h"
+
+#include <fcntl.h>
+#include <linux/capability.h>
+
+#include <algorithm>
+
+#include "common/cluster/posix_rules.h"
+#include "metaserver/namespace/acl.h"
+
+namespace shoal::meta {
+
+namespace {
+
+Ownership OwnershipOf(const pb::InodeRecord& inode) { return {inode.mode(), inode.uid(), inode.gid()}; }
+
+// `ranges`: the first id of each, and how many.
+bool IsAmong(const google::protobuf::RepeatedField<uint32_t>& ranges, uint32_t id) {
+  for (int i = 0; i + 1 < ranges.size(); i += 2) {
+    if (id >= ranges[i] && id - ranges[i] < ranges[i + 1]) return true;
+  }
+  return false;
+}
+
+bool IsInNamespace(const pb::Caller& caller) {
+  return !caller.mapped_users().empty() || !caller.mapped_groups().empty();
+}
+
+// What mode and ACL don't give: generic_permission() in Linux's fs/namei.c.
+bool CapabilityGrants(const pb::Caller& caller, const pb::InodeRecord& inode, uint32_t wanted) {
+  const bool directory = S_ISDIR(inode.mode());
+  if ((directory ? !(wanted & kWrite) : wanted == kRead) && IsCapable(caller, CAP_DAC_READ_SEARCH, inode)) return true;
+  const bool executable = directory || !(wanted & kExecute) || (inode.mode() & 0111);
+  return executable && IsCapable(caller, CAP_DAC_OVERRIDE, inode);
+}
+
+}  // namespace
+
+bool IsCapable(const pb::Caller& caller, int capability) {
+  return caller.uid() == 0 || ((caller.capabilities() >> capability & 1) && !IsInNamespace(caller));
+}
+
+bool IsCapable(const pb::Caller& caller, int capability, const pb::InodeRecord& inode) {
+  if (caller.uid() == 0) return true;
+  if (!(caller.capabilities() >> capability & 1)) return false;
+  return !IsInNamespace(caller) ||
+         (IsAmong(caller.mapped_users(), inode.uid()) && IsAmong(caller.mapped_groups(), inode.gid()));
+}
+
+// Where only the kernel knows the groups, it has gone by them.
+bool InGroup(const pb::Caller& caller, uint32_t gid) {
+  return caller.unseen() || caller.gid() == gid ||
+         std::find(caller.groups().begin(), caller.groups().end(), gid) != caller.groups().end();
+}
+
+bool MayActAsOwner(const pb::Caller& caller, const pb::InodeRecord& inode) {
+  return caller.uid() == inode.uid() || IsCapable(caller, CAP_FOWNER, inode);
+}
+
+bool MaySetGroupId(const pb::Caller& caller, const pb::InodeRecord& inode) {
+  return InGroup(caller, inode.gid()) || IsCapable(caller, CAP_FSETID, inode);
+}
+
+Status CheckAccess(const pb::Caller& caller, const pb::InodeRecord& inode, uint32_t wanted) {
+  if (caller.unseen()) return {};
+  // Where the ACL's mask gives nothing, the kernel asks the mode.
+  const bool by_acl = caller.uid() != inode.uid() && !inode.access_acl().empty() && (inode.mode() & S_IRWXG);
+  const bool granted =
+      by_acl ? AclGrants(caller, inode, wanted)
+             : ModeGrants(OwnershipOf(inode), caller.uid(), wanted, [&] { return InGroup(caller, inode.gid()); });
+  return granted || CapabilityGrants(caller, inode, wanted) ? Status() : Fail(ErrorCode::kAccessDenied);
+}
+
+Status CheckSticky(const pb::Caller& caller, const pb::InodeRecord& parent, const pb::InodeRecord& victim) {
+  if (StickyAllows(OwnershipOf(parent), OwnershipOf(victim), caller.uid()) || IsCapable(caller, CAP_FOWNER, victim))
+    return {};
+  return Fail(ErrorCode::kNotPermitted);
+}
+
+uint32_t AccessOfOpenFlags(uint32_t flags) {
+  uint32_t access = 0;
+  switch (flags & O_ACCMODE) {
+    case O_RDONLY: access = kRead; break;
+    case O_WRONLY: access = kWrite; break;
+    default: access = kRead | kWrite; break;
+  }
+  if (flags & O_TRUNC) access |= kWrite;
+  return access;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,146 @@
+#include "metaserver/namespace/reaper.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
+#include "metaserver/db/store.h"
+#include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/txn/driver.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kMaxQueue = 20000;      // inodes kept in memory; the rest is read again from the store
+constexpr size_t kExtentsPerBatch = 16;  // each changes up to 16 keys
+constexpr size_t kInodesPerBatch = 16;
+constexpr Duration kRetry = 1s;
+
+}  // namespace
+
+Reaper::Reaper(MetaContext& context)
+    : context_(context), wake_(context.loop), idle_(context.loop), group_(context.loop) {}
+Reaper::~Reaper() = default;
+
+void Reaper::Start() {
+  working_ = true;
+  group_.Spawn(Work());
+}
+
+Task<void> Reaper::Stop() {
+  stop_ = true;
+  wake_.WakeAll();
+  idle_.WakeAll();
+  co_await group_.Join();
+}
+
+void Reaper::Add(InodeId inode) {
+  if (queue_.size() >= kMaxQueue) {
+    more_in_store_ = true;
+    return;
+  }
+  queue_.push_back(inode);
+  wake_.WakeAll();
+}
+
+Task<void> Reaper::WaitIdle() {
+  while (!stop_ && (working_ || !queue_.empty() || more_in_store_)) co_await idle_.Wait();
+}
+
+Task<void> Reaper::Work() {
+  while (!stop_) {
+    Status done;
+    if (!queue_.empty()) {
+      working_ = true;
+      done = co_await DropSome();
+    } else if (more_in_store_) {
+      done = co_await Refill();
+    } else {
+      working_ = false;
+      idle_.WakeAll();
+      co_await wake_.Wait();
+    }
+    if (!done && !stop_) {
+      LogWarning("deleting the chunks of removed files: {}; retrying", ToString(done.error()));
+      more_in_store_ = true;
+      co_await context_.loop.Sleep(kRetry);
+    }
+  }
+}
+
+Task<Status> Reaper::Refill() {
+  more_in_store_ = false;
+  Store::ScanOptions options;
+  options.start = Key(KeyKind::kReap);
+  options.end = options.start.PrefixEnd();
+  options.max_records = kMaxQueue / 2;
+  CO_TRY_ASSIGN(Store::ScanResult page, co_await context_.store->Scan(std::move(options)));
+  for (const ScannedRecord& record : page.records) queue_.push_back(InodeId(record.key.number(0)));
+  if (!page.next.empty()) more_in_store_ = true;
+  co_return Status();
+}
+
+Task<Status> Reaper::DropSome() {
+  std::vector<InodeId> inodes, large;
+  while (!queue_.empty() && inodes.size() < kInodesPerBatch) {
+    inodes.push_back(queue_.front());
+    queue_.pop_front();
+  }
+  Status done = co_await DropSmall(std::move(inodes), &large);
+  for (InodeId inode : large) {
+    if (!done || stop_) break;
+    done = co_await DropLarge(inode);
+  }
+  co_return done;
+}
+
+// Files of one chunk, several in one batch.
+Task<Status> Reaper::DropSmall(std::vector<InodeId> inodes, std::vector<InodeId>* large) {
+  auto run = [this, inodes, large](View& view) -> Status {
+    large->clear();
+    for (InodeId inode : inodes) {
+      view.Want<pb::ReapRecord>(ReapKey(inode));
+      view.Want<pb::ExtentRecord>(ExtentKey(inode, 0));
+    }
+    for (InodeId inode : inodes) {
+      TRY_ASSIGN(const pb::ReapRecord* reap, view.Get<pb::ReapRecord>(ReapKey(inode)));
+      if (!reap) continue;  // done before, and found again by a refill
+      TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(inode, 0));
+      if (reap->extents() != 1 || !extent) {
+        large->push_back(inode);
+        continue;
+      }
+      TRY(context_.chunks->DropExtent(view, inode, 0));
+      view.Delete(ReapKey(inode));
+    }
+    return {};
+  };
+  CO_TRY(co_await context_.driver->Execute(run));
+  FAULT_POINT("delete:reaped");
+  co_return Status();
+}
+
+Task<Status> Reaper::DropLarge(InodeId inode) {
+  Store::ScanOptions options;
+  options.start = Key(KeyKind::kExtent, inode.value);
+  options.end = options.start.PrefixEnd();
+  options.max_records = kExtentsPerBatch;
+  while (!stop_) {
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await context_.store->Scan(options));
+    auto run = [this, inode, &page](View& view) -> Status {
+      for (const ScannedRecord& record : page.records) {
+        TRY(context_.chunks->DropExtent(view, inode, record.key.number(1)));
+      }
+      if (page.next.empty()) view.Delete(ReapKey(inode));
+      return {};
+    };
+    CO_TRY(co_await context_.driver->Execute(run));
+    FAULT_POINT("delete:reaped-some");
+    if (page.next.empty()) break;
+    options.start = page.next;
+  }
+  co_return Status();
+}
+
+}  // namespace shoal::meta

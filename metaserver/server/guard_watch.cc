@@ -1,0 +1,177 @@
+// Guard: while the metaserver runs.
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/rpc/client_key.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/server/guard.h"
+#include "metaserver/server/roles.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kGuardLooksEvery = 250ms;
+constexpr Duration kStrangerShown = 15s;  // one that goes on trying stays in `shoal health`
+constexpr Duration kAskMemberEvery = 1s;
+constexpr Duration kStrangerNotedEvery = 600s;
+
+bool IsMissing(const std::string& path) { return access(path.c_str(), F_OK) != 0 && errno == ENOENT; }
+
+}  // namespace
+
+Guard::Guard(EventLoop& loop, MetaServerOptions& options, RpcContext& rpc, Roles& roles,
+             std::function<void(const Error&)> fatal)
+    : loop_(loop), options_(options), files_(*options.files.files), rpc_(rpc), roles_(roles), fatal_(std::move(fatal)) {
+  rpc_.admit = [this](const Visitor& visitor) { return Admit(visitor); };
+  roles_.OnAlone([this] { Refresh(); });
+}
+
+Guard::~Guard() { Stop(); }
+
+Status Guard::Opened() {
+  const std::string cluster = rpc_.cluster();
+  if (!rpc_.standbys) options_.may_create = false;
+  Founding next;
+  if (!cluster.empty()) {
+    TRY(ExpectMarked(cluster));
+    // Another UUID: a backup was restored in its place.
+    if (founding_.state == Founding::State::kUnconfirmed && (founding_.cluster.empty() || founding_.cluster == cluster))
+      next = {.state = Founding::State::kUnconfirmed, .cluster = cluster};
+  }
+  founding_ = next;
+  loop_.Sync([this] { unconfirmed_ = founding_.state == Founding::State::kUnconfirmed; });
+  mark_ = cluster.empty() ? std::nullopt : LoadMark(options_);
+  if (mark_) mark_->keys.clear();  // so that it is written anew: its time is that of the last start
+  Refresh();                       // first: the operator's word holds until the mark agrees with it
+  return SaveFounding(files_, options_.data_dir, founding_);
+}
+
+void Guard::Watch() {
+  Refresh();
+  thread_ = std::thread([this] {
+    for (;;) {
+      Status right = ExpectDirectory();
+      if (right) right = ExpectNoPrimary();
+      if (!right) return fatal_(right.error());
+      Refresh();
+      std::unique_lock lock(mutex_);
+      if (founding_.state == Founding::State::kContested) return fatal_(Contested(founding_.why));
+      if (wake_.wait_for(lock, kGuardLooksEvery, [this] { return stopping_; })) return;
+    }
+  });
+}
+
+void Guard::Stop() {
+  if (!thread_.joinable()) return;
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  wake_.notify_all();
+  thread_.join();
+  if (ExpectDirectory()) Refresh();
+}
+
+// Only a file system without files gives way: else whoever has a wrong disk in a chunkserver would stop a cluster.
+Status Guard::Admit(const Visitor& visitor) {
+  const Result<MetaContext*> serving = roles_.Serving();
+  if (serving && !visitor.cluster.empty() && visitor.cluster != rpc_.cluster_uuid) {
+    MetaContext& context = **serving;
+    if (unconfirmed_ && context.totals.inodes == 1 && contested_by_.empty()) contested_by_ = Describe(visitor);
+    if (visitor.role != pb::ROLE_CLIENT) {
+      context.stranger = {
+          fmt::format("{} has come with the key of this cluster, {}", Describe(visitor), rpc_.cluster_uuid),
+          Now() + kStrangerShown};
+    }
+    if (visitor.role != pb::ROLE_CLIENT && Now() >= note_stranger_at_) {
+      note_stranger_at_ = Now() + kStrangerNotedEvery;
+      context.journal->Note({.kind = EventKind::kOtherCluster, .text = context.stranger.text});
+    }
+  }
+  if (!rpc_.standbys && visitor.role == pb::ROLE_METASERVER && !visitor.cluster.empty() &&
+      visitor.cluster == rpc_.cluster()) {
+    member_host_ = visitor.host;
+  }
+  if (contested_by_.empty()) return {};
+  return Fail(ErrorCode::kNotReady, "the metaserver has a new file system where there was another: see its log");
+}
+
+// Brings the mark and the founding on the disk up to date.
+void Guard::Refresh() {
+  const std::lock_guard lock(mutex_);
+  Mark mark;
+  Founding founding;
+  loop_.Sync([&] {
+    const Result<MetaContext*> serving = roles_.Serving();
+    if (contested_by_.empty() && (rpc_.standbys || (serving && (*serving)->totals.inodes > 1))) unconfirmed_ = false;
+    mark = {rpc_.cluster(), rpc_.incarnation, !unconfirmed_, roles_.MemberAddresses(), KeyIds(*rpc_.current_key())};
+    if (!unconfirmed_) return;
+    founding = {contested_by_.empty() ? Founding::State::kUnconfirmed : Founding::State::kContested, mark.cluster,
+                contested_by_};
+  });
+  if (mark.cluster.empty() || superseded_) return;  // the first: it has not joined yet
+  if (founding.state != std::exchange(founding_, founding).state) {
+    const Status saved = SaveFounding(files_, options_.data_dir, founding);
+    if (!saved) LogWarning("{}", saved.error().message);
+  }
+  if (mark_ && mark_->cluster == mark.cluster && mark_->txn != UINT64_MAX) mark.txn = mark_->txn;
+  if (mark_ == mark) return;
+  mark.txn = std::max(mark.txn, rpc_.txn.load());
+  mark_ = mark;
+  if (const Status saved = SaveMark(options_, mark); !saved) {
+    LogWarning(
+        "without its mark, this metaserver may take a disk that is not mounted for a new one: {}; name a "
+        "directory for it with --mark-dir",
+        saved.error().message);
+  }
+}
+
+// A machine that was put back as it was before it had standbys knows nothing of them, but they keep calling. So does
+// one that has missed `standby disable`; that one has no primary.
+Status Guard::ExpectNoPrimary() {
+  std::string host;
+  loop_.Sync([&] {
+    if (Now() < ask_member_at_ || rpc_.standbys) return;
+    host = std::exchange(member_host_, {});
+    if (!host.empty()) ask_member_at_ = Now() + kAskMemberEvery;
+  });
+  if (host.empty()) return {};
+  MetaServerOptions asking = options_;
+  asking.key = *rpc_.current_key();
+  asking.listen = {"127.0.0.1", 0};
+  asking.meta.push_back({host, options_.listen.port});  // as a rule, all have one port
+  const Findings findings = Inquire(loop_, asking, asking.meta, Duration{0}).value_or(Findings());
+  const std::lock_guard lock(mutex_);
+  for (const Neighbour& other : findings.neighbours) {
+    if (other.has_standbys) loop_.Sync([&] { member_host_ = host; });  // it calls once, and may have a primary later
+    if (rpc_.standbys || !mark_ || !Supersedes(other, mark_->cluster, rpc_.incarnation)) continue;
+    superseded_ = true;
+    mark_->members = {other.address.ToString()};
+    mark_->txn = UINT64_MAX;
+    (void)SaveMark(options_, *mark_);  // else the next start finds it out in the same way
+    return Fail(OldCopy("the primary is at " + other.address.ToString()));
+  }
+  return {};
+}
+
+// The database would go on in files that have no names any more, and put its new ones elsewhere.
+Status Guard::ExpectDirectory() {
+  const std::string& data = options_.data_dir;
+  struct stat now {};
+  const bool seen = stat(data.c_str(), &now) == 0;
+  if (!seen && errno != ENOENT) return {};  // a disk that fails is noticed by those who write to it
+  const std::pair<uint64_t, uint64_t> found{now.st_dev, now.st_ino};
+  if (!directory_) directory_ = found;
+  const bool emptied = IsMissing(data + "/lock") && IsMissing(data + "/db") && IsMissing(data + "/standby");
+  if (seen && found == directory_ && !emptied) return {};
+  return Fail(ErrorCode::kStale, data +
+                                     " was removed, emptied or replaced while the metaserver ran: put it back, and "
+                                     "start the metaserver again");
+}
+
+}  // namespace shoal::meta

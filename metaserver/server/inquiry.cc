@@ -1,0 +1,116 @@
+#include "metaserver/server/inquiry.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <deque>
+
+#include "common/base/clock.h"
+#include "common/base/printable.h"
+#include "common/proto/standby.pb.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kNeighbourTime = 2s;
+constexpr size_t kMaxVisitors = 64;
+constexpr ErrorCode kOwnDoor = ErrorCode::kExists;  // how it tells itself that an address is its own
+
+// On the loop.
+class Inquiry {
+ public:
+  Inquiry(EventLoop& loop, const MetaServerOptions& options) : loop_(loop) {
+    door_.key = options.key;
+    door_.name = options.name;
+    door_.role = pb::ROLE_NONE;  // of a metaserver, visitors would believe the incarnation
+    door_.admit = [this](const Visitor& visitor) { return TurnAway(visitor); };
+  }
+  RpcContext& door() { return door_; }
+  Findings& findings() { return findings_; }
+
+  Task<void> Run(std::vector<Address> addresses, uint16_t port, Duration window) {
+    const SteadyTime until = Now() + window;
+    co_await AskAll(std::move(addresses));
+    const bool found = !std::ranges::all_of(findings_.neighbours, &std::string::empty, &Neighbour::cluster);
+    if (found || window == Duration{0}) co_return;
+    if (Now() < until) co_await loop_.Sleep(until - Now());
+    std::vector<Address> theirs;
+    for (const Visitor& visitor : findings_.visitors) {
+      if (visitor.role == pb::ROLE_METASERVER) theirs.push_back({visitor.host, port});  // as a rule, all have one port
+    }
+    co_await AskAll(std::move(theirs));
+  }
+
+ private:
+  Status TurnAway(const Visitor& visitor) {
+    if (std::ranges::count(asking_, visitor.instance, &RpcContext::instance) > 0)
+      return Fail(kOwnDoor, "this is the metaserver that asks");
+    std::vector<Visitor>& visitors = findings_.visitors;
+    if (!visitor.cluster.empty() && visitors.size() < kMaxVisitors &&
+        std::ranges::count(visitors, visitor.instance, &Visitor::instance) == 0) {
+      visitors.push_back(visitor);
+    }
+    return Fail(ErrorCode::kNotReady, "the metaserver is starting, and has no file system to serve yet: see its log");
+  }
+
+  Task<void> AskAll(std::vector<Address> addresses) {
+    std::vector<Neighbour>& all = findings_.neighbours;
+    const size_t first = all.size();
+    for (const Address& address : addresses) {
+      if (std::ranges::count(all, address, &Neighbour::address) == 0) all.push_back({.address = address});
+    }
+    TaskGroup tasks(loop_);
+    for (size_t i = first; i < all.size(); ++i) tasks.Spawn(Ask(&all[i]));
+    co_await tasks.Join();
+  }
+
+  Task<void> Ask(Neighbour* neighbour) {
+    RpcContext& asking = asking_.emplace_back();
+    asking.key = door_.key;
+    asking.name = door_.name;
+    Channel channel(loop_, asking, neighbour->address);
+    const Result<std::shared_ptr<Connection>> made = co_await channel.Get(kNeighbourTime);
+    neighbour->is_self = !made && made.error().code == kOwnDoor;
+    if (made && (*made)->peer_role() == pb::ROLE_METASERVER) {
+      neighbour->cluster = (*made)->peer_cluster();
+      neighbour->has_standbys = (*made)->peer_has_standbys();
+      neighbour->serves = !neighbour->has_standbys;
+    }
+    if (neighbour->has_standbys) {
+      const pb::WhoLeadsRequest request;
+      const auto answer =
+          co_await CallTyped<pb::WhoLeadsResponse>(*made, pb::WHO_LEADS, request, Payload(), kNeighbourTime);
+      neighbour->serves = answer && answer->message.serves();
+      neighbour->incarnation = asking.incarnation;
+    }
+    co_await channel.Stop();
+  }
+
+  EventLoop& loop_;
+  RpcContext door_;
+  std::deque<RpcContext> asking_;  // one for each address, as it learns the incarnation there
+  Findings findings_;
+};
+
+}  // namespace
+
+Result<Findings> Inquire(EventLoop& loop, const MetaServerOptions& options, const std::vector<Address>& addresses,
+                         Duration window) {
+  Inquiry inquiry(loop, options);
+  const Dispatcher nothing;
+  RpcServer door({&loop}, inquiry.door(), nothing);
+  TRY(door.Listen(options.listen));
+  RunOn(loop, inquiry.Run(addresses, door.port(), window));
+  door.Stop();
+  return std::move(inquiry.findings());
+}
+
+std::string Describe(const Visitor& visitor) {
+  const char* kind = visitor.role == pb::ROLE_CLIENT        ? "client"
+                     : visitor.role == pb::ROLE_CHUNKSERVER ? "chunkserver"
+                                                            : "metaserver";
+  return fmt::format("{} '{}' on {}, of cluster {},", kind, Printable(visitor.name), visitor.host,
+                     Printable(visitor.cluster));
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,293 @@
+#include "metaserver/server/roles.h"
+
+#include <algorithm>
+#include <future>
+
+#include "common/base/log.h"
+#include "common/cluster/contact.h"
+#include "metaserver/events/mirror.h"
+#include "metaserver/standby/etcd_cluster.h"
+#include "metaserver/standby/member_file.h"
+#include "metaserver/standby/membership.h"
+#include "metaserver/standby/node.h"
+#include "metaserver/txn/primacy.h"
+
+namespace shoal::meta {
+namespace {
+
+std::unexpected<Error> NoStandbys() {
+  return Fail(ErrorCode::kNotSupported, "this metaserver has no standbys; to get some: shoal meta standby enable");
+}
+
+Status SetFormatAlone(const MetaServerOptions& options) {
+  TRY_ASSIGN(const std::unique_ptr<Database> database, Database::Open(options));
+  return database->SetFormat(kFormatAlone);
+}
+
+}  // namespace
+
+Roles::Roles(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics, RpcContext& rpc, Front& front,
+             std::function<void(const Error&)> fatal)
+    : loop_(loop),
+      options_(options),
+      metrics_(metrics),
+      rpc_(rpc),
+      front_(front),
+      fatal_(std::move(fatal)),
+      changes_(loop) {
+  for (const pb::Method method : {pb::WHO_LEADS, pb::STANDBY_STATUS, pb::CHANGE_STANDBYS, pb::JOIN_STANDBY,
+                                  pb::STANDBY_MESSAGE, pb::ETCD_STREAM}) {
+    front.dispatcher().On(method, [this](Request request) { Serve(std::move(request)); });
+  }
+}
+
+Roles::~Roles() = default;
+
+Status Roles::Start(const std::function<Result<uint16_t>()>& listen) {
+  const bool member = standby::IsMember(*options_.files.files, options_.data_dir);
+  const bool joins = !member && !options_.join.empty();
+  rpc_.standbys = member || joins;
+  if (!joins) {
+    TRY(member ? StartNode() : StartCore(nullptr));
+  }
+  TRY_ASSIGN(port_, listen());
+  if (!joins) return {};
+  TRY(standby::BecomeStandby(loop_, rpc_, options_, port_));
+  return StartNode();
+}
+
+void Roles::Leave() {
+  loop_.Sync([this] { stopping_ = true; });
+  RunOn(loop_, changes_.Join());
+  if (node_) RunOn(loop_, node_->Leave());
+}
+
+void Roles::Stop() {
+  std::promise<void> stopped;
+  thread_.Run([this, &stopped] {
+    StopNode();
+    loop_.Sync([this] { CloseFront(); });
+    StopCore();
+    stopped.set_value();
+  });
+  stopped.get_future().wait();
+  thread_.Stop();
+}
+
+Result<MetaContext*> Roles::Serving() const {
+  if (node_) {
+    TRY(node_->ExpectPrimary());
+  }
+  if (!serving_) return Fail(ErrorCode::kNotReady, "the metaserver is starting or stopping");
+  return serving_;
+}
+
+Status Roles::StandbyHealth() const { return node_ ? node_->Health() : Fail(Serving().error()); }
+
+std::vector<std::string> Roles::MemberAddresses() const {
+  std::vector<std::string> addresses;
+  if (!node_) return addresses;
+  for (const auto& [member, contact] : node_->record().members) addresses.push_back(contact.address);
+  return addresses;
+}
+
+// ---- the Core ----
+
+Status Roles::StartCore(Primacy* primacy) {
+  mirror_.reset();
+  running_ = std::make_unique<Running>(*this);
+  TRY(running_->core.Start(MakeChunkService, primacy));
+  loop_.Sync([this, primacy] {
+    if (primacy != leading_) return;  // its term has ended meanwhile
+    serving_ = &running_->core.context();
+    front_.Open(running_->dispatcher, primacy ? [this] { return node_->MayAnswer(); } : std::function<bool()>());
+    if (primacy) node_->SetGauges();
+    if (std::exchange(forced_, false)) {
+      serving_->journal->Note({.kind = EventKind::kStandbyChanged,
+                               .text = "an operator has forced this metaserver to go on without the others"});
+    }
+  });
+  return {};
+}
+
+void Roles::CloseFront() {
+  serving_ = nullptr;
+  leading_ = nullptr;
+  front_.Close({ErrorCode::kUnavailable, "the metaserver is no longer serving"}, operator_);
+}
+
+void Roles::StopCore() {
+  if (!running_) return;
+  running_.reset();
+  metrics_.ClearGauges();
+}
+
+// ---- the Node ----
+
+// The primary, if that is another one.
+std::optional<Address> Roles::Followed() const {
+  pb::StandbyStatusResponse status;
+  if (node_) node_->Fill(&status);
+  const auto primary = std::ranges::find(status.members(), pb::MemberStatus::PRIMARY, &pb::MemberStatus::state);
+  if (primary == status.members().end() || primary->member().id() == status.self()) return std::nullopt;
+  const Result<Address> address = Address::Parse(primary->member().address(), kMetaPort);
+  return address ? std::optional(*address) : std::nullopt;
+}
+
+void Roles::StartMirror() {
+  if (!mirror_) mirror_ = std::make_unique<Mirror>(loop_, rpc_, options_, [this] { return Followed(); });
+}
+
+Status Roles::StartNode() {
+  standby::Host host;
+  // What it has asked for is void once StopNode has done everything.
+  const auto in_turn = [this, number = nodes_stopped_](Callback job) {
+    thread_.Run([this, number, job = std::move(job)]() mutable {
+      if (number == nodes_stopped_) job();
+    });
+  };
+  host.lead = [this, in_turn](Primacy& primacy) {
+    leading_ = &primacy;
+    in_turn([this, &primacy] {
+      const Status started = StartCore(&primacy);
+      if (!started && started.error().code != ErrorCode::kCancelled)
+        loop_.Sync([this, &started] { node_->CoreFailed(started.error()); });
+    });
+  };
+  host.follow = [this, in_turn](Callback done) {
+    CloseFront();
+    in_turn([this, done = std::move(done)]() mutable {
+      StopCore();
+      loop_.Sync(std::move(done));
+      StartMirror();
+    });
+  };
+  host.has_core = [this] { return serving_ != nullptr; };
+  host.may_answer = [this] { front_.Release(); };
+  host.note = [this](EventKind kind, std::string text) {
+    if (!serving_) return LogInfo("{}", text);
+    serving_->journal->Note({.kind = kind, .text = std::move(text)});
+  };
+  host.fatal = fatal_;
+  TRY_ASSIGN(auto node, standby::Node::Open(loop_, options_, rpc_, metrics_, std::move(host)));
+  in_turn([this] { StartMirror(); });
+  loop_.Sync([&] {
+    node_ = std::move(node);
+    node_->Start();
+  });
+  return {};
+}
+
+void Roles::StopNode() {
+  if (!node_) return;
+  loop_.Sync([this] { node_->Halt(); });
+  StopCore();
+  mirror_.reset();
+  node_->Stop();
+  loop_.Sync([this] { node_.reset(); });
+  ++nodes_stopped_;
+}
+
+// ---- what operators ask for ----
+
+void Roles::Serve(Request request) {
+  if (request.method() == pb::CHANGE_STANDBYS) return changes_.Spawn(Change(std::move(request)));
+  if (node_) return node_->Serve(std::move(request));
+  if (rpc_.standbys) return request.AnswerError({ErrorCode::kNotReady, "the metaserver is starting"});
+  if (request.method() == pb::STANDBY_STATUS) return request.Answer(pb::StandbyStatusResponse());
+  request.AnswerError(NoStandbys().error());
+}
+
+Task<void> Roles::Change(Request request) {
+  pb::ChangeStandbysRequest change;
+  Status made = request.Parse(change);
+  if (made && (operator_ || stopping_))
+    made = Fail(ErrorCode::kBusy, "the metaserver is stopping, or busy with another change of the standbys");
+  if (made) {
+    operator_ = request.connection().get();
+    made = co_await Make(&change, operator_);
+    operator_ = nullptr;
+  }
+  if (made) {
+    request.Answer(pb::ChangeStandbysResponse());
+  } else {
+    request.AnswerError(made.error());
+  }
+}
+
+Task<Status> Roles::Make(const pb::ChangeStandbysRequest* change, const Connection* asker) {
+  using Asked = pb::ChangeStandbysRequest;
+  std::function<Status()> job;
+  if (change->change() == Asked::ENABLE) {
+    if (rpc_.standbys) co_return Status();
+    // On the metaserver's own machine the command may have come by loopback; the key file knows better.
+    const std::vector<Address>& named = options_.key.meta;
+    const bool by_key = IsLoopback(asker->local_host()) && !named.empty();
+    job = [this, host = by_key ? named.front().host : asker->local_host()] { return Enable(host); };
+  } else if (!node_) {
+    co_return NoStandbys();
+  } else if (change->change() == Asked::SWITCH) {
+    co_return node_->SwitchTo(change->name());
+  } else if (change->change() == Asked::REMOVE) {
+    co_return co_await node_->Remove(change->name());
+  } else if (change->change() == Asked::DISABLE) {
+    CO_TRY(co_await node_->RemoveAll());
+    job = [this] { return Disable(); };
+  } else if (change->change() == Asked::FORCE) {
+    CO_TRY(node_->ExpectForcible());
+    job = [this] { return Force(); };
+  } else {
+    co_return Fail(ErrorCode::kNotSupported, "this metaserver does not know that change: upgrade it");
+  }
+  co_return co_await OnThread(std::move(job));
+}
+
+Task<Status> Roles::OnThread(std::function<Status()> job) {
+  OneShot<Status> done(loop_);
+  thread_.Run([this, &job, &done] { loop_.Post([&done, status = job()] { done.Set(status); }); });
+  co_return co_await done;
+}
+
+// It serves until etcd is ready; what follows is a restart to its clients.
+Status Roles::Enable(const std::string& local_host) {
+  TRY(standby::BecomeFirst(options_, rpc_, {port_, local_host}));
+  loop_.Sync([this] {
+    rpc_.standbys = true;
+    CloseFront();
+  });
+  StopCore();
+  return Resume({});
+}
+
+Status Roles::Disable() {
+  StopNode();
+  (void)standby::EtcdDirectory(options_.etcd_dir).Cancel();  // else it runs for nobody
+  if (on_alone_) on_alone_();
+  // In this order: with its member file a metaserver raises the format again.
+  Status changed = SetFormatAlone(options_);
+  if (changed) changed = standby::DeleteMember(*options_.files.files, options_.data_dir);
+  return Resume(std::move(changed));
+}
+
+Status Roles::Force() {
+  TRY(standby::ExpectSupervisor(standby::EtcdDirectory(options_.etcd_dir)));
+  StopNode();
+  const Result<pb::MemberFile> member = standby::LoadMember(*options_.files.files, options_.data_dir);
+  Status changed = member ? standby::BecomeOnly(options_, *member) : Fail(member.error());
+  forced_ = changed.has_value();
+  return Resume(std::move(changed));
+}
+
+// As what the directory says now.
+Status Roles::Resume(Status changed) {
+  const bool member = standby::IsMember(*options_.files.files, options_.data_dir);
+  loop_.Sync([this, member] {
+    rpc_.standbys = member;
+    CloseFront();  // who has connected meanwhile was told otherwise
+  });
+  const Status started = member ? StartNode() : StartCore(nullptr);
+  if (!started) fatal_(started.error());
+  return started ? changed : started;
+}
+
+}  // namespace shoal::meta

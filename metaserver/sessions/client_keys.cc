@@ -1,0 +1,383 @@
+#include "metaserver/sessions/client_keys.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <random>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/base/printable.h"
+#include "common/os/host_name.h"
+#include "common/proto/standby.pb.h"
+#include "common/rpc/auth.h"
+#include "common/rpc/client_key.h"
+#include "common/rpc/pass.h"
+#include "metaserver/db/keys.h"
+#include "metaserver/db/store.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/namespace/parents.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/primacy.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kMaxName = 64, kMaxGroups = 64;
+constexpr Duration kLookForEnded = 1s;
+constexpr Duration kForgetServer = 600s;
+constexpr int64_t kSeconds = 1'000'000'000;
+constexpr int64_t kSeenStep = 3600 * kSeconds;          // "last seen" is written no more often
+constexpr int64_t kKeepRevoked = 24 * 3600 * kSeconds;  // so that whoever still has it hears why it is refused
+constexpr int64_t kKeepExpired = 30 * 24 * 3600 * kSeconds;
+
+std::string TimeText(int64_t ns) {
+  return fmt::format("{:%Y-%m-%d %H:%M:%S} UTC", fmt::gmtime(static_cast<std::time_t>(ns / kSeconds)));
+}
+
+Status CheckRights(const pb::ClientRights& rights) {
+  const std::string& name = rights.name();
+  const bool plain = !name.empty() && name.size() <= kMaxName && Printable(name) == name && name.find('=') == name.npos;
+  if (!plain || name.front() == ' ' || name.back() == ' ')
+    return Fail(ErrorCode::kInvalidArgument, "the name of a key has 1 to 64 printable characters, and no '='");
+  if (rights.groups_size() > static_cast<int>(kMaxGroups))
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("a key can have at most {} groups: name one, as in --squash USER:GROUP", kMaxGroups));
+  return {};
+}
+
+// When it has ended, or will end; 0: never.
+int64_t EndOf(const pb::ClientKeyRecord& key) { return key.revoked_ns() ? key.revoked_ns() : key.rights().until_ns(); }
+bool HasEnded(const pb::ClientKeyRecord& key, int64_t now_ns) {
+  const int64_t end = EndOf(key);
+  return end != 0 && now_ns >= end;
+}
+
+// Why none of the keys of this name counts.
+std::string WhyNone(const auto& keys, const std::string& name) {
+  const pb::ClientKeyRecord* last = nullptr;
+  for (const auto& [serial, entry] : keys) {
+    if (entry.record.rights().name() == name && (!last || last->made_ns() < entry.record.made_ns()))
+      last = &entry.record;
+  }
+  if (!last) return fmt::format("there is no client key '{}'", name);
+  return fmt::format("the client key '{}' {} at {}", name, last->revoked_ns() ? "was revoked" : "expired",
+                     TimeText(EndOf(*last)));
+}
+
+Task<void> TryFindParents(MetaContext* context) {
+  Status found = co_await FindParents(context);
+  if (!found && found.error().code != ErrorCode::kCancelled)
+    LogWarning("not all old files know their directories yet; the next start goes on: {}", ToString(found.error()));
+}
+
+}  // namespace
+
+ClientKeys::ClientKeys(MetaContext& context) : context_(context) {}
+
+void ClientKeys::Register() {
+  Driver& driver = *context_.driver;
+  driver.OnTask(pb::ADD_CLIENT_KEY, this, &ClientKeys::Add);
+  driver.OnTask(pb::LIST_KEYS, this, &ClientKeys::List);
+  driver.OnTask(pb::REVOKE_CLIENT_KEY, this, &ClientKeys::Revoke);
+}
+
+Task<Status> ClientKeys::Start() {
+  Store::ScanOptions options;
+  options.start = Key(KeyKind::kClientKey);
+  options.end = options.start.PrefixEnd();
+  while (!options.start.empty()) {
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await context_.store->Scan(options));
+    for (const ScannedRecord& found : page.records) {
+      Entry entry;
+      if (!entry.record.ParseFromString(found.value)) co_return Fail(ErrorCode::kCorrupt, found.key.ToString());
+      entry.seen_ns = entry.record.seen_ns();
+      keys_[static_cast<uint32_t>(found.key.number(0))] = std::move(entry);
+    }
+    options.start = page.next;
+  }
+  for (const auto& [serial, entry] : keys_) FindParentsFor(entry.record.rights());
+  Tick();
+  co_return Status();
+}
+
+// A user who is kept out of some directories must not come to what is in them by its number.
+void ClientKeys::FindParentsFor(const pb::ClientRights& rights) {
+  if (!rights.squash() || std::exchange(finding_parents_, true)) return;
+  context_.driver->Spawn(TryFindParents(&context_));
+}
+
+// ---- which keys count ----
+
+Status ClientKeys::Check(const pb::ClientRights& rights) {
+  const auto found = keys_.find(rights.serial());
+  if (found == keys_.end()) {
+    return Fail(ErrorCode::kAccessDenied,
+                fmt::format("the key '{}' was revoked, or made after the backup that the metadata was restored from: "
+                            "ask for a new one",
+                            rights.name()));
+  }
+  Entry& entry = found->second;
+  const int64_t now = context_.now_ns();
+  if (HasEnded(entry.record, now)) {
+    return Fail(ErrorCode::kAccessDenied,
+                fmt::format("the key '{}' {} at {}: ask for a new one", rights.name(),
+                            entry.record.revoked_ns() ? "was revoked" : "expired", TimeText(EndOf(entry.record))));
+  }
+  entry.seen_ns = now;
+  return {};
+}
+
+void ClientKeys::Tick() {
+  timer_ = context_.loop.RunAfter(kLookForEnded, [this] { Tick(); });
+  EndSessions();
+  const int64_t now = context_.now_ns();
+  std::vector<uint32_t> forgotten, seen;
+  for (const auto& [serial, entry] : keys_) {
+    const int64_t kept = entry.record.revoked_ns() ? kKeepRevoked : kKeepExpired;
+    if (HasEnded(entry.record, now - kept)) {
+      forgotten.push_back(serial);
+    } else if (entry.seen_ns - entry.record.seen_ns() > kSeenStep) {
+      seen.push_back(serial);
+    }
+  }
+  if (!forgotten.empty()) context_.driver->Spawn(Forget(std::move(forgotten)));
+  if (!seen.empty()) context_.driver->Spawn(SaveSeen(std::move(seen)));
+}
+
+uint32_t ClientKeys::EndSessions() {
+  const int64_t now = context_.now_ns();
+  std::vector<std::pair<SessionId, std::shared_ptr<Connection>>> ended;  // ending one changes the table
+  for (const auto& [id, session] : context_.sessions->all()) {
+    if (session->client_key == 0 || session->ending) continue;
+    const auto key = keys_.find(session->client_key);
+    if (key == keys_.end() || HasEnded(key->second.record, now)) ended.emplace_back(id, session->connection.lock());
+  }
+  for (const auto& [id, connection] : ended) {
+    context_.sessions->Evict(id, "its key was revoked or has expired");
+    // Its client comes back at once, and hears the reason.
+    if (connection) connection->Close(Error{ErrorCode::kUnavailable, "the client's key has ended"});
+  }
+  return static_cast<uint32_t>(ended.size());
+}
+
+// ---- records ----
+
+void ClientKeys::Put(View& view, pb::ClientKeyRecord record) {
+  const uint32_t serial = record.rights().serial();
+  *view.Put<pb::ClientKeyRecord>(ClientKeyKey(serial)) = record;
+  view.OnApplied([this, serial, record = std::move(record)](TxnId) { keys_[serial].record = record; });
+}
+
+Task<void> ClientKeys::SaveSeen(std::vector<uint32_t> serials) {
+  auto run = [&](View& view) -> Status {
+    for (uint32_t serial : serials) {
+      const auto found = keys_.find(serial);
+      if (found == keys_.end()) continue;
+      pb::ClientKeyRecord record = found->second.record;
+      record.set_seen_ns(found->second.seen_ns);
+      Put(view, std::move(record));
+    }
+    return {};
+  };
+  (void)co_await context_.driver->Execute(run);  // else with a later tick
+}
+
+Task<void> ClientKeys::Forget(std::vector<uint32_t> serials) {
+  auto run = [&](View& view) -> Status {
+    for (uint32_t serial : serials) view.Delete(ClientKeyKey(serial));
+    view.OnApplied([this, serials](TxnId) {
+      for (uint32_t serial : serials) keys_.erase(serial);
+    });
+    return {};
+  };
+  (void)co_await context_.driver->Execute(run);
+}
+
+// ---- the methods ----
+
+const ClientKeys::Entry* ClientKeys::FindNamed(const std::string& name) const {
+  const int64_t now = context_.now_ns();
+  for (const auto& [serial, entry] : keys_) {
+    if (entry.record.rights().name() == name && !HasEnded(entry.record, now)) return &entry;
+  }
+  return nullptr;
+}
+
+// Random, so that a key made after a restore is never taken for one that the backup does not know.
+uint32_t ClientKeys::NewSerial() const {
+  std::random_device random;
+  for (;;) {
+    const uint32_t serial = random();
+    if (serial != 0 && !keys_.contains(serial)) return serial;
+  }
+}
+
+Result<pb::ClientKeyRecord> ClientKeys::RecordFor(const pb::AddClientKeyRequest& request) const {
+  const std::string& name = request.rights().name();
+  TRY(CheckRights(request.rights()));
+  const Entry* known = FindNamed(name);
+  if (request.renew()) {
+    if (known) return known->record;
+    return Fail(ErrorCode::kNotFound, WhyNone(keys_, name) + ": make a new one, without --renew");
+  }
+  if (known) {
+    return Fail(ErrorCode::kExists,
+                fmt::format("there is a client key '{}' already: revoke it first, or take another name", name));
+  }
+  const int64_t until = request.rights().until_ns(), now = context_.now_ns();
+  if (until && until <= now) {
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("a key until {} would have expired: it is {} here", TimeText(until), TimeText(now)));
+  }
+  pb::ClientKeyRecord record;
+  *record.mutable_rights() = request.rights();
+  record.mutable_rights()->set_serial(NewSerial());
+  record.set_made_ns(now);
+  return record;
+}
+
+Task<Result<TxnId>> ClientKeys::Add(CallInfo, const pb::AddClientKeyRequest& request,
+                                    pb::AddClientKeyResponse& response) {
+  auto run = [&](View& view) -> Status {
+    TRY_ASSIGN(pb::ClientKeyRecord record, RecordFor(request));
+    record.set_cluster_key(request.cluster_key());
+    *response.mutable_rights() = record.rights();
+    Put(view, std::move(record));
+    return {};
+  };
+  CO_TRY_ASSIGN(const TxnId txn, co_await context_.driver->Execute(run, CommitLevel::kDurable));
+  FindParentsFor(response.rights());
+  LogInfo("client key '{}' ({}) was {}", response.rights().name(), SerialText(response.rights().serial()),
+          request.renew() ? "made anew" : "made");
+  co_return txn;
+}
+
+Task<Result<TxnId>> ClientKeys::Revoke(CallInfo, const pb::RevokeClientKeyRequest& request,
+                                       pb::RevokeClientKeyResponse& response) {
+  auto run = [&](View& view) -> Status {
+    const Entry* known = FindNamed(request.name());
+    if (!known) return Fail(ErrorCode::kNotFound, WhyNone(keys_, request.name()));
+    pb::ClientKeyRecord record = known->record;
+    record.set_revoked_ns(context_.now_ns());
+    Put(view, std::move(record));
+    return {};
+  };
+  CO_TRY_ASSIGN(const TxnId txn, co_await context_.driver->Execute(run, CommitLevel::kDurable));
+  LogInfo("client key '{}' was revoked", request.name());
+  response.set_sessions(EndSessions());
+  co_return txn;
+}
+
+Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::ListKeysResponse& response) {
+  std::unordered_map<uint32_t, std::vector<const Session*>> sessions;
+  for (const auto& [id, session] : context_.sessions->all()) sessions[session->client_key].push_back(session.get());
+  for (const auto& [serial, entry] : keys_) {
+    pb::ListKeysResponse::Client* client = response.add_clients();
+    *client->mutable_key() = entry.record;
+    client->mutable_key()->set_seen_ns(entry.seen_ns);
+    client->set_sessions(static_cast<uint32_t>(sessions[serial].size()));
+    for (const Session* session : sessions[serial]) {
+      client->mutable_keys()->Add(session->keys.begin(), session->keys.end());
+      if (session->keys.empty()) client->add_keys(0);
+    }
+  }
+  auto add = [&](const std::string& name, const std::string& host, const std::vector<uint64_t>& keys) {
+    pb::ListKeysResponse::Holder* holder = response.add_holders();
+    holder->set_name(name);
+    holder->set_host(host);
+    holder->mutable_keys()->Assign(keys.begin(), keys.end());
+  };
+  context_.rpc.RefreshKey(true);
+  add("the metaserver", HostName(), KeyIds(*context_.rpc.current_key()));
+  pb::StandbyStatusResponse standbys;
+  if (context_.primacy) context_.primacy->Fill(&standbys);
+  for (const pb::MemberStatus& one : standbys.members()) {
+    const Result<Address> address = Address::Parse(one.member().address(), kMetaPort);
+    if (!address || one.state() == pb::MemberStatus::PRIMARY || one.state() == pb::MemberStatus::AWAY) continue;
+    add("standby " + one.member().name(), IsLoopback(address->host) ? HostName() : address->host,
+        {one.condition().keys().begin(), one.condition().keys().end()});
+  }
+  std::erase_if(servers_, [](const auto& entry) { return Now() - entry.second.heard > kForgetServer; });
+  for (const auto& [id, server] : servers_) add("chunkserver " + server.name, server.host, server.keys);
+  for (const auto& [id, session] : context_.sessions->all()) {
+    if (session->client_key == 0) add(session->name, session->host, session->keys);
+  }
+  co_return TxnId();
+}
+
+// ---- for chunkservers ----
+
+uint32_t ClientKeys::epoch() const {
+  return static_cast<uint32_t>(context_.now_ns() / std::chrono::nanoseconds(kPassEpoch).count());
+}
+
+void ClientKeys::Hear(const pb::HeartbeatRequest& request, const std::string& name, const std::string& host) {
+  servers_[request.server()] = {name, host, {request.keys().begin(), request.keys().end()}, Now()};
+}
+
+// Passes of keys that have ended longer ago are too old.
+void ClientKeys::FillRules(pb::PassRules* rules) const {
+  rules->set_epoch(epoch());
+  const int64_t now = context_.now_ns();
+  for (const auto& [serial, entry] : keys_) {
+    const int64_t end = EndOf(entry.record);
+    if (end && now >= end && now - end < 3 * std::chrono::nanoseconds(kPassEpoch).count()) rules->add_ended(serial);
+  }
+}
+
+const std::vector<ClusterKey::Secret>& ClientKeys::secrets() {
+  std::shared_ptr<const ClusterKey> now = context_.rpc.current_key();
+  if (now != key_) {
+    secrets_ = PassSecrets(*now);
+    places_.clear();
+    key_ = std::move(now);
+  }
+  return secrets_;
+}
+
+const std::string& ClientKeys::ProofOf(const std::string& address) {
+  const ClusterKey::Secret& secret = secrets().front();
+  if (const uint32_t now = epoch(); std::exchange(places_epoch_, now) != now) places_.clear();
+  std::string& proof = places_[address];
+  if (proof.empty()) proof = MakePlaceProof(secret, places_epoch_, address);
+  return proof;
+}
+
+void ClientKeys::AddPasses(uint32_t serial, bool reads, pb::Extent* extent) {
+  const PassSubject subject{serial, ChunkId(extent->chunk()), ChunkVersion(extent->version())};
+  const PassTerms terms{epoch(), reads};
+  const ClusterKey::Secret& secret = secrets().front();
+  extent->set_pass(MakePass(secret, subject, terms));
+  if (extent->lease() != 0) extent->set_write_pass(MakeWritePass(secret, subject, terms, *extent));
+  for (pb::Replica& replica : *extent->mutable_replicas()) {
+    if (reads && !replica.address().empty()) replica.set_proof(ProofOf(replica.address()));
+  }
+}
+
+// ---- for recipes ----
+
+namespace {
+
+std::string ProofWith(const ClusterKey::Secret& secret, const pb::Caller& caller, const pb::Recipe& recipe) {
+  std::string text =
+      fmt::format("recipe {} {} {} {}", caller.session(), caller.slot(), caller.sequence(), recipe.now_ns());
+  for (uint64_t number : recipe.numbers()) text += fmt::format(" {}", number);
+  const auto hash = rpc_internal::KeyedHash(secret, text);
+  return {hash.begin(), hash.end()};
+}
+
+}  // namespace
+
+void ClientKeys::Sign(const pb::Caller& caller, pb::Recipe* recipe) {
+  recipe->set_proof(ProofWith(secrets().front(), caller, *recipe));
+}
+
+bool ClientKeys::IsOurs(const pb::Caller& caller, const pb::Recipe& recipe) {
+  return std::ranges::any_of(secrets(), [&](const ClusterKey::Secret& secret) {
+    return rpc_internal::SameProof(ProofWith(secret, caller, recipe), recipe.proof());
+  });
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,185 @@
+#include "metaserver/sessions/client_ops.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <map>
+#include <set>
+#include <vector>
+
+#include "common/base/clock.h"
+#include "metaserver/db/commit.h"
+#include "metaserver/events/paths.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/sessions.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kListedBytes = 1 << 20;  // of the clients or the paths in one answer
+constexpr int kListedLocks = 10'000;
+constexpr Duration kEvictNotice = 1s;  // in which a client that can be reached comes back, and drops what it has cached
+
+void Describe(const Session& session, pb::ListClientsResponse::Client* out) {
+  out->set_session(session.id.value);
+  out->set_name(session.name);
+  out->set_host(session.host);
+  const std::shared_ptr<Connection> connection = session.connection.lock();
+  if (connection && !connection->closed()) out->set_address(connection->peer_host());
+  if (session.rights) out->set_key(session.rights->name());
+  out->set_opened_ns(session.opened_ns);
+  out->set_last_seen_ms(static_cast<uint64_t>((Now() - session.last_seen) / 1ms));
+  out->set_open_files(session.opens.size());
+}
+
+void Describe(const LockTable::Entry& entry, pb::ListLocksResponse::Lock* out) {
+  out->set_session(entry.owner.session.value);
+  out->set_flock(entry.flock);
+  out->set_waiting(entry.waiting);
+  pb::LockRange* range = out->mutable_range();
+  range->set_start(entry.span.start);
+  range->set_end(entry.span.end);
+  range->set_exclusive(entry.span.exclusive);
+  range->set_pid(entry.span.pid);
+}
+
+}  // namespace
+
+void ClientOps::Register() {
+  Driver& driver = *state_.context.driver;
+  driver.OnTask(pb::LIST_CLIENTS, this, &ClientOps::ListClients);
+  driver.OnTask(pb::LIST_LOCKS, this, &ClientOps::ListLocks);
+  driver.OnTask(pb::EVICT, this, &ClientOps::Evict);
+}
+
+Task<Result<TxnId>> ClientOps::ListClients(CallInfo, const pb::ListClientsRequest& request,
+                                           pb::ListClientsResponse& response) {
+  std::map<SessionId, const Session*> sessions;
+  for (const auto& [id, session] : state_.context.sessions->all()) {
+    if (id.value > request.after()) sessions.emplace(id, session.get());
+  }
+  std::map<SessionId, uint64_t> held, waiting;
+  auto count = [&](const LockTable::Entry& entry) {
+    ++(entry.waiting ? waiting : held)[entry.owner.session];
+    return true;
+  };
+  locks_.table().Visit(InodeId(), count);
+  size_t bytes = 0;
+  for (const auto& [id, session] : sessions) {
+    response.set_more(bytes > kListedBytes);
+    if (response.more()) break;
+    pb::ListClientsResponse::Client* client = response.add_clients();
+    Describe(*session, client);
+    client->set_leases(state_.context.leases->CountOf(id));
+    client->set_locks(held[id]);
+    client->set_waits(waiting[id]);
+    bytes += client->ByteSizeLong();
+  }
+  co_return TxnId();
+}
+
+Task<Result<TxnId>> ClientOps::ListLocks(CallInfo, const pb::ListLocksRequest& request,
+                                         pb::ListLocksResponse& response) {
+  const InodeId id(request.inode() ? request.inode() : kRootInode.value);
+  bool directory = false;
+  auto look = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+    if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", id.value));
+    directory = S_ISDIR(inode->mode());
+    return {};
+  };
+  CO_TRY(co_await state_.context.driver->Execute(look));
+  std::string below;
+  if (directory && id != kRootInode) {
+    CO_TRY_ASSIGN(const std::string path, co_await PathOfDirectory(state_.context, id));
+    below = "/" + path + "/";
+  }
+  const InodeId only = directory ? InodeId() : id;
+  co_await locks_.AwaitKeepers(only);
+  FillPage(request, only, &response);
+  CO_TRY(co_await NameFiles(std::move(below), &response));
+  NameClients(&response);
+  co_return TxnId();
+}
+
+void ClientOps::FillPage(const pb::ListLocksRequest& request, InodeId only, pb::ListLocksResponse* response) const {
+  InodeId current;
+  uint64_t passed = 0;  // of that file
+  int listed = 0;
+  pb::ListLocksResponse::File* file = nullptr;
+  auto add = [&](const LockTable::Entry& entry) {
+    if (only && entry.inode != only) return false;
+    if (std::exchange(current, entry.inode) != entry.inode) passed = 0, file = nullptr;
+    if (listed == kListedLocks) {
+      response->set_from_inode(current.value);
+      response->set_skip(passed);
+      return false;
+    }
+    if (passed++ < request.skip() && current.value == request.from_inode()) return true;
+    if (!file) {
+      file = response->add_files();
+      file->set_inode(current.value);
+      file->set_kept(locks_.IsKept(current));
+    }
+    Describe(entry, file->add_locks());
+    ++listed;
+    return true;
+  };
+  locks_.table().Visit(only ? only : InodeId(request.from_inode()), add);
+}
+
+Task<Status> ClientOps::NameFiles(std::string below, pb::ListLocksResponse* response) {
+  std::vector<InodeId> ids;
+  for (const auto& file : response->files()) ids.emplace_back(file.inode());
+  CO_TRY_ASSIGN(const std::vector<std::string> paths, co_await PathsOfFiles(state_.context, std::move(ids)));
+  google::protobuf::RepeatedPtrField<pb::ListLocksResponse::File> all;
+  all.Swap(response->mutable_files());
+  size_t bytes = 0, index = 0;
+  for (auto& file : all) {
+    if (bytes > kListedBytes) {
+      response->set_from_inode(file.inode());
+      response->set_skip(0);
+      break;
+    }
+    file.set_path(paths[index++]);
+    if (!file.path().starts_with(below)) continue;
+    bytes += file.path().size();
+    response->add_files()->Swap(&file);
+  }
+  co_return Status();
+}
+
+void ClientOps::NameClients(pb::ListLocksResponse* response) const {
+  std::set<SessionId> named;
+  for (const auto& file : response->files()) {
+    for (const auto& lock : file.locks()) named.emplace(lock.session());
+  }
+  for (const SessionId id : named) {
+    const Session* session = state_.context.sessions->Find(id);
+    if (!session) continue;
+    pb::ListLocksResponse::Client* client = response->add_clients();
+    client->set_session(id.value);
+    client->set_name(session->name);
+    client->set_host(session->host);
+  }
+}
+
+Task<Result<TxnId>> ClientOps::Evict(CallInfo info, const pb::EvictRequest& request, pb::EvictResponse&) {
+  MetaContext& context = state_.context;
+  const SessionId id(request.target());
+  Session* session = context.sessions->Find(id);
+  if (!session) co_return Fail(ErrorCode::kNotFound, fmt::format("there is no session {:x}", id.value));
+  if (!session->ending) session->ends_after = std::max(session->ends_after, Now() + kEvictNotice);
+  context.sessions->Evict(id, "an operator has evicted it");
+  for (; session; session = context.sessions->Find(id)) {
+    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    if (!session->ending || Now() > info.deadline)
+      co_return Fail(ErrorCode::kNotReady, "the metaserver could not save that the session has ended: see its log");
+    co_await state_.changed.Wait();
+  }
+  const TxnId ended = context.commit->submitted();
+  CO_TRY(co_await context.commit->Wait(ended, CommitLevel::kDurable));
+  co_return ended;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,34 @@
+// LIST_CLIENTS, LIST_LOCKS and EVICT.
+#pragma once
+
+#include <string>
+
+#include "common/proto/clients.pb.h"
+#include "metaserver/chunks/state.h"
+#include "metaserver/sessions/lock_ops.h"
+
+namespace shoal::meta {
+
+// What an operator asks about clients, and does to them. Long lists come in pages, each of which is true of its own
+// moment. Errors: kNotFound (no such inode or session). Namespace thread; owner: ChunkService.
+class ClientOps {
+ public:
+  ClientOps(ChunkState& state, LockOps& locks) : state_(state), locks_(locks) {}
+  void Register();
+
+ private:
+  Task<Result<TxnId>> ListClients(CallInfo info, const pb::ListClientsRequest& request,
+                                  pb::ListClientsResponse& response);
+  Task<Result<TxnId>> ListLocks(CallInfo info, const pb::ListLocksRequest& request, pb::ListLocksResponse& response);
+  Task<Result<TxnId>> Evict(CallInfo info, const pb::EvictRequest& request, pb::EvictResponse& response);
+  // `only`: of this file; none: of all.
+  void FillPage(const pb::ListLocksRequest& request, InodeId only, pb::ListLocksResponse* response) const;
+  // Gives the files their paths, and leaves those whose path begins with `below`.
+  Task<Status> NameFiles(std::string below, pb::ListLocksResponse* response);
+  void NameClients(pb::ListLocksResponse* response) const;
+
+  ChunkState& state_;
+  LockOps& locks_;
+};
+
+}  // namespace shoal::meta

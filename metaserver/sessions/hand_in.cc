@@ -1,0 +1,241 @@
+#include "metaserver/sessions/hand_in.h"
+
+#include <leveldb/write_batch.h>
+
+#include <algorithm>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/proto/standby.pb.h"
+#include "common/rpc/methods.h"
+#include "metaserver/db/commit.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/batch.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/primacy.h"
+
+namespace shoal::meta {
+namespace {
+
+// A request may wait for chunkservers: so long in all, then so long each.
+constexpr Duration kRedoTime = 5s;
+constexpr Duration kShortRedoTime = 100ms;
+
+}  // namespace
+
+HandIn::HandIn(MetaContext& context, TxnId above)
+    : context_(context),
+      above_(above),
+      over_(context.loop),
+      handed_in_(context.metrics.counter("shoal_metaserver_handed_in_total",
+                                         "Requests lost in a power failure and repeated by clients")),
+      failed_(context.metrics.counter("shoal_metaserver_handed_in_failed_total",
+                                      "Requests lost in a power failure that could not be repeated exactly")) {
+  if (context.primacy) return;  // members tell an older copy by each other
+  gaps_ = Gaps::Add(*context.options.files.files, context.options.data_dir,
+                    fmt::format("{} {}", context.rpc.cluster_uuid, uint32_t{context.rpc.incarnation}),
+                    context.commit->recovered().value, context.commit->first().value - 1);
+}
+
+HandIn::~HandIn() = default;
+
+void HandIn::Register() { context_.driver->OnTask(pb::HAND_IN, this, &HandIn::Take); }
+
+void HandIn::Start(bool took_over) {
+  took_over_ = took_over;
+  started_ = Now();
+  for (const auto& [id, session] : context_.sessions->all()) waiting_.insert(id);
+  Check();
+}
+
+void HandIn::Stop() {
+  phase_ = Phase::kStopped;
+  timer_.reset();
+  held_.clear();
+  over_.WakeAll();
+}
+
+bool HandIn::Holds(pb::Method method) const { return holding() && !HasTrait(method, kDuringHandIn); }
+
+Task<void> HandIn::WaitUntilOver() {
+  while (holding()) co_await over_.Wait();
+}
+
+TxnId HandIn::Durable() const {
+  TxnId durable = context_.commit->durable();
+  return holding() || durable < last_ ? above_ : durable;
+}
+
+bool HandIn::Missing(uint64_t txn) const { return txn > above_.value && txn < context_.commit->first().value; }
+
+Status HandIn::CheckDurable(const std::string& who, uint64_t durable) const {
+  const Commit& commit = *context_.commit;
+  const std::optional<uint64_t> earlier_end = gaps_.EndBefore(durable);
+  const bool of_before = durable <= commit.recovered().value && !earlier_end;
+  const bool of_now = durable >= commit.first().value && durable <= commit.submitted().value;
+  if (of_before || of_now) return {};
+  return Fail(
+      ErrorCode::kOldIncarnation,
+      fmt::format(
+          "{} knows that transaction {} was durable, but this metadata ends at {}: it is an older copy. Restore a backup with 'shoal meta restore' instead of copying files",
+          who, durable,
+          earlier_end.value_or((durable < commit.first().value ? commit.recovered() : commit.submitted()).value)));
+}
+
+// ---- who comes back ----
+
+void HandIn::Seen(uint64_t txn) {
+  if (!Missing(txn)) return;
+  if (!std::exchange(missing_, true)) {
+    LogWarning(
+        "the metadata ends at transaction {}, but clients know {}: a power failure lost the changes between them; the clients repeat them now",
+        above_.value, txn);
+  }
+  Check();
+}
+
+void HandIn::SessionResumed(const Session& session, const pb::OpenSessionRequest& request,
+                            pb::OpenSessionResponse& response) {
+  if (phase_ == Phase::kStopped) return;
+  if (Missing(request.kept_txn())) {
+    response.set_hand_in_above(above_.value);
+    response.set_hand_in_below(context_.commit->first().value);
+  } else {
+    waiting_.erase(session.id);
+  }
+  Seen(std::max(request.seen_txn(), request.kept_txn()));
+  Check();
+}
+
+void HandIn::SessionGone(SessionId session) {
+  if (waiting_.erase(session)) Check();
+}
+
+Task<Result<TxnId>> HandIn::Take(CallInfo, const pb::HandInRequest& request, pb::HandInResponse&) {
+  SessionId session(request.session());
+  if (!context_.sessions->Find(session)) co_return NoSession();
+  if (phase_ != Phase::kWaiting) {
+    co_return co_await TakeLate(&request);
+  }
+  for (const pb::HandedIn& done : request.done()) entries_.push_back({session, done});
+  if (request.end()) {
+    waiting_.erase(session);
+    Check();
+  }
+  co_return TxnId();
+}
+
+Task<Result<TxnId>> HandIn::TakeLate(const pb::HandInRequest* request) {
+  Task<void> wait = WaitUntilOver();
+  co_await wait;
+  const SteadyTime until = Now() + kRedoTime;
+  TxnId last;
+  for (const pb::HandedIn& done : request->done()) {
+    if (phase_ == Phase::kStopped) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    Task<TxnId> again = ExecuteOne(SessionId(request->session()), &done, until);
+    TxnId txn = co_await again;
+    last = std::max(last, txn);
+  }
+  if (request->end()) {
+    waiting_.erase(SessionId(request->session()));
+    context_.sessions->CheckOrphans();
+  }
+  // What the state has already rests on what was logged by now.
+  co_return std::max(last, context_.commit->submitted());
+}
+
+// For how much longer the client of a session that is not back may use what it has cached.
+Duration HandIn::TrustLeft(SessionId id) const {
+  const Session* session = took_over_ ? context_.sessions->Find(id) : nullptr;
+  if (!session || session->resumed) return {};
+  const Duration longer =
+      session->brief_trust ? Duration{0} : UsualTrust(context_.options.session_timeout) - kBriefTrust;
+  return context_.primacy->brief_caches_end() + longer - BootNow();
+}
+
+void HandIn::Fill(pb::StandbyStatusResponse* status) const {
+  for (const SessionId id : waiting_) {
+    const Duration left = phase_ == Phase::kWaiting ? TrustLeft(id) : Duration{0};
+    if (left <= Duration{0}) continue;
+    status->add_awaited(context_.sessions->Find(id)->name);
+    status->set_held_ms(std::max(status->held_ms(), static_cast<uint64_t>(left / 1ms)));
+  }
+}
+
+// ---- executing ----
+
+void HandIn::Check() {
+  if (phase_ != Phase::kWaiting || started_ == SteadyTime{}) return;
+  const MetaServerOptions& options = context_.options;
+  const SteadyTime until = started_ + (missing_ ? options.hand_in_wait_missing : options.hand_in_wait);
+  Duration left = until - Now();
+  for (const SessionId id : waiting_) left = std::max(left, TrustLeft(id));
+  if (!waiting_.empty() && left > Duration{0}) {
+    timer_ = context_.loop.RunAfter(left, [this] { Check(); });
+    return;
+  }
+  timer_.reset();
+  if (!waiting_.empty() && missing_) {
+    LogWarning("{} clients have not reconnected yet; changes that they repeat later are still accepted",
+               waiting_.size());
+  }
+  if (entries_.empty() && waiting_.empty()) return Over();
+  phase_ = Phase::kExecuting;
+  context_.driver->Spawn(ExecuteAll());
+}
+
+Task<void> HandIn::ExecuteAll() {
+  Task<void> missing = context_.sessions->VoidLeases();
+  co_await missing;
+  std::vector<Entry> entries = std::exchange(entries_, {});
+  std::stable_sort(entries.begin(), entries.end(),
+                   [](const Entry& a, const Entry& b) { return a.done.txn() < b.done.txn(); });
+  const SteadyTime until = Now() + kRedoTime;
+  for (const Entry& entry : entries) {
+    if (phase_ == Phase::kStopped) co_return;
+    Task<TxnId> again = ExecuteOne(entry.session, &entry.done, until);
+    TxnId txn = co_await again;
+    last_ = std::max(last_, txn);
+  }
+  if (!entries.empty()) {
+    LogInfo("clients repeated {} changes: {} were missing and made again, {} of them not exactly", entries.size(),
+            handed_in_.value(), failed_.value());
+  }
+  if (phase_ == Phase::kExecuting) Over();
+}
+
+Task<TxnId> HandIn::ExecuteOne(SessionId session, const pb::HandedIn* done, SteadyTime until) {
+  Task<Result<TxnId>> again = context_.driver->Again(session, done, std::max(until, Now() + kShortRedoTime));
+  Result<TxnId> result = co_await again;
+  if (result) {
+    if (*result) handed_in_.Add();
+    co_return *result;
+  }
+  handed_in_.Add();
+  failed_.Add();
+  const Error& error = result.error();
+  context_.journal->Note(
+      {.kind = EventKind::kHandInFailed,
+       .text = fmt::format(
+           "session {:x}: {} (transaction {}) was lost in a power failure and could not be repeated exactly: {}",
+           session.value, pb::Method_Name(static_cast<pb::Method>(done->method())), done->txn(), ToString(error)),
+       .session = session});
+  if (Session* found = context_.sessions->Find(session)) {
+    ++found->hand_in_failed;
+    found->hand_in_error = pb::Method_Name(static_cast<pb::Method>(done->method())) + ": " + ToString(error);
+  }
+  co_return context_.commit->submitted();
+}
+
+void HandIn::Over() {
+  phase_ = Phase::kOver;
+  leveldb::WriteBatch nothing;  // only says that the hand-in has ended
+  SubmitBatch(context_, &nothing);
+  std::vector<std::move_only_function<void()>> held = std::exchange(held_, {});
+  for (auto& go : held) go();
+  context_.sessions->CheckOrphans();
+  over_.WakeAll();
+}
+
+}  // namespace shoal::meta

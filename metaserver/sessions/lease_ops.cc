@@ -1,0 +1,65 @@
+// ACQUIRE_LEASE, and LIST_LEASES for people.
+#include <algorithm>
+
+#include "common/proto/lease.pb.h"
+#include "metaserver/db/commit.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/call_info.h"
+#include "metaserver/txn/driver.h"
+
+namespace shoal::meta {
+namespace {
+constexpr int kMaxAlone = 4096;
+}  // namespace
+
+void Leases::Register() {
+  Driver& driver = *context_.driver;
+  driver.OnTask(pb::ACQUIRE_LEASE, this, &Leases::Acquire);
+  driver.OnTask(pb::LIST_LEASES, this, &Leases::List);
+}
+
+Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest& request,
+                                    pb::AcquireLeaseResponse& response) {
+  const SessionId session(request.caller().session());
+  const InodeId id(request.inode());
+  const LeaseMode want = request.exclusive() ? LeaseMode::kExclusive : LeaseMode::kShared;
+  auto run = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+    TRY_ASSIGN(LeaseMode mode, Tell(view, session, id, want, true));
+    FillAttr(id, *inode, response.mutable_attr());
+    response.mutable_attr()->set_lease(static_cast<uint32_t>(mode));
+    for (int i = 0; i < std::min(request.alone_size(), kMaxAlone); ++i) {
+      if (TakeAlone(session, InodeId(request.alone(i)))) response.add_alone(request.alone(i));
+    }
+    return {};
+  };
+  co_return co_await context_.driver->Execute(run, CommitLevel::kLogged, info.deadline);
+}
+
+Task<Result<TxnId>> Leases::List(CallInfo, const pb::ListLeasesRequest& request, pb::ListLeasesResponse& response) {
+  auto add = [&](SessionId id, LeaseMode mode, bool recalled) {
+    pb::ListLeasesResponse::Holder* holder = response.add_holders();
+    const Session* session = context_.sessions->Find(id);
+    holder->set_session(id.value);
+    if (session) holder->set_name(session->name);
+    if (session) holder->set_host(session->host);
+    holder->set_exclusive(mode == LeaseMode::kExclusive);
+    holder->set_recalled(recalled);
+    holder->set_leases(table_.CountOf(id));
+  };
+  if (const InodeId id(request.inode()); id) {
+    for (const LeaseHolder& holder : table_.Holders(id)) {
+      add(holder.session, holder.mode, asked_.contains({holder.session, id}));
+    }
+  } else {
+    for (const auto& [session, state] : context_.sessions->all()) add(session, LeaseMode::kNone, false);
+  }
+  response.set_leases(table_.inodes());
+  response.set_recalls_total(recalls_.value());
+  co_return TxnId();
+}
+
+}  // namespace shoal::meta

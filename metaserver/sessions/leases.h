@@ -1,0 +1,146 @@
+// Leases: what sessions may cache, and how they are asked to give it up.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "common/base/event_loop.h"
+#include "common/base/metrics.h"
+#include "common/base/result.h"
+#include "metaserver/sessions/lease_table.h"
+#include "metaserver/txn/context.h"
+#include "metaserver/txn/view.h"
+
+namespace shoal::pb {
+class AcquireLeaseRequest;
+class AcquireLeaseResponse;
+class ListLeasesRequest;
+class ListLeasesResponse;
+class OpenSessionRequest;
+}  // namespace shoal::pb
+
+namespace shoal::meta {
+
+struct CallInfo;
+struct Session;
+
+// A session that holds a shared lease on an inode may cache its attributes, a file's data and a directory's names; with
+// an exclusive one it may gather writes to a file, and answer by itself for what it does to attributes and names, too.
+// Leases come with answers, and stay until they are recalled or the session ends. Whatever would make something untrue
+// that others have cached waits until they have given it up: an operation names the inodes that it tells of (Tell) and
+// those that it changes (Change), and starts again when the holders have answered. Nobody waits on the namespace
+// thread, and what a holder does to give up a lease (write, allocate, commit) waits for no lease.
+//
+// An exclusive lease on a directory lets its holder make and remove names before they are told (Caller.early): only
+// while it has heard of this metaserver for less than kNamesTerm. So a silent holder keeps others from reading the
+// names no longer than that.
+//
+// A holder that does not answer within the session timeout loses its session; its writes are fenced like those of any
+// dead client. In memory only: after a restart the sessions that come back in time tell what they hold; who comes later
+// has lost it. Owner: Core; namespace thread.
+class Leases {
+ public:
+  explicit Leases(MetaContext& context);
+  ~Leases();
+  // Registers ACQUIRE_LEASE and LIST_LEASES.
+  void Register();
+  void Stop();
+
+  // ---- parts of operations: their errors are returned at once ----
+  // The session is told of the inode as it is now. Who may know of something newer tells it first. Gives what the
+  // session holds then: `want`, if nothing stands against it (with `insist` the others give up what does), or less.
+  Result<LeaseMode> Tell(View& view, SessionId session, InodeId id, LeaseMode want = LeaseMode::kShared,
+                         bool insist = false);
+  // The same without waiting, for listings. Nothing: somebody may know of something newer, so say nothing of the inode.
+  std::optional<LeaseMode> TellNow(SessionId session, InodeId id);
+  // For those of which TellNow would say nothing: who may know of something newer tells it first.
+  Status TellLater(View& view, SessionId session, const std::vector<InodeId>& ids);
+  // Whether it has one that it was not asked to give up.
+  LeaseMode Held(SessionId session, InodeId id) {
+    return asked_.contains({session, id}) ? LeaseMode::kNone : table_.Held(session, id);
+  }
+  // The session reads names of a directory: who may have newer ones tells them first.
+  Status ReadNames(View& view, SessionId session, InodeId directory);
+  // Others wanted to know of it a short while ago: an exclusive lease would only go back and forth.
+  bool IsSharedLately(InodeId id);
+  // Changes for the session: all others have given up what they cached of the inodes.
+  Status Change(View& view, SessionId session, const std::vector<InodeId>& ids);
+  Status Change(View& view, SessionId session, InodeId id) {
+    return Alone(session) ? Status() : Change(view, session, std::vector<InodeId>{id});
+  }
+  // The same for a write. Two may have stored into mappings of a file under shared leases, and each writes that out
+  // before it gives up its own: who comes second does not wait for the first.
+  Status Write(View& view, SessionId session, InodeId id);
+  // The session writes out what it gathered under a lease that it has lost, and nobody has changed the file since: it
+  // holds the lease again, whether its client knows that or not, so that others wait until all is written.
+  void Renew(SessionId session, InodeId id);
+  // Whether that needs looking at all: only one session holds leases, or none.
+  bool Alone(SessionId session) const {
+    return table_.sessions() == 0 || (table_.sessions() == 1 && table_.CountOf(session) > 0);
+  }
+  size_t CountOf(SessionId session) const { return table_.CountOf(session); }
+  // Nobody can have it any more.
+  void Forget(InodeId id) { table_.DropInode(id); }
+
+  // ---- sessions ----
+  // It is back after a restart of the metaserver: what it says that it holds counts, if nothing was changed yet.
+  bool Reclaim(SessionId session, const pb::OpenSessionRequest& request);
+  void SessionEnded(SessionId session);
+  // It is there (again).
+  void Connected(SessionId session, Connection& connection);
+
+ private:
+  struct Wanted {
+    SessionId session;
+    InodeId inode;
+    LeaseMode leave = LeaseMode::kNone;  // what it may keep
+    bool directory = false;              // and keeps after kNamesTerm, whether it has answered or not
+  };
+  // An inode on which nobody gets a new lease for a while (`until`; the greatest time: while old ones are recalled),
+  // but the session that has waited longest for one.
+  struct Closing {
+    SteadyTime until{};
+    SessionId first;
+  };
+  Task<Result<TxnId>> Acquire(CallInfo info, const pb::AcquireLeaseRequest& request,
+                              pb::AcquireLeaseResponse& response);
+  Task<Result<TxnId>> List(CallInfo info, const pb::ListLeasesRequest& request, pb::ListLeasesResponse& response);
+  bool Takes(SessionId session) const;
+  bool Closed(InodeId id, SessionId session);
+  // Makes a shared lease the exclusive one, if nobody else has one or wanted to know of the inode lately.
+  bool TakeAlone(SessionId session, InodeId id);
+  void NoteShared(InodeId id);
+  Status NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wanted);
+  Task<Status> Recall(SessionId waiting, std::vector<Wanted> wanted);
+  Task<Status> RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted);
+  void AskFor(const std::vector<Wanted>& wanted);
+  Task<void> Ask(SessionId session, std::vector<Wanted> wanted);
+  void EndNamesTerm(SessionId session, const std::vector<Wanted>& wanted);
+  void Grant(SessionId session, InodeId id, LeaseMode mode);
+  bool Holds(const Wanted& wanted) { return table_.Held(wanted.session, wanted.inode) > wanted.leave; }
+  void Shrink();
+
+  MetaContext& context_;
+  LeaseTable table_;
+  std::set<std::pair<SessionId, InodeId>> asked_;         // recalls under way
+  std::multiset<std::pair<SessionId, InodeId>> writing_;  // writes that wait for recalls
+  std::unordered_map<InodeId, Closing> closed_;
+  // Who asked in vain first, as others came before: two that ask all the time would keep it out for ever.
+  std::unordered_map<InodeId, SessionId> refused_;
+  std::unordered_map<InodeId, SteadyTime> shared_until_;  // IsSharedLately
+  size_t prune_shared_at_ = 0;
+  // Sessions whose connection was closed by their side, as when a process ends, since when; until they are back.
+  std::unordered_map<SessionId, SteadyTime> left_;
+  WaitList changed_;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // false once this is gone: for callbacks of connections
+  bool stopping_ = false;
+  Counter& recalls_;
+  Counter& evictions_;
+  Gauge& leases_gauge_;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,279 @@
+#include "metaserver/sessions/lock_ops.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
+#include "metaserver/sessions/admission.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/sessions.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kLookForCancel = 500ms;  // while a keeper does not answer
+
+Result<LockSpan> SpanOf(const pb::LockRange& range) {
+  LockSpan span;
+  span.start = range.start();
+  span.end = range.end();
+  span.exclusive = range.exclusive();
+  span.pid = range.pid();
+  if (span.start > span.end || span.end > kLockEnd) {
+    return Fail(ErrorCode::kInvalidArgument, "the lock's range ends before it starts, or beyond 2^63-1");
+  }
+  return span;
+}
+
+// Keeps a request parked (Connection::Park): the unlock that it waits for may come behind it. Owner: its coroutine.
+class Parked {
+ public:
+  explicit Parked(std::shared_ptr<Connection> connection)
+      : connection_(std::move(connection)), refused_(connection_ && !connection_->Park()) {}
+  ~Parked() {
+    if (connection_ && !refused_) connection_->Unpark();
+  }
+  Parked(const Parked&) = delete;
+  Parked& operator=(const Parked&) = delete;
+  Status status() const {
+    return refused_ ? Fail(ErrorCode::kOverloaded, "too many requests of this client wait for locks") : Status();
+  }
+
+ private:
+  std::shared_ptr<Connection> connection_;
+  bool refused_;
+};
+
+auto KeyOf(const pb::LockOwnerState& lock) {
+  return std::tuple(lock.inode(), lock.owner(), lock.flock(), lock.range().start());
+}
+
+}  // namespace
+
+void LockOps::Register() {
+  Driver& driver = *state_.context.driver;
+  driver.OnTask(pb::GET_LOCK, this, &LockOps::GetLock);
+  driver.OnTask(pb::SET_LOCK, this, &LockOps::SetLock);
+  driver.OnTask(pb::RETURN_LOCKS, this, &LockOps::ReturnLocks);
+}
+
+bool LockOps::Reclaiming() {
+  if (checking_ > 0) return true;
+  if (reclaimed_) return false;
+  for (const auto& [id, session] : state_.context.sessions->all()) {
+    if (!session->resumed) return true;
+  }
+  reclaimed_ = true;
+  return false;
+}
+
+Task<Status> LockOps::WaitForReclaims(SteadyTime deadline) {
+  while (Reclaiming()) {
+    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    if (std::chrono::steady_clock::now() > deadline) {
+      co_return Fail(ErrorCode::kNotReady, "waiting for clients to reconnect after the metaserver's restart");
+    }
+    co_await state_.changed.Wait();
+  }
+  co_return Status();
+}
+
+Task<Result<TxnId>> LockOps::GetLock(CallInfo info, const pb::GetLockRequest& request, pb::GetLockResponse& response) {
+  CO_TRY_ASSIGN(const LockSpan span, SpanOf(request.range()));
+  LockOwner owner{SessionId(request.caller().session()), request.owner()};
+  const Parked parked(info.connection);
+  CO_TRY(co_await AwaitTable(owner.session, InodeId(request.inode()), info.deadline));
+  auto blocker = table_.Test(InodeId(request.inode()), false, owner, span);
+  response.set_locked(blocker.has_value());
+  if (blocker) {
+    response.mutable_range()->set_start(blocker->start);
+    response.mutable_range()->set_end(blocker->end);
+    response.mutable_range()->set_exclusive(blocker->exclusive);
+    response.mutable_range()->set_pid(blocker->pid);
+  }
+  co_return TxnId();
+}
+
+Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& request, pb::SetLockResponse& response) {
+  const SessionId session(request.caller().session());
+  if (request.cancel()) {
+    // It may not have come to wait for the lock itself yet.
+    if (!table_.Cancel(session, request.cancel()) && (Reclaiming() || coming_.contains({session, request.cancel()})))
+      cancelled_.emplace(session, request.cancel());
+    co_return TxnId();
+  }
+  CO_TRY_ASSIGN(const LockSpan span, SpanOf(request.range()));
+  const InodeId inode(request.inode());
+  if (request.unlock()) {
+    // A resumed session's list still has this lock, and would bring it back. Absent clients are not waited for.
+    if (checking_ > 0) co_await AwaitChecks();
+    table_.Unlock(inode, request.flock(), {session, request.owner()}, span);
+  } else {
+    CO_TRY(co_await Take(std::move(info), request, span));
+  }
+  response.set_keep(request.keep() && MayKeep(session, inode));
+  if (response.keep()) {
+    keepers_[inode] = session;
+    state_.context.sessions->Find(session)->ends_after = Now() + kKeptLocksTerm;
+  }
+  co_return TxnId();
+}
+
+Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, LockSpan span) {
+  const InodeId inode(request.inode());
+  const LockOwner owner{SessionId(request.caller().session()), request.owner()};
+  const Parked parked(info.connection);
+  if (request.wait()) {
+    CO_TRY(parked.status());
+  }
+  const std::pair wait(owner.session, request.wait_id());
+  const auto coming = coming_.insert(wait);
+  Status ready;
+  do {
+    ready = co_await AwaitTable(owner.session, inode, std::min(info.deadline, Now() + kLookForCancel));
+  } while (!ready && IsRetryable(ready.error().code) && Now() < info.deadline && !cancelled_.contains(wait) &&
+           !state_.stopping());
+  coming_.erase(coming);
+  if (cancelled_.contains(wait)) {
+    if (!coming_.contains(wait)) cancelled_.erase(wait);  // it may have been sent twice
+    co_return Fail(ErrorCode::kInterrupted, "the wait for the lock was cancelled");
+  }
+  CO_TRY(ready);
+  // From a session that has ended meanwhile nobody would take it away again.
+  if (!state_.context.sessions->Find(owner.session)) co_return NoSession();
+  if (!request.wait()) co_return table_.Lock(inode, request.flock(), owner, span);
+  auto answer = std::make_shared<OneShot<Status>>(state_.context.loop);
+  std::shared_ptr<Connection> connection = info.connection;
+  LockTable::Granted granted = [answer, connection](Status status) {
+    answer->Set(status);  // the waiting task must end in any case
+    return !connection || !connection->closed();
+  };
+  table_.LockOrWait(inode, request.flock(), owner, span, request.wait_id(), std::move(granted));
+  OneShot<Status>& given = *answer;
+  co_return co_await given;
+}
+
+// ---- locks that clients keep ----
+
+SessionId LockOps::KeeperOf(InodeId inode) const {
+  const auto found = keepers_.find(inode);
+  return found == keepers_.end() ? SessionId() : found->second;
+}
+
+bool LockOps::MayKeep(SessionId session, InodeId inode) {
+  Leases& leases = *state_.context.leases;
+  const Session* asker = state_.context.sessions->Find(session);
+  if (!asker || asker->ending || listing_ > 0) return false;
+  return !Reclaiming() && leases.Held(session, inode) == LeaseMode::kExclusive && !leases.IsSharedLately(inode) &&
+         table_.IsAlone(inode, session);
+}
+
+Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime deadline) {
+  auto is_kept = [&] { return KeeperOf(inode) && KeeperOf(inode) != session; };
+  auto recall = [&](View& view) -> Status {
+    TRY(state_.context.leases->Tell(view, session, inode, LeaseMode::kNone));
+    // Still there only if its client never heard that it may keep them.
+    view.OnApplied([&](TxnId) {
+      if (is_kept()) keepers_.erase(inode);
+    });
+    return {};
+  };
+  CO_TRY(co_await WaitForReclaims(deadline));
+  while (is_kept()) {
+    CO_TRY(co_await state_.context.driver->Execute(recall, CommitLevel::kLogged, deadline));
+  }
+  co_return Status();
+}
+
+// Nothing is recalled for it: looking must not cost a silent client its session.
+Task<void> LockOps::AwaitKeepers(InodeId inode) {
+  const SteadyTime overdue = Now() + 2 * kKeptLocksTerm;
+  ++listing_;
+  while ((inode ? IsKept(inode) : !keepers_.empty()) && Now() < overdue && !state_.stopping())
+    co_await state_.changed.Wait();
+  --listing_;
+}
+
+// After a restart nobody keeps any: a client stops that when it connects, and tells its locks with its session.
+Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest& request, pb::ReturnLocksResponse&) {
+  const SessionId session(request.caller().session());
+  const InodeId inode(request.file());
+  // A resumed session's list is older than what follows this request.
+  if (checking_ > 0) co_await AwaitChecks();
+  if (!session || KeeperOf(inode) != session) co_return TxnId();
+  keepers_.erase(inode);
+  if (!request.changed()) co_return TxnId();
+  table_.Clear(inode);
+  for (const pb::LockOwnerState& lock : request.locks()) {
+    if (lock.inode() == inode.value) Reclaim(session, lock);
+  }
+  co_return TxnId();
+}
+
+// ---- sessions ----
+
+void LockOps::SessionEnded(SessionId session) {
+  std::erase_if(keepers_, [session](const auto& entry) { return entry.second == session; });
+  table_.ReleaseSession(session);
+}
+
+void LockOps::SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed) {
+  if (!resumed) return;
+  table_.DropWaits(session);  // what it still waits for it asks again
+  const Session* opened = state_.context.sessions->Find(session);
+  if (!opened) return;
+  // Its client has not heard of these yet, and others may have had them since.
+  std::set<decltype(KeyOf(pb::LockOwnerState()))> lost;
+  for (const pb::LockOwnerState& lock : opened->lost_locks) lost.insert(KeyOf(lock));
+  const bool squashed = opened->rights && opened->rights->squash();
+  std::vector<pb::LockOwnerState> to_check;
+  for (const pb::LockOwnerState& lock : request.locks()) {
+    if (lost.contains(KeyOf(lock))) continue;
+    if (squashed) to_check.push_back(lock);
+    else Reclaim(session, lock);
+  }
+  if (to_check.empty()) return;
+  ++checking_;
+  state_.context.driver->Spawn(ReclaimPermitted(session, std::move(to_check)));
+}
+
+Task<void> LockOps::AwaitChecks() {
+  while (checking_ > 0 && !state_.stopping()) co_await state_.changed.Wait();
+}
+
+void LockOps::Reclaim(SessionId session, const pb::LockOwnerState& lock) {
+  Result<LockSpan> span = SpanOf(lock.range());
+  // The keeper's list comes with RETURN_LOCKS; and no other session has locks there.
+  if (!span || KeeperOf(InodeId(lock.inode()))) return;
+  LockOwner owner{session, lock.owner()};
+  Status taken = table_.Reclaim(InodeId(lock.inode()), lock.flock(), owner, *span);
+  if (!taken) Lose(session, lock, taken.error());
+}
+
+void LockOps::Lose(SessionId id, const pb::LockOwnerState& lock, const Error& why) {
+  LogWarning("session {:x} has lost a lock on inode {}: {}", id.value, lock.inode(), ToString(why));
+  // Its client forgets the whole range, and would never unlock what is left of it.
+  if (const Result<LockSpan> span = SpanOf(lock.range()))
+    table_.Unlock(InodeId(lock.inode()), lock.flock(), {id, lock.owner()}, *span);
+  if (Session* session = state_.context.sessions->Find(id)) session->lost_locks.push_back(lock);
+}
+
+Task<void> LockOps::ReclaimPermitted(SessionId session, std::vector<pb::LockOwnerState> locks) {
+  for (const pb::LockOwnerState& lock : locks) {
+    auto check = [&](View& view) { return CheckLock(view, session, InodeId(lock.inode())); };
+    Result<TxnId> checked = co_await state_.context.driver->Execute(check);
+    if (!checked) {
+      Lose(session, lock, checked.error());
+    } else if (state_.context.sessions->Find(session)) {  // else nobody would take it away again
+      Reclaim(session, lock);
+    }
+  }
+  --checking_;
+  state_.changed.WakeAll();
+}
+
+void LockOps::Stop() { table_.CancelAll(); }
+
+}  // namespace shoal::meta

@@ -1,0 +1,480 @@
+#include "metaserver/survey/health.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+
+#include "common/base/clock.h"
+#include "common/base/printable.h"
+#include "common/cluster/contact.h"
+#include "common/daemon/config.h"
+#include "common/proto/check.pb.h"
+#include "common/report/standbys.h"
+#include "metaserver/chunks/server_word.h"
+#include "metaserver/standby/version.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr uint64_t kNearlyFullPercent = 95;
+
+constexpr HealthCode kCodes[] = {
+    {"READ_ONLY", pb::ERROR,
+     "The file system is read-only: an operator set that mode, or the metaserver's disk is nearly full or has failed. After replacing a failed disk, restart the metaserver.",
+     "look into the metaserver's log, replace its disk if that has failed, and restart it"},
+    {"METADATA_DAMAGED", pb::ERROR,
+     "Parts of the metaserver's database can't be read. Operations that need them fail with \"Input/output error\", and the file system becomes read-only when the database merges those parts.",
+     "stop the metaserver, then run: shoal meta repair BACKUP --dir DIR"},
+    {"CHUNKS_LOST", pb::ERROR,
+     "Some chunks have no good copy left. Reading those parts of files fails with \"Input/output error\".",
+     "bring back every disk and server that had a copy; list the files with 'shoal fsck', and put other copies in their place"},
+    {"CHUNKS_UNAVAILABLE", pb::ERROR,
+     "The only good copies of some chunks are on servers that are down. They are available again when those servers return.",
+     "start the chunkservers that are down; to list them: shoal servers"},
+    {"OLD_COPY_WAITS", pb::ERROR,
+     "Some replicas may be old, and the servers with the other copies are down. Reads of those chunks wait until one of these servers returns, or all are removed.",
+     "start the chunkservers that are down"},
+    {"NO_SERVERS", pb::ERROR, "No chunkserver is running: files can be neither read nor written.",
+     "start a chunkserver; if one runs, its log says why it does not reach the metaserver"},
+    {"FULL", pb::ERROR,
+     "The file system is full: writes fail with \"no space left on device\". Files can still be read and deleted.",
+     "delete files, or add a chunkserver"},
+    {"WRITES_WAIT", pb::ERROR,
+     "Fewer chunkservers are running than a write needs copies (--min-copies of shoal-metaserver), so writes wait.",
+     "start the chunkservers that are down, or add one"},
+    {"DISK_FAILED", pb::ERROR,
+     "A data directory has failed and is no longer used. Its chunks are repaired from other copies.",
+     "repair its file system, or replace the disk and make an empty data directory there; then restart the chunkserver"},
+    {"OLD_COPY", pb::WARNING,
+     "A data directory has gone back in time, or files in it were put back. Those replicas are not used until they have been compared with the other copies, which needs the servers of those.",
+     "wait, and start the chunkservers that are down; to see what was found: shoal events"},
+    {"OTHER_CLUSTER", pb::WARNING,
+     "A server of another cluster has come with this cluster's key, and was refused. Either it has the wrong data directory, or this metaserver has, and serves another file system than the one that you expect.",
+     "see that both have their own disks mounted, and delete nothing before you know which has your files"},
+    {"UNREACHABLE", pb::WARNING,
+     "A chunkserver has its connection to the metaserver, but others can't connect to it. New chunks go elsewhere, and reads use other copies.",
+     "open its port in the firewalls between them"},
+    {"FEW_SERVERS", pb::WARNING,
+     "Fewer chunkservers are running than files should have copies, so new files have fewer.",
+     "start the chunkservers that are down, or add one"},
+    {"SERVER_AWAY", pb::WARNING,
+     "A chunkserver is down. Files are served from other copies. If it does not return within the grace period (--grace of shoal-metaserver), its chunks are copied elsewhere.",
+     "start it again; if it is gone for good: shoal remove SERVER"},
+    {"CHUNKS_SHORT", pb::WARNING,
+     "Some chunks have fewer copies than wanted. They are repaired as soon as enough chunkservers with free space are running.",
+     "add a chunkserver, or free some space"},
+    {"DISK_FULL", pb::WARNING,
+     "A data directory takes no more data. What is written goes on without it, and has fewer copies than wanted unless other chunkservers have room.",
+     "make room there, or add a disk or a chunkserver before the others are full, too"},
+    {"NEARLY_FULL", pb::WARNING, "More than 95 % of the cluster's space is used.",
+     "add a chunkserver, or delete files"},
+    {"RESTORING", pb::WARNING,
+     "The metadata was restored from a backup. The file system is available when the chunkservers have reported their chunks.",
+     "start all chunkservers, then run: shoal meta unknown"},
+    {"BACKUP_FAILED", pb::WARNING,
+     "The metaserver could not back its metadata up (--backup of shoal-metaserver). It tries again every few minutes.",
+     "make room in the directory for backups, and let the metaserver's user write there"},
+    {"BACKUP_LATE", pb::WARNING,
+     "The newest backup of the metadata is more than twice as old as --backup-every of shoal-metaserver allows.",
+     "look into the metaserver's log"},
+    {"TAKE_OVER_WAITS", pb::WARNING,
+     "A standby metaserver has taken over, and requests wait for clients that have not come back, until those trust their caches no more: for 5 s, or 27 s for clients of versions without standbys.",
+     "wait"},
+    {"NO_TAKE_OVER", pb::WARNING,
+     "If one more metaserver fails, the file system may stop until one is back or an operator forces one to be the primary.",
+     "shoal meta standby status"},
+    {"METASERVER_AWAY", pb::WARNING,
+     "A standby metaserver is down, or of a version that is too far from the primary's.",
+     "start it again; if it is gone for good, let another one join in its place"},
+    {"STANDBY_DAMAGED", pb::WARNING,
+     "The database of a standby metaserver is damaged. It copies the primary's, and can't take over until then.",
+     "wait, and have its disk checked"},
+    {"METADATA_SET_ASIDE", pb::WARNING,
+     "A metaserver came back with changes that the primary lacks: the others went on without it, from an older copy or after a power failure. It has copied the primary's metadata, and kept its own.",
+     "look for what is missing in the file system; then move that directory elsewhere"},
+    {"ETCD_NO_VOTE", pb::WARNING,
+     "The etcd beside a metaserver has no vote. A take-over needs the votes of most of them.",
+     "look into the log of shoal-etcd on that machine"},
+    {"STANDBY_SHORT_OF_SPACE", pb::WARNING,
+     "The disk of a metaserver has less than twice --reserved free. When it is full, that metaserver ends.",
+     "free some space there"},
+    {"DRAIN_STUCK", pb::WARNING, "A chunkserver can't be drained, as no other server can take its remaining chunks.",
+     "add a chunkserver, or put the other back into use: shoal undrain SERVER"},
+    {"STANDBY_BEHIND", pb::INFO,
+     "A standby metaserver is copying the metadata or catching up, and can't take over yet.",
+     "shoal meta standby status"},
+    {"DRAINING", pb::INFO,
+     "A chunkserver is being drained, at an operator's request. When it is empty, remove it with 'shoal remove SERVER'.",
+     "shoal rebalance status"},
+    {"REBALANCE_STOPPED", pb::INFO, "An operator stopped rebalancing.", "shoal rebalance start"},
+    {"VERSIONS_DIFFER", pb::INFO, "The servers run different versions. This is normal during an upgrade.",
+     "upgrade the others; to see who runs what: shoal servers"},
+};
+
+std::string Count(uint64_t n, std::string_view one) { return fmt::format("{} {}{}", n, one, n == 1 ? "" : "s"); }
+
+// ": /a, /b, ..." of the files concerned.
+std::string SomeNames(const pb::ClusterStatusResponse& status, pb::Safety safety) {
+  constexpr int kShown = 3;
+  std::string names;
+  int shown = 0;
+  for (const auto& file : status.troubled()) {
+    if (file.safety() != safety || shown == kShown) continue;
+    ++shown;
+    names += (names.empty() ? ": " : ", ") +
+             (file.path().empty() ? fmt::format("inode {:#x}", file.inode()) : "/" + file.path());
+  }
+  return names.empty() ? "" : names + " (to list all: shoal fsck)";
+}
+
+// Collects the checks of one look.
+class Checks {
+ public:
+  void Add(std::string_view code, std::string text, std::string next = {}) {
+    const HealthCode* known = FindHealthCode(code);
+    CHECK(known);
+    pb::HealthCheck check;
+    check.set_code(code.data(), code.size());
+    check.set_severity(known->severity);
+    check.set_text(std::move(text));
+    check.set_next(std::move(next));
+    all_.push_back(std::move(check));
+  }
+  std::vector<pb::HealthCheck> Take() {
+    std::ranges::stable_sort(all_, std::ranges::greater(), &pb::HealthCheck::severity);
+    return std::move(all_);
+  }
+
+ private:
+  std::vector<pb::HealthCheck> all_;
+};
+
+std::string WordFor(const pb::ClusterStatusResponse& status, uint32_t id, const std::string& name) {
+  std::vector<std::string> names;
+  for (const auto& server : status.servers()) names.push_back(server.name());
+  return ServerWord(id, name, names);
+}
+
+// It is dead, and one that has new disks runs under its name.
+bool IsSuperseded(const pb::ClusterStatusResponse& status, const pb::ServerStatus& server) {
+  return server.state() != "live" && std::ranges::any_of(status.servers(), [&](const pb::ServerStatus& other) {
+           return other.name() == server.name() && other.state() == "live";
+         });
+}
+
+// "start a, b again", of the servers that are down; else what to do if none is.
+std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view otherwise = {}) {
+  constexpr size_t kShown = 5;
+  std::vector<std::string> names;
+  for (const auto& server : status.servers()) {
+    if (server.state() != "live" && !IsSuperseded(status, server)) names.push_back(server.name());
+  }
+  if (names.empty()) return std::string(otherwise);
+  const size_t more = names.size() - std::min(names.size(), kShown);
+  names.resize(names.size() - more);
+  return fmt::format("start {}{} again", fmt::join(names, ", "), more ? fmt::format(" and {} more", more) : "");
+}
+
+bool HasFailed(const pb::ServerStatus& server) {
+  return !server.disks().empty() &&
+         std::ranges::all_of(server.disks(), [](const auto& disk) { return disk.state() == "failed"; });
+}
+
+// Enough chunkservers are live for a write, but too few of them have room.
+bool IsFull(const pb::ClusterStatusResponse& status) {
+  uint32_t live = 0, full = 0;
+  for (const auto& server : status.servers()) {
+    if (server.state() != "live" || HasFailed(server)) continue;
+    auto has = [&](std::string_view state) {
+      return std::ranges::any_of(server.disks(), [&](const auto& disk) { return disk.state() == state; });
+    };
+    ++live;
+    full += has("full") && !has("ok");
+  }
+  const uint32_t needed = std::max(1u, status.min_copies());
+  return live >= needed && live - full < needed;
+}
+
+// `last`: no other server runs.
+void CheckAway(const pb::ClusterStatusResponse& status, const pb::ServerStatus& server, bool last, Checks& checks) {
+  const std::string &name = server.name(), &state = server.state(), word = WordFor(status, server.id(), name);
+  if (IsSuperseded(status, server)) {
+    return checks.Add("SERVER_AWAY",
+                      fmt::format("{} (number {}) is down, and a chunkserver with other data directories has its name",
+                                  name, server.id()),
+                      "start it with its own directories; if they are gone for good: shoal remove " + word);
+  }
+  std::string is = "down",
+              next = last ? "start it again" : "start it again; if it is gone for good: shoal remove " + word;
+  if (state == "maintenance") {
+    is = "down for maintenance; its chunks are not copied elsewhere";
+    next = fmt::format("start it again, or end its maintenance: shoal maintenance {} --end", word);
+  } else if (state == "suspect") {
+    is = "not responding";
+    next = "if it does not return within seconds, restart it; if it is gone for good: shoal remove " + word;
+  }
+  checks.Add("SERVER_AWAY", fmt::format("{} ({}) is {}", name, server.address(), is), std::move(next));
+}
+
+// Which chunks are suspect only their servers know: there are enough such servers, with those that are down, for all
+// copies of a chunk.
+void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
+  uint32_t with_suspects = 0, down = 0;
+  std::string remove;
+  for (const auto& server : status.servers()) {
+    if (server.state() == "live") {
+      with_suspects += std::ranges::any_of(server.disks(), [](const auto& disk) { return disk.suspects() > 0; });
+    } else if (down++ == 0) {
+      remove = "shoal remove " + WordFor(status, server.id(), server.name()) + " --force";
+    }
+  }
+  if (with_suspects == 0 || down == 0 || with_suspects + down < status.default_copies()) return;
+  checks.Add("OLD_COPY_WAITS", "files may be unreadable: their live copies may be old, and the others are down",
+             StartAgain(status, "start the chunkservers that are down") +
+                 "; only if a server is gone for good, and its newer bytes are given up: " + remove);
+}
+
+void CheckCount(const pb::ClusterStatusResponse& status, uint32_t live, Checks& checks) {
+  const auto working = static_cast<uint32_t>(std::ranges::count_if(
+      status.servers(), [](const auto& server) { return server.state() == "live" && !HasFailed(server); }));
+  if (live == 0) {
+    checks.Add("NO_SERVERS", "no chunkserver is running", StartAgain(status));
+  } else if (live < status.min_copies()) {
+    checks.Add("WRITES_WAIT",
+               fmt::format("{} running, but writes need {} copies", Count(live, "chunkserver"), status.min_copies()),
+               StartAgain(status));
+  } else if (working < status.min_copies()) {
+    checks.Add("WRITES_WAIT",
+               fmt::format("{} with a disk that works, but writes need {} copies", Count(working, "chunkserver"),
+                           status.min_copies()),
+               StartAgain(status, "repair or replace the failed disks, and restart their chunkservers"));
+  } else if (live < status.default_copies()) {
+    checks.Add(
+        "FEW_SERVERS",
+        fmt::format("{} running, but files should have {} copies", Count(live, "chunkserver"), status.default_copies()),
+        StartAgain(status,
+                   fmt::format("add a chunkserver, or ask for fewer copies: shoal replicas set {} shoal:/ --recursive",
+                               live)));
+  }
+}
+
+void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
+  const bool full = IsFull(status);
+  const auto live =
+      static_cast<uint32_t>(std::ranges::count(status.servers(), std::string("live"), &pb::ServerStatus::state));
+  bool other_version = false;
+  if (full) checks.Add("FULL", "the file system is full: writes fail");
+  for (const auto& server : status.servers()) {
+    if (server.state() == "live") other_version |= !server.version().empty() && server.version() != status.version();
+    else CheckAway(status, server, live == 0, checks);
+    for (const auto& disk : server.disks()) {
+      if (disk.suspects() > 0 && server.state() == "live") {
+        checks.Add("OLD_COPY",
+                   fmt::format("disk {}:{} has {} that may be old, and must be compared with other copies",
+                               server.name(), disk.path(), Count(disk.suspects(), "replica")),
+                   StartAgain(status, "wait; to see what was found: shoal events"));
+      }
+      if (disk.state() == "ok" || disk.state().empty() || (full && disk.state() == "full" && disk.reason().empty()))
+        continue;
+      checks.Add(disk.state() == "failed" ? "DISK_FAILED" : "DISK_FULL",
+                 fmt::format("disk {}:{} is {}{}", server.name(), disk.path(), disk.state(),
+                             disk.reason().empty() ? "" : ": " + disk.reason()));
+    }
+  }
+  CheckOldCopies(status, checks);
+  CheckCount(status, live, checks);
+  if (other_version) checks.Add("VERSIONS_DIFFER", "some servers do not run version " + status.version());
+  if (!full && status.capacity_bytes() && status.used_bytes() > status.capacity_bytes() / 100 * kNearlyFullPercent) {
+    checks.Add("NEARLY_FULL",
+               fmt::format("{} % of the cluster's space is used", status.used_bytes() * 100 / status.capacity_bytes()));
+  }
+}
+
+// What to type where.
+std::string WhatMends(const pb::BrokenPath& path) {
+  const std::string& address = path.address();
+  const std::string port = address.substr(address.rfind(':') + 1);
+  if (path.why().empty()) {  // it is a loopback address
+    return fmt::format(
+        "on {}: name the metaserver by an address that other machines can use (meta = in /etc/shoal/chunkserver.conf, or shoal key create --meta), and restart the chunkserver",
+        path.to());
+  }
+  // Nothing answers, or a firewall says that there is no way. Else something is there, but not this server.
+  const bool closed =
+      path.why().find("no answer") != std::string::npos || path.why().find("route") != std::string::npos;
+  if (!closed) {
+    return fmt::format("on {}: set advertise = in /etc/shoal/chunkserver.conf to the address at which others find it",
+                       path.to());
+  }
+  return fmt::format("on {}: {}", path.to(), OpeningOf(port));
+}
+
+// One for each server, with all that can't connect to it.
+void CheckPaths(const pb::ClusterStatusResponse& status, Checks& checks) {
+  constexpr size_t kNamed = 3;
+  std::map<std::string, std::vector<const pb::BrokenPath*>> by_server;
+  for (const pb::BrokenPath& path : status.broken_paths()) by_server[path.to()].push_back(&path);
+  for (const auto& [server, paths] : by_server) {
+    std::string from;
+    for (size_t i = 0; i < std::min(paths.size(), kNamed); ++i) {
+      const pb::BrokenPath& path = *paths[i];
+      from += (from.empty() ? "" : ", ") + path.from();
+      if (!path.from_host().empty()) from += " (" + path.from_host() + ")";
+    }
+    if (paths.size() > kNamed) from += fmt::format(" and {} more", paths.size() - kNamed);
+    const pb::BrokenPath& first = *paths.front();
+    checks.Add("UNREACHABLE",
+               fmt::format("{} can't connect to chunkserver {} at {}{}", from, server, first.address(),
+                           first.why().empty() ? "" : ": " + first.why()),
+               WhatMends(first));
+  }
+}
+
+// What gives short chunks their copies.
+std::string NextForShort(const pb::Overview& overview) {
+  if (overview.recovery().left() > 0) return "wait: the copies are being made; to see how far: shoal status --watch";
+  if (overview.awaited().empty()) return StartAgain(overview.status());
+  const auto seconds = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(overview.repair_in_ms()));
+  return fmt::format("{}; otherwise the copies are made elsewhere{}", StartAgain(overview.status(), "wait"),
+                     seconds.count() > 0 ? " in " + FormatDuration(seconds) : "");
+}
+
+void CheckChunks(const pb::Overview& overview, Checks& checks) {
+  const pb::ClusterStatusResponse& status = overview.status();
+  if (status.chunks_lost()) {
+    checks.Add("CHUNKS_LOST",
+               fmt::format("{} of {} lost, with no good copy left{}", Count(status.chunks_lost(), "chunk"),
+                           Count(status.files_lost(), "file"), SomeNames(status, pb::LOST)));
+  }
+  if (status.chunks_unavailable()) {
+    checks.Add("CHUNKS_UNAVAILABLE",
+               fmt::format("{} of {} unavailable, with good copies only on servers that are down{}",
+                           Count(status.chunks_unavailable(), "chunk"), Count(status.files_unavailable(), "file"),
+                           SomeNames(status, pb::UNAVAILABLE)),
+               StartAgain(status));
+  }
+  if (status.chunks_short()) {
+    checks.Add("CHUNKS_SHORT", fmt::format("{} with fewer copies than wanted", Count(status.chunks_short(), "chunk")),
+               NextForShort(overview));
+  }
+}
+
+void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceResponse& balance, Checks& checks) {
+  std::string draining;
+  for (const auto& server : balance.servers()) {
+    if (server.state() == "draining") {
+      checks.Add("DRAINING",
+                 fmt::format("{} is being drained: {} left", server.name(), Count(server.replicas(), "replica")));
+      draining = WordFor(status, server.id(), server.name());
+    }
+    if (server.state() == "drained")
+      checks.Add("DRAINING", fmt::format("{} is empty and can be removed", server.name()),
+                 "stop it, then run: shoal remove " + WordFor(status, server.id(), server.name()));
+  }
+  if (balance.state() == "stuck") {
+    checks.Add("DRAIN_STUCK", balance.reason(),
+               draining.empty()
+                   ? ""
+                   : fmt::format("add a chunkserver, or put {0} back into use: shoal undrain {0}", draining));
+  }
+  if (balance.state() == "stopped")
+    checks.Add("REBALANCE_STOPPED", "rebalancing is stopped: no chunks move to new servers, or off draining ones");
+}
+
+// What ends it, where that is no failed disk: Mode says so.
+std::string NextForReadOnly(const std::string& why) {
+  if (why.find("shoal mode normal") != std::string::npos) return "shoal mode normal";
+  return why.find("Free some space") == std::string::npos ? "" : "free some space on the metaserver's disk";
+}
+
+void CheckMetadata(const pb::Overview& overview, Checks& checks) {
+  for (const std::string& damage : overview.metadata_scrub().damage())
+    checks.Add("METADATA_DAMAGED", damage, overview.metadata_scrub().next());
+  const pb::BackupState& backups = overview.backups();
+  const std::string newest =
+      backups.newest_ns()
+          ? "the newest backup is " +
+                FormatDuration(std::chrono::seconds((WallClock() - backups.newest_ns()) / 1'000'000'000)) + " old"
+          : "there is no backup in " + backups.directory();
+  if (backups.failed_ns()) {
+    checks.Add("BACKUP_FAILED", fmt::format("the metadata could not be backed up: {}; {}", backups.failure(), newest));
+  } else if (backups.late()) {
+    checks.Add("BACKUP_LATE", newest);
+  }
+}
+
+void CheckMember(const pb::MemberStatus& member, const std::string& version, Checks& checks) {
+  const std::string& name = member.member().name();
+  const pb::MemberCondition& condition = member.condition();
+  if (member.state() == pb::MemberStatus::AWAY) {
+    const bool other = condition.protocol() != 0 && !standby::WorksWith(condition.protocol());
+    return checks.Add(
+        "METASERVER_AWAY",
+        fmt::format("standby {} ({}) is {}", name, member.member().address(),
+                    other ? "of a version that does not work with the primary's" : "down"),
+        other ? "give it the primary's release, or the next one"
+              : "start it again; if it is gone for good, let another one join, and run: shoal meta standby remove " +
+                    Quoted(name));
+  }
+  if (!condition.kept().empty())
+    checks.Add("METADATA_SET_ASIDE", fmt::format("{} has kept its metadata of before in {}", name, condition.kept()));
+  if (!condition.damage().empty() && member.state() != pb::MemberStatus::PRIMARY) {
+    checks.Add("STANDBY_DAMAGED", fmt::format("the metadata of {} is damaged: {}", name, condition.damage()));
+  } else if (member.state() == pb::MemberStatus::CATCHING_UP || member.state() == pb::MemberStatus::COPYING) {
+    checks.Add("STANDBY_BEHIND", fmt::format("standby {} is {}", name, MemberText(member)));
+  } else if (!condition.etcd_problem().empty()) {
+    checks.Add("ETCD_NO_VOTE", fmt::format("beside {}: {}", name, condition.etcd_problem()));
+  }
+  if (condition.short_of_space())
+    checks.Add("STANDBY_SHORT_OF_SPACE", fmt::format("the disk of {} is nearly full", name));
+  if (condition.version() != version)
+    checks.Add("VERSIONS_DIFFER", fmt::format("standby {} runs version {}", name, condition.version()),
+               "upgrade the standbys, then the primary");
+}
+
+void CheckStandbys(const pb::StandbyStatusResponse& standbys, const std::string& version, Checks& checks) {
+  if (standbys.held_ms() != 0) {
+    checks.Add("TAKE_OVER_WAITS", fmt::format("after the take-over requests wait for up to {} s more, for {}",
+                                              standbys.held_ms() / 1000 + 1, fmt::join(standbys.awaited(), ", ")));
+  }
+  for (const pb::MemberStatus& member : standbys.members()) CheckMember(member, version, checks);
+  const std::string why = WhyOneFailureStops(standbys);
+  if (why.empty()) return;
+  const std::string next =
+      !standbys.record_problem().empty()
+          ? "start what is down; if etcd's data is lost on most machines: shoal meta standby force PRIMARY"
+      : standbys.members_size() < 3
+          ? "let metaservers join until there are three"
+          : "start the metaservers and each shoal-etcd that are down, or wait for those that are catching up";
+  checks.Add("NO_TAKE_OVER", "one more failure of a metaserver can stop the file system: " + why, next);
+}
+
+}  // namespace
+
+std::span<const HealthCode> HealthCodes() { return kCodes; }
+
+const HealthCode* FindHealthCode(std::string_view code) {
+  const auto* found = std::ranges::find(kCodes, code, &HealthCode::code);
+  return found == std::end(kCodes) ? nullptr : found;
+}
+
+std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Status& writable, bool restoring) {
+  const pb::ClusterStatusResponse& status = overview.status();
+  Checks checks;
+  if (!writable) checks.Add("READ_ONLY", writable.error().message, NextForReadOnly(writable.error().message));
+  if (restoring)
+    checks.Add("RESTORING", "the metadata was restored: waiting for the chunkservers to report their chunks",
+               StartAgain(status));
+  if (!overview.other_cluster().empty()) checks.Add("OTHER_CLUSTER", overview.other_cluster());
+  CheckMetadata(overview, checks);
+  CheckStandbys(overview.standbys(), status.version(), checks);
+  CheckServers(status, checks);
+  CheckPaths(status, checks);
+  CheckChunks(overview, checks);
+  CheckBalance(status, overview.rebalance(), checks);
+  return checks.Take();
+}
+
+}  // namespace shoal::meta

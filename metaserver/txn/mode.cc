@@ -1,0 +1,225 @@
+#include "metaserver/txn/mode.h"
+
+#include <algorithm>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/daemon/config.h"
+#include "common/rpc/methods.h"
+#include "metaserver/db/reader_pool.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/txn/primacy.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kLookEvery = 1s;
+constexpr Duration kWriteOutTime = 600s;               // a client gives up what it can't write out before
+constexpr uint64_t kLargestPart = 8;                   // of a small disk no more than an eighth is kept in reserve
+constexpr uint64_t kMetadataInodes = 64;               // LevelDB makes files before it deletes others
+constexpr std::chrono::nanoseconds kKeyWarning = 60s;  // in which a client writes out what it has gathered
+
+// What a client has gathered when its key expires is lost.
+bool KeyEndsSoon(const Connection& client, int64_t now_ns) {
+  const pb::ClientRights* rights = client.rights();
+  return rights && rights->until_ns() != 0 && rights->until_ns() - kKeyWarning.count() < now_ns;
+}
+
+}  // namespace
+
+uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& space) {
+  return std::min(options.reserved_bytes, space.capacity_bytes / kLargestPart);
+}
+
+Mode::Mode(MetaContext& context, ReaderPool& pool)
+    : context_(context),
+      pool_(pool),
+      progress_(context.loop),
+      read_only_gauge_(context.metrics.gauge("shoal_metaserver_read_only", "1 while the file system is read-only")),
+      free_gauge_(context.metrics.gauge("shoal_metaserver_disk_free_bytes", "Free space on the disk of the metadata")) {
+}
+Mode::~Mode() = default;
+
+void Mode::Register() { context_.driver->OnTask(pb::SET_MODE, this, &Mode::Set); }
+
+Task<Status> Mode::Start() {
+  auto read = [this](View& view) -> Status {
+    TRY_ASSIGN(const pb::ModeRecord* kept, view.Get<pb::ModeRecord>(ModeKey()));
+    if (kept) record_ = *kept;
+    return {};
+  };
+  CO_TRY(co_await context_.driver->Execute(read));
+  if (record_.read_only()) LogWarning("the file system is read-only: {}", Why());
+  read_only_gauge_.Set(read_only());
+  Look();
+  co_return Status();
+}
+
+void Mode::Stop() {
+  stopping_ = true;
+  timer_.reset();
+  progress_.WakeAll();
+}
+
+// ---- the rule ----
+
+Status Mode::Allows(pb::Method method) const {
+  if (!read_only() || !HasTrait(method, kChanges)) return {};
+  if (!record_.read_only() && HasTrait(method, kFreesSpace) && free_bytes_ >= reserved_bytes_ / 2) return {};
+  return Writable();
+}
+
+Status Mode::Writable() const {
+  return read_only() ? Status(Fail(ErrorCode::kReadOnly, "the file system is read-only: " + Why())) : Status();
+}
+
+Status Mode::MayWrite() const {
+  if (!disk_full_ || free_bytes_ >= reserved_bytes_ / 4) return {};
+  return Fail(ErrorCode::kReadOnly, disk_reason_);
+}
+
+Status Mode::Health() const { return disk_full_ ? Status(Fail(ErrorCode::kReadOnly, disk_reason_)) : Status(); }
+
+std::string Mode::Why() const {
+  if (!record_.read_only()) return disk_reason_;
+  std::string why = record_.reason().empty() ? "set by an operator" : record_.reason();
+  why += " (to end it: shoal mode normal)";
+  return disk_full_ ? why + "; " + disk_reason_ : why;
+}
+
+// ---- the disk ----
+
+void Mode::Look() {
+  timer_ = context_.loop.RunAfter(kLookEvery, [this] { Look(); });
+  for (const auto& [id, session] : context_.sessions->all()) {
+    const std::shared_ptr<Connection> connection = session->connection.lock();
+    if (connection && KeyEndsSoon(*connection, context_.now_ns())) SessionOpened(*session);
+  }
+  if (std::exchange(looking_, true)) return;
+  pool_.Run([this] {
+    Result<FileSystemSpace> space = context_.options.files.files->Space(context_.options.data_dir);
+    context_.loop.Post([this, space = std::move(space)] {
+      looking_ = false;
+      if (space) SpaceIs(*space);
+    });
+  });
+}
+
+void Mode::SpaceIs(const FileSystemSpace& space) {
+  free_bytes_ = space.free_bytes;
+  reserved_bytes_ = ReservedBytes(context_.options, space);
+  free_gauge_.Set(static_cast<int64_t>(free_bytes_));
+  auto lacks = [this](uint64_t free, uint64_t kept) { return free < (disk_full_ ? kept + kept / 4 : kept); };
+  const uint64_t reserved_inodes = std::min(kMetadataInodes, space.inodes / kLargestPart);
+  const bool few_inodes = lacks(space.free_inodes, reserved_inodes);
+  const bool full = few_inodes || lacks(free_bytes_, reserved_bytes_);
+  if (full && !stopping_ && context_.primacy && context_.primacy->GiveWay("the disk of the metadata is nearly full"))
+    return;
+  if (full == disk_full_) return;
+  disk_full_ = full;
+  if (full) {
+    disk_since_ns_ = context_.now_ns();
+    disk_reason_ = fmt::format(
+        "the metaserver's disk is nearly full: {} free for {}, and {} are reserved. Free some space there to make the file system writable again",
+        few_inodes ? fmt::format("{} inodes", space.free_inodes) : FormatSize(free_bytes_), context_.options.data_dir,
+        few_inodes ? std::to_string(reserved_inodes) : FormatSize(reserved_bytes_));
+    context_.journal->Note({.kind = EventKind::kReadOnly, .text = disk_reason_});
+  } else {
+    std::string text = fmt::format("the metaserver's disk has enough free space again: {}", FormatSize(free_bytes_));
+    context_.journal->Note({.kind = EventKind::kModeChanged, .text = std::move(text)});
+  }
+  Changed();
+}
+
+// ---- the clients ----
+
+void Mode::Changed() {
+  ++change_;
+  settled_.clear();
+  read_only_gauge_.Set(read_only());
+  for (const auto& [id, session] : context_.sessions->all()) SessionOpened(*session);
+}
+
+void Mode::SessionOpened(const Session& session) {
+  settled_.erase(session.id);
+  std::shared_ptr<Connection> connection = session.connection.lock();
+  if (connection && !stopping_) context_.driver->Spawn(Tell(session.id, std::move(connection)));
+}
+
+void Mode::SessionGone(SessionId id) {
+  settled_.erase(id);
+  progress_.WakeAll();
+}
+
+Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
+  pb::ModeNotice notice;
+  notice.set_read_only(read_only());
+  if (read_only()) notice.set_reason(Why());
+  notice.set_spacious(context_.chunks->Spacious() && !KeyEndsSoon(*connection, context_.now_ns()));
+  const uint64_t change = change_;
+  PendingReply pending = connection->Call(pb::SET_MODE, notice, Payload(), kWriteOutTime);
+  Result<Reply> reply = co_await pending;
+  // A client whose connection is lost comes back, and is told again, or its session ends.
+  const bool over = reply || reply.error().code == ErrorCode::kUnknownMethod;
+  if (!over || change != change_ || !context_.sessions->Find(id)) co_return;
+  settled_.insert(id);
+  progress_.WakeAll();
+}
+
+std::vector<std::string> Mode::WritingOut() const {
+  std::vector<std::string> names;
+  if (!read_only()) return names;
+  for (const auto& [id, session] : context_.sessions->all()) {
+    if (!settled_.contains(id)) names.push_back(session->name);
+  }
+  return names;
+}
+
+// ---- SET_MODE ----
+
+Task<Result<TxnId>> Mode::Keep(const pb::SetModeRequest* request) {
+  auto run = [this, request](View& view) -> Status {
+    auto* record = view.Put<pb::ModeRecord>(ModeKey());
+    record->set_read_only(request->mode() == pb::MODE_READ_ONLY);
+    record->set_reason(request->reason());
+    record->set_since_ns(view.now_ns());
+    view.OnApplied([this, copy = *record](TxnId) {
+      record_ = copy;
+      std::string text = "the file system is " + (read_only() ? "read-only: " + Why() : "no longer read-only");
+      context_.journal->Note({.kind = EventKind::kModeChanged, .text = std::move(text)});
+      Changed();
+    });
+    return {};
+  };
+  co_return co_await context_.driver->Execute(run, CommitLevel::kDurable);
+}
+
+Task<Result<TxnId>> Mode::Set(CallInfo info, const pb::SetModeRequest& request, pb::SetModeResponse& response) {
+  TxnId txn;
+  const bool wanted = request.mode() == pb::MODE_READ_ONLY;
+  const bool same = wanted == record_.read_only() && (!wanted || request.reason() == record_.reason());
+  if (request.mode() != pb::MODE_UNSPECIFIED && !same) {
+    CO_TRY_ASSIGN(txn, co_await Keep(&request));
+  }
+  const SteadyTime until = std::min<SteadyTime>(info.deadline, Now() + std::chrono::milliseconds(request.wait_ms()));
+  while (!stopping_ && Now() < until && !WritingOut().empty()) {
+    auto alarm = context_.loop.RunAfter(until - Now(), [this] { progress_.WakeAll(); });
+    auto wait = progress_.Wait();
+    co_await wait;
+  }
+  response.set_mode(read_only() ? pb::MODE_READ_ONLY : pb::MODE_NORMAL);
+  if (read_only()) {
+    response.set_reason(Why());
+    response.set_since_ns(record_.read_only() ? record_.since_ns() : disk_since_ns_);
+  }
+  response.set_by_operator(record_.read_only());
+  response.set_disk_full(disk_full_);
+  response.set_free_bytes(free_bytes_);
+  response.set_reserved_bytes(reserved_bytes_);
+  for (std::string& name : WritingOut()) response.add_writing_out(std::move(name));
+  co_return txn;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,236 @@
+#include "metaserver/txn/view.h"
+
+#include <fmt/format.h>
+
+#include "metaserver/db/commit.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/context.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/ids.h"
+#include "metaserver/txn/mode.h"
+
+namespace shoal::meta {
+
+constexpr int kReadHere = 16;  // records of one attempt; more would hold up other requests for too long
+
+View::View(MetaContext& context, const pb::Caller* caller, int64_t now_ns, const pb::Recipe* recipe)
+    : context_(context), caller_(caller), now_ns_(now_ns), recipe_(recipe) {}
+
+View::~View() {
+  if (read_here_ > 0) context_.store->Evict();
+}
+
+bool View::answered() const { return again() || (caller_->early() != 0 && !context_.mode->HasSettled(session())); }
+
+std::unexpected<Error> View::ColdError() {
+  abandoned_ = true;
+  return Fail(ErrorCode::kNotReady);
+}
+
+RecordChange* View::FindChange(const Key& key) {
+  for (auto it = changes_.rbegin(); it != changes_.rend(); ++it) {
+    if (it->key == key) return &*it;
+  }
+  return nullptr;
+}
+
+bool View::FindMessage(const Key& key, const Message& prototype, const Message** message) {
+  if (const RecordChange* change = FindChange(key)) {
+    *message = change->record.get();
+    return true;
+  }
+  const StoreEntry* entry = context_.store->Find(key);
+  if (entry) [[likely]] {
+    *message = entry->record.get();
+    if (entry->txn > seen_) seen_ = entry->txn;
+    return true;
+  }
+  for (const auto& [kind, id] : fresh_) {
+    if (key.numbers() > 0 && key.number(0) == id && Store::Covers(kind, key.kind())) {
+      *message = nullptr;
+      return true;
+    }
+  }
+  // Reading it takes less than handing it to another thread. But a write may hold LevelDB's mutex while it begins a new
+  // log, which syncs the old one (DBImpl::MakeRoomForWrite in its db/db_impl.cc).
+  if (read_here_ < kReadHere && needs_.cold.empty() && !context_.commit->IsWriting()) {
+    ++read_here_;
+    if (const StoreEntry* read = context_.store->ReadCached({key, &prototype})) {
+      *message = read->record.get();
+      return true;
+    }
+  }
+  return false;
+}
+
+bool View::GetMessage(const Key& key, const Message& prototype, const Message** message) {
+  if (FindMessage(key, prototype, message)) return true;
+  needs_.cold.push_back({key, &prototype});
+  return false;
+}
+
+Message* View::MutableMessage(const Key& key, const Message& prototype) {
+  if (RecordChange* change = FindChange(key)) {
+    CHECK(change->record);
+    return change->record.get();
+  }
+  const StoreEntry* entry = context_.store->Find(key);
+  CHECK(entry && entry->record);
+  std::unique_ptr<Message> copy(prototype.New());
+  copy->CheckTypeAndMergeFrom(*entry->record);
+  changes_.push_back({key, std::move(copy)});
+  return changes_.back().record.get();
+}
+
+Message* View::PutMessage(const Key& key, const Message& prototype) {
+  std::unique_ptr<Message> record(prototype.New());
+  if (RecordChange* change = FindChange(key)) {
+    change->record = std::move(record);
+    return change->record.get();
+  }
+  changes_.push_back({key, std::move(record)});
+  return changes_.back().record.get();
+}
+
+void View::Delete(const Key& key) {
+  if (RecordChange* change = FindChange(key)) {
+    change->record.reset();
+    return;
+  }
+  changes_.push_back({key, nullptr});
+}
+
+Result<uint64_t> View::NextOfRecipe(int which) {
+  if (recipe_used_ == recipe_->numbers_size() || (recipe_->numbers(recipe_used_) & 7) != static_cast<uint64_t>(which)) {
+    return Fail(ErrorCode::kStale, "it needs a different inode or chunk number than before");
+  }
+  numbers_.push_back(recipe_->numbers(recipe_used_));
+  return recipe_->numbers(recipe_used_++) >> 3;
+}
+
+Result<uint64_t> View::NewId(int which) {
+  const auto kind = static_cast<IdAllocator::Which>(which);
+  std::optional<uint64_t> id;
+  if (recipe_) {
+    TRY_ASSIGN(uint64_t then, NextOfRecipe(which));
+    id = context_.ids->Again(kind, then);
+    if (!id) return Fail(ErrorCode::kStale, fmt::format("number {:x} was never allocated", then));
+    return *id;
+  }
+  id = context_.ids->Next(kind);
+  if (!id) {
+    needs_.ids = true;
+    return ColdError();
+  }
+  numbers_.push_back(IdAllocator::Bare(*id) << 3 | static_cast<uint64_t>(which));
+  return *id;
+}
+
+// The count, then the servers, all under the kind of servers: operations of sessions make none.
+void View::NotePlaced(const std::vector<ServerId>& servers) {
+  numbers_.push_back(servers.size() << 3 | IdAllocator::kServer);
+  for (ServerId server : servers) numbers_.push_back(static_cast<uint64_t>(server.value) << 3 | IdAllocator::kServer);
+}
+
+Result<std::vector<ServerId>> View::PlacedThen() {
+  TRY_ASSIGN(uint64_t count, NextOfRecipe(IdAllocator::kServer));
+  std::vector<ServerId> servers;
+  for (uint64_t i = 0; i < count; ++i) {
+    TRY_ASSIGN(uint64_t server, NextOfRecipe(IdAllocator::kServer));
+    servers.emplace_back(static_cast<uint32_t>(server));
+  }
+  return servers;
+}
+
+// Another client may have made a file with it already, and tell of it later.
+static Status CheckNotReserved(const Sessions& sessions, const Session* taker, InodeId chosen) {
+  for (const auto& [id, session] : sessions.all()) {
+    const bool same = taker && session->client_uuid == taker->client_uuid;  // in a session that ends
+    if (!same && session->inodes.Contains(chosen))
+      return Fail(ErrorCode::kInvalidArgument,
+                  fmt::format("inode number {:x} is reserved for another client", chosen.value));
+  }
+  return {};
+}
+
+// After a restart nobody remembers what was reserved for whom: then the store says whether it was used.
+Result<InodeId> View::TakeInodeId(InodeId chosen) {
+  if (!context_.ids->IsGiven(IdAllocator::kInode, chosen.value)) {
+    return Fail(ErrorCode::kInvalidArgument, fmt::format("inode number {:x} was never reserved", chosen.value));
+  }
+  Session* session = context_.sessions->Find(this->session());
+  if (session && session->inodes.Contains(chosen)) {
+    OnApplied([sessions = context_.sessions, id = session->id, chosen](TxnId) {
+      if (Session* taker = sessions->Find(id)) taker->inodes.Use(chosen);
+    });
+  } else {
+    TRY(CheckNotReserved(*context_.sessions, session, chosen));
+    Want<pb::ReapRecord>(ReapKey(chosen));
+    TRY_ASSIGN(const pb::InodeRecord* there, GetInode(chosen));
+    TRY_ASSIGN(const pb::ReapRecord* left, Get<pb::ReapRecord>(ReapKey(chosen)));
+    if (there || left) return Fail(ErrorCode::kExists, fmt::format("inode number {:x} is in use", chosen.value));
+  }
+  numbers_.push_back(IdAllocator::Bare(chosen.value) << 3 | IdAllocator::kInode);
+  fresh_.emplace_back(KeyKind::kInode, chosen.value);
+  return chosen;
+}
+
+Result<InodeId> View::NewInodeId(InodeId chosen) {
+  if (chosen && !recipe_) return TakeInodeId(chosen);
+  TRY_ASSIGN(uint64_t id, NewId(IdAllocator::kInode));
+  if (recipe_) {
+    TRY_ASSIGN(const pb::InodeRecord* there, GetInode(InodeId(id)));
+    if (there) return Fail(ErrorCode::kStale, fmt::format("inode {:x} exists", id));
+    return InodeId(id);
+  }
+  fresh_.emplace_back(KeyKind::kInode, id);
+  return InodeId(id);
+}
+
+Result<ChunkId> View::NewChunkId() {
+  TRY_ASSIGN(uint64_t id, NewId(IdAllocator::kChunk));
+  if (recipe_) {
+    TRY_ASSIGN(const pb::ChunkRecord* there, GetChunk(ChunkId(id)));
+    if (there) return Fail(ErrorCode::kStale, fmt::format("chunk {:016x} exists", id));
+    return ChunkId(id);
+  }
+  fresh_.emplace_back(KeyKind::kChunk, id);
+  return ChunkId(id);
+}
+
+Result<SessionId> View::NewSessionId() {
+  TRY_ASSIGN(uint64_t id, NewId(IdAllocator::kSession));
+  fresh_.emplace_back(KeyKind::kSession, id);
+  return SessionId(id);
+}
+
+Result<InstanceId> View::NewInstanceId() {
+  TRY_ASSIGN(uint64_t id, NewId(IdAllocator::kInstance));
+  return InstanceId(id);
+}
+
+Result<ServerId> View::NewServerId() {
+  TRY_ASSIGN(uint64_t id, NewId(IdAllocator::kServer));
+  return ServerId(static_cast<uint32_t>(id));
+}
+
+Result<uint64_t> View::NewOrder() { return NewId(IdAllocator::kOrder); }
+Result<uint64_t> View::NewLease() { return NewId(IdAllocator::kLease); }
+
+Status View::WaitWhileBusy(InodeId id) {
+  if (!context_.busy->Contains(id)) return {};
+  needs_.busy = id;
+  return ColdError();
+}
+
+Status View::Require(Prerequisite task) {
+  needs_.prerequisite = std::move(task);
+  return ColdError();
+}
+
+Status View::RetryAfter(Duration delay) {
+  needs_.retry_after = delay;
+  return ColdError();
+}
+
+}  // namespace shoal::meta
