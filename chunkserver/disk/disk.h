@@ -11,6 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "chunkserver/disk/data_directory.h"
 #include "chunkserver/disk/history.h"
 #include "chunkserver/disk/name_sync.h"
 #include "chunkserver/disk/packs.h"
@@ -21,7 +22,6 @@
 #include "chunkserver/replica/layout.h"
 #include "chunkserver/replica/replica.h"
 #include "chunkserver/replica/write_intent.h"
-#include "chunkserver/server/server.h"
 #include "common/base/metrics.h"
 #include "common/os/files.h"
 #include "common/proto/control.pb.h"

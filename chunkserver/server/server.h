@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "chunkserver/disk/data_directory.h"
 #include "common/base/limits.h"
 #include "common/base/metrics.h"
 #include "common/base/result.h"
@@ -15,12 +16,6 @@
 namespace shoal {
 
 class Files;
-
-// A directory that holds replicas, with how much of it Shoal may use. A plain value.
-struct DataDirectory {
-  std::string path;
-  uint64_t capacity = 0;  // bytes; 0: the size of its file system
-};
 
 // How a chunkserver is set up. A plain value.
 struct ChunkServerOptions {
