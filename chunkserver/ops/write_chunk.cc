@@ -201,7 +201,7 @@ Status Service::AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOp
   if (replica.suspect()) return Fail(ErrorCode::kChainFailed, "the replica may be an old copy, and needs a recovery");
   // Leases carry the incarnation in their top 16 bits from the first restore on. Session 0 is the metaserver.
   uint32_t incarnation = node_.control.incarnation.load();
-  if (ticket.session && incarnation > 1 && (ticket.lease >> 48) < incarnation) {
+  if (ticket.session && incarnation > 1 && IncarnationOfId(ticket.lease) < incarnation) {
     return Fail(ErrorCode::kLeaseLapsed, "the write was granted before the metadata was restored from a backup");
   }
   // Looked at when the replica can be found: a recovery raises the floor first, then looks for it.

@@ -42,6 +42,14 @@ using Incarnation = Id<struct IncarnationTag, uint32_t>;  // 16 bits in use
 
 inline constexpr InodeId kRootInode{1};
 
+// The two parts of an id that carries the incarnation, and the id that they make.
+inline constexpr int kSerialBits = 48;
+constexpr uint64_t IncarnationOfId(uint64_t id) { return id >> kSerialBits; }
+constexpr uint64_t SerialOfId(uint64_t id) { return id & ((uint64_t{1} << kSerialBits) - 1); }
+constexpr uint64_t IdOfIncarnation(uint64_t incarnation, uint64_t serial = 0) {
+  return incarnation << kSerialBits | serial;
+}
+
 }  // namespace shoal
 
 template <typename Tag, typename Number>

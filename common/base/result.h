@@ -68,10 +68,29 @@ enum class ErrorCode : uint32_t {
   kRestored = 85,          // the metadata was restored from a backup since this client mounted
 };
 
-// Why something failed: a code for programs, a line for people. A plain value.
+// Tells causes apart that have one code, where a caller treats them differently. Numbers are part of the wire format
+// (ErrorDetail, Unreachable): never reuse one. An older peer sends none.
+enum class ErrorReason : uint32_t {
+  kNone = 0,
+  kNoAnswer = 1,           // to an attempt to connect, in time
+  kNoRoute = 2,            // a router or firewall says that the host or its network can't be reached
+  kConnectionRefused = 3,  // nothing listens at that port
+  kUnknownHost = 4,        // the name service says that there is no such name
+  kNoNameService = 5,      // it does not answer
+  kClosedByPeer = 6,
+  kNotShoal = 7,    // what answers speaks another protocol
+  kNotPrimary = 8,  // a metaserver that does not serve now
+  kSetByOperator = 9,
+  kMetadataDiskFull = 10,
+  kAddressInUse = 11,
+  kDatabaseLocked = 12,
+};
+
+// Why something failed: a code and a reason for programs, a line for people. A plain value.
 struct Error {
   ErrorCode code = ErrorCode::kInternal;
-  std::string message;  // for people: names the thing, says why, one line
+  std::string message;  // for people only: names the thing, says why, one line
+  ErrorReason reason = ErrorReason::kNone;
 };
 
 template <typename T>
@@ -79,8 +98,8 @@ using Result = std::expected<T, Error>;
 using Status = Result<void>;
 
 // Makes the error value of any Result: `return Fail(ErrorCode::kNotFound, "no chunk 7")`.
-inline std::unexpected<Error> Fail(ErrorCode code, std::string message = {}) {
-  return std::unexpected<Error>(Error{code, std::move(message)});
+inline std::unexpected<Error> Fail(ErrorCode code, std::string message = {}, ErrorReason reason = ErrorReason::kNone) {
+  return std::unexpected<Error>(Error{code, std::move(message), reason});
 }
 inline std::unexpected<Error> Fail(Error error) { return std::unexpected<Error>(std::move(error)); }
 

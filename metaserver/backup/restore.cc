@@ -253,8 +253,8 @@ class Restorer {
     while (id == 0) CHECK(::getrandom(&id, sizeof id, 0) == sizeof id);
     life_.set_id(id);
     // Inodes, chunks, instances and sessions carry the incarnation. The others must lie above all that were given.
-    ids_.set_order(std::max<uint64_t>(ids_.order(), incarnation << 48));
-    ids_.set_lease(std::max<uint64_t>(ids_.lease(), incarnation << 48));
+    ids_.set_order(std::max<uint64_t>(ids_.order(), IdOfIncarnation(incarnation)));
+    ids_.set_lease(std::max<uint64_t>(ids_.lease(), IdOfIncarnation(incarnation)));
     if (ids_.server() + kServerGap > UINT32_MAX) return Fail(ErrorCode::kTooLarge, "no server numbers are left");
     ids_.set_server(ids_.server() + kServerGap);
     commit_.set_txn(commit_.txn() + 1);

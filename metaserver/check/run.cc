@@ -74,7 +74,7 @@ Status NameCursor::status() const {
 }
 
 bool IdWasGiven(const CheckRun& run, uint64_t id, uint64_t bound) {
-  uint64_t incarnation = id >> 48, number = id & ((uint64_t{1} << 48) - 1);
+  uint64_t incarnation = IncarnationOfId(id), number = SerialOfId(id);
   return number < bound && incarnation >= 1 && incarnation <= run.life.incarnation();
 }
 

@@ -133,7 +133,7 @@ struct ChunkState {
     return restored > 1 ? (restored - 1) << 16 : 0;
   }
   // Of a history that a restore has ended (an instance, a session).
-  bool IsOfBefore(uint64_t id) const { return (id >> 48) < context.life.restored_incarnation; }
+  bool IsOfBefore(uint64_t id) const { return IncarnationOfId(id) < context.life.restored_incarnation; }
 };
 
 // ---- parts of operations; all follow View's rules ----

@@ -293,7 +293,7 @@ Task<Status> Sessions::TellLostLocks(SessionId id, pb::OpenSessionResponse& resp
 Task<Result<TxnId>> Sessions::OpenWhole(CallInfo info, const pb::OpenSessionRequest& request,
                                         pb::OpenSessionResponse& response) {
   if (request.client_uuid().empty()) co_return Fail(ErrorCode::kInvalidArgument, "the request has no client_uuid");
-  if (request.session() && (request.session() >> 48) < context_.life.restored_incarnation) {
+  if (request.session() && IncarnationOfId(request.session()) < context_.life.restored_incarnation) {
     co_return Fail(
         ErrorCode::kRestored,
         fmt::format("the metadata was restored from a backup (incarnation {}) since this client mounted: unmount and "

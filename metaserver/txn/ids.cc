@@ -51,7 +51,7 @@ std::optional<uint64_t> IdAllocator::Next(Which which) {
 uint64_t IdAllocator::Tag(Which which, uint64_t number) const {
   const uint64_t incarnation = context_.rpc.incarnation.load();
   if (which == kServer) return number | (incarnation - 1) << 16;
-  return Tagged(which) ? number | incarnation << 48 : number;
+  return Tagged(which) ? IdOfIncarnation(incarnation, number) : number;
 }
 
 void IdAllocator::ExtendInTime(Which which) {
@@ -78,7 +78,7 @@ std::optional<uint64_t> IdAllocator::Again(Which which, uint64_t bare) const {
   const Range& range = ranges_[which];
   const uint64_t top = range.begin & ~Bare(~0ull);  // orders and leases have the incarnation of a restore in the range
   if (which == kServer || bare == 0 || (top | bare) >= range.begin) return std::nullopt;
-  return top | bare | (Tagged(which) ? static_cast<uint64_t>(context_.rpc.incarnation.load()) << 48 : 0);
+  return top | bare | (Tagged(which) ? IdOfIncarnation(context_.rpc.incarnation.load()) : 0);
 }
 
 Task<void> IdAllocator::Background() {

@@ -36,7 +36,7 @@ class IdAllocator {
   bool IsNew(Which which, uint64_t number) const { return number >= ranges_[which].begin; }
   // For what is executed again (Recipe): the number without its incarnation, and back. Nullopt: none that was given
   // before this start.
-  static uint64_t Bare(uint64_t id) { return id & ((1ull << 48) - 1); }
+  static uint64_t Bare(uint64_t id) { return SerialOfId(id); }
   std::optional<uint64_t> Again(Which which, uint64_t bare) const;
 
  private:
