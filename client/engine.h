@@ -246,7 +246,7 @@ class Engine {
   // By path from the file system's root (not subdir), or, with an empty path, by inode.
   Task<Result<pb::StatPathResponse>> StatPath(const Cred& cred, std::string_view path, InodeId inode,
                                               uint64_t first_index, uint32_t max_chunks);
-  // A part of a walk over the files under a path (docs/operations.md, `shoal fsck`, `shoal scrub`).
+  // A part of a walk over the files under a path (`shoal fsck`, `shoal scrub`).
   Task<Result<pb::FsckResponse>> Fsck(const pb::FsckRequest& request);
   Task<Result<pb::ScrubResponse>> Scrub(const pb::ScrubRequest& request);
   // How many copies files want: asks for it, sets it.

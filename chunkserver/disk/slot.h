@@ -1,4 +1,4 @@
-// The layout of a pack, byte by byte (docs/formats.md). All numbers are little-endian.
+// The layout of a pack, byte by byte (docs/internals/formats.md). All numbers are little-endian.
 //
 //   [0, 4 MiB)        16384 slots of 256 bytes, one for each replica; zeros: free
 //   [4 MiB, +64 MiB)  their blocks; those of one replica lie together

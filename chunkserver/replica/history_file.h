@@ -1,4 +1,4 @@
-// The layout of DIR/history, byte by byte (docs/formats.md). All numbers are little-endian.
+// The layout of DIR/history, byte by byte (docs/internals/formats.md). All numbers are little-endian.
 //
 //   [0, 512)             HistoryHeader
 //   [4 KiB, 8 KiB)       WitnessedMarks

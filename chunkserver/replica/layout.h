@@ -1,4 +1,4 @@
-// The layout of a replica file, byte by byte (docs/formats.md). All numbers are little-endian.
+// The layout of a replica file, byte by byte (docs/internals/formats.md). All numbers are little-endian.
 //
 //   [0, 4 KiB)          header page: who this replica is
 //   [4 KiB, 12 KiB)     two state pages, used in turn; the valid one with the higher sequence counts

@@ -13,7 +13,7 @@
 
 namespace shoal {
 
-// Where the scrubbing of one disk is; kept in DIR/scrub (docs/formats.md). A plain value.
+// Where the scrubbing of one disk is; kept in DIR/scrub (docs/internals/formats.md). A plain value.
 struct ScrubPosition {
   // The replica that was read last; the order is by the low byte of the chunk, then chunk, then instance.
   ChunkId chunk;

@@ -1,7 +1,7 @@
 // EventLoop: one thread, its sockets, timers and coroutines.
 //
 // A loop that runs out of work yields the processor for `spin` before it sleeps in the kernel: a
-// sleeping virtual CPU is slow to wake, and a round trip pays that at every hop (docs/performance.md).
+// sleeping virtual CPU is slow to wake, and a round trip pays that at every hop (docs/reference/performance.md).
 #pragma once
 
 #include <atomic>

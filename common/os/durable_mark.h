@@ -1,4 +1,4 @@
-// DIR/check.durable: how far the metadata was durable (docs/formats.md).
+// DIR/check.durable: how far the metadata was durable (docs/internals/formats.md).
 #pragma once
 
 #include <cstdint>

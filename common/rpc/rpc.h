@@ -2,7 +2,7 @@
 //
 // One connection carries requests both ways. It is authenticated (both ends prove the cluster key) before
 // anything else is read, and encrypted unless both ends are on one machine or in a network that is private already.
-// The frame's layout is in docs/formats.md and common/rpc/frame.h.
+// The frame's layout is in docs/internals/formats.md and common/rpc/frame.h.
 #pragma once
 
 #include <array>
@@ -46,7 +46,7 @@ struct Address {
 };
 
 // The secret that all parts of a cluster share (32 bytes), or that of a client key (client_key.h), and what its file
-// says of the cluster besides. The file has mode 0600; docs/formats.md has its lines. A plain value.
+// says of the cluster besides. The file has mode 0600; docs/internals/formats.md has its lines. A plain value.
 struct ClusterKey {
   using Secret = std::array<uint8_t, 32>;
   Secret bytes{};

@@ -1,4 +1,4 @@
-// A backup of the metadata as a file: docs/formats.md has it byte by byte.
+// A backup of the metadata as a file: docs/internals/formats.md has it byte by byte.
 #pragma once
 
 #include <cstdint>

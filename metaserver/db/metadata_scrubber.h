@@ -20,7 +20,7 @@ class Database;
 
 inline constexpr char kScrubFile[] = "check.scrub";
 
-// Where the scrubbing of the database is; kept in DIR/check.scrub (docs/formats.md). A plain value.
+// Where the scrubbing of the database is; kept in DIR/check.scrub (docs/internals/formats.md). A plain value.
 struct MetadataScrubPosition {
   std::string cluster;  // whose database it is, for who repairs it: its own records of that may be damaged
   uint32_t incarnation = 0;

@@ -10,8 +10,9 @@
 
 namespace shoal::meta {
 
-// Appends frames (docs/formats.md) to PATH; when that is full it becomes PATH.old, in place of the one before. Owner: a
-// track of the Journal; one thread at a time. Errors are logged once and change nothing for the caller.
+// Appends frames (docs/internals/formats.md) to PATH; when that is full it becomes PATH.old, in place of the one
+// before. Owner: a track of the Journal; one thread at a time. Errors are logged once and change nothing for the
+// caller.
 class JournalFile {
  public:
   JournalFile(Files& files, std::string path, uint64_t max_bytes)

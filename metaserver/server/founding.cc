@@ -19,7 +19,7 @@ namespace {
 constexpr const char* kFoundingName = ".founding";
 constexpr std::array<std::string_view, 5> kStateWords = {"settled", "init", "adopt", "unconfirmed", "contested"};
 
-// docs/formats.md has them.
+// docs/internals/formats.md has them.
 bool IsOfMetaserver(const std::string& name) {
   static const std::regex kNames(
       R"(db(\.(check|restoring|other|before-restore-.+))?|standby|events(\.chunks)?(\.old)?|events\.history(\.new)?|)"

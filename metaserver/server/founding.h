@@ -1,5 +1,5 @@
-// DATA/.founding: what an operator has said about a data directory, or that nobody has (docs/formats.md). Any thread;
-// the calls block.
+// DATA/.founding: what an operator has said about a data directory, or that nobody has (docs/internals/formats.md). Any
+// thread; the calls block.
 #pragma once
 
 #include <string>

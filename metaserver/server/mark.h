@@ -1,5 +1,5 @@
 // The mark of a metaserver: a file outside its data directory that says which cluster it serves, so that it still knows
-// when that directory's disk is not there (docs/formats.md). Any thread; the calls block.
+// when that directory's disk is not there (docs/internals/formats.md). Any thread; the calls block.
 #pragma once
 
 #include <optional>

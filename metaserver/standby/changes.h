@@ -1,4 +1,5 @@
-// The changes of a group as bytes (docs/formats.md): LevelDB does not give those of its batches away. Any thread.
+// The changes of a group as bytes (docs/internals/formats.md): LevelDB does not give those of its batches away. Any
+// thread.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// The directory of a member's etcd: what the metaserver and shoal-etcd share (docs/formats.md).
+// The directory of a member's etcd: what the metaserver and shoal-etcd share (docs/internals/formats.md).
 #pragma once
 
 #include <sys/un.h>

@@ -1,4 +1,4 @@
-// The log of a member on its disk: files DIR/log.1, DIR/log.2 and so on (docs/formats.md).
+// The log of a member on its disk: files DIR/log.1, DIR/log.2 and so on (docs/internals/formats.md).
 #pragma once
 
 #include <deque>

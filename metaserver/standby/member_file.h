@@ -1,4 +1,5 @@
-// DATA/standby/member: who a member is, and what it must not forget (docs/formats.md). Any thread; the calls block.
+// DATA/standby/member: who a member is, and what it must not forget (docs/internals/formats.md). Any thread; the calls
+// block.
 #pragma once
 
 #include <string>

@@ -134,7 +134,7 @@ std::string Calls::OddNames(Random& random) {
       const unsigned flags = kFlags[number % std::size(kFlags)];
       std::string text =
           fmt::format("rename with {} ", flags) + InWords(renameat2(AT_FDCWD, from, AT_FDCWD, to, flags));
-      struct stat st {};  // docs/posix.md: devices can't be opened
+      struct stat st {};  // docs/reference/posix.md: devices can't be opened
       if (lstat(from, &st) == 0 && S_ISCHR(st.st_mode)) text += " whiteout " + InWords(unlink(from));
       return text;
     }
@@ -199,7 +199,7 @@ std::string Calls::OpenOddly(Random& random) {
   if (fd < 0) return std::string("open ") + strerror(errno);
   std::string text = fmt::format("open {:o} {}", fcntl(fd, F_GETFL), Look(fd, ""));
   struct stat st {};
-  if (fstat(fd, &st) == 0 && !S_ISFIFO(st.st_mode)) {  // docs/posix.md: times of pipes
+  if (fstat(fd, &st) == 0 && !S_ISFIFO(st.st_mode)) {  // docs/reference/posix.md: times of pipes
     char bytes[3] = {};
     text += " read " + InWords(read(fd, bytes, sizeof bytes)) + fmt::format(" {:x}", Hash({bytes, sizeof bytes}));
     text += " write " + InWords(write(fd, "odd", 3)) + " at " + InWords(lseek(fd, 0, SEEK_CUR));

@@ -122,8 +122,8 @@ TEST(Applications, PostgresqlLosesNothingThatWasCommitted) {
 
 // ---- NFS ----
 
-// nfs-ganesha, which exports a mount as docs/operations.md says, to this machine and at a port of its own. Owner: a
-// test.
+// nfs-ganesha, which exports a mount as docs/admin/operations.md says, to this machine and at a port of its own. Owner:
+// a test.
 class NfsServer {
  public:
   explicit NfsServer(const std::string& mount)

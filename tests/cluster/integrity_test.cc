@@ -37,7 +37,7 @@ std::string Damage(const std::string& path) {
   return {};
 }
 
-// One cluster for all parts of a replica file. Where the parts are stands in docs/formats.md.
+// One cluster for all parts of a replica file. Where the parts are stands in docs/internals/formats.md.
 class Integrity : public testing::TestWithParam<std::pair<const char*, off_t>> {
  protected:
   static void SetUpTestSuite() { cluster_ = Cluster::Start().release(); }

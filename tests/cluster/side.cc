@@ -32,7 +32,7 @@ std::string Side::Path(Random& random) {
   with_ += fmt::format(" {}", name);
   const std::string path = roots_[mount_ % roots_.size()] + "/" + name;
   struct stat st {};
-  if (user_) (void)lstat(path.c_str(), &st);  // docs/posix.md: the kernel's idea of the owner
+  if (user_) (void)lstat(path.c_str(), &st);  // docs/reference/posix.md: the kernel's idea of the owner
   return path;
 }
 
@@ -187,7 +187,7 @@ std::string Side::Open(Random& random) {
   if (fd < 0) return std::string("open ") + strerror(errno);
   struct stat st {};
   if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode)) return "opened";
-  close(std::exchange(fd, -1));  // docs/posix.md: times of pipes
+  close(std::exchange(fd, -1));  // docs/reference/posix.md: times of pipes
   return "opened something else";
 }
 
@@ -282,7 +282,7 @@ std::string Side::Copy(int from, int to, uint64_t number) {
   size_t left = number / 11 % 20'000, copied = 0;
   struct stat st {};
   if (fstat(from, &st) != 0 || fstat(to, &st) != 0)
-    return strerror(errno);  // docs/posix.md: the kernel's idea of the length
+    return strerror(errno);  // docs/reference/posix.md: the kernel's idea of the length
   while (left > 0) {
     const ssize_t n = copy_file_range(from, &in, to, &out, left, 0);
     if (n < 0) return std::string("copy ") + strerror(errno);

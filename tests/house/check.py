@@ -155,11 +155,11 @@ def dead_references(root):
         for file in re.findall(r"`((?:%s)/[\w./-]+)`" % "|".join(FOLDERS), text):
             if not os.path.exists(os.path.join(root, file)):
                 yield "%s names %s, which does not exist" % (name, file)
-    glossary = os.path.join(root, "docs", "glossary.md")
+    glossary = os.path.join(root, "docs", "internals", "glossary.md")
     for word, file in re.findall(r"`([^`]+)`, `([^`]+)` \|$", read(glossary), re.M) if os.path.exists(glossary) else ():
         source = os.path.join(root, file)
         if os.path.exists(source) and word.split("::")[-1] not in read(source):
-            yield "docs/glossary.md: %s is not in %s" % (word, file)
+            yield "docs/internals/glossary.md: %s is not in %s" % (word, file)
 
 
 def c_interface(root):

@@ -12,7 +12,7 @@
 
 namespace shoal::cli {
 
-// Exit codes of every command (docs/operations.md).
+// Exit codes of every command (docs/reference/commands.md).
 inline constexpr int kExitDone = 0;
 inline constexpr int kExitNo = 1;           // the answer is no, or the work failed
 inline constexpr int kExitUsage = 2;        // wrong usage

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Random commands of shoal, and of coreutils and findutils on a local directory: commands_alike.py SHOAL [SERVERS]
 
-Output, exit status and the trees must be the same, but for what docs/files.md lists. SHOAL_SEED chooses the commands,
+Output, exit status and the trees must be the same, but for what docs/use/files.md lists. SHOAL_SEED chooses the commands,
 SHOAL_ROUNDS says how many trees they work on.
 """
 import contextlib

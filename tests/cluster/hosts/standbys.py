@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Three metaservers on machines of their own, made with the commands of docs/standbys.md: standbys.py PACKAGES
+"""Three metaservers on machines of their own, made with the commands of docs/admin/standbys.md: standbys.py PACKAGES
 
 PACKAGES is the folder with the Debian packages, or a build directory to make them of. A program on a fourth machine
 writes all the while, and sees no error: from one metaserver to three, while the primary's cable is pulled or cut in one
@@ -20,8 +20,8 @@ TAKE_OVER = 5 + 3  # seconds: as promised, and what a busy machine may add
 
 def typed(machines: str) -> list[str]:
     """The lines of the page for those machines."""
-    found = re.findall(rf"^{machines}# +(\S.*)$", (README.parent / "docs/standbys.md").read_text(), re.MULTILINE)
-    assert found, f"docs/standbys.md has no commands for {machines}"
+    found = re.findall(rf"^{machines}# +(\S.*)$", (README.parent / "docs/admin/standbys.md").read_text(), re.MULTILINE)
+    assert found, f"docs/admin/standbys.md has no commands for {machines}"
     return [line.replace("apt install", "apt install --yes") for line in found]
 
 

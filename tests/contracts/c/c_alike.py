@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Random calls of libshoal's C interface, and of the C library on a local directory: results, errno and the trees must
-be the same, but for what docs/c.md lists. ../run says what is in the environment; SHOAL_SEED chooses the calls.
+be the same, but for what docs/use/c.md lists. ../run says what is in the environment; SHOAL_SEED chooses the calls.
 """
 import ctypes
 import errno

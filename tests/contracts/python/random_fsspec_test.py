@@ -1,4 +1,4 @@
-"""Random calls of shoal:// against fsspec's LocalFileSystem. `Model` adds the differences that docs/python.md lists."""
+"""Random calls of shoal:// against fsspec's LocalFileSystem. `Model` adds the differences that docs/use/python.md lists."""
 from __future__ import annotations
 
 import glob

@@ -1,4 +1,4 @@
-"""Random calls of shoal.FileSystem and its files, against os, io and shutil. docs/python.md lists what differs."""
+"""Random calls of shoal.FileSystem and its files, against os, io and shutil. docs/use/python.md lists what differs."""
 from __future__ import annotations
 
 import errno

@@ -48,8 +48,8 @@ class Object {
 std::unique_ptr<Object> NamePair(const std::string& name);
 // A file of a few words far apart, its size and its mode. Made through `mount`. Only one caller of each mount does
 // anything to it: while one writes, the kernel tells others on the same mount the size of before, and the bytes of
-// afterwards (docs/posix.md). `cut`: it is truncated, and its words are left alone: a read that meets a truncation may
-// find zeros, on local file systems, too.
+// afterwards (docs/reference/posix.md). `cut`: it is truncated, and its words are left alone: a read that meets a
+// truncation may find zeros, on local file systems, too.
 std::unique_ptr<Object> SmallFile(const std::string& mount, const std::string& name, bool cut);
 
 }  // namespace shoal::test

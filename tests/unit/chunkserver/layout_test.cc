@@ -1,4 +1,4 @@
-// The bytes of a replica file are a promise: docs/formats.md.
+// The bytes of a replica file are a promise: docs/internals/formats.md.
 #include "chunkserver/replica/layout.h"
 
 #include <gtest/gtest.h>

@@ -68,8 +68,8 @@ struct ChunkImage {
   bool ExactFile(uint64_t chunk) const;
 };
 
-// Says which rule of durability (docs/testing.md) a call that syncs something carries out. Called with all calls on one
-// member's files, as FakeFiles calls `fails`.
+// Says which rule of durability (docs/internals/power-cuts.md) a call that syncs something carries out. Called with all
+// calls on one member's files, as FakeFiles calls `fails`.
 class ChunkSyncRules {
  public:
   // "" for calls that sync nothing.

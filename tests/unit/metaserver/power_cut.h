@@ -23,8 +23,8 @@ namespace shoal::meta {
 
 using State = std::map<std::string, std::string>;  // all records
 
-// Says which rule of durability (docs/testing.md) a call that syncs something carries out. Called with all calls, as
-// FakeFiles calls `fails` and `before`.
+// Says which rule of durability (docs/internals/power-cuts.md) a call that syncs something carries out. Called with all
+// calls, as FakeFiles calls `fails` and `before`.
 class SyncRules {
  public:
   // Of a call that changes something.

@@ -25,7 +25,7 @@ final class Library {
         try (InputStream list = Library.class.getResourceAsStream(folder + "files")) {
             if (list == null) {
                 throw new UnsatisfiedLinkError("this jar of Shoal has no library for " + machine
-                        + ": build it on such a machine (docs/java.md)");
+                        + ": build it on such a machine (docs/use/java.md)");
             }
             load(folder, new String(list.readAllBytes(), StandardCharsets.UTF_8).lines().toList());
         } catch (IOException error) {

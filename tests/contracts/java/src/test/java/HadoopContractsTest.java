@@ -24,7 +24,7 @@ import org.junit.AssumptionViolatedException;
 import org.junit.experimental.runners.Enclosed;
 import org.junit.runner.RunWith;
 
-/** Hadoop's own tests of what a file system has to do. docs/java.md names those that are left out. */
+/** Hadoop's own tests of what a file system has to do. docs/use/java.md names those that are left out. */
 @RunWith(Enclosed.class)
 public class HadoopContractsTest {
     /** What ContractOptions asks: the answers are those of HDFS, but for the places that have a reason. */
