@@ -10,7 +10,7 @@ namespace {
 
 constexpr uint32_t kMaxAnswered = 20'000;      // of one answer
 constexpr size_t kMaxAnsweredBytes = 3 << 20;  // which must fit into a message
-constexpr Duration kLongestWait = 60s;
+constexpr Duration kLongestEventWait = 60s;
 
 bool IsWanted(const pb::EventsRequest& request, const pb::Event& event) {
   if (event.time_ns() < request.since_ns() || event.severity() < request.at_least()) return false;
@@ -42,7 +42,8 @@ void EventsOps::Collect(const pb::EventsRequest& request, pb::EventsResponse* re
 
 Task<Result<TxnId>> EventsOps::Events(CallInfo info, const pb::EventsRequest& request, pb::EventsResponse& response) {
   const SteadyTime now = std::chrono::steady_clock::now();
-  const SteadyTime until = std::min(info.deadline, now + std::min<Duration>(request.wait_ms() * 1ms, kLongestWait));
+  const SteadyTime until =
+      std::min(info.deadline, now + std::min<Duration>(request.wait_ms() * 1ms, kLongestEventWait));
   Collect(request, &response);
   while (response.events().empty() && std::chrono::steady_clock::now() < until && !context_.driver->stopping()) {
     Journal* journal = context_.journal;
