@@ -80,8 +80,9 @@ class BadDisks(unittest.TestCase):
         """What `write` and `close` have accepted must be there in the end."""
         data = random.Random(f"{name} {len(self.accepted.get(name, b''))}").randbytes(size)
         with open(self.mount / name, "ab", buffering=0) as file:
-            for at in range(0, size, MIB):
-                self.assertEqual(file.write(data[at:at + MIB]), len(data[at:at + MIB]))
+            at = 0
+            while at < size:  # the last write that finds room may be short
+                at += file.write(data[at:at + MIB])
         self.accepted[name] = self.accepted.get(name, b"") + data
 
     def append_to_many(self, prefix: str, count: int, size: int) -> None:
