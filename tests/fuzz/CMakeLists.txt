@@ -1,4 +1,4 @@
-# Fuzz targets, one program each: fuzz.h says what they are made of, docs/testing.md how they are run.
+# Fuzz targets, one program each: fuzz.h says what they are made of, CONTRIBUTING.md how they are run.
 option(SHOAL_FUZZER "Build the fuzz targets with libFuzzer (clang only)" OFF)
 
 add_library(shoal_fuzz STATIC fuzz.cc messages.cc wire.cc)
