@@ -75,7 +75,7 @@ Result<std::unique_ptr<LogFile>> LogFile::Open(Files& files, std::string dir, st
   TRY(log->Load());
   if (state && !log->found_.Has(*state)) {
     if (log->found_.end() > *state) {
-      return Fail(ErrorCode::kCorrupt, log->dir_ + " lacks what lies between the metadata and its own beginning");
+      return Fail(ErrorCode::kCorrupt, log->dir_ + " starts after the metadata ends: transactions are missing");
     }
     // A power cut took more of the log than of the state, or there was none.
     log->found_ = GroupLog(*state);

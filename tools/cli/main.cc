@@ -118,10 +118,10 @@ const std::vector<Group>& Groups() {
 
 constexpr const char* kSummary = "a distributed file system with replication and checksums";
 constexpr const char* kEpilogue =
-    "PATH is shoal:/a/b, a path in the file system (shoal://HOST[:PORT]/a/b in that of another cluster). But for\n"
-    "the commands on files without a mount, it can also be a local path under a mount. Every command accepts\n"
-    "--help and --json. Exit status: 0 success, 1 failure or the answer no, 2 usage error, 3 the cluster can't be\n"
-    "reached. fsck also uses 4: nothing is lost, but copies are missing.\n"
+    "PATH is shoal:/a/b, or shoal://HOST[:PORT]/a/b in another cluster. Except in ls, cp and the other file\n"
+    "commands, PATH may also be inside a mount. Every command accepts --help and --json.\n"
+    "Exit status: 0 success, 1 failure or the answer no, 2 usage error, 3 the cluster can't be reached.\n"
+    "fsck also uses 4: nothing is lost, but copies are missing.\n"
     "To try Shoal on this machine: shoal dev start\n";
 
 std::vector<Verb> AllVerbs() {

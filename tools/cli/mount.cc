@@ -50,12 +50,23 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
   options.Arguments("[SOURCE] DIR", &mount.places,
                     "SOURCE is HOST[:PORT][,HOST...][:/subdir], DIR an existing directory", true);
   options.Epilogue(
-      "Mount options: ro, noatime, noexec, nosymfollow, suid, dev (mount(8) doesn't pass these two on: write allow_suid,\n"
-      "allow_dev there), dirsync (names are on the disk when the call returns), fsname=TEXT, remount, allow_other (the\n"
-      "default for root) or noallow_other, sync (every write waits for the disks), nosharecache (a process of its own, though\n"
-      "one serves other mounts of the cluster here), timeout=TIME, config=FILE, key=FILE, log=FILE, log_level=LEVEL,\n"
-      "pid_file=FILE, http=HOST:PORT (of /metrics), read_ahead=SIZE, and for how many seconds the kernel believes what it\n"
-      "knows: attr_timeout=, entry_timeout=, negative_timeout=. What mount(8) and fstab know besides is passed over.\n\n"
+      "Mount options:\n"
+      "  ro, noatime, noexec    As in mount(8); also nosymfollow, suid and dev. The default is nosuid,nodev\n"
+      "  allow_suid, allow_dev  suid and dev for mount(8) and fstab, which don't pass those two on\n"
+      "  remount                Change the options above on a mount that is in use\n"
+      "  allow_other            Let other users in; the default for root, unless noallow_other is given\n"
+      "  sync                   Every write waits for the disks\n"
+      "  dirsync                Every change to a directory waits for the metaserver's disk\n"
+      "  flush_on_close         close waits until the chunkservers have the data\n"
+      "  nosharecache           Do not share a process with other mounts\n"
+      "  timeout=TIME           As --timeout; likewise config=FILE, key=FILE and pid_file=FILE\n"
+      "  log=FILE               As --log-file; likewise log_level=LEVEL\n"
+      "  http=HOST:PORT         Serve /metrics and /healthz at this address\n"
+      "  fsname=TEXT            The source that df and findmnt show\n"
+      "  read_ahead=SIZE        Kernel read-ahead, in root's mounts (4MiB); 0 also stops prefetching small files\n"
+      "  attr_timeout=SECONDS   Longest time that the kernel caches attributes (15, the maximum)\n"
+      "  entry_timeout=SECONDS  The same for names; negative_timeout is for names that don't exist\n"
+      "Other standard options of mount(8) and fstab are accepted and ignored.\n\n"
       "Returns when DIR can be used; waits for an absent metaserver (timeout). Unmount with 'shoal umount DIR' or\n"
       "'fusermount3 -u DIR'. In /etc/fstab: HOST:/ /mnt/shoal fuse.shoal defaults,_netdev 0 0");
 }
