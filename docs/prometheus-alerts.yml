@@ -1,4 +1,4 @@
-# Alert rules for Prometheus 2 (`promtool check rules` finds nothing to say). What each means and what to do stands in operations.md.
+# Alert rules for Prometheus 2 (they pass `promtool check rules`). admin/troubleshooting.md says what to do when one fires.
 groups:
   - name: shoal
     rules:

@@ -122,7 +122,7 @@ TEST(Applications, PostgresqlLosesNothingThatWasCommitted) {
 
 // ---- NFS ----
 
-// nfs-ganesha, which exports a mount as docs/admin/operations.md says, to this machine and at a port of its own. Owner:
+// nfs-ganesha, which exports a mount as docs/use/mount.md says, to this machine and at a port of its own. Owner:
 // a test.
 class NfsServer {
  public:

@@ -2,7 +2,7 @@
 """Upgrades a cluster under programs at work: upgrade.py OLD NEW
 
 OLD and NEW are folders with the programs of two versions. Three chunkservers, a metaserver and a mount begin with the
-old ones. Then one after the other is restarted with the new ones, in the order of docs/admin/operations.md and in the
+old ones. Then one after the other is restarted with the new ones, in the order of docs/admin/upgrades.md and in the
 reverse one. After each step a mount of either version reads what all have written so far, and writes; meanwhile two
 programs, in the mount that is there from the beginning to the end and in one of the new version, write and check
 without a pause. No call may fail, and nothing may be missing.

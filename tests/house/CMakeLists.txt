@@ -4,3 +4,6 @@ add_test(NAME house COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/ch
 add_test(NAME house_self_test COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/check_test.py)
 add_test(NAME verdict_test COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/verdict_test.py)
 set_tests_properties(house house_self_test verdict_test PROPERTIES TIMEOUT 60)
+
+add_test(NAME reference COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/reference --check ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(reference PROPERTIES TIMEOUT 120)

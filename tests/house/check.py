@@ -123,8 +123,8 @@ def unformatted(root):
 
 
 def pages(root):
-    for top, name in [(root, "README.md")] + [(where, n) for where, _, names in os.walk(os.path.join(root, "docs"))
-                                              for n in names]:
+    at_top = [(root, name) for name in ("README.md", "CONTRIBUTING.md", "SECURITY.md")]
+    for top, name in at_top + [(where, n) for where, _, names in os.walk(os.path.join(root, "docs")) for n in names]:
         if name.endswith(".md") and os.path.exists(os.path.join(top, name)):
             yield os.path.join(top, name)
 

@@ -56,11 +56,17 @@ class CheckTest(unittest.TestCase):
     def test_dead_references_of_docs_are_found(self):
         page = ("[a](docs/a.md#a-heading) [b](docs/b.md) [c](docs/a.md#c) `common/a.h` `common/gone.h`\n"
                 "```\n`common/example.h`\n```\n")
+        glossary = "| a | | `A`, `common/a.h` |\n| b | | `X::B`, `common/a.h` |\n"
         found = self.breaches(README_dot_md=page, docs__a_dot_md="## A `heading`\n", common__a_dot_h="struct A;",
-                              docs__glossary_dot_md="| a | | `A`, `common/a.h` |\n| b | | `X::B`, `common/a.h` |\n")
+                              docs__internals__glossary_dot_md=glossary)
         self.assertEqual(4, len(found), found)
         for breach, part in zip(found, ("docs/b.md", "docs/a.md#c", "common/gone.h", "X::B"), strict=True):
             self.assertIn(part, breach)
+
+    def test_the_other_pages_at_the_top_are_checked(self) -> None:
+        found = self.breaches(CONTRIBUTING_dot_md="[a](a.md)", SECURITY_dot_md="[b](b.md)", common__a_dot_h="struct A;")
+        self.assertEqual(["CONTRIBUTING.md links to a.md, which does not exist",
+                          "SECURITY.md links to b.md, which does not exist"], found)
 
     def test_string_fields_are_found(self):
         found = self.breaches(common__proto__a_dot_proto="message A {\n  string name = 1;\n  bytes path = 2;  // a string\n}\n")

@@ -1,4 +1,4 @@
-"""A cluster of three machines and a client, set up with the commands of the README, for the programs in this folder."""
+"""A cluster of three machines and a client, set up as docs/start/install.md says, for the programs in this folder."""
 import pathlib
 import re
 import subprocess
@@ -7,18 +7,18 @@ import time
 from hosts import SPACE, Host, Network, await_that
 
 BEGIN = time.monotonic()
-README = pathlib.Path(__file__).resolve().parents[3] / "README.md"
+DOCS = pathlib.Path(__file__).resolve().parents[3] / "docs"
 
 
 def step(what: str) -> None:
     print(f"== {time.monotonic() - BEGIN:5.1f} s: {what}", flush=True)
 
 
-def commands() -> dict[str, str]:
-    """Of the README, by the machines on which they are typed."""
-    found = dict(re.findall(r"^(m1|m2, m3|any)# +(\S.*)$", README.read_text(), re.MULTILINE))
-    assert len(found) == 3, f"README.md has commands for {list(found)} only"
-    return found
+def commands(page: str, machines: str) -> list[str]:
+    """The page's blocks of code that begin with the comment "on MACHINES", each as one command line."""
+    blocks = re.findall(rf"^```\n# on {machines}\n(.+?)\n```$", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
+    assert blocks, f"docs/{page} has no commands for {machines}"
+    return [block.replace("\n", "; ") for block in blocks]
 
 
 def set_up(packages: pathlib.Path) -> tuple[Network, list[Host], Host]:
@@ -37,12 +37,12 @@ def set_up(packages: pathlib.Path) -> tuple[Network, list[Host], Host]:
     for host in (*servers, client):
         for package in packages.glob("*.deb"):
             (host.root / "root" / package.name).write_bytes(package.read_bytes())
-    typed = commands()
+    typed = {machines: commands("start/install.md", machines)[0] for machines in ("m1", "m2 and m3", "a client")}
     step("the metaserver's machine")
     print(servers[0].run(typed["m1"]))
     step("the others")
-    running = [(host, host.start(typed["m2, m3"])) for host in servers[1:]]
-    for host, process in [*running, (client, client.start(typed["any"]))]:
+    running = [(host, host.start(typed["m2 and m3"])) for host in servers[1:]]
+    for host, process in [*running, (client, client.start(typed["a client"]))]:
         output = process.communicate(timeout=100)[0]
         assert process.returncode == 0, f"{host.name}: {output}"
     return network, servers, client

@@ -7,22 +7,19 @@ direction, and while a machine that is lost for good is replaced.
 """
 import json
 import pathlib
-import re
 import sys
 import time
 from collections.abc import Callable
 
-from cluster import README, await_well, set_up, step
+from cluster import await_well, commands, set_up, step
 from hosts import Host, Network, await_that, inside_namespaces
 
 TAKE_OVER = 5 + 3  # seconds: as promised, and what a busy machine may add
 
 
 def typed(machines: str) -> list[str]:
-    """The lines of the page for those machines."""
-    found = re.findall(rf"^{machines}# +(\S.*)$", (README.parent / "docs/admin/standbys.md").read_text(), re.MULTILINE)
-    assert found, f"docs/admin/standbys.md has no commands for {machines}"
-    return [line.replace("apt install", "apt install --yes") for line in found]
+    """The commands of the page for those machines."""
+    return [line.replace("apt install", "apt install --yes") for line in commands("admin/standbys.md", machines)]
 
 
 class Writer:
@@ -70,7 +67,7 @@ def await_three(client: Host) -> None:
 def make_three(servers: list[Host], client: Host) -> None:
     print(servers[0].run(typed("m1")[0]))
     for host in servers[1:]:
-        host.run(typed("m2, m3")[0])
+        host.run(typed("m2 and m3")[0])
     await_three(client)
 
 
@@ -125,7 +122,7 @@ def main() -> None:
     step("from one to three")
     assert writer.longest_wait(lambda: make_three(servers, client)) < TAKE_OVER
     for host in (*servers, client):
-        host.run(typed("all")[0])
+        host.run(typed("every machine")[0])
     step("the wire")
     check_private(network, servers, client)
     check_cuts(network, client, writer)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A cluster of three machines and a client, set up with the commands of the README: three_machines.py PACKAGES
+"""A cluster of three machines and a client, set up as docs/start/install.md says: three_machines.py PACKAGES
 
 PACKAGES is the folder with the Debian packages, or a build directory to make them of. Checks that all works, that
 nothing can be read on the wire, and that programs go on while a firewall is closed and a cable pulled.

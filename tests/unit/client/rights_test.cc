@@ -1,5 +1,5 @@
 // Each kind of client key against each kind of request, over the RPC layer of real servers in this process: the table
-// in docs/admin/operations.md. And what a client with such a key gets done.
+// in docs/admin/security.md. And what a client with such a key gets done.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 
@@ -176,9 +176,9 @@ struct Asker {
   Raw meta, chunk;
 };
 
-// The rows of the table in docs/admin/operations.md: what stands in the first column, and in the others.
+// The rows of the table in docs/admin/security.md: what stands in the first column, and in the others.
 std::map<std::string, std::vector<std::string>> DocumentedRights() {
-  std::ifstream file(SHOAL_SOURCE "/docs/admin/operations.md");
+  std::ifstream file(SHOAL_SOURCE "/docs/admin/security.md");
   std::map<std::string, std::vector<std::string>> rows;
   bool inside = false;
   for (std::string line; std::getline(file, line);) {
