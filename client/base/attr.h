@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/cluster/lock_range.h"
 
 namespace shoal::client {
 
@@ -110,13 +111,6 @@ struct FsStat {
   uint32_t copies = 0;
 };
 
-// A lock of fcntl(2) or flock(2): for flock the whole range. A plain value.
-struct LockRange {
-  static constexpr uint64_t kEnd = (1ull << 63) - 1;  // to the end of the file, however long it gets
-  uint64_t start = 0;
-  uint64_t end = kEnd;  // inclusive
-  bool exclusive = false;
-  uint32_t pid = 0;
-};
+using shoal::LockRange;
 
 }  // namespace shoal::client

@@ -15,20 +15,23 @@ bool IsDots(std::string_view name) { return name == "." || name == ".."; }
 
 Ownership OwnershipOf(const Attr& attr) { return {attr.mode, attr.uid, attr.gid}; }
 
-// An inode that `cred` has made there, as the metaserver makes it (metaserver/namespace/ops/parts.cc).
-Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mode, int64_t now) {
-  Ownership made{mode, cred.uid, cred.gid};
-  InheritGroup(OwnershipOf(directory), &made);
+// An inode that `cred` has made there. MayMake lets neither a default ACL nor a set-ID bit get this far.
+Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mode, uint32_t umask,
+             uint32_t default_copies, int64_t now) {
+  const ParentDirectory parent{
+      .ownership = OwnershipOf(directory), .copies = directory.copies, .is_root = directory.inode == kRootInode};
+  const InitialInode initial =
+      NewInodeIn(parent, {mode, cred.uid, cred.gid}, umask, default_copies, [](uint32_t) { return false; });
   Attr attr;
   attr.inode = inode;
-  attr.mode = made.mode;
-  attr.nlink = S_ISDIR(mode) ? 2 : 1;
-  attr.uid = made.uid;
-  attr.gid = made.gid;
-  if (S_ISDIR(mode)) attr.size = attr.allocated_bytes = kBlockSize;
-  attr.copies = S_ISDIR(mode) && directory.inode == kRootInode ? 0 : directory.copies;
+  attr.mode = initial.ownership.mode;
+  attr.nlink = initial.nlink;
+  attr.uid = initial.ownership.uid;
+  attr.gid = initial.ownership.gid;
+  attr.size = attr.allocated_bytes = initial.size;
+  attr.copies = initial.copies;
   attr.atime_ns = attr.mtime_ns = attr.ctime_ns = attr.btime_ns = now;
-  attr.change = 1;
+  attr.change = initial.change;
   attr.no_xattrs = attr.leased = true;
   return attr;
 }
@@ -105,8 +108,8 @@ std::optional<Opened> EarlyOperations::Create(const Cred& cred, pb::CreateReques
   const int64_t now = core_.session.Clock();
   const Attr now_there = WithNewNames(*directory, now);
   Opened opened;
-  opened.attr = NewAttr(inode, *directory, cred, S_IFREG | (request.mode() & ~request.umask()), now);
-  if (opened.attr.copies == 0) opened.attr.copies = core_.session.default_copies();
+  opened.attr =
+      NewAttr(inode, *directory, cred, S_IFREG | request.mode(), request.umask(), core_.session.default_copies(), now);
   opened.created = true;
   core_.leases.Made(opened.attr);
   core_.leases.ChangedName(parent, request.name(), inode, true);
@@ -142,7 +145,8 @@ std::optional<Attr> EarlyOperations::Mkdir(const Cred& cred, pb::MkdirRequest& r
   if (!inode) return std::nullopt;
   const int64_t now = core_.session.Clock();
   const Attr now_there = WithNewNames(*directory, now, 1);
-  const Attr made = NewAttr(inode, *directory, cred, S_IFDIR | (request.mode() & ~request.umask()), now);
+  const Attr made =
+      NewAttr(inode, *directory, cred, S_IFDIR | request.mode(), request.umask(), core_.session.default_copies(), now);
   core_.leases.Made(made);
   core_.leases.ChangedName(parent, request.name(), inode, true);
   ChangedTo(now_there);

@@ -20,16 +20,10 @@ void LockTable::Unlock(const Key& key, const LockRange& range) {
   const auto first = FirstFrom(held, range.start);
   const auto behind = std::ranges::upper_bound(held, range.end, {}, &LockRange::start);
   if (first >= behind) return;
-  LockRange before = *first, after = *std::prev(behind);
+  const std::optional<LockRange> before = first->PartBefore(range), after = std::prev(behind)->PartBehind(range);
   auto at = held.erase(first, behind);
-  if (after.end > range.end) {
-    after.start = range.end + 1;
-    at = held.insert(at, after);
-  }
-  if (before.start < range.start) {
-    before.end = range.start - 1;
-    held.insert(at, before);
-  }
+  if (after) at = held.insert(at, *after);
+  if (before) held.insert(at, *before);
   if (held.empty()) held_.erase(it);
 }
 
@@ -63,7 +57,7 @@ bool LockTable::Blocks(const Key& key, const LockRange& range) const {
   for (const auto& [other, ranges] : Of(key.inode)) {
     if (other.owner == key.owner || other.flock != key.flock) continue;
     for (const LockRange& held : ranges) {
-      if ((held.exclusive || range.exclusive) && held.start <= range.end && range.start <= held.end) return true;
+      if (held.ConflictsWith(range)) return true;
     }
   }
   return false;

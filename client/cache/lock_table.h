@@ -9,8 +9,8 @@
 
 namespace shoal::client {
 
-// Byte ranges by inode, owner and kind (flock or fcntl), as POSIX joins and cuts them. Owner: Locks; lives on its
-// loop. No errors.
+// Byte ranges by inode, owner and kind (flock or fcntl), by the rules of LockRange. Neighbouring ranges are not
+// joined: the metaserver does that. Owner: Locks; lives on its loop. No errors.
 class LockTable {
  public:
   // Who holds locks of one kind on one file. A plain value.

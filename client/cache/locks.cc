@@ -40,9 +40,6 @@ void AddLocks(const Held& held, Request& request) {
   }
 }
 
-// Invalid ranges go to the metaserver, which reports the error.
-bool IsValid(const LockRange& range) { return range.start <= range.end && range.end <= LockRange::kEnd; }
-
 Task<void> SendCancel(Session& session, uint64_t wait_id) {
   Cred cred;
   pb::SetLockRequest request;
@@ -71,7 +68,8 @@ Task<Status> Locks::Take(const Cred& cred, Key key, LockRange range, Wait* wait)
   auto convert = [&] {
     if (key.flock && !table_.Holds(key, range.exclusive)) Forget(key, range);
   };
-  if (File* file = IsValid(range) ? Kept(key.inode) : nullptr) {
+  // Invalid ranges go to the metaserver, which reports the error.
+  if (File* file = range.IsValid() ? Kept(key.inode) : nullptr) {
     file->changed = true;
     convert();
     if (!table_.Blocks(key, range)) {
@@ -83,7 +81,7 @@ Task<Status> Locks::Take(const Cred& cred, Key key, LockRange range, Wait* wait)
   CO_TRY(co_await AwaitReturn(key.inode, wait));
   convert();
   // Others may get a share before the answer is here: a restarted metaserver must not be told of the exclusive lock.
-  if (!range.exclusive && IsValid(range) && table_.Covers(key, range)) table_.Lock(key, range);
+  if (!range.exclusive && range.IsValid() && table_.Covers(key, range)) table_.Lock(key, range);
   auto request = Describe<pb::SetLockRequest>(key, range);
   CO_TRY(co_await Ask(cred, std::move(request), wait));
   table_.Lock(key, range);
@@ -91,13 +89,13 @@ Task<Status> Locks::Take(const Cred& cred, Key key, LockRange range, Wait* wait)
 }
 
 Task<Status> Locks::Unlock(const Cred& cred, Key key, LockRange range) {
-  if (File* file = IsValid(range) ? Kept(key.inode) : nullptr) {
+  if (File* file = range.IsValid() ? Kept(key.inode) : nullptr) {
     file->changed = true;
     Forget(key, range);
     co_return Status{};
   }
   const Status returned = co_await AwaitReturn(key.inode);
-  if (IsValid(range)) Forget(key, range);
+  if (range.IsValid()) Forget(key, range);
   CO_TRY(returned);
   auto request = Describe<pb::SetLockRequest>(key, range);
   request.set_unlock(true);
@@ -124,7 +122,7 @@ void Locks::Cancel(uint64_t wait_id) {
 
 Task<Result<std::optional<LockRange>>> Locks::Test(const Cred& cred, Key key, LockRange range) {
   std::optional<LockRange> found;
-  if (IsValid(range) && Kept(key.inode) && !table_.Blocks(key, range)) co_return found;
+  if (range.IsValid() && Kept(key.inode) && !table_.Blocks(key, range)) co_return found;
   CO_TRY(co_await AwaitReturn(key.inode));  // only the metaserver joins neighbouring ranges, as the answer must
   pb::GetLockRequest request;
   request.set_inode(key.inode.value);
@@ -275,7 +273,7 @@ void Locks::Lose(const pb::OpenSessionResponse& response) {
   for (const pb::LockOwnerState& lock : response.lost_locks()) {
     const Key key{InodeId(lock.inode()), lock.owner(), lock.flock()};
     const LockRange range{lock.range().start(), lock.range().end(), lock.range().exclusive(), lock.range().pid()};
-    if (!IsValid(range)) continue;
+    if (!range.IsValid()) continue;
     table_.Unlock(key, range);
     lost.Lock(key, range);
   }

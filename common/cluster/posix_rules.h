@@ -7,6 +7,8 @@
 
 #include <cstdint>
 
+#include "common/base/limits.h"
+
 namespace shoal {
 
 // Among the flags of an open: the kernel opens the file to execute it (its FMODE_EXEC), which needs the permission for
@@ -39,6 +41,45 @@ inline void InheritGroup(const Ownership& directory, Ownership* made) {
   if (!(directory.mode & S_ISGID)) return;
   made->gid = directory.gid;
   if (S_ISDIR(made->mode)) made->mode |= S_ISGID;
+}
+
+// What a new inode depends on of its directory. A plain value.
+struct ParentDirectory {
+  Ownership ownership;
+  uint32_t copies = 0;  // 0: it does not say
+  bool is_root = false;
+  bool has_default_acl = false;
+};
+
+// What an inode begins with; all its times are those of its creation. A plain value.
+struct InitialInode {
+  Ownership ownership;
+  uint32_t nlink = 1;
+  uint64_t size = 0;
+  uint32_t copies = 0;
+  uint64_t change = 1;
+  bool inherits_acl = false;  // the directory's default ACL limits the mode then, in place of the umask
+};
+
+// `asked`: the type and permissions that were asked for, and the user and group of who asks. `may_set_group_id(gid)`
+// says whether that user may have a program run as this group. `default_copies`: the file system's.
+template <typename MaySetGroupId>
+InitialInode NewInodeIn(const ParentDirectory& parent, const Ownership& asked, uint32_t umask, uint32_t default_copies,
+                        MaySetGroupId may_set_group_id) {
+  InitialInode inode{.ownership = asked};
+  InheritGroup(parent.ownership, &inode.ownership);
+  uint32_t& mode = inode.ownership.mode;
+  const bool runs_as_group = !S_ISDIR(mode) && (mode & S_ISGID) && (mode & S_IXGRP);
+  if (runs_as_group && !may_set_group_id(inode.ownership.gid)) mode &= ~S_ISGID;
+  inode.inherits_acl = parent.has_default_acl && !S_ISLNK(mode);
+  if (!inode.inherits_acl) mode &= ~(umask & 0777);
+  if (S_ISREG(mode)) inode.copies = parent.copies ? parent.copies : default_copies;
+  if (S_ISDIR(mode)) {
+    inode.nlink = 2;
+    inode.size = kBlockSize;
+    if (!parent.is_root) inode.copies = parent.copies;
+  }
+  return inode;
 }
 
 // The set-ID bits that a file loses when its content or owner changes, as setattr_should_drop_sgid() in Linux's

@@ -21,7 +21,7 @@ Result<LockSpan> SpanOf(const pb::LockRange& range) {
   span.end = range.end();
   span.exclusive = range.exclusive();
   span.pid = range.pid();
-  if (span.start > span.end || span.end > kLockEnd) {
+  if (!span.IsValid()) {
     return Fail(ErrorCode::kInvalidArgument, "the lock's range ends before it starts, or beyond 2^63-1");
   }
   return span;

@@ -28,11 +28,11 @@ bool LockSet::Carve(LockOwner owner, uint64_t start, uint64_t end) {
   if (it != by_owner_.begin() && std::prev(it)->first.first == owner && std::prev(it)->second.end >= start) --it;
   bool exclusive = false;
   while (it != by_owner_.end() && it->first.first == owner && it->second.start <= end) {
-    const LockSpan cut = it->second;
-    exclusive |= cut.exclusive;
+    const LockSpan held = it->second;
+    exclusive |= held.exclusive;
     it = Remove(it);
-    if (cut.start < start) Add(owner, {cut.start, start - 1, cut.exclusive, cut.pid});
-    if (cut.end > end) Add(owner, {end + 1, cut.end, cut.exclusive, cut.pid});
+    if (const auto before = held.PartBefore({start, end})) Add(owner, *before);
+    if (const auto behind = held.PartBehind({start, end})) Add(owner, *behind);
   }
   return exclusive;
 }

@@ -7,10 +7,12 @@
 
 #include "common/base/function_ref.h"
 #include "common/base/ids.h"
+#include "common/cluster/lock_range.h"
 
 namespace shoal {
 
-inline constexpr uint64_t kLockEnd = (uint64_t{1} << 63) - 1;  // the end of a range that goes to the end of the file
+using LockSpan = LockRange;
+inline constexpr uint64_t kLockEnd = LockRange::kEnd;
 
 // Who holds a lock: `owner` is the client's number of a process (fcntl) or an open file (flock). A plain value.
 struct LockOwner {
@@ -19,22 +21,11 @@ struct LockOwner {
   auto operator<=>(const LockOwner&) const = default;
 };
 
-// Bytes [start, end], both in it. A plain value.
-struct LockSpan {
-  uint64_t start = 0;
-  uint64_t end = kLockEnd;
-  bool exclusive = false;
-  uint32_t pid = 0;
-};
-
 // A plain value.
 struct HeldLock {
   LockOwner owner;
   LockSpan span;
-  bool Blocks(LockOwner other, const LockSpan& wanted) const {
-    return owner != other && (span.exclusive || wanted.exclusive) && span.start <= wanted.end &&
-           wanted.start <= span.end;
-  }
+  bool Blocks(LockOwner other, const LockSpan& wanted) const { return owner != other && span.ConflictsWith(wanted); }
 };
 
 // The ranges of one owner split and merge as POSIX says. A call takes time for the locks near its range, not for all of

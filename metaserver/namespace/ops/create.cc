@@ -84,8 +84,9 @@ Status OpenMade(View& view, InodeId id, const pb::CreateRequest& request, pb::Op
 Status CreateUnnamed(View& view, const pb::CreateRequest& request, pb::OpenResponse& response) {
   if (!request.open())
     return Fail(ErrorCode::kInvalidArgument, "a file without a name must be opened when it is created");
-  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(view, InodeId(request.parent()), kWrite | kExecute));
-  TRY_ASSIGN(NewInode made, MakeInode(view, *directory, S_IFREG | (request.mode() & 07777), request.umask()));
+  const InodeId parent(request.parent());
+  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(view, parent, kWrite | kExecute));
+  TRY_ASSIGN(NewInode made, MakeInode(view, parent, *directory, S_IFREG | (request.mode() & 07777), request.umask()));
   made.record->set_nlink(0);
   made.record->set_linkable(!request.exclusive());
   BecomeOrphan(view, made.id);
@@ -115,7 +116,7 @@ Status Create(View& view, const pb::CreateRequest& request, pb::OpenResponse& re
   }
   TRY(NeedDirectory(view, parent, kWrite | kExecute));
   const uint32_t mode = S_IFREG | (request.mode() & 07777);
-  TRY_ASSIGN(NewInode made, MakeInode(view, *directory, mode, request.umask(), InodeId(request.inode())));
+  TRY_ASSIGN(NewInode made, MakeInode(view, parent, *directory, mode, request.umask(), InodeId(request.inode())));
   TRY(NameInode(view, parent, name, made));
   TRY(TellDirectory(view, parent, response.mutable_directory()));
   return OpenMade(view, made.id, request, response);

@@ -18,7 +18,7 @@ Status Mkdir(View& view, const pb::MkdirRequest& request, pb::AttrResponse& resp
   }
   TRY_ASSIGN(const pb::InodeRecord* directory, PrepareNew(view, parent, request.name()));
   const uint32_t mode = S_IFDIR | (request.mode() & 07777);
-  TRY_ASSIGN(NewInode made, MakeInode(view, *directory, mode, request.umask(), InodeId(request.inode())));
+  TRY_ASSIGN(NewInode made, MakeInode(view, parent, *directory, mode, request.umask(), InodeId(request.inode())));
   TRY(NameInode(view, parent, request.name(), made));
   TRY(TellDirectory(view, parent, response.mutable_directory()));
   return TellAttr(view, made.id, *made.record, response.mutable_attr(),

@@ -20,7 +20,7 @@ Status Mknod(View& view, const pb::MknodRequest& request, pb::AttrResponse& resp
   if (device && !IsCapable(view.caller(), CAP_MKNOD) && request.rdev() != 0) {  // 0, 0 is overlayfs's whiteout
     return Fail(ErrorCode::kNotPermitted, "only the superuser can create devices");
   }
-  TRY_ASSIGN(NewInode made, MakeInode(view, *directory, type | (request.mode() & 07777), request.umask()));
+  TRY_ASSIGN(NewInode made, MakeInode(view, parent, *directory, type | (request.mode() & 07777), request.umask()));
   if (device) made.record->set_rdev(request.rdev());
   TRY(NameInode(view, parent, request.name(), made));
   TRY(TellDirectory(view, parent, response.mutable_directory()));

@@ -94,28 +94,32 @@ Status TellExtents(View& view, InodeId id, const pb::InodeRecord& inode,
   return view.context().chunks->FillExtents(view, id, inode, kInAnswer, extents);
 }
 
-Result<NewInode> MakeInode(View& view, const pb::InodeRecord& parent, uint32_t mode, uint32_t umask, InodeId chosen) {
+Result<NewInode> MakeInode(View& view, InodeId parent_id, const pb::InodeRecord& parent, uint32_t mode, uint32_t umask,
+                           InodeId chosen) {
   const pb::Caller& caller = view.caller();
   TRY_ASSIGN(InodeId id, view.NewInodeId(chosen));
-  Ownership made{mode, caller.uid(), caller.gid()};
-  InheritGroup({parent.mode(), parent.uid(), parent.gid()}, &made);
-  mode = made.mode;
-  const bool may_set_group_id = InGroup(caller, made.gid) || IsCapable(caller, CAP_FSETID, parent);
-  if (!S_ISDIR(mode) && (mode & S_ISGID) && (mode & S_IXGRP) && !may_set_group_id) mode &= ~S_ISGID;
+  const ParentDirectory directory{.ownership = {parent.mode(), parent.uid(), parent.gid()},
+                                  .copies = parent.copies(),
+                                  .is_root = parent_id == kRootInode,
+                                  .has_default_acl = !parent.default_acl().empty()};
+  const auto may_set_group_id = [&](uint32_t gid) {
+    return InGroup(caller, gid) || IsCapable(caller, CAP_FSETID, parent);
+  };
+  const InitialInode initial =
+      NewInodeIn(directory, {mode, caller.uid(), caller.gid()}, umask, view.context().default_copies, may_set_group_id);
   pb::InodeRecord* inode = view.PutInode(id);
-  const bool inherits = !parent.default_acl().empty() && !S_ISLNK(mode);
-  inode->set_mode(inherits ? mode : mode & ~(umask & 0777));
-  if (inherits) InheritAcl(parent, inode);
-  inode->set_nlink(S_ISDIR(mode) ? 2 : 1);
-  inode->set_uid(made.uid);
-  inode->set_gid(made.gid);
+  inode->set_mode(initial.ownership.mode);
+  if (initial.inherits_acl) InheritAcl(parent, inode);
+  inode->set_nlink(initial.nlink);
+  inode->set_uid(initial.ownership.uid);
+  inode->set_gid(initial.ownership.gid);
   inode->set_atime_ns(view.now_ns());
   inode->set_mtime_ns(view.now_ns());
   inode->set_ctime_ns(view.now_ns());
   inode->set_btime_ns(view.now_ns());
-  inode->set_change(1);
-  if (S_ISREG(mode)) inode->set_copies(parent.copies() ? parent.copies() : view.context().default_copies);
-  if (S_ISDIR(mode)) inode->set_size(kBlockSize);
+  inode->set_change(initial.change);
+  inode->set_copies(initial.copies);
+  inode->set_size(initial.size);
   view.stats().inodes += 1;
   return NewInode{id, inode};
 }
@@ -133,7 +137,6 @@ Status NameInode(View& view, InodeId parent, std::string_view name, const NewIno
   TRY(AddDentry(view, parent, name, inode.id, inode.record->mode() & S_IFMT));
   pb::InodeRecord* directory = TouchParent(view, parent, 1);
   if (is_directory) directory->set_nlink(directory->nlink() + 1);
-  if (is_directory && parent != kRootInode) inode.record->set_copies(directory->copies());
   return {};
 }
 

@@ -43,13 +43,13 @@ Status TellDirectory(View& view, InodeId id, pb::Attr* attr);
 Status TellExtents(View& view, InodeId id, const pb::InodeRecord& inode,
                    google::protobuf::RepeatedPtrField<pb::Extent>* extents);
 
-// Makes an inode of type and permission `mode` for the caller in `parent`: ids, times, set-group-id inheritance, the
-// ACL or `umask`, copies; counted. Not yet named. `chosen`: as for View::NewInodeId.
+// Makes an inode of type and permission `mode` for the caller in `parent`, as NewInodeIn (common/cluster/posix_rules.h)
+// says; counted. Not yet named. `chosen`: as for View::NewInodeId.
 struct NewInode {
   InodeId id;
   pb::InodeRecord* record = nullptr;
 };
-Result<NewInode> MakeInode(View& view, const pb::InodeRecord& parent, uint32_t mode, uint32_t umask,
+Result<NewInode> MakeInode(View& view, InodeId parent_id, const pb::InodeRecord& parent, uint32_t mode, uint32_t umask,
                            InodeId chosen = {});
 // Names it: entry, the parent's count, times and (a directory's) nlink. FindDentry found nothing there.
 Status NameInode(View& view, InodeId parent, std::string_view name, const NewInode& inode);

@@ -119,7 +119,7 @@ void Exchange(View& view, const Move& move) {
 // What the old name is from now on: nothing, or a device 0, 0, which tells overlayfs that there is no such file.
 Status LeaveBehind(View& view, const Move& move, bool whiteout) {
   if (whiteout) {
-    TRY_ASSIGN(NewInode made, MakeInode(view, *move.from_record, S_IFCHR, 0));
+    TRY_ASSIGN(NewInode made, MakeInode(view, move.from, *move.from_record, S_IFCHR, 0));
     made.record->set_parent(move.from.value);
     ReplaceDentry(view, move.from, move.name, made.id, S_IFCHR);
   } else {

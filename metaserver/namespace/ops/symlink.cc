@@ -15,7 +15,7 @@ Status Symlink(View& view, const pb::SymlinkRequest& request, pb::AttrResponse& 
     return Fail(ErrorCode::kNameTooLong, "a target can have at most 4095 bytes");
   if (request.target().find('\0') != std::string::npos) return Fail(ErrorCode::kInvalidArgument);
   TRY_ASSIGN(const pb::InodeRecord* directory, PrepareNew(view, parent, request.name()));
-  TRY_ASSIGN(NewInode made, MakeInode(view, *directory, S_IFLNK | 0777, 0));
+  TRY_ASSIGN(NewInode made, MakeInode(view, parent, *directory, S_IFLNK | 0777, 0));
   made.record->set_target(request.target());
   made.record->set_size(request.target().size());
   TRY(NameInode(view, parent, request.name(), made));

@@ -18,6 +18,7 @@
 #include "common/base/metrics.h"
 #include "common/base/result.h"
 #include "common/cluster/inventory.h"
+#include "common/cluster/lock_range.h"
 #include "common/cluster/posix_rules.h"
 #include "common/os/file_error.h"
 #include "common/rpc/rpc.h"
@@ -151,6 +152,53 @@ TEST(ModeBitsTest, StickyAndSetIdBits) {
   EXPECT_EQ(SetIdsToClear(S_ISUID | S_ISGID | 0755, true), S_ISUID | S_ISGID | 0u);
   EXPECT_EQ(SetIdsToClear(S_ISUID | S_ISGID | 0745, true), S_ISUID | 0u) << "nobody executes it as that group";
   EXPECT_EQ(SetIdsToClear(S_ISGID | 0745, false), S_ISGID | 0u);
+}
+
+InitialInode MadeIn(const ParentDirectory& parent, uint32_t mode, bool may_set_group_id = false) {
+  return NewInodeIn(parent, {mode, 5, 5}, 027, 3, [=](uint32_t) { return may_set_group_id; });
+}
+
+TEST(NewInodeTest, TheUmaskCountsUnlessThereIsADefaultAcl) {
+  ParentDirectory parent{.ownership = {S_IFDIR | 0755, 1, 7}};
+  EXPECT_EQ(MadeIn(parent, S_IFREG | 0666).ownership.mode, S_IFREG | 0640u);
+  parent.has_default_acl = true;
+  EXPECT_EQ(MadeIn(parent, S_IFREG | 0666).ownership.mode, S_IFREG | 0666u);
+  EXPECT_TRUE(MadeIn(parent, S_IFREG | 0666).inherits_acl);
+  EXPECT_FALSE(MadeIn(parent, S_IFLNK | 0777).inherits_acl);
+}
+
+TEST(NewInodeTest, NobodyMakesAProgramThatRunsAsAnotherGroup) {
+  const ParentDirectory parent{.ownership = {S_IFDIR | S_ISGID | 0777, 1, 7}};
+  EXPECT_EQ(MadeIn(parent, S_IFREG | S_ISGID | 0750).ownership.mode, S_IFREG | 0750u);
+  EXPECT_EQ(MadeIn(parent, S_IFREG | S_ISGID | 0750, true).ownership.mode, S_IFREG | S_ISGID | 0750u);
+  EXPECT_EQ(MadeIn(parent, S_IFREG | S_ISGID | 0740).ownership.mode, S_IFREG | S_ISGID | 0740u);
+  EXPECT_EQ(MadeIn(parent, S_IFDIR | 0750).ownership.mode, S_IFDIR | S_ISGID | 0750u);
+}
+
+TEST(NewInodeTest, CopiesAreInheritedExceptByTheDirectoriesOfTheRoot) {
+  ParentDirectory parent{.ownership = {S_IFDIR | 0755, 1, 7}};
+  EXPECT_EQ(MadeIn(parent, S_IFREG).copies, 3u);
+  EXPECT_EQ(MadeIn(parent, S_IFDIR).copies, 0u);
+  parent.copies = 2;
+  EXPECT_EQ(MadeIn(parent, S_IFDIR).copies, 2u);
+  EXPECT_EQ(MadeIn(parent, S_IFIFO).copies, 0u);
+  parent.is_root = true;
+  EXPECT_EQ(MadeIn(parent, S_IFREG).copies, 2u);
+  EXPECT_EQ(MadeIn(parent, S_IFDIR).copies, 0u);
+}
+
+TEST(LockRangeTest, ConflictsAndCuts) {
+  const LockRange held{10, 19, false, 7};
+  EXPECT_FALSE(held.ConflictsWith({0, 99, false}));
+  EXPECT_TRUE(held.ConflictsWith({19, 19, true}));
+  EXPECT_FALSE(held.ConflictsWith({20, LockRange::kEnd, true}));
+  EXPECT_FALSE(held.PartBefore({10, 12}));
+  EXPECT_FALSE(held.PartBehind({12, 19}));
+  EXPECT_EQ(held.PartBefore({12, 14}).value().end, 11u);
+  EXPECT_EQ(held.PartBehind({12, 14}).value().start, 15u);
+  EXPECT_EQ(held.PartBehind({12, 14}).value().pid, 7u);
+  EXPECT_FALSE((LockRange{2, 1}.IsValid()));
+  EXPECT_FALSE((LockRange{0, LockRange::kEnd + 1}.IsValid()));
 }
 
 Task<int> Add(int a, int b) { co_return a + b; }
