@@ -126,11 +126,14 @@ std::vector<std::string> Processes() {
 }
 
 bool HasNestedMounts(const std::string& device) {
-  std::set<std::filesystem::path> namespaces;
-  return std::ranges::any_of(Processes(), [&](const std::string& process) {
+  // A process sees only the mounts below its root. That of a kernel thread may read "/" and be another.
+  std::vector<std::string> processes = Processes();
+  processes.insert(processes.begin(), "/proc/self");
+  std::set<std::pair<std::filesystem::path, std::filesystem::path>> views;
+  return std::ranges::any_of(processes, [&](const std::string& process) {
     std::error_code hidden;
     const std::filesystem::path space = std::filesystem::read_symlink(process + "/ns/mnt", hidden);
-    if (hidden || !namespaces.insert(space).second) return false;
+    if (hidden || !views.emplace(space, std::filesystem::read_symlink(process + "/root", hidden)).second) return false;
     const std::vector<MountEntry> mounts = ParseMountInfo(ReadAll(process + "/mountinfo"));
     std::set<std::string> own;
     for (const MountEntry& mount : mounts) {
