@@ -56,6 +56,9 @@ class History {
   // The chunk's replica is about to get a new dirty region; or it has got none after all.
   void Touch(ChunkId chunk);
   void Untouch(ChunkId chunk);
+  // The replica's table is about to change. Until Wrote it need not show the last write: else a kill in between would
+  // make it a suspect, which gives way to copies that a power cut has left with less.
+  void WillWrite(const Name& name, ChunkVersion version);
   // A replica that was there before has been written. Into the page cache only.
   void Wrote(const Name& name, ChunkVersion version, LastWrite write);
   // Of that version. Of replicas that were written long ago it is forgotten.
@@ -92,6 +95,7 @@ class History {
   Status OpenFile();
   Fate LookAtFile();
   Status Write(HistoryHeader header, bool exact);
+  void Note(size_t place, LastWrite write);
   std::shared_ptr<DiskFile> file() const;
 
   Files& files_;

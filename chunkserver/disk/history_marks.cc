@@ -29,18 +29,30 @@ void History::Untouch(ChunkId chunk) {
   if (touched_.erase(chunk.value) > 0 && on_news_) on_news_();
 }
 
+void History::WillWrite(const Name& name, ChunkVersion version) {
+  std::optional<LastWrite> last = LastWriteOf(name, version);
+  if (!last || last->seal == 0) return;
+  last->seal = 0;
+  last->Seal();
+  Note(name.first.value % LastWrite::kPlaces, *last);
+}
+
 void History::Wrote(const Name& name, ChunkVersion version, LastWrite write) {
   write.replica = KeyOfReplica(name, version);
   write.Seal();
-  const size_t place = name.first.value % LastWrite::kPlaces;
+  Note(name.first.value % LastWrite::kPlaces, write);
   const SteadyTime now = Now();
-  std::unique_lock lock(mutex_);
-  last_writes_[place] = write;
+  std::lock_guard lock(mutex_);
   const bool resumed = now - last_write_ >= kWritePause && now - last_resumed_ >= kResumedEvery;
   last_write_ = now;
   if (resumed) last_resumed_ = now;
   resumed_ |= resumed;
   if ((!std::exchange(written_, true) || resumed) && on_news_) on_news_();
+}
+
+void History::Note(size_t place, LastWrite write) {
+  std::unique_lock lock(mutex_);
+  last_writes_[place] = write;
   const std::shared_ptr<DiskFile> open = file_;
   lock.unlock();
   // One that is missing proves nothing, and so does no harm.

@@ -116,6 +116,11 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
   if (!table) co_return Fail(table.error().code, "the source's table: " + table.error().message);
   Copying copying(loop_, node_, peers_, source, OthersOf(message), replica, file, 0);
   const std::set<uint32_t> lost(message.lost_blocks().begin(), message.lost_blocks().end());
+  OnQueue note(loop_, replica->disk.work(), [&] {
+    replica->disk.history().WillWrite(replica->name(), file->header().version);
+    return Status();
+  });
+  CO_TRY(co_await note);
   Status level = co_await copying.Level(*table, verify_own, lost);
   if (!level) {
     if (level.error().code == ErrorCode::kCorrupt || level.error().code == ErrorCode::kIo) {

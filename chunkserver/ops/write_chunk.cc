@@ -54,6 +54,7 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
   History& history = replica->disk.history();
   const bool touches = !file->IsAnnounced(write);
   if (touches) history.Touch(replica->chunk);
+  if (!create) history.WillWrite(replica->name(), file->header().version);
   Result<WriteEffect> applied = file->Apply(write, replica->disk.intent(), &replica->disk.direct_io());
   if (!applied && applied.error().code == ErrorCode::kCorrupt) {
     store.MarkDamaged(replica, applied.error());

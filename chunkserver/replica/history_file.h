@@ -63,7 +63,7 @@ struct LastWrite {
   static constexpr size_t kPlaces = 8192;
   uint64_t replica = 0;   // checksum of chunk, instance and version
   uint64_t number = 0;    // of the write
-  uint64_t seal = 0;      // of the page of the checksum table that was written last
+  uint64_t seal = 0;      // of the page of the checksum table that was written last; 0: another write has begun
   uint32_t sequence = 0;  // of the replica's state: the low 32 bits
   uint8_t page = 0;
   std::array<uint8_t, 3> check{};  // the low bytes of the checksum of all before

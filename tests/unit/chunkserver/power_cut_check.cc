@@ -86,6 +86,7 @@ std::string CheckReplica(FakeFiles& files, ReplicaStore& store, size_t member, u
   if (!exists || promise.damaged) return "";
   Status loaded = store.Load(replica);
   if (!loaded) return Told(loaded.error());
+  if (exact && replica->suspect()) return "it is taken for an old copy";
   if (replica->version.value < promise.version)
     return fmt::format("it has version {}, not {}", replica->version.value, promise.version);
   auto content = ReadAll(*replica->file);
