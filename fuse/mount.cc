@@ -2,6 +2,7 @@
 #include "fuse/mount.h"
 
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -14,6 +15,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <sstream>
 
 #include "common/base/held_file.h"
 #include "common/base/log.h"
@@ -111,12 +113,14 @@ void LeaveTerminal() {
   if (null > 2) close(null);
 }
 
-// What the daemon tells the command: the number of the error code (0: usable), a blank, its message; and with what it
-// is still to be mounted (-1: it is).
+// What the daemon tells the command: the numbers of the error's code (0: usable) and reason, each followed by a blank,
+// then its message; and with what it is still to be mounted (-1: it is).
 void Tell(int socket, const Status& status, int fuse = -1) {
-  std::string text =
-      status ? "0 " : std::to_string(static_cast<uint32_t>(status.error().code)) + " " + status.error().message;
-  SendDescriptor(socket, text, fuse);
+  if (status) return (void)SendDescriptor(socket, "0 ", fuse);
+  const Error& error = status.error();
+  SendDescriptor(
+      socket, fmt::format("{} {} {}", std::to_underlying(error.code), std::to_underlying(error.reason), error.message),
+      fuse);
 }
 
 [[noreturn]] void RunDaemon(const MountOptions& options, int socket) {
@@ -183,13 +187,13 @@ Result<Descriptor> WaitForDaemon(const MountOptions& options, int socket, pid_t 
   }
   int status = 0;
   waitpid(child, &status, 0);
-  size_t blank = text.find(' ');
-  if (blank == text.npos) {
+  std::istringstream told(text);
+  uint32_t code = 0, reason = 0;
+  if (!(told >> code >> reason) || told.get() != ' ') {
     return Fail(ErrorCode::kInternal, "the mount process exited unexpectedly (status " + std::to_string(status) +
                                           "); run it with -f to see why");
   }
-  auto code = ErrorFromWire(static_cast<uint32_t>(std::strtoul(text.c_str(), nullptr, 10)));
-  return Fail(code, text.substr(blank + 1));
+  return Fail(ErrorFromWire(code), text.substr(static_cast<size_t>(told.tellg())), static_cast<ErrorReason>(reason));
 }
 
 Status RunInForeground(const MountOptions& options) {

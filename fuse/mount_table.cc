@@ -70,7 +70,8 @@ Status RunFusermount(const std::string& mountpoint, bool lazy) {
   }
   if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return {};
   while (!said.empty() && said.back() == '\n') said.pop_back();
-  bool busy = said.find("busy") != said.npos;
+  // Its exit status is 1 whatever has failed; its message ends with the C library's text of the errno.
+  const bool busy = said.ends_with(std::strerror(EBUSY));
   return Fail(busy ? ErrorCode::kBusy : ErrorCode::kNotPermitted, said.empty() ? "fusermount3 failed" : said);
 }
 

@@ -370,7 +370,8 @@ Task<Result<std::shared_ptr<Connection>>> Session::Connect(SteadyTime deadline) 
       std::string names;
       for (const Address& one : metaservers_.addresses()) names += (names.empty() ? "'" : " or '") + one.host + "'";
       co_return Fail(ErrorCode::kInvalidArgument,
-                     "no machine is known as " + names + ": check the name of the metaserver");
+                     "no machine is known as " + names + ": check the name of the metaserver",
+                     ErrorReason::kUnknownHost);
     }
     auto now = Now();
     if (now >= deadline) break;
@@ -380,7 +381,8 @@ Task<Result<std::shared_ptr<Connection>>> Session::Connect(SteadyTime deadline) 
   for (const Address& one : metaservers_.addresses()) all += (all.empty() ? "" : ", ") + one.ToString();
   co_return Fail(ErrorCode::kTimeout,
                  "no metaserver answers at " + all + " (" + last.message +
-                     "); check that shoal-metaserver is running there, and that meta= has its address");
+                     "); check that shoal-metaserver is running there, and that meta= has its address",
+                 last.reason);
 }
 
 Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {

@@ -1,9 +1,6 @@
 #include "common/cluster/contact.h"
 
-#include <asio/error.hpp>
-
 #include "common/base/limits.h"
-#include "common/cluster/unreached.h"
 
 namespace shoal {
 
@@ -18,10 +15,9 @@ Error TwoClusters(const std::string& one, const Address& at, const std::string& 
                                         at.ToString() + ", and cluster " + other + " at " + other_at.ToString()};
 }
 
-// It has this text of asio for getaddrinfo(3)'s EAI_NONAME, and others for a name service that gives no answer.
-bool IsUnknownHost(const Error& error) {
-  return WhyUnreached(error) == asio::error_code(asio::error::host_not_found).message();
-}
+bool IsUnknownHost(const Error& error) { return error.reason == ErrorReason::kUnknownHost; }
+
+bool MayBeFirewall(ErrorReason reason) { return reason == ErrorReason::kNoAnswer || reason == ErrorReason::kNoRoute; }
 
 bool IsEveryAddress(std::string_view host) { return host == "::" || host == "0.0.0.0"; }
 
@@ -33,8 +29,7 @@ std::string OpeningOf(std::string_view port) {
 std::string NextAfter(const Error& error, const Address& address, bool installed) {
   const bool here = IsLoopback(address.host);
   const std::string port = std::to_string(address.port), usual = std::to_string(kMetaPort);
-  const std::string why = WhyUnreached(error);
-  const auto says = [&why](std::string_view part) { return why.find(part) != why.npos; };
+  const ErrorReason reason = error.reason;
   if (error.code == ErrorCode::kWrongCluster)
     return "look at each with 'shoal status --meta HOST:PORT', and stop the metaserver that has not your files";
   if (error.code == ErrorCode::kAuthFailed) {
@@ -42,16 +37,15 @@ std::string NextAfter(const Error& error, const Address& address, bool installed
     return "install the key of that cluster: ssh " + (here ? "HOST" : address.host) +
            " cat /etc/shoal/cluster.key | shoal key install --replace";
   }
-  if (error.code == ErrorCode::kNotReady || says("is not the primary")) return "shoal meta standby status";
+  if (error.code == ErrorCode::kNotReady || reason == ErrorReason::kNotPrimary) return "shoal meta standby status";
   // Somebody is there: perhaps the metaserver's port for HTTP.
-  if (error.code == ErrorCode::kBadMessage || says("is no server of Shoal") || says("closed the connection"))
+  if (error.code == ErrorCode::kBadMessage || reason == ErrorReason::kNotShoal || reason == ErrorReason::kClosedByPeer)
     return "give the metaserver's address: --meta HOST[:PORT]; its port is " + usual + " if no other was set";
-  if (says("Host not found") || says("no machine is known as"))
+  if (reason == ErrorReason::kUnknownHost || reason == ErrorReason::kNoNameService)
     return "check the name, or give an address: --meta HOST[:PORT]";
-  // Firewalls drop packets, or answer that the host can't be reached.
-  if (!here && (says("no answer in time") || says("No route to host")))
+  if (!here && MayBeFirewall(reason))
     return "check that " + address.host + " is running, and open the port there: " + OpeningOf(port);
-  if (!here && says("refused")) {
+  if (!here && reason == ErrorReason::kConnectionRefused) {
     return "on " + address.host +
            ": systemctl start shoal-metaserver; if it runs, it takes connections from other "
            "machines when /etc/shoal/metaserver.conf says listen = [::]:" +

@@ -18,6 +18,9 @@ Error TwoClusters(const std::string& one, const Address& at, const std::string& 
 // unless the name was known before.
 bool IsUnknownHost(const Error& error);
 
+// Firewalls drop packets, or answer that the host can't be reached.
+bool MayBeFirewall(ErrorReason reason);
+
 // "0.0.0.0", "::": all addresses of whoever listens there, and its own machine to whoever connects.
 bool IsEveryAddress(std::string_view host);
 

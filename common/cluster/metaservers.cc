@@ -123,7 +123,8 @@ Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connec
   if (connection->peer_has_standbys()) {
     CO_TRY_ASSIGN(const bool serves, co_await AskWhoLeads(index, connection));
     if (!serves) {
-      co_return Fail(ErrorCode::kNotReady, connection->peer() + " is not the primary, or may not answer now");
+      co_return Fail(ErrorCode::kNotReady, connection->peer() + " is not the primary, or may not answer now",
+                     ErrorReason::kNotPrimary);
     }
   }
   entries_[index].leads = index == turn_;
@@ -157,7 +158,10 @@ Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
     const bool alone = co_await IsAlone(entries_[index].probe);
     if (!alone) break;
     const Result<bool> serves = co_await AskWhoLeads(other, member);
-    if (serves && *serves) co_return Fail(ErrorCode::kNotReady, "it is not the primary: that is " + member->peer());
+    if (serves && *serves) {
+      co_return Fail(ErrorCode::kNotReady, "it is not the primary: that is " + member->peer(),
+                     ErrorReason::kNotPrimary);
+    }
   }
   context_.BelongTo(cluster);
   for (Entry& entry : entries_) {

@@ -1,12 +1,25 @@
 #include "common/cluster/unreached.h"
 
 namespace shoal {
+namespace {
 
-std::string WhyUnreached(const Error& error) {
+// Release 0.1 sends no reasons. These are its texts, which can't change.
+ErrorReason ReasonOfOldText(const std::string& text) {
+  if (text.contains("no answer")) return ErrorReason::kNoAnswer;
+  return text.contains("route") ? ErrorReason::kNoRoute : ErrorReason::kNone;
+}
+
+}  // namespace
+
+WhyUnreached WhyUnreached::Of(const Error& error) {
   constexpr std::string_view kKnown = "cannot connect to ";
-  if (!error.message.starts_with(kKnown)) return error.message;
+  if (!error.message.starts_with(kKnown)) return {error.message, error.reason};
   const size_t end = error.message.find(": ", kKnown.size());
-  return end == std::string::npos ? "no answer in time" : error.message.substr(end + 2);
+  return {end == std::string::npos ? "no answer in time" : error.message.substr(end + 2), error.reason};
+}
+
+WhyUnreached WhyUnreached::Of(const pb::Unreachable& told) {
+  return {told.why(), told.reason() != 0 ? static_cast<ErrorReason>(told.reason()) : ReasonOfOldText(told.why())};
 }
 
 void Unreached::Note(const std::string& address, const Status& connected) {
@@ -18,7 +31,7 @@ void Unreached::Note(const std::string& address, const Status& connected) {
       why_.erase(address);
       return;
     }
-    is_new = why_.insert_or_assign(address, WhyUnreached(connected.error())).second;
+    is_new = why_.insert_or_assign(address, WhyUnreached::Of(connected.error())).second;
   }
   if (is_new && on_new_) on_new_();
 }
@@ -28,7 +41,8 @@ void Unreached::Fill(Told* out) const {
   for (const auto& [address, why] : why_) {
     pb::Unreachable* one = out->Add();
     one->set_address(address);
-    one->set_why(why);
+    one->set_why(why.text);
+    one->set_reason(static_cast<uint32_t>(why.reason));
   }
 }
 

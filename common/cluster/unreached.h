@@ -12,8 +12,16 @@
 
 namespace shoal {
 
-// Of an error of Channel::Get the reason alone: "no answer in time".
-std::string WhyUnreached(const Error& error);
+// Why a server can't be connected to. A plain value.
+struct WhyUnreached {
+  std::string text;  // for people, without the address: "no answer in time"
+  ErrorReason reason = ErrorReason::kNone;
+
+  // Of an error of Channel::Get.
+  static WhyUnreached Of(const Error& error);
+  // As another process has told it.
+  static WhyUnreached Of(const pb::Unreachable& told);
+};
 
 // Who wants to connect notes here what became of it, the metaserver is told of all that failed, and each is tried again
 // until it succeeds or the metaserver answers that no live server is there. Owner: a client's Servers or a
@@ -34,7 +42,7 @@ class Unreached {
  private:
   std::function<void()> on_new_;
   mutable std::mutex mutex_;  // guards what follows
-  std::map<std::string, std::string> why_;
+  std::map<std::string, WhyUnreached> why_;
 };
 
 }  // namespace shoal

@@ -179,9 +179,9 @@ Task<Result<std::shared_ptr<Connection>>> Channel::Get(Duration timeout, bool wa
       co_return Fail(ErrorCode::kCancelled, "the channel to " + impl->address.ToString() + " is closed");
     auto now = std::chrono::steady_clock::now();
     if (now >= deadline) {
-      std::string why =
-          impl->last_error.message.empty() ? "cannot connect to " + impl->address.ToString() : impl->last_error.message;
-      co_return Fail(ErrorCode::kUnavailable, std::move(why));
+      const Error& last = impl->last_error;
+      if (!last.message.empty()) co_return Fail(ErrorCode::kUnavailable, last.message, last.reason);
+      co_return Fail(ErrorCode::kUnavailable, "cannot connect to " + impl->address.ToString(), ErrorReason::kNoAnswer);
     }
     if (!impl->attempt_running && now < impl->not_before) {
       Error error = impl->last_error;

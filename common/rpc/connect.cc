@@ -1,5 +1,6 @@
 #include "common/rpc/connect.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace shoal::rpc_internal {
@@ -11,6 +12,15 @@ constexpr Duration kTryTime = 3s;       // of one address; a lost SYN is sent ag
 constexpr Duration kNextAfter = 250ms;  // RFC 8305, 5: Connection Attempt Delay
 
 }  // namespace
+
+ErrorReason ReasonOf(const asio::error_code& error) {
+  if (error == asio::error::timed_out) return ErrorReason::kNoAnswer;
+  if (error == asio::error::host_unreachable) return ErrorReason::kNoRoute;
+  if (error == asio::error::connection_refused) return ErrorReason::kConnectionRefused;
+  if (error == asio::error::host_not_found) return ErrorReason::kUnknownHost;
+  if (error == asio::error::host_not_found_try_again) return ErrorReason::kNoNameService;
+  return error == asio::error::eof ? ErrorReason::kClosedByPeer : ErrorReason::kNone;
+}
 
 struct Connecting::Try {
   explicit Try(EventLoop& loop) : socket(loop.impl().io) {}
@@ -50,7 +60,7 @@ void Connecting::LookUp(const Address& address) {
                                                                            const tcp::resolver::results_type& found) {
                             if (self->names_ == 0 || self->cancelled_) return;  // too late
                             --self->names_;
-                            if (error) self->Note(host, error.message());
+                            if (error) self->failures_.push_back({host, error.message(), ReasonOf(error)});
                             for (const auto& entry : found) self->endpoints_.push_back(entry.endpoint());
                             self->Go();
                           });
@@ -59,7 +69,7 @@ void Connecting::LookUp(const Address& address) {
 void Connecting::GiveNamesUp() {
   if (std::exchange(names_, 0) == 0 || cancelled_) return;
   resolver_.cancel();
-  Note("the name", "no answer from the name service in time");
+  failures_.push_back({"the name", "no answer from the name service in time", ErrorReason::kNoNameService});
   Go();
 }
 
@@ -101,14 +111,22 @@ void Connecting::Begin(const tcp::endpoint& to) {
     if (!error && !attempt->late) {
       self->connected_.push_back(std::move(attempt->socket));
     } else {
-      self->Note(Address{to.address().to_string(), to.port()}.ToString(),
-                 attempt->late ? "no answer in time" : error.message());
+      const std::string where = Address{to.address().to_string(), to.port()}.ToString();
+      self->failures_.push_back(attempt->late ? Failure{where, "no answer in time", ErrorReason::kNoAnswer}
+                                              : Failure{where, error.message(), ReasonOf(error)});
     }
     self->Go();
   });
 }
 
-void Connecting::Note(std::string where, std::string why) { failures_.emplace_back(std::move(where), std::move(why)); }
+// A firewall comes first: that one address of a machine refuses may only mean that the server listens on another.
+ErrorReason Connecting::Reason() const {
+  using enum ErrorReason;
+  for (const ErrorReason reason : {kNoAnswer, kNoRoute, kConnectionRefused, kNoNameService, kUnknownHost}) {
+    if (std::ranges::count(failures_, reason, &Failure::reason) > 0) return reason;
+  }
+  return kNone;
+}
 
 Task<Status> Connecting::Next() {
   auto self = shared_from_this();
@@ -119,13 +137,14 @@ Task<Status> Connecting::Next() {
   if (!connected_.empty()) co_return Status();
   std::string where, why;
   for (const Address& address : addresses_) where += (where.empty() ? "" : ", ") + address.ToString();
-  for (const auto& [at, reason] : failures_) {
+  for (const Failure& failure : failures_) {
     why += why.empty() ? "" : ", ";
-    why += failures_.size() > 1 ? at + ": " + reason : reason;
+    why += failures_.size() > 1 ? failure.where + ": " + failure.why : failure.why;
   }
   if (cancelled_) why = "closed";
   if (why.empty()) why = "no address";
-  co_return Fail(ErrorCode::kUnavailable, "cannot connect to " + where + ": " + why);
+  co_return Fail(ErrorCode::kUnavailable, "cannot connect to " + where + ": " + why,
+                 cancelled_ ? ErrorReason::kNone : Reason());
 }
 
 tcp::socket Connecting::Take() {

@@ -12,6 +12,9 @@
 
 namespace shoal::rpc_internal {
 
+// Of an error of a socket or of the resolver.
+ErrorReason ReasonOf(const asio::error_code& error);
+
 // One attempt to reach a server. Every address of every name gets a try with a limit of its own; the next one begins
 // when one fails, or has not answered within a quarter of a second (as in RFC 8305). If what answers is not the server,
 // Next goes on with the others. IP addresses never wait for names. Owner: a Channel's coroutine; lives on its loop.
@@ -21,7 +24,8 @@ class Connecting : public std::enable_shared_from_this<Connecting> {
 
   // Once, before Next.
   void Start();
-  // Ends when a connection was made: Take it. kUnavailable, with the reason of each address, when none is left to try.
+  // Ends when a connection was made: Take it. kUnavailable when none is left to try: the message has what became of
+  // each address, the reason is the most telling of theirs.
   Task<Status> Next();
   asio::ip::tcp::socket Take();
   // Gives up, and closes what was not taken.
@@ -29,11 +33,16 @@ class Connecting : public std::enable_shared_from_this<Connecting> {
 
  private:
   struct Try;
+  // Of one address or name.
+  struct Failure {
+    std::string where, why;
+    ErrorReason reason;
+  };
   void LookUp(const Address& address);
   void GiveNamesUp();
   void Go();
   void Begin(const asio::ip::tcp::endpoint& to);
-  void Note(std::string where, std::string why);
+  ErrorReason Reason() const;
   bool IsOver() const;
 
   EventLoop& loop_;
@@ -46,7 +55,7 @@ class Connecting : public std::enable_shared_from_this<Connecting> {
   SteadyTime next_begins_{};
   std::list<std::shared_ptr<Try>> running_;
   std::vector<asio::ip::tcp::socket> connected_;
-  std::vector<std::pair<std::string, std::string>> failures_;
+  std::vector<Failure> failures_;
   bool wanted_ = false;
   bool cancelled_ = false;
   WaitList changed_;

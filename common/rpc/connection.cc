@@ -15,6 +15,7 @@
 #include "common/base/raise.h"
 #include "common/rpc/auth.h"
 #include "common/rpc/client_key.h"
+#include "common/rpc/connect.h"
 
 namespace shoal {
 namespace rpc_internal {
@@ -216,7 +217,8 @@ asio::awaitable<Status> ConnectionImpl::ReadPayload(Buffer& payload, size_t have
 
 Error ConnectionImpl::EndOf(const asio::error_code& error) const {
   if (tls_ && !tls_->problem.empty()) return {ErrorCode::kBadMessage, tls_->problem};
-  return {ErrorCode::kUnavailable, error == asio::error::eof ? "the other end closed the connection" : error.message()};
+  return {ErrorCode::kUnavailable, error == asio::error::eof ? "the other end closed the connection" : error.message(),
+          ReasonOf(error)};
 }
 
 asio::awaitable<void> ConnectionImpl::WaitForCredit() {
@@ -317,7 +319,7 @@ void ConnectionImpl::Deliver(const FrameHeader& header, Buffer message, Buffer p
   } else {
     pb::ErrorDetail detail;
     (void)detail.ParseFromArray(message.data(), static_cast<int>(message.size()));
-    state->Finish(Fail(ErrorFromWire(header.status), detail.message()));
+    state->Finish(Fail(ErrorFromWire(header.status), detail.message(), static_cast<ErrorReason>(detail.reason())));
   }
 }
 
@@ -563,7 +565,8 @@ void ConnectionImpl::Shut(const Error& why, bool clean) {
                        why.code == ErrorCode::kOldIncarnation || not_shoal;
   for (auto& [id, state] : pending) {
     state->Finish(refused ? Fail(why)
-                          : Fail(ErrorCode::kUnavailable, "the connection to " + peer_ + " was lost: " + why.message));
+                          : Fail(ErrorCode::kUnavailable, "the connection to " + peer_ + " was lost: " + why.message,
+                                 why.reason));
   }
   ready_ = nullptr;
   auto callbacks = std::move(on_close_);
@@ -864,6 +867,7 @@ void Request::AnswerError(const Error& error, TxnId txn) {
   CHECK(connection != nullptr);
   pb::ErrorDetail detail;
   detail.set_message(error.message);
+  detail.set_reason(static_cast<uint32_t>(error.reason));
   connection->SendResponse(id_, method_, error.code, &detail, {}, {}, txn, cost_);
 }
 

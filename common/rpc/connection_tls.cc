@@ -53,9 +53,12 @@ Error ConnectionImpl::HandshakeError(const Error& error) const {
   if (side_ == Side::kServer) return error;
   if (error.code == ErrorCode::kAuthFailed) return {error.code, OtherKey()};
   if (error.code == ErrorCode::kBadMessage)
-    return {error.code, "what answers at " + peer_ + " is no server of Shoal: check the address and the port (" +
-                            error.message + ")"};
-  return {error.code, "the server at " + peer_ + " did not begin an encrypted connection: " + error.message};
+    return {
+        error.code,
+        "what answers at " + peer_ + " is no server of Shoal: check the address and the port (" + error.message + ")",
+        ErrorReason::kNotShoal};
+  return {error.code, "the server at " + peer_ + " did not begin an encrypted connection: " + error.message,
+          error.reason};
 }
 
 // The role and the name are those that the key was made for; what a hello says of itself is no proof.

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "common/cluster/unreached.h"
-
 namespace shoal::meta {
 namespace {
 
@@ -13,7 +11,7 @@ bool Update(const Reach::Told& told, BootTime now, Reach::Servers* known) {
   for (const auto& [server, why] : told) {
     Reach::Broken& broken = (*known)[server];
     if (broken.since == BootTime{0}) broken.since = now;
-    if (!why.empty()) broken.why = why;
+    if (!why.text.empty()) broken.why = why;
   }
   return better;
 }
@@ -60,7 +58,7 @@ void Reach::Tried(ServerId server, const Status& connected, BootTime now) {
   }
   Broken& broken = by_metaserver_[server];
   if (broken.since == BootTime{0}) broken.since = now;
-  broken.why = WhyUnreached(connected.error());
+  broken.why = WhyUnreached::Of(connected.error());
 }
 
 bool Reach::Apart(ServerId a, ServerId b) const {

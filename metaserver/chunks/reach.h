@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/result.h"
+#include "common/cluster/unreached.h"
 
 namespace shoal::meta {
 
@@ -18,11 +19,11 @@ namespace shoal::meta {
 class Reach {
  public:
   struct Broken {
-    std::string why;
+    WhyUnreached why;
     BootTime since{0};
   };
   using Servers = std::map<ServerId, Broken>;
-  using Told = std::map<ServerId, std::string>;  // with why
+  using Told = std::map<ServerId, WhyUnreached>;
 
   // A server registered: on which machine it is, and whether its address leads other machines to themselves (loopback).
   void Registered(ServerId server, std::string machine, bool loopback);

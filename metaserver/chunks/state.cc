@@ -95,7 +95,7 @@ Reach::Told ChunkState::ServersAt(const google::protobuf::RepeatedPtrField<pb::U
       return entry.second.address == one.address() && registry.IsLive(entry.first, now());
     });
     if (at != registry.all().end()) {
-      servers.emplace(at->first, one.why());
+      servers.emplace(at->first, WhyUnreached::Of(one));
     } else if (not_serving) {
       not_serving->Add(std::string(one.address()));
     }

@@ -31,16 +31,22 @@ namespace {
 constexpr size_t kBlockCache = 64 << 20;
 constexpr int kBloomBits = 10;
 
+// LevelDB keeps no errno, only the C library's text of it. For a lock of the same process it has words of its own.
+bool IsErrno(const leveldb::Status& status, int error) {
+  const std::string text = status.ToString();
+  return text.contains(::strerror(error)) || (error == EAGAIN && text.ends_with("already held by process"));
+}
+
 Status Translate(const leveldb::Status& status, const std::string& dir) {
   if (status.ok()) return {};
   std::string text = status.ToString();
-  if (text.find("already held") != std::string::npos || text.find(::strerror(EAGAIN)) != std::string::npos) {
+  if (IsErrno(status, EAGAIN)) {
     return Fail(ErrorCode::kBusy, fmt::format("{} is in use by another program: stop it first ({})", dir, text));
   }
   if (status.IsCorruption()) {
     return Fail(ErrorCode::kCorrupt, fmt::format("the metadata in {} is damaged: {}; {}", dir, text, HowToRepair(dir)));
   }
-  const bool owner = text.find(::strerror(EACCES)) != std::string::npos;
+  const bool owner = IsErrno(status, EACCES);
   return Fail(
       ErrorCode::kIo,
       fmt::format("opening the metadata in {}: {}{}", dir, text,

@@ -56,8 +56,9 @@ void Front::Release() {
 
 void Front::Pass(Request request) {
   if (!core_) {
-    return request.AnswerError(
-        {ErrorCode::kNotReady, "this metaserver is not the primary; to see which one is: shoal meta standby status"});
+    return request.AnswerError({ErrorCode::kNotReady,
+                                "this metaserver is not the primary; to see which one is: shoal meta standby status",
+                                ErrorReason::kNotPrimary});
   }
   if (const Dispatcher::Handler* handler = core_->Find(request.method())) return (*handler)(std::move(request));
   request.AnswerError(

@@ -301,10 +301,7 @@ std::string WhatMends(const pb::BrokenPath& path) {
         "on {}: name the metaserver by an address that other machines can use (meta = in /etc/shoal/chunkserver.conf, or shoal key create --meta), and restart the chunkserver",
         path.to());
   }
-  // Nothing answers, or a firewall says that there is no way. Else something is there, but not this server.
-  const bool closed =
-      path.why().find("no answer") != std::string::npos || path.why().find("route") != std::string::npos;
-  if (!closed) {
+  if (!MayBeFirewall(static_cast<ErrorReason>(path.reason()))) {  // something is there, but not this server
     return fmt::format("on {}: set advertise = in /etc/shoal/chunkserver.conf to the address at which others find it",
                        path.to());
   }
@@ -383,10 +380,10 @@ void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceRe
     checks.Add("REBALANCE_STOPPED", "rebalancing is stopped: no chunks move to new servers, or off draining ones");
 }
 
-// What ends it, where that is no failed disk: Mode says so.
-std::string NextForReadOnly(const std::string& why) {
-  if (why.find("shoal mode normal") != std::string::npos) return "shoal mode normal";
-  return why.find("Free some space") == std::string::npos ? "" : "free some space on the metaserver's disk";
+// What ends it, where that is no failed disk.
+std::string NextForReadOnly(ErrorReason reason) {
+  if (reason == ErrorReason::kSetByOperator) return "shoal mode normal";
+  return reason == ErrorReason::kMetadataDiskFull ? "free some space on the metaserver's disk" : "";
 }
 
 void CheckMetadata(const pb::Overview& overview, Checks& checks) {
@@ -463,7 +460,7 @@ const HealthCode* FindHealthCode(std::string_view code) {
 std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Status& writable, bool restoring) {
   const pb::ClusterStatusResponse& status = overview.status();
   Checks checks;
-  if (!writable) checks.Add("READ_ONLY", writable.error().message, NextForReadOnly(writable.error().message));
+  if (!writable) checks.Add("READ_ONLY", writable.error().message, NextForReadOnly(writable.error().reason));
   if (restoring)
     checks.Add("RESTORING", "the metadata was restored: waiting for the chunkservers to report their chunks",
                StartAgain(status));

@@ -87,7 +87,8 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
       path->set_from_host(host.empty() && to->connection ? to->connection->local_host() : host);
       path->set_to(to->name);
       path->set_address(to->address);
-      path->set_why(broken.why);
+      path->set_why(broken.why.text);
+      path->set_reason(static_cast<uint32_t>(broken.why.reason));
     }
   };
   add("the metaserver", "", state_.reach.by_metaserver());

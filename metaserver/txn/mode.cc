@@ -72,15 +72,20 @@ Status Mode::Allows(pb::Method method) const {
 }
 
 Status Mode::Writable() const {
-  return read_only() ? Status(Fail(ErrorCode::kReadOnly, "the file system is read-only: " + Why())) : Status();
+  if (!read_only()) return {};
+  return Fail(ErrorCode::kReadOnly, "the file system is read-only: " + Why(),
+              record_.read_only() ? ErrorReason::kSetByOperator : ErrorReason::kMetadataDiskFull);
 }
 
 Status Mode::MayWrite() const {
   if (!disk_full_ || free_bytes_ >= reserved_bytes_ / 4) return {};
-  return Fail(ErrorCode::kReadOnly, disk_reason_);
+  return Health();
 }
 
-Status Mode::Health() const { return disk_full_ ? Status(Fail(ErrorCode::kReadOnly, disk_reason_)) : Status(); }
+Status Mode::Health() const {
+  if (!disk_full_) return {};
+  return Fail(ErrorCode::kReadOnly, disk_reason_, ErrorReason::kMetadataDiskFull);
+}
 
 std::string Mode::Why() const {
   if (!record_.read_only()) return disk_reason_;

@@ -89,7 +89,7 @@ Failure NoContact(const Error& error, const ClientSettings& settings) {
   const bool absent = error.code == ErrorCode::kUnavailable || error.code == ErrorCode::kTimeout;
   const std::string start = absent ? DevCommand(settings, "start") : "";
   if (!start.empty()) return Failure::Unreachable(error, start);
-  if (error.message.contains("is not the primary")) {
+  if (error.reason == ErrorReason::kNotPrimary) {
     return Failure::Unreachable({error.code, "no metaserver is serving: " + error.message},
                                 "shoal meta standby status");
   }

@@ -157,7 +157,7 @@ int RunStat(const Arguments& arguments) {
   auto stat = Ask(**cluster, *target);
   if (!stat) {
     Error error = stat.error();
-    if (error.message.find(path) == std::string::npos) error.message = path + ": " + ToString(error);
+    error.message = path + ": " + ToString(error);
     return command.Fail(error.code == ErrorCode::kNotFound ? BadPath(error) : Failure::Of(error));
   }
   return command.Answer(ToJson(*target, *stat), ToText(*target, *stat));

@@ -2,34 +2,63 @@
 
 #include <gtest/gtest.h>
 
+#include "common/cluster/unreached.h"
+
 namespace shoal {
 namespace {
 
+// By the reason, whatever the message says.
 TEST(Contact, SaysWhatToTypeWhere) {
+  using enum ErrorReason;
   const Address far{"m1", 7600}, here{"127.0.0.1", 7700};
-  const auto next = [&](ErrorCode code, const char* message, const Address& address, bool installed = true) {
-    return NextAfter({code, message}, address, installed);
+  const auto next = [&](ErrorCode code, ErrorReason reason, const Address& address, bool installed = true) {
+    return NextAfter({code, "no answer in time: Connection refused, it is not the primary", reason}, address,
+                     installed);
   };
-  EXPECT_EQ(next(ErrorCode::kAuthFailed, "", far),
+  EXPECT_EQ(next(ErrorCode::kAuthFailed, kNone, far),
             "install the key of that cluster: ssh m1 cat /etc/shoal/cluster.key | shoal key install --replace");
-  EXPECT_EQ(next(ErrorCode::kAuthFailed, "", far, false), "use the key file of that cluster: --key FILE");
-  EXPECT_EQ(next(ErrorCode::kUnavailable, "cannot connect to m1:7600: no answer in time", far),
+  EXPECT_EQ(next(ErrorCode::kAuthFailed, kNone, far, false), "use the key file of that cluster: --key FILE");
+  EXPECT_EQ(next(ErrorCode::kUnavailable, kNoAnswer, far),
             "check that m1 is running, and open the port there: nft insert rule inet filter input tcp dport 7600 "
             "accept (with ufw: ufw allow 7600/tcp)");
-  EXPECT_EQ(next(ErrorCode::kUnavailable, "cannot connect to m1:7600: Connection refused", far),
+  EXPECT_EQ(next(ErrorCode::kUnavailable, kConnectionRefused, far),
             "on m1: systemctl start shoal-metaserver; if it runs, it takes connections from other machines when "
             "/etc/shoal/metaserver.conf says listen = [::]:7600");
-  EXPECT_EQ(next(ErrorCode::kUnavailable, "cannot connect to m1:7600: Host not found (authoritative)", far),
-            "check the name, or give an address: --meta HOST[:PORT]");
-  for (const char* why : {"what answers at 127.0.0.1:7700 is no server of Shoal: check the address and the port",
-                          "the connection to 127.0.0.1:7700 was lost: the other end closed the connection"}) {
+  EXPECT_EQ(next(ErrorCode::kUnavailable, kUnknownHost, far), "check the name, or give an address: --meta HOST[:PORT]");
+  for (const ErrorReason why : {kNotShoal, kClosedByPeer}) {
     EXPECT_EQ(next(ErrorCode::kUnavailable, why, here),
               "give the metaserver's address: --meta HOST[:PORT]; its port is 7600 if no other was set");
   }
-  for (const char* why : {"no answer in time", "Connection refused"}) {
+  for (const ErrorReason why : {kNoAnswer, kConnectionRefused, kNone}) {
     EXPECT_EQ(next(ErrorCode::kUnavailable, why, here),
               "start the metaserver (systemctl start shoal-metaserver), or give its address: --meta HOST:PORT");
   }
+  EXPECT_EQ(next(ErrorCode::kTimeout, kNotPrimary, far), "shoal meta standby status");
+  EXPECT_EQ(next(ErrorCode::kNotReady, kNone, far), "shoal meta standby status");  // as release 0.1 answers
+}
+
+TEST(Contact, TheMetaserverIsToldTheReason) {
+  Unreached unreached;
+  unreached.Note("m3:7610",
+                 Fail(ErrorCode::kUnavailable, "cannot connect to m3:7610: kein Weg", ErrorReason::kNoRoute));
+  Unreached::Told told;
+  unreached.Fill(&told);
+  ASSERT_EQ(told.size(), 1);
+  EXPECT_EQ(WhyUnreached::Of(told[0]).text, "kein Weg");
+  EXPECT_EQ(WhyUnreached::Of(told[0]).reason, ErrorReason::kNoRoute);
+}
+
+TEST(Contact, OnlyAPeerThatSendsNoReasonIsUnderstoodByItsText) {
+  const auto firewall = [](const char* why, ErrorReason reason = ErrorReason::kNone) {
+    pb::Unreachable told;
+    told.set_why(why);
+    told.set_reason(static_cast<uint32_t>(reason));
+    return MayBeFirewall(WhyUnreached::Of(told).reason);
+  };
+  EXPECT_TRUE(firewall("no answer in time"));
+  EXPECT_TRUE(firewall("No route to host"));
+  EXPECT_FALSE(firewall("Connection refused"));
+  EXPECT_FALSE(firewall("router:7610 gives no answer", ErrorReason::kConnectionRefused));
 }
 
 }  // namespace

@@ -56,7 +56,7 @@ class RpcTest : public test::RpcFixture {
       if (on_held_) on_held_();
     });
     dispatcher_.On(pb::RMDIR, [](Request request) {
-      request.AnswerError(Error{ErrorCode::kNotEmpty, "full of things"});
+      request.AnswerError(Error{ErrorCode::kNotEmpty, "full of things", ErrorReason::kSetByOperator});
     });
     Serve();
   }
@@ -113,9 +113,21 @@ TEST_F(RpcTest, ErrorsTravelWithTheirTextAndUnknownMethodsAreAnswered) {
   ASSERT_FALSE(full);
   EXPECT_EQ(full.error().code, ErrorCode::kNotEmpty);
   EXPECT_EQ(full.error().message, "full of things");
+  EXPECT_EQ(full.error().reason, ErrorReason::kSetByOperator);
   auto unknown = RunOn(client_loop_, Unknown(c));
   ASSERT_FALSE(unknown);
   EXPECT_EQ(unknown.error().code, ErrorCode::kUnknownMethod);
+}
+
+TEST_F(RpcTest, AFailureToConnectHasItsReason) {
+  const test::HeldPort nobody;
+  Channel channel(client_loop_, client_context_, Address{"127.0.0.1", nobody.number()});
+  for (const bool wait : {false, true}) {
+    const auto made = RunOn(client_loop_, channel.Get(wait ? 50ms : 5000ms, wait));
+    ASSERT_FALSE(made);
+    EXPECT_EQ(made.error().reason, ErrorReason::kConnectionRefused) << made.error().message;
+  }
+  RunOn(client_loop_, channel.Stop());
 }
 
 TEST_F(RpcTest, ACallEndsAtItsDeadline) {

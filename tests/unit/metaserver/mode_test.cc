@@ -51,6 +51,7 @@ TEST_F(ModeTest, ReadOnlyRefusesWhatChangesAndServesTheRest) {
   EXPECT_EQ(CodeOf(fs.Open(file, O_RDONLY | O_TRUNC)), ErrorCode::kReadOnly);
   Result<pb::Attr> refused = fs.Chmod(file, 0600);
   EXPECT_NE(refused.error().message.find("the disks are moved"), std::string::npos) << refused.error().message;
+  EXPECT_EQ(refused.error().reason, ErrorReason::kSetByOperator);
 
   // As on any read-only file system, the nearer reason comes first, and what would change nothing is done.
   EXPECT_EQ(CodeOf(fs.Mkdir(kRoot, "dir")), ErrorCode::kExists);

@@ -1,10 +1,12 @@
 #include "tools/cli/dev/process.h"
 
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -17,6 +19,7 @@
 #include <thread>
 
 #include "common/daemon/daemon.h"
+#include "common/os/descriptor.h"
 #include "fuse/mount_table.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/server/founding.h"
@@ -87,12 +90,23 @@ Ending AwaitEnd(pid_t pid, int output, Patience patience, const std::string& wha
   return ending;
 }
 
-// Which port of the server another process has, as the server says of itself: "cannot listen on ADDRESS: Address
-// already in use", "--http ADDRESS: the port is in use". 0: it has another reason.
-uint16_t TakenPort(const Server& server, const std::string& reason) {
+// Whether a server could not listen there. Connections that have ended do not count, as they do not for a server.
+bool IsPortTaken(uint16_t port) {
+  const Descriptor probe(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const int on = 1;
+  setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+  const sockaddr_in at{.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+  return bind(probe.get(), reinterpret_cast<const sockaddr*>(&at), sizeof at) != 0 && errno == EADDRINUSE;
+}
+
+// Which port of a server that has failed to start another process has; 0: none.
+uint16_t TakenPort(const Layout& layout, const Server& server) {
+  // It may have its own ports for as long as it holds its pid file.
+  for (const auto deadline = Clock::now() + 5s; Running(layout, server.name); std::this_thread::sleep_for(10ms)) {
+    if (Clock::now() > deadline) return 0;
+  }
   for (const uint16_t port : {server.port, server.http_port}) {
-    const size_t at = reason.find(fmt::format("127.0.0.1:{}: ", port));
-    if (at != reason.npos && reason.find("in use", at) != reason.npos) return port;
+    if (port != 0 && IsPortTaken(port)) return port;
   }
   return 0;
 }
@@ -132,7 +146,7 @@ Status StartServer(Layout& layout, const std::string& name) {
     TRY_ASSIGN(const std::vector<std::string> command, CommandOf(layout, server));
     Status status = RunToReady(command, 120s, name, layout.LogPath(name));
     if (status || attempt == 10) return status;
-    const uint16_t taken = TakenPort(server, status.error().message);
+    const uint16_t taken = TakenPort(layout, server);
     if (!taken || (taken == server.port && server.kind() == "metaserver" && !layout.is_new)) return status;
     TRY(layout.ReplacePort(taken));
   }

@@ -222,8 +222,10 @@ TEST(HealthTest, TheNextStepFitsTheSituation) {
   drained->set_state("draining");
   overview.mutable_rebalance()->set_state("stuck");
   EXPECT_EQ(next("DRAIN_STUCK"), "add a chunkserver, or put a back into use: shoal undrain a");
-  EXPECT_EQ(next("READ_ONLY", Fail(ErrorCode::kReadOnly, "maintenance (to end it: shoal mode normal)")),
+  EXPECT_EQ(next("READ_ONLY", Fail(ErrorCode::kReadOnly, "Free some space", ErrorReason::kSetByOperator)),
             "shoal mode normal");
+  EXPECT_EQ(next("READ_ONLY", Fail(ErrorCode::kReadOnly, "shoal mode normal", ErrorReason::kMetadataDiskFull)),
+            "free some space on the metaserver's disk");
 }
 
 TEST(HealthTest, BackupsThatFailOrAreLateAndDamagedMetadata) {
@@ -258,16 +260,17 @@ TEST(HealthTest, NamesBothEndsOfABrokenPathAndWhatOpensIt) {
     server->set_name(name);
     server->set_state("live");
   }
-  auto add = [&](const char* from, const char* host, const char* why) {
+  auto add = [&](const char* from, const char* host, const char* why, ErrorReason reason) {
     pb::BrokenPath* path = overview.mutable_status()->add_broken_paths();
     path->set_from(from);
     path->set_from_host(host);
     path->set_to("m3");
     path->set_address("10.0.0.3:7610");
     path->set_why(why);
+    path->set_reason(static_cast<uint32_t>(reason));
   };
-  add("m1", "10.0.0.1", "no answer in time");
-  add("mount:/mnt", "10.0.0.9", "no answer in time");
+  add("m1", "10.0.0.1", "no answer in time", ErrorReason::kNoAnswer);
+  add("mount:/mnt", "10.0.0.9", "no answer in time", ErrorReason::kNoAnswer);
   auto checks = CheckHealth(overview, {}, false);
   ASSERT_EQ(checks.size(), 1u);
   EXPECT_EQ(checks[0].code(), "UNREACHABLE");
@@ -276,7 +279,7 @@ TEST(HealthTest, NamesBothEndsOfABrokenPathAndWhatOpensIt) {
   EXPECT_EQ(checks[0].next(),
             "on m3: nft insert rule inet filter input tcp dport 7610 accept (with ufw: ufw allow 7610/tcp)");
   overview.mutable_status()->clear_broken_paths();
-  add("m1", "10.0.0.1", "Connection refused");
+  add("m1", "10.0.0.1", "no answer from a router", ErrorReason::kConnectionRefused);
   EXPECT_NE(CheckHealth(overview, {}, false)[0].next().find("advertise"), std::string::npos);
 }
 
