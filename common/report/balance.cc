@@ -6,6 +6,7 @@
 #include <chrono>
 #include <nlohmann/json.hpp>
 
+#include "common/cluster/states.h"
 #include "common/daemon/config.h"
 #include "common/report/values.h"
 
@@ -80,8 +81,8 @@ nlohmann::ordered_json BalanceJson(const pb::RebalanceResponse& status) {
 }
 
 std::string BalanceLine(const pb::RebalanceResponse& status) {
-  if (status.state() == "waiting") return status.reason();  // says for what
-  if (status.state() != "moving") return status.state() + ": " + status.reason();
+  if (StateIn(status) == BalancerState::kWaiting) return status.reason();  // says for what
+  if (StateIn(status) != BalancerState::kMoving) return status.state() + ": " + status.reason();
   constexpr size_t kWidth = 20;
   double done = Fill(status.moved_bytes(), status.moved_bytes() + status.left_bytes());
   size_t full = static_cast<size_t>(done * kWidth);
@@ -94,15 +95,16 @@ std::string BalanceLine(const pb::RebalanceResponse& status) {
 }
 
 std::string BalanceText(const pb::RebalanceResponse& status) {
-  std::string text =
-      status.state() == "moving" ? "moving: " + status.reason() + "\n" + BalanceLine(status) : BalanceLine(status);
+  std::string text = StateIn(status) == BalancerState::kMoving
+                         ? "moving: " + status.reason() + "\n" + BalanceLine(status)
+                         : BalanceLine(status);
   text += "\n";
   if (status.failed()) text += fmt::format("{} could not be moved yet; retrying\n", Count(status.failed(), "chunk"));
   if (status.finish_by_ns()) {
     text += fmt::format("deadline {}{}\n", FormatTime(status.finish_by_ns()),
                         status.late() ? ", which will be missed" : "");
   }
-  if (status.stuck() && status.state() != "stuck") {
+  if (status.stuck() && StateIn(status) != BalancerState::kStuck) {
     text += fmt::format("{} on draining servers can't be moved: {}\n", Count(status.stuck(), "replica"),
                         status.stuck_reason());
   }
@@ -119,7 +121,7 @@ std::string BalanceText(const pb::RebalanceResponse& status) {
            after = 100 * Fill(s.after_bytes(), s.capacity_bytes());
     std::string then = s.after_bytes() != s.used_bytes() ? fmt::format(" -> {:.1f} %", after) : "";
     text += fmt::format("{:<{}} {} {:5.1f} %{}{}\n", s.name(), longest, FillBar(s, status.mean_fill()), now, then,
-                        s.state() == "ok" ? "" : "  " + s.state());
+                        StateIn(s) == DrainState::kOk ? "" : "  " + s.state());
   }
   return text + fmt::format("{:<{}}  # used, + to be added, - to be removed, | mean ({:.1f} %)\n", "", longest,
                             100 * status.mean_fill());

@@ -9,6 +9,7 @@
 #include <set>
 
 #include "common/base/clock.h"
+#include "common/cluster/states.h"
 #include "common/daemon/config.h"
 #include "common/proto/events.pb.h"
 #include "common/report/balance.h"
@@ -289,7 +290,8 @@ Json StatusJson(const pb::TopResponse& top) {
 std::string StatusText(const pb::TopResponse& top) {
   const pb::ClusterStatusResponse& status = top.overview().status();
   const pb::Activity& all = top.all();
-  const auto live = std::ranges::count(status.servers(), std::string("live"), &pb::ServerStatus::state);
+  const auto live =
+      std::ranges::count_if(status.servers(), [](const auto& server) { return StateIn(server) == ServerState::kLive; });
   std::string text = HealthText(top.overview());
   text += fmt::format("\ncluster     {}, version {}, up {}{}\n", status.cluster_uuid(), status.version(),
                       FormatMs(status.uptime_ms()),

@@ -1,6 +1,7 @@
 // REBALANCE: what operators ask and say.
 #include <algorithm>
 
+#include "common/cluster/states.h"
 #include "metaserver/balance/balancer.h"
 
 namespace shoal::meta {
@@ -117,27 +118,28 @@ void Balancer::FillState(const BalancePlan& glance, pb::RebalanceResponse* respo
   std::string fills = fmt::format("the servers are within {:.1f} points of the mean fill of {:.1f} %",
                                   100 * glance.spread_before, 100 * glance.mean);
   bool idle = mover_.idle() && !planning_;
-  auto say = [&](const char* state, std::string reason) {
-    response->set_state(state);
+  auto say = [&](BalancerState state, std::string reason) {
+    response->set_state(WordOf(state));
     response->set_reason(std::move(reason));
   };
   std::string hindrance = Hindrance();
   if (settings_.stopped()) {
-    say("stopped", "an operator stopped it; to resume it, run 'shoal rebalance start'");
+    say(BalancerState::kStopped, "an operator stopped it; to resume it, run 'shoal rebalance start'");
   } else if (!hindrance.empty() && !(idle && even && !IsDraining())) {
-    say("waiting", hindrance);
+    say(BalancerState::kWaiting, hindrance);
   } else if (planning_) {
-    say("planning", fills);
+    say(BalancerState::kPlanning, fills);
   } else if (!idle) {
-    say("moving", IsDraining() ? "servers are being drained; " + fills : fills);
+    say(BalancerState::kMoving, IsDraining() ? "servers are being drained; " + fills : fills);
   } else if (IsDraining() && settled_) {
-    say("stuck", fmt::format("{} replicas on draining servers can't be moved: {}", last_.stuck, StuckReason()));
+    say(BalancerState::kStuck,
+        fmt::format("{} replicas on draining servers can't be moved: {}", last_.stuck, StuckReason()));
   } else if (even && !IsDraining() && changed_ == SteadyTime{}) {
-    say("balanced", fills);
+    say(BalancerState::kBalanced, fills);
   } else if (settled_) {
-    say("uneven", fills + "; no move would improve that");
+    say(BalancerState::kUneven, fills + "; no move would improve that");
   } else {
-    say("waiting", "checking how evenly the servers are filled");
+    say(BalancerState::kWaiting, "checking how evenly the servers are filled");
   }
 }
 
@@ -158,10 +160,10 @@ void Balancer::FillServers(pb::RebalanceResponse* response) const {
     SpaceSum space = entry.space();
     out->set_id(id.value);
     out->set_name(entry.name);
-    out->set_state(!state_.IsLive(id.value) ? "away"
-                   : IsDrained(id)          ? "drained"
-                   : entry.marks.draining   ? "draining"
-                                            : "ok");
+    out->set_state(WordOf(!state_.IsLive(id.value) ? DrainState::kAway
+                          : IsDrained(id)          ? DrainState::kDrained
+                          : entry.marks.draining   ? DrainState::kDraining
+                                                   : DrainState::kOk));
     out->set_capacity_bytes(entry.kept_space().capacity);
     out->set_used_bytes(space.used);
     out->set_replicas(entry.replicas());
@@ -186,7 +188,7 @@ void Balancer::FillStatus(pb::RebalanceResponse* response) const {
   BalancePlan glance = Glance();
   FillState(glance, response);
   FillServers(response);
-  response->set_limit(response->state() == "moving" ? mover_.Limit() : "");
+  response->set_limit(StateIn(*response) == BalancerState::kMoving ? mover_.Limit() : "");
   response->set_threshold(static_cast<uint32_t>(10000 * threshold() + 0.5));
   response->set_rate(Rate());
   response->set_has_window(settings_.has_window());
@@ -201,7 +203,7 @@ void Balancer::FillStatus(pb::RebalanceResponse* response) const {
   response->set_left_chunks(mover_.left_chunks());
   response->set_bytes_per_second(static_cast<uint64_t>(mover_.speed()));
   double left = mover_.TimeLeft();
-  response->set_has_eta(response->state() == "moving" && left >= 0);
+  response->set_has_eta(StateIn(*response) == BalancerState::kMoving && left >= 0);
   response->set_eta_seconds(static_cast<uint64_t>(std::max(0.0, left)));
   response->set_least_bytes(last_.least_bytes);
   response->set_stuck(last_.stuck);

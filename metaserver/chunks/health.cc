@@ -30,19 +30,19 @@ ClusterHealth::ClusterHealth(const ChunkState& state) {
   }
 }
 
-const char* ClusterHealth::StateOf(const pb::ReplicaRecord& replica) const {
+ReplicaCondition ClusterHealth::StateOf(const pb::ReplicaRecord& replica) const {
   InstanceId instance(replica.instance());
-  if (stale_.contains(instance)) return "stale";
-  if (bad_.contains(instance)) return "bad";
+  if (stale_.contains(instance)) return ReplicaCondition::kStale;
+  if (bad_.contains(instance)) return ReplicaCondition::kBad;
   auto server = servers_.find(replica.server());
-  if (server == servers_.end()) return "gone";  // it was removed
-  if (!server->second.live) return "away";
-  return damaged_.contains(instance) ? "damaged" : "live";
+  if (server == servers_.end()) return ReplicaCondition::kGone;
+  if (!server->second.live) return ReplicaCondition::kAway;
+  return damaged_.contains(instance) ? ReplicaCondition::kDamaged : ReplicaCondition::kLive;
 }
 
 uint32_t ClusterHealth::LiveCopies(const pb::ChunkRecord& record) const {
   return static_cast<uint32_t>(std::ranges::count_if(
-      record.replicas(), [this](const auto& r) { return StateOf(r) == std::string_view("live"); }));
+      record.replicas(), [this](const auto& r) { return StateOf(r) == ReplicaCondition::kLive; }));
 }
 
 uint32_t ClusterHealth::MissingCopies(const pb::ChunkRecord& record) const {
@@ -132,7 +132,7 @@ void ClusterHealth::Fill(ChunkId chunk, const pb::ChunkRecord& record, uint64_t 
     pb::ReplicaHealth* r = out->add_replicas();
     r->set_server(replica.server());
     r->set_instance(replica.instance());
-    r->set_state(StateOf(replica));
+    r->set_state(WordOf(StateOf(replica)));
   }
 }
 

@@ -19,8 +19,7 @@ class ClusterHealth {
  public:
   explicit ClusterHealth(const ChunkState& state);
 
-  // "live", "away" (its server is), "bad", "stale" (of an older version), "damaged" (in places; it is being healed).
-  const char* StateOf(const pb::ReplicaRecord& replica) const;
+  ReplicaCondition StateOf(const pb::ReplicaRecord& replica) const;
   // Good ones on servers that live.
   uint32_t LiveCopies(const pb::ChunkRecord& record) const;
   // How many have to be made: copies on servers that may come back in time are not missing.

@@ -12,16 +12,11 @@
 #include "common/base/clock.h"
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
+#include "common/cluster/states.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/chunks/placement.h"
 
 namespace shoal {
-
-enum class ServerState {
-  kLive,     // connected, its lease runs
-  kSuspect,  // no connection, no heartbeat or held, but it may still serve under its lease
-  kDead,     // serves nothing: its process ended, or its lease and the margin are over
-};
 
 // The space of several directories. A plain value.
 struct SpaceSum {

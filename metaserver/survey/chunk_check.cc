@@ -91,9 +91,10 @@ Task<CheckOutcome> ChunkChecker::Check(ChunkId chunk, bool data) {
     before = settled ? now : Digests();
   }
   if (differ) {
-    outcome.findings.push_back({.what = "not_compared", .why = "it is being written"});
+    outcome.findings.push_back({.what = ScrubVerdict::kNotCompared, .why = "it is being written"});
   } else if (!answered) {
-    outcome.findings.push_back({.what = "not_read", .why = "it is being recovered, or its copies are changing"});
+    outcome.findings.push_back(
+        {.what = ScrubVerdict::kNotRead, .why = "it is being recovered, or its copies are changing"});
   }
   co_return outcome;
 }
@@ -151,28 +152,29 @@ void ChunkChecker::Judge(ChunkId chunk, uint32_t version, const std::vector<Copy
     InstanceId instance(copy.replica.instance());
     if (copy.answer || Found(*outcome, instance)) continue;
     const Error& why = copy.answer.error();
-    CheckFinding finding{copy.replica.server(), instance, "unreachable", ToString(why)};
+    CheckFinding finding{copy.replica.server(), instance, ScrubVerdict::kUnreachable, ToString(why)};
     switch (why.code) {
       case ErrorCode::kCorrupt:
       case ErrorCode::kIo:
       case ErrorCode::kNoReplica:
-        finding.what = why.code == ErrorCode::kNoReplica ? "missing" : "bad";
+        finding.what = why.code == ErrorCode::kNoReplica ? ScrubVerdict::kMissing : ScrubVerdict::kBad;
         // As in a report: no raise makes it good. Whether more than places are bad, its server says in the recovery.
         state_.bad->Add(chunk, instance, ~0u, why.code == ErrorCode::kCorrupt);
         break;
       case ErrorCode::kVersionMismatch:
         if (!same) continue;
-        finding.what = "stale";
+        finding.what = ScrubVerdict::kStale;
         state_.AddStale(chunk, instance, version);
         break;
       default:
         if (!same) continue;
     }
-    state_.context.journal->Note({.kind = EventKind::kReplicaBad,
-                                  .text = fmt::format("chunk {:016x}: the replica on {} is {}: {}", chunk.value,
-                                                      state_.NameOf(copy.replica.server()), finding.what, finding.why),
-                                  .chunk = chunk,
-                                  .server = ServerId(copy.replica.server())});
+    state_.context.journal->Note(
+        {.kind = EventKind::kReplicaBad,
+         .text = fmt::format("chunk {:016x}: the replica on {} is {}: {}", chunk.value,
+                             state_.NameOf(copy.replica.server()), WordOf(finding.what), finding.why),
+         .chunk = chunk,
+         .server = ServerId(copy.replica.server())});
     outcome->findings.push_back(std::move(finding));
   }
 }
@@ -217,13 +219,13 @@ Task<void> ChunkChecker::Repair(ChunkId chunk, uint32_t version, const std::vect
       InstanceId instance(copy.replica.instance());
       LogError("chunk {:016x}: dropping the replica on server {}, which differs from {} equal ones", chunk.value,
                copy.replica.server(), most->second);
-      outcome->findings.push_back({copy.replica.server(), instance, "different",
+      outcome->findings.push_back({copy.replica.server(), instance, ScrubVerdict::kDifferent,
                                    fmt::format("it differs from {} other copies, which are equal", most->second)});
       state_.bad->Add(chunk, instance, version);
     }
     co_return;
   }
-  CheckFinding finding{.what = "different", .why = "the copies differ, and there is no majority"};
+  CheckFinding finding{.what = ScrubVerdict::kDifferent, .why = "the copies differ, and there is no majority"};
   if (away > 0) {
     finding.why += "; waiting for the servers of other copies, which are down";
   } else {

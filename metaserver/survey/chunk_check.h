@@ -13,7 +13,7 @@ namespace shoal::meta {
 struct CheckFinding {
   uint32_t server = 0;
   InstanceId instance;
-  const char* what = "";  // "bad", "missing", "stale", "different", "not_compared", "not_read", "unreachable"
+  ScrubVerdict what = ScrubVerdict::kUnreachable;
   std::string why;
   bool repaired = false;
 };

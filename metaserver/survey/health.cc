@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/printable.h"
 #include "common/cluster/contact.h"
+#include "common/cluster/states.h"
 #include "common/daemon/config.h"
 #include "common/proto/check.pb.h"
 #include "common/report/standbys.h"
@@ -159,8 +160,9 @@ std::string WordFor(const pb::ClusterStatusResponse& status, uint32_t id, const 
 
 // It is dead, and one that has new disks runs under its name.
 bool IsSuperseded(const pb::ClusterStatusResponse& status, const pb::ServerStatus& server) {
-  return server.state() != "live" && std::ranges::any_of(status.servers(), [&](const pb::ServerStatus& other) {
-           return other.name() == server.name() && other.state() == "live";
+  return StateIn(server) != ServerState::kLive &&
+         std::ranges::any_of(status.servers(), [&](const pb::ServerStatus& other) {
+           return other.name() == server.name() && StateIn(other) == ServerState::kLive;
          });
 }
 
@@ -169,7 +171,7 @@ std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view
   constexpr size_t kShown = 5;
   std::vector<std::string> names;
   for (const auto& server : status.servers()) {
-    if (server.state() != "live" && !IsSuperseded(status, server)) names.push_back(server.name());
+    if (StateIn(server) != ServerState::kLive && !IsSuperseded(status, server)) names.push_back(server.name());
   }
   if (names.empty()) return std::string(otherwise);
   const size_t more = names.size() - std::min(names.size(), kShown);
@@ -179,19 +181,19 @@ std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view
 
 bool HasFailed(const pb::ServerStatus& server) {
   return !server.disks().empty() &&
-         std::ranges::all_of(server.disks(), [](const auto& disk) { return disk.state() == "failed"; });
+         std::ranges::all_of(server.disks(), [](const auto& disk) { return StateIn(disk) == DiskCondition::kFailed; });
 }
 
 // Enough chunkservers are live for a write, but too few of them have room.
 bool IsFull(const pb::ClusterStatusResponse& status) {
   uint32_t live = 0, full = 0;
   for (const auto& server : status.servers()) {
-    if (server.state() != "live" || HasFailed(server)) continue;
-    auto has = [&](std::string_view state) {
-      return std::ranges::any_of(server.disks(), [&](const auto& disk) { return disk.state() == state; });
+    if (StateIn(server) != ServerState::kLive || HasFailed(server)) continue;
+    auto has = [&](DiskCondition state) {
+      return std::ranges::any_of(server.disks(), [&](const auto& disk) { return StateIn(disk) == state; });
     };
     ++live;
-    full += has("full") && !has("ok");
+    full += has(DiskCondition::kFull) && !has(DiskCondition::kOk);
   }
   const uint32_t needed = std::max(1u, status.min_copies());
   return live >= needed && live - full < needed;
@@ -199,7 +201,7 @@ bool IsFull(const pb::ClusterStatusResponse& status) {
 
 // `last`: no other server runs.
 void CheckAway(const pb::ClusterStatusResponse& status, const pb::ServerStatus& server, bool last, Checks& checks) {
-  const std::string &name = server.name(), &state = server.state(), word = WordFor(status, server.id(), name);
+  const std::string &name = server.name(), word = WordFor(status, server.id(), name);
   if (IsSuperseded(status, server)) {
     return checks.Add("SERVER_AWAY",
                       fmt::format("{} (number {}) is down, and a chunkserver with other data directories has its name",
@@ -208,10 +210,10 @@ void CheckAway(const pb::ClusterStatusResponse& status, const pb::ServerStatus& 
   }
   std::string is = "down",
               next = last ? "start it again" : "start it again; if it is gone for good: shoal remove " + word;
-  if (state == "maintenance") {
+  if (StateIn(server) == ServerState::kMaintenance) {
     is = "down for maintenance; its chunks are not copied elsewhere";
     next = fmt::format("start it again, or end its maintenance: shoal maintenance {} --end", word);
-  } else if (state == "suspect") {
+  } else if (StateIn(server) == ServerState::kSuspect) {
     is = "not responding";
     next = "if it does not return within seconds, restart it; if it is gone for good: shoal remove " + word;
   }
@@ -224,7 +226,7 @@ void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
   uint32_t with_suspects = 0, down = 0;
   std::string remove;
   for (const auto& server : status.servers()) {
-    if (server.state() == "live") {
+    if (StateIn(server) == ServerState::kLive) {
       with_suspects += std::ranges::any_of(server.disks(), [](const auto& disk) { return disk.suspects() > 0; });
     } else if (down++ == 0) {
       remove = "shoal remove " + WordFor(status, server.id(), server.name()) + " --force";
@@ -237,8 +239,9 @@ void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
 }
 
 void CheckCount(const pb::ClusterStatusResponse& status, uint32_t live, Checks& checks) {
-  const auto working = static_cast<uint32_t>(std::ranges::count_if(
-      status.servers(), [](const auto& server) { return server.state() == "live" && !HasFailed(server); }));
+  const auto working = static_cast<uint32_t>(std::ranges::count_if(status.servers(), [](const auto& server) {
+    return StateIn(server) == ServerState::kLive && !HasFailed(server);
+  }));
   if (live == 0) {
     checks.Add("NO_SERVERS", "no chunkserver is running", StartAgain(status));
   } else if (live < status.min_copies()) {
@@ -262,23 +265,25 @@ void CheckCount(const pb::ClusterStatusResponse& status, uint32_t live, Checks& 
 
 void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
   const bool full = IsFull(status);
-  const auto live =
-      static_cast<uint32_t>(std::ranges::count(status.servers(), std::string("live"), &pb::ServerStatus::state));
+  const auto live = static_cast<uint32_t>(std::ranges::count_if(
+      status.servers(), [](const auto& server) { return StateIn(server) == ServerState::kLive; }));
   bool other_version = false;
   if (full) checks.Add("FULL", "the file system is full: writes fail");
   for (const auto& server : status.servers()) {
-    if (server.state() == "live") other_version |= !server.version().empty() && server.version() != status.version();
+    if (StateIn(server) == ServerState::kLive)
+      other_version |= !server.version().empty() && server.version() != status.version();
     else CheckAway(status, server, live == 0, checks);
     for (const auto& disk : server.disks()) {
-      if (disk.suspects() > 0 && server.state() == "live") {
+      if (disk.suspects() > 0 && StateIn(server) == ServerState::kLive) {
         checks.Add("OLD_COPY",
                    fmt::format("disk {}:{} has {} that may be old, and must be compared with other copies",
                                server.name(), disk.path(), Count(disk.suspects(), "replica")),
                    StartAgain(status, "wait; to see what was found: shoal events"));
       }
-      if (disk.state() == "ok" || disk.state().empty() || (full && disk.state() == "full" && disk.reason().empty()))
+      if (StateIn(disk) == DiskCondition::kOk || disk.state().empty() ||
+          (full && StateIn(disk) == DiskCondition::kFull && disk.reason().empty()))
         continue;
-      checks.Add(disk.state() == "failed" ? "DISK_FAILED" : "DISK_FULL",
+      checks.Add(StateIn(disk) == DiskCondition::kFailed ? "DISK_FAILED" : "DISK_FULL",
                  fmt::format("disk {}:{} is {}{}", server.name(), disk.path(), disk.state(),
                              disk.reason().empty() ? "" : ": " + disk.reason()));
     }
@@ -361,22 +366,22 @@ void CheckChunks(const pb::Overview& overview, Checks& checks) {
 void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceResponse& balance, Checks& checks) {
   std::string draining;
   for (const auto& server : balance.servers()) {
-    if (server.state() == "draining") {
+    if (StateIn(server) == DrainState::kDraining) {
       checks.Add("DRAINING",
                  fmt::format("{} is being drained: {} left", server.name(), Count(server.replicas(), "replica")));
       draining = WordFor(status, server.id(), server.name());
     }
-    if (server.state() == "drained")
+    if (StateIn(server) == DrainState::kDrained)
       checks.Add("DRAINING", fmt::format("{} is empty and can be removed", server.name()),
                  "stop it, then run: shoal remove " + WordFor(status, server.id(), server.name()));
   }
-  if (balance.state() == "stuck") {
+  if (StateIn(balance) == BalancerState::kStuck) {
     checks.Add("DRAIN_STUCK", balance.reason(),
                draining.empty()
                    ? ""
                    : fmt::format("add a chunkserver, or put {0} back into use: shoal undrain {0}", draining));
   }
-  if (balance.state() == "stopped")
+  if (StateIn(balance) == BalancerState::kStopped)
     checks.Add("REBALANCE_STOPPED", "rebalancing is stopped: no chunks move to new servers, or off draining ones");
 }
 

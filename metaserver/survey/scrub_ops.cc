@@ -148,7 +148,7 @@ Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
     finding.set_chunk(item.chunk.value);
     finding.set_server(found.server);
     if (const ServerEntry* entry = state_.registry.Find(ServerId(found.server))) finding.set_name(entry->name);
-    finding.set_what(found.what);
+    finding.set_what(WordOf(found.what));
     finding.set_why(found.why);
     finding.set_repaired(found.repaired);
     if (run->kept.size() < kMaxKept) run->kept.push_back({finding, item.chunk, found.instance});

@@ -47,12 +47,9 @@ void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) cons
   out->set_address(entry.address);
   out->set_host(entry.host);
   out->set_rack(entry.rack);
-  switch (state_.registry.State(entry, now)) {
-    case ServerState::kLive: out->set_state("live"); break;
-    case ServerState::kSuspect: out->set_state("suspect"); break;
-    case ServerState::kDead: out->set_state("dead"); break;
-  }
-  if (state_.InMaintenance(entry) && out->state() != "live") out->set_state("maintenance");
+  const ServerState state = state_.registry.State(entry, now);
+  out->set_state(
+      WordOf(state != ServerState::kLive && state_.InMaintenance(entry) ? ServerState::kMaintenance : state));
   SpaceSum space = entry.space();
   out->set_capacity_bytes(space.capacity);
   out->set_used_bytes(space.used);
@@ -68,7 +65,9 @@ void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) cons
     d->set_capacity_bytes(disk.capacity);
     d->set_used_bytes(disk.used);
     d->set_free_bytes(disk.free);
-    d->set_state(disk.failed ? "failed" : disk.free <= kPlacementReserve ? "full" : "ok");
+    d->set_state(WordOf(disk.failed                      ? DiskCondition::kFailed
+                        : disk.free <= kPlacementReserve ? DiskCondition::kFull
+                                                         : DiskCondition::kOk));
     d->set_reason(disk.reason);
     d->set_suspects(disk.suspects);
     if (disk.scrub) *d->mutable_scrub() = *disk.scrub;

@@ -53,10 +53,11 @@ Status WhyOps::OfServer(const std::string& server, pb::WhyResponse* response) co
   TRY_ASSIGN(const ServerEntry* entry, FindServer(state_, server));
   response->set_subject(fmt::format("chunkserver {} ({}) at {}", entry->id.value, entry->name, entry->address));
   SpaceSum space = entry->space();
-  const char* kStates[] = {"live", "suspect: it does not respond, but may still serve clients", "dead"};
-  response->add_now(fmt::format("it is {}; {} copies, {} % full",
-                                kStates[static_cast<int>(state_.registry.State(*entry, state_.now()))],
-                                entry->replicas(), space.capacity ? space.used * 100 / space.capacity : 0));
+  const ServerState state = state_.registry.State(*entry, state_.now());
+  response->add_now(
+      fmt::format("it is {}{}; {} copies, {} % full", WordOf(state),
+                  state == ServerState::kSuspect ? ": it does not respond, but may still serve clients" : "",
+                  entry->replicas(), space.capacity ? space.used * 100 / space.capacity : 0));
   // What is done to single chunks all the time is only counted.
   std::set<uint64_t> newest;
   std::map<std::string, uint64_t> counts;
@@ -124,9 +125,9 @@ void WhyOps::AddChunk(ChunkId chunk, const pb::ChunkRecord& record, pb::WhyRespo
   std::string where;
   ClusterHealth health(state_);
   for (const pb::ReplicaRecord& replica : record.replicas()) {
-    std::string_view state = health.StateOf(replica);
+    const ReplicaCondition state = health.StateOf(replica);
     where += fmt::format("{}{}{}", where.empty() ? "" : ", ", state_.NameOf(replica.server()),
-                         state == "live" ? "" : fmt::format(" ({})", state));
+                         state == ReplicaCondition::kLive ? "" : fmt::format(" ({})", WordOf(state)));
   }
   response->add_now(fmt::format("chunk {:016x}: version {} on {}; {} wanted: {}", chunk.value, record.version(), where,
                                 record.copies(),

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "common/base/limits.h"
+#include "common/cluster/states.h"
 #include "common/report/values.h"
 #include "tools/cli/walk.h"
 
@@ -86,7 +87,7 @@ class Scrub {
   }
 
  private:
-  static bool IsProblem(const pb::ScrubFinding& f) { return f.what() != "not_compared"; }
+  static bool IsProblem(const pb::ScrubFinding& f) { return VerdictIn(f) != ScrubVerdict::kNotCompared; }
   size_t Problems() const { return std::ranges::count_if(findings_, IsProblem); }
   size_t Repaired() const {
     return std::ranges::count_if(findings_, [](const auto& f) { return IsProblem(f) && f.repaired(); });

@@ -4,6 +4,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "common/cluster/states.h"
 #include "common/proto/meta.pb.h"
 #include "common/proto/servers.pb.h"
 #include "common/report/status.h"
@@ -18,7 +19,7 @@ std::string StateText(const pb::ServerStatus& server, const pb::ServerNotes& not
   if (notes.draining()) state += ", draining";
   if (notes.maintenance_ns()) {
     std::string time = FormatTime(notes.maintenance_ns()).substr(11, 5);  // of the day
-    state += fmt::format("{} until {} UTC", state == "maintenance" ? "" : ", maintenance", time);
+    state += fmt::format("{} until {} UTC", StateIn(server) == ServerState::kMaintenance ? "" : ", maintenance", time);
   }
   return state;
 }

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/limits.h"
+#include "common/cluster/states.h"
 #include "common/proto/check.pb.h"
 #include "common/proto/meta.pb.h"
 #include "common/report/values.h"
@@ -34,12 +35,12 @@ Result<pb::StatPathResponse> Ask(Cluster& cluster, const Target& target) {
   }
 }
 
-// "live", "away", "bad" or "stale"; an older metaserver tells only what is live.
+// The word of its ReplicaCondition; an older metaserver tells only what is live.
 std::string StateOf(const pb::Replica& replica, const pb::ChunkHealth& health) {
   for (const auto& r : health.replicas()) {
     if (r.instance() == replica.instance()) return r.state();
   }
-  return replica.live() ? "live" : "away";
+  return WordOf(replica.live() ? ReplicaCondition::kLive : ReplicaCondition::kAway);
 }
 
 std::string StateOf(const pb::Extent& extent, const pb::ChunkHealth& health) {
@@ -130,7 +131,7 @@ std::string ToText(const Target& target, const pb::StatPathResponse& stat) {
       std::string state = StateOf(replica, HealthOf(stat, i));
       where += fmt::format("{}{}{}", where.empty() ? "" : ", ",
                            replica.name().empty() ? fmt::format("server {}", replica.server()) : replica.name(),
-                           state == "live" ? "" : " (" + state + ")");
+                           FromWord<ReplicaCondition>(state) == ReplicaCondition::kLive ? "" : " (" + state + ")");
     }
     table.Row({fmt::format("{}", extent.index()), fmt::format("{:016x}", extent.chunk()),
                fmt::format("{}", extent.version()), StateOf(extent, HealthOf(stat, i)), where});

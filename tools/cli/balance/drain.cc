@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/printable.h"
+#include "common/cluster/states.h"
 #include "common/proto/servers.pb.h"
 #include "common/report/values.h"
 #include "tools/cli/balance/watch.h"
@@ -57,15 +58,15 @@ class Emptying {
  private:
   void Look(const pb::BalancedServer& s) {
     const auto now = std::chrono::steady_clock::now();
-    const bool away = s.state() == "away";
+    const bool away = StateIn(s) == DrainState::kAway;
     if (!away) seen_ = now;
     over = now - seen_ > kAway
                ? "it is down, and its chunks are being repaired from other copies; remove it then with 'shoal remove'"
                : "";
     if (disk_.empty()) {
-      done = s.state() == "drained";
+      done = StateIn(s) == DrainState::kDrained;
       replicas = s.replicas();
-      if (s.state() == "ok") over = "it was put back into use";
+      if (StateIn(s) == DrainState::kOk) over = "it was put back into use";
       return;
     }
     auto disk = std::ranges::find(s.draining_disks(), disk_, &pb::DrainingDisk::path);
@@ -108,7 +109,8 @@ int RunDrain(const Arguments& arguments) {
   Emptying last(*server, request.disk());
   auto status = WatchBalance(command, settings, [&](const pb::RebalanceResponse& s) {
     last.Take(s);
-    return last.done || !last.over.empty() || s.state() == "stopped" || (s.state() == "stuck" && s.settled());
+    return last.done || !last.over.empty() || StateIn(s) == BalancerState::kStopped ||
+           (StateIn(s) == BalancerState::kStuck && s.settled());
   });
   if (!status) return command.Fail(Failure::Unreachable(status.error(), "shoal rebalance status"));
   if (!last.done && !last.over.empty()) {
@@ -122,7 +124,8 @@ int RunDrain(const Arguments& arguments) {
                 .code = "UNAVAILABLE",
                 .message = fmt::format("{} is not empty ({} left). Rebalancing is {}: {}", target,
                                        Count(last.replicas, "replica"), status->state(), status->reason()),
-                .next = status->state() == "stopped" ? "shoal rebalance start" : "shoal undrain " + Quoted(target)});
+                .next = StateIn(*status) == BalancerState::kStopped ? "shoal rebalance start"
+                                                                    : "shoal undrain " + Quoted(target)});
   }
   json["empty"] = true;
   return command.Answer(std::move(json), fmt::format("{} is empty and can be taken out of service.", target));

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "common/cluster/states.h"
 #include "common/report/balance.h"
 #include "common/report/table.h"
 #include "tools/cli/balance/watch.h"
@@ -93,7 +94,7 @@ int RunRebalanceStart(const Arguments& arguments) {
     if (!started) return command.Fail(started.error(), "shoal status");
   }
   auto status = WatchBalance(command, settings, [&](const pb::RebalanceResponse& s) {
-    return s.settled() || s.state() == "stopped" || (!wait && s.state() == "moving");
+    return s.settled() || StateIn(s) == BalancerState::kStopped || (!wait && StateIn(s) == BalancerState::kMoving);
   });
   if (!status) return command.Fail(Failure::Unreachable(status.error(), "shoal rebalance status"));
   if (status->late()) {
@@ -104,7 +105,7 @@ int RunRebalanceStart(const Arguments& arguments) {
                                        FormatSize(status->left_bytes()), FormatSize(status->rate())),
                 .next = "it continues; to follow it, run: shoal rebalance status"});
   }
-  bool done = !wait || status->state() == "balanced";
+  bool done = !wait || StateIn(*status) == BalancerState::kBalanced;
   return command.Answer(BalanceJson(*status), BalanceText(*status), done ? kExitDone : kExitNo);
 }
 

@@ -203,14 +203,14 @@ std::optional<pid_t> Running(const Layout& layout, const std::string& name) {
   return PidFile::Holder(layout.PidPath(name));
 }
 
-std::string ProcessState(std::optional<pid_t> pid) {
-  if (!pid) return "not running";
+ProcessState StateOfProcess(std::optional<pid_t> pid) {
+  if (!pid) return ProcessState::kNotRunning;
   std::ifstream in(fmt::format("/proc/{}/stat", *pid));
   std::string text;
   std::getline(in, text);
   size_t paren = text.rfind(')');
-  if (paren == text.npos || paren + 2 >= text.size()) return "not running";
-  return text[paren + 2] == 'T' || text[paren + 2] == 't' ? "frozen" : "running";
+  if (paren == text.npos || paren + 2 >= text.size()) return ProcessState::kNotRunning;
+  return text[paren + 2] == 'T' || text[paren + 2] == 't' ? ProcessState::kFrozen : ProcessState::kRunning;
 }
 
 bool IsMounted(const std::string& path) {

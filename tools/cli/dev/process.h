@@ -11,6 +11,7 @@
 
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
+#include "common/cluster/states.h"
 #include "tools/cli/dev/layout.h"
 
 namespace shoal::cli::dev {
@@ -48,8 +49,16 @@ std::string Program(const std::string& name);
 
 // The process of a server or of the mount, if it runs.
 std::optional<pid_t> Running(const Layout& layout, const std::string& name);
-// "running", "frozen" (stopped by a signal), or "not running".
-std::string ProcessState(std::optional<pid_t> pid);
+enum class ProcessState {
+  kRunning,
+  kFrozen,  // stopped by a signal
+  kNotRunning,
+};
+constexpr auto WordsOf(ProcessState) {
+  using enum ProcessState;
+  return std::to_array<Named<ProcessState>>({{kRunning, "running"}, {kFrozen, "frozen"}, {kNotRunning, "not running"}});
+}
+ProcessState StateOfProcess(std::optional<pid_t> pid);
 // Whether it is a metaserver that knows that it is a member no more. It joins again when its directory is gone.
 bool WasRemoved(const Layout& layout, const Server& server);
 // Whether the mount point is one (of whatever process, living or dead).

@@ -11,10 +11,23 @@
 namespace shoal::cli::dev {
 namespace {
 
-std::string MountState(const Layout& layout) {
-  auto pid = Running(layout, "mount");
-  if (pid && IsMounted(layout.mount)) return ProcessState(pid) == "frozen" ? "frozen" : "mounted";
-  return IsMounted(layout.mount) ? "dead" : "not mounted";
+enum class MountState {
+  kMounted,
+  kFrozen,
+  kDead,  // mounted, but its process is gone
+  kNotMounted,
+};
+constexpr auto WordsOf(MountState) {
+  using enum MountState;
+  return std::to_array<Named<MountState>>(
+      {{kMounted, "mounted"}, {kFrozen, "frozen"}, {kDead, "dead"}, {kNotMounted, "not mounted"}});
+}
+
+MountState StateOfMount(const Layout& layout) {
+  if (!IsMounted(layout.mount)) return MountState::kNotMounted;
+  const auto pid = Running(layout, "mount");
+  if (!pid) return MountState::kDead;
+  return StateOfProcess(pid) == ProcessState::kFrozen ? MountState::kFrozen : MountState::kMounted;
 }
 
 std::string HttpOf(const Server& server) {
@@ -28,7 +41,7 @@ nlohmann::ordered_json ReportJson(const Layout& layout) {
   for (const Server& server : layout.Servers()) {
     auto pid = Running(layout, server.name);
     servers.push_back({{"name", server.name},
-                       {"state", ProcessState(pid)},
+                       {"state", WordOf(StateOfProcess(pid))},
                        {"pid", pid.value_or(0)},
                        {"address", server.address()},
                        {"http", HttpOf(server)},
@@ -38,7 +51,7 @@ nlohmann::ordered_json ReportJson(const Layout& layout) {
   nlohmann::ordered_json mount = nullptr;
   if (!layout.mount.empty()) {
     mount = {{"path", layout.mount},
-             {"state", MountState(layout)},
+             {"state", WordOf(StateOfMount(layout))},
              {"pid", Running(layout, "mount").value_or(0)},
              {"log", layout.LogPath("mount")}};
   }
@@ -53,12 +66,12 @@ std::string ReportText(const Layout& layout) {
     const std::string state =
         !pid && WasRemoved(layout, server)
             ? "removed (to add it again: shoal meta set-aside --dir " + Quoted(layout.dir + "/" + server.name) + ")"
-            : ProcessState(pid);
+            : WordOf(StateOfProcess(pid));
     table.Row({server.name, state, pid ? fmt::format("{}", *pid) : "-", server.address(), HttpOf(server)});
   }
   if (!layout.mount.empty()) {
     auto pid = Running(layout, "mount");
-    table.Row({"mount", MountState(layout), pid ? fmt::format("{}", *pid) : "-", layout.mount});
+    table.Row({"mount", WordOf(StateOfMount(layout)), pid ? fmt::format("{}", *pid) : "-", layout.mount});
   }
   return fmt::format("Cluster in {} ({}, {} of each chunk)\n\n{}", layout.dir,
                      Count(layout.chunkservers.size(), "chunkserver"),
@@ -67,9 +80,10 @@ std::string ReportText(const Layout& layout) {
 
 bool AllRunning(const Layout& layout) {
   for (const Server& server : layout.Servers()) {
-    if (ProcessState(Running(layout, server.name)) != "running" && !WasRemoved(layout, server)) return false;
+    if (StateOfProcess(Running(layout, server.name)) != ProcessState::kRunning && !WasRemoved(layout, server))
+      return false;
   }
-  return layout.mount.empty() || MountState(layout) == "mounted";
+  return layout.mount.empty() || StateOfMount(layout) == MountState::kMounted;
 }
 
 }  // namespace shoal::cli::dev

@@ -6,6 +6,7 @@
 #include <set>
 #include <thread>
 
+#include "common/cluster/states.h"
 #include "common/proto/meta.pb.h"
 #include "common/report/standbys.h"
 #include "tools/cli/dev/process.h"
@@ -51,7 +52,7 @@ Result<std::set<std::string>> LiveServers(Cluster& cluster) {
   if (!servers) return Fail(servers.error());
   std::set<std::string> live;
   for (const auto& server : servers->servers()) {
-    if (server.state() == "live") live.insert(server.name());
+    if (StateIn(server) == ServerState::kLive) live.insert(server.name());
   }
   return live;
 }
@@ -102,7 +103,7 @@ class Waiter {
 
   std::string Missing() const {
     for (const Server& server : layout_.Servers()) {
-      if (const auto pid = Running(layout_, server.name); ProcessState(pid) == "frozen")
+      if (const auto pid = Running(layout_, server.name); StateOfProcess(pid) == ProcessState::kFrozen)
         return fmt::format("{}, which is suspended; to resume it, run kill -CONT {}", server.name, *pid);
     }
     if (!cluster_) return "the metaserver: " + why_;

@@ -1,0 +1,136 @@
+// States, and the words that stand for them on the wire and in --json.
+//
+// Scripts know the words, so they never change. Programs decide by the enums. A newer peer may send a word that no enum
+// has: it parses as nullopt, which equals no state, and is shown as it came.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <string_view>
+
+#include "common/base/result.h"
+
+namespace shoal::pb {
+class BalancedServer;
+class DiskStatus;
+class RebalanceResponse;
+class ScrubFinding;
+class ServerStatus;
+}  // namespace shoal::pb
+
+namespace shoal {
+
+// A row of the table that WordsOf(State) gives. A plain value.
+template <typename State>
+struct Named {
+  State state;
+  const char* word;
+};
+
+template <typename State>
+const char* WordOf(State state) {
+  static constexpr auto kWords = WordsOf(State{});
+  const auto found = std::ranges::find(kWords, state, &Named<State>::state);
+  CHECK(found != kWords.end());
+  return found->word;
+}
+
+template <typename State>
+std::optional<State> FromWord(std::string_view word) {
+  for (const Named<State>& row : WordsOf(State{})) {
+    if (row.word == word) return row.state;
+  }
+  return std::nullopt;
+}
+
+enum class ServerState {
+  kLive,         // connected, its lease runs
+  kSuspect,      // no connection, no heartbeat or held, but it may still serve under its lease
+  kDead,         // serves nothing: its process ended, or its lease and the margin are over
+  kMaintenance,  // only in reports: suspect or dead, as an operator has announced
+};
+constexpr auto WordsOf(ServerState) {
+  using enum ServerState;
+  return std::to_array<Named<ServerState>>(
+      {{kLive, "live"}, {kSuspect, "suspect"}, {kDead, "dead"}, {kMaintenance, "maintenance"}});
+}
+
+// Of a chunkserver's data directory.
+enum class DiskCondition { kOk, kFull, kFailed };
+constexpr auto WordsOf(DiskCondition) {
+  using enum DiskCondition;
+  return std::to_array<Named<DiskCondition>>({{kOk, "ok"}, {kFull, "full"}, {kFailed, "failed"}});
+}
+
+enum class ReplicaCondition {
+  kLive,
+  kAway,  // its server is
+  kGone,  // its server was removed
+  kBad,
+  kStale,    // of an older version
+  kDamaged,  // in places; it is being healed
+};
+constexpr auto WordsOf(ReplicaCondition) {
+  using enum ReplicaCondition;
+  return std::to_array<Named<ReplicaCondition>>(
+      {{kLive, "live"}, {kAway, "away"}, {kGone, "gone"}, {kBad, "bad"}, {kStale, "stale"}, {kDamaged, "damaged"}});
+}
+
+enum class BalancerState {
+  kBalanced,
+  kUneven,  // but no move would improve that
+  kPlanning,
+  kMoving,
+  kWaiting,
+  kStuck,    // no server can take what is left on draining ones
+  kStopped,  // by an operator
+};
+constexpr auto WordsOf(BalancerState) {
+  using enum BalancerState;
+  return std::to_array<Named<BalancerState>>({{kBalanced, "balanced"},
+                                              {kUneven, "uneven"},
+                                              {kPlanning, "planning"},
+                                              {kMoving, "moving"},
+                                              {kWaiting, "waiting"},
+                                              {kStuck, "stuck"},
+                                              {kStopped, "stopped"}});
+}
+
+// Of a server, as the balancer sees it.
+enum class DrainState { kOk, kDraining, kDrained, kAway };
+constexpr auto WordsOf(DrainState) {
+  using enum DrainState;
+  return std::to_array<Named<DrainState>>(
+      {{kOk, "ok"}, {kDraining, "draining"}, {kDrained, "drained"}, {kAway, "away"}});
+}
+
+// What a scrub has found of a replica or a chunk.
+enum class ScrubVerdict {
+  kBad,
+  kMissing,
+  kStale,
+  kDifferent,    // from other replicas, though it matches its checksums
+  kNotCompared,  // it is being written
+  kNotRead,      // it is being recovered
+  kUnreachable,
+};
+constexpr auto WordsOf(ScrubVerdict) {
+  using enum ScrubVerdict;
+  return std::to_array<Named<ScrubVerdict>>({{kBad, "bad"},
+                                             {kMissing, "missing"},
+                                             {kStale, "stale"},
+                                             {kDifferent, "different"},
+                                             {kNotCompared, "not_compared"},
+                                             {kNotRead, "not_read"},
+                                             {kUnreachable, "unreachable"}});
+}
+
+// What a message says.
+std::optional<ServerState> StateIn(const pb::ServerStatus& server);
+std::optional<DiskCondition> StateIn(const pb::DiskStatus& disk);
+std::optional<BalancerState> StateIn(const pb::RebalanceResponse& balancer);
+std::optional<DrainState> StateIn(const pb::BalancedServer& server);
+std::optional<ScrubVerdict> VerdictIn(const pb::ScrubFinding& finding);
+
+}  // namespace shoal
