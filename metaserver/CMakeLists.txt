@@ -2,10 +2,10 @@
 add_library(shoal_metaserver STATIC
   db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc db/gaps.cc
   db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
-  db/metadata_scrubber.cc db/quiet_thread.cc db/reader_pool.cc db/state_db.cc db/store.cc db/table_reader.cc
+  db/metadata_format.cc db/metadata_scrubber.cc db/quiet_thread.cc db/reader_pool.cc db/state_db.cc db/store.cc db/table_reader.cc
   events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
   events/top.cc
-  txn/batch.cc txn/driver.cc txn/ids.cc txn/mode.cc txn/turns.cc txn/view.cc
+  txn/batch.cc txn/driver.cc txn/features.cc txn/ids.cc txn/mode.cc txn/turns.cc txn/view.cc
   namespace/acl.cc namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc
   namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
   namespace/ops/acl.cc namespace/ops/create.cc namespace/ops/getattr.cc namespace/ops/link.cc namespace/ops/lookup.cc

@@ -21,7 +21,7 @@ inline constexpr uint32_t kBackupFormat = 1;
 struct BackupHeader {
   std::string cluster_uuid;
   uint32_t incarnation = 0;
-  uint32_t state_format = 0;  // of the metadata (ClusterRecord)
+  uint32_t state_format = 0;  // MetadataFormat::number()
   uint64_t txn = 0;           // the last transaction in it
   int64_t time_ns = 0;        // when it was begun
   // LevelDB's files up to this number have nothing that the backup lacks; 0: not known.

@@ -11,6 +11,7 @@
 #include "common/proto/record.pb.h"
 #include "metaserver/backup/replace_state.h"
 #include "metaserver/db/manifest.h"
+#include "metaserver/db/metadata_format.h"
 #include "metaserver/db/metadata_scrubber.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/state_db.h"
@@ -123,7 +124,7 @@ class Merger {
       if (IsDamaged(key)) {
         TRY(TakeDamaged(key, order >= 0));
       } else if (order <= 0) {
-        Put(key, it->value());
+        TRY(Put(key, it->value()));
       }
       if (order <= 0) it->Next();
       if (order >= 0) {
@@ -149,9 +150,9 @@ class Merger {
     std::string value;
     leveldb::Status read = left_->Get(Verified(), key, &value);
     if (read.ok()) {
-      Put(key, value);
+      TRY(Put(key, value));
     } else if (read.IsCorruption() && in_backup) {
-      Put(key, value_);
+      TRY(Put(key, value_));
       result_.from_backup++;
     } else if (!read.IsCorruption() && !read.IsNotFound()) {
       return Fail(ErrorCode::kIo, "reading the metadata: " + read.ToString());
@@ -159,9 +160,13 @@ class Merger {
     return {};
   }
 
-  void Put(const std::string& key, const leveldb::Slice& value) {
+  Status Put(const std::string& key, const leveldb::Slice& value) {
+    if (key == ClusterKeyOf().view()) {  // here, as it may come from either
+      TRY(MetadataFormat::Parse(ViewOf(value), "the metadata"));
+    }
     batch_.Put(key, value);
     result_.records++;
+    return {};
   }
 
   leveldb::DB* left_;
@@ -180,6 +185,7 @@ Result<RepairResult> Repair(const RepairOptions& options) {
   RepairResult result;
   TRY_ASSIGN(auto backup, BackupReader::Open(files, options.backup));
   result.header = backup->header();
+  TRY(MetadataFormat::CheckNumber(result.header.state_format, "the backup's metadata"));
   TRY_ASSIGN(auto lock, LockStateDirectory(options.dir, files));
   TRY(standby::ExpectNoMember(files, options.dir));
   TRY_ASSIGN(std::string db, StateThatGoes(files, options.dir));

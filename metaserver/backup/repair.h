@@ -30,8 +30,8 @@ struct RepairResult {
 // done: a table never changes, and the numbers of LevelDB's files rise; so a backup that was begun when a damaged table
 // was there has what that table had, and whatever was written since is in others. The new state counts on from there.
 // Sessions and incarnation stay: mounts go on. Blocks; any thread. Errors change nothing: kBusy (a metaserver runs
-// there), kStale (the backup is older than what is damaged, or of before a restore), kWrongCluster, kCorrupt (the
-// backup, or too much of the state).
+// there), kStale (the backup is older than what is damaged, or of before a restore), kWrongCluster, kNotSupported (a
+// newer format or feature), kCorrupt (the backup, or too much of the state).
 Result<RepairResult> Repair(const RepairOptions& options);
 
 }  // namespace shoal::meta

@@ -17,7 +17,7 @@
 #include "common/proto/keys.pb.h"
 #include "common/proto/record.pb.h"
 #include "metaserver/backup/replace_state.h"
-#include "metaserver/db/database.h"
+#include "metaserver/db/metadata_format.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/db/verified.h"
@@ -214,7 +214,9 @@ class Restorer {
   Status PutCluster(const Key& key, const std::string& value) {
     pb::ClusterRecord cluster;
     if (!cluster.ParseFromString(value)) return Bad(key);
-    cluster.set_format(kFormatAlone);
+    TRY_ASSIGN(MetadataFormat format, MetadataFormat::Of(cluster, "the backup's metadata"));
+    format.has_standbys = false;
+    format.WriteTo(&cluster);
     PutRecord(&batch_, key, cluster);
     return {};
   }
@@ -277,15 +279,6 @@ class Restorer {
   pb::IdRanges ids_;
 };
 
-Status CheckHeader(const BackupHeader& header) {
-  if (header.state_format <= kFormat) return {};
-  return Fail(
-      ErrorCode::kNotSupported,
-      fmt::format(
-          "the backup's metadata has format {}, but this version supports formats up to {}: use a newer version",
-          header.state_format, kFormat));
-}
-
 std::string DataDirectoryOf(const std::string& db) {
   return Quoted(db.ends_with("/db") ? db.substr(0, db.size() - 3) : db);
 }
@@ -305,7 +298,7 @@ Result<RestoreResult> Restore(const RestoreOptions& options) {
   RestoreResult result;
   TRY_ASSIGN(auto reader, BackupReader::Open(files, options.backup));
   result.header = reader->header();
-  TRY(CheckHeader(result.header));
+  TRY(MetadataFormat::CheckNumber(result.header.state_format, "the backup's metadata"));
   TRY(CheckRoom(options));
   TRY_ASSIGN(auto lock, LockStateDirectory(options.dir, files));
   uint32_t highest = std::max(result.header.incarnation, options.incarnation_above);

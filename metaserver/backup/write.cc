@@ -4,7 +4,7 @@
 
 #include <map>
 
-#include "metaserver/db/database.h"
+#include "metaserver/db/metadata_format.h"
 #include "metaserver/db/verified.h"
 
 namespace shoal::meta {
@@ -23,7 +23,7 @@ Result<BackupHeader> HeaderOfFirst(const pb::MetaBackupReadResponse& first, cons
   records.time_ns = source.time_ns;
   TRY_ASSIGN(BackupHeader header, HeaderOf(records));
   // Each member numbers its files by itself, and the backup may come to another one.
-  header.newest_file = header.state_format == kFormatWithStandbys ? 0 : source.newest_file;
+  header.newest_file = MetadataFormat::IsAlone(header.state_format) ? source.newest_file : 0;
   header.automatic = source.automatic;
   return header;
 }

@@ -6,7 +6,7 @@
 #include <map>
 
 #include "metaserver/check/invariants.h"
-#include "metaserver/db/database.h"
+#include "metaserver/db/metadata_format.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/db/verified.h"
 #include "metaserver/txn/batch.h"
@@ -48,12 +48,7 @@ Status ReadHead(CheckRun& run) {
     return {};
   };
   TRY(read(ClusterKeyOf(), run.cluster));
-  if (run.cluster.format() > kFormat) {
-    return Fail(
-        ErrorCode::kNotSupported,
-        fmt::format("the metadata has format {}, but this version supports formats up to {}: use a newer version",
-                    run.cluster.format(), kFormat));
-  }
+  TRY(MetadataFormat::Of(run.cluster, "the metadata"));
   TRY(read(LifeKey(), run.life));
   TRY(read(IdRangesKey(), run.ids));
   TRY(read(CommitKey(), run.commit));

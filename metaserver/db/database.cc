@@ -112,7 +112,7 @@ Result<std::unique_ptr<Database>> Database::Open(const MetaServerOptions& option
   TRY(database->OpenLevelDb(options.write_buffer_bytes, !there));
   TRY(database->ReadHead());
   TRY(database->CheckMark(options));
-  if (database->cluster_.format() == 0) {
+  if (!database->format_) {
     TRY_ASSIGN(bool empty, database->Empty());
     if (!empty) {
       return Fail(ErrorCode::kCorrupt, dir + " is a LevelDB database, but not a metaserver's");
@@ -122,12 +122,6 @@ Result<std::unique_ptr<Database>> Database::Open(const MetaServerOptions& option
                   fmt::format("{} has lost all its records: put it back, or {}", dir, HowToRestore(dir)));
     }
     TRY(database->CreateFileSystem(options));
-  }
-  if (database->cluster_.format() > kFormat) {
-    return Fail(
-        ErrorCode::kNotSupported,
-        fmt::format("the metadata in {} has format {}, but this version supports formats up to {}: use a newer version",
-                    dir, database->cluster_.format(), kFormat));
   }
   if (!options.cluster_uuid.empty() && options.cluster_uuid != database->cluster_.uuid()) {
     return Fail(ErrorCode::kWrongCluster, fmt::format("{} belongs to cluster {}, not to {}", dir,
@@ -141,9 +135,8 @@ Result<std::unique_ptr<Database>> Database::Open(const MetaServerOptions& option
 // A database that has lost everything has no cluster record either.
 Status Database::CheckMark(const MetaServerOptions& options) const {
   const std::optional<DurableMark::Mark> mark = DurableMark::Read(*options.files.files, options.data_dir);
-  if (!mark || cluster_.format() > kFormat || last_.txn() >= mark->txn) return {};
-  if (cluster_.format() != 0 && (mark->cluster != cluster_.uuid() || mark->incarnation != life_.incarnation()))
-    return {};
+  if (!mark || last_.txn() >= mark->txn) return {};
+  if (format_ && (mark->cluster != cluster_.uuid() || mark->incarnation != life_.incarnation())) return {};
   return Fail(ErrorCode::kCorrupt,
               fmt::format("the metadata in {} ends at transaction {}, but {} was on the disk: its files were cut short "
                           "or replaced by older ones. Put the right ones back, or {}. To go on with what is left, make "
@@ -174,7 +167,7 @@ Status Database::ReadHead() {
   bool found;
   TRY(ReadRecord(db_.get(), dir_, ClusterKeyOf(), &cluster_, &found));
   if (!found) return {};
-  if (cluster_.format() > kFormat) return {};  // refused by name by the caller
+  TRY_ASSIGN(format_, MetadataFormat::Of(cluster_, "the metadata in " + dir_));
   TRY(ReadRecord(db_.get(), dir_, LifeKey(), &life_, &found));
   if (!found) return Fail(ErrorCode::kCorrupt, dir_ + " has no incarnation record; " + HowToRestore(dir_));
   TRY(ReadRecord(db_.get(), dir_, IdRangesKey(), &ids_, &found));
@@ -184,9 +177,9 @@ Status Database::ReadHead() {
   return {};
 }
 
-Status Database::SetFormat(uint32_t format) {
-  if (cluster_.format() == format) return {};
-  cluster_.set_format(format);
+Status Database::SetHasStandbys(bool has_standbys) {
+  if (std::exchange(format_->has_standbys, has_standbys) == has_standbys) return {};
+  format_->WriteTo(&cluster_);
   leveldb::WriteOptions write;
   write.sync = true;
   return Translate(db_->Put(write, SliceOf(ClusterKeyOf()), cluster_.SerializeAsString()), dir_);
@@ -203,7 +196,8 @@ Status Database::CreateFileSystem(const MetaServerOptions& options) {
   int64_t now = WallClock();
   uint64_t seed;
   CHECK(::getrandom(&seed, sizeof seed, 0) == sizeof seed);
-  cluster_.set_format(kFormatAlone);
+  format_ = MetadataFormat();
+  format_->WriteTo(&cluster_);
   cluster_.set_uuid(options.cluster_uuid.empty() ? RandomUuid() : options.cluster_uuid);
   cluster_.set_hash_seed(seed);
   cluster_.set_created_ns(now);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "common/base/result.h"
@@ -10,6 +11,7 @@
 #include "common/proto/record.pb.h"
 #include "metaserver/db/damage_watch.h"
 #include "metaserver/db/meta_env.h"
+#include "metaserver/db/metadata_format.h"
 #include "metaserver/db/options.h"
 
 namespace leveldb {
@@ -20,29 +22,26 @@ class FilterPolicy;
 
 namespace shoal::meta {
 
-// Of the metadata (ClusterRecord). The second differs in nothing but that it keeps a program from serving it alone.
-inline constexpr uint32_t kFormatAlone = 1, kFormatWithStandbys = 2;
-inline constexpr uint32_t kFormat = kFormatWithStandbys;  // the newest that this version knows
-
 // The open database, and the records that are read at the start. Owner: Core, or a member's disk; opened and closed on
 // a plain thread, when nothing else uses it. While it is open no other process can open it.
 class Database {
  public:
-  // Errors name the directory and the next step: in use by another process, of another program, a newer format,
-  // damaged, with files missing. A new file system is made only where there was none.
+  // Errors name the directory and the next step: in use by another process, of another program, a newer format or
+  // feature, damaged, with files missing. A new file system is made only where there was none.
   static Result<std::unique_ptr<Database>> Open(const MetaServerOptions& options);
   ~Database();
 
-  // Reads those records again, while nothing is written.
+  // Reads those records again, while nothing is written. Refuses the same formats as Open.
   Status ReadHead();
-  // Durable when it returns.
-  Status SetFormat(uint32_t format);
+  // Right after Open. Durable when it returns.
+  Status SetHasStandbys(bool has_standbys);
 
   leveldb::DB* db() { return db_.get(); }
   LogTracker* log() { return &log_; }
   DamageWatch& damage() { return damage_; }
   DurableMark& mark() { return *mark_; }
   const pb::ClusterRecord& cluster() const { return cluster_; }
+  const MetadataFormat& format() const { return *format_; }
   const pb::LifeRecord& life() const { return life_; }
   const pb::IdRanges& ids() const { return ids_; }
   const pb::CommitRecord& last() const { return last_; }
@@ -63,6 +62,7 @@ class Database {
   std::unique_ptr<leveldb::Cache> cache_;
   std::unique_ptr<leveldb::DB> db_;
   pb::ClusterRecord cluster_;
+  std::optional<MetadataFormat> format_;  // none: there is no cluster record
   pb::LifeRecord life_;
   pb::IdRanges ids_;
   pb::CommitRecord last_;

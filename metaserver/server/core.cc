@@ -48,7 +48,7 @@ Status Core::OpenDatabase() {
   }
   own_database_ = std::move(*opened);
   database_ = own_database_.get();
-  if (database_->cluster().format() == kFormatWithStandbys) {
+  if (database_->format().has_standbys) {
     return Fail(ErrorCode::kNotPermitted,
                 fmt::format("{} has the metadata of one of several metaservers, which may have gone on, but {} is "
                             "missing: {}",

@@ -75,7 +75,7 @@ Status Guard::PrepareWithState() {
   const std::vector<Address> join = std::exchange(options_.join, {});
   Result<std::unique_ptr<Database>> database = Database::Open(options_);
   if (!database) return {};  // the start says why
-  if ((*database)->cluster().format() != kFormatAlone) {
+  if ((*database)->format().has_standbys) {
     options_.join = join;
     return {};
   }

@@ -21,7 +21,7 @@ std::unexpected<Error> NoStandbys() {
 
 Status SetFormatAlone(const MetaServerOptions& options) {
   TRY_ASSIGN(const std::unique_ptr<Database> database, Database::Open(options));
-  return database->SetFormat(kFormatAlone);
+  return database->SetHasStandbys(false);
 }
 
 }  // namespace

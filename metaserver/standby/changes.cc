@@ -7,6 +7,7 @@
 #include <cstring>
 
 #include "common/base/result.h"
+#include "metaserver/db/keys.h"
 
 namespace shoal::meta::standby {
 namespace {
@@ -42,7 +43,8 @@ void AppendChanges(const leveldb::WriteBatch& batch, std::string* changes) {
   CHECK(batch.Iterate(&encoder).ok());
 }
 
-bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch) {
+bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch, std::string_view* cluster) {
+  const Key cluster_key = ClusterKeyOf();
   while (!changes.empty()) {
     Lengths lengths{};
     if (changes.size() < sizeof lengths) return false;
@@ -56,6 +58,7 @@ bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch) {
       batch->Delete(key);
     } else {
       batch->Put(key, {changes.data() + lengths.key, value});
+      if (name == cluster_key.view()) *cluster = changes.substr(lengths.key, value);
     }
     changes.remove_prefix(lengths.key + value);
   }

@@ -12,7 +12,7 @@ class WriteBatch;
 namespace shoal::meta::standby {
 
 void AppendChanges(const leveldb::WriteBatch& batch, std::string* changes);
-// Adds them to the batch. False: they are none.
-bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch);
+// Adds them to the batch. False: they are none. `cluster` is set to the cluster record, if they change it.
+bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch, std::string_view* cluster);
 
 }  // namespace shoal::meta::standby

@@ -101,7 +101,7 @@ Status MemberDisk::OpenDatabase() {
   if (EpochOf(database->last().term()) > EpochOf(std::max(member_.term(), member_.record().term())))
     return Fail(ErrorCode::kCorrupt,
                 options_.data_dir + "/db has changes of a term that this metaserver has never heard of");
-  TRY(database->SetFormat(kFormatWithStandbys));
+  TRY(database->SetHasStandbys(true));
   database_ = std::move(database);
   return {};
 }
@@ -226,6 +226,7 @@ void MemberDisk::KeepRecord(const Record& record) {
 void MemberDisk::UseDatabase() {
   if (!database_) return;
   usable_ = true;
+  least_protocol_ = database_->format().least_protocol();
   writer_ = std::make_unique<DbWriter>(loop_, database_->db(), database_->log(), kStateSync);
   const auto logged = [this](TxnId txn) {
     applied_txn_ = std::max(applied_txn_, txn.value);
@@ -269,12 +270,18 @@ void MemberDisk::Apply(const std::vector<Group>& groups) {
   if (!usable_ && member_.has_state()) return;  // the log keeps them until there is another database
   leveldb::WriteBatch batch;
   std::optional<Position> last;  // only a group with changes leaves its position in the database
+  std::string_view cluster;
   for (const Group& group : groups) {
-    if (!writer_ || !ReadChanges(*group.changes, &batch))
+    if (!writer_ || !ReadChanges(*group.changes, &batch, &cluster))
       return listener_.failed({ErrorCode::kCorrupt, "a committed group does not fit this metaserver's metadata"});
     if (!group.changes->empty()) last = group.at;
   }
   if (!last) return;
+  if (!cluster.empty()) {
+    const Result<MetadataFormat> format = MetadataFormat::Parse(cluster, "the primary's metadata");
+    if (!format) return listener_.failed(format.error());
+    least_protocol_ = format->least_protocol();
+  }
   FAULT_POINT("standby:committed");
   unsynced_.push_back(*last);
   writer_->Write(TxnId(last->txn), batch);

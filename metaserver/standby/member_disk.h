@@ -46,6 +46,8 @@ class MemberDisk {
   void GiveUpDatabase(const Error& why);
   bool has_state() const { return member_.has_state(); }
   bool short_of_space() const { return short_of_space_; }
+  // That of the metadata's format, with all that was applied.
+  uint32_t least_protocol() const { return least_protocol_; }
 
   void Do(Write write);
   void Do(Sync);
@@ -55,7 +57,7 @@ class MemberDisk {
   // For the next start.
   void KeepRecord(const Record& record);
 
-  // Committed groups, those behind given().
+  // Committed groups, those behind given(). It fails before it applies a feature that this version lacks.
   void Apply(const std::vector<Group>& groups);
   Position given() const { return given_; }
   uint64_t applied_txn() const { return applied_txn_; }
@@ -97,6 +99,7 @@ class MemberDisk {
   std::unique_ptr<DbWriter> writer_;
   std::unique_ptr<MetadataScrubber> scrubber_;
   bool usable_ = false;
+  uint32_t least_protocol_ = 0;
 
   uint64_t last_write_ = 0, written_ = 0, wanted_sync_ = 0, synced_ = 0;  // numbers of Writes
   int in_order_ = 0;                                                      // jobs that later Writes must wait for

@@ -146,6 +146,7 @@ void Node::Tick() {
   condition.set_kept(member().kept());
   condition.set_gone_back(protocol_->gone_back());
   if (protocol_->serves() || protocol_->followed() != 0) led_at_ = Now();
+  peers_.RequireProtocol(disk_->least_protocol());
   peers_.Tick();
   protocol_->SetReluctant(disk_->short_of_space());
   protocol_->Tick(BootNow());

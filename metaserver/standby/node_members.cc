@@ -47,7 +47,7 @@ pb::MemberStatus::State Node::StateOf(Member member) const {
   if (!leads && member != self_) return pb::MemberStatus::UNKNOWN;
   // Who has never spoken has no version.
   const pb::MemberCondition& condition = peers_.ConditionOf(member);
-  if (peers_.SilenceOf(member) > kAway || !WorksWith(condition.protocol()) || condition.protocol() == 0)
+  if (peers_.SilenceOf(member) > kAway || !peers_.Accepts(condition.protocol()) || condition.protocol() == 0)
     return pb::MemberStatus::AWAY;
   if (condition.copied_bytes() != 0) return pb::MemberStatus::COPYING;
   return in_sync && condition.damage().empty() && !condition.gone_back() ? pb::MemberStatus::IN_SYNC
@@ -246,7 +246,7 @@ Task<Status> Node::Admit(const pb::JoinStandbyRequest* request) {
   const Contact wanted{request->member().name(), request->member().address()};
   if (record_.members.contains(id)) co_return Status();  // asked again
   CO_TRY(ExpectRolesCanChange());
-  if (!WorksWith(request->protocol())) {
+  if (!peers_.Accepts(request->protocol())) {
     co_return Fail(ErrorCode::kNotSupported,
                    fmt::format("the primary has version {} of the standbys' protocol, and the new metaserver {}: "
                                "install the same release on both",

@@ -71,6 +71,8 @@ void Peers::Update(const Record& record) {
   }
 }
 
+bool Peers::Accepts(uint32_t protocol) const { return WorksWith(protocol) && protocol >= least_protocol_; }
+
 const pb::MemberCondition& Peers::ConditionOf(Member member) const {
   const auto found = links_.find(member);
   return member == self_         ? condition_
@@ -170,7 +172,7 @@ void Peers::CheckAddressee(Member to) {
 void Peers::Take(pb::StandbyEnvelope& envelope) {
   if (stopping_ || envelope.to() != self_) return;  // for the one that was at this address before
   const uint32_t version = envelope.condition().protocol();
-  if (envelope.has_record() && WorksWith(version)) listener_.record(FromWire(envelope.record()));
+  if (envelope.has_record() && Accepts(version)) listener_.record(FromWire(envelope.record()));
   const auto found = links_.find(envelope.from());
   if (found == links_.end()) return;
   Link& link = *found->second;
@@ -178,9 +180,11 @@ void Peers::Take(pb::StandbyEnvelope& envelope) {
     LogError(
         "another metaserver has version {} of the standbys' protocol, and this one {}: upgrade one release at a time",
         version, ProtocolVersion());
+  } else if (!Accepts(version) && link.condition.protocol() != version) {
+    LogError("another metaserver is of a release that lacks features of this file system: give it the primary's");
   }
   link.condition = std::move(*envelope.mutable_condition());
-  if (!WorksWith(version)) return;
+  if (!Accepts(version)) return;
   link.heard = Now();
   if (const std::optional<Message> message = FromWire(envelope)) listener_.message(*message);
 }

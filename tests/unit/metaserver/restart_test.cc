@@ -95,7 +95,7 @@ TEST_F(RestartTest, ANewerFormatIsRefusedByName) {
     leveldb::DB* db = nullptr;
     ASSERT_TRUE(leveldb::DB::Open(leveldb::Options(), h.options.data_dir + "/db", &db).ok());
     pb::ClusterRecord cluster;
-    cluster.set_format(kFormat + 1);
+    cluster.set_format(MetadataFormat::kNewest + 1);
     leveldb::WriteBatch batch;
     PutRecord(&batch, ClusterKeyOf(), cluster);
     ASSERT_TRUE(db->Write(leveldb::WriteOptions(), &batch).ok());
@@ -104,7 +104,7 @@ TEST_F(RestartTest, ANewerFormatIsRefusedByName) {
   Status started = h.TryStart();
   ASSERT_FALSE(started);
   EXPECT_EQ(started.error().code, ErrorCode::kNotSupported);
-  EXPECT_NE(started.error().message.find("format " + std::to_string(kFormat + 1)), std::string::npos)
+  EXPECT_NE(started.error().message.find("format " + std::to_string(MetadataFormat::kNewest + 1)), std::string::npos)
       << started.error().message;
 }
 
