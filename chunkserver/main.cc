@@ -5,6 +5,7 @@
 #include "common/cluster/contact.h"
 #include "common/daemon/capacity.h"
 #include "common/daemon/server_main.h"
+#include "common/daemon/version.h"
 #include "common/os/host_name.h"
 
 namespace shoal {
@@ -93,7 +94,7 @@ Status Check(Settings& settings) {
     }
     settings.server.advertise.push_back(std::move(address));
   }
-  settings.server.version = kVersion;
+  settings.server.version = Version();
   if (settings.server.name.empty()) settings.server.name = HostName();
   settings.server.network_loops = static_cast<int>(settings.loops);
   return {};

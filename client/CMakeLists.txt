@@ -56,7 +56,8 @@ install(DIRECTORY examples DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/libshoal-dev
 install(DIRECTORY go/ DESTINATION ${CMAKE_INSTALL_DATADIR}/gocode/src/shoal COMPONENT dev
   FILES_MATCHING PATTERN *.go PATTERN go.mod PATTERN *_test.go EXCLUDE)
 install(EXPORT shoal NAMESPACE shoal:: FILE shoal-config.cmake DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/shoal COMPONENT dev)
-write_basic_package_version_file(${CMAKE_CURRENT_BINARY_DIR}/shoal-config-version.cmake COMPATIBILITY SameMinorVersion)
+# A program that asks for 0.1 works with every later library of the same SOVERSION.
+write_basic_package_version_file(${CMAKE_CURRENT_BINARY_DIR}/shoal-config-version.cmake COMPATIBILITY SameMajorVersion)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/shoal-config-version.cmake DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/shoal COMPONENT dev)
 
 # For compilers that don't ask CMake. It finds the library beside itself, wherever that is installed.

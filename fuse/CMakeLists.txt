@@ -9,4 +9,5 @@ shoal_precompile(shoal_fuse <fuse/ops.h>)
 
 # mount(8) and fstab find the file system by this name.
 add_executable(mount.fuse.shoal mount_helper.cc)
+target_link_libraries(mount.fuse.shoal PRIVATE shoal_version)
 install(TARGETS mount.fuse.shoal DESTINATION /sbin COMPONENT client)

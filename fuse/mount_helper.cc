@@ -14,6 +14,8 @@
 #include <string>
 #include <vector>
 
+#include "common/daemon/version.h"
+
 namespace {
 
 // `shoal` of the same build or installation: beside this program, or in ../bin of it, else the one in PATH.
@@ -70,6 +72,10 @@ int main(int argc, char** argv) {
     if (has_value && i + 1 == argc) {
       std::fprintf(stderr, "mount.fuse.shoal: %s needs a value\n", word.c_str());
       return 1;
+    }
+    if (word == "--version") {
+      std::printf("mount.fuse.shoal %s\n", shoal::Version());
+      return 0;
     }
     if (word == "-o") {
       words.insert(words.end(), {"-o", argv[++i]});

@@ -10,7 +10,7 @@
 #include <filesystem>
 
 #include "common/base/checksum.h"
-#include "common/daemon/server_main.h"
+#include "common/daemon/version.h"
 #include "common/rpc/rpc.h"
 #include "fuse/control.h"
 
@@ -35,7 +35,7 @@ std::string SharingName(const std::string& cluster, const MountOptions& options)
   std::error_code ignore;
   const std::string names = std::filesystem::read_symlink("/proc/self/ns/mnt", ignore);
   const std::string common =
-      fmt::format("{} {} {} {} {} {} {} {} {} {} {} {}\n{}\n{}", names, kVersion, options.allow_other.value_or(true),
+      fmt::format("{} {} {} {} {} {} {} {} {} {} {} {}\n{}\n{}", names, Version(), options.allow_other.value_or(true),
                   options.sync, options.dirsync, options.flush_on_close, options.timeout.count(),
                   options.attr_timeout_seconds, options.entry_timeout_seconds, options.negative_timeout_seconds,
                   options.read_ahead_kib, options.log_level, options.log_file, options.http);

@@ -28,6 +28,10 @@ add_dependencies(shoal-metaserver shoal-etcd)
 add_executable(shoal-chunkserver ${CMAKE_SOURCE_DIR}/chunkserver/main.cc)
 target_link_libraries(shoal-chunkserver PRIVATE shoal_chunkserver shoal_daemon shoal_common)
 
+foreach(program shoal shoal-metaserver shoal-etcd shoal-chunkserver)
+  target_link_libraries(${program} PRIVATE shoal_version)
+endforeach()
+
 include(GNUInstallDirs)
 install(TARGETS shoal RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT client)
 install(TARGETS shoal-metaserver shoal-etcd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT metaserver)

@@ -4,7 +4,8 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>shoal</groupId>
   <artifactId>shoal</artifactId>
-  <version>0.1.0</version>
+  <!-- Maven takes it from no other file. tests/house compares it with that of CMakeLists.txt. -->
+  <version>0.2.0</version>
   <name>Shoal</name>
   <description>Files of a Shoal cluster for java.nio.file, Hadoop and Spark</description>
   <licenses>

@@ -53,13 +53,12 @@ def _bundle(directory: Path) -> None:
 
 
 def _pack(directory: str, files: dict[str, bytes]) -> str:
-    found = re.search(r"project\(shoal VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text())
-    assert found
-    name = f"shoal-{found[1]}"
+    version = _run("bash", ROOT / "tools" / "version", "--package").split()[-1]
+    name = f"shoal-{version}"
     # Whatever is older may lack what the libraries need of glibc (https://peps.python.org/pep-0600).
     glibc = platform.libc_ver()[1].replace(".", "_")
     tag = f"py3-none-manylinux_{glibc}_{platform.machine()}"
-    metadata = (HERE / "METADATA.in").read_text().replace("@PROJECT_VERSION@", found[1])
+    metadata = (HERE / "METADATA.in").read_text().replace("@PROJECT_VERSION@", version)
     files[f"{name}.dist-info/METADATA"] = metadata.encode()
     files[f"{name}.dist-info/entry_points.txt"] = (HERE / "entry_points.txt").read_bytes()
     files[f"{name}.dist-info/WHEEL"] = (

@@ -1,3 +1,11 @@
 # Options and configuration files, HTTP, and what makes a process a daemon.
-add_library(shoal_daemon STATIC config.cc daemon.cc help.cc http.cc process_metrics.cc server_main.cc units.cc)
+add_library(shoal_daemon STATIC config.cc daemon.cc help.cc http.cc process_metrics.cc server_main.cc units.cc version.cc)
 target_link_libraries(shoal_daemon PUBLIC shoal_common PRIVATE CLI11::CLI11 PkgConfig::MICROHTTPD)
+
+# Every build asks for the commit. A new one recompiles this source alone, and relinks the programs that name it.
+set(source ${CMAKE_CURRENT_BINARY_DIR}/this_version.cc)
+add_custom_target(shoal_version_source BYPRODUCTS ${source}
+  COMMAND ${CMAKE_COMMAND} -DOUT=${source} -P ${CMAKE_CURRENT_SOURCE_DIR}/version.cmake
+  COMMENT "Checking the version" VERBATIM)
+add_library(shoal_version OBJECT ${source})
+add_dependencies(shoal_version shoal_version_source)

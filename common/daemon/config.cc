@@ -15,6 +15,7 @@
 #include "common/base/ini.h"
 #include "common/base/secrets.h"
 #include "common/daemon/help.h"
+#include "common/daemon/version.h"
 
 namespace shoal {
 namespace {
@@ -67,7 +68,7 @@ struct Options::Impl {
   bool command_line_only = false;
   bool has_config = false;
   std::string config_flag, default_config, config_read;
-  bool help = false;
+  bool help = false, version = false;
 
   Entry& Add(const std::string& names, const std::string& help_text) {
     auto entry = std::make_unique<Entry>();
@@ -157,7 +158,7 @@ Status Options::Impl::ReadCommandLine(const Values& arguments) {
     if (!entry->many && !values.empty()) values = {values.back()};
     TRY(Set(*entry, values, "--" + entry->name));
   }
-  return help ? Status{} : TakeArguments(unguard(std::move(positional)));
+  return help || version ? Status{} : TakeArguments(unguard(std::move(positional)));
 }
 
 Status Options::Impl::TakeArguments(Values arguments) {
@@ -383,12 +384,18 @@ Result<ParseOutcome> Options::Parse(const std::vector<std::string>& arguments) {
     std::cout << Help() << std::flush;
     return ParseOutcome{false, 0};
   }
+  if (impl_->version) {
+    std::cout << impl_->program << ' ' << Version() << '\n' << std::flush;
+    return ParseOutcome{false, 0};
+  }
   TRY(impl_->ReadEnvironment());
   TRY(impl_->ReadFile());
   return ParseOutcome{};
 }
 
 ParseOutcome Options::ParseOrExplain(int argc, char** argv) {
+  CommandLineOnly();
+  Flag("version", &impl_->version, "Show the version");
   auto outcome = Parse(std::vector<std::string>(argv + 1, argv + argc));
   if (outcome) return *outcome;
   fmt::print(stderr, "{}: {} (see {} --help)\n", impl_->program, outcome.error().message, impl_->program);

@@ -74,7 +74,8 @@ class Options {
 
   // Reads everything. Prints help to stdout. An error names the flag, or file and line, and the nearest known name.
   Result<ParseOutcome> Parse(const std::vector<std::string>& arguments);
-  // The same, printing errors to stderr in one line ("PROGRAM: ... (see PROGRAM --help)"), exit code 2.
+  // For a whole program: also --version, and errors go to stderr in one line ("PROGRAM: ... (see PROGRAM --help)"),
+  // exit code 2.
   ParseOutcome ParseOrExplain(int argc, char** argv);
 
   // After Parse: where the value came from: "" (default), "--name", "SHOAL_NAME", or "FILE:LINE".

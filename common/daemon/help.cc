@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "common/daemon/server_main.h"
+#include "common/daemon/version.h"
 
 namespace shoal {
 namespace {
@@ -129,7 +129,7 @@ std::string ManHead(const std::string& name, const std::string& section, const s
   std::string title = name, what = summary.substr(0, summary.find_last_not_of('.') + 1);
   std::ranges::transform(title, title.begin(), [](unsigned char c) { return std::toupper(c); });
   return fmt::format(".TH \"{}\" {} \"\" \"Shoal {}\" \"Shoal\"\n.nh\n.ad l\n.SH NAME\n{} \\- {}\n", ManText(title),
-                     section, kVersion, ManText(name), ManText(what));
+                     section, Version(), ManText(name), ManText(what));
 }
 
 std::string Help(const ProgramInfo& info) {

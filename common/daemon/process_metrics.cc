@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/daemon/server_main.h"
+#include "common/daemon/version.h"
 
 namespace shoal {
 namespace {
@@ -43,7 +43,7 @@ std::string ProcessMetricsText() {
          Line("process_start_time_seconds", "gauge", "Start time, in seconds since 1970",
               fmt::format("{:.3f}", kStarted)) +
          Line("shoal_build_info", "gauge", "The version, as a label", "1",
-              fmt::format("{{version=\"{}\"}}", kVersion).c_str());
+              fmt::format("{{version=\"{}\"}}", Version()).c_str());
 }
 
 }  // namespace shoal

@@ -11,6 +11,7 @@
 #include "common/base/printable.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/http.h"
+#include "common/daemon/version.h"
 
 namespace shoal {
 namespace {
@@ -22,7 +23,7 @@ std::string StatusPage(const ServerSettings& settings, const RunningServer& serv
   std::string members = server.StatusMembers();
   return fmt::format(R"({{"schema": "shoal.server_status/1", "program": {}, "version": "{}", "pid": {}, "port": {}, )"
                      R"("uptime_seconds": {}, "healthy": {}, "reason": {}{}{}}})",
-                     JsonQuote(settings.program), kVersion, getpid(), server.port(), uptime, health ? "true" : "false",
+                     JsonQuote(settings.program), Version(), getpid(), server.port(), uptime, health ? "true" : "false",
                      JsonQuote(health ? "" : health.error().message), members.empty() ? "" : ", ", members);
 }
 
@@ -188,7 +189,7 @@ int RunServer(const ServerSettings& settings, std::function<std::unique_ptr<Runn
         if (settings.daemon) Daemon::RedirectStderr(settings.log.file);
         LogInfo("log file reopened");
       });
-  LogInfo("{} {} is listening on port {} (HTTP on {}), process {}", settings.program, kVersion, server->port(),
+  LogInfo("{} {} is listening on port {} (HTTP on {}), process {}", settings.program, Version(), server->port(),
           http.port(), getpid());
   (*daemon)->Ready(settings.log.file);
   loop.Run();

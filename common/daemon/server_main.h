@@ -17,7 +17,6 @@ namespace shoal {
 
 class HttpServer;
 
-inline constexpr const char* kVersion = "0.1.0";
 inline constexpr const char* kDefaultKey = "/etc/shoal/cluster.key";
 
 // The options that every server has. A plain value.

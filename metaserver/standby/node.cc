@@ -3,7 +3,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "common/daemon/config.h"
-#include "common/daemon/server_main.h"
+#include "common/daemon/version.h"
 #include "common/rpc/client_key.h"
 #include "metaserver/standby/member_file.h"
 #include "metaserver/standby/node_term.h"
@@ -87,7 +87,7 @@ void Node::Start() {
   for (const auto& [member, contact] : record_.members) members.push_back(member);
   protocol_ = std::make_unique<Protocol>(self_, std::move(members), std::move(found), BootNow(),
                                          Settings{.client_lease = kBriefTrust + kDropTime});
-  peers_.condition().set_version(kVersion);
+  peers_.condition().set_version(Version());
   peers_.Update(record_);
   LogInfo("{} is one of the metaservers of cluster {}", NameOf(self_), context_.cluster_uuid);
   if (!member().damage().empty()) OnDamage(member().damage());

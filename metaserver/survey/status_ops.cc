@@ -6,6 +6,7 @@
 #include <map>
 
 #include "common/base/limits.h"
+#include "common/daemon/version.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/room.h"
@@ -13,10 +14,6 @@
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/path.h"
 #include "metaserver/sessions/sessions.h"
-
-#ifndef SHOAL_VERSION
-#define SHOAL_VERSION "0.1.0"
-#endif
 
 namespace shoal::meta {
 namespace {
@@ -136,7 +133,7 @@ Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRe
   response.set_files_unavailable(found.files_unavailable.size());
   response.set_files_lost(found.files_lost.size());
   losses_.FillTroubled(found, &response);
-  response.set_version(SHOAL_VERSION);
+  response.set_version(Version());
   response.set_replicas_bad_total(state_.bad_replicas.value());
   response.set_min_copies(state_.MinCopies(context.default_copies));
   for (const auto& [id, entry] : state_.registry.all()) FillServer(entry, response.add_servers());

@@ -51,6 +51,16 @@ TEST_F(Cli, EvictHasItsSchema) {
   EXPECT_EQ(object["error"]["next"], "shoal clients");
 }
 
+TEST_F(Cli, EveryProgramTellsItsVersion) {
+  const std::string version = cluster_->Json({"version"})["version"];
+  EXPECT_TRUE(std::regex_match(version, std::regex(R"(\d+\.\d+\.\d+(\+g[0-9a-f]{7})?)"))) << version;
+  for (const char* name : {"shoal", "shoal-metaserver", "shoal-chunkserver", "shoal-etcd", "mount.fuse.shoal"}) {
+    const Outcome told = RunProgram({Program(name), "--version"});
+    EXPECT_EQ(told.exit, 0) << told.Text();
+    EXPECT_TRUE(told.out.starts_with(name + (" " + version) + "\n")) << told.Text();
+  }
+}
+
 TEST_F(Cli, EveryAnswerHasItsSchema) {
   ASSERT_NE(WritePattern(cluster_->Path("f"), 10000, 1), "");
   struct Case {

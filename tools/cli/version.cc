@@ -1,4 +1,6 @@
 // shoal version: of this program, the wire, and the kernel's FUSE.
+#include "common/daemon/version.h"
+
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/ioctl.h>
@@ -7,7 +9,6 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/daemon/server_main.h"
 #include "common/rpc/rpc.h"
 #include "fuse/ioctl.h"
 #include "tools/cli/command.h"
@@ -23,8 +24,8 @@ int RunVersion(const Arguments& arguments) {
   utsname kernel{};
   uname(&kernel);
   nlohmann::ordered_json object{
-      {"version", kVersion}, {"wire_version", kWireVersion}, {"kernel", kernel.release}, {"compiler", __VERSION__}};
-  std::string text = fmt::format("shoal {}\nnetwork protocol {}\nkernel {}\ncompiled by g++ {}\n", kVersion,
+      {"version", Version()}, {"wire_version", kWireVersion}, {"kernel", kernel.release}, {"compiler", __VERSION__}};
+  std::string text = fmt::format("shoal {}\nnetwork protocol {}\nkernel {}\ncompiled by g++ {}\n", Version(),
                                  kWireVersion, kernel.release, __VERSION__);
   if (!path.empty()) {
     fuse::MountInfo info{};

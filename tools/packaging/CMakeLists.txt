@@ -34,6 +34,10 @@ install(FILES ${units}/shoal-metaserver.service systemd/shoal-etcd.service DESTI
 install(FILES ${told}/gz/man8/shoal-etcd.8.gz DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT metaserver)
 install(FILES ${units}/shoal-chunkserver.service ${units}/shoal-chunkserver@.service DESTINATION lib/systemd/system COMPONENT chunkserver)
 
+# That of the commit at which CMake ran last; tools/package always runs it.
+execute_process(COMMAND bash ${PROJECT_SOURCE_DIR}/tools/version --package
+  OUTPUT_VARIABLE CPACK_PACKAGE_VERSION OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+
 # What Debian's policy asks of each package.
 # Who builds packages maintains them: as dch(1), it takes their name and address from the environment.
 set(CPACK_PACKAGE_CONTACT "The Shoal authors <nobody@shoal.invalid>")
@@ -89,14 +93,14 @@ set(CPACK_DEBIAN_CLIENT_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/client
   none/postinst none/postrm)
 
 set(sysusers "systemd | systemd-standalone-sysusers, systemd | systemd-standalone-tmpfiles")
-set(CPACK_DEBIAN_METASERVER_PACKAGE_DEPENDS "${sysusers}, shoal-client (= ${PROJECT_VERSION})")
+set(CPACK_DEBIAN_METASERVER_PACKAGE_DEPENDS "${sysusers}, shoal-client (= ${CPACK_PACKAGE_VERSION})")
 set(CPACK_DEBIAN_METASERVER_PACKAGE_SUGGESTS etcd-server)  # only standbys need it
 set(CPACK_DEBIAN_CHUNKSERVER_PACKAGE_DEPENDS "${sysusers}")
 set(CPACK_DEBIAN_CHUNKSERVER_PACKAGE_RECOMMENDS shoal-client)
 set(CPACK_DEBIAN_CLIENT_PACKAGE_NAME shoal-client)
 set(CPACK_DEBIAN_CLIENT_PACKAGE_RECOMMENDS fuse3)  # only mounts need it
 set(CPACK_DEBIAN_DEV_PACKAGE_NAME libshoal-dev)
-set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "shoal-client (= ${PROJECT_VERSION})")
+set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "shoal-client (= ${CPACK_PACKAGE_VERSION})")
 set(CPACK_DEBIAN_DEV_PACKAGE_SECTION libdevel)
 # The Python package as pip would install it, but with the library of shoal-client.
 set(python ${CMAKE_SOURCE_DIR}/client/python)
@@ -108,7 +112,7 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/python/METADATA ${python}/entry_points
 set(CPACK_DEBIAN_PYTHON_PACKAGE_NAME python3-shoal)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_SECTION python)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_ARCHITECTURE all)
-set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS "python3 (>= 3.9), shoal-client (= ${PROJECT_VERSION})")
+set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS "python3 (>= 3.9), shoal-client (= ${CPACK_PACKAGE_VERSION})")
 set(CPACK_DEBIAN_PYTHON_PACKAGE_SUGGESTS python3-fsspec)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/debian/python/postinst ${CMAKE_CURRENT_SOURCE_DIR}/debian/python/prerm)
 
@@ -132,7 +136,6 @@ pandas and the like.")
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME shoal)
-set(CPACK_PACKAGE_VERSION ${PROJECT_VERSION})
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEB_COMPONENT_INSTALL ON)

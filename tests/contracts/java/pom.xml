@@ -17,7 +17,7 @@
     <dependency>
       <groupId>shoal</groupId>
       <artifactId>shoal</artifactId>
-      <version>0.1.0</version>
+      <version>${shoal.version}</version>
     </dependency>
     <dependency>
       <groupId>org.apache.hadoop</groupId>

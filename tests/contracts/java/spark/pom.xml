@@ -15,7 +15,7 @@
     <dependency>
       <groupId>shoal</groupId>
       <artifactId>shoal</artifactId>
-      <version>0.1.0</version>
+      <version>${shoal.version}</version>
     </dependency>
     <dependency>
       <groupId>org.apache.spark</groupId>

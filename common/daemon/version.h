@@ -1,0 +1,9 @@
+// The version of this program.
+#pragma once
+
+namespace shoal {
+
+// As tools/version prints it: "1.2.3" for a release, "1.2.3+g1a2b3c4" for a build between two.
+const char* Version();
+
+}  // namespace shoal
