@@ -17,8 +17,8 @@ import unittest
 from collections.abc import Iterator
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "hosts"))
-from hosts import await_that  # noqa: E402
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from dev_cluster import await_that, free_address  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 60  # seconds
@@ -44,12 +44,6 @@ for line in sys.stdin:
     except OSError as error: value = errno.errorcode[error.errno]
     print(value.decode() if isinstance(value, bytes) else value, flush=True)
 """
-
-
-def free_port() -> int:
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return int(one.getsockname()[1])
 
 
 class Program:
@@ -90,19 +84,19 @@ class TwoMounts(unittest.TestCase):
 
     def setUp(self) -> None:
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        meta, key = f"127.0.0.1:{free_port()}", str(self.folder / "key")
+        meta, key = free_address(), str(self.folder / "key")
         self.where = ["--meta", meta, "--key", key]
         subprocess.run([BIN / "shoal", "key", "create", key], check=True, stdout=subprocess.DEVNULL)
         self.serve("metaserver", os.environ.get("SHOAL_METASERVER", BIN / "shoal-metaserver"), "--listen", meta,
                    "--key", key, "--replicas", "1", "--min-copies", "1", "--session-timeout", self.session_timeout)
-        self.serve("chunkserver", BIN / "shoal-chunkserver", "--listen", f"127.0.0.1:{free_port()}", *self.where)
+        self.serve("chunkserver", BIN / "shoal-chunkserver", "--listen", free_address(), *self.where)
         self.a, self.b = self.mount("a"), self.mount("b")
 
     def serve(self, name: str, program: str | pathlib.Path, *words: str) -> None:
         data = self.folder / name
         data.mkdir()
         subprocess.run([program, "--daemon", "--data", data, "--pid-file", f"{data}.pid", "--log-file", f"{data}.log",
-                        "--http", f"127.0.0.1:{free_port()}", *words], check=True, stdout=subprocess.DEVNULL)
+                        "--http", free_address(), *words], check=True, stdout=subprocess.DEVNULL)
         self.addCleanup(os.kill, self.pid(data), signal.SIGKILL)
 
     def mount(self, name: str) -> pathlib.Path:

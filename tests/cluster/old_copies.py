@@ -21,6 +21,9 @@ import unittest
 from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from dev_cluster import Cluster, await_that  # noqa: E402
+
 SHOAL = pathlib.Path(sys.argv[1]).absolute()
 SEED = int(os.environ.get("SHOAL_SEED") or random.randrange(1 << 32))
 LONG = os.environ.get("SHOAL_LONG") == "1"
@@ -36,50 +39,35 @@ def some(cases: Iterable[T]) -> list[T]:
     return every if LONG else [random.Random(SEED).choice(every)]
 
 
-def wait_until(what: str, condition: Callable[[], object], seconds: float = 60) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, f"waited in vain until {what}"
-        time.sleep(0.05)
-
-
-def has_ended(pid: int) -> bool:
-    try:
-        return pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(") ", 1)[1][0] == "Z" and \
-            len(os.listdir(f"/proc/{pid}/task")) == 1
-    except OSError:
-        return True
-
-
-class Cluster:
+class Site(Cluster):
     """A cluster of `shoal dev start` with some files, until the end of the `with`."""
 
     def __init__(self, second_disks: bool = False) -> None:
         self.own = pathlib.Path(tempfile.mkdtemp(prefix="shoal-old-"))
-        self.dir = self.own / "cluster"
+        super().__init__(SHOAL.parent, self.own / "cluster", 1, len(SERVERS))
         self.second_disks = second_disks
         self.content: dict[str, bytes] = {}
 
-    def __enter__(self) -> "Cluster":
+    def __enter__(self) -> "Site":
         self.dev("start")
         for name in SERVERS if self.second_disks else []:
-            self.stop([name])
+            self.stop_running([name])
             self.add_disk(name, self.own / name)
-            self.start([name])
+            self.start_in_turn([name])
         self.write()
         return self
 
     def __exit__(self, failure: object, *unused: object) -> None:
-        for log in sorted(self.dir.glob("log/*")) if failure else []:
+        for log in sorted(self.folder.glob("log/*")) if failure else []:
             print(f"---- {log.name}", *log.read_text(errors="replace").splitlines()[-25:], sep="\n")
         self.dev("wipe")
         shutil.rmtree(self.own)
 
     def dev(self, verb: str) -> None:
-        subprocess.run([SHOAL, "dev", verb, "--dir", self.dir], check=True, stdout=subprocess.DEVNULL, timeout=120)
+        subprocess.run([SHOAL, "dev", verb, "--dir", self.folder], check=True, stdout=subprocess.DEVNULL, timeout=120)
 
     def run(self, *words: str, seconds: float = 60) -> subprocess.CompletedProcess[bytes]:
-        return subprocess.run([SHOAL, *words, "--config", self.dir / "shoal.conf"], capture_output=True,
+        return subprocess.run([SHOAL, *words, "--config", self.folder / "shoal.conf"], capture_output=True,
                               timeout=seconds, check=False)
 
     def says(self, *words: str) -> str:
@@ -94,29 +82,22 @@ class Cluster:
 
     def add_disk(self, name: str, path: pathlib.Path) -> None:
         path.mkdir(exist_ok=True)
-        with open(self.dir / "etc" / f"{name}.conf", "a") as config:
+        with open(self.folder / "etc" / f"{name}.conf", "a") as config:
             config.write(f"data = {path}\n")
 
-    def try_start(self, name: str) -> subprocess.CompletedProcess[str]:
-        program = SHOAL.with_name("shoal-" + name.split("-")[0])
-        return subprocess.run([program, "--daemon", "--config", self.dir / "etc" / f"{name}.conf"],
-                              capture_output=True, text=True, timeout=60, check=False)
-
-    def start(self, names: list[str]) -> None:
+    def start_in_turn(self, names: list[str]) -> None:
         for name in names:
             started = self.try_start(name)
-            assert started.returncode == 0, started.stderr
+            assert started.returncode == 0, started.stdout
 
-    def stop(self, names: list[str], how: signal.Signals = signal.SIGTERM) -> None:
-        pids = [int((self.dir / "run" / f"{name}.pid").read_text()) for name in names]
-        for pid in pids:
-            os.kill(pid, how)
-        wait_until(f"{names} have ended", lambda: all(map(has_ended, pids)))
+    def stop_running(self, names: list[str], how: signal.Signals = signal.SIGTERM) -> None:
+        assert all(map(self.pid, names)), f"one of {names} has ended by itself"
+        self.stop(*names, how=how)
 
     def write(self, append: bool = False) -> None:
         for name, size in SIZES.items():
             new = os.urandom(10 if append else size)
-            with open(self.dir / "mnt" / name, "ab" if append else "r+b" if name in self.content else "xb") as file:
+            with open(self.folder / "mnt" / name, "ab" if append else "r+b" if name in self.content else "xb") as file:
                 file.write(new)
                 file.flush()
                 os.fsync(file.fileno())
@@ -140,7 +121,7 @@ class Cluster:
             subprocess.run([*how, old, path / old.relative_to(self.own / "saved")], check=True)
 
     def check_nothing_old_is_read(self) -> None:
-        readers = {name: subprocess.Popen([SHOAL, "cat", f"shoal:/{name}", "--config", self.dir / "shoal.conf"],
+        readers = {name: subprocess.Popen([SHOAL, "cat", f"shoal:/{name}", "--config", self.folder / "shoal.conf"],
                                           stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) for name in SIZES}
         deadline = time.monotonic() + 1.5
         read = {}
@@ -155,54 +136,54 @@ class Cluster:
 
     def check_heals(self, victim: str) -> None:
         """All is well in the end, and the victim by itself has the newest bytes."""
-        wait_until("all is well", lambda: self.run("health").returncode == 0 and self.run("fsck").returncode == 0)
+        await_that("all is well", lambda: self.run("health").returncode == 0 and self.run("fsck").returncode == 0)
         self.write(append=True)
-        wait_until("the copies are equal", lambda: self.run("scrub", "shoal:/").returncode == 0)
-        self.stop([name for name in SERVERS if name != victim])
+        await_that("the copies are equal", lambda: self.run("scrub", "shoal:/").returncode == 0)
+        self.stop_running([name for name in SERVERS if name != victim])
         wrong = [name for name, bytes_ in self.content.items() if self.run("cat", f"shoal:/{name}").stdout != bytes_]
         assert not wrong, f"{wrong} have lost their newest bytes"
 
     def wait_live(self, count: int) -> None:
-        wait_until(f"{count} servers live",
+        await_that(f"{count} servers live",
                    lambda: [s["state"] for s in self.json("servers").get("servers", [])].count("live") == count)
 
     def wait_event(self, text: str) -> None:
-        wait_until(f"an event says '{text}'", lambda: text in self.says("events"))
+        await_that(f"an event says '{text}'", lambda: text in self.says("events"))
 
 
 class OldCopies(unittest.TestCase):
     def test_a_directory_goes_back_in_time(self) -> None:
         for how, end, disks in some(itertools.product([COPY, SNAPSHOT], [signal.SIGTERM, signal.SIGKILL], [1, 2])):
-            with self.subTest(how=how, end=end, disks=disks), Cluster(second_disks=disks == 2) as cluster:
+            with self.subTest(how=how, end=end, disks=disks), Site(second_disks=disks == 2) as cluster:
                 victim, others = cluster.head()
-                both = [cluster.dir / victim, cluster.own / victim][:disks]
+                both = [cluster.folder / victim, cluster.own / victim][:disks]
                 disk = max(both, key=lambda path: len([*path.glob("chunks/*/*"), *path.glob("packs/*")]))
                 cluster.save(disk)
                 cluster.write()
-                cluster.stop([*SERVERS, "metaserver"], end)
+                cluster.stop_running([*SERVERS, "metaserver"], end)
                 cluster.put_back(disk, how)
-                cluster.start(["metaserver", victim])
+                cluster.start_in_turn(["metaserver", victim])
                 cluster.wait_live(1)
                 cluster.check_nothing_old_is_read()
                 # Killed before its new mark was told, it is only in doubt.
                 recognised = "OLD_COPY_WAITS" in cluster.says("health")
                 self.assertTrue(recognised or (how, end) == (SNAPSHOT, signal.SIGKILL))
-                cluster.stop([victim], end)  # it does not forget
-                cluster.start([victim])
+                cluster.stop_running([victim], end)  # it does not forget
+                cluster.start_in_turn([victim])
                 cluster.check_nothing_old_is_read()
-                cluster.start(others)
+                cluster.start_in_turn(others)
                 if recognised:
                     cluster.wait_event("compared with other copies")
                 cluster.check_heals(victim)
 
     def test_a_snapshot_goes_back_together_with_the_metadata(self) -> None:
-        with Cluster() as cluster:
+        with Site() as cluster:
             victim, others = cluster.head()
             self.assertEqual(cluster.run("meta", "backup", str(cluster.own / "backup")).returncode, 0)
             cluster.write()
-            cluster.save(cluster.dir / victim)
-            known = (cluster.dir / others[0] / "history").read_bytes
-            history = cluster.dir / victim / "history"
+            cluster.save(cluster.folder / victim)
+            known = (cluster.folder / others[0] / "history").read_bytes
+            history = cluster.folder / victim / "history"
             disk, mark = history.read_bytes()[16:24], history.read_bytes()[24:32]
 
             def is_witnessed() -> bool:
@@ -210,12 +191,12 @@ class OldCopies(unittest.TestCase):
                 return disk in known()[4096:8192] and disk + mark not in known() and \
                     disk + history.read_bytes()[24:32] in known()
 
-            wait_until("another server has heard of the later writes", is_witnessed)
+            await_that("another server has heard of the later writes", is_witnessed)
             cluster.dev("stop")
-            cluster.put_back(cluster.dir / victim, SNAPSHOT)
-            subprocess.run([SHOAL, "meta", "restore", cluster.own / "backup", "--to", cluster.dir / "metaserver",
+            cluster.put_back(cluster.folder / victim, SNAPSHOT)
+            subprocess.run([SHOAL, "meta", "restore", cluster.own / "backup", "--to", cluster.folder / "metaserver",
                             "--move-aside"], check=True, stdout=subprocess.DEVNULL)
-            cluster.start(["metaserver", victim])
+            cluster.start_in_turn(["metaserver", victim])
             cluster.dev("start")
             cluster.check_nothing_old_is_read()
             cluster.wait_event("has gone back in time")
@@ -223,60 +204,60 @@ class OldCopies(unittest.TestCase):
 
     def test_replica_files_and_packs_are_put_back(self) -> None:
         for how, end in some(itertools.product([COPY, SNAPSHOT], [signal.SIGTERM, signal.SIGKILL])):
-            with self.subTest(how=how, end=end), Cluster() as cluster:
+            with self.subTest(how=how, end=end), Site() as cluster:
                 victim, others = cluster.head()
-                cluster.save(cluster.dir / victim)
+                cluster.save(cluster.folder / victim)
                 cluster.write()
-                cluster.stop(SERVERS, end)
-                cluster.put_replicas_back(cluster.dir / victim, how)
-                cluster.start([victim])
+                cluster.stop_running(SERVERS, end)
+                cluster.put_replicas_back(cluster.folder / victim, how)
+                cluster.start_in_turn([victim])
                 cluster.check_nothing_old_is_read()
-                cluster.start(others)
+                cluster.start_in_turn(others)
                 cluster.check_heals(victim)
 
     def test_replica_files_and_packs_are_written_over_while_their_server_runs(self) -> None:
-        with Cluster() as cluster:
+        with Site() as cluster:
             victim, others = cluster.head()
-            cluster.save(cluster.dir / victim)
+            cluster.save(cluster.folder / victim)
             cluster.write()
-            cluster.stop(others)
-            cluster.put_replicas_back(cluster.dir / victim, SNAPSHOT)
+            cluster.stop_running(others)
+            cluster.put_replicas_back(cluster.folder / victim, SNAPSHOT)
             cluster.check_nothing_old_is_read()
-            cluster.start(others)
+            cluster.start_in_turn(others)
             cluster.check_heals(victim)
 
     def test_a_new_owner_hides_no_old_files(self) -> None:
-        with Cluster() as cluster:
+        with Site() as cluster:
             victim, others = cluster.head()
-            cluster.save(cluster.dir / victim)
+            cluster.save(cluster.folder / victim)
             cluster.write()
-            cluster.stop(SERVERS)
-            cluster.put_replicas_back(cluster.dir / victim, COPY)
-            os.truncate(cluster.dir / victim / "history", 8192)  # as if other writes had taken the notes' places
-            subprocess.run(["chmod", "-R", "g+r", cluster.dir / victim], check=True)
-            cluster.start([victim])
+            cluster.stop_running(SERVERS)
+            cluster.put_replicas_back(cluster.folder / victim, COPY)
+            os.truncate(cluster.folder / victim / "history", 8192)  # as if other writes had taken the notes' places
+            subprocess.run(["chmod", "-R", "g+r", cluster.folder / victim], check=True)
+            cluster.start_in_turn([victim])
             cluster.check_nothing_old_is_read()
-            cluster.start(others)
+            cluster.start_in_turn(others)
             cluster.check_heals(victim)
 
     def test_a_new_owner_everywhere_and_a_dead_server_leave_the_files_readable(self) -> None:
-        with Cluster() as cluster:
-            cluster.stop(SERVERS, signal.SIGKILL)
-            subprocess.run(["chmod", "-R", "g+r", *(cluster.dir / name for name in SERVERS)], check=True)
-            cluster.start(SERVERS[:2])
+        with Site() as cluster:
+            cluster.stop_running(SERVERS, signal.SIGKILL)
+            subprocess.run(["chmod", "-R", "g+r", *(cluster.folder / name for name in SERVERS)], check=True)
+            cluster.start_in_turn(SERVERS[:2])
             for name, content in cluster.content.items():
                 self.assertTrue(cluster.run("cat", f"shoal:/{name}").stdout == content, name)
 
     def test_a_kill_and_a_move_raise_no_alarm(self) -> None:
-        with Cluster() as cluster:
+        with Site() as cluster:
             cluster.write()
-            cluster.stop([*SERVERS, "metaserver"], signal.SIGKILL)
-            cluster.start(["metaserver", *SERVERS])
+            cluster.stop_running([*SERVERS, "metaserver"], signal.SIGKILL)
+            cluster.start_in_turn(["metaserver", *SERVERS])
             cluster.write()
-            cluster.stop(SERVERS)
-            cluster.save(cluster.dir / SERVERS[0])
-            cluster.put_back(cluster.dir / SERVERS[0], COPY)
-            cluster.start(SERVERS[:1])
+            cluster.stop_running(SERVERS)
+            cluster.save(cluster.folder / SERVERS[0])
+            cluster.put_back(cluster.folder / SERVERS[0], COPY)
+            cluster.start_in_turn(SERVERS[:1])
             for name, content in cluster.content.items():
                 self.assertTrue(cluster.run("cat", f"shoal:/{name}").stdout == content, name)
             self.assertNotIn("compared with other copies", cluster.says("events"))
@@ -291,103 +272,104 @@ class Directories(unittest.TestCase):
                 bytes(byte ^ (at == 30) for at, byte in enumerate(path.read_bytes()))),
             "another's": lambda path, other: shutil.copy(other, path),
         }
-        with Cluster() as cluster:
+        with Site() as cluster:
             for name in ["identity", "history", "run"]:
                 for fault in some(faults):
-                    cluster.stop(SERVERS[:1])
-                    faults[fault](cluster.dir / SERVERS[0] / name, cluster.dir / SERVERS[1] / name)
-                    cluster.start(SERVERS[:1])
-                    wait_until(f"all is well after {name} was {fault}", lambda: cluster.run("health").returncode == 0)
+                    cluster.stop_running(SERVERS[:1])
+                    faults[fault](cluster.folder / SERVERS[0] / name, cluster.folder / SERVERS[1] / name)
+                    cluster.start_in_turn(SERVERS[:1])
+                    await_that(f"all is well after {name} was {fault}", lambda: cluster.run("health").returncode == 0)
             cluster.wait_event("identity was")
             self.assertEqual(len(cluster.json("servers")["servers"]), 3)
             cluster.check_heals(SERVERS[0])
 
     def test_a_missing_directory_or_pack_costs_only_its_replicas(self) -> None:
-        with Cluster(second_disks=True) as cluster:
-            cluster.stop(SERVERS[:1])
+        with Site(second_disks=True) as cluster:
+            cluster.stop_running(SERVERS[:1])
             shutil.rmtree(cluster.own / SERVERS[0])
-            cluster.start(SERVERS[:1])
+            cluster.start_in_turn(SERVERS[:1])
             self.assertRegex(cluster.says("health"), f"(?s)DISK_FAILED.*{cluster.own / SERVERS[0]} does not exist")
             for name in ["small-2", "large-2"]:  # a slot is freed in the pack that is then missing
-                (cluster.dir / "mnt" / name).unlink()
-            for pack in [*cluster.dir.glob(f"{SERVERS[1]}/packs/*"), *cluster.own.glob(f"{SERVERS[1]}/packs/*")]:
+                (cluster.folder / "mnt" / name).unlink()
+            for pack in [*cluster.folder.glob(f"{SERVERS[1]}/packs/*"), *cluster.own.glob(f"{SERVERS[1]}/packs/*")]:
                 pack.unlink()
-            log = cluster.dir / "log" / f"{SERVERS[1]}.log"
-            wait_until("the pack is missed", lambda: "pack is missing" in log.read_text())
-            wait_until("all copies are made again", lambda: cluster.run("scrub", "shoal:/").returncode == 0 and
+            log = cluster.folder / "log" / f"{SERVERS[1]}.log"
+            await_that("the pack is missed", lambda: "pack is missing" in log.read_text())
+            await_that("all copies are made again", lambda: cluster.run("scrub", "shoal:/").returncode == 0 and
                        cluster.run("fsck").returncode == 0)
             self.assertEqual(cluster.says("health").count("is failed"), 1, cluster.says("health"))
 
     def test_the_only_copies_come_back_with_their_directory(self) -> None:
-        with Cluster() as cluster:
+        with Site() as cluster:
             self.assertEqual(cluster.run("replicas", "set", "1", "shoal:/large-1").returncode, 0)
-            wait_until("one copy is left", lambda: len(cluster.chunk("large-1")["replicas"]) == 1)
+            await_that("one copy is left", lambda: len(cluster.chunk("large-1")["replicas"]) == 1)
             victim = cluster.chunk("large-1")["replicas"][0]["name"]
             cluster.add_disk(victim, cluster.own / "second")
-            cluster.stop([victim])
-            cluster.start([victim])
-            cluster.stop([victim])
-            (cluster.dir / victim).rename(cluster.own / "away")
-            cluster.start([victim])
-            wait_until("the file is missed", lambda: cluster.chunk("large-1")["state"] == "lost")
-            cluster.stop([victim])
-            (cluster.own / "away").rename(cluster.dir / victim)
-            cluster.start([victim])
-            wait_until("all is well", lambda: cluster.run("fsck").returncode == 0)
+            cluster.stop_running([victim])
+            cluster.start_in_turn([victim])
+            cluster.stop_running([victim])
+            (cluster.folder / victim).rename(cluster.own / "away")
+            cluster.start_in_turn([victim])
+            await_that("the file is missed", lambda: cluster.chunk("large-1")["state"] == "lost")
+            cluster.stop_running([victim])
+            (cluster.own / "away").rename(cluster.folder / victim)
+            cluster.start_in_turn([victim])
+            await_that("all is well", lambda: cluster.run("fsck").returncode == 0)
             self.assertTrue(cluster.run("cat", "shoal:/large-1").stdout == cluster.content["large-1"])
 
     @unittest.skipUnless(os.geteuid() == 0, "mounting a disk needs root")
     def test_a_disk_that_is_not_mounted_is_not_taken_for_a_new_one(self) -> None:
-        with Cluster() as cluster:
+        with Site() as cluster:
             name, disk = SERVERS[0], cluster.own / "disk"
-            cluster.stop([name])
+            cluster.stop_running([name])
             cluster.add_disk(name, disk)
             subprocess.run(["mount", "-t", "tmpfs", "none", disk], check=True)
             try:
-                cluster.start([name])
-                own, other = disk / "history", cluster.dir / SERVERS[1] / "history"
+                cluster.start_in_turn([name])
+                own, other = disk / "history", cluster.folder / SERVERS[1] / "history"
 
                 def is_known() -> bool:  # another server has heard of it from the metaserver
                     cluster.write()
                     return own.read_bytes()[16:24] in other.read_bytes()
 
-                wait_until("the metaserver knows the disk", is_known)
-                cluster.stop([name])
+                await_that("the metaserver knows the disk", is_known)
+                cluster.stop_running([name])
             finally:
                 subprocess.run(["umount", "--lazy", disk], check=True)
-            cluster.start([name])
+            cluster.start_in_turn([name])
             self.assertIn(f"not mounted at {disk}", cluster.says("health"))
-            cluster.stop([name])
-            config = cluster.dir / "etc" / f"{name}.conf"
+            cluster.stop_running([name])
+            config = cluster.folder / "etc" / f"{name}.conf"
             both = config.read_text()
-            config.write_text(both.replace(f"data = {cluster.dir / name}\n", ""))
+            config.write_text(both.replace(f"data = {cluster.folder / name}\n", ""))
             shutil.rmtree(disk)
             disk.mkdir()
             refused = cluster.try_start(name)  # its only disk
-            self.assertEqual((refused.returncode, len(cluster.json("servers")["servers"])), (1, 3), refused.stderr)
-            subprocess.run(refused.stderr[refused.stderr.index("touch "):].splitlines()[0], shell=True, check=True)
+            self.assertEqual((refused.returncode, len(cluster.json("servers")["servers"])), (1, 3), refused.stdout)
+            subprocess.run(refused.stdout[refused.stdout.index("touch "):].splitlines()[0], shell=True, check=True)
             config.write_text(both)
-            cluster.start([name])
+            cluster.start_in_turn([name])
             cluster.wait_event("is used as a new one")
             self.assertNotIn("DISK_FAILED", cluster.says("health"))
 
     def test_what_is_typed_and_what_is_printed(self) -> None:
-        with Cluster() as cluster:
+        with Site() as cluster:
             name = SERVERS[0]
-            self.assertEqual(cluster.run("drain", f"{name}:{cluster.dir / name}/").returncode, 0)
-            self.assertEqual(cluster.run("undrain", f"{name}:{cluster.dir}//{name}/").returncode, 0)
-            cluster.stop([name])
-            cluster.save(cluster.dir / SERVERS[1])
-            cluster.put_back(cluster.dir / name, COPY)
-            cluster.stop(SERVERS[1:2])  # also when the copy comes first
-            self.assertIn(f"has the data directories of {SERVERS[1]}", cluster.try_start(name).stderr)
-            cluster.start(SERVERS[1:2])
-            twin = subprocess.run([SHOAL.with_name("shoal-chunkserver"), "--config", cluster.dir / f"etc/{name}.conf",
+            self.assertEqual(cluster.run("drain", f"{name}:{cluster.folder / name}/").returncode, 0)
+            self.assertEqual(cluster.run("undrain", f"{name}:{cluster.folder}//{name}/").returncode, 0)
+            cluster.stop_running([name])
+            cluster.save(cluster.folder / SERVERS[1])
+            cluster.put_back(cluster.folder / name, COPY)
+            cluster.stop_running(SERVERS[1:2])  # also when the copy comes first
+            self.assertIn(f"has the data directories of {SERVERS[1]}", cluster.try_start(name).stdout)
+            cluster.start_in_turn(SERVERS[1:2])
+            config = cluster.folder / f"etc/{name}.conf"
+            twin = subprocess.run([SHOAL.with_name("shoal-chunkserver"), "--config", config,
                                    "--name", "clone"], capture_output=True, text=True, timeout=60, check=False)
             self.assertIn("one of the two directories is a copy", twin.stderr)
-            shutil.rmtree(cluster.dir / name)  # a new disk
-            (cluster.dir / name).mkdir()
-            cluster.start([name])
+            shutil.rmtree(cluster.folder / name)  # a new disk
+            (cluster.folder / name).mkdir()
+            cluster.start_in_turn([name])
             cluster.wait_live(3)
             old = min(s["id"] for s in cluster.json("servers")["servers"] if s["name"] == name)
             self.assertIn("two chunkservers are named", cluster.says("remove", name, "--force"))
@@ -395,9 +377,9 @@ class Directories(unittest.TestCase):
             self.assertEqual(printed, [f"remove {old}"])
             self.assertIn(f"Removed {name} (number {old})", cluster.says(*shlex.split(printed[0])))
             self.assertEqual([s["state"] for s in cluster.json("servers")["servers"]], ["live"] * 3)
-            cluster.stop([name])
-            cluster.add_disk(name, cluster.dir / name)
-            self.assertIn("is named twice", cluster.try_start(name).stderr)
+            cluster.stop_running([name])
+            cluster.add_disk(name, cluster.folder / name)
+            self.assertIn("is named twice", cluster.try_start(name).stdout)
 
 
 if __name__ == "__main__":

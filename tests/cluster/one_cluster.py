@@ -3,7 +3,6 @@
 
 PROGRAMS is the folder with `shoal` and the servers. A TEST is a class below, or CLASS.METHOD.
 """
-import contextlib
 import json
 import os
 import pathlib
@@ -11,15 +10,15 @@ import re
 import shlex
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 import urllib.request
-from collections.abc import Callable
 from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from dev_cluster import Cluster, await_that, free_address  # noqa: E402
 
 PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 60
@@ -32,18 +31,6 @@ def run(program: str, *words: object) -> Ended:
                           text=True, timeout=2 * PATIENCE, check=False)
 
 
-def await_that(what: str, holds: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not holds():
-        assert time.monotonic() < deadline, f"it did not happen that {what}"
-        time.sleep(0.05)
-
-
-def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
-
-
 class Case(unittest.TestCase):
     """A cluster of `shoal dev start` with one file, whose servers are then started by hand."""
     metaservers = 1
@@ -51,6 +38,7 @@ class Case(unittest.TestCase):
     def setUp(self) -> None:
         self.top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
         self.dir = self.top / "dev"
+        self.dev = Cluster(PROGRAMS, self.dir, self.metaservers, 1)
         self.data, self.key = self.dir / "metaserver", self.dir / "cluster.key"
         self.addCleanup(run, "shoal", "dev", "wipe", "--force", "--dir", self.dir)
         self.start_all("--metaservers", self.metaservers, "--chunkservers", 1)
@@ -86,30 +74,14 @@ class Case(unittest.TestCase):
         return str(re.findall(r"^listen = (.*)", self.config(name).read_text(), re.MULTILINE)[0])
 
     def start(self, name: str = "metaserver", *words: object) -> Ended:
-        return run("shoal-" + name.split("-")[0], "--daemon", "--config", self.config(name), *words)
-
-    def pid(self, name: str) -> int:
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
-            pid = int((self.dir / f"run/{name}.pid").read_text())
-            if pathlib.Path(f"/proc/{pid}/cmdline").read_bytes():
-                return pid
-        return 0
-
-    def stop(self, *names: str, how: signal.Signals = signal.SIGTERM) -> None:
-        for name in names:
-            if pid := self.pid(name):
-                os.kill(pid, how)
-        await_that(f"{names} end", lambda: not any(map(self.pid, names)))
-
-    def log(self, name: str = "metaserver") -> str:
-        return (self.dir / f"log/{name}.log").read_text()
+        return self.dev.try_start(name, *words)
 
     def take_disk(self) -> None:
-        self.stop("metaserver")
+        self.dev.stop("metaserver")
         self.data.rename(self.top / "disk")
 
     def put_disk_back(self) -> None:
-        self.stop("metaserver")
+        self.dev.stop("metaserver")
         shutil.rmtree(self.data, ignore_errors=True)
         (self.top / "disk").rename(self.data)
 
@@ -122,7 +94,7 @@ class Case(unittest.TestCase):
         home = pathlib.Path(tempfile.mkdtemp(dir=self.top))
         key = shutil.copy(self.key, home)
         run("shoal", "meta", "init", "--dir", home / "data")
-        self.addCleanup(self.stop, "twin")
+        self.addCleanup(self.dev.stop, "twin")
         self.says(run("shoal-metaserver", "--daemon", "--data", home / "data", "--key", key, "--listen", address,
                       "--http", "none", "--pid-file", self.dir / "run/twin.pid", "--log-file",
                       self.dir / "log/twin.log", *words), 0)
@@ -139,15 +111,15 @@ class Clients(Case):
         mount.mkdir()
         self.says(self.shoal("mount", "--log-file", self.dir / "log/own.log", mount), 0)
         self.addCleanup(run, "shoal", "umount", "--force", mount)
-        self.stop("chunkserver-1")  # it would tell a twin with its UUID to serve nobody
-        self.stop("metaserver")
+        self.dev.stop("chunkserver-1")  # it would tell a twin with its UUID to serve nobody
+        self.dev.stop("metaserver")
         self.start_twin(self.address(), *words)
         writer = subprocess.Popen(["sh", "-c", f"echo new >{mount}/new && sync {mount}/new"])
         self.addCleanup(writer.kill)
         await_that("the mount meets the twin",
-                   lambda: "is not used" in self.log("own") or self.shoal("ls", "shoal:/").stdout)
+                   lambda: "is not used" in self.dev.log("own") or self.shoal("ls", "shoal:/").stdout)
         self.assertEqual(self.shoal("ls", "shoal:/").stdout, "")
-        self.stop("twin")
+        self.dev.stop("twin")
         self.start_all()
         self.assertEqual(writer.wait(PATIENCE), 0)
         self.assertEqual(self.shoal("cat", "shoal:/new").stdout, "new\n")
@@ -161,7 +133,7 @@ class Clients(Case):
 
     def test_a_command_that_connects_again_keeps_its_cluster(self) -> None:
         url = start_web(self)
-        self.stop("metaserver")
+        self.dev.stop("metaserver")
         self.start_twin(self.address())
         for page in ("api/events", "api/status"):
             with self.assertRaisesRegex(OSError, "503"):
@@ -183,7 +155,7 @@ class Clients(Case):
 
 class Alone(Case):
     def test_its_mark_keeps_it_from_starting_anew_until_it_is_told_to(self) -> None:
-        self.stop("chunkserver-1")
+        self.dev.stop("chunkserver-1")
         self.take_disk()
         self.says(self.start("metaserver", "--data", self.top / "typo"), 1, self.cluster, *WAYS_OUT)
         self.type_in(self.says(self.start(), 1, self.cluster, *WAYS_OUT), "init")
@@ -192,7 +164,7 @@ class Alone(Case):
         self.says(self.start("chunkserver-1"), 1, "belongs to cluster")
         self.says(self.shoal("ls", "shoal:/"), 0)
         # That was for one start. And now it is the old disk that is another cluster's.
-        self.stop("metaserver")
+        self.dev.stop("metaserver")
         shutil.rmtree(self.data)
         self.says(self.start(), 1, *WAYS_OUT)
         self.put_disk_back()
@@ -205,20 +177,20 @@ class Alone(Case):
         self.take_disk()
         self.lose_marks()
         self.says(self.start(), 1, "chunkserver-1", self.cluster, *WAYS_OUT)
-        self.stop("chunkserver-1")
+        self.dev.stop("chunkserver-1")
         self.says(self.start(), 1, self.cluster, *WAYS_OUT)
         self.says(run("shoal", "meta", "restore", self.top / "backup", "--to", self.data, "--move-aside"), 0)
         self.start_all()
         self.expect_kept()
 
     def test_it_stops_when_a_chunkserver_comes_late(self) -> None:
-        self.stop("chunkserver-1")
+        self.dev.stop("chunkserver-1")
         self.take_disk()
         self.lose_marks()
         self.says(self.start(), 0)  # nothing tells this from a first start
         self.start("chunkserver-1")
-        await_that("the metaserver ends", lambda: not self.pid("metaserver"))
-        self.stop("chunkserver-1")
+        await_that("the metaserver ends", lambda: not self.dev.pid("metaserver"))
+        self.dev.stop("chunkserver-1")
         self.says(self.start(), 1, "chunkserver-1", self.cluster, "mount it", "shoal meta restore", "shoal meta adopt")
         self.put_disk_back()
         self.start_all()
@@ -243,7 +215,7 @@ class Alone(Case):
             self.assertEqual(os.listdir(folder), [name])
 
     def test_whom_a_first_start_waits_for(self) -> None:
-        self.stop("chunkserver-1")
+        self.dev.stop("chunkserver-1")
         self.take_disk()
         self.lose_marks()
         # Not a loopback address, but of this machine; nobody listens there.
@@ -254,7 +226,7 @@ class Alone(Case):
         self.says(self.start(), 0)
 
     def test_remains_tell_of_a_file_system(self) -> None:
-        self.stop("chunkserver-1", "metaserver")
+        self.dev.stop("chunkserver-1", "metaserver")
         self.lose_marks()
         for path in self.data.rglob("*"):
             if path.is_file() and path.name != "lock":
@@ -263,14 +235,14 @@ class Alone(Case):
 
     def test_it_ends_when_its_directory_goes(self) -> None:
         self.data.rename(self.top / "disk")
-        await_that("the metaserver ends", lambda: not self.pid("metaserver"))
-        self.assertIn("put it back", self.log())
+        await_that("the metaserver ends", lambda: not self.dev.pid("metaserver"))
+        self.assertIn("put it back", self.dev.log("metaserver"))
         self.put_disk_back()
         self.start_all()
         self.expect_kept()
 
     def test_of_those_that_a_new_key_names_the_first_makes_the_file_system(self) -> None:
-        self.stop("chunkserver-1")
+        self.dev.stop("chunkserver-1")
         self.take_disk()
         self.key.unlink()
         first, second = self.address(), free_address()
@@ -279,7 +251,7 @@ class Alone(Case):
             key.write(f"meta = {first}, {second}\n")
         as_second = ("metaserver", "--listen", second, "--data", self.top / "second", "--http", "none", "--pid-file",
                      self.dir / "run/second.pid")
-        self.addCleanup(self.stop, "second")
+        self.addCleanup(self.dev.stop, "second")
         self.says(self.start(*as_second), 1, first, *WAYS_OUT)
         self.says(self.start(), 0)
         self.says(self.start(*as_second), 1, "shoal meta standby enable")
@@ -302,7 +274,7 @@ class Three(Case):
         self.says(self.start(), 0)  # by its mark
         self.await_three()
         self.expect_kept()
-        self.stop("metaserver")
+        self.dev.stop("metaserver")
         shutil.rmtree(self.data)
         self.lose_marks()
         with self.key.open("a") as key:
@@ -313,11 +285,11 @@ class Three(Case):
 
     def test_to_one_and_back_to_three(self) -> None:
         self.says(self.shoal("meta", "standby", "disable"), 0)
-        self.stop("metaserver", how=signal.SIGKILL)
+        self.dev.stop("metaserver", how=signal.SIGKILL)
         shutil.copytree(self.data, self.top / "disk")
         self.says(self.start("metaserver", "--join", self.address("metaserver-2")), 0)
         self.expect_kept()
-        await_that("the standbys end", lambda: not any(map(self.pid, self.others)))
+        await_that("the standbys end", lambda: not any(map(self.dev.pid, self.others)))
         self.assertFalse((self.dir / "etcd-2/etcd.json").exists())
         for name in self.others:  # 2: the unit's RestartPreventExitStatus
             self.type_in(self.says(run("shoal-metaserver", "--config", self.config(name)), 2), "set-aside")
@@ -327,21 +299,21 @@ class Three(Case):
         self.says(self.shoal("meta", "switch-to", "metaserver-2"), 0)
         self.put_disk_back()
         for name in self.others:
-            os.kill(self.pid(name), signal.SIGSTOP)
+            os.kill(self.dev.pid(name), signal.SIGSTOP)
         self.says(self.start(), 1, "from before")
         # So would an image of the whole machine, which has no mark.
         self.lose_marks()
         named = ("--meta", ",".join(map(self.address, ("metaserver", *self.others))))
         self.says(self.start("metaserver", *named), 0)
         for name in self.others:
-            os.kill(self.pid(name), signal.SIGCONT)
-        await_that("the copy gives way", lambda: not self.pid("metaserver"))
+            os.kill(self.dev.pid(name), signal.SIGCONT)
+        await_that("the copy gives way", lambda: not self.dev.pid("metaserver"))
         self.says(self.start(), 1, "from before")
         self.lose_marks()
         self.says(self.start("metaserver", *named), 1, "from before", "the primary is at")
         self.says(self.start(), 0)  # it has no way to find the others, but clients have
         self.says(self.shoal("meta", "switch-to", self.json("meta", "standby", "status")["primary"]), 0)
-        self.stop("metaserver")
+        self.dev.stop("metaserver")
         self.type_in(self.says(self.start("metaserver", *named), 1), "set-aside")
         self.assertTrue(list(self.data.glob(".before-*/db/CURRENT")))
 
@@ -357,7 +329,7 @@ class Three(Case):
             self.assertGreaterEqual(fetch(url + "api/history/day")["samples"][0]["window_seconds"], 5)
             self.assertEqual(fetch(url + "api/events")["events"][:len(events)], events)
 
-        self.stop("metaserver", how=signal.SIGKILL)
+        self.dev.stop("metaserver", how=signal.SIGKILL)
         await_that("the page tells of the take-over", lambda: fetch(url + "api/events")["events"] != events)
         expect_all()
         self.says(self.start(), 0)

@@ -18,7 +18,9 @@ import traceback
 from collections.abc import Callable, Iterator
 
 from harm import copy
-from dev_cluster import Cluster, etcd_of, holds_within
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
+from dev_cluster import Cluster, etcd_of, holds_within  # noqa: E402
 
 WITHIN = 60  # seconds
 

@@ -6,8 +6,10 @@ import multiprocessing
 import os
 import pathlib
 import random
+import sys
 
-from dev_cluster import holds_within
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
+from dev_cluster import holds_within  # noqa: E402
 
 BLOCK = 4096
 STEPS = 40  # of a stage

@@ -5,13 +5,14 @@ import json
 import os
 import pathlib
 import signal
+import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
 
-def holds_within(seconds: float, condition: Callable[[], bool]) -> bool:
+def holds_within(seconds: float, condition: Callable[[], object]) -> bool:
     end = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > end:
@@ -20,12 +21,29 @@ def holds_within(seconds: float, condition: Callable[[], bool]) -> bool:
     return True
 
 
+def await_that(what: str, condition: Callable[[], object], seconds: float = 60) -> None:
+    assert holds_within(seconds, condition), f"not within {seconds} s: {what}"
+
+
+def free_address() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
 def state_of(pid: int) -> str:
     """As ps(1) has it; "Z" also for a process that is gone."""
     try:
         return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
     except OSError:
         return "Z"
+
+
+def has_ended(pid: int) -> bool:
+    """A process shows as a zombie while its other threads still hold its locks and ports."""
+    try:
+        return state_of(pid) == "Z" and len(os.listdir(f"/proc/{pid}/task")) == 1
+    except OSError:
+        return True
 
 
 def etcd_of(metaserver: str) -> str:
@@ -116,6 +134,17 @@ class Cluster:
                 [self.programs / f"shoal-{kind}", "--daemon", *settings], stdout=output, stderr=output
             )
 
+    def try_start(self, server: str, *words: object) -> subprocess.CompletedProcess[str]:
+        """Returns when a metaserver or chunkserver is ready or has refused, with what it said."""
+        program, config = self.programs / f"shoal-{server.partition('-')[0]}", self.folder / f"etc/{server}.conf"
+        return subprocess.run(
+            [program, "--daemon", "--config", config, *map(str, words)],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=120,
+        )
+
     def start(self, *servers: str, seconds: float = 15) -> None:
         """A server may refuse, or wait for something that never comes."""
         starting = [self.begin_start(server) for server in servers]
@@ -126,7 +155,7 @@ class Cluster:
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, how)
-        assert holds_within(60, lambda: all(state_of(pid) == "Z" for pid in pids)), f"{servers} did not end"
+        await_that(f"{servers} end", lambda: all(map(has_ended, pids)))
 
     @contextlib.contextmanager
     def frozen(self, server: str) -> Iterator[None]:
