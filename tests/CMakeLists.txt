@@ -22,44 +22,44 @@ function(shoal_test_limits name seconds)
   set_tests_properties(${name} PROPERTIES TIMEOUT ${seconds} ENVIRONMENT "${environment}")
 endfunction()
 
-# shoal_reuse_precompiled(TARGET LIB...): with the precompiled headers of the first library that has some.
+# shoal_reuse_precompiled(TARGET): with the precompiled headers of all tests (support/CMakeLists.txt).
 function(shoal_reuse_precompiled target)
-  foreach(lib ${ARGN})
-    if(TARGET ${lib})
-      get_target_property(headers ${lib} PRECOMPILE_HEADERS)
-      get_target_property(shared ${lib} POSITION_INDEPENDENT_CODE)  # a program's code is another then
-      if(headers AND NOT shared)
-        target_precompile_headers(${target} REUSE_FROM ${lib})
-        shoal_quiet_precompiled(${target})
-        return()
-      endif()
-    endif()
-  endforeach()
+  target_link_libraries(${target} PRIVATE shoal_test_support)
+  target_precompile_headers(${target} REUSE_FROM shoal_test_support)
+  shoal_quiet_precompiled(${target})
 endfunction()
 
+# shoal_compile_quickly(TARGET): for code that takes longer to compile than to run. With g++ 12, -O0 is no quicker.
+function(shoal_compile_quickly target)
+  shoal_reuse_precompiled(${target})
+  target_compile_options(${target} PRIVATE "$<$<CONFIG:RelWithDebInfo>:-Og;-Wno-maybe-uninitialized>")
+endfunction()
+
+include(support/join.cmake)
 add_custom_target(unit_tests)  # the tests without a label: what `tools/test quick` builds
 
-# shoal_test(NAME SOURCES a_test.cc... [LIBS lib...] [TIMEOUT seconds] [LABELS label...] [ENVIRONMENT VAR=value...])
-# One GoogleTest program build/bin/tests/NAME and one ctest entry of the same name. The default time limit is
-# 120 s. tests/house fails when a *_test.cc is in no such list.
+# shoal_test(NAME SOURCES a_test.cc... [LIBS lib...] [DEFINITIONS MACRO=value...]
+#            [TIMEOUT seconds] [LABELS label...] [ENVIRONMENT VAR=value...] [SERIAL])
+# A target NAME that builds the GoogleTest program build/bin/tests/NAME, and a ctest entry of the same name. The default
+# time limit is 120 s. tests/house fails when a *_test.cc is in no such list.
 function(shoal_test name)
-  cmake_parse_arguments(T "SERIAL" "TIMEOUT" "SOURCES;LIBS;LABELS;ENVIRONMENT" ${ARGN})
+  cmake_parse_arguments(T "SERIAL" "TIMEOUT" "SOURCES;LIBS;DEFINITIONS;LABELS;ENVIRONMENT" ${ARGN})
   if(T_UNPARSED_ARGUMENTS OR NOT T_SOURCES)
     message(FATAL_ERROR "shoal_test(${name}): SOURCES missing, or unknown: ${T_UNPARSED_ARGUMENTS}")
   endif()
   if(NOT T_TIMEOUT)
     set(T_TIMEOUT 120)
   endif()
-  add_executable(${name} ${T_SOURCES})
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
-  target_link_libraries(${name} PRIVATE ${T_LIBS} GTest::gtest GTest::gtest_main)
-  # Tests take longer to compile than to run. -O0 could not use the libraries' precompiled headers.
-  target_compile_options(${name} PRIVATE "$<$<CONFIG:RelWithDebInfo>:-Og;-Wno-maybe-uninitialized>")
-  if(TARGET shoal_test_support)
-    target_link_libraries(${name} PRIVATE shoal_test_support)
+  if(SHOAL_UNITY)
+    shoal_join_test(program ${name} ${T_SOURCES})
+  else()
+    set(program ${name})
+    shoal_test_program(${name} ${T_SOURCES})
+    target_link_libraries(${name} PRIVATE GTest::gtest_main)
   endif()
-  shoal_reuse_precompiled(${name} ${T_LIBS})
-  add_test(NAME ${name} COMMAND ${name})
+  target_link_libraries(${program} PRIVATE ${T_LIBS})
+  target_compile_definitions(${program} PRIVATE ${T_DEFINITIONS})
+  add_test(NAME ${name} COMMAND ${CMAKE_BINARY_DIR}/bin/tests/${name})
   shoal_test_limits(${name} ${T_TIMEOUT} ${T_ENVIRONMENT})
   set_tests_properties(${name} PROPERTIES LABELS "${T_LABELS}")
   if(NOT T_LABELS)
@@ -69,11 +69,13 @@ function(shoal_test name)
     set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
   endif()
 endfunction()
+function(shoal_test_program name)
+  add_executable(${name} ${ARGN})
+  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
+  shoal_compile_quickly(${name})
+endfunction()
 
-# What tests of several folders share: a library `shoal_test_support`, linked to every test when it exists.
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/support/CMakeLists.txt)
-  add_subdirectory(support)
-endif()
+add_subdirectory(support)
 
 # Folders are looked up (sources never are), so that none is forgotten.
 file(GLOB_RECURSE unit_lists CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} unit/CMakeLists.txt)

@@ -3,7 +3,9 @@ find_package(SQLite3 REQUIRED)
 
 add_library(shoal_cluster_test STATIC cluster.cc data.cc load.cc lossy.cc process.cc side.cc standbys.cc)
 target_link_libraries(shoal_cluster_test PUBLIC nlohmann_json::nlohmann_json GTest::gtest Threads::Threads PRIVATE OpenSSL::Crypto)
-shoal_precompile(shoal_cluster_test <tests/cluster/cluster.h> <gtest/gtest.h> <filesystem> <fstream> <regex>)
+shoal_compile_quickly(shoal_cluster_test)
+set_source_files_properties(data.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-O2>)  # it makes gigabytes
+shoal_unity(shoal_cluster_test)
 target_compile_definitions(shoal_cluster_test PUBLIC SHOAL_TEST_BIN="${CMAKE_BINARY_DIR}/bin" SHOAL_SOURCE="${CMAKE_SOURCE_DIR}")
 add_dependencies(shoal_cluster_test shoal shoal-metaserver shoal-chunkserver)
 
@@ -79,8 +81,8 @@ target_link_libraries(client_v1 PRIVATE shoal_api)
 add_dependencies(formats_test client_v1)
 shoal_test(mode_test SOURCES mode_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the same
-  shoal_test(install_test SOURCES install_test.cc package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300 SERIAL)
-  target_compile_definitions(install_test PRIVATE SHOAL_TEST_BUILD="${CMAKE_BINARY_DIR}")
+  shoal_test(install_test SOURCES install_test.cc package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300 SERIAL
+             DEFINITIONS SHOAL_TEST_BUILD="${CMAKE_BINARY_DIR}")
   add_dependencies(install_test libshoal mount.fuse.shoal manuals)
   # Several machines in namespaces; 77: not without root.
   add_test(NAME hosts_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hosts/three_machines.py ${CMAKE_BINARY_DIR})

@@ -15,6 +15,8 @@ if(SHOAL_FUZZER)
   add_compile_options(-Wno-unused-private-field)  # of the unit tests' headers; g++ has no such warning
 else()
   target_sources(shoal_fuzz PRIVATE replay_main.cc)
+  shoal_reuse_precompiled(shoal_fuzz)
+  shoal_unity(shoal_fuzz)
 endif()
 
 # shoal_fuzz_target(NAME_fuzz.cc RUNS number [LIBS lib...]): the program build/bin/fuzz/fuzz_NAME, and a test that takes
@@ -30,6 +32,7 @@ function(shoal_fuzz_target source)
     target_link_options(${target} PRIVATE -fsanitize=fuzzer)
     return()
   endif()
+  shoal_compile_quickly(${target})
   if(SHOAL_SANITIZER STREQUAL "thread")  # 10 to 50 times slower
     math(EXPR F_RUNS "${F_RUNS} / 10")
   endif()

@@ -1,6 +1,7 @@
 # The chunkserver, in process, on a file system in memory.
 add_library(shoal_chunkserver_test STATIC cluster.cc)
 target_link_libraries(shoal_chunkserver_test PUBLIC shoal_chunkserver shoal_test_support GTest::gtest)
+shoal_compile_quickly(shoal_chunkserver_test)
 
 shoal_test(chunkserver_layout SOURCES layout_test.cc LIBS shoal_chunkserver)
 shoal_test(chunkserver_write_order SOURCES write_order_test.cc LIBS shoal_chunkserver)

@@ -91,7 +91,6 @@ TEST_F(ScrubTest, EveryKindOfDamageIsFoundAndReported) {
        }}};
   for (bool restart : {false, true}) {
     uint64_t chunk = restart ? 20 : 10;
-    size_t reports = meta_->bad_reports().size();
     for (const auto& [name, damage] : damages) {
       ++chunk;
       ASSERT_TRUE(Write({0}, chunk, 0, RandomBytes(100000, chunk), true, true).has_value()) << name;
@@ -103,7 +102,6 @@ TEST_F(ScrubTest, EveryKindOfDamageIsFoundAndReported) {
       if (!scrub) {
         EXPECT_EQ(scrub.error().code, name == "deleted" ? ErrorCode::kNoReplica : ErrorCode::kCorrupt) << name;
       }
-      ++reports;
       EXPECT_TRUE(Eventually([&] {
         for (const auto& report : meta_->bad_reports()) {
           if (report.replica().chunk() == chunk) return true;

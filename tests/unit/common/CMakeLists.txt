@@ -2,7 +2,7 @@ shoal_test(task_test SOURCES task_test.cc LIBS shoal_common)
 shoal_test(base_test SOURCES base_test.cc contact_test.cc methods_test.cc printable_test.cc states_test.cc LIBS shoal_common PkgConfig::XXHASH)
 shoal_test(metaservers_test SOURCES metaservers_test.cc LIBS shoal_common)
 shoal_test(rpc_test SOURCES rpc_test.cc LIBS shoal_common)
-add_test(NAME rpc_test_encrypted COMMAND rpc_test)  # the same over encrypted connections
+add_test(NAME rpc_test_encrypted COMMAND ${CMAKE_BINARY_DIR}/bin/tests/rpc_test)  # the same over encrypted connections
 shoal_test_limits(rpc_test_encrypted 120 SHOAL_TEST_ENCRYPTED=1)
 shoal_test(rpc_overload_test SOURCES rpc_overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc LIBS shoal_common)
 shoal_test(rpc_client_key_test SOURCES rpc/client_key_test.cc LIBS shoal_common)

@@ -13,5 +13,3 @@ set_source_files_properties(files_env.cc PROPERTIES COMPILE_OPTIONS -fno-rtti)
 shoal_test(metaserver_power_cut_test SOURCES power_cut_test.cc power_cut.cc restore_cut_test.cc
   LIBS ${libs} shoal_files_env leveldb TIMEOUT 300)
 shoal_test(metaserver_database_test SOURCES database_test.cc LIBS ${libs} shoal_files_env leveldb)
-# They destroy Envs, whose class LevelDB has without RTTI.
-set_source_files_properties(database_test.cc power_cut_test.cc power_cut.cc restore_cut_test.cc PROPERTIES COMPILE_OPTIONS -fno-sanitize=vptr)

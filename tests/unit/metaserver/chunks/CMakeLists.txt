@@ -1,7 +1,7 @@
 # Scripted chunkservers in the test's process.
 add_library(shoal_fake_cluster STATIC fake_cluster.cc)
 target_link_libraries(shoal_fake_cluster PUBLIC shoal_metaserver shoal_test_support GTest::gtest)
-shoal_reuse_precompiled(shoal_fake_cluster shoal_metaserver)
+shoal_compile_quickly(shoal_fake_cluster)
 
 shoal_test(metaserver_chunks_placement_test SOURCES placement_test.cc kept_chains_test.cc roll_call_test.cc room_test.cc
   LIBS shoal_metaserver)
