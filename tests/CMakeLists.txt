@@ -1,6 +1,7 @@
 # Tests. Each folder under unit/ mirrors one of the sources and registers its own with shoal_test.
 find_package(GTest REQUIRED)
 option(SHOAL_LONG "Random tests run at full length, and have a day for it" OFF)
+include(support/schedule.cmake)
 
 # shoal_test_limits(NAME SECONDS [VARIABLE=VALUE...]): its time (three times that under a sanitizer), and its environment.
 function(shoal_test_limits name seconds)
@@ -9,7 +10,7 @@ function(shoal_test_limits name seconds)
   endif()
   if(SHOAL_LONG)
     set(seconds 86400)
-    list(APPEND ARGN SHOAL_LONG=1)
+    list(APPEND ARGN SHOAL_LONG=1 SHOAL_CUTS=200 SHOAL_STEPS=100000)
   endif()
   set(environment
     "ASAN_OPTIONS=detect_leaks=1:abort_on_error=0:detect_stack_use_after_return=0"
@@ -20,6 +21,7 @@ function(shoal_test_limits name seconds)
     "SHOAL_RESULTS=${CMAKE_BINARY_DIR}/Testing/results/${name}"
     ${ARGN})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${seconds} ENVIRONMENT "${environment}")
+  shoal_schedule(${name})
 endfunction()
 
 # shoal_reuse_precompiled(TARGET): with the precompiled headers of all tests (support/CMakeLists.txt).

@@ -1,4 +1,4 @@
-# Tests with real processes and a real mount: they need /dev/fuse. Those that measure times or memory run alone (SERIAL).
+# Tests with real processes and a real mount: they need /dev/fuse. support/schedule.cmake says which run alone (SERIAL).
 find_package(SQLite3 REQUIRED)
 
 add_library(shoal_cluster_test STATIC cluster.cc data.cc load.cc lossy.cc process.cc side.cc standbys.cc)
@@ -31,11 +31,11 @@ shoal_test(real_input_test SOURCES real_input_test.cc LIBS shoal_cluster_test SQ
 shoal_test(see_test SOURCES see_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
 shoal_test(web_test SOURCES web_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(failover_test SOURCES failover_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900 SERIAL)
-shoal_test(balance_test SOURCES balance_test.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 400 SERIAL)
+shoal_test(balance_test SOURCES balance_test.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 400)
 shoal_test(overload_test SOURCES overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 600 SERIAL)
 set(actors ${CMAKE_SOURCE_DIR}/tests/fault)
 shoal_test(kill_points_test SOURCES kill_points_test.cc ${actors}/actors.cc ${actors}/file_actor.cc ${actors}/names_actor.cc
-           LIBS shoal_cluster_test shoal_api LABELS cluster TIMEOUT 900 SERIAL)
+           LIBS shoal_cluster_test shoal_api LABELS cluster TIMEOUT 900)
 shoal_test(standby_test SOURCES standby_test.cc ${actors}/disk_faults.cc ${actors}/faults.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 900 SERIAL)
 foreach(version 2 3)  # they stand for the next two releases
   set(next metaserver-protocol-${version})
@@ -71,7 +71,7 @@ shoal_test(turns_test SOURCES turns_test.cc LIBS shoal_cluster_test LABELS clust
 shoal_test(applications_test SOURCES applications_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(servers_test SOURCES servers_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(hand_in_test SOURCES hand_in_test.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 300)
-shoal_test(power_cut_test SOURCES power_cut_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600 SERIAL)
+shoal_test(power_cut_test SOURCES power_cut_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
 add_dependencies(power_cut_test lossyfs)
 shoal_test(meta_test SOURCES meta_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
 shoal_test(formats_test SOURCES formats_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)

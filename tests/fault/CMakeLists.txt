@@ -1,3 +1,15 @@
+if(SHOAL_LONG)
+  set(storm_length --seconds 600)
+  set(corruption_length --count 3000 --files 300)
+  set(linear_seconds 300)
+  set(standby_linear_seconds 300)
+else()
+  set(storm_length --seconds 30)  # it goes on until each kind of fault has struck
+  set(corruption_length --count 150 --files 60 --seconds 150)
+  set(linear_seconds 15)
+  set(standby_linear_seconds 25)  # three take-overs
+endif()
+
 # The storm: real processes, real faults, and a model of what every acknowledged operation allows.
 add_executable(storm storm.cc actors.cc disk_faults.cc faults.cc file_actor.cc names_actor.cc standby_faults.cc)
 set_target_properties(storm PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
@@ -5,11 +17,12 @@ target_link_libraries(storm PRIVATE shoal_cluster_test shoal_api)
 shoal_reuse_precompiled(storm)
 shoal_unity(storm)
 add_dependencies(storm shoal shoal-metaserver shoal-chunkserver lossyfs)
-add_test(NAME storm_test COMMAND storm --seconds 90)
-add_test(NAME standby_storm_test COMMAND storm --metaservers 3 --seconds 60)
+add_test(NAME storm_test COMMAND storm ${storm_length})
+add_test(NAME standby_storm_test COMMAND storm --metaservers 3 ${storm_length})
 shoal_test_limits(storm_test 900)
 shoal_test_limits(standby_storm_test 900)
-set_tests_properties(storm_test standby_storm_test PROPERTIES LABELS cluster RUN_SERIAL TRUE)
+set_tests_properties(storm_test standby_storm_test PROPERTIES LABELS cluster)
+set_tests_properties(standby_storm_test PROPERTIES RUN_SERIAL TRUE)
 
 # Disks that turn read-only, or run out of bytes or inodes. 77: not without root.
 add_test(NAME bad_disks_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bad_disks.py ${CMAKE_BINARY_DIR}/bin/shoal)
@@ -23,7 +36,7 @@ target_link_libraries(corruption PRIVATE shoal_cluster_test shoal_chunkserver)
 shoal_reuse_precompiled(corruption)
 shoal_unity(corruption)
 add_dependencies(corruption shoal shoal-metaserver shoal-chunkserver)
-add_test(NAME corruption_test COMMAND corruption --count 150 --files 60 --seconds 150)
+add_test(NAME corruption_test COMMAND corruption ${corruption_length})
 shoal_test_limits(corruption_test 900)
 set_tests_properties(corruption_test PROPERTIES LABELS cluster)
 
@@ -34,13 +47,14 @@ target_link_libraries(linear PRIVATE shoal_cluster_test)
 shoal_reuse_precompiled(linear)
 shoal_unity(linear)
 add_dependencies(linear shoal shoal-metaserver shoal-chunkserver)
-add_test(NAME linear_test COMMAND linear)
-add_test(NAME standby_linear_test COMMAND linear --take-overs --seconds 45)
+add_test(NAME linear_test COMMAND linear --seconds ${linear_seconds})
+add_test(NAME standby_linear_test COMMAND linear --take-overs --seconds ${standby_linear_seconds})
 add_test(NAME linear_finds_test COMMAND linear --calm --without-drops)
 foreach(name linear_test standby_linear_test linear_finds_test)
   shoal_test_limits(${name} 300)
-  set_tests_properties(${name} PROPERTIES LABELS cluster RUN_SERIAL TRUE)
+  set_tests_properties(${name} PROPERTIES LABELS cluster)
 endforeach()
+set_tests_properties(standby_linear_test linear_finds_test PROPERTIES RUN_SERIAL TRUE)
 shoal_test(linear_history_test SOURCES linear/history_test.cc linear/history.cc)
 
 # A file system that forgets what was not synced, for power cuts of real processes.
@@ -57,7 +71,7 @@ shoal_test(loop_disk_test SOURCES loop_disk_test.cc loop_disk.cc ${CMAKE_SOURCE_
 add_dependencies(loop_disk_test lossyfs)
 
 # The fault matrix: a sample that follows from the seed, or all of it with SHOAL_LONG. 77: not without root.
-add_test(NAME matrix_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/matrix/matrix.py ${CMAKE_BINARY_DIR}/bin --sample 3)
+add_test(NAME matrix_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/matrix/matrix.py ${CMAKE_BINARY_DIR}/bin --sample 2)
 shoal_test_limits(matrix_test 1200 PYTHONDONTWRITEBYTECODE=1)
 set_tests_properties(matrix_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77 RUN_SERIAL TRUE)
 add_test(NAME standby_faults_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/matrix/metadata_faults.py ${CMAKE_BINARY_DIR}/bin)

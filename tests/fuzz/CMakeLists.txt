@@ -47,6 +47,7 @@ function(shoal_fuzz_target source)
     "UBSAN_OPTIONS=print_stacktrace=1:abort_on_error=1"
     "TSAN_OPTIONS=abort_on_error=1:report_mutex_bugs=0:suppressions=${CMAKE_SOURCE_DIR}/tests/tsan.supp")
   set_tests_properties(${target} PROPERTIES LABELS fuzz TIMEOUT 180 ENVIRONMENT "${environment}")
+  shoal_schedule(${target})
 endfunction()
 
 shoal_fuzz_target(config_fuzz.cc RUNS 10000 LIBS shoal_daemon)

@@ -1,0 +1,31 @@
+# Which tests run beside each other, and in which order. tools/test gives ctest two slots for each processor, and one more.
+# A test takes two, or one if it mostly waits; so there is always room for one that waits.
+#
+# A test is SERIAL (RUN_SERIAL), and has the machine to itself, if
+# - it measures times or memory, or counts on short timeouts, as forced take-overs do; or
+# - it keeps a mount namespace for long. That begins as a copy of this one, and holds the mounts of other tests.
+
+# These begin first, so that no long test is left to run alone at the end. The first five load the machine most, and so
+# mostly meet each other.
+set(shoal_long_tests
+  kill_points_test storm_test linear_test power_cut_test balance_test
+  contracts_python contracts_java corruption_test real_input_test chunkserver_power_cut coherence_test bad_disks_test
+  cli_test commands_alike_test see_test web_test client_locks_test applications_test)
+
+# These need a fifth of a processor or less, their servers included. Those without processes come first, beside the storm: a
+# new cluster could be given the port of a server that the storm has killed.
+set(shoal_waiting_tests
+  metaserver_balance_balancer_test metaserver_chunks_service_test client_engine_test rpc_client_key_test
+  metaserver_chunks_copies_test old_copies_test one_cluster_test client_keys_test refusals_test)
+
+function(shoal_schedule name)
+  if(NOT name IN_LIST shoal_waiting_tests)
+    set_tests_properties(${name} PROPERTIES PROCESSORS 2)
+  endif()
+  set(order ${shoal_long_tests} ${shoal_waiting_tests})
+  list(FIND order ${name} place)
+  if(place GREATER_EQUAL 0)
+    math(EXPR cost "100000 - ${place}")  # above the seconds that ctest remembers of the others
+    set_tests_properties(${name} PROPERTIES COST ${cost})
+  endif()
+endfunction()
