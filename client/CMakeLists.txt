@@ -1,7 +1,8 @@
 # libshoal: the engine (for the mount and the tools) and the public C++ API.
 add_library(shoal_client STATIC
   base/attr.cc
-  session/cluster_clock.cc session/key_user.cc session/lock_users.cc session/open_parts.cc session/patience.cc
+  session/cluster_clock.cc session/hand_in.cc session/keep_alive_sender.cc session/key_user.cc session/lock_users.cc
+  session/meta_link.cc session/open_parts.cc session/patience.cc session/release_sender.cc session/request_sender.cc
   session/servers.cc session/session.cc session/unsynced.cc
   state/chunk_locations.cc state/chunk_writer.cc state/core.cc state/file_lease.cc state/gather.cc state/leases.cc
   state/locator.cc state/uncommitted.cc state/unstable_writes.cc
@@ -11,7 +12,8 @@ add_library(shoal_client STATIC
   sync/fsync.cc sync/loss_check.cc sync/sync_all.cc
   cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/lease_keeper.cc cache/lock_table.cc
   cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/small_files.cc
-  ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/write_admission.cc
+  ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc
+  ops/write_admission.cc
   engine.cc)
 target_link_libraries(shoal_client PUBLIC shoal_common)
 shoal_precompile(shoal_client <client/ops/engine_impl.h> <common/base/log.h>)

@@ -6,13 +6,10 @@
 
 #include "client/ops/engine_impl.h"
 #include "client/read/read_ahead.h"
-#include "common/base/log.h"
-#include "common/proto/mode.pb.h"
 
 namespace shoal::client {
 namespace {
 constexpr Duration kTick = 250ms;
-constexpr Duration kTryUnreached = 5s;
 }  // namespace
 
 // ---- the outside ----
@@ -34,7 +31,7 @@ InodeId Engine::root() const { return impl_->root(); }
 const ClientOptions& Engine::options() const { return impl_->core.options; }
 const std::string& Engine::cluster_uuid() const { return impl_->core.session.cluster_uuid(); }
 void Engine::UseCaches(Caches* caches) { impl_->leases.UseCaches(caches); }
-void Engine::OnRefused(Renew renew) { impl_->core.session.OnRefused(std::move(renew)); }
+void Engine::OnRefused(Renew renew) { impl_->OnRefused(std::move(renew)); }
 uint64_t Engine::LeaseClock() const { return impl_->core.leases.Now(); }
 bool Engine::HeldSince(InodeId inode, uint64_t since) const { return impl_->core.leases.HeldSince(inode, since); }
 void Engine::Forgotten(InodeId inode) {
@@ -58,44 +55,9 @@ size_t Engine::dirty_bytes() const { return impl_->core.dirty_bytes; }
 // ---- start and stop ----
 
 EngineImpl::EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics)
-    : core(loop, std::move(options), metrics) {
-  core.session.OnOpen([this](pb::OpenSessionRequest& request) { FillOpen(request); });
-  core.session.OnAskClosed([this](InodeId inode) { return !core.Find(inode); });
-  core.session.OnLost([this](bool certain) {
-    leases.LoseAll(certain);
-    locks.CheckSession();
-  });
-  core.session.OnOutdated([this](pb::Method method, google::protobuf::MessageLite& request) {
-    if (method != pb::COMMIT_WRITE) return;
-    auto& commit = static_cast<pb::CommitWriteRequest&>(request);
-    const StatePtr state = core.Find(InodeId(commit.inode()));
-    if (state && (commit.expected_change() == 0 || state->lease.IsDiscarding()))
-      commit.set_expected_change(state->lease.expected_change());
-  });
-  core.session.OnLockLost([this](const pb::OpenSessionResponse& response) { locks.Lose(response); });
+    : core(loop, std::move(options), metrics, *this) {
   locks.OnLost([this](const StatePtr& state) { leases.Discard(state); });
-  core.session.OnResumed([this] { core.leases.NamesTermOver(); });
-  core.session.OnRecall([this](Request request) { leases.Recall(std::move(request)); });
-  core.session.OnMode([this](Request request) { HearMode(std::move(request)); });
-  core.session.OnRights([this](const pb::ClientRights& rights) {
-    if (std::exchange(key_, rights.serial()) != rights.serial()) core.servers.Renew();
-    const bool allowed = key_allows_.has_value();
-    key_allows_ = Status();
-    if (rights.read_only()) key_allows_ = Fail(ErrorCode::kReadOnly, "the key '" + rights.name() + "' is read-only");
-    if (!allowed || !key_allows_) core.may_write = key_allows_;
-  });
   core.servers.unreached.OnNew([this] { core.session.KeepAliveSoon(); });
-  core.session.OnKeepAlive(
-      [this](pb::KeepAliveRequest& request) { core.servers.unreached.Fill(request.mutable_unreachable()); },
-      [this](const pb::KeepAliveResponse& response) {
-        core.servers.unreached.Forget(response.not_serving());
-        for (std::string& address : core.servers.unreached.addresses())
-          core.tasks.Spawn(TryUnreached(std::move(address)));
-      });
-}
-
-Task<void> EngineImpl::TryUnreached(std::string address) {
-  (void)co_await core.servers.Connect(std::move(address), kTryUnreached);
 }
 
 Task<Status> EngineImpl::Start() {
@@ -180,40 +142,6 @@ void EngineImpl::ArmTick() {
     sync_all.SyncIfMany();
     if (!core.stopping) ArmTick();
   });
-}
-
-// ---- the session ----
-
-void EngineImpl::FillOpen(pb::OpenSessionRequest& request) {
-  leases.FillOpen(request);
-  for (const auto& [inode, state] : core.states) {
-    for (int i = 0; i < state->opens.count(); ++i) request.add_open_inodes(inode.value);
-    (void)state->opens.TakeUnreported();
-  }
-  locks.FillOpen(request);
-}
-
-void EngineImpl::HearMode(Request request) {
-  pb::ModeNotice notice;
-  if (Status parsed = request.Parse(notice); !parsed) return request.AnswerError(parsed.error());
-  if (notice.has_spacious()) core.space.Hear(notice.spacious());
-  if (notice.read_only()) {
-    Status refusal = Fail(ErrorCode::kReadOnly, "the file system is read-only: " + notice.reason());
-    if (core.may_write || core.may_write.error().message != refusal.error().message)
-      LogWarning("{}", refusal.error().message);
-    core.may_write = std::move(refusal);
-    return core.tasks.Spawn(WriteOut(std::move(request)));
-  }
-  if (!core.may_write && key_allows_) LogWarning("the file system is writable again");
-  core.may_write = key_allows_;
-  if (notice.has_spacious() && !notice.spacious()) return core.tasks.Spawn(WriteOut(std::move(request)));
-  request.Answer(pb::ModeNoticeAnswer());
-}
-
-Task<void> EngineImpl::WriteOut(Request request) {
-  co_await writer.FlushAll();
-  co_await core.session.EarlyAnswered();
-  request.Answer(pb::ModeNoticeAnswer());
 }
 
 }  // namespace shoal::client

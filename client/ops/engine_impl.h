@@ -26,12 +26,13 @@
 namespace shoal::client {
 
 // See Engine, whose operations use these parts; each part knows those above it. Owner: the Engine; lives on its loop.
-class EngineImpl {
+class EngineImpl final : private SessionListener {
  public:
   EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics);
   Task<Status> Start();
   Task<Status> Stop(Duration timeout);
   InodeId root() const { return root_; }
+  void OnRefused(Engine::Renew renew) { renew_ = std::move(renew); }
 
   Core core;
   Locator locator{core};
@@ -52,17 +53,28 @@ class EngineImpl {
 
  private:
   Task<Status> FindRoot();
-  Task<void> TryUnreached(std::string address);
   void ArmTick();
-  // What the session must know when it is opened or resumed.
-  void FillOpen(pb::OpenSessionRequest& request);
-  // Browse-only mode begins or ends. Answered when all is written out.
-  void HearMode(Request request);
+
+  // ---- SessionListener: session_events.cc ----
+  void FillOpen(pb::OpenSessionRequest& request) override;
+  void HearRights(const pb::ClientRights& rights) override;
+  void LocksLost(const pb::OpenSessionResponse& response) override;
+  void Resumed() override;
+  void LeasesLost(bool certain) override;
+  void AmendOutdated(pb::Method method, google::protobuf::MessageLite& request) override;
+  void HearRecall(Request request) override;
+  void HearMode(Request request) override;
+  void FillKeepAlive(pb::KeepAliveRequest& request) override;
+  void HearKeepAlive(const pb::KeepAliveResponse& response) override;
+  bool IsClosed(InodeId inode) const override;
+  std::shared_ptr<const Cred> RenewCredentials(const Cred& refused) override;
   Task<void> WriteOut(Request request);
+  Task<void> TryUnreached(std::string address);
 
   InodeId root_ = kRootInode;
   uint32_t key_ = 0;   // serial number of the client's key; 0: it has the cluster's
   Status key_allows_;  // an error with a key that is read-only
+  Engine::Renew renew_;
   std::unique_ptr<EventLoop::Timer> tick_;
 };
 

@@ -16,10 +16,10 @@ Task<void> RefreshAlone(Core& core, StatePtr state) { (void)co_await core.Refres
 
 }  // namespace
 
-Core::Core(EventLoop& l, ClientOptions o, Metrics& m)
+Core::Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener)
     : loop(l),
       options(std::move(o)),
-      session(l, options, context),
+      session(l, options, context, listener),
       servers(l, context),
       tasks(l),
       room(l),

@@ -17,7 +17,7 @@ namespace shoal::client {
 
 // The loop, the connections, the table of inodes, the counters. Owner: EngineImpl; lives on its loop. No errors.
 struct Core {
-  Core(EventLoop& l, ClientOptions o, Metrics& m);
+  Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener);
 
   EventLoop& loop;
   const ClientOptions options;

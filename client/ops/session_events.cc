@@ -1,0 +1,100 @@
+// What the engine does when its session asks or tells something (SessionListener).
+#include "client/ops/engine_impl.h"
+#include "common/base/log.h"
+#include "common/proto/mode.pb.h"
+
+namespace shoal::client {
+namespace {
+constexpr Duration kTryUnreached = 5s;
+}  // namespace
+
+// ---- a session is opened or resumed ----
+
+void EngineImpl::FillOpen(pb::OpenSessionRequest& request) {
+  leases.FillOpen(request);
+  for (const auto& [inode, state] : core.states) {
+    for (int i = 0; i < state->opens.count(); ++i) request.add_open_inodes(inode.value);
+    (void)state->opens.TakeUnreported();
+  }
+  locks.FillOpen(request);
+}
+
+void EngineImpl::HearRights(const pb::ClientRights& rights) {
+  if (std::exchange(key_, rights.serial()) != rights.serial()) core.servers.Renew();
+  const bool allowed = key_allows_.has_value();
+  key_allows_ = Status();
+  if (rights.read_only()) key_allows_ = Fail(ErrorCode::kReadOnly, "the key '" + rights.name() + "' is read-only");
+  if (!allowed || !key_allows_) core.may_write = key_allows_;
+}
+
+void EngineImpl::LocksLost(const pb::OpenSessionResponse& response) { locks.Lose(response); }
+
+void EngineImpl::Resumed() { core.leases.NamesTermOver(); }
+
+// ---- leases ----
+
+void EngineImpl::LeasesLost(bool certain) {
+  leases.LoseAll(certain);
+  locks.CheckSession();
+}
+
+void EngineImpl::AmendOutdated(pb::Method method, google::protobuf::MessageLite& request) {
+  if (method != pb::COMMIT_WRITE) return;
+  auto& commit = static_cast<pb::CommitWriteRequest&>(request);
+  const StatePtr state = core.Find(InodeId(commit.inode()));
+  if (state && (commit.expected_change() == 0 || state->lease.IsDiscarding()))
+    commit.set_expected_change(state->lease.expected_change());
+}
+
+// ---- requests of the metaserver ----
+
+void EngineImpl::HearRecall(Request request) { leases.Recall(std::move(request)); }
+
+// Browse-only mode begins or ends. Answered when all is written out.
+void EngineImpl::HearMode(Request request) {
+  pb::ModeNotice notice;
+  if (Status parsed = request.Parse(notice); !parsed) return request.AnswerError(parsed.error());
+  if (notice.has_spacious()) core.space.Hear(notice.spacious());
+  if (notice.read_only()) {
+    Status refusal = Fail(ErrorCode::kReadOnly, "the file system is read-only: " + notice.reason());
+    if (core.may_write || core.may_write.error().message != refusal.error().message)
+      LogWarning("{}", refusal.error().message);
+    core.may_write = std::move(refusal);
+    return core.tasks.Spawn(WriteOut(std::move(request)));
+  }
+  if (!core.may_write && key_allows_) LogWarning("the file system is writable again");
+  core.may_write = key_allows_;
+  if (notice.has_spacious() && !notice.spacious()) return core.tasks.Spawn(WriteOut(std::move(request)));
+  request.Answer(pb::ModeNoticeAnswer());
+}
+
+Task<void> EngineImpl::WriteOut(Request request) {
+  co_await writer.FlushAll();
+  co_await core.session.EarlyAnswered();
+  request.Answer(pb::ModeNoticeAnswer());
+}
+
+// ---- KEEP_ALIVE ----
+
+void EngineImpl::FillKeepAlive(pb::KeepAliveRequest& request) {
+  core.servers.unreached.Fill(request.mutable_unreachable());
+}
+
+void EngineImpl::HearKeepAlive(const pb::KeepAliveResponse& response) {
+  core.servers.unreached.Forget(response.not_serving());
+  for (std::string& address : core.servers.unreached.addresses()) core.tasks.Spawn(TryUnreached(std::move(address)));
+}
+
+Task<void> EngineImpl::TryUnreached(std::string address) {
+  (void)co_await core.servers.Connect(std::move(address), kTryUnreached);
+}
+
+bool EngineImpl::IsClosed(InodeId inode) const { return !core.Find(inode); }
+
+// ---- refusals ----
+
+std::shared_ptr<const Cred> EngineImpl::RenewCredentials(const Cred& refused) {
+  return renew_ ? renew_(refused) : nullptr;
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,127 @@
+#include "client/session/meta_link.h"
+
+#include <algorithm>
+#include <random>
+
+#include "common/base/log.h"
+#include "common/cluster/contact.h"
+
+namespace shoal::client {
+namespace {
+
+std::string RandomHex() {
+  std::random_device random;
+  std::string text;
+  for (int i = 0; i < 4; ++i) text += fmt::format("{:08x}", random());
+  return text;
+}
+
+// `first`: there was no session yet. Later whatever has the metaserver's port by mistake will go away.
+bool Final(ErrorCode code, bool first) {
+  return (first && code == ErrorCode::kBadMessage) || code == ErrorCode::kAuthFailed ||
+         code == ErrorCode::kWrongCluster || code == ErrorCode::kCancelled || code == ErrorCode::kRestored ||
+         code == ErrorCode::kAccessDenied;
+}
+
+}  // namespace
+
+MetaLink::MetaLink(EventLoop& loop, RpcContext& context, const std::vector<Address>& addresses,
+                   SessionListener& listener, std::function<Task<Status>(std::shared_ptr<Connection>)> open)
+    : loop_(loop),
+      listener_(listener),
+      metaservers_(loop, context, addresses, &dispatcher_),
+      client_uuid_(RandomHex()) {
+  metaservers_.OnConnect(std::move(open));
+  dispatcher_.On(pb::RECALL_LEASES, [this](Request request) { listener_.HearRecall(std::move(request)); });
+  dispatcher_.On(pb::SET_MODE, [this](Request request) { listener_.HearMode(std::move(request)); });
+}
+
+// ---- connecting ----
+
+Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline) {
+  Error last;
+  for (;;) {
+    bool hopeless = state_ == SessionState::kStarting;
+    for (size_t i = 0; i < metaservers_.size(); ++i) {
+      if (closed()) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+      Duration patience = std::min<Duration>(5s, std::max<Duration>(deadline - Now(), 1ms));
+      Result<std::shared_ptr<Connection>> made = co_await metaservers_.Get(patience);
+      if (made) co_return made;
+      last = made.error();
+      if (Final(last.code, state_ == SessionState::kStarting)) co_return Fail(last);
+      hopeless = hopeless && IsUnknownHost(last);
+    }
+    if (hopeless) co_return Fail(UnknownHosts());
+    auto now = Now();
+    if (now >= deadline) co_return Fail(NobodyAnswers(last));
+    co_await loop_.Sleep(std::min<Duration>(deadline - now, 50ms));
+  }
+}
+
+Error MetaLink::UnknownHosts() const {
+  std::string names;
+  for (const Address& one : metaservers_.addresses()) names += (names.empty() ? "'" : " or '") + one.host + "'";
+  return {ErrorCode::kInvalidArgument, "no machine is known as " + names + ": check the name of the metaserver",
+          ErrorReason::kUnknownHost};
+}
+
+Error MetaLink::NobodyAnswers(const Error& last) const {
+  std::string all;
+  for (const Address& one : metaservers_.addresses()) all += (all.empty() ? "" : ", ") + one.ToString();
+  return {ErrorCode::kTimeout,
+          "no metaserver answers at " + all + " (" + last.message +
+              "); check that shoal-metaserver is running there, and that meta= has its address",
+          last.reason};
+}
+
+// ---- changes of the state ----
+
+void MetaLink::Opened(uint64_t session) {
+  session_ = session;
+  refusal_.clear();
+  if (state_ != SessionState::kRestored && !closed()) state_ = SessionState::kOpen;
+}
+
+void MetaLink::Ended() {
+  session_ = 0;
+  if (state_ == SessionState::kOpen) state_ = SessionState::kEnded;
+}
+
+void MetaLink::EndedOn(Connection& connection, const Error& why) {
+  if (connection.closed()) return;  // somebody else saw it first
+  Ended();
+  connection.Close(why);
+  LoseLeases();  // now: it may be long until there is another
+}
+
+void MetaLink::Abandon() {
+  client_uuid_ = RandomHex();
+  Ended();
+}
+
+// Nothing that is cached may be used any more. A new key in its file is taken.
+void MetaLink::Refused(const Error& why) {
+  if (state_ == SessionState::kOpen || state_ == SessionState::kEnded) state_ = SessionState::kRefused;
+  if (std::exchange(refusal_, why.message) == why.message) return;
+  LogError("the metaserver refuses this client: {}", why.message);
+  LoseLeases();
+}
+
+// Nothing of before may be used or written out: locations and grants go.
+void MetaLink::Restored(const std::string& what) {
+  if (!closed()) state_ = SessionState::kRestored;
+  LogError("{}", what);
+  LoseLeases();
+}
+
+void MetaLink::Close() {
+  state_ = SessionState::kClosed;
+  metaservers_.Close();
+}
+
+void MetaLink::LoseLeases(bool certain) {
+  ++losses_;
+  listener_.LeasesLost(certain);
+}
+
+}  // namespace shoal::client

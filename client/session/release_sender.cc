@@ -1,0 +1,61 @@
+#include "client/session/release_sender.h"
+
+#include <algorithm>
+
+namespace shoal::client {
+namespace {
+
+constexpr size_t kReleaseBatch = 256;
+constexpr size_t kMaxReleased = 65536;  // in one message
+constexpr Duration kReleaseDelay = 10ms;
+
+}  // namespace
+
+void ReleaseSender::Released(InodeId inode) {
+  released_.push_back(inode);
+  if (link_.closed() || sending_) return;
+  if (released_.size() >= kReleaseBatch) {
+    tasks_.Spawn(Send());
+  } else if (!timer_) {
+    timer_ = loop_.RunAfter(kReleaseDelay, [this] {
+      timer_.reset();
+      if (!link_.closed() && !sending_) tasks_.Spawn(Send());
+    });
+  }
+}
+
+Task<void> ReleaseSender::Send() {
+  sending_ = true;
+  while (!released_.empty() && !link_.closed()) {
+    std::shared_ptr<Connection> connection = link_.current();
+    if (!connection) break;  // KeepAliveSender calls again when there is one
+    pb::ReleaseRequest request;
+    request.set_session(link_.session());
+    const auto first = released_.end() - static_cast<ptrdiff_t>(std::min(released_.size(), kMaxReleased));
+    const std::vector<InodeId> sent(first, released_.end());
+    released_.erase(first, released_.end());
+    for (InodeId inode : sent) request.add_inodes(inode.value);
+    PendingReply pending = connection->Call(pb::RELEASE, request, Payload(), MetaLink::kTryTime);
+    Result<Reply> reply = co_await pending;
+    if (!reply && reply.error().code != ErrorCode::kSessionEnded)
+      unsure_.insert(unsure_.end(), sent.begin(), sent.end());
+  }
+  sending_ = false;
+}
+
+void ReleaseSender::FillOpen(pb::OpenSessionRequest& request) const {
+  for (InodeId inode : released_) request.add_open_inodes(inode.value);
+}
+
+void ReleaseSender::FillKeepAlive(pb::KeepAliveRequest& request, const SessionListener& listener) {
+  const auto open =
+      std::stable_partition(unsure_.begin(), unsure_.end(), [&](InodeId inode) { return listener.IsClosed(inode); });
+  const auto told = std::min<ptrdiff_t>(open - unsure_.begin(), kMaxReleased);
+  for (auto it = unsure_.begin(); it != unsure_.begin() + told; ++it) request.add_released(it->value);
+}
+
+void ReleaseSender::KeepAliveAnswered(const pb::KeepAliveRequest& request) {
+  unsure_.erase(unsure_.begin(), unsure_.begin() + request.released_size());
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,192 @@
+#include "client/session/request_sender.h"
+
+#include <fcntl.h>
+#include <linux/falloc.h>
+
+#include <algorithm>
+
+#include "client/session/lock_users.h"
+#include "common/rpc/methods.h"
+
+namespace shoal::client {
+namespace {
+
+constexpr size_t kMaxEarly = 128;  // early calls without an answer, near the metaserver
+
+// Of a method that kMayDiscard: whether this request discards data.
+bool Discards(pb::Method method, const google::protobuf::MessageLite& request) {
+  switch (method) {
+    case pb::SET_ATTR: return static_cast<const pb::SetAttrRequest&>(request).has_size();
+    case pb::OPEN: return static_cast<const pb::OpenRequest&>(request).flags() & O_TRUNC;
+    case pb::FALLOCATE:
+      return static_cast<const pb::FallocateRequest&>(request).mode() & ~uint32_t{FALLOC_FL_KEEP_SIZE};
+    default: return true;
+  }
+}
+
+// In a new session. `unsure`: it may have been done in the old one.
+bool MayRepeat(pb::Method method, const google::protobuf::MessageLite& request, const pb::Caller& caller, bool unsure) {
+  if (caller.early()) return true;  // it names what it is meant for (Caller.late)
+  if (!HasTrait(method, kRepeatable)) return false;
+  return !unsure || !HasTrait(method, kMayDiscard) || !Discards(method, request);
+}
+
+}  // namespace
+
+RequestSender::RequestSender(EventLoop& loop, const ClientOptions& options, MetaLink& link, SessionListener& listener,
+                             Unsynced& unsynced, ReleaseSender& releases, KeepAliveSender& keep_alive)
+    : loop_(loop),
+      options_(options),
+      link_(link),
+      listener_(listener),
+      unsynced_(unsynced),
+      releases_(releases),
+      keep_alive_(keep_alive),
+      slot_free_(loop),
+      early_answered_(loop),
+      reads_(loop, kMaxReads) {}
+
+void RequestSender::NewSession(uint32_t slots) {
+  slots_.Reset(slots);
+  slot_free_.WakeAll();
+}
+
+void RequestSender::Close() {
+  slot_free_.WakeAll();
+  early_answered_.WakeAll();
+}
+
+// ---- early calls ----
+
+bool RequestSender::HasRoomForEarly() const {
+  if (unsynced_.Full() || !link_.current() || !slots_.HasRoomForEarly()) return false;
+  if (early_.empty() || link_.liveness().IsFar()) return true;
+  return early_.size() < kMaxEarly && Now() - early_.oldest() < options_.early_patience;
+}
+
+Task<void> RequestSender::EarlyAnswered() {
+  const uint64_t next = early_.last() + 1;
+  while (early_.LastBelow(next) != 0 && !link_.closed()) co_await early_answered_.Wait();
+}
+
+// ---- slots ----
+
+// How many slots must stay free for others. `early`: the call's number, or 0. Early calls of a session that was
+// replaced come first, since all that was asked later waits for them.
+size_t RequestSender::SlotsToLeave(pb::Method method, uint64_t early) const {
+  if (early) return 0;
+  return early_.WithoutSlot(slots_.epoch()) + (HasTrait(method, kWritesOut) ? 0 : slots_.ForWritingOut());
+}
+
+Task<RequestSender::Slot> RequestSender::TakeSlot(pb::Method method, uint64_t early) {
+  while (slots_.free() <= SlotsToLeave(method, early) && !link_.closed()) co_await slot_free_.Wait();
+  Slot slot;
+  if (!link_.closed()) {
+    slot = slots_.Take();
+    if (early) early_.GotSlot(early, slot.epoch);
+  }
+  co_return slot;
+}
+
+// ---- sending ----
+
+Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller,
+                                        CallKind kind, Duration try_time, uint64_t losses) {
+  const uint64_t lock_losses = lock_losses_;
+  if (kind == CallKind::kRead || kind == CallKind::kEarlyOpen || kind == CallKind::kUnqueued) {
+    const bool queued = kind == CallKind::kRead && method != pb::GET_EXTENTS;  // a recall may wait for a read
+    if (queued && !reads_.TryAcquire()) co_await reads_.Acquire();
+    Result<Reply> reply = co_await Attempts(method, request, caller, kind, nullptr, try_time, losses, lock_losses);
+    if (queued) reads_.Release();
+    co_return reply;
+  }
+  const uint64_t early = kind == CallKind::kEarly ? early_.Add(Now(), slots_.epoch()) : 0;
+  if (early) caller->set_early(early);
+  if (unsynced_.Full()) co_await keep_alive_.WaitForRoom();
+  Slot slot = co_await TakeSlot(method, early);
+  Result<Reply> reply = co_await Attempts(method, request, caller, kind, &slot, try_time, losses, lock_losses);
+  if (early) {
+    early_.Answered(early);
+    if (!early_answered_.empty()) early_answered_.WakeAll();
+    slot_free_.WakeAll();
+  }
+  if (slots_.Give(slot, reply || reply.error().code != ErrorCode::kTimeout)) slot_free_.WakeAll();
+  co_return reply;
+}
+
+Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf::MessageLite& request,
+                                            pb::Caller* caller, CallKind kind, Slot* slot, Duration try_time,
+                                            uint64_t losses, uint64_t lock_losses) {
+  const bool early = kind == CallKind::kEarly;  // its caller is gone: it must succeed, however long that takes
+  const uint64_t before = early ? caller->early() : early_.last() + 1;
+  const uint64_t told = told_;
+  SteadyTime deadline =
+      early ? SteadyTime::max()
+            : Now() + std::max(options_.timeout, try_time > MetaLink::kTryTime ? try_time : Duration{0});
+  Duration backoff = 10ms;
+  bool sent = false, unsure = false;
+  for (;;) {
+    if (link_.closed()) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+    std::shared_ptr<Connection> connection = link_.current();
+    if (!connection) {
+      Result<std::shared_ptr<Connection>> made = co_await link_.Connect(deadline);
+      if (!made) co_return Fail(std::move(made).error());
+      connection = *made;
+    }
+    if (kind == CallKind::kUnderLock && lock_losses != lock_losses_) co_return LockLost();
+    if (slot && slot->epoch != slots_.epoch()) {
+      if (sent && !MayRepeat(method, request, *caller, unsure)) {
+        co_return Fail(ErrorCode::kSessionEnded,
+                       "the metaserver closed this client's session: the operation may or may not have been done");
+      }
+      *slot = co_await TakeSlot(method, early ? before : 0);
+      continue;
+    }
+    if (caller) {
+      caller->set_session(link_.session());
+      caller->set_after(early_.LastBelow(before));
+      caller->set_late(early && losses != link_.losses());
+      caller->set_open_reported((early || kind == CallKind::kEarlyOpen) && told != told_);
+      if (slot) {
+        caller->set_slot(slot->number);
+        caller->set_sequence(slot->sequence);
+      }
+    }
+    if (losses != link_.losses()) listener_.AmendOutdated(method, request);
+    sent = true;
+    const SteadyTime began = Now();
+    const BootTime asked = BootNow();
+    PendingReply pending = connection->Call(method, request, Payload(), std::min<Duration>(try_time, deadline - Now()));
+    Result<Reply> reply = co_await pending;
+    if (reply) link_.liveness().Heard(asked, BootNow());
+    if (reply && unsure && kind == CallKind::kRead && method == pb::OPEN) {
+      releases_.MayCountTwice(InodeId(static_cast<const pb::OpenRequest&>(request).inode()));
+    }
+    if (reply && slot && HasTrait(method, kHandedIn)) Keep(method, request, *reply);
+    if (reply || !IsSentAgain(reply.error().code)) co_return reply;
+    if (reply.error().code == ErrorCode::kSessionEnded && !options_.open_session) co_return reply;
+    ErrorCode code = reply.error().code;
+    unsure |= code == ErrorCode::kUnavailable || code == ErrorCode::kTimeout;
+    if (Now() >= deadline) {
+      if (code == ErrorCode::kNotEnoughServers || code == ErrorCode::kNotReady) co_return reply;
+      co_return Fail(ErrorCode::kTimeout, "no answer from the metaserver: " + reply.error().message);
+    }
+    if (code == ErrorCode::kSessionEnded) link_.EndedOn(*connection, reply.error());
+    // Silence is the connection's end; of one that answers others, this request alone waits for something.
+    if (code == ErrorCode::kTimeout && try_time <= MetaLink::kTryTime && connection->last_received() < began)
+      connection->Close(reply.error());
+    if (!connection->closed()) {  // it has answered: not yet
+      Duration pause = std::min<Duration>(backoff, deadline - Now());
+      backoff = std::min<Duration>(backoff * 2, 500ms);
+      co_await loop_.Sleep(pause);
+    }
+  }
+}
+
+void RequestSender::Keep(pb::Method method, const google::protobuf::MessageLite& request, const Reply& reply) {
+  const bool first = unsynced_.empty();
+  unsynced_.Keep(reply.txn, method, request, reply.message.view());
+  keep_alive_.UnsyncedHasGrown(first);
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,77 @@
+// RequestSender: sends a request to the metaserver until it has an answer.
+#pragma once
+
+#include "client/base/options.h"
+#include "client/base/semaphore.h"
+#include "client/session/early_queue.h"
+#include "client/session/keep_alive_sender.h"
+#include "client/session/meta_link.h"
+#include "client/session/release_sender.h"
+#include "client/session/request_slots.h"
+#include "client/session/unsynced.h"
+
+namespace shoal::client {
+
+// Whether a request changes something: then it has a slot and a sequence number, and is executed once however often it
+// is sent. kEarly: the same, and whoever wants it has been told the outcome already (MayCallEarly). kEarlyOpen: it
+// changes nothing but that a file is open, which somebody has been told. kUnderLock: as kMutate, but it is not sent any
+// more once a lock was lost (kIo). Only so many of kRead are under way at once; kUnqueued is the same without that, for
+// what others may wait for, and for what has a limit of its own.
+enum class CallKind { kRead, kMutate, kEarly, kEarlyOpen, kUnderLock, kUnqueued };
+
+// It waits for a slot, sends again over new connections and, where that does no harm, in a new session, and keeps the
+// order of early calls. What was answered and is not yet durable goes to Unsynced. Owner: Session; lives on its loop.
+// Errors: see Session.
+class RequestSender {
+ public:
+  RequestSender(EventLoop& loop, const ClientOptions& options, MetaLink& link, SessionListener& listener,
+                Unsynced& unsynced, ReleaseSender& releases, KeepAliveSender& keep_alive);
+
+  // `caller`: the request's; null if it has none, and then `kind` is kRead. `try_time`: how long one attempt may take.
+  // `losses`: MetaLink::losses when the request was made.
+  Task<Result<Reply>> Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller, CallKind kind,
+                           Duration try_time, uint64_t losses);
+
+  // Whether a kEarly request would be sent at once, and not too many of them are without an answer.
+  bool HasRoomForEarly() const;
+  // Ends when all of them that were begun until now are answered.
+  Task<void> EarlyAnswered();
+
+  // A lock is lost: no kUnderLock request that was made until now is sent any more.
+  void LoseLock() { ++lock_losses_; }
+  // An OPEN_SESSION tells what is open, and with that the opens of the requests that were made until now.
+  void OpensTold() { ++told_; }
+  // The slots of the session before are void.
+  void NewSession(uint32_t slots);
+  uint32_t slots() const { return slots_.count(); }
+  // After the link's Close: ends all waits.
+  void Close();
+
+ private:
+  using Slot = RequestSlots::Slot;
+  // A server stops reading a connection with 4096 requests in work, and would hear no sign of life.
+  static constexpr size_t kMaxReads = 3072;
+
+  Task<Result<Reply>> Attempts(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller,
+                               CallKind kind, Slot* slot, Duration try_time, uint64_t losses, uint64_t lock_losses);
+  size_t SlotsToLeave(pb::Method method, uint64_t early) const;
+  Task<Slot> TakeSlot(pb::Method method, uint64_t early);
+  void Keep(pb::Method method, const google::protobuf::MessageLite& request, const Reply& reply);
+
+  EventLoop& loop_;
+  const ClientOptions& options_;
+  MetaLink& link_;
+  SessionListener& listener_;
+  Unsynced& unsynced_;
+  ReleaseSender& releases_;
+  KeepAliveSender& keep_alive_;
+  RequestSlots slots_;
+  WaitList slot_free_;
+  EarlyQueue early_;
+  WaitList early_answered_;
+  Semaphore reads_;
+  uint64_t lock_losses_ = 0;
+  uint64_t told_ = 0;
+};
+
+}  // namespace shoal::client
