@@ -1,13 +1,27 @@
-// What a copy of a file takes over from its original, whoever copies.
+// What a copy of a file takes over from its original, whoever copies: the API's CopyTree (copy_tree.cc), or `shoal cp`
+// (tools/cli/files/copier.h). These differ in their walks. The first makes a new tree within one cluster, on the
+// engine's loop; the second merges into what exists, between any two file systems, on threads, and can be resumed.
 #pragma once
 
 #include <sys/stat.h>
 
+#include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "client/base/attr.h"
 
 namespace shoal::client {
+
+// Until a copy is whole and gets the original's mode, only who makes it may use it.
+inline constexpr uint32_t kUnfinishedFileMode = 0600;
+inline constexpr uint32_t kUnfinishedDirectoryMode = 0700;
+
+// Extended attributes: names and values.
+using Xattrs = std::vector<std::pair<std::string, std::string>>;
+
+inline bool HasXattrsToCopy(const Attr& original) { return !original.no_xattrs && !S_ISLNK(original.mode); }
 
 // What servers and the system keep for themselves is not copied.
 inline bool IsCopiedXattr(std::string_view name) {

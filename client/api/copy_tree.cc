@@ -112,7 +112,7 @@ Task<Status> TreeCopy::Run(Attr from, InodeId to_parent, std::string to_name) {
 }
 
 Task<void> TreeCopy::CopyDirectory(Attr from, Target to) {
-  Result<Attr> made = co_await engine_.Mkdir(shared_.cred, to.directory, to.name, 0700);
+  Result<Attr> made = co_await engine_.Mkdir(shared_.cred, to.directory, to.name, client::kUnfinishedDirectoryMode);
   if (!made) {
     Failed(to.path, std::move(made).error());
     co_return;
@@ -180,8 +180,8 @@ Task<Result<InodeId>> TreeCopy::CopyFile(const Attr& from, const Target& to) {
   Result<client::Opened> source = co_await engine_.Open(shared_.cred, from.inode, O_RDONLY);
   if (!source) co_return Fail(std::move(source).error());
   const std::string part = ".shoal-copy-" + std::to_string(random_());
-  Result<client::Opened> made =
-      co_await engine_.Create(shared_.cred, to.directory, part, 0600, O_WRONLY | O_CREAT | O_EXCL);
+  Result<client::Opened> made = co_await engine_.Create(shared_.cred, to.directory, part, client::kUnfinishedFileMode,
+                                                        O_WRONLY | O_CREAT | O_EXCL);
   if (!made) {
     (void)co_await engine_.Release(std::move(source->handle));
     co_return Fail(std::move(made).error());
@@ -230,7 +230,8 @@ Task<Result<InodeId>> TreeCopy::CopySpecial(const Attr& from, const Target& to) 
   if (S_ISLNK(from.mode)) {
     made = co_await engine_.Symlink(shared_.cred, to.directory, part, target);
   } else {
-    made = co_await engine_.Mknod(shared_.cred, to.directory, part, (from.mode & S_IFMT) | 0600, from.rdev);
+    made = co_await engine_.Mknod(shared_.cred, to.directory, part, (from.mode & S_IFMT) | client::kUnfinishedFileMode,
+                                  from.rdev);
   }
   if (!made) co_return Fail(std::move(made).error());
   Status done = co_await KeepAttributes(from, made->inode);
@@ -239,16 +240,9 @@ Task<Result<InodeId>> TreeCopy::CopySpecial(const Attr& from, const Target& to) 
 }
 
 Task<Status> TreeCopy::KeepAttributes(const Attr& from, InodeId copy) {
-  if (!from.no_xattrs && !S_ISLNK(from.mode)) {
-    Result<std::vector<std::string>> names = co_await engine_.ListXattr(shared_.cred, from.inode);
-    if (!names) co_return Fail(std::move(names).error());
-    for (const std::string& name : *names) {
-      if (!client::IsCopiedXattr(name)) continue;
-      Result<std::string> value = co_await engine_.GetXattr(shared_.cred, from.inode, name);
-      if (!value && value.error().code == ErrorCode::kNoData) continue;  // removed meanwhile
-      if (!value) co_return Fail(std::move(value).error());
-      CO_TRY(co_await engine_.SetXattr(shared_.cred, copy, name, *value, 0));
-    }
+  CO_TRY_ASSIGN(const client::Xattrs xattrs, co_await XattrsToCopy(&shared_, from));
+  for (const auto& [name, value] : xattrs) {
+    CO_TRY(co_await engine_.SetXattr(shared_.cred, copy, name, value, 0));
   }
   const client::AttrChange change = client::AttributesOfCopy(from, shared_.cred.uid);
   Result<Attr> set = co_await engine_.SetAttr(shared_.cred, copy, change);
@@ -271,6 +265,21 @@ Task<void> TreeCopy::MakeLinks() {
 }
 
 }  // namespace
+
+Task<Result<client::Xattrs>> XattrsToCopy(Shared* shared, Attr original) {
+  client::Xattrs all;
+  if (!client::HasXattrsToCopy(original)) co_return all;
+  Result<std::vector<std::string>> names = co_await shared->engine->ListXattr(shared->cred, original.inode);
+  if (!names) co_return Fail(std::move(names).error());
+  for (const std::string& name : *names) {
+    if (!client::IsCopiedXattr(name)) continue;
+    Result<std::string> value = co_await shared->engine->GetXattr(shared->cred, original.inode, name);
+    if (!value && value.error().code == ErrorCode::kNoData) continue;  // removed meanwhile
+    if (!value) co_return Fail(std::move(value).error());
+    all.emplace_back(name, std::move(*value));
+  }
+  co_return all;
+}
 
 Task<Status> CopyTree(Shared* shared, Attr from, InodeId to_parent, std::string to_name,
                       std::shared_ptr<TreeWork> work) {

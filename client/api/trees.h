@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "client/api/copied.h"
 #include "client/api/shared.h"
 
 namespace shoal::api_internal {
@@ -14,6 +15,9 @@ inline constexpr uint32_t kListBytes = 256 << 10;
 
 // Whether what was listed has been removed meanwhile. After any other error a listing without it would be wrong.
 inline bool IsGone(const Error& error) { return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kStale; }
+
+// Those that a copy of `original` gets. `shared` outlives the task. Errors: the engine's.
+Task<Result<client::Xattrs>> XattrsToCopy(Shared* shared, client::Attr original);
 
 // What a tree's removal or copy has done. `failures` belongs to the task until that ends.
 struct TreeWork : Work {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "client/api/copied.h"
 #include "tools/cli/files/data_copy.h"
 #include "tools/cli/files/interrupt.h"
 #include "tools/cli/files/same_file.h"
@@ -106,7 +107,8 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
     return Refuse(source, ErrorCode::kInvalidArgument,
                   fmt::format("cannot copy a directory, '{}', into itself, '{}'", from.Shown(), to.Shown()));
   }
-  Result<Node> made = there ? Result<Node>(*there) : to_.Mkdir(*target.directory, target.name, 0700, 0);
+  Result<Node> made =
+      there ? Result<Node>(*there) : to_.Mkdir(*target.directory, target.name, client::kUnfinishedDirectoryMode, 0);
   if (!made) return Failed("cannot create directory", to, made.error());
   const auto copy = std::make_shared<const Node>(std::move(*made));
   // Of one that was there only what is new in it changes.

@@ -159,7 +159,7 @@ Result<Node> Copier::CopySpecial(const Node& source, const Target& target) {
 
 Status Copier::KeepAttributes(const Node& source, const Node& copy) {
   const Where to{&to_, copy.path};
-  if (!source.IsLink()) {
+  if (client::HasXattrsToCopy(source.attr)) {
     Result<FileTree::Xattrs> xattrs = from_.ReadXattrs(source);
     if (!xattrs) return Fail(Said("cannot read the extended attributes of", From(source), xattrs.error()));
     for (const auto& [name, value] : *xattrs) {

@@ -198,7 +198,7 @@ class LocalTree : public FileTree {
   Result<Created> Create(const Node& directory, const std::string& name) override {
     const std::string path = Join(directory, name);
     constexpr int kFlags = O_RDWR | O_CLOEXEC | O_NOFOLLOW;
-    int fd = open(path.c_str(), kFlags | O_CREAT | O_EXCL, 0600);
+    int fd = open(path.c_str(), kFlags | O_CREAT | O_EXCL, client::kUnfinishedFileMode);
     const bool made = fd >= 0;
     if (!made && errno == EEXIST) fd = open(path.c_str(), kFlags);
     if (fd < 0) return Fail(LastError());
@@ -226,7 +226,7 @@ class LocalTree : public FileTree {
 
   Result<Node> Mknod(const Node& directory, const std::string& name, const client::Attr& like) override {
     const std::string path = Join(directory, name);
-    TRY(Done(mknod(path.c_str(), (like.mode & S_IFMT) | 0600, like.rdev)));
+    TRY(Done(mknod(path.c_str(), (like.mode & S_IFMT) | client::kUnfinishedFileMode, like.rdev)));
     return Child(directory, name);
   }
 

@@ -192,8 +192,8 @@ Result<std::unique_ptr<OpenFile>> RemoteTree::Open(Node& node) {
 // ---- changing ----
 
 Result<FileTree::Created> RemoteTree::Create(const Node& directory, const std::string& name) {
-  Result<client::Opened> opened =
-      Run(shared_->engine->Create(shared_->cred, directory.attr.inode, name, 0600, O_RDWR | O_CREAT));
+  Result<client::Opened> opened = Run(shared_->engine->Create(shared_->cred, directory.attr.inode, name,
+                                                              client::kUnfinishedFileMode, O_RDWR | O_CREAT));
   if (!opened) return Fail(std::move(opened).error());
   return Created{Node{directory.path.Below(name), opened->attr, 0},
                  std::make_unique<RemoteFile>(shared_, std::move(opened->handle)), opened->created};
@@ -210,7 +210,7 @@ Result<Node> RemoteTree::Symlink(const Node& directory, const std::string& name,
 }
 
 Result<Node> RemoteTree::Mknod(const Node& directory, const std::string& name, const client::Attr& like) {
-  const uint32_t mode = (like.mode & S_IFMT) | 0600;
+  const uint32_t mode = (like.mode & S_IFMT) | client::kUnfinishedFileMode;
   return ToNode(directory.path.Below(name),
                 Run(shared_->engine->Mknod(shared_->cred, directory.attr.inode, name, mode, like.rdev)));
 }
@@ -249,18 +249,7 @@ Status RemoteTree::SetAttr(const Node& node, const client::AttrChange& change) {
 }
 
 Result<FileTree::Xattrs> RemoteTree::ReadXattrs(const Node& node) {
-  Xattrs all;
-  if (node.attr.no_xattrs) return all;
-  Result<std::vector<std::string>> names = Run(shared_->engine->ListXattr(shared_->cred, node.attr.inode));
-  if (!names) return Fail(std::move(names).error());
-  for (const std::string& name : *names) {
-    if (!client::IsCopiedXattr(name)) continue;
-    Result<std::string> value = Run(shared_->engine->GetXattr(shared_->cred, node.attr.inode, name));
-    if (!value && value.error().code == ErrorCode::kNoData) continue;  // removed meanwhile
-    if (!value) return Fail(std::move(value).error());
-    all.emplace_back(name, std::move(*value));
-  }
-  return all;
+  return Run(api_internal::XattrsToCopy(shared_.get(), node.attr));
 }
 
 Status RemoteTree::SetXattr(const Node& node, const std::string& name, const std::string& value) {

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/api/copied.h"
 #include "client/api/tree_path.h"
 #include "client/base/attr.h"
 #include "common/base/buffer.h"
@@ -71,7 +72,7 @@ class FileTree {
     std::unique_ptr<OpenFile> file;
     bool made = false;
   };
-  using Xattrs = std::vector<std::pair<std::string, std::string>>;
+  using Xattrs = client::Xattrs;
 
   virtual ~FileTree() = default;
   // Which cluster it is; "": this machine.
