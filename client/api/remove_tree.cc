@@ -1,5 +1,6 @@
 #include <sys/stat.h>
 
+#include "client/api/tree_path.h"
 #include "client/api/trees.h"
 #include "common/proto/meta.pb.h"
 
@@ -9,7 +10,7 @@ namespace {
 Error GivenUp() { return {ErrorCode::kCancelled, "the removal was given up"}; }
 
 // For a metaserver that can't do it by itself: name by name. True: the directory is empty.
-Task<Result<bool>> Empty(Shared* shared, InodeId directory, std::string path, std::shared_ptr<TreeWork> work) {
+Task<Result<bool>> Empty(Shared* shared, InodeId directory, client::TreePath path, std::shared_ptr<TreeWork> work) {
   client::Engine& engine = *shared->engine;
   bool empty = true;
   for (uint64_t cookie = 0;;) {
@@ -17,13 +18,13 @@ Task<Result<bool>> Empty(Shared* shared, InodeId directory, std::string path, st
         co_await engine.ReadDir(shared->cred, directory, cookie, kListEntries, kListBytes, false);
     if (!page && IsRetryable(page.error().code)) co_return Fail(std::move(page).error());
     if (!page) {
-      work->AddFailure(path, page.error());
+      work->AddFailure(path.Text(), page.error());
       co_return false;
     }
     for (const client::DirEntry& entry : page->entries) {
       if (work->given_up) co_return Fail(GivenUp());
       cookie = entry.cookie;
-      const std::string below = path.empty() ? entry.name : path + "/" + entry.name;
+      const client::TreePath below = path.Below(entry.name);
       bool goes = true;
       if (S_ISDIR(entry.type)) {
         CO_TRY_ASSIGN(goes, co_await Empty(shared, entry.inode, below, work));
@@ -41,7 +42,7 @@ Task<Result<bool>> Empty(Shared* shared, InodeId directory, std::string path, st
       if (removed) {
         ++work->files;
       } else if (removed.error().code != ErrorCode::kNotFound) {
-        work->AddFailure(below, removed.error());
+        work->AddFailure(below.Text(), removed.error());
         empty = false;
       }
     }
@@ -51,7 +52,10 @@ Task<Result<bool>> Empty(Shared* shared, InodeId directory, std::string path, st
 
 Task<Status> RemoveByNames(Shared* shared, InodeId parent, std::string name, InodeId top,
                            std::shared_ptr<TreeWork> work) {
-  CO_TRY_ASSIGN(const bool empty, co_await Empty(shared, top, "", work));
+  work->failures.clear();  // what the metaserver could not remove is met again
+  work->failed = 0;
+  const client::TreePath path;
+  CO_TRY_ASSIGN(const bool empty, co_await Empty(shared, top, path, work));
   if (!empty) co_return Status{};
   Result<client::Attr> removed = co_await shared->engine->Rmdir(shared->cred, parent, name);
   if (removed) {
@@ -82,7 +86,8 @@ Task<Status> RemoveTree(Shared* shared, InodeId parent, std::string name, client
   do {
     if (work->given_up) co_return Fail(GivenUp());
     Result<pb::RemoveTreeResponse> part = co_await shared->engine->RemoveTree(shared->cred, request);
-    if (!part && part.error().code == ErrorCode::kUnknownMethod)
+    // The places name each level down to where the metaserver is: with long names, 15,000 levels fill a message.
+    if (!part && (part.error().code == ErrorCode::kUnknownMethod || part.error().code == ErrorCode::kTooLarge))
       co_return co_await RemoveByNames(shared, parent, std::move(name), what.inode, work);
     if (!part) co_return Fail(std::move(part).error());
     work->files += part->removed();

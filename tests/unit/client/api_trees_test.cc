@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 
+#include "common/base/limits.h"
 #include "tests/unit/client/api_fixture.h"
 
 namespace shoal {
@@ -103,6 +104,22 @@ TEST_F(ApiTrees, AreCopiedWithAllAndRemoved) {
   ASSERT_TRUE(fs->RemoveTree("/tree/a/b/private")) << "a file is a tree, too";
   ASSERT_TRUE(fs->RemoveTree("/tree"));
   EXPECT_EQ(fs->RemoveTree("/").error().number, EBUSY);
+}
+
+TEST_F(ApiTrees, OneWhosePathsFitInNoMessageIsRemoved) {
+  auto fs = Connect();
+  const std::string name = "/" + std::string(255, 'n');
+  std::string levels;
+  for (int i = 0; i < 10; ++i) levels += name;
+  ASSERT_TRUE(fs->Mkdir("/deep"));
+  // It grows at its top, since no path reaches its bottom.
+  for (size_t length = 0; length < kMaxMessage * 9 / 8; length += levels.size() + name.size()) {
+    ASSERT_TRUE(fs->Mkdirs("/above" + levels));
+    ASSERT_TRUE(fs->Rename("/deep", "/above" + levels + name) && fs->Rename("/above", "/deep"));
+  }
+  const auto removed = fs->RemoveTree("/deep");
+  ASSERT_TRUE(removed) << removed.error().message;
+  EXPECT_EQ(*fs->Exists("/deep"), false);
 }
 
 TEST_F(ApiTrees, WhatMayNotBeRemovedOrCopiedIsTold) {
