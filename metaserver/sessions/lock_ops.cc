@@ -15,8 +15,8 @@ namespace {
 
 constexpr Duration kLookForCancel = 500ms;  // while a keeper does not answer
 
-Result<LockSpan> SpanOf(const pb::LockRange& range) {
-  LockSpan span;
+Result<LockRange> SpanOf(const pb::LockRange& range) {
+  LockRange span;
   span.start = range.start();
   span.end = range.end();
   span.exclusive = range.exclusive();
@@ -81,7 +81,7 @@ Task<Status> LockOps::WaitForReclaims(SteadyTime deadline) {
 }
 
 Task<Result<TxnId>> LockOps::GetLock(CallInfo info, const pb::GetLockRequest& request, pb::GetLockResponse& response) {
-  CO_TRY_ASSIGN(const LockSpan span, SpanOf(request.range()));
+  CO_TRY_ASSIGN(const LockRange span, SpanOf(request.range()));
   LockOwner owner{SessionId(request.caller().session()), request.owner()};
   const Parked parked(info.connection);
   CO_TRY(co_await AwaitTable(owner.session, InodeId(request.inode()), info.deadline));
@@ -104,7 +104,7 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
       cancelled_.emplace(session, request.cancel());
     co_return TxnId();
   }
-  CO_TRY_ASSIGN(const LockSpan span, SpanOf(request.range()));
+  CO_TRY_ASSIGN(const LockRange span, SpanOf(request.range()));
   const InodeId inode(request.inode());
   if (request.unlock()) {
     // A resumed session's list still has this lock, and would bring it back. Absent clients are not waited for.
@@ -121,7 +121,7 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   co_return TxnId();
 }
 
-Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, LockSpan span) {
+Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, LockRange span) {
   const InodeId inode(request.inode());
   const LockOwner owner{SessionId(request.caller().session()), request.owner()};
   const Parked parked(info.connection);
@@ -244,7 +244,7 @@ Task<void> LockOps::AwaitChecks() {
 }
 
 void LockOps::Reclaim(SessionId session, const pb::LockOwnerState& lock) {
-  Result<LockSpan> span = SpanOf(lock.range());
+  Result<LockRange> span = SpanOf(lock.range());
   // The keeper's list comes with RETURN_LOCKS; and no other session has locks there.
   if (!span || KeeperOf(InodeId(lock.inode()))) return;
   LockOwner owner{session, lock.owner()};
@@ -255,7 +255,7 @@ void LockOps::Reclaim(SessionId session, const pb::LockOwnerState& lock) {
 void LockOps::Lose(SessionId id, const pb::LockOwnerState& lock, const Error& why) {
   LogWarning("session {:x} has lost a lock on inode {}: {}", id.value, lock.inode(), ToString(why));
   // Its client forgets the whole range, and would never unlock what is left of it.
-  if (const Result<LockSpan> span = SpanOf(lock.range()))
+  if (const Result<LockRange> span = SpanOf(lock.range()))
     table_.Unlock(InodeId(lock.inode()), lock.flock(), {id, lock.owner()}, *span);
   if (Session* session = state_.context.sessions->Find(id)) session->lost_locks.push_back(lock);
 }

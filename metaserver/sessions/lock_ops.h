@@ -38,7 +38,7 @@ class LockOps {
   Task<Result<TxnId>> SetLock(CallInfo info, const pb::SetLockRequest& request, pb::SetLockResponse& response);
   Task<Result<TxnId>> ReturnLocks(CallInfo info, const pb::ReturnLocksRequest& request,
                                   pb::ReturnLocksResponse& response);
-  Task<Status> Take(CallInfo info, const pb::SetLockRequest& request, LockSpan span);
+  Task<Status> Take(CallInfo info, const pb::SetLockRequest& request, LockRange span);
   // Who keeps the file's locks; none: nobody does.
   SessionId KeeperOf(InodeId inode) const;
   bool MayKeep(SessionId session, InodeId inode);

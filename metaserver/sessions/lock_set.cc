@@ -8,12 +8,12 @@ namespace {
 constexpr int kFirstSharedShelf = 64;  // the exclusive ones come before: one for each power of two
 }  // namespace
 
-LockSet::Place LockSet::PlaceOf(LockOwner owner, const LockSpan& span) {
+LockSet::Place LockSet::PlaceOf(LockOwner owner, const LockRange& span) {
   const auto bits = static_cast<int>(std::bit_width(span.end - span.start));
   return {bits + (span.exclusive ? 0 : kFirstSharedShelf), span.start, owner};
 }
 
-void LockSet::Add(LockOwner owner, const LockSpan& span) {
+void LockSet::Add(LockOwner owner, const LockRange& span) {
   by_owner_.emplace(std::pair(owner, span.start), span);
   by_place_.emplace(PlaceOf(owner, span), span);
 }
@@ -28,7 +28,7 @@ bool LockSet::Carve(LockOwner owner, uint64_t start, uint64_t end) {
   if (it != by_owner_.begin() && std::prev(it)->first.first == owner && std::prev(it)->second.end >= start) --it;
   bool exclusive = false;
   while (it != by_owner_.end() && it->first.first == owner && it->second.start <= end) {
-    const LockSpan held = it->second;
+    const LockRange held = it->second;
     exclusive |= held.exclusive;
     it = Remove(it);
     if (const auto before = held.PartBefore({start, end})) Add(owner, *before);
@@ -37,7 +37,7 @@ bool LockSet::Carve(LockOwner owner, uint64_t start, uint64_t end) {
   return exclusive;
 }
 
-bool LockSet::Take(LockOwner owner, LockSpan span) {
+bool LockSet::Take(LockOwner owner, LockRange span) {
   const bool weakened = Carve(owner, span.start, span.end) && !span.exclusive;
   auto is_alike = [&](ByOwner::iterator it) {
     return it->first.first == owner && it->second.exclusive == span.exclusive;
@@ -62,7 +62,7 @@ bool LockSet::Drop(SessionId session) {
   return by_owner_.size() != before;
 }
 
-void LockSet::VisitBlockers(LockOwner owner, const LockSpan& span, FunctionRef<bool(const HeldLock&)> visit) const {
+void LockSet::VisitBlockers(LockOwner owner, const LockRange& span, FunctionRef<bool(const HeldLock&)> visit) const {
   for (auto it = by_place_.begin(); it != by_place_.end();) {
     const int shelf = it->first.shelf;
     if (shelf >= kFirstSharedShelf && !span.exclusive) return;

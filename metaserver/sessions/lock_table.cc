@@ -7,12 +7,12 @@ namespace shoal {
 namespace {
 
 // A flock covers the whole file.
-LockSpan Covered(bool flock, LockSpan span) {
-  if (flock) span.start = 0, span.end = kLockEnd;
+LockRange Covered(bool flock, LockRange span) {
+  if (flock) span.start = 0, span.end = LockRange::kEnd;
   return span;
 }
 
-std::optional<HeldLock> AnyBlocker(const LockSet& locks, LockOwner owner, const LockSpan& span) {
+std::optional<HeldLock> AnyBlocker(const LockSet& locks, LockOwner owner, const LockRange& span) {
   std::optional<HeldLock> found;
   auto take = [&](const HeldLock& held) {
     found = held;
@@ -26,8 +26,8 @@ std::optional<HeldLock> AnyBlocker(const LockSet& locks, LockOwner owner, const 
 
 // ---- locks ----
 
-std::optional<LockSpan> LockTable::Test(InodeId inode, bool flock, LockOwner owner, const LockSpan& span) const {
-  std::optional<LockSpan> first;
+std::optional<LockRange> LockTable::Test(InodeId inode, bool flock, LockOwner owner, const LockRange& span) const {
+  std::optional<LockRange> first;
   auto compare = [&](const HeldLock& held) {
     if (!first || held.span.start < first->start) first = held.span;
     return true;
@@ -37,12 +37,12 @@ std::optional<LockSpan> LockTable::Test(InodeId inode, bool flock, LockOwner own
   return first;
 }
 
-Status LockTable::Lock(InodeId inode, bool flock, LockOwner owner, const LockSpan& span) {
+Status LockTable::Lock(InodeId inode, bool flock, LockOwner owner, const LockRange& span) {
   LockSet& locks = files_[inode].Of(flock);
   const auto old = locks.all().find({owner, 0});
   // A change of kind gives the old lock up first.
   bool freed = flock && old != locks.all().end() && old->second.exclusive != span.exclusive;
-  if (freed) locks.Carve(owner, 0, kLockEnd);
+  if (freed) locks.Carve(owner, 0, LockRange::kEnd);
   const bool blocked = AnyBlocker(locks, owner, span).has_value();
   if (!blocked) freed |= locks.Take(owner, Covered(flock, span));
   if (freed) Serve(inode);
@@ -50,15 +50,15 @@ Status LockTable::Lock(InodeId inode, bool flock, LockOwner owner, const LockSpa
   return {};
 }
 
-void LockTable::Unlock(InodeId inode, bool flock, LockOwner owner, const LockSpan& span) {
+void LockTable::Unlock(InodeId inode, bool flock, LockOwner owner, const LockRange& span) {
   const auto file = files_.find(inode);
   if (file == files_.end()) return;
-  const LockSpan covered = Covered(flock, span);
+  const LockRange covered = Covered(flock, span);
   file->second.Of(flock).Carve(owner, covered.start, covered.end);
   Serve(inode);
 }
 
-Status LockTable::Reclaim(InodeId inode, bool flock, LockOwner owner, const LockSpan& span) {
+Status LockTable::Reclaim(InodeId inode, bool flock, LockOwner owner, const LockRange& span) {
   LockSet& locks = files_[inode].Of(flock);
   if (AnyBlocker(locks, owner, span)) return Fail(ErrorCode::kExists, "another session has taken the lock meanwhile");
   if (locks.Take(owner, Covered(flock, span))) Serve(inode);
@@ -111,7 +111,7 @@ void LockTable::Visit(InodeId first, FunctionRef<bool(const Entry&)> visit) cons
 
 // ---- waits ----
 
-void LockTable::LockOrWait(InodeId inode, bool flock, LockOwner owner, const LockSpan& span, uint64_t wait_id,
+void LockTable::LockOrWait(InodeId inode, bool flock, LockOwner owner, const LockRange& span, uint64_t wait_id,
                            Granted granted) {
   Status now = Lock(inode, flock, owner, span);
   if (!now && !flock && WouldDeadlock(inode, owner, span))
@@ -136,7 +136,7 @@ LockTable::Wait LockTable::TakeWait(uint64_t number) {
 }
 
 // Owners that wait for `owner`, in any number of steps, must not hold what it asks for.
-bool LockTable::WouldDeadlock(InodeId inode, LockOwner owner, const LockSpan& span) const {
+bool LockTable::WouldDeadlock(InodeId inode, LockOwner owner, const LockRange& span) const {
   std::set<LockOwner> seen;
   std::vector<LockOwner> open;
   auto add = [&](const HeldLock& held) {

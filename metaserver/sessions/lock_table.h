@@ -25,13 +25,13 @@ class LockTable {
   using Granted = std::function<bool(Status)>;
 
   // A lock that keeps `owner` from getting `span`, if there is one (F_GETLK).
-  std::optional<LockSpan> Test(InodeId inode, bool flock, LockOwner owner, const LockSpan& span) const;
+  std::optional<LockRange> Test(InodeId inode, bool flock, LockOwner owner, const LockRange& span) const;
   // Takes it or fails with kWouldBlock.
-  Status Lock(InodeId inode, bool flock, LockOwner owner, const LockSpan& span);
+  Status Lock(InodeId inode, bool flock, LockOwner owner, const LockRange& span);
   // Takes it now (`granted` is called before this returns) or when it becomes free; in the order of asking, but
   // one that can have its lock does not wait behind one that cannot. kDeadlock, through `granted`, as above.
-  void LockOrWait(InodeId inode, bool flock, LockOwner owner, const LockSpan& span, uint64_t wait_id, Granted granted);
-  void Unlock(InodeId inode, bool flock, LockOwner owner, const LockSpan& span);
+  void LockOrWait(InodeId inode, bool flock, LockOwner owner, const LockRange& span, uint64_t wait_id, Granted granted);
+  void Unlock(InodeId inode, bool flock, LockOwner owner, const LockRange& span);
   // Ends the wait (all with this id) with kInterrupted. False if there is none (it was given, or never came).
   bool Cancel(SessionId session, uint64_t wait_id);
   // Ends the waits of a session with kCancelled (its connection was lost; it will ask again).
@@ -41,7 +41,7 @@ class LockTable {
   // Gives up all that the session holds and waits for.
   void ReleaseSession(SessionId session);
   // A lock that a resumed session says it holds: kExists if another has got it meanwhile.
-  Status Reclaim(InodeId inode, bool flock, LockOwner owner, const LockSpan& span);
+  Status Reclaim(InodeId inode, bool flock, LockOwner owner, const LockRange& span);
   // Whether no other session holds a lock on the file, and nobody waits for one.
   bool IsAlone(InodeId inode, SessionId session) const;
   // Gives up all locks of a file.
@@ -54,7 +54,7 @@ class LockTable {
     InodeId inode;
     bool flock = false;
     LockOwner owner;
-    LockSpan span;
+    LockRange span;
     bool waiting = false;
   };
   // Calls `visit` for the files from `first` on, until it returns false: with the locks of each, then with its waits.
@@ -66,7 +66,7 @@ class LockTable {
     InodeId inode;
     bool flock;
     LockOwner owner;
-    LockSpan span;
+    LockRange span;
     Granted granted;
   };
   struct File {
@@ -76,7 +76,7 @@ class LockTable {
     const LockSet& Of(bool flock) const { return flock ? flocks : ranges; }
   };
 
-  bool WouldDeadlock(InodeId inode, LockOwner owner, const LockSpan& span) const;
+  bool WouldDeadlock(InodeId inode, LockOwner owner, const LockRange& span) const;
   // Gives what has become free on this file.
   void Serve(InodeId inode);
   Wait TakeWait(uint64_t number);

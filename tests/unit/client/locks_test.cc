@@ -223,7 +223,7 @@ TEST_F(KeptLocks, AnswerAsOneTableDoes) {
       LockRange range{.exclusive = random() % 2 == 0};
       if (!flock) range.start = random() % 12;
       if (!flock) range.end = range.start + random() % 4;
-      const LockSpan span{range.start, range.end, range.exclusive, 0};
+      const LockRange span{range.start, range.end, range.exclusive, 0};
       Engine& engine = client.engine();
       SCOPED_TRACE("round " + std::to_string(round) + ", step " + std::to_string(step));
       if (const uint64_t what = random() % 20; what < 9) {
@@ -234,7 +234,7 @@ TEST_F(KeptLocks, AnswerAsOneTableDoes) {
         model.Unlock(inode, flock, owner, span);
       } else {
         const auto found = client.Run(engine.GetLock(client.cred(), inode, owner.owner, range));
-        const std::optional<LockSpan> expected = model.Test(inode, false, owner, span);
+        const std::optional<LockRange> expected = model.Test(inode, false, owner, span);
         ASSERT_TRUE(found);
         ASSERT_EQ(found->has_value(), expected.has_value());
         EXPECT_TRUE(!expected || (*found)->start == expected->start);

@@ -199,7 +199,7 @@ TEST_F(SessionsTest, FilesUnlinkedWhileASessionMayComeBackWait) {
 TEST(LockWaits, ACancelEndsAllThatWereSentForIt) {
   LockTable table;
   const LockOwner holder{SessionId(1), 1}, waiter{SessionId(2), 1};
-  const LockSpan span{.exclusive = true};
+  const LockRange span{.exclusive = true};
   ASSERT_TRUE(table.Lock(InodeId(5), false, holder, span));
   int interrupted = 0;
   for (int i = 0; i < 2; ++i) {

@@ -12,8 +12,8 @@ namespace {
 const InodeId kFile{7};
 const LockOwner kA{SessionId(1), 1}, kB{SessionId(1), 2}, kC{SessionId(2), 1};
 
-LockSpan Shared(uint64_t start, uint64_t end) { return {start, end, false, 0}; }
-LockSpan Exclusive(uint64_t start, uint64_t end) { return {start, end, true, 0}; }
+LockRange Shared(uint64_t start, uint64_t end) { return {start, end, false, 0}; }
+LockRange Exclusive(uint64_t start, uint64_t end) { return {start, end, true, 0}; }
 
 // A wait whose end is remembered.
 struct Waiter {
@@ -36,11 +36,11 @@ TEST(LockTable, RangesSplitMergeAndConvert) {
   EXPECT_EQ(t.held(), 2u);
   EXPECT_TRUE(t.Lock(kFile, false, kB, Exclusive(40, 59)));
   EXPECT_FALSE(t.Lock(kFile, false, kB, Shared(0, 0)));
-  auto blocker = t.Test(kFile, false, kB, Shared(0, kLockEnd));
+  auto blocker = t.Test(kFile, false, kB, Shared(0, LockRange::kEnd));
   ASSERT_TRUE(blocker);
   EXPECT_EQ(blocker->start, 0u);
   EXPECT_EQ(blocker->end, 39u);
-  t.Unlock(kFile, false, kB, Shared(0, kLockEnd));
+  t.Unlock(kFile, false, kB, Shared(0, LockRange::kEnd));
   EXPECT_TRUE(t.Lock(kFile, false, kA, Exclusive(40, 59)));
   EXPECT_EQ(t.held(), 1u);  // one range again
   EXPECT_TRUE(t.Lock(kFile, false, kA, Shared(10, 19)));
@@ -51,18 +51,18 @@ TEST(LockTable, RangesSplitMergeAndConvert) {
 
 TEST(LockTable, FlockAndFcntlDoNotMeet) {
   LockTable t;
-  EXPECT_TRUE(t.Lock(kFile, true, kA, Exclusive(0, kLockEnd)));
-  EXPECT_TRUE(t.Lock(kFile, false, kB, Exclusive(0, kLockEnd)));
-  EXPECT_FALSE(t.Lock(kFile, true, kB, Shared(0, kLockEnd)));
+  EXPECT_TRUE(t.Lock(kFile, true, kA, Exclusive(0, LockRange::kEnd)));
+  EXPECT_TRUE(t.Lock(kFile, false, kB, Exclusive(0, LockRange::kEnd)));
+  EXPECT_FALSE(t.Lock(kFile, true, kB, Shared(0, LockRange::kEnd)));
 }
 
 TEST(LockTable, ChangingAFlockGivesTheOldOneUpFirst) {
   LockTable t;
-  EXPECT_TRUE(t.Lock(kFile, true, kA, Shared(0, kLockEnd)));
-  EXPECT_TRUE(t.Lock(kFile, true, kB, Shared(0, kLockEnd)));
-  EXPECT_FALSE(t.Lock(kFile, true, kA, Exclusive(0, kLockEnd)));
+  EXPECT_TRUE(t.Lock(kFile, true, kA, Shared(0, LockRange::kEnd)));
+  EXPECT_TRUE(t.Lock(kFile, true, kB, Shared(0, LockRange::kEnd)));
+  EXPECT_FALSE(t.Lock(kFile, true, kA, Exclusive(0, LockRange::kEnd)));
   EXPECT_EQ(t.held(), 1u);  // A has lost its own, as flock(2) says
-  EXPECT_TRUE(t.Lock(kFile, true, kB, Exclusive(0, kLockEnd)));
+  EXPECT_TRUE(t.Lock(kFile, true, kB, Exclusive(0, LockRange::kEnd)));
 }
 
 TEST(LockTable, WaitsAreServedCancelledAndDropped) {
@@ -77,7 +77,7 @@ TEST(LockTable, WaitsAreServedCancelledAndDropped) {
   EXPECT_FALSE(t.Cancel(SessionId(1), 9));
   EXPECT_TRUE(t.Cancel(SessionId(1), 1));
   EXPECT_EQ(b.code, ErrorCode::kInterrupted);
-  t.Unlock(kFile, false, kA, Shared(0, kLockEnd));
+  t.Unlock(kFile, false, kA, Shared(0, LockRange::kEnd));
   EXPECT_TRUE(gone.done);  // whose connection had ended: it did not get the lock
   EXPECT_TRUE(c.done);
   EXPECT_EQ(c.code, ErrorCode::kOk);
@@ -135,7 +135,7 @@ TEST(LockTable, TakesTimeForWhatIsNearOnly) {
 class Model {
  public:
   static constexpr uint64_t kBytes = 24;
-  bool Blocked(LockOwner owner, const LockSpan& s) const {
+  bool Blocked(LockOwner owner, const LockRange& s) const {
     for (uint64_t b = s.start; b <= s.end; b++) {
       for (auto [who, exclusive] : bytes_[b]) {
         if (who != owner && (exclusive || s.exclusive)) return true;
@@ -143,7 +143,7 @@ class Model {
     }
     return false;
   }
-  void Set(LockOwner owner, const LockSpan& s) {
+  void Set(LockOwner owner, const LockRange& s) {
     for (uint64_t b = s.start; b <= s.end; b++) bytes_[b][owner] = s.exclusive;
   }
   void Clear(LockOwner owner, uint64_t start, uint64_t end) {
@@ -183,14 +183,14 @@ TEST(LockTable, AgreesWithAModelOfEveryByte) {
     Model model;
     struct Pending {
       LockOwner owner;
-      LockSpan span;
+      LockRange span;
       std::unique_ptr<Waiter> waiter;
     };
     std::vector<Pending> pending;
     for (int step = 0; step < 400; step++) {
       LockOwner owner{SessionId(1 + rng() % 3), 1 + rng() % 2};
       uint64_t a = rng() % Model::kBytes, b = rng() % Model::kBytes;
-      LockSpan span{std::min(a, b), std::max(a, b), rng() % 2 == 0, 1};
+      LockRange span{std::min(a, b), std::max(a, b), rng() % 2 == 0, 1};
       switch (rng() % 8) {
         case 0:
         case 1:
