@@ -2,10 +2,11 @@
 add_library(shoal_metaserver STATIC
   db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc db/gaps.cc
   db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
-  db/metadata_format.cc db/metadata_scrubber.cc db/quiet_thread.cc db/reader_pool.cc db/state_db.cc db/store.cc db/table_reader.cc
+  db/metadata_format.cc db/metadata_scrubber.cc db/quiet_thread.cc db/reader_pool.cc db/state_db.cc db/store.cc
+  db/table_reader.cc db/walk_thread.cc
   events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
   events/top.cc
-  txn/batch.cc txn/driver.cc txn/features.cc txn/ids.cc txn/mode.cc txn/turns.cc txn/view.cc
+  txn/batch.cc txn/driver.cc txn/features.cc txn/ids.cc txn/mode.cc txn/turns.cc txn/view.cc txn/background.cc
   namespace/acl.cc namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc
   namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
   namespace/ops/acl.cc namespace/ops/create.cc namespace/ops/getattr.cc namespace/ops/link.cc namespace/ops/lookup.cc
@@ -19,8 +20,9 @@ add_library(shoal_metaserver STATIC
   chunks/inventory.cc chunks/kept_chains.cc chunks/make_room.cc chunks/placement.cc chunks/reach.cc
   chunks/reconcile.cc chunks/recovery.cc chunks/registry.cc chunks/repair.cc chunks/replica_copy.cc
   chunks/roll_call.cc chunks/room.cc chunks/server_admin.cc chunks/server_marks.cc chunks/server_ops.cc
-  chunks/set_copies.cc chunks/set_copies_fit.cc chunks/set_copies_mark.cc chunks/state.cc chunks/surplus.cc
-  chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc
+  chunks/set_copies.cc chunks/set_copies_fit.cc chunks/set_copies_mark.cc chunks/records.cc chunks/surplus.cc
+  chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc chunks/chunkservers.cc chunks/unsynced.cc
+  chunks/server_watch.cc chunks/writers.cc
   backup/backup_ops.cc backup/backups.cc backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc
   backup/replace_state.cc backup/restore.cc backup/write.cc
   check/by_server.cc check/check.cc check/check_ops.cc check/chunks.cc check/copies.cc check/directories.cc

@@ -3,6 +3,8 @@
 
 #include "common/cluster/states.h"
 #include "metaserver/balance/balancer.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/events/journal.h"
 
 namespace shoal::meta {
 namespace {
@@ -11,7 +13,7 @@ constexpr double kMostOfOneServer = 2.0 * (1ull << 30);  // bytes per second tha
 
 }  // namespace
 
-void Balancer::Register() { state_.context.driver->OnTask(pb::REBALANCE, this, &Balancer::Rebalance); }
+void Balancer::Register() { driver_.OnTask(pb::REBALANCE, this, &Balancer::Rebalance); }
 
 Task<Result<TxnId>> Balancer::Rebalance(CallInfo, const pb::RebalanceRequest& request,
                                         pb::RebalanceResponse& response) {
@@ -47,14 +49,13 @@ Task<Status> Balancer::Change(const pb::RebalanceRequest* request) {
     settings.set_stopped(!start);
     settings.clear_finish_by_ns();
     if (start && request->finish_by_seconds()) {
-      settings.set_finish_by_ns(state_.context.now_ns() +
-                                static_cast<int64_t>(request->finish_by_seconds()) * 1'000'000'000);
+      settings.set_finish_by_ns(now_ns_() + static_cast<int64_t>(request->finish_by_seconds()) * 1'000'000'000);
     }
   }
   const bool was_stopped = settings_.stopped();
   CO_TRY(co_await Set(std::move(settings)));
   if (settings_.stopped() != was_stopped) {
-    state_.context.journal->Note(
+    journal_.Note(
         {.kind = EventKind::kRebalance,
          .text = was_stopped ? "rebalancing was resumed by an operator" : "rebalancing was stopped by an operator"});
   }
@@ -108,7 +109,7 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
 
 bool Balancer::IsLate() const {
   if (!settings_.finish_by_ns() || mover_.idle()) return false;
-  double left = static_cast<double>(settings_.finish_by_ns() - state_.context.now_ns()) / 1e9;
+  double left = static_cast<double>(settings_.finish_by_ns() - now_ns_()) / 1e9;
   return left <= 0 || static_cast<double>(mover_.RateFor(left)) > kMostOfOneServer || mover_.TimeLeft() > left;
 }
 
@@ -155,15 +156,15 @@ std::string Balancer::StuckReason() const {
 }
 
 void Balancer::FillServers(pb::RebalanceResponse* response) const {
-  for (const auto& [id, entry] : state_.registry.all()) {
+  for (const auto& [id, entry] : servers_.registry().all()) {
     pb::BalancedServer* out = response->add_servers();
     SpaceSum space = entry.space();
     out->set_id(id.value);
     out->set_name(entry.name);
-    out->set_state(WordOf(!state_.IsLive(id.value) ? DrainState::kAway
-                          : IsDrained(id)          ? DrainState::kDrained
-                          : entry.marks.draining   ? DrainState::kDraining
-                                                   : DrainState::kOk));
+    out->set_state(WordOf(!servers_.IsLive(id.value) ? DrainState::kAway
+                          : IsDrained(id)            ? DrainState::kDrained
+                          : entry.marks.draining     ? DrainState::kDraining
+                                                     : DrainState::kOk));
     out->set_capacity_bytes(entry.kept_space().capacity);
     out->set_used_bytes(space.used);
     out->set_replicas(entry.replicas());

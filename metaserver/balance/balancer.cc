@@ -7,7 +7,10 @@
 #include <ctime>
 
 #include "common/base/log.h"
+#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -25,7 +28,22 @@ size_t Mix(size_t hash, size_t value) { return (hash ^ value) * 0x9e3779b97f4a7c
 
 }  // namespace
 
-Balancer::Balancer(ChunkState& state) : state_(state), thread_(state.context.loop), mover_(state) {}
+Balancer::Balancer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store,
+                   Commit& commit, Journal& journal, const Totals& totals, const uint32_t& default_copies,
+                   const std::function<int64_t()>& now_ns, Chunkservers& servers, Repairer& repairer, Mover& mover)
+    : background_(background),
+      options_(options),
+      driver_(driver),
+      store_(store),
+      commit_(commit),
+      journal_(journal),
+      totals_(totals),
+      default_copies_(default_copies),
+      now_ns_(now_ns),
+      servers_(servers),
+      repairer_(repairer),
+      mover_(mover),
+      thread_(background.loop()) {}
 
 Task<Status> Balancer::Start() {
   auto load = [this](View& view) -> Status {
@@ -33,7 +51,7 @@ Task<Status> Balancer::Start() {
     if (record) settings_ = *record;
     return {};
   };
-  CO_TRY(co_await RunOp(state_, load, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(load));
   std::function<void(leveldb::DB*)> calm = [](leveldb::DB*) {
     ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice);
   };
@@ -45,7 +63,7 @@ Task<Status> Balancer::Start() {
 uint64_t Balancer::Rate() const {
   uint64_t rate = settings_.rate() ? settings_.rate() : kDefaultRate;
   if (!settings_.finish_by_ns()) return rate;
-  double left = kHurry * static_cast<double>(settings_.finish_by_ns() - state_.context.now_ns()) / 1e9;
+  double left = kHurry * static_cast<double>(settings_.finish_by_ns() - now_ns_()) / 1e9;
   return std::max(rate, mover_.RateFor(left));
 }
 
@@ -53,22 +71,22 @@ uint64_t Balancer::Rate() const {
 std::vector<BalanceServer> Balancer::Servers() const {
   std::map<std::string, uint16_t> racks, hosts;
   std::vector<BalanceServer> servers;
-  BootTime now = state_.now();
-  for (const auto& [id, entry] : state_.registry.all()) {
+  BootTime now = BootNow();
+  for (const auto& [id, entry] : servers_.registry().all()) {
     if (servers.size() >= kMaxBalancedServers) break;
     BalanceServer s;
     s.id = id;
     s.rack = racks.emplace(entry.rack, racks.size()).first->second;
     s.host = hosts.emplace(entry.Domain(), hosts.size()).first->second;
     SpaceSum all = entry.space(), kept = entry.kept_space();
-    bool live = state_.registry.State(entry, now) == ServerState::kLive;
+    bool live = servers_.registry().State(entry, now) == ServerState::kLive;
     s.capacity = kept.capacity;
     s.used = all.used;
     auto spared =
         std::max<uint64_t>(kPlacementReserve, static_cast<uint64_t>(kSparedRoom * static_cast<double>(kept.capacity)));
     s.room = kept.free > spared ? kept.free - spared : 0;
     if (entry.marks.draining || kept.capacity == 0) s.role = BalanceRole::kDraining;
-    if (!live || state_.InMaintenance(entry)) s.role = BalanceRole::kClosed;
+    if (!live || servers_.InMaintenance(entry)) s.role = BalanceRole::kClosed;
     servers.push_back(s);
   }
   return servers;
@@ -82,14 +100,14 @@ BalancePlan Balancer::Glance() const {
 }
 
 bool Balancer::IsDraining() const {
-  return std::ranges::any_of(state_.registry.all(), [&](const auto& s) {
-    return s.second.marks.draining && state_.IsLive(s.first.value) && !drained_.contains(s.first);
+  return std::ranges::any_of(servers_.registry().all(), [&](const auto& s) {
+    return s.second.marks.draining && servers_.IsLive(s.first.value) && !drained_.contains(s.first);
   });
 }
 
 bool Balancer::InWindow() const {
   if (!settings_.has_window() || asked_) return true;
-  time_t now = static_cast<time_t>(state_.context.now_ns() / 1'000'000'000);
+  time_t now = static_cast<time_t>(now_ns_() / 1'000'000'000);
   tm local{};
   ::localtime_r(&now, &local);
   auto minute = static_cast<uint32_t>(local.tm_hour * 60 + local.tm_min);
@@ -99,12 +117,13 @@ bool Balancer::InWindow() const {
 
 // Why nothing may begin now; empty: it may.
 std::string Balancer::Hindrance() const {
-  if (!loaded_ || state_.StartingUp()) return "waiting for the chunkservers to reconnect after the metaserver's start";
+  if (!loaded_ || servers_.StartingUp())
+    return "waiting for the chunkservers to reconnect after the metaserver's start";
   if (!InWindow()) {
     return fmt::format("waiting for the time window from {:02}:{:02} to {:02}:{:02}", settings_.window_begin() / 60,
                        settings_.window_begin() % 60, settings_.window_end() / 60, settings_.window_end() % 60);
   }
-  if (state_.repairer->working()) return "waiting until missing copies are repaired";
+  if (repairer_.working()) return "waiting until missing copies are repaired";
   return "";
 }
 
@@ -113,7 +132,7 @@ void Balancer::NoteChanges(SteadyTime now) {
   for (const BalanceServer& s : Servers()) {
     for (size_t value : {size_t{s.id.value}, size_t{s.rack}, size_t{s.host}, static_cast<size_t>(s.role)})
       seen = Mix(seen, value);
-    const ServerEntry* entry = state_.registry.Find(s.id);
+    const ServerEntry* entry = servers_.registry().Find(s.id);
     seen = Mix(seen, entry->disks.size() << 8 | entry->marks.draining_disks.size());
   }
   if (seen == seen_) return;
@@ -122,20 +141,21 @@ void Balancer::NoteChanges(SteadyTime now) {
   pause_ = {};
   not_before_ = {};
   settled_ = false;
-  std::erase_if(drained_,
-                [&](ServerId id) { return !state_.registry.Find(id) || !state_.registry.Find(id)->marks.draining; });
+  std::erase_if(drained_, [&](ServerId id) {
+    return !servers_.registry().Find(id) || !servers_.registry().Find(id)->marks.draining;
+  });
 }
 
 bool Balancer::IsDue(SteadyTime now) const {
   // What was moved is dropped after a delay, and then counted by the next heartbeat.
-  Duration counted = state_.context.options.drop_delay + 2 * state_.context.options.heartbeat_interval + kSettleTime;
+  Duration counted = options_.drop_delay + 2 * options_.heartbeat_interval + kSettleTime;
   if (now < not_before_ || now - mover_.last_end() < counted) return false;
   if (changed_ != SteadyTime{}) return now - changed_ >= kSettleTime;
   return asked_ || !settled_ || IsDraining() || Glance().spread_before > threshold();
 }
 
 void Balancer::Tick() {
-  if (!loaded_ || !state_.context.options.balance) return;
+  if (!loaded_ || !options_.balance) return;
   auto now = std::chrono::steady_clock::now();
   bool second = now - glanced_ >= kGlanceInterval;
   if (second) {
@@ -143,7 +163,7 @@ void Balancer::Tick() {
     NoteChanges(now);
     if (!finding_) {
       finding_ = true;
-      state_.tasks.Spawn(FindDrained());
+      background_.Spawn(FindDrained());
     }
   }
   if (planning_) return;
@@ -153,17 +173,17 @@ void Balancer::Tick() {
   mover_.Tick(Rate());
   if (mover_.idle() && second && IsDue(now)) {
     planning_ = true;
-    state_.tasks.Spawn(PlanAndMove());
+    background_.Spawn(PlanAndMove());
   }
 }
 
 Task<Status> Balancer::MakePlan(BalanceInput* input, BalancePlan* plan) {
   input->servers = Servers();
   input->threshold = threshold();
-  input->seed = state_.rng();
-  auto chunks = static_cast<size_t>(std::max<int64_t>(0, state_.context.totals.chunks));
-  input->chunks.Reserve(chunks, chunks * state_.context.default_copies);
-  CO_TRY(co_await state_.context.commit->Wait(state_.context.commit->submitted(), CommitLevel::kLogged));
+  input->seed = servers_.rng()();
+  auto chunks = static_cast<size_t>(std::max<int64_t>(0, totals_.chunks));
+  input->chunks.Reserve(chunks, chunks * default_copies_);
+  CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
   Status done;
   std::vector<ChunkId> surplus;
   std::function<void(leveldb::DB*)> job = [&](leveldb::DB* db) {
@@ -172,7 +192,7 @@ Task<Status> Balancer::MakePlan(BalanceInput* input, BalancePlan* plan) {
   };
   co_await thread_.Run(std::move(job));
   // A restore may leave some that are in no queue. A copy on every server would keep a draining one from getting empty.
-  for (ChunkId chunk : surplus) state_.repairer->Add(chunk);
+  for (ChunkId chunk : surplus) repairer_.Add(chunk);
   co_return done;
 }
 
@@ -197,7 +217,7 @@ Task<void> Balancer::PlanAndMove() {
     co_await EndRun();
     co_return;
   }
-  const uint64_t event = state_.context.journal->Note(
+  const uint64_t event = journal_.Note(
       {.kind = EventKind::kRebalance,
        .text = fmt::format(
            "rebalancing started: {} replicas ({} bytes) to move{}; servers are up to {:.1f} points from the mean fill of {:.1f} %, afterwards {:.1f}",
@@ -223,11 +243,10 @@ Task<void> Balancer::PlanAndMove() {
 Task<void> Balancer::EndRun() {
   if (changed_ == SteadyTime{}) settled_ = true;
   if (settled_ && std::exchange(run_, false)) {
-    state_.context.journal->Note(
-        {.kind = EventKind::kRebalance,
-         .text = fmt::format(
-             "rebalancing finished: {} replicas moved, the servers are within {:.1f} points of the mean fill",
-             mover_.moved_chunks() - moved_chunks_, 100 * last_.spread_before)});
+    journal_.Note({.kind = EventKind::kRebalance,
+                   .text = fmt::format(
+                       "rebalancing finished: {} replicas moved, the servers are within {:.1f} points of the mean fill",
+                       mover_.moved_chunks() - moved_chunks_, 100 * last_.spread_before)});
   }
   asked_ = false;
   if (!settings_.finish_by_ns()) co_return;
@@ -242,7 +261,7 @@ Task<Status> Balancer::Set(pb::BalanceRecord settings) {
     *view.Put<pb::BalanceRecord>(BalanceKey()) = settings;
     return {};
   };
-  CO_TRY(co_await RunOp(state_, op, CommitLevel::kDurable));
+  CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
   settings_ = std::move(settings);
   co_return Status();
 }
@@ -250,7 +269,7 @@ Task<Status> Balancer::Set(pb::BalanceRecord settings) {
 // Looks which draining servers no record names any more.
 Task<void> Balancer::FindDrained() {
   std::vector<ServerId> draining;
-  for (const auto& [id, entry] : state_.registry.all()) {
+  for (const auto& [id, entry] : servers_.registry().all()) {
     if (entry.marks.draining) draining.push_back(id);
   }
   for (ServerId id : draining) {
@@ -258,15 +277,15 @@ Task<void> Balancer::FindDrained() {
     options.start = Key(KeyKind::kByServer, id.value);
     options.end = options.start.PrefixEnd();
     options.max_records = 1;
-    Result<Store::ScanResult> found = co_await state_.context.store->Scan(std::move(options));
-    const ServerEntry* entry = state_.registry.Find(id);
+    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
+    const ServerEntry* entry = servers_.registry().Find(id);
     bool empty = found && found->records.empty() && entry && entry->marks.draining;
     if (!empty) drained_.erase(id);
     if (!empty || !drained_.insert(id).second) continue;
-    state_.context.journal->Note({.kind = EventKind::kServerDrained,
-                                  .text = fmt::format("chunkserver {} is drained: it has no chunks left", entry->name),
-                                  .server = id,
-                                  .cause = state_.context.journal->About(id)});
+    journal_.Note({.kind = EventKind::kServerDrained,
+                   .text = fmt::format("chunkserver {} is drained: it has no chunks left", entry->name),
+                   .server = id,
+                   .cause = journal_.About(id)});
   }
   finding_ = false;
 }

@@ -9,9 +9,17 @@
 #include "common/proto/balance.pb.h"
 #include "metaserver/balance/mover.h"
 #include "metaserver/balance/snapshot.h"
-#include "metaserver/survey/walk_runs.h"
+#include "metaserver/db/options.h"
+#include "metaserver/db/walk_thread.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
+
+class Background;
+class Chunkservers;
+class Journal;
+class Repairer;
 
 // Looks once in a while, and when servers have changed, whether fills differ by more than the threshold, chunks could
 // be spread better, or something is to be drained. Then it reads all chunks from a snapshot and makes a plan
@@ -22,13 +30,15 @@ namespace shoal::meta {
 // anew with the metaserver. Namespace thread; owner: ChunkService.
 class Balancer {
  public:
-  explicit Balancer(ChunkState& state);
+  Balancer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Commit& commit,
+           Journal& journal, const Totals& totals, const uint32_t& default_copies,
+           const std::function<int64_t()>& now_ns, Chunkservers& servers, Repairer& repairer, Mover& mover);
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   void Register();
   // Loads the settings.
   Task<Status> Start();
   void Tick();  // ten times a second
-  // Ends the thread's work soon; tasks of ChunkState end then.
+  // Ends the thread's work soon; its background tasks end then.
   void Stop() { stop_ = true; }
   // All that was on it is elsewhere, and nothing new comes.
   bool IsDrained(ServerId server) const { return drained_.contains(server); }
@@ -58,9 +68,20 @@ class Balancer {
   Task<void> EndRun();
   Task<void> FindDrained();
 
-  ChunkState& state_;
+  Background& background_;
+  const MetaServerOptions& options_;
+  Driver& driver_;
+  Store& store_;
+  Commit& commit_;
+  Journal& journal_;
+  const Totals& totals_;
+  const uint32_t& default_copies_;
+  const std::function<int64_t()>& now_ns_;
+  Chunkservers& servers_;
+  Repairer& repairer_;
+  Mover& mover_;
+
   WalkThread thread_;
-  Mover mover_;
   pb::BalanceRecord settings_;
   std::atomic<bool> stop_{false};
   bool loaded_ = false;

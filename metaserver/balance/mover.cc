@@ -3,7 +3,10 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -21,19 +24,19 @@ void Mover::Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, 
   Forget();
   cause_ = cause;
   moves_ = std::move(moves);
-  servers_ = std::move(servers);
+  by_index_ = std::move(servers);
   left_chunks_ += moves_.size();
   for (const PlannedMove& move : moves_) {
     left_bytes_ += move.bytes;
-    flows_[servers_[move.from]].out_left += move.bytes;
-    flows_[servers_[move.to]].in_left += move.bytes;
+    flows_[by_index_[move.from]].out_left += move.bytes;
+    flows_[by_index_[move.to]].in_left += move.bytes;
   }
 }
 
 void Mover::Forget() {
-  for (const PlannedMove& move : waiting_) Leave(move.bytes, servers_[move.from], servers_[move.to]);
+  for (const PlannedMove& move : waiting_) Leave(move.bytes, by_index_[move.from], by_index_[move.to]);
   for (; next_ < moves_.size(); ++next_)
-    Leave(moves_[next_].bytes, servers_[moves_[next_].from], servers_[moves_[next_].to]);
+    Leave(moves_[next_].bytes, by_index_[moves_[next_].from], by_index_[moves_[next_].to]);
   waiting_.clear();
   moves_ = {};
   next_ = 0;
@@ -59,12 +62,12 @@ void Mover::Look(SteadyTime now) {
   bool moving = !running_.empty();
   ClientWork meta;
   for (pb::Method method : {pb::LOOKUP, pb::GET_ATTR, pb::OPEN, pb::CREATE, pb::GET_EXTENTS, pb::COMMIT_WRITE}) {
-    const Histogram& latency = *state_.context.driver->method_stats(method).latency;
+    const Histogram& latency = *driver_.method_stats(method).latency;
     meta.calls += latency.count();
     meta.ns += latency.sum_ns();
   }
   meta_share_.Look(meta, moving);
-  for (const auto& [id, entry] : state_.registry.all()) {
+  for (const auto& [id, entry] : servers_.registry().all()) {
     Flow& flow = flows_[id];
     flow.share.Look({entry.client_calls, entry.client_wait_ns}, flow.moved || flow.running > 0);
     flow.moved = false;
@@ -75,7 +78,7 @@ void Mover::Look(SteadyTime now) {
 }
 
 void Mover::StartSome() {
-  if (state_.stopping() || rate_ == 0) return;
+  if (background_.stopping() || rate_ == 0) return;
   auto now = std::chrono::steady_clock::now();
   for (auto& [id, flow] : flows_) {
     double rate = static_cast<double>(rate_) * std::min(flow.share.value(), meta_share_.value());
@@ -90,7 +93,7 @@ void Mover::StartSome() {
       waiting_.push_back(moves_[next_++]);
     }
     const PlannedMove move = waiting_[i];
-    ServerId from = servers_[move.from], to = servers_[move.to];
+    ServerId from = by_index_[move.from], to = by_index_[move.to];
     if (!passed.contains(move.chunk) && MayBegin(move.chunk, flows_[from], flows_[to])) {
       waiting_.erase(waiting_.begin() + static_cast<std::ptrdiff_t>(i));
       Begin(move.chunk, move.bytes, from, to, InstanceId());
@@ -105,13 +108,13 @@ void Mover::StartSome() {
 
 // What servers want on another of their disks. Each is tried once for each time that it is said.
 void Mover::StartLocal() {
-  for (auto& [id, entry] : state_.registry.all()) {
+  for (auto& [id, entry] : servers_.registry().all()) {
     Flow& flow = flows_[id];
     while (!entry.leaving.empty() && running_.size() < kAtOnce && flow.running < kOfOneServer && flow.in.open() &&
            flow.out.open()) {
       auto [chunk, instance] = entry.leaving.back();
       entry.leaving.pop_back();
-      if (state_.IsLive(id.value) && !running_.contains(chunk)) Begin(chunk, 0, id, id, instance);
+      if (servers_.IsLive(id.value) && !running_.contains(chunk)) Begin(chunk, 0, id, id, instance);
     }
   }
 }
@@ -135,19 +138,19 @@ void Mover::Begin(ChunkId chunk, uint64_t bytes, ServerId from, ServerId to, Ins
   flows_[from].out.Spend(bytes);
   flows_[to].in.Spend(bytes);
   running_.insert(chunk);
-  state_.registry.Promise(to, bytes);
+  servers_.registry().Promise(to, bytes);
   Job job;
   job.chunk = chunk;
   job.planned_bytes = bytes;
   job.from = from.value;
   job.target = to.value;
   job.leaves = leaves;
-  state_.tasks.Spawn(Run(std::move(job)));
+  background_.Spawn(Run(std::move(job)));
 }
 
 Task<void> Mover::Run(Job job) {
   // Off the stack of whoever begins several.
-  co_await state_.context.loop.Sleep(0s);
+  co_await background_.loop().Sleep(0s);
   Status carried = co_await Carry(&job);
   const ServerId from(job.from), to(job.target);
   if (carried && !job.obsolete && !job.local()) {
@@ -169,9 +172,7 @@ Task<void> Mover::Run(Job job) {
   }
   --flows_[from].running;
   --flows_[to].running;
-  state_.context.loop.Post([this, alive = state_.alive] {
-    if (*alive) StartSome();
-  });
+  background_.Post([this] { StartSome(); });
 }
 
 Status Mover::Plan(View& view, Job* job) {
@@ -185,19 +186,19 @@ Status Mover::Plan(View& view, Job* job) {
   job->obsolete |= !here || (job->leaves && job->leaves != here);
   if (job->obsolete) return {};
   job->leaves = here;
-  const ServerEntry* target = state_.registry.Find(ServerId(job->target));
-  if (!state_.IsLive(job->target) || !target || (target->marks.draining && !job->local())) {
+  const ServerEntry* target = servers_.registry().Find(ServerId(job->target));
+  if (!servers_.IsLive(job->target) || !target || (target->marks.draining && !job->local())) {
     return Fail(ErrorCode::kUnavailable, fmt::format("server {} accepts no more replicas", job->target));
   }
   job->record = *record;
-  if (!ChooseSource(state_, job->from, job)) return Fail(ErrorCode::kUnavailable, "no live replica");
+  if (!copier_.ChooseSource(job->from, job)) return Fail(ErrorCode::kUnavailable, "no live replica");
   TRY_ASSIGN(job->instance, view.NewInstanceId());
   return {};
 }
 
 Task<Status> Mover::Carry(Job* job) {
   auto plan = [&](View& view) { return Plan(view, job); };
-  CO_TRY(co_await RunOp(state_, plan, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(plan));
   if (job->obsolete) co_return Status();
   // Nothing was written: there is nothing to copy, and a recovery finds it another place than a draining server. Or a
   // recovery was interrupted by a restart: it has to come to its end first, and the next plan moves the chunk.
@@ -206,27 +207,27 @@ Task<Status> Mover::Carry(Job* job) {
     request.chunk = job->chunk;
     request.version = job->record.version();
     request.for_write = false;
-    co_return co_await state_.recovery->Recover(request);
+    co_return co_await recovery_.Recover(request);
   }
   job->max_bytes_per_second = rate_;
-  state_.in_flight.insert(job->instance);
-  Status done = co_await MakeCopy(state_, job);
-  if (done) done = co_await TakeInByRecovery(state_, job, job->leaves);
-  state_.in_flight.erase(job->instance);
+  copier_.Begin(*job);
+  Status done = co_await copier_.MakeCopy(job);
+  if (done) done = co_await copier_.TakeInByRecovery(job, job->leaves);
+  copier_.End(*job);
   if (done) NoteMoved(*job);
   if (done) co_return done;
-  Status discarded = co_await DiscardCopy(state_, job);
+  Status discarded = co_await copier_.DiscardCopy(job);
   co_return discarded ? done : discarded;
 }
 
 void Mover::NoteMoved(const Job& job) {
-  std::string to = job.local() ? "another of its disks" : state_.NameOf(job.target);
-  state_.context.journal->Note({.kind = EventKind::kMoved,
-                                .text = fmt::format("chunk {:016x} moved from {} to {} ({} bytes)", job.chunk.value,
-                                                    state_.NameOf(job.from), to, job.bytes),
-                                .chunk = job.chunk,
-                                .server = ServerId(job.target),
-                                .cause = job.local() ? 0 : cause_});
+  std::string to = job.local() ? "another of its disks" : servers_.NameOf(job.target);
+  journal_.Note({.kind = EventKind::kMoved,
+                 .text = fmt::format("chunk {:016x} moved from {} to {} ({} bytes)", job.chunk.value,
+                                     servers_.NameOf(job.from), to, job.bytes),
+                 .chunk = job.chunk,
+                 .server = ServerId(job.target),
+                 .cause = job.local() ? 0 : cause_});
 }
 
 const Mover::Flow* Mover::FlowOf(ServerId server) const {
@@ -262,7 +263,7 @@ std::string Mover::Limit() const {
   double least = meta_share_.value();
   std::string who = "the metaserver";
   for (const auto& [id, flow] : flows_) {
-    const ServerEntry* entry = state_.registry.Find(id);
+    const ServerEntry* entry = servers_.registry().Find(id);
     if (!entry || (flow.in_left == 0 && flow.out_left == 0) || flow.share.value() >= least) continue;
     least = flow.share.value();
     who = entry->name;

@@ -10,8 +10,14 @@
 #include "metaserver/balance/pace.h"
 #include "metaserver/balance/planner.h"
 #include "metaserver/chunks/replica_copy.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class Background;
+class Chunkservers;
+class Journal;
+class Recovery;
 
 // A move: a new replica is copied to where it should be (REPLICATE); one recovery of the chunk then takes it into the
 // record and the old one out, if by then the wanted copies are there without it; the old one is dropped when that is
@@ -19,10 +25,17 @@ namespace shoal::meta {
 // moved, is short of copies) is left out. In the same way a replica goes to another disk of its server, when that asks
 // for it: then the copy is made where the replica is (ServerEntry::leaving). Between two moves a server's budget is
 // waited for: it gives and takes at most `rate` bytes per second, and less while clients suffer. Namespace thread;
-// owner: Balancer. Nothing here is durable: a plan is forgotten by a restart.
+// owner: ChunkService. Nothing here is durable: a plan is forgotten by a restart.
 class Mover {
  public:
-  explicit Mover(ChunkState& state) : state_(state) {}
+  Mover(Background& background, Driver& driver, Journal& journal, Chunkservers& servers, Recovery& recovery,
+        Copier& copier)
+      : background_(background),
+        driver_(driver),
+        journal_(journal),
+        servers_(servers),
+        recovery_(recovery),
+        copier_(copier) {}
 
   // Replaces what has not begun. `servers`: what the moves' indices mean. `cause`: the event that tells of the plan.
   void Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, uint64_t cause);
@@ -79,11 +92,17 @@ class Mover {
   Task<Status> Carry(Job* job);
   void NoteMoved(const Job& job);
 
-  ChunkState& state_;
+  Background& background_;
+  Driver& driver_;
+  Journal& journal_;
+  Chunkservers& servers_;
+  Recovery& recovery_;
+  Copier& copier_;
+
   std::vector<PlannedMove> moves_;
   size_t next_ = 0;                  // of moves_: not looked at yet
   std::deque<PlannedMove> waiting_;  // looked at, could not begin
-  std::vector<ServerId> servers_;
+  std::vector<ServerId> by_index_;   // what the moves' indices mean
   uint64_t cause_ = 0;
   std::map<ServerId, Flow> flows_;
   Share meta_share_;

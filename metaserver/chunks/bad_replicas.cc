@@ -3,7 +3,10 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -15,9 +18,9 @@ constexpr Duration kLostPause = 600s;  // of a block that is good nowhere: it ma
 }  // namespace
 
 void BadReplicas::Add(ChunkId chunk, InstanceId instance, uint32_t version, bool damaged) {
-  auto [it, fresh] = replicas_.emplace(instance, Replica{.chunk = chunk, .version = version, .damaged = damaged});
+  auto [it, fresh] = replicas_.emplace(instance, Replica{.version = version});
   if (fresh) due_.emplace(SteadyTime{}, instance);
-  it->second.damaged &= damaged;
+  damage_.bad.emplace(instance, BadCopy{.chunk = chunk, .damaged = damaged}).first->second.damaged &= damaged;
   it->second.again = true;
   it->second.forgotten = false;
   Tick();
@@ -28,25 +31,32 @@ void BadReplicas::AddAbsent(ChunkId chunk, InstanceId instance, uint32_t version
   if (auto it = replicas_.find(instance); it != replicas_.end()) it->second.absent_on = server;
 }
 
-void BadReplicas::ForgetAbsent(ServerId server) {
-  for (auto& [instance, replica] : replicas_) replica.forgotten |= replica.absent_on == server;
-  std::erase_if(due_,
-                [this](const auto& due) { return replicas_[due.second].forgotten && replicas_.erase(due.second); });
+void BadReplicas::AddStale(ChunkId chunk, InstanceId instance, uint32_t version) {
+  Add(chunk, instance, version);
+  if (auto it = damage_.bad.find(instance); it != damage_.bad.end()) it->second.stale = true;
 }
 
-std::vector<std::pair<ChunkId, InstanceId>> BadReplicas::List() const {
-  std::vector<std::pair<ChunkId, InstanceId>> list;
-  for (const auto& [instance, replica] : replicas_) list.emplace_back(replica.chunk, instance);
-  return list;
+void BadReplicas::ForgetAbsent(ServerId server) {
+  for (auto& [instance, replica] : replicas_) replica.forgotten |= replica.absent_on == server;
+  std::erase_if(due_, [this](const auto& due) {
+    const bool forgotten = replicas_[due.second].forgotten;
+    if (forgotten) Forget(due.second);
+    return forgotten;
+  });
+}
+
+void BadReplicas::Forget(InstanceId instance) {
+  replicas_.erase(instance);
+  damage_.bad.erase(instance);
 }
 
 void BadReplicas::Tick() {
   auto now = std::chrono::steady_clock::now();
-  while (running_ < kReportsAtOnce && !state_.stopping() && !due_.empty() && due_.begin()->first <= now) {
+  while (running_ < kReportsAtOnce && !background_.stopping() && !due_.empty() && due_.begin()->first <= now) {
     InstanceId instance = due_.begin()->second;
     due_.erase(due_.begin());
     running_++;
-    state_.tasks.Spawn(Run(instance));
+    background_.Spawn(Run(instance));
   }
 }
 
@@ -59,45 +69,41 @@ void BadReplicas::ServersChanged() {
 
 Task<void> BadReplicas::Run(InstanceId instance) {
   Replica& replica = replicas_[instance];
-  const bool damaged = replica.damaged;
+  const BadCopy copy = damage_.bad.at(instance);
   replica.again = false;
   RecoveryRequest request;
-  request.chunk = replica.chunk;
+  request.chunk = copy.chunk;
   request.bad = instance;
   request.version = replica.version;
-  request.damaged = damaged;
+  request.damaged = copy.damaged;
   request.for_write = false;
-  Status done = co_await state_.recovery->Recover(request);
+  Status done = co_await recovery_.Recover(request);
   running_--;
-  auto lost = state_.lost_blocks.find(replica.chunk);
+  auto lost = damage_.lost_blocks.find(copy.chunk);
   if (replica.forgotten) {
-    replicas_.erase(instance);
+    Forget(instance);
   } else if (done && replica.again) {  // there is more to it
     due_.emplace(SteadyTime{}, instance);
-  } else if (done && damaged && lost != state_.lost_blocks.end()) {
-    Journal& journal = *state_.context.journal;
-    journal.Note(
+  } else if (done && copy.damaged && lost != damage_.lost_blocks.end()) {
+    journal_.Note(
         {.kind = EventKind::kChunkDamaged,
          .text = fmt::format(
              "chunk {:016x}: {} blocks, starting with block {}, are damaged in every replica; the rest is readable and writable",
-             replica.chunk.value, lost->second.count, lost->second.first),
-         .chunk = replica.chunk,
-         .cause = journal.About(replica.chunk)});
+             copy.chunk.value, lost->second.count, lost->second.first),
+         .chunk = copy.chunk,
+         .cause = journal_.About(copy.chunk)});
     due_.emplace(std::chrono::steady_clock::now() + kLostPause, instance);
   } else if (done || done.error().code == ErrorCode::kNotFound) {
-    replicas_.erase(instance);
+    Forget(instance);
   } else {
     if (replica.pause == Duration{}) {
-      LogError("chunk {:016x}: a bad replica could not be replaced yet: {}", replica.chunk.value,
-               ToString(done.error()));
+      LogError("chunk {:016x}: a bad replica could not be replaced yet: {}", copy.chunk.value, ToString(done.error()));
     }
     replica.pause = std::clamp(replica.pause * 2, kFirstReportPause, kLongestReportPause);
     due_.emplace(std::chrono::steady_clock::now() + replica.pause, instance);
   }
   // The next one, off this stack.
-  state_.context.loop.Post([this, alive = state_.alive] {
-    if (*alive) Tick();
-  });
+  background_.Post([this] { Tick(); });
 }
 
 }  // namespace shoal::meta

@@ -3,9 +3,14 @@
 
 #include <map>
 
-#include "metaserver/chunks/state.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class Background;
+class Journal;
+class Recovery;
+struct KnownDamage;
 
 // Recovers the chunk of each. One that is only damaged in places takes part and is healed; any other is left out, and
 // the repairer then makes a new one. What can't be recovered yet (no other good replica is in reach, a block is good
@@ -13,39 +18,38 @@ namespace shoal::meta {
 // servers report again when they register. Namespace thread; owner: ChunkService.
 class BadReplicas {
  public:
-  explicit BadReplicas(ChunkState& state) : state_(state) {}
+  BadReplicas(Background& background, Journal& journal, KnownDamage& damage, Recovery& recovery)
+      : background_(background), journal_(journal), damage_(damage), recovery_(recovery) {}
   // Found bad while the chunk's record had at most `version`. Harmless when repeated.
   void Add(ChunkId chunk, InstanceId instance, uint32_t version, bool damaged = false);
   // The same where its server does not have it, or on a disk that has failed.
   void AddAbsent(ChunkId chunk, InstanceId instance, uint32_t version, ServerId server);
+  // The same where it is of an older version than its record.
+  void AddStale(ChunkId chunk, InstanceId instance, uint32_t version);
   // The server was started again, perhaps with a disk that it lacked: its next inventory tells.
   void ForgetAbsent(ServerId server);
-  bool Contains(InstanceId instance) const { return replicas_.contains(instance); }
-  // It is bad in places only, as far as is known.
-  bool IsDamaged(InstanceId instance) const {
-    auto it = replicas_.find(instance);
-    return it != replicas_.end() && it->second.damaged;
-  }
-  size_t size() const { return replicas_.size(); }
-  std::vector<std::pair<ChunkId, InstanceId>> List() const;
+
   // Called often: starts what is due.
   void Tick();
   void ServersChanged();
 
  private:
   struct Replica {
-    ChunkId chunk;
     uint32_t version = 0;
-    bool damaged = false;    // only in places
     bool again = false;      // reported since its recovery began
     ServerId absent_on{};    // see AddAbsent
     bool forgotten = false;  // while it was being worked on
     Duration pause{};        // after its last failure
   };
   Task<void> Run(InstanceId instance);
+  void Forget(InstanceId instance);
 
-  ChunkState& state_;
-  std::map<InstanceId, Replica> replicas_;
+  Background& background_;
+  Journal& journal_;
+  KnownDamage& damage_;
+  Recovery& recovery_;
+
+  std::map<InstanceId, Replica> replicas_;     // the same ones as KnownDamage::bad
   std::multimap<SteadyTime, InstanceId> due_;  // those not being worked on
   size_t running_ = 0;
 };

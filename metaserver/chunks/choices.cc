@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "metaserver/chunks/state.h"
+#include "metaserver/chunks/chunkservers.h"
 
 namespace shoal::meta {
 
@@ -20,10 +20,10 @@ Choice Choice::Of(const std::vector<PlacementCandidate>& all, const std::vector<
   return choice;
 }
 
-std::string Choice::Text(const ChunkState& state) const {
+std::string Choice::Text(const Chunkservers& servers) const {
   std::string where;
   for (size_t i = 0; i < std::min<size_t>(placed, places.size()); ++i) {
-    where += fmt::format("{}{} ({} % free)", i ? ", " : "", state.NameOf(places[i].server), 100 - places[i].fill);
+    where += fmt::format("{}{} ({} % free)", i ? ", " : "", servers.NameOf(places[i].server), 100 - places[i].fill);
   }
   if (placed > places.size()) where += fmt::format(" and {} more", placed - places.size());
   if (placed < copies) where += fmt::format(": only {} of {} copies, as no other server had room", placed, copies);

@@ -10,7 +10,7 @@
 
 namespace shoal::meta {
 
-struct ChunkState;
+class Chunkservers;
 
 // One choice, small enough to be kept for every new chunk. A plain value.
 struct Choice {
@@ -27,10 +27,10 @@ struct Choice {
 
   static Choice Of(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& chosen, uint32_t copies);
   // For people.
-  std::string Text(const ChunkState& state) const;
+  std::string Text(const Chunkservers& servers) const;
 };
 
-// The last ones, in memory. Owner: ChunkState; namespace thread.
+// The last ones, in memory. Owner: ChunkService; namespace thread.
 class Choices {
  public:
   void Note(const Choice& choice) {

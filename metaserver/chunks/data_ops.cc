@@ -9,10 +9,15 @@
 #include "common/base/clock.h"
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/make_room.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/room.h"
+#include "metaserver/chunks/truncate.h"
+#include "metaserver/chunks/writers.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/ops/parts.h"
@@ -20,6 +25,7 @@
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -41,11 +47,10 @@ Status CheckRegular(InodeId id, const pb::InodeRecord* inode) {
 
 // Bytes that were written under a lease that was lost must not replace newer ones, nor any that come while they are
 // being written.
-Status CheckExpected(View& view, InodeId id, uint64_t change, const pb::InodeRecord& inode) {
+Status CheckExpected(View& view, Leases& leases, InodeId id, uint64_t change, const pb::InodeRecord& inode) {
   if (change == 0 || view.again()) return {};
   if (change == inode.change()) {
-    view.OnApplied(
-        [leases = view.context().leases, session = view.session(), id](TxnId) { leases->Renew(session, id); });
+    view.OnApplied([&leases, session = view.session(), id](TxnId) { leases.Renew(session, id); });
     return {};
   }
   return Fail(
@@ -56,14 +61,13 @@ Status CheckExpected(View& view, InodeId id, uint64_t change, const pb::InodeRec
 }  // namespace
 
 void DataOps::Register() {
-  Driver& driver = *state_.context.driver;
-  driver.On(pb::GET_EXTENTS, OpKind::kRead, this, &DataOps::GetExtents);
-  driver.On(pb::GRANT_WRITE, OpKind::kMutation, this, &DataOps::GrantWrite);
-  driver.On(pb::COMMIT_WRITE, OpKind::kMutation, this, &DataOps::CommitWrite);
-  driver.OnTask(pb::FIND_EXTENT, this, &DataOps::FindExtent);
-  driver.OnTask(pb::REPORT_REPLICA, this, &DataOps::ReportReplica);
-  driver.OnTask(pb::FSYNC, this, &DataOps::Fsync);
-  driver.OnTask(pb::FALLOCATE, this, &DataOps::Fallocate);
+  driver_.On(pb::GET_EXTENTS, OpKind::kRead, this, &DataOps::GetExtents);
+  driver_.On(pb::GRANT_WRITE, OpKind::kMutation, this, &DataOps::GrantWrite);
+  driver_.On(pb::COMMIT_WRITE, OpKind::kMutation, this, &DataOps::CommitWrite);
+  driver_.OnTask(pb::FIND_EXTENT, this, &DataOps::FindExtent);
+  driver_.OnTask(pb::REPORT_REPLICA, this, &DataOps::ReportReplica);
+  driver_.OnTask(pb::FSYNC, this, &DataOps::Fsync);
+  driver_.OnTask(pb::FALLOCATE, this, &DataOps::Fallocate);
 }
 
 // Permission was checked when the session opened the file; others need it now.
@@ -71,17 +75,16 @@ Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, 
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(*inode, view.GetInode(id));
   TRY(CheckRegular(id, *inode));
-  const Sessions& sessions = *state_.context.sessions;
   if (!view.again() || caller.squashed()) {
-    TRY(sessions.CheckOpened(caller, id, **inode, kWrite));
+    TRY(sessions_.CheckOpened(caller, id, **inode, kWrite));
   }
   // The owner passes without an open, which would have been refused for an immutable file. Who may set that flag may
   // have done so after a write that comes only now.
-  const bool opened = (sessions.Permitted(SessionId(caller.session()), id) & kWrite) != 0;
+  const bool opened = (sessions_.Permitted(SessionId(caller.session()), id) & kWrite) != 0;
   if (caller.squashed() && !opened && !IsCapable(caller, CAP_LINUX_IMMUTABLE)) {
     TRY(CheckFlags(view, id, **inode, FS_IMMUTABLE_FL));
   }
-  TRY(view.context().leases->Write(view, SessionId(caller.session()), id));
+  TRY(leases_.Write(view, SessionId(caller.session()), id));
   view.LeaveCaches();  // that was it
   TRY(truncator_.CutTail(view, id));
   TRY_ASSIGN(*inode, view.GetInode(id));
@@ -92,7 +95,7 @@ Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, 
 
 // Left over by a restart or a writer: it needs a recovery before it is read.
 bool DataOps::IsUnfinished(ChunkId chunk, const pb::ChunkRecord& record) const {
-  return (record.pending_version() && !state_.recovery->Running(chunk)) || NeedsFence(state_, record);
+  return (record.pending_version() && !recovery_.Running(chunk)) || writers_.NeedsFence(record);
 }
 
 Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint64_t index,
@@ -104,11 +107,11 @@ Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint
   if (!record)
     return Fail(ErrorCode::kCorrupt,
                 fmt::format("inode {} names chunk {:016x}, which has no record", id.value, chunk.value));
-  if (state_.recovery->Raising(chunk) && !view.again()) {
-    return view.Require([this, chunk]() -> Task<Status> { return state_.recovery->WaitFor(chunk); });
+  if (recovery_.Raising(chunk) && !view.again()) {
+    return view.Require([this, chunk]() -> Task<Status> { return recovery_.WaitFor(chunk); });
   }
   // If it can't be finished now, the reader tries the copies there are.
-  if (IsUnfinished(chunk, *record) && !view.again() && !state_.recovery->FailedLately(chunk)) {
+  if (IsUnfinished(chunk, *record) && !view.again() && !recovery_.FailedLately(chunk)) {
     RecoveryRequest request;
     request.chunk = chunk;
     request.version = record->version();
@@ -120,27 +123,26 @@ Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint
 
 Status DataOps::FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
                         const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const {
-  FillExtent(state_, chunk, index, record, lease, out);
-  const Session* asker = state_.context.sessions->Find(SessionId(caller.session()));
+  servers_.FillExtent(chunk, index, record, lease, out);
+  const Session* asker = sessions_.Find(SessionId(caller.session()));
   if (!asker) return {};
   // A loopback address would lead another machine to itself.
   for (int i = 0; asker->remote && i < out->replicas_size(); ++i) {
-    const ServerEntry* entry = state_.registry.Find(ServerId(out->replicas(i).server()));
+    const ServerEntry* entry = servers_.registry().Find(ServerId(out->replicas(i).server()));
     if (entry && entry->loopback) out->mutable_replicas(i)->clear_address();
   }
   if (!asker->client_key) return {};
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  const bool reads =
-      !caller.squashed() || (inode && state_.context.sessions->CheckOpened(caller, id, *inode, kRead).has_value());
-  state_.context.client_keys->AddPasses(asker->client_key, reads, out);
+  const bool reads = !caller.squashed() || (inode && sessions_.CheckOpened(caller, id, *inode, kRead).has_value());
+  client_keys_.AddPasses(asker->client_key, reads, out);
   return {};
 }
 
 Task<Status> DataOps::TryRecover(RecoveryRequest request) {
   FAULT_POINT("lease-recovery:beginning");
-  Status recovered = co_await state_.recovery->Recover(request);
+  Status recovered = co_await recovery_.Recover(request);
   FAULT_POINT("lease-recovery:ended");
-  if (!recovered && !state_.recovery->FailedLately(request.chunk)) co_return recovered;
+  if (!recovered && !recovery_.FailedLately(request.chunk)) co_return recovered;
   co_return Status();
 }
 
@@ -160,7 +162,7 @@ Status DataOps::OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPt
   if (!extent) return {};
   const ChunkId chunk(extent->chunk());
   const auto* record = view.Peek<pb::ChunkRecord>(ChunkKey(chunk));
-  if (!record || state_.recovery->Raising(chunk) || IsUnfinished(chunk, *record)) return {};
+  if (!record || recovery_.Raising(chunk) || IsUnfinished(chunk, *record)) return {};
   return FillFor(view, view.caller(), id, chunk, 0, *record, 0, extents->Add());
 }
 
@@ -169,15 +171,14 @@ Result<const pb::InodeRecord*> DataOps::NeedOpened(View& view, const pb::Caller&
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   TRY(CheckRegular(id, inode));
   // Who may only write it asks where that is.
-  const Sessions& sessions = *state_.context.sessions;
-  TRY(caller.squashed() ? sessions.CheckOpened(caller, id, *inode) : sessions.CheckOpened(caller, id, *inode, kRead));
+  TRY(caller.squashed() ? sessions_.CheckOpened(caller, id, *inode) : sessions_.CheckOpened(caller, id, *inode, kRead));
   return inode;
 }
 
 Status DataOps::GetExtents(View& view, const pb::GetExtentsRequest& request, pb::GetExtentsResponse& response) {
   InodeId id(request.inode());
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedOpened(view, request.caller(), id));
-  TRY(view.context().leases->Tell(view, view.session(), id));
+  TRY(leases_.Tell(view, view.session(), id));
   FillAttr(id, *inode, response.mutable_attr());
   if (inode->extents() == 0) return {};
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxExtents);
@@ -195,8 +196,8 @@ Task<Result<TxnId>> DataOps::FindExtent(CallInfo, const pb::FindExtentRequest& r
     TRY(NeedOpened(view, request.caller(), id));
     return {};
   };
-  CO_TRY(co_await RunOp(state_, check, CommitLevel::kLogged));
-  const TxnId submitted = state_.context.commit->submitted();
+  CO_TRY(co_await driver_.Execute(check));
+  const TxnId submitted = commit_.submitted();
   Key next = ExtentKey(id, request.first_index());
   const Key end = Key(KeyKind::kExtent, id.value).PrefixEnd();
   while (!next.empty() && !response.found()) {
@@ -204,13 +205,13 @@ Task<Result<TxnId>> DataOps::FindExtent(CallInfo, const pb::FindExtentRequest& r
     options.start = next;
     options.end = end;
     options.max_records = 1;
-    CO_TRY_ASSIGN(const Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(std::move(options)));
     response.set_found(!found.records.empty());
     if (response.found()) response.set_index(found.records.front().key.number(1));
     next = found.next;
   }
   // The snapshot has seen what was submitted then.
-  CO_TRY(co_await state_.context.commit->Wait(submitted, CommitLevel::kLogged));
+  CO_TRY(co_await commit_.Wait(submitted, CommitLevel::kLogged));
   co_return submitted;
 }
 
@@ -220,7 +221,7 @@ Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb:
   InodeId id(request.inode());
   const pb::InodeRecord* inode = nullptr;
   TRY(CheckMayWrite(view, id, request.caller(), &inode));
-  TRY(CheckExpected(view, id, request.expected_change(), *inode));
+  TRY(CheckExpected(view, leases_, id, request.expected_change(), *inode));
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxGrants);
   constexpr uint64_t kMaxChunks = kMaxFileSize / kChunkSize;
   if (request.first_index() > kMaxChunks || request.first_index() + count > kMaxChunks) {
@@ -245,24 +246,24 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
   if (!record)
     return Fail(ErrorCode::kCorrupt,
                 fmt::format("inode {} names chunk {:016x}, which has no record", id.value, chunk.value));
-  if (!record->written() && state_.IsOfBefore(chunk.value)) {
+  if (!record->written() && IsOfBefore(life_, chunk.value)) {
     // Before the restore something may have been written to it that this history knows nothing of: a new one.
     TRY(DetachOld(view, id, index, chunk, *record));
     return Allocate(view, caller, id, index, out);
   }
   // Versions that are not of this history would be taken for newer than what is written now.
-  bool broken = record->version() <= state_.VersionFloor() || record->pending_version() != 0 ||
-                state_.recovery->Running(chunk) || NeedsFence(state_, *record);
-  for (const pb::ReplicaRecord& r : record->replicas()) broken |= state_.IsDead(r.server());
+  bool broken = record->version() <= VersionFloor(life_) || record->pending_version() != 0 ||
+                recovery_.Running(chunk) || writers_.NeedsFence(*record);
+  for (const pb::ReplicaRecord& r : record->replicas()) broken |= servers_.IsDead(r.server());
   if (broken && !view.again()) {
     RecoveryRequest request;
     request.chunk = chunk;
     request.version = record->version();
-    return view.Require([this, request]() -> Task<Status> { return state_.recovery->Recover(request); });
+    return view.Require([this, request]() -> Task<Status> { return recovery_.Recover(request); });
   }
-  bool few = static_cast<uint32_t>(record->replicas_size()) < state_.MinCopies(record->copies());
+  bool few = static_cast<uint32_t>(record->replicas_size()) < servers_.MinCopies(record->copies());
   if (few && !view.again()) {
-    return view.Require([this, chunk]() -> Task<Status> { return state_.repairer->RepairNow(chunk); });
+    return view.Require([this, chunk]() -> Task<Status> { return repairer_.RepairNow(chunk); });
   }
   TRY_ASSIGN(uint64_t lease, view.NewLease());
   if (!record->unsynced() || !HasWriter(*record, session)) {
@@ -270,10 +271,10 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
     changed->set_unsynced(true);
     if (!HasWriter(*changed, session)) changed->add_writers(session.value);
     changed->set_lease(std::max(changed->lease(), lease));  // see NeedsFence
-    view.OnApplied([this, id, index](TxnId) { state_.unsynced.Marked(id, index, false); });
+    view.OnApplied([this, id, index](TxnId) { unsynced_.Marked(id, index, false); });
     record = changed;
   }
-  view.OnApplied([this, chunk](TxnId) { state_.repairer->MayChange(chunk); });
+  view.OnApplied([this, chunk](TxnId) { repairer_.MayChange(chunk); });
   return FillFor(view, caller, id, chunk, index, *record, lease, out);
 }
 
@@ -290,14 +291,14 @@ Status DataOps::DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk,
 
 // Those to which the writer can't connect, if enough others are left.
 void DataOps::LeaveOutUnreached(SessionId session, uint32_t copies, std::vector<PlacementCandidate>* candidates) const {
-  const Session* asker = state_.context.sessions->Find(session);
-  if (!asker || (!asker->remote && state_.reach.all_well())) return;
+  const Session* asker = sessions_.Find(session);
+  if (!asker || (!asker->remote && servers_.reach().all_well())) return;
   auto cut_off = [&](const PlacementCandidate& c) {
-    const ServerEntry* entry = state_.registry.Find(c.server);
-    return entry && !state_.CanReach(session, *entry);
+    const ServerEntry* entry = servers_.registry().Find(c.server);
+    return entry && ((entry->loopback && asker->remote) || !servers_.reach().CanReach(session, c.server));
   };
   const auto left = std::ranges::count_if(*candidates, std::not_fn(cut_off));
-  if (static_cast<uint32_t>(left) >= state_.MinCopies(copies)) std::erase_if(*candidates, cut_off);
+  if (static_cast<uint32_t>(left) >= servers_.MinCopies(copies)) std::erase_if(*candidates, cut_off);
 }
 
 Status DataOps::Place(View& view, uint32_t copies, std::vector<ServerId>* out) {
@@ -306,17 +307,17 @@ Status DataOps::Place(View& view, uint32_t copies, std::vector<ServerId>* out) {
     choice_ = Choice::Of({}, *out, copies);
     return out->empty() ? Status(Fail(ErrorCode::kNotEnoughServers)) : Status();
   }
-  std::vector<PlacementCandidate> candidates = state_.Candidates();
+  std::vector<PlacementCandidate> candidates = servers_.Candidates();
   LeaveOutUnreached(view.session(), copies, &candidates);
-  auto servers = chains_.Place(view.session(), candidates, copies, Now(), state_.rng);
-  if (servers.size() < copies && state_.StartingUp()) return view.RetryAfter(kStartRetry);
-  uint32_t min_copies = state_.MinCopies(copies);
+  auto servers = chains_.Place(view.session(), candidates, copies, Now(), servers_.rng());
+  if (servers.size() < copies && servers_.StartingUp()) return view.RetryAfter(kStartRetry);
+  uint32_t min_copies = servers_.MinCopies(copies);
   if (servers.size() < min_copies) {
-    for (ServerId server : PlaceNeeded(state_, servers, min_copies - servers.size())) servers.push_back(server);
+    for (ServerId server : PlaceNeeded(servers_, servers, min_copies - servers.size())) servers.push_back(server);
   }
   if (servers.size() < min_copies) {
     view.NotePlaced({});
-    return Fail(WhyNoRoom(state_, servers.size(), min_copies));
+    return Fail(WhyNoRoom(servers_, servers.size(), min_copies));
   }
   view.NotePlaced(servers);
   choice_ = Choice::Of(candidates, servers, copies);
@@ -325,17 +326,16 @@ Status DataOps::Place(View& view, uint32_t copies, std::vector<ServerId>* out) {
 }
 
 // When a chunk is made, by the clock here and not a client's: recoveries compare it with the starts of chunkservers.
-static int64_t CreatedNs(View& view) {
-  const MetaContext& context = view.context();
-  const int64_t now = context.now_ns();
+int64_t DataOps::CreatedNs(const View& view) const {
+  const int64_t now = now_ns_();
   if (!view.again()) return now;
-  const std::chrono::nanoseconds up = std::chrono::steady_clock::now() - context.started;
+  const std::chrono::nanoseconds up = std::chrono::steady_clock::now() - started_;
   return std::min(view.now_ns(), now - up.count());  // before this start
 }
 
 Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  uint32_t copies = state_.CopiesOf(*inode);
+  uint32_t copies = CopiesOf(*inode, default_copies_);
   std::vector<ServerId> servers;
   TRY(Place(view, copies, &servers));
   TRY_ASSIGN(ChunkId chunk, view.NewChunkId());
@@ -359,7 +359,7 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
     by_server->set_version(1);
   }
   FAULT_POINT("allocate:placed");
-  if (servers.size() < copies) PutWork(view, state_, chunk);
+  if (servers.size() < copies) records_.PutWork(view, chunk);
   view.Put<pb::ExtentRecord>(ExtentKey(id, index))->set_chunk(chunk.value);
   auto* changed = view.MutableInode(id);
   bool first = changed->extents() == 0;
@@ -369,15 +369,15 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
   choice_.chunk = chunk;
   view.OnApplied([this, id, index, first, choice = choice_, servers = std::move(servers)](TxnId) {
     FAULT_POINT("allocate:submitted");
-    state_.unsynced.Marked(id, index, first);
-    state_.choices.Note(choice);
-    for (ServerId server : servers) state_.registry.Promise(server, kPromise);
+    unsynced_.Marked(id, index, first);
+    choices_.Note(choice);
+    for (ServerId server : servers) servers_.registry().Promise(server, kPromise);
   });
   return {};
 }
 
 Result<bool> DataOps::GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) {
-  if (view.caller().early() && !view.again() && state_.StartingUp())
+  if (view.caller().early() && !view.again() && servers_.StartingUp())
     return false;  // its client's other requests would wait, too
   Status granted = Allocate(view, view.caller(), id, 0, extent);
   if (granted) return true;
@@ -455,7 +455,7 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   InodeId id(request.inode());
   const pb::InodeRecord* inode = nullptr;
   TRY(CheckMayWrite(view, id, request.caller(), &inode));
-  TRY(CheckExpected(view, id, request.expected_change(), *inode));
+  TRY(CheckExpected(view, leases_, id, request.expected_change(), *inode));
   if (request.written_indices_size() != request.chunk_ids_size()) {
     return Fail(ErrorCode::kInvalidArgument, "the number of chunk ids must match the number of indices");
   }
@@ -482,7 +482,7 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
 // ---- fsync ----
 
 Task<Status> DataOps::LoadUnsynced(InodeId id) {
-  state_.unsynced.BeginLoad(id);
+  unsynced_.BeginLoad(id);
   Key next(KeyKind::kExtent, id.value);
   Key end = next.PrefixEnd();
   Status status;
@@ -491,7 +491,7 @@ Task<Status> DataOps::LoadUnsynced(InodeId id) {
     options.start = next;
     options.end = end;
     options.max_records = 256;
-    Result<Store::ScanResult> found = co_await state_.context.store->Scan(std::move(options));
+    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
     if (!found) {
       status = Fail(found.error());
       break;
@@ -510,31 +510,31 @@ Task<Status> DataOps::LoadUnsynced(InodeId id) {
       }
       return {};
     };
-    Result<TxnId> looked = co_await RunOp(state_, op, CommitLevel::kLogged);
+    Result<TxnId> looked = co_await driver_.Execute(op);
     if (!looked) status = Fail(looked.error());
-    for (uint64_t index : marked) state_.unsynced.Marked(id, index, false);
+    for (uint64_t index : marked) unsynced_.Marked(id, index, false);
     next = found->next;
   }
-  state_.unsynced.EndLoad(id, status.has_value());
+  unsynced_.EndLoad(id, status.has_value());
   co_return status;
 }
 
 Task<Result<TxnId>> DataOps::Fsync(CallInfo, const pb::FsyncRequest& request, pb::FsyncResponse& response) {
   InodeId id(request.inode());
-  for (int i = 0; i < 3 && !state_.unsynced.Find(id); i++) {
+  for (int i = 0; i < 3 && !unsynced_.Find(id); i++) {
     CO_TRY(co_await LoadUnsynced(id));
   }
   auto op = [&](View& view) {
     response.Clear();
     return CheckUnsynced(view, request, &response);
   };
-  CO_TRY_ASSIGN(const TxnId checked, co_await RunOp(state_, op, CommitLevel::kLogged));
+  CO_TRY_ASSIGN(const TxnId checked, co_await driver_.Execute(op));
   if (response.remaining_size() > 0) co_return checked;
   // Everything that the caller can have seen of the file is in a batch up to this one.
   FAULT_POINT("fsync:unmarked");
-  TxnId seen = state_.context.commit->submitted();
-  CO_TRY(co_await state_.context.commit->Wait(seen, CommitLevel::kDurable));
-  response.set_doubt_txn(state_.doubt_txn.value);
+  TxnId seen = commit_.submitted();
+  CO_TRY(co_await commit_.Wait(seen, CommitLevel::kDurable));
+  response.set_doubt_txn(damage_.doubt_txn.value);
   FAULT_POINT("fsync:durable");
   co_return seen;
 }
@@ -544,13 +544,12 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kStale, fmt::format("inode {} no longer exists", id.value));
-  const std::set<uint64_t>* marked = state_.unsynced.Find(id);
+  const std::set<uint64_t>* marked = unsynced_.Find(id);
   if (!marked) return Fail(ErrorCode::kNotReady, "the file's unsynced chunks are still being looked up: try again");
   const pb::Caller& caller = request.caller();
   // That others' writes are safe only who may write says with effect.
   const bool believed =
-      !caller.read_only() &&
-      (!caller.squashed() || state_.context.sessions->CheckOpened(caller, id, *inode, kWrite).has_value());
+      !caller.read_only() && (!caller.squashed() || sessions_.CheckOpened(caller, id, *inode, kWrite).has_value());
   SessionId self(caller.session());
   const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());
   std::vector<uint64_t> indices(marked->begin(), marked->end());
@@ -563,7 +562,7 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
       TRY_ASSIGN(record, view.GetChunk(chunk));
     }
     if (!record || !record->unsynced()) {
-      view.OnApplied([this, id, index](TxnId) { state_.unsynced.Cleared(id, index); });
+      view.OnApplied([this, id, index](TxnId) { unsynced_.Cleared(id, index); });
       continue;
     }
     if (synced.contains(chunk.value)) {
@@ -590,13 +589,13 @@ Status DataOps::ClearWriters(View& view, const pb::FsyncRequest& request, uint64
   std::vector<uint64_t> left;
   for (uint64_t writer : record.writers()) {
     SessionId session(writer);
-    if (MayWrite(state_, session, id) || state_.context.sessions->Lapsed(session)) left.push_back(writer);
+    if (writers_.MayWrite(session, id) || sessions_.Lapsed(session)) left.push_back(writer);
   }
   if (left.size() == static_cast<size_t>(record.writers_size())) return {};
   auto* changed = view.MutableChunk(chunk);
   changed->mutable_writers()->Assign(left.begin(), left.end());
   changed->set_unsynced(!left.empty());
-  if (left.empty()) view.OnApplied([this, id, index](TxnId) { state_.unsynced.Cleared(id, index); });
+  if (left.empty()) view.OnApplied([this, id, index](TxnId) { unsynced_.Cleared(id, index); });
   return {};
 }
 
@@ -608,12 +607,12 @@ Task<Status> DataOps::WaitForLive(ChunkId chunk, SteadyTime deadline) {
     auto look = [&](View& view) -> Status {
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
       live = !record;
-      for (int i = 0; record && i < record->replicas_size(); i++) live |= state_.IsLive(record->replicas(i).server());
+      for (int i = 0; record && i < record->replicas_size(); i++) live |= servers_.IsLive(record->replicas(i).server());
       return {};
     };
-    CO_TRY(co_await RunOp(state_, look, CommitLevel::kLogged));
-    if (live || state_.stopping() || std::chrono::steady_clock::now() > deadline) co_return Status();
-    co_await state_.changed.Wait();
+    CO_TRY(co_await driver_.Execute(look));
+    if (live || background_.stopping() || std::chrono::steady_clock::now() > deadline) co_return Status();
+    co_await background_.WaitForChange();
   }
 }
 
@@ -625,7 +624,7 @@ Status DataOps::CheckReport(View& view, const pb::ReportReplicaRequest& request)
   if (request.for_write() && request.caller().read_only())
     return Fail(ErrorCode::kReadOnly, "the client's key is read-only");
   if (request.for_write()) {
-    TRY(state_.context.sessions->CheckOpened(request.caller(), id, *inode, kWrite));
+    TRY(sessions_.CheckOpened(request.caller(), id, *inode, kWrite));
   }
   TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, request.index()));
   if (extent && extent->chunk() == request.chunk()) return {};
@@ -637,7 +636,7 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
   ChunkId chunk(request.chunk());
   if (info.connection && info.connection->rights()) {
     auto check = [&](View& view) { return CheckReport(view, request); };
-    CO_TRY(co_await RunOp(state_, check, CommitLevel::kLogged));
+    CO_TRY(co_await driver_.Execute(check));
   }
   LogInfo("chunk {:016x} version {}: session {} reports {} ({}){}", chunk.value, request.version(),
           request.caller().session(), request.server() ? fmt::format("server {}", request.server()) : "the chain",
@@ -647,7 +646,7 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     recovery.chunk = chunk;
     recovery.version = request.version();
     recovery.last = ServerId(request.server());
-    Status recovered = co_await RecoverForWriter(state_, recovery, ErrorFromWire(request.reason()));
+    Status recovered = co_await room_maker_.RecoverForWriter(recovery, ErrorFromWire(request.reason()));
     if (!recovered && recovered.error().code != ErrorCode::kNotFound) co_return Fail(recovered.error());
   } else {
     SteadyTime deadline = std::min(info.deadline, std::chrono::steady_clock::now() + 2s);
@@ -666,14 +665,14 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     // A grant only in place of one that the session had: before it gives another, GRANT_WRITE finds out whether others
     // have changed the file since a lease was lost.
     const SessionId session(request.caller().session());
-    const bool had = record && HasWriter(*record, session) && !state_.context.sessions->IsLate(session);
+    const bool had = record && HasWriter(*record, session) && !sessions_.IsLate(session);
     if (!request.for_write() || !had)
       return AddExtent(view, request.caller(), id, request.index(), found.mutable_extents());
     return GrantIndex(view, request.caller(), id, request.index(), found.add_extents());
   };
   // It is no remembered request, which the session could hand in after a power cut.
   const CommitLevel level = request.for_write() ? CommitLevel::kDurable : CommitLevel::kLogged;
-  CO_TRY_ASSIGN(const TxnId granted, co_await RunOp(state_, op, level));
+  CO_TRY_ASSIGN(const TxnId granted, co_await driver_.Execute(op, level));
   if (found.extents_size() > 0) response.mutable_extent()->Swap(found.mutable_extents(0));
   co_return granted;
 }

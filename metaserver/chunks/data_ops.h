@@ -3,17 +3,55 @@
 #pragma once
 
 #include "common/proto/meta.pb.h"
+#include "metaserver/chunks/choices.h"
 #include "metaserver/chunks/kept_chains.h"
 #include "metaserver/chunks/recovery.h"
-#include "metaserver/chunks/state.h"
-#include "metaserver/chunks/truncate.h"
+#include "metaserver/chunks/unsynced.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
+
+class Background;
+class ChunkRecords;
+class ChunkWriters;
+class Chunkservers;
+class ClientKeys;
+class Leases;
+class Repairer;
+class RoomMaker;
+class Sessions;
+class Truncator;
+struct KnownDamage;
 
 // Methods of clients. Namespace thread; owner: ChunkService.
 class DataOps {
  public:
-  DataOps(ChunkState& state, Truncator& truncator) : state_(state), truncator_(truncator) {}
+  DataOps(Background& background, Driver& driver, Store& store, Commit& commit, Sessions& sessions, Leases& leases,
+          ClientKeys& client_keys, const Life& life, const uint32_t& default_copies, SteadyTime started,
+          const std::function<int64_t()>& now_ns, Chunkservers& servers, const KnownDamage& damage, Choices& choices,
+          ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery, Repairer& repairer,
+          RoomMaker& room_maker, Truncator& truncator)
+      : background_(background),
+        driver_(driver),
+        store_(store),
+        commit_(commit),
+        sessions_(sessions),
+        leases_(leases),
+        client_keys_(client_keys),
+        life_(life),
+        default_copies_(default_copies),
+        started_(started),
+        now_ns_(now_ns),
+        servers_(servers),
+        damage_(damage),
+        choices_(choices),
+        records_(records),
+        writers_(writers),
+        recovery_(recovery),
+        repairer_(repairer),
+        room_maker_(room_maker),
+        truncator_(truncator) {}
   void Register();
 
   // See ChunkHooks.
@@ -50,6 +88,7 @@ class DataOps {
   // Servers for a new chunk: at least as many as must have it.
   void LeaveOutUnreached(SessionId session, uint32_t copies, std::vector<PlacementCandidate>* candidates) const;
   Status Place(View& view, uint32_t copies, std::vector<ServerId>* out);
+  int64_t CreatedNs(const View& view) const;
   Status Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out);
   Result<uint64_t> CommitChunks(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode,
                                 uint64_t* newly_written);
@@ -63,8 +102,28 @@ class DataOps {
   Status CheckReport(View& view, const pb::ReportReplicaRequest& request) const;
   Task<Status> WaitForLive(ChunkId chunk, SteadyTime deadline);
 
-  ChunkState& state_;
+  Background& background_;
+  Driver& driver_;
+  Store& store_;
+  Commit& commit_;
+  Sessions& sessions_;
+  Leases& leases_;
+  ClientKeys& client_keys_;
+  const Life& life_;
+  const uint32_t& default_copies_;
+  const SteadyTime started_;
+  const std::function<int64_t()>& now_ns_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  Choices& choices_;
+  ChunkRecords& records_;
+  const ChunkWriters& writers_;
+  Recovery& recovery_;
+  Repairer& repairer_;
+  RoomMaker& room_maker_;
   Truncator& truncator_;
+
+  UnsyncedIndex unsynced_;
   KeptChains chains_;
   Choice choice_;  // the last one of Place
 };

@@ -7,8 +7,10 @@
 #include "common/base/log.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/bad_replicas.h"
-#include "metaserver/chunks/reconcile.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -24,14 +26,14 @@ constexpr uint64_t kLittleRoom = 4ull << 30;
 
 void DropSender::Tick() {
   for (auto& [server, work] : pending_) {
-    const ServerEntry* entry = state_.registry.Find(server);
+    const ServerEntry* entry = servers_.registry().Find(server);
     const bool held = entry && entry->held;  // it waits for the orders
     const bool rests = Now() - work.ended < (held ? std::min(work.pause, kDropPause) : work.pause);
-    bool reachable = state_.ConnectionOf(server.value) && !state_.IsDead(server.value);
-    if (!work.noted || work.running || rests || state_.stopping() || !reachable) continue;
+    bool reachable = servers_.ConnectionOf(server.value) && !servers_.IsDead(server.value);
+    if (!work.noted || work.running || rests || background_.stopping() || !reachable) continue;
     work.noted = false;
     work.running = true;
-    state_.tasks.Spawn(Work(server));
+    background_.Spawn(Work(server));
   }
 }
 
@@ -40,27 +42,27 @@ Task<Result<bool>> DropSender::HasOrders(ServerId server) {
   options.start = Key(KeyKind::kDrop, server.value);
   options.end = options.start.PrefixEnd();
   options.max_records = 1;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
   co_return !found.records.empty();
 }
 
 Task<void> DropSender::Work(ServerId server) {
-  const ServerEntry* entry = state_.registry.Find(server);
+  const ServerEntry* entry = servers_.registry().Find(server);
   Pass pass;
   pass.next = Key(KeyKind::kDrop, server.value);
   pass.held = entry && entry->held;
-  pass.connection = state_.ConnectionOf(server.value);
+  pass.connection = servers_.ConnectionOf(server.value);
   Status sent;
   if (!pass.connection) sent = Fail(ErrorCode::kUnavailable, "not connected");
-  while (sent && !pass.next.empty() && !state_.stopping()) {
+  while (sent && !pass.next.empty() && !background_.stopping()) {
     sent = co_await SendSome(server, &pass);
   }
   if (!sent) LogDebug("reading the replicas to delete on server {}: {}", server.value, ToString(sent.error()));
-  bool release = pass.held && sent && pass.next.empty() && !pass.unanswered && !state_.reconciler->Holding();
+  bool release = pass.held && sent && pass.next.empty() && !pass.unanswered && life_.reconciled;
   if (release) {
-    state_.registry.Release(server, pass.connection.get());
-    state_.repairer->ServersChanged();
-    state_.bad->ServersChanged();
+    servers_.registry().Release(server, pass.connection.get());
+    repairer_.ServersChanged();
+    bad_.ServersChanged();
   }
   PerServer& work = pending_[server];
   const bool again = !sent || pass.left;  // while it lives, or when it is back
@@ -80,20 +82,20 @@ Task<Result<DropSender::Missed>> DropSender::Existing(ServerId server, const Ord
     for (const Order& order : *orders) {
       TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(order.record.chunk())));
       if (!chunk) continue;
-      auto counts = [&](const pb::ReplicaRecord& r) { return !state_.IsGone(r.server()); };
+      auto counts = [&](const pb::ReplicaRecord& r) { return !servers_.IsGone(r.server()); };
       auto here = [&](const pb::ReplicaRecord& r) { return r.server() == server.value; };
       const bool short_of_copies = std::ranges::count_if(chunk->replicas(), counts) < chunk->copies();
       existing[order.record.chunk()] = short_of_copies && std::ranges::none_of(chunk->replicas(), here);
     }
     return {};
   };
-  CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(op));
   co_return existing;
 }
 
 // Who deletes files there is waiting for the room, and so may a new copy.
 bool DropSender::NearlyFull(ServerId server) const {
-  const ServerEntry* entry = state_.registry.Find(server);
+  const ServerEntry* entry = servers_.registry().Find(server);
   if (!entry) return false;
   auto nearly_full = [](const DiskState& disk) {
     return !disk.failed && RoomForNew(disk) < std::min(disk.capacity / 8, kLittleRoom);
@@ -104,8 +106,8 @@ bool DropSender::NearlyFull(ServerId server) const {
 // A held server serves nothing that could be read until it is dropped; replicas of files that are gone can wait.
 Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass) {
   const bool hurry = NearlyFull(server);
-  const Duration delay = state_.context.options.drop_delay;
-  const int64_t due = state_.context.now_ns() - (hurry ? delay / 10 : delay).count();
+  const Duration delay = options_.drop_delay;
+  const int64_t due = now_ns_() - (hurry ? delay / 10 : delay).count();
   Missed existing;
   if (pass->held || std::ranges::any_of(*orders, [](const Order& order) { return order.record.was_member(); })) {
     CO_TRY_ASSIGN(existing, co_await Existing(server, orders));
@@ -124,9 +126,9 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
   options.start = pass->next;
   options.end = Key(KeyKind::kDrop, server.value).PrefixEnd();
   options.max_records = kDropBatch;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
   // What the scan saw was submitted by now; no order leaves before it is durable.
-  CO_TRY(co_await state_.context.commit->Wait(state_.context.commit->submitted(), CommitLevel::kDurable));
+  CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable));
   Orders orders;
   for (const ScannedRecord& scanned : found.records) {
     Order order{.key = scanned.key};
@@ -166,8 +168,8 @@ Task<Status> DropSender::Forget(const std::vector<Key>* done) {
     for (const Key& key : *done) view.Delete(key);
     return {};
   };
-  CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
-  state_.dropped_replicas.Add(done->size());
+  CO_TRY(co_await driver_.Execute(op));
+  counters_.dropped_replicas.Add(done->size());
   co_return Status();
 }
 

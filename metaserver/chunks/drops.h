@@ -4,9 +4,17 @@
 #include <map>
 #include <vector>
 
-#include "metaserver/chunks/state.h"
+#include "metaserver/db/options.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
+
+class Background;
+class BadReplicas;
+class Chunkservers;
+class Repairer;
+struct ChunkMetrics;
 
 // Sends DROP_REPLICA for every DropRecord of a live server, when the record is durable and older than the drop delay (a
 // tenth of it where there is little room);
@@ -19,7 +27,20 @@ namespace shoal::meta {
 // ChunkService.
 class DropSender {
  public:
-  explicit DropSender(ChunkState& state) : state_(state) {}
+  DropSender(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Commit& commit,
+             const Life& life, const std::function<int64_t()>& now_ns, Chunkservers& servers, ChunkMetrics& counters,
+             BadReplicas& bad, Repairer& repairer)
+      : background_(background),
+        options_(options),
+        driver_(driver),
+        store_(store),
+        commit_(commit),
+        life_(life),
+        now_ns_(now_ns),
+        servers_(servers),
+        counters_(counters),
+        bad_(bad),
+        repairer_(repairer) {}
   // There may be orders for this server: a record was written, or it registered.
   void Noted(ServerId server) { pending_[server].noted = true; }
   // Whether there are any.
@@ -58,7 +79,18 @@ class DropSender {
   Task<Result<Missed>> Existing(ServerId server, const Orders* orders);
   Task<Status> Forget(const std::vector<Key>* done);
 
-  ChunkState& state_;
+  Background& background_;
+  const MetaServerOptions& options_;
+  Driver& driver_;
+  Store& store_;
+  Commit& commit_;
+  const Life& life_;
+  const std::function<int64_t()>& now_ns_;
+  Chunkservers& servers_;
+  ChunkMetrics& counters_;
+  BadReplicas& bad_;
+  Repairer& repairer_;
+
   std::map<ServerId, PerServer> pending_;
 };
 

@@ -2,8 +2,11 @@
 #include <linux/capability.h>
 #include <linux/falloc.h>
 
+#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/data_ops.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/room.h"
+#include "metaserver/chunks/truncate.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/ops/parts.h"
@@ -34,12 +37,12 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
     // As vfs_fallocate() in Linux's fs/open.c, which does not know the flags of a mount's files.
     TRY(CheckFlags(view, id, *inode, what == 0 ? FS_IMMUTABLE_FL : FS_IMMUTABLE_FL | FS_APPEND_FL));
     const uint64_t known = std::max(inode->size(), request.offset());
-    if (!zero && end > known && end - known > RoomForCopies(state_, state_.CopiesOf(*inode)).bytes) {
+    if (!zero && end > known && end - known > RoomForCopies(servers_, CopiesOf(*inode, default_copies_)).bytes) {
       return Fail(ErrorCode::kNoSpace, "there is not enough free space");
     }
-    return view.context().leases->Change(view, SessionId(request.caller().session()), id);
+    return leases_.Change(view, SessionId(request.caller().session()), id);
   };
-  CO_TRY(co_await RunOp(state_, check, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(check));
 
   uint64_t first = (request.offset() + kChunkSize - 1) / kChunkSize, behind = end / kChunkSize;
   if (zero && first < behind) {
@@ -48,7 +51,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
   auto finish = [&](View& view) -> Status {
     const pb::InodeRecord* inode = nullptr;
     TRY(CheckMayWrite(view, id, request.caller(), &inode));
-    TRY(view.context().leases->Change(view, SessionId(request.caller().session()), id));
+    TRY(leases_.Change(view, SessionId(request.caller().session()), id));
     TRY(DropCapability(view, id, *inode));
     if (!keep_size && end > inode->size()) {
       TRY(truncator_.ClearEnd(view, id));
@@ -62,7 +65,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
     return {};
   };
   // It is no remembered request, which the session could hand in after a power cut.
-  co_return co_await RunOp(state_, finish, CommitLevel::kDurable);
+  co_return co_await driver_.Execute(finish, CommitLevel::kDurable);
 }
 
 }  // namespace shoal::meta

@@ -2,32 +2,28 @@
 
 #include <algorithm>
 
-#include "metaserver/chunks/bad_replicas.h"
-
 namespace shoal::meta {
 
-ClusterHealth::ClusterHealth(const ChunkState& state) {
-  BootTime now = state.now();
-  for (const auto& [id, entry] : state.registry.all()) {
-    bool live = state.registry.State(entry, now) == ServerState::kLive;
+ClusterHealth::ClusterHealth(const Chunkservers& servers, const KnownDamage& damage) {
+  BootTime now = BootNow();
+  for (const auto& [id, entry] : servers.registry().all()) {
+    bool live = servers.registry().State(entry, now) == ServerState::kLive;
     servers_[id.value] = Place{entry.rack,
                                entry.Domain(),
                                live,
-                               state.InMaintenance(entry),
+                               servers.InMaintenance(entry),
                                entry.marks.draining,
-                               state.IsGone(id.value),
+                               servers.IsGone(id.value),
                                entry.suspects() > 0};
     if (!live || entry.marks.draining) continue;
     racks_.insert(entry.rack);
     hosts_.insert(entry.Domain());
   }
-  for (const auto& [chunk, instance] : state.bad->List()) {
-    (state.bad->IsDamaged(instance) ? damaged_ : bad_).insert(instance);
+  for (const auto& [instance, copy] : damage.bad) {
+    (copy.damaged ? damaged_ : bad_).insert(instance);
+    if (copy.stale) stale_.insert(instance);
   }
-  for (const auto& [chunk, blocks] : state.lost_blocks) lost_[chunk] = blocks.ranges;
-  for (InstanceId instance : state.stale) {
-    if (bad_.contains(instance)) stale_.insert(instance);
-  }
+  for (const auto& [chunk, blocks] : damage.lost_blocks) lost_[chunk] = blocks.ranges;
 }
 
 ReplicaCondition ClusterHealth::StateOf(const pb::ReplicaRecord& replica) const {

@@ -9,7 +9,8 @@
 #include <vector>
 
 #include "common/proto/check.pb.h"
-#include "metaserver/chunks/state.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
 
 namespace shoal::meta {
 
@@ -17,7 +18,7 @@ namespace shoal::meta {
 // judge with it. A plain value; made on the namespace thread.
 class ClusterHealth {
  public:
-  explicit ClusterHealth(const ChunkState& state);
+  ClusterHealth(const Chunkservers& servers, const KnownDamage& damage);
 
   ReplicaCondition StateOf(const pb::ReplicaRecord& replica) const;
   // Good ones on servers that live.

@@ -1,7 +1,15 @@
+#include "metaserver/chunks/inventory.h"
+
 #include "common/base/log.h"
 #include "metaserver/chunks/bad_replicas.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/reconcile.h"
-#include "metaserver/chunks/server_ops.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/replica_copy.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -11,9 +19,8 @@ constexpr Duration kVerifyTimeout = 5s;
 }  // namespace
 
 void Inventory::Register() {
-  Driver& driver = *state_.context.driver;
-  driver.OnTask(pb::INVENTORY_DIGEST, this, &Inventory::Digest);
-  driver.OnTask(pb::INVENTORY_BUCKET, this, &Inventory::Bucket);
+  driver_.OnTask(pb::INVENTORY_DIGEST, this, &Inventory::Digest);
+  driver_.OnTask(pb::INVENTORY_BUCKET, this, &Inventory::Bucket);
 }
 
 // Reads what the records say of a server: digests of all buckets, or the lists of the wanted ones.
@@ -22,7 +29,7 @@ Task<Status> Inventory::Collect(ServerId server, const std::set<uint32_t>* wante
   Key next(KeyKind::kByServer, server.value);
   Key end = next.PrefixEnd();
   while (!next.empty()) {
-    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     Store::ScanOptions options;
     options.start = next;
     options.end = end;
@@ -37,7 +44,7 @@ Task<Status> Inventory::Collect(ServerId server, const std::set<uint32_t>* wante
       if (buckets) (*buckets)[bucket].push_back({chunk.value, record.instance()});
       return false;
     };
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
     next = found.next;
   }
   co_return Status();
@@ -46,7 +53,7 @@ Task<Status> Inventory::Collect(ServerId server, const std::set<uint32_t>* wante
 Task<Result<TxnId>> Inventory::Digest(CallInfo info, const pb::InventoryDigestRequest& request,
                                       pb::InventoryDigestResponse& response) {
   ServerId server(request.server());
-  ServerEntry* entry = state_.registry.Find(server);
+  ServerEntry* entry = servers_.registry().Find(server);
   if (!entry || entry->connection != info.connection) {
     co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
   }
@@ -92,7 +99,7 @@ Status Inventory::Adopt(View& view, ServerId server, const pb::ReplicaReport& re
     before.set_chunk(replica.chunk());
     before.set_instance(r.instance());
     before.set_version(record->version());
-    TRY_ASSIGN(bool fresh, state_.unknown->Keep(view, server, before, KeptBecause::kOlder));
+    TRY_ASSIGN(bool fresh, unknown_.Keep(view, server, before, KeptBecause::kOlder));
     (void)fresh;
   }
   replicas.emplace_back();
@@ -102,8 +109,8 @@ Status Inventory::Adopt(View& view, ServerId server, const pb::ReplicaReport& re
   record->set_version(replica.version());
   record->set_pending_version(replica.version());
   record->set_adopted(true);
-  SetReplicas(view, state_, chunk, record, replicas);
-  return state_.unknown->Forget(view, server, chunk, InstanceId(replica.instance()));
+  records_.SetReplicas(view, chunk, record, replicas);
+  return unknown_.Forget(view, server, chunk, InstanceId(replica.instance()));
 }
 
 // What one reported replica is, compared with the record; a stale one is ordered to be dropped in the same batch.
@@ -113,12 +120,12 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
   TRY_ASSIGN(const pb::DropRecord* drop,
              view.Get<pb::DropRecord>(DropKey(server, chunk, InstanceId(replica.instance()))));
   *verdict = Verdict::kFine;
-  if (drop || state_.in_flight.contains(InstanceId(replica.instance()))) return {};
+  if (drop || copier_.IsInFlight(InstanceId(replica.instance()))) return {};
   if (!record) return Keep(view, server, replica, KeptBecause::kNoRecord, Verdict::kUnknown, verdict);
-  const bool before = state_.IsOfBefore(replica.instance());
+  const bool before = IsOfBefore(life_, replica.instance());
   const uint32_t highest = std::max(record->version(), record->pending_version());
   const bool newer = replica.version() > highest && !replica.bad();
-  const bool untouched = record->version() <= state_.VersionFloor();  // since the restore
+  const bool untouched = record->version() <= VersionFloor(life_);  // since the restore
   bool member = false;
   for (const pb::ReplicaRecord& r : record->replicas()) {
     if (r.instance() != replica.instance()) continue;
@@ -133,28 +140,28 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
     return Adopt(view, server, replica);
   }
   if (member) {
-    TRY(state_.unknown->Forget(view, server, chunk, InstanceId(replica.instance())));
+    TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
     if (replica.bad() || replica.version() < record->version()) *verdict = Verdict::kLost;
     if (newer) *verdict = Verdict::kNewer;
     return {};
   }
   if (newer) return Keep(view, server, replica, KeptBecause::kNewer, Verdict::kNewer, verdict);
   if (before) return Keep(view, server, replica, KeptBecause::kOlder, Verdict::kOlder, verdict);
-  if (!HasGoodReplica(state_, *record))
+  if (!HasGoodReplica(servers_, damage_, *record))
     return Keep(view, server, replica, KeptBecause::kSpare, Verdict::kSpare, verdict);
   *verdict = Verdict::kStale;
   pb::ReplicaRecord stale;
   stale.set_server(server.value);
   stale.set_instance(replica.instance());
-  TRY(state_.unknown->Forget(view, server, chunk, InstanceId(replica.instance())));
-  PutDrop(view, state_, chunk, stale, replica.version());
+  TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
+  records_.PutDrop(view, chunk, stale, replica.version());
   return {};
 }
 
 Status Inventory::Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict kept,
                        Verdict* verdict) {
   *verdict = kept;
-  TRY_ASSIGN(bool fresh, state_.unknown->Keep(view, server, replica, why));
+  TRY_ASSIGN(bool fresh, unknown_.Keep(view, server, replica, why));
   if (!fresh) return {};
   pb::ReplicaReport copy = replica;
   view.OnApplied([server, copy](TxnId) {
@@ -168,7 +175,7 @@ Status Inventory::Keep(View& view, ServerId server, const pb::ReplicaReport& rep
 Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRequest& request,
                                       pb::InventoryBucketResponse&) {
   ServerId server(request.server());
-  ServerEntry* entry = state_.registry.Find(server);
+  ServerEntry* entry = servers_.registry().Find(server);
   if (!entry || entry->connection != info.connection) {
     co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
   }
@@ -178,13 +185,13 @@ Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRe
     have.insert(replica.instance());
     Verdict verdict = Verdict::kFine;
     auto op = [&](View& view) { return Judge(view, server, replica, &verdict); };
-    CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+    CO_TRY(co_await driver_.Execute(op));
     if (Kept(verdict)) {
       (verdict == Verdict::kNewer ? found_.newer : found_.unknown)++;
       unknown++;
     } else if (verdict == Verdict::kAdopted) {
       found_.adopted++;
-      state_.reconciler->Adopted(ChunkId(replica.chunk()));
+      reconciler_.Adopted(ChunkId(replica.chunk()));
     } else if (verdict == Verdict::kStale) {
       found_.stale++;
     } else if (verdict == Verdict::kLost) {
@@ -192,7 +199,7 @@ Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRe
                          replica.bad() ? Doubt::kBad : Doubt::kOld);
     }
   }
-  if (unknown) state_.unknown_replicas.Set(static_cast<int64_t>(found_.unknown + found_.newer));
+  if (unknown) counters_.unknown_replicas.Set(static_cast<int64_t>(found_.unknown + found_.newer));
   if (request.more()) {  // what this part lacks may be in the next
     if (const auto open = open_.find(server); open != open_.end())
       std::erase_if(open->second.expected[request.bucket()],
@@ -211,8 +218,8 @@ void Inventory::EndBucket(ServerId server, uint32_t bucket) {
   open->second.expected.erase(bucket);
   if (!open->second.differing.empty()) return;
   open_.erase(open);
-  if (ServerEntry* entry = state_.registry.Find(server)) entry->inventory_open = false;
-  state_.reconciler->Told(server);
+  if (ServerEntry* entry = servers_.registry().Find(server)) entry->inventory_open = false;
+  reconciler_.Told(server);
 }
 
 // What the records have in the bucket and the server does not.
@@ -232,8 +239,8 @@ Task<Status> Inventory::Verify(ServerId server, ChunkId chunk, InstanceId instan
   request.set_version(version);
   request.set_instance(instance.value);
   request.set_length(kBlockSize);
-  CO_TRY_ASSIGN(pb::VerifyChunkResponse answer, co_await CallServer<pb::VerifyChunkResponse>(
-                                                    state_, server.value, pb::VERIFY_CHUNK, request, kVerifyTimeout));
+  CO_TRY_ASSIGN(pb::VerifyChunkResponse answer, co_await servers_.Call<pb::VerifyChunkResponse>(
+                                                    server.value, pb::VERIFY_CHUNK, request, kVerifyTimeout));
   if (!answer.good()) co_return Fail(ErrorCode::kCorrupt, "it can't be read");
   co_return Status();
 }
@@ -251,7 +258,7 @@ Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId insta
     for (const pb::ReplicaRecord& r : record->replicas()) suspicious |= r.instance() == instance.value;
     return {};
   };
-  Result<TxnId> looked = co_await RunOp(state_, op, CommitLevel::kLogged);
+  Result<TxnId> looked = co_await driver_.Execute(op);
   if (!looked || !suspicious) co_return;
   Status fine = Fail(ErrorCode::kCorrupt, "its server reported it as bad");
   if (doubt != Doubt::kBad) fine = co_await Verify(server, chunk, instance, version);
@@ -259,21 +266,21 @@ Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId insta
   const bool raised = pending && fine.error().code == ErrorCode::kVersionMismatch;  // by the recovery, maybe
   if (raised || !IsReplicaError(fine.error().code)) {
     // Nobody knows yet whether it is there: until then its server's replicas don't count as good (HasGoodReplica).
-    if (ServerEntry* entry = state_.registry.Find(server)) entry->want_inventory = true;
+    if (ServerEntry* entry = servers_.registry().Find(server)) entry->want_inventory = true;
     co_return;
   }
   found_.lost++;
-  state_.context.journal->Note({.kind = EventKind::kReplicaBad,
-                                .text = fmt::format("chunk {:016x}: the replica on {} is lost: {}", chunk.value,
-                                                    state_.NameOf(server.value), ToString(fine.error())),
-                                .chunk = chunk,
-                                .server = server,
-                                .cause = state_.context.journal->About(server)});
+  journal_.Note({.kind = EventKind::kReplicaBad,
+                 .text = fmt::format("chunk {:016x}: the replica on {} is lost: {}", chunk.value,
+                                     servers_.NameOf(server.value), ToString(fine.error())),
+                 .chunk = chunk,
+                 .server = server,
+                 .cause = journal_.About(server)});
   // Should it have been raised meanwhile, it was there.
   if (fine.error().code == ErrorCode::kVersionMismatch) {
-    state_.AddStale(chunk, instance, version);
+    bad_.AddStale(chunk, instance, version);
   } else {
-    state_.bad->AddAbsent(chunk, instance, version, server);
+    bad_.AddAbsent(chunk, instance, version, server);
   }
 }
 

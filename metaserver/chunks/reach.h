@@ -15,7 +15,7 @@ namespace shoal::meta {
 
 // What chunkservers and clients say of the addresses that they were given, and what the metaserver has found itself.
 // Two chunkservers of which one can't connect to the other are *apart*, and never in one chain. Namespace thread;
-// owner: ChunkState. Nothing here is durable.
+// owner: Chunkservers. Nothing here is durable.
 class Reach {
  public:
   struct Broken {

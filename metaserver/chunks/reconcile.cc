@@ -3,8 +3,10 @@
 #include <fmt/ranges.h>
 
 #include "common/base/log.h"
+#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/drops.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -14,7 +16,7 @@ constexpr size_t kReconciledAtOnce = 4;
 }  // namespace
 
 void Reconciler::Told(ServerId server) {
-  const ServerEntry* entry = state_.registry.Find(server);
+  const ServerEntry* entry = servers_.registry().Find(server);
   if (!Holding() || !entry) return;
   told_[server] = entry->start_id;
   LogInfo("after the restore: chunkserver {} ({}) has reported its chunks", server.value, entry->name);
@@ -23,20 +25,20 @@ void Reconciler::Told(ServerId server) {
 std::vector<std::string> Reconciler::WaitingFor() const {
   std::vector<std::string> names;
   if (!Holding()) return names;
-  for (const auto& [id, entry] : state_.registry.all()) {
+  for (const auto& [id, entry] : servers_.registry().all()) {
     if (!told_.contains(id)) names.push_back(entry.name);
   }
   return names;
 }
 
 void Reconciler::Tick() {
-  if (state_.stopping()) return;
+  if (background_.stopping()) return;
   CheckHold();
   while (!Holding() && running_ < kReconciledAtOnce && !adopted_.empty()) {
     ChunkId chunk = *adopted_.begin();
     adopted_.erase(adopted_.begin());
     ++running_;
-    state_.tasks.Spawn(Recover(chunk));
+    background_.Spawn(Recover(chunk));
   }
 }
 
@@ -52,9 +54,9 @@ Task<void> Reconciler::Recover(ChunkId chunk) {
     if (pending) request.version = record->version();
     return {};
   };
-  Result<TxnId> looked = co_await RunOp(state_, op, CommitLevel::kLogged);
+  Result<TxnId> looked = co_await driver_.Execute(op);
   if (looked && pending) {
-    Status recovered = co_await state_.recovery->Recover(request);
+    Status recovered = co_await recovery_.Recover(request);
     if (!recovered)
       LogWarning("chunk {:016x}: a newer version could not be adopted yet: {}", chunk.value,
                  ToString(recovered.error()));
@@ -65,17 +67,17 @@ Task<void> Reconciler::Recover(ChunkId chunk) {
 void Reconciler::CheckHold() {
   if (!Holding() || ending_) return;
   bool any = false;
-  for (const auto& [id, entry] : state_.registry.all()) any |= told_.contains(id);
+  for (const auto& [id, entry] : servers_.registry().all()) any |= told_.contains(id);
   std::vector<std::string> waiting = WaitingFor();
-  bool over = std::chrono::steady_clock::now() - state_.context.started >= state_.context.options.rereplication_grace;
-  bool all = waiting.empty() && (any || state_.registry.all().empty());
+  bool over = std::chrono::steady_clock::now() - started_ >= options_.rereplication_grace;
+  bool all = waiting.empty() && (any || servers_.registry().all().empty());
   if (!all && !over) return;
   if (!waiting.empty()) {
     LogWarning("after the restore: no longer waiting for {}; newer data on them is adopted when they return",
                fmt::join(waiting, ", "));
   }
   ending_ = true;
-  state_.tasks.Spawn(End());
+  background_.Spawn(End());
 }
 
 Task<void> Reconciler::End() {
@@ -84,17 +86,17 @@ Task<void> Reconciler::End() {
     if (life) view.Mutable<pb::LifeRecord>(LifeKey())->set_reconciled(true);
     return {};
   };
-  Result<TxnId> done = co_await RunOp(state_, op, CommitLevel::kDurable);
+  Result<TxnId> done = co_await driver_.Execute(op, CommitLevel::kDurable);
   ending_ = false;
   if (!done) {
     LogError("after the restore: {}", ToString(done.error()));
     co_return;
   }
-  state_.context.life.reconciled = true;
+  life_.reconciled = true;
   LogInfo("after the restore: the metadata matches the chunkservers' data; the file system is available");
-  for (auto& [id, entry] : state_.registry.all()) {
+  for (auto& [id, entry] : servers_.registry().all()) {
     entry.want_inventory = true;
-    state_.drops->Noted(id);  // releases it, when it has dropped what it must
+    drops_.Noted(id);  // releases it, when it has dropped what it must
   }
 }
 

@@ -1,12 +1,21 @@
 // Reconciler: after a restore, what the chunkservers have is brought into the records before anything is served.
 #pragma once
 
+#include <map>
+#include <set>
 #include <string>
 #include <vector>
 
-#include "metaserver/chunks/state.h"
+#include "metaserver/db/options.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
+
+class Background;
+class Chunkservers;
+class DropSender;
+class Recovery;
 
 // A restored state is older than what is on the disks. If one server served by its records while another has not yet
 // told that it has a newer version, readers would see both. So no server gets its lease before each that the state
@@ -15,9 +24,18 @@ namespace shoal::meta {
 // compared once more, with the records as they are then. Namespace thread; owner: ChunkService.
 class Reconciler {
  public:
-  explicit Reconciler(ChunkState& state) : state_(state) {}
+  Reconciler(Background& background, const MetaServerOptions& options, Driver& driver, Life& life, SteadyTime started,
+             Chunkservers& servers, Recovery& recovery, DropSender& drops)
+      : background_(background),
+        options_(options),
+        driver_(driver),
+        life_(life),
+        started_(started),
+        servers_(servers),
+        recovery_(recovery),
+        drops_(drops) {}
   // Servers are registered, but serve nothing yet.
-  bool Holding() const { return !state_.context.life.reconciled; }
+  bool Holding() const { return !life_.reconciled; }
   // A chunk's record was given a newer version that servers have: it is recovered once they serve.
   void Adopted(ChunkId chunk) { adopted_.insert(chunk); }
   // The server's inventory was compared to the end.
@@ -31,7 +49,15 @@ class Reconciler {
   void CheckHold();
   Task<void> End();
   Task<void> Recover(ChunkId chunk);
-  ChunkState& state_;
+  Background& background_;
+  const MetaServerOptions& options_;
+  Driver& driver_;
+  Life& life_;
+  const SteadyTime started_;
+  Chunkservers& servers_;
+  Recovery& recovery_;
+  DropSender& drops_;
+
   std::map<ServerId, uint64_t> told_;  // by which of its processes
   bool ending_ = false;
   std::set<ChunkId> adopted_;

@@ -6,8 +6,14 @@
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/proto/control.pb.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/metrics.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/room.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -83,7 +89,7 @@ Task<Status> Recovery::Recover(RecoveryRequest request, bool* cramped) {
     co_await first->done.Wait();
     if (!first->status && !request.bad && !request.extra) co_return first->status;
   }
-  auto run = std::make_shared<Run>(state_.context.loop);
+  auto run = std::make_shared<Run>(background_.loop());
   running_[request.chunk] = run;
   run->status = co_await RunAll(request, run);
   running_.erase(request.chunk);
@@ -96,20 +102,20 @@ Task<Status> Recovery::Recover(RecoveryRequest request, bool* cramped) {
 Task<Status> Recovery::RunAll(RecoveryRequest request, std::shared_ptr<Run> run) {
   Status status;
   for (int i = 0; i < kAttempts; i++) {
-    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     status = co_await Attempt(&request, run.get());
     run->raising = false;
     if (status || status.error().code != ErrorCode::kNotReady) break;
-    co_await state_.changed.Wait();
+    co_await background_.WaitForChange();
   }
   if (!status) {
     if (status.error().code != ErrorCode::kNotFound) {  // else it was deleted meanwhile
-      state_.context.journal->Note({.kind = EventKind::kRecoveryFailed,
-                                    .text = fmt::format("chunk {:016x} could not be recovered: {}", request.chunk.value,
-                                                        ToString(status.error())),
-                                    .chunk = request.chunk});
+      journal_.Note({.kind = EventKind::kRecoveryFailed,
+                     .text = fmt::format("chunk {:016x} could not be recovered: {}", request.chunk.value,
+                                         ToString(status.error())),
+                     .chunk = request.chunk});
     }
-    if (status.error().code == ErrorCode::kUnavailable) co_await state_.context.loop.Sleep(kHopelessPause);
+    if (status.error().code == ErrorCode::kUnavailable) co_await background_.loop().Sleep(kHopelessPause);
   }
   co_return status;
 }
@@ -119,41 +125,40 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
   plan.deadline = std::chrono::steady_clock::now() + kAttemptTime;
   plan.run = run;
   auto intent = [&](View& view) { return Intent(view, *request, &plan); };
-  CO_TRY(co_await RunOp(state_, intent, CommitLevel::kDurable));
+  CO_TRY(co_await driver_.Execute(intent, CommitLevel::kDurable));
   if (plan.done) co_return Status();
   FAULT_POINT("version-raise:intended");
 
   Status done = co_await Carry(&plan, request);
   if (!done && plan.untouched) {
     auto withdraw = [&](View& view) { return Withdraw(view, request->chunk, plan); };
-    CO_TRY(co_await RunOp(state_, withdraw, CommitLevel::kLogged));
+    CO_TRY(co_await driver_.Execute(withdraw));
   }
   if (!done) co_return done;
   NoteLost(request->chunk, plan);
-  state_.recoveries.Add();
+  counters_.recoveries.Add();
   NoteRaise(request->chunk, plan);
   co_return Status();
 }
 
 void Recovery::NoteRaise(ChunkId chunk, const Plan& plan) const {
-  Journal& journal = *state_.context.journal;
   std::string kept, left;
-  uint64_t cause = journal.About(chunk);
+  uint64_t cause = journal_.About(chunk);
   for (const Member& m : plan.members) {
     std::string& list = m.left_out ? left : kept;
-    list += (list.empty() ? "" : ", ") + state_.NameOf(m.replica.server());
+    list += (list.empty() ? "" : ", ") + servers_.NameOf(m.replica.server());
     if (!m.left_out) continue;
     bool dead = m.outcome == Outcome::kDead;
     list += dead                                   ? " (dead)"
             : m.error.code == ErrorCode::kInternal ? ""
                                                    : fmt::format(" ({})", ErrorName(m.error.code));
-    if (dead) cause = journal.About(ServerId(m.replica.server()));
+    if (dead) cause = journal_.About(ServerId(m.replica.server()));
   }
-  journal.Note({.kind = EventKind::kVersionRaised,
-                .text = fmt::format("chunk {:016x}: version {} on {}{}{}", chunk.value, plan.new_version, kept,
-                                    left.empty() ? "" : ", without ", left),
-                .chunk = chunk,
-                .cause = cause});
+  journal_.Note({.kind = EventKind::kVersionRaised,
+                 .text = fmt::format("chunk {:016x}: version {} on {}{}{}", chunk.value, plan.new_version, kept,
+                                     left.empty() ? "" : ", without ", left),
+                 .chunk = chunk,
+                 .cause = cause});
 }
 
 // From the stored intent to the committed record.
@@ -166,7 +171,7 @@ Task<Status> Recovery::Carry(Plan* plan, const RecoveryRequest* request) {
   LeaveOutFull(*request, plan);
   LeaveOutSurplus(*request, plan);
   auto commit = [&](View& view) { return Commit(view, *request, *plan); };
-  CO_TRY(co_await RunOp(state_, commit, CommitLevel::kDurable));
+  CO_TRY(co_await driver_.Execute(commit, CommitLevel::kDurable));
   FAULT_POINT("version-raise:committed");
   co_return Status();
 }
@@ -199,13 +204,13 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
     plan->done = true;
     return {};
   }
-  uint32_t min_copies = state_.MinCopies(record->copies());
-  if (request.for_write && state_.possible_servers() < min_copies) {
+  uint32_t min_copies = servers_.MinCopies(record->copies());
+  if (request.for_write && servers_.possible_servers() < min_copies) {
     return Fail(ErrorCode::kNotEnoughServers,
-                fmt::format("{} chunkservers are live, but writing needs {}", state_.possible_servers(), min_copies));
+                fmt::format("{} chunkservers are live, but writing needs {}", servers_.possible_servers(), min_copies));
   }
   bool hope = std::ranges::any_of(record->replicas(), [&](const pb::ReplicaRecord& r) {
-    return (request.damaged || r.instance() != request.bad.value) && !state_.IsDead(r.server());
+    return (request.damaged || r.instance() != request.bad.value) && !servers_.IsDead(r.server());
   });
   if (!hope) {
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", request.chunk.value));
@@ -214,7 +219,7 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
   TRY_ASSIGN(plan->order, view.NewOrder());
   auto* changed = view.MutableChunk(request.chunk);
   plan->untouched = changed->pending_version() == 0;
-  plan->new_version = std::max({changed->version(), changed->pending_version(), state_.VersionFloor()}) + 1;
+  plan->new_version = std::max({changed->version(), changed->pending_version(), VersionFloor(life_)}) + 1;
   changed->set_pending_version(plan->new_version);
   plan->lease_before = changed->lease();
   changed->set_lease(plan->lease);
@@ -226,7 +231,7 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
 }
 
 Task<void> Recovery::FreezeAll(Plan* plan, const RecoveryRequest* request) {
-  TaskGroup group(state_.context.loop);
+  TaskGroup group(background_.loop());
   for (Member& member : plan->members) {
     if (request->bad && !request->damaged && member.replica.instance() == request->bad.value) {
       member.outcome = Outcome::kBad;
@@ -243,7 +248,7 @@ void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& froz
   if (frozen.unreachable().empty()) return;
   google::protobuf::RepeatedPtrField<pb::Unreachable> told;
   for (const std::string& address : frozen.unreachable()) told.Add()->set_address(address);
-  state_.reach.Say(ServerId(server), state_.ServersAt(told, nullptr), state_.now());
+  servers_.reach().Say(ServerId(server), servers_.ServersAt(told, nullptr), BootNow());
 }
 
 Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) {
@@ -256,17 +261,17 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
   request.set_knows_failed(true);
   uint32_t server = member->replica.server();
   for (;;) {
-    if (state_.IsDead(server)) {
+    if (servers_.IsDead(server)) {
       member->outcome = Outcome::kDead;
       co_return;
     }
-    if (state_.stopping() || std::chrono::steady_clock::now() > plan->deadline) {
+    if (background_.stopping() || std::chrono::steady_clock::now() > plan->deadline) {
       member->outcome = Outcome::kStuck;
       co_return;
     }
-    if (state_.IsLive(server)) {
+    if (servers_.IsLive(server)) {
       Result<pb::FreezeReplicaResponse> answer =
-          co_await CallServer<pb::FreezeReplicaResponse>(state_, server, pb::FREEZE_REPLICA, request, kFreezeTimeout);
+          co_await servers_.Call<pb::FreezeReplicaResponse>(server, pb::FREEZE_REPLICA, request, kFreezeTimeout);
       if (answer) {
         member->outcome = Outcome::kFrozen;
         member->frozen = std::move(*answer);
@@ -278,19 +283,19 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
         member->outcome = Outcome::kBad;
         co_return;
       }
-      if (answer.error().code == ErrorCode::kOverloaded && IsStarved(state_.registry.Find(ServerId(server)))) {
+      if (answer.error().code == ErrorCode::kOverloaded && IsStarved(servers_.registry().Find(ServerId(server)))) {
         member->outcome = Outcome::kStuck;
         co_return;
       }
     }
-    co_await state_.changed.Wait();
+    co_await background_.WaitForChange();
   }
 }
 
 MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
   using Answer = MemberFacts::Answer;
   const ServerId server(member.replica.server());
-  const ServerEntry* entry = state_.registry.Find(server);
+  const ServerEntry* entry = servers_.registry().Find(server);
   const pb::FreezeReplicaResponse& frozen = member.frozen;
   MemberFacts facts{.starved = IsStarved(entry),
                     .restarted = entry && entry->restarted_ns > plan.record.created_ns(),
@@ -305,19 +310,19 @@ MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
                     .version = frozen.version(),
                     .applied = frozen.applied()};
   if (frozen.has_table_digest()) facts.digest = frozen.table_digest();
-  for (size_t i = 0; !state_.reach.all_well() && i < std::min<size_t>(plan.members.size(), 64); ++i) {
-    if (state_.reach.Apart(server, ServerId(plan.members[i].replica.server()))) facts.apart |= uint64_t{1} << i;
+  for (size_t i = 0; !servers_.reach().all_well() && i < std::min<size_t>(plan.members.size(), 64); ++i) {
+    if (servers_.reach().Apart(server, ServerId(plan.members[i].replica.server()))) facts.apart |= uint64_t{1} << i;
   }
   if (member.outcome == Outcome::kBad) facts.answer = Answer::kBad;
   if (member.outcome == Outcome::kStuck) facts.answer = Answer::kStuck;
   if (member.outcome != Outcome::kDead) return facts;
-  const Duration back = std::min(kComeBack, state_.context.options.rereplication_grace);
+  const Duration back = std::min(kComeBack, options_.rereplication_grace);
   if (!entry) {
     facts.answer = Answer::kRemoved;
-  } else if (state_.registry.DeadFor(*entry, state_.now()) < back) {
+  } else if (servers_.registry().DeadFor(*entry, BootNow()) < back) {
     facts.answer = Answer::kJustDied;
   } else {
-    facts.answer = state_.IsGone(server.value) ? Answer::kGone : Answer::kAway;
+    facts.answer = servers_.IsGone(server.value) ? Answer::kGone : Answer::kAway;
   }
   return facts;
 }
@@ -327,11 +332,11 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   std::vector<MemberFacts> facts;
   facts.reserve(plan->members.size());
   for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
-  RollCall call = CallRoll(facts, plan->record.written(), state_.MinCopies(plan->record.copies()));
+  RollCall call = CallRoll(facts, plan->record.written(), servers_.MinCopies(plan->record.copies()));
   auto wait = [&](std::string_view why) {
     return Fail(ErrorCode::kUnavailable,
                 fmt::format("chunk {:016x}: {}; waiting for chunkserver {}, which is down", chunk.value, why,
-                            state_.NameOf(plan->members[call.awaited].replica.server())));
+                            servers_.NameOf(plan->members[call.awaited].replica.server())));
   };
   switch (call.verdict) {
     case Verdict::kStuck: {
@@ -369,7 +374,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
     co_return Status();  // by the commit
   }
   const bool away = std::ranges::any_of(plan->members, [this](const Member& m) {  // it may have more than is in reach
-    return state_.IsDead(m.replica.server()) && !state_.IsGone(m.replica.server());
+    return servers_.IsDead(m.replica.server()) && !servers_.IsGone(m.replica.server());
   });
   const bool untouched = std::exchange(plan->untouched, false);
   Member* source = &plan->members[call.source];
@@ -397,7 +402,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
                                                      source->replica.server(), ToString(source->error)));
   }
   missing_blocks_.erase(request->chunk);
-  TaskGroup group(state_.context.loop);
+  TaskGroup group(background_.loop());
   for (Member& m : plan->members) {
     if (!m.left_out && &m != source) group.Spawn(RaiseOne(plan, request->chunk, &m, source));
   }
@@ -407,7 +412,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
 
 // Whatever was written to the chunk was sent when lower transactions were known. It is noted before the first replica
 // is raised: that one is not in doubt any more, to no sync that asks from then on, nor to the next attempt.
-void Recovery::NoteDoubt() { state_.doubt_txn = TxnId(state_.context.commit->submitted().value + 1); }
+void Recovery::NoteDoubt() { damage_.doubt_txn = TxnId(commit_.submitted().value + 1); }
 
 // Those that could not be levelled and raised: the recovery is tried again, or goes on without them.
 Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const {
@@ -423,7 +428,7 @@ Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& sou
     bool is_extra = request.extra && m.replica.instance() == request.extra.value;
     // A full disk stays full while the writers wait: the source has everything.
     bool hopeless = IsReplicaError(m.error.code) || m.error.code == ErrorCode::kNoSpace;
-    if (!is_extra && !hopeless && !state_.IsDead(m.replica.server())) {
+    if (!is_extra && !hopeless && !servers_.IsDead(m.replica.server())) {
       return Fail(ErrorCode::kNotReady, fmt::format("recovering chunk {:016x} on server {}: {}", request.chunk.value,
                                                     m.replica.server(), ToString(m.error)));
     }
@@ -435,7 +440,7 @@ Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& sou
 }
 
 Task<void> Recovery::CopyTo(const Plan* plan, ChunkId chunk, Member* member, const Member* source) {
-  const ServerEntry* from = state_.registry.Find(ServerId(source->replica.server()));
+  const ServerEntry* from = servers_.registry().Find(ServerId(source->replica.server()));
   pb::ReplicateRequest request;
   request.set_chunk(chunk.value);
   request.set_version(plan->new_version);
@@ -444,8 +449,8 @@ Task<void> Recovery::CopyTo(const Plan* plan, ChunkId chunk, Member* member, con
   request.set_source_instance(source->replica.instance());
   request.mutable_lost_blocks()->Add(plan->lost.begin(), plan->lost.end());
   request.set_order(plan->order);
-  Result<pb::ReplicateResponse> done = co_await CallServer<pb::ReplicateResponse>(
-      state_, member->replica.server(), pb::REPLICATE, request, kRaiseTimeout);
+  Result<pb::ReplicateResponse> done =
+      co_await servers_.Call<pb::ReplicateResponse>(member->replica.server(), pb::REPLICATE, request, kRaiseTimeout);
   member->raised = done.has_value();
   if (!done) member->error = done.error();
 }
@@ -471,7 +476,7 @@ void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* 
   };
   for (Trust class_of : {kCertain, kKilled, kRebooted, kBad}) {
     for (const Member& m : plan.members) {
-      const ServerEntry* entry = state_.registry.Find(ServerId(m.replica.server()));
+      const ServerEntry* entry = servers_.registry().Find(ServerId(m.replica.server()));
       bool asked = m.outcome == Outcome::kBad ||
                    (m.outcome == Outcome::kFrozen && m.frozen.exists() && (!m.left_out || m.frozen.failed()));
       if (&m == &member || &m == source || !asked || !entry || trust(m) != class_of) continue;
@@ -488,9 +493,9 @@ void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* 
 }
 
 void Recovery::NoteLost(ChunkId chunk, const Plan& plan) {
-  state_.lost_blocks.erase(chunk);
-  if (plan.lost.empty() || state_.lost_blocks.size() >= kMaxFailed) return;
-  LostBlocks& lost = state_.lost_blocks[chunk];
+  damage_.lost_blocks.erase(chunk);
+  if (plan.lost.empty() || damage_.lost_blocks.size() >= kMaxFailed) return;
+  LostBlocks& lost = damage_.lost_blocks[chunk];
   lost = {.first = plan.lost.front(), .count = plan.lost.size()};
   for (uint32_t block : plan.lost) {
     if (lost.ranges.empty() || lost.ranges.back().second + 1 != block) lost.ranges.emplace_back(block, block);
@@ -504,7 +509,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
     co_await CopyTo(plan, chunk, member, source);
     co_return;
   }
-  const ServerEntry* from = source ? state_.registry.Find(ServerId(source->replica.server())) : nullptr;
+  const ServerEntry* from = source ? servers_.registry().Find(ServerId(source->replica.server())) : nullptr;
   uint32_t server = member->replica.server();
   pb::SetVersionRequest request;
   request.set_chunk(chunk.value);
@@ -521,7 +526,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   request.set_order(plan->order);
   request.set_lease(plan->lease);
   Result<pb::SetVersionResponse> done =
-      co_await CallServer<pb::SetVersionResponse>(state_, server, pb::SET_VERSION, request, kRaiseTimeout);
+      co_await servers_.Call<pb::SetVersionResponse>(server, pb::SET_VERSION, request, kRaiseTimeout);
   member->raised = done.has_value();
   if (!done) member->error = done.error();
   if (done && !source) {
@@ -536,20 +541,20 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
 Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas) {
   std::vector<ServerId> servers, draining;
   for (const auto& r : *replicas) {
-    const ServerEntry* entry = state_.registry.Find(ServerId(r.server()));
+    const ServerEntry* entry = servers_.registry().Find(ServerId(r.server()));
     (entry && entry->marks.draining ? draining : servers).push_back(ServerId(r.server()));
   }
   if (servers.size() > std::max(1u, copies)) servers.clear();  // all are chosen anew
   size_t missing = copies > servers.size() ? copies - servers.size() : 0;
-  std::vector<PlacementCandidate> candidates = state_.Candidates();
+  std::vector<PlacementCandidate> candidates = servers_.Candidates();
   for (const Member& m : plan.members) {  // its next heartbeat will say so
     if (m.frozen.failed() || m.frozen.full())
       std::erase_if(candidates, [&](const PlacementCandidate& c) { return c.server.value == m.replica.server(); });
   }
-  auto more = PlaceReplicas(candidates, servers, missing, state_.rng);
+  auto more = PlaceReplicas(candidates, servers, missing, servers_.rng());
   servers.insert(servers.end(), more.begin(), more.end());
   for (; servers.size() < copies && !draining.empty(); draining.pop_back()) servers.push_back(draining.back());
-  if (servers.empty()) return Fail(WhyNoRoom(state_, 0, state_.MinCopies(copies)));
+  if (servers.empty()) return Fail(WhyNoRoom(servers_, 0, servers_.MinCopies(copies)));
   replicas->clear();
   for (ServerId server : servers) {
     TRY_ASSIGN(InstanceId instance, view.NewInstanceId());
@@ -564,7 +569,7 @@ Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::v
 bool Recovery::ForgetLapsed(pb::ChunkRecord* record) {
   std::vector<uint64_t> left;
   for (uint64_t writer : record->writers()) {
-    if (!state_.context.sessions->Lapsed(SessionId(writer))) left.push_back(writer);
+    if (!sessions_.Lapsed(SessionId(writer))) left.push_back(writer);
   }
   const bool any = left.size() < static_cast<size_t>(record->writers_size());
   record->mutable_writers()->Assign(left.begin(), left.end());
@@ -575,7 +580,7 @@ bool Recovery::ForgetLapsed(pb::ChunkRecord* record) {
 // As long as enough others have everything. Where nobody has anything, servers that are no members yet count, too.
 void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
   if (!request.no_space) return;
-  const uint32_t min_copies = state_.MinCopies(plan->record.copies());
+  const uint32_t min_copies = servers_.MinCopies(plan->record.copies());
   std::vector<ServerId> members;
   size_t with_room = 0, full = 0;
   for (const Member& m : plan->members) {
@@ -583,7 +588,7 @@ void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
     if (!m.left_out) ++(m.frozen.full() ? full : with_room);
   }
   if (std::ranges::none_of(plan->members, &Member::raised))
-    with_room += PlaceReplicas(state_.Candidates(), members, min_copies, state_.rng).size();
+    with_room += PlaceReplicas(servers_.Candidates(), members, min_copies, servers_.rng()).size();
   plan->run->cramped = full > 0 && with_room < min_copies;
   if (with_room < min_copies) return;
   for (Member& m : plan->members) {
@@ -640,9 +645,9 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   if (plan.blocks) {
     TRY(CountBlocks(view, request.chunk, plan.blocks));
   }
-  SetReplicas(view, state_, request.chunk, changed, replicas);
+  records_.SetReplicas(view, request.chunk, changed, replicas);
   // Who has a surplus given up looks again by itself.
-  if (replicas.size() < copies || (replicas.size() > copies && !request.surplus)) PutWork(view, state_, request.chunk);
+  if (replicas.size() < copies || (replicas.size() > copies && !request.surplus)) records_.PutWork(view, request.chunk);
   return {};
 }
 

@@ -8,9 +8,19 @@
 
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/roll_call.h"
-#include "metaserver/chunks/state.h"
+#include "metaserver/db/options.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
+
+class Background;
+class ChunkRecords;
+class Chunkservers;
+class Journal;
+class Sessions;
+struct ChunkMetrics;
+struct KnownDamage;
 
 // What is asked of a recovery. A plain value.
 struct RecoveryRequest {
@@ -39,14 +49,27 @@ RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 // Members that are damaged in places stay: they are levelled, with blocks of the source or of each other. One of them
 // is the source only where no member is whole; it is healed by the others first, those that are left out included. If a
 // block is good on none of them, the recovery goes on when no server is away that may have it and come back (the block
-// stays unreadable, ChunkState::lost_blocks), else it fails and all replicas stay as they are.
+// stays unreadable, KnownDamage::lost_blocks), else it fails and all replicas stay as they are.
 //
 // One recovery per chunk at a time; who comes second waits for the first. Namespace thread; owner: ChunkService.
 // Errors: kNotFound (no such chunk), kNotEnoughServers, kUnavailable (no live replica), kNotReady (a member could not
 // be asked in time).
 class Recovery {
  public:
-  explicit Recovery(ChunkState& state) : state_(state) {}
+  Recovery(Background& background, const MetaServerOptions& options, Driver& driver, meta::Commit& commit,
+           Journal& journal, Sessions& sessions, const Life& life, Chunkservers& servers, KnownDamage& damage,
+           ChunkMetrics& counters, ChunkRecords& records)
+      : background_(background),
+        options_(options),
+        driver_(driver),
+        commit_(commit),
+        journal_(journal),
+        sessions_(sessions),
+        life_(life),
+        servers_(servers),
+        damage_(damage),
+        counters_(counters),
+        records_(records) {}
   // `cramped`, with `no_space`: is set when full members had to stay.
   Task<Status> Recover(RecoveryRequest request, bool* cramped = nullptr);
   // Replicas are being raised just now: wait before reading them.
@@ -122,7 +145,18 @@ class Recovery {
   bool ForgetLapsed(pb::ChunkRecord* record);
   Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);
 
-  ChunkState& state_;
+  Background& background_;
+  const MetaServerOptions& options_;
+  Driver& driver_;
+  meta::Commit& commit_;
+  Journal& journal_;
+  Sessions& sessions_;
+  const Life& life_;
+  Chunkservers& servers_;
+  KnownDamage& damage_;
+  ChunkMetrics& counters_;
+  ChunkRecords& records_;
+
   std::unordered_map<ChunkId, std::shared_ptr<Run>> running_;
   std::set<ChunkId> missing_blocks_;  // the last recovery found blocks of them that are good on no replica that is sure
   std::unordered_map<ChunkId, SteadyTime> failed_;  // when, of those that failed lately

@@ -76,7 +76,7 @@ struct ServerEntry {
 };
 
 // The set of all chunkservers, rebuilt after a restart from the store (as suspects) and their registrations. Lives on
-// the namespace thread; time is handed in. Owner: ChunkState. Nothing here is durable.
+// the namespace thread; time is handed in. Owner: Chunkservers. Nothing here is durable.
 class ServerRegistry {
  public:
   explicit ServerRegistry(Duration lease = kServerLease, Duration margin = kServerLeaseMargin)

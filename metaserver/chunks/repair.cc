@@ -4,9 +4,15 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
-#include "metaserver/chunks/reconcile.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/metrics.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/room.h"
+#include "metaserver/chunks/writers.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -17,7 +23,9 @@ constexpr size_t kMaxWaiting = 10000;
 
 }  // namespace
 
-void Repairer::Start() { state_.tasks.Spawn(LoadWork()); }
+void Repairer::Start() { background_.Spawn(LoadWork()); }
+
+void Repairer::Leave(ServerId server) { background_.Spawn(LeaveServer(server)); }
 
 void Repairer::ServersChanged() {
   for (const auto& [at, chunk] : parked_) fresh_.insert(chunk);
@@ -47,38 +55,38 @@ void Repairer::Park(ChunkId chunk) {
 }
 
 std::optional<Duration> Repairer::GraceLeft(const ServerEntry& entry) const {
-  const BootTime now = state_.now();
-  if (entry.gone_handled || state_.registry.IsLive(entry.id, now) || state_.InMaintenance(entry)) return std::nullopt;
-  const Duration grace = state_.context.options.rereplication_grace;
-  return std::max(grace - state_.registry.DeadFor(entry, now), Duration{0});
+  const BootTime now = BootNow();
+  if (entry.gone_handled || servers_.registry().IsLive(entry.id, now) || servers_.InMaintenance(entry))
+    return std::nullopt;
+  const Duration grace = options_.rereplication_grace;
+  return std::max(grace - servers_.registry().DeadFor(entry, now), Duration{0});
 }
 
 void Repairer::Tick() {
-  if (state_.stopping()) return;
+  if (background_.stopping()) return;
   auto now = std::chrono::steady_clock::now();
   while (!parked_.empty() && parked_.begin()->first <= now) {
     fresh_.insert(parked_.begin()->second);
     parked_.erase(parked_.begin());
   }
-  BootTime at = state_.now();
-  for (auto& [id, entry] : state_.registry.all()) {
-    if (GraceLeft(entry) != Duration{0} || state_.registry.State(entry, at) != ServerState::kDead) continue;
+  BootTime at = BootNow();
+  for (auto& [id, entry] : servers_.registry().all()) {
+    if (GraceLeft(entry) != Duration{0} || servers_.registry().State(entry, at) != ServerState::kDead) continue;
     entry.gone_handled = true;
-    state_.context.journal->Note(
-        {.kind = EventKind::kServerGivenUp,
-         .text =
-             fmt::format("chunkserver {} ({}) has been down longer than the grace period: copying its chunks elsewhere",
-                         id.value, entry.name),
-         .server = id,
-         .cause = state_.context.journal->About(id)});
-    state_.tasks.Spawn(LeaveServer(id));
+    journal_.Note({.kind = EventKind::kServerGivenUp,
+                   .text = fmt::format(
+                       "chunkserver {} ({}) has been down longer than the grace period: copying its chunks elsewhere",
+                       id.value, entry.name),
+                   .server = id,
+                   .cause = journal_.About(id)});
+    background_.Spawn(LeaveServer(id));
   }
   StartSome();
 }
 
 void Repairer::StartSome() {
   // After a restore no server serves before all have told what they have.
-  if (state_.StartingUp() || state_.reconciler->Holding() || state_.stopping()) return;
+  if (servers_.StartingUp() || !life_.reconciled || background_.stopping()) return;
   while (running_.size() - fitting_ < kRepairsAtOnce && (!fresh_.empty() || !waiting_.empty())) {
     bool fresh = !fresh_.empty();
     auto fewest = waiting_.begin();
@@ -87,7 +95,7 @@ void Repairer::StartSome() {
     from.erase(from.begin());
     if (!fresh && from.empty()) waiting_.erase(fewest);
     if (running_.emplace(chunk, false).second) {
-      state_.tasks.Spawn(fresh ? Sort(chunk) : Run(chunk));
+      background_.Spawn(fresh ? Sort(chunk) : Run(chunk));
     } else {
       Park(chunk);
     }
@@ -99,10 +107,10 @@ Task<void> Repairer::Sort(ChunkId chunk) {
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
     live = 0;
-    for (int i = 0; record && i < record->replicas_size(); i++) live += state_.IsLive(record->replicas(i).server());
+    for (int i = 0; record && i < record->replicas_size(); i++) live += servers_.IsLive(record->replicas(i).server());
     return {};
   };
-  Result<TxnId> looked = co_await RunOp(state_, op, CommitLevel::kLogged);
+  Result<TxnId> looked = co_await driver_.Execute(op);
   if (looked) {
     waiting_[live].insert(chunk);
   } else {
@@ -127,22 +135,20 @@ Task<void> Repairer::Run(ChunkId chunk) {
 void Repairer::EndOf(ChunkId chunk) {
   running_.erase(chunk);
   // The next one, off this stack: repairs that end at once must not pile up on it.
-  state_.context.loop.Post([this, alive = state_.alive] {
-    if (*alive) StartSome();
-  });
+  background_.Post([this] { StartSome(); });
 }
 
 Task<Status> Repairer::RepairNow(ChunkId chunk) {
   while (running_.contains(chunk)) {
-    co_await state_.changed.Wait();
-    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    co_await background_.WaitForChange();
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
   }
   running_[chunk] = false;
   Result<End> end = co_await Repair(chunk, true);
   running_.erase(chunk);
   if (!end) co_return Fail(end.error());
   if (*end == End::kNoTarget) {
-    const Error why = WhyNoRoom(state_, 1, state_.MinCopies(UINT32_MAX));
+    const Error why = WhyNoRoom(servers_, 1, servers_.MinCopies(UINT32_MAX));
     co_return Fail(why.code, fmt::format("chunk {:016x} has too few copies: {}", chunk.value, why.message));
   }
   co_return Status();
@@ -154,12 +160,12 @@ bool Repairer::OthersWait() const {
 
 Task<Result<bool>> Repairer::Fit(ChunkId chunk) {
   while (running_.contains(chunk) || OthersWait()) {
-    co_await state_.changed.Wait();
-    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    co_await background_.WaitForChange();
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
   }
   ++fitting_;
   Result<End> end = End::kRetry;
-  while (end && *end == End::kRetry && !state_.stopping()) {
+  while (end && *end == End::kRetry && !background_.stopping()) {
     running_[chunk] = false;
     end = co_await Repair(chunk, false);
   }
@@ -174,30 +180,30 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   job->gone = !record;
   if (!record) return {};
   // Who may write at this moment may do so until the copy is complete, and be gone by then.
-  if (!IsQuiet(state_, *record)) MayChange(job->chunk);
+  if (!writers_.IsQuiet(*record)) MayChange(job->chunk);
   job->record = *record;
   job->target = 0;
   job->good = job->counted = 0;
-  job->cause = state_.context.journal->About(job->chunk);
+  job->cause = journal_.About(job->chunk);
   std::vector<ServerId> have;
   for (const pb::ReplicaRecord& r : record->replicas()) {
     have.push_back(ServerId(r.server()));
-    job->good += state_.IsLive(r.server());
-    if (!state_.IsGone(r.server())) job->counted++;
-    if (state_.IsGone(r.server())) job->cause = state_.context.journal->About(ServerId(r.server()));
+    job->good += servers_.IsLive(r.server());
+    if (!servers_.IsGone(r.server())) job->counted++;
+    if (servers_.IsGone(r.server())) job->cause = journal_.About(ServerId(r.server()));
   }
-  uint32_t wanted = urgent ? state_.MinCopies(record->copies()) : record->copies();
+  uint32_t wanted = urgent ? servers_.MinCopies(record->copies()) : record->copies();
   size_t counted = urgent ? static_cast<size_t>(record->replicas_size()) : job->counted;
-  job->surplus = urgent ? Surplus() : FindSurplus(state_, job->chunk, *record);
+  job->surplus = urgent ? Surplus() : FindSurplus(servers_, damage_, job->chunk, *record);
   if (job->surplus.any && (job->surplus.can_go || counted >= wanted)) return {};
   if (counted >= wanted || job->good == 0) {
     if (counted < wanted) return Fail(ErrorCode::kUnavailable, "no live replica to copy from");
     job->gone = true;
     return {};
   }
-  ChooseSource(state_, 0, job);
-  job->max_bytes_per_second = state_.context.options.copy_rate;
-  auto target = urgent ? PlaceNeeded(state_, have, 1) : PlaceReplicas(state_.Candidates(), have, 1, state_.rng);
+  copier_.ChooseSource(0, job);
+  job->max_bytes_per_second = options_.copy_rate;
+  auto target = urgent ? PlaceNeeded(servers_, have, 1) : PlaceReplicas(servers_.Candidates(), have, 1, servers_.rng());
   job->target = target.empty() ? 0 : target[0].value;
   if (!job->target) return {};
   TRY_ASSIGN(job->instance, view.NewInstanceId());
@@ -208,7 +214,7 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   Job job;
   job.chunk = chunk;
   auto plan = [&](View& view) { return Plan(view, &job, urgent); };
-  CO_TRY(co_await RunOp(state_, plan, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(plan));
   if (job.gone) {  // deleted, or complete again
     if (!urgent) {
       CO_TRY(co_await Finish(chunk));
@@ -216,7 +222,7 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
     co_return End::kDone;
   }
   if (job.surplus.can_go) {
-    CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(state_, chunk, job.record.version(), job.surplus.instance));
+    CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(chunk, job.record.version(), job.surplus.instance));
     co_return trimmed ? End::kRetry : End::kNoTarget;
   }
   // A restart has interrupted a recovery: its replicas may have a version that no copy is made of.
@@ -226,25 +232,50 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   }
   if (!job.target) co_return End::kNoTarget;
   FAULT_POINT("copy:planned");
-  state_.in_flight.insert(job.instance);
-  Status done = co_await MakeCopy(state_, &job);
+  copier_.Begin(job);
+  Status done = co_await copier_.MakeCopy(&job);
   if (done) {
     NoteCopied(job);
     FAULT_POINT("copy:made");
     done = co_await TakeIn(&job);
   }
-  state_.in_flight.erase(job.instance);
+  copier_.End(job);
   if (!done && !job.record.written()) {  // nobody has anything yet, it seems: a recovery finds out and places it anew
     CO_TRY(co_await Recover(job));
     co_return urgent ? End::kDone : End::kNoTarget;
   }
   if (!done) {
-    CO_TRY(co_await DiscardCopy(state_, &job));
+    CO_TRY(co_await copier_.DiscardCopy(&job));
     co_return Fail(done.error());
   }
   FAULT_POINT("copy:taken-in");
-  state_.replicated_chunks.Add();
+  counters_.replicated_chunks.Add();
   co_return End::kRetry;  // looked at again: it may want yet another copy
+}
+
+Task<Result<bool>> Repairer::TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance) {
+  RecoveryRequest request;
+  request.chunk = chunk;
+  request.version = version;
+  request.surplus = instance;
+  request.for_write = false;
+  CO_TRY(co_await recovery_.Recover(request));
+  bool trimmed = false;
+  auto look = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    trimmed = !record || static_cast<size_t>(record->replicas_size()) <= std::max(1u, record->copies()) ||
+              (instance &&
+               std::ranges::none_of(record->replicas(), [&](const auto& r) { return r.instance() == instance.value; }));
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(look));
+  if (trimmed) {
+    journal_.Note({.kind = EventKind::kTrimmed,
+                   .text = fmt::format("chunk {:016x} had more copies than wanted: one is deleted", chunk.value),
+                   .chunk = chunk,
+                   .cause = journal_.About(chunk)});
+  }
+  co_return trimmed;
 }
 
 Task<Status> Repairer::Recover(const Job& job) {
@@ -252,30 +283,29 @@ Task<Status> Repairer::Recover(const Job& job) {
   request.chunk = job.chunk;
   request.version = job.record.version();
   request.for_write = false;
-  return state_.recovery->Recover(request);
+  return recovery_.Recover(request);
 }
 
 void Repairer::NoteCopied(const Job& job) {
-  state_.context.journal->Note(
-      {.kind = EventKind::kCopied,
-       .text = fmt::format("chunk {:016x} version {} copied from {} to {} ({} bytes): it had {} of {} copies",
-                           job.chunk.value, job.record.version(), state_.NameOf(job.source_server),
-                           state_.NameOf(job.target), job.bytes, job.counted, job.record.copies()),
-       .chunk = job.chunk,
-       .server = ServerId(job.target),
-       .cause = job.cause});
+  journal_.Note({.kind = EventKind::kCopied,
+                 .text = fmt::format("chunk {:016x} version {} copied from {} to {} ({} bytes): it had {} of {} copies",
+                                     job.chunk.value, job.record.version(), servers_.NameOf(job.source_server),
+                                     servers_.NameOf(job.target), job.bytes, job.counted, job.record.copies()),
+                 .chunk = job.chunk,
+                 .server = ServerId(job.target),
+                 .cause = job.cause});
 }
 
 // Makes the copy a replica.
 Task<Status> Repairer::TakeIn(const Job* job) {
-  if (!job->behind && IsQuiet(state_, job->record)) {
+  if (!job->behind && writers_.IsQuiet(job->record)) {
     auto add = [&](View& view) { return Add(view, *job); };
-    Result<TxnId> added = co_await RunOp(state_, add, CommitLevel::kDurable);
+    Result<TxnId> added = co_await driver_.Execute(add, CommitLevel::kDurable);
     if (added) co_return Status();
     if (added.error().code != ErrorCode::kVersionMismatch) co_return Fail(added.error());
   }
   // Somebody may write.
-  co_return co_await TakeInByRecovery(state_, job, InstanceId());
+  co_return co_await copier_.TakeInByRecovery(job, InstanceId());
 }
 
 Status Repairer::Add(View& view, const Job& job) {
@@ -283,17 +313,17 @@ Status Repairer::Add(View& view, const Job& job) {
   if (!record) return Fail(ErrorCode::kNotFound, "the chunk was deleted meanwhile");
   auto running = running_.find(job.chunk);
   bool changed = running == running_.end() || running->second;
-  if (changed || record->version() != job.record.version() || !IsQuiet(state_, *record) ||
-      state_.recovery->Running(job.chunk)) {
+  if (changed || record->version() != job.record.version() || !writers_.IsQuiet(*record) ||
+      recovery_.Running(job.chunk)) {
     return Fail(ErrorCode::kVersionMismatch, "a client started writing to the chunk meanwhile");
   }
   std::vector<pb::ReplicaRecord> replicas;
   size_t counted = 0;
-  for (const pb::ReplicaRecord& r : record->replicas()) counted += !state_.IsGone(r.server());
+  for (const pb::ReplicaRecord& r : record->replicas()) counted += !servers_.IsGone(r.server());
   size_t wanted = record->copies();
   // What is lost with a server goes only once the wanted number is there without it.
   for (const pb::ReplicaRecord& r : record->replicas()) {
-    if (!state_.IsGone(r.server()) || counted + 1 < wanted) replicas.push_back(r);
+    if (!servers_.IsGone(r.server()) || counted + 1 < wanted) replicas.push_back(r);
   }
   if (replicas.size() < static_cast<size_t>(record->replicas_size())) {
     return Fail(ErrorCode::kVersionMismatch, "a surplus replica is removed");
@@ -302,8 +332,8 @@ Status Repairer::Add(View& view, const Job& job) {
   fresh.set_server(job.target);
   fresh.set_instance(job.instance.value);
   replicas.push_back(fresh);
-  if (replicas.size() > wanted) PutWork(view, state_, job.chunk);  // some come back, maybe: looked at again then
-  SetReplicas(view, state_, job.chunk, view.MutableChunk(job.chunk), replicas);
+  if (replicas.size() > wanted) records_.PutWork(view, job.chunk);  // some come back, maybe: looked at again then
+  records_.SetReplicas(view, job.chunk, view.MutableChunk(job.chunk), replicas);
   return {};
 }
 
@@ -314,18 +344,18 @@ Task<Status> Repairer::Finish(ChunkId chunk) {
     if (work) view.Delete(WorkKey(chunk));
     return {};
   };
-  CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(op));
   co_return Status();
 }
 
 Task<void> Repairer::LoadWork() {
   Key next(KeyKind::kWork);
   Key end = next.PrefixEnd();
-  while (!next.empty() && !state_.stopping()) {
+  while (!next.empty() && !background_.stopping()) {
     Store::ScanOptions options;
     options.start = next;
     options.end = end;
-    Result<Store::ScanResult> found = co_await state_.context.store->Scan(std::move(options));
+    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
     if (!found) {
       LogError("reading the queue of chunks to repair: {}", ToString(found.error()));
       co_return;
@@ -339,16 +369,16 @@ Task<void> Repairer::LoadWork() {
 Task<void> Repairer::LeaveServer(ServerId server) {
   Key next(KeyKind::kByServer, server.value);
   Key end = next.PrefixEnd();
-  while (!next.empty() && !state_.stopping()) {
+  while (!next.empty() && !background_.stopping()) {
     if (queued() > kMaxWaiting) {
-      co_await state_.changed.Wait();
+      co_await background_.WaitForChange();
       continue;
     }
-    if (!state_.IsGone(server.value)) co_return;
+    if (!servers_.IsGone(server.value)) co_return;
     Store::ScanOptions options;
     options.start = next;
     options.end = end;
-    Result<Store::ScanResult> found = co_await state_.context.store->Scan(std::move(options));
+    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
     if (!found) {
       LogError("reading the chunks of server {}: {}", server.value, ToString(found.error()));
       co_return;

@@ -8,8 +8,20 @@
 
 #include "metaserver/chunks/replica_copy.h"
 #include "metaserver/chunks/surplus.h"
+#include "metaserver/db/options.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
+
+class Background;
+class ChunkRecords;
+class ChunkWriters;
+class Chunkservers;
+class Journal;
+class Recovery;
+struct ChunkMetrics;
+struct KnownDamage;
 
 // A background worker over the recorded work (WorkRecord) and the chunks of servers that were away longer than the
 // grace: a new replica is copied from a live one (REPLICATE), and becomes part of the record by a compare-and-set on
@@ -20,7 +32,22 @@ namespace shoal::meta {
 // Namespace thread; owner: ChunkService.
 class Repairer {
  public:
-  explicit Repairer(ChunkState& state) : state_(state) {}
+  Repairer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Journal& journal,
+           const Life& life, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
+           ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery, Copier& copier)
+      : background_(background),
+        options_(options),
+        driver_(driver),
+        store_(store),
+        journal_(journal),
+        life_(life),
+        servers_(servers),
+        damage_(damage),
+        counters_(counters),
+        records_(records),
+        writers_(writers),
+        recovery_(recovery),
+        copier_(copier) {}
   // Reads the recorded work of before a restart, in the background.
   void Start();
   void Add(ChunkId chunk) { fresh_.insert(chunk); }
@@ -32,7 +59,7 @@ class Repairer {
   // done at present (no server has room, or too few are in reach). Bounded by the caller.
   Task<Result<bool>> Fit(ChunkId chunk);
   // The server will not come back: its chunks are copied elsewhere now.
-  void Leave(ServerId server) { state_.tasks.Spawn(LeaveServer(server)); }
+  void Leave(ServerId server);
   // Chunks known to be short of copies.
   std::vector<ChunkId> Backlog(size_t max) const;
   // Copies are being made, or can be at once.
@@ -70,6 +97,9 @@ class Repairer {
   Status Plan(View& view, Job* job, bool urgent);
   // Ends what is unfinished of the chunk, or places it anew where nobody has anything of it.
   Task<Status> Recover(const Job& job);
+  // Has a recovery make all copies equal, and give up that one and those whose servers are away. It makes sure that
+  // enough good ones stay; no client reads from or writes to the one that goes. False: all have stayed.
+  Task<Result<bool>> TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance);
   void NoteCopied(const Job& job);
   Task<Status> TakeIn(const Job* job);
   Status Add(View& view, const Job& job);
@@ -77,7 +107,20 @@ class Repairer {
   Task<void> LoadWork();
   Task<void> LeaveServer(ServerId server);
 
-  ChunkState& state_;
+  Background& background_;
+  const MetaServerOptions& options_;
+  Driver& driver_;
+  Store& store_;
+  Journal& journal_;
+  const Life& life_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  ChunkMetrics& counters_;
+  ChunkRecords& records_;
+  const ChunkWriters& writers_;
+  Recovery& recovery_;
+  Copier& copier_;
+
   std::set<ChunkId> fresh_;                      // not looked at yet
   std::map<size_t, std::set<ChunkId>> waiting_;  // by live copies; no set is empty
   std::multimap<SteadyTime, ChunkId> parked_;    // no server to put a copy on, or failed: fresh again at that time

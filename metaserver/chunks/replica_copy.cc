@@ -4,7 +4,10 @@
 #include <span>
 
 #include "common/proto/control.pb.h"
-#include "metaserver/chunks/bad_replicas.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/metrics.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 
 namespace shoal::meta {
@@ -19,19 +22,19 @@ bool Has(const pb::ChunkRecord* record, InstanceId instance) {
 
 }  // namespace
 
-bool ChooseSource(ChunkState& state, uint32_t preferred, ReplicaCopy* copy) {
+bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
   std::vector<const pb::ReplicaRecord*> live;
   for (const pb::ReplicaRecord& r : copy->record.replicas()) {
-    if (state.IsLive(r.server())) live.push_back(&r);
+    if (servers_.IsLive(r.server())) live.push_back(&r);
   }
   copy->others.clear();
   if (live.empty()) return false;
-  for (size_t i = live.size() - 1; i > 0; i--) std::swap(live[i], live[state.rng() % (i + 1)]);
+  for (size_t i = live.size() - 1; i > 0; i--) std::swap(live[i], live[servers_.rng()() % (i + 1)]);
   std::ranges::stable_partition(live, [&](const auto* r) { return r->server() == preferred; });
-  std::ranges::stable_partition(live, [&](const auto* r) { return !state.bad->Contains(InstanceId(r->instance())); });
-  if (copy->target && !state.reach.all_well()) {
+  std::ranges::stable_partition(live, [&](const auto* r) { return !damage_.IsBad(InstanceId(r->instance())); });
+  if (copy->target && !servers_.reach().all_well()) {
     std::ranges::stable_partition(
-        live, [&](const auto* r) { return !state.reach.Apart(ServerId(r->server()), ServerId(copy->target)); });
+        live, [&](const auto* r) { return !servers_.reach().Apart(ServerId(r->server()), ServerId(copy->target)); });
   }
   copy->source_server = live[0]->server();
   copy->source = InstanceId(live[0]->instance());
@@ -39,8 +42,8 @@ bool ChooseSource(ChunkState& state, uint32_t preferred, ReplicaCopy* copy) {
   return true;
 }
 
-Task<Status> MakeCopy(ChunkState& state, ReplicaCopy* copy) {
-  const ServerEntry* source = state.registry.Find(ServerId(copy->source_server));
+Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
+  const ServerEntry* source = servers_.registry().Find(ServerId(copy->source_server));
   if (!source) co_return Fail(ErrorCode::kUnavailable, "the source no longer exists");
   pb::ReplicateRequest request;
   request.set_chunk(copy->chunk.value);
@@ -50,13 +53,13 @@ Task<Status> MakeCopy(ChunkState& state, ReplicaCopy* copy) {
   request.set_source_instance(copy->source.value);
   request.set_max_bytes_per_second(copy->max_bytes_per_second);
   request.set_take_behind(true);
-  if (auto lost = state.lost_blocks.find(copy->chunk); lost != state.lost_blocks.end()) {
+  if (auto lost = damage_.lost_blocks.find(copy->chunk); lost != damage_.lost_blocks.end()) {
     for (auto [first, last] : lost->second.ranges) {
       for (uint32_t block = first; block <= last; ++block) request.add_lost_blocks(block);
     }
   }
   for (const pb::ReplicaRecord& r : copy->others) {
-    const ServerEntry* entry = state.registry.Find(ServerId(r.server()));
+    const ServerEntry* entry = servers_.registry().Find(ServerId(r.server()));
     if (!entry) continue;
     pb::Replica* other = request.add_others();
     other->set_server(r.server());
@@ -66,28 +69,28 @@ Task<Status> MakeCopy(ChunkState& state, ReplicaCopy* copy) {
   const uint64_t rate = copy->max_bytes_per_second;
   const Duration timeout = kCopyTimeout + std::chrono::seconds(rate ? kChunkSize / rate : 0);
   CO_TRY_ASSIGN(pb::ReplicateResponse copied,
-                co_await CallServer<pb::ReplicateResponse>(state, copy->target, pb::REPLICATE, request, timeout));
+                co_await servers_.Call<pb::ReplicateResponse>(copy->target, pb::REPLICATE, request, timeout));
   copy->behind = copied.behind();
   copy->bytes = copied.bytes();
-  state.replicated_bytes.Add(copied.bytes());
+  counters_.replicated_bytes.Add(copied.bytes());
   co_return Status();
 }
 
-Task<Status> DiscardCopy(ChunkState& state, const ReplicaCopy* copy) {
+Task<Status> Copier::DiscardCopy(const ReplicaCopy* copy) {
   auto drop = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy->chunk));
     if (Has(record, copy->instance)) return {};
     pb::ReplicaRecord replica;
     replica.set_server(copy->target);
     replica.set_instance(copy->instance.value);
-    PutDrop(view, state, copy->chunk, replica, copy->record.version());
+    records_.PutDrop(view, copy->chunk, replica, copy->record.version());
     return {};
   };
-  CO_TRY(co_await RunOp(state, drop, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(drop));
   co_return Status();
 }
 
-Task<Status> TakeInByRecovery(ChunkState& state, const ReplicaCopy* copy, InstanceId surplus, bool no_space) {
+Task<Status> Copier::TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplus, bool no_space) {
   RecoveryRequest request;
   request.chunk = copy->chunk;
   request.version = copy->record.version();
@@ -96,14 +99,14 @@ Task<Status> TakeInByRecovery(ChunkState& state, const ReplicaCopy* copy, Instan
   request.surplus = surplus;
   request.no_space = no_space;
   request.for_write = false;
-  CO_TRY(co_await state.recovery->Recover(request));
+  CO_TRY(co_await recovery_.Recover(request));
   bool in = false;
   auto look = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy->chunk));
     in = Has(record, copy->instance);
     return {};
   };
-  CO_TRY(co_await RunOp(state, look, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(look));
   if (!in) co_return Fail(ErrorCode::kNotReady, "the copy could not be brought up to date");
   co_return Status();
 }

@@ -1,11 +1,18 @@
 // ReplicaCopy: a new replica of a chunk, made by REPLICATE. What the repairer and the balancer share.
 #pragma once
 
+#include <set>
 #include <vector>
 
-#include "metaserver/chunks/state.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class ChunkRecords;
+class Chunkservers;
+class Recovery;
+struct ChunkMetrics;
+struct KnownDamage;
 
 // What is copied, from where to where. A plain value.
 struct ReplicaCopy {
@@ -21,16 +28,44 @@ struct ReplicaCopy {
   bool behind = false;  // the copy lacks what was written meanwhile
 };
 
-// Chooses among the replicas of `copy->record` that live, a good one if there is one; `preferred` (a server, or 0) if
-// it is as good as the others. False: none lives.
-bool ChooseSource(ChunkState& state, uint32_t preferred, ReplicaCopy* copy);
-// Has the copy made; it is in no record yet, and synced when this returns. Errors of the target, or kUnavailable.
-Task<Status> MakeCopy(ChunkState& state, ReplicaCopy* copy);
-// A copy that may have been made and is in no record: has it dropped. Nothing happens when it is in the record.
-Task<Status> DiscardCopy(ChunkState& state, const ReplicaCopy* copy);
-// Takes the copy in by a recovery: writers stop for a moment, it is levelled, and the version is raised with it.
-// `surplus`: a replica that goes at the same instant if enough others are there; or none. `no_space`: so do those that
-// are full. kNotReady: it could not be levelled.
-Task<Status> TakeInByRecovery(ChunkState& state, const ReplicaCopy* copy, InstanceId surplus, bool no_space = false);
+// The steps of a copy. Namespace thread; owner: ChunkService.
+class Copier {
+ public:
+  Copier(Driver& driver, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
+         ChunkRecords& records, Recovery& recovery)
+      : driver_(driver),
+        servers_(servers),
+        damage_(damage),
+        counters_(counters),
+        records_(records),
+        recovery_(recovery) {}
+
+  // Chooses among the replicas of `copy->record` that live, a good one if there is one; `preferred` (a server, or 0) if
+  // it is as good as the others. False: none lives.
+  bool ChooseSource(uint32_t preferred, ReplicaCopy* copy);
+  // Has the copy made; it is in no record yet, and synced when this returns. Errors of the target, or kUnavailable.
+  Task<Status> MakeCopy(ReplicaCopy* copy);
+  // A copy that may have been made and is in no record: has it dropped. Nothing happens when it is in the record.
+  Task<Status> DiscardCopy(const ReplicaCopy* copy);
+  // Takes the copy in by a recovery: writers stop for a moment, it is levelled, and the version is raised with it.
+  // `surplus`: a replica that goes at the same instant if enough others are there; or none. `no_space`: so do those
+  // that are full. kNotReady: it could not be levelled.
+  Task<Status> TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplus, bool no_space = false);
+
+  // Between these two the copy is in no record, and an inventory must not take it for an unknown one.
+  void Begin(const ReplicaCopy& copy) { in_flight_.insert(copy.instance); }
+  void End(const ReplicaCopy& copy) { in_flight_.erase(copy.instance); }
+  bool IsInFlight(InstanceId instance) const { return in_flight_.contains(instance); }
+
+ private:
+  Driver& driver_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  ChunkMetrics& counters_;
+  ChunkRecords& records_;
+  Recovery& recovery_;
+
+  std::set<InstanceId> in_flight_;
+};
 
 }  // namespace shoal::meta

@@ -4,7 +4,7 @@
 #include <functional>
 #include <numeric>
 
-#include "metaserver/chunks/state.h"
+#include "metaserver/chunks/chunkservers.h"
 
 namespace shoal::meta {
 namespace {
@@ -22,10 +22,10 @@ bool HasRoomForNew(const ServerEntry& entry) {
                              [&](const DiskState& d) { return !d.failed && RoomForNew(d) > entry.promised; });
 }
 
-std::vector<const ServerEntry*> LiveServers(const ChunkState& state) {
+std::vector<const ServerEntry*> LiveServers(const Chunkservers& chunkservers) {
   std::vector<const ServerEntry*> live;
-  for (const auto& [id, entry] : state.registry.all()) {
-    if (state.IsLive(id.value)) live.push_back(&entry);
+  for (const auto& [id, entry] : chunkservers.registry().all()) {
+    if (chunkservers.IsLive(id.value)) live.push_back(&entry);
   }
   return live;
 }
@@ -70,8 +70,8 @@ bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathe
   return *last_needed > gathered || std::accumulate(last_needed, rooms.end(), uint64_t{0}) > kMostCopies * gathered;
 }
 
-std::vector<uint64_t> SureRooms(const ChunkState& state) {
-  const std::vector<const ServerEntry*> live = LiveServers(state);
+std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers) {
+  const std::vector<const ServerEntry*> live = LiveServers(chunkservers);
   std::map<std::string, std::set<ServerId>> sharers;
   for (const ServerEntry* entry : live) {
     for (const DiskState& disk : entry->disks) sharers[PoolOf(*entry, disk)].insert(entry->id);
@@ -79,8 +79,9 @@ std::vector<uint64_t> SureRooms(const ChunkState& state) {
   std::vector<ServerId> counted;
   std::vector<uint64_t> rooms;
   for (const ServerEntry* entry : live) {
-    auto is_apart = [&](ServerId other) { return state.reach.Apart(entry->id, other); };
-    if (!state.reach.all_well() && (state.reach.IsCutOff(entry->id) || std::ranges::any_of(counted, is_apart)))
+    auto is_apart = [&](ServerId other) { return chunkservers.reach().Apart(entry->id, other); };
+    if (!chunkservers.reach().all_well() &&
+        (chunkservers.reach().IsCutOff(entry->id) || std::ranges::any_of(counted, is_apart)))
       continue;
     counted.push_back(entry->id);
     rooms.push_back(SureRoomOf(*entry, sharers));
@@ -88,17 +89,17 @@ std::vector<uint64_t> SureRooms(const ChunkState& state) {
   return rooms;
 }
 
-FreeRoom RoomForCopies(const ChunkState& state, uint32_t copies) {
-  std::vector<const ServerEntry*> servers = LiveServers(state);
+FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies) {
+  std::vector<const ServerEntry*> servers = LiveServers(chunkservers);
   std::set<ServerId> full;
   for (const ServerEntry* entry : servers) {
     if (std::ranges::all_of(entry->disks, [](const DiskState& d) { return d.failed || RoomForNew(d) == 0; }))
       full.insert(entry->id);
   }
-  if (servers.size() - full.size() < state.MinCopies(copies)) full.clear();
+  if (servers.size() - full.size() < chunkservers.MinCopies(copies)) full.clear();
   std::erase_if(servers, [&](const ServerEntry* entry) { return full.contains(entry->id); });
   auto usable = [&](bool total) {
-    std::vector<SpaceShare> shares = state.registry.Shares(total, state.now());
+    std::vector<SpaceShare> shares = chunkservers.registry().Shares(total, BootNow());
     std::erase_if(shares, [&](const SpaceShare& share) { return full.contains(share.server); });
     return UsableSpace(shares, copies);
   };
@@ -116,24 +117,25 @@ bool IsStarved(const ServerEntry* entry) {
   return entry && std::ranges::any_of(entry->disks, &DiskState::out_of_descriptors);
 }
 
-std::vector<ServerId> PlaceNeeded(ChunkState& state, const std::vector<ServerId>& existing, size_t count) {
-  std::vector<ServerId> chosen = PlaceReplicas(state.Candidates(), existing, count, state.rng);
-  for (const ServerEntry* entry : LiveServers(state)) {
+std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<ServerId>& existing, size_t count) {
+  std::vector<ServerId> chosen = PlaceReplicas(chunkservers.Candidates(), existing, count, chunkservers.rng());
+  for (const ServerEntry* entry : LiveServers(chunkservers)) {
     const bool drained = entry->marks.draining || !entry->marks.draining_disks.empty();
-    if (chosen.size() >= count || !drained || !HasRoomForNew(*entry) || state.reach.IsCutOff(entry->id)) continue;
-    auto clashes = [&](ServerId other) { return other == entry->id || state.reach.Apart(entry->id, other); };
+    if (chosen.size() >= count || !drained || !HasRoomForNew(*entry) || chunkservers.reach().IsCutOff(entry->id))
+      continue;
+    auto clashes = [&](ServerId other) { return other == entry->id || chunkservers.reach().Apart(entry->id, other); };
     if (std::ranges::none_of(existing, clashes) && std::ranges::none_of(chosen, clashes)) chosen.push_back(entry->id);
   }
   return chosen;
 }
 
-Error WhyNoRoom(const ChunkState& state, size_t found, uint32_t min_copies) {
+Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_copies) {
   size_t live = 0, working = 0, hoped = 0;
-  for (const auto& [id, entry] : state.registry.all()) {
-    const bool is_live = state.IsLive(id.value);
+  for (const auto& [id, entry] : chunkservers.registry().all()) {
+    const bool is_live = chunkservers.IsLive(id.value);
     live += is_live;
     working += is_live && (entry.disks.empty() || !std::ranges::all_of(entry.disks, &DiskState::failed));
-    if (state.IsGone(id.value)) continue;
+    if (chunkservers.IsGone(id.value)) continue;
     hoped += IsStarved(&entry) || entry.disks.empty() || HasRoomForNew(entry);
   }
   if (live < min_copies)

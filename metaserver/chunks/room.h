@@ -13,7 +13,7 @@ struct ServerEntry;
 
 namespace shoal::meta {
 
-struct ChunkState;
+class Chunkservers;
 
 // Whether `min_copies` servers have room for every byte, however many copies it wants, when clients write `gathered`
 // bytes more after each server has taken `unheard`. `rooms`: one for each server. Pure.
@@ -21,7 +21,7 @@ bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathe
 
 // For IsRoomSure: the bytes that each server can take whatever the sizes of the files, and whatever the others on its
 // file system take. Only of live servers that can be in one chain.
-std::vector<uint64_t> SureRooms(const ChunkState& state);
+std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers);
 
 // What `df` shows. A plain value.
 struct FreeRoom {
@@ -29,7 +29,7 @@ struct FreeRoom {
   uint64_t files = 0;                // of any size
 };
 // With so many copies. A full server counts as little as a dead one, while min-copies others have room.
-FreeRoom RoomForCopies(const ChunkState& state, uint32_t copies);
+FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies);
 
 // Some directory of it takes writes to the replicas that it has, or it has not told yet.
 bool TakesWrites(const ServerEntry& entry);
@@ -39,10 +39,10 @@ bool IsStarved(const ServerEntry* entry);
 
 // Up to `count` servers for new replicas beside `existing`. One that is being drained is among them only where no other
 // has room: it is emptied later, and a write that is refused now may be lost.
-std::vector<ServerId> PlaceNeeded(ChunkState& state, const std::vector<ServerId>& existing, size_t count);
+std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<ServerId>& existing, size_t count);
 
 // Why a chunk can't be written, for which only `found` servers have room. kNotEnoughServers: writers are to wait, for
 // servers that are down, have failed or can't be used just now. Else kNoSpace.
-Error WhyNoRoom(const ChunkState& state, size_t found, uint32_t min_copies);
+Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_copies);
 
 }  // namespace shoal::meta

@@ -1,9 +1,12 @@
 #include "metaserver/chunks/server_admin.h"
 
+#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/health.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/server_word.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/sessions/client_keys.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -45,9 +48,9 @@ const ServerEntry* FindNamesake(const ServerRegistry& registry, const ServerEntr
 }
 
 // Whoever removes a name that two servers have may well mean the other one.
-Status CheckMeant(const ChunkState& state, const ServerEntry& found, const pb::ChangeServerRequest& request) {
-  const ServerEntry* other = request.server() == found.name ? FindNamesake(state.registry, found) : nullptr;
-  const bool in_use = !state.IsDead(found.id.value) && !found.marks.draining;
+Status CheckMeant(const Chunkservers& servers, const ServerEntry& found, const pb::ChangeServerRequest& request) {
+  const ServerEntry* other = request.server() == found.name ? FindNamesake(servers.registry(), found) : nullptr;
+  const bool in_use = !servers.IsDead(found.id.value) && !found.marks.draining;
   if (!other || !(in_use || request.force())) return {};
   return Fail(
       ErrorCode::kBusy,
@@ -67,25 +70,25 @@ ServerMarks MarksOf(const pb::ServerRecord& record) {
   return marks;
 }
 
-Result<ServerEntry*> FindServer(ChunkState& state, const std::string& name) {
-  if (ServerEntry* entry = state.registry.FindNamed(name, state.now())) return entry;
+Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name) {
+  if (ServerEntry* entry = servers.registry().FindNamed(name, BootNow())) return entry;
   std::string names;
-  for (const auto& [id, entry] : state.registry.all()) {
+  for (const auto& [id, entry] : servers.registry().all()) {
     if (names.size() < 200) names += (names.empty() ? "" : ", ") + entry.name;
   }
   return Fail(ErrorCode::kNotFound, fmt::format("there is no chunkserver '{}'; known are: {}", name, names));
 }
 
-void ServerAdmin::Register() { state_.context.driver->OnTask(pb::CHANGE_SERVER, this, &ServerAdmin::Change); }
+void ServerAdmin::Register() { driver_.OnTask(pb::CHANGE_SERVER, this, &ServerAdmin::Change); }
 
 void ServerAdmin::Start() {
-  for (const auto& [uuid, server] : state_.registry.removed()) state_.tasks.Spawn(CleanUp(server));
+  for (const auto& [uuid, server] : servers_.registry().removed()) background_.Spawn(CleanUp(server));
 }
 
 void ServerAdmin::FillNotes(const ServerEntry& entry, pb::ServerNotes* out) const {
   out->set_server(entry.id.value);
   out->set_name(entry.name);
-  if (state_.InMaintenance(entry)) out->set_maintenance_ns(entry.marks.maintenance_ns);
+  if (servers_.InMaintenance(entry)) out->set_maintenance_ns(entry.marks.maintenance_ns);
   out->set_rack_label(entry.marks.rack);
   out->set_draining(entry.marks.draining);
   for (const std::string& disk : entry.marks.draining_disks) out->add_draining_disks(disk);
@@ -94,18 +97,18 @@ void ServerAdmin::FillNotes(const ServerEntry& entry, pb::ServerNotes* out) cons
 Task<Result<TxnId>> ServerAdmin::Change(CallInfo, const pb::ChangeServerRequest& request,
                                         pb::ChangeServerResponse& response) {
   if (request.change() == pb::ChangeServerRequest::NOTHING) {
-    for (const auto& [id, entry] : state_.registry.all()) FillNotes(entry, response.add_servers());
+    for (const auto& [id, entry] : servers_.registry().all()) FillNotes(entry, response.add_servers());
     co_return TxnId();
   }
-  CO_TRY_ASSIGN(const ServerEntry* found, FindServer(state_, request.server()));
+  CO_TRY_ASSIGN(const ServerEntry* found, FindServer(servers_, request.server()));
   ServerId server = found->id;
   FillNotes(*found, response.add_servers());
   if (request.change() == pb::ChangeServerRequest::REMOVE) {
-    CO_TRY(CheckMeant(state_, *found, request));
-    if (const ServerEntry* other = FindNamesake(state_.registry, *found)) FillNotes(*other, response.add_servers());
+    CO_TRY(CheckMeant(servers_, *found, request));
+    if (const ServerEntry* other = FindNamesake(servers_.registry(), *found)) FillNotes(*other, response.add_servers());
   }
   CO_TRY(co_await Apply(&request, server, &response));
-  if (const ServerEntry* entry = state_.registry.Find(server)) {
+  if (const ServerEntry* entry = servers_.registry().Find(server)) {
     response.clear_servers();
     FillNotes(*entry, response.add_servers());
   }
@@ -113,7 +116,7 @@ Task<Result<TxnId>> ServerAdmin::Change(CallInfo, const pb::ChangeServerRequest&
 }
 
 Status ServerAdmin::CheckDisk(ServerId server, const std::string& disk) const {
-  const ServerEntry* entry = state_.registry.Find(server);
+  const ServerEntry* entry = servers_.registry().Find(server);
   if (disk.empty() || !entry || entry->marks.draining_disks.contains(disk)) return {};
   std::string known;
   for (const DiskState& d : entry->disks) {
@@ -126,7 +129,7 @@ Status ServerAdmin::CheckDisk(ServerId server, const std::string& disk) const {
 
 Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId server,
                                 pb::ChangeServerResponse* response) {
-  const std::string name = state_.NameOf(server.value);
+  const std::string name = servers_.NameOf(server.value);
   Event event{.kind = EventKind::kMaintenance, .server = server};
   Edit edit;
   switch (request->change()) {
@@ -137,7 +140,7 @@ Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId
       if (request->seconds() == 0 || request->seconds() > kLongestMaintenance) {
         co_return Fail(ErrorCode::kInvalidArgument, "maintenance must last from one second to seven days");
       }
-      int64_t now = state_.context.now_ns(), until = now + static_cast<int64_t>(request->seconds()) * 1'000'000'000;
+      int64_t now = now_ns_(), until = now + static_cast<int64_t>(request->seconds()) * 1'000'000'000;
       edit = [now, until](pb::ServerRecord* record) {
         record->set_maintenance_since_ns(now);
         record->set_maintenance_ns(until);
@@ -161,7 +164,7 @@ Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId
     case pb::ChangeServerRequest::DRAIN:
     case pb::ChangeServerRequest::UNDRAIN: {
       CO_TRY(CheckDisk(server, request->disk()));
-      edit = [request, now = state_.context.now_ns()](pb::ServerRecord* record) { SetDraining(*request, now, record); };
+      edit = [request, now = now_ns_()](pb::ServerRecord* record) { SetDraining(*request, now, record); };
       event.kind = EventKind::kServerDraining;
       event.text =
           fmt::format("chunkserver {}{} {}", name, request->disk().empty() ? "" : ":" + request->disk(),
@@ -173,7 +176,7 @@ Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId
                      "this metaserver does not support that change of a chunkserver: update it");
   }
   Status written = co_await Record(server, std::move(edit));
-  if (written) state_.context.journal->Note(std::move(event));
+  if (written) journal_.Note(std::move(event));
   co_return written;
 }
 
@@ -187,8 +190,8 @@ Task<Status> ServerAdmin::Record(ServerId server, Edit edit) {
     now = *record;
     return {};
   };
-  CO_TRY(co_await RunOp(state_, op, CommitLevel::kDurable));
-  if (ServerEntry* entry = state_.registry.Find(server)) {
+  CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
+  if (ServerEntry* entry = servers_.registry().Find(server)) {
     entry->marks = MarksOf(now);
     entry->rack = entry->marks.rack.empty() ? now.rack() : entry->marks.rack;
   }
@@ -203,9 +206,9 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
   options.end = options.start.PrefixEnd();
   options.max_records = kRemovedBatch;
   while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(options));
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(options));
     Needs here;
-    ClusterHealth health(state_);
+    ClusterHealth health(servers_, damage_);
     auto op = [&](View& view) -> Status {
       here = {};
       for (const ScannedRecord& r : found.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(r.key.number(1))));
@@ -221,7 +224,7 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
       }
       return {};
     };
-    CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+    CO_TRY(co_await driver_.Execute(op));
     needs.replicas += here.replicas;
     needs.lost += here.lost;
     needs.needed += here.needed;
@@ -232,17 +235,17 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
 }
 
 Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerResponse* response) {
-  const ServerEntry* entry = state_.registry.Find(server);
+  const ServerEntry* entry = servers_.registry().Find(server);
   const std::string name = entry->name, uuid = entry->uuid;
-  const bool dead = state_.IsDead(server.value);
+  const bool dead = servers_.IsDead(server.value);
   if (!dead && !entry->marks.draining) {
     co_return Fail(ErrorCode::kBusy,
                    fmt::format("chunkserver {} is in use: drain it first (shoal drain {} --wait), or stop it", name,
-                               WordOfServer(state_.registry, *entry)));
+                               WordOfServer(servers_.registry(), *entry)));
   }
   // Its machine runs on with new disks, so waiting for it is no use.
-  const ServerEntry* namesake = FindNamesake(state_.registry, *entry);
-  const bool superseded = namesake && namesake->id > server && state_.IsLive(namesake->id.value);
+  const ServerEntry* namesake = FindNamesake(servers_.registry(), *entry);
+  const bool superseded = namesake && namesake->id > server && servers_.IsLive(namesake->id.value);
   CO_TRY_ASSIGN(Needs needs, co_await CountNeeds(server));
   if (needs.replicas > 0 && !dead) {
     co_return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} is not empty yet: {} copies are still to be moved",
@@ -260,14 +263,13 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
   response->set_chunks_short(needs.few);
   Edit edit = [](pb::ServerRecord* record) { record->set_removed(true); };
   CO_TRY(co_await Record(server, std::move(edit)));
-  state_.context.journal->Note(
-      {.kind = EventKind::kServerRemoved,
-       .text = fmt::format("chunkserver {} ({}) was removed; it held {} copies, and {} chunks have no other",
-                           server.value, name, needs.replicas, needs.lost),
-       .server = server});
-  state_.registry.Remove(server, uuid);
-  state_.context.client_keys->ForgetServer(server.value);
-  state_.tasks.Spawn(CleanUp(server));
+  journal_.Note({.kind = EventKind::kServerRemoved,
+                 .text = fmt::format("chunkserver {} ({}) was removed; it held {} copies, and {} chunks have no other",
+                                     server.value, name, needs.replicas, needs.lost),
+                 .server = server});
+  servers_.registry().Remove(server, uuid);
+  client_keys_.ForgetServer(server.value);
+  background_.Spawn(CleanUp(server));
   co_return Status();
 }
 
@@ -278,19 +280,19 @@ Task<void> ServerAdmin::CleanUp(ServerId server) {
     options.start = Key(kind, server.value);
     options.end = options.start.PrefixEnd();
     options.max_records = kRemovedBatch;
-    while (!options.start.empty() && !state_.stopping()) {
-      Result<Store::ScanResult> found = co_await state_.context.store->Scan(options);
+    while (!options.start.empty() && !background_.stopping()) {
+      Result<Store::ScanResult> found = co_await store_.Scan(options);
       if (!found) co_return;  // at the next start
       auto op = [&](View& view) -> Status {
         for (const ScannedRecord& record : found->records) view.Delete(record.key);
         return {};
       };
-      Result<TxnId> done = co_await RunOp(state_, op, CommitLevel::kLogged);
+      Result<TxnId> done = co_await driver_.Execute(op);
       if (!done) co_return;
       options.start = found->next;
     }
   }
-  state_.repairer->Leave(server);
+  repairer_.Leave(server);
 }
 
 }  // namespace shoal::meta

@@ -2,19 +2,37 @@
 #pragma once
 
 #include "common/proto/servers.pb.h"
-#include "metaserver/chunks/state.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class Background;
+class ClientKeys;
+class Journal;
+class Repairer;
+struct KnownDamage;
 
 // What of a record the registry keeps as marks.
 ServerMarks MarksOf(const pb::ServerRecord& record);
 // The server of that name or number; kNotFound says which there are.
-Result<ServerEntry*> FindServer(ChunkState& state, const std::string& name);
+Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name);
 
 // Each change is durable before it counts and is answered. Namespace thread; owner: ChunkService.
 class ServerAdmin {
  public:
-  explicit ServerAdmin(ChunkState& state) : state_(state) {}
+  ServerAdmin(Background& background, Driver& driver, Store& store, Journal& journal, ClientKeys& client_keys,
+              const std::function<int64_t()>& now_ns, Chunkservers& servers, const KnownDamage& damage,
+              Repairer& repairer)
+      : background_(background),
+        driver_(driver),
+        store_(store),
+        journal_(journal),
+        client_keys_(client_keys),
+        now_ns_(now_ns),
+        servers_(servers),
+        damage_(damage),
+        repairer_(repairer) {}
   void Register();
   // What removed servers have left behind goes on being cleaned up.
   void Start();
@@ -35,7 +53,15 @@ class ServerAdmin {
   Task<void> CleanUp(ServerId server);
   void FillNotes(const ServerEntry& entry, pb::ServerNotes* out) const;
 
-  ChunkState& state_;
+  Background& background_;
+  Driver& driver_;
+  Store& store_;
+  Journal& journal_;
+  ClientKeys& client_keys_;
+  const std::function<int64_t()>& now_ns_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  Repairer& repairer_;
 };
 
 }  // namespace shoal::meta

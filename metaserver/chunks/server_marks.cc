@@ -4,7 +4,9 @@
 #include <ranges>
 
 #include "common/proto/marks.pb.h"
+#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/server_ops.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/sessions/hand_in.h"
 
 namespace shoal::meta {
@@ -51,21 +53,21 @@ Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& requ
   if (request.ask()) {
     for (const pb::DiskMark& other : request.witnessed()) HearMark(other);
     auto ask = [&](View& view) { return FillKnown(view, request, &response); };
-    CO_TRY(co_await RunOp(state_, ask, CommitLevel::kLogged));
+    CO_TRY(co_await driver_.Execute(ask));
     co_return TxnId();
   }
-  const ServerEntry* entry = state_.registry.FindByUuid(request.server_uuid());
+  const ServerEntry* entry = servers_.registry().FindByUuid(request.server_uuid());
   if (!entry || entry->connection != info.connection)
     co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
   const ServerId server = entry->id;
   for (const pb::DiskMark& disk : request.disks()) HearMark(disk);
   auto store = [&](View& view) { return StoreMarks(view, server, request); };
-  CO_TRY(co_await RunOp(state_, store, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(store));
   CO_TRY(co_await RecoverSuspects(server, &request, &response));
   for (const std::string& finding : request.findings()) {
-    state_.context.journal->Note({.kind = EventKind::kDiskChanged,
-                                  .text = fmt::format("on {}: {}", state_.NameOf(server.value), finding),
-                                  .server = server});
+    journal_.Note({.kind = EventKind::kDiskChanged,
+                   .text = fmt::format("on {}: {}", servers_.NameOf(server.value), finding),
+                   .server = server});
   }
   if (!request.disks().empty()) FillOthers(request.disks(0).disk(), &response);
   co_return TxnId();
@@ -91,9 +93,9 @@ void ServerOps::FillOthers(uint64_t behind, pb::MarksResponse* response) const {
 // What other servers have heard is newer than the record if the metadata was restored.
 Status ServerOps::FillKnown(View& view, const pb::MarksRequest& request, pb::MarksResponse* response) const {
   response->Clear();
-  const ServerEntry* own = state_.registry.FindByUuid(request.server_uuid());
+  const ServerEntry* own = servers_.registry().FindByUuid(request.server_uuid());
   response->set_new_server(own == nullptr);
-  for (const auto& [id, entry] : std::views::reverse(state_.registry.all())) {
+  for (const auto& [id, entry] : std::views::reverse(servers_.registry().all())) {
     if (own ? &entry != own : entry.name != request.name()) continue;
     TRY_ASSIGN(const pb::DiskMarks stored, StoredMarks(view, id));
     response->mutable_known()->MergeFrom(stored.disks());
@@ -114,8 +116,7 @@ Status ServerOps::FillKnown(View& view, const pb::MarksRequest& request, pb::Mar
 
 // Nobody waits for these: no copy on a server that may come back is given up for them.
 Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest* request, pb::MarksResponse* response) {
-  if (request->suspects().empty() || !state_.IsLive(server.value) || state_.context.hand_in->holding())
-    co_return Status();
+  if (request->suspects().empty() || !servers_.IsLive(server.value) || hand_in_.holding()) co_return Status();
   std::vector<pb::ReplicaReport> due;
   auto look = [&](View& view) -> Status {
     due.clear();
@@ -124,7 +125,7 @@ Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest*
     for (const pb::SuspectReplica& suspect : request->suspects()) {
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(suspect.chunk())));
       auto is_it = [&](const auto& r) { return r.instance() == suspect.instance() && r.server() == server.value; };
-      auto awaited = [&](const auto& r) { return !state_.IsLive(r.server()) && !state_.IsGone(r.server()); };
+      auto awaited = [&](const auto& r) { return !servers_.IsLive(r.server()) && !servers_.IsGone(r.server()); };
       if (!record || std::ranges::none_of(record->replicas(), is_it)) {
         *response->add_unwanted() = suspect;
       } else if (suspect.version() >= record->version() && std::ranges::none_of(record->replicas(), awaited)) {
@@ -136,7 +137,7 @@ Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest*
     }
     return {};
   };
-  CO_TRY(co_await RunOp(state_, look, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(look));
   for (const pb::ReplicaReport& replica : due) {
     if (in_doubt_.size() < kQueuedSuspects) RecoverLater(replica);
   }

@@ -4,15 +4,18 @@
 #include "common/os/host_name.h"
 #include "common/proto/marks.pb.h"
 #include "metaserver/chunks/bad_replicas.h"
+#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/drops.h"
-#include "metaserver/chunks/reconcile.h"
+#include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/server_admin.h"
 #include "metaserver/db/commit.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/events/top.h"
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/hand_in.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -96,11 +99,10 @@ Status CheckOwnDirectories(const ServerRegistry& registry, const ServerEntry& ow
 }  // namespace
 
 void ServerOps::Register() {
-  Driver& driver = *state_.context.driver;
-  driver.OnTask(pb::REGISTER, this, &ServerOps::RegisterServer);
-  driver.OnTask(pb::HEARTBEAT, this, &ServerOps::Heartbeat);
-  driver.OnTask(pb::REPORT_BAD_REPLICA, this, &ServerOps::BadReplica);
-  driver.OnTask(pb::MARKS, this, &ServerOps::Marks);
+  driver_.OnTask(pb::REGISTER, this, &ServerOps::RegisterServer);
+  driver_.OnTask(pb::HEARTBEAT, this, &ServerOps::Heartbeat);
+  driver_.OnTask(pb::REPORT_BAD_REPLICA, this, &ServerOps::BadReplica);
+  driver_.OnTask(pb::MARKS, this, &ServerOps::Marks);
 }
 
 Task<Status> ServerOps::Start() {
@@ -110,14 +112,14 @@ Task<Status> ServerOps::Start() {
     Store::ScanOptions options;
     options.start = next;
     options.end = end;
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
     for (const ScannedRecord& scanned : found.records) {
       pb::ServerRecord record;
       if (!record.ParseFromString(scanned.value)) continue;
       ServerEntry entry;
       entry.id = ServerId(static_cast<uint32_t>(scanned.key.number(0)));
       if (record.removed()) {
-        state_.registry.Remove(entry.id, record.uuid());
+        servers_.registry().Remove(entry.id, record.uuid());
         continue;
       }
       entry.uuid = record.uuid();
@@ -129,7 +131,7 @@ Task<Status> ServerOps::Start() {
       entry.rack = entry.marks.rack.empty() ? record.rack() : entry.marks.rack;
       entry.version = record.version();
       entry.start_id = record.start_id();
-      state_.registry.AddKnown(std::move(entry), state_.now());
+      servers_.registry().AddKnown(std::move(entry), BootNow());
     }
     next = found.next;
   }
@@ -138,24 +140,23 @@ Task<Status> ServerOps::Start() {
 
 // This is the newest state that the server knows of. If not, nothing more may be written here.
 Status ServerOps::CheckNewest(const pb::RegisterRequest& request) const {
-  const MetaContext& context = state_.context;
-  uint32_t ours = context.rpc.incarnation;
+  uint32_t ours = rpc_.incarnation;
   if (request.incarnation() < ours) return {};
   Error error{ErrorCode::kOldIncarnation, {}};
   if (request.incarnation() > ours) {
     error.message = fmt::format(
         "chunkserver {} knows incarnation {} of the metadata, but this metaserver has the older incarnation {}: it was replaced or restored elsewhere, so stop it",
         request.name(), request.incarnation(), ours);
-  } else if (request.life() != 0 && request.life() != context.life.id) {
+  } else if (request.life() != 0 && request.life() != life_.id) {
     error.message = fmt::format(
         "chunkserver {} knows another restore with incarnation {}: restore again with --incarnation-above {}",
         request.name(), ours, ours);
   } else {
-    Status newest = context.hand_in->CheckDurable("chunkserver " + request.name(), request.durable_txn());
+    Status newest = hand_in_.CheckDurable("chunkserver " + request.name(), request.durable_txn());
     if (newest) return {};
     error = newest.error();
   }
-  context.commit->Refuse(error);
+  commit_.Refuse(error);
   return Fail(std::move(error));
 }
 
@@ -163,12 +164,12 @@ Status ServerOps::CheckRegistration(const CallInfo& info, const pb::RegisterRequ
   if (info.connection->peer_role() != pb::ROLE_CHUNKSERVER) {
     return Fail(ErrorCode::kNotPermitted, "only chunkservers can register");
   }
-  const std::string& ours = state_.context.rpc.cluster_uuid;
+  const std::string& ours = rpc_.cluster_uuid;
   if (!request.cluster_uuid().empty() && request.cluster_uuid() != ours) {
     return Fail(ErrorCode::kWrongCluster, fmt::format("{} belongs to cluster {}, but this metaserver to cluster {}",
                                                       request.name(), request.cluster_uuid(), ours));
   }
-  if (state_.registry.removed().contains(request.server_uuid())) {
+  if (servers_.registry().removed().contains(request.server_uuid())) {
     return Fail(
         ErrorCode::kWrongCluster,
         fmt::format(
@@ -176,7 +177,7 @@ Status ServerOps::CheckRegistration(const CallInfo& info, const pb::RegisterRequ
             request.name()));
   }
   TRY(CheckNewest(request));
-  if (request.incarnation() == state_.context.rpc.incarnation) state_.context.hand_in->Seen(request.txn());
+  if (request.incarnation() == rpc_.incarnation) hand_in_.Seen(request.txn());
   if (request.server_uuid().empty() || request.address().empty()) {
     return Fail(ErrorCode::kInvalidArgument, "a registration needs a server uuid and an address");
   }
@@ -193,12 +194,12 @@ Status ServerOps::CheckRegistration(const CallInfo& info, const pb::RegisterRequ
 // Commands name servers: a new one may not have the name of another that is there. One that the cluster knows comes
 // back whatever its name is, for it has copies.
 Status ServerOps::CheckName(const pb::RegisterRequest& request) const {
-  if (const ServerEntry* own = state_.registry.FindByUuid(request.server_uuid()))
-    return CheckOwnDirectories(state_.registry, *own, request);
+  if (const ServerEntry* own = servers_.registry().FindByUuid(request.server_uuid()))
+    return CheckOwnDirectories(servers_.registry(), *own, request);
   if (request.name().empty()) return {};
-  for (const auto& [id, entry] : state_.registry.all()) {
+  for (const auto& [id, entry] : servers_.registry().all()) {
     if (entry.name != request.name() || !entry.registered_here) continue;
-    ServerState state = state_.registry.State(entry, state_.now());
+    ServerState state = servers_.registry().State(entry, BootNow());
     if (state == ServerState::kDead) continue;
     return Fail(
         state == ServerState::kLive ? ErrorCode::kExists : ErrorCode::kNotReady,
@@ -211,9 +212,9 @@ Status ServerOps::CheckName(const pb::RegisterRequest& request) const {
 
 // Two processes with copies of one directory would take each other's place for ever.
 Task<Status> ServerOps::CheckNoTwin(const pb::RegisterRequest* request) {
-  const ServerEntry* entry = state_.registry.FindByUuid(request->server_uuid());
+  const ServerEntry* entry = servers_.registry().FindByUuid(request->server_uuid());
   if (!entry || !entry->connection || entry->start_id == request->start_id() || entry->address == request->address() ||
-      state_.IsDead(entry->id.value)) {
+      servers_.IsDead(entry->id.value)) {
     co_return Status();
   }
   const std::string name = entry->name, address = entry->address;
@@ -230,7 +231,7 @@ Task<Status> ServerOps::CheckNoTwin(const pb::RegisterRequest* request) {
 }
 
 Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* request, uint64_t* create_floor) {
-  const ServerEntry* known = state_.registry.FindByUuid(request->server_uuid());
+  const ServerEntry* known = servers_.registry().FindByUuid(request->server_uuid());
   ServerId id = known ? known->id : ServerId(), fresh;
   auto op = [&](View& view) -> Status {
     ServerId server = id;
@@ -268,7 +269,7 @@ Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* reques
     view.OnApplied([&id, server](TxnId) { id = server; });
     return {};
   };
-  CO_TRY(co_await RunOp(state_, op, CommitLevel::kDurable));
+  CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
   co_return id;
 }
 
@@ -277,9 +278,8 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   Status fine = CheckRegistration(info, request);
   if (fine) fine = co_await CheckNoTwin(&request);
   if (!fine) {
-    state_.context.journal->Note(
-        {.kind = EventKind::kServerRefused,
-         .text = fmt::format("chunkserver {} was refused: {}", request.name(), ToString(fine.error()))});
+    journal_.Note({.kind = EventKind::kServerRefused,
+                   .text = fmt::format("chunkserver {} was refused: {}", request.name(), ToString(fine.error()))});
     co_return Fail(fine.error());
   }
   if (registering_.contains(request.server_uuid()) || registering_.contains(request.name())) {
@@ -291,7 +291,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   registering_.erase(request.server_uuid());
   registering_.erase(request.name());
   if (!id) co_return Fail(id.error());
-  CO_TRY_ASSIGN(bool has_orders, co_await state_.drops->HasOrders(*id));
+  CO_TRY_ASSIGN(bool has_orders, co_await drops_.HasOrders(*id));
 
   std::shared_ptr<Connection> connection = info.connection;
   Status reached;
@@ -311,57 +311,55 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   entry.loopback = IsLoopbackAddress(request.address());
   entry.start_id = request.start_id();
   entry.disks = DisksOf(request.disks());
-  const bool held = has_orders || state_.reconciler->Holding();
+  const bool held = has_orders || !life_.reconciled;
   entry.held = held;
-  state_.reach.Registered(*id, entry.machine, entry.loopback);
-  bool restarted = state_.registry.Register(std::move(entry), connection, state_.now());
+  servers_.reach().Registered(*id, entry.machine, entry.loopback);
+  bool restarted = servers_.registry().Register(std::move(entry), connection, BootNow());
   NoteReach(*id, reached);
-  if (!reached) state_.tasks.Spawn(ConnectBackLater(*id, connection, request.address(), request.server_uuid()));
-  if (restarted) state_.registry.Find(*id)->restarted_ns = state_.context.now_ns();
-  state_.context.journal->Note(
-      {.kind = EventKind::kServerUp,
-       .text = fmt::format("chunkserver {} ({}) registered from {}{}", id->value, request.name(),
-                           connection->peer_host(), restarted ? ", after a restart" : ""),
-       .server = *id});
+  if (!reached) background_.Spawn(ConnectBackLater(*id, connection, request.address(), request.server_uuid()));
+  if (restarted) servers_.registry().Find(*id)->restarted_ns = now_ns_();
+  journal_.Note({.kind = EventKind::kServerUp,
+                 .text = fmt::format("chunkserver {} ({}) registered from {}{}", id->value, request.name(),
+                                     connection->peer_host(), restarted ? ", after a restart" : ""),
+                 .server = *id});
   const Connection* raw = connection.get();
-  ChunkState* state = &state_;
   // The end of a stream is that of the process only if nothing stands between: a proxy, or a router that translates
   // addresses, ends streams of its own.
   const bool direct = request.seen_from().empty() ||
                       request.seen_from() == Address{connection->peer_host(), connection->peer_port()}.ToString();
-  connection->OnClose([state, alive = state_.alive, server = *id, raw, direct](const Error& why, bool ended) {
-    if (!*alive || state->stop) return;
+  connection->OnClose([this, alive = background_.alive(), server = *id, raw, direct](const Error& why, bool ended) {
+    if (!*alive || background_.stopped()) return;
     const bool clean = ended && direct;
-    const ServerEntry* entry = state->registry.Find(server);
-    if (entry && entry->connection.get() == raw) state->reach.Forget(server);
-    state->context.journal->Note(
+    const ServerEntry* entry = servers_.registry().Find(server);
+    if (entry && entry->connection.get() == raw) servers_.reach().Forget(server);
+    journal_.Note(
         {.kind = EventKind::kServerSilent,
-         .text = fmt::format("connection of chunkserver {} ({}) {}: {}", server.value, state->NameOf(server.value),
+         .text = fmt::format("connection of chunkserver {} ({}) {}: {}", server.value, servers_.NameOf(server.value),
                              clean ? "was closed, as its process exited" : "was lost", ToString(why)),
          .server = server});
-    state->registry.Disconnected(server, raw, clean, state->now());
+    servers_.registry().Disconnected(server, raw, clean, BootNow());
   });
-  state_.drops->Noted(*id);
-  state_.recovery->ServersChanged();
-  state_.repairer->ServersChanged();
-  if (restarted) state_.bad->ForgetAbsent(*id);
-  state_.bad->ServersChanged();
+  drops_.Noted(*id);
+  recovery_.ServersChanged();
+  repairer_.ServersChanged();
+  if (restarted) bad_.ForgetAbsent(*id);
+  bad_.ServersChanged();
   response.set_server(id->value);
-  response.set_cluster_uuid(state_.context.rpc.cluster_uuid);
-  response.set_incarnation(state_.context.rpc.incarnation);
+  response.set_cluster_uuid(rpc_.cluster_uuid);
+  response.set_incarnation(rpc_.incarnation);
   response.set_create_floor(create_floor);
-  response.set_last_txn(state_.context.commit->submitted().value);
-  response.set_durable_txn(state_.context.commit->durable().value);
-  response.set_life(state_.context.life.id);
-  response.set_lease_ms(held ? 0 : Milliseconds(state_.context.options.server_lease));
-  response.set_heartbeat_ms(Milliseconds(state_.context.options.heartbeat_interval));
-  state_.context.client_keys->FillRules(response.mutable_pass_rules());
+  response.set_last_txn(commit_.submitted().value);
+  response.set_durable_txn(commit_.durable().value);
+  response.set_life(life_.id);
+  response.set_lease_ms(held ? 0 : Milliseconds(options_.server_lease));
+  response.set_heartbeat_ms(Milliseconds(options_.heartbeat_interval));
+  client_keys_.FillRules(response.mutable_pass_rules());
   co_return TxnId();
 }
 
 Task<Status> ServerOps::ConnectBack(std::string address, std::string uuid) {
   CO_TRY_ASSIGN(std::vector<Address> addresses, Address::ParseAll(address, kChunkPort));
-  Channel channel(state_.context.loop, state_.context.rpc, std::move(addresses));
+  Channel channel(background_.loop(), rpc_, std::move(addresses));
   Result<std::shared_ptr<Connection>> connection = co_await channel.Get(kConnectBack);
   Status outcome;
   if (connection) {
@@ -383,24 +381,24 @@ Task<Status> ServerOps::ConnectBack(std::string address, std::string uuid) {
 Task<void> ServerOps::ConnectBackLater(ServerId server, std::shared_ptr<Connection> connection, std::string address,
                                        std::string uuid) {
   for (Status reached = Fail(ErrorCode::kUnavailable); !reached;) {
-    const BootTime next = state_.now() + kConnectBackAgain;
-    while (state_.now() < next && !state_.stopping() && !connection->closed()) co_await state_.changed.Wait();
-    if (state_.stopping() || connection->closed()) co_return;
+    const BootTime next = BootNow() + kConnectBackAgain;
+    while (BootNow() < next && !background_.stopping() && !connection->closed()) co_await background_.WaitForChange();
+    if (background_.stopping() || connection->closed()) co_return;
     reached = co_await ConnectBack(address, uuid);
     if (connection->closed()) co_return;
     NoteReach(server, reached);
   }
-  state_.repairer->ServersChanged();
+  repairer_.ServersChanged();
 }
 
 void ServerOps::NoteReach(ServerId server, const Status& connected) {
-  const bool before = !state_.reach.IsCutOff(server);
-  state_.reach.Tried(server, connected, state_.now());
+  const bool before = !servers_.reach().IsCutOff(server);
+  servers_.reach().Tried(server, connected, BootNow());
   if (before == connected.has_value()) return;
   if (connected) {
-    LogInfo("chunkserver {} can be reached now", state_.NameOf(server.value));
+    LogInfo("chunkserver {} can be reached now", servers_.NameOf(server.value));
   } else {
-    LogWarning("chunkserver {} gets no new chunks, as it can't be reached: {}", state_.NameOf(server.value),
+    LogWarning("chunkserver {} gets no new chunks, as it can't be reached: {}", servers_.NameOf(server.value),
                connected.error().message);
   }
 }
@@ -409,36 +407,36 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
                                          pb::HeartbeatResponse& response) {
   ServerId id(request.server());
   std::vector<DiskState> disks = DisksOf(request.disks());
-  ServerEntry* entry = state_.registry.Find(id);
-  if (entry && NoteDisks(*state_.context.journal, *entry, disks)) entry->want_inventory = true;
-  if (entry && state_.IsDead(id.value)) {  // it was left out of what was written meanwhile
-    state_.registry.Hold(id);
-    state_.drops->Noted(id);
-    state_.context.journal->Note({.kind = EventKind::kServerUp,
-                                  .text = fmt::format("chunkserver {} ({}) responds again", id.value, entry->name),
-                                  .server = id,
-                                  .cause = state_.context.journal->About(id)});
+  ServerEntry* entry = servers_.registry().Find(id);
+  if (entry && NoteDisks(journal_, *entry, disks)) entry->want_inventory = true;
+  if (entry && servers_.IsDead(id.value)) {  // it was left out of what was written meanwhile
+    servers_.registry().Hold(id);
+    drops_.Noted(id);
+    journal_.Note({.kind = EventKind::kServerUp,
+                   .text = fmt::format("chunkserver {} ({}) responds again", id.value, entry->name),
+                   .server = id,
+                   .cause = journal_.About(id)});
   }
-  if (!state_.registry.Heartbeat(id, info.connection.get(), std::move(disks), request.load(), state_.now())) {
+  if (!servers_.registry().Heartbeat(id, info.connection.get(), std::move(disks), request.load(), BootNow())) {
     co_return Fail(ErrorCode::kNotReady,
                    fmt::format("chunkserver {} must register on this connection first", id.value));
   }
   entry->unsynced_bytes = request.unsynced_bytes();
-  state_.context.top->Count(request);
-  state_.context.client_keys->Hear(request, entry->name, entry->host);
-  state_.context.client_keys->FillRules(response.mutable_pass_rules());
+  top_.Count(request);
+  client_keys_.Hear(request, entry->name, entry->host);
+  client_keys_.FillRules(response.mutable_pass_rules());
   entry->client_calls = request.client_calls();
   entry->client_wait_ns = request.client_wait_ns();
   entry->leaving.clear();
   for (const pb::LeavingReplica& r : request.leaving()) entry->leaving.emplace_back(r.chunk(), r.instance());
-  response.set_lease_ms(entry->held ? 0 : Milliseconds(state_.context.options.server_lease));
+  response.set_lease_ms(entry->held ? 0 : Milliseconds(options_.server_lease));
   // What was handed in may have made the chunks of replicas that no record knows.
-  const bool ready = !state_.context.hand_in->holding();
+  const bool ready = !hand_in_.holding();
   response.set_send_inventory(ready && (entry->want_inventory || entry->inventory_open));
-  response.set_durable_txn(state_.context.commit->durable().value);
-  if (!request.unreachable().empty() || !state_.reach.all_well()) {
-    const Reach::Told told = state_.ServersAt(request.unreachable(), response.mutable_not_serving());
-    if (state_.reach.Say(id, told, state_.now())) state_.repairer->ServersChanged();
+  response.set_durable_txn(commit_.durable().value);
+  if (!request.unreachable().empty() || !servers_.reach().all_well()) {
+    const Reach::Told told = servers_.ServersAt(request.unreachable(), response.mutable_not_serving());
+    if (servers_.reach().Say(id, told, BootNow())) repairer_.ServersChanged();
   }
   for (const std::string& disk : entry->marks.draining_disks) response.add_draining_disks(disk);
   co_return TxnId();
@@ -446,62 +444,59 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
 
 Task<Result<TxnId>> ServerOps::BadReplica(CallInfo info, const pb::ReportBadReplicaRequest& request,
                                           pb::ReportBadReplicaResponse&) {
-  const ServerEntry* entry = state_.registry.Find(ServerId(request.server()));
+  const ServerEntry* entry = servers_.registry().Find(ServerId(request.server()));
   if (!entry || entry->connection != info.connection) {
     co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
   }
-  if (state_.context.hand_in->holding())
-    co_return Fail(ErrorCode::kOverloaded, "the metaserver is starting: report it again");
+  if (hand_in_.holding()) co_return Fail(ErrorCode::kOverloaded, "the metaserver is starting: report it again");
   ChunkId chunk(request.replica().chunk());
   if (request.replica().in_doubt()) {
     RecoverLater(request.replica());
     co_return TxnId();
   }
-  state_.bad_replicas.Add();
+  counters_.bad_replicas.Add();
   const bool damaged = request.replica().damaged();
-  state_.context.journal->Note({.kind = EventKind::kReplicaBad,
-                                .text = fmt::format("chunk {:016x}: the replica on {} is {}: {}", chunk.value,
-                                                    entry->name, damaged ? "damaged" : "bad", request.why()),
-                                .chunk = chunk,
-                                .server = entry->id});
+  journal_.Note({.kind = EventKind::kReplicaBad,
+                 .text = fmt::format("chunk {:016x}: the replica on {} is {}: {}", chunk.value, entry->name,
+                                     damaged ? "damaged" : "bad", request.why()),
+                 .chunk = chunk,
+                 .server = entry->id});
   const InstanceId instance(request.replica().instance());
   if (request.reason() == static_cast<uint32_t>(ErrorCode::kNoReplica)) {
-    state_.bad->AddAbsent(chunk, instance, ~0u, entry->id);
+    bad_.AddAbsent(chunk, instance, ~0u, entry->id);
   } else {
-    state_.bad->Add(chunk, instance, ~0u, damaged);
+    bad_.Add(chunk, instance, ~0u, damaged);
   }
   co_return TxnId();
 }
 
 void ServerOps::RecoverLater(const pb::ReplicaReport& replica) {
   const ChunkId chunk(replica.chunk());
-  bool begun = state_.recovery->Running(chunk) || state_.recovery->FailedLately(chunk);  // it is reported again
+  bool begun = recovery_.Running(chunk) || recovery_.FailedLately(chunk);  // it is reported again
   if (!begun && recovering_.size() < kMaxChunksInDoubt && recovering_.emplace(chunk, RecoveryOfInDoubt(replica)).second)
     in_doubt_.push_back(chunk);
   RecoverSome();
 }
 
 void ServerOps::RecoverSome() {
-  while (recovering_now_ < kRecoveredAtOnce && !in_doubt_.empty() && !state_.stopping()) {
+  while (recovering_now_ < kRecoveredAtOnce && !in_doubt_.empty() && !background_.stopping()) {
     ChunkId chunk = in_doubt_.front();
     in_doubt_.pop_front();
     ++recovering_now_;
-    state_.tasks.Spawn(RecoverOne(chunk, recovering_[chunk]));
+    background_.Spawn(RecoverOne(chunk, recovering_[chunk]));
   }
 }
 
 // A recovery, which has all replicas to choose from.
 Task<void> ServerOps::RecoverOne(ChunkId chunk, RecoveryRequest request) {
-  Status recovered = co_await state_.recovery->Recover(request);
+  Status recovered = co_await recovery_.Recover(request);
   bool gone = !recovered && recovered.error().code == ErrorCode::kNotFound;
   if (!recovered && !gone)
     LogWarning("chunk {:016x} could not be recovered yet: {}", chunk.value, ToString(recovered.error()));
   recovering_.erase(chunk);
   --recovering_now_;
   // The next one, off this stack.
-  state_.context.loop.Post([this, alive = state_.alive] {
-    if (*alive) RecoverSome();
-  });
+  background_.Post([this] { RecoverSome(); });
 }
 
 }  // namespace shoal::meta

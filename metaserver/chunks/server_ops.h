@@ -1,18 +1,16 @@
-// What chunkservers ask: REGISTER, HEARTBEAT, INVENTORY_DIGEST, INVENTORY_BUCKET, REPORT_BAD_REPLICA, MARKS.
+// What chunkservers ask: REGISTER, HEARTBEAT, REPORT_BAD_REPLICA, MARKS.
 #pragma once
 
-#include <array>
 #include <deque>
 #include <map>
 #include <set>
 #include <string>
-#include <unordered_map>
 
-#include "common/cluster/inventory.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/recovery.h"
-#include "metaserver/chunks/state.h"
-#include "metaserver/chunks/unknown.h"
+#include "metaserver/db/options.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::pb {
 class DiskMark;
@@ -22,10 +20,42 @@ class MarksResponse;
 
 namespace shoal::meta {
 
+class Background;
+class BadReplicas;
+class Chunkservers;
+class ClientKeys;
+class DropSender;
+class HandIn;
+class Journal;
+class Repairer;
+class Top;
+struct ChunkMetrics;
+
 // Methods of chunkservers. Namespace thread; owner: ChunkService.
 class ServerOps {
  public:
-  explicit ServerOps(ChunkState& state) : state_(state) {}
+  ServerOps(Background& background, const MetaServerOptions& options, RpcContext& rpc, Driver& driver, Store& store,
+            Commit& commit, Journal& journal, Top& top, HandIn& hand_in, ClientKeys& client_keys, const Life& life,
+            const std::function<int64_t()>& now_ns, Chunkservers& servers, ChunkMetrics& counters, Recovery& recovery,
+            BadReplicas& bad, Repairer& repairer, DropSender& drops)
+      : background_(background),
+        options_(options),
+        rpc_(rpc),
+        driver_(driver),
+        store_(store),
+        commit_(commit),
+        journal_(journal),
+        top_(top),
+        hand_in_(hand_in),
+        client_keys_(client_keys),
+        life_(life),
+        now_ns_(now_ns),
+        servers_(servers),
+        counters_(counters),
+        recovery_(recovery),
+        bad_(bad),
+        repairer_(repairer),
+        drops_(drops) {}
   void Register();
   // Loads the servers that the store knows.
   Task<Status> Start();
@@ -54,68 +84,31 @@ class ServerOps {
   Status CheckNewest(const pb::RegisterRequest& request) const;
   Task<Result<ServerId>> RecordServer(const pb::RegisterRequest* request, uint64_t* create_floor);
 
-  ChunkState& state_;
+  Background& background_;
+  const MetaServerOptions& options_;
+  RpcContext& rpc_;
+  Driver& driver_;
+  Store& store_;
+  Commit& commit_;
+  Journal& journal_;
+  Top& top_;
+  HandIn& hand_in_;
+  ClientKeys& client_keys_;
+  const Life& life_;
+  const std::function<int64_t()>& now_ns_;
+  Chunkservers& servers_;
+  ChunkMetrics& counters_;
+  Recovery& recovery_;
+  BadReplicas& bad_;
+  Repairer& repairer_;
+  DropSender& drops_;
+
   std::set<std::string> registering_;
   // Chunks of which a replica is in doubt, in their order; servers report them again until they are recovered.
   std::deque<ChunkId> in_doubt_;
   std::map<ChunkId, RecoveryRequest> recovering_;  // those waiting and those being recovered
   size_t recovering_now_ = 0;
   std::map<uint64_t, uint64_t> marks_;  // of data directories, by their ids: the highest that anybody has told
-};
-
-// Compares what a server has with what the records say, in a few messages: digests of 256 buckets, then the list of
-// each bucket that differs. Nothing is deleted because it is unknown, nor when its record names it at another server:
-// it is kept aside and listed (UnknownReplicas). After a restore newer versions become the records'. A replica that a
-// record replaced is dropped (by a durable order) if a good one is in reach; one that is missing, bad or old is lost if
-// its server says so when asked again, and the chunk is recovered without it. An inventory that was not carried on to
-// its end is asked for again. Namespace thread; owner: ChunkService.
-class Inventory {
- public:
-  explicit Inventory(ChunkState& state) : state_(state) {}
-  void Register();
-  // What the last inventories found (for tests and the status page).
-  struct Found {
-    uint64_t unknown = 0;  // and replaced ones that are kept
-    uint64_t newer = 0;
-    uint64_t stale = 0;
-    uint64_t lost = 0;
-    uint64_t adopted = 0;  // after a restore: newer ones that are their chunks' now
-  };
-  const Found& found() const { return found_; }
-
- private:
-  struct Expected {
-    uint64_t chunk;
-    uint64_t instance;
-  };
-  using Buckets = std::unordered_map<uint32_t, std::vector<Expected>>;
-  // An inventory that is not yet at its end. A plain value.
-  struct Open {
-    std::set<uint32_t> differing;  // buckets still to come
-    Buckets expected;              // and not yet reported
-  };
-  Task<Result<TxnId>> Digest(CallInfo info, const pb::InventoryDigestRequest& request,
-                             pb::InventoryDigestResponse& response);
-  Task<Result<TxnId>> Bucket(CallInfo info, const pb::InventoryBucketRequest& request,
-                             pb::InventoryBucketResponse& response);
-  Task<Status> Collect(ServerId server, const std::set<uint32_t>* wanted, std::array<uint64_t, 256>* digests,
-                       Buckets* buckets);
-  enum class Verdict { kFine, kUnknown, kNewer, kSpare, kStale, kLost, kOlder, kAdopted };
-  static bool Kept(Verdict verdict);
-  Status Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict);
-  Task<void> CheckMissing(ServerId server, uint32_t bucket, std::set<uint64_t> have);
-  enum class Doubt { kBad, kOld, kMissing };
-  // The replica seems to be lost: if its server says so (again), the chunk is recovered without it.
-  Task<void> CheckLost(ServerId server, ChunkId chunk, InstanceId instance, Doubt doubt);
-  Task<Status> Verify(ServerId server, ChunkId chunk, InstanceId instance, uint32_t version);
-  void EndBucket(ServerId server, uint32_t bucket);
-  Status Adopt(View& view, ServerId server, const pb::ReplicaReport& replica);
-  Status Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict kept,
-              Verdict* verdict);
-
-  ChunkState& state_;
-  std::unordered_map<ServerId, Open> open_;
-  Found found_;
 };
 
 }  // namespace shoal::meta

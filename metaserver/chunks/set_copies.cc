@@ -4,9 +4,13 @@
 
 #include <algorithm>
 
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/room.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/namespace/path.h"
 #include "metaserver/namespace/permission.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -16,14 +20,14 @@ constexpr size_t kMaxListed = 100;
 
 }  // namespace
 
-void CopiesSetter::Register() { state_.context.driver->OnTask(pb::SET_COPIES, this, &CopiesSetter::SetCopies); }
+void CopiesSetter::Register() { driver_.OnTask(pb::SET_COPIES, this, &CopiesSetter::SetCopies); }
 
 Task<Status> CopiesSetter::Start() {
   Store::ScanOptions options;
   options.start = Key(KeyKind::kCopies);
   options.end = options.start.PrefixEnd();
   while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(options));
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(options));
     for (const ScannedRecord& record : found.records) {
       pb::CopiesRun run;
       run.ParseFromString(record.value);
@@ -39,12 +43,12 @@ void CopiesSetter::Tick() {
   auto now = std::chrono::steady_clock::now();
   if (!marking_ && !unmarked_.empty() && now >= mark_again_) {
     marking_ = true;
-    state_.tasks.Spawn(MarkAll());
+    background_.Spawn(MarkAll());
   }
   bool due = std::ranges::any_of(runs_, [now](const auto& run) { return now >= run.second.again; });
-  if (!fitting_ && due && !state_.StartingUp()) {
+  if (!fitting_ && due && !servers_.StartingUp()) {
     fitting_ = true;
-    state_.tasks.Spawn(FitAll());
+    background_.Spawn(FitAll());
   }
 }
 
@@ -62,15 +66,15 @@ Task<Result<TxnId>> CopiesSetter::SetCopies(CallInfo, const pb::SetCopiesRequest
     return {};
   };
   const CommitLevel level = request.copies() ? CommitLevel::kDurable : CommitLevel::kLogged;
-  CO_TRY_ASSIGN(const TxnId done, co_await RunOp(state_, op, level));
+  CO_TRY_ASSIGN(const TxnId done, co_await driver_.Execute(op, level));
   response.set_waits_for(waits_for_);
-  response.set_servers(static_cast<uint32_t>(state_.registry.all().size()));
+  response.set_servers(static_cast<uint32_t>(servers_.registry().all().size()));
   if (request.run()) {
     auto ended = std::ranges::find(ended_, request.run(), &pb::CopiesRun::id);
     if (response.runs().empty() && ended != ended_.end()) *response.add_runs() = *ended;
     co_return done;
   }
-  const FreeRoom room = RoomForCopies(state_, response.copies());
+  const FreeRoom room = RoomForCopies(servers_, response.copies());
   response.set_capacity_bytes(room.capacity);
   response.set_free_bytes(room.bytes);
   if (!request.copies()) {
@@ -84,7 +88,7 @@ Task<Status> CopiesSetter::ListRuns(pb::SetCopiesResponse* response) {
   options.start = Key(KeyKind::kCopies);
   options.end = options.start.PrefixEnd();
   options.max_records = kMaxListed;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
   for (const ScannedRecord& record : found.records) response->add_runs()->ParseFromString(record.value);
   co_return Status();
 }
@@ -106,21 +110,20 @@ Status CopiesSetter::Set(View& view, const pb::SetCopiesRequest& request, pb::Se
   }
   response->set_directory(directory);
   response->set_own(inode->copies() != 0);
-  response->set_copies_before(state_.CopiesOf(*inode));
+  response->set_copies_before(CopiesOf(*inode, default_copies_));
   response->set_copies(request.copies() ? request.copies() : response->copies_before());
   if (!request.copies()) return {};
   response->set_own(true);
   view.LeaveCaches();
   view.OnApplied([this, id, request, before = response->copies_before()](TxnId) {
-    state_.context.journal->Note(
-        {.kind = EventKind::kCopiesSet,
-         .text = fmt::format("{}: the number of copies was set to {}{}, from {}", request.name(), request.copies(),
-                             request.recursive() ? " for everything below" : "", before),
-         .inode = id});
+    journal_.Note({.kind = EventKind::kCopiesSet,
+                   .text = fmt::format("{}: the number of copies was set to {}{}, from {}", request.name(),
+                                       request.copies(), request.recursive() ? " for everything below" : "", before),
+                   .inode = id});
   });
   view.MutableInode(id)->set_copies(request.copies());
   if (id == kRootInode) {
-    view.OnApplied([this, copies = request.copies()](TxnId) { state_.context.default_copies = copies; });
+    view.OnApplied([this, copies = request.copies()](TxnId) { default_copies_ = copies; });
   }
   if (directory && !request.recursive()) return {};
   TRY_ASSIGN(uint64_t number, view.NewOrder());

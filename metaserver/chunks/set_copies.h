@@ -7,9 +7,14 @@
 #include <vector>
 
 #include "common/proto/copies.pb.h"
-#include "metaserver/chunks/state.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class Background;
+class Chunkservers;
+class Journal;
+class Repairer;
 
 // Each run goes through what lies below its path in small batches and marks it: inodes and chunks get the new number,
 // and chunks that have not as many copies are listed. Runs are marked one after the other, so that the last word
@@ -18,7 +23,15 @@ namespace shoal::meta {
 // owner: ChunkService.
 class CopiesSetter {
  public:
-  explicit CopiesSetter(ChunkState& state) : state_(state) {}
+  CopiesSetter(Background& background, Driver& driver, Store& store, Journal& journal, uint32_t& default_copies,
+               Chunkservers& servers, Repairer& repairer)
+      : background_(background),
+        driver_(driver),
+        store_(store),
+        journal_(journal),
+        default_copies_(default_copies),
+        servers_(servers),
+        repairer_(repairer) {}
   void Register();
   // Finds the runs of before a restart.
   Task<Status> Start();
@@ -61,7 +74,14 @@ class CopiesSetter {
   Task<void> FitSome(Page* page);
   Task<Status> End(uint64_t run);
 
-  ChunkState& state_;
+  Background& background_;
+  Driver& driver_;
+  Store& store_;
+  Journal& journal_;
+  uint32_t& default_copies_;
+  Chunkservers& servers_;
+  Repairer& repairer_;
+
   std::map<uint64_t, Run> runs_;
   std::set<uint64_t> unmarked_;
   Key mark_next_;  // of the first of them: where to look for what is left; empty: from its beginning

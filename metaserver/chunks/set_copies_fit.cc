@@ -5,6 +5,8 @@
 #include "common/base/log.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/set_copies.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -24,13 +26,13 @@ Task<void> CopiesSetter::FitAll() {
   for (uint64_t id : due) {
     Status done = co_await FitPage(id);
     if (done) continue;
-    if (!state_.stopping()) LogWarning("changing the number of copies: {}; retrying", ToString(done.error()));
+    if (!background_.stopping()) LogWarning("changing the number of copies: {}; retrying", ToString(done.error()));
     runs_[id].again = now + kFitPause;
   }
   fitting_ = false;
   // At once, off this stack; what waits for something begins with a tick.
-  state_.context.loop.Post([this, alive = state_.alive] {
-    if (*alive && !state_.stopping()) Tick();
+  background_.Post([this] {
+    if (!background_.stopping()) Tick();
   });
 }
 
@@ -41,7 +43,7 @@ Task<Status> CopiesSetter::FitPage(uint64_t id) {
   options.start = from_start ? CopiesLeftKey(id, CopiesStep::kChunk, 0) : run.next;
   options.end = Key(KeyKind::kCopiesLeft, id, static_cast<uint64_t>(CopiesStep::kChunk)).PrefixEnd();
   options.max_records = kFitPage;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
   if (found.records.empty() && found.next.empty() && from_start) {
     if (!marked) {
       run.again = std::chrono::steady_clock::now() + 100ms;  // nothing is listed yet
@@ -56,7 +58,7 @@ Task<Status> CopiesSetter::FitPage(uint64_t id) {
     left.ParseFromString(record.value);
     page.chunks.emplace_back(record.key.number(2), left.bytes());
   }
-  TaskGroup group(state_.context.loop);
+  TaskGroup group(background_.loop());
   for (size_t i = 0; i < std::min(kFitsAtOnce, page.chunks.size()); i++) group.Spawn(FitSome(&page));
   co_await group.Join();
   run.next = found.next;
@@ -68,11 +70,11 @@ Task<Status> CopiesSetter::FitPage(uint64_t id) {
 }
 
 Task<void> CopiesSetter::FitSome(Page* page) {
-  while (page->next < page->chunks.size() && !state_.stopping()) {
+  while (page->next < page->chunks.size() && !background_.stopping()) {
     const ChunkId chunk = page->chunks[page->next].first;
     const uint64_t bytes = page->chunks[page->next].second;
     page->next++;
-    Result<bool> fits = co_await state_.repairer->Fit(chunk);
+    Result<bool> fits = co_await repairer_.Fit(chunk);
     if (!fits || !*fits) {
       page->failed = true;
       waits_for_ = fits ? "no other chunkserver has room, or good copies are on chunkservers that are down"
@@ -100,11 +102,10 @@ Task<Status> CopiesSetter::End(uint64_t id) {
     pb::CopiesRun last = *run;
     view.Delete(CopiesKey(id));
     view.OnApplied([this, ended = std::move(last)](TxnId) {
-      state_.context.journal->Note(
-          {.kind = EventKind::kCopiesSet,
-           .text = fmt::format("{}: all files now have {} copies ({} files, {} chunks changed)", ended.name(),
-                               ended.copies(), ended.files(), ended.chunks()),
-           .inode = InodeId(ended.inode())});
+      journal_.Note({.kind = EventKind::kCopiesSet,
+                     .text = fmt::format("{}: all files now have {} copies ({} files, {} chunks changed)", ended.name(),
+                                         ended.copies(), ended.files(), ended.chunks()),
+                     .inode = InodeId(ended.inode())});
       ended_.push_front(ended);
       if (ended_.size() > kMaxEnded) ended_.pop_back();
     });

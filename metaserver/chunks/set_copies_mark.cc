@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "metaserver/chunks/set_copies.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -18,10 +19,10 @@ constexpr Duration kMarkPause = 5s;
 
 Task<void> CopiesSetter::MarkAll() {
   Status marked;
-  while (marked && !unmarked_.empty() && !state_.stopping()) {
+  while (marked && !unmarked_.empty() && !background_.stopping()) {
     marked = co_await MarkSome(*unmarked_.begin());
   }
-  if (!marked && !state_.stopping()) {
+  if (!marked && !background_.stopping()) {
     LogWarning("changing the number of copies: {}; retrying", ToString(marked.error()));
     mark_again_ = std::chrono::steady_clock::now() + kMarkPause;
   }
@@ -34,7 +35,7 @@ Task<Status> CopiesSetter::Change(uint64_t id, Step step) {
     view.LeaveCaches();  // clients do not go by an inode's number of copies
     return run ? step(view, view.Mutable<pb::CopiesRun>(CopiesKey(id))) : Status();
   };
-  CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(op));
   co_return Status();
 }
 
@@ -45,7 +46,7 @@ Task<Status> CopiesSetter::MarkSome(uint64_t id) {
   options.start = mark_next_.empty() ? CopiesLeftKey(id, CopiesStep::kDirectory, 0) : mark_next_;
   options.end = CopiesLeftKey(id, CopiesStep::kChunk, 0);
   options.max_records = 1;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
   if (found.records.empty()) {
     bool all = mark_next_.empty() && found.next.empty();
     mark_next_ = found.next;
@@ -74,7 +75,7 @@ Task<Status> CopiesSetter::MarkEntries(uint64_t id, InodeId directory, uint64_t 
   options.start = DentryKey(directory, next);
   options.end = Key(KeyKind::kDentry, directory.value).PrefixEnd();
   options.max_records = kMarkBatch;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
   std::vector<InodeId> inodes;
   pb::DentryBucket bucket;
   for (const ScannedRecord& record : found.records) {
@@ -133,7 +134,7 @@ Task<Status> CopiesSetter::MarkExtents(uint64_t id, InodeId file, uint64_t next)
   options.start = ExtentKey(file, next);
   options.end = Key(KeyKind::kExtent, file.value).PrefixEnd();
   options.max_records = kMarkBatch;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
   std::vector<std::pair<uint64_t, ChunkId>> chunks;  // by index
   pb::ExtentRecord extent;
   for (const ScannedRecord& record : found.records) {

@@ -1,7 +1,8 @@
 // Surplus: a chunk that has more copies than it wants gives some up.
 #pragma once
 
-#include "metaserver/chunks/state.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
 
 namespace shoal::meta {
 
@@ -13,10 +14,7 @@ struct Surplus {
 };
 
 // One of a server that takes no new replicas goes first (it is being emptied), then see PickSurplus.
-Surplus FindSurplus(const ChunkState& state, ChunkId chunk, const pb::ChunkRecord& record);
-
-// Has a recovery make all copies equal, and give up that one and those whose servers are away. It makes sure that
-// enough good ones stay; no client reads from or writes to the one that goes. False: all have stayed.
-Task<Result<bool>> TrimSurplus(ChunkState& state, ChunkId chunk, uint32_t version, InstanceId instance);
+Surplus FindSurplus(const Chunkservers& servers, const KnownDamage& damage, ChunkId chunk,
+                    const pb::ChunkRecord& record);
 
 }  // namespace shoal::meta

@@ -2,13 +2,12 @@
 
 #include <algorithm>
 
-#include "metaserver/chunks/bad_replicas.h"
-
 namespace shoal::meta {
 
-Task<Result<bool>> IsSyncedElsewhere(ChunkState& state, ServerId failed, const std::set<ServerId>* synced) {
+Task<Result<bool>> IsSyncedElsewhere(Driver& driver, Store& store, const KnownDamage& damage, ServerId failed,
+                                     const std::set<ServerId>* synced) {
   auto is_safe = [&](const pb::ReplicaRecord& r) {
-    return synced->contains(ServerId(r.server())) && !state.bad->Contains(InstanceId(r.instance()));
+    return synced->contains(ServerId(r.server())) && !damage.IsBad(InstanceId(r.instance()));
   };
   bool all = true;
   Store::ScanOptions options;
@@ -16,7 +15,7 @@ Task<Result<bool>> IsSyncedElsewhere(ChunkState& state, ServerId failed, const s
   options.end = options.start.PrefixEnd();
   options.max_records = 256;
   while (all && !options.start.empty()) {
-    CO_TRY_ASSIGN(const Store::ScanResult found, co_await state.context.store->Scan(options));
+    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store.Scan(options));
     auto look = [&](View& view) -> Status {
       for (const ScannedRecord& r : found.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(r.key.number(1))));
       for (const ScannedRecord& r : found.records) {
@@ -25,7 +24,7 @@ Task<Result<bool>> IsSyncedElsewhere(ChunkState& state, ServerId failed, const s
       }
       return {};
     };
-    CO_TRY(co_await RunOp(state, look, CommitLevel::kLogged));
+    CO_TRY(co_await driver.Execute(look));
     options.start = found.next;
   }
   co_return all;

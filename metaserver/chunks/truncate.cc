@@ -5,9 +5,13 @@
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "common/proto/chunk.pb.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/writers.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -54,7 +58,7 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
       view.Want<pb::ExtentRecord>(ExtentKey(id, index));
     }
     for (uint64_t index = first; !needs_job && index <= last; index++) {
-      TRY(DropExtentRecords(view, state_, id, index));
+      TRY(records_.DropExtent(view, id, index));
     }
     TRY_ASSIGN(inode, view.GetInode(id));
     // Extents that were granted behind the end, far away, are found by a scan.
@@ -68,7 +72,7 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
 }
 
 bool Truncator::HasOldTail(InodeId id, const pb::InodeRecord& inode) const {
-  return state_.IsOfBefore(id.value) && inode.cut_incarnation() < state_.context.life.restored_incarnation;
+  return IsOfBefore(life_, id.value) && inode.cut_incarnation() < life_.restored_incarnation;
 }
 
 Status Truncator::CutTail(View& view, InodeId id) {
@@ -84,13 +88,13 @@ Status Truncator::CutTail(View& view, InodeId id) {
       }
     }
   }
-  view.MutableInode(id)->set_cut_incarnation(state_.context.life.restored_incarnation);
+  view.MutableInode(id)->set_cut_incarnation(life_.restored_incarnation);
   return {};
 }
 
 bool Truncator::MayBeMissed(const pb::ChunkRecord& record) const {
   return std::ranges::any_of(record.writers(), [this](uint64_t writer) {
-    const Session* session = state_.context.sessions->Find(SessionId(writer));
+    const Session* session = sessions_.Find(SessionId(writer));
     return session && !session->resumed;
   });
 }
@@ -103,7 +107,7 @@ Status Truncator::ClearTorn(View& view, InodeId id, uint64_t index) {
   if (!extent) return {};
   const ChunkId chunk(extent->chunk());
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-  if (!record || !MayBeTorn(state_, *record) || MayBeMissed(*record)) return {};
+  if (!record || !writers_.MayBeTorn(*record) || MayBeMissed(*record)) return {};
   const uint64_t size = inode->size();
   if (!HoldsBytes(*record, index, size)) {
     return view.Require([this, id, index]() -> Task<Status> { return DropTorn(id, index); });
@@ -127,29 +131,28 @@ Task<Status> Truncator::DropTorn(InodeId id, uint64_t index) {
     TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
     if (!inode || !extent) return {};
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
-    if (!record || !MayBeTorn(state_, *record) || HoldsBytes(*record, index, inode->size())) return {};
-    TRY(DropExtentRecords(view, state_, id, index));
+    if (!record || !writers_.MayBeTorn(*record) || HoldsBytes(*record, index, inode->size())) return {};
+    TRY(records_.DropExtent(view, id, index));
     auto* changed = view.MutableInode(id);
     changed->set_change(changed->change() + 1);
     return {};
   };
-  CO_TRY(co_await RunOp(state_, drop, CommitLevel::kDurable));
+  CO_TRY(co_await driver_.Execute(drop, CommitLevel::kDurable));
   co_return Status();
 }
 
 // What an operation waits for: the end of the inode's job, which is started here unless there is one.
 Task<Status> Truncator::RunJob(InodeId id, uint64_t size, bool tail) {
-  BusyTable& busy = *state_.context.busy;
   Job job;
   job.id = id;
   job.intent.set_size(size);
   job.tail = tail;
   std::shared_ptr<Status> result = job.result;
-  if (!busy.Contains(id)) {
-    busy.Set(id);
-    state_.tasks.Spawn(Drive(std::move(job)));
+  if (!busy_.Contains(id)) {
+    busy_.Set(id);
+    background_.Spawn(Drive(std::move(job)));
   }
-  co_await busy.WaitFor(id);
+  co_await busy_.WaitFor(id);
   co_return *result;
 }
 
@@ -160,7 +163,7 @@ Task<Status> Truncator::Start() {
     Store::ScanOptions options;
     options.start = next;
     options.end = end;
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
     for (const ScannedRecord& record : found.records) {
       Job job;
       job.id = InodeId(record.key.number(0));
@@ -168,8 +171,8 @@ Task<Status> Truncator::Start() {
       job.begun = true;
       job.tail = job.intent.tail();
       LogInfo("inode {}: resuming its truncation to {} bytes", job.id.value, job.intent.size());
-      state_.context.busy->Set(job.id);
-      state_.tasks.Spawn(Drive(std::move(job)));
+      busy_.Set(job.id);
+      background_.Spawn(Drive(std::move(job)));
     }
     next = found.next;
   }
@@ -180,22 +183,22 @@ Task<void> Truncator::Drive(Job job) {
   for (int failures = 0;; failures++) {
     Status done = co_await Steps(&job);
     *job.result = done;
-    if (done || !job.begun || state_.stopping()) break;
+    if (done || !job.begun || background_.stopping()) break;
     if (failures == 10) {
       LogWarning("inode {}: its truncation to {} bytes is delayed: {}", job.id.value, job.intent.size(),
                  ToString(done.error()));
     }
-    co_await state_.context.loop.Sleep(kRetry);
-    if (state_.stopping()) break;
+    co_await background_.loop().Sleep(kRetry);
+    if (background_.stopping()) break;
   }
-  state_.context.busy->Clear(job.id);
+  busy_.Clear(job.id);
 }
 
 Task<Status> Truncator::Steps(Job* job) {
   if (!job->begun) {
     bool nothing = false;
     auto begin = [&](View& view) { return Begin(view, job, &nothing); };
-    CO_TRY(co_await RunOp(state_, begin, CommitLevel::kDurable));
+    CO_TRY(co_await driver_.Execute(begin, CommitLevel::kDurable));
     if (nothing) co_return Status();
     job->begun = true;
     FAULT_POINT("truncate:intended");
@@ -211,20 +214,20 @@ Task<Status> Truncator::Steps(Job* job) {
   }
   auto commit = [&](View& view) { return Commit(view, *job); };
   // Durable before anybody writes behind it: an intent that a power cut brought back would cut that off again.
-  CO_TRY(co_await RunOp(state_, commit, CommitLevel::kDurable));
+  CO_TRY(co_await driver_.Execute(commit, CommitLevel::kDurable));
   FAULT_POINT("truncate:committed");
   co_return Status();
 }
 
 // What the cut's recoveries will need.
 Status Truncator::CheckCanCut(ChunkId chunk, const pb::ChunkRecord& record) const {
-  uint32_t min_copies = state_.MinCopies(record.copies());
-  if (state_.possible_servers() < min_copies) {
+  uint32_t min_copies = servers_.MinCopies(record.copies());
+  if (servers_.possible_servers() < min_copies) {
     return Fail(ErrorCode::kNotEnoughServers,
-                fmt::format("{} chunkservers are live, but writing needs {}", state_.possible_servers(), min_copies));
+                fmt::format("{} chunkservers are live, but writing needs {}", servers_.possible_servers(), min_copies));
   }
   bool alive = std::any_of(record.replicas().begin(), record.replicas().end(),
-                           [&](const pb::ReplicaRecord& r) { return !state_.IsDead(r.server()); });
+                           [&](const pb::ReplicaRecord& r) { return !servers_.IsDead(r.server()); });
   if (!alive) return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
   return {};
 }
@@ -242,7 +245,7 @@ Status Truncator::Begin(View& view, Job* job, bool* nothing) {
     TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(job->id, size / kChunkSize));
     if (extent) {
       TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
-      if (chunk && chunk->written() && (all || MayBeTorn(state_, *chunk))) {
+      if (chunk && chunk->written() && (all || writers_.MayBeTorn(*chunk))) {
         TRY(CheckCanCut(ChunkId(extent->chunk()), *chunk));
         job->intent.set_chunk(extent->chunk());
         job->intent.set_index(size / kChunkSize);
@@ -263,7 +266,7 @@ Task<Status> Truncator::Cut(Job* job) {
     TRY_ASSIGN(write_id, view.NewLease());  // higher than that of any truncation before
     return {};
   };
-  CO_TRY(co_await RunOp(state_, number, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(number));
   int corrupt = 0;
   for (int i = 0; i < kTries; i++) {
     bool done = false;
@@ -291,17 +294,17 @@ Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* co
     }
     return {};
   };
-  CO_TRY(co_await RunOp(state_, look, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(look));
   if (!lease) {
     *done = true;  // the chunk is gone
     co_return Status();
   }
-  bool whole = record.replicas_size() > 0 && !record.pending_version() && record.version() > state_.VersionFloor() &&
-               !NeedsFence(state_, record);
-  for (const pb::ReplicaRecord& r : record.replicas()) whole &= !state_.IsDead(r.server());
+  bool whole = record.replicas_size() > 0 && !record.pending_version() && record.version() > VersionFloor(life_) &&
+               !writers_.NeedsFence(record);
+  for (const pb::ReplicaRecord& r : record.replicas()) whole &= !servers_.IsDead(r.server());
   if (whole) {
     pb::Extent extent;
-    FillExtent(state_, chunk, job->intent.index(), record, lease, &extent);
+    servers_.FillExtent(chunk, job->intent.index(), record, lease, &extent);
     pb::WriteChunkRequest request;
     request.set_chunk(chunk.value);
     request.set_version(record.version());
@@ -314,9 +317,9 @@ Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* co
     segment->set_offset(cut);
     segment->set_length(static_cast<uint32_t>(kChunkSize - cut));
     for (int i = 1; i < extent.replicas_size(); i++) *request.add_chain() = extent.replicas(i);
-    state_.repairer->MayChange(chunk);
-    Result<pb::WriteChunkResponse> answer = co_await CallServer<pb::WriteChunkResponse>(
-        state_, extent.replicas(0).server(), pb::WRITE_CHUNK, request, kCutTimeout);
+    repairer_.MayChange(chunk);
+    Result<pb::WriteChunkResponse> answer = co_await servers_.Call<pb::WriteChunkResponse>(
+        extent.replicas(0).server(), pb::WRITE_CHUNK, request, kCutTimeout);
     if (answer) {
       job->cut_version = record.version();
       if (answer->has_blocks()) job->blocks = answer->blocks();
@@ -328,7 +331,7 @@ Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* co
   RecoveryRequest request;
   request.chunk = chunk;
   request.version = record.version();
-  Status recovered = co_await state_.recovery->Recover(request);
+  Status recovered = co_await recovery_.Recover(request);
   if (!recovered && recovered.error().code == ErrorCode::kNotFound) *done = true;
   if (!recovered && !*done) co_return recovered;
   co_return Status();
@@ -338,20 +341,20 @@ Task<Status> Truncator::DropBatches(InodeId id, uint64_t first, uint64_t last) {
   Key next = ExtentKey(id, first);
   Key end = last == ~0ull ? Key(KeyKind::kExtent, id.value).PrefixEnd() : ExtentKey(id, last + 1);
   while (!next.empty()) {
-    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     Store::ScanOptions options;
     options.start = next;
     options.end = end;
     options.max_records = kExtentsInOneBatch;
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
     if (!found.records.empty()) {
       auto op = [&](View& view) -> Status {
         for (const ScannedRecord& record : found.records) {
-          TRY(DropExtentRecords(view, state_, id, record.key.number(1)));
+          TRY(records_.DropExtent(view, id, record.key.number(1)));
         }
         return {};
       };
-      CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+      CO_TRY(co_await driver_.Execute(op));
     }
     next = found.next;
   }
@@ -368,7 +371,7 @@ Status Truncator::Commit(View& view, const Job& job) {
     changed->set_change(changed->change() + 1);
   }
   if (inode && HasOldTail(job.id, *inode)) {
-    view.MutableInode(job.id)->set_cut_incarnation(state_.context.life.restored_incarnation);
+    view.MutableInode(job.id)->set_cut_incarnation(life_.restored_incarnation);
   }
   const pb::ChunkRecord* chunk = nullptr;
   if (job.cut) {

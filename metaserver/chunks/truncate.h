@@ -3,9 +3,18 @@
 
 #include <optional>
 
-#include "metaserver/chunks/state.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
+
+class Background;
+class ChunkRecords;
+class ChunkWriters;
+class Chunkservers;
+class Recovery;
+class Repairer;
+class Sessions;
 
 // A truncation that cuts inside a written chunk, or drops more extents than one batch takes, is a job: a durable
 // intent, the cut as a numbered write of the chunk's chain, the extents behind it in bounded batches, then one batch
@@ -14,7 +23,20 @@ namespace shoal::meta {
 // after a restart. Namespace thread; owner: ChunkService.
 class Truncator {
  public:
-  explicit Truncator(ChunkState& state) : state_(state) {}
+  Truncator(Background& background, Driver& driver, Store& store, BusyTable& busy, Sessions& sessions, const Life& life,
+            Chunkservers& servers, ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery,
+            Repairer& repairer)
+      : background_(background),
+        driver_(driver),
+        store_(store),
+        busy_(busy),
+        sessions_(sessions),
+        life_(life),
+        servers_(servers),
+        records_(records),
+        writers_(writers),
+        recovery_(recovery),
+        repairer_(repairer) {}
   // See ChunkHooks::Truncate.
   Status Truncate(View& view, InodeId id, uint64_t size);
   // After a restore, before a file of before it grows: bytes that were written behind its end since the backup become
@@ -58,7 +80,17 @@ class Truncator {
   Task<Status> DropTorn(InodeId id, uint64_t index);
   Status Commit(View& view, const Job& job);
 
-  ChunkState& state_;
+  Background& background_;
+  Driver& driver_;
+  Store& store_;
+  BusyTable& busy_;
+  Sessions& sessions_;
+  const Life& life_;
+  Chunkservers& servers_;
+  ChunkRecords& records_;
+  const ChunkWriters& writers_;
+  Recovery& recovery_;
+  Repairer& repairer_;
 };
 
 }  // namespace shoal::meta

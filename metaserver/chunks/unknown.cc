@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "common/base/log.h"
-#include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/reconcile.h"
-#include "metaserver/chunks/server_ops.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -28,16 +28,16 @@ bool IsSpare(const pb::UnknownRecord& record) { return record.why() == static_ca
 
 }  // namespace
 
-bool HasGoodReplica(const ChunkState& state, const pb::ChunkRecord& record) {
+bool HasGoodReplica(const Chunkservers& servers, const KnownDamage& damage, const pb::ChunkRecord& record) {
   if (record.pending_version()) return false;
   return std::ranges::any_of(record.replicas(), [&](const pb::ReplicaRecord& r) {
-    const ServerEntry* server = state.registry.Find(ServerId(r.server()));
-    return server && !server->want_inventory && !server->inventory_open && state.IsLive(r.server()) &&
-           server->suspects() == 0 && !state.bad->Contains(InstanceId(r.instance()));
+    const ServerEntry* server = servers.registry().Find(ServerId(r.server()));
+    return server && !server->want_inventory && !server->inventory_open && servers.IsLive(r.server()) &&
+           server->suspects() == 0 && !damage.IsBad(InstanceId(r.instance()));
   });
 }
 
-void UnknownReplicas::Register() { state_.context.driver->OnTask(pb::META_UNKNOWN, this, &UnknownReplicas::List); }
+void UnknownReplicas::Register() { driver_.OnTask(pb::META_UNKNOWN, this, &UnknownReplicas::List); }
 
 Result<bool> UnknownReplicas::Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why) {
   Key key = UnknownKey(server, ChunkId(replica.chunk()), InstanceId(replica.instance()));
@@ -62,15 +62,15 @@ Status UnknownReplicas::Forget(View& view, ServerId server, ChunkId chunk, Insta
 
 void UnknownReplicas::Tick() {
   auto now = std::chrono::steady_clock::now();
-  if (running_ || now < next_ || state_.stopping()) return;
-  next_ = now + std::clamp<Duration>(state_.context.options.keep_unknown / 10, kShortestInterval, kInterval);
+  if (running_ || now < next_ || background_.stopping()) return;
+  next_ = now + std::clamp<Duration>(options_.keep_unknown / 10, kShortestInterval, kInterval);
   running_ = true;
-  state_.tasks.Spawn(Run());
+  background_.Spawn(Run());
 }
 
 Task<void> UnknownReplicas::Run() {
   Status dropped = co_await DropExpired();
-  if (!dropped && !state_.stopping()) LogWarning("deleting unknown replicas: {}", ToString(dropped.error()));
+  if (!dropped && !background_.stopping()) LogWarning("deleting unknown replicas: {}", ToString(dropped.error()));
   running_ = false;
 }
 
@@ -80,21 +80,21 @@ Status UnknownReplicas::Drop(View& view, const Key& key, int64_t before_ns, size
   if (!record || (record->since_ns() > before_ns && !IsSpare(*record))) return {};
   bool in_use = chunk && std::ranges::any_of(chunk->replicas(),
                                              [&](const pb::ReplicaRecord& r) { return r.instance() == key.number(2); });
-  if (chunk && !in_use && !HasGoodReplica(state_, *chunk)) return {};
+  if (chunk && !in_use && !HasGoodReplica(servers_, damage_, *chunk)) return {};
   uint32_t version = record->version();
   view.Delete(key);
   if (in_use) return {};
   pb::ReplicaRecord replica;
   replica.set_server(static_cast<uint32_t>(key.number(0)));
   replica.set_instance(key.number(2));
-  PutDrop(view, state_, ChunkId(key.number(1)), replica, version);
+  records_.PutDrop(view, ChunkId(key.number(1)), replica, version);
   ++*dropped;
   return {};
 }
 
 Task<Status> UnknownReplicas::DropExpired() {
-  if (state_.context.options.keep_unknown == Duration{}) co_return Status();
-  int64_t before = state_.context.now_ns() - state_.context.options.keep_unknown.count();
+  if (options_.keep_unknown == Duration{}) co_return Status();
+  int64_t before = now_ns_() - options_.keep_unknown.count();
   Store::ScanOptions options;
   options.start = Key(KeyKind::kUnknown);
   options.end = options.start.PrefixEnd();
@@ -104,8 +104,8 @@ Task<Status> UnknownReplicas::DropExpired() {
     return record.ParseFromArray(value.data(), static_cast<int>(value.size())) &&
            (record.since_ns() <= before || IsSpare(record));
   };
-  while (!options.start.empty() && !state_.stopping()) {
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(options));
+  while (!options.start.empty() && !background_.stopping()) {
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(options));
     size_t dropped = 0;
     auto op = [&](View& view) -> Status {
       dropped = 0;
@@ -116,7 +116,7 @@ Task<Status> UnknownReplicas::DropExpired() {
       }
       return {};
     };
-    CO_TRY(co_await RunOp(state_, op, CommitLevel::kDurable));
+    CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
     if (dropped) {
       LogWarning("deleting {} unknown replicas: the time to keep them is over, or others took their place", dropped);
     }
@@ -134,14 +134,14 @@ Task<Result<TxnId>> UnknownReplicas::List(CallInfo, const pb::MetaUnknownRequest
   }
   options.end = Key(KeyKind::kUnknown).PrefixEnd();
   options.max_records = kUnknownPage;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
   for (const ScannedRecord& scanned : found.records) {
     pb::UnknownRecord record;
     if (!record.ParseFromString(scanned.value)) continue;
     pb::UnknownReplica* out = response.add_replicas();
     auto server = static_cast<uint32_t>(scanned.key.number(0));
     out->set_server(server);
-    if (const ServerEntry* entry = state_.registry.Find(ServerId(server))) out->set_server_name(entry->name);
+    if (const ServerEntry* entry = servers_.registry().Find(ServerId(server))) out->set_server_name(entry->name);
     out->set_chunk(scanned.key.number(1));
     out->set_instance(scanned.key.number(2));
     out->set_version(record.version());
@@ -149,12 +149,11 @@ Task<Result<TxnId>> UnknownReplicas::List(CallInfo, const pb::MetaUnknownRequest
     out->set_since_ns(record.since_ns());
   }
   response.set_next(std::string(found.next.view()));
-  const MetaContext& context = state_.context;
   response.set_keep_seconds(
-      static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(context.options.keep_unknown).count()));
-  response.set_restored_incarnation(context.life.restored_incarnation);
-  response.set_restored_ns(context.life.restored_ns);
-  for (const std::string& name : state_.reconciler->WaitingFor()) response.add_waiting_for(name);
+      static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(options_.keep_unknown).count()));
+  response.set_restored_incarnation(life_.restored_incarnation);
+  response.set_restored_ns(life_.restored_ns);
+  for (const std::string& name : reconciler_.WaitingFor()) response.add_waiting_for(name);
   co_return TxnId();
 }
 

@@ -3,9 +3,17 @@
 
 #include "common/proto/admin.pb.h"
 #include "common/proto/control.pb.h"
-#include "metaserver/chunks/state.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
+#include "metaserver/db/options.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
+
+class Background;
+class ChunkRecords;
+class Reconciler;
 
 // Why a replica is kept. On disk: never reuse a number.
 enum class KeptBecause : uint32_t {
@@ -18,7 +26,7 @@ enum class KeptBecause : uint32_t {
 
 // Whether a good replica of the record's version is in reach: its server is connected, and has told since it came that
 // it still has it. Without one, any other replica may be all there is of the chunk.
-bool HasGoodReplica(const ChunkState& state, const pb::ChunkRecord& record);
+bool HasGoodReplica(const Chunkservers& servers, const KnownDamage& damage, const pb::ChunkRecord& record);
 
 // One record (UnknownRecord) for each; the time that it is kept counts from when it was found first, over restarts.
 // After keep_unknown it becomes an order to drop, unless its chunk has it by then, or has no good replica; a spare one
@@ -26,7 +34,19 @@ bool HasGoodReplica(const ChunkState& state, const pb::ChunkRecord& record);
 // thread; owner: ChunkService.
 class UnknownReplicas {
  public:
-  explicit UnknownReplicas(ChunkState& state) : state_(state) {}
+  UnknownReplicas(Background& background, const MetaServerOptions& options, Driver& driver, Store& store,
+                  const Life& life, const std::function<int64_t()>& now_ns, Chunkservers& servers,
+                  const KnownDamage& damage, ChunkRecords& records, Reconciler& reconciler)
+      : background_(background),
+        options_(options),
+        driver_(driver),
+        store_(store),
+        life_(life),
+        now_ns_(now_ns),
+        servers_(servers),
+        damage_(damage),
+        records_(records),
+        reconciler_(reconciler) {}
   void Register();
   // Parts of operations. Keep: true when it is new.
   Result<bool> Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why);
@@ -41,7 +61,17 @@ class UnknownReplicas {
   Task<void> Run();
   Status Drop(View& view, const Key& key, int64_t before_ns, size_t* dropped);
 
-  ChunkState& state_;
+  Background& background_;
+  const MetaServerOptions& options_;
+  Driver& driver_;
+  Store& store_;
+  const Life& life_;
+  const std::function<int64_t()>& now_ns_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  ChunkRecords& records_;
+  Reconciler& reconciler_;
+
   SteadyTime next_{};
   bool running_ = false;
 };

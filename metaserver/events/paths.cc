@@ -10,14 +10,14 @@ namespace {
 
 constexpr int kMaxDepth = 4096;
 
-Task<Result<InodeId>> ParentOf(MetaContext& context, InodeId directory) {
+Task<Result<InodeId>> ParentOf(Driver& driver, InodeId directory) {
   InodeId parent;
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::InodeRecord* record, view.GetInode(directory));
     parent = InodeId(record ? record->parent() : 0);
     return {};
   };
-  CO_TRY(co_await context.driver->Execute(op));
+  CO_TRY(co_await driver.Execute(op));
   if (!parent) co_return Fail(ErrorCode::kNotFound, "the directory was removed");
   co_return parent;
 }
@@ -25,7 +25,7 @@ Task<Result<InodeId>> ParentOf(MetaContext& context, InodeId directory) {
 using NameByInode = std::map<InodeId, std::string>;
 
 // Gives a name to those of `names` that are in the directory.
-Task<Status> FindNames(MetaContext& context, InodeId parent, NameByInode* names) {
+Task<Status> FindNames(Store& store, InodeId parent, NameByInode* names) {
   size_t left = names->size();
   Key next(KeyKind::kDentry, parent.value);
   Key end = next.PrefixEnd();
@@ -42,28 +42,28 @@ Task<Status> FindNames(MetaContext& context, InodeId parent, NameByInode* names)
       }
       return false;
     };
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await context.store->Scan(std::move(options)));
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store.Scan(std::move(options)));
     next = found.next;
   }
   co_return Status();
 }
 
-Task<Result<std::string>> NameIn(MetaContext& context, InodeId parent, InodeId directory) {
+Task<Result<std::string>> NameIn(Store& store, InodeId parent, InodeId directory) {
   NameByInode names;
   const std::string& name = names[directory];
-  CO_TRY(co_await FindNames(context, parent, &names));
+  CO_TRY(co_await FindNames(store, parent, &names));
   if (name.empty()) co_return Fail(ErrorCode::kNotFound, "the directory was moved");
   co_return name;
 }
 
 }  // namespace
 
-Task<Result<std::string>> PathOfDirectory(MetaContext& context, InodeId directory) {
+Task<Result<std::string>> PathOfDirectory(Driver& driver, Store& store, InodeId directory) {
   std::string path;
   for (int depth = 0; directory != kRootInode; ++depth) {
     if (depth > kMaxDepth) co_return Fail(ErrorCode::kNotFound, "the directory was moved");
-    CO_TRY_ASSIGN(InodeId parent, co_await ParentOf(context, directory));
-    CO_TRY_ASSIGN(std::string name, co_await NameIn(context, parent, directory));
+    CO_TRY_ASSIGN(InodeId parent, co_await ParentOf(driver, directory));
+    CO_TRY_ASSIGN(std::string name, co_await NameIn(store, parent, directory));
     path = path.empty() ? name : name + "/" + path;
     directory = parent;
   }
@@ -71,19 +71,19 @@ Task<Result<std::string>> PathOfDirectory(MetaContext& context, InodeId director
 }
 
 // Upwards, level by level.
-Task<Result<std::vector<std::string>>> PathsOfFiles(MetaContext& context, std::vector<InodeId> files) {
+Task<Result<std::vector<std::string>>> PathsOfFiles(Driver& driver, Store& store, std::vector<InodeId> files) {
   std::map<InodeId, std::pair<InodeId, std::string>> places;  // parent and name
   for (std::vector<InodeId> level = files; !level.empty();) {
     std::map<InodeId, NameByInode> by_parent;
     for (const InodeId id : level) {
       if (id == kRootInode || !places.try_emplace(id).second) continue;
-      const Result<InodeId> parent = co_await ParentOf(context, id);
+      const Result<InodeId> parent = co_await ParentOf(driver, id);
       if (!parent && parent.error().code != ErrorCode::kNotFound) co_return Fail(parent.error());
       if (parent) by_parent[*parent].try_emplace(id);
     }
     level.clear();
     for (auto& [parent, names] : by_parent) {
-      CO_TRY(co_await FindNames(context, parent, &names));
+      CO_TRY(co_await FindNames(store, parent, &names));
       for (auto& [id, name] : names) places[id] = {parent, std::move(name)};
       level.push_back(parent);
     }

@@ -206,7 +206,7 @@ Task<void> Top::FindNames(std::vector<uint64_t> directories) {
   }
   for (uint64_t directory : directories) {
     if (names_.contains(directory)) continue;
-    Result<std::string> path = co_await PathOfDirectory(context_, InodeId(directory));
+    Result<std::string> path = co_await PathOfDirectory(*context_.driver, *context_.store, InodeId(directory));
     names_[directory] = path ? "/" + *path : fmt::format("inode {:#x} (removed)", directory);
   }
 }

@@ -1,23 +1,23 @@
 // ChunkService: puts the parts of the chunks' side together behind ChunkHooks.
-#include "common/base/log.h"
 #include "metaserver/balance/balancer.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/data_ops.h"
 #include "metaserver/chunks/drops.h"
+#include "metaserver/chunks/inventory.h"
+#include "metaserver/chunks/make_room.h"
+#include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/reconcile.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
-#include "metaserver/chunks/room.h"
 #include "metaserver/chunks/server_admin.h"
 #include "metaserver/chunks/server_ops.h"
+#include "metaserver/chunks/server_watch.h"
 #include "metaserver/chunks/set_copies.h"
-#include "metaserver/chunks/state.h"
 #include "metaserver/chunks/truncate.h"
 #include "metaserver/chunks/unknown.h"
-#include "metaserver/sessions/client_ops.h"
+#include "metaserver/chunks/writers.h"
 #include "metaserver/sessions/hand_in.h"
-#include "metaserver/sessions/lock_ops.h"
-#include "metaserver/sessions/sessions.h"
 #include "metaserver/survey/fsck.h"
 #include "metaserver/survey/loss_watch.h"
 #include "metaserver/survey/placement_check.h"
@@ -27,221 +27,213 @@
 #include "metaserver/survey/top_ops.h"
 #include "metaserver/survey/why_ops.h"
 #include "metaserver/txn/chunk_hooks.h"
-#include "metaserver/txn/mode.h"
+#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
+
 namespace {
 
-constexpr Duration kChunkTick = 100ms;
-constexpr uint64_t kGathered = 128 << 20;  // more than a client holds back of what was written
-constexpr uint64_t kUnheard = 2ull << 30;  // more than a chunkserver takes in until clients have heard how full it is
+// What keeps chunks safe and in their places. Each part uses only those above it, but for the Listener.
+struct ChunkParts final : ChunkRecords::Listener {
+  ChunkParts(MetaContext& c, std::function<void()> tick)
+      : background(c.loop, *c.driver, std::move(tick)),
+        servers(background, c.options, c.started, c.now_ns),
+        watch(background, *c.commit, *c.journal, *c.sessions, *c.mode, servers),
+        damage{.doubt_txn = c.commit->submitted()},
+        counters(c.metrics),
+        records(*c.journal, servers, damage, *this),
+        writers(*c.sessions, *c.ids, *c.busy),
+        recovery(background, c.options, *c.driver, *c.commit, *c.journal, *c.sessions, c.life, servers, damage,
+                 counters, records),
+        bad(background, *c.journal, damage, recovery),
+        copier(*c.driver, servers, damage, counters, records, recovery),
+        repairer(background, c.options, *c.driver, *c.store, *c.journal, c.life, servers, damage, counters, records,
+                 writers, recovery, copier),
+        drops(background, c.options, *c.driver, *c.store, *c.commit, c.life, c.now_ns, servers, counters, bad,
+              repairer),
+        reconciler(background, c.options, *c.driver, c.life, c.started, servers, recovery, drops),
+        unknown(background, c.options, *c.driver, *c.store, c.life, c.now_ns, servers, damage, records, reconciler),
+        room_maker(*c.driver, servers, recovery, copier),
+        truncator(background, *c.driver, *c.store, *c.busy, *c.sessions, c.life, servers, records, writers, recovery,
+                  repairer),
+        data(background, *c.driver, *c.store, *c.commit, *c.sessions, *c.leases, *c.client_keys, c.life,
+             c.default_copies, c.started, c.now_ns, servers, damage, choices, records, writers, recovery, repairer,
+             room_maker, truncator),
+        server_ops(background, c.options, c.rpc, *c.driver, *c.store, *c.commit, *c.journal, *c.top, *c.hand_in,
+                   *c.client_keys, c.life, c.now_ns, servers, counters, recovery, bad, repairer, drops),
+        inventory(background, *c.driver, *c.store, *c.journal, c.life, servers, damage, counters, records, bad, copier,
+                  reconciler, unknown),
+        admin(background, *c.driver, *c.store, *c.journal, *c.client_keys, c.now_ns, servers, damage, repairer),
+        set_copies(background, *c.driver, *c.store, *c.journal, c.default_copies, servers, repairer),
+        mover(background, *c.driver, *c.journal, servers, recovery, copier),
+        balancer(background, c.options, *c.driver, *c.store, *c.commit, *c.journal, c.totals, c.default_copies,
+                 c.now_ns, servers, repairer, mover) {}
 
-class ChunkService final : public ChunkHooks {
+  void DropOrdered(ServerId server) override { drops.Noted(server); }
+  void RepairOrdered(ChunkId chunk) override { repairer.Add(chunk); }
+
+  Background background;
+  Chunkservers servers;
+  ServerWatch watch;
+  KnownDamage damage;
+  ChunkMetrics counters;
+  Choices choices;
+  ChunkRecords records;
+  ChunkWriters writers;
+  Recovery recovery;
+  BadReplicas bad;
+  Copier copier;
+  Repairer repairer;
+  DropSender drops;
+  Reconciler reconciler;
+  UnknownReplicas unknown;
+  RoomMaker room_maker;
+  Truncator truncator;
+  DataOps data;
+  ServerOps server_ops;
+  Inventory inventory;
+  ServerAdmin admin;
+  CopiesSetter set_copies;
+  Mover mover;
+  Balancer balancer;
+};
+
+// What tells of the cluster and checks it. No part of ChunkParts knows of these.
+class Surveys {
  public:
-  explicit ChunkService(MetaContext& context)
-      : state_(context),
-        recovery_(state_),
-        repairer_(state_),
-        drops_(state_),
-        bad_(state_),
-        losses_(state_),
-        unknown_(state_),
-        reconciler_(state_),
-        truncator_(state_),
-        servers_(state_),
-        admin_(state_),
-        inventory_(state_),
-        data_(state_, truncator_),
-        status_(state_, losses_),
-        why_(state_),
-        walks_(context.loop),
-        fsck_(state_, walks_),
-        stop_check_(state_, walks_),
-        placement_check_(state_, walks_),
-        scrub_(state_, walks_),
-        top_(state_, losses_, walks_),
-        locks_(state_),
-        clients_(state_, locks_),
-        copies_(state_),
-        balancer_(state_) {
-    state_.recovery = &recovery_;
-    state_.repairer = &repairer_;
-    state_.drops = &drops_;
-    state_.bad = &bad_;
-    state_.unknown = &unknown_;
-    state_.reconciler = &reconciler_;
-    state_.registry.OnChange([this](ServerId id) {
-      NoteDeath(id);
-      if (!spacious_) LookAtRoom();  // else each write would wait for its replicas until the next tick
-      ServersMayHaveChanged();
-    });
-  }
+  Surveys(MetaContext& c, ChunkParts& chunks)
+      : thread_(c.loop),
+        losses_(chunks.background, *c.driver, *c.store, *c.journal, chunks.servers, chunks.damage, chunks.repairer),
+        checker_(c.metrics, chunks.background, *c.driver, *c.journal, chunks.servers, chunks.damage, chunks.writers,
+                 chunks.recovery, chunks.bad),
+        copies_(chunks.background, chunks.servers, chunks.damage, chunks.counters, thread_),
+        status_(chunks.background, c.rpc, *c.driver, *c.store, *c.commit, *c.sessions, c.totals, c.default_copies,
+                c.started, chunks.servers, chunks.damage, chunks.counters, chunks.recovery, losses_),
+        why_(*c.driver, *c.journal, c.default_copies, chunks.servers, chunks.damage, chunks.choices),
+        fsck_(chunks.background, *c.driver, *c.commit, c.totals, thread_, chunks.servers, chunks.damage),
+        stop_check_(chunks.background, *c.driver, *c.commit, c.totals, thread_, chunks.servers, chunks.damage,
+                    c.default_copies),
+        placement_check_(chunks.background, *c.driver, *c.commit, c.totals, thread_, chunks.servers, chunks.damage),
+        scrub_(chunks.background, *c.driver, chunks.servers, chunks.damage, checker_, *c.commit, thread_),
+        top_(c.metrics, chunks.background, c.options, *c.driver, *c.commit, *c.top, *c.hand_in, *c.mode, c.primacy,
+             *c.backups, *c.scrubber, c.totals, c.life, c.stranger, c.started, chunks.servers, chunks.counters,
+             chunks.repairer, losses_, copies_) {}
 
-  void UseDatabase(leveldb::DB* db) override {
-    walks_.UseDatabase(db);
-    balancer_.UseDatabase(db);
-  }
+  void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
+  const Status& health() const { return losses_.health(); }
 
-  void Register() override {
-    servers_.Register();
-    inventory_.Register();
-    data_.Register();
+  void Register() {
     status_.Register();
     why_.Register();
-    admin_.Register();
     fsck_.Register(pb::FSCK);
     stop_check_.Register(pb::SAFE_TO_STOP);
     placement_check_.Register(pb::CHECK_PLACEMENT);
     scrub_.Register();
     top_.Register();
-    locks_.Register();
-    clients_.Register();
-    copies_.Register();
-    unknown_.Register();
-    balancer_.Register();
   }
 
-  Task<Status> Start() override {
-    CO_TRY(co_await servers_.Start());
-    CO_TRY(co_await truncator_.Start());
-    CO_TRY(co_await copies_.Start());
-    CO_TRY(co_await balancer_.Start());
-    repairer_.Start();
-    admin_.Start();
-    ArmTick();
-    co_return Status();
+  void Tick() {
+    top_.Tick();
+    losses_.Tick();
+    fsck_.Tick();
+    stop_check_.Tick();
+    placement_check_.Tick();
+    scrub_.Tick();
   }
-
-  Task<void> Stop() override {
-    state_.stop = true;
-    timer_.reset();
-    locks_.Stop();
-    balancer_.Stop();
-    state_.changed.WakeAll();
-    while (state_.tasks.size() > 0) {  // some wait again before they look
-      state_.changed.WakeAll();
-      co_await state_.context.loop.Sleep(1ms);
-    }
-    co_await state_.tasks.Join();
-    ArmTick();  // tasks of the driver may still wait for `changed`
-  }
-
-  Status Truncate(View& view, InodeId id, uint64_t size) override { return truncator_.Truncate(view, id, size); }
-  Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) override {
-    return data_.GrantFirstChunk(view, id, extent);
-  }
-  Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
-                     google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {
-    return data_.FillExtents(view, id, inode, max, extents);
-  }
-  Status OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {
-    return data_.OfferExtent(view, id, extents);
-  }
-  Status DropExtent(View& view, InodeId id, uint64_t index) override {
-    return DropExtentRecords(view, state_, id, index);
-  }
-  Status Health() const override { return losses_.health(); }
-  bool Spacious() const override { return spacious_; }
-  void SessionSays(SessionId session, const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
-                   google::protobuf::RepeatedPtrField<std::string>* not_serving) override {
-    if (told.empty() && state_.reach.all_well()) return;
-    state_.reach.Say(session, state_.ServersAt(told, not_serving), state_.now());
-  }
-  void SessionEnded(SessionId session) override {
-    state_.reach.Forget(session);
-    locks_.SessionEnded(session);
-  }
-  void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed) override {
-    locks_.SessionOpened(session, request, resumed);
-  }
-  Task<void> LocksChecked() override { return locks_.AwaitChecks(); }
 
  private:
-  void ServersMayHaveChanged() {
-    state_.EndDeadCalls();
-    state_.changed.WakeAll();
-  }
-  void NoteDeath(ServerId id) {
-    const ServerEntry* entry = state_.registry.Find(id);
-    if (!entry || !state_.IsDead(id.value)) {
-      dead_.erase(id);
-    } else if (dead_.insert(id).second) {
-      Journal& journal = *state_.context.journal;
-      journal.Note({.kind = EventKind::kServerDead,
-                    .text = fmt::format(
-                        "chunkserver {} ({}) is dead: {}", id.value, entry->name,
-                        entry->ended ? "its process has ended" : "it sent no heartbeat before its lease expired"),
-                    .server = id,
-                    .cause = entry->registered_here && !entry->connection ? journal.About(id) : 0});
-    }
-  }
-  // Spacious: clients can't write more than there is room for before they hear that it is so no longer.
-  void LookAtRoom() {
-    auto needed = [this](uint64_t bytes) { return spacious_ ? bytes : bytes + bytes / 4; };  // it does not come and go
-    const uint64_t gathered = state_.context.sessions->all().size() * kGathered;
-    // Any directory may want more copies than the root.
-    const bool spacious =
-        state_.context.commit->health().has_value() &&
-        IsRoomSure(SureRooms(state_), state_.MinCopies(UINT32_MAX), needed(gathered), needed(kUnheard));
-    if (std::exchange(spacious_, spacious) != spacious) state_.context.mode->Changed();
-  }
-  void ArmTick() {
-    timer_ = state_.context.loop.RunAfter(kChunkTick, [this] { Tick(); });
-  }
-  void Tick() {
-    state_.registry.Tick(state_.now());
-    LookAtRoom();
-    ServersMayHaveChanged();
-    if (!state_.stopping()) {
-      drops_.Tick();
-    }
-    // What was handed in may say that a chunk is being written.
-    if (!state_.stopping() && !state_.context.hand_in->holding()) {
-      repairer_.Tick();
-      top_.Tick();
-      copies_.Tick();
-      bad_.Tick();
-      losses_.Tick();
-      fsck_.Tick();
-      stop_check_.Tick();
-      placement_check_.Tick();
-      scrub_.Tick();
-      unknown_.Tick();
-      reconciler_.Tick();
-      balancer_.Tick();
-    }
-    if (state_.stopping()) locks_.Stop();
-    ArmTick();
-  }
-
-  ChunkState state_;
-  Recovery recovery_;
-  Repairer repairer_;
-  DropSender drops_;
-  BadReplicas bad_;
+  WalkThread thread_;
   LossWatch losses_;
-  UnknownReplicas unknown_;
-  Reconciler reconciler_;
-  Truncator truncator_;
-  ServerOps servers_;
-  ServerAdmin admin_;
-  Inventory inventory_;
-  DataOps data_;
+  ChunkChecker checker_;
+  CopiesCount copies_;
   StatusOps status_;
   WhyOps why_;
-  WalkThread walks_;
   FsckMethod fsck_;
   StopMethod stop_check_;
   PlacementMethod placement_check_;
   ScrubOps scrub_;
   TopOps top_;
-  LockOps locks_;
-  ClientOps clients_;
-  CopiesSetter copies_;
-  Balancer balancer_;
-  std::set<ServerId> dead_;  // noted as such
-  bool spacious_ = false;
-  std::unique_ptr<EventLoop::Timer> timer_;
+};
+
+class ChunkService final : public ChunkHooks {
+ public:
+  explicit ChunkService(MetaContext& context)
+      : hand_in_(*context.hand_in), parts_(context, [this] { Tick(); }), surveys_(context, parts_) {}
+
+  void UseDatabase(leveldb::DB* db) override {
+    parts_.balancer.UseDatabase(db);
+    surveys_.UseDatabase(db);
+  }
+
+  void Register() override {
+    parts_.server_ops.Register();
+    parts_.inventory.Register();
+    parts_.data.Register();
+    parts_.admin.Register();
+    parts_.set_copies.Register();
+    parts_.unknown.Register();
+    parts_.balancer.Register();
+    surveys_.Register();
+  }
+
+  Task<Status> Start() override {
+    CO_TRY(co_await parts_.server_ops.Start());
+    CO_TRY(co_await parts_.truncator.Start());
+    CO_TRY(co_await parts_.set_copies.Start());
+    CO_TRY(co_await parts_.balancer.Start());
+    parts_.repairer.Start();
+    parts_.admin.Start();
+    parts_.background.Start();
+    co_return Status();
+  }
+
+  Task<void> Stop() override {
+    parts_.balancer.Stop();
+    return parts_.background.Stop();
+  }
+
+  Status Truncate(View& view, InodeId id, uint64_t size) override { return parts_.truncator.Truncate(view, id, size); }
+  Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) override {
+    return parts_.data.GrantFirstChunk(view, id, extent);
+  }
+  Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
+                     google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {
+    return parts_.data.FillExtents(view, id, inode, max, extents);
+  }
+  Status OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {
+    return parts_.data.OfferExtent(view, id, extents);
+  }
+  Status DropExtent(View& view, InodeId id, uint64_t index) override {
+    return parts_.records.DropExtent(view, id, index);
+  }
+  Status Health() const override { return surveys_.health(); }
+  bool Spacious() const override { return parts_.watch.spacious(); }
+  void SessionSays(SessionId session, const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
+                   google::protobuf::RepeatedPtrField<std::string>* not_serving) override {
+    Chunkservers& servers = parts_.servers;
+    if (told.empty() && servers.reach().all_well()) return;
+    servers.reach().Say(session, servers.ServersAt(told, not_serving), BootNow());
+  }
+  void SessionEnded(SessionId session) override { parts_.servers.reach().Forget(session); }
+
+ private:
+  void Tick() {
+    parts_.watch.Tick();
+    if (parts_.background.stopping()) return;
+    parts_.drops.Tick();
+    if (hand_in_.holding()) return;  // what was handed in may say that a chunk is being written
+    parts_.repairer.Tick();
+    parts_.set_copies.Tick();
+    parts_.bad.Tick();
+    surveys_.Tick();
+    parts_.unknown.Tick();
+    parts_.reconciler.Tick();
+    parts_.balancer.Tick();
+  }
+
+  const HandIn& hand_in_;
+  ChunkParts parts_;
+  Surveys surveys_;
 };
 
 }  // namespace

@@ -11,6 +11,7 @@
 #include "metaserver/db/metadata_scrubber.h"
 #include "metaserver/namespace/ops/ops.h"
 #include "metaserver/sessions/client_keys.h"
+#include "metaserver/sessions/client_ops.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/member_file.h"
@@ -118,9 +119,12 @@ Status Core::Start(MakeChunks make_chunks, Primacy* primacy) {
   context_.hand_in = hand_in_.get();
   leases_ = std::make_unique<Leases>(context_);
   context_.leases = leases_.get();
+  locks_ = std::make_unique<LockOps>(context_.loop, *driver_, *sessions_, *leases_);
+  context_.locks = locks_.get();
+  clients_ = std::make_unique<ClientOps>(context_.loop, *driver_, *store_, *commit_, *sessions_, *leases_, *locks_);
   reaper_ = std::make_unique<Reaper>(context_);
   context_.reaper = reaper_.get();
-  events_ = std::make_unique<EventsOps>(context_);
+  events_ = std::make_unique<EventsOps>(context_.loop, *driver_, *journal_);
   admin_pool_ = std::make_unique<ReaderPool>(1);
   mode_ = std::make_unique<Mode>(context_, *admin_pool_);
   context_.mode = mode_.get();
@@ -161,6 +165,8 @@ Task<Status> Core::StartParts() {
   sessions_->Register();
   hand_in_->Register();
   leases_->Register();
+  locks_->Register();
+  clients_->Register();
   chunks_->Register();
   events_->Register();
   backup_->Register();
@@ -169,6 +175,7 @@ Task<Status> Core::StartParts() {
   client_keys_->Register();
   CO_TRY(co_await mode_->Start());
   CO_TRY(co_await client_keys_->Start());
+  locks_->Start();
   reaper_->Start();
   top_->Start();
   CO_TRY(co_await chunks_->Start());
@@ -202,6 +209,7 @@ Task<void> Core::StopParts() {
   check_->Stop();
   mode_->Stop();
   client_keys_->Stop();
+  co_await locks_->Stop();
   co_await chunks_->Stop();
   co_await reaper_->Stop();
   events_->Stop();
@@ -238,6 +246,8 @@ void Core::Stop() {
     mode_.reset();
     backup_.reset();
     reaper_.reset();
+    clients_.reset();
+    locks_.reset();
     leases_.reset();
     hand_in_.reset();
     sessions_.reset();

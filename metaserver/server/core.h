@@ -23,6 +23,7 @@ namespace shoal::meta {
 class BackupOps;
 class Backups;
 class ClientKeys;
+class ClientOps;
 class CheckOps;
 class EventsOps;
 class MetadataScrubber;
@@ -70,6 +71,8 @@ class Core {
   std::unique_ptr<Sessions> sessions_;
   std::unique_ptr<HandIn> hand_in_;
   std::unique_ptr<Leases> leases_;
+  std::unique_ptr<LockOps> locks_;
+  std::unique_ptr<ClientOps> clients_;
   std::unique_ptr<Reaper> reaper_;
   std::unique_ptr<ChunkHooks> chunks_;
   std::unique_ptr<ReaderPool> admin_pool_;  // a thread for what takes long

@@ -17,6 +17,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kListedBytes = 1 << 20;  // of the clients or the paths in one answer
+constexpr Duration kLookForEnd = 50ms;    // of an evicted session
 constexpr int kListedLocks = 10'000;
 constexpr Duration kEvictNotice = 1s;  // in which a client that can be reached comes back, and drops what it has cached
 
@@ -46,16 +47,15 @@ void Describe(const LockTable::Entry& entry, pb::ListLocksResponse::Lock* out) {
 }  // namespace
 
 void ClientOps::Register() {
-  Driver& driver = *state_.context.driver;
-  driver.OnTask(pb::LIST_CLIENTS, this, &ClientOps::ListClients);
-  driver.OnTask(pb::LIST_LOCKS, this, &ClientOps::ListLocks);
-  driver.OnTask(pb::EVICT, this, &ClientOps::Evict);
+  driver_.OnTask(pb::LIST_CLIENTS, this, &ClientOps::ListClients);
+  driver_.OnTask(pb::LIST_LOCKS, this, &ClientOps::ListLocks);
+  driver_.OnTask(pb::EVICT, this, &ClientOps::Evict);
 }
 
 Task<Result<TxnId>> ClientOps::ListClients(CallInfo, const pb::ListClientsRequest& request,
                                            pb::ListClientsResponse& response) {
   std::map<SessionId, const Session*> sessions;
-  for (const auto& [id, session] : state_.context.sessions->all()) {
+  for (const auto& [id, session] : sessions_.all()) {
     if (id.value > request.after()) sessions.emplace(id, session.get());
   }
   std::map<SessionId, uint64_t> held, waiting;
@@ -70,7 +70,7 @@ Task<Result<TxnId>> ClientOps::ListClients(CallInfo, const pb::ListClientsReques
     if (response.more()) break;
     pb::ListClientsResponse::Client* client = response.add_clients();
     Describe(*session, client);
-    client->set_leases(state_.context.leases->CountOf(id));
+    client->set_leases(leases_.CountOf(id));
     client->set_locks(held[id]);
     client->set_waits(waiting[id]);
     bytes += client->ByteSizeLong();
@@ -88,10 +88,10 @@ Task<Result<TxnId>> ClientOps::ListLocks(CallInfo, const pb::ListLocksRequest& r
     directory = S_ISDIR(inode->mode());
     return {};
   };
-  CO_TRY(co_await state_.context.driver->Execute(look));
+  CO_TRY(co_await driver_.Execute(look));
   std::string below;
   if (directory && id != kRootInode) {
-    CO_TRY_ASSIGN(const std::string path, co_await PathOfDirectory(state_.context, id));
+    CO_TRY_ASSIGN(const std::string path, co_await PathOfDirectory(driver_, store_, id));
     below = "/" + path + "/";
   }
   const InodeId only = directory ? InodeId() : id;
@@ -131,7 +131,7 @@ void ClientOps::FillPage(const pb::ListLocksRequest& request, InodeId only, pb::
 Task<Status> ClientOps::NameFiles(std::string below, pb::ListLocksResponse* response) {
   std::vector<InodeId> ids;
   for (const auto& file : response->files()) ids.emplace_back(file.inode());
-  CO_TRY_ASSIGN(const std::vector<std::string> paths, co_await PathsOfFiles(state_.context, std::move(ids)));
+  CO_TRY_ASSIGN(const std::vector<std::string> paths, co_await PathsOfFiles(driver_, store_, std::move(ids)));
   google::protobuf::RepeatedPtrField<pb::ListLocksResponse::File> all;
   all.Swap(response->mutable_files());
   size_t bytes = 0, index = 0;
@@ -155,7 +155,7 @@ void ClientOps::NameClients(pb::ListLocksResponse* response) const {
     for (const auto& lock : file.locks()) named.emplace(lock.session());
   }
   for (const SessionId id : named) {
-    const Session* session = state_.context.sessions->Find(id);
+    const Session* session = sessions_.Find(id);
     if (!session) continue;
     pb::ListLocksResponse::Client* client = response->add_clients();
     client->set_session(id.value);
@@ -165,20 +165,19 @@ void ClientOps::NameClients(pb::ListLocksResponse* response) const {
 }
 
 Task<Result<TxnId>> ClientOps::Evict(CallInfo info, const pb::EvictRequest& request, pb::EvictResponse&) {
-  MetaContext& context = state_.context;
   const SessionId id(request.target());
-  Session* session = context.sessions->Find(id);
+  Session* session = sessions_.Find(id);
   if (!session) co_return Fail(ErrorCode::kNotFound, fmt::format("there is no session {:x}", id.value));
   if (!session->ending) session->ends_after = std::max(session->ends_after, Now() + kEvictNotice);
-  context.sessions->Evict(id, "an operator has evicted it");
-  for (; session; session = context.sessions->Find(id)) {
-    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+  sessions_.Evict(id, "an operator has evicted it");
+  for (; session; session = sessions_.Find(id)) {
+    if (driver_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     if (!session->ending || Now() > info.deadline)
       co_return Fail(ErrorCode::kNotReady, "the metaserver could not save that the session has ended: see its log");
-    co_await state_.changed.Wait();
+    co_await loop_.Sleep(kLookForEnd);
   }
-  const TxnId ended = context.commit->submitted();
-  CO_TRY(co_await context.commit->Wait(ended, CommitLevel::kDurable));
+  const TxnId ended = commit_.submitted();
+  CO_TRY(co_await commit_.Wait(ended, CommitLevel::kDurable));
   co_return ended;
 }
 

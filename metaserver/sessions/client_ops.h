@@ -4,16 +4,27 @@
 #include <string>
 
 #include "common/proto/clients.pb.h"
-#include "metaserver/chunks/state.h"
 #include "metaserver/sessions/lock_ops.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
+class Leases;
+class Sessions;
+
 // What an operator asks about clients, and does to them. Long lists come in pages, each of which is true of its own
-// moment. Errors: kNotFound (no such inode or session). Namespace thread; owner: ChunkService.
+// moment. Errors: kNotFound (no such inode or session). Namespace thread; owner: Core.
 class ClientOps {
  public:
-  ClientOps(ChunkState& state, LockOps& locks) : state_(state), locks_(locks) {}
+  ClientOps(EventLoop& loop, Driver& driver, Store& store, Commit& commit, Sessions& sessions, Leases& leases,
+            LockOps& locks)
+      : loop_(loop),
+        driver_(driver),
+        store_(store),
+        commit_(commit),
+        sessions_(sessions),
+        leases_(leases),
+        locks_(locks) {}
   void Register();
 
  private:
@@ -27,7 +38,12 @@ class ClientOps {
   Task<Status> NameFiles(std::string below, pb::ListLocksResponse* response);
   void NameClients(pb::ListLocksResponse* response) const;
 
-  ChunkState& state_;
+  EventLoop& loop_;
+  Driver& driver_;
+  Store& store_;
+  Commit& commit_;
+  Sessions& sessions_;
+  Leases& leases_;
   LockOps& locks_;
 };
 

@@ -53,16 +53,15 @@ auto KeyOf(const pb::LockOwnerState& lock) {
 }  // namespace
 
 void LockOps::Register() {
-  Driver& driver = *state_.context.driver;
-  driver.OnTask(pb::GET_LOCK, this, &LockOps::GetLock);
-  driver.OnTask(pb::SET_LOCK, this, &LockOps::SetLock);
-  driver.OnTask(pb::RETURN_LOCKS, this, &LockOps::ReturnLocks);
+  driver_.OnTask(pb::GET_LOCK, this, &LockOps::GetLock);
+  driver_.OnTask(pb::SET_LOCK, this, &LockOps::SetLock);
+  driver_.OnTask(pb::RETURN_LOCKS, this, &LockOps::ReturnLocks);
 }
 
 bool LockOps::Reclaiming() {
   if (checking_ > 0) return true;
   if (reclaimed_) return false;
-  for (const auto& [id, session] : state_.context.sessions->all()) {
+  for (const auto& [id, session] : sessions_.all()) {
     if (!session->resumed) return true;
   }
   reclaimed_ = true;
@@ -71,11 +70,11 @@ bool LockOps::Reclaiming() {
 
 Task<Status> LockOps::WaitForReclaims(SteadyTime deadline) {
   while (Reclaiming()) {
-    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     if (std::chrono::steady_clock::now() > deadline) {
       co_return Fail(ErrorCode::kNotReady, "waiting for clients to reconnect after the metaserver's restart");
     }
-    co_await state_.changed.Wait();
+    co_await background_.WaitForChange();
   }
   co_return Status();
 }
@@ -116,7 +115,7 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   response.set_keep(request.keep() && MayKeep(session, inode));
   if (response.keep()) {
     keepers_[inode] = session;
-    state_.context.sessions->Find(session)->ends_after = Now() + kKeptLocksTerm;
+    sessions_.Find(session)->ends_after = Now() + kKeptLocksTerm;
   }
   co_return TxnId();
 }
@@ -134,7 +133,7 @@ Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, Loc
   do {
     ready = co_await AwaitTable(owner.session, inode, std::min(info.deadline, Now() + kLookForCancel));
   } while (!ready && IsRetryable(ready.error().code) && Now() < info.deadline && !cancelled_.contains(wait) &&
-           !state_.stopping());
+           !background_.stopping());
   coming_.erase(coming);
   if (cancelled_.contains(wait)) {
     if (!coming_.contains(wait)) cancelled_.erase(wait);  // it may have been sent twice
@@ -142,9 +141,9 @@ Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, Loc
   }
   CO_TRY(ready);
   // From a session that has ended meanwhile nobody would take it away again.
-  if (!state_.context.sessions->Find(owner.session)) co_return NoSession();
+  if (!sessions_.Find(owner.session)) co_return NoSession();
   if (!request.wait()) co_return table_.Lock(inode, request.flock(), owner, span);
-  auto answer = std::make_shared<OneShot<Status>>(state_.context.loop);
+  auto answer = std::make_shared<OneShot<Status>>(background_.loop());
   std::shared_ptr<Connection> connection = info.connection;
   LockTable::Granted granted = [answer, connection](Status status) {
     answer->Set(status);  // the waiting task must end in any case
@@ -163,17 +162,16 @@ SessionId LockOps::KeeperOf(InodeId inode) const {
 }
 
 bool LockOps::MayKeep(SessionId session, InodeId inode) {
-  Leases& leases = *state_.context.leases;
-  const Session* asker = state_.context.sessions->Find(session);
+  const Session* asker = sessions_.Find(session);
   if (!asker || asker->ending || listing_ > 0) return false;
-  return !Reclaiming() && leases.Held(session, inode) == LeaseMode::kExclusive && !leases.IsSharedLately(inode) &&
+  return !Reclaiming() && leases_.Held(session, inode) == LeaseMode::kExclusive && !leases_.IsSharedLately(inode) &&
          table_.IsAlone(inode, session);
 }
 
 Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime deadline) {
   auto is_kept = [&] { return KeeperOf(inode) && KeeperOf(inode) != session; };
   auto recall = [&](View& view) -> Status {
-    TRY(state_.context.leases->Tell(view, session, inode, LeaseMode::kNone));
+    TRY(leases_.Tell(view, session, inode, LeaseMode::kNone));
     // Still there only if its client never heard that it may keep them.
     view.OnApplied([&](TxnId) {
       if (is_kept()) keepers_.erase(inode);
@@ -182,7 +180,7 @@ Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime de
   };
   CO_TRY(co_await WaitForReclaims(deadline));
   while (is_kept()) {
-    CO_TRY(co_await state_.context.driver->Execute(recall, CommitLevel::kLogged, deadline));
+    CO_TRY(co_await driver_.Execute(recall, CommitLevel::kLogged, deadline));
   }
   co_return Status();
 }
@@ -191,8 +189,8 @@ Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime de
 Task<void> LockOps::AwaitKeepers(InodeId inode) {
   const SteadyTime overdue = Now() + 2 * kKeptLocksTerm;
   ++listing_;
-  while ((inode ? IsKept(inode) : !keepers_.empty()) && Now() < overdue && !state_.stopping())
-    co_await state_.changed.Wait();
+  while ((inode ? IsKept(inode) : !keepers_.empty()) && Now() < overdue && !background_.stopping())
+    co_await background_.WaitForChange();
   --listing_;
 }
 
@@ -222,7 +220,7 @@ void LockOps::SessionEnded(SessionId session) {
 void LockOps::SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed) {
   if (!resumed) return;
   table_.DropWaits(session);  // what it still waits for it asks again
-  const Session* opened = state_.context.sessions->Find(session);
+  const Session* opened = sessions_.Find(session);
   if (!opened) return;
   // Its client has not heard of these yet, and others may have had them since.
   std::set<decltype(KeyOf(pb::LockOwnerState()))> lost;
@@ -236,11 +234,11 @@ void LockOps::SessionOpened(SessionId session, const pb::OpenSessionRequest& req
   }
   if (to_check.empty()) return;
   ++checking_;
-  state_.context.driver->Spawn(ReclaimPermitted(session, std::move(to_check)));
+  driver_.Spawn(ReclaimPermitted(session, std::move(to_check)));
 }
 
 Task<void> LockOps::AwaitChecks() {
-  while (checking_ > 0 && !state_.stopping()) co_await state_.changed.Wait();
+  while (checking_ > 0 && !background_.stopping()) co_await background_.WaitForChange();
 }
 
 void LockOps::Reclaim(SessionId session, const pb::LockOwnerState& lock) {
@@ -257,23 +255,31 @@ void LockOps::Lose(SessionId id, const pb::LockOwnerState& lock, const Error& wh
   // Its client forgets the whole range, and would never unlock what is left of it.
   if (const Result<LockRange> span = SpanOf(lock.range()))
     table_.Unlock(InodeId(lock.inode()), lock.flock(), {id, lock.owner()}, *span);
-  if (Session* session = state_.context.sessions->Find(id)) session->lost_locks.push_back(lock);
+  if (Session* session = sessions_.Find(id)) session->lost_locks.push_back(lock);
 }
 
 Task<void> LockOps::ReclaimPermitted(SessionId session, std::vector<pb::LockOwnerState> locks) {
   for (const pb::LockOwnerState& lock : locks) {
     auto check = [&](View& view) { return CheckLock(view, session, InodeId(lock.inode())); };
-    Result<TxnId> checked = co_await state_.context.driver->Execute(check);
+    Result<TxnId> checked = co_await driver_.Execute(check);
     if (!checked) {
       Lose(session, lock, checked.error());
-    } else if (state_.context.sessions->Find(session)) {  // else nobody would take it away again
+    } else if (sessions_.Find(session)) {  // else nobody would take it away again
       Reclaim(session, lock);
     }
   }
   --checking_;
-  state_.changed.WakeAll();
+  background_.Changed();
 }
 
-void LockOps::Stop() { table_.CancelAll(); }
+// A request may come to wait after Stop.
+void LockOps::Tick() {
+  if (background_.stopping()) table_.CancelAll();
+}
+
+Task<void> LockOps::Stop() {
+  table_.CancelAll();
+  return background_.Stop();
+}
 
 }  // namespace shoal::meta

@@ -7,20 +7,25 @@
 #include <vector>
 
 #include "common/proto/meta.pb.h"
-#include "metaserver/chunks/state.h"
 #include "metaserver/sessions/lock_table.h"
+#include "metaserver/txn/background.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class Leases;
+class Sessions;
 
 // Methods for file locks over a LockTable. After a restart new locks are given only when every session from before has
 // told which it holds, or has ended.
 //
 // A session that has a file's exclusive lease, and alone has locks there, may keep them (client/cache/locks.h). The
 // table is outdated then, so another session's request first recalls that lease; and the session is not ended before
-// its client has stopped granting them. Namespace thread; owner: ChunkService.
+// its client has stopped granting them. Namespace thread; owner: Core.
 class LockOps {
  public:
-  explicit LockOps(ChunkState& state) : state_(state) {}
+  LockOps(EventLoop& loop, Driver& driver, Sessions& sessions, Leases& leases)
+      : driver_(driver), sessions_(sessions), leases_(leases), background_(loop, driver, [this] { Tick(); }) {}
   void Register();
   void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed);
   void SessionEnded(SessionId session);
@@ -29,8 +34,9 @@ class LockOps {
   // For people: ends when the table has all locks of the file (none: of all files), or a keeper is overdue.
   Task<void> AwaitKeepers(InodeId inode);
   bool IsKept(InodeId inode) const { return keepers_.contains(inode); }
+  void Start() { background_.Start(); }
   // Ends all waits (the metaserver stops).
-  void Stop();
+  Task<void> Stop();
   LockTable& table() { return table_; }
 
  private:
@@ -44,6 +50,7 @@ class LockOps {
   bool MayKeep(SessionId session, InodeId inode);
   // Ends when the table has all locks of the file, or this session keeps them.
   Task<Status> AwaitTable(SessionId session, InodeId inode, SteadyTime deadline);
+  void Tick();
   bool Reclaiming();
   Task<Status> WaitForReclaims(SteadyTime deadline);
   void Reclaim(SessionId session, const pb::LockOwnerState& lock);
@@ -51,7 +58,11 @@ class LockOps {
   // Those that a user of a client key may have.
   Task<void> ReclaimPermitted(SessionId session, std::vector<pb::LockOwnerState> locks);
 
-  ChunkState& state_;
+  Driver& driver_;
+  Sessions& sessions_;
+  Leases& leases_;
+
+  Background background_;
   LockTable table_;
   bool reclaimed_ = false;  // all sessions from before the restart have been heard of
   int checking_ = 0;        // sessions in ReclaimPermitted

@@ -15,6 +15,7 @@
 #include "metaserver/namespace/unlinked.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/lock_ops.h"
 #include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/ids.h"
@@ -282,7 +283,7 @@ Status Sessions::TakePart(const std::shared_ptr<Connection>& connection, const p
 }
 
 Task<Status> Sessions::TellLostLocks(SessionId id, pb::OpenSessionResponse& response) {
-  co_await context_.chunks->LocksChecked();
+  co_await context_.locks->AwaitChecks();
   const Session* session = Find(id);
   if (session && session->lost_locks.size() > kMaxLostLocks) Evict(id, "it has lost too many locks to be told which");
   if (!session || session->ending) co_return NoSession();
@@ -363,7 +364,7 @@ Task<Result<TxnId>> Sessions::OpenWhole(CallInfo info, const pb::OpenSessionRequ
   response.set_standbys(context_.primacy != nullptr);
   response.set_now_ns(context_.now_ns());
   response.set_machine(MachineId());
-  context_.chunks->SessionOpened(session->id, request, resumed);
+  context_.locks->SessionOpened(session->id, request, resumed);
   context_.mode->SessionOpened(*session);
   if (resumed) context_.hand_in->SessionResumed(*session, request, response);
   co_return txn;
@@ -541,6 +542,7 @@ Task<Result<TxnId>> Sessions::End(SessionId id, bool lapsed, std::string why) {
   if (done) {
     context_.leases->SessionEnded(id);
     context_.chunks->SessionEnded(id);
+    context_.locks->SessionEnded(id);
   } else if (Session* left = Find(id)) {
     left->ending = false;  // it goes on, or a later tick tries again
   }

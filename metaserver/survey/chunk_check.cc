@@ -4,7 +4,12 @@
 
 #include "common/base/log.h"
 #include "metaserver/chunks/bad_replicas.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/chunks/writers.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -25,13 +30,20 @@ bool Found(const CheckOutcome& outcome, InstanceId instance) {
 
 }  // namespace
 
-ChunkChecker::ChunkChecker(ChunkState& state)
-    : state_(state),
-      compared_(
-          state.context.metrics.counter("shoal_metaserver_compared_chunks_total", "Chunks whose copies were compared")),
-      differing_(
-          state.context.metrics.counter("shoal_metaserver_differing_chunks_total",
-                                        "Chunks whose copies matched their checksums, but differed from each other")) {}
+ChunkChecker::ChunkChecker(Metrics& metrics, Background& background, Driver& driver, Journal& journal,
+                           Chunkservers& servers, const KnownDamage& damage, const ChunkWriters& writers,
+                           Recovery& recovery, BadReplicas& bad)
+    : background_(background),
+      driver_(driver),
+      journal_(journal),
+      servers_(servers),
+      damage_(damage),
+      writers_(writers),
+      recovery_(recovery),
+      bad_(bad),
+      compared_(metrics.counter("shoal_metaserver_compared_chunks_total", "Chunks whose copies were compared")),
+      differing_(metrics.counter("shoal_metaserver_differing_chunks_total",
+                                 "Chunks whose copies matched their checksums, but differed from each other")) {}
 
 Task<CheckOutcome> ChunkChecker::Check(ChunkId chunk, bool data) {
   CheckOutcome outcome;
@@ -39,9 +51,9 @@ Task<CheckOutcome> ChunkChecker::Check(ChunkId chunk, bool data) {
   bool differ = false;
   bool answered = false;
   const auto patience = std::chrono::steady_clock::now() + kRecoveryTime;
-  for (int round = 0; round < kRounds && !state_.stopping(); round++) {
-    if (round > 0) co_await state_.context.loop.Sleep(kRoundPause);
-    co_await state_.recovery->WaitFor(chunk);
+  for (int round = 0; round < kRounds && !background_.stopping(); round++) {
+    if (round > 0) co_await background_.loop().Sleep(kRoundPause);
+    co_await recovery_.WaitFor(chunk);
     Look first, second;
     Status looked = co_await LookAt(chunk, &first);
     if (!looked || first.gone) co_return outcome;
@@ -106,13 +118,13 @@ Task<Status> ChunkChecker::LookAt(ChunkId chunk, Look* look) {
     look->gone = !record || !record->written();
     if (look->gone) return {};
     look->record = *record;
-    const bool running = state_.recovery->Running(chunk);
+    const bool running = recovery_.Running(chunk);
     look->there = record->pending_version() == 0 && !running;
     look->unfinished = record->pending_version() != 0 && !running;
-    look->quiet = look->there && IsQuiet(state_, *record);
+    look->quiet = look->there && writers_.IsQuiet(*record);
     return {};
   };
-  CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(op));
   co_return Status();
 }
 
@@ -121,17 +133,17 @@ Task<Status> ChunkChecker::Recover(ChunkId chunk, uint32_t version) {
   request.chunk = chunk;
   request.version = version;
   request.for_write = false;
-  return state_.recovery->Recover(request);
+  return recovery_.Recover(request);
 }
 
 Task<void> ChunkChecker::AskAll(ChunkId chunk, const Look* look, bool table_only, std::vector<Copy>* copies) {
   for (const pb::ReplicaRecord& replica : look->record.replicas()) {
-    if (state_.bad->Contains(InstanceId(replica.instance()))) continue;
+    if (damage_.IsBad(InstanceId(replica.instance()))) continue;
     copies->push_back({replica, Fail(ErrorCode::kUnavailable, "its server is down")});
   }
-  TaskGroup group(state_.context.loop);
+  TaskGroup group(background_.loop());
   for (Copy& copy : *copies) {
-    if (state_.IsLive(copy.replica.server())) group.Spawn(Ask(chunk, look->record.version(), table_only, &copy));
+    if (servers_.IsLive(copy.replica.server())) group.Spawn(Ask(chunk, look->record.version(), table_only, &copy));
   }
   co_await group.Join();
 }
@@ -142,8 +154,8 @@ Task<void> ChunkChecker::Ask(ChunkId chunk, uint32_t version, bool table_only, C
   request.set_version(version);
   request.set_instance(copy->replica.instance());
   request.set_table_only(table_only);
-  copy->answer = co_await CallServer<pb::ScrubReplicaResponse>(state_, copy->replica.server(), pb::SCRUB_REPLICA,
-                                                               request, table_only ? kTableTimeout : kDataTimeout);
+  copy->answer = co_await servers_.Call<pb::ScrubReplicaResponse>(copy->replica.server(), pb::SCRUB_REPLICA, request,
+                                                                  table_only ? kTableTimeout : kDataTimeout);
 }
 
 void ChunkChecker::Judge(ChunkId chunk, uint32_t version, const std::vector<Copy>& copies, bool same,
@@ -159,22 +171,21 @@ void ChunkChecker::Judge(ChunkId chunk, uint32_t version, const std::vector<Copy
       case ErrorCode::kNoReplica:
         finding.what = why.code == ErrorCode::kNoReplica ? ScrubVerdict::kMissing : ScrubVerdict::kBad;
         // As in a report: no raise makes it good. Whether more than places are bad, its server says in the recovery.
-        state_.bad->Add(chunk, instance, ~0u, why.code == ErrorCode::kCorrupt);
+        bad_.Add(chunk, instance, ~0u, why.code == ErrorCode::kCorrupt);
         break;
       case ErrorCode::kVersionMismatch:
         if (!same) continue;
         finding.what = ScrubVerdict::kStale;
-        state_.AddStale(chunk, instance, version);
+        bad_.AddStale(chunk, instance, version);
         break;
       default:
         if (!same) continue;
     }
-    state_.context.journal->Note(
-        {.kind = EventKind::kReplicaBad,
-         .text = fmt::format("chunk {:016x}: the replica on {} is {}: {}", chunk.value,
-                             state_.NameOf(copy.replica.server()), WordOf(finding.what), finding.why),
-         .chunk = chunk,
-         .server = ServerId(copy.replica.server())});
+    journal_.Note({.kind = EventKind::kReplicaBad,
+                   .text = fmt::format("chunk {:016x}: the replica on {} is {}: {}", chunk.value,
+                                       servers_.NameOf(copy.replica.server()), WordOf(finding.what), finding.why),
+                   .chunk = chunk,
+                   .server = ServerId(copy.replica.server())});
     outcome->findings.push_back(std::move(finding));
   }
 }
@@ -207,7 +218,7 @@ Task<void> ChunkChecker::Repair(ChunkId chunk, uint32_t version, const std::vect
   auto most = std::ranges::max_element(votes, {}, [](const auto& v) { return v.second; });
   size_t all = copies->size();
   differing_.Add();
-  state_.context.journal->Note(
+  journal_.Note(
       {.kind = EventKind::kCopiesDiffer,
        .text = fmt::format(
            "chunk {:016x} version {}: there are {} different versions among {} copies, although each matches its checksums",
@@ -221,7 +232,7 @@ Task<void> ChunkChecker::Repair(ChunkId chunk, uint32_t version, const std::vect
                copy.replica.server(), most->second);
       outcome->findings.push_back({copy.replica.server(), instance, ScrubVerdict::kDifferent,
                                    fmt::format("it differs from {} other copies, which are equal", most->second)});
-      state_.bad->Add(chunk, instance, version);
+      bad_.Add(chunk, instance, version);
     }
     co_return;
   }

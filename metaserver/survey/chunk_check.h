@@ -4,10 +4,19 @@
 #include <map>
 #include <vector>
 
+#include "common/cluster/states.h"
 #include "common/proto/check.pb.h"
-#include "metaserver/chunks/state.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class Background;
+class BadReplicas;
+class ChunkWriters;
+class Chunkservers;
+class Journal;
+class Recovery;
+struct KnownDamage;
 
 // What one copy, or a chunk as a whole (server 0), was found to be. A plain value.
 struct CheckFinding {
@@ -33,7 +42,8 @@ struct CheckOutcome {
 // undone is ended first. Namespace thread; owner: ChunkService.
 class ChunkChecker {
  public:
-  explicit ChunkChecker(ChunkState& state);
+  ChunkChecker(Metrics& metrics, Background& background, Driver& driver, Journal& journal, Chunkservers& servers,
+               const KnownDamage& damage, const ChunkWriters& writers, Recovery& recovery, BadReplicas& bad);
   // `data`: the bytes are read and verified, too, not only the tables.
   Task<CheckOutcome> Check(ChunkId chunk, bool data);
 
@@ -62,7 +72,15 @@ class ChunkChecker {
   static bool Settled(const std::vector<Copy>& copies, bool quiet);
   Task<void> Repair(ChunkId chunk, uint32_t version, const std::vector<Copy>* copies, CheckOutcome* outcome);
 
-  ChunkState& state_;
+  Background& background_;
+  Driver& driver_;
+  Journal& journal_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  const ChunkWriters& writers_;
+  Recovery& recovery_;
+  BadReplicas& bad_;
+
   Counter& compared_;
   Counter& differing_;
 };

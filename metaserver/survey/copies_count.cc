@@ -4,8 +4,11 @@
 
 #include <algorithm>
 
+#include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/metrics.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/verified.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -16,10 +19,10 @@ constexpr Duration kQuick = 200ms;  // a count that took no longer is waited for
 
 }  // namespace
 
-std::set<ServerId> LiveServers(const ChunkState& state) {
+std::set<ServerId> LiveServers(const Chunkservers& servers) {
   std::set<ServerId> live;
-  for (const auto& [id, entry] : state.registry.all()) {
-    if (state.registry.State(entry, state.now()) == ServerState::kLive) live.insert(id);
+  for (const auto& [id, entry] : servers.registry().all()) {
+    if (servers.registry().State(entry, BootNow()) == ServerState::kLive) live.insert(id);
   }
   return live;
 }
@@ -30,36 +33,36 @@ std::optional<Duration> CopiesCount::age() const {
 }
 
 uint64_t CopiesCount::missing() const {
-  const uint64_t since = state_.replicated_chunks.value() - made_;
+  const uint64_t since = counters_.replicated_chunks.value() - made_;
   return missing_ - std::min(missing_, since);
 }
 
 size_t CopiesCount::GoneServers() const {
-  return static_cast<size_t>(
-      std::ranges::count_if(state_.registry.all(), [this](const auto& s) { return state_.IsGone(s.first.value); }));
+  return static_cast<size_t>(std::ranges::count_if(servers_.registry().all(),
+                                                   [this](const auto& s) { return servers_.IsGone(s.first.value); }));
 }
 
 bool CopiesCount::IsOld() const {
   if (due() || *age() > std::max<Duration>(1s, took_ * 20)) return true;
-  return took_ <= kQuick && live_ != LiveServers(state_);
+  return took_ <= kQuick && live_ != LiveServers(servers_);
 }
 
 Task<void> CopiesCount::Refresh() {
   const SteadyTime until = std::chrono::steady_clock::now() + kLongestWait;
   for (int left = 2;;) {  // servers may come and go during a count
-    if (!running_ && !state_.stopping() && left > 0 && IsOld()) {
+    if (!running_ && !background_.stopping() && left > 0 && IsOld()) {
       --left;
       running_ = true;
-      state_.tasks.Spawn(Run());
+      background_.Spawn(Run());
     }
     if (!running_ || (counted_ && took_ > kQuick) || std::chrono::steady_clock::now() >= until) co_return;
-    co_await state_.changed.Wait();
+    co_await background_.WaitForChange();
   }
 }
 
 void CopiesCount::CountSome(leveldb::DB* db, const ClusterHealth& health, Part* part) const {
   if (!part->snapshot) {
-    part->made = state_.replicated_chunks.value();
+    part->made = counters_.replicated_chunks.value();
     part->snapshot = std::make_unique<HeldSnapshot>(db);
   }
   std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(part->snapshot->get(), false)));
@@ -87,11 +90,11 @@ void CopiesCount::CountSome(leveldb::DB* db, const ClusterHealth& health, Part* 
 Task<void> CopiesCount::Run() {
   const SteadyTime start = std::chrono::steady_clock::now();
   auto part = std::make_shared<Part>();
-  auto health = std::make_shared<ClusterHealth>(state_);
+  auto health = std::make_shared<ClusterHealth>(servers_, damage_);
   const size_t gone = GoneServers();
-  std::set<ServerId> live = LiveServers(state_);
+  std::set<ServerId> live = LiveServers(servers_);
   part->next = Key(KeyKind::kChunk);
-  while (!part->next.empty() && part->status && !state_.stopping()) {
+  while (!part->next.empty() && part->status && !background_.stopping()) {
     std::function<void(leveldb::DB*)> job = [this, part, health](leveldb::DB* db) {
       CountSome(db, *health, part.get());
     };
@@ -107,7 +110,7 @@ Task<void> CopiesCount::Run() {
   live_ = std::move(live);
   counted_ = std::chrono::steady_clock::now();
   took_ = *counted_ - start;
-  state_.changed.WakeAll();
+  background_.Changed();
 }
 
 }  // namespace shoal::meta

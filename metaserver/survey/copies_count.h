@@ -5,14 +5,20 @@
 #include <memory>
 #include <set>
 
+#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/health.h"
 #include "metaserver/db/held_snapshot.h"
-#include "metaserver/survey/walk_runs.h"
+#include "metaserver/db/walk_thread.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
+class Background;
+struct ChunkMetrics;
+struct KnownDamage;
+
 // Those that can be read from at this moment.
-std::set<ServerId> LiveServers(const ChunkState& state);
+std::set<ServerId> LiveServers(const Chunkservers& servers);
 
 // Goes through all chunk records on the thread for walks, a part at a time, when somebody asks and the last count is
 // old: a second, or twenty times what counting took; a quick one at once when servers have come or gone. Owner:
@@ -21,7 +27,9 @@ class CopiesCount {
  public:
   using Matrix = std::map<std::pair<uint32_t, uint32_t>, uint64_t>;  // (wanted, present): chunks
 
-  CopiesCount(ChunkState& state, WalkThread& thread) : state_(state), thread_(thread) {}
+  CopiesCount(Background& background, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
+              WalkThread& thread)
+      : background_(background), servers_(servers), damage_(damage), counters_(counters), thread_(thread) {}
   // Begins another count when it is time, and waits for it unless that takes long.
   Task<void> Refresh();
   const Matrix& matrix() const { return matrix_; }
@@ -49,8 +57,12 @@ class CopiesCount {
   size_t GoneServers() const;
   void CountSome(leveldb::DB* db, const ClusterHealth& health, Part* part) const;
 
-  ChunkState& state_;
+  Background& background_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  ChunkMetrics& counters_;
   WalkThread& thread_;
+
   Matrix matrix_;
   uint64_t missing_ = 0, waiting_ = 0, made_ = 0;  // as in Part
   size_t gone_ = 0;                                // servers that did not count

@@ -22,12 +22,12 @@ bool IsWanted(const pb::EventsRequest& request, const pb::Event& event) {
 
 }  // namespace
 
-void EventsOps::Register() { context_.driver->OnTask(pb::EVENTS, this, &EventsOps::Events); }
+void EventsOps::Register() { driver_.OnTask(pb::EVENTS, this, &EventsOps::Events); }
 
-void EventsOps::Stop() { context_.journal->noted().WakeAll(); }
+void EventsOps::Stop() { journal_.noted().WakeAll(); }
 
 void EventsOps::Collect(const pb::EventsRequest& request, pb::EventsResponse* response) const {
-  std::vector<Journal::EventPtr> events = context_.journal->After(request.after());
+  std::vector<Journal::EventPtr> events = journal_.After(request.after());
   std::erase_if(events, [&](const auto& event) { return !IsWanted(request, *event); });
   const size_t max = std::clamp<uint32_t>(request.max() ? request.max() : kMaxAnswered, 1, kMaxAnswered);
   size_t count = 0;
@@ -37,7 +37,7 @@ void EventsOps::Collect(const pb::EventsRequest& request, pb::EventsResponse* re
   if (cut) events.resize(count);
   const size_t first = events.size() - count;
   for (size_t i = first; i < events.size(); ++i) *response->add_events() = *events[i];
-  response->set_last(cut ? events.back()->number() : context_.journal->last());
+  response->set_last(cut ? events.back()->number() : journal_.last());
 }
 
 Task<Result<TxnId>> EventsOps::Events(CallInfo info, const pb::EventsRequest& request, pb::EventsResponse& response) {
@@ -45,11 +45,9 @@ Task<Result<TxnId>> EventsOps::Events(CallInfo info, const pb::EventsRequest& re
   const SteadyTime until =
       std::min(info.deadline, now + std::min<Duration>(request.wait_ms() * 1ms, kLongestEventWait));
   Collect(request, &response);
-  while (response.events().empty() && std::chrono::steady_clock::now() < until && !context_.driver->stopping()) {
-    Journal* journal = context_.journal;
-    auto timer =
-        context_.loop.RunAfter(until - std::chrono::steady_clock::now(), [journal] { journal->noted().WakeAll(); });
-    co_await journal->noted().Wait();
+  while (response.events().empty() && std::chrono::steady_clock::now() < until && !driver_.stopping()) {
+    auto timer = loop_.RunAfter(until - std::chrono::steady_clock::now(), [this] { journal_.noted().WakeAll(); });
+    co_await journal_.noted().Wait();
     Collect(request, &response);
   }
   co_return TxnId();

@@ -3,14 +3,16 @@
 
 #include "common/proto/events.pb.h"
 #include "metaserver/txn/call_info.h"
-#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
+
+class Driver;
+class Journal;
 
 // Namespace thread; owner: Core.
 class EventsOps {
  public:
-  explicit EventsOps(MetaContext& context) : context_(context) {}
+  EventsOps(EventLoop& loop, Driver& driver, Journal& journal) : loop_(loop), driver_(driver), journal_(journal) {}
   void Register();
   // Ends those that wait for something to happen, once the driver is stopping.
   void Stop();
@@ -19,7 +21,9 @@ class EventsOps {
   Task<Result<TxnId>> Events(CallInfo info, const pb::EventsRequest& request, pb::EventsResponse& response);
   void Collect(const pb::EventsRequest& request, pb::EventsResponse* response) const;
 
-  MetaContext& context_;
+  EventLoop& loop_;
+  Driver& driver_;
+  Journal& journal_;
 };
 
 }  // namespace shoal::meta

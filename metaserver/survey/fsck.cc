@@ -11,15 +11,15 @@ constexpr int kMaxRanges = 100;  // of one file
 
 }  // namespace
 
-FsckVisitor::FsckVisitor() {
+FsckVisitor::FsckVisitor(const Chunkservers& servers, const KnownDamage& damage) : servers_(servers), damage_(damage) {
   for (int i = 0; i <= pb::LOST; i++) {
     totals_.add_files_by_safety(0);
     totals_.add_chunks_by_safety(0);
   }
 }
 
-Status FsckVisitor::BeginPage(ChunkState& state, const pb::FsckRequest&, pb::FsckResponse* response) {
-  health_ = std::make_unique<ClusterHealth>(state);
+Status FsckVisitor::BeginPage(const pb::FsckRequest&, pb::FsckResponse* response) {
+  health_ = std::make_unique<ClusterHealth>(servers_, damage_);
   response_ = response;
   bytes_ = 0;
   return {};

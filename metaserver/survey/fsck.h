@@ -11,8 +11,8 @@ namespace shoal::meta {
 // thread that steps.
 class FsckVisitor final : public WalkVisitor {
  public:
-  FsckVisitor();
-  Status BeginPage(ChunkState& state, const pb::FsckRequest& request, pb::FsckResponse* response);
+  FsckVisitor(const Chunkservers& servers, const KnownDamage& damage);
+  Status BeginPage(const pb::FsckRequest& request, pb::FsckResponse* response);
   void EndPage(const FileWalk& walk, pb::FsckResponse* response);
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) override;
   void Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) override;
@@ -22,6 +22,8 @@ class FsckVisitor final : public WalkVisitor {
  private:
   void AddRange(uint64_t begin, uint64_t end, pb::Safety safety);
 
+  const Chunkservers& servers_;
+  const KnownDamage& damage_;
   std::unique_ptr<const ClusterHealth> health_;
   pb::FsckResponse* response_ = nullptr;
   size_t bytes_ = 0;

@@ -3,8 +3,11 @@
 #include <algorithm>
 
 #include "common/base/log.h"
-#include "metaserver/chunks/bad_replicas.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -19,20 +22,20 @@ constexpr Duration kLookEvery = 5s, kFindEvery = 60s;
 
 void LossWatch::Tick() {
   auto now = std::chrono::steady_clock::now();
-  size_t bad = state_.bad->size();
+  size_t bad = damage_.bad.size();
   bool changed = bad != bad_before_;
   if (!looking_ && (changed || (bad > 0 && now >= next_look_))) {
     bad_before_ = bad;
     next_look_ = now + kLookEvery;
     looking_ = true;
-    state_.tasks.Spawn(LookAtBad());
+    background_.Spawn(LookAtBad());
   }
 }
 
 std::set<uint64_t> LossWatch::BadChunks() const {
   std::set<uint64_t> chunks;
-  for (const auto& [chunk, instance] : state_.bad->List()) {
-    if (chunks.size() < kMaxLost) chunks.insert(chunk.value);
+  for (const auto& [instance, copy] : damage_.bad) {
+    if (chunks.size() < kMaxLost) chunks.insert(copy.chunk.value);
   }
   return chunks;
 }
@@ -47,7 +50,7 @@ Task<void> LossWatch::LookAtBad() {
 void LossWatch::SetHealth(const Found& found) {
   bool before = health_.has_value();
   if (found.chunks_lost == 0) {
-    if (!before) state_.context.journal->Note({.kind = EventKind::kFilesBack, .text = "no lost chunks are left"});
+    if (!before) journal_.Note({.kind = EventKind::kFilesBack, .text = "no lost chunks are left"});
     health_ = {};
     return;
   }
@@ -56,12 +59,12 @@ void LossWatch::SetHealth(const Found& found) {
       ErrorCode::kCorrupt,
       fmt::format("{} chunks of {} files are lost, as they have no good copy{}; to list the files, run 'shoal fsck'",
                   found.chunks_lost, found.files_lost.size(), name.empty() ? "" : " (/" + name + ")"));
-  if (before) state_.context.journal->Note({.kind = EventKind::kFilesLost, .text = health_.error().message});
+  if (before) journal_.Note({.kind = EventKind::kFilesLost, .text = health_.error().message});
 }
 
 Task<Result<LossWatch::Found>> LossWatch::Look() {
   std::set<uint64_t> chunks = BadChunks();
-  for (ChunkId chunk : state_.repairer->Backlog(kMaxLost)) chunks.insert(chunk.value);
+  for (ChunkId chunk : repairer_.Backlog(kMaxLost)) chunks.insert(chunk.value);
   CO_TRY(co_await AddAway(&chunks));
   Result<Found> found = co_await JudgeAll(std::move(chunks));
   if (found) SetHealth(*found);
@@ -70,8 +73,8 @@ Task<Result<LossWatch::Found>> LossWatch::Look() {
 
 Task<Status> LossWatch::AddAway(std::set<uint64_t>* chunks) {
   std::vector<ServerId> away;
-  for (const auto& [id, entry] : state_.registry.all()) {
-    if (state_.registry.State(entry, state_.now()) != ServerState::kLive) away.push_back(id);
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    if (servers_.registry().State(entry, BootNow()) != ServerState::kLive) away.push_back(id);
   }
   for (ServerId server : away) {
     Key next(KeyKind::kByServer, server.value);
@@ -84,7 +87,7 @@ Task<Status> LossWatch::AddAway(std::set<uint64_t>* chunks) {
         chunks->insert(key.number(1));
         return false;
       };
-      CO_TRY_ASSIGN(Store::ScanResult found, co_await state_.context.store->Scan(std::move(options)));
+      CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
       next = found.next;
     }
   }
@@ -111,13 +114,13 @@ Status LossWatch::JudgeSome(View& view, const ClusterHealth& health, const std::
 }
 
 Task<Result<LossWatch::Found>> LossWatch::JudgeAll(std::set<uint64_t> chunks) {
-  ClusterHealth health(state_);
+  ClusterHealth health(servers_, damage_);
   std::vector<uint64_t> all(chunks.begin(), chunks.end());
   Found found;
   for (size_t at = 0; at < all.size(); at += kReadAtOnce) {
     std::vector<Judged> judged;
     auto op = [&](View& view) { return JudgeSome(view, health, all, at, &judged); };
-    CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+    CO_TRY(co_await driver_.Execute(op));
     for (const Judged& j : judged) {
       found.chunks_short += IsShort(j.safety);
       found.chunks_unavailable += j.safety == pb::UNAVAILABLE;
@@ -154,11 +157,11 @@ std::string LossWatch::NameOf(uint64_t inode) {
     new_names_ = true;
   }
   auto now = std::chrono::steady_clock::now();
-  if (!finding_ && !state_.stopping() && (new_names_ || now >= next_find_)) {
+  if (!finding_ && !background_.stopping() && (new_names_ || now >= next_find_)) {
     finding_ = true;
     new_names_ = false;
     next_find_ = now + kFindEvery;
-    state_.tasks.Spawn(FindNames());
+    background_.Spawn(FindNames());
   }
   return {};
 }
@@ -169,7 +172,7 @@ Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> LossWatch::Fi
   std::map<uint64_t, std::pair<uint64_t, std::string>> found;
   Key next = start;
   while (!next.empty() && found.size() < inodes.size()) {
-    if (state_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     Store::ScanOptions options;
     options.start = next;
     options.end = end;
@@ -181,7 +184,7 @@ Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> LossWatch::Fi
       }
       return false;
     };
-    CO_TRY_ASSIGN(Store::ScanResult scanned, co_await state_.context.store->Scan(std::move(options)));
+    CO_TRY_ASSIGN(Store::ScanResult scanned, co_await store_.Scan(std::move(options)));
     next = scanned.next;
   }
   co_return found;
@@ -196,7 +199,7 @@ Task<Result<std::string>> LossWatch::PathOf(uint64_t parent, std::string name) {
       above = directory ? directory->parent() : 0;
       return {};
     };
-    CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+    CO_TRY(co_await driver_.Execute(op));
     if (above == 0 || depth > kMaxDepth) co_return Fail(ErrorCode::kNotFound, "it was removed meanwhile");
     Key start(KeyKind::kDentry, above);
     std::set<uint64_t> wanted{parent};

@@ -7,8 +7,15 @@
 #include <vector>
 
 #include "metaserver/chunks/health.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class Background;
+class Chunkservers;
+class Journal;
+class Repairer;
+struct KnownDamage;
 
 // Looks at the chunks that may be concerned: those with a copy on a server that is away, with one known to be bad, or
 // waiting for repair; all others have every copy. While bad copies are known it looks by itself, so that health() is of
@@ -21,7 +28,15 @@ class LossWatch {
     uint64_t chunks_short = 0, chunks_unavailable = 0, chunks_lost = 0;
     std::set<uint64_t> files_unavailable, files_lost;  // inodes; bounded
   };
-  explicit LossWatch(ChunkState& state) : state_(state) {}
+  LossWatch(Background& background, Driver& driver, Store& store, Journal& journal, Chunkservers& servers,
+            const KnownDamage& damage, Repairer& repairer)
+      : background_(background),
+        driver_(driver),
+        store_(store),
+        journal_(journal),
+        servers_(servers),
+        damage_(damage),
+        repairer_(repairer) {}
   void Tick();
   // Looks now. The answer may be cut off at 100000 chunks.
   Task<Result<Found>> Look();
@@ -48,7 +63,14 @@ class LossWatch {
                                                                                  std::set<uint64_t> inodes);
   Task<Result<std::string>> PathOf(uint64_t parent, std::string name);
 
-  ChunkState& state_;
+  Background& background_;
+  Driver& driver_;
+  Store& store_;
+  Journal& journal_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  Repairer& repairer_;
+
   Status health_;
   bool looking_ = false;
   size_t bad_before_ = 0;

@@ -8,9 +8,8 @@ constexpr size_t kPlacementNameBytes = 256 << 10;  // of names
 
 }  // namespace
 
-Status PlacementVisitor::BeginPage(ChunkState& state, const pb::CheckPlacementRequest&,
-                                   pb::CheckPlacementResponse* response) {
-  health_ = std::make_unique<ClusterHealth>(state);
+Status PlacementVisitor::BeginPage(const pb::CheckPlacementRequest&, pb::CheckPlacementResponse* response) {
+  health_ = std::make_unique<ClusterHealth>(servers_, damage_);
   response_ = response;
   bytes_ = 0;
   return {};

@@ -10,7 +10,8 @@ namespace shoal::meta {
 // By the same judgement as FSCK's "misplaced", of chunks that are short of copies, too. On the thread that steps.
 class PlacementVisitor final : public WalkVisitor {
  public:
-  Status BeginPage(ChunkState& state, const pb::CheckPlacementRequest& request, pb::CheckPlacementResponse* response);
+  PlacementVisitor(const Chunkservers& servers, const KnownDamage& damage) : servers_(servers), damage_(damage) {}
+  Status BeginPage(const pb::CheckPlacementRequest& request, pb::CheckPlacementResponse* response);
   void EndPage(const FileWalk& walk, pb::CheckPlacementResponse* response);
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) override;
   void Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) override;
@@ -18,6 +19,8 @@ class PlacementVisitor final : public WalkVisitor {
   bool Full() const override;
 
  private:
+  const Chunkservers& servers_;
+  const KnownDamage& damage_;
   std::unique_ptr<const ClusterHealth> health_;
   pb::CheckPlacementResponse* response_ = nullptr;
   size_t bytes_ = 0;

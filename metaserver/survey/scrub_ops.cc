@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
-#include "metaserver/chunks/bad_replicas.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/health.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -63,15 +65,18 @@ struct ScrubOps::Run : WalkRun {
   std::vector<Kept> kept;
 };
 
-ScrubOps::ScrubOps(ChunkState& state, WalkThread& thread)
-    : state_(state),
-      runs_(state, thread, [&state] { return std::make_shared<Run>(state.context.loop); }),
-      checker_(state) {}
+ScrubOps::ScrubOps(Background& background, Driver& driver, Chunkservers& servers, const KnownDamage& damage,
+                   ChunkChecker& checker, Commit& commit, WalkThread& thread)
+    : background_(background),
+      driver_(driver),
+      servers_(servers),
+      damage_(damage),
+      checker_(checker),
+      runs_(driver, commit, thread, [&background] { return std::make_shared<Run>(background.loop()); }) {}
 
 void ScrubOps::Register() {
-  Driver& driver = *state_.context.driver;
-  driver.OnTask(pb::SCRUB, this, &ScrubOps::Scrub);
-  driver.OnTask(pb::SCRUBBED, this, &ScrubOps::Scrubbed);
+  driver_.OnTask(pb::SCRUB, this, &ScrubOps::Scrub);
+  driver_.OnTask(pb::SCRUBBED, this, &ScrubOps::Scrubbed);
 }
 
 void ScrubOps::Tick() {
@@ -106,7 +111,7 @@ Task<Status> ScrubOps::Page(std::shared_ptr<Run> run, pb::ScrubResponse* respons
   auto until = std::chrono::steady_clock::now() + kPageTime;
   auto& items = run->collector.items;
   for (;;) {
-    if (state_.stopping()) co_return Fail(ErrorCode::kUnavailable, "the metaserver is stopping");
+    if (background_.stopping()) co_return Fail(ErrorCode::kUnavailable, "the metaserver is stopping");
     if (items.empty() && !run->walk->done()) {
       CO_TRY(co_await runs_.Step(run.get(), &run->collector));
     }
@@ -114,12 +119,12 @@ Task<Status> ScrubOps::Page(std::shared_ptr<Run> run, pb::ScrubResponse* respons
       Item item = std::move(items.front());
       items.pop_front();
       run->in_work++;
-      state_.tasks.Spawn(CheckOne(run, std::move(item)));
+      background_.Spawn(CheckOne(run, std::move(item)));
     }
     bool done = run->walk->done() && items.empty() && run->in_work == 0;
     if (done || std::chrono::steady_clock::now() >= until || run->fresh.size() >= kMaxFindings) break;
     if (run->in_work < kChunksAtOnce && !(run->walk->done() && items.empty())) continue;
-    co_await state_.changed.Wait();
+    co_await background_.WaitForChange();
   }
   while (!run->fresh.empty() && response->findings_size() < kMaxFindings) {
     *response->add_findings() = std::move(run->fresh.front());
@@ -147,31 +152,31 @@ Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
     finding.set_index(item.index);
     finding.set_chunk(item.chunk.value);
     finding.set_server(found.server);
-    if (const ServerEntry* entry = state_.registry.Find(ServerId(found.server))) finding.set_name(entry->name);
+    if (const ServerEntry* entry = servers_.registry().Find(ServerId(found.server))) finding.set_name(entry->name);
     finding.set_what(WordOf(found.what));
     finding.set_why(found.why);
     finding.set_repaired(found.repaired);
     if (run->kept.size() < kMaxKept) run->kept.push_back({finding, item.chunk, found.instance});
     run->fresh.push_back(std::move(finding));
   }
-  state_.changed.WakeAll();
+  background_.Changed();
 }
 
 // A copy that was bad is in no record any more, and the chunk has all the copies that it wants.
 Task<Status> ScrubOps::Repairs(Run* run, pb::ScrubResponse* response) {
-  ClusterHealth health(state_);
+  ClusterHealth health(servers_, damage_);
   for (Run::Kept& kept : run->kept) {
     if (!kept.finding.repaired() && kept.instance) {
       auto op = [&](View& view) -> Status {
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(kept.chunk));
-        bool bad = state_.bad->Contains(kept.instance);
+        bool bad = damage_.IsBad(kept.instance);
         bool there = bad && record && std::ranges::any_of(record->replicas(), [&](const pb::ReplicaRecord& r) {
                        return r.instance() == kept.instance.value;
                      });
         kept.finding.set_repaired(!there && (!record || health.Judge(kept.chunk, *record) < pb::SHORT));
         return {};
       };
-      CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+      CO_TRY(co_await driver_.Execute(op));
     }
     if (response->findings_size() < static_cast<int>(kMaxKept)) *response->add_findings() = kept.finding;
   }
@@ -183,7 +188,7 @@ Task<Status> ScrubOps::Repairs(Run* run, pb::ScrubResponse* response) {
 // ---- what chunkservers scrub by themselves ----
 
 Task<Result<TxnId>> ScrubOps::Scrubbed(CallInfo info, const pb::ScrubbedRequest& request, pb::ScrubbedResponse&) {
-  const ServerEntry* entry = state_.registry.Find(ServerId(request.server()));
+  const ServerEntry* entry = servers_.registry().Find(ServerId(request.server()));
   if (!entry || entry->connection != info.connection) {
     co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
   }
@@ -195,11 +200,11 @@ Task<Result<TxnId>> ScrubOps::Scrubbed(CallInfo info, const pb::ScrubbedRequest&
 }
 
 void ScrubOps::StartSome() {
-  while (comparing_ < kComparesAtOnce && !queue_.empty() && !state_.stopping()) {
+  while (comparing_ < kComparesAtOnce && !queue_.empty() && !background_.stopping()) {
     ChunkId chunk = queue_.front();
     queue_.pop_front();
     comparing_++;
-    state_.tasks.Spawn(Compare(chunk));
+    background_.Spawn(Compare(chunk));
   }
 }
 
@@ -208,9 +213,7 @@ Task<void> ScrubOps::Compare(ChunkId chunk) {
   comparing_--;
   queued_.erase(chunk);
   // The next one, off this stack.
-  state_.context.loop.Post([this, alive = state_.alive] {
-    if (*alive) StartSome();
-  });
+  background_.Post([this] { StartSome(); });
 }
 
 }  // namespace shoal::meta

@@ -6,15 +6,21 @@
 
 #include "metaserver/survey/chunk_check.h"
 #include "metaserver/survey/walk_runs.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class Background;
+class Chunkservers;
+struct KnownDamage;
 
 // A run of SCRUB has a few chunks in work, between its calls, too; when nobody asks for it any more it ends. Chunks
 // that a server has scrubbed by itself are compared in the background, two at a time; what is too much is left for the
 // next pass. Namespace thread; owner: ChunkService.
 class ScrubOps {
  public:
-  ScrubOps(ChunkState& state, WalkThread& thread);
+  ScrubOps(Background& background, Driver& driver, Chunkservers& servers, const KnownDamage& damage,
+           ChunkChecker& checker, Commit& commit, WalkThread& thread);
   void Register();
   void Tick();
 
@@ -30,9 +36,13 @@ class ScrubOps {
   void StartSome();
   Task<void> Compare(ChunkId chunk);
 
-  ChunkState& state_;
+  Background& background_;
+  Driver& driver_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  ChunkChecker& checker_;
+
   WalkRuns runs_;
-  ChunkChecker checker_;
   std::deque<ChunkId> queue_;  // to be compared
   std::set<ChunkId> queued_;   // those, and those in work
   size_t comparing_ = 0;

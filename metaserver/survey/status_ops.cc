@@ -8,12 +8,16 @@
 #include "common/base/limits.h"
 #include "common/daemon/version.h"
 #include "common/proto/control.pb.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/room.h"
 #include "metaserver/chunks/sync_failure.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/path.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -29,24 +33,23 @@ uint64_t MillisecondsSince(BootTime then, BootTime now) {
 }  // namespace
 
 void StatusOps::Register() {
-  Driver& driver = *state_.context.driver;
-  driver.OnTask(pb::CLUSTER_STATUS, this, &StatusOps::ClusterStatus);
-  driver.OnTask(pb::LIST_SERVERS, this, &StatusOps::ListServers);
-  driver.OnTask(pb::SYNC_ALL, this, &StatusOps::SyncAll);
-  driver.On(pb::STAT_FS, OpKind::kRead, this, &StatusOps::StatFs);
-  driver.On(pb::STAT_PATH, OpKind::kRead, this, &StatusOps::StatPath);
+  driver_.OnTask(pb::CLUSTER_STATUS, this, &StatusOps::ClusterStatus);
+  driver_.OnTask(pb::LIST_SERVERS, this, &StatusOps::ListServers);
+  driver_.OnTask(pb::SYNC_ALL, this, &StatusOps::SyncAll);
+  driver_.On(pb::STAT_FS, OpKind::kRead, this, &StatusOps::StatFs);
+  driver_.On(pb::STAT_PATH, OpKind::kRead, this, &StatusOps::StatPath);
 }
 
 void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) const {
-  BootTime now = state_.now();
+  BootTime now = BootNow();
   out->set_id(entry.id.value);
   out->set_name(entry.name);
   out->set_address(entry.address);
   out->set_host(entry.host);
   out->set_rack(entry.rack);
-  const ServerState state = state_.registry.State(entry, now);
+  const ServerState state = servers_.registry().State(entry, now);
   out->set_state(
-      WordOf(state != ServerState::kLive && state_.InMaintenance(entry) ? ServerState::kMaintenance : state));
+      WordOf(state != ServerState::kLive && servers_.InMaintenance(entry) ? ServerState::kMaintenance : state));
   SpaceSum space = entry.space();
   out->set_capacity_bytes(space.capacity);
   out->set_used_bytes(space.used);
@@ -73,11 +76,11 @@ void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) cons
 
 // Of servers that live: of others it is no wonder.
 void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
-  const BootTime now = state_.now();
+  const BootTime now = BootNow();
   auto add = [&](const std::string& from, const std::string& host, const Reach::Servers& servers) {
     for (const auto& [id, broken] : servers) {
-      const ServerEntry* to = state_.registry.Find(id);
-      if (!to || !state_.registry.IsLive(id, now) || now - broken.since < kBrokenFor) continue;
+      const ServerEntry* to = servers_.registry().Find(id);
+      if (!to || !servers_.registry().IsLive(id, now) || now - broken.since < kBrokenFor) continue;
       pb::BrokenPath* path = out->add_broken_paths();
       path->set_from(from);
       path->set_from_host(host.empty() && to->connection ? to->connection->local_host() : host);
@@ -87,18 +90,18 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
       path->set_reason(static_cast<uint32_t>(broken.why.reason));
     }
   };
-  add("the metaserver", "", state_.reach.by_metaserver());
-  for (const auto& [id, servers] : state_.reach.by_server()) {
-    const ServerEntry* from = state_.registry.Find(id);
+  add("the metaserver", "", servers_.reach().by_metaserver());
+  for (const auto& [id, servers] : servers_.reach().by_server()) {
+    const ServerEntry* from = servers_.registry().Find(id);
     if (from && from->connection) add(from->name, from->connection->peer_host(), servers);
   }
-  for (const auto& [id, servers] : state_.reach.by_session()) {
-    const Session* from = state_.context.sessions->Find(id);
+  for (const auto& [id, servers] : servers_.reach().by_session()) {
+    const Session* from = sessions_.Find(id);
     const std::shared_ptr<Connection> connection = from ? from->connection.lock() : nullptr;
     if (connection) add(from->name, connection->peer_host(), servers);
   }
-  for (const auto& [id, entry] : state_.registry.all()) {
-    if (!state_.reach.IsHidden(id)) continue;
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    if (!servers_.reach().IsHidden(id)) continue;
     pb::BrokenPath* path = out->add_broken_paths();
     path->set_from("other machines");
     path->set_to(entry.name);
@@ -108,25 +111,24 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
 
 Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRequest&,
                                              pb::ClusterStatusResponse& response) {
-  MetaContext& context = state_.context;
   CO_TRY_ASSIGN(LossWatch::Found found, co_await losses_.Look());
-  response.set_cluster_uuid(context.rpc.cluster_uuid);
-  response.set_incarnation(context.rpc.incarnation);
-  response.set_txn(context.commit->submitted().value);
-  response.set_durable_txn(context.commit->durable().value);
-  response.set_doubt_txn(state_.doubt_txn.value);
-  response.set_unsynced_operations(context.commit->unsynced_operations());
-  response.set_unsynced_operation_bytes(context.commit->unsynced_bytes());
+  response.set_cluster_uuid(rpc_.cluster_uuid);
+  response.set_incarnation(rpc_.incarnation);
+  response.set_txn(commit_.submitted().value);
+  response.set_durable_txn(commit_.durable().value);
+  response.set_doubt_txn(damage_.doubt_txn.value);
+  response.set_unsynced_operations(commit_.unsynced_operations());
+  response.set_unsynced_operation_bytes(commit_.unsynced_bytes());
   uint64_t unsynced = 0;
-  for (const auto& [id, entry] : state_.registry.all()) unsynced += entry.unsynced_bytes;
+  for (const auto& [id, entry] : servers_.registry().all()) unsynced += entry.unsynced_bytes;
   response.set_unsynced_file_bytes(unsynced);
   auto now = std::chrono::steady_clock::now();
   response.set_uptime_ms(
-      static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now - context.started).count()));
-  response.set_inodes(static_cast<uint64_t>(context.totals.inodes));
-  response.set_file_bytes(static_cast<uint64_t>(context.totals.file_bytes));
-  response.set_chunks(static_cast<uint64_t>(context.totals.chunks));
-  response.set_default_copies(context.default_copies);
+      static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now - started_).count()));
+  response.set_inodes(static_cast<uint64_t>(totals_.inodes));
+  response.set_file_bytes(static_cast<uint64_t>(totals_.file_bytes));
+  response.set_chunks(static_cast<uint64_t>(totals_.chunks));
+  response.set_default_copies(default_copies_);
   response.set_chunks_short(found.chunks_short);
   response.set_chunks_unavailable(found.chunks_unavailable);
   response.set_chunks_lost(found.chunks_lost);
@@ -134,16 +136,16 @@ Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRe
   response.set_files_lost(found.files_lost.size());
   losses_.FillTroubled(found, &response);
   response.set_version(Version());
-  response.set_replicas_bad_total(state_.bad_replicas.value());
-  response.set_min_copies(state_.MinCopies(context.default_copies));
-  for (const auto& [id, entry] : state_.registry.all()) FillServer(entry, response.add_servers());
-  SpaceSum space = state_.registry.Space(state_.now());
+  response.set_replicas_bad_total(counters_.bad_replicas.value());
+  response.set_min_copies(servers_.MinCopies(default_copies_));
+  for (const auto& [id, entry] : servers_.registry().all()) FillServer(entry, response.add_servers());
+  SpaceSum space = servers_.registry().Space(BootNow());
   response.set_capacity_bytes(space.capacity);
   response.set_used_bytes(space.used);
   response.set_free_bytes(space.free);
-  if (!state_.reach.all_well()) FillBrokenPaths(&response);
-  response.set_sessions(static_cast<uint32_t>(context.sessions->all().size()));
-  for (const auto& [id, session] : context.sessions->all()) {
+  if (!servers_.reach().all_well()) FillBrokenPaths(&response);
+  response.set_sessions(static_cast<uint32_t>(sessions_.all().size()));
+  for (const auto& [id, session] : sessions_.all()) {
     pb::SessionStatus* s = response.add_session_list();
     s->set_id(id.value);
     s->set_name(session->name);
@@ -157,7 +159,7 @@ Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRe
 }
 
 Task<Result<TxnId>> StatusOps::ListServers(CallInfo, const pb::ListServersRequest&, pb::ListServersResponse& response) {
-  for (const auto& [id, entry] : state_.registry.all()) FillServer(entry, response.add_servers());
+  for (const auto& [id, entry] : servers_.registry().all()) FillServer(entry, response.add_servers());
   co_return TxnId();
 }
 
@@ -168,7 +170,7 @@ Task<Status> StatusOps::RecoverInDoubt(const pb::SyncReplicasResponse* synced) {
                    : Fail(ErrorCode::kNotReady, "some chunks still need a recovery: try again");
   for (const pb::ReplicaReport& replica : synced->in_doubt()) {
     RecoveryRequest request = RecoveryOfInDoubt(replica);
-    Status recovered = co_await state_.recovery->Recover(request);
+    Status recovered = co_await recovery_.Recover(request);
     if (!recovered && recovered.error().code != ErrorCode::kNotFound) all = recovered;
   }
   co_return all;
@@ -177,14 +179,14 @@ Task<Status> StatusOps::RecoverInDoubt(const pb::SyncReplicasResponse* synced) {
 // Asks until the server has synced or is dead.
 Task<void> StatusOps::SyncServer(ServerId server, SteadyTime deadline, ServerSync* sync) {
   pb::SyncReplicasRequest request;
-  while (!state_.IsDead(server.value)) {
+  while (!servers_.IsDead(server.value)) {
     auto left = deadline - std::chrono::steady_clock::now();
-    if (left <= 0s || state_.stopping()) {
+    if (left <= 0s || background_.stopping()) {
       sync->status = Fail(ErrorCode::kTimeout, fmt::format("chunkserver {} did not sync in time", server.value));
       co_return;
     }
     Result<pb::SyncReplicasResponse> synced =
-        co_await CallServer<pb::SyncReplicasResponse>(state_, server.value, pb::SYNC_REPLICAS, request, left);
+        co_await servers_.Call<pb::SyncReplicasResponse>(server.value, pb::SYNC_REPLICAS, request, left);
     if (synced) {
       Status settled = co_await RecoverInDoubt(&*synced);
       if (settled) {
@@ -195,7 +197,7 @@ Task<void> StatusOps::SyncServer(ServerId server, SteadyTime deadline, ServerSyn
       sync->status = Fail(synced.error());
       co_return;
     }
-    co_await state_.changed.Wait();
+    co_await background_.WaitForChange();
   }
 }
 
@@ -203,9 +205,9 @@ Task<void> StatusOps::SyncServer(ServerId server, SteadyTime deadline, ServerSyn
 // for then. One whose disk fails matters only there, too.
 Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
   std::map<ServerId, ServerSync> servers;
-  for (const auto& [id, entry] : state_.registry.all()) servers[id];
+  for (const auto& [id, entry] : servers_.registry().all()) servers[id];
   for (;;) {
-    TaskGroup group(state_.context.loop);
+    TaskGroup group(background_.loop());
     for (auto& [id, sync] : servers) {
       if (!sync.done) group.Spawn(SyncServer(id, deadline, &sync));
     }
@@ -218,7 +220,7 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
     for (auto& [id, sync] : servers) {
       if (!sync.status && !sync.done) {
         if (!IsReplicaError(sync.status.error().code)) co_return sync.status;
-        CO_TRY_ASSIGN(sync.done, co_await IsSyncedElsewhere(state_, id, &synced));
+        CO_TRY_ASSIGN(sync.done, co_await IsSyncedElsewhere(driver_, store_, damage_, id, &synced));
         if (!sync.done) co_return sync.status;
       }
       dead |= !sync.done;
@@ -226,32 +228,32 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
     if (!dead) co_return Status();
     CO_TRY_ASSIGN(LossWatch::Found found, co_await losses_.Look());
     bool back =
-        std::ranges::any_of(servers, [&](const auto& s) { return !s.second.done && !state_.IsDead(s.first.value); });
+        std::ranges::any_of(servers, [&](const auto& s) { return !s.second.done && !servers_.IsDead(s.first.value); });
     if (!back && found.chunks_unavailable == 0) co_return Status();
-    if (std::chrono::steady_clock::now() >= deadline || state_.stopping()) {
+    if (std::chrono::steady_clock::now() >= deadline || background_.stopping()) {
       co_return Fail(ErrorCode::kUnavailable,
                      fmt::format("{} chunks are only on chunkservers that are down, and may have unsynced data there",
                                  found.chunks_unavailable));
     }
-    co_await state_.context.loop.Sleep(kLookAgain);
+    co_await background_.loop().Sleep(kLookAgain);
   }
 }
 
 Task<Result<TxnId>> StatusOps::SyncAll(CallInfo info, const pb::SyncAllRequest&, pb::SyncAllResponse& response) {
-  TxnId seen = state_.context.commit->submitted();
+  TxnId seen = commit_.submitted();
   Status synced = co_await SyncServers(info.deadline);
-  CO_TRY(co_await state_.context.commit->Wait(seen, CommitLevel::kDurable));
+  CO_TRY(co_await commit_.Wait(seen, CommitLevel::kDurable));
   if (!synced) co_return Fail(synced.error());
-  response.set_doubt_txn(state_.doubt_txn.value);
+  response.set_doubt_txn(damage_.doubt_txn.value);
   co_return seen;
 }
 
 Status StatusOps::StatFs(View&, const pb::StatFsRequest&, pb::StatFsResponse& response) {
-  uint32_t copies = std::max<uint32_t>(1, state_.context.default_copies);
-  const FreeRoom room = RoomForCopies(state_, copies);
+  uint32_t copies = std::max<uint32_t>(1, default_copies_);
+  const FreeRoom room = RoomForCopies(servers_, copies);
   response.set_capacity_bytes(room.capacity);
   response.set_free_bytes(room.bytes);
-  auto inodes = static_cast<uint64_t>(std::max<int64_t>(0, state_.context.totals.inodes));
+  auto inodes = static_cast<uint64_t>(std::max<int64_t>(0, totals_.inodes));
   response.set_inodes(inodes + room.files);
   response.set_free_inodes(room.files);
   response.set_copies(copies);
@@ -281,11 +283,11 @@ Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::S
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", id.value));
   FillAttr(id, *inode, response.mutable_attr());
-  if (request.first_index() == 0) FillOpeners(*state_.context.sessions, id, &response);
+  if (request.first_index() == 0) FillOpeners(sessions_, id, &response);
   if (!S_ISREG(inode->mode()) || inode->extents() == 0) return {};
   uint64_t chunks = (inode->size() + kChunkSize - 1) / kChunkSize;
   uint32_t max = std::clamp<uint32_t>(request.max_chunks() ? request.max_chunks() : 64, 1, 1024);
-  ClusterHealth health(state_);
+  ClusterHealth health(servers_, damage_);
   uint64_t index = request.first_index();
   for (uint64_t i = index; i < std::min<uint64_t>(chunks, index + max); i++) {
     view.Want<pb::ExtentRecord>(ExtentKey(id, i));
@@ -295,7 +297,7 @@ Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::S
     if (!extent) continue;
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
     if (!record) continue;
-    FillExtent(state_, ChunkId(extent->chunk()), index, *record, 0, response.add_extents());
+    servers_.FillExtent(ChunkId(extent->chunk()), index, *record, 0, response.add_extents());
     health.Fill(ChunkId(extent->chunk()), *record, index, response.add_health());
   }
   response.set_more(index < chunks);

@@ -12,20 +12,19 @@ constexpr size_t kStopNameBytes = 256 << 10;  // of names
 
 }  // namespace
 
-Status StopVisitor::BeginPage(ChunkState& state, const pb::SafeToStopRequest& request,
-                              pb::SafeToStopResponse* response) {
+Status StopVisitor::BeginPage(const pb::SafeToStopRequest& request, pb::SafeToStopResponse* response) {
   stopped_.clear();
   for (const std::string& name : request.servers()) {
-    TRY_ASSIGN(const ServerEntry* entry, FindServer(state, name));
+    TRY_ASSIGN(const ServerEntry* entry, FindServer(servers_, name));
     stopped_.insert(entry->id.value);
   }
   uint32_t left = 0;
-  for (const auto& [id, entry] : state.registry.all()) {
-    left += state.IsLive(id.value) && !state.InMaintenance(entry) && !stopped_.contains(id.value);
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    left += servers_.IsLive(id.value) && !servers_.InMaintenance(entry) && !stopped_.contains(id.value);
   }
   response->set_servers_left(left);
-  response->set_servers_needed(state.MinCopies(state.context.default_copies));
-  health_ = std::make_unique<ClusterHealth>(state);
+  response->set_servers_needed(servers_.MinCopies(default_copies_));
+  health_ = std::make_unique<ClusterHealth>(servers_, damage_);
   response_ = response;
   bytes_ = 0;
   return {};

@@ -14,8 +14,10 @@ namespace shoal::meta {
 // counts also when it is down: whoever takes it away takes that. On the thread that steps.
 class StopVisitor final : public WalkVisitor {
  public:
+  StopVisitor(Chunkservers& servers, const KnownDamage& damage, const uint32_t& default_copies)
+      : servers_(servers), damage_(damage), default_copies_(default_copies) {}
   // kNotFound: no such server.
-  Status BeginPage(ChunkState& state, const pb::SafeToStopRequest& request, pb::SafeToStopResponse* response);
+  Status BeginPage(const pb::SafeToStopRequest& request, pb::SafeToStopResponse* response);
   void EndPage(const FileWalk& walk, pb::SafeToStopResponse* response);
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) override;
   void Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) override;
@@ -23,6 +25,9 @@ class StopVisitor final : public WalkVisitor {
   bool Full() const override;
 
  private:
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  const uint32_t& default_copies_;
   std::unique_ptr<const ClusterHealth> health_;
   std::set<uint32_t> stopped_;
   pb::SafeToStopResponse* response_ = nullptr;

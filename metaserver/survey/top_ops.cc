@@ -5,12 +5,15 @@
 #include "common/base/clock.h"
 #include "metaserver/backup/backups.h"
 #include "metaserver/backup/restore.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/db/metadata_scrubber.h"
 #include "metaserver/events/top.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/survey/health.h"
+#include "metaserver/txn/background.h"
 #include "metaserver/txn/mode.h"
 #include "metaserver/txn/primacy.h"
 
@@ -22,49 +25,69 @@ constexpr int kLooks = 3;                // until no server has come or gone mea
 
 }  // namespace
 
-TopOps::TopOps(ChunkState& state, LossWatch& losses, WalkThread& thread)
-    : state_(state),
+TopOps::TopOps(Metrics& metrics, Background& background, const MetaServerOptions& options, Driver& driver,
+               Commit& commit, meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy, Backups& backups,
+               MetadataScrubber& scrubber, const Totals& totals, const Life& life, const Stranger& stranger,
+               SteadyTime started, Chunkservers& servers, ChunkMetrics& counters, Repairer& repairer, LossWatch& losses,
+               CopiesCount& copies)
+    : background_(background),
+      options_(options),
+      driver_(driver),
+      commit_(commit),
+      top_(top),
+      hand_in_(hand_in),
+      mode_(mode),
+      primacy_(primacy),
+      backups_(backups),
+      scrubber_(scrubber),
+      totals_(totals),
+      life_(life),
+      stranger_(stranger),
+      started_(started),
+      servers_(servers),
+      counters_(counters),
+      repairer_(repairer),
       losses_(losses),
-      copies_(state, thread),
-      live_(state.context.metrics.gauge("shoal_metaserver_servers", "Chunkservers by state", "state=\"live\"")),
-      suspect_(state.context.metrics.gauge("shoal_metaserver_servers", "", "state=\"suspect\"")),
-      dead_(state.context.metrics.gauge("shoal_metaserver_servers", "", "state=\"dead\"")),
-      repair_(state.context.metrics.gauge("shoal_metaserver_repair_chunks", "Chunks queued for repair")),
-      lost_(state.context.metrics.gauge("shoal_metaserver_data_lost", "1 while some chunks have no good copy")),
-      writable_(state.context.metrics.gauge("shoal_metaserver_writable", "0 while the metadata can't be written")),
-      capacity_(state.context.metrics.gauge("shoal_metaserver_capacity_bytes", "Space of all live chunkservers")),
-      used_(state.context.metrics.gauge("shoal_metaserver_used_bytes", "Used space of all live chunkservers")),
-      inodes_(state.context.metrics.gauge("shoal_metaserver_inodes", "Inodes: files, directories and others")),
-      file_bytes_(state.context.metrics.gauge("shoal_metaserver_file_bytes", "Sum of the sizes of all files")),
-      chunks_(state.context.metrics.gauge("shoal_metaserver_chunks", "Chunks of all files")) {}
+      copies_(copies),
+      live_(metrics.gauge("shoal_metaserver_servers", "Chunkservers by state", "state=\"live\"")),
+      suspect_(metrics.gauge("shoal_metaserver_servers", "", "state=\"suspect\"")),
+      dead_(metrics.gauge("shoal_metaserver_servers", "", "state=\"dead\"")),
+      repair_(metrics.gauge("shoal_metaserver_repair_chunks", "Chunks queued for repair")),
+      lost_(metrics.gauge("shoal_metaserver_data_lost", "1 while some chunks have no good copy")),
+      writable_(metrics.gauge("shoal_metaserver_writable", "0 while the metadata can't be written")),
+      capacity_(metrics.gauge("shoal_metaserver_capacity_bytes", "Space of all live chunkservers")),
+      used_(metrics.gauge("shoal_metaserver_used_bytes", "Used space of all live chunkservers")),
+      inodes_(metrics.gauge("shoal_metaserver_inodes", "Inodes: files, directories and others")),
+      file_bytes_(metrics.gauge("shoal_metaserver_file_bytes", "Sum of the sizes of all files")),
+      chunks_(metrics.gauge("shoal_metaserver_chunks", "Chunks of all files")) {}
 
 void TopOps::SetGauges() {
   int64_t servers[3] = {};
-  for (const auto& [id, entry] : state_.registry.all())
-    servers[static_cast<int>(state_.registry.State(entry, state_.now()))]++;
+  for (const auto& [id, entry] : servers_.registry().all())
+    servers[static_cast<int>(servers_.registry().State(entry, BootNow()))]++;
   live_.Set(servers[static_cast<int>(ServerState::kLive)]);
   suspect_.Set(servers[static_cast<int>(ServerState::kSuspect)]);
   dead_.Set(servers[static_cast<int>(ServerState::kDead)]);
-  repair_.Set(static_cast<int64_t>(state_.repairer->backlog()));
+  repair_.Set(static_cast<int64_t>(repairer_.backlog()));
   lost_.Set(!losses_.health());
-  writable_.Set(state_.context.commit->health() && state_.context.mode->Health());
-  const SpaceSum space = state_.registry.Space(state_.now());
+  writable_.Set(commit_.health() && mode_.Health());
+  const SpaceSum space = servers_.registry().Space(BootNow());
   capacity_.Set(static_cast<int64_t>(space.capacity));
   used_.Set(static_cast<int64_t>(space.used));
-  inodes_.Set(state_.context.totals.inodes);
-  file_bytes_.Set(state_.context.totals.file_bytes);
-  chunks_.Set(state_.context.totals.chunks);
+  inodes_.Set(totals_.inodes);
+  file_bytes_.Set(totals_.file_bytes);
+  chunks_.Set(totals_.chunks);
 }
 
-void TopOps::Register() { state_.context.driver->OnTask(pb::TOP, this, &TopOps::Top); }
+void TopOps::Register() { driver_.OnTask(pb::TOP, this, &TopOps::Top); }
 
 RepairProgress::Made TopOps::Made() const {
-  return {state_.replicated_chunks.value(), state_.replicated_bytes.value()};
+  return {counters_.replicated_chunks.value(), counters_.replicated_bytes.value()};
 }
 
 void TopOps::Tick() {
   const SteadyTime now = std::chrono::steady_clock::now();
-  repair_progress_.Tick(now, Made(), state_.repairer->working());
+  repair_progress_.Tick(now, Made(), repairer_.working());
   if (now - gauges_set_ < 1s) return;
   gauges_set_ = now;
   SetGauges();
@@ -72,13 +95,13 @@ void TopOps::Tick() {
 
 void TopOps::FillRecovery(pb::Progress* out) const {
   uint64_t missing = copies_.missing();
-  if (copies_.due()) missing = std::max<uint64_t>(missing, state_.repairer->backlog());
+  if (copies_.due()) missing = std::max<uint64_t>(missing, repairer_.backlog());
   repair_progress_.Fill(std::chrono::steady_clock::now(), Made(), missing, copies_.waiting(), out);
 }
 
 Task<Status> TopOps::Ask(pb::Method method, google::protobuf::MessageLite* answer) {
   std::string nothing, bytes;
-  CO_TRY(co_await state_.context.driver->Run(method, std::move(nothing), &bytes));
+  CO_TRY(co_await driver_.Run(method, std::move(nothing), &bytes));
   answer->ParseFromString(bytes);
   co_return Status();
 }
@@ -87,24 +110,24 @@ Task<Status> TopOps::Ask(pb::Method method, google::protobuf::MessageLite* answe
 // would be called unavailable.
 Task<void> TopOps::WaitForServers() {
   auto is_awaited = [this](const auto& server) {
-    return state_.registry.State(server.second, state_.now()) == ServerState::kSuspect;
+    return servers_.registry().State(server.second, BootNow()) == ServerState::kSuspect;
   };
-  while (std::chrono::steady_clock::now() - state_.context.started < kServersReturn && !state_.stopping() &&
-         std::ranges::any_of(state_.registry.all(), is_awaited)) {
-    co_await state_.changed.Wait();
+  while (std::chrono::steady_clock::now() - started_ < kServersReturn && !background_.stopping() &&
+         std::ranges::any_of(servers_.registry().all(), is_awaited)) {
+    co_await background_.WaitForChange();
   }
 }
 
 Task<Status> TopOps::FillState(pb::Overview* out) {
   co_await WaitForServers();
   for (int i = 0; i < kLooks; ++i) {
-    const std::set<ServerId> live = LiveServers(state_);
+    const std::set<ServerId> live = LiveServers(servers_);
     co_await copies_.Refresh();
     CO_TRY(co_await Ask(pb::CLUSTER_STATUS, out->mutable_status()));
-    if (live == LiveServers(state_)) break;
+    if (live == LiveServers(servers_)) break;
   }
   // That would wait with all other requests, and the operator wants to know why they do.
-  if (state_.context.primacy && state_.context.hand_in->holding()) co_return Status();
+  if (primacy_ && hand_in_.holding()) co_return Status();
   co_return co_await Ask(pb::REBALANCE, out->mutable_rebalance());
 }
 
@@ -118,44 +141,43 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   }
   out->set_copies_age_ms(copies_.age() ? static_cast<uint64_t>(*copies_.age() / 1ms) : UINT64_MAX);
   FillRecovery(out->mutable_recovery());
-  for (const auto& [id, entry] : state_.registry.all()) {
-    const std::optional<Duration> left = state_.repairer->GraceLeft(entry);
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    const std::optional<Duration> left = repairer_.GraceLeft(entry);
     if (!left) continue;
     const auto ms = static_cast<uint64_t>(*left / 1ms);
     out->set_repair_in_ms(out->awaited().empty() ? ms : std::min<uint64_t>(out->repair_in_ms(), ms));
     out->add_awaited(entry.name);
   }
-  const MetaContext& context = state_.context;
-  const std::string db = context.options.data_dir + "/db";
-  if (context.primacy) {
-    context.primacy->Fill(out->mutable_standbys());
-    context.hand_in->Fill(out->mutable_standbys());
+  const std::string db = options_.data_dir + "/db";
+  if (primacy_) {
+    primacy_->Fill(out->mutable_standbys());
+    hand_in_.Fill(out->mutable_standbys());
   }
-  if (Now() < context.stranger.until) out->set_other_cluster(context.stranger.text);
-  context.backups->Fill(out->mutable_backups());
-  context.scrubber->Fill(out->mutable_metadata_scrub());
+  if (Now() < stranger_.until) out->set_other_cluster(stranger_.text);
+  backups_.Fill(out->mutable_backups());
+  scrubber_.Fill(out->mutable_metadata_scrub());
   if (pb::MetadataScrub& scrub = *out->mutable_metadata_scrub(); !scrub.damage().empty()) {
     if (out->standbys().members_size() > 1) {
       scrub.set_next(
           "it hands over, and copies the metadata anew, once a standby is in sync: shoal meta standby status");
     } else if (scrub.next().empty()) {
-      scrub.set_next(context.backups->NameIn("stop the metaserver, then " + HowToRepair(db)));
+      scrub.set_next(backups_.NameIn("stop the metaserver, then " + HowToRepair(db)));
     }
   }
-  Status writable = context.commit->health();
-  if (!writable) writable = Fail(writable.error().code, context.backups->NameIn(writable.error().message));
-  if (writable) writable = context.mode->Writable();
-  for (pb::HealthCheck& check : CheckHealth(*out, writable, !state_.context.life.reconciled)) {
+  Status writable = commit_.health();
+  if (!writable) writable = Fail(writable.error().code, backups_.NameIn(writable.error().message));
+  if (writable) writable = mode_.Writable();
+  for (pb::HealthCheck& check : CheckHealth(*out, writable, !life_.reconciled)) {
     *out->add_checks() = std::move(check);
   }
   co_return Status();
 }
 
 Task<Result<TxnId>> TopOps::Top(CallInfo info, const pb::TopRequest& request, pb::TopResponse& response) {
-  if (request.wait()) co_await state_.context.top->WaitForNext(request.after(), info.deadline);
-  std::function<std::string(uint32_t)> name = [this](uint32_t server) { return state_.NameOf(server); };
-  co_await state_.context.top->Fill(&response, std::move(name));
-  if (request.history()) state_.context.top->FillHistory(request.history_seconds(), &response);
+  if (request.wait()) co_await top_.WaitForNext(request.after(), info.deadline);
+  std::function<std::string(uint32_t)> name = [this](uint32_t server) { return servers_.NameOf(server); };
+  co_await top_.Fill(&response, std::move(name));
+  if (request.history()) top_.FillHistory(request.history_seconds(), &response);
   if (request.overview()) {
     CO_TRY(co_await FillOverview(response.mutable_overview()));
   }

@@ -2,17 +2,33 @@
 #pragma once
 
 #include "common/proto/events.pb.h"
-#include "metaserver/chunks/state.h"
+#include "metaserver/db/options.h"
 #include "metaserver/survey/copies_count.h"
 #include "metaserver/survey/loss_watch.h"
 #include "metaserver/survey/repair_progress.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
+
+class Background;
+class Backups;
+class Chunkservers;
+class HandIn;
+class MetadataScrubber;
+class Mode;
+class Primacy;
+class Repairer;
+class Top;
+struct ChunkMetrics;
 
 // Namespace thread; owner: ChunkService.
 class TopOps {
  public:
-  TopOps(ChunkState& state, LossWatch& losses, WalkThread& thread);
+  TopOps(Metrics& metrics, Background& background, const MetaServerOptions& options, Driver& driver, Commit& commit,
+         meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy, Backups& backups, MetadataScrubber& scrubber,
+         const Totals& totals, const Life& life, const Stranger& stranger, SteadyTime started, Chunkservers& servers,
+         ChunkMetrics& counters, Repairer& repairer, LossWatch& losses, CopiesCount& copies);
   void Register();
   // Called often: measures how fast copies are made again.
   void Tick();
@@ -29,9 +45,26 @@ class TopOps {
   RepairProgress::Made Made() const;
   void FillRecovery(pb::Progress* out) const;
 
-  ChunkState& state_;
+  Background& background_;
+  const MetaServerOptions& options_;
+  Driver& driver_;
+  Commit& commit_;
+  meta::Top& top_;
+  HandIn& hand_in_;
+  Mode& mode_;
+  Primacy* primacy_;  // null: there are no standbys
+  Backups& backups_;
+  MetadataScrubber& scrubber_;
+  const Totals& totals_;
+  const Life& life_;
+  const Stranger& stranger_;
+  const SteadyTime started_;
+  Chunkservers& servers_;
+  ChunkMetrics& counters_;
+  Repairer& repairer_;
   LossWatch& losses_;
-  CopiesCount copies_;
+  CopiesCount& copies_;
+
   RepairProgress repair_progress_;
   SteadyTime gauges_set_{};
   Gauge &live_, &suspect_, &dead_, &repair_, &lost_, &writable_, &capacity_, &used_, &inodes_, &file_bytes_, &chunks_;

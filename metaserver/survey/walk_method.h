@@ -5,28 +5,37 @@
 #include <utility>
 
 #include "metaserver/survey/walk_runs.h"
+#include "metaserver/txn/background.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
 
 // Request has `walk`, Response has `run`, `done` and `inodes` (of the file system). Visitor is a WalkVisitor with
-//   Status BeginPage(ChunkState& state, const Request& request, Response* response), on the namespace thread: what it
-//   says of
-//     the cluster is of that moment. An error ends the call.
+//   Status BeginPage(const Request& request, Response* response), on the namespace thread: what it says of the cluster
+//   is of that moment. An error ends the call.
 //   void EndPage(const FileWalk& walk, Response* response), when the page is full, the walk is done, or it took long
 //   enough.
 // Namespace thread; owner: ChunkService.
 template <typename Request, typename Response, typename Visitor>
 class WalkMethod {
  public:
-  WalkMethod(ChunkState& state, WalkThread& thread)
-      : state_(state), runs_(state, thread, [&state] { return std::make_shared<Run>(state.context.loop); }) {}
-  void Register(pb::Method method) { state_.context.driver->OnTask(method, this, &WalkMethod::Answer); }
+  // The visitor of each run is constructed from `args`, which outlive this.
+  template <typename... Args>
+  WalkMethod(Background& background, Driver& driver, Commit& commit, const Totals& totals, WalkThread& thread,
+             Args&... args)
+      : background_(background),
+        driver_(driver),
+        totals_(totals),
+        runs_(driver, commit, thread,
+              [&background, &args...] { return std::make_shared<Run>(background.loop(), args...); }) {}
+  void Register(pb::Method method) { driver_.OnTask(method, this, &WalkMethod::Answer); }
   void Tick() { runs_.Tick(); }
 
  private:
   static constexpr Duration kPageTime = 500ms;
   struct Run : WalkRun {
-    using WalkRun::WalkRun;
+    template <typename... Args>
+    explicit Run(EventLoop& loop, Args&... args) : WalkRun(loop), visitor(args...) {}
     Visitor visitor;
   };
 
@@ -52,19 +61,21 @@ class WalkMethod {
 
   Task<Status> Page(Run* run, const Request* request, Response* response) {
     auto until = std::chrono::steady_clock::now() + kPageTime;
-    CO_TRY(run->visitor.BeginPage(state_, *request, response));
+    CO_TRY(run->visitor.BeginPage(*request, response));
     do {
-      if (state_.stopping()) co_return Fail(ErrorCode::kUnavailable, "the metaserver is stopping");
+      if (background_.stopping()) co_return Fail(ErrorCode::kUnavailable, "the metaserver is stopping");
       CO_TRY(co_await runs_.Step(run, &run->visitor));
     } while (!run->walk->done() && !run->visitor.Full() && std::chrono::steady_clock::now() < until);
     run->visitor.EndPage(*run->walk, response);
     response->set_run(run->id);
     response->set_done(run->walk->done());
-    response->set_inodes(static_cast<uint64_t>(std::max<int64_t>(0, state_.context.totals.inodes)));
+    response->set_inodes(static_cast<uint64_t>(std::max<int64_t>(0, totals_.inodes)));
     co_return Status();
   }
 
-  ChunkState& state_;
+  Background& background_;
+  Driver& driver_;
+  const Totals& totals_;
   WalkRuns runs_;
 };
 

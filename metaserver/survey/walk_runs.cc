@@ -11,16 +11,6 @@ constexpr size_t kStepRecords = 2000;  // others wait for the thread meanwhile
 
 }  // namespace
 
-Task<void> WalkThread::Run(std::function<void(leveldb::DB*)> job) {
-  auto done = std::make_shared<OneShot<bool>>(loop_);
-  pool_.Run([this, done, job = std::move(job)] {
-    job(db_);
-    loop_.Post([done] { done->Set(true); });
-  });
-  OneShot<bool>& shot = *done;
-  co_await shot;
-}
-
 Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Take(const pb::WalkRequest* request) {
   if (request->run() == 0) {
     co_return co_await Begin(request);
@@ -51,7 +41,7 @@ Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Take(const pb::WalkRequest* req
 Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Begin(const pb::WalkRequest* request) {
   if (runs_.size() >= kMaxRuns) co_return Fail(ErrorCode::kBusy, "too many checks are running: try again later");
   std::shared_ptr<WalkRun> run = make_();
-  do run->id = state_.rng();
+  do run->id = rng_();
   while (run->id == 0 || runs_.contains(run->id));
   run->busy = true;
   run->used = std::chrono::steady_clock::now();
@@ -65,10 +55,10 @@ Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Begin(const pb::WalkRequest* re
     if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", start.value));
     return {};
   };
-  Result<TxnId> resolved = co_await RunOp(state_, op, CommitLevel::kLogged);
+  Result<TxnId> resolved = co_await driver_.Execute(op);
   Status ready = resolved ? Status() : Fail(resolved.error());
   if (ready) {  // what was changed before the snapshot is in it
-    ready = co_await state_.context.commit->Wait(state_.context.commit->submitted(), CommitLevel::kLogged);
+    ready = co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged);
   }
   if (!ready) {
     runs_.erase(run->id);

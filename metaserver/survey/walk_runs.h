@@ -3,12 +3,13 @@
 
 #include <map>
 #include <memory>
+#include <random>
 #include <string>
 
 #include "common/proto/check.pb.h"
-#include "metaserver/chunks/state.h"
-#include "metaserver/db/reader_pool.h"
+#include "metaserver/db/walk_thread.h"
 #include "metaserver/survey/file_walk.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
@@ -26,27 +27,13 @@ struct WalkRun {
   SteadyTime used{};
 };
 
-// A thread that reads LevelDB for walks, so that neither the namespace thread nor those who wait for cold records
-// notice. Owner: ChunkService.
-class WalkThread {
- public:
-  explicit WalkThread(EventLoop& loop) : loop_(loop) {}
-  void UseDatabase(leveldb::DB* db) { db_ = db; }
-  // Runs `job` there, with LevelDB as far as it is logged.
-  Task<void> Run(std::function<void(leveldb::DB*)> job);
-
- private:
-  EventLoop& loop_;
-  leveldb::DB* db_ = nullptr;
-  ReaderPool pool_{1};
-};
-
 // Begins and finds them; a few at a time, each forgotten when nobody has asked for a minute. In memory only: after a
 // restart the client is told to begin again. Namespace thread; owner: the methods that walk.
 class WalkRuns {
  public:
   using Make = std::function<std::shared_ptr<WalkRun>()>;
-  WalkRuns(ChunkState& state, WalkThread& thread, Make make) : state_(state), thread_(thread), make_(std::move(make)) {}
+  WalkRuns(Driver& driver, Commit& commit, WalkThread& thread, Make make)
+      : driver_(driver), commit_(commit), thread_(thread), make_(std::move(make)) {}
 
   // The run that is asked for, for one call, which ends with Leave; null: it was given up, as asked. kNotFound: it is
   // forgotten, or there is no such path. kBusy: too many run.
@@ -64,9 +51,11 @@ class WalkRuns {
  private:
   Task<Result<std::shared_ptr<WalkRun>>> Begin(const pb::WalkRequest* request);
 
-  ChunkState& state_;
+  Driver& driver_;
+  Commit& commit_;
   WalkThread& thread_;
   Make make_;
+  std::mt19937_64 rng_{std::random_device()()};  // ids of runs differ from those before a restart
   std::map<uint64_t, std::shared_ptr<WalkRun>> runs_;
 };
 

@@ -4,8 +4,13 @@
 #include <map>
 
 #include "common/base/limits.h"
+#include "metaserver/chunks/choices.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/health.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/server_admin.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/namespace/path.h"
 
 namespace shoal::meta {
@@ -31,7 +36,7 @@ const char* NameOf(pb::Safety safety) {
 
 }  // namespace
 
-void WhyOps::Register() { state_.context.driver->OnTask(pb::WHY, this, &WhyOps::Why); }
+void WhyOps::Register() { driver_.OnTask(pb::WHY, this, &WhyOps::Why); }
 
 Task<Result<TxnId>> WhyOps::Why(CallInfo, const pb::WhyRequest& request, pb::WhyResponse& response) {
   if (!request.server().empty()) {
@@ -44,16 +49,16 @@ Task<Result<TxnId>> WhyOps::Why(CallInfo, const pb::WhyRequest& request, pb::Why
     chunks.clear();
     return OfFile(view, request, &response, &chunks);
   };
-  CO_TRY(co_await RunOp(state_, op, CommitLevel::kLogged));
+  CO_TRY(co_await driver_.Execute(op));
   AddEvents([&](const pb::Event& event) { return event.chunk() && chunks.contains(event.chunk()); }, &response);
   co_return TxnId();
 }
 
 Status WhyOps::OfServer(const std::string& server, pb::WhyResponse* response) const {
-  TRY_ASSIGN(const ServerEntry* entry, FindServer(state_, server));
+  TRY_ASSIGN(const ServerEntry* entry, FindServer(servers_, server));
   response->set_subject(fmt::format("chunkserver {} ({}) at {}", entry->id.value, entry->name, entry->address));
   SpaceSum space = entry->space();
-  const ServerState state = state_.registry.State(*entry, state_.now());
+  const ServerState state = servers_.registry().State(*entry, BootNow());
   response->add_now(
       fmt::format("it is {}{}; {} copies, {} % full", WordOf(state),
                   state == ServerState::kSuspect ? ": it does not respond, but may still serve clients" : "",
@@ -61,7 +66,7 @@ Status WhyOps::OfServer(const std::string& server, pb::WhyResponse* response) co
   // What is done to single chunks all the time is only counted.
   std::set<uint64_t> newest;
   std::map<std::string, uint64_t> counts;
-  std::vector<Journal::EventPtr> events = state_.context.journal->After(0);
+  std::vector<Journal::EventPtr> events = journal_.After(0);
   for (auto it = events.rbegin(); it != events.rend(); ++it) {
     const pb::Event& event = **it;
     if (event.server() != entry->id.value || !event.chunk()) continue;
@@ -96,8 +101,8 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
   }
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {:#x}", id.value));
-  response->set_subject(
-      fmt::format("inode {:#x}: {} chunks, {} copies wanted", id.value, inode->extents(), state_.CopiesOf(*inode)));
+  response->set_subject(fmt::format("inode {:#x}: {} chunks, {} copies wanted", id.value, inode->extents(),
+                                    CopiesOf(*inode, default_copies_)));
   const uint64_t end = inode->extents() ? std::min(kWhyChunks, (inode->size() + kChunkSize - 1) / kChunkSize) : 0;
   for (uint64_t i = 0; i < end; ++i) view.Want<pb::ExtentRecord>(ExtentKey(id, i));
   for (uint64_t i = 0; i < end; ++i) {
@@ -119,14 +124,14 @@ void WhyOps::AddChunk(ChunkId chunk, const pb::ChunkRecord& record, pb::WhyRespo
   placed->set_kind(info.name.data(), info.name.size());
   placed->set_time_ns(record.created_ns());
   placed->set_chunk(chunk.value);
-  const Choice* choice = state_.choices.Find(chunk);
+  const Choice* choice = choices_.Find(chunk);
   placed->set_text(fmt::format("chunk {:016x}: {}", chunk.value,
-                               choice ? choice->Text(state_) : "placed (the reasons are no longer recorded)"));
+                               choice ? choice->Text(servers_) : "placed (the reasons are no longer recorded)"));
   std::string where;
-  ClusterHealth health(state_);
+  ClusterHealth health(servers_, damage_);
   for (const pb::ReplicaRecord& replica : record.replicas()) {
     const ReplicaCondition state = health.StateOf(replica);
-    where += fmt::format("{}{}{}", where.empty() ? "" : ", ", state_.NameOf(replica.server()),
+    where += fmt::format("{}{}{}", where.empty() ? "" : ", ", servers_.NameOf(replica.server()),
                          state == ReplicaCondition::kLive ? "" : fmt::format(" ({})", WordOf(state)));
   }
   response->add_now(fmt::format("chunk {:016x}: version {} on {}; {} wanted: {}", chunk.value, record.version(), where,
@@ -135,12 +140,11 @@ void WhyOps::AddChunk(ChunkId chunk, const pb::ChunkRecord& record, pb::WhyRespo
 }
 
 void WhyOps::AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const {
-  const Journal& journal = *state_.context.journal;
   std::set<uint64_t> added;
-  for (const Journal::EventPtr& event : journal.After(0)) {
+  for (const Journal::EventPtr& event : journal_.After(0)) {
     if (!about(*event)) continue;
     // With what led to it.
-    for (Journal::EventPtr one = event; one && added.insert(one->number()).second; one = journal.Find(one->cause())) {
+    for (Journal::EventPtr one = event; one && added.insert(one->number()).second; one = journal_.Find(one->cause())) {
       *response->add_events() = *one;
     }
   }

@@ -4,15 +4,27 @@
 #include <set>
 
 #include "common/proto/events.pb.h"
-#include "metaserver/chunks/state.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+
+class Choices;
+class Chunkservers;
+class Journal;
+struct KnownDamage;
 
 // Puts the story together from the journal, the choices of places, and the records. Namespace thread; owner:
 // ChunkService.
 class WhyOps {
  public:
-  explicit WhyOps(ChunkState& state) : state_(state) {}
+  WhyOps(Driver& driver, Journal& journal, const uint32_t& default_copies, Chunkservers& servers,
+         const KnownDamage& damage, const Choices& choices)
+      : driver_(driver),
+        journal_(journal),
+        default_copies_(default_copies),
+        servers_(servers),
+        damage_(damage),
+        choices_(choices) {}
   void Register();
 
  private:
@@ -23,7 +35,12 @@ class WhyOps {
   void AddChunk(ChunkId chunk, const pb::ChunkRecord& record, pb::WhyResponse* response) const;
   void AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const;
 
-  ChunkState& state_;
+  Driver& driver_;
+  Journal& journal_;
+  const uint32_t& default_copies_;
+  Chunkservers& servers_;
+  const KnownDamage& damage_;
+  const Choices& choices_;
 };
 
 }  // namespace shoal::meta

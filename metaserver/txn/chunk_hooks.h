@@ -59,13 +59,9 @@ class ChunkHooks {
                            google::protobuf::RepeatedPtrField<std::string>*) {}
   // The session is gone: its grants are, too.
   virtual void SessionEnded(SessionId session) = 0;
-  // A session came back after a reconnect or restart (resumed) or is new. `request` has the locks it holds.
-  virtual void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed) = 0;
-  // Ends when it is known which of those it has lost (Session::lost_locks).
-  virtual Task<void> LocksChecked() { co_return; }
 };
 
-// Made in metaserver/chunks/; `context` outlives it.
+// Made in server/chunk_service.cc; `context` outlives it.
 std::unique_ptr<ChunkHooks> MakeChunkService(MetaContext& context);
 
 }  // namespace shoal::meta

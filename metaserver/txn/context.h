@@ -7,6 +7,7 @@
 #include "common/base/metrics.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/db/options.h"
+#include "metaserver/txn/figures.h"
 
 namespace shoal::meta {
 
@@ -19,6 +20,7 @@ class Driver;
 class HandIn;
 class IdAllocator;
 class Leases;
+class LockOps;
 class Journal;
 class MetadataScrubber;
 class Mode;
@@ -49,28 +51,14 @@ struct MetaContext {
   Reaper* reaper = nullptr;
   HandIn* hand_in = nullptr;
   Leases* leases = nullptr;
+  LockOps* locks = nullptr;
   Mode* mode = nullptr;
   ClientKeys* client_keys = nullptr;
   Backups* backups = nullptr;
   MetadataScrubber* scrubber = nullptr;
-  // What stands in the CommitRecord, as of the last submitted batch.
-  struct Totals {
-    int64_t inodes = 0;
-    int64_t file_bytes = 0;
-    int64_t chunks = 0;
-  } totals;
-  // Of the LifeRecord: what was given under a lower incarnation than the last restore's is not of this history.
-  struct Life {
-    uint32_t restored_incarnation = 0;  // 0: never restored
-    int64_t restored_ns = 0;
-    uint64_t id = 0;
-    bool reconciled = true;
-  } life;
-  // The last server of another cluster that has come with this cluster's key, and for how long health tells of it.
-  struct Stranger {
-    std::string text;
-    SteadyTime until{};
-  } stranger{};
+  Totals totals{};
+  Life life{};
+  Stranger stranger{};
   int64_t created_ns = 0;  // of the file system
   uint64_t hash_seed = 0;
   uint32_t hash_bits = 55;      // tests make it small to force collisions

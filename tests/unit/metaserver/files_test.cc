@@ -9,8 +9,8 @@ namespace {
 class FilesTest : public ::testing::Test {
  protected:
   void SetUp() override { h.Start(); }
-  MetaContext::Totals Totals() {
-    MetaContext::Totals totals;
+  meta::Totals Totals() {
+    meta::Totals totals;
     h.loop().Sync([&] { totals = h.context().totals; });
     return totals;
   }

@@ -70,7 +70,6 @@ class FakeChunks : public ChunkHooks {
   }
 
   void SessionEnded(SessionId session) override { ended.push_back(session); }
-  void SessionOpened(SessionId, const pb::OpenSessionRequest&, bool) override {}
 
   std::vector<SessionId> ended;
 

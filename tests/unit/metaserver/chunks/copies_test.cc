@@ -4,7 +4,6 @@
 
 #include "common/proto/copies.pb.h"
 #include "common/proto/servers.pb.h"
-#include "metaserver/chunks/state.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 

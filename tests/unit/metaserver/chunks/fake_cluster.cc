@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/checksum.h"
-#include "metaserver/chunks/server_ops.h"
+#include "common/cluster/inventory.h"
 #include "tests/support/eventually.h"
 
 namespace shoal::meta {

@@ -3,10 +3,10 @@
 #include <linux/falloc.h>
 
 #include "common/cluster/file_flags.h"
+#include "common/cluster/inventory.h"
 #include "common/proto/lease.pb.h"
 #include "common/proto/mode.pb.h"
 #include "metaserver/chunks/registry.h"
-#include "metaserver/chunks/server_ops.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 

@@ -1,0 +1,126 @@
+#include "metaserver/chunks/chunkservers.h"
+
+#include <algorithm>
+
+namespace shoal::meta {
+
+Chunkservers::Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started,
+                           const std::function<int64_t()>& now_ns)
+    : background_(background),
+      options_(options),
+      started_(started),
+      now_ns_(now_ns),
+      registry_(options.server_lease, options.server_lease_margin),
+      rng_(std::random_device()()) {}
+
+std::shared_ptr<Connection> Chunkservers::ConnectionOf(uint32_t server) const {
+  const ServerEntry* entry = registry_.Find(ServerId(server));
+  if (!entry || !entry->connection || entry->connection->closed()) return nullptr;
+  return entry->connection;
+}
+
+std::string Chunkservers::NameOf(uint32_t server) const {
+  const ServerEntry* entry = registry_.Find(ServerId(server));
+  return entry && !entry->name.empty() ? entry->name : std::to_string(server);
+}
+
+bool Chunkservers::IsGone(uint32_t server) const {
+  const ServerEntry* entry = registry_.Find(ServerId(server));
+  if (!entry) return true;
+  if (InMaintenance(*entry)) return false;
+  const BootTime at = BootNow();
+  return registry_.State(*entry, at) == ServerState::kDead &&
+         registry_.DeadFor(*entry, at) >= options_.rereplication_grace;
+}
+
+std::vector<PlacementCandidate> Chunkservers::Candidates() const {
+  std::vector<PlacementCandidate> candidates = registry_.Candidates(BootNow());
+  if (reach_.all_well()) return candidates;
+  std::erase_if(candidates, [this](const PlacementCandidate& c) { return reach_.IsCutOff(c.server); });
+  for (PlacementCandidate& c : candidates) {
+    for (const auto& [id, entry] : registry_.all()) {
+      if (id != c.server && reach_.Apart(id, c.server)) c.apart.push_back(id);
+    }
+  }
+  return candidates;
+}
+
+Reach::Told Chunkservers::ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
+                                    google::protobuf::RepeatedPtrField<std::string>* not_serving) const {
+  Reach::Told servers;
+  for (const pb::Unreachable& one : told) {
+    auto at = std::ranges::find_if(registry_.all(), [&](const auto& entry) {
+      return entry.second.address == one.address() && registry_.IsLive(entry.first, BootNow());
+    });
+    if (at != registry_.all().end()) {
+      servers.emplace(at->first, WhyUnreached::Of(one));
+    } else if (not_serving) {
+      not_serving->Add(std::string(one.address()));
+    }
+  }
+  return servers;
+}
+
+void Chunkservers::EndDeadCalls() {
+  for (auto& [server, end] : calls_) {
+    if (IsDead(server)) end();
+  }
+}
+
+size_t Chunkservers::possible_servers() const {
+  BootTime at = BootNow();
+  size_t n = 0;
+  for (const auto& [id, entry] : registry_.all()) n += registry_.State(entry, at) != ServerState::kDead;
+  return n;
+}
+
+uint32_t Chunkservers::MinCopies(uint32_t copies) const {
+  const uint32_t wanted = std::min(options_.min_copies, copies);
+  return std::max(1u, static_cast<uint32_t>(registry_.CountNames(wanted)));
+}
+
+bool Chunkservers::StartingUp() const {
+  Duration since = std::chrono::steady_clock::now() - started_;
+  if (since > options_.server_lease + options_.server_lease_margin) return false;
+  for (const auto& [id, entry] : registry_.all()) {
+    if (!entry.registered_here) return true;
+  }
+  return false;
+}
+
+void Chunkservers::FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkRecord& record, uint64_t lease,
+                              pb::Extent* out) const {
+  out->set_index(index);
+  out->set_chunk(chunk.value);
+  out->set_version(record.version());
+  out->set_written(record.written());
+  out->set_lease(lease);
+  if (!record.written() || record.has_blocks()) out->set_blocks(record.blocks());
+  BootTime at = BootNow();
+  for (const pb::ReplicaRecord& replica : record.replicas()) {
+    pb::Replica* r = out->add_replicas();
+    r->set_server(replica.server());
+    r->set_instance(replica.instance());
+    const ServerEntry* entry = registry_.Find(ServerId(replica.server()));
+    if (!entry) continue;
+    r->set_name(entry->name);
+    if (registry_.State(*entry, at) == ServerState::kDead) continue;
+    r->set_address(entry->address);
+    r->set_live(registry_.State(*entry, at) == ServerState::kLive);
+  }
+}
+
+bool IsReplicaError(ErrorCode code) {
+  switch (code) {
+    case ErrorCode::kVersionMismatch:
+    case ErrorCode::kNoReplica:
+    case ErrorCode::kCorrupt:
+    case ErrorCode::kChecksumMismatch:
+    case ErrorCode::kIo:
+    case ErrorCode::kReadOnly:  // its file system was remounted after an error
+    case ErrorCode::kNotSupported: return true;
+    default: return false;
+  }
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,107 @@
+#include "metaserver/chunks/records.h"
+
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
+#include "metaserver/events/journal.h"
+
+namespace shoal::meta {
+
+void ChunkRecords::PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version,
+                           bool was_member) {
+  ServerId server(replica.server());
+  if (!servers_.registry().Find(server)) return;  // it was removed
+  auto* drop = view.Put<pb::DropRecord>(DropKey(server, chunk, InstanceId(replica.instance())));
+  drop->set_server(replica.server());
+  drop->set_chunk(chunk.value);
+  drop->set_instance(replica.instance());
+  drop->set_version(version);
+  drop->set_since_ns(view.now_ns());
+  drop->set_was_member(was_member);
+  view.OnApplied([this, server](TxnId) { listener_.DropOrdered(server); });
+}
+
+void ChunkRecords::PutWork(View& view, ChunkId chunk) {
+  auto* work = view.Put<pb::WorkRecord>(WorkKey(chunk));
+  work->set_kind(1);
+  work->set_since_ns(view.now_ns());
+  view.OnApplied([this, chunk](TxnId) { listener_.RepairOrdered(chunk); });
+}
+
+void ChunkRecords::SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record,
+                               const std::vector<pb::ReplicaRecord>& replicas) {
+  for (const pb::ReplicaRecord& before : record->replicas()) {
+    bool stays = std::any_of(replicas.begin(), replicas.end(), [&](const pb::ReplicaRecord& r) {
+      return r.server() == before.server() && r.instance() == before.instance();
+    });
+    if (stays) continue;
+    view.Delete(ByServerKey(ServerId(before.server()), chunk));
+    PutDrop(view, chunk, before, record->version(), true);
+    view.OnApplied([this, chunk, server = before.server()](TxnId) {
+      journal_.Note({.kind = EventKind::kDropped,
+                     .text = fmt::format("chunk {:016x}: the copy on {} is no longer needed, and is deleted",
+                                         chunk.value, servers_.NameOf(server)),
+                     .chunk = chunk,
+                     .server = ServerId(server),
+                     .cause = journal_.About(chunk)});
+    });
+  }
+  record->clear_replicas();
+  for (const pb::ReplicaRecord& r : replicas) {
+    *record->add_replicas() = r;
+    auto* by_server = view.Put<pb::ByServerRecord>(ByServerKey(ServerId(r.server()), chunk));
+    by_server->set_instance(r.instance());
+    by_server->set_version(record->version());
+  }
+}
+
+Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+  if (!extent) return {};
+  ChunkId chunk(extent->chunk());
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  const bool written = record && record->written();
+  const uint64_t counted = written && record->has_blocks(), blocks = written ? record->blocks() : 0;
+  if (record) {
+    for (const pb::ReplicaRecord& replica : record->replicas()) {
+      view.Delete(ByServerKey(ServerId(replica.server()), chunk));
+      PutDrop(view, chunk, replica, record->version());
+    }
+    view.Delete(ChunkKey(chunk));
+    view.stats().chunks--;
+    view.OnApplied([this, chunk](TxnId) { damage_.lost_blocks.erase(chunk); });
+  }
+  view.Delete(ExtentKey(id, index));
+  if (inode) {
+    auto* changed = view.MutableInode(id);
+    if (changed->extents()) changed->set_extents(changed->extents() - 1);
+    if (written && changed->written_chunks()) changed->set_written_chunks(changed->written_chunks() - 1);
+    changed->set_counted_chunks(changed->counted_chunks() - std::min(changed->counted_chunks(), counted));
+    changed->set_blocks(changed->blocks() - std::min(changed->blocks(), blocks));
+  }
+  return {};
+}
+
+void SetSize(View& view, pb::InodeRecord* inode, uint64_t size) {
+  view.stats().file_bytes += static_cast<int64_t>(size) - static_cast<int64_t>(inode->size());
+  inode->set_size(size);
+}
+
+Status CountBlocks(View& view, ChunkId id, std::optional<uint32_t> blocks) {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(id));
+  if (!record || !record->written()) return {};
+  const std::optional<uint32_t> before = record->has_blocks() ? std::optional(record->blocks()) : std::nullopt;
+  if (before == blocks) return {};
+  const InodeId file(record->inode());
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(file));
+  pb::ChunkRecord* chunk = view.MutableChunk(id);
+  chunk->clear_blocks();
+  if (blocks) chunk->set_blocks(*blocks);
+  if (!inode) return {};
+  pb::InodeRecord* changed = view.MutableInode(file);
+  changed->set_counted_chunks(changed->counted_chunks() + blocks.has_value() - before.has_value());
+  changed->set_blocks(changed->blocks() + blocks.value_or(0) - before.value_or(0));
+  return {};
+}
+
+}  // namespace shoal::meta

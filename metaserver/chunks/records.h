@@ -1,0 +1,71 @@
+// The changes to the records of chunks that several parts make.
+#pragma once
+
+#include <algorithm>
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "metaserver/txn/figures.h"
+#include "metaserver/txn/view.h"
+
+namespace shoal::meta {
+
+class Chunkservers;
+class Journal;
+struct KnownDamage;
+
+// Keeps a chunk's record, the index by server and the orders to drop in step. All methods are parts of operations, and
+// follow View's rules. Namespace thread; owner: ChunkService.
+class ChunkRecords {
+ public:
+  // Told of the work that a batch has recorded, when it is applied.
+  class Listener {
+   public:
+    virtual void DropOrdered(ServerId server) = 0;
+    virtual void RepairOrdered(ChunkId chunk) = 0;
+
+   protected:
+    ~Listener() = default;
+  };
+
+  ChunkRecords(Journal& journal, const Chunkservers& servers, KnownDamage& damage, Listener& listener)
+      : journal_(journal), servers_(servers), damage_(damage), listener_(listener) {}
+
+  // Makes the list of replicas what `replicas` says: their by-server keys are written, those that go are to be dropped
+  // by their servers. `record` is the mutable one; its version must be set before.
+  void SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record, const std::vector<pb::ReplicaRecord>& replicas);
+  // Notes that a chunk is short of copies, for the repairer.
+  void PutWork(View& view, ChunkId chunk);
+  // An order to drop one replica, to be carried out when it is durable. `was_member`: its chunk may miss it
+  // (DropRecord).
+  void PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version, bool was_member = false);
+  // See ChunkHooks::DropExtent.
+  Status DropExtent(View& view, InodeId id, uint64_t index);
+
+ private:
+  Journal& journal_;
+  const Chunkservers& servers_;
+  KnownDamage& damage_;
+  Listener& listener_;
+};
+
+// Part of an operation, as the next.
+void SetSize(View& view, pb::InodeRecord* inode, uint64_t size);
+// How many blocks of the chunk have data, as a server has told (nothing: that is not known), in its record and its
+// file's. One that is only allocated is not counted.
+Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);
+
+// How many copies the new chunks of a file get. `default_copies`: the root's.
+inline uint32_t CopiesOf(const pb::InodeRecord& inode, uint32_t default_copies) {
+  return std::max(1u, inode.copies() ? inode.copies() : default_copies);
+}
+
+// Versions that a restored metaserver gives lie above this one, and so above all that were given before.
+inline uint32_t VersionFloor(const Life& life) {
+  return life.restored_incarnation > 1 ? (life.restored_incarnation - 1) << 16 : 0;
+}
+// Of a history that a restore has ended (an instance, a session).
+inline bool IsOfBefore(const Life& life, uint64_t id) { return IncarnationOfId(id) < life.restored_incarnation; }
+
+}  // namespace shoal::meta

@@ -1,0 +1,56 @@
+#include "metaserver/chunks/server_watch.h"
+
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/room.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/mode.h"
+
+namespace shoal::meta {
+
+namespace {
+constexpr uint64_t kGathered = 128 << 20;  // more than a client holds back of what was written
+constexpr uint64_t kUnheard = 2ull << 30;  // more than a chunkserver takes in until clients have heard how full it is
+}  // namespace
+
+ServerWatch::ServerWatch(Background& background, Commit& commit, Journal& journal, Sessions& sessions, Mode& mode,
+                         Chunkservers& servers)
+    : background_(background), commit_(commit), journal_(journal), sessions_(sessions), mode_(mode), servers_(servers) {
+  servers_.registry().OnChange([this](ServerId id) { Changed(id); });
+}
+
+void ServerWatch::Tick() {
+  servers_.registry().Tick(BootNow());
+  LookAtRoom();
+  servers_.EndDeadCalls();
+}
+
+void ServerWatch::Changed(ServerId id) {
+  NoteDeath(id);
+  if (!spacious_) LookAtRoom();  // else each write would wait for its replicas until the next tick
+  servers_.EndDeadCalls();
+  background_.Changed();
+}
+
+void ServerWatch::NoteDeath(ServerId id) {
+  const ServerEntry* entry = servers_.registry().Find(id);
+  if (!entry || !servers_.IsDead(id.value)) {
+    dead_.erase(id);
+  } else if (dead_.insert(id).second) {
+    journal_.Note(
+        {.kind = EventKind::kServerDead,
+         .text = fmt::format("chunkserver {} ({}) is dead: {}", id.value, entry->name,
+                             entry->ended ? "its process has ended" : "it sent no heartbeat before its lease expired"),
+         .server = id,
+         .cause = entry->registered_here && !entry->connection ? journal_.About(id) : 0});
+  }
+}
+void ServerWatch::LookAtRoom() {
+  auto needed = [this](uint64_t bytes) { return spacious_ ? bytes : bytes + bytes / 4; };  // it does not come and go
+  const uint64_t gathered = sessions_.all().size() * kGathered;
+  // Any directory may want more copies than the root.
+  const bool spacious = commit_.health().has_value() && IsRoomSure(SureRooms(servers_), servers_.MinCopies(UINT32_MAX),
+                                                                   needed(gathered), needed(kUnheard));
+  if (std::exchange(spacious_, spacious) != spacious) mode_.Changed();
+}
+}  // namespace shoal::meta

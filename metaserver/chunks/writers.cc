@@ -1,0 +1,43 @@
+#include "metaserver/chunks/writers.h"
+
+#include <algorithm>
+
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/ids.h"
+
+namespace shoal::meta {
+
+bool HasWriter(const pb::ChunkRecord& record, SessionId session) {
+  return std::find(record.writers().begin(), record.writers().end(), session.value) != record.writers().end();
+}
+
+bool ChunkWriters::MayWrite(SessionId session, InodeId id) const {
+  Session* found = sessions_.Find(session);
+  return found && (!found->resumed || sessions_.IsOpen(session, id));
+}
+
+// One that is late stays a writer: it may come back, and commit what it has written. Where the record's lease number is
+// of this start, nothing more is taken under the grants of before: it is a recovery's, or that of a grant which was
+// given when there was nobody to fence.
+bool ChunkWriters::NeedsFence(const pb::ChunkRecord& record) const {
+  const bool recovered = ids_.IsNew(IdAllocator::kLease, record.lease());
+  return std::ranges::any_of(record.writers(), [&](uint64_t writer) {
+    return sessions_.Lapsed(SessionId(writer)) || (!recovered && sessions_.IsLate(SessionId(writer)));
+  });
+}
+
+// Not because of one that is late: it may still commit what it has written there.
+bool ChunkWriters::MayBeTorn(const pb::ChunkRecord& record) const {
+  return record.torn() ||
+         std::ranges::any_of(record.writers(), [&](uint64_t writer) { return sessions_.Lapsed(SessionId(writer)); });
+}
+
+bool ChunkWriters::IsQuiet(const pb::ChunkRecord& record) const {
+  InodeId inode(record.inode());
+  if (record.pending_version() || NeedsFence(record) || busy_.Contains(inode)) return false;
+  return std::none_of(record.writers().begin(), record.writers().end(),
+                      [&](uint64_t writer) { return MayWrite(SessionId(writer), inode); });
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,30 @@
+// WalkThread: a thread for long reads of the database.
+#pragma once
+
+#include <functional>
+
+#include "common/base/event_loop.h"
+#include "metaserver/db/reader_pool.h"
+
+namespace leveldb {
+class DB;
+}
+
+namespace shoal::meta {
+
+// A thread that reads LevelDB for walks, so that neither the namespace thread nor those who wait for cold records
+// notice. Owner: who walks.
+class WalkThread {
+ public:
+  explicit WalkThread(EventLoop& loop) : loop_(loop) {}
+  void UseDatabase(leveldb::DB* db) { db_ = db; }
+  // Runs `job` there, with LevelDB as far as it is logged.
+  Task<void> Run(std::function<void(leveldb::DB*)> job);
+
+ private:
+  EventLoop& loop_;
+  leveldb::DB* db_ = nullptr;
+  ReaderPool pool_{1};
+};
+
+}  // namespace shoal::meta

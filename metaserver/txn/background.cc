@@ -1,0 +1,29 @@
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+
+namespace {
+constexpr Duration kBackgroundTick = 100ms;
+}  // namespace
+
+void Background::Arm() {
+  timer_ = loop_.RunAfter(kBackgroundTick, [this] {
+    Changed();
+    tick_();
+    Arm();
+  });
+}
+
+Task<void> Background::Stop() {
+  stopped_ = true;
+  timer_.reset();
+  Changed();
+  while (tasks_.size() > 0) {  // some wait again before they look
+    Changed();
+    co_await loop_.Sleep(1ms);
+  }
+  co_await tasks_.Join();
+  Arm();
+}
+
+}  // namespace shoal::meta
