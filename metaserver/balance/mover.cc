@@ -5,6 +5,7 @@
 #include "common/base/log.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/txn/background.h"
 
@@ -177,13 +178,10 @@ Task<void> Mover::Run(Job job) {
 
 Status Mover::Plan(View& view, Job* job) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
-  job->obsolete = !record || static_cast<uint32_t>(record->replicas_size()) < record->copies();
-  InstanceId here;
-  for (int i = 0; record && i < record->replicas_size(); i++) {
-    if (record->replicas(i).server() == job->from) here = InstanceId(record->replicas(i).instance());
-    job->obsolete |= !job->local() && record->replicas(i).server() == job->target;
-  }
-  job->obsolete |= !here || (job->leaves && job->leaves != here);
+  const pb::ReplicaRecord* on_source = record ? ReplicaOn(*record, ServerId(job->from)) : nullptr;
+  const InstanceId here(on_source ? on_source->instance() : 0);
+  job->obsolete = !here || (job->leaves && job->leaves != here) || Redundancy::AsRecorded(*record).missing() > 0 ||
+                  (!job->local() && ReplicaOn(*record, ServerId(job->target)));
   if (job->obsolete) return {};
   job->leaves = here;
   const ServerEntry* target = servers_.registry().Find(ServerId(job->target));

@@ -7,6 +7,7 @@
 
 #include "common/base/limits.h"
 #include "common/proto/record.pb.h"
+#include "metaserver/chunks/redundancy.h"
 #include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/verified.h"
@@ -73,7 +74,7 @@ Status ReadChunkTable(leveldb::DB* db, const std::atomic<bool>& stop, BalanceInp
     if (key.numbers() != 1 || !record.ParseFromArray(it->value().data(), static_cast<int>(it->value().size()))) {
       return Fail(ErrorCode::kCorrupt, "the record of a chunk can't be parsed: run 'shoal meta check'");
     }
-    if (static_cast<uint32_t>(record.replicas_size()) > std::max(1u, record.copies()) && surplus->size() < kMaxSurplus)
+    if (Redundancy::AsRecorded(record).surplus() > 0 && surplus->size() < kMaxSurplus)
       surplus->push_back(ChunkId(key.number(0)));
     on.clear();
     for (const pb::ReplicaRecord& replica : record.replicas()) {

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "metaserver/chunks/damage.h"
+
 namespace shoal::meta {
 
 Chunkservers::Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started,
@@ -24,13 +26,28 @@ std::string Chunkservers::NameOf(uint32_t server) const {
   return entry && !entry->name.empty() ? entry->name : std::to_string(server);
 }
 
-bool Chunkservers::IsGone(uint32_t server) const {
+bool Chunkservers::IsGone(uint32_t server) const { return PresenceOf(server, BootNow()) >= Presence::kGone; }
+
+Presence Chunkservers::PresenceOf(uint32_t server, BootTime now) const {
   const ServerEntry* entry = registry_.Find(ServerId(server));
-  if (!entry) return true;
-  if (InMaintenance(*entry)) return false;
-  const BootTime at = BootNow();
-  return registry_.State(*entry, at) == ServerState::kDead &&
-         registry_.DeadFor(*entry, at) >= options_.rereplication_grace;
+  if (!entry) return Presence::kRemoved;
+  const ServerState state = registry_.State(*entry, now);
+  if (state != ServerState::kDead) return state == ServerState::kLive ? Presence::kLive : Presence::kSuspect;
+  const bool expected = InMaintenance(*entry) || registry_.DeadFor(*entry, now) < options_.rereplication_grace;
+  return expected ? Presence::kDead : Presence::kGone;
+}
+
+Redundancy Chunkservers::RedundancyOf(const pb::ChunkRecord& record) const {
+  const BootTime now = BootNow();
+  return {record, [&](const pb::ReplicaRecord& r) { return ReplicaFacts{.presence = PresenceOf(r.server(), now)}; }};
+}
+
+Redundancy Chunkservers::RedundancyOf(const pb::ChunkRecord& record, const KnownDamage& damage) const {
+  const BootTime now = BootNow();
+  auto facts_of = [&](const pb::ReplicaRecord& r) {
+    return ReplicaFacts{PresenceOf(r.server(), now), damage.IntegrityOf(InstanceId(r.instance()))};
+  };
+  return {record, facts_of};
 }
 
 std::vector<PlacementCandidate> Chunkservers::Candidates() const {

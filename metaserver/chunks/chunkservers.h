@@ -9,11 +9,14 @@
 #include <random>
 
 #include "metaserver/chunks/reach.h"
+#include "metaserver/chunks/redundancy.h"
 #include "metaserver/chunks/registry.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
+
+struct KnownDamage;
 
 // The registry and who reaches whom, seen through the clock and the settings. Namespace thread; owner: ChunkService.
 class Chunkservers {
@@ -34,6 +37,11 @@ class Chunkservers {
   bool InMaintenance(const ServerEntry& entry) const { return now_ns_() < entry.marks.maintenance_ns; }
   // Nobody counts on it any more: it was removed, or has been dead for longer than the grace.
   bool IsGone(uint32_t server) const;
+  Presence PresenceOf(uint32_t server, BootTime now) const;
+  // As the servers are now; every replica is taken for good.
+  Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
+  // The same, but for those that are known not to be.
+  Redundancy RedundancyOf(const pb::ChunkRecord& record, const KnownDamage& damage) const;
   // The connection to order this server over; null when there is none.
   std::shared_ptr<Connection> ConnectionOf(uint32_t server) const;
   // For people: its name, else its number.

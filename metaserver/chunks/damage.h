@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "metaserver/chunks/redundancy.h"
 
 namespace shoal::meta {
 
@@ -31,6 +32,11 @@ struct KnownDamage {
   TxnId doubt_txn;                            // of the last recovery that had only replicas in doubt (SyncAllResponse)
 
   bool IsBad(InstanceId instance) const { return bad.contains(instance); }
+  Integrity IntegrityOf(InstanceId instance) const {
+    const auto found = bad.find(instance);
+    if (found == bad.end()) return Integrity::kGood;
+    return found->second.damaged ? Integrity::kDamaged : Integrity::kBad;
+  }
 };
 
 }  // namespace shoal::meta

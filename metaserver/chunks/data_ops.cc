@@ -254,15 +254,15 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
   // Versions that are not of this history would be taken for newer than what is written now.
   bool broken = record->version() <= VersionFloor(life_) || record->pending_version() != 0 ||
                 recovery_.Running(chunk) || writers_.NeedsFence(*record);
-  for (const pb::ReplicaRecord& r : record->replicas()) broken |= servers_.IsDead(r.server());
+  const Redundancy::Writable writable = servers_.RedundancyOf(*record).writable(servers_.MinCopies(record->copies()));
+  broken |= writable == Redundancy::Writable::kAfterRecovery;
   if (broken && !view.again()) {
     RecoveryRequest request;
     request.chunk = chunk;
     request.version = record->version();
     return view.Require([this, request]() -> Task<Status> { return recovery_.Recover(request); });
   }
-  bool few = static_cast<uint32_t>(record->replicas_size()) < servers_.MinCopies(record->copies());
-  if (few && !view.again()) {
+  if (writable == Redundancy::Writable::kAfterRepair && !view.again()) {
     return view.Require([this, chunk]() -> Task<Status> { return repairer_.RepairNow(chunk); });
   }
   TRY_ASSIGN(uint64_t lease, view.NewLease());
@@ -606,8 +606,7 @@ Task<Status> DataOps::WaitForLive(ChunkId chunk, SteadyTime deadline) {
     bool live = false;
     auto look = [&](View& view) -> Status {
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-      live = !record;
-      for (int i = 0; record && i < record->replicas_size(); i++) live |= servers_.IsLive(record->replicas(i).server());
+      live = !record || servers_.RedundancyOf(*record).readable();
       return {};
     };
     CO_TRY(co_await driver_.Execute(look));

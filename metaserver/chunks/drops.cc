@@ -10,6 +10,7 @@
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -82,10 +83,7 @@ Task<Result<DropSender::Missed>> DropSender::Existing(ServerId server, const Ord
     for (const Order& order : *orders) {
       TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(order.record.chunk())));
       if (!chunk) continue;
-      auto counts = [&](const pb::ReplicaRecord& r) { return !servers_.IsGone(r.server()); };
-      auto here = [&](const pb::ReplicaRecord& r) { return r.server() == server.value; };
-      const bool short_of_copies = std::ranges::count_if(chunk->replicas(), counts) < chunk->copies();
-      existing[order.record.chunk()] = short_of_copies && std::ranges::none_of(chunk->replicas(), here);
+      existing[order.record.chunk()] = servers_.RedundancyOf(*chunk).missing() > 0 && !ReplicaOn(*chunk, server);
     }
     return {};
   };

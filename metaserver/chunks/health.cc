@@ -7,15 +7,10 @@ namespace shoal::meta {
 ClusterHealth::ClusterHealth(const Chunkservers& servers, const KnownDamage& damage) {
   BootTime now = BootNow();
   for (const auto& [id, entry] : servers.registry().all()) {
-    bool live = servers.registry().State(entry, now) == ServerState::kLive;
-    servers_[id.value] = Place{entry.rack,
-                               entry.Domain(),
-                               live,
-                               servers.InMaintenance(entry),
-                               entry.marks.draining,
-                               servers.IsGone(id.value),
-                               entry.suspects() > 0};
-    if (!live || entry.marks.draining) continue;
+    const Presence presence = servers.PresenceOf(id.value, now);
+    servers_[id.value] = Place{entry.rack,           entry.Domain(),      presence, servers.InMaintenance(entry),
+                               entry.marks.draining, entry.suspects() > 0};
+    if (presence != Presence::kLive || entry.marks.draining) continue;
     racks_.insert(entry.rack);
     hosts_.insert(entry.Domain());
   }
@@ -32,35 +27,33 @@ ReplicaCondition ClusterHealth::StateOf(const pb::ReplicaRecord& replica) const 
   if (bad_.contains(instance)) return ReplicaCondition::kBad;
   auto server = servers_.find(replica.server());
   if (server == servers_.end()) return ReplicaCondition::kGone;
-  if (!server->second.live) return ReplicaCondition::kAway;
+  if (server->second.presence != Presence::kLive) return ReplicaCondition::kAway;
   return damaged_.contains(instance) ? ReplicaCondition::kDamaged : ReplicaCondition::kLive;
 }
 
-uint32_t ClusterHealth::LiveCopies(const pb::ChunkRecord& record) const {
-  return static_cast<uint32_t>(std::ranges::count_if(
-      record.replicas(), [this](const auto& r) { return StateOf(r) == ReplicaCondition::kLive; }));
+const ClusterHealth::Place* ClusterHealth::PlaceOf(const pb::ReplicaRecord& replica) const {
+  const auto server = servers_.find(replica.server());
+  return server == servers_.end() ? nullptr : &server->second;
 }
 
-uint32_t ClusterHealth::MissingCopies(const pb::ChunkRecord& record) const {
-  const auto counted = static_cast<uint32_t>(std::ranges::count_if(record.replicas(), [this](const auto& r) {
-    auto server = servers_.find(r.server());
-    return server != servers_.end() && !server->second.gone && !bad_.contains(InstanceId(r.instance()));
-  }));
-  const uint32_t wanted = std::max(1u, record.copies());
-  return wanted > counted ? wanted - counted : 0;
+ReplicaFacts ClusterHealth::FactsOf(const pb::ReplicaRecord& replica) const {
+  const InstanceId instance(replica.instance());
+  const Place* place = PlaceOf(replica);
+  ReplicaFacts facts{.presence = place ? place->presence : Presence::kRemoved};
+  if (damaged_.contains(instance)) facts.integrity = Integrity::kDamaged;
+  if (bad_.contains(instance)) facts.integrity = Integrity::kBad;
+  return facts;
 }
 
-bool ClusterHealth::IsGood(const pb::ReplicaRecord& replica) const {
-  InstanceId instance(replica.instance());
-  auto server = servers_.find(replica.server());
-  return server != servers_.end() && server->second.live && !bad_.contains(instance) && !damaged_.contains(instance);
+Redundancy ClusterHealth::RedundancyOf(const pb::ChunkRecord& record) const {
+  return {record, [this](const pb::ReplicaRecord& replica) { return FactsOf(replica); }};
 }
 
 ClusterHealth::Spread ClusterHealth::SpreadOf(const pb::ChunkRecord& record) const {
   std::set<std::string> racks, hosts;
   size_t good = 0;
   for (const pb::ReplicaRecord& replica : record.replicas()) {
-    if (!IsGood(replica)) continue;
+    if (!FactsOf(replica).good()) continue;
     const Place& place = servers_.at(replica.server());
     ++good;
     racks.insert(place.rack);
@@ -73,43 +66,33 @@ ClusterHealth::Spread ClusterHealth::SpreadOf(const pb::ChunkRecord& record) con
 
 ClusterHealth::Copies ClusterHealth::CopiesWithout(const pb::ChunkRecord& record,
                                                    const std::set<uint32_t>& stopped) const {
-  Copies copies;
-  for (const pb::ReplicaRecord& replica : record.replicas()) {
-    const auto server = servers_.find(replica.server());
-    if (server == servers_.end() || bad_.contains(InstanceId(replica.instance()))) continue;
-    const Place& place = server->second;
-    const bool good = IsGood(replica);
-    const bool goes = stopped.contains(replica.server()) || (place.live && place.in_maintenance);
-    copies.now += good;
-    copies.taken += goes;
-    if (!good || goes || place.suspects) continue;
-    copies.left++;
-    copies.lasting += !place.draining;
-  }
-  return copies;
+  auto goes = [&](uint32_t server, const Place& place) {
+    return stopped.contains(server) || (place.presence == Presence::kLive && place.in_maintenance);
+  };
+  auto doubtful = [&](uint32_t server, const Place& place) { return goes(server, place) || place.suspects; };
+  auto fleeting = [&](uint32_t server, const Place& place) { return doubtful(server, place) || place.draining; };
+  auto without = [&](auto is_left_out) {
+    return Redundancy(record, [&](const pb::ReplicaRecord& replica) {
+      const Place* place = PlaceOf(replica);
+      return place && is_left_out(replica.server(), *place) ? ReplicaFacts{.presence = Presence::kRemoved}
+                                                            : FactsOf(replica);
+    });
+  };
+  return {.left = without(doubtful).good(),
+          .lasting = without(fleeting).good(),
+          .taken = RedundancyOf(record).remaining() - without(goes).remaining()};
 }
 
 pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) const {
   if (!record.written()) return pb::SAFE;
   if (lost_.contains(chunk)) return pb::LOST;
-  uint32_t live = 0, away = 0, damaged = 0;
-  for (const pb::ReplicaRecord& replica : record.replicas()) {
-    auto server = servers_.find(replica.server());
-    if (bad_.contains(InstanceId(replica.instance())) || server == servers_.end()) continue;
-    if (!server->second.live) {
-      ++away;
-    } else if (damaged_.contains(InstanceId(replica.instance()))) {
-      ++damaged;
-    } else {
-      ++live;
-    }
-  }
-  uint32_t wanted = std::max<uint32_t>(1, record.copies());
+  const Redundancy redundancy = RedundancyOf(record);
+  const uint32_t live = redundancy.good();
   // What is damaged in places is being made whole by the others; no block is known to be good nowhere.
-  if (live == 0 && damaged > 0) return pb::SHORT_SERVER;
-  if (live == 0) return away ? pb::UNAVAILABLE : pb::LOST;
+  if (live == 0 && redundancy.readable()) return pb::SHORT_SERVER;
+  if (live == 0) return redundancy.remaining() > 0 ? pb::UNAVAILABLE : pb::LOST;
   Spread spread = SpreadOf(record);
-  if (live < wanted)
+  if (live < redundancy.wanted())
     return live == 1 ? pb::SHORT_SERVER : spread.racks == 1 && racks_.size() > 1 ? pb::SHORT_RACK : pb::SHORT;
   if (!spread.good()) return pb::MISPLACED;
   if (live == 1) return pb::ONE_SERVER;

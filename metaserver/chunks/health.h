@@ -21,10 +21,7 @@ class ClusterHealth {
   ClusterHealth(const Chunkservers& servers, const KnownDamage& damage);
 
   ReplicaCondition StateOf(const pb::ReplicaRecord& replica) const;
-  // Good ones on servers that live.
-  uint32_t LiveCopies(const pb::ChunkRecord& record) const;
-  // How many have to be made: copies on servers that may come back in time are not missing.
-  uint32_t MissingCopies(const pb::ChunkRecord& record) const;
+  Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
   // SAFE for a chunk that was never written: its zeros stand in the record. LOST also where one block is good nowhere.
   pb::Safety Judge(ChunkId chunk, const pb::ChunkRecord& record) const;
   // How the good copies in reach are spread, and how as many could be at best. More than wanted do not count.
@@ -34,11 +31,11 @@ class ClusterHealth {
     bool good() const { return racks >= racks_possible && hosts >= hosts_possible; }
   };
   Spread SpreadOf(const pb::ChunkRecord& record) const;
-  // Good copies in reach, now and once `stopped` servers are away, and with them all that are in maintenance.
+  // Good copies in reach once `stopped` servers are away, and with them all that are in maintenance.
   // `lasting`: those of them that are not on a server that is being emptied. `taken`: copies that go with those
   // servers, also such as are damaged in places, or on one that is down already: it may be what everybody waits for.
   struct Copies {
-    uint32_t now = 0, left = 0, lasting = 0, taken = 0;
+    uint32_t left = 0, lasting = 0, taken = 0;
   };
   Copies CopiesWithout(const pb::ChunkRecord& record, const std::set<uint32_t>& stopped) const;
   // Of a chunk that is LOST: which blocks of it ([first, last]); none: all, or not known.
@@ -48,11 +45,12 @@ class ClusterHealth {
  private:
   struct Place {
     std::string rack, host;
-    bool live = false, in_maintenance = false, draining = false;
-    bool gone = false;      // for longer than the grace
+    Presence presence = Presence::kLive;
+    bool in_maintenance = false, draining = false;
     bool suspects = false;  // some of its replicas may be old
   };
-  bool IsGood(const pb::ReplicaRecord& replica) const;  // in reach, and not known to be bad anywhere
+  const Place* PlaceOf(const pb::ReplicaRecord& replica) const;  // null: its server was removed
+  ReplicaFacts FactsOf(const pb::ReplicaRecord& replica) const;
   std::unordered_map<uint32_t, Place> servers_;
   std::set<std::string> racks_, hosts_;  // of live servers that take new copies
   std::set<InstanceId> bad_, damaged_, stale_;

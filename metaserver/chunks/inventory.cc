@@ -8,6 +8,7 @@
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/replica_copy.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/txn/background.h"
 
@@ -126,13 +127,9 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
   const uint32_t highest = std::max(record->version(), record->pending_version());
   const bool newer = replica.version() > highest && !replica.bad();
   const bool untouched = record->version() <= VersionFloor(life_);  // since the restore
-  bool member = false;
-  for (const pb::ReplicaRecord& r : record->replicas()) {
-    if (r.instance() != replica.instance()) continue;
-    if (r.server() != server.value) {  // its directory has become another server: it may be all there is
-      return Keep(view, server, replica, KeptBecause::kMoved, Verdict::kUnknown, verdict);
-    }
-    member = true;
+  const pb::ReplicaRecord* member = FindReplica(*record, InstanceId(replica.instance()));
+  if (member && member->server() != server.value) {  // its directory has become another server: it may be all there is
+    return Keep(view, server, replica, KeptBecause::kMoved, Verdict::kUnknown, verdict);
   }
   bool joins = !member && record->adopted() && replica.version() == record->version() && !replica.bad();
   if (before && untouched && (newer || joins)) {
@@ -255,7 +252,7 @@ Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId insta
     pending = record->pending_version() != 0;                       // a recovery may end without a word on this one
     if (doubt == Doubt::kMissing && !record->written()) return {};  // its first write may still be to come
     version = record->version();
-    for (const pb::ReplicaRecord& r : record->replicas()) suspicious |= r.instance() == instance.value;
+    suspicious = FindReplica(*record, instance) != nullptr;
     return {};
   };
   Result<TxnId> looked = co_await driver_.Execute(op);

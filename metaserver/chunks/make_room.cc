@@ -4,18 +4,10 @@
 
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/replica_copy.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/chunks/room.h"
 
 namespace shoal::meta {
-namespace {
-
-std::vector<ServerId> HoldersOf(const pb::ChunkRecord& record) {
-  std::vector<ServerId> servers;
-  for (const pb::ReplicaRecord& r : record.replicas()) servers.emplace_back(r.server());
-  return servers;
-}
-
-}  // namespace
 
 Task<Result<pb::ChunkRecord>> RoomMaker::RecordOfChunk(ChunkId chunk) {
   pb::ChunkRecord found;

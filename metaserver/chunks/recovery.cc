@@ -10,6 +10,7 @@
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/records.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/chunks/room.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/sessions.h"
@@ -188,15 +189,12 @@ Status Recovery::Withdraw(View& view, ChunkId chunk, const Plan& plan) {
 Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(request.chunk));
   if (!record) return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} no longer exists", request.chunk.value));
-  bool has_bad = false;
-  for (const pb::ReplicaRecord& r : record->replicas()) {
-    has_bad |= request.bad && r.instance() == request.bad.value && record->version() <= request.version;
-  }
+  const bool has_bad = request.bad && FindReplica(*record, request.bad) && record->version() <= request.version;
   // The repairer and the balancer may both have had one made.
-  for (const pb::ReplicaRecord& r : record->replicas()) {
-    if (!request.extra || r.server() != request.extra_server || r.instance() == request.surplus.value) continue;
+  const pb::ReplicaRecord* there = request.extra ? ReplicaOn(*record, ServerId(request.extra_server)) : nullptr;
+  if (there && there->instance() != request.surplus.value) {
     return Fail(ErrorCode::kExists,
-                fmt::format("server {} already has a replica of chunk {:016x}", r.server(), request.chunk.value));
+                fmt::format("server {} already has a replica of chunk {:016x}", there->server(), request.chunk.value));
   }
   bool nothing_bad = request.bad && !has_bad;
   if (!request.extra && !has_bad && (nothing_bad || record->version() > request.version) &&
@@ -209,10 +207,12 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
     return Fail(ErrorCode::kNotEnoughServers,
                 fmt::format("{} chunkservers are live, but writing needs {}", servers_.possible_servers(), min_copies));
   }
-  bool hope = std::ranges::any_of(record->replicas(), [&](const pb::ReplicaRecord& r) {
-    return (request.damaged || r.instance() != request.bad.value) && !servers_.IsDead(r.server());
-  });
-  if (!hope) {
+  // Only the replica that this recovery is to leave out counts as bad: others may yet answer well.
+  auto facts_of = [&, now = BootNow()](const pb::ReplicaRecord& r) {
+    const bool left_out = !request.damaged && r.instance() == request.bad.value;
+    return ReplicaFacts{servers_.PresenceOf(r.server(), now), left_out ? Integrity::kBad : Integrity::kGood};
+  };
+  if (!Redundancy(*record, facts_of).recoverable()) {
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", request.chunk.value));
   }
   TRY_ASSIGN(plan->lease, view.NewLease());
@@ -647,7 +647,8 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   }
   records_.SetReplicas(view, request.chunk, changed, replicas);
   // Who has a surplus given up looks again by itself.
-  if (replicas.size() < copies || (replicas.size() > copies && !request.surplus)) records_.PutWork(view, request.chunk);
+  const Redundancy after = Redundancy::AsRecorded(*changed);
+  if (after.missing() > 0 || (after.surplus() > 0 && !request.surplus)) records_.PutWork(view, request.chunk);
   return {};
 }
 

@@ -9,6 +9,7 @@
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/chunks/room.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/events/journal.h"
@@ -106,8 +107,7 @@ Task<void> Repairer::Sort(ChunkId chunk) {
   size_t live = 0;
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    live = 0;
-    for (int i = 0; record && i < record->replicas_size(); i++) live += servers_.IsLive(record->replicas(i).server());
+    live = record ? servers_.RedundancyOf(*record).good() : 0;
     return {};
   };
   Result<TxnId> looked = co_await driver_.Execute(op);
@@ -183,21 +183,20 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   if (!writers_.IsQuiet(*record)) MayChange(job->chunk);
   job->record = *record;
   job->target = 0;
-  job->good = job->counted = 0;
   job->cause = journal_.About(job->chunk);
-  std::vector<ServerId> have;
-  for (const pb::ReplicaRecord& r : record->replicas()) {
-    have.push_back(ServerId(r.server()));
-    job->good += servers_.IsLive(r.server());
-    if (!servers_.IsGone(r.server())) job->counted++;
-    if (servers_.IsGone(r.server())) job->cause = journal_.About(ServerId(r.server()));
+  const std::vector<ServerId> have = HoldersOf(*record);
+  for (ServerId server : have) {
+    if (servers_.IsGone(server.value)) job->cause = journal_.About(server);
   }
-  uint32_t wanted = urgent ? servers_.MinCopies(record->copies()) : record->copies();
-  size_t counted = urgent ? static_cast<size_t>(record->replicas_size()) : job->counted;
+  const Redundancy redundancy = servers_.RedundancyOf(*record);
+  job->counted = redundancy.expected();
+  // A writer waits only for as many as it needs, and has had the dead ones left out before.
+  const bool enough =
+      urgent ? redundancy.recorded() >= servers_.MinCopies(record->copies()) : redundancy.missing() == 0;
   job->surplus = urgent ? Surplus() : FindSurplus(servers_, damage_, job->chunk, *record);
-  if (job->surplus.any && (job->surplus.can_go || counted >= wanted)) return {};
-  if (counted >= wanted || job->good == 0) {
-    if (counted < wanted) return Fail(ErrorCode::kUnavailable, "no live replica to copy from");
+  if (job->surplus.any && (job->surplus.can_go || enough)) return {};
+  if (enough || !redundancy.readable()) {
+    if (!enough) return Fail(ErrorCode::kUnavailable, "no live replica to copy from");
     job->gone = true;
     return {};
   }
@@ -263,9 +262,8 @@ Task<Result<bool>> Repairer::TrimSurplus(ChunkId chunk, uint32_t version, Instan
   bool trimmed = false;
   auto look = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    trimmed = !record || static_cast<size_t>(record->replicas_size()) <= std::max(1u, record->copies()) ||
-              (instance &&
-               std::ranges::none_of(record->replicas(), [&](const auto& r) { return r.instance() == instance.value; }));
+    trimmed =
+        !record || Redundancy::AsRecorded(*record).surplus() == 0 || (instance && !FindReplica(*record, instance));
     return {};
   };
   CO_TRY(co_await driver_.Execute(look));
@@ -317,22 +315,16 @@ Status Repairer::Add(View& view, const Job& job) {
       recovery_.Running(job.chunk)) {
     return Fail(ErrorCode::kVersionMismatch, "a client started writing to the chunk meanwhile");
   }
-  std::vector<pb::ReplicaRecord> replicas;
-  size_t counted = 0;
-  for (const pb::ReplicaRecord& r : record->replicas()) counted += !servers_.IsGone(r.server());
-  size_t wanted = record->copies();
-  // What is lost with a server goes only once the wanted number is there without it.
-  for (const pb::ReplicaRecord& r : record->replicas()) {
-    if (!servers_.IsGone(r.server()) || counted + 1 < wanted) replicas.push_back(r);
-  }
-  if (replicas.size() < static_cast<size_t>(record->replicas_size())) {
-    return Fail(ErrorCode::kVersionMismatch, "a surplus replica is removed");
-  }
+  // What is lost with a server goes only once the wanted number is there without it, and by a recovery.
+  const Redundancy redundancy = servers_.RedundancyOf(*record);
+  if (redundancy.next_copy_displaces()) return Fail(ErrorCode::kVersionMismatch, "a surplus replica is removed");
+  std::vector<pb::ReplicaRecord> replicas(record->replicas().begin(), record->replicas().end());
   pb::ReplicaRecord fresh;
   fresh.set_server(job.target);
   fresh.set_instance(job.instance.value);
   replicas.push_back(fresh);
-  if (replicas.size() > wanted) records_.PutWork(view, job.chunk);  // some come back, maybe: looked at again then
+  if (replicas.size() > redundancy.wanted())
+    records_.PutWork(view, job.chunk);  // some come back, maybe: looked at again then
   records_.SetReplicas(view, job.chunk, view.MutableChunk(job.chunk), replicas);
   return {};
 }

@@ -80,8 +80,7 @@ class Repairer {
   enum class End { kDone, kNoTarget, kRetry };
   struct Job : ReplicaCopy {
     bool gone = false;
-    size_t good = 0;     // replicas on live servers
-    size_t counted = 0;  // those and the ones within the grace
+    size_t counted = 0;  // replicas on servers that are live, or within the grace
     uint64_t cause = 0;  // event that led to it
     Surplus surplus;
   };

@@ -9,16 +9,12 @@
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/chunks/replica_list.h"
 
 namespace shoal::meta {
 namespace {
 
 constexpr Duration kCopyTimeout = 120s;  // beside what the rate takes
-
-bool Has(const pb::ChunkRecord* record, InstanceId instance) {
-  return record &&
-         std::ranges::any_of(record->replicas(), [&](const auto& r) { return r.instance() == instance.value; });
-}
 
 }  // namespace
 
@@ -79,7 +75,7 @@ Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
 Task<Status> Copier::DiscardCopy(const ReplicaCopy* copy) {
   auto drop = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy->chunk));
-    if (Has(record, copy->instance)) return {};
+    if (record && FindReplica(*record, copy->instance)) return {};
     pb::ReplicaRecord replica;
     replica.set_server(copy->target);
     replica.set_instance(copy->instance.value);
@@ -103,7 +99,7 @@ Task<Status> Copier::TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplu
   bool in = false;
   auto look = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy->chunk));
-    in = Has(record, copy->instance);
+    in = record && FindReplica(*record, copy->instance);
     return {};
   };
   CO_TRY(co_await driver_.Execute(look));

@@ -217,7 +217,7 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
         if (!record) continue;
         here.replicas++;
         if (!record->written()) continue;
-        uint32_t left = health.CopiesWithout(*record, {}).now;  // of a dead server none counts
+        uint32_t left = health.RedundancyOf(*record).good();  // of a dead server none counts
         here.lost += left == 0;
         here.needed += health.CopiesWithout(*record, {}).lasting == 0;
         here.few += left > 0 && left < record->copies();

@@ -5,6 +5,7 @@
 
 #include "common/proto/marks.pb.h"
 #include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/chunks/server_ops.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/hand_in.h"
@@ -124,11 +125,10 @@ Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest*
     for (const pb::SuspectReplica& s : request->suspects()) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(s.chunk())));
     for (const pb::SuspectReplica& suspect : request->suspects()) {
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(suspect.chunk())));
-      auto is_it = [&](const auto& r) { return r.instance() == suspect.instance() && r.server() == server.value; };
-      auto awaited = [&](const auto& r) { return !servers_.IsLive(r.server()) && !servers_.IsGone(r.server()); };
-      if (!record || std::ranges::none_of(record->replicas(), is_it)) {
+      const pb::ReplicaRecord* member = record ? FindReplica(*record, InstanceId(suspect.instance())) : nullptr;
+      if (!member || member->server() != server.value) {
         *response->add_unwanted() = suspect;
-      } else if (suspect.version() >= record->version() && std::ranges::none_of(record->replicas(), awaited)) {
+      } else if (suspect.version() >= record->version() && !servers_.RedundancyOf(*record).awaits_server()) {
         pb::ReplicaReport& report = due.emplace_back();
         report.set_chunk(suspect.chunk());
         report.set_instance(suspect.instance());

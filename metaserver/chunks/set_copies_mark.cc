@@ -6,6 +6,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
+#include "metaserver/chunks/redundancy.h"
 #include "metaserver/chunks/set_copies.h"
 #include "metaserver/txn/background.h"
 
@@ -167,13 +168,13 @@ Status CopiesSetter::MarkChunk(View& view, pb::CopiesRun* run, const pb::InodeRe
   if (!record || record->copies() == run->copies()) return {};
   pb::ChunkRecord* changed = view.MutableChunk(chunk);
   changed->set_copies(run->copies());
-  auto present = static_cast<uint32_t>(changed->replicas_size());
+  const Redundancy redundancy = Redundancy::AsRecorded(*changed);
   Key key = CopiesLeftKey(run->id(), CopiesStep::kChunk, chunk.value);
   TRY_ASSIGN(const pb::CopiesLeft* listed, view.Get<pb::CopiesLeft>(key));
-  if (listed || present == run->copies()) return {};
+  if (listed || (redundancy.missing() == 0 && redundancy.surplus() == 0)) return {};
   uint64_t offset = index * kChunkSize, bytes = 0;
-  if (changed->written() && present < run->copies() && inode.size() > offset) {
-    bytes = std::min(kChunkSize, inode.size() - offset) * (run->copies() - present);
+  if (changed->written() && inode.size() > offset) {
+    bytes = std::min(kChunkSize, inode.size() - offset) * redundancy.missing();
   }
   view.Put<pb::CopiesLeft>(key)->set_bytes(bytes);
   run->set_chunks(run->chunks() + 1);

@@ -6,18 +6,16 @@ namespace shoal::meta {
 
 Surplus FindSurplus(const Chunkservers& servers, const KnownDamage& damage, ChunkId chunk,
                     const pb::ChunkRecord& record) {
+  const Redundancy redundancy = servers.RedundancyOf(record, damage);
   Surplus surplus;
-  size_t wanted = std::max(1u, record.copies());
-  surplus.any = static_cast<size_t>(record.replicas_size()) > wanted;
-  if (!surplus.any || damage.lost_blocks.contains(chunk)) return surplus;
+  surplus.any = redundancy.surplus() > 0;
+  surplus.can_go = redundancy.trimmable() && !damage.lost_blocks.contains(chunk);
+  if (!surplus.can_go || !redundancy.MayGo({Presence::kLive, Integrity::kGood})) return surplus;
   std::vector<PlacementCandidate> placeable = servers.Candidates(), holders;
   std::vector<InstanceId> instances;
-  size_t good = 0;
   for (const pb::ReplicaRecord& r : record.replicas()) {
     InstanceId instance(r.instance());
-    if (!servers.IsLive(r.server()) && !servers.IsDead(r.server())) return surplus;  // writers would wait for it
     if (!servers.IsLive(r.server()) || damage.IsBad(instance)) continue;
-    good++;
     auto candidate = std::ranges::find(placeable, ServerId(r.server()), &PlacementCandidate::server);
     if (candidate == placeable.end()) {
       surplus.instance = instance;
@@ -26,12 +24,9 @@ Surplus FindSurplus(const Chunkservers& servers, const KnownDamage& damage, Chun
       instances.push_back(instance);
     }
   }
-  surplus.can_go = good >= wanted;
-  if (good <= wanted) {
-    surplus.instance = {};
-  } else if (!surplus.instance) {
-    surplus.instance = instances[PickSurplus(holders)];
-  }
+  // Leases run out by the clock: some may have since they were counted.
+  if (!surplus.instance && holders.size() <= redundancy.wanted()) return {.any = true};
+  if (!surplus.instance) surplus.instance = instances[PickSurplus(holders)];
   return surplus;
 }
 

@@ -1,13 +1,12 @@
 #include "metaserver/chunks/sync_failure.h"
 
-#include <algorithm>
-
 namespace shoal::meta {
 
 Task<Result<bool>> IsSyncedElsewhere(Driver& driver, Store& store, const KnownDamage& damage, ServerId failed,
                                      const std::set<ServerId>* synced) {
-  auto is_safe = [&](const pb::ReplicaRecord& r) {
-    return synced->contains(ServerId(r.server())) && !damage.IsBad(InstanceId(r.instance()));
+  auto if_others_died = [&](const pb::ReplicaRecord& r) {
+    return ReplicaFacts{synced->contains(ServerId(r.server())) ? Presence::kLive : Presence::kDead,
+                        damage.IntegrityOf(InstanceId(r.instance()))};
   };
   bool all = true;
   Store::ScanOptions options;
@@ -20,7 +19,7 @@ Task<Result<bool>> IsSyncedElsewhere(Driver& driver, Store& store, const KnownDa
       for (const ScannedRecord& r : found.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(r.key.number(1))));
       for (const ScannedRecord& r : found.records) {
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(r.key.number(1))));
-        if (record && record->unsynced() && std::ranges::none_of(record->replicas(), is_safe)) all = false;
+        if (record && record->unsynced() && Redundancy(*record, if_others_died).good() == 0) all = false;
       }
       return {};
     };

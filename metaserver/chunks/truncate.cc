@@ -226,9 +226,8 @@ Status Truncator::CheckCanCut(ChunkId chunk, const pb::ChunkRecord& record) cons
     return Fail(ErrorCode::kNotEnoughServers,
                 fmt::format("{} chunkservers are live, but writing needs {}", servers_.possible_servers(), min_copies));
   }
-  bool alive = std::any_of(record.replicas().begin(), record.replicas().end(),
-                           [&](const pb::ReplicaRecord& r) { return !servers_.IsDead(r.server()); });
-  if (!alive) return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
+  if (!servers_.RedundancyOf(record).recoverable())
+    return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
   return {};
 }
 
@@ -299,9 +298,10 @@ Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* co
     *done = true;  // the chunk is gone
     co_return Status();
   }
-  bool whole = record.replicas_size() > 0 && !record.pending_version() && record.version() > VersionFloor(life_) &&
-               !writers_.NeedsFence(record);
-  for (const pb::ReplicaRecord& r : record.replicas()) whole &= !servers_.IsDead(r.server());
+  // Unlike a grant, a cut does not wait for min-copies replicas: its intent is stored, and can't be taken back.
+  const bool whole = servers_.RedundancyOf(record).writable(1) == Redundancy::Writable::kYes &&
+                     !record.pending_version() && record.version() > VersionFloor(life_) &&
+                     !writers_.NeedsFence(record);
   if (whole) {
     pb::Extent extent;
     servers_.FillExtent(chunk, job->intent.index(), record, lease, &extent);

@@ -5,6 +5,7 @@
 #include "common/base/log.h"
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/records.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -30,11 +31,13 @@ bool IsSpare(const pb::UnknownRecord& record) { return record.why() == static_ca
 
 bool HasGoodReplica(const Chunkservers& servers, const KnownDamage& damage, const pb::ChunkRecord& record) {
   if (record.pending_version()) return false;
-  return std::ranges::any_of(record.replicas(), [&](const pb::ReplicaRecord& r) {
+  auto facts_of = [&](const pb::ReplicaRecord& r) {
     const ServerEntry* server = servers.registry().Find(ServerId(r.server()));
-    return server && !server->want_inventory && !server->inventory_open && servers.IsLive(r.server()) &&
-           server->suspects() == 0 && !damage.IsBad(InstanceId(r.instance()));
-  });
+    const bool confirmed = server && !server->want_inventory && !server->inventory_open && server->suspects() == 0;
+    return ReplicaFacts{confirmed && servers.IsLive(r.server()) ? Presence::kLive : Presence::kSuspect,
+                        damage.IntegrityOf(InstanceId(r.instance()))};
+  };
+  return Redundancy(record, facts_of).good() > 0;
 }
 
 void UnknownReplicas::Register() { driver_.OnTask(pb::META_UNKNOWN, this, &UnknownReplicas::List); }
@@ -78,8 +81,7 @@ Status UnknownReplicas::Drop(View& view, const Key& key, int64_t before_ns, size
   TRY_ASSIGN(const pb::UnknownRecord* record, view.Get<pb::UnknownRecord>(key));
   TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(key.number(1))));
   if (!record || (record->since_ns() > before_ns && !IsSpare(*record))) return {};
-  bool in_use = chunk && std::ranges::any_of(chunk->replicas(),
-                                             [&](const pb::ReplicaRecord& r) { return r.instance() == key.number(2); });
+  bool in_use = chunk && FindReplica(*chunk, InstanceId(key.number(2)));
   if (chunk && !in_use && !HasGoodReplica(servers_, damage_, *chunk)) return {};
   uint32_t version = record->version();
   view.Delete(key);

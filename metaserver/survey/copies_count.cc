@@ -79,7 +79,8 @@ void CopiesCount::CountSome(leveldb::DB* db, const ClusterHealth& health, Part* 
       break;
     }
     if (!record.ParseFromArray(it->value().data(), static_cast<int>(it->value().size())) || !record.written()) continue;
-    const uint32_t live = health.LiveCopies(record), missing = health.MissingCopies(record);
+    const Redundancy redundancy = health.RedundancyOf(record);
+    const uint32_t live = redundancy.good(), missing = redundancy.missing();
     part->matrix[{record.copies(), live}]++;
     part->missing += live > 0 ? missing : 0;
     part->waiting += live == 0 && missing > 0;

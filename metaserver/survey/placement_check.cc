@@ -1,5 +1,7 @@
 #include "metaserver/survey/placement_check.h"
 
+#include "metaserver/chunks/replica_list.h"
+
 namespace shoal::meta {
 namespace {
 
@@ -39,7 +41,7 @@ void PlacementVisitor::Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecor
   found->set_inode(inode_.value);
   found->set_index(index);
   found->set_chunk(chunk.value);
-  for (const pb::ReplicaRecord& replica : record.replicas()) found->add_servers(replica.server());
+  for (ServerId server : HoldersOf(record)) found->add_servers(server.value);
   found->set_racks(static_cast<uint32_t>(spread.racks));
   found->set_racks_possible(static_cast<uint32_t>(spread.racks_possible));
   found->set_hosts(static_cast<uint32_t>(spread.hosts));

@@ -5,6 +5,7 @@
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/health.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -169,10 +170,7 @@ Task<Status> ScrubOps::Repairs(Run* run, pb::ScrubResponse* response) {
     if (!kept.finding.repaired() && kept.instance) {
       auto op = [&](View& view) -> Status {
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(kept.chunk));
-        bool bad = damage_.IsBad(kept.instance);
-        bool there = bad && record && std::ranges::any_of(record->replicas(), [&](const pb::ReplicaRecord& r) {
-                       return r.instance() == kept.instance.value;
-                     });
+        const bool there = damage_.IsBad(kept.instance) && record && FindReplica(*record, kept.instance);
         kept.finding.set_repaired(!there && (!record || health.Judge(kept.chunk, *record) < pb::SHORT));
         return {};
       };

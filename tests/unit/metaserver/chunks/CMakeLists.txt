@@ -3,7 +3,8 @@ add_library(shoal_fake_cluster STATIC fake_cluster.cc)
 target_link_libraries(shoal_fake_cluster PUBLIC shoal_metaserver shoal_test_support GTest::gtest)
 shoal_compile_quickly(shoal_fake_cluster)
 
-shoal_test(metaserver_chunks_placement_test SOURCES placement_test.cc kept_chains_test.cc roll_call_test.cc room_test.cc
+shoal_test(metaserver_chunks_placement_test SOURCES placement_test.cc kept_chains_test.cc redundancy_test.cc
+  roll_call_test.cc room_test.cc
   LIBS shoal_metaserver)
 shoal_test(metaserver_chunks_registry_test SOURCES registry_test.cc LIBS shoal_metaserver)
 shoal_test(metaserver_chunks_service_test

@@ -1,0 +1,31 @@
+// Who is in a chunk's record. What that amounts to is for Redundancy to say.
+#pragma once
+
+#include <algorithm>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "common/proto/record.pb.h"
+
+namespace shoal::meta {
+
+// Null: the record does not have it.
+inline const pb::ReplicaRecord* FindReplica(const pb::ChunkRecord& record, InstanceId instance) {
+  const auto found = std::ranges::find(record.replicas(), instance.value, &pb::ReplicaRecord::instance);
+  return found == record.replicas().end() ? nullptr : &*found;
+}
+
+// A server has at most one. Null: it has none.
+inline const pb::ReplicaRecord* ReplicaOn(const pb::ChunkRecord& record, ServerId server) {
+  const auto found = std::ranges::find(record.replicas(), server.value, &pb::ReplicaRecord::server);
+  return found == record.replicas().end() ? nullptr : &*found;
+}
+
+// In the order of the chain.
+inline std::vector<ServerId> HoldersOf(const pb::ChunkRecord& record) {
+  std::vector<ServerId> servers;
+  for (const pb::ReplicaRecord& r : record.replicas()) servers.emplace_back(r.server());
+  return servers;
+}
+
+}  // namespace shoal::meta
