@@ -129,6 +129,10 @@ class CheckTest : public testing::Test {
 };
 
 TEST_F(CheckTest, WhatHasNoGoodCopyIsLostAndNamed) {
+  // All are bad from the start: else a repair between two reports would make a good copy.
+  cluster.loop.Sync([&] {
+    for (auto& server : cluster.servers) server->fail[pb::FREEZE_REPLICA].assign(3, ErrorCode::kCorrupt);
+  });
   for (int i = 0; i < 3; i++) ReportBad(i);
   ASSERT_TRUE(test::Eventually([&] { return Status_().chunks_lost() == 1; })) << Status_().DebugString();
   EXPECT_TRUE(
