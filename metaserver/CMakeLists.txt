@@ -1,30 +1,29 @@
 # The metaserver: everything but main().
 add_library(shoal_metaserver STATIC
-  db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc db/gaps.cc
-  db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
-  db/metadata_format.cc db/metadata_scrubber.cc db/quiet_thread.cc db/reader_pool.cc db/state_db.cc db/store.cc
-  db/table_reader.cc db/walk_thread.cc
+  db/advice.cc db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc
+  db/gaps.cc db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
+  db/metadata_format.cc db/metadata_scrubber.cc db/put_record.cc db/quiet_thread.cc db/reader_pool.cc
+  db/replace_state.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
+  txn/background.cc txn/batch.cc txn/driver.cc txn/features.cc txn/ids.cc txn/turns.cc txn/view.cc
   events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
   events/top.cc
-  txn/batch.cc txn/driver.cc txn/features.cc txn/ids.cc txn/mode.cc txn/turns.cc txn/view.cc txn/background.cc
   namespace/acl.cc namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc
   namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
-  namespace/ops/acl.cc namespace/ops/create.cc namespace/ops/getattr.cc namespace/ops/link.cc namespace/ops/lookup.cc
-  namespace/ops/mkdir.cc namespace/ops/mknod.cc namespace/ops/parts.cc namespace/ops/readdir.cc
-  namespace/ops/register.cc namespace/ops/remove_tree.cc namespace/ops/rename.cc namespace/ops/rmdir.cc
-  namespace/ops/setattr.cc namespace/ops/symlink.cc namespace/ops/unlink.cc namespace/ops/xattr.cc
   sessions/admission.cc sessions/client_keys.cc sessions/client_ops.cc sessions/hand_in.cc sessions/lease_ops.cc
   sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc sessions/lock_table.cc
-  sessions/sessions.cc
-  chunks/bad_replicas.cc chunks/choices.cc chunks/data_ops.cc chunks/drops.cc chunks/fallocate.cc chunks/health.cc
-  chunks/inventory.cc chunks/kept_chains.cc chunks/make_room.cc chunks/placement.cc chunks/reach.cc
-  chunks/reconcile.cc chunks/recovery.cc chunks/registry.cc chunks/repair.cc chunks/replica_copy.cc
-  chunks/roll_call.cc chunks/room.cc chunks/server_admin.cc chunks/server_marks.cc chunks/server_ops.cc
-  chunks/set_copies.cc chunks/set_copies_fit.cc chunks/set_copies_mark.cc chunks/records.cc chunks/surplus.cc
-  chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc chunks/chunkservers.cc chunks/unsynced.cc
-  chunks/server_watch.cc chunks/writers.cc
+  sessions/mode.cc sessions/sessions.cc
+  ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc
+  ops/readdir.cc ops/register.cc ops/remove_tree.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc
+  ops/unlink.cc ops/xattr.cc
+  chunks/bad_replicas.cc chunks/choices.cc chunks/chunkservers.cc chunks/data_ops.cc chunks/drops.cc
+  chunks/fallocate.cc chunks/health.cc chunks/inventory.cc chunks/kept_chains.cc chunks/make_room.cc
+  chunks/placement.cc chunks/reach.cc chunks/reconcile.cc chunks/records.cc chunks/recovery.cc chunks/registry.cc
+  chunks/repair.cc chunks/replica_copy.cc chunks/roll_call.cc chunks/room.cc chunks/server_admin.cc
+  chunks/server_marks.cc chunks/server_ops.cc chunks/server_watch.cc chunks/set_copies.cc chunks/set_copies_fit.cc
+  chunks/set_copies_mark.cc chunks/surplus.cc chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc
+  chunks/unsynced.cc chunks/writers.cc
   backup/backup_ops.cc backup/backups.cc backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc
-  backup/replace_state.cc backup/restore.cc backup/write.cc
+  backup/restore.cc backup/write.cc
   check/by_server.cc check/check.cc check/check_ops.cc check/chunks.cc check/copies.cc check/directories.cc
   check/extents.cc check/inodes.cc check/links.cc check/orders.cc check/records.cc check/run.cc check/sessions.cc
   check/totals.cc check/unlinked.cc check/xattrs.cc

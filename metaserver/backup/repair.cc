@@ -9,10 +9,10 @@
 
 #include "common/os/files.h"
 #include "common/proto/record.pb.h"
-#include "metaserver/backup/replace_state.h"
 #include "metaserver/db/manifest.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/db/metadata_scrubber.h"
+#include "metaserver/db/replace_state.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/db/table_reader.h"

@@ -16,13 +16,13 @@
 #include "common/os/files.h"
 #include "common/proto/keys.pb.h"
 #include "common/proto/record.pb.h"
-#include "metaserver/backup/replace_state.h"
 #include "metaserver/db/metadata_format.h"
+#include "metaserver/db/put_record.h"
+#include "metaserver/db/replace_state.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/db/verified.h"
 #include "metaserver/standby/member_file.h"
-#include "metaserver/txn/batch.h"
 
 namespace shoal::meta {
 namespace {
@@ -279,19 +279,7 @@ class Restorer {
   pb::IdRanges ids_;
 };
 
-std::string DataDirectoryOf(const std::string& db) {
-  return Quoted(db.ends_with("/db") ? db.substr(0, db.size() - 3) : db);
-}
-
 }  // namespace
-
-std::string HowToRestore(const std::string& db) {
-  return fmt::format("restore a backup: shoal meta restore BACKUP --to {} --move-aside", DataDirectoryOf(db));
-}
-
-std::string HowToRepair(const std::string& db) {
-  return fmt::format("repair it with a backup: shoal meta repair BACKUP --dir {}", DataDirectoryOf(db));
-}
 
 Result<RestoreResult> Restore(const RestoreOptions& options) {
   Files& files = *options.files.files;

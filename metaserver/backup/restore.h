@@ -44,9 +44,4 @@ struct RestoreResult {
 // there), kWrongCluster, kCorrupt and kNotSupported of the backup.
 Result<RestoreResult> Restore(const RestoreOptions& options);
 
-// The way back from a state that can't be opened or read, as the end of an error's message. `db`: its directory.
-std::string HowToRestore(const std::string& db);
-// The same where only parts of it can't be read, or tables are missing.
-std::string HowToRepair(const std::string& db);
-
 }  // namespace shoal::meta

@@ -7,9 +7,9 @@
 
 #include "metaserver/check/invariants.h"
 #include "metaserver/db/metadata_format.h"
+#include "metaserver/db/put_record.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/db/verified.h"
-#include "metaserver/txn/batch.h"
 
 namespace shoal::meta {
 namespace {

@@ -9,8 +9,8 @@
 #include "metaserver/chunks/truncate.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
-#include "metaserver/namespace/ops/parts.h"
 #include "metaserver/namespace/permission.h"
+#include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
 
 namespace shoal::meta {

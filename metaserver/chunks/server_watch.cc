@@ -3,8 +3,8 @@
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/room.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/sessions.h"
-#include "metaserver/txn/mode.h"
 
 namespace shoal::meta {
 

@@ -16,14 +16,14 @@
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/uuid.h"
-#include "metaserver/backup/restore.h"
+#include "metaserver/db/advice.h"
 #include "metaserver/db/keys.h"
 #include "metaserver/db/log_check.h"
 #include "metaserver/db/manifest.h"
+#include "metaserver/db/put_record.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/db/verified.h"
-#include "metaserver/txn/batch.h"
 
 namespace shoal::meta {
 namespace {

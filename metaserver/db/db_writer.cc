@@ -8,7 +8,7 @@
 #include "common/base/log.h"
 #include "common/base/yielder.h"
 #include "common/os/durable_mark.h"
-#include "metaserver/backup/restore.h"
+#include "metaserver/db/advice.h"
 #include "metaserver/db/meta_env.h"
 
 namespace shoal::meta {

@@ -10,7 +10,7 @@
 #include "common/base/log.h"
 #include "common/os/files.h"
 #include "common/proto/record.pb.h"
-#include "metaserver/backup/restore.h"
+#include "metaserver/db/advice.h"
 #include "metaserver/db/log_reader.h"
 #include "metaserver/db/manifest.h"
 #include "metaserver/db/slice.h"

@@ -7,7 +7,7 @@
 #include <set>
 #include <vector>
 
-#include "metaserver/backup/restore.h"
+#include "metaserver/db/advice.h"
 #include "metaserver/db/log_reader.h"
 
 namespace shoal::meta {

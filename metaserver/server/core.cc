@@ -9,14 +9,14 @@
 #include "metaserver/backup/find.h"
 #include "metaserver/check/check_ops.h"
 #include "metaserver/db/metadata_scrubber.h"
-#include "metaserver/namespace/ops/ops.h"
+#include "metaserver/ops/ops.h"
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/client_ops.h"
 #include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/member_file.h"
 #include "metaserver/survey/events_ops.h"
-#include "metaserver/txn/mode.h"
 #include "metaserver/txn/primacy.h"
 
 namespace shoal::meta {

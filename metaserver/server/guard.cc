@@ -12,7 +12,7 @@
 #include "common/proto/standby.pb.h"
 #include "common/rpc/client_key.h"
 #include "metaserver/backup/find.h"
-#include "metaserver/backup/restore.h"
+#include "metaserver/db/advice.h"
 #include "metaserver/db/database.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/standby/etcd_directory.h"

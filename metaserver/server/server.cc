@@ -6,9 +6,9 @@
 #include "common/rpc/rpc.h"
 #include "metaserver/server/guard.h"
 #include "metaserver/server/roles.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/standby/etcd_directory.h"
 #include "metaserver/standby/member_file.h"
-#include "metaserver/txn/mode.h"
 
 namespace shoal {
 namespace {

@@ -4,7 +4,7 @@
 #include "common/proto/lease.pb.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/namespace/attr.h"
-#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/call_info.h"

@@ -19,7 +19,6 @@
 #include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/ids.h"
-#include "metaserver/txn/mode.h"
 
 namespace shoal::meta {
 namespace {

@@ -6,13 +6,13 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
-#include "metaserver/backup/replace_state.h"
+#include "metaserver/db/replace_state.h"
 #include "metaserver/db/state_db.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/standby/changes.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/member_file.h"
 #include "metaserver/standby/wire.h"
-#include "metaserver/txn/mode.h"
 
 namespace shoal::meta::standby {
 namespace {

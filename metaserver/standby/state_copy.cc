@@ -8,8 +8,8 @@
 #include "common/base/fault_point.h"
 #include "common/proto/admin.pb.h"
 #include "common/proto/record.pb.h"
-#include "metaserver/backup/replace_state.h"
 #include "metaserver/db/keys.h"
+#include "metaserver/db/replace_state.h"
 #include "metaserver/db/state_db.h"
 
 namespace shoal::meta::standby {

@@ -4,17 +4,17 @@
 
 #include "common/base/clock.h"
 #include "metaserver/backup/backups.h"
-#include "metaserver/backup/restore.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/db/advice.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/db/metadata_scrubber.h"
 #include "metaserver/events/top.h"
 #include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/survey/health.h"
 #include "metaserver/txn/background.h"
-#include "metaserver/txn/mode.h"
 #include "metaserver/txn/primacy.h"
 
 namespace shoal::meta {

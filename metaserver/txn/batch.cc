@@ -5,19 +5,13 @@
 
 #include "common/proto/record.pb.h"
 #include "metaserver/db/commit.h"
+#include "metaserver/db/put_record.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/txn/context.h"
 #include "metaserver/txn/primacy.h"
 
 namespace shoal::meta {
-
-void PutRecord(leveldb::WriteBatch* batch, const Key& key, const Message& record) {
-  static thread_local std::string scratch;
-  scratch.clear();
-  CHECK(record.AppendToString(&scratch));
-  batch->Put(SliceOf(key), scratch);
-}
 
 TxnId SubmitBatch(MetaContext& context, leveldb::WriteBatch* batch, bool patient) {
   TxnId txn = context.commit->Next();

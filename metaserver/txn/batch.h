@@ -12,7 +12,6 @@ namespace shoal::meta {
 
 struct MetaContext;
 
-void PutRecord(leveldb::WriteBatch* batch, const Key& key, const Message& record);
 // Adds the CommitRecord (with context.totals) and submits. The caller has brought the store up to date, or the
 // records are none that it caches.
 TxnId SubmitBatch(MetaContext& context, leveldb::WriteBatch* batch, bool patient = false);

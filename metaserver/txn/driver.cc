@@ -6,15 +6,16 @@
 
 #include "common/base/log.h"
 #include "common/rpc/methods.h"
+#include "metaserver/db/put_record.h"
 #include "metaserver/db/store.h"
 #include "metaserver/sessions/admission.h"
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/batch.h"
 #include "metaserver/txn/ids.h"
-#include "metaserver/txn/mode.h"
 
 namespace shoal::meta {
 void BusyTable::Clear(InodeId id) {

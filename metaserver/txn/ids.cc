@@ -7,6 +7,7 @@
 #include "common/proto/record.pb.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/db/keys.h"
+#include "metaserver/db/put_record.h"
 #include "metaserver/txn/batch.h"
 #include "metaserver/txn/driver.h"
 

@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 
 #include "metaserver/db/commit.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/ids.h"
-#include "metaserver/txn/mode.h"
 
 namespace shoal::meta {
 

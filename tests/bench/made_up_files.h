@@ -9,8 +9,8 @@
 #include "common/base/clock.h"
 #include "metaserver/db/database.h"
 #include "metaserver/db/keys.h"
+#include "metaserver/db/put_record.h"
 #include "metaserver/namespace/dentry.h"
-#include "metaserver/txn/batch.h"
 
 namespace shoal::meta {
 

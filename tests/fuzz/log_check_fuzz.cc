@@ -14,7 +14,7 @@
 #include "common/proto/record.pb.h"
 #include "metaserver/db/log_check.h"
 #include "metaserver/db/log_reader.h"
-#include "metaserver/txn/batch.h"
+#include "metaserver/db/put_record.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace shoal;

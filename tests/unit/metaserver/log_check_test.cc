@@ -8,7 +8,7 @@
 #include <fstream>
 
 #include "common/proto/record.pb.h"
-#include "metaserver/txn/batch.h"
+#include "metaserver/db/put_record.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {

@@ -1,4 +1,4 @@
-#include "metaserver/txn/mode.h"
+#include "metaserver/sessions/mode.h"
 
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/names.h"

@@ -4,8 +4,8 @@
 
 #include <fstream>
 
+#include "metaserver/db/put_record.h"
 #include "metaserver/namespace/dentry.h"
-#include "metaserver/txn/batch.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {

@@ -11,8 +11,8 @@
 
 #include "common/base/checksum.h"
 #include "common/proto/record.pb.h"
+#include "metaserver/db/put_record.h"
 #include "metaserver/db/state_db.h"
-#include "metaserver/txn/batch.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {

@@ -5,7 +5,7 @@
 #include <leveldb/write_batch.h>
 
 #include "common/proto/record.pb.h"
-#include "metaserver/txn/batch.h"
+#include "metaserver/db/put_record.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {

@@ -6,8 +6,8 @@
 #include "common/base/limits.h"
 #include "common/proto/admin.pb.h"
 #include "metaserver/db/commit.h"
+#include "metaserver/db/put_record.h"
 #include "metaserver/db/state_db.h"
-#include "metaserver/txn/batch.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 
 namespace shoal::meta {

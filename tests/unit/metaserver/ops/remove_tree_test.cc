@@ -2,7 +2,7 @@
 #include <map>
 
 #include "common/base/event_loop.h"
-#include "metaserver/namespace/ops/ops.h"
+#include "metaserver/ops/ops.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {

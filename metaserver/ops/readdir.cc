@@ -7,8 +7,8 @@
 #include "common/base/clock.h"
 #include "metaserver/db/store.h"
 #include "metaserver/namespace/attr.h"
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/txn/driver.h"
 

@@ -2,9 +2,9 @@
 #include <sys/stat.h>
 
 #include "metaserver/namespace/attr.h"
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/txn/context.h"
 

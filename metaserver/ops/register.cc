@@ -1,4 +1,4 @@
-#include "metaserver/namespace/ops/ops.h"
+#include "metaserver/ops/ops.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {

@@ -6,12 +6,12 @@
 #include <deque>
 #include <span>
 
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/mode.h"
 
 namespace shoal::meta {
 namespace {

@@ -1,4 +1,4 @@
-#include "metaserver/backup/replace_state.h"
+#include "metaserver/db/replace_state.h"
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>

@@ -1,4 +1,4 @@
-#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/ops/parts.h"
 
 #include <fmt/format.h>
 #include <linux/capability.h>
@@ -10,9 +10,9 @@
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/context.h"
-#include "metaserver/txn/mode.h"
 
 namespace shoal::meta {
 

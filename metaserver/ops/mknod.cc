@@ -2,8 +2,8 @@
 #include <linux/capability.h>
 #include <sys/stat.h>
 
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 
 namespace shoal::meta {
 

@@ -2,8 +2,8 @@
 #include <sys/stat.h>
 
 #include "common/base/limits.h"
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 #include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/context.h"
 

@@ -3,8 +3,8 @@
 
 #include "common/base/limits.h"
 #include "metaserver/namespace/attr.h"
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 
 namespace shoal::meta {
 

@@ -3,10 +3,10 @@
 
 #include "common/base/fault_point.h"
 #include "metaserver/namespace/attr.h"
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/txn/context.h"
 

@@ -1,6 +1,6 @@
 // GET_ATTR: the attributes of an inode. Whoever has its number may see them, as with fstat(2).
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 
 namespace shoal::meta {
 

@@ -4,9 +4,9 @@
 
 #include "common/cluster/posix_rules.h"
 #include "metaserver/namespace/file_flags.h"
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/context.h"

@@ -5,8 +5,8 @@
 
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 
 namespace shoal::meta {
 

@@ -4,10 +4,10 @@
 #include "common/base/limits.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 
 namespace shoal::meta {
 namespace {

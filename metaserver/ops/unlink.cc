@@ -3,9 +3,9 @@
 
 #include "common/base/fault_point.h"
 #include "metaserver/namespace/attr.h"
-#include "metaserver/namespace/ops/ops.h"
-#include "metaserver/namespace/ops/parts.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/ops/ops.h"
+#include "metaserver/ops/parts.h"
 
 namespace shoal::meta {
 
