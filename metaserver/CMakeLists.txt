@@ -4,14 +4,15 @@ add_library(shoal_metaserver STATIC
   db/gaps.cc db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
   db/metadata_format.cc db/metadata_scrubber.cc db/put_record.cc db/quiet_thread.cc db/reader_pool.cc
   db/replace_state.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
-  txn/background.cc txn/batch.cc txn/driver.cc txn/features.cc txn/ids.cc txn/turns.cc txn/view.cc
+  txn/applier.cc txn/background.cc txn/busy_table.cc txn/driver.cc txn/features.cc txn/fields.cc txn/ids.cc
+  txn/session_table.cc txn/turns.cc txn/view.cc
   events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
   events/top.cc
   namespace/acl.cc namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc
   namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
-  sessions/admission.cc sessions/client_keys.cc sessions/client_ops.cc sessions/hand_in.cc sessions/lease_ops.cc
-  sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc sessions/lock_table.cc
-  sessions/mode.cc sessions/sessions.cc
+  sessions/admission.cc sessions/client_keys.cc sessions/client_ops.cc sessions/hand_in.cc sessions/key_rights.cc
+  sessions/lease_ops.cc sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc
+  sessions/lock_table.cc sessions/mode.cc sessions/session_ops.cc sessions/sessions.cc
   ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc
   ops/readdir.cc ops/register.cc ops/remove_tree.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc
   ops/unlink.cc ops/xattr.cc
@@ -30,8 +31,8 @@ add_library(shoal_metaserver STATIC
   survey/chunk_check.cc survey/copies_count.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
   survey/health.cc survey/loss_watch.cc survey/placement_check.cc survey/repair_progress.cc survey/scrub_ops.cc
   survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
-  server/chunk_service.cc server/core.cc server/founding.cc server/front.cc server/guard.cc server/guard_watch.cc
-  server/inquiry.cc server/mark.cc server/roles.cc server/server.cc)
+  server/chunk_service.cc server/component_list.cc server/core.cc server/founding.cc server/front.cc server/guard.cc
+  server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc)
 # Not leveldb::leveldb: that target asks for the development files of snappy, too.
 target_link_libraries(shoal_metaserver PUBLIC shoal_common PRIVATE shoal_daemon shoal_report leveldb)
 shoal_precompile(shoal_metaserver <metaserver/txn/driver.h> <common/base/log.h> <map> <set>)

@@ -18,31 +18,26 @@ constexpr Duration kIdle = 60s, kBackupTick = 5s;
 
 }  // namespace
 
-BackupOps::BackupOps(MetaContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool)
-    : context_(context), db_(db), log_(log), pool_(pool) {}
+BackupOps::BackupOps(const Environment& env, Driver& driver, Commit& commit, leveldb::DB* db, const LogTracker& log,
+                     ReaderPool& pool)
+    : env_(env), driver_(driver), commit_(commit), db_(db), log_(log), pool_(pool) {}
 
 BackupOps::~BackupOps() {
   for (auto& [id, held] : held_) db_->ReleaseSnapshot(held.snapshot);
 }
 
 void BackupOps::Register() {
-  Driver& driver = *context_.driver;
-  driver.OnTask(pb::META_BACKUP_OPEN, this, &BackupOps::Open);
-  driver.OnTask(pb::META_BACKUP_READ, this, &BackupOps::Read);
-  driver.OnTask(pb::META_BACKUP_CLOSE, this, &BackupOps::Close);
+  driver_.OnTask(pb::META_BACKUP_OPEN, this, &BackupOps::Open);
+  driver_.OnTask(pb::META_BACKUP_READ, this, &BackupOps::Read);
+  driver_.OnTask(pb::META_BACKUP_CLOSE, this, &BackupOps::Close);
   Arm();
 }
 
 void BackupOps::Arm() {
-  timer_ = context_.loop.RunAfter(kBackupTick, [this] {
+  timer_ = env_.loop.RunAfter(kBackupTick, [this] {
     GiveUpIdle(kIdle);
     Arm();
   });
-}
-
-void BackupOps::Stop() {
-  timer_.reset();
-  GiveUpIdle(Duration{});
 }
 
 void BackupOps::GiveUpIdle(Duration idle) {
@@ -55,10 +50,10 @@ void BackupOps::GiveUpIdle(Duration idle) {
 }
 
 Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, pb::MetaBackupOpenResponse& response) {
-  OneShot<uint64_t> newest(context_.loop);
+  OneShot<uint64_t> newest(env_.loop);
   pool_.Run([this, &newest] {
-    const uint64_t number = NewestFile(*context_.options.files.files, log_.dir());
-    context_.loop.Post([&newest, number] { newest.Set(number); });
+    const uint64_t number = NewestFile(*env_.options.files.files, log_.dir());
+    env_.loop.Post([&newest, number] { newest.Set(number); });
   });
   response.set_newest_file(co_await newest);  // before the snapshot: that has all that is in these files
   if (held_.size() >= kMaxHeld) {
@@ -73,7 +68,7 @@ Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, 
   db_->GetApproximateSizes(&all, 1, &bytes);
   response.set_id(id);
   response.set_estimated_bytes(bytes);
-  LogInfo("a backup of the metadata as of transaction {} has started", context_.commit->logged().value);
+  LogInfo("a backup of the metadata as of transaction {} has started", commit_.logged().value);
   co_return TxnId();
 }
 
@@ -88,10 +83,10 @@ Task<Result<TxnId>> BackupOps::Read(CallInfo, const pb::MetaBackupReadRequest& r
   Held& held = it->second;  // stays while it is being read
   ++held.reading;
   using Piece = Result<pb::MetaBackupReadResponse>;
-  OneShot<Piece> done(context_.loop);
+  OneShot<Piece> done(env_.loop);
   pool_.Run([this, snapshot = held.snapshot, &request, &done] {
     auto piece = std::make_shared<Piece>(ReadBackupPiece(db_, snapshot, request.after()));
-    context_.loop.Post([&done, piece] { done.Set(std::move(*piece)); });
+    env_.loop.Post([&done, piece] { done.Set(std::move(*piece)); });
   });
   Piece read = co_await done;
   --held.reading;

@@ -6,7 +6,9 @@
 
 #include "common/proto/admin.pb.h"
 #include "metaserver/db/reader_pool.h"
+#include "metaserver/txn/component.h"
 #include "metaserver/txn/driver.h"
+#include "metaserver/txn/environment.h"
 
 namespace leveldb {
 class DB;
@@ -20,13 +22,13 @@ class LogTracker;
 // Holds LevelDB snapshots for those who read them, a few at a time; one that nobody has read from for a minute is given
 // up. Reading is done on the pool's thread, in pieces of about a megabyte, each by its first key: a piece can be asked
 // for again. Nothing waits for it. Namespace thread; owner: Core.
-class BackupOps {
+class BackupOps final : public Component {
  public:
-  BackupOps(MetaContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool);
-  ~BackupOps();  // nothing is being read
-  void Register();
-  // Gives up all that is not being read.
-  void Stop();
+  BackupOps(const Environment& env, Driver& driver, Commit& commit, leveldb::DB* db, const LogTracker& log,
+            ReaderPool& pool);
+  ~BackupOps() override;  // nothing is being read
+  void Register() override;
+  void Interrupt() override { timer_.reset(); }
 
  private:
   struct Held {
@@ -43,7 +45,9 @@ class BackupOps {
   void GiveUpIdle(Duration idle);
   void Arm();
 
-  MetaContext& context_;
+  const Environment& env_;
+  Driver& driver_;
+  Commit& commit_;
   leveldb::DB* db_;
   const LogTracker& log_;
   ReaderPool& pool_;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/backup/write.h"
@@ -22,17 +23,18 @@ constexpr Duration kLongestRetry = 300s, kShortestRetry = 1s;
 
 }  // namespace
 
-Backups::Backups(MetaContext& context, leveldb::DB* db, const LogTracker& log)
-    : context_(context),
+Backups::Backups(const Environment& env, Journal& journal, leveldb::DB* db, const LogTracker& log)
+    : env_(env),
+      journal_(journal),
       db_(db),
       log_(log),
-      files_(*context.options.files.files),
-      dir_(context.options.backup_dir),
-      started_ns_(context.now_ns()),
-      newest_gauge_(context.metrics.gauge("shoal_metaserver_backup_timestamp_seconds",
-                                          "When the metadata in the newest automatic backup was current, in seconds "
-                                          "since 1970; 0: there is none")),
-      failed_gauge_(context.metrics.gauge("shoal_metaserver_backup_failed", "1 if the last automatic backup failed")) {}
+      files_(*env.options.files.files),
+      dir_(env.options.backup_dir),
+      started_ns_(WallClock()),
+      newest_gauge_(env.metrics.gauge("shoal_metaserver_backup_timestamp_seconds",
+                                      "When the metadata in the newest automatic backup was current, in seconds "
+                                      "since 1970; 0: there is none")),
+      failed_gauge_(env.metrics.gauge("shoal_metaserver_backup_failed", "1 if the last automatic backup failed")) {}
 
 void Backups::Start() {
   if (!dir_.empty()) thread_.Start([this] { Run(); });
@@ -46,14 +48,14 @@ void Backups::SetKept(std::vector<FoundBackup> kept) {
 
 void Backups::Run() {
   if (!thread_.Rest(kFirstBackup)) return;
-  if (Result<std::vector<FoundBackup>> kept = FindBackups(files_, dir_, context_.rpc.cluster_uuid))
+  if (Result<std::vector<FoundBackup>> kept = FindBackups(files_, dir_, env_.rpc.cluster_uuid))
     SetKept(std::move(*kept));
   while (!thread_.stopping()) {
     if (const Duration left = UntilNext(); left > Duration{}) {
       thread_.Rest(std::min(left, kLookAgain));
       continue;
     }
-    const int64_t now = context_.now_ns();
+    const int64_t now = WallClock();
     Status made = MakeOne();
     if (!made && made.error().code == ErrorCode::kCancelled) return;
     Note(made);
@@ -65,11 +67,11 @@ void Backups::Run() {
 }
 
 Duration Backups::UntilNext() const {
-  const Duration every = context_.options.backup_every;
+  const Duration every = env_.options.backup_every;
   std::lock_guard lock(mutex_);
   const Duration pause = failed_ns_ ? std::clamp<Duration>(every / 12, kShortestRetry, kLongestRetry) : every;
   const int64_t last = failed_ns_ ? failed_ns_ : std::max(tried_ns_, kept_.empty() ? 0 : kept_.back().header.time_ns);
-  const Duration since = std::chrono::nanoseconds(context_.now_ns() - last);
+  const Duration since = std::chrono::nanoseconds(WallClock() - last);
   return last == 0 || since < Duration{} ? Duration{} : pause - since;  // less than none: the clock was set back
 }
 
@@ -78,11 +80,11 @@ Status Backups::MakeOne() {
   if (!there && there.error().code == ErrorCode::kNotFound)
     return Fail(ErrorCode::kNotFound, dir_ + " does not exist: create it, or mount what belongs there");
   std::vector<std::string> partial;
-  TRY_ASSIGN(std::vector<FoundBackup> before, FindBackups(files_, dir_, context_.rpc.cluster_uuid, &partial));
+  TRY_ASSIGN(std::vector<FoundBackup> before, FindBackups(files_, dir_, env_.rpc.cluster_uuid, &partial));
   for (const std::string& path : partial) {  // of a process that was killed
     TRY(files_.Unlink(path));
   }
-  BackupSource source{.time_ns = context_.now_ns(), .newest_file = NewestFile(files_, log_.dir()), .automatic = true};
+  BackupSource source{.time_ns = WallClock(), .newest_file = NewestFile(files_, log_.dir()), .automatic = true};
   const HeldSnapshot snapshot(db_);
   SteadyTime begun = std::chrono::steady_clock::now();
   source.read = [&](const std::string& after) { return ReadBackupPiece(db_, snapshot.get(), after); };
@@ -92,12 +94,12 @@ Status Backups::MakeOne() {
     return go_on ? Status() : Fail(ErrorCode::kCancelled, "the metaserver is stopping");
   };
   BackupHeader name;
-  name.cluster_uuid = context_.rpc.cluster_uuid;
+  name.cluster_uuid = env_.rpc.cluster_uuid;
   name.time_ns = source.time_ns;
   TRY_ASSIGN(WrittenBackup written, WriteBackup(files_, dir_ + "/" + AutomaticName(name), source));
   LogInfo("the metadata was backed up to {}/{}: {} records as of transaction {}", dir_, AutomaticName(name),
           written.trailer.records, written.header.txn);
-  TRY_ASSIGN(std::vector<FoundBackup> kept, FindBackups(files_, dir_, context_.rpc.cluster_uuid));
+  TRY_ASSIGN(std::vector<FoundBackup> kept, FindBackups(files_, dir_, env_.rpc.cluster_uuid));
   DeleteOldest(source.time_ns, &kept);
   SetKept(std::move(kept));
   return {};
@@ -105,7 +107,7 @@ Status Backups::MakeOne() {
 
 // All but so many, and never the one that was made a moment ago, whatever the clock said before.
 void Backups::DeleteOldest(int64_t newest_ns, std::vector<FoundBackup>* kept) const {
-  const size_t keep = std::max(1u, context_.options.backup_keep);
+  const size_t keep = std::max(1u, env_.options.backup_keep);
   size_t surplus = kept->size() > keep ? kept->size() - keep : 0;
   std::erase_if(*kept, [&](const FoundBackup& one) {
     if (surplus == 0 || one.header.time_ns == newest_ns) return false;
@@ -128,7 +130,7 @@ void Backups::Note(const Status& made) {
   Event event{.kind = made ? EventKind::kBackupMade : EventKind::kBackupFailed,
               .text = made ? "a backup of the metadata was written to " + dir_
                            : "the metadata could not be backed up: " + made.error().message};
-  context_.loop.Post([this, event = std::move(event)] { context_.journal->Note(event); });
+  env_.loop.Post([this, event = std::move(event)] { journal_.Note(event); });
 }
 
 std::string Backups::NameIn(std::string message) const {
@@ -138,11 +140,11 @@ std::string Backups::NameIn(std::string message) const {
 
 void Backups::Fill(pb::BackupState* out) const {
   if (dir_.empty()) return;
-  const Duration every = context_.options.backup_every;
+  const Duration every = env_.options.backup_every;
   std::lock_guard lock(mutex_);
   out->set_directory(dir_);
   out->set_every_ms(static_cast<uint64_t>(every / 1ms));
-  out->set_keep(std::max(1u, context_.options.backup_keep));
+  out->set_keep(std::max(1u, env_.options.backup_keep));
   out->set_backups(static_cast<uint32_t>(kept_.size()));
   int64_t newest_ns = started_ns_;
   if (!kept_.empty()) {
@@ -154,7 +156,7 @@ void Backups::Fill(pb::BackupState* out) const {
   }
   out->set_failed_ns(failed_ns_);
   out->set_failure(failure_);
-  out->set_late(std::chrono::nanoseconds(context_.now_ns() - newest_ns) > 2 * every + kLookAgain);
+  out->set_late(std::chrono::nanoseconds(WallClock() - newest_ns) > 2 * every + kLookAgain);
 }
 
 }  // namespace shoal::meta

@@ -8,7 +8,7 @@
 #include "common/base/metrics.h"
 #include "metaserver/backup/find.h"
 #include "metaserver/db/quiet_thread.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/environment.h"
 
 namespace leveldb {
 class DB;
@@ -19,6 +19,7 @@ class BackupState;
 
 namespace shoal::meta {
 
+class Journal;
 class LogTracker;
 
 // Writes a backup of a snapshot every so often (MetaServerOptions::backup_...), as `shoal meta backup` does, and
@@ -27,7 +28,7 @@ class LogTracker;
 // it, and rests half of the time. Owner: Core; Start and Stop are called on a plain thread, all else on any.
 class Backups {
  public:
-  Backups(MetaContext& context, leveldb::DB* db, const LogTracker& log);
+  Backups(const Environment& env, Journal& journal, leveldb::DB* db, const LogTracker& log);
   void Start();
   void Stop() { thread_.Stop(); }
   void Fill(pb::BackupState* out) const;
@@ -42,7 +43,8 @@ class Backups {
   void Note(const Status& made);
   void SetKept(std::vector<FoundBackup> kept);
 
-  MetaContext& context_;
+  const Environment& env_;
+  Journal& journal_;
   leveldb::DB* db_;
   const LogTracker& log_;
   Files& files_;

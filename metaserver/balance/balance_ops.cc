@@ -1,6 +1,7 @@
 // REBALANCE: what operators ask and say.
 #include <algorithm>
 
+#include "common/base/clock.h"
 #include "common/cluster/states.h"
 #include "metaserver/balance/balancer.h"
 #include "metaserver/chunks/chunkservers.h"
@@ -49,7 +50,7 @@ Task<Status> Balancer::Change(const pb::RebalanceRequest* request) {
     settings.set_stopped(!start);
     settings.clear_finish_by_ns();
     if (start && request->finish_by_seconds()) {
-      settings.set_finish_by_ns(now_ns_() + static_cast<int64_t>(request->finish_by_seconds()) * 1'000'000'000);
+      settings.set_finish_by_ns(WallClock() + static_cast<int64_t>(request->finish_by_seconds()) * 1'000'000'000);
     }
   }
   const bool was_stopped = settings_.stopped();
@@ -109,7 +110,7 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
 
 bool Balancer::IsLate() const {
   if (!settings_.finish_by_ns() || mover_.idle()) return false;
-  double left = static_cast<double>(settings_.finish_by_ns() - now_ns_()) / 1e9;
+  double left = static_cast<double>(settings_.finish_by_ns() - WallClock()) / 1e9;
   return left <= 0 || static_cast<double>(mover_.RateFor(left)) > kMostOfOneServer || mover_.TimeLeft() > left;
 }
 

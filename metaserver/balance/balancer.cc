@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <ctime>
 
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/repair.h"
@@ -30,7 +31,7 @@ size_t Mix(size_t hash, size_t value) { return (hash ^ value) * 0x9e3779b97f4a7c
 
 Balancer::Balancer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store,
                    Commit& commit, Journal& journal, const Totals& totals, const uint32_t& default_copies,
-                   const std::function<int64_t()>& now_ns, Chunkservers& servers, Repairer& repairer, Mover& mover)
+                   Chunkservers& servers, Repairer& repairer, Mover& mover)
     : background_(background),
       options_(options),
       driver_(driver),
@@ -39,7 +40,6 @@ Balancer::Balancer(Background& background, const MetaServerOptions& options, Dri
       journal_(journal),
       totals_(totals),
       default_copies_(default_copies),
-      now_ns_(now_ns),
       servers_(servers),
       repairer_(repairer),
       mover_(mover),
@@ -63,7 +63,7 @@ Task<Status> Balancer::Start() {
 uint64_t Balancer::Rate() const {
   uint64_t rate = settings_.rate() ? settings_.rate() : kDefaultRate;
   if (!settings_.finish_by_ns()) return rate;
-  double left = kHurry * static_cast<double>(settings_.finish_by_ns() - now_ns_()) / 1e9;
+  double left = kHurry * static_cast<double>(settings_.finish_by_ns() - WallClock()) / 1e9;
   return std::max(rate, mover_.RateFor(left));
 }
 
@@ -107,7 +107,7 @@ bool Balancer::IsDraining() const {
 
 bool Balancer::InWindow() const {
   if (!settings_.has_window() || asked_) return true;
-  time_t now = static_cast<time_t>(now_ns_() / 1'000'000'000);
+  time_t now = static_cast<time_t>(WallClock() / 1'000'000'000);
   tm local{};
   ::localtime_r(&now, &local);
   auto minute = static_cast<uint32_t>(local.tm_hour * 60 + local.tm_min);

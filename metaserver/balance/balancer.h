@@ -12,7 +12,7 @@
 #include "metaserver/db/options.h"
 #include "metaserver/db/walk_thread.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 
@@ -31,8 +31,8 @@ class Repairer;
 class Balancer {
  public:
   Balancer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Commit& commit,
-           Journal& journal, const Totals& totals, const uint32_t& default_copies,
-           const std::function<int64_t()>& now_ns, Chunkservers& servers, Repairer& repairer, Mover& mover);
+           Journal& journal, const Totals& totals, const uint32_t& default_copies, Chunkservers& servers,
+           Repairer& repairer, Mover& mover);
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   void Register();
   // Loads the settings.
@@ -76,7 +76,6 @@ class Balancer {
   Journal& journal_;
   const Totals& totals_;
   const uint32_t& default_copies_;
-  const std::function<int64_t()>& now_ns_;
   Chunkservers& servers_;
   Repairer& repairer_;
   Mover& mover_;

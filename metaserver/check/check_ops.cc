@@ -25,34 +25,33 @@ void RemoveOldScratch(const std::string& dir) {
 
 }  // namespace
 
-CheckOps::CheckOps(MetaContext& context, leveldb::DB* db) : context_(context), db_(db) {}
+CheckOps::CheckOps(const Environment& env, Driver& driver, leveldb::DB* db) : env_(env), driver_(driver), db_(db) {}
 
 CheckOps::~CheckOps() { pool_.Stop(); }
 
 void CheckOps::Register() {
-  Driver& driver = *context_.driver;
-  driver.OnTask(pb::META_CHECK_START, this, &CheckOps::Start);
-  driver.OnTask(pb::META_CHECK_POLL, this, &CheckOps::Poll);
-  driver.OnTask(pb::META_CHECK_STOP, this, &CheckOps::End);
-  RemoveOldScratch(context_.options.data_dir);
+  driver_.OnTask(pb::META_CHECK_START, this, &CheckOps::Begin);
+  driver_.OnTask(pb::META_CHECK_POLL, this, &CheckOps::Poll);
+  driver_.OnTask(pb::META_CHECK_STOP, this, &CheckOps::End);
+  RemoveOldScratch(env_.options.data_dir);
   pool_.Run([] { ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice); });
   Arm();
 }
 
 void CheckOps::Arm() {
-  timer_ = context_.loop.RunAfter(kCheckTick, [this] {
+  timer_ = env_.loop.RunAfter(kCheckTick, [this] {
     bool abandoned = check_ && !check_->done && std::chrono::steady_clock::now() - check_->asked > kAbandoned;
     if (abandoned) check_->progress.stop = true;
     Arm();
   });
 }
 
-void CheckOps::Stop() {
+void CheckOps::Interrupt() {
   timer_.reset();
   if (check_) check_->progress.stop = true;
 }
 
-Task<Result<TxnId>> CheckOps::Start(CallInfo, const pb::MetaCheckStartRequest&, pb::MetaCheckStartResponse& response) {
+Task<Result<TxnId>> CheckOps::Begin(CallInfo, const pb::MetaCheckStartRequest&, pb::MetaCheckStartResponse& response) {
   if (check_ && !check_->done) {
     co_return Fail(ErrorCode::kBusy, "another check of the metadata is running: try again later");
   }
@@ -61,17 +60,17 @@ Task<Result<TxnId>> CheckOps::Start(CallInfo, const pb::MetaCheckStartRequest&, 
   check_->id = random() | 1;
   check_->asked = std::chrono::steady_clock::now();
   response.set_id(check_->id);
-  context_.driver->Spawn(Run(check_));
+  driver_.Spawn(Run(check_));
   co_return TxnId();
 }
 
 Task<void> CheckOps::Run(std::shared_ptr<Check> check) {
-  OneShot<Result<CheckResult>> done(context_.loop);
+  OneShot<Result<CheckResult>> done(env_.loop);
   const leveldb::Snapshot* snapshot = db_->GetSnapshot();
   pool_.Run([this, snapshot, check, &done] {
     auto result = std::make_shared<Result<CheckResult>>(
-        CheckState(db_, snapshot, context_.options.data_dir, check->progress, context_.hash_bits));
-    context_.loop.Post([&done, result] { done.Set(std::move(*result)); });
+        CheckState(db_, snapshot, env_.options.data_dir, check->progress, env_.options.dentry_hash_bits));
+    env_.loop.Post([&done, result] { done.Set(std::move(*result)); });
   });
   Result<CheckResult> result = co_await done;
   db_->ReleaseSnapshot(snapshot);

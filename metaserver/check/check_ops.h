@@ -7,19 +7,21 @@
 #include "common/proto/admin.pb.h"
 #include "metaserver/check/check.h"
 #include "metaserver/db/reader_pool.h"
+#include "metaserver/txn/component.h"
 #include "metaserver/txn/driver.h"
+#include "metaserver/txn/environment.h"
 
 namespace shoal::meta {
 
 // One check at a time, of a snapshot, on a thread of its own with low priority. It ends when nobody has asked for a
 // minute. Namespace thread; owner: Core.
-class CheckOps {
+class CheckOps final : public Component {
  public:
-  CheckOps(MetaContext& context, leveldb::DB* db);
-  ~CheckOps();
-  void Register();
+  CheckOps(const Environment& env, Driver& driver, leveldb::DB* db);
+  ~CheckOps() override;
+  void Register() override;
   // Tells the check under way to end. Its task is the driver's.
-  void Stop();
+  void Interrupt() override;
 
  private:
   // One check: shared by its thread and who asks for it.
@@ -30,14 +32,15 @@ class CheckOps {
     std::optional<Result<CheckResult>> result;
     SteadyTime asked;
   };
-  Task<Result<TxnId>> Start(CallInfo info, const pb::MetaCheckStartRequest& request,
+  Task<Result<TxnId>> Begin(CallInfo info, const pb::MetaCheckStartRequest& request,
                             pb::MetaCheckStartResponse& response);
   Task<Result<TxnId>> Poll(CallInfo info, const pb::MetaCheckPollRequest& request, pb::MetaCheckPollResponse& response);
   Task<Result<TxnId>> End(CallInfo info, const pb::MetaCheckStopRequest& request, pb::MetaCheckStopResponse& response);
   Task<void> Run(std::shared_ptr<Check> check);
   void Arm();
 
-  MetaContext& context_;
+  const Environment& env_;
+  Driver& driver_;
   leveldb::DB* db_;
   ReaderPool pool_{1};
   std::shared_ptr<Check> check_;  // the last one

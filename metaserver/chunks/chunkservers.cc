@@ -6,12 +6,10 @@
 
 namespace shoal::meta {
 
-Chunkservers::Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started,
-                           const std::function<int64_t()>& now_ns)
+Chunkservers::Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started)
     : background_(background),
       options_(options),
       started_(started),
-      now_ns_(now_ns),
       registry_(options.server_lease, options.server_lease_margin),
       rng_(std::random_device()()) {}
 

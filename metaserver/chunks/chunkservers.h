@@ -8,6 +8,7 @@
 #include <memory>
 #include <random>
 
+#include "common/base/clock.h"
 #include "metaserver/chunks/reach.h"
 #include "metaserver/chunks/redundancy.h"
 #include "metaserver/chunks/registry.h"
@@ -22,8 +23,7 @@ struct KnownDamage;
 class Chunkservers {
  public:
   // `started`: when this metaserver did. `now_ns`: the wall clock.
-  Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started,
-               const std::function<int64_t()>& now_ns);
+  Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started);
 
   ServerRegistry& registry() { return registry_; }
   const ServerRegistry& registry() const { return registry_; }
@@ -34,7 +34,7 @@ class Chunkservers {
   bool IsLive(uint32_t server) const { return registry_.IsLive(ServerId(server), BootNow()); }
   bool IsDead(uint32_t server) const { return registry_.State(ServerId(server), BootNow()) == ServerState::kDead; }
   // It may be away for now: its chunks are not copied elsewhere.
-  bool InMaintenance(const ServerEntry& entry) const { return now_ns_() < entry.marks.maintenance_ns; }
+  bool InMaintenance(const ServerEntry& entry) const { return WallClock() < entry.marks.maintenance_ns; }
   // Nobody counts on it any more: it was removed, or has been dead for longer than the grace.
   bool IsGone(uint32_t server) const;
   Presence PresenceOf(uint32_t server, BootTime now) const;
@@ -81,7 +81,6 @@ class Chunkservers {
   Background& background_;
   const MetaServerOptions& options_;
   const SteadyTime started_;
-  const std::function<int64_t()>& now_ns_;
   ServerRegistry registry_;
   Reach reach_;
   std::mt19937_64 rng_;

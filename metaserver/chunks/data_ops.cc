@@ -283,7 +283,6 @@ Status DataOps::DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk,
   for (const pb::ReplicaRecord& r : record.replicas()) view.Delete(ByServerKey(ServerId(r.server()), chunk));
   view.Delete(ChunkKey(chunk));
   view.Delete(ExtentKey(id, index));
-  view.stats().chunks--;
   auto* inode = view.MutableInode(id);
   inode->set_extents(inode->extents() - 1);
   return {};
@@ -327,7 +326,7 @@ Status DataOps::Place(View& view, uint32_t copies, std::vector<ServerId>* out) {
 
 // When a chunk is made, by the clock here and not a client's: recoveries compare it with the starts of chunkservers.
 int64_t DataOps::CreatedNs(const View& view) const {
-  const int64_t now = now_ns_();
+  const int64_t now = WallClock();
   if (!view.again()) return now;
   const std::chrono::nanoseconds up = std::chrono::steady_clock::now() - started_;
   return std::min(view.now_ns(), now - up.count());  // before this start
@@ -364,7 +363,6 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
   auto* changed = view.MutableInode(id);
   bool first = changed->extents() == 0;
   changed->set_extents(changed->extents() + 1);
-  view.stats().chunks++;
   TRY(FillFor(view, caller, id, chunk, index, *record, lease, out));
   choice_.chunk = chunk;
   view.OnApplied([this, id, index, first, choice = choice_, servers = std::move(servers)](TxnId) {
@@ -467,7 +465,7 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   TRY(NoteChunks(view, request, std::max(end, inode->size())));
   auto* changed = view.MutableInode(id);
   changed->set_written_chunks(changed->written_chunks() + newly_written);
-  if (end > changed->size()) SetSize(view, changed, end);
+  if (end > changed->size()) changed->set_size(end);
   if (newly_written > 0)
     view.OnApplied(
         [this, session = view.session(), size = changed->size()](TxnId) { chains_.Wrote(session, size, Now()); });

@@ -8,7 +8,7 @@
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/unsynced.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 
@@ -29,9 +29,9 @@ class DataOps {
  public:
   DataOps(Background& background, Driver& driver, Store& store, Commit& commit, Sessions& sessions, Leases& leases,
           ClientKeys& client_keys, const Life& life, const uint32_t& default_copies, SteadyTime started,
-          const std::function<int64_t()>& now_ns, Chunkservers& servers, const KnownDamage& damage, Choices& choices,
-          ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery, Repairer& repairer,
-          RoomMaker& room_maker, Truncator& truncator)
+          Chunkservers& servers, const KnownDamage& damage, Choices& choices, ChunkRecords& records,
+          const ChunkWriters& writers, Recovery& recovery, Repairer& repairer, RoomMaker& room_maker,
+          Truncator& truncator)
       : background_(background),
         driver_(driver),
         store_(store),
@@ -42,7 +42,6 @@ class DataOps {
         life_(life),
         default_copies_(default_copies),
         started_(started),
-        now_ns_(now_ns),
         servers_(servers),
         damage_(damage),
         choices_(choices),
@@ -112,7 +111,6 @@ class DataOps {
   const Life& life_;
   const uint32_t& default_copies_;
   const SteadyTime started_;
-  const std::function<int64_t()>& now_ns_;
   Chunkservers& servers_;
   const KnownDamage& damage_;
   Choices& choices_;

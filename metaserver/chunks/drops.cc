@@ -105,7 +105,7 @@ bool DropSender::NearlyFull(ServerId server) const {
 Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass) {
   const bool hurry = NearlyFull(server);
   const Duration delay = options_.drop_delay;
-  const int64_t due = now_ns_() - (hurry ? delay / 10 : delay).count();
+  const int64_t due = WallClock() - (hurry ? delay / 10 : delay).count();
   Missed existing;
   if (pass->held || std::ranges::any_of(*orders, [](const Order& order) { return order.record.was_member(); })) {
     CO_TRY_ASSIGN(existing, co_await Existing(server, orders));

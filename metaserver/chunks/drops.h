@@ -6,7 +6,7 @@
 
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 
@@ -28,15 +28,13 @@ struct ChunkMetrics;
 class DropSender {
  public:
   DropSender(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Commit& commit,
-             const Life& life, const std::function<int64_t()>& now_ns, Chunkservers& servers, ChunkMetrics& counters,
-             BadReplicas& bad, Repairer& repairer)
+             const Life& life, Chunkservers& servers, ChunkMetrics& counters, BadReplicas& bad, Repairer& repairer)
       : background_(background),
         options_(options),
         driver_(driver),
         store_(store),
         commit_(commit),
         life_(life),
-        now_ns_(now_ns),
         servers_(servers),
         counters_(counters),
         bad_(bad),
@@ -85,7 +83,6 @@ class DropSender {
   Store& store_;
   Commit& commit_;
   const Life& life_;
-  const std::function<int64_t()>& now_ns_;
   Chunkservers& servers_;
   ChunkMetrics& counters_;
   BadReplicas& bad_;

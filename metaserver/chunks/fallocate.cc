@@ -57,7 +57,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
       TRY(truncator_.ClearEnd(view, id));
     }
     auto* changed = view.MutableInode(id);
-    if (!keep_size && end > changed->size()) SetSize(view, changed, end);
+    if (!keep_size && end > changed->size()) changed->set_size(end);
     TouchModified(changed, view.now_ns());
     if (!IsCapable(request.caller(), CAP_FSETID)) ClearSetIds(request.caller(), changed);
     response.Clear();

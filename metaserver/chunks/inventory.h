@@ -10,7 +10,7 @@
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/unknown.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 

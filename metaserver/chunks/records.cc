@@ -68,7 +68,6 @@ Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
       PutDrop(view, chunk, replica, record->version());
     }
     view.Delete(ChunkKey(chunk));
-    view.stats().chunks--;
     view.OnApplied([this, chunk](TxnId) { damage_.lost_blocks.erase(chunk); });
   }
   view.Delete(ExtentKey(id, index));
@@ -80,11 +79,6 @@ Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
     changed->set_blocks(changed->blocks() - std::min(changed->blocks(), blocks));
   }
   return {};
-}
-
-void SetSize(View& view, pb::InodeRecord* inode, uint64_t size) {
-  view.stats().file_bytes += static_cast<int64_t>(size) - static_cast<int64_t>(inode->size());
-  inode->set_size(size);
 }
 
 Status CountBlocks(View& view, ChunkId id, std::optional<uint32_t> blocks) {

@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
@@ -51,7 +51,6 @@ class ChunkRecords {
 };
 
 // Part of an operation, as the next.
-void SetSize(View& view, pb::InodeRecord* inode, uint64_t size);
 // How many blocks of the chunk have data, as a server has told (nothing: that is not known), in its record and its
 // file's. One that is only allocated is not counted.
 Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);

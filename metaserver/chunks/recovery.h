@@ -10,7 +10,7 @@
 #include "metaserver/chunks/roll_call.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 

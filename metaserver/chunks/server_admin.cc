@@ -1,5 +1,6 @@
 #include "metaserver/chunks/server_admin.h"
 
+#include "common/base/clock.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/health.h"
 #include "metaserver/chunks/repair.h"
@@ -140,7 +141,7 @@ Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId
       if (request->seconds() == 0 || request->seconds() > kLongestMaintenance) {
         co_return Fail(ErrorCode::kInvalidArgument, "maintenance must last from one second to seven days");
       }
-      int64_t now = now_ns_(), until = now + static_cast<int64_t>(request->seconds()) * 1'000'000'000;
+      int64_t now = WallClock(), until = now + static_cast<int64_t>(request->seconds()) * 1'000'000'000;
       edit = [now, until](pb::ServerRecord* record) {
         record->set_maintenance_since_ns(now);
         record->set_maintenance_ns(until);
@@ -164,7 +165,7 @@ Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId
     case pb::ChangeServerRequest::DRAIN:
     case pb::ChangeServerRequest::UNDRAIN: {
       CO_TRY(CheckDisk(server, request->disk()));
-      edit = [request, now = now_ns_()](pb::ServerRecord* record) { SetDraining(*request, now, record); };
+      edit = [request, now = WallClock()](pb::ServerRecord* record) { SetDraining(*request, now, record); };
       event.kind = EventKind::kServerDraining;
       event.text =
           fmt::format("chunkserver {}{} {}", name, request->disk().empty() ? "" : ":" + request->disk(),

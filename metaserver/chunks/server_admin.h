@@ -22,14 +22,12 @@ Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name);
 class ServerAdmin {
  public:
   ServerAdmin(Background& background, Driver& driver, Store& store, Journal& journal, ClientKeys& client_keys,
-              const std::function<int64_t()>& now_ns, Chunkservers& servers, const KnownDamage& damage,
-              Repairer& repairer)
+              Chunkservers& servers, const KnownDamage& damage, Repairer& repairer)
       : background_(background),
         driver_(driver),
         store_(store),
         journal_(journal),
         client_keys_(client_keys),
-        now_ns_(now_ns),
         servers_(servers),
         damage_(damage),
         repairer_(repairer) {}
@@ -58,7 +56,6 @@ class ServerAdmin {
   Store& store_;
   Journal& journal_;
   ClientKeys& client_keys_;
-  const std::function<int64_t()>& now_ns_;
   Chunkservers& servers_;
   const KnownDamage& damage_;
   Repairer& repairer_;

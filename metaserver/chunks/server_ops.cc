@@ -1,5 +1,6 @@
 #include "metaserver/chunks/server_ops.h"
 
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/os/host_name.h"
 #include "common/proto/marks.pb.h"
@@ -317,7 +318,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   bool restarted = servers_.registry().Register(std::move(entry), connection, BootNow());
   NoteReach(*id, reached);
   if (!reached) background_.Spawn(ConnectBackLater(*id, connection, request.address(), request.server_uuid()));
-  if (restarted) servers_.registry().Find(*id)->restarted_ns = now_ns_();
+  if (restarted) servers_.registry().Find(*id)->restarted_ns = WallClock();
   journal_.Note({.kind = EventKind::kServerUp,
                  .text = fmt::format("chunkserver {} ({}) registered from {}{}", id->value, request.name(),
                                      connection->peer_host(), restarted ? ", after a restart" : ""),

@@ -10,7 +10,7 @@
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::pb {
 class DiskMark;
@@ -36,8 +36,8 @@ class ServerOps {
  public:
   ServerOps(Background& background, const MetaServerOptions& options, RpcContext& rpc, Driver& driver, Store& store,
             Commit& commit, Journal& journal, Top& top, HandIn& hand_in, ClientKeys& client_keys, const Life& life,
-            const std::function<int64_t()>& now_ns, Chunkservers& servers, ChunkMetrics& counters, Recovery& recovery,
-            BadReplicas& bad, Repairer& repairer, DropSender& drops)
+            Chunkservers& servers, ChunkMetrics& counters, Recovery& recovery, BadReplicas& bad, Repairer& repairer,
+            DropSender& drops)
       : background_(background),
         options_(options),
         rpc_(rpc),
@@ -49,7 +49,6 @@ class ServerOps {
         hand_in_(hand_in),
         client_keys_(client_keys),
         life_(life),
-        now_ns_(now_ns),
         servers_(servers),
         counters_(counters),
         recovery_(recovery),
@@ -95,7 +94,6 @@ class ServerOps {
   HandIn& hand_in_;
   ClientKeys& client_keys_;
   const Life& life_;
-  const std::function<int64_t()>& now_ns_;
   Chunkservers& servers_;
   ChunkMetrics& counters_;
   Recovery& recovery_;

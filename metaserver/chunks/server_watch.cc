@@ -51,6 +51,7 @@ void ServerWatch::LookAtRoom() {
   // Any directory may want more copies than the root.
   const bool spacious = commit_.health().has_value() && IsRoomSure(SureRooms(servers_), servers_.MinCopies(UINT32_MAX),
                                                                    needed(gathered), needed(kUnheard));
-  if (std::exchange(spacious_, spacious) != spacious) mode_.Changed();
+  spacious_ = spacious;
+  mode_.SetSpacious(spacious);
 }
 }  // namespace shoal::meta

@@ -41,7 +41,7 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
     if (size == old_size) return {};
     TRY(CutTail(view, id));
     TRY(ClearEnd(view, id));
-    SetSize(view, view.MutableInode(id), size);
+    view.MutableInode(id)->set_size(size);
     return {};
   }
   if (inode->extents() > 0) {
@@ -67,7 +67,7 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
       return view.Require([this, id, size]() -> Task<Status> { return RunJob(id, size, false); });
     }
   }
-  SetSize(view, view.MutableInode(id), size);
+  view.MutableInode(id)->set_size(size);
   return {};
 }
 
@@ -365,7 +365,7 @@ Status Truncator::Commit(View& view, const Job& job) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(job.id));
   if (inode && inode->size() > job.intent.size()) {
     auto* changed = view.MutableInode(job.id);
-    SetSize(view, changed, job.intent.size());
+    changed->set_size(job.intent.size());
     changed->set_mtime_ns(view.now_ns());
     changed->set_ctime_ns(view.now_ns());
     changed->set_change(changed->change() + 1);

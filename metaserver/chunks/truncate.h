@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/records.h"
@@ -96,7 +97,7 @@ Status UnknownReplicas::Drop(View& view, const Key& key, int64_t before_ns, size
 
 Task<Status> UnknownReplicas::DropExpired() {
   if (options_.keep_unknown == Duration{}) co_return Status();
-  int64_t before = now_ns_() - options_.keep_unknown.count();
+  int64_t before = WallClock() - options_.keep_unknown.count();
   Store::ScanOptions options;
   options.start = Key(KeyKind::kUnknown);
   options.end = options.start.PrefixEnd();

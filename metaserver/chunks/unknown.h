@@ -7,7 +7,7 @@
 #include "metaserver/chunks/damage.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 
@@ -35,14 +35,13 @@ bool HasGoodReplica(const Chunkservers& servers, const KnownDamage& damage, cons
 class UnknownReplicas {
  public:
   UnknownReplicas(Background& background, const MetaServerOptions& options, Driver& driver, Store& store,
-                  const Life& life, const std::function<int64_t()>& now_ns, Chunkservers& servers,
-                  const KnownDamage& damage, ChunkRecords& records, Reconciler& reconciler)
+                  const Life& life, Chunkservers& servers, const KnownDamage& damage, ChunkRecords& records,
+                  Reconciler& reconciler)
       : background_(background),
         options_(options),
         driver_(driver),
         store_(store),
         life_(life),
-        now_ns_(now_ns),
         servers_(servers),
         damage_(damage),
         records_(records),
@@ -66,7 +65,6 @@ class UnknownReplicas {
   Driver& driver_;
   Store& store_;
   const Life& life_;
-  const std::function<int64_t()>& now_ns_;
   Chunkservers& servers_;
   const KnownDamage& damage_;
   ChunkRecords& records_;

@@ -46,6 +46,9 @@ struct ColdKey {
 struct RecordChange {
   Key key;
   std::unique_ptr<Message> record;
+  // What it replaces, in the cache; null: nothing. Always known of inodes and chunks. Of other kinds it is also null
+  // where the operation has put or deleted the record, for which that need not be read.
+  const Message* before = nullptr;
 };
 
 // One record found by a scan, in key order. A plain value.

@@ -1,7 +1,7 @@
 // Journal: what happened in the cluster and what the metaserver decided, each with what led to it.
 //
-//   uint64_t dead = context.journal->Note({.kind = EventKind::kServerDead, .text = "...", .server = id});
-//   context.journal->Note({.kind = EventKind::kCopied, .text = "...", .chunk = chunk, .server = target, .cause =
+//   uint64_t dead = journal.Note({.kind = EventKind::kServerDead, .text = "...", .server = id});
+//   journal.Note({.kind = EventKind::kCopied, .text = "...", .chunk = chunk, .server = target, .cause =
 //   dead});
 #pragma once
 

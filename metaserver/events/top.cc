@@ -5,12 +5,13 @@
 #include <algorithm>
 #include <bit>
 
+#include "common/base/clock.h"
 #include "common/proto/control.pb.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/events/paths.h"
-#include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/driver.h"
+#include "metaserver/txn/session_table.h"
 
 namespace shoal::meta {
 namespace {
@@ -79,33 +80,44 @@ void ActivitySums::Fill(pb::Activity* out) const {
   out->set_transfer_ns(transfer_ns);
 }
 
-Top::Top(MetaContext& context)
-    : context_(context), now_(std::make_shared<Window>()), next_(context.loop), homes_(kHomes) {}
+Top::Top(const Environment& env, Driver& driver, Store& store, SessionTable& sessions, Journal& journal)
+    : env_(env),
+      driver_(driver),
+      store_(store),
+      sessions_(sessions),
+      journal_(journal),
+      now_(std::make_shared<Window>()),
+      next_(env.loop),
+      homes_(kHomes) {
+  history_.Load(*env_.options.files.files, env_.options.data_dir);
+}
 
-void Top::Open() { history_.Load(*context_.options.files.files, context_.options.data_dir); }
+void Top::Register() { driver_.SetCounter(this); }
 
-void Top::Start() {
+Task<Status> Top::Start() {
   now_->start = kept_ = std::chrono::steady_clock::now();
-  timer_ = context_.loop.RunAfter(kWindow, [this] { Roll(); });
+  timer_ = env_.loop.RunAfter(kWindow, [this] { Roll(); });
+  co_return Status();
 }
 
 void Top::Keep() {
   kept_ = std::chrono::steady_clock::now();
-  context_.journal->Write([&options = context_.options, bytes = history_.Encode()] {
+  journal_.Write([&options = env_.options, bytes = history_.Encode()] {
     History::Save(*options.files.files, options.data_dir, bytes);
   });
 }
 
-void Top::Stop() {
+Task<void> Top::Stop() {
   if (timer_) Keep();
   timer_.reset();
   next_.WakeAll();
+  co_return;
 }
 
 Task<void> Top::WaitForNext(uint64_t window, SteadyTime deadline) {
   deadline = std::min(deadline, std::chrono::steady_clock::now() + 2 * kWindow);
-  auto timer = context_.loop.RunAfter(deadline - std::chrono::steady_clock::now(), [this] { next_.WakeAll(); });
-  while (rolled_ <= window && !context_.driver->stopping() && std::chrono::steady_clock::now() < deadline) {
+  auto timer = env_.loop.RunAfter(deadline - std::chrono::steady_clock::now(), [this] { next_.WakeAll(); });
+  while (rolled_ <= window && !driver_.stopping() && std::chrono::steady_clock::now() < deadline) {
     co_await next_.Wait();
   }
 }
@@ -149,14 +161,14 @@ void Top::Roll() {
   ++rolled_;
   next_.WakeAll();
   pb::Sample sample;
-  sample.set_time_ns(context_.now_ns());
+  sample.set_time_ns(WallClock());
   sample.set_window_ms(last_ms_);
   sample.set_operation_p99_ns(Percentile99(*last_));
   last_->all.Fill(sample.mutable_all());
   history_.Add(sample);
   if (now - kept_ >= kKeepEvery) Keep();
-  if (!context_.driver->stopping()) context_.driver->Spawn(PlaceTraffic(last_));
-  timer_ = context_.loop.RunAfter(kWindow, [this] { Roll(); });
+  if (!driver_.stopping()) driver_.Spawn(PlaceTraffic(last_));
+  timer_ = env_.loop.RunAfter(kWindow, [this] { Roll(); });
 }
 
 uint64_t Top::Percentile99(const Window& window) {
@@ -189,7 +201,7 @@ Task<void> Top::PlaceTraffic(std::shared_ptr<Window> window) {
     }
     return {};
   };
-  Result<TxnId> done = co_await context_.driver->Execute(op);
+  Result<TxnId> done = co_await driver_.Execute(op);
   for (size_t i = 0; done && i < chunks.size(); ++i) {
     const ActivitySums& sums = chunks[i].second;
     if (uint64_t home = HomeOf(inodes[i])) window->directories.Count(home, sums.weight()).Add(sums);
@@ -206,7 +218,7 @@ Task<void> Top::FindNames(std::vector<uint64_t> directories) {
   }
   for (uint64_t directory : directories) {
     if (names_.contains(directory)) continue;
-    Result<std::string> path = co_await PathOfDirectory(*context_.driver, *context_.store, InodeId(directory));
+    Result<std::string> path = co_await PathOfDirectory(driver_, store_, InodeId(directory));
     names_[directory] = path ? "/" + *path : fmt::format("inode {:#x} (removed)", directory);
   }
 }
@@ -215,13 +227,13 @@ Task<void> Top::FindNames(std::vector<uint64_t> directories) {
 void Top::FillMounts(pb::TopResponse* out) const {
   std::unordered_map<std::string, std::pair<uint64_t, ActivitySums>> by_name;
   for (const auto& [id, sums] : last_->sessions) {
-    const Session* session = context_.sessions->Find(id);
+    const Session* session = sessions_.Find(id);
     auto& one = by_name[session ? NameOf(*session, session->name) : "clients that have gone"];
     one.first = id.value;
     one.second.Add(sums);
   }
   std::unordered_map<std::string, std::string> now;
-  for (const auto& [id, session] : context_.sessions->all()) {
+  for (const auto& [id, session] : sessions_.all()) {
     for (const std::string& name : session->former_names) now[NameOf(*session, name)] = NameOf(*session, session->name);
   }
   for (const auto& [name, sums] : last_->clients) {

@@ -12,7 +12,9 @@
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "metaserver/events/history.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/call.h"
+#include "metaserver/txn/component.h"
+#include "metaserver/txn/environment.h"
 
 namespace shoal::pb {
 class Activity;
@@ -23,11 +25,9 @@ class Traffic;
 
 namespace shoal::meta {
 
-// What a request is about, as far as it says so. A plain value.
-struct Subject {
-  InodeId directory;
-  InodeId inode;  // that is in it, or that is all that is known
-};
+class Driver;
+class Journal;
+class SessionTable;
 
 // Sums over some time. A plain value.
 struct ActivitySums {
@@ -43,17 +43,17 @@ struct ActivitySums {
 
 // Counts what passes in windows of some seconds; the last whole one is what is shown, and sums of all are kept
 // (History). Counting takes well under a microsecond. Owner: Core; namespace thread.
-class Top {
+class Top final : public Component, public CallCounter {
  public:
-  explicit Top(MetaContext& context);
-  // Takes in the history of before. On a plain thread.
-  void Open();
-  void Start();
+  // Takes in the history of before.
+  Top(const Environment& env, Driver& driver, Store& store, SessionTable& sessions, Journal& journal);
+  void Register() override;
+  Task<Status> Start() override;
   // Ends those that wait, once the driver is stopping.
-  void Stop();
+  Task<void> Stop() override;
 
   // An operation of a client on the metadata has ended.
-  void Count(int method, SessionId session, const Subject& subject, Duration latency);
+  void Count(int method, SessionId session, const Subject& subject, Duration latency) override;
   // What clients did at a chunkserver since its last heartbeat.
   void Count(const pb::HeartbeatRequest& heartbeat);
 
@@ -88,7 +88,11 @@ class Top {
   uint64_t HomeOf(uint64_t inode) const;
   static uint64_t Percentile99(const Window& window);
 
-  MetaContext& context_;
+  const Environment& env_;
+  Driver& driver_;
+  Store& store_;
+  SessionTable& sessions_;
+  Journal& journal_;
   std::shared_ptr<Window> now_, last_;
   uint32_t last_ms_ = 0;
   uint64_t rolled_ = 0;  // windows

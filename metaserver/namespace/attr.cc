@@ -1,5 +1,6 @@
 #include "metaserver/namespace/attr.h"
 
+#include <fmt/format.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -9,6 +10,12 @@
 #include "metaserver/namespace/permission.h"
 
 namespace shoal::meta {
+
+Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return Fail(ErrorCode::kStale, fmt::format("inode {:x} no longer exists", id.value));
+  return inode;
+}
 
 void FillAttr(InodeId id, const pb::InodeRecord& inode, pb::Attr* attr) {
   attr->set_inode(id.value);

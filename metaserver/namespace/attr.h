@@ -1,11 +1,15 @@
-// An inode's attributes on the wire, and its times.
+// An inode's record, its attributes on the wire, and its times.
 #pragma once
 
 #include "common/base/ids.h"
 #include "common/proto/meta.pb.h"
 #include "common/proto/record.pb.h"
+#include "metaserver/txn/view.h"
 
 namespace shoal::meta {
+
+// The inode's record; kStale when there is none (any more).
+Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id);
 
 void FillAttr(InodeId id, const pb::InodeRecord& inode, pb::Attr* attr);
 

@@ -2,7 +2,6 @@
 
 #include "common/base/checksum.h"
 #include "common/base/limits.h"
-#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
 namespace {
@@ -31,8 +30,8 @@ uint64_t BucketOf(uint64_t hash_seed, uint32_t hash_bits, std::string_view name)
   return hash << 8;
 }
 
-static uint64_t BucketOf(const MetaContext& context, std::string_view name) {
-  return BucketOf(context.hash_seed, context.hash_bits, name);
+static uint64_t BucketOf(const View& view, std::string_view name) {
+  return BucketOf(view.file_system().hash_seed, view.file_system().hash_bits, name);
 }
 
 Status CheckName(std::string_view name, ErrorCode dots) {
@@ -46,7 +45,7 @@ Status CheckName(std::string_view name, ErrorCode dots) {
 }
 
 Result<Dentry> FindDentry(View& view, InodeId parent, std::string_view name) {
-  uint64_t base = BucketOf(view.context(), name);
+  uint64_t base = BucketOf(view, name);
   TRY_ASSIGN(const pb::DentryBucket* bucket, view.Get<pb::DentryBucket>(DentryKey(parent, base)));
   if (!bucket) return Dentry{};
   const pb::DentryRecord* entry = FindIn(*bucket, name);
@@ -55,11 +54,11 @@ Result<Dentry> FindDentry(View& view, InodeId parent, std::string_view name) {
 }
 
 void WantDentry(View& view, InodeId parent, std::string_view name) {
-  view.Want<pb::DentryBucket>(DentryKey(parent, BucketOf(view.context(), name)));
+  view.Want<pb::DentryBucket>(DentryKey(parent, BucketOf(view, name)));
 }
 
 Status AddDentry(View& view, InodeId parent, std::string_view name, InodeId inode, uint32_t type) {
-  Key key = DentryKey(parent, BucketOf(view.context(), name));
+  Key key = DentryKey(parent, BucketOf(view, name));
   TRY_ASSIGN(const pb::DentryBucket* old, view.Get<pb::DentryBucket>(key));
   pb::DentryBucket* bucket = old ? view.Mutable<pb::DentryBucket>(key) : view.Put<pb::DentryBucket>(key);
   // The lowest free collision number; entries stand in its order.
@@ -76,7 +75,7 @@ Status AddDentry(View& view, InodeId parent, std::string_view name, InodeId inod
 }
 
 void RemoveDentry(View& view, InodeId parent, std::string_view name) {
-  Key key = DentryKey(parent, BucketOf(view.context(), name));
+  Key key = DentryKey(parent, BucketOf(view, name));
   pb::DentryBucket* bucket = view.Mutable<pb::DentryBucket>(key);
   int place = PositionIn(*bucket, name);
   CHECK(place >= 0);
@@ -85,7 +84,7 @@ void RemoveDentry(View& view, InodeId parent, std::string_view name) {
 }
 
 void ReplaceDentry(View& view, InodeId parent, std::string_view name, InodeId inode, uint32_t type) {
-  pb::DentryBucket* bucket = view.Mutable<pb::DentryBucket>(DentryKey(parent, BucketOf(view.context(), name)));
+  pb::DentryBucket* bucket = view.Mutable<pb::DentryBucket>(DentryKey(parent, BucketOf(view, name)));
   int place = PositionIn(*bucket, name);
   CHECK(place >= 0);
   bucket->mutable_entries(place)->set_inode(inode.value);

@@ -9,7 +9,6 @@
 #include "common/base/log.h"
 #include "metaserver/db/store.h"
 #include "metaserver/namespace/dentry.h"
-#include "metaserver/sessions/hand_in.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -79,15 +78,14 @@ void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to) {
   AddParent(file, to);
 }
 
-Task<Status> FindParents(MetaContext* context) {
-  co_await context->hand_in->WaitUntilOver();
+Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store) {
   bool known = false;
   auto look = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::LifeRecord* life, view.Get<pb::LifeRecord>(LifeKey()));
     known = life && life->parents_known();
     return {};
   };
-  CO_TRY(co_await context->driver->Execute(look));
+  CO_TRY(co_await driver.Execute(look));
   if (known) co_return Status();
   LogInfo("looking for the directories of files that an earlier version has made");
   Store::ScanOptions options;
@@ -95,20 +93,20 @@ Task<Status> FindParents(MetaContext* context) {
   options.end = options.start.PrefixEnd();
   options.max_records = kBucketsAtOnce;
   while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await context->store->Scan(options));
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await store.Scan(options));
     CO_TRY_ASSIGN(const std::vector<Name> names, NamesOf(page.records));
     auto add = [&](View& view) { return AddMissing(view, names); };
-    CO_TRY(co_await context->driver->Execute(add));
+    CO_TRY(co_await driver.Execute(add));
     options.start = page.next;
-    if (context->driver->stopping()) co_return Fail(ErrorCode::kCancelled);
-    co_await context->loop.Sleep(kPause);
+    if (driver.stopping()) co_return Fail(ErrorCode::kCancelled);
+    co_await loop.Sleep(kPause);
   }
   auto end = [](View& view) -> Status {
     TRY(view.Get<pb::LifeRecord>(LifeKey()));
     view.Mutable<pb::LifeRecord>(LifeKey())->set_parents_known(true);
     return {};
   };
-  CO_TRY(co_await context->driver->Execute(end));
+  CO_TRY(co_await driver.Execute(end));
   LogInfo("the directories of all files with one name are known");
   co_return Status();
 }

@@ -1,15 +1,16 @@
 // In which directories a file has its names (InodeRecord.parent, other_parents): who may search none of them can't come
-// to the file by its number either (admission.h).
+// to the file by its number either (sessions/key_rights.h).
 #pragma once
 
+#include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "common/base/result.h"
-#include "common/base/task.h"
 #include "common/proto/record.pb.h"
 
 namespace shoal::meta {
 
-struct MetaContext;
+class Driver;
+class Store;
 
 // Beyond that many names it is no longer kept, and stays unknown.
 inline constexpr int kMostParents = 64;
@@ -21,6 +22,6 @@ void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to);
 
 // Adds it to files with one name that earlier versions have made. Does nothing when it has come to its end before, in
 // this run or an earlier one (LifeRecord.parents_known).
-Task<Status> FindParents(MetaContext* context);
+Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store);
 
 }  // namespace shoal::meta

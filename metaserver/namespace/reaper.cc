@@ -19,13 +19,21 @@ constexpr Duration kRetry = 1s;
 
 }  // namespace
 
-Reaper::Reaper(MetaContext& context)
-    : context_(context), wake_(context.loop), idle_(context.loop), group_(context.loop) {}
+Reaper::Reaper(const Environment& env, Driver& driver, Store& store, Applier& applier, ChunkHooks& chunks)
+    : env_(env),
+      driver_(driver),
+      store_(store),
+      applier_(applier),
+      chunks_(chunks),
+      wake_(env.loop),
+      idle_(env.loop),
+      group_(env.loop) {}
 Reaper::~Reaper() = default;
 
-void Reaper::Start() {
+Task<Status> Reaper::Start() {
   working_ = true;
   group_.Spawn(Work());
+  co_return Status();
 }
 
 Task<void> Reaper::Stop() {
@@ -35,12 +43,13 @@ Task<void> Reaper::Stop() {
   co_await group_.Join();
 }
 
-void Reaper::Add(InodeId inode) {
+void Reaper::Changed(const RecordChange& change) {
+  if (!change.record) return;
   if (queue_.size() >= kMaxQueue) {
     more_in_store_ = true;
     return;
   }
-  queue_.push_back(inode);
+  queue_.emplace_back(change.key.number(0));
   wake_.WakeAll();
 }
 
@@ -64,7 +73,7 @@ Task<void> Reaper::Work() {
     if (!done && !stop_) {
       LogWarning("deleting the chunks of removed files: {}; retrying", ToString(done.error()));
       more_in_store_ = true;
-      co_await context_.loop.Sleep(kRetry);
+      co_await env_.loop.Sleep(kRetry);
     }
   }
 }
@@ -75,7 +84,7 @@ Task<Status> Reaper::Refill() {
   options.start = Key(KeyKind::kReap);
   options.end = options.start.PrefixEnd();
   options.max_records = kMaxQueue / 2;
-  CO_TRY_ASSIGN(Store::ScanResult page, co_await context_.store->Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(std::move(options)));
   for (const ScannedRecord& record : page.records) queue_.push_back(InodeId(record.key.number(0)));
   if (!page.next.empty()) more_in_store_ = true;
   co_return Status();
@@ -111,12 +120,12 @@ Task<Status> Reaper::DropSmall(std::vector<InodeId> inodes, std::vector<InodeId>
         large->push_back(inode);
         continue;
       }
-      TRY(context_.chunks->DropExtent(view, inode, 0));
+      TRY(chunks_.DropExtent(view, inode, 0));
       view.Delete(ReapKey(inode));
     }
     return {};
   };
-  CO_TRY(co_await context_.driver->Execute(run));
+  CO_TRY(co_await driver_.Execute(run));
   FAULT_POINT("delete:reaped");
   co_return Status();
 }
@@ -127,15 +136,15 @@ Task<Status> Reaper::DropLarge(InodeId inode) {
   options.end = options.start.PrefixEnd();
   options.max_records = kExtentsPerBatch;
   while (!stop_) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await context_.store->Scan(options));
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
     auto run = [this, inode, &page](View& view) -> Status {
       for (const ScannedRecord& record : page.records) {
-        TRY(context_.chunks->DropExtent(view, inode, record.key.number(1)));
+        TRY(chunks_.DropExtent(view, inode, record.key.number(1)));
       }
       if (page.next.empty()) view.Delete(ReapKey(inode));
       return {};
     };
-    CO_TRY(co_await context_.driver->Execute(run));
+    CO_TRY(co_await driver_.Execute(run));
     FAULT_POINT("delete:reaped-some");
     if (page.next.empty()) break;
     options.start = page.next;

@@ -7,35 +7,44 @@
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "common/base/result.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/applier.h"
+#include "metaserver/txn/component.h"
+#include "metaserver/txn/environment.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
 
-// Works off the ReapRecords, those of before a restart first. Every batch changes a bounded number of keys; a crash
-// between two goes on with the next. Owner: MetaServer; namespace thread. Errors are logged, and tried again.
-class Reaper {
- public:
-  explicit Reaper(MetaContext& context);
-  ~Reaper();
-  // Starts the worker. Add may be called from then on.
-  void Start();
-  // Ends it; what is not done yet is found again at the next start.
-  Task<void> Stop();
+class ChunkHooks;
+class Driver;
 
-  void Add(InodeId inode);
+// Works off the ReapRecords, those of before a restart first. Every batch changes a bounded number of keys; a crash
+// between two goes on with the next. Owner: Core; namespace thread. Errors are logged, and tried again.
+class Reaper final : public Component, public RecordWatcher {
+ public:
+  Reaper(const Environment& env, Driver& driver, Store& store, Applier& applier, ChunkHooks& chunks);
+  ~Reaper() override;
+  void Register() override { applier_.Watch(KeyKind::kReap, this); }
+  Task<Status> Start() override;
+  // Ends it; what is not done yet is found again at the next start.
+  Task<void> Stop() override;
+
   // Ends when nothing is left to do.
   Task<void> WaitIdle();
   size_t pending() const { return queue_.size(); }
 
  private:
+  void Changed(const RecordChange& change) override;
   Task<void> Work();
   Task<Status> Refill();
   Task<Status> DropSome();
   Task<Status> DropSmall(std::vector<InodeId> inodes, std::vector<InodeId>* large);
   Task<Status> DropLarge(InodeId inode);
 
-  MetaContext& context_;
+  const Environment& env_;
+  Driver& driver_;
+  Store& store_;
+  Applier& applier_;
+  ChunkHooks& chunks_;
   std::deque<InodeId> queue_;
   bool more_in_store_ = true;  // records that are not in the queue
   bool working_ = false;

@@ -10,7 +10,7 @@ namespace shoal::meta {
 // One name less, which was in `directory` (nlink - 1, ctime); after the last one the inode becomes an orphan when some
 // session has it open, else it is forgotten. The caller has read the record, and waited while it was busy. Returns what
 // is left of it (which may be deleted in the view).
-pb::InodeRecord LoseLink(View& view, InodeId id, InodeId directory);
+pb::InodeRecord LoseLink(View& view, InodeId id, InodeId directory, bool may_be_open);
 
 // It has no name, and some session has it open: it goes with the last close.
 void BecomeOrphan(View& view, InodeId id);

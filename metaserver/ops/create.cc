@@ -9,14 +9,13 @@
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/chunk_hooks.h"
-#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
 namespace {
 
-void CountOpen(View& view, InodeId id, uint32_t flags) {
+void CountOpen(const Namespace& ns, View& view, InodeId id, uint32_t flags) {
   if (view.again() || view.caller().open_reported()) return;  // the session has told what it has open
-  Sessions* sessions = view.context().sessions;
+  Sessions* sessions = &ns.sessions;
   SessionId session = view.session();
   const uint32_t access = view.caller().squashed() ? AccessOfOpenFlags(flags) : 0;
   view.OnApplied([sessions, session, id, access](TxnId) { sessions->AddOpen(session, id, access); });
@@ -24,10 +23,11 @@ void CountOpen(View& view, InodeId id, uint32_t flags) {
 
 // A client says that it has opened the file, or made it in a session that has ended. With a key that names a user, its
 // word counts for nothing.
-Status CheckClaim(View& view, InodeId id, const pb::InodeRecord& inode, uint32_t flags, uint32_t access) {
+Status CheckClaim(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode, uint32_t flags,
+                  uint32_t access) {
   if (!view.caller().squashed()) return {};
   TRY(CheckFlagsForOpen(view, id, inode, flags));
-  return view.context().sessions->CheckOpened(view.caller(), id, inode, access);
+  return ns.sessions.CheckOpened(view.caller(), id, inode, access);
 }
 
 // Who opens a file for writing will want to gather what it writes.
@@ -35,8 +35,8 @@ LeaseMode LeaseOfOpen(const pb::InodeRecord& inode, uint32_t flags) {
   return S_ISREG(inode.mode()) && (flags & O_ACCMODE) != O_RDONLY ? LeaseMode::kExclusive : LeaseMode::kShared;
 }
 
-Status OpenExisting(View& view, InodeId id, const pb::InodeRecord& inode, const pb::CreateRequest& request,
-                    pb::OpenResponse& response) {
+Status OpenExisting(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode,
+                    const pb::CreateRequest& request, pb::OpenResponse& response) {
   if (S_ISDIR(inode.mode())) return Fail(ErrorCode::kIsDirectory);
   if (S_ISLNK(inode.mode())) return Fail(ErrorCode::kTooManySymlinks, "the name is a symbolic link");
   const uint32_t truncates = request.truncate() ? O_TRUNC : 0;
@@ -45,84 +45,84 @@ Status OpenExisting(View& view, InodeId id, const pb::InodeRecord& inode, const 
     TRY(CheckFlagsForOpen(view, id, inode, request.open_flags() | truncates));
     TRY(CheckAccess(view.caller(), inode, access));
     if (access & kWrite) {
-      TRY(CheckWritable(view));
+      TRY(CheckWritable(ns, view));
     }
   }
   if (request.truncate() && S_ISREG(inode.mode())) {
-    TRY(TruncateForOpen(view, id));
+    TRY(TruncateForOpen(ns, view, id));
   }
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
-  TRY(TellAttr(view, id, *now, response.mutable_attr(), LeaseOfOpen(*now, request.open_flags())));
+  TRY(TellAttr(ns, view, id, *now, response.mutable_attr(), LeaseOfOpen(*now, request.open_flags())));
   if (request.open()) {
-    TRY(TellExtents(view, id, *now, response.mutable_extents()));
-    CountOpen(view, id, request.open_flags() | truncates);
+    TRY(TellExtents(ns, view, id, *now, response.mutable_extents()));
+    CountOpen(ns, view, id, request.open_flags() | truncates);
   }
   return {};
 }
 
 // What is left to do for a new file, named or not. `before`: it was made by the same request in a session that has
 // ended.
-Status OpenMade(View& view, InodeId id, const pb::CreateRequest& request, pb::OpenResponse& response,
-                bool before = false) {
+Status OpenMade(const Namespace& ns, View& view, InodeId id, const pb::CreateRequest& request,
+                pb::OpenResponse& response, bool before = false) {
   response.set_created(true);
   if (request.first_chunk() && !before) {
-    TRY_ASSIGN(bool granted, view.context().chunks->GrantFirstChunk(view, id, response.add_extents()));
+    TRY_ASSIGN(bool granted, ns.chunks.GrantFirstChunk(view, id, response.add_extents()));
     response.set_granted(granted);
     if (!granted) response.clear_extents();
   }
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (before) {
-    TRY(TellExtents(view, id, *inode, response.mutable_extents()));
+    TRY(TellExtents(ns, view, id, *inode, response.mutable_extents()));
   }
-  TRY(TellAttr(view, id, *inode, response.mutable_attr(), LeaseMode::kExclusive));  // nobody else knows of it
-  response.set_spacious(view.context().chunks->Spacious());
-  if (request.open()) CountOpen(view, id, request.open_flags());
+  TRY(TellAttr(ns, view, id, *inode, response.mutable_attr(), LeaseMode::kExclusive));  // nobody else knows of it
+  response.set_spacious(ns.chunks.Spacious());
+  if (request.open()) CountOpen(ns, view, id, request.open_flags());
   return {};
 }
 
 // O_TMPFILE: it goes with its last close, unless LINK has given it a name.
-Status CreateUnnamed(View& view, const pb::CreateRequest& request, pb::OpenResponse& response) {
+Status CreateUnnamed(const Namespace& ns, View& view, const pb::CreateRequest& request, pb::OpenResponse& response) {
   if (!request.open())
     return Fail(ErrorCode::kInvalidArgument, "a file without a name must be opened when it is created");
   const InodeId parent(request.parent());
-  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(view, parent, kWrite | kExecute));
+  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(ns, view, parent, kWrite | kExecute));
   TRY_ASSIGN(NewInode made, MakeInode(view, parent, *directory, S_IFREG | (request.mode() & 07777), request.umask()));
   made.record->set_nlink(0);
   made.record->set_linkable(!request.exclusive());
   BecomeOrphan(view, made.id);
-  return OpenMade(view, made.id, request, response);
+  return OpenMade(ns, view, made.id, request, response);
 }
 
 }  // namespace
 
-Status Create(View& view, const pb::CreateRequest& request, pb::OpenResponse& response) {
+Status Create(const Namespace& ns, View& view, const pb::CreateRequest& request, pb::OpenResponse& response) {
   const InodeId parent(request.parent());
   const std::string& name = request.name();
-  if (request.unnamed()) return CreateUnnamed(view, request, response);
+  if (request.unnamed()) return CreateUnnamed(ns, view, request, response);
   TRY_ASSIGN(const pb::InodeRecord* before, MadeBefore(view, InodeId(request.inode())));
   if (before) {
     const InodeId made(request.inode());
-    TRY(CheckClaim(view, made, *before, request.open_flags(), AccessOfOpenFlags(request.open_flags())));
-    return OpenMade(view, made, request, response, true);
+    TRY(CheckClaim(ns, view, made, *before, request.open_flags(), AccessOfOpenFlags(request.open_flags())));
+    return OpenMade(ns, view, made, request, response, true);
   }
   TRY(CheckName(name, ErrorCode::kIsDirectory));
   WantDentry(view, parent, name);
-  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(view, parent, kExecute));
+  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(ns, view, parent, kExecute));
   TRY_ASSIGN(Dentry entry, FindDentry(view, parent, name));
   if (entry) {
     if (request.exclusive()) return Fail(ErrorCode::kExists);
     TRY_ASSIGN(const pb::InodeRecord* inode, NeedNamed(view, entry, name));
-    return OpenExisting(view, entry.inode, *inode, request, response);
+    return OpenExisting(ns, view, entry.inode, *inode, request, response);
   }
-  TRY(NeedDirectory(view, parent, kWrite | kExecute));
+  TRY(NeedDirectory(ns, view, parent, kWrite | kExecute));
   const uint32_t mode = S_IFREG | (request.mode() & 07777);
   TRY_ASSIGN(NewInode made, MakeInode(view, parent, *directory, mode, request.umask(), InodeId(request.inode())));
   TRY(NameInode(view, parent, name, made));
-  TRY(TellDirectory(view, parent, response.mutable_directory()));
-  return OpenMade(view, made.id, request, response);
+  TRY(TellDirectory(ns, view, parent, response.mutable_directory()));
+  return OpenMade(ns, view, made.id, request, response);
 }
 
-Status Open(View& view, const pb::OpenRequest& request, pb::OpenResponse& response) {
+Status Open(const Namespace& ns, View& view, const pb::OpenRequest& request, pb::OpenResponse& response) {
   const InodeId id(request.inode());
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
   uint32_t access = AccessOfOpenFlags(request.flags());
@@ -133,19 +133,19 @@ Status Open(View& view, const pb::OpenRequest& request, pb::OpenResponse& respon
     TRY(CheckFlagsForOpen(view, id, *inode, request.flags()));
     TRY(CheckAccess(view.caller(), *inode, access));
   } else {
-    TRY(CheckClaim(view, id, *inode, request.flags(), access));
+    TRY(CheckClaim(ns, view, id, *inode, request.flags(), access));
   }
   if (access & kWrite) {
-    TRY(CheckWritable(view));
+    TRY(CheckWritable(ns, view));
   }
   if ((request.flags() & O_TRUNC) && S_ISREG(inode->mode())) {
-    TRY(TruncateForOpen(view, id));
+    TRY(TruncateForOpen(ns, view, id));
   }
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
-  TRY(TellAttr(view, id, *now, response.mutable_attr(), LeaseOfOpen(*now, request.flags())));
-  TRY(TellExtents(view, id, *now, response.mutable_extents()));
-  response.set_spacious(view.context().chunks->Spacious());
-  CountOpen(view, id, request.flags());
+  TRY(TellAttr(ns, view, id, *now, response.mutable_attr(), LeaseOfOpen(*now, request.flags())));
+  TRY(TellExtents(ns, view, id, *now, response.mutable_extents()));
+  response.set_spacious(ns.chunks.Spacious());
+  CountOpen(ns, view, id, request.flags());
   return {};
 }
 

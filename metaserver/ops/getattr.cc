@@ -4,10 +4,10 @@
 
 namespace shoal::meta {
 
-Status GetAttr(View& view, const pb::GetAttrRequest& request, pb::AttrResponse& response) {
+Status GetAttr(const Namespace& ns, View& view, const pb::GetAttrRequest& request, pb::AttrResponse& response) {
   const InodeId id(request.inode());
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
-  return TellAttr(view, id, *inode, response.mutable_attr());
+  return TellAttr(ns, view, id, *inode, response.mutable_attr());
 }
 
 }  // namespace shoal::meta

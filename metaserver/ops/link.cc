@@ -14,26 +14,26 @@ namespace {
 
 // Whether the name was made by the same request in a session that has ended. If somebody has removed it since, the
 // inode has changed (CheckUnchanged).
-Result<bool> LinkedBefore(View& view, const pb::LinkRequest& request) {
+Result<bool> LinkedBefore(const Namespace& ns, View& view, const pb::LinkRequest& request) {
   if (!view.caller().late()) return false;
   const InodeId parent(request.new_parent());
   TRY(CheckName(request.new_name()));
-  TRY(NeedDirectory(view, parent, kExecute));
+  TRY(NeedDirectory(ns, view, parent, kExecute));
   TRY_ASSIGN(Dentry there, FindDentry(view, parent, request.new_name()));
   return there && there.inode.value == request.inode();
 }
 
 }  // namespace
 
-Status Link(View& view, const pb::LinkRequest& request, pb::AttrResponse& response) {
+Status Link(const Namespace& ns, View& view, const pb::LinkRequest& request, pb::AttrResponse& response) {
   const InodeId id(request.inode()), parent(request.new_parent());
   view.Want<pb::InodeRecord>(InodeKey(id));
-  TRY_ASSIGN(bool before, LinkedBefore(view, request));
+  TRY_ASSIGN(bool before, LinkedBefore(ns, view, request));
   if (!before) {
-    TRY(PrepareNew(view, parent, request.new_name()));
+    TRY(PrepareNew(ns, view, parent, request.new_name()));
   }
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
-  if (before) return TellAttr(view, id, *inode, response.mutable_attr());
+  if (before) return TellAttr(ns, view, id, *inode, response.mutable_attr());
   TRY(CheckUnchanged(view, *inode, request.change()));
   if (S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotPermitted, "directories can't have hard links");
   TRY(CheckFlags(view, id, *inode, FS_IMMUTABLE_FL | FS_APPEND_FL));
@@ -48,8 +48,8 @@ Status Link(View& view, const pb::LinkRequest& request, pb::AttrResponse& respon
   changed->clear_linkable();
   changed->set_nlink(changed->nlink() + 1);
   TouchChanged(changed, view.now_ns());
-  TRY(TellDirectory(view, parent, response.mutable_directory()));
-  return TellAttr(view, id, *changed, response.mutable_attr());
+  TRY(TellDirectory(ns, view, parent, response.mutable_directory()));
+  return TellAttr(ns, view, id, *changed, response.mutable_attr());
 }
 
 }  // namespace shoal::meta

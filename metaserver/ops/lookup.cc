@@ -5,35 +5,34 @@
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/txn/chunk_hooks.h"
-#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
 
-Status Lookup(View& view, const pb::LookupRequest& request, pb::AttrResponse& response) {
+Status Lookup(const Namespace& ns, View& view, const pb::LookupRequest& request, pb::AttrResponse& response) {
   const InodeId parent(request.parent());
-  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(view, parent, kExecute));
+  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(ns, view, parent, kExecute));
   const std::string& name = request.name();
   if (name == ".") {
-    return TellAttr(view, parent, *directory, response.mutable_attr());
+    return TellAttr(ns, view, parent, *directory, response.mutable_attr());
   }
   if (name == "..") {
     const InodeId up(directory->parent());
     TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, up));
-    return TellAttr(view, up, *inode, response.mutable_attr());
+    return TellAttr(ns, view, up, *inode, response.mutable_attr());
   }
   TRY(CheckName(name));
   TRY_ASSIGN(Dentry entry, FindDentry(view, parent, name));
   if (!entry) return Fail(ErrorCode::kNotFound);
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedNamed(view, entry, name));
   if (request.with_directory()) {
-    TRY(TellAttr(view, parent, *directory, response.mutable_directory()));
+    TRY(TellAttr(ns, view, parent, *directory, response.mutable_directory()));
   }
-  TRY(TellAttr(view, entry.inode, *inode, response.mutable_attr()));
+  TRY(TellAttr(ns, view, entry.inode, *inode, response.mutable_attr()));
   const bool offer =
       request.may_read() && S_ISREG(inode->mode()) && inode->size() > 0 && inode->size() <= kSmallFileBytes;
   if (!(request.to_read() || offer) || !CheckAccess(view.caller(), *inode, kRead)) return {};
-  if (!request.to_read()) return view.context().chunks->OfferExtent(view, entry.inode, response.mutable_extents());
-  return TellExtents(view, entry.inode, *inode, response.mutable_extents());
+  if (!request.to_read()) return ns.chunks.OfferExtent(view, entry.inode, response.mutable_extents());
+  return TellExtents(ns, view, entry.inode, *inode, response.mutable_extents());
 }
 
 }  // namespace shoal::meta

@@ -12,22 +12,15 @@
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/mode.h"
 #include "metaserver/txn/chunk_hooks.h"
-#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
 
-Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id) {
-  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode) return Fail(ErrorCode::kStale, fmt::format("inode {:x} no longer exists", id.value));
-  return inode;
-}
-
-Result<const pb::InodeRecord*> NeedDirectory(View& view, InodeId id, uint32_t access) {
+Result<const pb::InodeRecord*> NeedDirectory(const Namespace& ns, View& view, InodeId id, uint32_t access) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, "the directory was removed");  // in which there are no names
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
   if (access) {
-    TRY(view.context().leases->ReadNames(view, view.session(), id));
+    TRY(ns.leases.ReadNames(view, view.session(), id));
     if (access & kWrite) {
       TRY(CheckFlags(view, id, *inode, FS_IMMUTABLE_FL));
     }
@@ -73,25 +66,27 @@ Result<const pb::InodeRecord*> NeedNamed(View& view, const Dentry& entry, std::s
   return inode;
 }
 
-Status TellAttr(View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr, LeaseMode want) {
-  TRY_ASSIGN(LeaseMode mode, view.context().leases->Tell(view, view.session(), id, want));
+Status TellAttr(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr,
+                LeaseMode want) {
+  TRY_ASSIGN(LeaseMode mode, ns.leases.Tell(view, view.session(), id, want));
   FillAttr(id, inode, attr);
   attr->set_lease(static_cast<uint32_t>(mode));
   return {};
 }
 
-Status TellDirectory(View& view, InodeId id, pb::Attr* attr) {
-  Leases& leases = *view.context().leases;
+Status TellDirectory(const Namespace& ns, View& view, InodeId id, pb::Attr* attr) {
+  Leases& leases = ns.leases;
   if (leases.Held(view.session(), id) == LeaseMode::kNone) return {};
   TRY_ASSIGN(const pb::InodeRecord* directory, NeedInode(view, id));
-  return TellAttr(view, id, *directory, attr, leases.IsSharedLately(id) ? LeaseMode::kShared : LeaseMode::kExclusive);
+  return TellAttr(ns, view, id, *directory, attr,
+                  leases.IsSharedLately(id) ? LeaseMode::kShared : LeaseMode::kExclusive);
 }
 
-Status TellExtents(View& view, InodeId id, const pb::InodeRecord& inode,
+Status TellExtents(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode,
                    google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
   constexpr size_t kInAnswer = 8;
   if (!S_ISREG(inode.mode()) || inode.extents() == 0) return {};
-  return view.context().chunks->FillExtents(view, id, inode, kInAnswer, extents);
+  return ns.chunks.FillExtents(view, id, inode, kInAnswer, extents);
 }
 
 Result<NewInode> MakeInode(View& view, InodeId parent_id, const pb::InodeRecord& parent, uint32_t mode, uint32_t umask,
@@ -105,8 +100,8 @@ Result<NewInode> MakeInode(View& view, InodeId parent_id, const pb::InodeRecord&
   const auto may_set_group_id = [&](uint32_t gid) {
     return InGroup(caller, gid) || IsCapable(caller, CAP_FSETID, parent);
   };
-  const InitialInode initial =
-      NewInodeIn(directory, {mode, caller.uid(), caller.gid()}, umask, view.context().default_copies, may_set_group_id);
+  const InitialInode initial = NewInodeIn(directory, {mode, caller.uid(), caller.gid()}, umask,
+                                          view.file_system().default_copies, may_set_group_id);
   pb::InodeRecord* inode = view.PutInode(id);
   inode->set_mode(initial.ownership.mode);
   if (initial.inherits_acl) InheritAcl(parent, inode);
@@ -120,7 +115,6 @@ Result<NewInode> MakeInode(View& view, InodeId parent_id, const pb::InodeRecord&
   inode->set_change(initial.change);
   inode->set_copies(initial.copies);
   inode->set_size(initial.size);
-  view.stats().inodes += 1;
   return NewInode{id, inode};
 }
 
@@ -140,27 +134,27 @@ Status NameInode(View& view, InodeId parent, std::string_view name, const NewIno
   return {};
 }
 
-Result<const pb::InodeRecord*> PrepareNew(View& view, InodeId parent, std::string_view name) {
+Result<const pb::InodeRecord*> PrepareNew(const Namespace& ns, View& view, InodeId parent, std::string_view name) {
   TRY(CheckName(name));
   WantDentry(view, parent, name);
-  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(view, parent, kExecute));
+  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(ns, view, parent, kExecute));
   TRY_ASSIGN(Dentry entry, FindDentry(view, parent, name));
   if (entry) return Fail(ErrorCode::kExists);
-  TRY(NeedDirectory(view, parent, kWrite | kExecute));
+  TRY(NeedDirectory(ns, view, parent, kWrite | kExecute));
   return directory;
 }
 
-Status CheckWritable(View& view) {
+Status CheckWritable(const Namespace& ns, View& view) {
   if (view.caller().read_only()) return Fail(ErrorCode::kReadOnly, "the client's key is read-only");
-  return view.answered() ? Status() : view.context().mode->Allows(pb::OPEN);
+  return view.answered() ? Status() : ns.mode.Allows(pb::OPEN);
 }
 
-Status TruncateForOpen(View& view, InodeId id) {
-  TRY(view.context().leases->Change(view, view.session(), id));
+Status TruncateForOpen(const Namespace& ns, View& view, InodeId id) {
+  TRY(ns.leases.Change(view, view.session(), id));
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
   if (inode->size() > 0 || inode->extents() > 0) {
-    TRY(view.context().chunks->Truncate(view, id, 0));
+    TRY(ns.chunks.Truncate(view, id, 0));
   }
   TRY(DropCapability(view, id, *inode));
   pb::InodeRecord* changed = view.MutableInode(id);

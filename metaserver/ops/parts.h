@@ -3,20 +3,20 @@
 
 #include <string_view>
 
+#include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/dentry.h"
 #include "metaserver/namespace/permission.h"
+#include "metaserver/ops/namespace.h"
 #include "metaserver/sessions/lease_table.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
 
-// The inode's record; kStale when there is none (any more).
-Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id);
 // The directory's record, if the caller has `access` to it: kExecute to search it, kWrite | kExecute to change it, 0
 // for no check. kNotFound if there is no such inode, or if `access` has kWrite and the directory was removed;
 // kNotDirectory for another kind of file. Unless `access` is 0, a client that has made names there under its lease
 // must send them first (Leases::ReadNames).
-Result<const pb::InodeRecord*> NeedDirectory(View& view, InodeId id, uint32_t access);
+Result<const pb::InodeRecord*> NeedDirectory(const Namespace& ns, View& view, InodeId id, uint32_t access);
 // For removing or renaming what is in a directory that may be changed: the sticky bit, and what chattr(1) has set on
 // either.
 Status CheckMayRemove(View& view, InodeId directory, const pb::InodeRecord& directory_record, InodeId id,
@@ -32,15 +32,15 @@ Status CheckUnchanged(View& view, const pb::InodeRecord& inode, uint64_t change)
 Result<const pb::InodeRecord*> NeedNamed(View& view, const Dentry& entry, std::string_view name);
 
 // The inode's attributes for the caller, with a lease on them if there can be one (metaserver/sessions/leases.h).
-Status TellAttr(View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr,
+Status TellAttr(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr,
                 LeaseMode want = LeaseMode::kShared);
 
 // The same of the directory in which the caller has just changed a name, so that it need not ask: nothing without a
 // lease. With the exclusive one, if it can have that, it need not ask for its next changes either.
-Status TellDirectory(View& view, InodeId id, pb::Attr* attr);
+Status TellDirectory(const Namespace& ns, View& view, InodeId id, pb::Attr* attr);
 
 // Where the first chunks of a file are, for who will read or write it. Of anything else: nothing.
-Status TellExtents(View& view, InodeId id, const pb::InodeRecord& inode,
+Status TellExtents(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode,
                    google::protobuf::RepeatedPtrField<pb::Extent>* extents);
 
 // Makes an inode of type and permission `mode` for the caller in `parent`, as NewInodeIn (common/cluster/posix_rules.h)
@@ -56,13 +56,13 @@ Status NameInode(View& view, InodeId parent, std::string_view name, const NewIno
 // The parent's record after an entry was added (+1), removed (-1) or replaced (0).
 pb::InodeRecord* TouchParent(View& view, InodeId parent, int entries);
 // An error unless the name can be made in the parent: name, permission, absence.
-Result<const pb::InodeRecord*> PrepareNew(View& view, InodeId parent, std::string_view name);
+Result<const pb::InodeRecord*> PrepareNew(const Namespace& ns, View& view, InodeId parent, std::string_view name);
 
 // An error while the file system is read-only, or if the client's key is: for opens to write, and for truncations,
 // which may take several steps.
-Status CheckWritable(View& view);
+Status CheckWritable(const Namespace& ns, View& view);
 // O_TRUNC: size 0, times, set-id bits.
-Status TruncateForOpen(View& view, InodeId id);
+Status TruncateForOpen(const Namespace& ns, View& view, InodeId id);
 // Removes security.capability after a change of owner or content. Reads the xattrs.
 Status DropCapability(View& view, InodeId id, const pb::InodeRecord& inode);
 

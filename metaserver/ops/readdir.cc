@@ -22,10 +22,11 @@ constexpr size_t kAttrBytes = 110;
 constexpr Duration kOthersTell = 1s;  // what other clients have not told by then is left out
 
 // `attributes`: whether those of what is in it may be told. A mount's kernel asks that by itself.
-Status CheckDirectory(View& view, const pb::ReadDirRequest& request, pb::ReadDirResponse& response, bool* attributes) {
+Status CheckDirectory(const Namespace& ns, View& view, const pb::ReadDirRequest& request, pb::ReadDirResponse& response,
+                      bool* attributes) {
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, InodeId(request.inode())));
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
-  TRY(view.context().leases->ReadNames(view, SessionId(request.caller().session()), InodeId(request.inode())));
+  TRY(ns.leases.ReadNames(view, SessionId(request.caller().session()), InodeId(request.inode())));
   // As with open(2): who began to read may go on.
   if (request.cookie() == 0 || request.caller().squashed()) {
     TRY(CheckAccess(request.caller(), *inode, kRead));
@@ -55,21 +56,21 @@ bool AddBucket(const Key& key, const pb::DentryBucket& bucket, const pb::ReadDir
   return true;
 }
 
-Status HearOthers(View& view, SessionId session, const pb::ReadDirResponse& response) {
+Status HearOthers(const Namespace& ns, View& view, SessionId session, const pb::ReadDirResponse& response) {
   std::vector<InodeId> listed;
   for (const auto& entry : response.entries()) listed.emplace_back(entry.inode());
   for (InodeId id : listed) view.Want<pb::InodeRecord>(InodeKey(id));
-  return view.context().leases->TellLater(view, session, listed);
+  return ns.leases.TellLater(view, session, listed);
 }
 
-Status FillAttrs(View& view, SessionId session, pb::ReadDirResponse& response) {
+Status FillAttrs(const Namespace& ns, View& view, SessionId session, pb::ReadDirResponse& response) {
   for (const auto& entry : response.entries()) view.Want<pb::InodeRecord>(InodeKey(InodeId(entry.inode())));
   for (auto& entry : *response.mutable_entries()) {
     entry.clear_attr();  // of an attempt before
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(entry.inode())));
     if (!inode) continue;  // removed since the snapshot: listed without attributes
     // So is what another client may be writing: who wants to know asks for it.
-    std::optional<LeaseMode> lease = view.context().leases->TellNow(session, InodeId(entry.inode()));
+    std::optional<LeaseMode> lease = ns.leases.TellNow(session, InodeId(entry.inode()));
     if (!lease) continue;
     FillAttr(InodeId(entry.inode()), *inode, entry.mutable_attr());
     entry.mutable_attr()->set_lease(static_cast<uint32_t>(*lease));
@@ -79,10 +80,10 @@ Status FillAttrs(View& view, SessionId session, pb::ReadDirResponse& response) {
 
 }  // namespace
 
-Task<Result<TxnId>> ReadDir(MetaContext* context, const pb::ReadDirRequest& request, pb::ReadDirResponse& response) {
+Task<Result<TxnId>> ReadDir(const Namespace& ns, const pb::ReadDirRequest& request, pb::ReadDirResponse& response) {
   bool attributes = false;
-  auto check = [&](View& view) { return CheckDirectory(view, request, response, &attributes); };
-  CO_TRY(co_await context->driver->Execute(check));
+  auto check = [&](View& view) { return CheckDirectory(ns, view, request, response, &attributes); };
+  CO_TRY(co_await ns.driver.Execute(check));
 
   const uint32_t max_entries = std::clamp<uint32_t>(request.max_entries(), 1, kMaxEntries);
   const size_t max_bytes = std::clamp<size_t>(request.max_bytes(), 512, kMaxBytes);
@@ -91,10 +92,10 @@ Task<Result<TxnId>> ReadDir(MetaContext* context, const pb::ReadDirRequest& requ
   options.end = Key(KeyKind::kDentry, request.inode()).PrefixEnd();
   options.max_records = max_entries + 1;
   options.max_bytes = max_bytes;
-  const TxnId submitted = context->commit->submitted();
+  const TxnId submitted = ns.commit.submitted();
   size_t bytes = 0;
   while (true) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await context->store->Scan(options));
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await ns.store.Scan(options));
     bool full = false;
     for (const ScannedRecord& record : page.records) {
       pb::DentryBucket bucket;
@@ -111,15 +112,15 @@ Task<Result<TxnId>> ReadDir(MetaContext* context, const pb::ReadDirRequest& requ
   }
   const SessionId session(request.caller().session());
   if (attributes && request.complete() && response.entries_size() > 0) {
-    auto hear = [&](View& view) { return HearOthers(view, session, response); };
-    (void)co_await context->driver->Execute(hear, CommitLevel::kLogged, Now() + kOthersTell);
+    auto hear = [&](View& view) { return HearOthers(ns, view, session, response); };
+    (void)co_await ns.driver.Execute(hear, CommitLevel::kLogged, Now() + kOthersTell);
   }
   if (attributes && response.entries_size() > 0) {
-    auto fill = [&](View& view) { return FillAttrs(view, session, response); };
-    CO_TRY(co_await context->driver->Execute(fill));
+    auto fill = [&](View& view) { return FillAttrs(ns, view, session, response); };
+    CO_TRY(co_await ns.driver.Execute(fill));
   }
   // The snapshot has seen what was submitted then.
-  CO_TRY(co_await context->commit->Wait(submitted, CommitLevel::kLogged));
+  CO_TRY(co_await ns.commit.Wait(submitted, CommitLevel::kLogged));
   co_return submitted;
 }
 

@@ -10,7 +10,6 @@
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/mode.h"
-#include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -31,11 +30,11 @@ struct Outcome {
   uint64_t names = 0, bytes = 0;
 };
 
-Status RemoveOne(View& view, const pb::UnlinkRequest& name, Outcome* outcome) {
+Status RemoveOne(const Namespace& ns, View& view, const pb::UnlinkRequest& name, Outcome* outcome) {
   pb::UnlinkResponse response;
-  Status removed = Unlink(view, name, response);
+  Status removed = Unlink(ns, view, name, response);
   if (!removed && !view.abandoned() && removed.error().code == ErrorCode::kIsDirectory)
-    removed = Rmdir(view, name, response);
+    removed = Rmdir(ns, view, name, response);
   if (!removed) return removed;
   ++outcome->names;
   if (response.attr().nlink() == 0) outcome->bytes += response.attr().size();
@@ -43,22 +42,22 @@ Status RemoveOne(View& view, const pb::UnlinkRequest& name, Outcome* outcome) {
 }
 
 // A directory that can't be removed from where it is may have names in it that can be.
-Result<InodeId> BelowRefused(View& view, InodeId directory, const std::string& name) {
-  if (!NeedDirectory(view, directory, kExecute)) return InodeId();
+Result<InodeId> BelowRefused(const Namespace& ns, View& view, InodeId directory, const std::string& name) {
+  if (!NeedDirectory(ns, view, directory, kExecute)) return InodeId();
   TRY_ASSIGN(Dentry found, FindDentry(view, directory, name));
   if (!found) return InodeId();
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedNamed(view, found, name));
   if (!S_ISDIR(inode->mode())) return InodeId();
-  TRY(view.context().leases->ReadNames(view, view.session(), found.inode));
+  TRY(ns.leases.ReadNames(view, view.session(), found.inode));
   return inode->entries() > 0 ? found.inode : InodeId();
 }
 
 // One batch. `expected`: the name is to be removed only if it is this inode. `emptied`: the first name has been gone
 // through already, so what is in it now was made since.
-Status RemoveNames(View& view, InodeId directory, std::span<const pb::DirEntry> names, uint64_t expected, bool emptied,
-                   Outcome* outcome) {
+Status RemoveNames(const Namespace& ns, View& view, InodeId directory, std::span<const pb::DirEntry> names,
+                   uint64_t expected, bool emptied, Outcome* outcome) {
   *outcome = {};
-  TRY(view.context().mode->Allows(pb::REMOVE_TREE));  // it may have waited for a lease
+  TRY(ns.mode.Allows(pb::REMOVE_TREE));  // it may have waited for a lease
   for (const pb::DirEntry& entry : names) {
     WantDentry(view, directory, entry.name());
     if (entry.inode()) view.Want<pb::InodeRecord>(InodeKey(InodeId(entry.inode())));
@@ -68,7 +67,7 @@ Status RemoveNames(View& view, InodeId directory, std::span<const pb::DirEntry> 
   for (const pb::DirEntry& entry : names) {
     request.set_name(entry.name());
     request.set_inode(expected ? expected : entry.inode());
-    Status removed = RemoveOne(view, request, outcome);
+    Status removed = RemoveOne(ns, view, request, outcome);
     if (view.abandoned()) return removed;
     const ErrorCode code = removed ? ErrorCode::kOk : removed.error().code;
     const bool was_below = emptied && outcome->removed.empty();
@@ -78,7 +77,7 @@ Status RemoveNames(View& view, InodeId directory, std::span<const pb::DirEntry> 
       return {};
     }
     if ((code == ErrorCode::kAccessDenied || code == ErrorCode::kNotPermitted) && !was_below) {
-      TRY_ASSIGN(outcome->below, BelowRefused(view, directory, entry.name()));
+      TRY_ASSIGN(outcome->below, BelowRefused(ns, view, directory, entry.name()));
       if (outcome->below) return {};
     }
     const bool gone = code == ErrorCode::kNotFound || code == ErrorCode::kStale;  // somebody else was faster
@@ -90,8 +89,8 @@ Status RemoveNames(View& view, InodeId directory, std::span<const pb::DirEntry> 
 // One call. Lives in the coroutine that awaits it.
 class TreeRemover {
  public:
-  TreeRemover(MetaContext& context, const pb::RemoveTreeRequest& request, pb::RemoveTreeResponse& response)
-      : context_(context), request_(request), response_(response) {
+  TreeRemover(const Namespace& ns, const pb::RemoveTreeRequest& request, pb::RemoveTreeResponse& response)
+      : ns_(ns), request_(request), response_(response) {
     // It gets no leases, and those of its session are recalled like all others: it does not hear what is removed.
     caller_ = request.caller();
     caller_.clear_session();
@@ -117,7 +116,7 @@ class TreeRemover {
   void Enter(InodeId directory, const std::string& name);
   void Failed(const std::string& name, const Error& error);
 
-  MetaContext& context_;
+  const Namespace& ns_;
   const pb::RemoveTreeRequest& request_;
   pb::RemoveTreeResponse& response_;
   pb::Caller caller_;
@@ -132,14 +131,14 @@ Task<Result<TxnId>> TreeRemover::Run(SteadyTime until) {
   while (!levels_.empty()) {
     CO_TRY(co_await Step());
     if (std::chrono::steady_clock::now() >= until || response_.failures_size() >= kMaxFailures) break;
-    if (context_.driver->stopping()) co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
+    if (ns_.driver.stopping()) co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
   }
   for (Level& level : levels_) {
     if (!level.names.empty()) level.place.set_cookie(level.names.front().cookie());
     response_.add_places()->Swap(&level.place);
   }
   // No client can hand this in after a power cut.
-  CO_TRY(co_await context_.commit->Wait(last_, CommitLevel::kDurable));
+  CO_TRY(co_await ns_.commit.Wait(last_, CommitLevel::kDurable));
   co_return last_;
 }
 
@@ -170,7 +169,7 @@ Task<Status> TreeRemover::Step() {
 }
 
 Task<Status> TreeRemover::Execute(FunctionRef<Status(View&)> remove, const Outcome* outcome) {
-  CO_TRY_ASSIGN(const TxnId done, co_await context_.driver->ExecuteFor(&caller_, remove));
+  CO_TRY_ASSIGN(const TxnId done, co_await ns_.driver.ExecuteFor(&caller_, remove));
   last_ = std::max(last_, done);
   response_.set_removed(response_.removed() + outcome->names);
   response_.set_bytes(response_.bytes() + outcome->bytes);
@@ -183,7 +182,7 @@ Task<Status> TreeRemover::RemoveTop(bool emptied) {
   top.set_name(request_.name());
   Outcome outcome;
   const auto remove = [&](View& view) {
-    return RemoveNames(view, InodeId(request_.parent()), std::span(&top, 1), request_.inode(), emptied, &outcome);
+    return RemoveNames(ns_, view, InodeId(request_.parent()), std::span(&top, 1), request_.inode(), emptied, &outcome);
   };
   CO_TRY(co_await Execute(remove, &outcome));
   if (outcome.below) Enter(outcome.below, "");
@@ -220,7 +219,7 @@ Task<Status> TreeRemover::ReadNames(Level* level) {
   request.set_max_entries(kPageEntries);
   request.set_max_bytes(kPageBytes);
   pb::ReadDirResponse page;
-  Result<TxnId> read = co_await ReadDir(&context_, request, page);
+  Result<TxnId> read = co_await ReadDir(ns_, request, page);
   level->is_read = !read || page.end();
   if (!read) {
     const ErrorCode code = read.error().code;
@@ -241,7 +240,7 @@ Task<Status> TreeRemover::RemoveSome(Level* level) {
   const bool emptied = level->place.emptied();
   Outcome outcome;
   const auto remove = [&](View& view) {
-    return RemoveNames(view, InodeId(level->place.inode()), names, 0, emptied, &outcome);
+    return RemoveNames(ns_, view, InodeId(level->place.inode()), names, 0, emptied, &outcome);
   };
   CO_TRY(co_await Execute(remove, &outcome));
   for (size_t i = 0; i < outcome.removed.size(); ++i) {
@@ -255,15 +254,15 @@ Task<Status> TreeRemover::RemoveSome(Level* level) {
 
 }  // namespace
 
-Task<Result<TxnId>> RemoveTreePart(MetaContext* context, Duration time, const pb::RemoveTreeRequest& request,
+Task<Result<TxnId>> RemoveTreePart(const Namespace& ns, Duration time, const pb::RemoveTreeRequest& request,
                                    pb::RemoveTreeResponse& response) {
-  TreeRemover remover(*context, request, response);
+  TreeRemover remover(ns, request, response);
   co_return co_await remover.Run(std::chrono::steady_clock::now() + time);
 }
 
-Task<Result<TxnId>> RemoveTree(MetaContext* context, const pb::RemoveTreeRequest& request,
+Task<Result<TxnId>> RemoveTree(const Namespace& ns, const pb::RemoveTreeRequest& request,
                                pb::RemoveTreeResponse& response) {
-  return RemoveTreePart(context, kPartTime, request, response);
+  return RemoveTreePart(ns, kPartTime, request, response);
 }
 
 }  // namespace shoal::meta

@@ -8,7 +8,7 @@
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 namespace {
@@ -28,7 +28,7 @@ struct Move {
   bool target_is_directory() const { return target_record && S_ISDIR(target_record->mode()); }
 };
 
-Status LookUp(View& view, const pb::RenameRequest& request, Move* move) {
+Status LookUp(const Namespace& ns, View& view, const pb::RenameRequest& request, Move* move) {
   move->from = InodeId(request.parent());
   move->to = InodeId(request.new_parent());
   move->name = request.name();
@@ -39,8 +39,8 @@ Status LookUp(View& view, const pb::RenameRequest& request, Move* move) {
   view.Want<pb::InodeRecord>(InodeKey(move->to));
   WantDentry(view, move->from, move->name);
   WantDentry(view, move->to, move->new_name);
-  TRY_ASSIGN(move->from_record, NeedDirectory(view, move->from, kExecute));
-  TRY_ASSIGN(move->to_record, NeedDirectory(view, move->to, kExecute));
+  TRY_ASSIGN(move->from_record, NeedDirectory(ns, view, move->from, kExecute));
+  TRY_ASSIGN(move->to_record, NeedDirectory(ns, view, move->to, kExecute));
   TRY_ASSIGN(move->source, FindDentry(view, move->from, move->name));
   if (!move->source) return Fail(ErrorCode::kNotFound);
   TRY_ASSIGN(move->target, FindDentry(view, move->to, move->new_name));
@@ -64,10 +64,10 @@ Status CheckNotBelow(View& view, InodeId directory, InodeId ancestor) {
   }
 }
 
-Status CheckPermissions(View& view, const Move& move, uint32_t flags) {
+Status CheckPermissions(const Namespace& ns, View& view, const Move& move, uint32_t flags) {
   const pb::Caller& caller = view.caller();
-  TRY(NeedDirectory(view, move.from, kWrite | kExecute));
-  TRY(NeedDirectory(view, move.to, kWrite | kExecute));
+  TRY(NeedDirectory(ns, view, move.from, kWrite | kExecute));
+  TRY(NeedDirectory(ns, view, move.to, kWrite | kExecute));
   TRY(CheckMayRemove(view, move.from, *move.from_record, move.source.inode, *move.source_record));
   if (move.target) {
     TRY(CheckMayRemove(view, move.to, *move.to_record, move.target.inode, *move.target_record));
@@ -83,11 +83,11 @@ Status CheckPermissions(View& view, const Move& move, uint32_t flags) {
   return {};
 }
 
-Status CheckTypes(View& view, const Move& move) {
+Status CheckTypes(const Namespace& ns, View& view, const Move& move) {
   if (!move.target) return {};
   if (move.source_is_directory()) {
     if (!move.target_is_directory()) return Fail(ErrorCode::kNotDirectory);
-    TRY(view.context().leases->ReadNames(view, view.session(), move.target.inode));
+    TRY(ns.leases.ReadNames(view, view.session(), move.target.inode));
     if (move.target_record->entries() > 0) return Fail(ErrorCode::kNotEmpty);
   } else if (move.target_is_directory()) {
     return Fail(ErrorCode::kIsDirectory);
@@ -129,7 +129,7 @@ Status LeaveBehind(View& view, const Move& move, bool whiteout) {
   return {};
 }
 
-Status Replace(View& view, const Move& move, bool whiteout, pb::RenameResponse* response) {
+Status Replace(const Namespace& ns, View& view, const Move& move, bool whiteout, pb::RenameResponse* response) {
   if (move.target) {
     if (!move.target_is_directory() && move.target_record->nlink() <= 1) {
       TRY(view.WaitWhileBusy(move.target.inode));
@@ -143,7 +143,7 @@ Status Replace(View& view, const Move& move, bool whiteout, pb::RenameResponse* 
   if (move.target_is_directory()) to->set_nlink(to->nlink() - 1);
   Reparent(view, move.source.inode, move.source_is_directory(), move.from, move.to);
   if (move.target) {
-    pb::InodeRecord left = LoseLink(view, move.target.inode, move.to);
+    pb::InodeRecord left = LoseLink(view, move.target.inode, move.to, ns.sessions.MayBeOpen(move.target.inode));
     response->set_replaced_inode(move.target.inode.value);
     FillAttr(move.target.inode, left, response->mutable_replaced());
   }
@@ -152,13 +152,13 @@ Status Replace(View& view, const Move& move, bool whiteout, pb::RenameResponse* 
 
 }  // namespace
 
-Status Rename(View& view, const pb::RenameRequest& request, pb::RenameResponse& response) {
+Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request, pb::RenameResponse& response) {
   const uint32_t flags = request.flags();
   if ((flags & ~(kNoReplace | kExchange | kWhiteout)) || ((flags & kExchange) && flags != kExchange)) {
     return Fail(ErrorCode::kInvalidArgument, "unknown rename flags");
   }
   Move move;
-  TRY(LookUp(view, request, &move));
+  TRY(LookUp(ns, view, request, &move));
   TRY(CheckIsInode(move.source, request.inode()));
   if (request.inode() && move.target.inode.value != request.replaced())
     return Fail(ErrorCode::kStale, "the new name was changed meanwhile");
@@ -181,17 +181,17 @@ Status Rename(View& view, const pb::RenameRequest& request, pb::RenameResponse& 
   response.set_inode(move.source.inode.value);
   // Two names of one file: nothing happens, by POSIX.
   if (move.target && move.target.inode == move.source.inode) return {};
-  TRY(CheckPermissions(view, move, flags));
+  TRY(CheckPermissions(ns, view, move, flags));
   if (flags & kExchange) {
     Exchange(view, move);
     response.set_replaced_inode(move.target.inode.value);
     FillAttr(move.target.inode, *view.MutableInode(move.target.inode), response.mutable_replaced());
   } else {
-    TRY(CheckTypes(view, move));
-    TRY(Replace(view, move, (flags & kWhiteout) != 0, &response));
+    TRY(CheckTypes(ns, view, move));
+    TRY(Replace(ns, view, move, (flags & kWhiteout) != 0, &response));
   }
-  TRY(TellDirectory(view, move.from, response.mutable_directory()));
-  return move.from == move.to ? Status() : TellDirectory(view, move.to, response.mutable_new_directory());
+  TRY(TellDirectory(ns, view, move.from, response.mutable_directory()));
+  return move.from == move.to ? Status() : TellDirectory(ns, view, move.to, response.mutable_new_directory());
 }
 
 }  // namespace shoal::meta

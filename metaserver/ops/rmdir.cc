@@ -6,34 +6,34 @@
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 
-Status Rmdir(View& view, const pb::UnlinkRequest& request, pb::UnlinkResponse& response) {
+Status Rmdir(const Namespace& ns, View& view, const pb::UnlinkRequest& request, pb::UnlinkResponse& response) {
   const InodeId parent(request.parent());
   const std::string& name = request.name();
   if (name == ".") return Fail(ErrorCode::kInvalidArgument);
   if (name == "..") return Fail(ErrorCode::kNotEmpty);
   TRY(CheckName(name));
   WantDentry(view, parent, name);
-  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(view, parent, kExecute));
+  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(ns, view, parent, kExecute));
   TRY_ASSIGN(Dentry entry, FindDentry(view, parent, name));
   if (!entry) return Fail(ErrorCode::kNotFound);
   TRY(CheckIsInode(entry, request.inode()));
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedNamed(view, entry, name));
-  TRY(NeedDirectory(view, parent, kWrite | kExecute));
+  TRY(NeedDirectory(ns, view, parent, kWrite | kExecute));
   TRY(CheckMayRemove(view, parent, *directory, entry.inode, *inode));
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
-  TRY(view.context().leases->ReadNames(view, view.session(), entry.inode));
+  TRY(ns.leases.ReadNames(view, view.session(), entry.inode));
   if (inode->entries() > 0) return Fail(ErrorCode::kNotEmpty);
   RemoveDentry(view, parent, name);
   pb::InodeRecord* changed = TouchParent(view, parent, -1);
   changed->set_nlink(changed->nlink() - 1);
-  pb::InodeRecord left = LoseLink(view, entry.inode, parent);
+  pb::InodeRecord left = LoseLink(view, entry.inode, parent, ns.sessions.MayBeOpen(entry.inode));
   response.set_inode(entry.inode.value);
   FillAttr(entry.inode, left, response.mutable_attr());
-  return TellDirectory(view, parent, response.mutable_directory());
+  return TellDirectory(ns, view, parent, response.mutable_directory());
 }
 
 }  // namespace shoal::meta

@@ -13,7 +13,6 @@
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/chunk_hooks.h"
-#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
 namespace {
@@ -35,16 +34,16 @@ Status CheckOwnership(const pb::Caller& caller, const Request& request, const pb
 }
 
 // The client has opened it to write, and was permitted to do that then. Not all are believed.
-bool IsOpenToWrite(View& view, const Request& request, const pb::InodeRecord& inode) {
+bool IsOpenToWrite(const Namespace& ns, View& view, const Request& request, const pb::InodeRecord& inode) {
   if (!request.opened_for_write() || !view.caller().squashed()) return request.opened_for_write();
-  return view.context().sessions->CheckOpened(view.caller(), InodeId(request.inode()), inode, kWrite).has_value();
+  return ns.sessions.CheckOpened(view.caller(), InodeId(request.inode()), inode, kWrite).has_value();
 }
 
-Status CheckWrite(View& view, const Request& request, const pb::InodeRecord& inode) {
-  return IsOpenToWrite(view, request, inode) ? Status() : CheckAccess(view.caller(), inode, kWrite);
+Status CheckWrite(const Namespace& ns, View& view, const Request& request, const pb::InodeRecord& inode) {
+  return IsOpenToWrite(ns, view, request, inode) ? Status() : CheckAccess(view.caller(), inode, kWrite);
 }
 
-Status CheckTimes(View& view, const Request& request, const pb::InodeRecord& inode) {
+Status CheckTimes(const Namespace& ns, View& view, const Request& request, const pb::InodeRecord& inode) {
   const pb::Caller& caller = view.caller();
   const bool set = (request.has_atime_ns() && !request.atime_now()) || (request.has_mtime_ns() && !request.mtime_now());
   const bool any = set || request.atime_now() || request.mtime_now();
@@ -52,7 +51,7 @@ Status CheckTimes(View& view, const Request& request, const pb::InodeRecord& ino
   // "Now" for both, or along with a truncation: who may write may do that.
   const bool touch = (request.atime_now() && request.mtime_now()) || request.has_size();
   if (set || !touch) return Fail(ErrorCode::kNotPermitted, "only the owner can set times");
-  return CheckWrite(view, request, inode);
+  return CheckWrite(ns, view, request, inode);
 }
 
 // touch(1), which an append-only file allows.
@@ -61,19 +60,19 @@ bool OnlySetsNow(const Request& request) {
          !(request.has_atime_ns() && !request.atime_now()) && !(request.has_mtime_ns() && !request.mtime_now());
 }
 
-Status CheckSize(View& view, const Request& request, const pb::InodeRecord& inode) {
+Status CheckSize(const Namespace& ns, View& view, const Request& request, const pb::InodeRecord& inode) {
   if (!request.has_size()) return {};
   if (S_ISDIR(inode.mode())) return Fail(ErrorCode::kIsDirectory);
   if (!S_ISREG(inode.mode())) return Fail(ErrorCode::kInvalidArgument, "not a regular file");
   if (request.size() > kMaxFileSize) return Fail(ErrorCode::kFileTooBig);
-  return CheckWrite(view, request, inode);
+  return CheckWrite(ns, view, request, inode);
 }
 
 // An implicit change of atime by reading: no permission, no ctime.
-Status LazyAtime(View& view, InodeId id, const Request& request, const pb::InodeRecord& inode,
+Status LazyAtime(const Namespace& ns, View& view, InodeId id, const Request& request, const pb::InodeRecord& inode,
                  pb::AttrResponse& response) {
   if (view.caller().squashed()) {
-    TRY(view.context().sessions->CheckOpened(view.caller(), id, inode, kRead));
+    TRY(ns.sessions.CheckOpened(view.caller(), id, inode, kRead));
   }
   view.LeaveCaches();
   if (request.atime_ns() > inode.atime_ns()) view.MutableInode(id)->set_atime_ns(request.atime_ns());
@@ -82,10 +81,11 @@ Status LazyAtime(View& view, InodeId id, const Request& request, const pb::Inode
   return {};
 }
 
-void ApplyOwner(View& view, const Request& request, pb::InodeRecord* inode) {
+void ApplyOwner(const Namespace& ns, View& view, const Request& request, pb::InodeRecord* inode) {
   const pb::Caller& caller = view.caller();
   // chown(2) to nobody looks like this, too, and others have no right to that.
-  const bool may_clear = MayActAsOwner(caller, *inode) || request.has_size() || IsOpenToWrite(view, request, *inode);
+  const bool may_clear =
+      MayActAsOwner(caller, *inode) || request.has_size() || IsOpenToWrite(ns, view, request, *inode);
   if (request.has_uid() || request.has_gid()) ClearSetIds(caller, inode);
   if (request.has_uid()) inode->set_uid(request.uid());
   if (request.has_gid()) inode->set_gid(request.gid());
@@ -114,31 +114,31 @@ void ApplyTimes(int64_t now, const Request& request, pb::InodeRecord* inode) {
 
 }  // namespace
 
-Status SetAttr(View& view, const Request& request, pb::AttrResponse& response) {
+Status SetAttr(const Namespace& ns, View& view, const Request& request, pb::AttrResponse& response) {
   const InodeId id(request.inode());
   const pb::Caller& caller = view.caller();
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
-  if (request.lazy_atime()) return LazyAtime(view, id, request, *inode, response);
+  if (request.lazy_atime()) return LazyAtime(ns, view, id, request, *inode, response);
   TRY(CheckUnchanged(view, *inode, request.change()));
   TRY(CheckFlags(view, id, *inode, FS_IMMUTABLE_FL | (OnlySetsNow(request) ? 0 : FS_APPEND_FL)));
   TRY(CheckOwnership(caller, request, *inode));
-  TRY(CheckTimes(view, request, *inode));
-  TRY(CheckSize(view, request, *inode));
+  TRY(CheckTimes(ns, view, request, *inode));
+  TRY(CheckSize(ns, view, request, *inode));
   const bool content = request.has_size() || request.kill_suid_sgid();
   if (content || request.has_uid() || request.has_gid()) {
     TRY(DropCapability(view, id, *inode));
   }
   if (request.has_size()) {
-    TRY(CheckWritable(view));
-    TRY(view.context().leases->Change(view, view.session(), id));
+    TRY(CheckWritable(ns, view));
+    TRY(ns.leases.Change(view, view.session(), id));
     TRY(view.WaitWhileBusy(id));
-    TRY(view.context().chunks->Truncate(view, id, request.size()));
+    TRY(ns.chunks.Truncate(view, id, request.size()));
   }
   pb::InodeRecord* changed = view.MutableInode(id);
-  ApplyOwner(view, request, changed);
+  ApplyOwner(ns, view, request, changed);
   ApplyTimes(view.now_ns(), request, changed);
   TouchChanged(changed, view.now_ns());
-  return TellAttr(view, id, *changed, response.mutable_attr());
+  return TellAttr(ns, view, id, *changed, response.mutable_attr());
 }
 
 }  // namespace shoal::meta

@@ -8,19 +8,19 @@
 
 namespace shoal::meta {
 
-Status Symlink(View& view, const pb::SymlinkRequest& request, pb::AttrResponse& response) {
+Status Symlink(const Namespace& ns, View& view, const pb::SymlinkRequest& request, pb::AttrResponse& response) {
   const InodeId parent(request.parent());
   if (request.target().empty()) return Fail(ErrorCode::kNotFound, "the target is empty");
   if (request.target().size() > kMaxSymlink)
     return Fail(ErrorCode::kNameTooLong, "a target can have at most 4095 bytes");
   if (request.target().find('\0') != std::string::npos) return Fail(ErrorCode::kInvalidArgument);
-  TRY_ASSIGN(const pb::InodeRecord* directory, PrepareNew(view, parent, request.name()));
+  TRY_ASSIGN(const pb::InodeRecord* directory, PrepareNew(ns, view, parent, request.name()));
   TRY_ASSIGN(NewInode made, MakeInode(view, parent, *directory, S_IFLNK | 0777, 0));
   made.record->set_target(request.target());
   made.record->set_size(request.target().size());
   TRY(NameInode(view, parent, request.name(), made));
-  TRY(TellDirectory(view, parent, response.mutable_directory()));
-  return TellAttr(view, made.id, *made.record, response.mutable_attr());
+  TRY(TellDirectory(ns, view, parent, response.mutable_directory()));
+  return TellAttr(ns, view, made.id, *made.record, response.mutable_attr());
 }
 
 Status Readlink(View& view, const pb::ReadlinkRequest& request, pb::ReadlinkResponse& response) {

@@ -6,21 +6,22 @@
 #include "metaserver/namespace/unlinked.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
+#include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 
-Status Unlink(View& view, const pb::UnlinkRequest& request, pb::UnlinkResponse& response) {
+Status Unlink(const Namespace& ns, View& view, const pb::UnlinkRequest& request, pb::UnlinkResponse& response) {
   const InodeId parent(request.parent());
   const std::string& name = request.name();
   TRY(CheckName(name, ErrorCode::kIsDirectory));
   WantDentry(view, parent, name);
-  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(view, parent, kExecute));
+  TRY_ASSIGN(const pb::InodeRecord* directory, NeedDirectory(ns, view, parent, kExecute));
   TRY_ASSIGN(Dentry entry, FindDentry(view, parent, name));
   if (!entry) return Fail(ErrorCode::kNotFound);
   TRY(CheckIsInode(entry, request.inode()));
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedNamed(view, entry, name));
   TRY(CheckUnchanged(view, *inode, request.change()));
-  TRY(NeedDirectory(view, parent, kWrite | kExecute));
+  TRY(NeedDirectory(ns, view, parent, kWrite | kExecute));
   TRY(CheckMayRemove(view, parent, *directory, entry.inode, *inode));
   if (S_ISDIR(inode->mode())) return Fail(ErrorCode::kIsDirectory);
   if (inode->nlink() <= 1) {
@@ -28,12 +29,12 @@ Status Unlink(View& view, const pb::UnlinkRequest& request, pb::UnlinkResponse& 
   }
   RemoveDentry(view, parent, name);
   TouchParent(view, parent, -1);
-  pb::InodeRecord left = LoseLink(view, entry.inode, parent);
+  pb::InodeRecord left = LoseLink(view, entry.inode, parent, ns.sessions.MayBeOpen(entry.inode));
   FAULT_POINT("delete:planned");
   view.OnApplied([](TxnId) { FAULT_POINT("delete:submitted"); });
   response.set_inode(entry.inode.value);
   FillAttr(entry.inode, left, response.mutable_attr());
-  return TellDirectory(view, parent, response.mutable_directory());
+  return TellDirectory(ns, view, parent, response.mutable_directory());
 }
 
 }  // namespace shoal::meta

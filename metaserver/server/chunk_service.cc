@@ -17,6 +17,7 @@
 #include "metaserver/chunks/truncate.h"
 #include "metaserver/chunks/unknown.h"
 #include "metaserver/chunks/writers.h"
+#include "metaserver/server/parts.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/survey/fsck.h"
 #include "metaserver/survey/loss_watch.h"
@@ -27,7 +28,6 @@
 #include "metaserver/survey/top_ops.h"
 #include "metaserver/survey/why_ops.h"
 #include "metaserver/txn/chunk_hooks.h"
-#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
 
@@ -35,39 +35,40 @@ namespace {
 
 // What keeps chunks safe and in their places. Each part uses only those above it, but for the Listener.
 struct ChunkParts final : ChunkRecords::Listener {
-  ChunkParts(MetaContext& c, std::function<void()> tick)
-      : background(c.loop, *c.driver, std::move(tick)),
-        servers(background, c.options, c.started, c.now_ns),
-        watch(background, *c.commit, *c.journal, *c.sessions, *c.mode, servers),
-        damage{.doubt_txn = c.commit->submitted()},
-        counters(c.metrics),
-        records(*c.journal, servers, damage, *this),
-        writers(*c.sessions, *c.ids, *c.busy),
-        recovery(background, c.options, *c.driver, *c.commit, *c.journal, *c.sessions, c.life, servers, damage,
-                 counters, records),
-        bad(background, *c.journal, damage, recovery),
-        copier(*c.driver, servers, damage, counters, records, recovery),
-        repairer(background, c.options, *c.driver, *c.store, *c.journal, c.life, servers, damage, counters, records,
-                 writers, recovery, copier),
-        drops(background, c.options, *c.driver, *c.store, *c.commit, c.life, c.now_ns, servers, counters, bad,
+  ChunkParts(Parts& c, std::function<void()> tick)
+      : background(c.env.loop, c.driver, std::move(tick)),
+        servers(background, c.env.options, c.file_system.started),
+        watch(background, c.commit, c.journal, c.sessions, c.mode, servers),
+        damage{.doubt_txn = c.commit.submitted()},
+        counters(c.env.metrics),
+        records(c.journal, servers, damage, *this),
+        writers(c.sessions, c.ids, c.busy),
+        recovery(background, c.env.options, c.driver, c.commit, c.journal, c.sessions, c.file_system.life, servers,
+                 damage, counters, records),
+        bad(background, c.journal, damage, recovery),
+        copier(c.driver, servers, damage, counters, records, recovery),
+        repairer(background, c.env.options, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters,
+                 records, writers, recovery, copier),
+        drops(background, c.env.options, c.driver, c.store, c.commit, c.file_system.life, servers, counters, bad,
               repairer),
-        reconciler(background, c.options, *c.driver, c.life, c.started, servers, recovery, drops),
-        unknown(background, c.options, *c.driver, *c.store, c.life, c.now_ns, servers, damage, records, reconciler),
-        room_maker(*c.driver, servers, recovery, copier),
-        truncator(background, *c.driver, *c.store, *c.busy, *c.sessions, c.life, servers, records, writers, recovery,
-                  repairer),
-        data(background, *c.driver, *c.store, *c.commit, *c.sessions, *c.leases, *c.client_keys, c.life,
-             c.default_copies, c.started, c.now_ns, servers, damage, choices, records, writers, recovery, repairer,
-             room_maker, truncator),
-        server_ops(background, c.options, c.rpc, *c.driver, *c.store, *c.commit, *c.journal, *c.top, *c.hand_in,
-                   *c.client_keys, c.life, c.now_ns, servers, counters, recovery, bad, repairer, drops),
-        inventory(background, *c.driver, *c.store, *c.journal, c.life, servers, damage, counters, records, bad, copier,
-                  reconciler, unknown),
-        admin(background, *c.driver, *c.store, *c.journal, *c.client_keys, c.now_ns, servers, damage, repairer),
-        set_copies(background, *c.driver, *c.store, *c.journal, c.default_copies, servers, repairer),
-        mover(background, *c.driver, *c.journal, servers, recovery, copier),
-        balancer(background, c.options, *c.driver, *c.store, *c.commit, *c.journal, c.totals, c.default_copies,
-                 c.now_ns, servers, repairer, mover) {}
+        reconciler(background, c.env.options, c.driver, c.file_system.life, c.file_system.started, servers, recovery,
+                   drops),
+        unknown(background, c.env.options, c.driver, c.store, c.file_system.life, servers, damage, records, reconciler),
+        room_maker(c.driver, servers, recovery, copier),
+        truncator(background, c.driver, c.store, c.busy, c.sessions, c.file_system.life, servers, records, writers,
+                  recovery, repairer),
+        data(background, c.driver, c.store, c.commit, c.sessions, c.leases, c.client_keys, c.file_system.life,
+             c.file_system.default_copies, c.file_system.started, servers, damage, choices, records, writers, recovery,
+             repairer, room_maker, truncator),
+        server_ops(background, c.env.options, c.env.rpc, c.driver, c.store, c.commit, c.journal, c.top, c.hand_in,
+                   c.client_keys, c.file_system.life, servers, counters, recovery, bad, repairer, drops),
+        inventory(background, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters, records, bad,
+                  copier, reconciler, unknown),
+        admin(background, c.driver, c.store, c.journal, c.client_keys, servers, damage, repairer),
+        set_copies(background, c.driver, c.store, c.journal, c.file_system.default_copies, servers, repairer),
+        mover(background, c.driver, c.journal, servers, recovery, copier),
+        balancer(background, c.env.options, c.driver, c.store, c.commit, c.journal, c.file_system.totals,
+                 c.file_system.default_copies, servers, repairer, mover) {}
 
   void DropOrdered(ServerId server) override { drops.Noted(server); }
   void RepairOrdered(ChunkId chunk) override { repairer.Add(chunk); }
@@ -101,23 +102,25 @@ struct ChunkParts final : ChunkRecords::Listener {
 // What tells of the cluster and checks it. No part of ChunkParts knows of these.
 class Surveys {
  public:
-  Surveys(MetaContext& c, ChunkParts& chunks)
-      : thread_(c.loop),
-        losses_(chunks.background, *c.driver, *c.store, *c.journal, chunks.servers, chunks.damage, chunks.repairer),
-        checker_(c.metrics, chunks.background, *c.driver, *c.journal, chunks.servers, chunks.damage, chunks.writers,
+  Surveys(Parts& c, ChunkParts& chunks)
+      : thread_(c.env.loop),
+        losses_(chunks.background, c.driver, c.store, c.journal, chunks.servers, chunks.damage, chunks.repairer),
+        checker_(c.env.metrics, chunks.background, c.driver, c.journal, chunks.servers, chunks.damage, chunks.writers,
                  chunks.recovery, chunks.bad),
         copies_(chunks.background, chunks.servers, chunks.damage, chunks.counters, thread_),
-        status_(chunks.background, c.rpc, *c.driver, *c.store, *c.commit, *c.sessions, c.totals, c.default_copies,
-                c.started, chunks.servers, chunks.damage, chunks.counters, chunks.recovery, losses_),
-        why_(*c.driver, *c.journal, c.default_copies, chunks.servers, chunks.damage, chunks.choices),
-        fsck_(chunks.background, *c.driver, *c.commit, c.totals, thread_, chunks.servers, chunks.damage),
-        stop_check_(chunks.background, *c.driver, *c.commit, c.totals, thread_, chunks.servers, chunks.damage,
-                    c.default_copies),
-        placement_check_(chunks.background, *c.driver, *c.commit, c.totals, thread_, chunks.servers, chunks.damage),
-        scrub_(chunks.background, *c.driver, chunks.servers, chunks.damage, checker_, *c.commit, thread_),
-        top_(c.metrics, chunks.background, c.options, *c.driver, *c.commit, *c.top, *c.hand_in, *c.mode, c.primacy,
-             *c.backups, *c.scrubber, c.totals, c.life, c.stranger, c.started, chunks.servers, chunks.counters,
-             chunks.repairer, losses_, copies_) {}
+        status_(chunks.background, c.env.rpc, c.driver, c.store, c.commit, c.sessions, c.file_system.totals,
+                c.file_system.default_copies, c.file_system.started, chunks.servers, chunks.damage, chunks.counters,
+                chunks.recovery, losses_),
+        why_(c.driver, c.journal, c.file_system.default_copies, chunks.servers, chunks.damage, chunks.choices),
+        fsck_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers, chunks.damage),
+        stop_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers, chunks.damage,
+                    c.file_system.default_copies),
+        placement_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers,
+                         chunks.damage),
+        scrub_(chunks.background, c.driver, chunks.servers, chunks.damage, checker_, c.commit, thread_),
+        top_(c.env.metrics, chunks.background, c.env.options, c.driver, c.commit, c.top, c.hand_in, c.mode, c.primacy,
+             c.backups, c.scrubber, c.file_system.totals, c.file_system.life, c.file_system.stranger,
+             c.file_system.started, chunks.servers, chunks.counters, chunks.repairer, losses_, copies_) {}
 
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   const Status& health() const { return losses_.health(); }
@@ -157,12 +160,10 @@ class Surveys {
 
 class ChunkService final : public ChunkHooks {
  public:
-  explicit ChunkService(MetaContext& context)
-      : hand_in_(*context.hand_in), parts_(context, [this] { Tick(); }), surveys_(context, parts_) {}
-
-  void UseDatabase(leveldb::DB* db) override {
-    parts_.balancer.UseDatabase(db);
-    surveys_.UseDatabase(db);
+  explicit ChunkService(Parts& core)
+      : hand_in_(core.hand_in), parts_(core, [this] { Tick(); }), surveys_(core, parts_) {
+    parts_.balancer.UseDatabase(core.database.db());
+    surveys_.UseDatabase(core.database.db());
   }
 
   void Register() override {
@@ -187,10 +188,11 @@ class ChunkService final : public ChunkHooks {
     co_return Status();
   }
 
-  Task<void> Stop() override {
+  void Interrupt() override {
     parts_.balancer.Stop();
-    return parts_.background.Stop();
+    parts_.background.Interrupt();
   }
+  Task<void> Stop() override { return parts_.background.Stop(); }
 
   Status Truncate(View& view, InodeId id, uint64_t size) override { return parts_.truncator.Truncate(view, id, size); }
   Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) override {
@@ -238,6 +240,6 @@ class ChunkService final : public ChunkHooks {
 
 }  // namespace
 
-std::unique_ptr<ChunkHooks> MakeChunkService(MetaContext& context) { return std::make_unique<ChunkService>(context); }
+std::unique_ptr<ChunkHooks> MakeChunkService(Parts& parts) { return std::make_unique<ChunkService>(parts); }
 
 }  // namespace shoal::meta

@@ -79,18 +79,19 @@ void Guard::Stop() {
 
 // Only a file system without files gives way: else whoever has a wrong disk in a chunkserver would stop a cluster.
 Status Guard::Admit(const Visitor& visitor) {
-  const Result<MetaContext*> serving = roles_.Serving();
+  const Result<Parts*> serving = roles_.Serving();
   if (serving && !visitor.cluster.empty() && visitor.cluster != rpc_.cluster_uuid) {
-    MetaContext& context = **serving;
-    if (unconfirmed_ && context.totals.inodes == 1 && contested_by_.empty()) contested_by_ = Describe(visitor);
+    Parts& parts = **serving;
+    if (unconfirmed_ && parts.file_system.totals.inodes == 1 && contested_by_.empty())
+      contested_by_ = Describe(visitor);
     if (visitor.role != pb::ROLE_CLIENT) {
-      context.stranger = {
+      parts.file_system.stranger = {
           fmt::format("{} has come with the key of this cluster, {}", Describe(visitor), rpc_.cluster_uuid),
           Now() + kStrangerShown};
     }
     if (visitor.role != pb::ROLE_CLIENT && Now() >= note_stranger_at_) {
       note_stranger_at_ = Now() + kStrangerNotedEvery;
-      context.journal->Note({.kind = EventKind::kOtherCluster, .text = context.stranger.text});
+      parts.journal.Note({.kind = EventKind::kOtherCluster, .text = parts.file_system.stranger.text});
     }
   }
   if (!rpc_.standbys && visitor.role == pb::ROLE_METASERVER && !visitor.cluster.empty() &&
@@ -107,8 +108,9 @@ void Guard::Refresh() {
   Mark mark;
   Founding founding;
   loop_.Sync([&] {
-    const Result<MetaContext*> serving = roles_.Serving();
-    if (contested_by_.empty() && (rpc_.standbys || (serving && (*serving)->totals.inodes > 1))) unconfirmed_ = false;
+    const Result<Parts*> serving = roles_.Serving();
+    if (contested_by_.empty() && (rpc_.standbys || (serving && (*serving)->file_system.totals.inodes > 1)))
+      unconfirmed_ = false;
     mark = {rpc_.cluster(), rpc_.incarnation, !unconfirmed_, roles_.MemberAddresses(), KeyIds(*rpc_.current_key())};
     if (!unconfirmed_) return;
     founding = {contested_by_.empty() ? Founding::State::kUnconfirmed : Founding::State::kContested, mark.cluster,

@@ -74,7 +74,7 @@ void Roles::Stop() {
   thread_.Stop();
 }
 
-Result<MetaContext*> Roles::Serving() const {
+Result<Parts*> Roles::Serving() const {
   if (node_) {
     TRY(node_->ExpectPrimary());
   }
@@ -99,12 +99,12 @@ Status Roles::StartCore(Primacy* primacy) {
   TRY(running_->core.Start(MakeChunkService, primacy));
   loop_.Sync([this, primacy] {
     if (primacy != leading_) return;  // its term has ended meanwhile
-    serving_ = &running_->core.context();
+    serving_ = &running_->core.parts();
     front_.Open(running_->dispatcher, primacy ? [this] { return node_->MayAnswer(); } : std::function<bool()>());
     if (primacy) node_->SetGauges();
     if (std::exchange(forced_, false)) {
-      serving_->journal->Note({.kind = EventKind::kStandbyChanged,
-                               .text = "an operator has forced this metaserver to go on without the others"});
+      serving_->journal.Note({.kind = EventKind::kStandbyChanged,
+                              .text = "an operator has forced this metaserver to go on without the others"});
     }
   });
   return {};
@@ -166,7 +166,7 @@ Status Roles::StartNode() {
   host.may_answer = [this] { front_.Release(); };
   host.note = [this](EventKind kind, std::string text) {
     if (!serving_) return LogInfo("{}", text);
-    serving_->journal->Note({.kind = kind, .text = std::move(text)});
+    serving_->journal.Note({.kind = kind, .text = std::move(text)});
   };
   host.fatal = fatal_;
   TRY_ASSIGN(auto node, standby::Node::Open(loop_, options_, rpc_, metrics_, std::move(host)));

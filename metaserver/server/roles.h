@@ -39,7 +39,7 @@ class Roles {
   void Stop();
 
   // On the loop. The Core while it takes requests; else an error that names the primary.
-  Result<MetaContext*> Serving() const;
+  Result<Parts*> Serving() const;
   // On the loop: of a metaserver that does not serve.
   Status StandbyHealth() const;
   // On the loop: the addresses of all members; none without standbys.
@@ -89,7 +89,7 @@ class Roles {
 
   // Changed on the loop.
   std::unique_ptr<standby::Node> node_;
-  MetaContext* serving_ = nullptr;
+  Parts* serving_ = nullptr;
   const Primacy* leading_ = nullptr;      // whose Core may take requests when it has started
   const Connection* operator_ = nullptr;  // waits for the answer to a change
   bool stopping_ = false;

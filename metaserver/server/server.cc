@@ -14,8 +14,8 @@ namespace shoal {
 namespace {
 
 Task<Result<TxnId>> AskCore(const meta::Roles& roles, pb::Method method, std::string request, std::string* response) {
-  CO_TRY_ASSIGN(meta::MetaContext * context, roles.Serving());
-  co_return co_await context->driver->RunCounted(method, std::move(request), response);
+  CO_TRY_ASSIGN(meta::Parts * parts, roles.Serving());
+  co_return co_await parts->driver.RunCounted(method, std::move(request), response);
 }
 
 }  // namespace
@@ -114,12 +114,12 @@ Result<std::string> MetaServer::AskRaw(int method, std::string request) {
 Status MetaServer::Health() const {
   Status health;
   impl_->loop.Sync([&] {
-    const Result<meta::MetaContext*> serving = impl_->roles->Serving();
+    const Result<meta::Parts*> serving = impl_->roles->Serving();
     if (!serving) return void(health = impl_->roles->StandbyHealth());
-    const meta::MetaContext& context = **serving;
-    health = context.commit->health();
-    if (health) health = context.mode->Health();
-    if (health) health = context.chunks->Health();
+    const meta::Parts& parts = **serving;
+    health = parts.commit.health();
+    if (health) health = parts.mode.Health();
+    if (health) health = parts.chunks.Health();
   });
   return health;
 }

@@ -3,95 +3,111 @@
 #include <fmt/format.h>
 
 #include "common/rpc/client_key.h"
-#include "metaserver/namespace/permission.h"
 #include "metaserver/sessions/client_keys.h"
+#include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/key_rights.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
-namespace {
 
-void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
-  caller->set_read_only(rights.read_only());
-  caller->set_squashed(rights.squash());
-  if (!rights.squash()) return;
-  caller->set_uid(rights.uid());
-  caller->set_gid(rights.gid());
-  *caller->mutable_groups() = rights.groups();
-  caller->clear_capabilities();
-  caller->clear_mapped_users();
-  caller->clear_mapped_groups();
-  caller->clear_unseen();
-}
+Admission::Admission(Driver& driver, Commit& commit, Sessions& sessions, HandIn& hand_in, Leases& leases, Mode& mode,
+                     ClientKeys& client_keys)
+    : driver_(driver),
+      commit_(commit),
+      sessions_(sessions),
+      hand_in_(hand_in),
+      leases_(leases),
+      mode_(mode),
+      client_keys_(client_keys) {}
 
-// Whether the caller may search this directory and all above it.
-Status CheckSearch(View& view, const pb::Caller& caller, InodeId id) {
-  for (;;) {
-    TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(id));
-    if (!directory) return {};  // removed: under nothing
-    TRY(CheckAccess(caller, *directory, kExecute));
-    if (id == kRootInode) return {};
-    id = InodeId(directory->parent());
+void Admission::Register() { driver_.SetGate(this); }
+
+Status Admission::Admit(Stage stage, const Applicant& applicant, View* view) {
+  for (const Check check : RulesFor(applicant.origin).checks[static_cast<size_t>(stage)]) {
+    if (check == Check::kNone) break;
+    TRY(Passes(check, applicant, view));
   }
-}
-
-Status CheckWay(View& view, const pb::Caller& caller, InodeId id) {
-  // Who has it open has come to it before.
-  if (id == kRootInode || view.context().sessions->Permitted(SessionId(caller.session()), id) != 0) return {};
-  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode || !inode->parent()) return {};  // gone, or not known (parents.h)
-  Status way = CheckSearch(view, caller, InodeId(inode->parent()));
-  for (int i = 0; !way && !view.abandoned() && i < inode->other_parents_size(); ++i)
-    way = CheckSearch(view, caller, InodeId(inode->other_parents(i)));
-  return way;
-}
-
-Status CheckOpenable(View& view, const pb::Caller& caller, InodeId id) {
-  TRY(CheckWay(view, caller, id));
-  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  return inode ? view.context().sessions->CheckOpened(caller, id, *inode) : Status();
-}
-
-}  // namespace
-
-Status Admit(MetaContext& context, const pb::ClientRights& rights, pb::Method method, Call& call) {
-  TRY(context.client_keys->Check(rights));
-  if (method == pb::OPEN_SESSION) return {};  // a session that is not its own it does not get
-  if (const SessionId id = call.session()) {
-    const Session* session = context.sessions->Find(id);
-    if (!session || session->client_key != rights.serial()) return NoSession();
-  } else if (call.caller()) {
-    return Fail(ErrorCode::kAccessDenied, fmt::format("with the client key '{}' this takes a session", rights.name()));
-  }
-  if (pb::Caller* caller = call.mutable_caller()) Squash(rights, caller);
   return {};
 }
 
-Status AdmitAgain(MetaContext& context, SessionId id, pb::Method method, const pb::Recipe& recipe, Call& call) {
-  const Session* session = context.sessions->Find(id);
+Status Admission::Passes(Check check, const Applicant& applicant, View* view) {
+  switch (check) {
+    case Check::kNone: break;
+    case Check::kRunning:
+      if (driver_.stopping()) return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
+      break;
+    case Check::kSession: return CheckSession(applicant.call->caller());
+    case Check::kKey: return CheckKey(applicant.connection->rights(), applicant);
+    case Check::kRecipe: return CheckRecipe(applicant);
+    case Check::kReach:
+      if (applicant.call->caller()->squashed()) return CheckReach(sessions_, *view, applicant.method, *applicant.call);
+      break;
+    case Check::kLeases: return RecallLeases(*view);
+    case Check::kStore: return commit_.health() ? mode_.MayWrite() : commit_.health();
+    case Check::kMode: return view && view->answered() ? Status() : mode_.Allows(applicant.method);
+  }
+  return {};
+}
+
+Status Admission::CheckSession(const pb::Caller* caller) {
+  if (!caller || caller->session() == 0) return {};
+  Session* session = sessions_.Find(SessionId(caller->session()));
+  if (!session) return NoSession();
+  session->last_seen = std::chrono::steady_clock::now();
+  return {};
+}
+
+// `rights`: null for the cluster's own key.
+Status Admission::CheckKey(const pb::ClientRights* rights, const Applicant& applicant) {
+  if (!rights) return {};
+  TRY(client_keys_.Check(*rights));
+  if (applicant.method == pb::OPEN_SESSION) return {};  // a session that is not its own it does not get
+  Call& call = *applicant.call;
+  if (const SessionId id = call.session()) {
+    const Session* session = sessions_.Find(id);
+    if (!session || session->client_key != rights->serial()) return NoSession();
+  } else if (call.caller()) {
+    return Fail(ErrorCode::kAccessDenied, fmt::format("with the client key '{}' this takes a session", rights->name()));
+  }
+  if (pb::Caller* caller = call.mutable_caller()) Squash(*rights, caller);
+  return {};
+}
+
+Status Admission::CheckRecipe(const Applicant& applicant) {
+  const Session* session = sessions_.Find(applicant.call->session());
   if (!session || session->client_key == 0) return {};
   if (!session->rights) return NoSession();
-  TRY(CheckMethod(*session->rights, method));
-  if (!context.client_keys->IsOurs(*call.caller(), recipe))
+  TRY(CheckMethod(*session->rights, applicant.method));
+  if (!client_keys_.IsOurs(*applicant.call->caller(), *applicant.recipe))
     return Fail(ErrorCode::kAccessDenied, "the answer that was handed in is not this metaserver's");
-  return Admit(context, *session->rights, method, call);
+  return CheckKey(session->rights.get(), applicant);
 }
 
-Status CheckReach(View& view, pb::Method method, const Call& call) {
-  const bool needs_open =
-      method == pb::FSYNC || method == pb::REPORT_REPLICA || method == pb::SET_LOCK || method == pb::GET_LOCK;
-  for (InodeId id : call.named()) {
-    TRY(needs_open ? CheckOpenable(view, *call.caller(), id) : CheckWay(view, *call.caller(), id));
+Status Admission::RecallLeases(View& view) {
+  if (view.leaves_caches() || leases_.Alone(view.session())) return {};
+  std::vector<InodeId> changed;
+  for (const RecordChange& change : view.changes()) {
+    if (change.key.kind() == KeyKind::kInode) changed.push_back(InodeId(change.key.number(0)));
   }
-  return {};
+  return leases_.Change(view, view.session(), changed);
 }
 
-Status CheckLock(View& view, SessionId id, InodeId inode) {
-  const Session* session = view.context().sessions->Find(id);
-  if (!session || !session->rights) return NoSession();
-  pb::Caller caller;
-  caller.set_session(id.value);
-  Squash(*session->rights, &caller);
-  return CheckOpenable(view, caller, inode);
+bool Admission::Holds(const Applicant& applicant) const {
+  return RulesFor(applicant.origin).held && hand_in_.Holds(applicant.method);
+}
+
+void Admission::Hold(std::move_only_function<void()> go) { hand_in_.Hold(std::move(go)); }
+
+Task<void> Admission::WaitUntilOpen() { return hand_in_.WaitUntilOver(); }
+
+bool Admission::HasSettled(SessionId session) const { return mode_.HasSettled(session); }
+
+void Admission::Sign(const pb::Caller& caller, pb::Recipe* recipe) {
+  const Session* session = sessions_.Find(SessionId(caller.session()));
+  if (session && session->client_key) client_keys_.Sign(caller, recipe);
 }
 
 }  // namespace shoal::meta

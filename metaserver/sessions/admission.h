@@ -1,23 +1,47 @@
-// What a client with a key of its own (common/rpc/client_key.h) may do. The table in common/rpc/methods.cc has said
-// already that the method is for it.
+// Admission: the checks of txn/gate.h.
 #pragma once
 
-#include "metaserver/txn/call.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/component.h"
+#include "metaserver/txn/gate.h"
 
 namespace shoal::meta {
 
-// Before a request is executed: its key counts, and it speaks of a session that was opened with that key. From then on
-// its caller is the user that the key names. Errors: kAccessDenied, kSessionEnded.
-Status Admit(MetaContext& context, const pb::ClientRights& rights, pb::Method method, Call& call);
-// The same for a request that a session hands in (hand_in.h).
-Status AdmitAgain(MetaContext& context, SessionId session, pb::Method method, const pb::Recipe& recipe, Call& call);
+class ClientKeys;
+class Commit;
+class Driver;
+class HandIn;
+class Leases;
+class Mode;
+class Sessions;
 
-// At the beginning of an operation for a user that a key names: whether he may come to the inodes that the request
-// names by their numbers, that is, search all directories above one of their names. (A kernel that looks paths up does
-// so by itself.) And whether he may open what only those who have it open may ask for.
-Status CheckReach(View& view, pb::Method method, const Call& call);
-// The same for a lock that such a user's client says to have had before the connection or the metaserver was lost.
-Status CheckLock(View& view, SessionId session, InodeId inode);
+// Says what each check means; RulesFor says which of them hold. Owner: Core; namespace thread.
+class Admission final : public Component, public Gate {
+ public:
+  Admission(Driver& driver, Commit& commit, Sessions& sessions, HandIn& hand_in, Leases& leases, Mode& mode,
+            ClientKeys& client_keys);
+  void Register() override;
+
+  Status Admit(Stage stage, const Applicant& applicant, View* view) override;
+  bool Holds(const Applicant& applicant) const override;
+  void Hold(std::move_only_function<void()> go) override;
+  Task<void> WaitUntilOpen() override;
+  bool HasSettled(SessionId session) const override;
+  void Sign(const pb::Caller& caller, pb::Recipe* recipe) override;
+
+ private:
+  Status Passes(Check check, const Applicant& applicant, View* view);
+  Status CheckSession(const pb::Caller* caller);
+  Status CheckKey(const pb::ClientRights* rights, const Applicant& applicant);
+  Status CheckRecipe(const Applicant& applicant);
+  Status RecallLeases(View& view);
+
+  Driver& driver_;
+  Commit& commit_;
+  Sessions& sessions_;
+  HandIn& hand_in_;
+  Leases& leases_;
+  Mode& mode_;
+  ClientKeys& client_keys_;
+};
 
 }  // namespace shoal::meta

@@ -18,6 +18,7 @@
 #include "metaserver/db/store.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/parents.h"
+#include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/primacy.h"
 
@@ -66,21 +67,16 @@ std::string WhyNone(const auto& keys, const std::string& name) {
                      TimeText(EndOf(*last)));
 }
 
-Task<void> TryFindParents(MetaContext* context) {
-  Status found = co_await FindParents(context);
-  if (!found && found.error().code != ErrorCode::kCancelled)
-    LogWarning("not all old files know their directories yet; the next start goes on: {}", ToString(found.error()));
-}
-
 }  // namespace
 
-ClientKeys::ClientKeys(MetaContext& context) : context_(context) {}
+ClientKeys::ClientKeys(const Environment& env, const Primacy* primacy, Driver& driver, Store& store, Sessions& sessions,
+                       HandIn& hand_in)
+    : env_(env), primacy_(primacy), driver_(driver), store_(store), sessions_(sessions), hand_in_(hand_in) {}
 
 void ClientKeys::Register() {
-  Driver& driver = *context_.driver;
-  driver.OnTask(pb::ADD_CLIENT_KEY, this, &ClientKeys::Add);
-  driver.OnTask(pb::LIST_KEYS, this, &ClientKeys::List);
-  driver.OnTask(pb::REVOKE_CLIENT_KEY, this, &ClientKeys::Revoke);
+  driver_.OnTask(pb::ADD_CLIENT_KEY, this, &ClientKeys::Add);
+  driver_.OnTask(pb::LIST_KEYS, this, &ClientKeys::List);
+  driver_.OnTask(pb::REVOKE_CLIENT_KEY, this, &ClientKeys::Revoke);
 }
 
 Task<Status> ClientKeys::Start() {
@@ -88,7 +84,7 @@ Task<Status> ClientKeys::Start() {
   options.start = Key(KeyKind::kClientKey);
   options.end = options.start.PrefixEnd();
   while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await context_.store->Scan(options));
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
     for (const ScannedRecord& found : page.records) {
       Entry entry;
       if (!entry.record.ParseFromString(found.value)) co_return Fail(ErrorCode::kCorrupt, found.key.ToString());
@@ -105,7 +101,14 @@ Task<Status> ClientKeys::Start() {
 // A user who is kept out of some directories must not come to what is in them by its number.
 void ClientKeys::FindParentsFor(const pb::ClientRights& rights) {
   if (!rights.squash() || std::exchange(finding_parents_, true)) return;
-  context_.driver->Spawn(TryFindParents(&context_));
+  driver_.Spawn(TryFindParents());
+}
+
+Task<void> ClientKeys::TryFindParents() {
+  co_await hand_in_.WaitUntilOver();
+  Status found = co_await FindParents(env_.loop, driver_, store_);
+  if (!found && found.error().code != ErrorCode::kCancelled)
+    LogWarning("not all old files know their directories yet; the next start goes on: {}", ToString(found.error()));
 }
 
 // ---- which keys count ----
@@ -119,7 +122,7 @@ Status ClientKeys::Check(const pb::ClientRights& rights) {
                             rights.name()));
   }
   Entry& entry = found->second;
-  const int64_t now = context_.now_ns();
+  const int64_t now = WallClock();
   if (HasEnded(entry.record, now)) {
     return Fail(ErrorCode::kAccessDenied,
                 fmt::format("the key '{}' {} at {}: ask for a new one", rights.name(),
@@ -130,9 +133,9 @@ Status ClientKeys::Check(const pb::ClientRights& rights) {
 }
 
 void ClientKeys::Tick() {
-  timer_ = context_.loop.RunAfter(kLookForEnded, [this] { Tick(); });
+  timer_ = env_.loop.RunAfter(kLookForEnded, [this] { Tick(); });
   EndSessions();
-  const int64_t now = context_.now_ns();
+  const int64_t now = WallClock();
   std::vector<uint32_t> forgotten, seen;
   for (const auto& [serial, entry] : keys_) {
     const int64_t kept = entry.record.revoked_ns() ? kKeepRevoked : kKeepExpired;
@@ -142,20 +145,20 @@ void ClientKeys::Tick() {
       seen.push_back(serial);
     }
   }
-  if (!forgotten.empty()) context_.driver->Spawn(Forget(std::move(forgotten)));
-  if (!seen.empty()) context_.driver->Spawn(SaveSeen(std::move(seen)));
+  if (!forgotten.empty()) driver_.Spawn(Forget(std::move(forgotten)));
+  if (!seen.empty()) driver_.Spawn(SaveSeen(std::move(seen)));
 }
 
 uint32_t ClientKeys::EndSessions() {
-  const int64_t now = context_.now_ns();
+  const int64_t now = WallClock();
   std::vector<std::pair<SessionId, std::shared_ptr<Connection>>> ended;  // ending one changes the table
-  for (const auto& [id, session] : context_.sessions->all()) {
+  for (const auto& [id, session] : sessions_.all()) {
     if (session->client_key == 0 || session->ending) continue;
     const auto key = keys_.find(session->client_key);
     if (key == keys_.end() || HasEnded(key->second.record, now)) ended.emplace_back(id, session->connection.lock());
   }
   for (const auto& [id, connection] : ended) {
-    context_.sessions->Evict(id, "its key was revoked or has expired");
+    sessions_.Evict(id, "its key was revoked or has expired");
     // Its client comes back at once, and hears the reason.
     if (connection) connection->Close(Error{ErrorCode::kUnavailable, "the client's key has ended"});
   }
@@ -181,7 +184,7 @@ Task<void> ClientKeys::SaveSeen(std::vector<uint32_t> serials) {
     }
     return {};
   };
-  (void)co_await context_.driver->Execute(run);  // else with a later tick
+  (void)co_await driver_.Execute(run);  // else with a later tick
 }
 
 Task<void> ClientKeys::Forget(std::vector<uint32_t> serials) {
@@ -192,13 +195,13 @@ Task<void> ClientKeys::Forget(std::vector<uint32_t> serials) {
     });
     return {};
   };
-  (void)co_await context_.driver->Execute(run);
+  (void)co_await driver_.Execute(run);
 }
 
 // ---- the methods ----
 
 const ClientKeys::Entry* ClientKeys::FindNamed(const std::string& name) const {
-  const int64_t now = context_.now_ns();
+  const int64_t now = WallClock();
   for (const auto& [serial, entry] : keys_) {
     if (entry.record.rights().name() == name && !HasEnded(entry.record, now)) return &entry;
   }
@@ -226,7 +229,7 @@ Result<pb::ClientKeyRecord> ClientKeys::RecordFor(const pb::AddClientKeyRequest&
     return Fail(ErrorCode::kExists,
                 fmt::format("there is a client key '{}' already: revoke it first, or take another name", name));
   }
-  const int64_t until = request.rights().until_ns(), now = context_.now_ns();
+  const int64_t until = request.rights().until_ns(), now = WallClock();
   if (until && until <= now) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("a key until {} would have expired: it is {} here", TimeText(until), TimeText(now)));
@@ -247,7 +250,7 @@ Task<Result<TxnId>> ClientKeys::Add(CallInfo, const pb::AddClientKeyRequest& req
     Put(view, std::move(record));
     return {};
   };
-  CO_TRY_ASSIGN(const TxnId txn, co_await context_.driver->Execute(run, CommitLevel::kDurable));
+  CO_TRY_ASSIGN(const TxnId txn, co_await driver_.Execute(run, CommitLevel::kDurable));
   FindParentsFor(response.rights());
   LogInfo("client key '{}' ({}) was {}", response.rights().name(), SerialText(response.rights().serial()),
           request.renew() ? "made anew" : "made");
@@ -260,11 +263,11 @@ Task<Result<TxnId>> ClientKeys::Revoke(CallInfo, const pb::RevokeClientKeyReques
     const Entry* known = FindNamed(request.name());
     if (!known) return Fail(ErrorCode::kNotFound, WhyNone(keys_, request.name()));
     pb::ClientKeyRecord record = known->record;
-    record.set_revoked_ns(context_.now_ns());
+    record.set_revoked_ns(WallClock());
     Put(view, std::move(record));
     return {};
   };
-  CO_TRY_ASSIGN(const TxnId txn, co_await context_.driver->Execute(run, CommitLevel::kDurable));
+  CO_TRY_ASSIGN(const TxnId txn, co_await driver_.Execute(run, CommitLevel::kDurable));
   LogInfo("client key '{}' was revoked", request.name());
   response.set_sessions(EndSessions());
   co_return txn;
@@ -272,7 +275,7 @@ Task<Result<TxnId>> ClientKeys::Revoke(CallInfo, const pb::RevokeClientKeyReques
 
 Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::ListKeysResponse& response) {
   std::unordered_map<uint32_t, std::vector<const Session*>> sessions;
-  for (const auto& [id, session] : context_.sessions->all()) sessions[session->client_key].push_back(session.get());
+  for (const auto& [id, session] : sessions_.all()) sessions[session->client_key].push_back(session.get());
   for (const auto& [serial, entry] : keys_) {
     pb::ListKeysResponse::Client* client = response.add_clients();
     *client->mutable_key() = entry.record;
@@ -289,10 +292,10 @@ Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::L
     holder->set_host(host);
     holder->mutable_keys()->Assign(keys.begin(), keys.end());
   };
-  context_.rpc.RefreshKey(true);
-  add("the metaserver", HostName(), KeyIds(*context_.rpc.current_key()));
+  env_.rpc.RefreshKey(true);
+  add("the metaserver", HostName(), KeyIds(*env_.rpc.current_key()));
   pb::StandbyStatusResponse standbys;
-  if (context_.primacy) context_.primacy->Fill(&standbys);
+  if (primacy_) primacy_->Fill(&standbys);
   for (const pb::MemberStatus& one : standbys.members()) {
     const Result<Address> address = Address::Parse(one.member().address(), kMetaPort);
     if (!address || one.state() == pb::MemberStatus::PRIMARY || one.state() == pb::MemberStatus::AWAY) continue;
@@ -301,7 +304,7 @@ Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::L
   }
   std::erase_if(servers_, [](const auto& entry) { return Now() - entry.second.heard > kForgetServer; });
   for (const auto& [id, server] : servers_) add("chunkserver " + server.name, server.host, server.keys);
-  for (const auto& [id, session] : context_.sessions->all()) {
+  for (const auto& [id, session] : sessions_.all()) {
     if (session->client_key == 0) add(session->name, session->host, session->keys);
   }
   co_return TxnId();
@@ -310,7 +313,7 @@ Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::L
 // ---- for chunkservers ----
 
 uint32_t ClientKeys::epoch() const {
-  return static_cast<uint32_t>(context_.now_ns() / std::chrono::nanoseconds(kPassEpoch).count());
+  return static_cast<uint32_t>(WallClock() / std::chrono::nanoseconds(kPassEpoch).count());
 }
 
 void ClientKeys::Hear(const pb::HeartbeatRequest& request, const std::string& name, const std::string& host) {
@@ -320,7 +323,7 @@ void ClientKeys::Hear(const pb::HeartbeatRequest& request, const std::string& na
 // Passes of keys that have ended longer ago are too old.
 void ClientKeys::FillRules(pb::PassRules* rules) const {
   rules->set_epoch(epoch());
-  const int64_t now = context_.now_ns();
+  const int64_t now = WallClock();
   for (const auto& [serial, entry] : keys_) {
     const int64_t end = EndOf(entry.record);
     if (end && now >= end && now - end < 3 * std::chrono::nanoseconds(kPassEpoch).count()) rules->add_ended(serial);
@@ -328,7 +331,7 @@ void ClientKeys::FillRules(pb::PassRules* rules) const {
 }
 
 const std::vector<ClusterKey::Secret>& ClientKeys::secrets() {
-  std::shared_ptr<const ClusterKey> now = context_.rpc.current_key();
+  std::shared_ptr<const ClusterKey> now = env_.rpc.current_key();
   if (now != key_) {
     secrets_ = PassSecrets(*now);
     places_.clear();

@@ -9,22 +9,28 @@
 
 #include "common/proto/control.pb.h"
 #include "common/proto/keys.pb.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/component.h"
 #include "metaserver/txn/driver.h"
+#include "metaserver/txn/environment.h"
 
 namespace shoal::meta {
+
+class HandIn;
+class Primacy;
+class Sessions;
 
 // Every client key that was made has a record (ClientKeyRecord), until a while after it has ended: it was revoked, or
 // the day that it names has passed by this machine's clock. Whoever comes with one that has ended, or that is not in
 // the register, is refused; its sessions are ended, and chunkservers hear of it with their next heartbeat. Owner: Core.
 // Namespace thread.
-class ClientKeys {
+class ClientKeys final : public Component {
  public:
-  explicit ClientKeys(MetaContext& context);
+  ClientKeys(const Environment& env, const Primacy* primacy, Driver& driver, Store& store, Sessions& sessions,
+             HandIn& hand_in);
   // Registers ADD_CLIENT_KEY, LIST_KEYS, REVOKE_CLIENT_KEY.
-  void Register();
-  Task<Status> Start();  // reads the register
-  void Stop() { timer_.reset(); }
+  void Register() override;
+  Task<Status> Start() override;  // reads the register
+  void Interrupt() override { timer_.reset(); }
 
   // Whether the key counts now: kAccessDenied. It was seen.
   Status Check(const pb::ClientRights& rights);
@@ -67,11 +73,17 @@ class ClientKeys {
   Task<void> SaveSeen(std::vector<uint32_t> serials);
   void Tick();
   void FindParentsFor(const pb::ClientRights& rights);
+  Task<void> TryFindParents();
   uint32_t epoch() const;
   const std::vector<ClusterKey::Secret>& secrets();
   const std::string& ProofOf(const std::string& address);
 
-  MetaContext& context_;
+  const Environment& env_;
+  const Primacy* primacy_;
+  Driver& driver_;
+  Store& store_;
+  Sessions& sessions_;
+  HandIn& hand_in_;
   std::map<uint32_t, Entry> keys_;  // by serial number
   std::map<uint32_t, Server> servers_;
   bool finding_parents_ = false;

@@ -5,6 +5,7 @@
 
 #include "common/proto/clients.pb.h"
 #include "metaserver/sessions/lock_ops.h"
+#include "metaserver/txn/component.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -14,7 +15,7 @@ class Sessions;
 
 // What an operator asks about clients, and does to them. Long lists come in pages, each of which is true of its own
 // moment. Errors: kNotFound (no such inode or session). Namespace thread; owner: Core.
-class ClientOps {
+class ClientOps final : public Component {
  public:
   ClientOps(EventLoop& loop, Driver& driver, Store& store, Commit& commit, Sessions& sessions, Leases& leases,
             LockOps& locks)
@@ -25,7 +26,7 @@ class ClientOps {
         sessions_(sessions),
         leases_(leases),
         locks_(locks) {}
-  void Register();
+  void Register() override;
 
  private:
   Task<Result<TxnId>> ListClients(CallInfo info, const pb::ListClientsRequest& request,

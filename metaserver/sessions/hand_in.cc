@@ -11,7 +11,7 @@
 #include "metaserver/db/commit.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/sessions.h"
-#include "metaserver/txn/batch.h"
+#include "metaserver/txn/applier.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/primacy.h"
 
@@ -24,32 +24,43 @@ constexpr Duration kShortRedoTime = 100ms;
 
 }  // namespace
 
-HandIn::HandIn(MetaContext& context, TxnId above)
-    : context_(context),
-      above_(above),
-      over_(context.loop),
-      handed_in_(context.metrics.counter("shoal_metaserver_handed_in_total",
-                                         "Requests lost in a power failure and repeated by clients")),
-      failed_(context.metrics.counter("shoal_metaserver_handed_in_failed_total",
-                                      "Requests lost in a power failure that could not be repeated exactly")) {
-  if (context.primacy) return;  // members tell an older copy by each other
-  gaps_ = Gaps::Add(*context.options.files.files, context.options.data_dir,
-                    fmt::format("{} {}", context.rpc.cluster_uuid, uint32_t{context.rpc.incarnation}),
-                    context.commit->recovered().value, context.commit->first().value - 1);
+HandIn::HandIn(const Environment& env, FileSystem& file_system, const Primacy* primacy, Driver& driver, Commit& commit,
+               Applier& applier, Journal& journal, Sessions& sessions)
+    : env_(env),
+      file_system_(file_system),
+      primacy_(primacy),
+      driver_(driver),
+      commit_(commit),
+      applier_(applier),
+      journal_(journal),
+      sessions_(sessions),
+      above_(*file_system.hand_in_above),
+      over_(env.loop),
+      handed_in_(env.metrics.counter("shoal_metaserver_handed_in_total",
+                                     "Requests lost in a power failure and repeated by clients")),
+      failed_(env.metrics.counter("shoal_metaserver_handed_in_failed_total",
+                                  "Requests lost in a power failure that could not be repeated exactly")) {
+  if (primacy) return;  // members tell an older copy by each other
+  gaps_ = Gaps::Add(*env.options.files.files, env.options.data_dir,
+                    fmt::format("{} {}", env.rpc.cluster_uuid, uint32_t{env.rpc.incarnation}), commit.recovered().value,
+                    commit.first().value - 1);
 }
 
 HandIn::~HandIn() = default;
 
-void HandIn::Register() { context_.driver->OnTask(pb::HAND_IN, this, &HandIn::Take); }
+void HandIn::Register() {
+  driver_.OnTask(pb::HAND_IN, this, &HandIn::Take);
+  sessions_.OnGone([this](SessionId id) { SessionGone(id); });
+}
 
-void HandIn::Start(bool took_over) {
+void HandIn::Begin(bool took_over) {
   took_over_ = took_over;
   started_ = Now();
-  for (const auto& [id, session] : context_.sessions->all()) waiting_.insert(id);
+  for (const auto& [id, session] : sessions_.all()) waiting_.insert(id);
   Check();
 }
 
-void HandIn::Stop() {
+void HandIn::Interrupt() {
   phase_ = Phase::kStopped;
   timer_.reset();
   held_.clear();
@@ -63,14 +74,14 @@ Task<void> HandIn::WaitUntilOver() {
 }
 
 TxnId HandIn::Durable() const {
-  TxnId durable = context_.commit->durable();
+  TxnId durable = commit_.durable();
   return holding() || durable < last_ ? above_ : durable;
 }
 
-bool HandIn::Missing(uint64_t txn) const { return txn > above_.value && txn < context_.commit->first().value; }
+bool HandIn::Missing(uint64_t txn) const { return txn > above_.value && txn < commit_.first().value; }
 
 Status HandIn::CheckDurable(const std::string& who, uint64_t durable) const {
-  const Commit& commit = *context_.commit;
+  const Commit& commit = commit_;
   const std::optional<uint64_t> earlier_end = gaps_.EndBefore(durable);
   const bool of_before = durable <= commit.recovered().value && !earlier_end;
   const bool of_now = durable >= commit.first().value && durable <= commit.submitted().value;
@@ -100,7 +111,7 @@ void HandIn::SessionResumed(const Session& session, const pb::OpenSessionRequest
   if (phase_ == Phase::kStopped) return;
   if (Missing(request.kept_txn())) {
     response.set_hand_in_above(above_.value);
-    response.set_hand_in_below(context_.commit->first().value);
+    response.set_hand_in_below(commit_.first().value);
   } else {
     waiting_.erase(session.id);
   }
@@ -114,7 +125,7 @@ void HandIn::SessionGone(SessionId session) {
 
 Task<Result<TxnId>> HandIn::Take(CallInfo, const pb::HandInRequest& request, pb::HandInResponse&) {
   SessionId session(request.session());
-  if (!context_.sessions->Find(session)) co_return NoSession();
+  if (!sessions_.Find(session)) co_return NoSession();
   if (phase_ != Phase::kWaiting) {
     co_return co_await TakeLate(&request);
   }
@@ -139,26 +150,25 @@ Task<Result<TxnId>> HandIn::TakeLate(const pb::HandInRequest* request) {
   }
   if (request->end()) {
     waiting_.erase(SessionId(request->session()));
-    context_.sessions->CheckOrphans();
+    sessions_.CheckOrphans();
   }
   // What the state has already rests on what was logged by now.
-  co_return std::max(last, context_.commit->submitted());
+  co_return std::max(last, commit_.submitted());
 }
 
 // For how much longer the client of a session that is not back may use what it has cached.
 Duration HandIn::TrustLeft(SessionId id) const {
-  const Session* session = took_over_ ? context_.sessions->Find(id) : nullptr;
+  const Session* session = took_over_ ? sessions_.Find(id) : nullptr;
   if (!session || session->resumed) return {};
-  const Duration longer =
-      session->brief_trust ? Duration{0} : UsualTrust(context_.options.session_timeout) - kBriefTrust;
-  return context_.primacy->brief_caches_end() + longer - BootNow();
+  const Duration longer = session->brief_trust ? Duration{0} : UsualTrust(env_.options.session_timeout) - kBriefTrust;
+  return primacy_->brief_caches_end() + longer - BootNow();
 }
 
 void HandIn::Fill(pb::StandbyStatusResponse* status) const {
   for (const SessionId id : waiting_) {
     const Duration left = phase_ == Phase::kWaiting ? TrustLeft(id) : Duration{0};
     if (left <= Duration{0}) continue;
-    status->add_awaited(context_.sessions->Find(id)->name);
+    status->add_awaited(sessions_.Find(id)->name);
     status->set_held_ms(std::max(status->held_ms(), static_cast<uint64_t>(left / 1ms)));
   }
 }
@@ -167,12 +177,12 @@ void HandIn::Fill(pb::StandbyStatusResponse* status) const {
 
 void HandIn::Check() {
   if (phase_ != Phase::kWaiting || started_ == SteadyTime{}) return;
-  const MetaServerOptions& options = context_.options;
+  const MetaServerOptions& options = env_.options;
   const SteadyTime until = started_ + (missing_ ? options.hand_in_wait_missing : options.hand_in_wait);
   Duration left = until - Now();
   for (const SessionId id : waiting_) left = std::max(left, TrustLeft(id));
   if (!waiting_.empty() && left > Duration{0}) {
-    timer_ = context_.loop.RunAfter(left, [this] { Check(); });
+    timer_ = env_.loop.RunAfter(left, [this] { Check(); });
     return;
   }
   timer_.reset();
@@ -182,11 +192,11 @@ void HandIn::Check() {
   }
   if (entries_.empty() && waiting_.empty()) return Over();
   phase_ = Phase::kExecuting;
-  context_.driver->Spawn(ExecuteAll());
+  driver_.Spawn(ExecuteAll());
 }
 
 Task<void> HandIn::ExecuteAll() {
-  Task<void> missing = context_.sessions->VoidLeases();
+  Task<void> missing = sessions_.VoidLeases();
   co_await missing;
   std::vector<Entry> entries = std::exchange(entries_, {});
   std::stable_sort(entries.begin(), entries.end(),
@@ -206,7 +216,7 @@ Task<void> HandIn::ExecuteAll() {
 }
 
 Task<TxnId> HandIn::ExecuteOne(SessionId session, const pb::HandedIn* done, SteadyTime until) {
-  Task<Result<TxnId>> again = context_.driver->Again(session, done, std::max(until, Now() + kShortRedoTime));
+  Task<Result<TxnId>> again = driver_.Again(session, done, std::max(until, Now() + kShortRedoTime));
   Result<TxnId> result = co_await again;
   if (result) {
     if (*result) handed_in_.Add();
@@ -215,26 +225,27 @@ Task<TxnId> HandIn::ExecuteOne(SessionId session, const pb::HandedIn* done, Stea
   handed_in_.Add();
   failed_.Add();
   const Error& error = result.error();
-  context_.journal->Note(
+  journal_.Note(
       {.kind = EventKind::kHandInFailed,
        .text = fmt::format(
            "session {:x}: {} (transaction {}) was lost in a power failure and could not be repeated exactly: {}",
            session.value, pb::Method_Name(static_cast<pb::Method>(done->method())), done->txn(), ToString(error)),
        .session = session});
-  if (Session* found = context_.sessions->Find(session)) {
+  if (Session* found = sessions_.Find(session)) {
     ++found->hand_in_failed;
     found->hand_in_error = pb::Method_Name(static_cast<pb::Method>(done->method())) + ": " + ToString(error);
   }
-  co_return context_.commit->submitted();
+  co_return commit_.submitted();
 }
 
 void HandIn::Over() {
   phase_ = Phase::kOver;
+  file_system_.hand_in_above.reset();
   leveldb::WriteBatch nothing;  // only says that the hand-in has ended
-  SubmitBatch(context_, &nothing);
+  applier_.Submit(&nothing);
   std::vector<std::move_only_function<void()>> held = std::exchange(held_, {});
   for (auto& go : held) go();
-  context_.sessions->CheckOrphans();
+  sessions_.CheckOrphans();
   over_.WakeAll();
 }
 

@@ -11,7 +11,9 @@
 #include "common/proto/meta.pb.h"
 #include "metaserver/db/gaps.h"
 #include "metaserver/txn/call_info.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/component.h"
+#include "metaserver/txn/environment.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::pb {
 class StandbyStatusResponse;
@@ -19,6 +21,12 @@ class StandbyStatusResponse;
 
 namespace shoal::meta {
 
+class Applier;
+class Commit;
+class Driver;
+class Journal;
+class Primacy;
+class Sessions;
 struct Session;
 
 // What was answered is in the operating system at once, and on the disk at most two seconds later. Every client keeps
@@ -36,17 +44,18 @@ struct Session;
 // The slots say what the state has already, so nothing is done twice, however often it is handed in. Until the hand-in
 // has ended every batch records where the state ended (CommitRecord.hand_in_above): should the metaserver be killed
 // meanwhile, the next one begins there. Owner: Core; namespace thread.
-class HandIn {
+class HandIn final : public Component {
  public:
-  // `above`: where the state ended, or ended when an earlier hand-in was interrupted.
-  HandIn(MetaContext& context, TxnId above);
-  ~HandIn();
+  // It begins above FileSystem::hand_in_above: where the state ended, or ended when an earlier hand-in was interrupted.
+  HandIn(const Environment& env, FileSystem& file_system, const Primacy* primacy, Driver& driver, Commit& commit,
+         Applier& applier, Journal& journal, Sessions& sessions);
+  ~HandIn() override;
   // Registers HAND_IN.
-  void Register();
+  void Register() override;
   // The sessions of before are known. `took_over`: another metaserver has served until a moment ago.
-  void Start(bool took_over);
+  void Begin(bool took_over);
   // What is held is dropped; nothing is executed any more.
-  void Stop();
+  void Interrupt() override;
 
   // Requests are held.
   bool holding() const { return phase_ != Phase::kOver && phase_ != Phase::kStopped; }
@@ -70,7 +79,6 @@ class HandIn {
   void Seen(uint64_t txn);
   // A session is back; the answer says what it must hand in, if anything.
   void SessionResumed(const Session& session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response);
-  void SessionGone(SessionId session);
 
  private:
   enum class Phase { kWaiting, kExecuting, kOver, kStopped };
@@ -80,6 +88,7 @@ class HandIn {
   };
   Task<Result<TxnId>> Take(CallInfo info, const pb::HandInRequest& request, pb::HandInResponse& response);
   Task<Result<TxnId>> TakeLate(const pb::HandInRequest* request);
+  void SessionGone(SessionId session);
   // Goes on when nobody has to be waited for any more.
   void Check();
   Duration TrustLeft(SessionId id) const;
@@ -87,7 +96,14 @@ class HandIn {
   Task<TxnId> ExecuteOne(SessionId session, const pb::HandedIn* done, SteadyTime until);
   void Over();
 
-  MetaContext& context_;
+  const Environment& env_;
+  FileSystem& file_system_;
+  const Primacy* primacy_;
+  Driver& driver_;
+  Commit& commit_;
+  Applier& applier_;
+  Journal& journal_;
+  Sessions& sessions_;
   const TxnId above_;
   Gaps gaps_;
   Phase phase_ = Phase::kWaiting;

@@ -4,7 +4,6 @@
 #include "common/proto/lease.pb.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/namespace/attr.h"
-#include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/call_info.h"
@@ -16,9 +15,10 @@ constexpr int kMaxAlone = 4096;
 }  // namespace
 
 void Leases::Register() {
-  Driver& driver = *context_.driver;
-  driver.OnTask(pb::ACQUIRE_LEASE, this, &Leases::Acquire);
-  driver.OnTask(pb::LIST_LEASES, this, &Leases::List);
+  driver_.OnTask(pb::ACQUIRE_LEASE, this, &Leases::Acquire);
+  driver_.OnTask(pb::LIST_LEASES, this, &Leases::List);
+  applier_.Watch(KeyKind::kInode, this);
+  sessions_.OnEnded([this](SessionId id) { SessionEnded(id); });
 }
 
 Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest& request,
@@ -36,13 +36,13 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
     }
     return {};
   };
-  co_return co_await context_.driver->Execute(run, CommitLevel::kLogged, info.deadline);
+  co_return co_await driver_.Execute(run, CommitLevel::kLogged, info.deadline);
 }
 
 Task<Result<TxnId>> Leases::List(CallInfo, const pb::ListLeasesRequest& request, pb::ListLeasesResponse& response) {
   auto add = [&](SessionId id, LeaseMode mode, bool recalled) {
     pb::ListLeasesResponse::Holder* holder = response.add_holders();
-    const Session* session = context_.sessions->Find(id);
+    const Session* session = sessions_.Find(id);
     holder->set_session(id.value);
     if (session) holder->set_name(session->name);
     if (session) holder->set_host(session->host);
@@ -55,7 +55,7 @@ Task<Result<TxnId>> Leases::List(CallInfo, const pb::ListLeasesRequest& request,
       add(holder.session, holder.mode, asked_.contains({holder.session, id}));
     }
   } else {
-    for (const auto& [session, state] : context_.sessions->all()) add(session, LeaseMode::kNone, false);
+    for (const auto& [session, state] : sessions_.all()) add(session, LeaseMode::kNone, false);
   }
   response.set_leases(table_.inodes());
   response.set_recalls_total(recalls_.value());

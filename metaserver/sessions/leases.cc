@@ -26,23 +26,35 @@ constexpr Duration kSharedLately = 1s;
 
 }  // namespace
 
-Leases::Leases(MetaContext& context)
-    : context_(context),
-      changed_(context.loop),
-      recalls_(context.metrics.counter("shoal_metaserver_lease_recalls_total", "Leases recalled from clients")),
-      evictions_(context.metrics.counter("shoal_metaserver_lease_evictions_total",
-                                         "Sessions closed because they did not return a lease in time")),
-      leases_gauge_(context.metrics.gauge("shoal_metaserver_leased_inodes", "Inodes that clients hold leases on")) {}
+Leases::Leases(const Environment& env, Driver& driver, Commit& commit, Applier& applier, BusyTable& busy,
+               Sessions& sessions, HandIn& hand_in)
+    : env_(env),
+      driver_(driver),
+      commit_(commit),
+      applier_(applier),
+      busy_(busy),
+      sessions_(sessions),
+      hand_in_(hand_in),
+      changed_(env.loop),
+      recalls_(env.metrics.counter("shoal_metaserver_lease_recalls_total", "Leases recalled from clients")),
+      evictions_(env.metrics.counter("shoal_metaserver_lease_evictions_total",
+                                     "Sessions closed because they did not return a lease in time")),
+      leases_gauge_(env.metrics.gauge("shoal_metaserver_leased_inodes", "Inodes that clients hold leases on")) {}
 
 Leases::~Leases() { *alive_ = false; }
 
-void Leases::Stop() {
+void Leases::Interrupt() {
   stopping_ = true;
   changed_.WakeAll();
 }
 
+// Nobody can have an inode that is deleted.
+void Leases::Changed(const RecordChange& change) {
+  if (!change.record) table_.DropInode(InodeId(change.key.number(0)));
+}
+
 bool Leases::Takes(SessionId id) const {
-  const Session* session = id ? context_.sessions->Find(id) : nullptr;
+  const Session* session = id ? sessions_.Find(id) : nullptr;
   return session && session->takes_leases && !session->ending;
 }
 
@@ -50,7 +62,7 @@ bool Leases::Takes(SessionId id) const {
 
 // New leases would only have to be recalled at once.
 bool Leases::Closed(InodeId id, SessionId session) {
-  if (context_.busy->Contains(id)) return true;  // it is being cut: size and bytes do not fit together
+  if (busy_.Contains(id)) return true;  // it is being cut: size and bytes do not fit together
   if (closed_.empty()) return false;
   auto it = closed_.find(id);
   if (it == closed_.end()) return false;
@@ -254,25 +266,25 @@ void Leases::AskFor(const std::vector<Wanted>& wanted) {
   for (const Wanted& one : wanted) {
     if (asked_.emplace(one.session, one.inode).second) by_session[one.session].push_back(one);
   }
-  for (auto& [session, items] : by_session) context_.driver->Spawn(Ask(session, std::move(items)));
-  context_.commit->Hurry();  // who is asked waits for answers first
+  for (auto& [session, items] : by_session) driver_.Spawn(Ask(session, std::move(items)));
+  commit_.Hurry();  // who is asked waits for answers first
 }
 
 Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
   recalls_.Add(wanted.size());
-  const SteadyTime until = Now() + context_.options.session_timeout;
+  const SteadyTime until = Now() + env_.options.session_timeout;
   pb::RecallLeasesRequest request;
   for (const Wanted& one : wanted) {
     pb::RecallLeasesRequest::One* item = request.add_leases();
     item->set_inode(one.inode.value);
     item->set_keep_shared(one.leave == LeaseMode::kShared);
   }
-  const auto term = context_.loop.RunAfter(kNamesTerm, [this, id, wanted] { EndNamesTerm(id, wanted); });
+  const auto term = env_.loop.RunAfter(kNamesTerm, [this, id, wanted] { EndNamesTerm(id, wanted); });
   while (!stopping_) {
-    Session* session = context_.sessions->Find(id);
+    Session* session = sessions_.Find(id);
     if (!session) break;    // SessionEnded takes its leases
     if (session->ending) {  // that may take a second, in which nobody is to ask again and again
-      co_await context_.loop.Sleep(kTryAgain);
+      co_await env_.loop.Sleep(kTryAgain);
       continue;
     }
     std::shared_ptr<Connection> connection = session->connection.lock();
@@ -281,7 +293,7 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
     const bool dead = gone != left_.end() && Now() - gone->second > kComesBack;
     if (dead || left <= 0s) {
       evictions_.Add();
-      context_.sessions->Evict(id, dead ? "its process exited" : "it did not return a lease that another client needs");
+      sessions_.Evict(id, dead ? "its process exited" : "it did not return a lease that another client needs");
       break;
     }
     if (connection && !connection->closed()) {
@@ -294,7 +306,7 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
         break;
       }
     }
-    auto pause = context_.loop.Sleep(std::min<Duration>(kAskAgain, std::max<Duration>(left, 1ms)));
+    auto pause = env_.loop.Sleep(std::min<Duration>(kAskAgain, std::max<Duration>(left, 1ms)));
     co_await pause;  // it may come back, or end
   }
   for (const Wanted& one : wanted) asked_.erase({id, one.inode});
@@ -324,7 +336,7 @@ void Leases::Shrink() {
 // ---- sessions ----
 
 bool Leases::Reclaim(SessionId session, const pb::OpenSessionRequest& request) {
-  if (!context_.hand_in->holding()) return false;
+  if (!hand_in_.holding()) return false;
   for (uint64_t id : request.shared()) table_.Set(session, InodeId(id), LeaseMode::kShared);
   for (uint64_t id : request.exclusive()) table_.Set(session, InodeId(id), LeaseMode::kExclusive);
   return true;
@@ -335,7 +347,7 @@ void Leases::Connected(SessionId session, Connection& connection) {
   changed_.WakeAll();
   connection.OnClose([this, alive = alive_, session, raw = &connection](const Error& why, bool) {
     if (!*alive || why.code == ErrorCode::kTimeout) return;  // silence says nothing
-    const Session* closed = context_.sessions->Find(session);
+    const Session* closed = sessions_.Find(session);
     std::shared_ptr<Connection> now = closed ? closed->connection.lock() : nullptr;
     if (closed && (!now || now.get() == raw)) left_[session] = Now();
   });

@@ -12,7 +12,9 @@
 #include "common/base/metrics.h"
 #include "common/base/result.h"
 #include "metaserver/sessions/lease_table.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/applier.h"
+#include "metaserver/txn/component.h"
+#include "metaserver/txn/environment.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::pb {
@@ -25,6 +27,9 @@ class OpenSessionRequest;
 
 namespace shoal::meta {
 
+class Driver;
+class HandIn;
+class Sessions;
 struct CallInfo;
 struct Session;
 
@@ -42,13 +47,14 @@ struct Session;
 // A holder that does not answer within the session timeout loses its session; its writes are fenced like those of any
 // dead client. In memory only: after a restart the sessions that come back in time tell what they hold; who comes later
 // has lost it. Owner: Core; namespace thread.
-class Leases {
+class Leases final : public Component, public RecordWatcher {
  public:
-  explicit Leases(MetaContext& context);
-  ~Leases();
+  Leases(const Environment& env, Driver& driver, Commit& commit, Applier& applier, BusyTable& busy, Sessions& sessions,
+         HandIn& hand_in);
+  ~Leases() override;
   // Registers ACQUIRE_LEASE and LIST_LEASES.
-  void Register();
-  void Stop();
+  void Register() override;
+  void Interrupt() override;
 
   // ---- parts of operations: their errors are returned at once ----
   // The session is told of the inode as it is now. Who may know of something newer tells it first. Gives what the
@@ -83,13 +89,10 @@ class Leases {
     return table_.sessions() == 0 || (table_.sessions() == 1 && table_.CountOf(session) > 0);
   }
   size_t CountOf(SessionId session) const { return table_.CountOf(session); }
-  // Nobody can have it any more.
-  void Forget(InodeId id) { table_.DropInode(id); }
 
   // ---- sessions ----
   // It is back after a restart of the metaserver: what it says that it holds counts, if nothing was changed yet.
   bool Reclaim(SessionId session, const pb::OpenSessionRequest& request);
-  void SessionEnded(SessionId session);
   // It is there (again).
   void Connected(SessionId session, Connection& connection);
 
@@ -109,6 +112,8 @@ class Leases {
   Task<Result<TxnId>> Acquire(CallInfo info, const pb::AcquireLeaseRequest& request,
                               pb::AcquireLeaseResponse& response);
   Task<Result<TxnId>> List(CallInfo info, const pb::ListLeasesRequest& request, pb::ListLeasesResponse& response);
+  void Changed(const RecordChange& change) override;
+  void SessionEnded(SessionId session);
   bool Takes(SessionId session) const;
   bool Closed(InodeId id, SessionId session);
   // Makes a shared lease the exclusive one, if nobody else has one or wanted to know of the inode lately.
@@ -124,7 +129,13 @@ class Leases {
   bool Holds(const Wanted& wanted) { return table_.Held(wanted.session, wanted.inode) > wanted.leave; }
   void Shrink();
 
-  MetaContext& context_;
+  const Environment& env_;
+  Driver& driver_;
+  Commit& commit_;
+  Applier& applier_;
+  BusyTable& busy_;
+  Sessions& sessions_;
+  HandIn& hand_in_;
   LeaseTable table_;
   std::set<std::pair<SessionId, InodeId>> asked_;         // recalls under way
   std::multiset<std::pair<SessionId, InodeId>> writing_;  // writes that wait for recalls

@@ -6,7 +6,7 @@
 #include "common/base/clock.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
-#include "metaserver/sessions/admission.h"
+#include "metaserver/sessions/key_rights.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 
@@ -56,6 +56,12 @@ void LockOps::Register() {
   driver_.OnTask(pb::GET_LOCK, this, &LockOps::GetLock);
   driver_.OnTask(pb::SET_LOCK, this, &LockOps::SetLock);
   driver_.OnTask(pb::RETURN_LOCKS, this, &LockOps::ReturnLocks);
+  sessions_.OnEnded([this](SessionId id) { SessionEnded(id); });
+}
+
+Task<Status> LockOps::Start() {
+  background_.Start();
+  co_return Status();
 }
 
 bool LockOps::Reclaiming() {
@@ -260,7 +266,7 @@ void LockOps::Lose(SessionId id, const pb::LockOwnerState& lock, const Error& wh
 
 Task<void> LockOps::ReclaimPermitted(SessionId session, std::vector<pb::LockOwnerState> locks) {
   for (const pb::LockOwnerState& lock : locks) {
-    auto check = [&](View& view) { return CheckLock(view, session, InodeId(lock.inode())); };
+    auto check = [&](View& view) { return CheckLock(sessions_, view, session, InodeId(lock.inode())); };
     Result<TxnId> checked = co_await driver_.Execute(check);
     if (!checked) {
       Lose(session, lock, checked.error());
@@ -277,9 +283,9 @@ void LockOps::Tick() {
   if (background_.stopping()) table_.CancelAll();
 }
 
-Task<void> LockOps::Stop() {
+void LockOps::Interrupt() {
   table_.CancelAll();
-  return background_.Stop();
+  background_.Interrupt();
 }
 
 }  // namespace shoal::meta

@@ -9,6 +9,7 @@
 #include "common/proto/meta.pb.h"
 #include "metaserver/sessions/lock_table.h"
 #include "metaserver/txn/background.h"
+#include "metaserver/txn/component.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -22,11 +23,11 @@ class Sessions;
 // A session that has a file's exclusive lease, and alone has locks there, may keep them (client/cache/locks.h). The
 // table is outdated then, so another session's request first recalls that lease; and the session is not ended before
 // its client has stopped granting them. Namespace thread; owner: Core.
-class LockOps {
+class LockOps final : public Component {
  public:
   LockOps(EventLoop& loop, Driver& driver, Sessions& sessions, Leases& leases)
       : driver_(driver), sessions_(sessions), leases_(leases), background_(loop, driver, [this] { Tick(); }) {}
-  void Register();
+  void Register() override;
   void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed);
   void SessionEnded(SessionId session);
   // Ends when the locks that resumed sessions have told are theirs, or among their lost ones.
@@ -34,9 +35,10 @@ class LockOps {
   // For people: ends when the table has all locks of the file (none: of all files), or a keeper is overdue.
   Task<void> AwaitKeepers(InodeId inode);
   bool IsKept(InodeId inode) const { return keepers_.contains(inode); }
-  void Start() { background_.Start(); }
+  Task<Status> Start() override;
   // Ends all waits (the metaserver stops).
-  Task<void> Stop();
+  void Interrupt() override;
+  Task<void> Stop() override { return background_.Stop(); }
   LockTable& table() { return table_; }
 
  private:

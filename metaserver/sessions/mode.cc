@@ -9,7 +9,6 @@
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/sessions.h"
-#include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/primacy.h"
 
 namespace shoal::meta {
@@ -33,16 +32,23 @@ uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& 
   return std::min(options.reserved_bytes, space.capacity_bytes / kLargestPart);
 }
 
-Mode::Mode(MetaContext& context, ReaderPool& pool)
-    : context_(context),
+Mode::Mode(const Environment& env, Primacy* primacy, Driver& driver, Journal& journal, Sessions& sessions,
+           ReaderPool& pool)
+    : env_(env),
+      primacy_(primacy),
+      driver_(driver),
+      journal_(journal),
+      sessions_(sessions),
       pool_(pool),
-      progress_(context.loop),
-      read_only_gauge_(context.metrics.gauge("shoal_metaserver_read_only", "1 while the file system is read-only")),
-      free_gauge_(context.metrics.gauge("shoal_metaserver_disk_free_bytes", "Free space on the disk of the metadata")) {
-}
+      progress_(env.loop),
+      read_only_gauge_(env.metrics.gauge("shoal_metaserver_read_only", "1 while the file system is read-only")),
+      free_gauge_(env.metrics.gauge("shoal_metaserver_disk_free_bytes", "Free space on the disk of the metadata")) {}
 Mode::~Mode() = default;
 
-void Mode::Register() { context_.driver->OnTask(pb::SET_MODE, this, &Mode::Set); }
+void Mode::Register() {
+  driver_.OnTask(pb::SET_MODE, this, &Mode::Set);
+  sessions_.OnGone([this](SessionId id) { SessionGone(id); });
+}
 
 Task<Status> Mode::Start() {
   auto read = [this](View& view) -> Status {
@@ -50,14 +56,14 @@ Task<Status> Mode::Start() {
     if (kept) record_ = *kept;
     return {};
   };
-  CO_TRY(co_await context_.driver->Execute(read));
+  CO_TRY(co_await driver_.Execute(read));
   if (record_.read_only()) LogWarning("the file system is read-only: {}", Why());
   read_only_gauge_.Set(read_only());
   Look();
   co_return Status();
 }
 
-void Mode::Stop() {
+void Mode::Interrupt() {
   stopping_ = true;
   timer_.reset();
   progress_.WakeAll();
@@ -97,15 +103,15 @@ std::string Mode::Why() const {
 // ---- the disk ----
 
 void Mode::Look() {
-  timer_ = context_.loop.RunAfter(kLookEvery, [this] { Look(); });
-  for (const auto& [id, session] : context_.sessions->all()) {
+  timer_ = env_.loop.RunAfter(kLookEvery, [this] { Look(); });
+  for (const auto& [id, session] : sessions_.all()) {
     const std::shared_ptr<Connection> connection = session->connection.lock();
-    if (connection && KeyEndsSoon(*connection, context_.now_ns())) SessionOpened(*session);
+    if (connection && KeyEndsSoon(*connection, WallClock())) SessionOpened(*session);
   }
   if (std::exchange(looking_, true)) return;
   pool_.Run([this] {
-    Result<FileSystemSpace> space = context_.options.files.files->Space(context_.options.data_dir);
-    context_.loop.Post([this, space = std::move(space)] {
+    Result<FileSystemSpace> space = env_.options.files.files->Space(env_.options.data_dir);
+    env_.loop.Post([this, space = std::move(space)] {
       looking_ = false;
       if (space) SpaceIs(*space);
     });
@@ -114,43 +120,46 @@ void Mode::Look() {
 
 void Mode::SpaceIs(const FileSystemSpace& space) {
   free_bytes_ = space.free_bytes;
-  reserved_bytes_ = ReservedBytes(context_.options, space);
+  reserved_bytes_ = ReservedBytes(env_.options, space);
   free_gauge_.Set(static_cast<int64_t>(free_bytes_));
   auto lacks = [this](uint64_t free, uint64_t kept) { return free < (disk_full_ ? kept + kept / 4 : kept); };
   const uint64_t reserved_inodes = std::min(kMetadataInodes, space.inodes / kLargestPart);
   const bool few_inodes = lacks(space.free_inodes, reserved_inodes);
   const bool full = few_inodes || lacks(free_bytes_, reserved_bytes_);
-  if (full && !stopping_ && context_.primacy && context_.primacy->GiveWay("the disk of the metadata is nearly full"))
-    return;
+  if (full && !stopping_ && primacy_ && primacy_->GiveWay("the disk of the metadata is nearly full")) return;
   if (full == disk_full_) return;
   disk_full_ = full;
   if (full) {
-    disk_since_ns_ = context_.now_ns();
+    disk_since_ns_ = WallClock();
     disk_reason_ = fmt::format(
         "the metaserver's disk is nearly full: {} free for {}, and {} are reserved. Free some space there to make the file system writable again",
-        few_inodes ? fmt::format("{} inodes", space.free_inodes) : FormatSize(free_bytes_), context_.options.data_dir,
+        few_inodes ? fmt::format("{} inodes", space.free_inodes) : FormatSize(free_bytes_), env_.options.data_dir,
         few_inodes ? std::to_string(reserved_inodes) : FormatSize(reserved_bytes_));
-    context_.journal->Note({.kind = EventKind::kReadOnly, .text = disk_reason_});
+    journal_.Note({.kind = EventKind::kReadOnly, .text = disk_reason_});
   } else {
     std::string text = fmt::format("the metaserver's disk has enough free space again: {}", FormatSize(free_bytes_));
-    context_.journal->Note({.kind = EventKind::kModeChanged, .text = std::move(text)});
+    journal_.Note({.kind = EventKind::kModeChanged, .text = std::move(text)});
   }
   Changed();
 }
 
 // ---- the clients ----
 
+void Mode::SetSpacious(bool spacious) {
+  if (std::exchange(spacious_, spacious) != spacious) Changed();
+}
+
 void Mode::Changed() {
   ++change_;
   settled_.clear();
   read_only_gauge_.Set(read_only());
-  for (const auto& [id, session] : context_.sessions->all()) SessionOpened(*session);
+  for (const auto& [id, session] : sessions_.all()) SessionOpened(*session);
 }
 
 void Mode::SessionOpened(const Session& session) {
   settled_.erase(session.id);
   std::shared_ptr<Connection> connection = session.connection.lock();
-  if (connection && !stopping_) context_.driver->Spawn(Tell(session.id, std::move(connection)));
+  if (connection && !stopping_) driver_.Spawn(Tell(session.id, std::move(connection)));
 }
 
 void Mode::SessionGone(SessionId id) {
@@ -162,13 +171,13 @@ Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
   pb::ModeNotice notice;
   notice.set_read_only(read_only());
   if (read_only()) notice.set_reason(Why());
-  notice.set_spacious(context_.chunks->Spacious() && !KeyEndsSoon(*connection, context_.now_ns()));
+  notice.set_spacious(spacious_ && !KeyEndsSoon(*connection, WallClock()));
   const uint64_t change = change_;
   PendingReply pending = connection->Call(pb::SET_MODE, notice, Payload(), kWriteOutTime);
   Result<Reply> reply = co_await pending;
   // A client whose connection is lost comes back, and is told again, or its session ends.
   const bool over = reply || reply.error().code == ErrorCode::kUnknownMethod;
-  if (!over || change != change_ || !context_.sessions->Find(id)) co_return;
+  if (!over || change != change_ || !sessions_.Find(id)) co_return;
   settled_.insert(id);
   progress_.WakeAll();
 }
@@ -176,7 +185,7 @@ Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
 std::vector<std::string> Mode::WritingOut() const {
   std::vector<std::string> names;
   if (!read_only()) return names;
-  for (const auto& [id, session] : context_.sessions->all()) {
+  for (const auto& [id, session] : sessions_.all()) {
     if (!settled_.contains(id)) names.push_back(session->name);
   }
   return names;
@@ -193,12 +202,12 @@ Task<Result<TxnId>> Mode::Keep(const pb::SetModeRequest* request) {
     view.OnApplied([this, copy = *record](TxnId) {
       record_ = copy;
       std::string text = "the file system is " + (read_only() ? "read-only: " + Why() : "no longer read-only");
-      context_.journal->Note({.kind = EventKind::kModeChanged, .text = std::move(text)});
+      journal_.Note({.kind = EventKind::kModeChanged, .text = std::move(text)});
       Changed();
     });
     return {};
   };
-  co_return co_await context_.driver->Execute(run, CommitLevel::kDurable);
+  co_return co_await driver_.Execute(run, CommitLevel::kDurable);
 }
 
 Task<Result<TxnId>> Mode::Set(CallInfo info, const pb::SetModeRequest& request, pb::SetModeResponse& response) {
@@ -210,7 +219,7 @@ Task<Result<TxnId>> Mode::Set(CallInfo info, const pb::SetModeRequest& request, 
   }
   const SteadyTime until = std::min<SteadyTime>(info.deadline, Now() + std::chrono::milliseconds(request.wait_ms()));
   while (!stopping_ && Now() < until && !WritingOut().empty()) {
-    auto alarm = context_.loop.RunAfter(until - Now(), [this] { progress_.WakeAll(); });
+    auto alarm = env_.loop.RunAfter(until - Now(), [this] { progress_.WakeAll(); });
     auto wait = progress_.Wait();
     co_await wait;
   }

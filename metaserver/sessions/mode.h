@@ -8,10 +8,15 @@
 
 #include "common/os/files.h"
 #include "common/proto/mode.pb.h"
+#include "metaserver/txn/component.h"
 #include "metaserver/txn/driver.h"
+#include "metaserver/txn/environment.h"
 
 namespace shoal::meta {
 
+class Journal;
+class Primacy;
+class Sessions;
 class ReaderPool;
 struct Session;
 
@@ -27,15 +32,16 @@ uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& 
 // on, and so does the metaserver's own work (copies, recoveries, sessions), which changes no file. While only the disk
 // is nearly full, files can be deleted until half of the reserve is used; below a quarter nothing at all is written, so
 // that LevelDB never meets a full disk: it would take no more writes until a restart. Owner: Core. Namespace thread.
-class Mode {
+class Mode final : public Component {
  public:
   // `pool` looks at the disk.
-  Mode(MetaContext& context, ReaderPool& pool);
-  ~Mode();
-  void Register();
+  Mode(const Environment& env, Primacy* primacy, Driver& driver, Journal& journal, Sessions& sessions,
+       ReaderPool& pool);
+  ~Mode() override;
+  void Register() override;
   // Reads what is kept, and begins to look at the disk.
-  Task<Status> Start();
-  void Stop();
+  Task<Status> Start() override;
+  void Interrupt() override;
 
   bool read_only() const { return record_.read_only() || disk_full_; }
   // Whether a request of this method may change anything; the error says why not, and what ends it.
@@ -51,9 +57,8 @@ class Mode {
   bool HasSettled(SessionId id) const { return settled_.contains(id); }
   // Its client is told.
   void SessionOpened(const Session& session);
-  void SessionGone(SessionId id);
-  // Tells all clients how things are now: also whether there is room for whatever they write (ChunkHooks::Spacious).
-  void Changed();
+  // Tells all clients whether there is room for whatever they write (ChunkHooks::Spacious), if that is news.
+  void SetSpacious(bool spacious);
   // What a look at the metadata's disk has found.
   void SpaceIs(const FileSystemSpace& space);
 
@@ -61,13 +66,21 @@ class Mode {
   Task<Result<TxnId>> Set(CallInfo info, const pb::SetModeRequest& request, pb::SetModeResponse& response);
   Task<Result<TxnId>> Keep(const pb::SetModeRequest* request);
   Task<void> Tell(SessionId id, std::shared_ptr<Connection> connection);
+  // Tells all clients how things are now.
+  void Changed();
+  void SessionGone(SessionId id);
   void Look();
   std::string Why() const;
   std::vector<std::string> WritingOut() const;
 
-  MetaContext& context_;
+  const Environment& env_;
+  Primacy* primacy_;
+  Driver& driver_;
+  Journal& journal_;
+  Sessions& sessions_;
   ReaderPool& pool_;
   pb::ModeRecord record_;
+  bool spacious_ = false;
   bool disk_full_ = false;
   std::string disk_reason_;
   int64_t disk_since_ns_ = 0;

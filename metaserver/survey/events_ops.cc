@@ -24,7 +24,10 @@ bool IsWanted(const pb::EventsRequest& request, const pb::Event& event) {
 
 void EventsOps::Register() { driver_.OnTask(pb::EVENTS, this, &EventsOps::Events); }
 
-void EventsOps::Stop() { journal_.noted().WakeAll(); }
+Task<void> EventsOps::Stop() {
+  journal_.noted().WakeAll();
+  co_return;
+}
 
 void EventsOps::Collect(const pb::EventsRequest& request, pb::EventsResponse* response) const {
   std::vector<Journal::EventPtr> events = journal_.After(request.after());

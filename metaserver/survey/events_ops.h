@@ -3,6 +3,7 @@
 
 #include "common/proto/events.pb.h"
 #include "metaserver/txn/call_info.h"
+#include "metaserver/txn/component.h"
 
 namespace shoal::meta {
 
@@ -10,12 +11,12 @@ class Driver;
 class Journal;
 
 // Namespace thread; owner: Core.
-class EventsOps {
+class EventsOps final : public Component {
  public:
   EventsOps(EventLoop& loop, Driver& driver, Journal& journal) : loop_(loop), driver_(driver), journal_(journal) {}
-  void Register();
+  void Register() override;
   // Ends those that wait for something to happen, once the driver is stopping.
-  void Stop();
+  Task<void> Stop() override;
 
  private:
   Task<Result<TxnId>> Events(CallInfo info, const pb::EventsRequest& request, pb::EventsResponse& response);

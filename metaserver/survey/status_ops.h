@@ -5,7 +5,7 @@
 #include "common/proto/meta.pb.h"
 #include "metaserver/survey/loss_watch.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 

@@ -7,7 +7,7 @@
 #include "metaserver/survey/loss_watch.h"
 #include "metaserver/survey/repair_progress.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 

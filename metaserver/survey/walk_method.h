@@ -6,7 +6,7 @@
 
 #include "metaserver/survey/walk_runs.h"
 #include "metaserver/txn/background.h"
-#include "metaserver/txn/figures.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 

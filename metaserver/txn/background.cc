@@ -15,9 +15,8 @@ void Background::Arm() {
 }
 
 Task<void> Background::Stop() {
-  stopped_ = true;
+  Interrupt();
   timer_.reset();
-  Changed();
   while (tasks_.size() > 0) {  // some wait again before they look
     Changed();
     co_await loop_.Sleep(1ms);

@@ -19,9 +19,14 @@ class Background {
   ~Background() { *alive_ = false; }
 
   void Start() { Arm(); }
+  // The first half of Stop, for who must not wait yet.
+  void Interrupt() {
+    stopped_ = true;
+    Changed();
+  }
   // Returns when all spawned tasks have ended. They must do so soon after `stopping` has become true.
   Task<void> Stop();
-  bool stopped() const { return stopped_; }  // Stop was called
+  bool stopped() const { return stopped_; }  // Interrupt or Stop was called
   bool stopping() const { return stopped_ || driver_.stopping(); }
 
   void Spawn(Task<void> task) { tasks_.Spawn(std::move(task)); }

@@ -8,11 +8,26 @@
 #include <vector>
 
 #include "common/base/task.h"
-#include "metaserver/events/top.h"
 #include "metaserver/txn/call_info.h"
+#include "metaserver/txn/fields.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
+
+// What a request is about, as far as it says so. A plain value.
+struct Subject {
+  InodeId directory;
+  InodeId inode;  // that is in it, or that is all that is known
+};
+
+// Hears of requests that have ended.
+class CallCounter {
+ public:
+  virtual void Count(int method, SessionId session, const Subject& subject, Duration latency) = 0;
+
+ protected:
+  ~CallCounter() = default;
+};
 
 // What all methods have. Made for each request, by New() of the one that was registered. Namespace thread.
 class Call {
@@ -24,7 +39,8 @@ class Call {
   virtual pb::Caller* mutable_caller() = 0;
   virtual SessionId session() const = 0;  // that the request speaks of; none: of none
   virtual Subject subject() const = 0;
-  virtual std::vector<InodeId> named() const = 0;  // by their numbers, in the request
+  virtual NamedInodes named() const = 0;
+  virtual bool declares_inodes() const = 0;  // fields.h has its request
 };
 
 // A method that is one operation.
@@ -34,6 +50,7 @@ class OpCall : public Call {
   virtual Status Run(View& view) = 0;
   // Whether the response says the same as an earlier, serialized one.
   virtual bool SameAs(const std::string& earlier) const = 0;
+  virtual bool is_comparable() const = 0;  // fields.h has its response
 };
 
 // A method that takes several steps.
@@ -43,65 +60,6 @@ class TaskCall : public Call {
   // The call outlives the task.
   virtual Task<Result<TxnId>> Run(CallInfo info) = 0;
 };
-
-// What a request and its answer say of where it works.
-template <typename Req, typename Resp>
-Subject SubjectOf(const Req& request, const Resp& response) {
-  Subject subject;
-  if constexpr (requires { request.inode(); }) subject.inode = InodeId(request.inode());
-  if constexpr (requires { request.parent(); }) subject.directory = InodeId(request.parent());
-  if constexpr (requires { request.parent(), response.attr().inode(); })
-    subject.inode = InodeId(response.attr().inode());
-  return subject;
-}
-
-template <typename Req>
-std::vector<InodeId> NamedIn(const Req& request) {
-  std::vector<InodeId> ids;
-  if constexpr (requires { request.inode(); }) ids.emplace_back(request.inode());
-  if constexpr (requires { request.parent(); }) ids.emplace_back(request.parent());
-  if constexpr (requires { request.new_parent(); }) ids.emplace_back(request.new_parent());
-  if constexpr (requires { request.places(); }) {
-    for (const auto& place : request.places()) ids.emplace_back(place.inode());
-  }
-  std::erase(ids, InodeId());
-  return ids;
-}
-
-// The same but for what is not of the records (whether servers live, and their addresses; what goes with a lease), or
-// was changed in the background (the wanted copies, how many blocks have data).
-template <typename Response>
-bool SameResponse(const Response& now, const std::string& earlier) {
-  Response then, ours = now;
-  if (!then.ParseFromString(earlier)) return false;
-  for (Response* response : {&then, &ours}) {
-    if constexpr (requires { response->clear_recipe(); }) response->clear_recipe();
-    if constexpr (requires { response->mutable_attr()->clear_lease(); }) response->mutable_attr()->clear_lease();
-    if constexpr (requires { response->clear_spacious(); }) response->clear_spacious();
-    if constexpr (requires { response->clear_directory(); }) response->clear_directory();
-    if constexpr (requires { response->clear_new_directory(); }) response->clear_new_directory();
-    if constexpr (requires { response->mutable_attr()->clear_copies(); }) {
-      response->mutable_attr()->clear_copies();
-      response->mutable_attr()->clear_allocated_bytes();
-    }
-    if constexpr (requires { response->mutable_replaced()->clear_allocated_bytes(); })
-      response->mutable_replaced()->clear_allocated_bytes();
-    if constexpr (requires { response->mutable_extents(); }) {
-      for (pb::Extent& extent : *response->mutable_extents()) {
-        extent.clear_blocks();
-        extent.clear_pass();
-        extent.clear_write_pass();
-        for (pb::Replica& replica : *extent.mutable_replicas()) {
-          replica.clear_name();
-          replica.clear_address();
-          replica.clear_live();
-          replica.clear_proof();
-        }
-      }
-    }
-  }
-  return then.SerializeAsString() == ours.SerializeAsString();
-}
 
 // The messages of a method.
 template <typename Base, typename Req, typename Resp>
@@ -122,10 +80,22 @@ class TypedCall : public Base {
     if constexpr (requires { request_.session(); }) return SessionId(request_.session());
     return {};
   }
-  Subject subject() const final { return SubjectOf(request_, response_); }
-  std::vector<InodeId> named() const final { return NamedIn(request_); }
+  Subject subject() const final {
+    const NamedInodes inodes = named();
+    if constexpr (requires { InodeOf(response_); }) {
+      if (inodes.directory) return {InodeId(inodes.directory), InodeOf(response_)};
+    }
+    return {InodeId(inodes.directory), InodeId(inodes.inode)};
+  }
+  NamedInodes named() const final {
+    if constexpr (kDeclared) return InodesOf(request_);
+    return {};
+  }
+  bool declares_inodes() const final { return kDeclared; }
 
  protected:
+  static constexpr bool kDeclared = requires(const Req& r) { InodesOf(r); };
+
   Req request_;
   Resp response_;
 };
@@ -137,9 +107,21 @@ class TypedOp final : public TypedCall<OpCall, Req, Resp> {
   explicit TypedOp(Function run) : run_(run) {}
   std::unique_ptr<OpCall> New() const override { return std::make_unique<TypedOp>(run_); }
   Status Run(View& view) override { return run_(view, this->request_, this->response_); }
-  bool SameAs(const std::string& earlier) const override { return SameResponse(this->response_, earlier); }
+  bool SameAs([[maybe_unused]] const std::string& earlier) const override {
+    if constexpr (kComparable) {
+      Resp then, now = this->response_;
+      if (!then.ParseFromString(earlier)) return false;
+      ClearIncidental(&then);
+      ClearIncidental(&now);
+      return then.SerializeAsString() == now.SerializeAsString();
+    }
+    return false;
+  }
+  bool is_comparable() const override { return kComparable; }
 
  private:
+  static constexpr bool kComparable = requires(Resp * r) { ClearIncidental(r); };
+
   Function run_;
 };
 

@@ -1,34 +1,18 @@
 // ChunkHooks: what the namespace asks of the chunks' side (metaserver/chunks/).
 #pragma once
 
-#include <memory>
-
 #include "common/base/result.h"
 #include "common/base/task.h"
+#include "metaserver/txn/component.h"
 #include "metaserver/txn/view.h"
-
-namespace leveldb {
-class DB;
-}
 
 namespace shoal::meta {
 
 // Implemented by metaserver/chunks/ (and by fakes in tests). Namespace thread. Functions with a View are parts of an
 // operation: they follow its rules (errors are returned at once, no effects but through the View).
-class ChunkHooks {
+class ChunkHooks : public Component {
  public:
-  virtual ~ChunkHooks() = default;
-
-  // For long looks at snapshots. It outlives this. Before Register.
-  virtual void UseDatabase(leveldb::DB*) {}
-  // Registers methods with the driver and the dispatcher. Before Start.
-  virtual void Register() = 0;
-  // Loads what it keeps in memory and starts background work. Requests are served only after it ended.
-  virtual Task<Status> Start() = 0;
-  // Ends background work; nothing of it runs afterwards.
-  virtual Task<void> Stop() = 0;
-
-  // Makes the file `size` long: sets inode.size (and totals in view.stats()), drops extents that lie behind it. When
+  // Makes the file `size` long: sets inode.size, drops extents that lie behind it. When
   // bytes inside a written chunk have to be cut, or more extents go than fit in one batch, it does so through
   // View::Require, and the operation runs again. The caller has checked permission, sets times and raises `change`.
   virtual Status Truncate(View& view, InodeId id, uint64_t size) = 0;
@@ -60,8 +44,5 @@ class ChunkHooks {
   // The session is gone: its grants are, too.
   virtual void SessionEnded(SessionId session) = 0;
 };
-
-// Made in server/chunk_service.cc; `context` outlives it.
-std::unique_ptr<ChunkHooks> MakeChunkService(MetaContext& context);
 
 }  // namespace shoal::meta

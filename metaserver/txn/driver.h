@@ -12,56 +12,58 @@
 #include "common/base/metrics.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/db/commit.h"
+#include "metaserver/txn/applier.h"
+#include "metaserver/txn/busy_table.h"
 #include "metaserver/txn/call.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/component.h"
+#include "metaserver/txn/environment.h"
+#include "metaserver/txn/gate.h"
 #include "metaserver/txn/turns.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
-
-// Inodes whose size is being changed in several steps. In memory: after a restart the intents name them again.
-// Namespace thread.
-class BusyTable {
- public:
-  explicit BusyTable(EventLoop& loop) : wake_(loop) {}
-  bool Contains(InodeId id) const { return inodes_.contains(id); }
-  void Set(InodeId id) { ++inodes_[id]; }
-  void Clear(InodeId id);
-  // Ends when the inode is not busy.
-  Task<void> WaitFor(InodeId id);
-
- private:
-  std::unordered_map<InodeId, int> inodes_;
-  WaitList wake_;
-};
 
 enum class OpKind {
   kRead,      // changes nothing
   kMutation,  // remembered by (slot, sequence) when the caller gives a sequence
 };
 
-// Runs every operation: session and idempotency, attempts (fetch what is cold, wait, run again), one batch per
-// success, answers when logged, metrics by method. Owner: MetaServer. Namespace thread.
-class Driver {
+// Runs every operation: admission (gate.h), idempotency, attempts (fetch what is cold, wait, run again), one batch per
+// success, answers when logged, metrics by method. Owner: Core. Namespace thread.
+class Driver final : public Component {
  public:
-  explicit Driver(MetaContext& context);
-  ~Driver();
+  // `tasks`: all that Stop waits for.
+  Driver(const Environment& env, Dispatcher& dispatcher, const View::Sources& sources, Applier& applier,
+         TaskGroup& tasks);
+  ~Driver() override;
+  // Both before the first operation.
+  void SetGate(Gate* gate) { gate_ = gate; }
+  void SetCounter(CallCounter* counter) { counter_ = counter; }
   // Refuses new requests, ends those that wait, and returns when none is left.
-  Task<void> Stop();
+  Task<void> Stop() override;
 
   // Registers a method that is one operation: Status Run(View&, const Request&, Response&), a plain function. Its
   // request has a `caller` of a live session.
   template <typename Req, typename Resp>
   void On(pb::Method method, OpKind kind, Status (*run)(View&, const Req&, Resp&)) {
-    Register(method, kind, std::make_unique<TypedOp<Req, Resp, decltype(run)>>(run));
+    Add(method, kind, std::make_unique<TypedOp<Req, Resp, decltype(run)>>(run));
   }
-  // Same, a member of an object (which outlives the driver).
+  // Same, a plain function that is given an object (which lives until the driver has stopped).
+  template <typename Req, typename Resp, typename Object>
+  void On(pb::Method method, OpKind kind, const Object* object,
+          Status (*run)(const Object&, View&, const Req&, Resp&)) {
+    auto bound = [object, run](View& view, const Req& request, Resp& response) {
+      return run(*object, view, request, response);
+    };
+    Add(method, kind, std::make_unique<TypedOp<Req, Resp, decltype(bound)>>(bound));
+  }
+  // Same, a member of such an object.
   template <typename Req, typename Resp, typename Object>
   void On(pb::Method method, OpKind kind, Object* object, Status (Object::*run)(View&, const Req&, Resp&)) {
     auto bound = [object, run](View& view, const Req& request, Resp& response) {
       return (object->*run)(view, request, response);
     };
-    Register(method, kind, std::make_unique<TypedOp<Req, Resp, decltype(bound)>>(bound));
+    Add(method, kind, std::make_unique<TypedOp<Req, Resp, decltype(bound)>>(bound));
   }
   // Registers a method that takes several steps: a coroutine that runs operations with Execute. Never remembered, so
   // it must be harmless when run twice. Returns the transaction that its answer rests on. Object, request and response
@@ -71,15 +73,15 @@ class Driver {
     auto bound = [object, run](CallInfo info, const Req& request, Resp& response) {
       return (object->*run)(std::move(info), request, response);
     };
-    Register(method, std::make_unique<TypedTask<Req, Resp, decltype(bound)>>(bound));
+    Add(method, std::make_unique<TypedTask<Req, Resp, decltype(bound)>>(bound));
   }
   // Same, a plain function that is given the object.
   template <typename Req, typename Resp, typename Object>
-  void OnTask(pb::Method method, Object* object, Task<Result<TxnId>> (*run)(Object*, const Req&, Resp&)) {
+  void OnTask(pb::Method method, const Object* object, Task<Result<TxnId>> (*run)(const Object&, const Req&, Resp&)) {
     auto bound = [object, run](const CallInfo&, const Req& request, Resp& response) {
-      return run(object, request, response);
+      return run(*object, request, response);
     };
-    Register(method, std::make_unique<TypedTask<Req, Resp, decltype(bound)>>(bound));
+    Add(method, std::make_unique<TypedTask<Req, Resp, decltype(bound)>>(bound));
   }
 
   // Runs an operation of the metaserver itself, as root, in one batch; ends when the batch has come to `level`.
@@ -104,7 +106,7 @@ class Driver {
   Task<Result<TxnId>> Again(SessionId session, const pb::HandedIn* done, SteadyTime deadline);
 
   // Spawns background work that Stop waits for.
-  void Spawn(Task<void> task) { group_.Spawn(std::move(task)); }
+  void Spawn(Task<void> task) { tasks_.Spawn(std::move(task)); }
   bool stopping() const { return stopping_; }
   Turns& turns() { return turns_; }
 
@@ -115,6 +117,8 @@ class Driver {
     Histogram* latency;
   };
   MethodStats& method_stats(pb::Method method);
+  // An empty request of this method; null: it is not registered.
+  std::unique_ptr<Call> NewCall(pb::Method method) const;
 
  private:
   // A registered method that is one operation.
@@ -128,52 +132,50 @@ class Driver {
     std::unique_ptr<TaskCall> call;
     MethodStats stats;
   };
-  // One request (or one Run, or one Execute) on its way.
+  // One request for an operation on its way.
   struct Execution {
-    Operation* operation = nullptr;
-    pb::Method method = pb::METHOD_NONE;
+    Execution(Operation* of, Origin origin, pb::Method method)
+        : operation(of), call(of->call->New()), applicant{origin, method, call.get()} {}
+    Operation* operation;
     std::unique_ptr<OpCall> call;
+    Applicant applicant;
     const pb::Caller& caller() const { return *call->caller(); }
     std::optional<Request> request;
-    SteadyTime start, deadline;
+    SteadyTime start = std::chrono::steady_clock::now(), deadline;
     bool remembered = false;  // uses its slot
     bool replayed = false;    // `serialized` is the remembered answer
     std::string serialized;   // the answer, where remembered
     Status status;
     TxnId txn;  // what the answer rests on
     bool durable = false;
-    const pb::Recipe* recipe = nullptr;  // it is executed again
-    bool superseded = false;             // its slot has answered a later request
+    bool superseded = false;  // its slot has answered a later request
   };
   enum class SlotStep { kRun, kDone, kJoin, kLoad };
 
-  void Register(pb::Method method, OpKind kind, std::unique_ptr<OpCall> call);
-  void Register(pb::Method method, std::unique_ptr<TaskCall> call);
-  Status CheckCaller(const pb::Caller& caller) const;
-  // Whether the store takes changes, and the mode of the file system those of this request (unless it was `answered`
-  // already).
-  Status CheckMayChange(pb::Method method, bool answered) const;
+  void Add(pb::Method method, OpKind kind, std::unique_ptr<OpCall> call);
+  void Add(pb::Method method, std::unique_ptr<TaskCall> call);
 
   void Finish(MethodStats& stats, SteadyTime start, bool ok);
 
   void HandleSteps(StepsMethod* method, Request request);
   Task<void> ServeSteps(StepsMethod* method, Request request);
   // Without a network.
-  Task<Result<TxnId>> RunSteps(StepsMethod* method, std::string request, std::string* response);
+  Task<Result<TxnId>> RunSteps(StepsMethod* method, Applicant applicant, std::string request, std::string* response);
 
   void HandleRequest(Operation* operation, Request request);
   // The next step towards the slot: kRun (it is ours), kDone (the answer is there), or what to wait for.
   SlotStep TakeSlot(Execution& x);
   void LeaveSlot(Execution& x);
-  // One attempt; false: abandoned, and `needs` says for what.
+  bool MustWaitForTurn(const Applicant& applicant) const;
+  bool IsAnsweredEarly(const pb::Caller& caller) const;
+  // What every attempt is, whatever its origin. If that succeeds and the view is not abandoned, it may be applied.
+  Status Attempt(const Applicant& applicant, View& view, FunctionRef<Status(View&)> run);
+  // One attempt of a request; false: abandoned, and `needs` says for what.
   bool TryCall(Execution& x, Needs* needs);
-  Status DropFromCaches(View& view);
-  Task<Result<TxnId>> ExecuteAs(const pb::Caller* caller, FunctionRef<Status(View&)> run, CommitLevel level,
-                                SteadyTime deadline);
+  Task<Result<TxnId>> ExecuteAs(Origin origin, const pb::Caller* caller, FunctionRef<Status(View&)> run,
+                                CommitLevel level, SteadyTime deadline);
   // Adds what the client needs to have it executed again.
   void AddRecipe(const View& view, std::string* response);
-  // Applies a successful attempt; returns what its answer rests on.
-  TxnId Apply(View& view);
   Task<Status> Prepare(Needs needs, SteadyTime deadline);
   Task<void> RunPrerequisites(std::optional<InodeId> busy, Prerequisite prerequisite,
                               std::shared_ptr<OneShot<Status>> ended);
@@ -185,16 +187,20 @@ class Driver {
   CommitLevel LevelOf(const Execution& x) const;
   static void Send(Execution& x, const Status& reached);
 
-  MetaContext& context_;
+  const Environment& env_;
+  Dispatcher& dispatcher_;
+  const View::Sources sources_;
+  Applier& applier_;
+  TaskGroup& tasks_;
+  Gate* gate_ = nullptr;
+  CallCounter* counter_ = nullptr;
   Turns turns_;
   std::unordered_map<int, std::unique_ptr<Operation>> operations_;
   std::unordered_map<int, std::unique_ptr<StepsMethod>> steps_;
   std::unordered_map<int, MethodStats> stats_;
   pb::Caller root_;
-  pb::AnyResponse recipe_;                      // reused
-  std::unique_ptr<leveldb::WriteBatch> batch_;  // reused
+  pb::AnyResponse recipe_;  // reused
   bool stopping_ = false;
-  TaskGroup group_;
 };
 
 }  // namespace shoal::meta

@@ -8,8 +8,7 @@
 #include "metaserver/db/commit.h"
 #include "metaserver/db/keys.h"
 #include "metaserver/db/put_record.h"
-#include "metaserver/txn/batch.h"
-#include "metaserver/txn/driver.h"
+#include "metaserver/txn/applier.h"
 
 namespace shoal::meta {
 namespace {
@@ -26,16 +25,15 @@ bool Tagged(IdAllocator::Which which) {
 
 }  // namespace
 
-IdAllocator::IdAllocator(MetaContext& context) : context_(context), extended_(context.loop) {}
-
-Task<Status> IdAllocator::Start(const pb::IdRanges& stored) {
+IdAllocator::IdAllocator(const Environment& env, Commit& commit, Applier& applier, TaskGroup& tasks,
+                         const pb::IdRanges& stored)
+    : env_(env), commit_(commit), applier_(applier), tasks_(tasks), extended_(env.loop) {
   const uint64_t begin[] = {stored.inode(),  stored.chunk(), stored.instance(), stored.session(),
                             stored.server(), stored.order(), stored.lease()};
   for (int i = 0; i < kCount; ++i) {
     uint64_t first = i == kInode ? 2 : 1;  // inode 1 is the root
     ranges_[i].begin = ranges_[i].next = ranges_[i].end = std::max(begin[i], first);
   }
-  co_return co_await Extend();
 }
 
 std::optional<uint64_t> IdAllocator::Next(Which which) {
@@ -50,14 +48,14 @@ std::optional<uint64_t> IdAllocator::Next(Which which) {
 }
 
 uint64_t IdAllocator::Tag(Which which, uint64_t number) const {
-  const uint64_t incarnation = context_.rpc.incarnation.load();
+  const uint64_t incarnation = env_.rpc.incarnation.load();
   if (which == kServer) return number | (incarnation - 1) << 16;
   return Tagged(which) ? IdOfIncarnation(incarnation, number) : number;
 }
 
 void IdAllocator::ExtendInTime(Which which) {
   const Range& range = ranges_[which];
-  if (range.end - range.next < kRangeSize[which] / 2 && !extending_) context_.driver->Spawn(Background());
+  if (range.end - range.next < kRangeSize[which] / 2 && !extending_) tasks_.Spawn(Background());
 }
 
 std::optional<uint64_t> IdAllocator::Reserve(Which which, uint64_t count) {
@@ -79,7 +77,7 @@ std::optional<uint64_t> IdAllocator::Again(Which which, uint64_t bare) const {
   const Range& range = ranges_[which];
   const uint64_t top = range.begin & ~Bare(~0ull);  // orders and leases have the incarnation of a restore in the range
   if (which == kServer || bare == 0 || (top | bare) >= range.begin) return std::nullopt;
-  return top | bare | (Tagged(which) ? IdOfIncarnation(context_.rpc.incarnation.load()) : 0);
+  return top | bare | (Tagged(which) ? IdOfIncarnation(env_.rpc.incarnation.load()) : 0);
 }
 
 Task<void> IdAllocator::Background() {
@@ -113,8 +111,8 @@ Task<Status> IdAllocator::Extend() {
   record.set_lease(bounds[kLease]);
   leveldb::WriteBatch batch;
   PutRecord(&batch, IdRangesKey(), record);
-  TxnId txn = SubmitBatch(context_, &batch);
-  Status durable = co_await context_.commit->Wait(txn, CommitLevel::kDurable);
+  TxnId txn = applier_.Submit(&batch);
+  Status durable = co_await commit_.Wait(txn, CommitLevel::kDurable);
   if (durable) {
     for (int i = 0; i < kCount; ++i) {
       if (ranges_[i].end != bounds[i]) ranges_[i].wanted = false;

@@ -7,7 +7,8 @@
 
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/component.h"
+#include "metaserver/txn/environment.h"
 
 namespace shoal::pb {
 class IdRanges;
@@ -15,16 +16,20 @@ class IdRanges;
 
 namespace shoal::meta {
 
+class Applier;
+class Commit;
+
 // Hands out numbers from ranges whose upper bound is durable before any number below it is given. The next range is
 // made durable in the background when half of one is used. Inode, chunk, instance and session ids carry the
-// incarnation in their top 16 bits (ids of servers too, less one, and of 32). Owner: MetaServer; namespace thread.
-class IdAllocator {
+// incarnation in their top 16 bits (ids of servers too, less one, and of 32). Owner: Core; namespace thread.
+class IdAllocator final : public Component {
  public:
   enum Which { kInode, kChunk, kInstance, kSession, kServer, kOrder, kLease, kCount };
 
-  explicit IdAllocator(MetaContext& context);
-  // `stored`: what was durable at the start; numbers begin there. Makes the first ranges durable.
-  Task<Status> Start(const pb::IdRanges& stored);
+  // `stored`: what was durable at the start; numbers begin there. `tasks` runs what is done in the background.
+  IdAllocator(const Environment& env, Commit& commit, Applier& applier, TaskGroup& tasks, const pb::IdRanges& stored);
+  // Makes the first ranges durable.
+  Task<Status> Start() override { return Extend(); }
   // Nullopt: none is left until More() has ended.
   std::optional<uint64_t> Next(Which which);
   Task<Status> More();
@@ -51,7 +56,10 @@ class IdAllocator {
   Task<Status> Extend();
   Task<void> Background();
   std::array<Range, kCount> ranges_;
-  MetaContext& context_;
+  const Environment& env_;
+  Commit& commit_;
+  Applier& applier_;
+  TaskGroup& tasks_;
   bool extending_ = false;
   WaitList extended_;
 };

@@ -4,7 +4,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
 #include "common/proto/meta.pb.h"
-#include "metaserver/txn/context.h"
+#include "metaserver/txn/session_table.h"
 
 namespace shoal::meta {
 
@@ -16,7 +16,7 @@ namespace shoal::meta {
 // meanwhile.
 class Turns {
  public:
-  explicit Turns(MetaContext& context) : context_(context), changed_(context.loop) {}
+  Turns(EventLoop& loop, SessionTable& sessions) : loop_(loop), sessions_(sessions), changed_(loop) {}
   // What must come before this one was executed.
   bool IsNow(const pb::Caller& caller) const;
   Task<Status> Wait(const pb::Caller* caller, SteadyTime until);
@@ -27,7 +27,8 @@ class Turns {
   void Stop();
 
  private:
-  MetaContext& context_;
+  EventLoop& loop_;
+  SessionTable& sessions_;
   WaitList changed_;
   bool stopping_ = false;
 };

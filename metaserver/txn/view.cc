@@ -2,25 +2,23 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "metaserver/db/commit.h"
-#include "metaserver/sessions/mode.h"
-#include "metaserver/sessions/sessions.h"
-#include "metaserver/txn/context.h"
-#include "metaserver/txn/driver.h"
+#include "metaserver/txn/busy_table.h"
 #include "metaserver/txn/ids.h"
+#include "metaserver/txn/session_table.h"
 
 namespace shoal::meta {
 
 constexpr int kReadHere = 16;  // records of one attempt; more would hold up other requests for too long
 
-View::View(MetaContext& context, const pb::Caller* caller, int64_t now_ns, const pb::Recipe* recipe)
-    : context_(context), caller_(caller), now_ns_(now_ns), recipe_(recipe) {}
+View::View(const Sources& sources, const pb::Caller* caller, int64_t now_ns, bool answered, const pb::Recipe* recipe)
+    : sources_(sources), caller_(caller), now_ns_(now_ns), answered_(answered), recipe_(recipe) {}
 
 View::~View() {
-  if (read_here_ > 0) context_.store->Evict();
+  if (read_here_ > 0) sources_.store.Evict();
 }
-
-bool View::answered() const { return again() || (caller_->early() != 0 && !context_.mode->HasSettled(session())); }
 
 std::unexpected<Error> View::ColdError() {
   abandoned_ = true;
@@ -39,7 +37,7 @@ bool View::FindMessage(const Key& key, const Message& prototype, const Message**
     *message = change->record.get();
     return true;
   }
-  const StoreEntry* entry = context_.store->Find(key);
+  const StoreEntry* entry = sources_.store.Find(key);
   if (entry) [[likely]] {
     *message = entry->record.get();
     if (entry->txn > seen_) seen_ = entry->txn;
@@ -53,9 +51,9 @@ bool View::FindMessage(const Key& key, const Message& prototype, const Message**
   }
   // Reading it takes less than handing it to another thread. But a write may hold LevelDB's mutex while it begins a new
   // log, which syncs the old one (DBImpl::MakeRoomForWrite in its db/db_impl.cc).
-  if (read_here_ < kReadHere && needs_.cold.empty() && !context_.commit->IsWriting()) {
+  if (read_here_ < kReadHere && needs_.cold.empty() && !sources_.commit.IsWriting()) {
     ++read_here_;
-    if (const StoreEntry* read = context_.store->ReadCached({key, &prototype})) {
+    if (const StoreEntry* read = sources_.store.ReadCached({key, &prototype})) {
       *message = read->record.get();
       return true;
     }
@@ -74,11 +72,11 @@ Message* View::MutableMessage(const Key& key, const Message& prototype) {
     CHECK(change->record);
     return change->record.get();
   }
-  const StoreEntry* entry = context_.store->Find(key);
+  const StoreEntry* entry = sources_.store.Find(key);
   CHECK(entry && entry->record);
   std::unique_ptr<Message> copy(prototype.New());
   copy->CheckTypeAndMergeFrom(*entry->record);
-  changes_.push_back({key, std::move(copy)});
+  changes_.push_back({key, std::move(copy), entry->record.get()});
   return changes_.back().record.get();
 }
 
@@ -100,6 +98,24 @@ void View::Delete(const Key& key) {
   changes_.push_back({key, nullptr});
 }
 
+Status View::ReadReplaced() {
+  for (RecordChange& change : changes_) {
+    const KeyKind kind = change.key.kind();
+    if (change.before || (kind != KeyKind::kInode && kind != KeyKind::kChunk)) continue;
+    if (std::ranges::count(fresh_, std::pair(kind, change.key.number(0))) > 0) continue;
+    if (const StoreEntry* entry = sources_.store.Find(change.key)) {
+      change.before = entry->record.get();
+      continue;
+    }
+    const Message* prototype = &pb::InodeRecord::default_instance();
+    if (kind == KeyKind::kChunk) prototype = &pb::ChunkRecord::default_instance();
+    needs_.cold.push_back({change.key, prototype});
+    abandoned_ = true;
+  }
+  if (abandoned_) return ColdError();
+  return {};
+}
+
 Result<uint64_t> View::NextOfRecipe(int which) {
   if (recipe_used_ == recipe_->numbers_size() || (recipe_->numbers(recipe_used_) & 7) != static_cast<uint64_t>(which)) {
     return Fail(ErrorCode::kStale, "it needs a different inode or chunk number than before");
@@ -113,11 +129,11 @@ Result<uint64_t> View::NewId(int which) {
   std::optional<uint64_t> id;
   if (recipe_) {
     TRY_ASSIGN(uint64_t then, NextOfRecipe(which));
-    id = context_.ids->Again(kind, then);
+    id = sources_.ids.Again(kind, then);
     if (!id) return Fail(ErrorCode::kStale, fmt::format("number {:x} was never allocated", then));
     return *id;
   }
-  id = context_.ids->Next(kind);
+  id = sources_.ids.Next(kind);
   if (!id) {
     needs_.ids = true;
     return ColdError();
@@ -143,7 +159,7 @@ Result<std::vector<ServerId>> View::PlacedThen() {
 }
 
 // Another client may have made a file with it already, and tell of it later.
-static Status CheckNotReserved(const Sessions& sessions, const Session* taker, InodeId chosen) {
+static Status CheckNotReserved(const SessionTable& sessions, const Session* taker, InodeId chosen) {
   for (const auto& [id, session] : sessions.all()) {
     const bool same = taker && session->client_uuid == taker->client_uuid;  // in a session that ends
     if (!same && session->inodes.Contains(chosen))
@@ -155,16 +171,16 @@ static Status CheckNotReserved(const Sessions& sessions, const Session* taker, I
 
 // After a restart nobody remembers what was reserved for whom: then the store says whether it was used.
 Result<InodeId> View::TakeInodeId(InodeId chosen) {
-  if (!context_.ids->IsGiven(IdAllocator::kInode, chosen.value)) {
+  if (!sources_.ids.IsGiven(IdAllocator::kInode, chosen.value)) {
     return Fail(ErrorCode::kInvalidArgument, fmt::format("inode number {:x} was never reserved", chosen.value));
   }
-  Session* session = context_.sessions->Find(this->session());
+  Session* session = sources_.sessions.Find(this->session());
   if (session && session->inodes.Contains(chosen)) {
-    OnApplied([sessions = context_.sessions, id = session->id, chosen](TxnId) {
+    OnApplied([sessions = &sources_.sessions, id = session->id, chosen](TxnId) {
       if (Session* taker = sessions->Find(id)) taker->inodes.Use(chosen);
     });
   } else {
-    TRY(CheckNotReserved(*context_.sessions, session, chosen));
+    TRY(CheckNotReserved(sources_.sessions, session, chosen));
     Want<pb::ReapRecord>(ReapKey(chosen));
     TRY_ASSIGN(const pb::InodeRecord* there, GetInode(chosen));
     TRY_ASSIGN(const pb::ReapRecord* left, Get<pb::ReapRecord>(ReapKey(chosen)));
@@ -218,7 +234,7 @@ Result<uint64_t> View::NewOrder() { return NewId(IdAllocator::kOrder); }
 Result<uint64_t> View::NewLease() { return NewId(IdAllocator::kLease); }
 
 Status View::WaitWhileBusy(InodeId id) {
-  if (!context_.busy->Contains(id)) return {};
+  if (!sources_.busy.Contains(id)) return {};
   needs_.busy = id;
   return ColdError();
 }

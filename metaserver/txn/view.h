@@ -16,22 +16,18 @@
 #include "common/proto/record.pb.h"
 #include "metaserver/db/keys.h"
 #include "metaserver/db/store.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 
-struct MetaContext;  // metaserver/txn/context.h
+class BusyTable;
+class Commit;
+class IdAllocator;
+class SessionTable;
 
 // Something an operation needs done before it can go on, that takes time (asking a chunkserver, ...). Run by the
 // driver off the operation; when it fails the operation fails with its error, else the operation starts again.
 using Prerequisite = std::move_only_function<Task<Status>()>;
-
-// Changes of the numbers kept in the CommitRecord. A plain value.
-struct StatsDelta {
-  int64_t inodes = 0;
-  int64_t file_bytes = 0;
-  int64_t chunks = 0;
-  bool empty() const { return inodes == 0 && file_bytes == 0 && chunks == 0; }
-};
 
 // What an abandoned attempt waits for. A plain value.
 struct Needs {
@@ -50,13 +46,22 @@ struct Needs {
 // Owner: the driver, for one attempt. Namespace thread only.
 class View {
  public:
+  // Where records, numbers and waits come from.
+  struct Sources {
+    Store& store;
+    Commit& commit;
+    IdAllocator& ids;
+    BusyTable& busy;
+    SessionTable& sessions;
+    const FileSystem& file_system;
+  };
   // `recipe`: of an earlier execution of the same, which is repeated (hand_in.h); it outlives this.
-  View(MetaContext& context, const pb::Caller* caller, int64_t now_ns, const pb::Recipe* recipe = nullptr);
+  View(const Sources& sources, const pb::Caller* caller, int64_t now_ns, bool answered, const pb::Recipe* recipe);
   ~View();
   View(const View&) = delete;
   View& operator=(const View&) = delete;
 
-  MetaContext& context() { return context_; }
+  const FileSystem& file_system() const { return sources_.file_system; }
   // Who asks; for internal operations root, of session 0.
   const pb::Caller& caller() const { return *caller_; }
   SessionId session() const { return SessionId(caller_->session()); }
@@ -66,7 +71,7 @@ class View {
   bool again() const { return recipe_ != nullptr; }
   // The program has its answer already, so read-only mode must not refuse the request. True for a replay, and for an
   // early request (Caller.early) of a client that has not yet acknowledged the present mode (Mode::HasSettled).
-  bool answered() const;
+  bool answered() const { return answered_; }
 
   // ---- reading. A null pointer: there is no such record. ----
   template <typename T>
@@ -116,7 +121,6 @@ class View {
   }
   pb::InodeRecord* PutInode(InodeId id) { return Put<pb::InodeRecord>(InodeKey(id)); }
   void Delete(const Key& key);  // need not have been read, nor exist
-  StatsDelta& stats() { return stats_; }
 
   // New ids. Fail (cold) while the next range is being made durable.
   // Marks its entries, extents and xattrs as known to be absent. `chosen`: by the client, among those that were
@@ -148,12 +152,17 @@ class View {
   // What it changes may stay in other clients' caches as it was.
   void LeaveCaches() { leave_caches_ = true; }
 
-  bool changed() const { return !changes_.empty() || !stats_.empty(); }
+  bool changed() const { return !changes_.empty(); }
+  const std::vector<RecordChange>& changes() const { return changes_; }
+  bool leaves_caches() const { return leave_caches_; }
   // Whether an error came from one of the above, not from the operation itself.
   bool abandoned() const { return abandoned_; }
 
  private:
+  friend class Applier;
   friend class Driver;
+  // Completes RecordChange::before. Fails (cold) when that takes the disk.
+  Status ReadReplaced();
   std::unexpected<Error> ColdError();
   bool FindMessage(const Key& key, const Message& prototype, const Message** message);  // false: it is cold
   bool GetMessage(const Key& key, const Message& prototype, const Message** message);   // and then has it fetched
@@ -164,9 +173,10 @@ class View {
   Result<uint64_t> NextOfRecipe(int which);
   Result<InodeId> TakeInodeId(InodeId chosen);
 
-  MetaContext& context_;
+  const Sources& sources_;
   const pb::Caller* caller_;
   const int64_t now_ns_;
+  const bool answered_;
   const pb::Recipe* recipe_;
   int recipe_used_ = 0;
   std::vector<uint64_t> numbers_;  // for the recipe
@@ -177,7 +187,6 @@ class View {
   bool leave_caches_ = false;
   Needs needs_;
   std::vector<RecordChange> changes_;
-  StatsDelta stats_;
   std::vector<std::move_only_function<void(TxnId)>> effects_;
   std::vector<std::pair<KeyKind, uint64_t>> fresh_;  // marked when the attempt succeeds
 };

@@ -196,7 +196,7 @@ class Run {
                 "system.posix_acl_access", "trusted.y", "/a/b", "client-1", std::string("x\0y", 3),
                 std::string(5000, 's')},
                {"127.0.0.1:1", "", "[::1]:1", "host:99999"}),
-        connection_(std::make_shared<FakeConnection>(h_.loop(), h_.context().rpc, role, seed)) {
+        connection_(std::make_shared<FakeConnection>(h_.loop(), h_.parts().env.rpc, role, seed)) {
     pb::OpenSessionRequest open;
     open.set_client_uuid("run-" + std::to_string(++runs_));
     Start(pb::OPEN_SESSION, open.SerializeAsString(), kPatience);  // durable before it is answered
@@ -276,7 +276,7 @@ class Run {
       bytes = server.SerializeAsString();
     }
     h_.loop().Sync([&] {
-      const Dispatcher::Handler* handler = h_.context().dispatcher.Find(method);
+      const Dispatcher::Handler* handler = h_.parts().dispatcher.Find(method);
       Request request(connection_, sent_, method, std::chrono::steady_clock::now() + deadline, Buffer::CopyOf(bytes),
                       {}, 0);
       if (handler) (*handler)(std::move(request));

@@ -11,7 +11,7 @@ class FilesTest : public ::testing::Test {
   void SetUp() override { h.Start(); }
   meta::Totals Totals() {
     meta::Totals totals;
-    h.loop().Sync([&] { totals = h.context().totals; });
+    h.loop().Sync([&] { totals = h.parts().file_system.totals; });
     return totals;
   }
   Harness h;
@@ -235,10 +235,10 @@ TEST_F(FilesTest, TruncationCountsBytesAndTimes) {
 TEST_F(FilesTest, BusyInodesAreWaitedFor) {
   auto made = fs.Create(kRoot, "file");
   InodeId id(made->inode());
-  h.loop().Sync([&] { h.context().busy->Set(id); });
+  h.loop().Sync([&] { h.parts().busy.Set(id); });
   std::thread other([&] {
     std::this_thread::sleep_for(50ms);  // nothing to wait for: the request must be stuck in the meantime
-    h.loop().Sync([&] { h.context().busy->Clear(id); });
+    h.loop().Sync([&] { h.parts().busy.Clear(id); });
   });
   auto start = std::chrono::steady_clock::now();
   EXPECT_TRUE(fs.Truncate(made->inode(), 100));

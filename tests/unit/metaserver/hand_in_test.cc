@@ -139,7 +139,7 @@ TEST_F(HandInTest, EverythingIsThereAgain) {
   const auto kept = clients[first].kept;
 
   PowerCut();
-  EXPECT_TRUE(h.context().hand_in->holding());
+  EXPECT_TRUE(h.parts().hand_in.holding());
   Back(first);
   EXPECT_EQ(Tree(), before);
   EXPECT_EQ(HandedIn(), kept.size());
@@ -167,7 +167,7 @@ TEST_F(HandInTest, SessionsAreMerged) {
   const auto before = Tree();
   PowerCut();
   Back(second);
-  EXPECT_TRUE(h.context().hand_in->holding());
+  EXPECT_TRUE(h.parts().hand_in.holding());
   Back(first);
   EXPECT_EQ(Tree(), before);
   EXPECT_EQ(Failed(), 0u);
@@ -185,7 +185,7 @@ TEST_F(HandInTest, LateSessionIsExecutedThen) {
   PowerCut();
   Back(first);
   // Its directory was not there: said, and counted.
-  RunOn(h.loop(), h.context().hand_in->WaitUntilOver());
+  RunOn(h.loop(), h.parts().hand_in.WaitUntilOver());
   EXPECT_EQ(HandedIn(), 2u);
   EXPECT_EQ(Failed(), 1u);
   pb::KeepAliveRequest alive;
@@ -196,7 +196,7 @@ TEST_F(HandInTest, LateSessionIsExecutedThen) {
   Back(second);
   EXPECT_EQ(fs.Lookup(kRoot, "of-second")->inode(), dir);
   EXPECT_EQ(Failed(), 2u);
-  h.loop().Sync([this] { EXPECT_GE(h.context().hand_in->Durable().value, h.context().hand_in->above().value); });
+  h.loop().Sync([this] { EXPECT_GE(h.parts().hand_in.Durable().value, h.parts().hand_in.above().value); });
 }
 
 // What is open is what the sessions say, and nothing goes before all is handed in.
@@ -215,8 +215,8 @@ TEST_F(HandInTest, OpenFilesAndOrphans) {
   EXPECT_TRUE(fs.Stat(open->attr().inode()));
   EXPECT_EQ(Failed(), 0u);
   h.loop().Sync([&] {
-    EXPECT_TRUE(h.context().sessions->IsOpen(SessionId(first), InodeId(open->attr().inode())));
-    EXPECT_FALSE(h.context().sessions->IsOpen(SessionId(first), InodeId(closed->attr().inode())));
+    EXPECT_TRUE(h.parts().sessions.IsOpen(SessionId(first), InodeId(open->attr().inode())));
+    EXPECT_FALSE(h.parts().sessions.IsOpen(SessionId(first), InodeId(closed->attr().inode())));
   });
   fs.Release(open->attr().inode());
   while (fs.Stat(open->attr().inode()) || fs.Stat(closed->attr().inode())) std::this_thread::yield();
@@ -243,6 +243,21 @@ TEST_F(HandInTest, KilledWhileItCollects) {
   EXPECT_EQ(Tree(), before);
 }
 
+TEST_F(HandInTest, ABatchDuringAStopDoesNotEndIt) {
+  Start();
+  Synced();
+  ASSERT_TRUE(fs.Create(kRoot, "a"));
+  PowerCut();
+  h.loop().Sync([this] { h.parts().hand_in.Interrupt(); });
+  ASSERT_TRUE(h.Execute([](View& view) -> Status {
+    view.Delete(ClientKeyKey(1));
+    return {};
+  }));
+  h.Restart();
+  Back(first);
+  EXPECT_TRUE(fs.Lookup(kRoot, "a"));
+}
+
 TEST_F(HandInTest, TwoPowerCuts) {
   Start();
   Synced();
@@ -252,7 +267,7 @@ TEST_F(HandInTest, TwoPowerCuts) {
   Back(first);
   ASSERT_TRUE(fs.Create(kRoot, "b"));
   const auto before = Tree();
-  h.loop().Sync([this] { EXPECT_GT(h.context().commit->first().value, h.context().hand_in->above().value); });
+  h.loop().Sync([this] { EXPECT_GT(h.parts().commit.first().value, h.parts().hand_in.above().value); });
   PowerCut();
   Back(first);
   EXPECT_EQ(Tree(), before);

@@ -18,11 +18,6 @@ namespace shoal::meta {
 // Chunks that exist in the metadata only: no servers, truncation cuts nothing.
 class FakeChunks : public ChunkHooks {
  public:
-  explicit FakeChunks(MetaContext& context) : context_(context) {}
-  void Register() override {}
-  Task<Status> Start() override { co_return Status(); }
-  Task<void> Stop() override { co_return; }
-
   Status Truncate(View& view, InodeId id, uint64_t size) override {
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
     const uint64_t keep = (size + kChunkSize - 1) / kChunkSize;
@@ -31,7 +26,6 @@ class FakeChunks : public ChunkHooks {
       TRY(DropExtent(view, id, index));
     }
     pb::InodeRecord* changed = view.MutableInode(id);
-    view.stats().file_bytes += static_cast<int64_t>(size) - static_cast<int64_t>(changed->size());
     changed->set_extents(std::min(keep, changed->extents()));
     changed->set_written_chunks(changed->extents());
     changed->set_size(size);
@@ -51,7 +45,6 @@ class FakeChunks : public ChunkHooks {
     view.Put<pb::ChunkRecord>(ChunkKey(chunk))->set_version(1);
     pb::InodeRecord* inode = view.MutableInode(id);
     inode->set_extents(inode->extents() + 1);
-    view.stats().chunks += 1;
     return {};
   }
 
@@ -65,29 +58,25 @@ class FakeChunks : public ChunkHooks {
     if (!extent) return {};
     view.Delete(ChunkKey(ChunkId(extent->chunk())));
     view.Delete(ExtentKey(id, index));
-    view.stats().chunks -= 1;
     return {};
   }
 
   void SessionEnded(SessionId session) override { ended.push_back(session); }
 
   std::vector<SessionId> ended;
-
- private:
-  MetaContext& context_;
 };
 
 // Owner: a test. Everything of it is called on the test's thread.
 class Harness {
  public:
-  explicit Harness(Core::MakeChunks make = {}) : make_(std::move(make)) {
+  explicit Harness(MakeChunks make = {}) : make_(std::move(make)) {
     options.data_dir = dir_.path() + "/data0";
     options.root_uid = 0;
     options.root_gid = 0;
     options.hand_in_wait = 0s;  // no restart waits for sessions
     if (!make_) {
-      make_ = [this](MetaContext& context) {
-        auto chunks = std::make_unique<FakeChunks>(context);
+      make_ = [this](Parts&) {
+        auto chunks = std::make_unique<FakeChunks>();
         fake = chunks.get();
         return chunks;
       };
@@ -128,14 +117,14 @@ class Harness {
   // As after kill -9.
   void CrashAndRestart() { RestartOn(CopyOfData()); }
 
-  MetaContext& context() { return life_->core.context(); }
+  Parts& parts() { return life_->core.parts(); }
   EventLoop& loop() { return life_->loop; }
 
   // Sends a request as a client would.
   template <typename Resp, typename Req>
   Result<Resp> Call(pb::Method method, const Req& request) {
     std::string bytes;
-    Task<Result<TxnId>> task = context().driver->Run(method, request.SerializeAsString(), &bytes);
+    Task<Result<TxnId>> task = parts().driver.Run(method, request.SerializeAsString(), &bytes);
     Result<TxnId> done = RunOn(life_->loop, std::move(task));
     if (!done) return Fail(done.error());
     if (watch) watch(method, request.SerializeAsString(), bytes, *done);
@@ -145,13 +134,13 @@ class Harness {
   }
   // An operation of the metaserver itself.
   Result<TxnId> Execute(std::function<Status(View&)> run, CommitLevel level = CommitLevel::kLogged) {
-    Task<Result<TxnId>> task = context().driver->Execute(std::move(run), level);
+    Task<Result<TxnId>> task = parts().driver.Execute(std::move(run), level);
     return RunOn(life_->loop, std::move(task));
   }
-  void WaitReaped() { RunOn(life_->loop, context().reaper->WaitIdle()); }
+  void WaitReaped() { RunOn(life_->loop, parts().reaper.WaitIdle()); }
   // Forgets everything that is not pinned: the next operation is cold.
   void DropCache() {
-    life_->loop.Sync([this] { context().store->DropCacheForTest(); });
+    life_->loop.Sync([this] { parts().store.DropCacheForTest(); });
   }
 
   pb::OpenSessionResponse Resume(const std::string& client, uint64_t session, std::vector<uint64_t> open = {}) {
@@ -205,7 +194,7 @@ class Harness {
     Core core;
   };
   test::TempDir dir_;
-  Core::MakeChunks make_;
+  MakeChunks make_;
   std::unique_ptr<Life> life_;
   uint64_t session_ = 0;
   uint64_t sequence_ = 0;

@@ -21,7 +21,7 @@ class ModeTest : public ::testing::Test {
   pb::SetModeResponse Ask() { return Set(pb::MODE_UNSPECIFIED); }
   // Of a disk of 8 GiB, which has a reserve of 512 MiB.
   void Free(uint64_t bytes) {
-    h.loop().Sync([&] { h.context().mode->SpaceIs({8192 * kMiB, bytes, 1}); });
+    h.loop().Sync([&] { h.parts().mode.SpaceIs({8192 * kMiB, bytes, 1}); });
   }
   Harness h;
   Names fs{h};
@@ -83,7 +83,7 @@ TEST_F(ModeTest, ADiskNearlyFull) {
   EXPECT_EQ(now.mode(), pb::MODE_READ_ONLY);
   EXPECT_TRUE(now.disk_full());
   EXPECT_FALSE(now.by_operator());
-  h.loop().Sync([&] { EXPECT_FALSE(h.context().mode->Health()); });
+  h.loop().Sync([&] { EXPECT_FALSE(h.parts().mode.Health()); });
   EXPECT_EQ(CodeOf(fs.Create(kRoot, "new")), ErrorCode::kReadOnly);
   EXPECT_TRUE(fs.Unlink(kRoot, "a")) << "deleting gives space back";
   Free(255 * kMiB);

@@ -84,7 +84,7 @@ TEST(Parents, OfOldFilesAreFound) {
     return {};
   }));
   h.DropCache();
-  Status found = RunOn(h.loop(), FindParents(&h.context()));
+  Status found = RunOn(h.loop(), FindParents(h.loop(), h.parts().driver, h.parts().store));
   ASSERT_TRUE(found) << ToString(found.error());
   for (uint64_t file : files) EXPECT_EQ(RecordOf(h, file).parent(), file == twice ? 0 : directory);
   ASSERT_TRUE(h.Execute([](View& view) -> Status {

@@ -49,7 +49,7 @@ class Workload {
     names_ = std::make_unique<Names>(*harness_);
     recorder_.starting = false;
     auto hold = files_->Hold();
-    recorder_.cluster = harness_->context().rpc.cluster_uuid;
+    recorder_.cluster = harness_->parts().env.rpc.cluster_uuid;
     live_.clear();
     directories_ = {kRoot};
   }
@@ -125,9 +125,9 @@ class Workload {
   void Operation(int kind);
   void WaitDurable() {
     TxnId txn;
-    harness_->loop().Sync([&] { txn = harness_->context().commit->submitted(); });
+    harness_->loop().Sync([&] { txn = harness_->parts().commit.submitted(); });
     CommitLevel level = CommitLevel::kDurable;
-    Status durable = RunOn(harness_->loop(), harness_->context().commit->Wait(txn, level));
+    Status durable = RunOn(harness_->loop(), harness_->parts().commit.Wait(txn, level));
     CHECK(durable.has_value());
     recorder_.durable = txn.value;
   }
@@ -217,7 +217,7 @@ void Workload::SecondCut(const Image& first, std::unique_ptr<FakeFiles> files, S
       recorder.inode = made->inode();
       auto done = harness.Execute([](View&) { return Status(); }, CommitLevel::kDurable);
       CHECK(done.has_value());
-      recorder.durable = harness.context().commit->durable().value;
+      recorder.durable = harness.parts().commit.durable().value;
     }
   }
   LogHistory history(std::move(state), txn);

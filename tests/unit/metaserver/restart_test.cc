@@ -22,15 +22,15 @@ TEST_F(RestartTest, EverythingIsThere) {
   uint64_t dir = fs.Mkdir(kRoot, "dir")->inode();
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(fs.Create(dir, "f" + std::to_string(i)));
   auto before = fs.Lookup(dir, "f42");
-  std::string uuid = h.context().rpc.cluster_uuid;
+  std::string uuid = h.parts().env.rpc.cluster_uuid;
   TxnId txn;
-  h.loop().Sync([&] { txn = h.context().commit->submitted(); });
+  h.loop().Sync([&] { txn = h.parts().commit.submitted(); });
   h.CrashAndRestart();
-  EXPECT_EQ(h.context().rpc.cluster_uuid, uuid);
-  EXPECT_GE(h.context().rpc.txn.load(), txn.value);
+  EXPECT_EQ(h.parts().env.rpc.cluster_uuid, uuid);
+  EXPECT_GE(h.parts().env.rpc.txn.load(), txn.value);
   EXPECT_EQ(fs.Lookup(dir, "f42")->SerializeAsString(), before->SerializeAsString());
   EXPECT_EQ(fs.List(dir).size(), 100u);
-  h.loop().Sync([&] { EXPECT_EQ(h.context().totals.inodes, 102); });
+  h.loop().Sync([&] { EXPECT_EQ(h.parts().file_system.totals.inodes, 102); });
   h.Restart();
   EXPECT_EQ(fs.List(dir).size(), 100u);
 }
@@ -60,6 +60,7 @@ TEST_F(RestartTest, PendingReapsGoOn) {
   });
   ASSERT_TRUE(made);
   // As if the server had died right after the unlink: the record is there, and nothing was dropped.
+  RunOn(h.loop(), h.parts().reaper.Stop());
   auto forgotten = h.Execute([&](View& view) -> Status {
     TRY_ASSIGN(Dentry entry, FindDentry(view, kRootInode, "big"));
     RemoveDentry(view, kRootInode, "big");
@@ -70,7 +71,7 @@ TEST_F(RestartTest, PendingReapsGoOn) {
   ASSERT_TRUE(forgotten);
   h.CrashAndRestart();
   h.WaitReaped();
-  h.loop().Sync([&] { EXPECT_EQ(h.context().totals.chunks, 0); });
+  h.loop().Sync([&] { EXPECT_EQ(h.parts().file_system.totals.chunks, 0); });
 }
 
 TEST_F(RestartTest, OneProcessAtATime) {
@@ -81,7 +82,7 @@ TEST_F(RestartTest, OneProcessAtATime) {
   EventLoop loop("second");
   loop.Start();
   Core second(loop, h.options, metrics, rpc, dispatcher);
-  Status started = second.Start([](MetaContext& context) { return std::make_unique<FakeChunks>(context); });
+  Status started = second.Start([](Parts&) { return std::make_unique<FakeChunks>(); });
   ASSERT_FALSE(started);
   EXPECT_EQ(started.error().code, ErrorCode::kBusy);
   EXPECT_NE(started.error().message.find(h.options.data_dir), std::string::npos);

@@ -57,7 +57,7 @@ TEST_F(RetryTest, AnAnswerAfterACrashCountsTheOpen) {
   InodeId inode(first->attr().inode());
   auto is_open = [&] {
     bool open = false;
-    h.loop().Sync([&] { open = h.context().sessions->IsOpen(SessionId(h.session()), inode); });
+    h.loop().Sync([&] { open = h.parts().sessions.IsOpen(SessionId(h.session()), inode); });
     return open;
   };
   EXPECT_FALSE(is_open());
@@ -68,7 +68,7 @@ TEST_F(RetryTest, AnAnswerAfterACrashCountsTheOpen) {
     EXPECT_TRUE(is_open());
   }
   h.loop().Sync([&] {
-    Session* session = h.context().sessions->Find(SessionId(h.session()));
+    Session* session = h.parts().sessions.Find(SessionId(h.session()));
     EXPECT_EQ(session->opens[inode], 1u);
   });
 }
@@ -78,11 +78,11 @@ TEST_F(RetryTest, NothingWaitsBeyondItsDeadline) {
   uint64_t file = fs.Create(kRoot, "file")->inode();
   auto run = [&](std::function<Status(View&)> op) {
     SteadyTime deadline = std::chrono::steady_clock::now() + 50ms;
-    return RunOn(h.loop(), h.context().driver->Execute(std::move(op), CommitLevel::kLogged, deadline));
+    return RunOn(h.loop(), h.parts().driver.Execute(std::move(op), CommitLevel::kLogged, deadline));
   };
-  h.loop().Sync([&] { h.context().busy->Set(InodeId(file)); });
+  h.loop().Sync([&] { h.parts().busy.Set(InodeId(file)); });
   EXPECT_EQ(CodeOf(run([&](View& view) { return view.WaitWhileBusy(InodeId(file)); })), ErrorCode::kTimeout);
-  h.loop().Sync([&] { h.context().busy->Clear(InodeId(file)); });
+  h.loop().Sync([&] { h.parts().busy.Clear(InodeId(file)); });
   OneShot<int> never(h.loop());
   auto waits = [&]() -> Task<Status> {
     return [](OneShot<int>& shot) -> Task<Status> {
@@ -110,14 +110,14 @@ TEST_F(RetryTest, ARetryJoinsTheFirstExecution) {
   request.mutable_caller()->set_session(h.session());
   request.mutable_caller()->set_slot(1);
   request.mutable_caller()->set_sequence(1);
-  h.loop().Sync([&] { h.context().busy->Set(InodeId(file)); });
+  h.loop().Sync([&] { h.parts().busy.Set(InodeId(file)); });
   std::vector<std::thread> threads;
   std::vector<Result<pb::AttrResponse>> answers(4, Fail(ErrorCode::kInternal));
   for (auto& answer : answers) {
     threads.emplace_back([&] { answer = h.Call<pb::AttrResponse>(pb::SET_ATTR, request); });
   }
   // All of them are waiting by now or will be; only one may execute.
-  h.loop().Sync([&] { h.context().busy->Clear(InodeId(file)); });
+  h.loop().Sync([&] { h.parts().busy.Clear(InodeId(file)); });
   for (auto& thread : threads) thread.join();
   for (auto& answer : answers) {
     ASSERT_TRUE(answer);

@@ -13,7 +13,7 @@ class SessionsTest : public ::testing::Test {
   // Whether the session exists.
   bool Alive(uint64_t id) {
     bool alive = false;
-    h.loop().Sync([&] { alive = h.context().sessions->Find(SessionId(id)) != nullptr; });
+    h.loop().Sync([&] { alive = h.parts().sessions.Find(SessionId(id)) != nullptr; });
     return alive;
   }
   void AwaitEnd(uint64_t id) {
@@ -67,7 +67,7 @@ TEST_F(SessionsTest, OpenResumeClose) {
 
 TEST_F(SessionsTest, OneThatCouldNotBeClosedGoesOn) {
   h.Start();
-  h.loop().Sync([&] { h.context().commit->Refuse(Error{ErrorCode::kReadOnly, "the disk is gone"}); });
+  h.loop().Sync([&] { h.parts().commit.Refuse(Error{ErrorCode::kReadOnly, "the disk is gone"}); });
   EXPECT_EQ(Close(h.session()), ErrorCode::kReadOnly);
   EXPECT_EQ(KeepAlive(h.session()), ErrorCode::kOk);
 }
@@ -171,11 +171,11 @@ TEST_F(SessionsTest, OthersAreServedBetweenOrphans) {
   ASSERT_TRUE(made);
   size_t left = 0;
   h.loop().Sync([&] {
-    h.context().sessions->CheckOrphans();
-    left = h.context().sessions->orphans();
+    h.parts().sessions.CheckOrphans();
+    left = h.parts().sessions.orphans();
   });
   EXPECT_EQ(left, 2u) << "one at a time";
-  while (left > 0) h.loop().Sync([&] { left = h.context().sessions->orphans(); });
+  while (left > 0) h.loop().Sync([&] { left = h.parts().sessions.orphans(); });
 }
 
 TEST_F(SessionsTest, FilesUnlinkedWhileASessionMayComeBackWait) {

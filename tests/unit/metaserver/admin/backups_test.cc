@@ -23,7 +23,7 @@ class BackupsTest : public ::testing::Test {
   }
   pb::BackupState State() {
     pb::BackupState state;
-    h.context().backups->Fill(&state);
+    h.parts().backups.Fill(&state);
     return state;
   }
   bool IsMade() {

@@ -36,7 +36,7 @@ class ScrubberTest : public ::testing::Test {
   }
   pb::MetadataScrub Look() {
     pb::MetadataScrub scrub;
-    h.context().scrubber->Fill(&scrub);
+    h.parts().scrubber.Fill(&scrub);
     return scrub;
   }
   Harness h;

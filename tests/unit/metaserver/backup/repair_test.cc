@@ -139,7 +139,7 @@ TEST_F(RepairTest, ClientsGoOnWithIt) {
   ASSERT_TRUE(repaired) << ToString(repaired.error());
   EXPECT_TRUE(stdfs::exists(repaired->moved_to));
   h.Start();
-  EXPECT_EQ(h.context().rpc.incarnation.load(), 1u);
+  EXPECT_EQ(h.parts().env.rpc.incarnation.load(), 1u);
   EXPECT_TRUE(h.Resume("client-1", session).resumed());
   EXPECT_EQ(fs.List(dir), names);
   EXPECT_TRUE(fs.Lookup(kRoot, "moved0"));

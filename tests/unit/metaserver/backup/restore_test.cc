@@ -292,7 +292,7 @@ TEST_F(LivesTest, ABackupIsOfOneInstantAndALaterLifeGoesOnFromIt) {
   ASSERT_TRUE(records);
   ASSERT_TRUE(WriteBackup(*records, dir_.path() + "/backup"));
   uint64_t session = h.session();
-  std::string uuid = h.context().rpc.cluster_uuid;
+  std::string uuid = h.parts().env.rpc.cluster_uuid;
   h.Stop();
 
   RestoreOptions options;
@@ -302,8 +302,8 @@ TEST_F(LivesTest, ABackupIsOfOneInstantAndALaterLifeGoesOnFromIt) {
   ASSERT_TRUE(restored) << ToString(restored.error());
   h.options.data_dir = options.dir;
   ASSERT_TRUE(h.TryStart());
-  EXPECT_EQ(h.context().rpc.cluster_uuid, uuid);
-  EXPECT_EQ(h.context().rpc.incarnation.load(), 2u);
+  EXPECT_EQ(h.parts().env.rpc.cluster_uuid, uuid);
+  EXPECT_EQ(h.parts().env.rpc.incarnation.load(), 2u);
 
   // A client of before is told, whatever it asks for.
   pb::OpenSessionRequest resume;

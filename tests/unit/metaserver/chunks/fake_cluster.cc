@@ -475,7 +475,7 @@ FakeClient& FakeCluster::AddClient() {
 }
 
 Status FakeCluster::Execute(std::function<Status(View&)> op) {
-  Result<TxnId> done = RunOn(loop, core->context().driver->Execute(std::move(op)));
+  Result<TxnId> done = RunOn(loop, core->parts().driver.Execute(std::move(op)));
   if (!done) return Fail(done.error());
   return {};
 }

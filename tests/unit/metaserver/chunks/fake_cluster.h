@@ -180,7 +180,7 @@ std::shared_ptr<OneShot<Result<Reply>>> FakeClient::Start(pb::Method method, con
   auto connection = connection_;
   cluster_.loop.Sync([&, connection] {
     auto pending = connection->Call(method, request, Payload(), timeout);
-    cluster_.core->context().driver->Spawn(Wait::For(std::move(pending), shot));
+    cluster_.core->parts().driver.Spawn(Wait::For(std::move(pending), shot));
   });
   return shot;
 }

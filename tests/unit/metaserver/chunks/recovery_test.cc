@@ -56,7 +56,7 @@ class RecoveryTest : public testing::Test {
   // The client's session ends without a word.
   void Lapse() {
     cluster.options.session_timeout = 100ms;
-    EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->context().sessions->all().empty(); }));
+    EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().sessions.all().empty(); }));
     cluster.options.session_timeout = 30s;
   }
   bool HasOrder(FakeServer& s, const std::string& part) {
@@ -440,7 +440,7 @@ TEST_F(RecoveryTest, WhereTooFewWouldStayAnotherServerGetsACopyFirst) {
 TEST_F(RecoveryTest, AServerWithRoomThatIsDownIsWaitedFor) {
   Fill(1);
   member(2).Die();
-  ASSERT_TRUE(cluster.Eventually([&] { return !cluster.core->context().chunks->Spacious(); }));
+  ASSERT_TRUE(cluster.Eventually([&] { return !cluster.core->parts().chunks.Spacious(); }));
   EXPECT_EQ(ReportNoSpace().error().code, ErrorCode::kNotEnoughServers);
   EXPECT_EQ(client->Grant(inode, 1).error().code, ErrorCode::kNotEnoughServers);
 }
@@ -802,7 +802,7 @@ TEST_F(RecoveryTest, ACopyIsLevelledWhenAWriterClosesTheFileWhileItIsMade) {
   member(2).Die();
   ASSERT_TRUE(client->Report(inode, extent, extent.replicas(2).server()));
   member(2).on_order = [&](const std::string& order) {
-    Sessions& sessions = *cluster.core->context().sessions;
+    Sessions& sessions = cluster.core->parts().sessions;
     Session* session = sessions.Find(SessionId(client->session));
     if (order.starts_with("replicate") && session) sessions.Release(*session, InodeId(inode));
   };

@@ -68,7 +68,7 @@ class RestoredTest : public ::testing::Test {
     for (auto& s : cluster.servers) s->SendInventory();
   }
   bool AllServe() {
-    return cluster.Eventually([&] { return cluster.core->context().life.reconciled; }) && LeasesCome();
+    return cluster.Eventually([&] { return cluster.core->parts().file_system.life.reconciled; }) && LeasesCome();
   }
   bool LeasesCome() {
     for (auto& s : cluster.servers) {
@@ -126,11 +126,11 @@ TEST_F(RestoredTest, AServerThatStaysAwayIsWaitedForNoLongerThanTheGrace) {
   Restore();
   for (size_t i = 0; i < 3; ++i) cluster.servers[i]->Connect();
   for (size_t i = 0; i < 3; ++i) cluster.servers[i]->SendInventory();
-  EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->context().life.reconciled; }));
+  EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().file_system.life.reconciled; }));
   // It stays so after a restart.
   for (auto& s : cluster.servers) s->Die();
   cluster.RestartMeta();
-  EXPECT_TRUE(cluster.core->context().life.reconciled);
+  EXPECT_TRUE(cluster.core->parts().file_system.life.reconciled);
 }
 
 TEST_F(RestoredTest, TheNewestVersionIsTakenInAndOlderOnesAreLeftOut) {
@@ -289,7 +289,7 @@ TEST_F(RestoredTest, AMetaserverThatIsNotTheNewestWritesNothingMore) {
             ErrorCode::kOldIncarnation);
   EXPECT_EQ(try_register([](auto& r) { r.set_incarnation(3); }).code, ErrorCode::kOldIncarnation);
   Status health;
-  cluster.loop.Sync([&] { health = cluster.core->context().commit->health(); });
+  cluster.loop.Sync([&] { health = cluster.core->parts().commit.health(); });
   EXPECT_FALSE(health);
 }
 

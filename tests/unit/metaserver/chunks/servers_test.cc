@@ -89,7 +89,7 @@ TEST_F(ServersTest, NothingIsCopiedBecauseOfMaintenanceUntilItEnds) {
   auto minutes = [](Request& change) { change.set_seconds(600); };
   auto begun = Do(Request::BEGIN_MAINTENANCE, member(0).name, minutes);
   ASSERT_TRUE(begun) << ToString(begun.error());
-  EXPECT_GT(begun->servers(0).maintenance_ns(), cluster.core->context().now_ns());
+  EXPECT_GT(begun->servers(0).maintenance_ns(), WallClock());
   FakeServer &away = member(0), &spare = other();
   away.Die();
   Restart();
@@ -262,7 +262,7 @@ TEST(Room, IsKnownAsSoonAsTheServersHaveRegistered) {
   FakeCluster cluster;
   const auto spacious = [&] {
     bool is = false;
-    cluster.loop.Sync([&] { is = cluster.core->context().chunks->Spacious(); });
+    cluster.loop.Sync([&] { is = cluster.core->parts().chunks.Spacious(); });
     return is;
   };
   EXPECT_FALSE(spacious());

@@ -189,8 +189,8 @@ TEST_F(ServiceTest, GrantCommitAndTotals) {
   EXPECT_GT(again->lease(), extent.lease());
   EXPECT_EQ(Size(), 10 * kMiB);
   cluster.loop.Sync([&] {
-    EXPECT_EQ(cluster.core->context().totals.file_bytes, static_cast<int64_t>(10 * kMiB));
-    EXPECT_EQ(cluster.core->context().totals.chunks, 1);
+    EXPECT_EQ(cluster.core->parts().file_system.totals.file_bytes, static_cast<int64_t>(10 * kMiB));
+    EXPECT_EQ(cluster.core->parts().file_system.totals.chunks, 1);
   });
   // A commit never shortens, and one for a chunk that is not there is no error.
   pb::Extent stranger = extent;
@@ -288,7 +288,7 @@ TEST_F(ServiceTest, TruncationInsideAChunkCutsThroughTheChain) {
   ASSERT_TRUE(client->SetSize(inode, 0));
   EXPECT_EQ(CountOrders("kind 2"), 1u);
   EXPECT_TRUE(client->Extents(inode).empty());
-  cluster.loop.Sync([&] { EXPECT_EQ(cluster.core->context().totals.chunks, 0); });
+  cluster.loop.Sync([&] { EXPECT_EQ(cluster.core->parts().file_system.totals.chunks, 0); });
 }
 
 TEST_F(ServiceTest, ACutThatFailsIsRecoveredAndSentAgain) {
@@ -383,7 +383,7 @@ TEST_F(ServiceTest, DropOrdersComeOnlyWhenTheUnlinkIsDurable) {
     s->on_order = [&](const std::string& order) {
       if (!order.starts_with("drop")) return;
       drops++;
-      too_early |= !unlinked || cluster.core->context().commit->durable() < unlinked;
+      too_early |= !unlinked || cluster.core->parts().commit.durable() < unlinked;
     };
   }
   pb::UnlinkRequest request;
@@ -395,7 +395,7 @@ TEST_F(ServiceTest, DropOrdersComeOnlyWhenTheUnlinkIsDurable) {
   pb::ReleaseRequest release;
   release.set_session(client->session);
   release.add_inodes(inode);
-  cluster.loop.Sync([&] { unlinked = TxnId(cluster.core->context().commit->submitted().value + 1); });
+  cluster.loop.Sync([&] { unlinked = TxnId(cluster.core->parts().commit.submitted().value + 1); });
   ASSERT_TRUE(client->Call<pb::ReleaseResponse>(pb::RELEASE, release));
   EXPECT_TRUE(cluster.Eventually([&] { return drops >= 3; }));
   EXPECT_FALSE(too_early);

@@ -27,7 +27,7 @@ class TornTest : public testing::Test {
   // Its session ends without a word. Another client.
   FakeClient& KillWriter() {
     cluster.options.session_timeout = 100ms;
-    EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->context().sessions->all().empty(); }));
+    EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().sessions.all().empty(); }));
     cluster.options.session_timeout = 30s;
     return cluster.AddClient();
   }

@@ -36,7 +36,7 @@ class SeeTest : public ::testing::Test {
   SeeTest() { h.Start(); }
   template <typename F>
   void On(F f) {
-    h.loop().Sync([&] { f(h.context()); });
+    h.loop().Sync([&] { f(h.parts()); });
   }
   pb::EventsResponse Events(const pb::EventsRequest& request) {
     return *h.Call<pb::EventsResponse>(pb::EVENTS, request);
@@ -49,10 +49,10 @@ TEST_F(SeeTest, EventsAreFilteredAndFollowed) {
   pb::EventsRequest request;
   const uint64_t last = Events(request).last();
   request.set_after(last);
-  On([](MetaContext& context) {
-    context.journal->Note({.kind = EventKind::kDiskFailed, .text = "a disk"});
-    context.journal->Note({.kind = EventKind::kCopied, .text = "a chunk", .chunk = ChunkId(7)});
-    context.journal->Note({.kind = EventKind::kReplicaBad, .text = "a bad chunk", .chunk = ChunkId(7)});
+  On([](Parts& parts) {
+    parts.journal.Note({.kind = EventKind::kDiskFailed, .text = "a disk"});
+    parts.journal.Note({.kind = EventKind::kCopied, .text = "a chunk", .chunk = ChunkId(7)});
+    parts.journal.Note({.kind = EventKind::kReplicaBad, .text = "a bad chunk", .chunk = ChunkId(7)});
   });
   EXPECT_EQ(Events(request).events_size(), 2) << "of chunks only warnings";
   request.set_chunks(true);
@@ -73,9 +73,8 @@ TEST_F(SeeTest, EventsAreFilteredAndFollowed) {
   pb::EventsRequest follow;
   follow.set_after(Events(request).last());
   follow.set_wait_ms(60'000);
-  std::thread later([this] {
-    On([](MetaContext& context) { context.journal->Note({.kind = EventKind::kRebalance, .text = "now"}); });
-  });
+  std::thread later(
+      [this] { On([](Parts& parts) { parts.journal.Note({.kind = EventKind::kRebalance, .text = "now"}); }); });
   pb::EventsResponse next = Events(follow);  // whether it was before or after
   later.join();
   ASSERT_EQ(next.events_size(), 1);
@@ -107,18 +106,18 @@ TEST_F(SeeTest, TopKnowsWhoAndWhere) {
   *heartbeat.add_busy_clients() = heartbeat.traffic();
   heartbeat.mutable_busy_clients(0)->set_client("client-1");
   pb::TopResponse top;
-  On([&](MetaContext& context) {
+  On([&](Parts& parts) {
     for (int i = 0; i < 100; ++i) {
-      context.top->Count(pb::CREATE, SessionId(h.session()), {InodeId(directory), InodeId(1000 + i)}, 1ms);
-      context.top->Count(pb::COMMIT_WRITE, SessionId(h.session()), {{}, InodeId(1000 + i)}, 3ms);
+      parts.top.Count(pb::CREATE, SessionId(h.session()), {InodeId(directory), InodeId(1000 + i)}, 1ms);
+      parts.top.Count(pb::COMMIT_WRITE, SessionId(h.session()), {{}, InodeId(1000 + i)}, 3ms);
     }
-    context.top->Count(pb::HEARTBEAT, {}, {}, 1s);  // no client's
-    context.top->Count(heartbeat);
+    parts.top.Count(pb::HEARTBEAT, {}, {}, 1s);  // no client's
+    parts.top.Count(heartbeat);
   });
-  Task<void> wait = h.context().top->WaitForNext(0, SteadyTime::max());
+  Task<void> wait = h.parts().top.WaitForNext(0, SteadyTime::max());
   RunOn(h.loop(), std::move(wait));
   std::function<std::string(uint32_t)> name = [](uint32_t server) { return "server " + std::to_string(server); };
-  Task<void> fill = h.context().top->Fill(&top, name);
+  Task<void> fill = h.parts().top.Fill(&top, name);
   RunOn(h.loop(), std::move(fill));
   EXPECT_EQ(top.all().operations(), 200u);
   EXPECT_EQ(top.all().operation_ns(), 400'000'000u);
@@ -137,13 +136,13 @@ TEST_F(SeeTest, TopKnowsWhoAndWhere) {
   renamed.set_name("client-2");
   ASSERT_TRUE(h.Call<pb::KeepAliveResponse>(pb::KEEP_ALIVE, renamed));
   top.Clear();
-  fill = h.context().top->Fill(&top, name);
+  fill = h.parts().top.Fill(&top, name);
   RunOn(h.loop(), std::move(fill));
   ASSERT_EQ(top.mounts_size(), 1) << "chunkservers know it by its former name: " << top.ShortDebugString();
   EXPECT_EQ(top.mounts(0).name(), "client-2");
   EXPECT_EQ(top.mounts(0).activity().read_bytes(), 1000u);
   pb::TopResponse past;
-  On([&](MetaContext& context) { context.top->FillHistory(3600, &past); });
+  On([&](Parts& parts) { parts.top.FillHistory(3600, &past); });
   ASSERT_GE(past.history_size(), 1);
   EXPECT_GT(past.history(0).operation_p99_ns(), 2'000'000u);
   EXPECT_LT(past.history(0).operation_p99_ns(), 4'200'000u);

@@ -22,7 +22,7 @@ struct TreeRemoval {
     request.set_inode(there->inode());
     do {
       pb::RemoveTreeResponse response;
-      auto part = RunOn(names.h.loop(), RemoveTreePart(&names.h.context(), time, request, response));
+      auto part = RunOn(names.h.loop(), RemoveTreePart(names.h.parts().names, time, request, response));
       ASSERT_TRUE(part) << ToString(part.error());
       removed += response.removed();
       for (const pb::TreeFailure& failure : response.failures())
@@ -52,7 +52,7 @@ TEST(RemoveTree, OfAnyDepthInPartsOfAnySize) {
   Harness h;
   h.Start();
   Names names{h};
-  const int64_t before = h.context().totals.inodes;
+  const int64_t before = h.parts().file_system.totals.inodes;
   for (Duration time : {Duration{0}, Duration{1h}}) {
     auto top = names.Mkdir(kRoot, "top");
     const uint64_t made = Fill(names, top->inode(), 3, 4) + 1;
@@ -65,7 +65,7 @@ TEST(RemoveTree, OfAnyDepthInPartsOfAnySize) {
     EXPECT_EQ(CodeOf(names.Lookup(kRoot, "top")), ErrorCode::kNotFound);
     EXPECT_EQ(names.Stat(kRoot)->nlink(), 2u);
   }
-  EXPECT_EQ(h.context().totals.inodes, before);
+  EXPECT_EQ(h.parts().file_system.totals.inodes, before);
 }
 
 TEST(RemoveTree, ManyNamesAndFilesWithOtherNames) {

@@ -142,7 +142,7 @@ TEST_F(CheckTest, WhatHasNoGoodCopyIsLostAndNamed) {
   EXPECT_EQ(status.chunks_unavailable(), 0u);
   EXPECT_EQ(status.files_lost(), 1u);
   EXPECT_EQ(status.troubled(0).safety(), pb::LOST);
-  cluster.loop.Sync([&] { EXPECT_FALSE(cluster.core->context().chunks->Health()); });
+  cluster.loop.Sync([&] { EXPECT_FALSE(cluster.core->parts().chunks.Health()); });
   pb::StatPathRequest path;
   path.set_path("/file");
   auto stat = client->Call<pb::StatPathResponse>(pb::STAT_PATH, path);
@@ -171,7 +171,7 @@ TEST_F(CheckTest, WhatIsOnlyOnAbsentServersIsUnavailable) {
   for (int i = 1; i < 3; i++) cluster.server(extent.replicas(i).server()).Die();
   ASSERT_TRUE(test::Eventually([&] { return Status_().chunks_unavailable() == 1; })) << Status_().DebugString();
   EXPECT_EQ(Status_().chunks_lost(), 0u);
-  cluster.loop.Sync([&] { EXPECT_TRUE(cluster.core->context().chunks->Health()); });
+  cluster.loop.Sync([&] { EXPECT_TRUE(cluster.core->parts().chunks.Health()); });
   pb::FsckResponse fsck = Fsck("file");
   ASSERT_EQ(fsck.files_size(), 1);
   EXPECT_EQ(fsck.files(0).path(), "");

@@ -1,0 +1,34 @@
+// What the operations on names and attributes work with, beside their View.
+#pragma once
+
+#include "metaserver/txn/component.h"
+
+namespace shoal::meta {
+
+class ChunkHooks;
+class Commit;
+class Driver;
+class Leases;
+class Mode;
+class Sessions;
+class Store;
+
+// The first argument of each operation that needs more than records. Owner: Core; namespace thread.
+class Namespace final : public Component {
+ public:
+  Namespace(Driver& driver, Store& store, Commit& commit, Sessions& sessions, Leases& leases, Mode& mode,
+            ChunkHooks& chunks)
+      : driver(driver), store(store), commit(commit), sessions(sessions), leases(leases), mode(mode), chunks(chunks) {}
+  // Registers all operations of ops.h.
+  void Register() override;
+
+  Driver& driver;
+  Store& store;
+  Commit& commit;
+  Sessions& sessions;
+  Leases& leases;
+  Mode& mode;
+  ChunkHooks& chunks;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,80 @@
+#include "metaserver/server/parts.h"
+
+#include "metaserver/backup/backup_ops.h"
+#include "metaserver/check/check_ops.h"
+#include "metaserver/sessions/admission.h"
+#include "metaserver/sessions/client_ops.h"
+#include "metaserver/sessions/lock_ops.h"
+#include "metaserver/sessions/session_ops.h"
+#include "metaserver/survey/events_ops.h"
+
+namespace shoal::meta {
+namespace {
+
+FileSystem FileSystemOf(const Database& database, const MetaServerOptions& options) {
+  const pb::LifeRecord& life = database.life();
+  const pb::CommitRecord& last = database.last();
+  return {.totals = {last.inodes(), last.file_bytes(), last.chunks()},
+          .life = {life.restored_incarnation(), life.restored_ns(), life.id(),
+                   life.restored_incarnation() == 0 || life.reconciled()},
+          .hand_in_above = TxnId(last.hand_in_above() ? last.hand_in_above() : last.txn()),
+          .created_ns = database.cluster().created_ns(),
+          .hash_seed = database.cluster().hash_seed(),
+          .hash_bits = options.dentry_hash_bits,
+          .started = std::chrono::steady_clock::now()};
+}
+
+// Reads the root directory, before anything is made in it.
+class RootReader final : public Component {
+ public:
+  RootReader(Driver& driver, FileSystem& file_system) : driver_(driver), file_system_(file_system) {}
+  Task<Status> Start() override {
+    auto read = [this](View& view) -> Status {
+      TRY_ASSIGN(const pb::InodeRecord* root, view.GetInode(kRootInode));
+      if (!root) return Fail(ErrorCode::kCorrupt, "the metadata has no root directory; restore a backup");
+      file_system_.default_copies = root->copies();
+      return {};
+    };
+    CO_TRY(co_await driver_.Execute(read));
+    co_return Status();
+  }
+
+ private:
+  Driver& driver_;
+  FileSystem& file_system_;
+};
+
+}  // namespace
+
+Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
+    : Foundation(foundation),
+      file_system(FileSystemOf(database, env.options)),
+      tasks(env.loop),
+      busy(env.loop),
+      applier(store, commit, file_system, primacy),
+      ids(list.Add<IdAllocator>(env, commit, applier, tasks, database.ids())),
+      driver(list.Add<Driver>(env, dispatcher, View::Sources{store, commit, ids, busy, session_table, file_system},
+                              applier, tasks)),
+      root_reader(list.Add<RootReader>(driver, file_system)),
+      top(list.Add<Top>(env, driver, store, session_table, journal)),
+      events_ops(list.Add<EventsOps>(env.loop, driver, journal)),
+      sessions(list.Add<Sessions>(env, file_system, session_table, driver, store, commit, applier, busy, journal)),
+      hand_in(list.Add<HandIn>(env, file_system, primacy, driver, commit, applier, journal, sessions)),
+      leases(list.Add<Leases>(env, driver, commit, applier, busy, sessions, hand_in)),
+      mode(list.Add<Mode>(env, primacy, driver, journal, sessions, admin_pool)),
+      client_keys(list.Add<ClientKeys>(env, primacy, driver, store, sessions, hand_in)),
+      admission(list.Add<Admission>(driver, commit, sessions, hand_in, leases, mode, client_keys)),
+      locks(list.Add<LockOps>(env.loop, driver, sessions, leases)),
+      client_ops(list.Add<ClientOps>(env.loop, driver, store, commit, sessions, leases, locks)),
+      backup_ops(list.Add<BackupOps>(env, driver, commit, database.db(), *database.log(), admin_pool)),
+      check_ops(list.Add<CheckOps>(env, driver, database.db())),
+      backups(list.Add<Backups>(env, journal, database.db(), *database.log())),
+      scrubber(primacy ? primacy->scrubber() : list.Add<MetadataScrubber>(database, env.options, env.metrics)),
+      chunks(list.Adopt(make_chunks(*this))),
+      reaper(list.Add<Reaper>(env, driver, store, applier, chunks)),
+      names(list.Add<Namespace>(driver, store, commit, sessions, leases, mode, chunks)),
+      // A metaserver that has just got its first standby goes on as after a restart.
+      session_ops(list.Add<SessionOps>(env, file_system, primacy, driver, commit, ids, sessions, hand_in, leases, locks,
+                                       mode, chunks, primacy && database.last().term() != 0)) {}
+
+}  // namespace shoal::meta

@@ -1,0 +1,87 @@
+// The parts of a serving metaserver, and what each of them is given.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "metaserver/backup/backups.h"
+#include "metaserver/db/database.h"
+#include "metaserver/db/metadata_scrubber.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/events/top.h"
+#include "metaserver/namespace/reaper.h"
+#include "metaserver/ops/namespace.h"
+#include "metaserver/server/component_list.h"
+#include "metaserver/sessions/client_keys.h"
+#include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/mode.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/ids.h"
+#include "metaserver/txn/primacy.h"
+
+namespace shoal::meta {
+
+class Admission;
+class BackupOps;
+class CheckOps;
+class ClientOps;
+class EventsOps;
+class LockOps;
+class SessionOps;
+struct Parts;
+
+// Makes the chunks' side. It may use the parts that stand above Parts::chunks.
+using MakeChunks = std::function<std::unique_ptr<ChunkHooks>(Parts&)>;
+std::unique_ptr<ChunkHooks> MakeChunkService(Parts& parts);
+
+// What has threads of its own, or comes from outside: Core makes it before the parts, and stops it after them.
+struct Foundation {
+  const Environment& env;
+  Dispatcher& dispatcher;
+  Primacy* primacy;  // null: there are no standbys
+  Database& database;
+  Journal& journal;
+  Store& store;
+  Commit& commit;
+  ReaderPool& admin_pool;  // a thread for what takes long
+};
+
+// This is the order in which they are made and started; they are stopped and destroyed in the opposite one. Each is
+// given only what stands above it (parts.cc). Nothing outside this folder sees the whole. Owner: Core.
+struct Parts : Foundation {
+  Parts(const Foundation& foundation, const MakeChunks& make_chunks);
+
+  FileSystem file_system;
+  TaskGroup tasks;  // the driver waits for them
+  BusyTable busy;
+  SessionTable session_table;
+  Applier applier;
+
+  ComponentList list;  // owns the following
+  IdAllocator& ids;
+  Driver& driver;
+  Component& root_reader;
+  Top& top;
+  EventsOps& events_ops;
+  Sessions& sessions;
+  HandIn& hand_in;
+  Leases& leases;
+  Mode& mode;
+  ClientKeys& client_keys;
+  Admission& admission;
+  LockOps& locks;
+  ClientOps& client_ops;
+  BackupOps& backup_ops;
+  CheckOps& check_ops;
+  Backups& backups;
+  MetadataScrubber& scrubber;  // with standbys the member's
+  ChunkHooks& chunks;
+  Reaper& reaper;
+  Namespace& names;
+  SessionOps& session_ops;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,70 @@
+#include "metaserver/sessions/key_rights.h"
+
+#include "metaserver/namespace/permission.h"
+#include "metaserver/sessions/sessions.h"
+
+namespace shoal::meta {
+namespace {
+
+// Whether the caller may search this directory and all above it.
+Status CheckSearch(View& view, const pb::Caller& caller, InodeId id) {
+  for (;;) {
+    TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(id));
+    if (!directory) return {};  // removed: under nothing
+    TRY(CheckAccess(caller, *directory, kExecute));
+    if (id == kRootInode) return {};
+    id = InodeId(directory->parent());
+  }
+}
+
+Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
+  // Who has it open has come to it before.
+  if (id == kRootInode || sessions.Permitted(SessionId(caller.session()), id) != 0) return {};
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode || !inode->parent()) return {};  // gone, or not known (parents.h)
+  Status way = CheckSearch(view, caller, InodeId(inode->parent()));
+  for (int i = 0; !way && !view.abandoned() && i < inode->other_parents_size(); ++i)
+    way = CheckSearch(view, caller, InodeId(inode->other_parents(i)));
+  return way;
+}
+
+Status CheckOpenable(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
+  TRY(CheckWay(sessions, view, caller, id));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  return inode ? sessions.CheckOpened(caller, id, *inode) : Status();
+}
+
+}  // namespace
+
+void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
+  caller->set_read_only(rights.read_only());
+  caller->set_squashed(rights.squash());
+  if (!rights.squash()) return;
+  caller->set_uid(rights.uid());
+  caller->set_gid(rights.gid());
+  *caller->mutable_groups() = rights.groups();
+  caller->clear_capabilities();
+  caller->clear_mapped_users();
+  caller->clear_mapped_groups();
+  caller->clear_unseen();
+}
+
+Status CheckReach(const Sessions& sessions, View& view, pb::Method method, const Call& call) {
+  const bool needs_open =
+      method == pb::FSYNC || method == pb::REPORT_REPLICA || method == pb::SET_LOCK || method == pb::GET_LOCK;
+  for (InodeId id : call.named().All()) {
+    TRY(needs_open ? CheckOpenable(sessions, view, *call.caller(), id) : CheckWay(sessions, view, *call.caller(), id));
+  }
+  return {};
+}
+
+Status CheckLock(const Sessions& sessions, View& view, SessionId id, InodeId inode) {
+  const Session* session = sessions.Find(id);
+  if (!session || !session->rights) return NoSession();
+  pb::Caller caller;
+  caller.set_session(id.value);
+  Squash(*session->rights, &caller);
+  return CheckOpenable(sessions, view, caller, inode);
+}
+
+}  // namespace shoal::meta

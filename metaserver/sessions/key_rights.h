@@ -1,0 +1,21 @@
+// What a client with a key of its own (common/rpc/client_key.h) may do. The table in common/rpc/methods.cc has said
+// already that the method is for it.
+#pragma once
+
+#include "metaserver/txn/call.h"
+
+namespace shoal::meta {
+
+class Sessions;
+
+// The caller becomes the user that the key names, if it names one, and is read-only if the key is.
+void Squash(const pb::ClientRights& rights, pb::Caller* caller);
+
+// At the beginning of an operation for a user that a key names: whether he may come to the inodes that the request
+// names by their numbers, that is, search all directories above one of their names. (A kernel that looks paths up does
+// so by itself.) And whether he may open what only those who have it open may ask for.
+Status CheckReach(const Sessions& sessions, View& view, pb::Method method, const Call& call);
+// The same for a lock that such a user's client says to have had before the connection or the metaserver was lost.
+Status CheckLock(const Sessions& sessions, View& view, SessionId session, InodeId inode);
+
+}  // namespace shoal::meta

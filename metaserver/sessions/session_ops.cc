@@ -1,0 +1,256 @@
+#include "metaserver/sessions/session_ops.h"
+
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
+#include "common/os/host_name.h"
+#include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/lock_ops.h"
+#include "metaserver/sessions/mode.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/ids.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kPruneEvery = 500ms;
+constexpr uint32_t kInodesAtOnce = 4096;     // reserved for a client
+constexpr size_t kMaxToldBytes = 256 << 20;  // of all parts of an OPEN_SESSION: millions of locks
+constexpr size_t kMaxLostLocks = 10'000;     // that an answer names
+
+void SetName(Session& session, const std::string& name) {
+  constexpr size_t kMaxFormer = 10;
+  if (name.empty() || name == session.name) return;
+  if (session.former_names.size() == kMaxFormer) session.former_names.erase(session.former_names.begin());
+  session.former_names.push_back(std::exchange(session.name, name));
+}
+
+}  // namespace
+
+SessionOps::SessionOps(const Environment& env, const FileSystem& file_system, const Primacy* primacy, Driver& driver,
+                       Commit& commit, IdAllocator& ids, Sessions& sessions, HandIn& hand_in, Leases& leases,
+                       LockOps& locks, Mode& mode, ChunkHooks& chunks, bool took_over)
+    : env_(env),
+      file_system_(file_system),
+      primacy_(primacy),
+      driver_(driver),
+      commit_(commit),
+      ids_(ids),
+      sessions_(sessions),
+      hand_in_(hand_in),
+      leases_(leases),
+      locks_(locks),
+      mode_(mode),
+      chunks_(chunks),
+      took_over_(took_over) {}
+
+void SessionOps::Register() {
+  driver_.OnTask(pb::OPEN_SESSION, this, &SessionOps::OpenSession);
+  driver_.OnTask(pb::KEEP_ALIVE, this, &SessionOps::KeepAlive);
+  driver_.OnTask(pb::CLOSE_SESSION, this, &SessionOps::CloseSession);
+  driver_.OnTask(pb::RELEASE, this, &SessionOps::ReleaseInodes);
+  sessions_.OnEnded([this](SessionId id) { chunks_.SessionEnded(id); });
+}
+
+Task<Status> SessionOps::Start() {
+  CO_TRY(co_await sessions_.Load());
+  hand_in_.Begin(took_over_);
+  co_return Status();
+}
+
+void SessionOps::PruneLater() {
+  timer_ = env_.loop.RunAfter(kPruneEvery, [this] {
+    std::erase_if(parts_, [](const auto& entry) {
+      const std::shared_ptr<Connection> connection = entry.first.lock();
+      return !connection || connection->closed();
+    });
+    if (!parts_.empty()) PruneLater();
+  });
+}
+
+Task<Result<TxnId>> SessionOps::OpenSession(CallInfo info, const pb::OpenSessionRequest& request,
+                                            pb::OpenSessionResponse& response) {
+  if (request.part()) {
+    CO_TRY(TakePart(info.connection, request));
+    co_return TxnId();
+  }
+  auto parts = parts_.extract(info.connection);
+  if (parts) parts.mapped().lists.MergeFrom(request);
+  const pb::OpenSessionRequest& whole = parts ? parts.mapped().lists : request;
+  CO_TRY_ASSIGN(const TxnId txn, co_await OpenWhole(std::move(info), whole, response));
+  if (whole.locks_size() > 0) {
+    CO_TRY(co_await TellLostLocks(SessionId(response.session()), response));
+  }
+  co_return txn;
+}
+
+// Nothing of it counts before the last one has come.
+Status SessionOps::TakePart(const std::shared_ptr<Connection>& connection, const pb::OpenSessionRequest& part) {
+  if (parts_.empty()) PruneLater();
+  Parts& parts = parts_[connection];
+  parts.bytes += part.ByteSizeLong();
+  if (parts.bytes > kMaxToldBytes) {
+    parts_.erase(connection);
+    return Fail(ErrorCode::kTooLarge, "the client has too many locks and open files to tell them");
+  }
+  parts.lists.mutable_open_inodes()->MergeFrom(part.open_inodes());
+  parts.lists.mutable_locks()->MergeFrom(part.locks());
+  parts.lists.mutable_shared()->MergeFrom(part.shared());
+  parts.lists.mutable_exclusive()->MergeFrom(part.exclusive());
+  return {};
+}
+
+Task<Status> SessionOps::TellLostLocks(SessionId id, pb::OpenSessionResponse& response) {
+  co_await locks_.AwaitChecks();
+  const Session* session = sessions_.Find(id);
+  if (session && session->lost_locks.size() > kMaxLostLocks)
+    sessions_.Evict(id, "it has lost too many locks to be told which");
+  if (!session || session->ending) co_return NoSession();
+  response.mutable_lost_locks()->Add(session->lost_locks.begin(), session->lost_locks.end());
+  co_return Status();
+}
+
+Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRequest& request,
+                                          pb::OpenSessionResponse& response) {
+  if (request.client_uuid().empty()) co_return Fail(ErrorCode::kInvalidArgument, "the request has no client_uuid");
+  if (request.session() && IncarnationOfId(request.session()) < file_system_.life.restored_incarnation) {
+    co_return Fail(
+        ErrorCode::kRestored,
+        fmt::format("the metadata was restored from a backup (incarnation {}) since this client mounted: unmount and "
+                    "mount again",
+                    file_system_.life.restored_incarnation));
+  }
+  const pb::ClientRights* rights = info.connection ? info.connection->rights() : nullptr;
+  Status newest = hand_in_.CheckDurable(request.name(), request.durable_txn());
+  if (request.session() && !newest) {
+    LogError("{}", newest.error().message);
+    // Else its numbers would soon overtake what the client knows. No stranger or client key may stop the cluster so.
+    const Session* known = sessions_.Find(SessionId(request.session()));
+    if (known && known->client_uuid == request.client_uuid() && !rights && !primacy_) commit_.Refuse(newest.error());
+    co_return Fail(newest.error());
+  }
+  if (const Status& health = commit_.health(); !health && health.error().code == ErrorCode::kOldIncarnation)
+    co_return Fail(health.error());  // it would show old names and sizes
+  const uint32_t client_key = rights ? rights->serial() : 0;
+  Session* session =
+      request.session() ? sessions_.Find(SessionId(request.session())) : sessions_.FindClient(request.client_uuid());
+  if (session &&
+      (session->ending || session->client_uuid != request.client_uuid() || session->client_key != client_key))
+    session = nullptr;
+  TxnId txn = commit_.logged();
+  const bool resumed = session != nullptr;
+  if (resumed) {
+    // A lease that this client was given by a metaserver that is gone counts when nothing has changed since.
+    if (!session->resumed && !session->leases_void) session->leases_void = !leases_.Reclaim(session->id, request);
+    if (!session->resumed) session->was_late = session->leases_void;
+    response.set_leases_lost(session->leases_void);
+    SetName(*session, request.name());
+    CountTold(*session, request);
+    sessions_.Resume(*session);
+  } else {
+    SessionId id;
+    const bool brief_trust = primacy_ && request.knows_standbys();
+    CO_TRY_ASSIGN(txn, co_await sessions_.Create(request, client_key, brief_trust, &id));
+    session = sessions_.Find(id);
+    if (!session) co_return Fail(ErrorCode::kSessionEnded);
+    CountTold(*session, request);
+  }
+  const std::shared_ptr<Connection> before = session->connection.lock();
+  session->connection = info.connection;
+  session->remote = info.connection && !IsOnThisMachine(*info.connection);
+  if (info.connection) leases_.Connected(session->id, *info.connection);  // none: a test without a network
+  // What was sent on it may still be on its way, and is sent again on this one. Done once more after that, it would
+  // unlock what was locked since, or discard what was written since.
+  if (before && before != info.connection)
+    before->Close(Error{ErrorCode::kUnavailable, "the client has opened another connection"});
+  session->last_seen = Now();
+  session->takes_leases = request.leases();
+  if (rights) {
+    session->rights = std::make_shared<const pb::ClientRights>(*rights);
+    *response.mutable_rights() = *rights;
+  }
+  response.set_session(session->id.value);
+  response.set_timeout_ms(env_.options.session_timeout / 1ms);
+  response.set_cluster_uuid(env_.rpc.cluster_uuid);
+  response.set_created_ns(file_system_.created_ns);
+  response.set_slots(env_.options.slots);
+  response.set_resumed(resumed && request.session() != 0);
+  response.set_default_copies(file_system_.default_copies);
+  response.set_incarnation(env_.rpc.incarnation.load());
+  response.set_max_waits(kMaxParked);
+  response.set_early(true);
+  response.set_early_links(true);
+  response.set_standbys(primacy_ != nullptr);
+  response.set_now_ns(WallClock());
+  response.set_machine(MachineId());
+  locks_.SessionOpened(session->id, request, resumed);
+  mode_.SessionOpened(*session);
+  if (resumed) hand_in_.SessionResumed(*session, request, response);
+  co_return txn;
+}
+
+void SessionOps::CountTold(Session& session, const pb::OpenSessionRequest& request) {
+  std::unordered_map<InodeId, uint32_t> counts;
+  for (uint64_t inode : request.open_inodes()) ++counts[InodeId(inode)];
+  // Both what the client says and what is known here: an answer to OPEN may not have reached the client yet.
+  for (const auto& [inode, count] : counts) {
+    for (uint32_t have = session.opens[inode]; have < count; ++have) sessions_.AddOpen(session.id, inode);
+  }
+}
+
+Task<Result<TxnId>> SessionOps::KeepAlive(CallInfo info, const pb::KeepAliveRequest& request,
+                                          pb::KeepAliveResponse& response) {
+  Session* session = sessions_.Find(SessionId(request.session()));
+  if (!session || session->ending) co_return NoSession();
+  session->last_seen = Now();
+  SetName(*session, request.name());
+  session->keys.assign(request.keys().begin(), request.keys().end());
+  // On this connection it comes after the answer to OPEN_SESSION: the client knows that its leases were lost.
+  const bool knows_loss = session->leases_void && info.connection == session->connection.lock();
+  if (info.connection == session->connection.lock()) session->lost_locks.clear();  // and which locks
+  if (knows_loss || (request.brief_trust() && !session->brief_trust)) {
+    session->leases_void &= !knows_loss;
+    session->brief_trust |= request.brief_trust();
+    std::vector<SessionId> ids{session->id};
+    driver_.Spawn(sessions_.KeepFlags(std::move(ids)));
+  }
+  for (uint64_t inode : request.released()) sessions_.Release(*session, InodeId(inode), UINT32_MAX);
+  if (request.sync() && !hand_in_.holding()) {
+    CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable));
+    session = sessions_.Find(SessionId(request.session()));
+    if (!session) co_return NoSession();
+  }
+  if (std::optional<uint64_t> first =
+          request.inodes() ? ids_.Reserve(IdAllocator::kInode, kInodesAtOnce) : std::nullopt) {
+    session->inodes.Add(*first, kInodesAtOnce);
+    response.set_first_inode(*first);
+    response.set_inodes(kInodesAtOnce);
+  }
+  response.set_durable_txn(hand_in_.Durable().value);
+  response.set_hand_in_failed(session->hand_in_failed);
+  response.set_hand_in_error(session->hand_in_error);
+  chunks_.SessionSays(session->id, request.unreachable(), response.mutable_not_serving());
+  response.set_now_ns(WallClock());
+  co_return commit_.logged();
+}
+
+Task<Result<TxnId>> SessionOps::CloseSession(CallInfo, const pb::CloseSessionRequest& request,
+                                             pb::CloseSessionResponse&) {
+  Session* session = sessions_.Find(SessionId(request.session()));
+  if (!session || session->ending) co_return commit_.logged();
+  session->ending = true;
+  co_return co_await sessions_.End(session->id, false, "by the client");
+}
+
+Task<Result<TxnId>> SessionOps::ReleaseInodes(CallInfo, const pb::ReleaseRequest& request, pb::ReleaseResponse&) {
+  Session* session = sessions_.Find(SessionId(request.session()));
+  if (!session) co_return NoSession();
+  session->last_seen = Now();
+  for (uint64_t inode : request.inodes()) sessions_.Release(*session, InodeId(inode));
+  co_return commit_.logged();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,76 @@
+// OPEN_SESSION, KEEP_ALIVE, RELEASE and CLOSE_SESSION.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "metaserver/txn/call_info.h"
+#include "metaserver/txn/component.h"
+#include "metaserver/txn/environment.h"
+#include "metaserver/txn/file_system.h"
+#include "metaserver/txn/session_table.h"
+
+namespace shoal::meta {
+
+class ChunkHooks;
+class Commit;
+class Driver;
+class HandIn;
+class IdAllocator;
+class Leases;
+class LockOps;
+class Mode;
+class Primacy;
+class Sessions;
+
+// How clients come, stay and go. Every part that keeps something for a session hears from here that it is there. Owner:
+// Core; namespace thread.
+class SessionOps final : public Component {
+ public:
+  // `primacy`: null without standbys. `took_over`: another metaserver has served until a moment ago.
+  SessionOps(const Environment& env, const FileSystem& file_system, const Primacy* primacy, Driver& driver,
+             Commit& commit, IdAllocator& ids, Sessions& sessions, HandIn& hand_in, Leases& leases, LockOps& locks,
+             Mode& mode, ChunkHooks& chunks, bool took_over);
+  void Register() override;
+  // Reads the sessions of before, and begins to wait for them.
+  Task<Status> Start() override;
+  void Interrupt() override { timer_.reset(); }
+
+ private:
+  Task<Result<TxnId>> OpenSession(CallInfo info, const pb::OpenSessionRequest& request,
+                                  pb::OpenSessionResponse& response);
+  Status TakePart(const std::shared_ptr<Connection>& connection, const pb::OpenSessionRequest& part);
+  Task<Result<TxnId>> OpenWhole(CallInfo info, const pb::OpenSessionRequest& request,
+                                pb::OpenSessionResponse& response);
+  Task<Status> TellLostLocks(SessionId id, pb::OpenSessionResponse& response);
+  Task<Result<TxnId>> KeepAlive(CallInfo info, const pb::KeepAliveRequest& request, pb::KeepAliveResponse& response);
+  Task<Result<TxnId>> CloseSession(CallInfo info, const pb::CloseSessionRequest& request,
+                                   pb::CloseSessionResponse& response);
+  Task<Result<TxnId>> ReleaseInodes(CallInfo info, const pb::ReleaseRequest& request, pb::ReleaseResponse& response);
+  void CountTold(Session& session, const pb::OpenSessionRequest& request);
+  // Forgets the parts that came over connections that are closed.
+  void PruneLater();
+
+  const Environment& env_;
+  const FileSystem& file_system_;
+  const Primacy* primacy_;
+  Driver& driver_;
+  Commit& commit_;
+  IdAllocator& ids_;
+  Sessions& sessions_;
+  HandIn& hand_in_;
+  Leases& leases_;
+  LockOps& locks_;
+  Mode& mode_;
+  ChunkHooks& chunks_;
+  const bool took_over_;
+  // What has come of an OPEN_SESSION that is too long for one message.
+  struct Parts {
+    pb::OpenSessionRequest lists;
+    size_t bytes = 0;
+  };
+  std::map<std::weak_ptr<Connection>, Parts, std::owner_less<>> parts_;
+  std::unique_ptr<EventLoop::Timer> timer_;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,79 @@
+#include "metaserver/txn/fields.h"
+
+namespace shoal::meta {
+namespace {
+
+void ClearInAttr(pb::Attr* attr) {
+  attr->clear_lease();
+  attr->clear_copies();
+  attr->clear_allocated_bytes();
+}
+
+void ClearInExtents(google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
+  for (pb::Extent& extent : *extents) {
+    extent.clear_blocks();
+    extent.clear_pass();
+    extent.clear_write_pass();
+    for (pb::Replica& replica : *extent.mutable_replicas()) {
+      replica.clear_name();
+      replica.clear_address();
+      replica.clear_live();
+      replica.clear_proof();
+    }
+  }
+}
+
+}  // namespace
+
+std::vector<InodeId> NamedInodes::All() const {
+  std::vector<InodeId> ids{InodeId(inode), InodeId(directory), InodeId(new_directory)};
+  for (uint64_t id : more) ids.emplace_back(id);
+  std::erase(ids, InodeId());
+  return ids;
+}
+
+NamedInodes InodesOf(const pb::RemoveTreeRequest& r) {
+  NamedInodes named{.inode = r.inode(), .directory = r.parent()};
+  for (const pb::TreePlace& place : r.places()) named.more.push_back(place.inode());
+  return named;
+}
+
+void ClearIncidental(pb::AttrResponse* response) {
+  response->clear_recipe();
+  response->clear_directory();
+  ClearInAttr(response->mutable_attr());
+  ClearInExtents(response->mutable_extents());
+}
+
+void ClearIncidental(pb::OpenResponse* response) {
+  response->clear_recipe();
+  response->clear_directory();
+  response->clear_spacious();
+  ClearInAttr(response->mutable_attr());
+  ClearInExtents(response->mutable_extents());
+}
+
+void ClearIncidental(pb::UnlinkResponse* response) {
+  response->clear_recipe();
+  response->clear_directory();
+  ClearInAttr(response->mutable_attr());
+}
+
+void ClearIncidental(pb::RenameResponse* response) {
+  response->clear_recipe();
+  response->clear_directory();
+  response->clear_new_directory();
+  response->mutable_replaced()->clear_allocated_bytes();
+}
+
+void ClearIncidental(pb::GrantWriteResponse* response) {
+  response->clear_recipe();
+  ClearInExtents(response->mutable_extents());
+}
+
+void ClearIncidental(pb::CommitWriteResponse* response) {
+  response->clear_recipe();
+  ClearInAttr(response->mutable_attr());
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,85 @@
+// What the fields of requests and answers mean to the driver, which does not know their types.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "common/proto/lease.pb.h"
+#include "common/proto/meta.pb.h"
+
+namespace shoal::meta {
+
+// The inodes that a request names by their numbers; 0: none. A user of a client key must be able to reach each of them
+// (Check::kReach in gate.h), and `shoal top` counts the request for the first two. A plain value.
+struct NamedInodes {
+  uint64_t inode = 0;
+  uint64_t directory = 0;  // in which the request looks for a name, or changes one
+  uint64_t new_directory = 0;
+  std::vector<uint64_t> more;
+
+  // All that are not 0, in this order.
+  std::vector<InodeId> All() const;
+};
+
+// The driver refuses to register a method for clients (common/rpc/methods.h) whose request is not here. A number in
+// such a request that is not named here fails tests/unit/metaserver/fields_test.cc, unless that says why it needs no
+// check.
+inline NamedInodes InodesOf(const pb::LookupRequest& r) { return {.directory = r.parent()}; }
+inline NamedInodes InodesOf(const pb::GetAttrRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::SetAttrRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::CreateRequest& r) { return {.inode = r.inode(), .directory = r.parent()}; }
+inline NamedInodes InodesOf(const pb::OpenRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::MkdirRequest& r) { return {.inode = r.inode(), .directory = r.parent()}; }
+inline NamedInodes InodesOf(const pb::MknodRequest& r) { return {.directory = r.parent()}; }
+inline NamedInodes InodesOf(const pb::SymlinkRequest& r) { return {.directory = r.parent()}; }
+inline NamedInodes InodesOf(const pb::ReadlinkRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::LinkRequest& r) { return {.inode = r.inode(), .new_directory = r.new_parent()}; }
+inline NamedInodes InodesOf(const pb::UnlinkRequest& r) { return {.inode = r.inode(), .directory = r.parent()}; }
+inline NamedInodes InodesOf(const pb::RenameRequest& r) {
+  return {.inode = r.inode(), .directory = r.parent(), .new_directory = r.new_parent()};
+}
+inline NamedInodes InodesOf(const pb::ReadDirRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::GetXattrRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::SetXattrRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::ListXattrRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::RemoveXattrRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::GetLockRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::SetLockRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::AcquireLeaseRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::GetExtentsRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::FindExtentRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::GrantWriteRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::CommitWriteRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::FsyncRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::ReportReplicaRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::FallocateRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::StatPathRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::ListLeasesRequest& r) { return {.inode = r.inode()}; }
+NamedInodes InodesOf(const pb::RemoveTreeRequest& r);
+
+inline NamedInodes InodesOf(const pb::OpenSessionRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::KeepAliveRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::CloseSessionRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::HandInRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::ReleaseRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::ReturnLocksRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::StatFsRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::SyncAllRequest&) { return {}; }
+
+// The inode that an answer tells of, where the request may have had only its name.
+inline InodeId InodeOf(const pb::AttrResponse& r) { return InodeId(r.attr().inode()); }
+inline InodeId InodeOf(const pb::OpenResponse& r) { return InodeId(r.attr().inode()); }
+inline InodeId InodeOf(const pb::UnlinkResponse& r) { return InodeId(r.attr().inode()); }
+
+// Clears what may differ when a request is replayed: what is not of the records (whether servers live, and their
+// addresses; what goes with a lease), or was changed in the background (the wanted copies, how many blocks have data).
+// The driver refuses to register a mutation whose answer is not here.
+void ClearIncidental(pb::AttrResponse* response);
+void ClearIncidental(pb::OpenResponse* response);
+void ClearIncidental(pb::UnlinkResponse* response);
+void ClearIncidental(pb::RenameResponse* response);
+void ClearIncidental(pb::GrantWriteResponse* response);
+void ClearIncidental(pb::CommitWriteResponse* response);
+
+}  // namespace shoal::meta
