@@ -2,6 +2,7 @@
 """The rules of the house that a machine can check. Usage: check.py SOURCE_DIR; exits 1 and names each breach.
 
  - every *_test.cc and *_fuzz.cc stands in the CMakeLists.txt of its folder, and so does every other .cc;
+ - the subfolders include each other only in the order that docs/internals/architecture.md gives;
  - no source file passes 1000 lines;
  - every fault point of the sources is passed by tests/cluster/kill_points_test.cc, and that names no other;
  - every class and struct declared at namespace scope in a header has a contract comment right above it;
@@ -15,6 +16,9 @@ import re
 import shutil
 import subprocess
 import sys
+from pathlib import Path
+
+import folder_order
 
 FOLDERS = ("common", "metaserver", "chunkserver", "client", "fuse", "tools", "tests")
 SOURCES = (".h", ".cc", ".proto", ".py", ".sh")
@@ -178,6 +182,7 @@ def c_interface(root):
 
 
 def breaches(root):
+    yield from folder_order.breaches(Path(root))
     yield from fault_points(root)
     yield from c_interface(root)
     yield from dead_references(root)

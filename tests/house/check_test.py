@@ -68,6 +68,21 @@ class CheckTest(unittest.TestCase):
         self.assertEqual(["CONTRIBUTING.md links to a.md, which does not exist",
                           "SECURITY.md links to b.md, which does not exist"], found)
 
+    def test_includes_against_the_order_are_found(self) -> None:
+        page = "## Order of the folders\n\n| `common/` | `low` `high` `gone` |\n"
+        found = self.breaches(docs__internals__architecture_dot_md=page, common__new__c_dot_h="",
+                              common__low__a_dot_h='#include "common/high/b.h"\n#include "common/low/a.h"\n',
+                              common__high__b_dot_h='#include "common/low/a.h"\n')
+        self.assertEqual(3, len(found), found)
+        parts = ("common/new has no place", "orders common/gone", "common/low/a.h includes common/high/b.h")
+        for breach, part in zip(found, parts, strict=True):
+            self.assertIn(part, breach)
+
+    def test_a_page_without_the_order_is_found(self) -> None:
+        found = self.breaches(docs__internals__architecture_dot_md="# Architecture\n", common__a_dot_h="struct A;")
+        self.assertEqual(1, len(found), found)
+        self.assertIn("has no table", found[0])
+
     def test_string_fields_are_found(self):
         found = self.breaches(common__proto__a_dot_proto="message A {\n  string name = 1;\n  bytes path = 2;  // a string\n}\n")
         self.assertEqual(1, len(found), found)
