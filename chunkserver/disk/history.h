@@ -95,7 +95,7 @@ class History {
   Status OpenFile();
   Fate LookAtFile();
   Status Write(HistoryHeader header, bool exact);
-  void Note(size_t place, LastWrite write);
+  void Note(const Name& name, LastWrite write);
   std::shared_ptr<DiskFile> file() const;
 
   Files& files_;

@@ -34,13 +34,13 @@ void History::WillWrite(const Name& name, ChunkVersion version) {
   if (!last || last->seal == 0) return;
   last->seal = 0;
   last->Seal();
-  Note(name.first.value % LastWrite::kPlaces, *last);
+  Note(name, *last);
 }
 
 void History::Wrote(const Name& name, ChunkVersion version, LastWrite write) {
   write.replica = KeyOfReplica(name, version);
   write.Seal();
-  Note(name.first.value % LastWrite::kPlaces, write);
+  Note(name, write);
   const SteadyTime now = Now();
   std::lock_guard lock(mutex_);
   const bool resumed = now - last_write_ >= kWritePause && now - last_resumed_ >= kResumedEvery;
@@ -50,7 +50,8 @@ void History::Wrote(const Name& name, ChunkVersion version, LastWrite write) {
   if ((!std::exchange(written_, true) || resumed) && on_news_) on_news_();
 }
 
-void History::Note(size_t place, LastWrite write) {
+void History::Note(const Name& name, LastWrite write) {
+  const size_t place = name.first.value % LastWrite::kPlaces;
   std::unique_lock lock(mutex_);
   last_writes_[place] = write;
   const std::shared_ptr<DiskFile> open = file_;

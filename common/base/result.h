@@ -73,7 +73,7 @@ enum class ErrorCode : uint32_t {
 enum class ErrorReason : uint32_t {
   kNone = 0,
   kNoAnswer = 1,           // to an attempt to connect, in time
-  kNoRoute = 2,            // a router or firewall says that the host or its network can't be reached
+  kNoRoute = 2,            // a router or firewall says that the host can't be reached
   kConnectionRefused = 3,  // nothing listens at that port
   kUnknownHost = 4,        // the name service says that there is no such name
   kNoNameService = 5,      // it does not answer
@@ -82,8 +82,6 @@ enum class ErrorReason : uint32_t {
   kNotPrimary = 8,  // a metaserver that does not serve now
   kSetByOperator = 9,
   kMetadataDiskFull = 10,
-  kAddressInUse = 11,
-  kDatabaseLocked = 12,
 };
 
 // Why something failed: a code and a reason for programs, a line for people. A plain value.

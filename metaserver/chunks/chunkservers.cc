@@ -94,6 +94,14 @@ uint32_t Chunkservers::MinCopies(uint32_t copies) const {
   return std::max(1u, static_cast<uint32_t>(registry_.CountNames(wanted)));
 }
 
+Status Chunkservers::CheckEnoughToWrite(uint32_t copies) const {
+  const size_t possible = possible_servers();
+  const uint32_t min_copies = MinCopies(copies);
+  if (possible >= min_copies) return {};
+  return Fail(ErrorCode::kNotEnoughServers,
+              fmt::format("{} chunkservers are live, but writing needs {}", possible, min_copies));
+}
+
 bool Chunkservers::StartingUp() const {
   Duration since = std::chrono::steady_clock::now() - started_;
   if (since > options_.server_lease + options_.server_lease_margin) return false;

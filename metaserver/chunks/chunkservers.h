@@ -22,7 +22,7 @@ struct KnownDamage;
 // The registry and who reaches whom, seen through the clock and the settings. Namespace thread; owner: ChunkService.
 class Chunkservers {
  public:
-  // `started`: when this metaserver did. `now_ns`: the wall clock.
+  // `started`: when this metaserver did.
   Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started);
 
   ServerRegistry& registry() { return registry_; }
@@ -56,6 +56,8 @@ class Chunkservers {
   size_t possible_servers() const;
   // How many replicas a chunk that wants `copies` must have to be written.
   uint32_t MinCopies(uint32_t copies) const;
+  // kNotEnoughServers: fewer than that may serve.
+  Status CheckEnoughToWrite(uint32_t copies) const;
   // Soon after a restart servers that are known have not yet come back.
   bool StartingUp() const;
 

@@ -50,7 +50,7 @@ class ChunkRecords {
   Listener& listener_;
 };
 
-// Part of an operation, as the next.
+// Part of an operation.
 // How many blocks of the chunk have data, as a server has told (nothing: that is not known), in its record and its
 // file's. One that is only allocated is not counted.
 Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);
@@ -64,7 +64,5 @@ inline uint32_t CopiesOf(const pb::InodeRecord& inode, uint32_t default_copies) 
 inline uint32_t VersionFloor(const Life& life) {
   return life.restored_incarnation > 1 ? (life.restored_incarnation - 1) << 16 : 0;
 }
-// Of a history that a restore has ended (an instance, a session).
-inline bool IsOfBefore(const Life& life, uint64_t id) { return IncarnationOfId(id) < life.restored_incarnation; }
 
 }  // namespace shoal::meta

@@ -202,10 +202,8 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
     plan->done = true;
     return {};
   }
-  uint32_t min_copies = servers_.MinCopies(record->copies());
-  if (request.for_write && servers_.possible_servers() < min_copies) {
-    return Fail(ErrorCode::kNotEnoughServers,
-                fmt::format("{} chunkservers are live, but writing needs {}", servers_.possible_servers(), min_copies));
+  if (request.for_write) {
+    TRY(servers_.CheckEnoughToWrite(record->copies()));
   }
   // Only the replica that this recovery is to leave out counts as bad: others may yet answer well.
   auto facts_of = [&, now = BootNow()](const pb::ReplicaRecord& r) {

@@ -27,7 +27,7 @@ void ServerWatch::Tick() {
 
 void ServerWatch::Changed(ServerId id) {
   NoteDeath(id);
-  if (!spacious_) LookAtRoom();  // else each write would wait for its replicas until the next tick
+  if (!mode_.spacious()) LookAtRoom();  // else each write would wait for its replicas until the next tick
   servers_.EndDeadCalls();
   background_.Changed();
 }
@@ -46,12 +46,12 @@ void ServerWatch::NoteDeath(ServerId id) {
   }
 }
 void ServerWatch::LookAtRoom() {
-  auto needed = [this](uint64_t bytes) { return spacious_ ? bytes : bytes + bytes / 4; };  // it does not come and go
+  // More is needed to begin than to go on, so that it does not come and go.
+  auto needed = [this](uint64_t bytes) { return mode_.spacious() ? bytes : bytes + bytes / 4; };
   const uint64_t gathered = sessions_.all().size() * kGathered;
   // Any directory may want more copies than the root.
   const bool spacious = commit_.health().has_value() && IsRoomSure(SureRooms(servers_), servers_.MinCopies(UINT32_MAX),
                                                                    needed(gathered), needed(kUnheard));
-  spacious_ = spacious;
   mode_.SetSpacious(spacious);
 }
 }  // namespace shoal::meta

@@ -23,8 +23,6 @@ class ServerWatch {
 
   // Called often: servers also die by the clock.
   void Tick();
-  // Clients can't write more than there is room for before they hear that it is so no longer.
-  bool spacious() const { return spacious_; }
 
  private:
   void Changed(ServerId id);
@@ -38,7 +36,6 @@ class ServerWatch {
   Mode& mode_;
   Chunkservers& servers_;
   std::set<ServerId> dead_;  // noted as such
-  bool spacious_ = false;
 };
 
 }  // namespace shoal::meta

@@ -221,11 +221,7 @@ Task<Status> Truncator::Steps(Job* job) {
 
 // What the cut's recoveries will need.
 Status Truncator::CheckCanCut(ChunkId chunk, const pb::ChunkRecord& record) const {
-  uint32_t min_copies = servers_.MinCopies(record.copies());
-  if (servers_.possible_servers() < min_copies) {
-    return Fail(ErrorCode::kNotEnoughServers,
-                fmt::format("{} chunkservers are live, but writing needs {}", servers_.possible_servers(), min_copies));
-  }
+  TRY(servers_.CheckEnoughToWrite(record.copies()));
   if (!servers_.RedundancyOf(record).recoverable())
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
   return {};

@@ -209,7 +209,6 @@ class ChunkService final : public ChunkHooks {
     return parts_.records.DropExtent(view, id, index);
   }
   Status Health() const override { return surveys_.health(); }
-  bool Spacious() const override { return parts_.watch.spacious(); }
   void SessionSays(SessionId session, const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
                    google::protobuf::RepeatedPtrField<std::string>* not_serving) override {
     Chunkservers& servers = parts_.servers;

@@ -57,7 +57,9 @@ class Mode final : public Component {
   bool HasSettled(SessionId id) const { return settled_.contains(id); }
   // Its client is told.
   void SessionOpened(const Session& session);
-  // Tells all clients whether there is room for whatever they write (ChunkHooks::Spacious), if that is news.
+  // There is room for all that clients can write before they hear otherwise.
+  bool spacious() const { return spacious_; }
+  // Tells all clients, if that is news.
   void SetSpacious(bool spacious);
   // What a look at the metadata's disk has found.
   void SpaceIs(const FileSystemSpace& space);

@@ -116,7 +116,7 @@ Task<Status> SessionOps::TellLostLocks(SessionId id, pb::OpenSessionResponse& re
 Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRequest& request,
                                           pb::OpenSessionResponse& response) {
   if (request.client_uuid().empty()) co_return Fail(ErrorCode::kInvalidArgument, "the request has no client_uuid");
-  if (request.session() && IncarnationOfId(request.session()) < file_system_.life.restored_incarnation) {
+  if (request.session() && IsOfBefore(file_system_.life, request.session())) {
     co_return Fail(
         ErrorCode::kRestored,
         fmt::format("the metadata was restored from a backup (incarnation {}) since this client mounted: unmount and "

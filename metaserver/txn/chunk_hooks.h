@@ -32,9 +32,6 @@ class ChunkHooks : public Component {
   // may be gone already. The inode record need not exist any more.
   virtual Status DropExtent(View& view, InodeId id, uint64_t index) = 0;
 
-  // There is room for all that clients can write before they hear otherwise (Mode tells them).
-  virtual bool Spacious() const { return false; }
-
   // An error: files are lost. What `shoal status` and /healthz say of the chunks.
   virtual Status Health() const { return {}; }
 

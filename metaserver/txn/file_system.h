@@ -25,6 +25,9 @@ struct Life {
   bool reconciled = true;
 };
 
+// Of a history that a restore has ended (an instance, a session).
+inline bool IsOfBefore(const Life& life, uint64_t id) { return IncarnationOfId(id) < life.restored_incarnation; }
+
 // The last server of another cluster that has come with this cluster's key, and for how long health tells of it.
 struct Stranger {
   std::string text;

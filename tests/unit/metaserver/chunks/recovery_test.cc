@@ -440,7 +440,7 @@ TEST_F(RecoveryTest, WhereTooFewWouldStayAnotherServerGetsACopyFirst) {
 TEST_F(RecoveryTest, AServerWithRoomThatIsDownIsWaitedFor) {
   Fill(1);
   member(2).Die();
-  ASSERT_TRUE(cluster.Eventually([&] { return !cluster.core->parts().chunks.Spacious(); }));
+  ASSERT_TRUE(cluster.Eventually([&] { return !cluster.core->parts().mode.spacious(); }));
   EXPECT_EQ(ReportNoSpace().error().code, ErrorCode::kNotEnoughServers);
   EXPECT_EQ(client->Grant(inode, 1).error().code, ErrorCode::kNotEnoughServers);
 }

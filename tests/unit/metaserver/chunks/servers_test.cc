@@ -3,7 +3,7 @@
 
 #include "common/proto/events.pb.h"
 #include "common/proto/servers.pb.h"
-#include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/sessions/mode.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 
@@ -262,7 +262,7 @@ TEST(Room, IsKnownAsSoonAsTheServersHaveRegistered) {
   FakeCluster cluster;
   const auto spacious = [&] {
     bool is = false;
-    cluster.loop.Sync([&] { is = cluster.core->parts().chunks.Spacious(); });
+    cluster.loop.Sync([&] { is = cluster.core->parts().mode.spacious(); });
     return is;
   };
   EXPECT_FALSE(spacious());
