@@ -101,9 +101,10 @@ void MetaLink::Abandon() {
 
 // Nothing that is cached may be used any more. A new key in its file is taken.
 void MetaLink::Refused(const Error& why) {
-  if (state_ == SessionState::kOpen || state_ == SessionState::kEnded) state_ = SessionState::kRefused;
-  if (std::exchange(refusal_, why.message) == why.message) return;
-  LogError("the metaserver refuses this client: {}", why.message);
+  if (std::exchange(refusal_, why.message) != why.message)
+    LogError("the metaserver refuses this client: {}", why.message);
+  if (state_ != SessionState::kOpen && state_ != SessionState::kEnded) return;
+  state_ = SessionState::kRefused;
   LoseLeases();
 }
 

@@ -12,10 +12,11 @@ ErrorReason ReasonOfOldText(const std::string& text) {
 }  // namespace
 
 WhyUnreached WhyUnreached::Of(const Error& error) {
+  if (error.reason == ErrorReason::kNoAnswer) return {"no answer in time", error.reason};  // as release 0.1 reads it
   constexpr std::string_view kKnown = "cannot connect to ";
   if (!error.message.starts_with(kKnown)) return {error.message, error.reason};
   const size_t end = error.message.find(": ", kKnown.size());
-  return {end == std::string::npos ? "no answer in time" : error.message.substr(end + 2), error.reason};
+  return {end == std::string::npos ? error.message : error.message.substr(end + 2), error.reason};
 }
 
 WhyUnreached WhyUnreached::Of(const pb::Unreachable& told) {

@@ -369,6 +369,7 @@ Task<Status> ServerOps::ConnectBack(std::string address, std::string uuid) {
     auto answer = co_await CallTyped<pb::PingResponse>(*connection, pb::PING, ping, std::move(nothing), kConnectBack);
     if (!answer) {
       outcome = Fail(std::move(answer).error());
+      if (outcome.error().code == ErrorCode::kTimeout) outcome.error().reason = ErrorReason::kNoAnswer;
     } else if (answer->message.server_uuid() != uuid) {
       outcome = Fail(ErrorCode::kNotPermitted, "another server answers there");
     }

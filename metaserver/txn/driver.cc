@@ -294,6 +294,8 @@ Task<void> Driver::ServeSteps(StepsMethod* method, Request request) {
   if (ready && MustWaitForTurn(applicant)) ready = co_await turns_.Wait(caller, request.deadline());
   // Not before its turn: an earlier request of the client may open the way. Other callers have nothing to be checked
   // in a view, and are spared it.
+  static_assert(ChecksOnly(Check::kReach, Origin::kTaskRequest, {Stage::kAttempt}));
+  static_assert(ChecksOnly(Check::kNone, Origin::kTaskRequest, {Stage::kCommit}));  // only its steps commit
   if (ready && caller && caller->squashed()) {
     auto check = [&](View& view) { return gate_->Admit(Stage::kAttempt, applicant, &view); };
     Result<TxnId> reached = co_await Execute(check, CommitLevel::kLogged, request.deadline());
@@ -325,6 +327,7 @@ Task<Result<TxnId>> Driver::RunSteps(StepsMethod* method, Applicant applicant, s
   if (!call->request().ParseFromString(request)) co_return Fail(ErrorCode::kBadMessage);
   applicant.call = call.get();
   CO_TRY(gate_->Admit(Stage::kParsed, applicant));
+  static_assert(ChecksOnly(Check::kNone, Origin::kLocalTask, {Stage::kWaited, Stage::kAttempt, Stage::kCommit}));
   CallInfo info{nullptr, SteadyTime::max()};
   Result<TxnId> done = co_await call->Run(std::move(info));
   call->response().SerializeToString(response);
@@ -416,6 +419,8 @@ Task<Result<TxnId>> Driver::ExecuteFor(const pb::Caller* caller, FunctionRef<Sta
 
 Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, FunctionRef<Status(View&)> run,
                                       CommitLevel level, SteadyTime deadline) {
+  static_assert(ChecksOnly(Check::kNone, Origin::kOnBehalf, {Stage::kArrived, Stage::kParsed, Stage::kWaited}));
+  static_assert(ChecksOnly(Check::kNone, Origin::kInternal, {Stage::kArrived, Stage::kParsed, Stage::kWaited}));
   const Applicant applicant{origin};
   TxnId txn;
   bool durable = level == CommitLevel::kDurable;

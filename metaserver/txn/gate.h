@@ -1,6 +1,7 @@
 // Who is let in: the checks that hold for an operation, by where it comes from.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <functional>
 
@@ -48,10 +49,10 @@ struct AdmissionRules {
   std::array<std::array<Check, 3>, 5> checks;  // by Stage, in their order
 };
 
-inline const AdmissionRules& RulesFor(Origin origin) {
+inline constexpr auto kAdmissionRules = [] {
   using enum Check;
   // clang-format off
-  static constexpr AdmissionRules kRules[] = {
+  return std::to_array<AdmissionRules>({
     // held in_turn  kArrived           kParsed                     kWaited     kAttempt  kCommit
     // kRequest
     {true,  true,  {{{},                {kRunning, kSession, kKey}, {kSession}, {kReach}, {kLeases, kStore, kMode}}}},
@@ -67,10 +68,18 @@ inline const AdmissionRules& RulesFor(Origin origin) {
     {false, false, {{{},                {},                         {},         {},       {kLeases, kStore}}}},
     // kInternal
     {false, false, {{{},                {},                         {},         {},       {kStore}}}},
-  };
+  });
   // clang-format on
-  static_assert(std::size(kRules) == static_cast<size_t>(Origin::kInternal) + 1);
-  return kRules[static_cast<size_t>(origin)];
+}();
+static_assert(kAdmissionRules.size() == static_cast<size_t>(Origin::kInternal) + 1);
+
+constexpr const AdmissionRules& RulesFor(Origin origin) { return kAdmissionRules[static_cast<size_t>(origin)]; }
+
+// For the driver, which asserts that it skips no check where it leaves out a stage.
+constexpr bool ChecksOnly(Check check, Origin origin, std::initializer_list<Stage> stages) {
+  return std::ranges::all_of(stages, [=](Stage stage) {
+    return RulesFor(origin).checks[static_cast<size_t>(stage)] == std::array<Check, 3>{check};
+  });
 }
 
 // What asks to be let in. A plain value.

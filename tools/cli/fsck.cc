@@ -136,7 +136,8 @@ std::string ToText(const Target& target, const pb::FsckResponse& last, const Fin
     }
   }
   for (const auto& [words, count] : lines) {
-    if (count || words == "safe" || words == "lost") text += fmt::format("  {:<32}{:>10}\n", words, count);
+    if (count || words == Words(pb::SAFE) || words == Words(pb::LOST))
+      text += fmt::format("  {:<32}{:>10}\n", words, count);
   }
   return NotSafe(totals) == 0 ? text + "All files are safe.\n" : text;
 }

@@ -17,9 +17,10 @@ namespace {
 std::string StateText(const pb::ServerStatus& server, const pb::ServerNotes& notes) {
   std::string state = server.state();
   if (notes.draining()) state += ", draining";
+  const bool said = StateIn(server) == ServerState::kMaintenance && !notes.draining();
   if (notes.maintenance_ns()) {
     std::string time = FormatTime(notes.maintenance_ns()).substr(11, 5);  // of the day
-    state += fmt::format("{} until {} UTC", StateIn(server) == ServerState::kMaintenance ? "" : ", maintenance", time);
+    state += fmt::format("{} until {} UTC", said ? "" : ", maintenance", time);
   }
   return state;
 }
