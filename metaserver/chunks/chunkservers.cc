@@ -121,6 +121,7 @@ void Chunkservers::FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkReco
   if (!record.written() || record.has_blocks()) out->set_blocks(record.blocks());
   BootTime at = BootNow();
   for (const pb::ReplicaRecord& replica : record.replicas()) {
+    if (Lags(replica)) continue;
     pb::Replica* r = out->add_replicas();
     r->set_server(replica.server());
     r->set_instance(replica.instance());

@@ -28,6 +28,7 @@ ReplicaCondition ClusterHealth::StateOf(const pb::ReplicaRecord& replica) const 
   auto server = servers_.find(replica.server());
   if (server == servers_.end()) return ReplicaCondition::kGone;
   if (server->second.presence != Presence::kLive) return ReplicaCondition::kAway;
+  if (Lags(replica)) return ReplicaCondition::kStale;
   return damaged_.contains(instance) ? ReplicaCondition::kDamaged : ReplicaCondition::kLive;
 }
 
@@ -53,7 +54,7 @@ ClusterHealth::Spread ClusterHealth::SpreadOf(const pb::ChunkRecord& record) con
   std::set<std::string> racks, hosts;
   size_t good = 0;
   for (const pb::ReplicaRecord& replica : record.replicas()) {
-    if (!FactsOf(replica).good()) continue;
+    if (!FactsOf(replica).good() || Lags(replica)) continue;
     const Place& place = servers_.at(replica.server());
     ++good;
     racks.insert(place.rack);

@@ -94,7 +94,7 @@ Status Inventory::Adopt(View& view, ServerId server, const pb::ReplicaReport& re
   auto* record = view.MutableChunk(chunk);
   std::vector<pb::ReplicaRecord> replicas;
   for (const pb::ReplicaRecord& r : record->replicas()) {
-    if (r.server() != server.value) replicas.push_back(r);
+    if (r.server() != server.value) replicas.emplace_back(r).clear_lagging_version();  // it may lack writes now
     if (r.server() != server.value || r.instance() == replica.instance()) continue;
     pb::ReplicaReport before;  // another one on the same server
     before.set_chunk(replica.chunk());
@@ -138,7 +138,7 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
   }
   if (member) {
     TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
-    if (replica.bad() || replica.version() < record->version()) *verdict = Verdict::kLost;
+    if (replica.bad() || replica.version() < ExpectedVersion(*record, *member)) *verdict = Verdict::kLost;
     if (newer) *verdict = Verdict::kNewer;
     return {};
   }

@@ -252,7 +252,7 @@ void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& froz
 Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) {
   pb::FreezeReplicaRequest request;
   request.set_chunk(chunk.value);
-  request.set_version(plan->record.version());
+  request.set_version(ExpectedVersion(plan->record, member->replica));
   request.set_instance(member->replica.instance());
   request.set_lease(plan->lease);
   request.set_order(plan->order);
@@ -297,6 +297,7 @@ MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
   const pb::FreezeReplicaResponse& frozen = member.frozen;
   MemberFacts facts{.starved = IsStarved(entry),
                     .restarted = entry && entry->restarted_ns > plan.record.created_ns(),
+                    .lagging = Lags(member.replica),
                     .exists = frozen.exists(),
                     .suspect = frozen.suspect(),
                     .in_doubt = frozen.in_doubt(),
@@ -348,6 +349,7 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
     case Verdict::kAwaitFirstWrites: return wait("the live servers may have lost its first writes");
     case Verdict::kAwaitUnsynced: return wait("the live replicas may lack writes");
     case Verdict::kAwaitSynced: return wait("the live replicas are from older copies of their data directories");
+    case Verdict::kAwaitCurrent: return wait("the live replicas have missed a recovery");
     case Verdict::kRaise:
     case Verdict::kPlaceAnew: break;
   }
@@ -431,7 +433,8 @@ Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& sou
                                                     m.replica.server(), ToString(m.error)));
     }
     m.left_out = true;
-    LogWarning("chunk {:016x}: dropping the replica on server {}: {}", request.chunk.value, m.replica.server(),
+    if (!is_extra && !hopeless) m.outcome = Outcome::kDead;
+    LogWarning("chunk {:016x}: going on without the replica on server {}: {}", request.chunk.value, m.replica.server(),
                ToString(m.error));
   }
   return {};
@@ -600,8 +603,13 @@ void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
 void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const {
   if (!request.surplus) return;
   auto is_surplus = [&](const Member& m) { return m.replica.instance() == request.surplus.value; };
-  auto others = std::ranges::count_if(plan->members, [&](const Member& m) { return !m.left_out && !is_surplus(m); });
-  if (plan->lost.empty() && static_cast<uint32_t>(others) >= std::max(1u, plan->record.copies())) {
+  pb::ChunkRecord without = plan->record;
+  without.clear_replicas();
+  for (const Member& m : plan->members) {
+    if (m.left_out || is_surplus(m)) continue;
+    (*without.add_replicas() = m.replica).clear_lagging_version();
+  }
+  if (plan->lost.empty() && Redundancy::AsRecorded(without).missing() == 0) {
     for (Member& m : plan->members) m.left_out |= is_surplus(m);
     return;
   }
@@ -610,6 +618,16 @@ void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const
     return is_surplus(m) && !m.left_out && m.replica.server() == request.extra_server;
   });
   for (Member& m : plan->members) m.left_out |= stays && m.replica.instance() == request.extra.value;
+}
+
+void Recovery::KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const {
+  if (replicas->size() >= servers_.MinCopies(plan.record.copies())) return;
+  for (const Member& m : plan.members) {
+    const uint32_t server = m.replica.server();
+    const bool replaced = std::ranges::count(*replicas, server, &pb::ReplicaRecord::server) > 0;
+    if (m.outcome != Outcome::kDead || replaced || !servers_.registry().Find(ServerId(server))) continue;
+    replicas->emplace_back(m.replica).set_lagging_version(ExpectedVersion(plan.record, m.replica));
+  }
 }
 
 Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& plan) {
@@ -621,13 +639,15 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   }
   std::vector<pb::ReplicaRecord> replicas;
   for (const Member& m : plan.members) {
-    if (!m.left_out) replicas.push_back(m.replica);
+    if (!m.left_out) replicas.emplace_back(m.replica).clear_lagging_version();
   }
   std::ranges::stable_partition(replicas, [&](const auto& r) { return r.server() != request.last.value; });
   uint32_t copies = record->copies();
   const bool empty = std::ranges::none_of(plan.members, &Member::raised);
   if (empty) {
     TRY(PlaceAnew(view, plan, copies, &replicas));
+  } else {
+    KeepLagging(plan, &replicas);
   }
   auto* changed = view.MutableChunk(request.chunk);
   changed->set_version(plan.new_version);

@@ -46,6 +46,9 @@ RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 // asked about, and min-copies others stay; never the last good one. A member whose server neither answers nor is dead
 // is waited for. When nobody can be raised, nothing has changed.
 //
+// Where fewer than min-copies are raised, members whose servers are dead stay in the record, and lag: else a fault of
+// the last disk would lose what they still have.
+//
 // Members that are damaged in places stay: they are levelled, with blocks of the source or of each other. One of them
 // is the source only where no member is whole; it is healed by the others first, those that are left out included. If a
 // block is good on none of them, the recovery goes on when no server is away that may have it and come back (the block
@@ -141,6 +144,7 @@ class Recovery {
   void NoteRaise(ChunkId chunk, const Plan& plan) const;
   void LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const;
   void NoteLost(ChunkId chunk, const Plan& plan);
+  void KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const;
   Status Commit(View& view, const RecoveryRequest& request, const Plan& plan);
   bool ForgetLapsed(pb::ChunkRecord* record);
   Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);

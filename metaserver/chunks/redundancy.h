@@ -6,6 +6,7 @@
 #include <cstdint>
 
 #include "common/proto/record.pb.h"
+#include "metaserver/chunks/replica_list.h"
 
 namespace shoal::meta {
 
@@ -41,25 +42,33 @@ struct ReplicaFacts {
 //   the same with KnownDamage,    that, and which replicas are bad. Reports go by this, and so does whatever gives
 //   ClusterHealth::RedundancyOf   up a copy.
 //
-// Other facts answer "what if", as for servers that are about to be stopped. A plain value.
+// Other facts answer "what if", as for servers that are about to be stopped. Whatever the facts, a replica that lags
+// counts no more than one on a server that is gone. A plain value.
 class Redundancy {
  public:
   // `facts_of` gives the ReplicaFacts of a pb::ReplicaRecord.
   template <typename FactsOf>
   Redundancy(const pb::ChunkRecord& record, FactsOf facts_of) : Redundancy(record) {
     for (const pb::ReplicaRecord& replica : record.replicas()) {
-      const ReplicaFacts facts = facts_of(replica);
+      ReplicaFacts facts = facts_of(replica);
+      if (Lags(replica)) {
+        ++lagging_;
+        can_catch_up_ |= facts.presence <= Presence::kSuspect && facts.integrity != Integrity::kBad;
+        facts.presence = std::max(facts.presence, Presence::kGone);
+      }
       ++counts_[static_cast<size_t>(facts.presence)][static_cast<size_t>(facts.integrity)];
     }
   }
   static Redundancy AsRecorded(const pb::ChunkRecord& record) {
-    Redundancy all(record);
-    all.counts_[0][0] = all.recorded_;
-    return all;
+    return {record, [](const pb::ReplicaRecord&) { return ReplicaFacts(); }};
   }
 
   uint32_t wanted() const { return wanted_; }  // at least 1
   uint32_t recorded() const { return recorded_; }
+  // Those of them that do not lag.
+  uint32_t current() const { return recorded_ - lagging_; }
+  // Those of these whose servers are not dead.
+  uint32_t present() const { return On(Presence::kSuspect); }
   // Good replicas on live servers.
   uint32_t good() const { return AtLeast(Presence::kLive, Integrity::kGood); }
   // Replicas that serve, or are expected to again.
@@ -70,19 +79,22 @@ class Redundancy {
   // A live server has it, though some blocks may be damaged there.
   bool readable() const { return AtLeast(Presence::kLive, Integrity::kDamaged) > 0; }
   // A recovery has a replica to ask or to wait for.
-  bool recoverable() const { return AtLeast(Presence::kSuspect, Integrity::kDamaged) > 0; }
+  bool recoverable() const { return AtLeast(Presence::kSuspect, Integrity::kDamaged) > 0 || can_catch_up_; }
+  // The server of a replica that lags is back.
+  bool can_catch_up() const { return can_catch_up_; }
   // The server of some replica is not live, and is expected back.
   bool awaits_server() const { return On(Presence::kDead) > On(Presence::kLive); }
 
   // A write goes through all replicas, and needs `min_copies` of them.
   enum class Writable {
     kYes,
-    kAfterRecovery,  // dead servers have to be left out first
+    kAfterRecovery,  // replicas that lag, or whose servers are dead, have to be raised or left out first
     kAfterRepair,    // there are too few replicas
   };
   Writable writable(uint32_t min_copies) const {
-    if (On(Presence::kSuspect) < recorded_) return Writable::kAfterRecovery;
-    return recorded_ < min_copies ? Writable::kAfterRepair : Writable::kYes;
+    if (present() < current() || can_catch_up_) return Writable::kAfterRecovery;
+    if (current() < min_copies) return Writable::kAfterRepair;
+    return lagging_ > 0 ? Writable::kAfterRecovery : Writable::kYes;
   }
 
   // Copies that have to be made. Those on servers that are expected back are not missing.
@@ -113,6 +125,8 @@ class Redundancy {
   uint32_t On(Presence presence) const { return AtLeast(presence, Integrity::kBad); }
 
   uint32_t wanted_, recorded_;
+  uint32_t lagging_ = 0;
+  bool can_catch_up_ = false;
   std::array<std::array<uint32_t, 3>, 5> counts_{};  // by Presence and Integrity
 };
 

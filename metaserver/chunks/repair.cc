@@ -190,9 +190,10 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   }
   const Redundancy redundancy = servers_.RedundancyOf(*record);
   job->counted = redundancy.expected();
+  job->catch_up = redundancy.can_catch_up();
+  if (job->catch_up) return {};
   // A writer waits only for as many as it needs, and has had the dead ones left out before.
-  const bool enough =
-      urgent ? redundancy.recorded() >= servers_.MinCopies(record->copies()) : redundancy.missing() == 0;
+  const bool enough = urgent ? redundancy.current() >= servers_.MinCopies(record->copies()) : redundancy.missing() == 0;
   job->surplus = urgent ? Surplus() : FindSurplus(servers_, damage_, job->chunk, *record);
   if (job->surplus.any && (job->surplus.can_go || enough)) return {};
   if (enough || !redundancy.readable()) {
@@ -224,8 +225,9 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
     CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(chunk, job.record.version(), job.surplus.instance));
     co_return trimmed ? End::kRetry : End::kNoTarget;
   }
-  // A restart has interrupted a recovery: its replicas may have a version that no copy is made of.
-  if (job.record.pending_version()) {
+  // A restart has interrupted a recovery: its replicas may have a version that no copy is made of. And one that
+  // lags needs no copy.
+  if (job.record.pending_version() || job.catch_up) {
     CO_TRY(co_await Recover(job));
     co_return End::kRetry;
   }

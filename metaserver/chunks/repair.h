@@ -80,6 +80,7 @@ class Repairer {
   enum class End { kDone, kNoTarget, kRetry };
   struct Job : ReplicaCopy {
     bool gone = false;
+    bool catch_up = false;
     size_t counted = 0;  // replicas on servers that are live, or within the grace
     uint64_t cause = 0;  // event that led to it
     Surplus surplus;

@@ -21,7 +21,7 @@ constexpr Duration kCopyTimeout = 120s;  // beside what the rate takes
 bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
   std::vector<const pb::ReplicaRecord*> live;
   for (const pb::ReplicaRecord& r : copy->record.replicas()) {
-    if (servers_.IsLive(r.server())) live.push_back(&r);
+    if (servers_.IsLive(r.server()) && !Lags(r)) live.push_back(&r);
   }
   copy->others.clear();
   if (live.empty()) return false;

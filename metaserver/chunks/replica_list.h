@@ -21,6 +21,15 @@ inline const pb::ReplicaRecord* ReplicaOn(const pb::ChunkRecord& record, ServerI
   return found == record.replicas().end() ? nullptr : &*found;
 }
 
+// Its server was down during a recovery that left too few others. It serves nobody until a recovery has raised it, and
+// the chunk is not written until then, or until it is replaced.
+inline bool Lags(const pb::ReplicaRecord& replica) { return replica.lagging_version() != 0; }
+
+// With a lower one it is stale.
+inline uint32_t ExpectedVersion(const pb::ChunkRecord& record, const pb::ReplicaRecord& replica) {
+  return Lags(replica) ? replica.lagging_version() : record.version();
+}
+
 // In the order of the chain.
 inline std::vector<ServerId> HoldersOf(const pb::ChunkRecord& record) {
   std::vector<ServerId> servers;

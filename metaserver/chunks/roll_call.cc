@@ -84,9 +84,10 @@ class Roll {
   }
 
   // Whether a server is dead for no longer than `longest` says. It is the awaited one then.
-  bool Await(Answer longest) {
-    const auto dead = std::ranges::find_if(
-        members_, [longest](const MemberFacts& m) { return m.answer >= Answer::kJustDied && m.answer <= longest; });
+  bool Await(Answer longest, bool only_current = false) {
+    const auto dead = std::ranges::find_if(members_, [=](const MemberFacts& m) {
+      return m.answer >= Answer::kJustDied && m.answer <= longest && !(only_current && m.lagging);
+    });
     if (dead != members_.end()) call_.awaited = static_cast<size_t>(dead - members_.begin());
     return dead != members_.end();
   }
@@ -104,6 +105,7 @@ class Roll {
   Verdict JudgeSource(const MemberFacts& source) {
     if (source.suspect && !IsVouchedFor(source) && Await(Answer::kGone)) return Verdict::kAwaitSynced;
     if (source.in_doubt && Await(Answer::kJustDied)) return Verdict::kAwaitUnsynced;
+    if (source.lagging && Await(Answer::kGone, true)) return Verdict::kAwaitCurrent;
     return Verdict::kRaise;
   }
 

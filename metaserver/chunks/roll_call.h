@@ -22,6 +22,7 @@ struct MemberFacts {
   Answer answer = Answer::kFrozen;
   bool starved = false;    // its server can't open files
   bool restarted = false;  // its server was started since the chunk was made
+  bool lagging = false;    // it has missed a recovery
   uint64_t apart = 0;      // bit i: it and member i can't connect to each other
   // Of a frozen one: see FreezeReplicaResponse.
   bool exists = true;
@@ -48,6 +49,7 @@ struct RollCall {
     kAwaitFirstWrites,  // `awaited` may have the first writes, which the others may have lost
     kAwaitUnsynced,     // `awaited` may have writes that were not synced, and that the others may have lost
     kAwaitSynced,       // `awaited` may have synced writes that the others lack
+    kAwaitCurrent,      // the others lag, and readers may have seen unacknowledged writes that only `awaited` has
   };
   enum class Role { kStays, kDead, kBad, kMissing, kFailed, kStarved, kApart };
 
@@ -60,8 +62,8 @@ struct RollCall {
 
 // A write is acknowledged when all members have it. So every replica that is neither suspect nor in doubt has all of
 // them, and one of those is the source if there is one. One that is in doubt is the source only when no server has just
-// died, a suspect one only when every other is suspect too, or can't return. Among equals, replicas that agree with
-// each other count more than the order of the chain.
+// died, a suspect one only when every other is suspect too, or can't return. One that lags is the source only when no
+// current one can return. Among equals, replicas that agree with each other count more than the order of the chain.
 //
 // A member is left out when it is dead, bad or missing, or when its disk has failed and another is as good. One that is
 // starved, or apart from the source, is left out only while `min_copies` others stay. A full one stays: it has the data

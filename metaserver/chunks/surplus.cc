@@ -15,7 +15,7 @@ Surplus FindSurplus(const Chunkservers& servers, const KnownDamage& damage, Chun
   std::vector<InstanceId> instances;
   for (const pb::ReplicaRecord& r : record.replicas()) {
     InstanceId instance(r.instance());
-    if (!servers.IsLive(r.server()) || damage.IsBad(instance)) continue;
+    if (!servers.IsLive(r.server()) || damage.IsBad(instance) || Lags(r)) continue;
     auto candidate = std::ranges::find(placeable, ServerId(r.server()), &PlacementCandidate::server);
     if (candidate == placeable.end()) {
       surplus.instance = instance;

@@ -9,6 +9,7 @@
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/background.h"
@@ -222,9 +223,14 @@ Task<Status> Truncator::Steps(Job* job) {
 // What the cut's recoveries will need.
 Status Truncator::CheckCanCut(ChunkId chunk, const pb::ChunkRecord& record) const {
   TRY(servers_.CheckEnoughToWrite(record.copies()));
-  if (!servers_.RedundancyOf(record).recoverable())
+  const Redundancy redundancy = servers_.RedundancyOf(record);
+  if (!redundancy.recoverable())
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
-  return {};
+  // Replicas on dead servers are given up only when min-copies others are there.
+  if (redundancy.present() == redundancy.remaining() || redundancy.can_catch_up()) return {};
+  const uint32_t min_copies = servers_.MinCopies(record.copies());
+  const size_t found = redundancy.present() + PlaceNeeded(servers_, HoldersOf(record), min_copies).size();
+  return found >= min_copies ? Status() : Fail(WhyNoRoom(servers_, found, min_copies));
 }
 
 Status Truncator::Begin(View& view, Job* job, bool* nothing) {
@@ -294,10 +300,13 @@ Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* co
     *done = true;  // the chunk is gone
     co_return Status();
   }
-  // Unlike a grant, a cut does not wait for min-copies replicas: its intent is stored, and can't be taken back.
-  const bool whole = servers_.RedundancyOf(record).writable(1) == Redundancy::Writable::kYes &&
-                     !record.pending_version() && record.version() > VersionFloor(life_) &&
-                     !writers_.NeedsFence(record);
+  // Its intent is stored, and can't be taken back: so it waits for min-copies replicas only where some lag.
+  const Redundancy redundancy = servers_.RedundancyOf(record);
+  const bool lags = redundancy.current() < redundancy.recorded();
+  const Redundancy::Writable writable = redundancy.writable(lags ? servers_.MinCopies(record.copies()) : 1);
+  if (lags && writable == Redundancy::Writable::kAfterRepair) co_return co_await repairer_.RepairNow(chunk);
+  const bool whole = writable == Redundancy::Writable::kYes && !record.pending_version() &&
+                     record.version() > VersionFloor(life_) && !writers_.NeedsFence(record);
   if (whole) {
     pb::Extent extent;
     servers_.FillExtent(chunk, job->intent.index(), record, lease, &extent);

@@ -138,7 +138,7 @@ Task<Status> ChunkChecker::Recover(ChunkId chunk, uint32_t version) {
 
 Task<void> ChunkChecker::AskAll(ChunkId chunk, const Look* look, bool table_only, std::vector<Copy>* copies) {
   for (const pb::ReplicaRecord& replica : look->record.replicas()) {
-    if (damage_.IsBad(InstanceId(replica.instance()))) continue;
+    if (damage_.IsBad(InstanceId(replica.instance())) || Lags(replica)) continue;
     copies->push_back({replica, Fail(ErrorCode::kUnavailable, "its server is down")});
   }
   TaskGroup group(background_.loop());

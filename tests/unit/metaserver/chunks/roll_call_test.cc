@@ -40,6 +40,8 @@ const char* WrongSource(const Members& all, const RollCall& call) {
   });
   const bool only_times = source.in_doubt && !source.rebooted && alike > 1;
   if (source.suspect && !only_times && Any(all, MayReturn)) return "a suspect replica waits for all that may return";
+  if (source.lagging && Any(all, [](const MemberFacts& m) { return MayReturn(m) && !m.lagging; }))
+    return "one that lags waits for the current ones";
   if (source.in_doubt && Any(all, HasJustDied)) return "one in doubt waits for those that have just died";
   for (size_t i = 0; i < all.size(); ++i) {
     const MemberFacts& m = all[i];
@@ -94,6 +96,8 @@ const char* Wrong(const Members& all, bool written, uint32_t min_copies) {
       return HasJustDied(awaited) && !written && !Any(all, Has) ? nullptr : "only first writes are awaited so";
     case Verdict::kAwaitUnsynced:
       return HasJustDied(awaited) && all[call.source].in_doubt ? nullptr : "only a doubt is waited out";
+    case Verdict::kAwaitCurrent:
+      return MayReturn(awaited) && !awaited.lagging && all[call.source].lagging ? nullptr : "only a lag is waited out";
     case Verdict::kAwaitSynced:
       if (Any(all, [](const MemberFacts& m) { return Has(m) && !m.suspect; })) return "one that is not suspect is used";
       return MayReturn(awaited) ? nullptr : "it waits for one that may return";
@@ -108,6 +112,7 @@ Members Kinds(const std::vector<Trait>& traits) {
        {Answer::kBad, Answer::kStuck, Answer::kJustDied, Answer::kAway, Answer::kGone, Answer::kRemoved})
     kinds.push_back({.answer = answer, .exists = false});
   kinds.push_back({.answer = Answer::kStuck, .starved = true, .exists = false});
+  kinds.push_back({.answer = Answer::kAway, .lagging = true, .exists = false});
   for (size_t subset = 0; subset < size_t{1} << traits.size(); ++subset) {
     MemberFacts& m = kinds.emplace_back();
     for (size_t i = 0; i < traits.size(); ++i) {
@@ -145,6 +150,7 @@ const Trait kFailed = [](MemberFacts& m) { m.failed = true; };
 const Trait kFull = [](MemberFacts& m) { m.full = true; };
 const Trait kStarved = [](MemberFacts& m) { m.starved = true; };
 const Trait kRaised = [](MemberFacts& m) { m.version = 2; };
+const Trait kLagging = [](MemberFacts& m) { m.lagging = true, m.version = 0; };
 const Trait kAhead = [](MemberFacts& m) { m.applied = 9; };
 
 TEST(RollCall, EveryLoneMember) {
@@ -161,6 +167,7 @@ TEST(RollCall, EveryChainOfThree) {
   CheckAll(Kinds({kMissing, kSuspect, kInDoubt, kRestarted}), 3);
   CheckAll(Kinds({kSuspect, kRebooted, kDamaged, kRaised}), 3);
   CheckAll(Kinds({kMissing, kFailed, kFull, kStarved}), 3);
+  CheckAll(Kinds({kMissing, kSuspect, kInDoubt, kLagging}), 3);
 }
 
 TEST(RollCall, EveryChainOfFour) { CheckAll(Kinds({kSuspect, kStarved}), 4); }
