@@ -5,6 +5,7 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "metaserver/backup/find.h"
+#include "metaserver/db/advice.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/member_file.h"
 
@@ -80,7 +81,13 @@ Status Core::Start(const MakeChunks& make_chunks, Primacy* primacy) {
   admin_pool_ = std::make_unique<ReaderPool>(1);
   parts_ = std::make_unique<Parts>(
       Foundation{env_, dispatcher_, primacy, *database_, *journal_, *store_, *commit_, *admin_pool_}, make_chunks);
-  TRY(RunOn(env_.loop, StartParts()));
+  if (Status started = RunOn(env_.loop, StartParts()); !started) {
+    const std::string damage = database_->damage().found();
+    if (primacy || damage.empty()) return started;  // a member copies the metadata anew
+    const std::string advice = fmt::format("the metadata in {} is damaged ({}); {}", options.data_dir, damage,
+                                           HowToRepair(options.data_dir + "/db"));
+    return Fail(ErrorCode::kCorrupt, NameBackup(advice, *options.files.files, options.backup_dir));
+  }
   parts_->backups.Start();
   if (primacy) return {};  // a member watches its database in every role
   database_->damage().Listen([this](const std::string& what) {

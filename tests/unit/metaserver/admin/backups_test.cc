@@ -128,5 +128,32 @@ TEST_F(BackupsTest, DamagedMetadataNamesTheNewestBackup) {
       << started.error().message;
 }
 
+// Some blocks are read when the database is opened, others only when the parts start.
+TEST_F(BackupsTest, WhereverAStartMeetsDamageItNamesTheDirectoryAndTheBackup) {
+  h.Start();
+  Names root{h, 0};
+  for (int i = 0; i < 300; ++i) ASSERT_TRUE(root.Create(kRoot, std::to_string(i)));
+  ASSERT_TRUE(IsMade());
+  h.Restart();
+  h.Stop();
+  const std::string data = h.options.data_dir, whole = dir_.path() + "/whole";
+  std::filesystem::copy(data, whole, std::filesystem::copy_options::recursive);
+  int refused = 0;
+  for (const auto& table : std::filesystem::directory_iterator(whole + "/db")) {
+    for (uintmax_t at = 0; table.path().extension() == ".ldb" && at < table.file_size(); at += 700) {
+      std::filesystem::remove_all(data);
+      std::filesystem::copy(whole, data, std::filesystem::copy_options::recursive);
+      std::fstream(data + "/db/" + table.path().filename().string()).seekp(static_cast<std::streamoff>(at)) << "damage";
+      const Status started = h.TryStart();
+      h.Stop();
+      if (started) continue;
+      ++refused;
+      EXPECT_TRUE(started.error().message.contains(data) && started.error().message.contains(out_))
+          << started.error().message;
+    }
+  }
+  EXPECT_GT(refused, 0);
+}
+
 }  // namespace
 }  // namespace shoal::meta
