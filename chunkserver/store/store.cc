@@ -117,6 +117,7 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
   Status readable, undamaged;
   bool in_doubt = false;
   ChunkVersion version;
+  uint32_t sequence = 0;
   if (file) {
     if (auto bytes = (*file)->AllocatedBytes(); bytes && Count(chunk, instance))
       disk.AddUsed(static_cast<int64_t>(*bytes));
@@ -124,6 +125,7 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
       readable = Fail(ErrorCode::kCorrupt, "the file was replaced by another one");
     auto loaded = ReplicaFile::Load(std::move(*file), chunk, instance, cluster(), disk.run());
     if (loaded) version = (*loaded)->header().version;
+    if (loaded) sequence = (*loaded)->sequence();
     in_doubt = loaded && readable && (*loaded)->in_doubt();
     if (!loaded && readable) readable = Fail(loaded.error());
     if (loaded && (*loaded)->header_damaged())
@@ -138,6 +140,7 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
     std::lock_guard lock(shard.mutex);
     Entry* entry = FindEntry(shard, chunk, instance);
     if (entry && !entry->version) entry->version = version;  // a newer one, from a request, counts
+    if (entry && !entry->sequence) entry->sequence = sequence;
     if (entry && !readable) entry->bad = true;
   }
   if (readable) disk.NoteReadable();

@@ -155,6 +155,7 @@ class ReplicaStore {
     bool bad = false;
     std::shared_ptr<Replica> replica;  // once touched
     uint64_t file = 0;                 // DiskFile::Number, once it was opened
+    uint32_t sequence = 0;             // of its state, when the file was last closed
     bool counted = true;               // what it takes is in the disk's used bytes
   };
   // The chunks of one inventory bucket.
@@ -179,6 +180,7 @@ class ReplicaStore {
   void ScanDisk(uint32_t index);
   void Suspect(const Replica& replica);
   void CheckLastWrite(const Replica& replica, ReplicaFile& file);
+  uint32_t ExchangeSequence(const Replica& replica, uint32_t sequence);
   void Watch(Disk& disk);
   bool Report(const std::shared_ptr<Replica>& replica, const Error& why, bool damaged);
   void ReadHeaders(uint32_t disk, std::shared_ptr<std::vector<std::pair<ChunkId, InstanceId>>> names, size_t next,

@@ -55,6 +55,9 @@ Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
   replica->disk.NoteReadable();
   if (Status complete = (*loaded)->Complete(); !complete) return complete;
   CheckLastWrite(*replica, **loaded);
+  // Somebody has written an older copy over the closed file. Or its newer state page is damaged.
+  const uint32_t sequence = (*loaded)->sequence();
+  if (sequence < ExchangeSequence(*replica, sequence) && !(*loaded)->header_damaged()) Suspect(*replica);
   ChunkVersion version = (*loaded)->header().version;
   const bool damaged = (*loaded)->header_damaged();
   std::shared_ptr<ReplicaFile> opened = std::move(*loaded);
@@ -128,7 +131,9 @@ void ReplicaStore::Opened(const std::shared_ptr<Replica>& replica) {
 
 // It is cleaned before: later it would have to be opened and synced once more for that.
 void ReplicaStore::Close(Closing one) {
-  if (!one.file->Clean() || one.file->dirty_regions().any()) return;
+  const Status cleaned = one.file->Clean();
+  if (cleaned) ExchangeSequence(*one.replica, one.file->sequence());
+  if (!cleaned || one.file->dirty_regions().any()) return;
   std::lock_guard lock(one.replica->mutex);
   one.replica->cleaning = false;
 }

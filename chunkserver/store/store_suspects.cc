@@ -40,6 +40,13 @@ void ReplicaStore::CheckLastWrite(const Replica& replica, ReplicaFile& file) {
   if (!file.in_doubt() && file.sequence() <= last->sequence) Suspect(replica);
 }
 
+uint32_t ReplicaStore::ExchangeSequence(const Replica& replica, uint32_t sequence) {
+  Shard& shard = ShardOf(replica.chunk);
+  std::lock_guard lock(shard.mutex);
+  Entry* entry = FindEntry(shard, replica.chunk, replica.instance);
+  return entry ? std::exchange(entry->sequence, sequence) : 0;
+}
+
 void ReplicaStore::Suspect(const Replica& replica) {
   History& history = replica.disk.history();
   const bool told = replica.suspect();

@@ -116,6 +116,28 @@ TEST_F(HistoryTest, OfTwoReplicasInDoubtTheSnapshotHasTheLowerNumber) {
   EXPECT_EQ(store_->LastNoted(*replica(), *replica()->file), 1U);
 }
 
+TEST_F(HistoryTest, AClosedFileThatIsWrittenOverIsSuspectWithoutANote) {
+  MakeClean();
+  const std::string path = disk().ReplicaPath(kChunk, kInstance);
+  const std::string old = files_->Content(path, 0, replica()->file->file().Size().value_or(0));
+  Write("two", 2);
+  MakeClean();
+  history().Wrote({ChunkId{kChunk.value + LastWrite::kPlaces}, kInstance}, ChunkVersion{1}, {});  // takes its place
+  std::unique_ptr<test::FakeFiles> newer = files_->Copy();
+  auto put_back = [&] {
+    auto file = files_->Open(path, Files::Mode::kReadWrite);
+    ASSERT_TRUE(file && (*file)->Write(0, {reinterpret_cast<const uint8_t*>(old.data()), old.size()}));
+  };
+  for (uint64_t other = 100; store_->Find(kChunk, kInstance)->file; ++other) {  // until it is closed for them
+    ASSERT_TRUE(store_->CreateFile(*store_->FindOrCreate(ChunkId{other}, kInstance, ChunkVersion{1}, disk())));
+  }
+  put_back();
+  EXPECT_TRUE(replica()->suspect());
+  Start(std::move(newer));  // which has only read its header
+  put_back();
+  EXPECT_TRUE(replica()->suspect());
+}
+
 TEST_F(HistoryTest, ANoteThatAPowerCutHasTakenRaisesNoAlarm) {
   files_->SyncAll();
   Write("two", 2);
