@@ -58,7 +58,7 @@ def _pack(directory: str, files: dict[str, bytes]) -> str:
     # Whatever is older may lack what the libraries need of glibc (https://peps.python.org/pep-0600).
     glibc = platform.libc_ver()[1].replace(".", "_")
     tag = f"py3-none-manylinux_{glibc}_{platform.machine()}"
-    metadata = (HERE / "METADATA.in").read_text().replace("@PROJECT_VERSION@", version)
+    metadata = (HERE / "METADATA.in").read_text().replace("@CPACK_PACKAGE_VERSION@", version)
     files[f"{name}.dist-info/METADATA"] = metadata.encode()
     files[f"{name}.dist-info/entry_points.txt"] = (HERE / "entry_points.txt").read_bytes()
     files[f"{name}.dist-info/WHEEL"] = (

@@ -67,6 +67,11 @@ class Version(unittest.TestCase):
         shutil.rmtree(self.root / ".git")
         self.assertEqual(version(self.root), "1.2.3")
 
+    def test_a_clone_that_git_cannot_read_is_no_release(self) -> None:
+        self.commit("1.2.3")
+        shutil.rmtree(self.root / ".git/objects")
+        self.assertEqual([version(self.root), version(self.root, "--release")], ["1.2.3+0.unknown", "1.2.3"])
+
     def test_packages_sort_upward(self) -> None:
         versions = []
         for day, (release, tagged) in enumerate([("1.2.3", True), ("1.2.3", False), ("1.2.3", False), ("1.2.4", True)]):

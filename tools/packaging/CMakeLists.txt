@@ -108,7 +108,7 @@ configure_file(${python}/METADATA.in ${CMAKE_CURRENT_BINARY_DIR}/python/METADATA
 install(DIRECTORY ${python}/shoal DESTINATION lib/python3/dist-packages COMPONENT python
   FILES_MATCHING PATTERN *.py PATTERN py.typed PATTERN lib EXCLUDE PATTERN __pycache__ EXCLUDE)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/python/METADATA ${python}/entry_points.txt
-  DESTINATION lib/python3/dist-packages/shoal-${PROJECT_VERSION}.dist-info COMPONENT python)
+  DESTINATION lib/python3/dist-packages/shoal-${CPACK_PACKAGE_VERSION}.dist-info COMPONENT python)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_NAME python3-shoal)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_SECTION python)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_ARCHITECTURE all)
