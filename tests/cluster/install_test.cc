@@ -1,4 +1,5 @@
 // What `cmake --install` puts in place: programs, mount helper, and a library that another project finds and uses.
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -39,9 +40,11 @@ TEST(Install, APackageThatOthersBuildWith) {
   hello = Shell(in_c + "run " + source + "/client/examples/hello.c");
   EXPECT_EQ(hello.exit, 0) << hello.Text();
   EXPECT_EQ(hello.out, "hello from libshoal in C\n");
-  Outcome calls = Shell(in_c + "run " + source + "/tests/cluster/install/calls.c");
-  EXPECT_EQ(calls.exit, 0) << calls.Text();
-  EXPECT_EQ(calls.out, "done\n");
+  for (const char* program : {"install/calls.c", "formats/client_v2.c"}) {
+    Outcome calls = Shell(fmt::format("{}run {}/tests/cluster/{}", in_c, source, program));
+    EXPECT_EQ(calls.exit, 0) << calls.Text();
+    EXPECT_EQ(calls.out, "done\n");
+  }
   Outcome manual = Shell("LC_ALL=C.UTF-8 man --warnings -l $(find " + root + " -name libshoal.3.gz)");
   EXPECT_EQ(manual.exit, 0) << manual.Text();
   EXPECT_EQ(manual.err, "");
