@@ -13,11 +13,12 @@ from typing import Any
 
 
 def holds_within(seconds: float, condition: Callable[[], object]) -> bool:
-    end = time.monotonic() + seconds
+    begin = time.monotonic()
     while not condition():
-        if time.monotonic() > end:
+        waited = time.monotonic() - begin
+        if waited > seconds:
             return False
-        time.sleep(0.1)
+        time.sleep(min(0.1 + waited / 8, 1))  # most conditions start a program
     return True
 
 
