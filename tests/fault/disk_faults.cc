@@ -134,7 +134,11 @@ void RepairDisk(Cluster& cluster, const std::string& server) {
   EndServer(cluster, server, SIGTERM);
   // The process may be closing its files yet.
   ASSERT_TRUE(Eventually([&] { return FailureOf({"umount", directory}).empty(); }));
-  const Outcome checked = RunProgram({"e2fsck", "-y", ImageOf(directory)}, Milliseconds(120000));
+  // A mount namespace that was made meanwhile keeps the failed file system, and mount(8) would use its device again.
+  const std::string image = ImageOf(directory);
+  ASSERT_EQ(FailureOf({"cp", "--sparse=always", image, image + ".new"}), "");
+  std::filesystem::rename(image + ".new", image);
+  const Outcome checked = RunProgram({"e2fsck", "-y", image}, Milliseconds(120000));
   EXPECT_LE(checked.exit, 1) << checked.Text();  // 1: it has corrected something
   ASSERT_EQ(MountImage(directory), "");
   cluster.StartMissing();
