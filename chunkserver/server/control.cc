@@ -30,23 +30,25 @@ constexpr size_t kReportsAtOnce = 200;     // replicas that are bad, and that ne
 constexpr int kSilentHeartbeats = 8;       // unanswered, one after the other: the connection is given up
 
 // So that it knows an older copy of the metadata also after everything was stopped.
-void KeepDurable(ReplicaStore& store, const Registration& self, uint64_t txn) {
+void KeepDurable(ReplicaStore& store, const Registration& self, uint64_t txn, bool of_primary) {
   for (const auto& disk : store.disks()) {
     if (disk->failed()) continue;
-    const DurableMark::Mark mark{self.cluster_uuid, self.incarnation};
+    const DurableMark::Mark mark{self.cluster_uuid, self.incarnation, 0, of_primary};
     disk->syncs().Push(
         [&files = disk->files(), path = disk->path(), mark, txn] { DurableMark(files, path, mark).Raise(txn); });
   }
 }
 
 // The identity names no incarnation before the first restore: then the mark does.
-uint64_t KeptDurable(ReplicaStore& store, Registration* self) {
+uint64_t KeptDurable(ReplicaStore& store, Registration* self, bool* of_primary) {
   uint64_t txn = 0;
   for (const auto& disk : store.disks()) {
     const auto mark = disk->failed() ? std::nullopt : DurableMark::Read(disk->files(), disk->path());
     if (!mark || mark->cluster != self->cluster_uuid || mark->incarnation != std::max(self->incarnation, 1u)) continue;
     self->incarnation = mark->incarnation;
-    txn = std::max(txn, mark->txn);
+    if (mark->txn <= txn) continue;
+    txn = mark->txn;
+    *of_primary = mark->of_primary;
   }
   return txn;
 }
@@ -61,7 +63,7 @@ Control::Control(EventLoop& loop, Node& node, Registration self, const std::vect
       heartbeat_(heartbeat),
       marks_(loop, *node.store, self_.server_uuid, self_.name),
       tasks_(loop) {
-  durable_txn_ = KeptDurable(*node.store, &self_);
+  durable_txn_ = KeptDurable(*node.store, &self_, &durable_of_primary_);
   if (!metaservers.empty()) metaservers_.emplace(loop, node.control, metaservers, &dispatcher);
 }
 
@@ -156,6 +158,8 @@ bool Control::RefusedForGood(const Error& why) {
 Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   callbacks_.connected();
   CO_TRY(co_await marks_.Compare(connection, false));
+  // What it knows may be of a copy from before there were standbys, which must not stop their primary.
+  if (connection->peer_has_standbys() && !durable_of_primary_) durable_txn_ = 0;
   pb::RegisterRequest request;
   request.set_server_uuid(self_.server_uuid);
   request.set_cluster_uuid(self_.cluster_uuid);
@@ -185,6 +189,8 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   const pb::RegisterResponse& response = reply->message;
   CO_TRY(CheckMetaserver(response, connection->peer()));
   CO_TRY(co_await Join(&response));
+  durable_of_primary_ = connection->peer_has_standbys();
+  KeepDurable(*node_.store, self_, durable_txn_, durable_of_primary_);
   server_ = response.server();
   registered_ = connection;
   told_.clear();
@@ -341,7 +347,7 @@ Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* se
   node_.store->SetDraining({draining.begin(), draining.end()});
   if (reply->message.durable_txn() > durable_txn_) {
     durable_txn_ = reply->message.durable_txn();
-    KeepDurable(*node_.store, self_, durable_txn_);
+    KeepDurable(*node_.store, self_, durable_txn_, durable_of_primary_);
   }
   node_.unreached.Forget(reply->message.not_serving());
   if (callbacks_.beat) callbacks_.beat();

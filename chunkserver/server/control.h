@@ -99,8 +99,9 @@ class Control {
   std::weak_ptr<Connection> registered_;    // the connection that it is registered on
   std::optional<Metaservers> metaservers_;  // none: a server of a test that has no metaserver
   Callbacks callbacks_;
-  size_t refusals_ = 0;       // for good, one after the other
-  uint64_t durable_txn_ = 0;  // of self_.incarnation: what a metaserver has told to be durable
+  size_t refusals_ = 0;              // for good, one after the other
+  uint64_t durable_txn_ = 0;         // of self_.incarnation: what a metaserver has told to be durable
+  bool durable_of_primary_ = false;  // that one had standbys
   TaskGroup tasks_;
   std::shared_ptr<OneShot<bool>> nap_;
   bool stopping_ = false;

@@ -11,7 +11,8 @@ namespace {
 
 // Numbers of a fixed width: it is overwritten in place.
 std::string MarkText(const DurableMark::Mark& mark) {
-  const std::string text = fmt::format("{} {:010} {:020}", mark.cluster, mark.incarnation, mark.txn);
+  const std::string text =
+      fmt::format("{} {:010} {:020} {:d}", mark.cluster, mark.incarnation, mark.txn, mark.of_primary);
   return fmt::format("{} {:016x}\n", text, Checksum(text));
 }
 
@@ -20,7 +21,7 @@ std::string MarkText(const DurableMark::Mark& mark) {
 std::optional<DurableMark::Mark> DurableMark::Read(Files& files, const std::string& data) {
   const std::string text = ReadSmallFile(files, data + "/" + kDurableFile).value_or("");
   Mark mark;
-  std::istringstream(text) >> mark.cluster >> mark.incarnation >> mark.txn;
+  std::istringstream(text) >> mark.cluster >> mark.incarnation >> mark.txn >> mark.of_primary;
   return text.starts_with(MarkText(mark)) ? std::optional(mark) : std::nullopt;
 }
 

@@ -22,6 +22,7 @@ class DurableMark {
     std::string cluster;
     uint32_t incarnation = 0;
     uint64_t txn = 0;
+    bool of_primary = false;  // in a data directory: a metaserver with standbys has told it
   };
   // Nothing: there is none that can be read.
   static std::optional<Mark> Read(Files& files, const std::string& data);

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <random>
+
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "metaserver/backup/find.h"
@@ -16,6 +18,10 @@ namespace {
 constexpr uint64_t kTransactionStep = 1 << 24;
 // At the start of an epoch: more than others may have given of whom a member that was forced to go on has not heard.
 constexpr uint64_t kEpochStep = 1ull << 34;
+
+// With equal steps, an older copy would give the numbers that chunkservers know from the real metadata, and so pass for
+// it. Members tell an older copy by each other.
+uint64_t StepWithoutStandbys() { return kTransactionStep + std::random_device()() % kTransactionStep; }
 
 }  // namespace
 
@@ -56,7 +62,8 @@ void Core::MakeCommit() {
   const bool new_epoch =
       primacy_ && last.term() != 0 && standby::EpochOf(primacy_->term()) != standby::EpochOf(last.term());
   CommitSink& sink = primacy_ ? *primacy_ : static_cast<CommitSink&>(*writer_);
-  commit_ = std::make_unique<Commit>(env_.loop, sink, TxnId(last.txn()), new_epoch ? kEpochStep : kTransactionStep);
+  const uint64_t step = !primacy_ ? StepWithoutStandbys() : new_epoch ? kEpochStep : kTransactionStep;
+  commit_ = std::make_unique<Commit>(env_.loop, sink, TxnId(last.txn()), step);
   commit_->OnFailed([this](const Error& why) { journal_->Note({.kind = EventKind::kReadOnly, .text = why.message}); });
   commit_->OnLogged([this](TxnId txn) {
     env_.rpc.txn = txn.value;

@@ -67,6 +67,8 @@ class Guard {
   bool told_ = false;          // to join
   bool others_run_ = false;    // a metaserver has answered
 
+  std::vector<Address> fellows_;  // of the thread that watches: the members that a standby has named
+
   // Of the loop.
   bool unconfirmed_ = false;
   std::string contested_by_;

@@ -147,10 +147,12 @@ Status Guard::ExpectNoPrimary() {
   asking.key = *rpc_.current_key();
   asking.listen = {"127.0.0.1", 0};
   asking.meta.push_back({host, options_.listen.port});  // as a rule, all have one port
+  asking.meta.insert(asking.meta.end(), fellows_.begin(), fellows_.end());
   const Findings findings = Inquire(loop_, asking, asking.meta, Duration{0}).value_or(Findings());
   const std::lock_guard lock(mutex_);
   for (const Neighbour& other : findings.neighbours) {
     if (other.has_standbys) loop_.Sync([&] { member_host_ = host; });  // it calls once, and may have a primary later
+    if (other.cluster == rpc_.cluster() && !other.members.empty()) fellows_ = other.members;
     if (rpc_.standbys || !mark_ || !Supersedes(other, mark_->cluster, rpc_.incarnation)) continue;
     superseded_ = true;
     mark_->members = {other.address.ToString()};

@@ -82,6 +82,10 @@ class Inquiry {
           co_await CallTyped<pb::WhoLeadsResponse>(*made, pb::WHO_LEADS, request, Payload(), kNeighbourTime);
       neighbour->serves = answer && answer->message.serves();
       neighbour->incarnation = asking.incarnation;
+      for (int i = 0; answer && i < answer->message.addresses_size(); ++i) {
+        const Result<Address> member = Address::Parse(answer->message.addresses(i), kMetaPort);
+        if (member) neighbour->members.push_back(*member);
+      }
     }
     co_await channel.Stop();
   }

@@ -14,7 +14,8 @@ struct Neighbour {
   bool is_self = false;
   std::string cluster;  // empty: no metaserver with this key and a file system answers there
   bool has_standbys = false, serves = false;
-  uint32_t incarnation = 0;  // known of one that has standbys
+  uint32_t incarnation = 0;      // known of one that has standbys
+  std::vector<Address> members;  // likewise
 };
 
 // A plain value.

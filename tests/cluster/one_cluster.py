@@ -317,6 +317,33 @@ class Three(Case):
         self.type_in(self.says(self.start("metaserver", *named), 1), "set-aside")
         self.assertTrue(list(self.data.glob(".before-*/db/CURRENT")))
 
+    def test_a_machine_from_before_the_standbys_boots_first(self) -> None:
+        self.says(self.shoal("meta", "standby", "disable"), 0)
+        await_that("the standbys end", lambda: not any(map(self.dev.pid, self.others)))
+        self.dev.stop("metaserver")
+        shutil.copytree(self.data, self.top / "disk")
+        for name in self.others:
+            self.says(run("shoal", "meta", "set-aside", "--dir", self.dir / name), 0)
+        self.start_all()
+        self.await_three()
+        self.says(self.shoal("meta", "switch-to", "metaserver-2"), 0)
+        self.await_three()
+        self.dev.stop("chunkserver-1", "metaserver", *self.others, how=signal.SIGKILL)
+        self.put_disk_back()
+        self.lose_marks()
+        (self.dir / "chunkserver-1/check.durable").unlink()  # it has gone back with the machine
+        for _ in range(9):  # its transaction numbers overtake the real ones
+            self.dev.stop("metaserver")
+            self.says(self.start("metaserver", "--meta", self.address("metaserver-3")), 0)
+        self.says(self.start("chunkserver-1"), 0)
+        await_that("the chunkserver follows the copy", (self.dir / "chunkserver-1/check.durable").exists)
+        self.dev.stop("chunkserver-1")
+        self.dev.start(*self.others)
+        await_that("the copy gives way", lambda: not self.dev.pid("metaserver"))
+        self.says(self.start("chunkserver-1"), 0)
+        self.expect_kept()
+        self.says(self.shoal("mkdir", "shoal:/writable"), 0)
+
     def test_the_page_its_events_and_charts_outlast_take_overs(self) -> None:
         url = start_web(self, "--meta", self.address())
         self.says(self.shoal("rack", "chunkserver-1", "before"), 0)

@@ -220,11 +220,27 @@ def alone_it_comes_back_older(site: Site) -> None:
         site.stop(*site.servers)
 
 
+def alone_it_catches_up_in_numbers(site: Site) -> None:
+    """The copy is started as often as the real metadata was, and does more before a chunkserver comes."""
+    site.stop("metaserver")
+    older = site.snapshot("metaserver")
+    site.start("metaserver")
+    site.put("files", 3)
+    site.restart(site.chunkservers[0])
+    site.stop(*site.servers)
+    site.put_back(older)
+    site.start("metaserver")
+    site.expect(0, "", "mkdir", *(f"shoal:/{number}" for number in range(300)))
+    site.start(*site.chunkservers)
+    assert holds_within(WITHIN, lambda: "it is an older copy" in site.shoal("health").stdout)
+
+
 TESTS: list[Callable[[Site], None]] = [
     the_last_to_stop_comes_back_older, the_only_one_in_sync_comes_back_older,
     a_standby_and_its_etcd_come_back_two_restarts_older, a_damaged_primary_hands_over_and_copies_anew,
     an_etcd_that_was_copied_with_its_sockets_is_replaced,
-    a_learner_has_no_vote, alone_it_tells_of_damage, alone_it_misses_its_log, alone_it_comes_back_older]
+    a_learner_has_no_vote, alone_it_tells_of_damage, alone_it_misses_its_log, alone_it_comes_back_older,
+    alone_it_catches_up_in_numbers]
 
 
 def passes(programs: pathlib.Path, test: Callable[[Site], None]) -> bool:
