@@ -84,6 +84,12 @@ ClusterHealth::Copies ClusterHealth::CopiesWithout(const pb::ChunkRecord& record
           .taken = RedundancyOf(record).remaining() - without(goes).remaining()};
 }
 
+bool ClusterHealth::MayAllBeOld(const pb::ChunkRecord& record) const {
+  return std::ranges::all_of(record.replicas(), [this](const pb::ReplicaRecord& replica) {
+    return !FactsOf(replica).good() || PlaceOf(replica)->suspects;
+  });
+}
+
 pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) const {
   if (!record.written()) return pb::SAFE;
   if (lost_.contains(chunk)) return pb::LOST;
@@ -92,6 +98,7 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   // What is damaged in places is being made whole by the others; no block is known to be good nowhere.
   if (live == 0 && redundancy.readable()) return pb::SHORT_SERVER;
   if (live == 0) return redundancy.remaining() > 0 ? pb::UNAVAILABLE : pb::LOST;
+  if (redundancy.remaining() > redundancy.present() && MayAllBeOld(record)) return pb::UNAVAILABLE;
   Spread spread = SpreadOf(record);
   if (live < redundancy.wanted())
     return live == 1 ? pb::SHORT_SERVER : spread.racks == 1 && racks_.size() > 1 ? pb::SHORT_RACK : pb::SHORT;

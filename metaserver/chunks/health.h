@@ -22,6 +22,8 @@ class ClusterHealth {
 
   ReplicaCondition StateOf(const pb::ReplicaRecord& replica) const;
   Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
+  // Each good replica is on a server that has suspect ones; only that server knows which they are.
+  bool MayAllBeOld(const pb::ChunkRecord& record) const;
   // SAFE for a chunk that was never written: its zeros stand in the record. LOST also where one block is good nowhere.
   pb::Safety Judge(ChunkId chunk, const pb::ChunkRecord& record) const;
   // How the good copies in reach are spread, and how as many could be at best. More than wanted do not count.

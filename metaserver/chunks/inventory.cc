@@ -139,7 +139,7 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
   if (member) {
     TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
     if (replica.bad() || replica.version() < ExpectedVersion(*record, *member)) *verdict = Verdict::kLost;
-    if (newer) *verdict = Verdict::kNewer;
+    if (newer) *verdict = Verdict::kAhead;
     return {};
   }
   if (newer) return Keep(view, server, replica, KeptBecause::kNewer, Verdict::kNewer, verdict);
@@ -189,6 +189,8 @@ Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRe
     } else if (verdict == Verdict::kAdopted) {
       found_.adopted++;
       reconciler_.Adopted(ChunkId(replica.chunk()));
+    } else if (verdict == Verdict::kAhead) {  // it refuses all readers until a recovery has raised the record
+      bad_.Add(ChunkId(replica.chunk()), InstanceId(replica.instance()), replica.version() - 1, true);
     } else if (verdict == Verdict::kStale) {
       found_.stale++;
     } else if (verdict == Verdict::kLost) {

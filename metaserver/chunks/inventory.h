@@ -76,7 +76,7 @@ class Inventory {
                              pb::InventoryBucketResponse& response);
   Task<Status> Collect(ServerId server, const std::set<uint32_t>* wanted, std::array<uint64_t, 256>* digests,
                        Buckets* buckets);
-  enum class Verdict { kFine, kUnknown, kNewer, kSpare, kStale, kLost, kOlder, kAdopted };
+  enum class Verdict { kFine, kUnknown, kNewer, kSpare, kStale, kLost, kOlder, kAdopted, kAhead };
   static bool Kept(Verdict verdict);
   Status Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict);
   Task<void> CheckMissing(ServerId server, uint32_t bucket, std::set<uint64_t> have);

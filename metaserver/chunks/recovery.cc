@@ -162,6 +162,15 @@ void Recovery::NoteRaise(ChunkId chunk, const Plan& plan) const {
                  .cause = cause});
 }
 
+void Recovery::NoteOldSource(ChunkId chunk, const Member& source) const {
+  journal_.Note({.kind = EventKind::kDiskChanged,
+                 .text = fmt::format("chunk {:016x} may have lost its latest writes: the copy on {} may be old, and "
+                                     "no better one is left",
+                                     chunk.value, servers_.NameOf(source.replica.server())),
+                 .chunk = chunk,
+                 .server = ServerId(source.replica.server())});
+}
+
 // From the stored intent to the committed record.
 Task<Status> Recovery::Carry(Plan* plan, const RecoveryRequest* request) {
   co_await FreezeAll(plan, request);
@@ -402,6 +411,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
                                                      source->replica.server(), ToString(source->error)));
   }
   missing_blocks_.erase(request->chunk);
+  if (source->frozen.suspect() && source->frozen.rebooted()) NoteOldSource(request->chunk, *source);
   TaskGroup group(background_.loop());
   for (Member& m : plan->members) {
     if (!m.left_out && &m != source) group.Spawn(RaiseOne(plan, request->chunk, &m, source));

@@ -142,6 +142,7 @@ class Recovery {
   void FillOthers(const Plan& plan, const Member& member, const Member* source, pb::SetVersionRequest* request) const;
   void LeaveOutFull(const RecoveryRequest& request, Plan* plan);
   void NoteRaise(ChunkId chunk, const Plan& plan) const;
+  void NoteOldSource(ChunkId chunk, const Member& source) const;
   void LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const;
   void NoteLost(ChunkId chunk, const Plan& plan);
   void KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const;

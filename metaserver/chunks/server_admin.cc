@@ -218,16 +218,21 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
         if (!record) continue;
         here.replicas++;
         if (!record->written()) continue;
-        uint32_t left = health.RedundancyOf(*record).good();  // of a dead server none counts
+        pb::ChunkRecord after = *record;  // those that lag catch up once this server can't return
+        for (pb::ReplicaRecord& replica : *after.mutable_replicas()) replica.clear_lagging_version();
+        const Redundancy redundancy = health.RedundancyOf(after);
+        const uint32_t left = redundancy.good();  // of a dead server none counts
         here.lost += left == 0;
-        here.needed += health.CopiesWithout(*record, {}).lasting == 0;
-        here.few += left > 0 && left < record->copies();
+        here.doubted += left > 0 && health.MayAllBeOld(after);
+        here.needed += health.CopiesWithout(after, {}).lasting == 0;
+        here.few += left > 0 && left < redundancy.wanted();
       }
       return {};
     };
     CO_TRY(co_await driver_.Execute(op));
     needs.replicas += here.replicas;
     needs.lost += here.lost;
+    needs.doubted += here.doubted;
     needs.needed += here.needed;
     needs.few += here.few;
     options.start = found.next;
@@ -239,6 +244,11 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
   const ServerEntry* entry = servers_.registry().Find(server);
   const std::string name = entry->name, uuid = entry->uuid;
   const bool dead = servers_.IsDead(server.value);
+  if (!dead && !servers_.ConnectionOf(server.value) && !entry->marks.draining) {
+    co_return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} may still be in use, as its lease has not run out: "
+                                                 "try again in some seconds",
+                                                 name));
+  }
   if (!dead && !entry->marks.draining) {
     co_return Fail(ErrorCode::kBusy,
                    fmt::format("chunkserver {} is in use: drain it first (shoal drain {} --wait), or stop it", name,
@@ -251,6 +261,12 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
   if (needs.replicas > 0 && !dead) {
     co_return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} is not empty yet: {} copies are still to be moved",
                                                  name, needs.replicas));
+  }
+  if (needs.doubted > 0 && !force) {
+    co_return Fail(ErrorCode::kBusy,
+                   fmt::format("chunkserver {} may hold the only current copy of {} chunks, as their other copies are "
+                               "old or lost: start it again. To give up their latest writes, use --force",
+                               name, needs.doubted + needs.lost));
   }
   if (needs.replicas > 0 && !force && !(superseded && needs.needed == 0)) {
     co_return Fail(

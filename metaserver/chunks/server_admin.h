@@ -40,7 +40,8 @@ class ServerAdmin {
   // What is counted on a server. A plain value.
   struct Needs {
     uint64_t replicas = 0, lost = 0, few = 0;
-    uint64_t needed = 0;  // chunks without another copy that is sure to be good and to stay
+    uint64_t doubted = 0;  // chunks whose other copies may all be old
+    uint64_t needed = 0;   // chunks without another copy that is sure to be good and to stay
   };
   Task<Result<TxnId>> Change(CallInfo info, const pb::ChangeServerRequest& request, pb::ChangeServerResponse& response);
   Task<Status> Apply(const pb::ChangeServerRequest* request, ServerId server, pb::ChangeServerResponse* response);

@@ -176,6 +176,21 @@ class OldCopies(unittest.TestCase):
                     cluster.wait_event("compared with other copies")
                 cluster.check_heals(victim)
 
+    def test_the_last_current_copies_are_not_removed_unawares(self) -> None:
+        with Site() as cluster:
+            victim, others = cluster.head()
+            cluster.save(cluster.folder / victim)
+            cluster.write()
+            cluster.stop_running([*SERVERS])
+            cluster.put_back(cluster.folder / victim, COPY)
+            cluster.start_in_turn([victim])
+            await_that("the files are unavailable", lambda: "OLD_COPY_WAITS" in cluster.says("health"))
+            self.assertIn("CHUNKS_UNAVAILABLE", cluster.says("health"))
+            for name in others:
+                self.assertIn("may hold the only current copy", cluster.says("remove", name))
+                self.assertEqual(cluster.run("remove", name, "--force").returncode, 0)
+            cluster.wait_event("may have lost its latest writes")
+
     def test_a_snapshot_goes_back_together_with_the_metadata(self) -> None:
         with Site() as cluster:
             victim, others = cluster.head()

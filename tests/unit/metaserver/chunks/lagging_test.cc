@@ -1,6 +1,7 @@
 // A recovery that leaves fewer than min-copies replicas keeps those on dead servers.
 #include <gtest/gtest.h>
 
+#include "common/proto/servers.pb.h"
 #include "metaserver/chunks/redundancy.h"
 #include "metaserver/sessions/sessions.h"
 #include "tests/support/eventually.h"
@@ -77,6 +78,18 @@ TEST_F(LaggingTest, TheyWaitForTheReplicaThatReadersHaveSeen) {
   Return(0);
   EXPECT_TRUE(BecomesWhole());
   EXPECT_TRUE(Keeps(0) && Keeps(1) && Keeps(2));
+}
+
+TEST_F(LaggingTest, RemovingTheServerOfTheRaisedReplicaLosesNothing) {
+  ReadFromTheLast();
+  Member(0).Die();
+  for (int i : {1, 2}) Return(i);
+  pb::ChangeServerRequest remove;
+  remove.set_change(pb::ChangeServerRequest::REMOVE);
+  remove.set_server(Member(0).name);
+  remove.set_force(true);
+  EXPECT_EQ(client_->Call<pb::ChangeServerResponse>(pb::CHANGE_SERVER, remove).value().chunks_lost(), 0u);
+  EXPECT_TRUE(test::Eventually([&] { return client_->Extents(inode_).at(0).replicas_size() == 2; }));
 }
 
 TEST_F(LaggingTest, ServersThatStopInTurnUnderAWriterLoseNoReplica) {

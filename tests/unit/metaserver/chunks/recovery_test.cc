@@ -93,6 +93,15 @@ TEST_F(RecoveryTest, AllAnswerWellAllStayAndTheHighestAppliedIsTheSource) {
   EXPECT_EQ(again->version(), 2u);
 }
 
+TEST_F(RecoveryTest, ReplicasThatAreAheadOfTheRecordBecomeReadableAgain) {
+  cluster.loop.Sync([&] {
+    for (int i : {0, 1, 2}) replica(i).version = 2;
+  });
+  member(0).SendInventory();
+  AwaitCommit(2);
+  EXPECT_EQ(cluster.Chunk(extent.chunk()).replicas_size(), 3);
+}
+
 TEST_F(RecoveryTest, AMemberThatRestartedIsNoSource) {
   replica(0).applied = 0;
   replica(0).known = false;
