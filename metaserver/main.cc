@@ -36,7 +36,7 @@ void Declare(Options& options, Settings& settings) {
       "DIR");
   settings.Declare(options);
   options.Text("name", &settings.server.name,
-               "Name of this server in logs and status pages (default: metaserver; among several, the machine's name)");
+               "Name of this server in logs and status pages. Among several, it is the machine's name unless given");
   options.Number("replicas", &settings.server.replicas, "Number of copies of each chunk, for a new file system", 1, 16);
   options.Number(
       "min-copies", &settings.server.min_copies,

@@ -47,7 +47,7 @@ constexpr HealthCode kCodes[] = {
      "start the chunkservers that are down, or add one"},
     {"DISK_FAILED", pb::ERROR,
      "A data directory has failed and is no longer used. Its chunks are repaired from other copies.",
-     "repair its file system, or replace the disk and make an empty data directory there; then restart the chunkserver"},
+     "mount or repair its file system, or replace the disk and make an empty data directory there; then restart the chunkserver"},
     {"OLD_COPY", pb::WARNING,
      "A data directory has gone back in time, or files in it were put back. Those replicas are not used until they have been compared with the other copies, which needs the servers of those.",
      "wait, and start the chunkservers that are down; to see what was found: shoal events"},

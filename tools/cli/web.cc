@@ -101,9 +101,8 @@ int RunWeb(const Arguments& arguments) {
   uint32_t port = kUsualPort;
   bool open = false;
   settings.Declare(command.options());
-  command.options().Number("port", &port,
-                           "Port on this machine (0: any that is free; default: 7601, or any if that is in use)", 0,
-                           UINT16_MAX);
+  command.options().Number("port", &port, "Port on this machine (0: any that is free, as when the default is in use)",
+                           0, UINT16_MAX);
   command.options().Flag("open", &open, "Open the page in the desktop's browser");
   command.options().Epilogue(
       "The page is for this machine alone, but for all of its users. What it shows comes over this command's own\n"
