@@ -55,9 +55,9 @@ class RecoveryTest : public testing::Test {
   Result<pb::Extent> ReportNoSpace() { return client->Report(inode, extent, 0, true, ErrorCode::kNoSpace); }
   // The client's session ends without a word.
   void Lapse() {
-    cluster.options.session_timeout = 100ms;
+    cluster.loop.Sync([&] { cluster.options.session_timeout = 100ms; });
     EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().sessions.all().empty(); }));
-    cluster.options.session_timeout = 30s;
+    cluster.loop.Sync([&] { cluster.options.session_timeout = 30s; });
   }
   bool HasOrder(FakeServer& s, const std::string& part) {
     bool has = false;
@@ -219,7 +219,7 @@ TEST_F(RecoveryTest, OfReplicasInDoubtThoseAreBetterWhoseMachineWentOn) {
 
 // All were killed, and one is not back yet: it, which may have what they have lost, is not left out for that.
 TEST_F(RecoveryTest, AReplicaInDoubtAloneWaitsForThoseThatDiedWithIt) {
-  cluster.options.rereplication_grace = 600s;
+  cluster.loop.Sync([&] { cluster.options.rereplication_grace = 600s; });
   cluster.loop.Sync([&] {
     for (int i : {0, 1, 2}) {
       replica(i).in_doubt = true;
@@ -239,7 +239,7 @@ TEST_F(RecoveryTest, AReplicaInDoubtAloneWaitsForThoseThatDiedWithIt) {
     for (int i : {0, 1, 2}) replica(i).in_doubt = true;
   });
   member(1).Die();
-  cluster.options.rereplication_grace = 0s;
+  cluster.loop.Sync([&] { cluster.options.rereplication_grace = 0s; });
   auto without = client->Report(inode, *granted, 0);
   ASSERT_TRUE(without) << ToString(without.error());
   EXPECT_EQ(without->replicas_size(), 2);
@@ -482,7 +482,7 @@ TEST_F(RecoveryTest, TheHeadDoesNotOverwriteTwoThatAgree) {
 
 TEST_F(RecoveryTest, SuspectReplicasWaitForAnotherBeyondTheGracePeriod) {
   cluster.loop.Sync([&] {
-    cluster.options.rereplication_grace = 0s;
+    cluster.loop.Sync([&] { cluster.options.rereplication_grace = 0s; });
     replica(0).suspect = replica(1).suspect = true;
   });
   member(2).Die();
@@ -678,7 +678,7 @@ TEST_F(RecoveryTest, ARecoveryThatARestartInterruptedEndsBeforeACopyIsMade) {
     view.MutableChunk(ChunkId(extent.chunk()))->set_pending_version(2);
     return {};
   }));
-  cluster.options.rereplication_grace = 1s;
+  cluster.loop.Sync([&] { cluster.options.rereplication_grace = 1s; });
   for (auto& s : cluster.servers) s->Die();
   cluster.RestartMeta();
   for (int i : {0, 1}) replica(i).version = 2;

@@ -26,9 +26,9 @@ class TornTest : public testing::Test {
   }
   // Its session ends without a word. Another client.
   FakeClient& KillWriter() {
-    cluster.options.session_timeout = 100ms;
+    cluster.loop.Sync([&] { cluster.options.session_timeout = 100ms; });
     EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().sessions.all().empty(); }));
-    cluster.options.session_timeout = 30s;
+    cluster.loop.Sync([&] { cluster.options.session_timeout = 30s; });
     return cluster.AddClient();
   }
   Result<pb::Extent> Grant(FakeClient& client, uint64_t index, bool settled = true) {
