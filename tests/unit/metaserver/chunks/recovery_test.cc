@@ -340,6 +340,7 @@ TEST_F(RecoveryTest, ACopyThatIsBehindIsLevelledFirst) {
     return false;
   }));
   EXPECT_TRUE(HasOrder(fourth, "v3 from ") || HasOrder(member(0), "v3 from "));
+  AwaitCommit(3);
   EXPECT_EQ(cluster.Chunk(extent.chunk()).replicas_size(), 3);
 }
 
