@@ -3,12 +3,13 @@
 #include <fcntl.h>
 #include <linux/openat2.h>
 #include <sched.h>
-#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
 #include <cerrno>
 #include <thread>
+
+#include "fuse/mount_api.h"
 
 namespace shoal::fuse {
 namespace {
@@ -37,7 +38,7 @@ Result<Descriptor> PartInOwnNamespace(const Descriptor& whole, const MountOption
   how.flags = O_PATH | O_DIRECTORY | O_CLOEXEC;
   how.resolve = RESOLVE_IN_ROOT | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV;
   const Descriptor directory(
-      static_cast<int>(syscall(SYS_openat2, whole.get(), options.subdir.c_str(), &how, sizeof how)));
+      static_cast<int>(syscall(__NR_openat2, whole.get(), options.subdir.c_str(), &how, sizeof how)));
   if (!directory) return Fail(ErrnoError(errno, "the directory " + options.subdir + " of the file system"));
   Descriptor part(open_tree(directory.get(), "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC));
   if (!part) return Fail(ErrnoError(errno, "open_tree"));

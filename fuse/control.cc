@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "common/os/system_calls.h"
 #include "fuse/creds.h"
 
 namespace shoal::fuse {
@@ -136,7 +137,7 @@ MountWatch::MountWatch(const std::string& device) : fd_(ConnectTo(EndName(device
   socklen_t length = sizeof peer;
   if (getsockopt(fd_, SOL_SOCKET, SO_PEERCRED, &peer, &length) != 0 || peer.pid <= 0) return;
   pid_ = peer.pid;
-  process_ = static_cast<int>(syscall(SYS_pidfd_open, pid_, 0));
+  process_ = OpenProcess(pid_);
 }
 
 MountWatch::~MountWatch() {

@@ -30,9 +30,9 @@ constexpr Duration kNamesLocked = 50ms;  // so long no creation takes that waits
 constexpr size_t kNamesAtOnce = 1000;    // expire in a few milliseconds
 constexpr uint32_t kExpireOnly = 1;      // FUSE_EXPIRE_ONLY, protocol 7.38
 constexpr size_t kManyAnswered = 1000;
-constexpr uint64_t kTakenInNs = 100'000;  // of processor time, in which a thread takes an answer in
-constexpr Duration kGivenUp = 10s;        // so long nobody waits for a processor
-constexpr int64_t kPage = 4096;
+constexpr uint64_t kTakenInNs = 100'000;      // of processor time, in which a thread takes an answer in
+constexpr Duration kGivenUp = 10s;            // so long nobody waits for a processor
+const int64_t kPage = sysconf(_SC_PAGESIZE);  // up to 64 KiB on arm64
 
 // False: the kernel does not know the inode.
 bool Send(int fd, int code, const void* body, size_t size) {

@@ -17,6 +17,7 @@
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/daemon/server_main.h"
+#include "common/os/system_calls.h"
 #include "common/proto/meta.pb.h"
 #include "fuse/attach.h"
 #include "fuse/mount_table.h"
@@ -60,7 +61,7 @@ void Say(const MountOptions& options, const std::string& line) {
 // without the descriptors of the others, which would keep that open. Raw calls, as TSan knows of one table only.
 void WriteBackMappings(const std::string& mountpoint) {
   std::thread([&] {
-    close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_UNSHARE);
+    CloseFromInThread(STDERR_FILENO + 1);
     const long root = syscall(SYS_openat, AT_FDCWD, mountpoint.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root < 0) return;
     syscall(SYS_syncfs, root);

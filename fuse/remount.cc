@@ -1,13 +1,13 @@
 #include "fuse/remount.h"
 
 #include <fcntl.h>
-#include <sys/mount.h>
 #include <sys/statvfs.h>
 
 #include <algorithm>
 #include <cerrno>
 
 #include "fuse/descriptor.h"
+#include "fuse/mount_api.h"
 #include "fuse/mount_options.h"
 
 namespace shoal::fuse {

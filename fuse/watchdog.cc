@@ -5,6 +5,7 @@
 
 #include <csignal>
 
+#include "common/os/system_calls.h"
 #include "fuse/mount_table.h"
 
 namespace shoal::fuse {
@@ -18,7 +19,7 @@ namespace {
   sigfillset(&signals);
   sigprocmask(SIG_SETMASK, &signals, nullptr);
   dup2(abort_file, STDIN_FILENO);
-  close_range(STDIN_FILENO + 1, ~0U, 0);
+  CloseFrom(STDIN_FILENO + 1);
   prctl(PR_SET_PDEATHSIG, SIGUSR2);
   sigemptyset(&signals);
   sigaddset(&signals, SIGUSR2);

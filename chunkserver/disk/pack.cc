@@ -22,6 +22,12 @@ uint16_t BitOfSlot(uint32_t slot) { return static_cast<uint16_t>(1u << slot % kS
 
 }  // namespace
 
+Pack::Pack(Disk& disk, std::string path, uint64_t number)
+    : disk_(disk),
+      path_(std::move(path)),
+      number_(number),
+      pages_(disk.files().Space(disk.path()).value_or(FileSystemSpace()).block_bytes) {}
+
 Result<std::shared_ptr<DiskFile>> Pack::Create() {
   TRY_ASSIGN(std::shared_ptr<DiskFile> file, disk_.files().Open(path_, Files::Mode::kCreate));
   // The full length from the start, as of a replica file.
@@ -65,6 +71,7 @@ Result<std::vector<std::pair<uint16_t, Slot>>> Pack::Load() {
     live_[index / kSlotsPerPage] |= BitOfSlot(index);
     used.set(index / kSlotsPerPage);
     for (uint32_t block = 0; block < slot.blocks; ++block) used.set(slot.first_page + block);
+    disk_.AddUsed(pages_.Mark(slot.first_page, slot.blocks, true));
   }
   damaged_ = damaged > 0;
   if (damaged_) LogError("{}: {} slots are damaged: their replicas count as missing", path_, damaged);
@@ -103,6 +110,7 @@ std::optional<PackPlace> Pack::Allocate(uint32_t blocks) {
   if (!growing_) return std::nullopt;
   const PackPlace place{static_cast<uint16_t>(next_slot_++), static_cast<uint16_t>(next_page_),
                         static_cast<uint16_t>(blocks)};
+  disk_.AddUsed(pages_.Mark(next_page_, blocks, true));
   next_page_ += blocks;
   live_[place.slot / kSlotsPerPage] |= BitOfSlot(place.slot);
   garbage_.reset(place.slot / kSlotsPerPage);
@@ -139,6 +147,7 @@ Status Pack::Erase(const PackPlace& place) {
   }
   const uint32_t page = place.slot / kSlotsPerPage;
   live_[page] &= static_cast<uint16_t>(~BitOfSlot(place.slot));
+  disk_.AddUsed(pages_.Mark(place.first_page, place.blocks, false));
   if (gone) return {};
   if (live_[page] == 0 && !damaged_) garbage_.set(page);
   for (uint32_t block = 0; block < place.blocks; ++block) garbage_.set(place.first_page + block);
@@ -189,7 +198,9 @@ Result<bool> Pack::Clean(size_t* holes) {
     while (page < kPackPages && due[page] && garbage_[page]) ++page;
     if (page == first) continue;
     --*holes;
-    Status punched = file->PunchHole(uint64_t{first} * kBlockSize, uint64_t{page - first} * kBlockSize);
+    // Other garbage may not be durably erased yet.
+    const auto [from, to] = pages_.Widen(first, page, [this](uint32_t other) { return !damaged_ && !garbage_[other]; });
+    Status punched = file->PunchHole(uint64_t{from} * kBlockSize, uint64_t{to - from} * kBlockSize);
     if (!punched && punched.error().code != ErrorCode::kNotSupported) return Fail(std::move(punched).error());
     for (uint32_t done = first; done < page; ++done) garbage_.reset(done);
   }

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "chunkserver/disk/slot.h"
+#include "chunkserver/disk/pack_pages.h"
 #include "common/os/files.h"
 
 namespace shoal {
@@ -29,7 +29,7 @@ struct PackPlace {
 // replicas; any thread; all but IsLive and Changed may wait for the disk. `file` is what Open gave.
 class Pack {
  public:
-  Pack(Disk& disk, std::string path, uint64_t number) : disk_(disk), path_(std::move(path)), number_(number) {}
+  Pack(Disk& disk, std::string path, uint64_t number);
 
   const std::string& path() const { return path_; }
 
@@ -82,7 +82,8 @@ class Pack {
   mutable std::mutex mutex_;  // guards what follows, and the slots in the file
   std::weak_ptr<DiskFile> open_;
   uint32_t next_slot_ = 0, next_page_ = kSlotPages;
-  bool damaged_ = false;      // a slot could not be read: whose the other pages are is not known
+  bool damaged_ = false;  // a slot could not be read: whose the other pages are is not known
+  PackPages pages_;
   Pages garbage_;             // to become holes
   uint64_t last_erased_ = 0;  // a change
 

@@ -151,7 +151,7 @@ Status PackedFile::Truncate(uint64_t size) {
   return size == kReplicaFileSize ? Status() : Fail(ErrorCode::kNotSupported, "a packed replica has its full length");
 }
 
-// Durable at once: AllocatedBytes can't tell a recovery whether there was something to free (ReplicaFile::ClearBlocks).
+// Durable at once, so that no power cut brings the old bytes back.
 Status PackedFile::PunchHole(uint64_t offset, uint64_t length) {
   CHECK(offset >= kDataOffset);
   if (std::unique_lock lock(mutex_); !own_file_) {

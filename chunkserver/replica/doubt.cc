@@ -70,8 +70,8 @@ Result<std::vector<uint32_t>> ReplicaFile::FindDoubtful() {
       TRY(MendPage(p, doubtful, unwritten));
     }
   }
-  TRY_ASSIGN(const bool cleared, ClearBlocks(unwritten));
-  if (cleared) {
+  TRY(ClearBlocks(unwritten));
+  if (!unwritten.empty()) {  // st_blocks can't tell whether there was something: part of a large block frees none
     TRY(file_->SyncData());
   }
   return doubtful;
@@ -197,41 +197,33 @@ Status ReplicaFile::ClearUnwritten(const std::vector<uint32_t>& blocks) {
     TRY_ASSIGN(const uint64_t entry, table.Get(block));
     if (entry == 0) unwritten.push_back(block);
   }
-  TRY(ClearBlocks(unwritten));
-  return {};
+  return ClearBlocks(unwritten);
 }
 
-Result<bool> ReplicaFile::ClearBlocks(const std::vector<uint32_t>& blocks) {
-  if (blocks.empty()) return false;
-  TRY_ASSIGN(const uint64_t before, file_->AllocatedBytes());
-  bool cleared = false;
+Status ReplicaFile::ClearBlocks(const std::vector<uint32_t>& blocks) {
   for (size_t i = 0; i < blocks.size();) {
     uint32_t count = 1;
     while (i + count < blocks.size() && blocks[i + count] == blocks[i] + count) ++count;
-    TRY_ASSIGN(const bool written, Free(blocks[i] * kBlockSize, count * kBlockSize));
-    cleared |= written;
+    TRY(Free(blocks[i] * kBlockSize, count * kBlockSize));
     i += count;
   }
-  TRY_ASSIGN(const uint64_t after, file_->AllocatedBytes());
-  return cleared || after != before;
+  return {};
 }
 
 // Where there can be no hole, because the file system knows none or is full, what is not zero is written over.
-Result<bool> ReplicaFile::Free(uint32_t offset, uint32_t length) {
+Status ReplicaFile::Free(uint32_t offset, uint32_t length) {
   Status punched = file_->PunchHole(kDataOffset + offset, length);
-  if (punched) return false;
+  if (punched) return {};
   const ErrorCode why = punched.error().code;
   if (why != ErrorCode::kNotSupported && why != ErrorCode::kNoSpace) return Fail(std::move(punched).error());
   const Page zeros{};
-  bool written = false;
   for (uint32_t at = offset; at < offset + length; at += kBlockSize) {
     Page data;
     TRY(ReadData(at, data, Wait::kYes));
     if (IsBlank(data)) continue;
     TRY(file_->Write(kDataOffset + at, zeros));
-    written = true;
   }
-  return written;
+  return {};
 }
 
 }  // namespace shoal

@@ -202,9 +202,9 @@ class ReplicaFile {
   Status Announce(const RegionSet& regions);
   Status ForgetLost(const WriteOperation& write);
   // Of blocks that the table calls never written nothing may be left: old bytes would come back by a power cut in the
-  // middle of the next write. True: something was there. Not durable.
-  Result<bool> Free(uint32_t offset, uint32_t length);
-  Result<bool> ClearBlocks(const std::vector<uint32_t>& blocks);
+  // middle of the next write. Not durable.
+  Status Free(uint32_t offset, uint32_t length);
+  Status ClearBlocks(const std::vector<uint32_t>& blocks);
   // Those of them that it does call so: after a write that failed.
   Status ClearUnwritten(const std::vector<uint32_t>& blocks);
   std::unexpected<Error> Mismatch(uint32_t first_block, uint32_t end_block, std::string what) const;

@@ -56,7 +56,7 @@ def _pack(directory: str, files: dict[str, bytes]) -> str:
     version = _run("bash", ROOT / "tools" / "version", "--package").split()[-1]
     name = f"shoal-{version}"
     # Whatever is older may lack what the libraries need of glibc (https://peps.python.org/pep-0600).
-    glibc = platform.libc_ver()[1].replace(".", "_")
+    glibc = os.environ.get("SHOAL_GLIBC", platform.libc_ver()[1]).replace(".", "_")
     tag = f"py3-none-manylinux_{glibc}_{platform.machine()}"
     metadata = (HERE / "METADATA.in").read_text().replace("@CPACK_PACKAGE_VERSION@", version)
     files[f"{name}.dist-info/METADATA"] = metadata.encode()

@@ -17,7 +17,7 @@ void Unsynced::Keep(TxnId txn, pb::Method method, const google::protobuf::Messag
   pb::HandedIn entry;
   entry.set_txn(txn.value);
   entry.set_method(method);
-  request.SerializeToString(entry.mutable_request());
+  CHECK(request.SerializeToString(entry.mutable_request()));
   entry.set_response(response.data(), response.size());
   bytes_ += Cost(entry);
   // Answers come in the order of the transactions, but for those of retries.

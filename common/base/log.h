@@ -1,7 +1,7 @@
 // Logs, one line an event: LogInfo("chunk {} copied to {}", chunk, server). Any thread. spdlog is behind it.
 #pragma once
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string>
 #include <string_view>

@@ -1,6 +1,7 @@
 #include "common/daemon/help.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cctype>

@@ -18,6 +18,7 @@
 
 #include "common/base/checksum.h"
 #include "common/os/file_error.h"
+#include "common/os/system_calls.h"
 #include "common/os/uncached.h"
 
 namespace shoal {
@@ -63,6 +64,8 @@ class PosixFile : public DiskFile {
       if (n < 0 && errno == EINTR) continue;
       if (n < 0 && (errno == EAGAIN || errno == EOPNOTSUPP)) return Fail(ErrorCode::kWouldBlock);
       if (n < 0) return FailFile("read", path_);
+      // Linux 5.9 and 5.10 may say 0 before the end of the file (preadv2(2), "BUGS").
+      if (n == 0 && offset + done < Size().value_or(UINT64_MAX)) return Fail(ErrorCode::kWouldBlock);
       if (n == 0) break;
       done += static_cast<size_t>(n);
     }
@@ -113,11 +116,11 @@ class PosixFile : public DiskFile {
   // syncfs writes everything out, but need not flush the disk's own cache behind it: XFS does so only with its log, if
   // there is something in that (xfs_fs_sync_fs), and ext4 without a journal before it writes the metadata
   // (sync_filesystem). fdatasync of any file flushes it, also of one that has not changed (xfs_file_fsync,
-  // ext4_sync_file). Of other file systems that is not known.
+  // ext4_sync_file). Of other file systems that is not known. Before Linux 5.8 it reports no errors (syncfs(2)).
   Status SyncFileSystem() override {
     struct statfs fs;
     if (fstatfs(fd_, &fs) != 0) return FailErrno("statfs", path_);
-    if (fs.f_type != EXT4_SUPER_MAGIC && fs.f_type != XFS_SUPER_MAGIC)
+    if ((fs.f_type != EXT4_SUPER_MAGIC && fs.f_type != XFS_SUPER_MAGIC) || !IsLinuxAtLeast(5, 8))
       return Fail(ErrorCode::kNotSupported, "syncfs is not enough for " + path_);
     return syncfs(fd_) == 0 ? SyncData() : FailSync("syncfs", path_);
   }
@@ -232,8 +235,12 @@ class PosixFiles : public Files {
     struct statvfs vfs;
     struct stat st;
     if (statvfs(path.c_str(), &vfs) != 0 || stat(path.c_str(), &st) != 0) return FailErrno("statvfs", path);
-    return FileSystemSpace{vfs.f_blocks * vfs.f_frsize, vfs.f_bavail * vfs.f_frsize, static_cast<uint64_t>(st.st_dev),
-                           vfs.f_files, vfs.f_favail};
+    return FileSystemSpace{vfs.f_blocks * vfs.f_frsize,
+                           vfs.f_bavail * vfs.f_frsize,
+                           static_cast<uint64_t>(st.st_dev),
+                           vfs.f_files,
+                           vfs.f_favail,
+                           vfs.f_frsize};
   }
 
   Result<FileTimes> Times(const std::string& path) override {

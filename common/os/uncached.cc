@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <bit>
 #include <cerrno>
 #include <cstring>
 #include <vector>
@@ -22,17 +23,25 @@ namespace {
 constexpr uint64_t kBlock = 4096;
 constexpr uint64_t kLargestFolio = 2 << 20;  // of the page cache: they are dropped as a whole or not at all
 
-// Some file systems take O_DIRECT and read through the cache all the same (ext4_should_use_dio); those say by statx
-// that the file has no direct I/O.
-bool HasDirectIo(int fd) {
+// statx(2) has these since Linux 6.1, and older headers have spare bytes in their place.
+constexpr unsigned kStatxDirectAlignment = 0x2000;
+constexpr size_t kStatxDirectAlignmentAt = 0x98;  // of memory, then of offsets
+
+// What direct I/O must be aligned to; 0: the file has none. Some file systems take O_DIRECT and read through the cache
+// all the same (ext4_should_use_dio); those say so by statx.
+uint64_t DirectAlignment(int fd) {
   struct statx st {};
-  if (statx(fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &st) != 0 || !(st.stx_mask & STATX_DIOALIGN)) return true;
-  return st.stx_dio_offset_align != 0 && std::max(st.stx_dio_offset_align, st.stx_dio_mem_align) <= kBlock;
+  if (statx(fd, "", AT_EMPTY_PATH, kStatxDirectAlignment, &st) != 0 || !(st.stx_mask & kStatxDirectAlignment))
+    return kBlock;
+  uint32_t of[2];
+  std::memcpy(of, reinterpret_cast<const char*>(&st) + kStatxDirectAlignmentAt, sizeof of);
+  return of[1] == 0 ? 0 : std::max<uint64_t>({of[0], of[1], kBlock});
 }
 
-// A second descriptor of a file, since O_DIRECT would hold for all who use the first one. Empty: there is none.
-Descriptor OpenDirect(int fd, int access) {
-  if (!HasDirectIo(fd)) return Descriptor();
+// A second descriptor of a file, since O_DIRECT would hold for all who use the first one. Empty: there is none for I/O
+// with that alignment.
+Descriptor OpenDirect(int fd, int access, uint64_t alignment = kBlock) {
+  if (DirectAlignment(fd) != alignment) return Descriptor();
   return Descriptor(open(("/proc/self/fd/" + std::to_string(fd)).c_str(), access | O_DIRECT | O_CLOEXEC));
 }
 
@@ -54,6 +63,21 @@ ssize_t ReadAll(int fd, uint64_t offset, uint8_t* into, size_t size) {
     if (static_cast<size_t>(n) % kBlock != 0 || n == 0) break;  // the end of the file
   }
   return static_cast<ssize_t>(done);
+}
+
+// Where direct I/O comes only in larger units, such as the records of OpenZFS.
+Result<size_t> ReadWholeUnits(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into) {
+  const uint64_t unit = DirectAlignment(fd);
+  const Descriptor direct = unit > kBlock && std::has_single_bit(unit) ? OpenDirect(fd, O_RDONLY, unit) : Descriptor();
+  if (!direct) return Fail(ErrorCode::kNotSupported);
+  const size_t before = offset % unit, size = (before + into.size() + unit - 1) / unit * unit;
+  std::vector<uint8_t> memory(size + unit);
+  uint8_t* aligned = memory.data() + (unit - reinterpret_cast<uintptr_t>(memory.data()) % unit);
+  const ssize_t n = pread(direct.get(), aligned, size, static_cast<off_t>(offset - before));
+  if (const int error = errno; n < 0) return FailDirect(error, "read " + path);
+  const size_t got = std::clamp(static_cast<size_t>(n), before, before + into.size()) - before;
+  std::copy_n(aligned + before, got, into.data());
+  return got;
 }
 
 bool HasDisk(int fd) {
@@ -107,6 +131,7 @@ std::optional<Cached> Residence(int fd, uint64_t offset, size_t size) {
 
 Result<size_t> ReadDisk(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into) {
   Result<size_t> read = ReadDirect(fd, path, offset, into);
+  if (!read && read.error().code == ErrorCode::kNotSupported) read = ReadWholeUnits(fd, path, offset, into);
   if (read || read.error().code != ErrorCode::kNotSupported) return read;
   const uint64_t begin = offset / kLargestFolio * kLargestFolio;
   const uint64_t end = (offset + into.size() + kLargestFolio - 1) / kLargestFolio * kLargestFolio;

@@ -359,7 +359,7 @@ void ConnectionImpl::Enqueue(FrameHeader header, const google::protobuf::Message
   frame.head = Buffer::Allocate(kHeaderSize + message_size);
   uint8_t* body = frame.head.mutable_data() + kHeaderSize;
   if (message) {
-    message->SerializeWithCachedSizesToArray(body);
+    CHECK(message->SerializeWithCachedSizesToArray(body));
   } else if (!raw.empty()) {
     std::memcpy(body, raw.data(), raw.size());
   }
@@ -451,7 +451,7 @@ void ConnectionImpl::Watch() {
   if (unsent && now - progress_out_ > (OverShare() ? kScarcePatience : kPatience)) {
     return Shut(Error{ErrorCode::kTimeout, "the other end does not receive answers"}, false);
   }
-  const bool half_frame = large_ || in_end_ > in_begin_ || (tls_ && tls_->reader && tls_->reader->partial());
+  const bool half_frame = large_ || in_end_ > in_begin_ || (tls_ && tls_->stream && tls_->stream->partial());
   if (half_frame && !OverCredit() && now - progress_in_ > (large_ && MuchReceiving() ? kScarcePatience : kPatience)) {
     return Shut(Error{ErrorCode::kTimeout, "the other end sent an incomplete frame"}, false);
   }
@@ -853,7 +853,7 @@ Request::~Request() {
 
 Status Request::Parse(google::protobuf::MessageLite& into) const {
   if (into.ParseFromArray(message_.data(), static_cast<int>(message_.size()))) return {};
-  return Fail(ErrorCode::kBadMessage, "not a " + into.GetTypeName());
+  return Fail(ErrorCode::kBadMessage, "not a " + std::string(into.GetTypeName()));
 }
 
 void Request::Answer(const google::protobuf::MessageLite& message, Payload payload, TxnId txn) {
@@ -884,7 +884,7 @@ void PendingReply::GiveUp(Error why) { state_->Finish(Fail(std::move(why))); }
 
 Status ParseReply(const Reply& reply, google::protobuf::MessageLite& into) {
   if (into.ParseFromArray(reply.message.data(), static_cast<int>(reply.message.size()))) return {};
-  return Fail(ErrorCode::kBadMessage, "the answer is not a " + into.GetTypeName());
+  return Fail(ErrorCode::kBadMessage, "the answer is not a " + std::string(into.GetTypeName()));
 }
 
 }  // namespace shoal

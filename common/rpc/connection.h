@@ -10,7 +10,6 @@
 #include "common/rpc/frame.h"
 #include "common/rpc/rpc.h"
 #include "common/rpc/tls_handshake.h"
-#include "common/rpc/tls_records.h"
 
 namespace shoal::rpc_internal {
 
@@ -27,7 +26,7 @@ struct PendingState {
 // See Connection. Kept alive by its read loop until the socket is closed.
 //
 // What is encrypted is told by the first byte that comes: a TLS hello or a frame. Between the socket and the frames
-// then stand a TlsHandshake, and after it the records (connection_tls.cc); a plain connection pays for that with a few
+// then stand a TlsHandshake, and after it a TlsStream (connection_tls.cc); a plain connection pays for that with a few
 // tests of a null pointer.
 //
 // What the other end can make a server hold is bounded. Of one connection: requests in work and unsent answers; it is
@@ -114,10 +113,9 @@ class ConnectionImpl final : public Connection {
   // ---- encrypted connections (connection_tls.cc) ----
   struct Tls {
     std::unique_ptr<TlsHandshake> handshake;  // until it is done
-    std::optional<RecordWriter> writer;       // from then on, as the next
-    std::optional<RecordReader> reader;
-    std::string problem;  // what was wrong with a record
-    Buffer sealed;        // encrypted, from `sent` on not yet given to the operating system
+    std::unique_ptr<TlsStream> stream;        // from then on
+    std::string problem;                      // what was wrong with a record
+    Buffer sealed;                            // encrypted, from `sent` on not yet given to the operating system
     size_t sent = 0;
   };
   // Like async_read_some.
@@ -131,7 +129,7 @@ class ConnectionImpl final : public Connection {
   bool IsKeyDropped();                        // of a server: whether the client has not done so
   std::string OtherKey() const;
   void FlushTls();
-  void Seal();
+  Status Seal();
   void SendAfterUnsent(std::string_view bytes);
   void SayGoodbye();
   Error HandshakeError(const Error& error) const;
@@ -172,7 +170,7 @@ class ConnectionImpl final : public Connection {
   void NoteSuperseded() const;
   uint32_t peer_incarnation_ = 0;  // the highest that the other end has seen, as it says
   pb::Role peer_role_ = pb::ROLE_NONE;
-  std::string client_nonce_, server_nonce_;  // encrypted: the second is made from TLS's secrets
+  std::string client_nonce_, server_nonce_;  // encrypted: the second is TLS's channel binding
   std::function<void(const std::shared_ptr<Connection>&)> ready_;
   std::unique_ptr<EventLoop::Timer> handshake_timer_;
 

@@ -13,6 +13,7 @@ namespace {
 
 constexpr size_t kMaxTlsHello = 8 << 10;   // bytes that a client may send before it has proved the key
 constexpr size_t kSealAtOnce = 128 << 10;  // bytes; the other end decrypts while the next ones are encrypted
+constexpr size_t kSealedPieces = 64;
 constexpr size_t kMuch = 64 << 10;  // bytes still to come of a payload: they are taken from the socket in large pieces
 
 }  // namespace
@@ -38,12 +39,8 @@ asio::awaitable<Status> ConnectionImpl::ShakeHands() {
     progress_in_ = std::chrono::steady_clock::now();
   }
   known_ = tls.handshake->peer();
-  // No other connection has these secrets, so a proof that goes with them is for this one (NewKeyProof).
-  const auto bound =
-      KeyedHash(side_ == Side::kClient ? tls.handshake->sends() : tls.handshake->receives(), "shoal connection");
-  server_nonce_.assign(bound.begin(), bound.end());
-  tls.writer.emplace(tls.handshake->sends());
-  tls.reader.emplace(tls.handshake->receives(), tls.handshake->Rest());
+  server_nonce_ = tls.handshake->binding();  // so a proof that goes with it is for this connection (NewKeyProof)
+  CO_TRY_ASSIGN(tls.stream, tls.handshake->Finish());
   tls.handshake.reset();
   FlushTls();  // with a client's HELLO
   co_return Status{};
@@ -80,10 +77,9 @@ Status ConnectionImpl::CheckPeer(const pb::HelloRequest& hello) {
 }
 
 asio::awaitable<size_t> ConnectionImpl::ReceiveTls(uint8_t* to, size_t size, asio::error_code& error) {
-  RecordReader& reader = *tls_->reader;
+  TlsStream& reader = *tls_->stream;
   for (;;) {
-    Result<size_t> opened = reader.Open(to, size);
-    if (reader.TakeUpdateRequest()) tls_->writer->UpdateSoon();
+    Result<size_t> opened = reader.Read(to, size);
     if (!opened) {
       tls_->problem = opened.error().message;
       error = asio::error::connection_aborted;
@@ -109,11 +105,11 @@ void ConnectionImpl::FlushTls() {
     if (tls.sent == tls.sealed.size()) {
       tls.sealed = Buffer();
       tls.sent = 0;
-      if (!tls.writer || out_.empty()) return;
-      Seal();
+      if (!tls.stream || out_.empty()) return;
+      if (Status sealed = Seal(); !sealed) return Shut(sealed.error(), false);
     }
     // What follows at once goes into the same packet (send(2), MSG_MORE).
-    const int more = tls.writer && !out_.empty() ? MSG_MORE : 0;
+    const int more = tls.stream && !out_.empty() ? MSG_MORE : 0;
     const ssize_t n = send(socket_.native_handle(), tls.sealed.data() + tls.sent, tls.sealed.size() - tls.sent,
                            MSG_DONTWAIT | MSG_NOSIGNAL | more);
     if (n >= 0) {
@@ -127,33 +123,26 @@ void ConnectionImpl::FlushTls() {
   }
 }
 
-// Encrypts the next bytes of the frames that wait, in records that are as full as they can be: small frames share one,
-// and a payload is encrypted from where it lies.
-void ConnectionImpl::Seal() {
-  RecordWriter& writer = *tls_->writer;
-  const size_t total = std::min(queued_bytes_, kSealAtOnce);
-  Buffer sealed = Buffer::Allocate(RecordWriter::Room(total));
-  uint8_t* at = sealed.mutable_data();
-  size_t left = total, room = 0, skip = out_offset_;  // room: in the record under way
+// Encrypts the next bytes of the frames that wait.
+Status ConnectionImpl::Seal() {
+  std::array<std::span<const uint8_t>, kSealedPieces> pieces;
+  size_t count = 0, total = 0, skip = out_offset_;
+  const auto has_room = [&] { return count < pieces.size() && total < kSealAtOnce; };
   const auto add = [&](const Buffer& part) {
-    size_t from = std::min(skip, part.size());
+    const size_t from = std::min(skip, part.size());
     skip -= from;
-    while (from < part.size() && left > 0) {
-      if (room == 0) writer.Begin(at, room = std::min(left, kMaxContent));
-      const size_t n = std::min(room, part.size() - from);
-      writer.Add(part.data() + from, n);
-      from += n;
-      left -= n;
-      room -= n;
-      if (room == 0) at = writer.End();
-    }
+    if (from == part.size() || !has_room()) return;
+    pieces[count] = part.bytes().subspan(from, std::min(part.size() - from, kSealAtOnce - total));
+    total += pieces[count++].size();
   };
-  for (auto frame = out_.begin(); frame != out_.end() && left > 0; ++frame) {
+  for (auto frame = out_.begin(); frame != out_.end() && has_room(); ++frame) {
     add(frame->head);
     for (const Buffer& part : frame->payload) add(part);
   }
-  tls_->sealed = sealed.Slice(0, static_cast<size_t>(at - sealed.data()));
+  TRY(tls_->stream->Write(std::span(pieces).first(count)));
+  tls_->sealed = tls_->stream->TakeOutput();
   DropSent(total);
+  return {};
 }
 
 void ConnectionImpl::SendAfterUnsent(std::string_view bytes) {
@@ -164,15 +153,18 @@ void ConnectionImpl::SendAfterUnsent(std::string_view bytes) {
   tls.sent = 0;
 }
 
-// A connection's last record says that it is whole (RFC 8446, section 6.1).
+// A connection's last record says that it is whole, or why it is not (RFC 8446, section 6).
 void ConnectionImpl::SayGoodbye() {
-  if (!tls_->writer || tls_->sent < tls_->sealed.size()) return;
-  const uint8_t close_notify[] = {1, 0};
-  uint8_t record[kRecordExtra + sizeof close_notify];
-  tls_->writer->Begin(record, sizeof close_notify, kAlertRecord);
-  tls_->writer->Add(close_notify, sizeof close_notify);
-  tls_->writer->End();
-  (void)!send(socket_.native_handle(), record, sizeof record, MSG_DONTWAIT | MSG_NOSIGNAL);
+  if (!tls_->stream) return;
+  tls_->stream->End();
+  SendAfterUnsent(tls_->stream->TakeOutput().view());
+  const std::span<const uint8_t> last = tls_->sealed.bytes().subspan(tls_->sent);
+  const ssize_t sent = send(socket_.native_handle(), last.data(), last.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+  if (tls_->problem.empty() || sent == std::ssize(last)) return;
+  // A reset, since without the alert the end would look like that of the process.
+  asio::error_code ignored;
+  socket_.set_option(asio::socket_base::linger(true, 0), ignored);
+  socket_.close(ignored);
 }
 
 }  // namespace shoal::rpc_internal

@@ -10,7 +10,6 @@
 
 #include "common/rpc/auth.h"
 #include "common/rpc/client_key.h"
-#include "common/rpc/hex.h"
 
 namespace shoal::rpc_internal {
 namespace {
@@ -25,7 +24,7 @@ constexpr size_t kMaxSealed = 1024;          // limits of later versions include
 constexpr uint8_t kSuite[2] = {0x13, 0x01};  // TLS_AES_128_GCM_SHA256
 
 // Encrypts or decrypts; false: the tag is wrong.
-bool Cipher(const TrafficSecret& key, bool encrypt, std::string_view in, char* out, uint8_t* tag) {
+bool Cipher(const ClusterKey::Secret& key, bool encrypt, std::string_view in, char* out, uint8_t* tag) {
   std::unique_ptr<EVP_CIPHER_CTX, decltype(&EVP_CIPHER_CTX_free)> cipher(EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free);
   const uint8_t iv[12] = {};  // each key is used once
   auto* to = reinterpret_cast<uint8_t*>(out);
@@ -40,7 +39,7 @@ bool Cipher(const TrafficSecret& key, bool encrypt, std::string_view in, char* o
   return !encrypt || EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_AEAD_GET_TAG, kSealTag, tag) == 1;
 }
 
-TrafficSecret SealKey(const ClusterKey::Secret& key, std::string_view nonce) {
+ClusterKey::Secret SealKey(const ClusterKey::Secret& key, std::string_view nonce) {
   return KeyedHash(KeyedHash(key, "shoal identities"), nonce);
 }
 
@@ -51,13 +50,14 @@ bool IsUnderstood(const pb::PeerIdentity& identity) {
 }
 
 // What TLS calls the session: the pre-shared key (SSL_CTX_set_psk_use_session_callback(3) names what must be set).
-SSL_SESSION* MakeSession(ssl_st* ssl, const TrafficSecret& psk) {
+SSL_SESSION* MakeSession(ssl_st* ssl, const ClusterKey::Secret& psk) {
   SSL_SESSION* session = SSL_SESSION_new();
   const bool good = session && SSL_SESSION_set1_master_key(session, psk.data(), psk.size()) == 1 &&
                     SSL_SESSION_set_cipher(session, SSL_CIPHER_find(ssl, kSuite)) == 1 &&
                     SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION) == 1;
-  CHECK(good);
-  return session;
+  if (good) return session;
+  SSL_SESSION_free(session);
+  return nullptr;
 }
 
 }  // namespace
@@ -82,7 +82,7 @@ std::string SealIdentity(const ClusterKey& key, std::string_view identity) {
   auto* nonce = reinterpret_cast<uint8_t*>(sealed.data() + 1);
   CHECK(RAND_bytes(nonce, kSealNonce) == 1);
   char* content = sealed.data() + 1 + kSealNonce;
-  const TrafficSecret seal = SealKey(key.bytes, std::string_view(sealed).substr(1, kSealNonce));
+  const ClusterKey::Secret seal = SealKey(key.bytes, std::string_view(sealed).substr(1, kSealNonce));
   CHECK(Cipher(seal, true, identity, content, reinterpret_cast<uint8_t*>(content + identity.size())));
   return sealed;
 }
@@ -94,7 +94,7 @@ Result<std::string> OpenIdentity(const ClusterKey::Secret& key, std::string_view
   std::string identity(sealed.size() - kAround, '\0');
   uint8_t tag[kSealTag];
   std::memcpy(tag, sealed.data() + sealed.size() - kSealTag, kSealTag);
-  const TrafficSecret seal = SealKey(key, sealed.substr(1, kSealNonce));
+  const ClusterKey::Secret seal = SealKey(key, sealed.substr(1, kSealNonce));
   if (Cipher(seal, false, sealed.substr(1 + kSealNonce, identity.size()), identity.data(), tag)) return identity;
   return Fail(ErrorCode::kAuthFailed, "the other end has a different cluster key");
 }
@@ -125,8 +125,8 @@ struct TlsCallbacks {
     TlsHandshake& h = Of(ssl);
     *id = reinterpret_cast<const unsigned char*>(h.sealed_.data());
     *size = h.sealed_.size();
-    *session = MakeSession(ssl, *h.psk_);
-    return 1;
+    *session = MakeSession(ssl, h.psk_);
+    return *session != nullptr;
   }
 
   // Of a server: the key of this identity. 0 ends the handshake, before anything costly is computed.
@@ -139,42 +139,39 @@ struct TlsCallbacks {
     }
     h.peer_ = std::move(*peer);
     h.psk_ = h.peer_.secret;
-    *session = MakeSession(ssl, *h.psk_);
-    return 1;
-  }
-
-  // OpenSSL tells the secrets as lines of NSS's key log (SSL_CTX_set_keylog_callback(3)): a label, the client's random
-  // bytes, the secret.
-  static void Secret(const ssl_st* ssl, const char* line) {
-    const std::string_view text = line;
-    const bool client = text.starts_with("CLIENT_TRAFFIC_SECRET_0 ");
-    if (!client && !text.starts_with("SERVER_TRAFFIC_SECRET_0 ")) return;
-    TlsHandshake& h = Of(ssl);
-    if (!ParseHex(text.substr(text.rfind(' ') + 1), h.secrets_[client ? 0 : 1])) return;  // another hash's
-    h.known_ |= client ? 1 : 2;
+    *session = MakeSession(ssl, h.psk_);
+    return *session != nullptr;
   }
 };
 
 namespace {
 
-// One for all connections; never freed, as other threads may use it until the end of the process.
-SSL_CTX* TlsContext() {
-  static SSL_CTX* const context = [] {
-    SSL_CTX* c = SSL_CTX_new(TLS_method());
-    CHECK(c && SSL_CTX_set_min_proto_version(c, TLS1_3_VERSION) == 1 &&
-          SSL_CTX_set_ciphersuites(c, "TLS_AES_128_GCM_SHA256") == 1 && SSL_CTX_set1_groups_list(c, "X25519") == 1);
-    // No tickets, the only records that a server would send by itself (SSL_CTX_set_num_tickets(3)).
-    CHECK(SSL_CTX_set_num_tickets(c, 0) == 1);
-    SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
-    SSL_CTX_clear_options(c, SSL_OP_ENABLE_MIDDLEBOX_COMPAT);
-    // What lies behind the handshake stays in the BIO (SSL_CTX_set_read_ahead(3)).
-    SSL_CTX_set_read_ahead(c, 0);
-    SSL_CTX_set_psk_use_session_callback(c, TlsCallbacks::Use);
-    SSL_CTX_set_psk_find_session_callback(c, TlsCallbacks::Find);
-    SSL_CTX_set_keylog_callback(c, TlsCallbacks::Secret);
-    return c;
-  }();
-  return context;
+std::unexpected<Error> Unusable() {
+  return Fail(ErrorCode::kNotSupported,
+              "OpenSSL can't set up TLS 1.3 with AES-128-GCM and X25519 or P-256: check this machine's crypto policy "
+              "and openssl.cnf (" +
+                  TakeSslError() + ")");
+}
+
+Result<SSL_CTX*> MakeTlsContext() {
+  std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> context(SSL_CTX_new(TLS_method()), SSL_CTX_free);
+  SSL_CTX* c = context.get();
+  // FIPS mode refuses X25519, and older versions of Shoal have nothing else.
+  const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> x25519(EVP_PKEY_Q_keygen(nullptr, nullptr, "X25519"),
+                                                                   EVP_PKEY_free);
+  // No tickets, the only records that a server would send by itself (SSL_CTX_set_num_tickets(3)).
+  const bool good =
+      c && SSL_CTX_set_min_proto_version(c, TLS1_3_VERSION) == 1 &&
+      SSL_CTX_set_ciphersuites(c, "TLS_AES_128_GCM_SHA256") == 1 && SSL_CTX_set_num_tickets(c, 0) == 1 &&
+      ((x25519 && SSL_CTX_set1_groups_list(c, "X25519:P-256") == 1) || SSL_CTX_set1_groups_list(c, "P-256") == 1);
+  if (!good) return Unusable();
+  SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
+  SSL_CTX_clear_options(c, SSL_OP_ENABLE_MIDDLEBOX_COMPAT);
+  // What lies behind a record stays in the BIO (SSL_CTX_set_read_ahead(3)).
+  SSL_CTX_set_read_ahead(c, 0);
+  SSL_CTX_set_psk_use_session_callback(c, TlsCallbacks::Use);
+  SSL_CTX_set_psk_find_session_callback(c, TlsCallbacks::Find);
+  return context.release();
 }
 
 std::string ReadAll(BIO* bio) {
@@ -186,15 +183,20 @@ std::string ReadAll(BIO* bio) {
 
 }  // namespace
 
-void TlsHandshake::Free::operator()(ssl_st* ssl) const { SSL_free(ssl); }
+Status TlsHandshake::SetUp() {
+  // One for all connections; never freed, as other threads may use it until the end of the process.
+  static const Result<SSL_CTX*>& context = *new Result<SSL_CTX*>(MakeTlsContext());
+  if (!context) return Fail(context.error());
+  ssl_.reset(SSL_new(*context));
+  if (!ssl_) return Unusable();
+  SSL_set_app_data(ssl_.get(), this);
+  SSL_set_bio(ssl_.get(), BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+  return SSL_get_rbio(ssl_.get()) && SSL_get_wbio(ssl_.get()) ? Status() : Unusable();
+}
 
 TlsHandshake::TlsHandshake(const ClusterKey& key, const pb::PeerIdentity* self)
-    : key_(key), client_(self != nullptr), ssl_(SSL_new(TlsContext())) {
-  CHECK(ssl_ != nullptr);
-  SSL_set_app_data(ssl_.get(), this);
-  BIO *in = BIO_new(BIO_s_mem()), *out = BIO_new(BIO_s_mem());
-  CHECK(in && out);
-  SSL_set_bio(ssl_.get(), in, out);
+    : key_(key), client_(self != nullptr), set_up_(SetUp()) {
+  if (!set_up_) return;
   if (!client_) {
     SSL_set_accept_state(ssl_.get());
     return;
@@ -214,15 +216,12 @@ TlsHandshake::TlsHandshake(const ClusterKey& key, const pb::PeerIdentity* self)
   sealed_ = SealIdentity(key, text);
 }
 
-TlsHandshake::~TlsHandshake() {
-  if (psk_) OPENSSL_cleanse(psk_->data(), psk_->size());
-  OPENSSL_cleanse(secrets_.data(), sizeof secrets_);
-}
+TlsHandshake::~TlsHandshake() { OPENSSL_cleanse(psk_.data(), psk_.size()); }
 
 Result<bool> TlsHandshake::Take(std::string_view received) {
-  BIO* in = SSL_get_rbio(ssl_.get());
-  if (!received.empty())
-    CHECK(BIO_write(in, received.data(), static_cast<int>(received.size())) == static_cast<int>(received.size()));
+  if (!set_up_) return Fail(set_up_.error());
+  if (!received.empty() && BIO_write(SSL_get_rbio(ssl_.get()), received.data(), static_cast<int>(received.size())) <= 0)
+    return Unusable();
   ERR_clear_error();  // SSL_get_error(3) looks into this thread's queue
   const int result = SSL_do_handshake(ssl_.get());
   if (result != 1) {
@@ -230,25 +229,37 @@ Result<bool> TlsHandshake::Take(std::string_view received) {
     return Fail(Explain());
   }
   // True for a pre-shared key (SSL_CTX_set_psk_use_session_callback(3)); nothing else counts here.
-  if (SSL_session_reused(ssl_.get()) == 1 && known_ == 3) return true;
-  return Fail(ErrorCode::kAuthFailed, "the other end did not prove the cluster key");
+  if (SSL_session_reused(ssl_.get()) != 1)
+    return Fail(ErrorCode::kAuthFailed, "the other end did not prove the cluster key");
+  constexpr std::string_view kLabel = "EXPORTER-Channel-Binding";  // RFC 9266
+  binding_.resize(kNonceSize);
+  if (SSL_export_keying_material(ssl_.get(), reinterpret_cast<uint8_t*>(binding_.data()), binding_.size(),
+                                 kLabel.data(), kLabel.size(), nullptr, 0, 0) != 1)
+    return Unusable();
+  return true;
 }
 
 Error TlsHandshake::Explain() const {
   const unsigned long error = ERR_peek_last_error();
   const int reason = ERR_GET_REASON(error);
-  char text[256] = "the connection ended";
-  if (error) ERR_error_string_n(error, text, sizeof text);
-  ERR_clear_error();
+  const std::string text = TakeSslError();
   if (!refusal_.empty()) return {ErrorCode::kAuthFailed, refusal_};
+  if (reason == SSL_R_NO_PROTOCOLS_AVAILABLE || reason == SSL_R_NO_CIPHERS_AVAILABLE)
+    return {ErrorCode::kNotSupported, "this machine's crypto policy or openssl.cnf must allow TLS 1.3 (" + text + ")"};
+  if (client_ && reason == SSL_AD_REASON_OFFSET + SSL_AD_HANDSHAKE_FAILURE)
+    return {ErrorCode::kNotSupported, "it shares no key exchange with this machine; in FIPS mode, upgrade Shoal there"};
   // An alert of the other end (SSL_alert_type_string(3) has their numbers). A server of Shoal sends one when it can't
   // read the identity.
   if (client_ && ERR_GET_LIB(error) == ERR_LIB_SSL && reason > SSL_AD_REASON_OFFSET)
     return {ErrorCode::kAuthFailed, "it has a different cluster key"};
-  return {ErrorCode::kBadMessage, std::string("TLS: ") + text};
+  return {ErrorCode::kBadMessage, "TLS: " + text};
 }
 
-std::string TlsHandshake::Output() { return ReadAll(SSL_get_wbio(ssl_.get())); }
-std::string TlsHandshake::Rest() { return ReadAll(SSL_get_rbio(ssl_.get())); }
+std::string TlsHandshake::Output() { return set_up_ ? ReadAll(SSL_get_wbio(ssl_.get())) : ""; }
+
+Result<std::unique_ptr<TlsStream>> TlsHandshake::Finish(uint64_t records_per_key) {
+  const std::string rest = ReadAll(SSL_get_rbio(ssl_.get()));
+  return TlsStream::Make(std::move(ssl_), rest, records_per_key);
+}
 
 }  // namespace shoal::rpc_internal

@@ -3,7 +3,7 @@
 // There are no certificates, so there is nothing to issue or renew. The client names itself, sealed with a key that is
 // made from the cluster's; the connection's pre-shared key is a hash of that name under the cluster key. So every
 // server can check everyone who has the key, and nobody else learns who connects, or that it is the same one as before.
-// A fresh X25519 exchange keeps what was sent secret from those who get the cluster key later.
+// A fresh key exchange keeps what was sent secret from those who get the cluster key later.
 #pragma once
 
 #include <memory>
@@ -14,9 +14,7 @@
 #include "common/base/result.h"
 #include "common/proto/methods.pb.h"
 #include "common/rpc/rpc.h"
-#include "common/rpc/tls_records.h"
-
-struct ssl_st;
+#include "common/rpc/tls_stream.h"
 
 namespace shoal::rpc_internal {
 
@@ -43,32 +41,29 @@ class TlsHandshake {
 
   // Takes what has come (a client's first call has nothing), and says whether it is done. Then send Output(), also
   // after an error: the other end learns of it. kAuthFailed: another cluster key. kBadMessage: no TLS, or none of
-  // Shoal's.
+  // Shoal's. kNotSupported: OpenSSL, here or there, refuses the algorithms.
   Result<bool> Take(std::string_view received);
   std::string Output();
 
   // When it is done:
-  const TrafficSecret& sends() const { return secrets_[client_ ? 0 : 1]; }
-  const TrafficSecret& receives() const { return secrets_[client_ ? 1 : 0]; }
-  std::string Rest();                              // of what has come: records
+  const std::string& binding() const { return binding_; }  // the same at both ends, and of no other connection
+  Result<std::unique_ptr<TlsStream>> Finish(uint64_t records_per_key = TlsStream::kRecordsPerKey);  // after Output
   const KnownPeer& peer() const { return peer_; }  // of a server: who connects
 
  private:
   friend struct TlsCallbacks;
+  Status SetUp();
   Error Explain() const;
 
   const ClusterKey& key_;
   const bool client_;
   std::string sealed_;  // a client's identity, as it is sent
   KnownPeer peer_;
-  std::optional<TrafficSecret> psk_;
-  std::string refusal_;                   // why a server takes no identity
-  std::array<TrafficSecret, 2> secrets_;  // for what the client sends, and the server
-  int known_ = 0;                         // of them
-  struct Free {
-    void operator()(ssl_st* ssl) const;
-  };
-  std::unique_ptr<ssl_st, Free> ssl_;
+  ClusterKey::Secret psk_{};
+  std::string refusal_;  // why a server takes no identity
+  std::string binding_;
+  Ssl ssl_;
+  Status set_up_;
 };
 
 // The bytes of an identity, filled so that their number says nothing of it, and the secret that belongs to them.

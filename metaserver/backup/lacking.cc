@@ -32,7 +32,7 @@ class Records {
   bool whole() const { return it_->status().ok(); }
   std::string_view key() const { return ViewOf(it_->key()); }
   const T& record() {
-    record_.ParseFromArray(it_->value().data(), static_cast<int>(it_->value().size()));
+    (void)record_.ParseFromArray(it_->value().data(), static_cast<int>(it_->value().size()));
     return record_;
   }
   void Next() { it_->Next(); }

@@ -81,7 +81,7 @@ std::vector<std::pair<Key, pb::ClientKeyRecord>> ClientKeysOf(leveldb::DB* db) {
   const std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(nullptr, false)));
   for (it->Seek(SliceOf(first)); it->Valid() && ViewOf(it->key()) < end.view(); it->Next()) {
     pb::ClientKeyRecord key;
-    key.ParseFromArray(it->value().data(), static_cast<int>(it->value().size()));
+    (void)key.ParseFromArray(it->value().data(), static_cast<int>(it->value().size()));
     keys.emplace_back(Key::FromBytes(ViewOf(it->key())), std::move(key));
   }
   return keys;

@@ -8,6 +8,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/os/system_calls.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/events/journal.h"
@@ -53,7 +54,7 @@ Task<Status> Balancer::Start() {
   };
   CO_TRY(co_await driver_.Execute(load));
   std::function<void(leveldb::DB*)> calm = [](leveldb::DB*) {
-    ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice);
+    ::setpriority(PRIO_PROCESS, static_cast<id_t>(ThreadId()), kNice);
   };
   co_await thread_.Run(std::move(calm));
   loaded_ = true;

@@ -8,6 +8,7 @@
 #include <random>
 
 #include "common/base/log.h"
+#include "common/os/system_calls.h"
 
 namespace shoal::meta {
 namespace {
@@ -34,7 +35,7 @@ void CheckOps::Register() {
   driver_.OnTask(pb::META_CHECK_POLL, this, &CheckOps::Poll);
   driver_.OnTask(pb::META_CHECK_STOP, this, &CheckOps::End);
   RemoveOldScratch(env_.options.data_dir);
-  pool_.Run([] { ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice); });
+  pool_.Run([] { ::setpriority(PRIO_PROCESS, static_cast<id_t>(ThreadId()), kNice); });
   Arm();
 }
 

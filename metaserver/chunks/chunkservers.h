@@ -1,7 +1,7 @@
 // Chunkservers: how the servers are at this moment, and calls to them.
 #pragma once
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <functional>
 #include <list>

@@ -30,7 +30,7 @@ Task<Status> CopiesSetter::Start() {
     CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(options));
     for (const ScannedRecord& record : found.records) {
       pb::CopiesRun run;
-      run.ParseFromString(record.value);
+      (void)run.ParseFromString(record.value);
       runs_[record.key.number(0)];
       if (!run.marked()) unmarked_.insert(record.key.number(0));
     }

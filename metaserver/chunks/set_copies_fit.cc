@@ -55,7 +55,7 @@ Task<Status> CopiesSetter::FitPage(uint64_t id) {
   page.run = id;
   pb::CopiesLeft left;
   for (const ScannedRecord& record : found.records) {
-    left.ParseFromString(record.value);
+    (void)left.ParseFromString(record.value);
     page.chunks.emplace_back(record.key.number(2), left.bytes());
   }
   TaskGroup group(background_.loop());

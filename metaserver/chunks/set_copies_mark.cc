@@ -61,7 +61,7 @@ Task<Status> CopiesSetter::MarkSome(uint64_t id) {
   }
   const ScannedRecord& record = found.records[0];
   pb::CopiesLeft left;
-  left.ParseFromString(record.value);
+  (void)left.ParseFromString(record.value);
   mark_next_ = record.key;
   InodeId inode(record.key.number(2));
   bool directory = record.key.number(1) == static_cast<uint64_t>(CopiesStep::kDirectory);

@@ -1,6 +1,7 @@
 #include "metaserver/db/manifest.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>

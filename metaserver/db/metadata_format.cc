@@ -1,6 +1,7 @@
 #include "metaserver/db/metadata_format.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <vector>

@@ -3,6 +3,8 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "common/os/system_calls.h"
+
 namespace shoal::meta {
 namespace {
 
@@ -12,7 +14,7 @@ constexpr int kQuietNice = 10;
 
 void QuietThread::Start(std::function<void()> run) {
   thread_ = std::thread([run = std::move(run)] {
-    ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kQuietNice);
+    ::setpriority(PRIO_PROCESS, static_cast<id_t>(ThreadId()), kQuietNice);
     run();
   });
 }

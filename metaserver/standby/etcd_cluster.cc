@@ -1,6 +1,7 @@
 #include "metaserver/standby/etcd_cluster.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>

@@ -100,8 +100,13 @@ class Supervisor {
       prctl(PR_SET_PDEATHSIG, SIGKILL);
       umask(0077);
       if (chdir(directory_.path().c_str()) == 0) {
-        char* const no_settings[] = {nullptr};  // nor systemd's socket, at which this program has reported already
-        execle(program_.c_str(), "etcd", "--config-file", EtcdDirectory::kConfigName, nullptr, no_settings);
+        // None of the caller's, nor systemd's socket, at which this program has reported already.
+        const char* const settings[] = {
+#ifdef __aarch64__
+            "ETCD_UNSUPPORTED_ARCH=arm64",  // else etcd 3.4 exits
+#endif
+            nullptr};
+        execle(program_.c_str(), "etcd", "--config-file", EtcdDirectory::kConfigName, nullptr, settings);
       }
       _exit(127);
     }

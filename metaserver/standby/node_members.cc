@@ -1,5 +1,6 @@
 // Node: what clients and operators ask about the members, and how those change.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

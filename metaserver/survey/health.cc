@@ -1,6 +1,7 @@
 #include "metaserver/survey/health.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>

@@ -97,11 +97,11 @@ Task<Result<TxnId>> ScrubOps::Scrub(CallInfo, const pb::ScrubRequest& request, p
       pb::ScrubResponse page;
       done = co_await Page(run, &page);
       if (done) {
-        page.SerializeToString(&run->answer);
+        CHECK(page.SerializeToString(&run->answer));
         run->page++;
       }
     }
-    response.ParseFromString(run->answer);
+    (void)response.ParseFromString(run->answer);
   }
   runs_.Leave(*run);
   if (!done) co_return Fail(done.error());

@@ -102,7 +102,7 @@ void TopOps::FillRecovery(pb::Progress* out) const {
 Task<Status> TopOps::Ask(pb::Method method, google::protobuf::MessageLite* answer) {
   std::string nothing, bytes;
   CO_TRY(co_await driver_.Run(method, std::move(nothing), &bytes));
-  answer->ParseFromString(bytes);
+  (void)answer->ParseFromString(bytes);
   co_return Status();
 }
 

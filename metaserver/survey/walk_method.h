@@ -48,11 +48,11 @@ class WalkMethod {
       Response page;
       done = co_await Page(run.get(), &request, &page);
       if (done) {
-        page.SerializeToString(&run->answer);
+        CHECK(page.SerializeToString(&run->answer));
         run->page++;
       }
     }
-    response.ParseFromString(run->answer);
+    (void)response.ParseFromString(run->answer);
     runs_.Leave(*run);
     if (!done && run->page == 0) runs_.Forget(*run);  // it was never heard of
     if (!done) co_return Fail(done.error());

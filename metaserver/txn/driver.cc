@@ -149,7 +149,7 @@ void Driver::AddRecipe(const View& view, std::string* response) {
   recipe->mutable_numbers()->Assign(view.numbers_.begin(), view.numbers_.end());
   recipe->clear_proof();
   gate_->Sign(view.caller(), recipe);
-  recipe_.AppendToString(response);
+  CHECK(recipe_.AppendToString(response));
 }
 
 bool Driver::MustWaitForTurn(const Applicant& applicant) const {
@@ -183,7 +183,7 @@ bool Driver::TryCall(Execution& x, Needs* needs) {
   x.txn = view.seen_;
   if (!x.status) return true;
   if (x.remembered || view.changed()) {
-    x.call->response().SerializeToString(&x.serialized);
+    CHECK(x.call->response().SerializeToString(&x.serialized));
     if (x.remembered && view.changed()) {
       AddRecipe(view, &x.serialized);
       auto* slot = view.Put<pb::SlotRecord>(SlotKey(SessionId(caller.session()), caller.slot()));
@@ -330,7 +330,7 @@ Task<Result<TxnId>> Driver::RunSteps(StepsMethod* method, Applicant applicant, s
   static_assert(ChecksOnly(Check::kNone, Origin::kLocalTask, {Stage::kWaited, Stage::kAttempt, Stage::kCommit}));
   CallInfo info{nullptr, SteadyTime::max()};
   Result<TxnId> done = co_await call->Run(std::move(info));
-  call->response().SerializeToString(response);
+  CHECK(call->response().SerializeToString(response));
   co_return done;
 }
 
@@ -489,7 +489,7 @@ Task<Result<TxnId>> Driver::Run(pb::Method method, std::string request, std::str
   Finish(x.operation->stats, x.start, x.status.has_value());
   CO_TRY(co_await sources_.commit.Wait(x.txn, LevelOf(x)));
   if (!x.status) co_return Fail(x.status.error());
-  if (!x.replayed && x.serialized.empty()) x.call->response().SerializeToString(&x.serialized);
+  if (!x.replayed && x.serialized.empty()) CHECK(x.call->response().SerializeToString(&x.serialized));
   *response = std::move(x.serialized);
   co_return x.txn;
 }

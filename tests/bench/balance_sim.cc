@@ -1,6 +1,5 @@
 // Eight weeks of a cluster in some seconds: files come and go, servers are added, fail and are drained. Time is
 // simulated; placement and planner are the ones that serve. Draws how full the servers are: balance_sim OUT.svg [SEED].
-#include <fmt/core.h>
 #include <fmt/format.h>
 
 #include <algorithm>

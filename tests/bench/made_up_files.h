@@ -1,7 +1,7 @@
 // Empty files that are written straight into a new database, for benchmarks that need millions.
 #pragma once
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <leveldb/db.h>
 #include <leveldb/write_batch.h>
 #include <sys/stat.h>

@@ -1,6 +1,6 @@
 // How long a plan takes, and how much memory: planner_bench [--servers N] [--chunks N] [--copies N] [--new N] [--drain
 // N].
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/resource.h>
 
 #include <chrono>

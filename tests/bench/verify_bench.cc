@@ -1,6 +1,6 @@
 // What it costs to compare the metadata with its checksums on reads: verify_bench [--files N] [--rounds N] [--dir DIR].
 #include <fcntl.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <leveldb/db.h>
 #include <unistd.h>
 

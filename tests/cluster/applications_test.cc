@@ -40,9 +40,7 @@ class Postgres {
     server_->Wait(Milliseconds(20'000));
   }
 
-  static bool IsThere() {
-    return getpwnam("postgres") && access((std::string(kPrograms) + "initdb").c_str(), X_OK) == 0;
-  }
+  static bool IsThere() { return getpwnam("postgres") && access((Programs() + "/initdb").c_str(), X_OK) == 0; }
   // A program of it, or of the shell, as its user.
   Outcome Do(const std::string& command) const { return Run(command, 120'000); }
   std::unique_ptr<Process> Begin(const std::string& command) const {
@@ -68,10 +66,8 @@ class Postgres {
   const std::string& data() const { return data_; }
 
  private:
-  static constexpr const char* kPrograms = "/usr/lib/postgresql/15/bin/";
-  std::string Environment() const {
-    return std::string("export PATH=") + kPrograms + ":$PATH PGHOST=" + sockets_.path() + "; ";
-  }
+  static std::string Programs() { return Shell("ls -dv /usr/lib/postgresql/*/bin | tail -n 1 | tr -d '\\n'").out; }
+  std::string Environment() const { return "export PATH=" + Programs() + ":$PATH PGHOST=" + sockets_.path() + "; "; }
   Outcome Run(const std::string& command, int limit) const {
     return RunProgram({"/bin/bash", "-c", Environment() + command}, Milliseconds(limit), "/", user_->pw_uid);
   }

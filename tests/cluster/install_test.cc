@@ -34,7 +34,7 @@ TEST(Install, APackageThatOthersBuildWith) {
   // A C compiler, with pkg-config.
   const std::string in_c =
       "set -e; cd " + build + "; export PKG_CONFIG_PATH=$(dirname $(find " + root +
-      " -name shoal.pc)); run() { gcc-12 -std=c99 -pedantic -Wall -Wextra -Werror -o in_c $1 $(pkg-config "
+      " -name shoal.pc)); run() { gcc -std=c99 -pedantic -Wall -Wextra -Werror -o in_c $1 $(pkg-config "
       "--cflags --libs shoal); LD_LIBRARY_PATH=$(pkg-config --variable=libdir shoal) ./in_c " +
       cluster->config() + "; }; ";
   hello = Shell(in_c + "run " + source + "/client/examples/hello.c");
@@ -52,10 +52,10 @@ TEST(Install, APackageThatOthersBuildWith) {
   // A program that was compiled with the headers of the first release. That library's symbols had no versions, so the
   // program is linked with one that has just their names.
   Outcome old = Shell(
-      "set -e; cd " + build + "; g++-12 -std=c++23 -c -I" + source + "/tests/cluster/install/released " + source +
+      "set -e; cd " + build + "; g++ -std=c++23 -c -I" + source + "/tests/cluster/install/released " + source +
       "/tests/cluster/formats/client_v1.cc -o old.o; nm -u old.o | awk '$2 ~ /5shoal/ { print \".globl \" $2 \"\\n.type \" "
-      "$2 \", @function\\n\" $2 \":\" }' >names.s; gcc-12 -shared names.s -Wl,-soname,libshoal.so.0 -o names.so; "
-      "g++-12 old.o ./names.so -o old; LD_LIBRARY_PATH=$(dirname $(find " +
+      "$2 \", @function\\n\" $2 \":\" }' >names.s; gcc -shared names.s -Wl,-soname,libshoal.so.0 -o names.so; "
+      "g++ old.o ./names.so -o old; LD_LIBRARY_PATH=$(dirname $(find " +
       root + " -name libshoal.so.0)) ./old " + cluster->config());
   EXPECT_EQ(old.exit, 0) << old.Text();
   EXPECT_EQ(old.out, "done\n");

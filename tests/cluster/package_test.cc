@@ -41,6 +41,14 @@ TEST(Completion, VerbsFlagsValuesAndServers) {
   EXPECT_EQ(Offered("shoal status --key /etc/hostn", 3), "/etc/hostname\n");
 }
 
+// With this machine's libraries; `tools/test platforms` tries the one for older systems.
+TEST(Packages, TheArchiveRunsWhereItIsUnpackedAndNeedsWhatItClaims) {
+  TempDir place;
+  Outcome used = RunProgram({SHOAL_SOURCE "/tests/cluster/install/archive.sh", SHOAL_TEST_BUILD, place.path()});
+  EXPECT_EQ(used.exit, 0) << used.Text();
+  EXPECT_TRUE(used.out.ends_with("done\n")) << used.Text();
+}
+
 TEST(Packages, InstallStartMountRemove) {
   if (geteuid() != 0) GTEST_SKIP() << "only root can install packages";
   TempDir place;

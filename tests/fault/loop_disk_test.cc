@@ -10,8 +10,10 @@
 
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
 
 #include "common/os/files.h"
+#include "common/os/system_calls.h"
 
 namespace shoal {
 namespace {
@@ -23,10 +25,13 @@ struct Kind {
   const char* type;
   const char* mkfs;
   const char* options = "defaults";
+  int since = 0;  // Linux 6.N can mount it, also beside a copy
 };
 
 constexpr Kind kKinds[] = {
     {"Xfs", "xfs", "mkfs.xfs -q -K"},
+    {"XfsWithLargeBlocks", "xfs", "mkfs.xfs -q -K -b size=64k", "defaults", 12},
+    {"Btrfs", "btrfs", "mkfs.btrfs -q -K", "defaults", 7},
     {"Ext4", "ext4", "mkfs.ext4 -q -E nodiscard"},
     {"Ext4WithoutJournal", "ext4", "mkfs.ext4 -q -E nodiscard -O ^has_journal"},
     {"Ext4WithDataInTheJournal", "ext4", "mkfs.ext4 -q -E nodiscard", "data=journal"},
@@ -36,6 +41,7 @@ class LoopDiskTest : public testing::TestWithParam<Kind> {
  protected:
   void SetUp() override {
     if (std::string why = LoopDisk::Missing(GetParam().type); !why.empty()) GTEST_SKIP() << why;
+    if (!IsLinuxAtLeast(6, GetParam().since)) GTEST_SKIP() << "this kernel is too old";
     disk_ = std::make_unique<LoopDisk>(GetParam().mkfs, GetParam().options);
   }
   std::string Path(int i) const { return disk_->path() + "/" + std::to_string(i); }
@@ -46,6 +52,16 @@ class LoopDiskTest : public testing::TestWithParam<Kind> {
     EXPECT_TRUE(written.has_value()) << ToString(written.error());
     return std::move(*file);
   }
+  // As a chunkserver does it: file by file where syncfs is not known to be enough.
+  Status SyncAll(DiskFile& any) {
+    Status synced = any.SyncFileSystem();
+    if (synced || !IsBtrfs()) return synced;
+    for (const auto& entry : std::filesystem::recursive_directory_iterator(disk_->path())) {
+      TRY(entry.is_directory() ? files_.SyncDirectory(entry.path()) : Write(entry.path(), "")->SyncData());
+    }
+    return files_.SyncDirectory(disk_->path());
+  }
+  static bool IsBtrfs() { return GetParam().type == std::string("btrfs"); }
 
   Files& files_ = RealFiles();
   std::unique_ptr<LoopDisk> disk_;
@@ -56,11 +72,11 @@ TEST_P(LoopDiskTest, ASyncOfTheFileSystemSurvivesAPowerCut) {
   const std::string old(8192, 'o'), now(8192, 'n');
   auto any = Write(disk_->path() + "/any", "");
   for (int i = 0; i < kFiles; ++i) Write(Path(i), old);
-  ASSERT_TRUE(any->SyncFileSystem().has_value());
+  ASSERT_TRUE(SyncAll(*any).has_value());
   for (int i = 0; i < kFiles; ++i) Write(Path(i), now);
   // Now the log is clean, but the disk has none of the overwritten blocks.
   ASSERT_TRUE(Write(disk_->path() + "/synced", "")->SyncData().has_value());
-  ASSERT_TRUE(any->SyncFileSystem().has_value());
+  ASSERT_TRUE(SyncAll(*any).has_value());
   const std::string left = disk_->AfterPowerCut();
   int lost = 0;
   for (int i = 0; i < kFiles; ++i) lost += ReadSmallFile(files_, left + "/" + std::to_string(i)).value_or("") != now;
@@ -71,7 +87,7 @@ TEST_P(LoopDiskTest, SoDoNewNames) {
   ASSERT_TRUE(files_.CreateDirectory(disk_->path() + "/d").has_value());
   auto any = Write(disk_->path() + "/any", "");
   for (int i = 0; i < 20; ++i) Write(disk_->path() + "/d/" + std::to_string(i), "new");
-  ASSERT_TRUE(any->SyncFileSystem().has_value());
+  ASSERT_TRUE(SyncAll(*any).has_value());
   const std::string left = disk_->AfterPowerCut();
   for (int i = 0; i < 20; ++i) EXPECT_EQ(ReadSmallFile(files_, left + "/d/" + std::to_string(i)).value_or(""), "new");
 }
@@ -81,7 +97,7 @@ TEST_P(LoopDiskTest, SoDoDirectWritesThatWereSynced) {
   const std::string page(4096, 'p');
   auto file = Write(Path(0), page);
   ASSERT_TRUE(file->Truncate(4 << 20).has_value());
-  ASSERT_TRUE(file->SyncFileSystem().has_value());
+  ASSERT_TRUE(SyncAll(*file).has_value());
   std::string expected = page + std::string((4 << 20) - page.size(), '\0');
   for (const auto& [offset, byte] : {std::pair(1 << 20, 'a'), std::pair(3 << 20, 'b'), std::pair(3 << 19, 'c')}) {
     ASSERT_TRUE(file->WriteDirect(offset, std::vector<uint8_t>(1 << 20, byte)).has_value());
@@ -103,7 +119,7 @@ TEST_P(LoopDiskTest, WhatTheDiskSaysIsAnIoError) {
     disk_->Fail("write", 0);
     ASSERT_FALSE(synced.has_value()) << strerror(error);
     EXPECT_EQ(synced.error().code, ErrorCode::kIo) << synced.error().message;
-    if (GetParam().options == std::string("data=journal")) break;  // it is read-only from then on
+    if (GetParam().options == std::string("data=journal") || IsBtrfs()) break;  // it is read-only from then on
   }
 }
 
@@ -122,8 +138,8 @@ uint64_t PlaceOf(const std::string& path) {
 
 TEST_P(LoopDiskTest, WhatTheDiskHasIsReadAlthoughMemoryHasSomethingElse) {
   const std::string path = disk_->path() + "/large";
-  auto file = Write(path, std::string(8 << 20, 'a'));
-  ASSERT_TRUE(file->SyncFileSystem().has_value());
+  auto file = Write(path, std::string(4 << 20, 'a'));
+  ASSERT_TRUE(SyncAll(*file).has_value());
   std::vector<uint8_t> bytes(8 << 20);
   ASSERT_TRUE(file->Read(0, bytes).has_value());
   auto image = files_.Open(disk_->image(), Files::Mode::kReadWrite);
@@ -136,6 +152,10 @@ TEST_P(LoopDiskTest, WhatTheDiskHasIsReadAlthoughMemoryHasSomethingElse) {
     read = file->ReadDisk(0, piece);
     return read || read.error().code != ErrorCode::kOverloaded;
   })) << read.error().message;
+  if (IsBtrfs()) {  // it has checksums of its own
+    EXPECT_TRUE(!read && read.error().code == ErrorCode::kIo);
+    return;
+  }
   ASSERT_TRUE(read.has_value()) << read.error().message;
   EXPECT_EQ(*read, piece.size());
   EXPECT_EQ(piece[0], 'b');

@@ -73,8 +73,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const bool both = client.IsDone() && server.IsDone();
   CHECK(both || !unchanged);
   if (!both) return 0;
-  CHECK(client.handshake.sends() == server.handshake.receives());
-  CHECK(client.handshake.receives() == server.handshake.sends());
+  CHECK(client.handshake.binding() == server.handshake.binding());
   CHECK(server.handshake.peer().identity.name() == "laptop");
   return 0;
 }

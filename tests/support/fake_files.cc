@@ -111,7 +111,15 @@ class FakeFile : public DiskFile {
   Status PunchHole(uint64_t offset, uint64_t length) override {
     std::lock_guard guard(files_.mutex_);
     TRY_ASSIGN(bool goes_on, files_.Begin("punch", path_));
-    if (goes_on) Erase(offset / kPage, (offset + length) / kPage);
+    if (!goes_on) return {};
+    const uint64_t block = files_.block_bytes, end = offset + length;
+    const uint64_t first = (offset + block - 1) / block * block, last = std::max(first, end / block * block);
+    Erase(first / kPage, last / kPage);
+    for (uint64_t at = offset; block > kPage && at < end; at += kPage) {
+      if (node_->pages.contains(at / kPage)) {
+        TRY(Write(at, std::vector<uint8_t>(kPage)));
+      }
+    }
     return {};
   }
   Result<uint64_t> Size() override {
@@ -510,7 +518,7 @@ Result<FileSystemSpace> FakeFiles::Space(const std::string& path) {
   std::lock_guard guard(mutex_);
   TRY(Check("space", path));
   uint64_t used = pages_in_use_ * kPage;
-  return FileSystemSpace{capacity, capacity > used ? capacity - used : 0, 1, inodes, free_inodes};
+  return FileSystemSpace{capacity, capacity > used ? capacity - used : 0, 1, inodes, free_inodes, block_bytes};
 }
 
 Result<std::unique_ptr<DiskFile>> FakeFiles::Lock(const std::string& path) {

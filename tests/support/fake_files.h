@@ -58,6 +58,7 @@ class FakeFiles : public Files {
   std::atomic<uint64_t> capacity = 1ull << 40;  // bytes of all pages
   // What Space tells of inodes; no call fails for want of them.
   std::atomic<uint64_t> inodes = 0, free_inodes = 0;
+  std::atomic<uint64_t> block_bytes = 4096;  // a hole frees only whole ones
   uint64_t sector = 4096;           // a power cut keeps or loses each of these as a whole; below 4096, pages are torn
   std::atomic<bool> cached = true;  // false: ReadCached never has anything
   std::atomic<uint64_t> prefetched = 0;  // bytes

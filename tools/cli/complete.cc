@@ -3,6 +3,7 @@
 #include "tools/cli/complete.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdlib>

@@ -1,5 +1,6 @@
 // shoal mode [read-only|normal]: browse-only mode, while the operator works.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <nlohmann/json.hpp>
 

@@ -138,6 +138,16 @@ TEST_F(HistoryTest, AClosedFileThatIsWrittenOverIsSuspectWithoutANote) {
   EXPECT_TRUE(replica()->suspect());
 }
 
+TEST_F(HistoryTest, BytesThatARecoveryClearsStayGoneAlthoughNoSpaceWasFreed) {
+  const std::string path = disk().ReplicaPath(kChunk, kInstance);
+  ASSERT_TRUE(replica()->file->file().Write(kDataOffset + kBlockSize, std::vector<uint8_t>(kBlockSize, 'x')));
+  files_->SyncAll();
+  Start(files_->AfterPowerCut());
+  files_->block_bytes = 64 << 10;
+  ASSERT_TRUE(replica()->file->FindDoubtful());
+  EXPECT_EQ(files_->AfterPowerCut()->Content(path, kDataOffset + kBlockSize, 1), std::string(1, '\0'));
+}
+
 TEST_F(HistoryTest, ANoteThatAPowerCutHasTakenRaisesNoAlarm) {
   files_->SyncAll();
   Write("two", 2);

@@ -173,6 +173,22 @@ TEST_F(PacksTest, TheSpaceOfDroppedOnesIsGivenBack) {
   EXPECT_EQ(Read(0, 21, 0, 1).error().code, ErrorCode::kNoReplica);
 }
 
+TEST_F(PacksTest, ALargeBlockCountsAsUsedUntilItsLastReplicaGoes) {
+  constexpr uint64_t kLarge = 64 << 10, kSlot = kSlotBytes;
+  files().block_bytes = kLarge;
+  Make(1, 32);
+  for (uint64_t chunk = 1; chunk <= 32; ++chunk) ASSERT_TRUE(chunk % 8 == 0 || Drop(chunk));
+  EXPECT_TRUE(ReportsUsed(2 * kLarge + 4 * kSlot));
+  const std::string zeros(kBlockSize, '\0');
+  ASSERT_TRUE(Eventually(
+      [&] { return files().Content(In("packs")[0], uint64_t{kSlotPages} * kBlockSize, kBlockSize) == zeros; }));
+  const uint64_t before = PackBytes();
+  ASSERT_TRUE(Drop(8) && Drop(16));
+  EXPECT_TRUE(Eventually([&] { return PackBytes() == before - kLarge; })) << PackBytes();
+  EXPECT_TRUE(ReportsUsed(kLarge + 2 * kSlot));
+  EXPECT_TRUE(IsRight(24) && IsRight(32));
+}
+
 TEST_F(PacksTest, TheNextStartGivesBackWhatAKilledProcessHadNot) {
   Make(1, 8);
   Fails("punch", "packs", EMFILE);

@@ -406,10 +406,6 @@ TEST_F(ReplicaFileTest, FreedBlocksThatAPowerCutBringsBackAreCleared) {
   files_.PowerCut();
   EXPECT_TRUE(files_.Content("/r", kDataOffset + kBlockSize, zeros.size()) == zeros);
   EXPECT_TRUE(files_.Content("/r", kDataOffset, kBlockSize) == old.substr(0, kBlockSize));
-  const uint64_t before = files_.syncs();
-  file_ = std::move(*Load());
-  ASSERT_TRUE(file_->FindDoubtful().has_value());
-  EXPECT_EQ(files_.syncs(), before) << "nothing was there";
 }
 
 TEST_F(ReplicaFileTest, NothingIsLeftInFreedBlocksWhereThereAreNoHoles) {

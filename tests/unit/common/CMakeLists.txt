@@ -6,6 +6,6 @@ add_test(NAME rpc_test_encrypted COMMAND ${CMAKE_BINARY_DIR}/bin/tests/rpc_test)
 shoal_test_limits(rpc_test_encrypted 120 SHOAL_TEST_ENCRYPTED=1)
 shoal_test(rpc_overload_test SOURCES rpc_overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc LIBS shoal_common)
 shoal_test(rpc_client_key_test SOURCES rpc/client_key_test.cc LIBS shoal_common)
-shoal_test(rpc_records_test SOURCES rpc/records_test.cc LIBS shoal_common)
+shoal_test(rpc_tls_stream_test SOURCES rpc/tls_stream_test.cc LIBS shoal_common)
 shoal_test(rpc_encrypted_test SOURCES rpc/encrypted_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc
   LIBS shoal_common OpenSSL::SSL)

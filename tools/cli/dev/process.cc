@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
@@ -49,7 +50,12 @@ Result<pid_t> Spawn(const std::vector<std::string>& command, int output) {
   posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
   posix_spawn_file_actions_adddup2(&actions, output, 1);
   posix_spawn_file_actions_adddup2(&actions, output, 2);
-  posix_spawn_file_actions_addclosefrom_np(&actions, 3);  // a caller's locks and pipes don't live as long as a server
+  // A caller's locks and pipes don't live as long as a server.
+  std::error_code unlisted;
+  for (const auto& open : std::filesystem::directory_iterator("/proc/self/fd", unlisted)) {
+    if (const int fd = std::stoi(open.path().filename()); fd > STDERR_FILENO)
+      posix_spawn_file_actions_addclose(&actions, fd);
+  }
   std::vector<char*> arguments;
   for (const std::string& a : command) arguments.push_back(const_cast<char*>(a.c_str()));
   arguments.push_back(nullptr);

@@ -2,6 +2,7 @@
 #include "tools/cli/dev/stop.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <filesystem>

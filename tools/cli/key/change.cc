@@ -1,5 +1,6 @@
 // shoal key add, use, drop: a new key for a cluster that goes on working.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <functional>

@@ -2,6 +2,7 @@
 #include "metaserver/check/check.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <leveldb/db.h>
 #include <leveldb/write_batch.h>
 

@@ -1,5 +1,6 @@
 // shoal meta unknown: replicas that are kept aside, because no record knows them.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <nlohmann/json.hpp>
 

@@ -166,7 +166,7 @@ class OpenSslClient {
   }
   const int fd_;
   const std::string identity_;
-  const TrafficSecret psk_;
+  const ClusterKey::Secret psk_;
   SSL_CTX* context_;
   SSL* ssl_;
 };
@@ -205,6 +205,29 @@ TEST_F(Encrypted, IsTls13ToOpenSsl) {
   EXPECT_EQ(SSL_shutdown(client.ssl()), 0);  // ours is sent
   EXPECT_EQ(SSL_shutdown(client.ssl()), 1);  // and the server's has come
   EXPECT_TRUE(test::Eventually([&] { return clean_ends_ == 1; }));
+}
+
+TEST_F(Encrypted, AClientMayHaveOnlyTheGroupsOfFipsMode) {
+  for (const char* groups : {"P-256", "P-384:P-256"}) {  // the second is asked for another hello
+    OpenSslClient client(RawSocket(), server_context_.key, IdentityOf(pb::ROLE_CLIENT, "fips"));
+    ASSERT_EQ(SSL_set1_groups_list(client.ssl(), groups), 1);
+    ASSERT_TRUE(client.Connect()) << groups;
+    EXPECT_TRUE(client.Hello(pb::ROLE_CLIENT));
+  }
+}
+
+TEST_F(Encrypted, AChangedRecordIsNoCleanEndToItsSender) {
+  std::atomic<bool> change{false};
+  Relay relay(server_->port(), [&change](bool client, char* bytes, size_t size) {
+    if (!client && change.exchange(false)) bytes[size - 1] ^= 4;
+    return size;
+  });
+  auto c = ConnectBy(relay, client_context_);
+  ASSERT_TRUE(c);
+  change = true;
+  EXPECT_FALSE(RunOn(client_loop_, Echo(*c, "x", 0, 5s)));
+  EXPECT_TRUE(test::Eventually([&] { return clean_ends_ + other_ends_ == 1; }));
+  EXPECT_EQ(clean_ends_, 0);
 }
 
 // ---- who is refused ----

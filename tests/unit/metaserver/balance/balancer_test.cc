@@ -1,5 +1,5 @@
 // The balancer and the drain of servers, with scripted chunkservers.
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <thread>

@@ -1,0 +1,41 @@
+name: CI
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container: &debian
+      image: debian:12
+      options: --privileged --init --volume /dev:/dev --volume /tmp  # mounts, loop devices and namespaces
+    steps:
+      - run: &prepare |
+          apt-get update
+          apt-get install -y --no-install-recommends bzip2 ca-certificates git
+          git config --system --add safe.directory '*'
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: .ci/run
+
+  package:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container: *debian
+    steps:
+      - run: *prepare
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+      - run: tools/package --debian && tools/package --portable && tools/image build/packages
+      - uses: actions/upload-artifact@v4
+        with:
+          name: shoal
+          path: build/packages

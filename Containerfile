@@ -1,0 +1,13 @@
+# podman build -t shoal .      tools/image makes the same without an engine.
+FROM debian:12 AS build
+COPY . /shoal
+RUN /shoal/tools/need python && /shoal/tools/package --debian /packages
+
+FROM debian:12-slim
+RUN --mount=from=build,source=/packages,target=/packages apt-get update && \
+    apt-get install -y --no-install-recommends fuse3 etcd-server systemd-standalone-sysusers \
+        systemd-standalone-tmpfiles /packages/shoal-*.deb && \
+    rm -rf /var/lib/apt/lists/*
+COPY tools/packaging/try /usr/local/bin/shoal-try
+EXPOSE 7600 7610
+CMD ["shoal-try"]

@@ -1,0 +1,51 @@
+// PackPages: which data pages of a pack are in use, for file systems whose blocks hold several pages.
+#pragma once
+
+#include <algorithm>
+#include <bitset>
+
+#include "chunkserver/disk/slot.h"
+
+namespace shoal {
+
+// A block is given back only as a whole. Its free pages are stranded while another one is in use. A plain value.
+class PackPages {
+ public:
+  explicit PackPages(uint64_t block_bytes = kBlockSize)
+      : per_block_(static_cast<uint32_t>(std::clamp<uint64_t>(block_bytes / kBlockSize, 1, kSlotPages))) {}
+
+  // Returns by how many bytes the stranded space has grown.
+  int64_t Mark(uint32_t first, uint32_t count, bool used) {
+    const int64_t before = Stranded(first, first + count);
+    for (uint32_t page = first; page < first + count; ++page) used_[page] = used;
+    return (Stranded(first, first + count) - before) * kBlockSize;
+  }
+
+  // Widens [first, end) toward the edges of its blocks, over free pages that `may_go` admits.
+  template <typename MayGo>
+  std::pair<uint32_t, uint32_t> Widen(uint32_t first, uint32_t end, MayGo may_go) const {
+    auto is_free = [&](uint32_t page) {
+      return page >= kSlotPages && page < kPackPages && !used_[page] && may_go(page);
+    };
+    while (first % per_block_ != 0 && is_free(first - 1)) --first;
+    while (end % per_block_ != 0 && is_free(end)) ++end;
+    return {first, end};
+  }
+
+ private:
+  // Pages, in the blocks that the range touches.
+  int64_t Stranded(uint32_t first, uint32_t end) const {
+    int64_t stranded = 0;
+    for (uint32_t block = first - first % per_block_; block < end; block += per_block_) {
+      uint32_t used = 0;
+      for (uint32_t page = block; page < std::min(block + per_block_, kPackPages); ++page) used += used_[page];
+      if (used > 0) stranded += per_block_ - used;
+    }
+    return stranded;
+  }
+
+  uint32_t per_block_;
+  std::bitset<kPackPages> used_;
+};
+
+}  // namespace shoal

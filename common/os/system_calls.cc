@@ -1,0 +1,50 @@
+#include "common/os/system_calls.h"
+
+#include <sched.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <utility>
+
+namespace shoal {
+namespace {
+
+constexpr long kPidfdOpen = 434, kCloseRange = 436;  // the same on amd64 and arm64
+constexpr unsigned kCloseRangeUnshare = 2;
+constexpr rlim_t kMostDescriptors = 1 << 20;  // containers may allow a billion
+
+// close_range(2) came with Linux 5.9.
+void CloseOneByOne(int first) {
+  rlimit limit{kMostDescriptors, kMostDescriptors};
+  getrlimit(RLIMIT_NOFILE, &limit);
+  for (rlim_t fd = first; fd < std::min(limit.rlim_cur, kMostDescriptors); ++fd) syscall(SYS_close, fd);
+}
+
+}  // namespace
+
+bool IsLinuxAtLeast(int major, int minor) {
+  utsname kernel{};
+  uname(&kernel);
+  char* dot = nullptr;
+  const long first = std::strtol(kernel.release, &dot, 10);
+  const long second = *dot == '.' ? std::strtol(dot + 1, nullptr, 10) : 0;
+  return std::pair(first, second) >= std::pair<long, long>(major, minor);
+}
+
+pid_t ThreadId() { return static_cast<pid_t>(syscall(SYS_gettid)); }
+
+int OpenProcess(pid_t process) { return static_cast<int>(syscall(kPidfdOpen, process, 0)); }
+
+void CloseFrom(int first) {
+  if (syscall(kCloseRange, first, ~0U, 0) != 0) CloseOneByOne(first);
+}
+
+void CloseFromInThread(int first) {
+  if (syscall(kCloseRange, first, ~0U, kCloseRangeUnshare) != 0 && unshare(CLONE_FILES) == 0) CloseOneByOne(first);
+}
+
+}  // namespace shoal

@@ -1,0 +1,20 @@
+#!/bin/bash
+# Makes the archive of a build in an empty directory, and starts a cluster from it: archive.sh BUILD DIR
+set -euo pipefail
+packaging=$(dirname "$(realpath "$0")")/../../../tools/packaging
+fail() { echo "FAILED: $*"; exit 1; }
+cd "$2"
+
+! SHOAL_GLIBC=2.3 "$packaging/archive" "$1" . 2>refusal || fail "an archive claims too old a glibc"
+grep 'but should run with 2.3' refusal
+mkdir 'any where'
+tar -xf "$("$packaging/archive" "$1" .)" -C 'any where' --strip-components 1
+cd 'any where'
+ls include/shoal/shoal.h lib/systemd/system/shoal-metaserver.service share/man/man1/shoal.1.gz install
+! ldd bin/* | grep '=>' | grep -vE 'any where|lib(c|m|z|gcc_s|stdc\+\+)\.so' || fail "it needs these of the system"
+
+trap 'bin/shoal dev wipe >/dev/null' EXIT
+bin/shoal dev start
+cp README.md shoal-dev/mnt
+bin/shoal cat --config shoal-dev/shoal.conf shoal:/README.md | cmp - README.md
+echo done
