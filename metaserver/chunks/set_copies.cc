@@ -89,7 +89,7 @@ Task<Status> CopiesSetter::ListRuns(pb::SetCopiesResponse* response) {
   options.end = options.start.PrefixEnd();
   options.max_records = kMaxListed;
   CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
-  for (const ScannedRecord& record : found.records) response->add_runs()->ParseFromString(record.value);
+  for (const ScannedRecord& record : found.records) (void)response->add_runs()->ParseFromString(record.value);
   co_return Status();
 }
 

@@ -62,7 +62,8 @@ Result<std::vector<Address>> ClientSettings::Addresses() const {
   }
   if (!addresses.empty()) return addresses;
   auto known = ClusterKey::Load(key);  // what is wrong with it LoadKey tells
-  return known && !known->meta.empty() ? known->meta : std::vector{Address{"127.0.0.1", kMetaPort}};
+  if (known && !known->meta.empty()) return known->meta;
+  return std::vector{Address{"127.0.0.1", kMetaPort}};
 }
 
 namespace {
@@ -149,7 +150,7 @@ std::expected<std::unique_ptr<Cluster>, Failure> Cluster::Connect(const ClientSe
 
 Cluster::~Cluster() {
   Task<Status> stop = engine_->Stop(5s);  // also if it has not come to a session: it may be just about to
-  Run(std::move(stop));
+  (void)Run(std::move(stop));
   loop_.Sync([this] { engine_.reset(); });
   loop_.Stop();
 }

@@ -1,7 +1,6 @@
 // The files of this machine.
 #include <dirent.h>
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <sys/file.h>
 #include <sys/vfs.h>
 #include <sys/xattr.h>
@@ -69,8 +68,9 @@ std::string MountedCluster(const Node& node) {
   std::error_code failed;
   at = std::filesystem::canonical(node.IsLink() ? at.parent_path() / "." : at, failed);
   for (struct stat st; !failed && stat(at.c_str(), &st) == 0 && st.st_dev == node.device; at = at.parent_path()) {
+    constexpr long kFuseMagic = 0x65735546;  // in linux/magic.h only since Linux 5.17
     struct statfs system;
-    if (statfs(at.c_str(), &system) != 0 || system.f_type != FUSE_SUPER_MAGIC) break;
+    if (statfs(at.c_str(), &system) != 0 || system.f_type != kFuseMagic) break;
     const bool plain = S_ISDIR(st.st_mode) || S_ISREG(st.st_mode);
     if (const int fd = plain ? open(at.c_str(), O_RDONLY | O_CLOEXEC) : -1; fd >= 0) {
       const auto info = std::make_unique<fuse::MountInfo>();
