@@ -13,6 +13,7 @@ there() {
 
 mmdebstrap --quiet --variant apt --include fuse3 bullseye "$system"
 mknod -m 0666 "$system/dev/fuse" c 10 229
+ln -s ../proc/self/mounts "$system/etc/mtab"  # as a boot does; fusermount3 needs it
 mkdir "$system/srv/shoal"
 tar -xf shoal-*.tar.gz -C "$system/srv/shoal" --strip-components 1
 cp shoal-*.whl shoal-*.jar "$system/srv"
