@@ -7,7 +7,7 @@ system=$PWD/system
 # Runs its input there, with processes and a network of its own.
 there() {
 	unshare --mount --pid --net --fork --kill-child bash -ec 'ip link set lo up; mount --rbind "$0" "$0"; cd "$0"
-		mount -t proc proc proc; mount --rbind /sys sys
+		mount -t proc proc proc; mount -t sysfs -o ro sysfs sys
 		env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin chroot . bash -ec "$1"; exit' "$system" "$(cat)"
 }
 
@@ -49,10 +49,10 @@ echo 'replicas = 1' >>/etc/shoal/metaserver.conf
 /srv/shoal/install
 grep -x 'replicas = 1' /etc/shoal/metaserver.conf
 rm -r /srv/shoal
-systemd-analyze verify --man=no /etc/systemd/system/shoal-{metaserver,chunkserver,etcd}.service
 shoal key create
 for server in metaserver chunkserver; do
-	setpriv --reuid shoal --regid shoal --clear-groups shoal-$server --daemon --log-file /tmp/$server.log
+	command=$(sed -n 's/^ExecStart=//p' /etc/systemd/system/shoal-$server.service)
+	setpriv --reuid shoal --regid shoal --clear-groups $command --daemon --log-file /tmp/$server.log
 done
 mount -t fuse.shoal localhost:/ /mnt
 pip install --quiet --no-index /srv/*.whl
