@@ -54,7 +54,7 @@ for server in metaserver chunkserver; do
 	command=$(sed -n 's/^ExecStart=//p' /etc/systemd/system/shoal-$server.service)
 	setpriv --reuid shoal --regid shoal --clear-groups $command --daemon --log-file /tmp/$server.log
 done
-mount -t fuse.shoal localhost:/ /mnt
+mount -t fuse.shoal 127.0.0.1:/ /mnt
 pip install --quiet --no-index /srv/*.whl
 python3 -c 'import shoal
 with shoal.FileSystem().open("/python", "w") as file: file.write("python")'
