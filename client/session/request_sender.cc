@@ -51,6 +51,16 @@ void RequestSender::NewSession(uint32_t slots) {
   slot_free_.WakeAll();
 }
 
+void RequestSender::FillOpen(pb::OpenSessionRequest& request) {
+  ++told_;
+  for (const Slot* slot : opening_) {
+    if (slot->epoch != slots_.epoch()) continue;
+    pb::OpenSessionRequest::Opening* opening = request.add_opening();
+    opening->set_slot(slot->number);
+    opening->set_sequence(slot->sequence);
+  }
+}
+
 void RequestSender::Close() {
   slot_free_.WakeAll();
   early_answered_.WakeAll();
@@ -104,7 +114,10 @@ Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::Mes
   if (early) caller->set_early(early);
   if (unsynced_.Full()) co_await keep_alive_.WaitForRoom();
   Slot slot = co_await TakeSlot(method, early);
+  const bool opens = !early && HasTrait(method, kOpens);
+  if (opens) opening_.push_back(&slot);
   Result<Reply> reply = co_await Attempts(method, request, caller, kind, &slot, try_time, losses, lock_losses);
+  if (opens) std::erase(opening_, &slot);
   if (early) {
     early_.Answered(early);
     if (!early_answered_.empty()) early_answered_.WakeAll();

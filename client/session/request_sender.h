@@ -40,7 +40,8 @@ class RequestSender {
   // A lock is lost: no kUnderLock request that was made until now is sent any more.
   void LoseLock() { ++lock_losses_; }
   // An OPEN_SESSION tells what is open, and with that the opens of the requests that were made until now.
-  void OpensTold() { ++told_; }
+  // This adds those whose files the client does not know yet.
+  void FillOpen(pb::OpenSessionRequest& request);
   // The slots of the session before are void.
   void NewSession(uint32_t slots);
   uint32_t slots() const { return slots_.count(); }
@@ -66,6 +67,7 @@ class RequestSender {
   ReleaseSender& releases_;
   KeepAliveSender& keep_alive_;
   RequestSlots slots_;
+  std::vector<const Slot*> opening_;  // of requests under way that open a file
   WaitList slot_free_;
   EarlyQueue early_;
   WaitList early_answered_;

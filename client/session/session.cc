@@ -149,7 +149,7 @@ pb::OpenSessionRequest Session::OpenRequest() {
   request.set_name(context_.name);
   request.set_host(HostName());
   listener_.FillOpen(request);
-  requests_.OpensTold();
+  requests_.FillOpen(request);
   releases_.FillOpen(request);
   request.set_seen_txn(context_.txn.load());
   request.set_durable_txn(unsynced_.durable().value);

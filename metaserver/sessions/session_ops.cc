@@ -80,6 +80,11 @@ Task<Result<TxnId>> SessionOps::OpenSession(CallInfo info, const pb::OpenSession
   auto parts = parts_.extract(info.connection);
   if (parts) parts.mapped().lists.MergeFrom(request);
   const pb::OpenSessionRequest& whole = parts ? parts.mapped().lists : request;
+  for (const auto& opening : whole.opening()) {
+    CO_TRY(co_await driver_.LoadSlot(SessionId(whole.session()), opening.slot()));
+  }
+  // A newer connection may have resumed the session meanwhile, and would be closed for this one.
+  if (info.connection && info.connection->closed()) co_return Fail(ErrorCode::kUnavailable, "the connection was lost");
   CO_TRY_ASSIGN(const TxnId txn, co_await OpenWhole(std::move(info), whole, response));
   if (whole.locks_size() > 0) {
     CO_TRY(co_await TellLostLocks(SessionId(response.session()), response));
@@ -198,6 +203,13 @@ void SessionOps::CountTold(Session& session, const pb::OpenSessionRequest& reque
   // Both what the client says and what is known here: an answer to OPEN may not have reached the client yet.
   for (const auto& [inode, count] : counts) {
     for (uint32_t have = session.opens[inode]; have < count; ++have) sessions_.AddOpen(session.id, inode);
+  }
+  // Now, and not when the request is repeated: another client may delete the file in between.
+  for (const auto& opening : request.opening()) {
+    if (opening.slot() >= session.slots.size()) continue;
+    SlotState& slot = session.slots[opening.slot()];
+    if (slot.opened && slot.sequence == opening.sequence())
+      sessions_.AddOpen(session.id, std::exchange(slot.opened, InodeId()));
   }
 }
 

@@ -80,6 +80,33 @@ static InodeId OpenedBy(const pb::SlotRecord& record) {
   return InodeId(response.attr().inode());
 }
 
+SlotState* Driver::FindSlot(Session& session, uint32_t number) {
+  if (session.slots.size() <= number) session.slots.resize(number + 1);
+  SlotState& slot = session.slots[number];
+  if (slot.known) return &slot;
+  const StoreEntry* entry = sources_.store.Find(SlotKey(session.id, number));
+  if (!entry) return nullptr;
+  if (entry->record) {
+    const auto& record = static_cast<const pb::SlotRecord&>(*entry->record);
+    slot.sequence = record.sequence();
+    slot.answered = true;
+    slot.response = record.response();
+    slot.opened = OpenedBy(record);
+  }
+  slot.known = true;
+  return &slot;
+}
+
+Task<Status> Driver::LoadSlot(SessionId id, uint32_t number) {
+  for (;;) {
+    Session* session = sources_.sessions.Find(id);
+    if (!session || number >= env_.options.slots || FindSlot(*session, number)) co_return Status();
+    std::vector<ColdKey> keys;
+    keys.push_back({SlotKey(id, number), &pb::SlotRecord::default_instance()});
+    CO_TRY(co_await sources_.store.Fetch(std::move(keys)));
+  }
+}
+
 Driver::SlotStep Driver::TakeSlot(Execution& x) {
   const pb::Caller& caller = x.caller();
   Session* session = sources_.sessions.Find(SessionId(caller.session()));
@@ -91,20 +118,9 @@ Driver::SlotStep Driver::TakeSlot(Execution& x) {
     x.status = Fail(ErrorCode::kInvalidArgument, "the session has no such slot");
     return SlotStep::kDone;
   }
-  if (session->slots.size() <= caller.slot()) session->slots.resize(caller.slot() + 1);
-  SlotState& slot = session->slots[caller.slot()];
-  if (!slot.known) {
-    const StoreEntry* entry = sources_.store.Find(SlotKey(session->id, caller.slot()));
-    if (!entry) return SlotStep::kLoad;
-    if (entry->record) {
-      const auto& record = static_cast<const pb::SlotRecord&>(*entry->record);
-      slot.sequence = record.sequence();
-      slot.answered = true;
-      slot.response = record.response();
-      slot.opened = OpenedBy(record);
-    }
-    slot.known = true;
-  }
+  SlotState* found = FindSlot(*session, caller.slot());
+  if (!found) return SlotStep::kLoad;
+  SlotState& slot = *found;
   if (caller.sequence() < slot.sequence) {
     x.superseded = true;
     x.status = Fail(ErrorCode::kInvalidArgument, "the request is older than the last one of its slot");
@@ -123,6 +139,7 @@ Driver::SlotStep Driver::TakeSlot(Execution& x) {
   slot.sequence = caller.sequence();
   slot.running = true;
   slot.answered = false;
+  slot.opened = {};
   x.remembered = true;
   return SlotStep::kRun;
 }
@@ -249,9 +266,7 @@ Task<void> Driver::Drive(Execution* x) {
         if (!slot.joined) slot.joined = std::make_unique<WaitList>(env_.loop);
         co_await slot.joined->Wait();
       } else {
-        std::vector<ColdKey> keys;
-        keys.push_back({SlotKey(SessionId(caller.session()), caller.slot()), &pb::SlotRecord::default_instance()});
-        Status fetched = co_await sources_.store.Fetch(std::move(keys));
+        Status fetched = co_await LoadSlot(SessionId(caller.session()), caller.slot());
         if (!fetched) {
           x->status = fetched;
           co_return;

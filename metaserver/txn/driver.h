@@ -18,6 +18,7 @@
 #include "metaserver/txn/component.h"
 #include "metaserver/txn/environment.h"
 #include "metaserver/txn/gate.h"
+#include "metaserver/txn/session_table.h"
 #include "metaserver/txn/turns.h"
 #include "metaserver/txn/view.h"
 
@@ -93,6 +94,9 @@ class Driver final : public Component {
   Task<Result<TxnId>> ExecuteFor(const pb::Caller* caller, FunctionRef<Status(View&)> run,
                                  CommitLevel level = CommitLevel::kLogged);
 
+  // Makes a slot of Session::slots known, if there are such a session and slot.
+  Task<Status> LoadSlot(SessionId id, uint32_t number);
+
   // For tests and for the few that have a Caller but no request: as a client's request, without a network.
   // `response` gets the serialized answer. Uses the slot when caller.sequence() is not 0.
   Task<Result<TxnId>> Run(pb::Method method, std::string request, std::string* response);
@@ -165,6 +169,7 @@ class Driver final : public Component {
   void HandleRequest(Operation* operation, Request request);
   // The next step towards the slot: kRun (it is ours), kDone (the answer is there), or what to wait for.
   SlotStep TakeSlot(Execution& x);
+  SlotState* FindSlot(Session& session, uint32_t number);  // null: it must be loaded
   void LeaveSlot(Execution& x);
   bool MustWaitForTurn(const Applicant& applicant) const;
   bool IsAnsweredEarly(const pb::Caller& caller) const;

@@ -44,6 +44,23 @@ TEST(ClientSession, ARetryHasTheSameSlotAndSequence) {
   EXPECT_EQ(c.meta.sessions[1].client_uuid(), c.meta.sessions[0].client_uuid());
 }
 
+TEST(ClientSession, AResumeNamesACreationWithoutAnAnswer) {
+  FakeCluster c;
+  c.Start();
+  pb::CreateRequest first;
+  c.meta.SetHook(pb::CREATE, [&](Request& request) {
+    if (first.has_caller()) return false;
+    EXPECT_TRUE(request.Parse(first));
+    request.connection()->Close(Error{ErrorCode::kUnavailable, "the test says so"});
+    return true;
+  });
+  EXPECT_TRUE(c.Run(c.engine->Release(c.Create(O_RDWR))));
+  ASSERT_EQ(c.meta.sessions.size(), 2u);
+  ASSERT_EQ(c.meta.sessions[1].opening_size(), 1);
+  EXPECT_EQ(c.meta.sessions[1].opening(0).slot(), first.caller().slot());
+  EXPECT_EQ(c.meta.sessions[1].opening(0).sequence(), first.caller().sequence());
+}
+
 TEST(ClientSession, AResumeTellsOpenInodesAndLocks) {
   FakeCluster c;
   c.Start();

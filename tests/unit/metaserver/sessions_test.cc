@@ -127,6 +127,26 @@ TEST_F(SessionsTest, OpenFilesSurviveARestart) {
   AwaitGone(inode);
 }
 
+TEST_F(SessionsTest, AFileWhoseCreationWasNotAnsweredIsOpenAfterARestart) {
+  h.Start();
+  const uint64_t inode = fs.CreateFile(kRoot, "new", 0644, true, true)->attr().inode();
+  const uint64_t creator = h.session(), sequence = h.sequence();
+  h.CrashAndRestart();
+  pb::OpenSessionRequest resume;
+  resume.set_session(creator);
+  resume.set_client_uuid("client-1");
+  resume.add_opening()->set_sequence(sequence);
+  resume.add_opening()->set_slot(UINT32_MAX);
+  for (int time = 0; time < 2; ++time) ASSERT_TRUE(h.Call<pb::OpenSessionResponse>(pb::OPEN_SESSION, resume));
+  h.UseSession(h.OpenSession("other"));
+  ASSERT_TRUE(fs.Unlink(kRoot, "new"));
+  h.UseSession(creator, sequence - 1);
+  EXPECT_EQ(fs.CreateFile(kRoot, "new", 0644, true, true)->attr().inode(), inode);
+  EXPECT_TRUE(fs.Stat(inode));
+  fs.Release(inode);
+  AwaitGone(inode);
+}
+
 TEST_F(SessionsTest, LostLeasesStayLostUntilTheClientKnows) {
   h.Start();
   auto lost = [&] { return h.Resume("client-1", h.session()).leases_lost(); };
