@@ -1,25 +1,17 @@
 #!/bin/bash
 # Uses the archive, the wheel and the jar of DIR in a new Debian 11, which is made there: archive.sh DIR
 set -euo pipefail
+. "$(dirname "$0")/system.sh"
 cd "$1"
 system=$PWD/system
 
-# Runs its input there, with processes and a network of its own.
-there() {
-	unshare --mount --pid --net --fork --kill-child bash -ec 'ip link set lo up; mount --rbind "$0" "$0"; cd "$0"
-		mount -t proc proc proc; mount -t sysfs -o ro sysfs sys
-		env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin chroot . bash -ec "$1"; exit' "$system" "$(cat)"
-}
-
-mmdebstrap --quiet --variant apt --include fuse3 bullseye "$system"
-mknod -m 0666 "$system/dev/fuse" c 10 229
-ln -s ../proc/self/mounts "$system/etc/mtab"  # as a boot does; fusermount3 needs it
+make_system "$system" bullseye fuse3
 mkdir "$system/srv/shoal"
 tar -xf shoal-*.tar.gz -C "$system/srv/shoal" --strip-components 1
 cp shoal-*.whl shoal-*.jar "$system/srv"
 
 echo "== the archive alone, without root"
-there <<'END'
+in_system "$system" --net <<'END'
 cd /tmp
 setpriv --reuid nobody --regid nogroup --clear-groups bash -ec '
 	/srv/shoal/bin/shoal dev start
@@ -31,8 +23,10 @@ setpriv --reuid nobody --regid nogroup --clear-groups bash -ec '
 	/srv/shoal/bin/shoal dev wipe'
 END
 
-unshare --mount --pid --fork --mount-proc="$system/proc" env DEBIAN_FRONTEND=noninteractive chroot "$system" \
-	sh -c 'apt-get update && apt-get install -y --no-install-recommends systemd python3-pip openjdk-17-jre-headless' >/dev/null
+in_system "$system" >/dev/null <<'END'
+apt-get update
+DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends systemd python3-pip openjdk-17-jre-headless
+END
 cat >Hello.java <<'END'
 public class Hello {
     public static void main(String[] unused) throws Exception {
@@ -43,7 +37,7 @@ END
 javac --release 17 -d "$system/srv" Hello.java
 
 echo "== installed, with the wheel and the jar"
-there <<'END'
+in_system "$system" --net <<'END'
 /srv/shoal/install
 echo 'replicas = 1' >>/etc/shoal/metaserver.conf
 /srv/shoal/install

@@ -7,6 +7,11 @@ cd "$2"
 
 ! SHOAL_GLIBC=2.3 "$packaging/archive" "$1" . 2>refusal || fail "an archive claims too old a glibc"
 grep 'but should run with 2.3' refusal
+! SHOAL_GLIBC=2.3 SHOAL_LIBRARY=$1/client/libshoal.so.0 PYTHONPATH=$packaging/../../client/python \
+	python3 -B -c 'import build_wheel; build_wheel.build_wheel(".")' 2>refusal || fail "a wheel claims too old a glibc"
+grep 'but should run with 2.3' refusal
+! SHOAL_GLIBC=2.3 SHOAL_BUILD=$1 "$packaging/../../client/java/native" jar 2>refusal || fail "a jar claims too old a glibc"
+grep 'but should run with 2.3' refusal
 mkdir 'any where'
 tar -xf "$("$packaging/archive" "$1" .)" -C 'any where' --strip-components 1
 cd 'any where'

@@ -1,0 +1,58 @@
+#!/bin/bash
+# Cross-builds HEAD for arm64 in a new Debian 12, which is made in DIR. Runs the unit tests under qemu-user, and one
+# cluster by turns with those programs and with the ones in build/bin: arm64.sh DIR
+set -euo pipefail
+. "$(dirname "$0")/system.sh"
+system=$1/system cluster=$1/cluster
+
+# A user namespace has a binfmt_misc of its own since Linux 6.7, so this machine's stays as it is.
+emulated() {
+	local register='mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
+		cat /usr/lib/binfmt.d/qemu-aarch64.conf >/proc/sys/fs/binfmt_misc/register'
+	printf 'unshare --map-root-user --mount bash -ec %q' "$register; cd /srv/shoal; $(cat)" | in_system "$system" --net
+}
+
+# turn CLUSTER NAME: checks what earlier turns have written, and writes the same under NAME.
+turn() {
+	export SHOAL_CONFIG=$1/shoal.conf
+	build/bin/shoal dev start --dir "$1" --metaservers 3 >/dev/null
+	if [ ! -d "$1/sample" ]; then
+		cp -r docs "$1/sample"
+		head -c 70M /dev/urandom >"$1/sample/two chunks"
+	fi
+	cp -r "$1/sample" "$1/mnt/$2"
+	for written in "$1"/mnt/*; do diff -r "$1/sample" "$written"; done
+	build/bin/shoal sync "$1/mnt"
+	build/bin/shoal scrub /
+	build/bin/shoal fsck
+	build/bin/shoal dev stop --dir "$1"
+}
+native_turn() {
+	unshare --mount --pid --fork --mount-proc bash -ec "$(declare -f turn); cd ${root@Q}; turn ${cluster@Q} $1"
+}
+
+if [ ! -d "$system" ]; then
+	libraries=$(sed -n '/^\[build\]/,/^$/{/^lib\(asio\|cli11\)/b; s/^lib.*/&:arm64/p}' "$root/tools/packages" | paste -sd,)
+	make_system "$system" bookworm "g++-aarch64-linux-gnu,cmake,ninja-build,protobuf-compiler,qemu-user-static,git,fuse3,\
+python3,libasio-dev,libcli11-dev,nlohmann-json3-dev,pkgconf:arm64,libgtest-dev:arm64,libsqlite3-dev:arm64,\
+etcd-server:arm64,$libraries" --architectures amd64,arm64
+fi
+check_out "$system/srv/shoal"
+emulated <<'END'
+PKG_CONFIG=aarch64-linux-gnu-pkg-config cmake --preset release -DSHOAL_WERROR=ON -DCMAKE_SYSTEM_NAME=Linux \
+	-DCMAKE_SYSTEM_PROCESSOR=aarch64 -DCMAKE_C_COMPILER=aarch64-linux-gnu-gcc -DCMAKE_CXX_COMPILER=aarch64-linux-gnu-g++ >/dev/null
+cmake --build build -j "$(nproc)" --target shoal shoal-metaserver shoal-chunkserver shoal-etcd unit_tests
+END
+
+echo "== a cluster, by turns"
+rm -rf --one-file-system "$cluster" "$system$cluster"
+mkdir -p "$system$1"
+native_turn first
+mv "$cluster" "$system$1"
+emulated <<<"$(declare -f turn); turn ${cluster@Q} arm64"
+mv "$system$cluster" "$1"
+native_turn last
+
+echo "== the unit tests"
+emulated <<<'ctest --test-dir build -j $((2 * $(nproc) + 1)) --output-on-failure -LE "cluster|fuzz" -E loop_disk_test'
+echo "the unit tests and a cluster work on arm64, with the same stores"

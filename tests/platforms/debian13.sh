@@ -1,0 +1,15 @@
+#!/bin/bash
+# Runs the README's two commands on a clone of HEAD in a new Debian 13, which is made in DIR: debian13.sh DIR
+set -euo pipefail
+. "$(dirname "$0")/system.sh"
+
+[ -d "$1/system" ] || make_system "$1/system" trixie git
+check_out "$1/system/srv/shoal"
+in_system "$1/system" <<'END'
+cd /srv/shoal
+tools/quickstart
+grep Hello shoal-dev/mnt/hello.txt
+build/bin/shoal dev wipe
+tools/test
+END
+echo "tools/quickstart and tools/test work in Debian 13"
