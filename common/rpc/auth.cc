@@ -5,6 +5,8 @@
 #include <openssl/hmac.h>
 #include <openssl/rand.h>
 
+#include "common/rpc/tls_stream.h"
+
 namespace shoal {
 namespace rpc_internal {
 namespace {
@@ -46,6 +48,19 @@ bool SameProof(const std::string& a, const std::string& b) {
 }
 
 }  // namespace rpc_internal
+
+Status ClusterKey::CheckCrypto() {
+  Secret random, hash;
+  const std::unique_ptr<EVP_CIPHER, decltype(&EVP_CIPHER_free)> cipher(
+      EVP_CIPHER_fetch(nullptr, "AES-256-GCM", nullptr), EVP_CIPHER_free);
+  if (cipher && RAND_bytes(random.data(), sizeof random) == 1 &&
+      HMAC(EVP_sha256(), random.data(), sizeof random, random.data(), sizeof random, hash.data(), nullptr))
+    return {};
+  return Fail(ErrorCode::kNotSupported,
+              "OpenSSL has no random numbers, SHA-256 or AES-GCM: check that the providers which openssl.cnf asks for "
+              "are installed (" +
+                  rpc_internal::TakeSslError() + ")");
+}
 
 RpcContext::RpcContext() : instance(rpc_internal::MakeNonce()) {}
 

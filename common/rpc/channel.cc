@@ -29,6 +29,7 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
         attempts(l) {}
 
   EventLoop& loop;
+  EventLoop* wire_loop = &loop;
   RpcContext& context;
   const std::vector<Address> addresses;
   const Address& address;  // the first of them
@@ -99,7 +100,7 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
 
   static Task<Result<std::shared_ptr<Connection>>> Greet(std::shared_ptr<Impl> self, asio::ip::tcp::socket socket) {
     auto connection = std::make_shared<rpc_internal::ConnectionImpl>(
-        self->loop, self->context, self->dispatcher, std::move(socket), rpc_internal::ConnectionImpl::Side::kClient);
+        self->loop, self->context, self->dispatcher, std::move(socket), rpc_internal::Side::kClient, *self->wire_loop);
     self->opening = connection;
     if (self->encrypt) connection->Encrypt();
     connection->Start(nullptr);
@@ -144,6 +145,8 @@ std::shared_ptr<Connection> Channel::current() const {
 void Channel::OnConnect(std::function<Task<Status>(std::shared_ptr<Connection>)> callback) {
   impl_->on_connect = std::move(callback);
 }
+
+void Channel::UseWireLoop(EventLoop& loop) { impl_->wire_loop = &loop; }
 
 const Address& Channel::address() const { return impl_->address; }
 

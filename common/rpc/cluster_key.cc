@@ -79,6 +79,7 @@ Error KeyError(int error, const std::string& path) {
 }  // namespace
 
 Result<ClusterKey> ClusterKey::Parse(std::string_view bytes, const std::string& source) {
+  TRY(CheckCrypto());
   TRY_ASSIGN(const std::string text, SavedText(bytes, source));
   ClusterKey key;
   bool found = false;
@@ -135,6 +136,7 @@ ClusterKey ClusterKey::Random() {
 }
 
 Result<ClusterKey> ClusterKey::Create(const std::string& path) {
+  TRY(CheckCrypto());
   const ClusterKey key = Random();
   TRY(key.Save(path));
   return key;

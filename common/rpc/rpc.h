@@ -61,6 +61,8 @@ struct ClusterKey {
   static Result<ClusterKey> Load(const std::string& path);  // refuses a file that others may read
   // The text of a key file; errors call it `source`.
   static Result<ClusterKey> Parse(std::string_view text, const std::string& source);
+  // kNotSupported: OpenSSL lacks what every connection needs. Load, Parse and Create ask it; Random requires it.
+  static Status CheckCrypto();
   static ClusterKey Random();
   static Result<ClusterKey> Create(const std::string& path);  // a random one, saved
   static ClusterKey ForTest();
@@ -132,6 +134,7 @@ struct Typed {
 };
 
 class Connection;
+class LoopPool;
 
 // A request that arrived. Answer it once, on the connection's loop; one that is destroyed unanswered is
 // answered with kInternal. Lives as long as its handler needs it.
@@ -298,6 +301,8 @@ class Channel {
   std::shared_ptr<Connection> current() const;
   // Called on each new connection before Get returns it (to open a session, to register); an error closes it.
   void OnConnect(std::function<Task<Status>(std::shared_ptr<Connection>)> callback);
+  // Sockets and encryption of later connections run on this loop, which lives until they are closed. Nothing else does.
+  void UseWireLoop(EventLoop& loop);
   const Address& address() const;  // the first
   // Ends the connection, and an attempt to make one. The next Get makes another.
   void Disconnect(const Error& why);
@@ -327,6 +332,8 @@ class RpcServer {
   uint16_t port() const;
   // Called on the connection's loop for each authenticated connection.
   void OnConnection(std::function<void(const std::shared_ptr<Connection>&)> callback);
+  // Before Listen, with one loop, which owns the pool: as Channel::UseWireLoop, with the pool's loops in turn.
+  void UseWireLoops(LoopPool& pool);
   // Stops listening, closes every connection, and waits until they are gone.
   void Stop();
 

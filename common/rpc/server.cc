@@ -7,6 +7,7 @@
 #include <set>
 
 #include "common/base/log.h"
+#include "common/base/loop_pool.h"
 #include "common/os/descriptors.h"
 #include "common/rpc/connection.h"
 
@@ -56,6 +57,7 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
       : loops(std::move(l)), context(c), dispatcher(d), acceptor(loops[0]->impl().io), pause(loops[0]->impl().io) {}
 
   std::vector<EventLoop*> loops;
+  LoopPool* wire_loops = nullptr;
   RpcContext& context;
   const Dispatcher& dispatcher;
   tcp::acceptor acceptor;
@@ -153,7 +155,8 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
 
   void Take(EventLoop& loop, tcp::socket socket, const asio::ip::address& from) {
     auto connection =
-        std::make_shared<ConnectionImpl>(loop, context, &dispatcher, std::move(socket), ConnectionImpl::Side::kServer);
+        std::make_shared<ConnectionImpl>(loop, context, &dispatcher, std::move(socket), rpc_internal::Side::kServer,
+                                         wire_loops ? wire_loops->Next() : loop);
     {
       std::lock_guard lock(mutex);
       connections[connection.get()] = connection;
@@ -207,6 +210,11 @@ uint16_t RpcServer::port() const { return impl_->port; }
 
 void RpcServer::OnConnection(std::function<void(const std::shared_ptr<Connection>&)> callback) {
   impl_->on_connection = std::move(callback);
+}
+
+void RpcServer::UseWireLoops(LoopPool& pool) {
+  CHECK(impl_->loops.size() == 1);
+  impl_->wire_loops = &pool;
 }
 
 void RpcServer::Stop() {

@@ -13,6 +13,13 @@ constexpr size_t kRecordContent = SSL3_RT_MAX_PLAIN_LENGTH;
 constexpr size_t kRecordOverhead = 22;  // header, type and tag
 constexpr size_t kSmallInput = 4 << 10, kUsualInput = 32 << 10, kLargeInput = 128 << 10;
 
+// Records lie at odd addresses. For those, the `rep movsb` that glibc takes for large copies is slow on AMD's Zen 3.
+void CopyRecord(const char* from, size_t size, char* to) {
+  constexpr size_t kStep = 128;
+  for (; size >= kStep; size -= kStep, from += kStep, to += kStep) std::memcpy(to, from, kStep);
+  std::copy_n(from, size, to);
+}
+
 }  // namespace
 
 void FreeSsl::operator()(ssl_st* ssl) const { SSL_free(ssl); }
@@ -31,7 +38,7 @@ struct StreamBio {
   static int Write(BIO* bio, const char* bytes, int size) {
     TlsStream& stream = Of(bio);
     stream.Reserve(size);
-    std::copy_n(bytes, size, reinterpret_cast<char*>(stream.out_.mutable_data()) + stream.written_);
+    CopyRecord(bytes, size, reinterpret_cast<char*>(stream.out_.mutable_data()) + stream.written_);
     stream.written_ += size;
     return size;
   }
@@ -39,7 +46,8 @@ struct StreamBio {
   static int Read(BIO* bio, char* to, int size) {
     TlsStream& stream = Of(bio);
     BIO_clear_retry_flags(bio);
-    const size_t n = stream.in_.view().substr(stream.begin_, stream.end_ - stream.begin_).copy(to, size);
+    const size_t n = std::min<size_t>(stream.end_ - stream.begin_, size);
+    CopyRecord(stream.in_.view().data() + stream.begin_, n, to);
     stream.begin_ += n;
     stream.partial_ |= n > 0;
     if (n > 0) return static_cast<int>(n);

@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
 #include <regex>
 
 #include "tests/cluster/cluster.h"
@@ -49,6 +50,19 @@ TEST_F(Cli, EvictHasItsSchema) {
   auto object = nlohmann::json::parse(outcome.out, nullptr, false);
   EXPECT_EQ(object["schema"], "shoal.evict/1");
   EXPECT_EQ(object["error"]["next"], "shoal clients");
+}
+
+// As on a machine that is set to FIPS mode and lacks the provider.
+TEST_F(Cli, AnOpenSslWithoutAlgorithmsIsAnError) {
+  const std::string config = cluster_->dir() + "/openssl.cnf", key = cluster_->dir() + "/cluster.key";
+  std::ofstream(config)
+      << "openssl_conf = all\n[all]\nalg_section = which\n[which]\ndefault_properties = provider=none\n";
+  for (const std::string& command :
+       {Program("shoal") + " status --config " + cluster_->config(), Program("shoal") + " key create " + key + ".new",
+        Program("shoal-chunkserver") + " --data " + key + ".data --key " + key}) {
+    const Outcome refused = Shell("OPENSSL_CONF=" + config + " " + command);
+    EXPECT_TRUE(refused.exit > 0 && refused.exit < 128 && refused.err.contains("openssl.cnf")) << refused.Text();
+  }
 }
 
 TEST_F(Cli, EveryProgramTellsItsVersion) {

@@ -8,6 +8,7 @@
 #include <memory>
 #include <vector>
 
+#include "common/base/loop_pool.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::test {
@@ -36,6 +37,7 @@ class RpcFixture : public ::testing::Test {
     server_loop_.Start();
     client_loop_.Start();
     server_ = std::make_unique<RpcServer>(std::vector<EventLoop*>{&server_loop_}, server_context_, dispatcher_);
+    server_->UseWireLoops(server_wires_);
     if (on_connection) server_->OnConnection(std::move(on_connection));
     EXPECT_TRUE(server_->Listen({"127.0.0.1", 0}));
     MakeChannel();
@@ -44,6 +46,7 @@ class RpcFixture : public ::testing::Test {
     client_loop_.Sync([&] {
       channel_ =
           std::make_unique<Channel>(client_loop_, client_context_, Address{"127.0.0.1", server_->port()}, dispatcher);
+      channel_->UseWireLoop(client_wires_.Next());
     });
   }
   // A connection that says nothing by itself. `from`: another of this machine's addresses.
@@ -62,6 +65,8 @@ class RpcFixture : public ::testing::Test {
   }
 
   EventLoop server_loop_, client_loop_;
+  const size_t wires_ = getenv("SHOAL_TEST_THREADS") ? 2 : 0;
+  LoopPool server_wires_{server_loop_, "server-wire", wires_}, client_wires_{client_loop_, "client-wire", wires_};
   RpcContext server_context_, client_context_;
   Dispatcher dispatcher_;
   std::vector<Request> held_;

@@ -37,6 +37,7 @@ const std::map<std::string, std::string> kNoInodes = {
     {"LockRange", "start end pid"},
     {"MkdirRequest", "mode umask"},
     {"MknodRequest", "mode rdev umask"},
+    {"Opening", "slot sequence"},
     {"OpenRequest", "flags"},
     {"OpenSessionRequest", "seen_txn durable_txn kept_txn"},
     {"ReadDirRequest", "cookie max_entries max_bytes"},

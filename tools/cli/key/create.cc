@@ -59,6 +59,7 @@ int RunKeyCreate(const Arguments& arguments) {
   const bool given = std::ranges::any_of(arguments, [](const auto& word) { return word.starts_with("--meta"); });
   if (given && meta.empty()) return command.Fail(Failure::Usage("--meta: the address is missing"));
   path = AbsolutePath(path);
+  if (Status usable = ClusterKey::CheckCrypto(); !usable) return command.Fail(usable.error());
   ClusterKey key = ClusterKey::Random();
   if (Status filled = Fill(meta, plain, key); !filled) return command.Fail(Failure::Usage(filled.error().message));
   if (Status saved = key.Save(path); !saved) return command.Fail(NotSaved(saved.error(), "key create", path));

@@ -1,12 +1,10 @@
-// Encrypted connections: what stands between the socket and the frames.
+// The part of Wire that encrypts.
 #include <sys/socket.h>
 
 #include <asio/redirect_error.hpp>
 #include <asio/use_awaitable.hpp>
 
-#include "common/rpc/auth.h"
-#include "common/rpc/client_key.h"
-#include "common/rpc/connection.h"
+#include "common/rpc/wire.h"
 
 namespace shoal::rpc_internal {
 namespace {
@@ -18,7 +16,12 @@ constexpr size_t kMuch = 64 << 10;  // bytes still to come of a payload: they ar
 
 }  // namespace
 
-asio::awaitable<Status> ConnectionImpl::ShakeHands() {
+void Wire::Encrypt(const pb::PeerIdentity& self) {
+  tls_ = std::make_unique<Tls>();
+  tls_->handshake = std::make_unique<TlsHandshake>(*key_, &self);
+}
+
+asio::awaitable<Status> Wire::ShakeHands() {
   Tls& tls = *tls_;
   size_t total = 0;
   for (;;) {
@@ -28,55 +31,26 @@ asio::awaitable<Status> ConnectionImpl::ShakeHands() {
     in_begin_ = in_end_ = 0;
     SendAfterUnsent(tls.handshake->Output());
     if (done && *done) break;
-    FlushTls();
-    if (!done) co_return Fail(HandshakeError(done.error()));
+    WriteTls();
+    if (!done) co_return Fail(done.error());
     if (side_ == Side::kServer && total > kMaxTlsHello)
       co_return Fail(ErrorCode::kTooLarge, "the other end's hello is too long");
     asio::error_code error;
     in_end_ = co_await socket_.async_read_some(asio::buffer(in_.mutable_data(), in_.size()),
                                                asio::redirect_error(asio::use_awaitable, error));
-    if (error) co_return Fail(HandshakeError(EndOf(error)));
+    if (error) co_return Fail(EndOf(error));
     progress_in_ = std::chrono::steady_clock::now();
   }
-  known_ = tls.handshake->peer();
-  server_nonce_ = tls.handshake->binding();  // so a proof that goes with it is for this connection (NewKeyProof)
+  Tell([peer = tls.handshake->peer(), binding = tls.handshake->binding()](Listener& listener) {
+    listener.Secured(peer, binding);
+  });
   CO_TRY_ASSIGN(tls.stream, tls.handshake->Finish());
   tls.handshake.reset();
-  FlushTls();  // with a client's HELLO
+  WriteTls();  // with a client's HELLO
   co_return Status{};
 }
 
-Error ConnectionImpl::HandshakeError(const Error& error) const {
-  if (side_ == Side::kServer) return error;
-  if (error.code == ErrorCode::kAuthFailed) return {error.code, OtherKey()};
-  if (error.code == ErrorCode::kBadMessage)
-    return {
-        error.code,
-        "what answers at " + peer_ + " is no server of Shoal: check the address and the port (" + error.message + ")",
-        ErrorReason::kNotShoal};
-  return {error.code, "the server at " + peer_ + " did not begin an encrypted connection: " + error.message,
-          error.reason};
-}
-
-// The role and the name are those that the key was made for; what a hello says of itself is no proof.
-Status ConnectionImpl::CheckPeer(const pb::HelloRequest& hello) {
-  if (!tls_ && !key_->plain.Allow(local_host_, peer_host_)) {
-    return Fail(ErrorCode::kNotPermitted, "connections from " + peer_host_ +
-                                              " must be encrypted: upgrade Shoal there, or name the network in the key "
-                                              "files of both machines (plain = SUBNET) if it is private already");
-  }
-  if (!tls_) {
-    TRY_ASSIGN(known_, FindPeer(hello.identity(), hello.key()));
-    if (hello.identity().empty()) return {};
-  }
-  if (hello.role() != known_.identity.role())
-    return Fail(ErrorCode::kAuthFailed, "the other end is not what its key was made for");
-  if (tls_ && hello.instance() == context_.instance)
-    return Fail(ErrorCode::kAuthFailed, "somebody has sent this server its own connection back");
-  return {};
-}
-
-asio::awaitable<size_t> ConnectionImpl::ReceiveTls(uint8_t* to, size_t size, asio::error_code& error) {
+asio::awaitable<size_t> Wire::ReceiveTls(uint8_t* to, size_t size, asio::error_code& error) {
   TlsStream& reader = *tls_->stream;
   for (;;) {
     Result<size_t> opened = reader.Read(to, size);
@@ -99,14 +73,14 @@ asio::awaitable<size_t> ConnectionImpl::ReceiveTls(uint8_t* to, size_t size, asi
   }
 }
 
-void ConnectionImpl::FlushTls() {
+void Wire::WriteTls() {
   Tls& tls = *tls_;
-  while (!closed()) {
+  while (!ended_) {
     if (tls.sent == tls.sealed.size()) {
       tls.sealed = Buffer();
       tls.sent = 0;
       if (!tls.stream || out_.empty()) return;
-      if (Status sealed = Seal(); !sealed) return Shut(sealed.error(), false);
+      if (Status sealed = Seal(); !sealed) return End(sealed.error());
     }
     // What follows at once goes into the same packet (send(2), MSG_MORE).
     const int more = tls.stream && !out_.empty() ? MSG_MORE : 0;
@@ -114,17 +88,18 @@ void ConnectionImpl::FlushTls() {
                            MSG_DONTWAIT | MSG_NOSIGNAL | more);
     if (n >= 0) {
       tls.sent += static_cast<size_t>(n);
+      sealed_unsent_ = tls.sealed.size() - tls.sent;
       progress_out_ = std::chrono::steady_clock::now();
     } else if (errno == EAGAIN) {
-      return FlushWhenWritable();
+      return WriteWhenWritable();
     } else if (errno != EINTR) {
-      return Shut(ErrnoError(errno, "cannot send"), false);
+      return End(ErrnoError(errno, "cannot send"));
     }
   }
 }
 
 // Encrypts the next bytes of the frames that wait.
-Status ConnectionImpl::Seal() {
+Status Wire::Seal() {
   std::array<std::span<const uint8_t>, kSealedPieces> pieces;
   size_t count = 0, total = 0, skip = out_offset_;
   const auto has_room = [&] { return count < pieces.size() && total < kSealAtOnce; };
@@ -141,11 +116,12 @@ Status ConnectionImpl::Seal() {
   }
   TRY(tls_->stream->Write(std::span(pieces).first(count)));
   tls_->sealed = tls_->stream->TakeOutput();
+  sealed_unsent_ = tls_->sealed.size();
   DropSent(total);
   return {};
 }
 
-void ConnectionImpl::SendAfterUnsent(std::string_view bytes) {
+void Wire::SendAfterUnsent(std::string_view bytes) {
   if (bytes.empty()) return;
   Tls& tls = *tls_;
   std::string all(tls.sealed.view().substr(tls.sent));
@@ -154,7 +130,7 @@ void ConnectionImpl::SendAfterUnsent(std::string_view bytes) {
 }
 
 // A connection's last record says that it is whole, or why it is not (RFC 8446, section 6).
-void ConnectionImpl::SayGoodbye() {
+void Wire::SayGoodbye() {
   if (!tls_->stream) return;
   tls_->stream->End();
   SendAfterUnsent(tls_->stream->TakeOutput().view());

@@ -1,0 +1,289 @@
+// The part of a connection by which both ends prove the key, at its start and when the cluster changes the key.
+#include "common/base/log.h"
+#include "common/rpc/auth.h"
+#include "common/rpc/client_key.h"
+#include "common/rpc/connection.h"
+
+namespace shoal::rpc_internal {
+namespace {
+
+// Clients look for a new key each second, and then prove it.
+constexpr Duration kKeyTick = 1s, kKeyPatience = 3s;
+
+}  // namespace
+
+void ConnectionImpl::Secured(KnownPeer peer, std::string binding) {
+  encrypted_ = true;
+  known_ = std::move(peer);
+  server_nonce_ = std::move(binding);  // so a proof that goes with it is for this connection (NewKeyProof)
+}
+
+Error ConnectionImpl::HandshakeError(const Error& error) const {
+  if (side_ == Side::kServer) return error;
+  if (error.code == ErrorCode::kAuthFailed) return {error.code, OtherKey()};
+  if (error.code == ErrorCode::kBadMessage)
+    return {
+        error.code,
+        "what answers at " + peer_ + " is no server of Shoal: check the address and the port (" + error.message + ")",
+        ErrorReason::kNotShoal};
+  return {error.code, "the server at " + peer_ + " did not begin an encrypted connection: " + error.message,
+          error.reason};
+}
+
+// The role and the name are those that the key was made for; what a hello says of itself is no proof.
+Status ConnectionImpl::CheckPeer(const pb::HelloRequest& hello) {
+  if (!encrypted_ && !key_->plain.Allow(local_host_, peer_host_)) {
+    return Fail(ErrorCode::kNotPermitted, "connections from " + peer_host_ +
+                                              " must be encrypted: upgrade Shoal there, or name the network in the key "
+                                              "files of both machines (plain = SUBNET) if it is private already");
+  }
+  if (!encrypted_) {
+    TRY_ASSIGN(known_, FindPeer(hello.identity(), hello.key()));
+    if (hello.identity().empty()) return {};
+  }
+  if (hello.role() != known_.identity.role())
+    return Fail(ErrorCode::kAuthFailed, "the other end is not what its key was made for");
+  if (encrypted_ && hello.instance() == context_.instance)
+    return Fail(ErrorCode::kAuthFailed, "somebody has sent this server its own connection back");
+  return {};
+}
+
+Task<Status> ConnectionImpl::Handshake() {
+  auto self = std::static_pointer_cast<ConnectionImpl>(shared_from_this());
+  pb::HelloRequest hello;
+  hello.set_role(context_.role);
+  hello.set_name(context_.name);
+  hello.set_cluster_uuid(context_.cluster());
+  hello.set_protocol(kWireVersion);
+  hello.set_instance(context_.instance);
+  client_nonce_ = MakeNonce();
+  hello.set_nonce(client_nonce_);
+  if (!encrypted_) {
+    hello.set_identity(key_->identity);
+    if (key_->identity.empty()) hello.set_key(KeyId(key_->bytes));
+  }
+  auto greeted = co_await CallTyped<pb::HelloResponse>(self, pb::HELLO, hello, {}, kHandshakeTimeout);
+  if (!greeted) {
+    Error error = std::move(greeted).error();
+    if (error.code == ErrorCode::kAuthFailed && !encrypted_ && !key_->identity.empty())
+      error.message = OtherKey() + " (" + error.message + ")";
+    co_return Fail(std::move(error));
+  }
+  const pb::HelloResponse& answer = greeted->message;
+  if (!encrypted_) server_nonce_ = answer.nonce();
+  if (!encrypted_ &&
+      !SameProof(ServerProof(key_->bytes, client_nonce_, server_nonce_, context_.role), answer.proof())) {
+    const bool old = !key_->identity.empty() && !answer.client_keys();
+    Error error{ErrorCode::kAuthFailed,
+                old ? "the server at " + peer_ + " is of a version without client keys: upgrade it" : OtherKey()};
+    Shut(error, false);
+    co_return Fail(error);
+  }
+  peer_name_ = answer.name();
+  peer_cluster_ = answer.cluster_uuid();
+  CO_TRY(CompareClusters());  // this end may have learned its own since it said hello
+  peer_role_ = answer.role();
+  peer_has_standbys_ = answer.standbys();
+  peer_ += " (" + peer_name_ + ")";
+  if (!encrypted_) {
+    pb::ProveRequest prove;
+    prove.set_proof(ClientProof(key_->bytes, client_nonce_, server_nonce_, context_.role));
+    auto proved = co_await CallTyped<pb::ProveResponse>(self, pb::PROVE, prove, {}, kHandshakeTimeout);
+    if (!proved) co_return Fail(std::move(proved).error());
+  }
+  state_ = State::kReady;
+  if (wire_) wire_->Trust();
+  handshake_timer_.reset();
+  if (!closed() && !context_.key.file.empty()) watch_timer_ = loop_.RunAfter(kKeyTick, [this] { WatchKey(); });
+  co_return Status{};
+}
+
+void ConnectionImpl::ServeHandshake(Request request) {
+  if (request.method() == pb::HELLO && state_ == State::kHello) {
+    pb::HelloResponse response;
+    Status status = ServeHello(request, response);
+    if (status && encrypted_) status = Admit();
+    if (!status) {
+      request.AnswerError(status.error());
+      Flush();
+      return Shut(status.error(), false);
+    }
+    if (!encrypted_) {
+      state_ = State::kProve;
+      return request.Answer(response);
+    }
+    request.Answer(response);
+    return Ready();  // with the handshake before this, the other end has proved the key
+  }
+  if (request.method() == pb::PROVE && state_ == State::kProve) {
+    Status status = ServeProve(request);
+    if (status) status = Admit();
+    if (!status) {
+      request.AnswerError(status.error());
+      Flush();
+      return Shut(status.error(), false);
+    }
+    pb::ProveResponse response;
+    response.set_cluster_uuid(context_.cluster());
+    request.Answer(response);
+    return Ready();
+  }
+  Error error{ErrorCode::kAuthFailed, "a request arrived before the cluster key was proved"};
+  request.AnswerError(error);
+  Flush();
+  Shut(error, false);
+}
+
+void ConnectionImpl::Ready() {
+  peer_ += " (" + peer_name_ + ")";
+  NoteSuperseded();
+  state_ = State::kReady;
+  if (wire_) wire_->Trust();
+  handshake_timer_.reset();
+  watch_timer_ = loop_.RunAfter(kKeyTick, [this] { WatchPeerKey(); });
+  if (auto ready = std::exchange(ready_, nullptr)) ready(shared_from_this());
+}
+
+Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& response) {
+  pb::HelloRequest hello;
+  TRY(request.Parse(hello));
+  TRY(CheckPeer(hello));
+  if (hello.nonce().size() != kNonceSize) return Fail(ErrorCode::kAuthFailed, "the nonce has the wrong size");
+  peer_role_ = hello.role();
+  // What a client key was made for says nothing of the program that uses it.
+  peer_name_ = encrypted_ && !rights() ? known_.identity.name() : hello.name().substr(0, 200);
+  peer_cluster_ = hello.cluster_uuid().substr(0, 200);
+  peer_instance_ = hello.instance();
+  // One of another cluster that may have the same key is refused when it has proved that: `admit` is to hear of it.
+  // It is not told that this is a metaserver, whose incarnation it would believe.
+  if (Status same = CompareClusters(); same) {
+    response.set_role(context_.role);
+    response.set_cluster_uuid(context_.cluster());
+  } else if (!context_.admit ||
+             (!encrypted_ && hello.identity().empty() && hello.key() != 0 && hello.key() != known_.key)) {
+    return same;
+  }
+  response.set_name(context_.name);
+  response.set_protocol(kWireVersion);
+  response.set_client_keys(true);
+  response.set_standbys(context_.standbys.load(std::memory_order_relaxed));
+  client_nonce_ = hello.nonce();
+  if (encrypted_) return {};
+  server_nonce_ = MakeNonce();
+  response.set_nonce(server_nonce_);
+  response.set_proof(ServerProof(known_.secret, client_nonce_, server_nonce_, peer_role_));
+  return {};
+}
+
+Status ConnectionImpl::ServeProve(const Request& request) {
+  pb::ProveRequest prove;
+  TRY(request.Parse(prove));
+  if (!SameProof(prove.proof(), ClientProof(known_.secret, client_nonce_, server_nonce_, peer_role_))) {
+    return Fail(ErrorCode::kAuthFailed, "the other end has a different cluster key");
+  }
+  return {};
+}
+
+Status ConnectionImpl::Admit() {
+  if (context_.admit) {
+    TRY(context_.admit({peer_role_, peer_name_, peer_host_, peer_cluster_, peer_instance_, rights() != nullptr}));
+  }
+  return CompareClusters();
+}
+
+Status ConnectionImpl::CompareClusters() {
+  if (peer_cluster_.empty()) return {};
+  const std::string own = context_.cluster();
+  compares_later_ = own.empty();
+  if (own.empty() || own == peer_cluster_) return {};
+  return Fail(ErrorCode::kWrongCluster,
+              peer_name_ + " belongs to cluster " + peer_cluster_ + ", but " + context_.name + " to " + own);
+}
+
+// At a client: the server does not take its key.
+std::string ConnectionImpl::OtherKey() const {
+  if (key_->identity.empty())
+    return "the server at " + peer_ + " has a different cluster key: use the key file of its cluster";
+  return "the server at " + peer_ +
+         " does not take this client key: it is another cluster's, or was made from a key that its cluster has "
+         "replaced since. Ask its administrator for a new one (shoal key client)";
+}
+
+// Whose proof is to come: that of a client key, or of one of the cluster's own.
+Result<KnownPeer> ConnectionImpl::FindPeer(const std::string& identity, uint64_t key) const {
+  const std::shared_ptr<const ClusterKey> now = context_.current_key();
+  if (!identity.empty()) return OpenPeer(*now, identity);
+  KnownPeer peer;
+  peer.secret = SecretFor(*now, key);
+  peer.key = KeyId(peer.secret);
+  return peer;
+}
+
+// For this connection alone, also if somebody with the old key stands between two others.
+std::string ConnectionImpl::NewKeyProof(const ClusterKey::Secret& secret) const {
+  const std::string kind = encrypted_ ? "shoal new key, encrypted" : "shoal new key, plain";
+  const auto hash = KeyedHash(secret, kind + server_nonce_ + client_nonce_);
+  return {hash.begin(), hash.end()};
+}
+
+// Nobody waits for the answer: a client that is not believed is closed later, and connects again.
+void ConnectionImpl::WatchKey() {
+  context_.RefreshKey();
+  std::shared_ptr<const ClusterKey> now = context_.current_key();
+  if (now->bytes != key_->bytes) {
+    pb::ProveRequest prove;
+    prove.set_proof(NewKeyProof(now->bytes));
+    prove.set_identity(now->identity);
+    prove.set_key(KeyId(now->bytes));
+    Call(pb::PROVE, prove, {}, kHandshakeTimeout);
+  }
+  key_ = std::move(now);
+  watch_timer_ = loop_.RunAfter(kKeyTick, [this] { WatchKey(); });
+}
+
+Status ConnectionImpl::TakeNewKey(const Request& request) {
+  pb::ProveRequest prove;
+  TRY(request.Parse(prove));
+  TRY_ASSIGN(const KnownPeer peer, FindPeer(prove.identity(), prove.key()));
+  // It may do what it could before, no more and no less.
+  const bool same = peer.identity.has_rights() == known_.identity.has_rights() &&
+                    peer.identity.rights().SerializeAsString() == known_.identity.rights().SerializeAsString();
+  if (!same || !SameProof(prove.proof(), NewKeyProof(peer.secret)))
+    return Fail(ErrorCode::kAuthFailed, "this is not the key that the connection goes on with");
+  known_.secret = peer.secret;
+  known_.key = peer.key;
+  key_dropped_.reset();
+  return {};
+}
+
+void ConnectionImpl::WatchPeerKey() {
+  if (IsKeyDropped())
+    return Shut(Error{ErrorCode::kUnavailable, "the cluster has replaced the key that the other end has shown"}, false);
+  watch_timer_ = loop_.RunAfter(kKeyTick, [this] { WatchPeerKey(); });
+}
+
+bool ConnectionImpl::IsKeyDropped() {
+  context_.RefreshKey();
+  std::shared_ptr<const ClusterKey> now = context_.current_key();
+  const SteadyTime time = std::chrono::steady_clock::now();
+  if (now != key_) {
+    key_ = std::move(now);
+    const std::vector<uint64_t> ids = KeyIds(*key_);
+    const bool counts = std::ranges::find(ids, known_.key) != ids.end();
+    key_dropped_ = counts ? std::nullopt : std::optional(key_dropped_.value_or(time));
+  }
+  return key_dropped_ && time - *key_dropped_ > kKeyPatience;
+}
+
+// A metaserver that was replaced hears of it from those who know better, before they go away.
+void ConnectionImpl::NoteSuperseded() const {
+  if (context_.role != pb::ROLE_METASERVER || peer_incarnation_ <= context_.incarnation.load()) return;
+  if (context_.incarnation.load() == 0) return;  // a standby that is joining
+  static std::atomic<uint32_t> said{0};
+  if (said.exchange(peer_incarnation_) == peer_incarnation_) return;
+  LogError(
+      "{} knows incarnation {} of the metadata, but this metaserver has the older incarnation {}: it was replaced or restored elsewhere, so stop it",
+      peer_, peer_incarnation_, context_.incarnation.load());
+}
+
+}  // namespace shoal::rpc_internal

@@ -1,0 +1,271 @@
+// The part of Wire that sends, keeps the credit, and ends.
+#include "common/rpc/wire.h"
+
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#include <asio/co_spawn.hpp>
+#include <asio/detached.hpp>
+
+#include "common/base/clock.h"
+
+namespace shoal::rpc_internal {
+namespace {
+
+// A connection whose requests in work and unsent answers hold this much is not read from until some are done.
+constexpr size_t kCreditBytes = 64 << 20;
+constexpr size_t kCreditRequests = 4096;
+constexpr size_t kStrangerBytes = 16 << 10;
+// Of all connections of the process. When they hold more, the share of each is less, and so is the patience with those
+// that hold more than their share.
+constexpr size_t kMuchUnsent = 256 << 20;     // answers that were not read
+constexpr size_t kMuchReceiving = 512 << 20;  // large frames that are not here whole
+constexpr size_t kScarceUnsent = 1 << 20;     // of one connection
+constexpr Duration kPatience = 30s, kScarcePatience = 2s, kWatchTick = 1s;
+constexpr int kMaxIovecs = 64;
+// Nothing ends a connection whose other end has lost its power or its cable. So it ends when what was sent is not
+// acknowledged for so long, as do probes of one on which nothing is sent (tcp(7), TCP_USER_TIMEOUT and TCP_KEEPIDLE).
+constexpr int kUnacknowledgedMs = 8000, kProbeAfterSeconds = 10, kProbeEverySeconds = 2;
+
+std::atomic<size_t> unsent_answers{0}, receiving{0};  // bytes
+
+bool MuchUnsent() { return unsent_answers.load(std::memory_order_relaxed) > kMuchUnsent; }
+bool MuchReceiving() { return receiving.load(std::memory_order_relaxed) > kMuchReceiving; }
+
+template <int Name>
+using TcpOption = asio::detail::socket_option::integer<IPPROTO_TCP, Name>;
+
+// After an error it is closed, and the first read says so.
+asio::ip::tcp::socket MovedTo(EventLoop& loop, asio::ip::tcp::socket socket) {
+  asio::error_code error;
+  const auto protocol = socket.local_endpoint(error).protocol();
+  const int fd = socket.release(error);
+  asio::ip::tcp::socket moved(loop.impl().io);
+  moved.assign(protocol, fd, error);
+  if (error) close(fd);
+  return moved;
+}
+
+}  // namespace
+
+Wire::Wire(EventLoop& owner, EventLoop& loop, asio::ip::tcp::socket socket, Side side,
+           std::shared_ptr<const ClusterKey> key)
+    : owner_(owner),
+      loop_(loop),
+      side_(side),
+      fd_(socket.native_handle()),
+      key_(std::move(key)),
+      socket_(&loop == &owner ? std::move(socket) : MovedTo(loop, std::move(socket))),
+      credit_(loop.impl().io) {
+  asio::error_code ignored;
+  socket_.set_option(asio::ip::tcp::no_delay(true), ignored);
+  socket_.non_blocking(true, ignored);
+  socket_.set_option(asio::socket_base::keep_alive(true), ignored);
+  socket_.set_option(TcpOption<TCP_USER_TIMEOUT>(kUnacknowledgedMs), ignored);
+  socket_.set_option(TcpOption<TCP_KEEPIDLE>(kProbeAfterSeconds), ignored);
+  socket_.set_option(TcpOption<TCP_KEEPINTVL>(kProbeEverySeconds), ignored);
+}
+
+Wire::~Wire() { ReleaseLarge(); }
+
+// ---- on the owner's loop ----
+
+void Wire::Start(std::shared_ptr<Listener> listener) {
+  listener_ = listener;
+  OnLoop([this, listener = std::move(listener)] {
+    progress_in_ = progress_out_ = Now();
+    if (side_ == Side::kServer) watch_timer_ = loop_.RunAfter(kWatchTick, [this] { Watch(); });
+    asio::co_spawn(loop_.impl().io, Run(shared_from_this(), listener), asio::detached);
+  });
+}
+
+void Wire::Send(OutFrame frame) {
+  queued_total_ += frame.size;
+  if (frame.cost > 0) {
+    queued_responses_ += frame.size;
+    unsent_answers += frame.size;
+  }
+  if (apart()) {
+    gathered_.push_back(std::move(frame));
+  } else {
+    Queue(std::move(frame));
+    if (waiting_writable_) return;
+  }
+  if (std::exchange(flush_scheduled_, true)) return;
+  // Weak, as `loop_` may be gone by then.
+  owner_.impl().AtEndOfRound([weak = weak_from_this()] {
+    const std::shared_ptr<Wire> self = weak.lock();
+    if (self && std::exchange(self->flush_scheduled_, false)) self->Flush();
+  });
+}
+
+void Wire::Flush() {
+  OnLoop([this, frames = std::exchange(gathered_, {})]() mutable {
+    for (OutFrame& frame : frames) Queue(std::move(frame));
+    Write();
+  });
+}
+
+void Wire::SetParked(size_t parked) {
+  OnLoop([this, parked] {
+    parked_ = parked;
+    CheckCredit();
+  });
+}
+
+void Wire::Close() {
+  flush_scheduled_ = false;
+  OnLoop([this] {
+    ended_ = true;
+    watch_timer_.reset();
+    if (tls_) SayGoodbye();
+    asio::error_code ignored;
+    socket_.shutdown(asio::ip::tcp::socket::shutdown_both, ignored);
+    socket_.close(ignored);
+    credit_.cancel();
+    out_.clear();
+    ReleaseAnswer(queued_responses_);
+  });
+}
+
+bool Wire::IsBackedUp() const { return queued_responses_ > kCreditBytes || OverShare(); }
+
+Connection::Sent Wire::sent() const {
+  const uint64_t taken = taken_total_;
+  const uint64_t sealed = sealed_unsent_;
+  int unacknowledged = 0;  // of what the kernel has (tcp(7), SIOCOUTQ)
+  if (ioctl(fd_, SIOCOUTQ, &unacknowledged) != 0) unacknowledged = 0;
+  return {queued_total_, taken - std::min(taken, sealed + static_cast<uint64_t>(unacknowledged))};
+}
+
+// ---- the end ----
+
+void Wire::Tell(std::move_only_function<void(Listener&)> news) {
+  std::shared_ptr<Listener> listener = listener_.lock();
+  if (!listener) return;
+  if (!apart()) return news(*listener);
+  owner_.Post([listener = std::move(listener), news = std::move(news)]() mutable { news(*listener); });
+}
+
+void Wire::End(const Error& why, Ending how) {
+  if (std::exchange(ended_, true)) return;
+  HandOver();
+  Tell([why, how](Listener& listener) { listener.Ended(why, how); });
+}
+
+// Ends a connection whose other end stands in the way of others.
+void Wire::Watch() {
+  const SteadyTime now = Now();
+  const bool unsent = !out_.empty() || (tls_ && tls_->sent < tls_->sealed.size());
+  if (unsent && now - progress_out_ > (OverShare() ? kScarcePatience : kPatience))
+    return End({ErrorCode::kTimeout, "the other end does not receive answers"});
+  const bool half_frame = large_ || in_end_ > in_begin_ || (tls_ && tls_->stream && tls_->stream->partial());
+  if (half_frame && !OverCredit() && now - progress_in_ > (large_ && MuchReceiving() ? kScarcePatience : kPatience))
+    return End({ErrorCode::kTimeout, "the other end sent an incomplete frame"});
+  CheckCredit();  // others may hold less now
+  watch_timer_ = loop_.RunAfter(kWatchTick, [this] { Watch(); });
+}
+
+// ---- credit ----
+
+size_t Wire::MaxInTransit() const { return trusted_ ? kCreditBytes : kStrangerBytes; }
+
+bool Wire::OverCredit() const {
+  return request_cost_ + queued_responses_ > kCreditBytes || requests_ > kCreditRequests + parked_ || OverShare() ||
+         in_transit_ > MaxInTransit();
+}
+
+// Requests in work are no part of it: other servers' may wait for one another.
+bool Wire::OverShare() const { return queued_responses_ > kScarceUnsent && MuchUnsent(); }
+
+void Wire::CheckCredit() {
+  if (!OverCredit()) credit_.cancel();
+  if (!inbox_stalled_ || ended_ || IsBackedUp()) return;
+  inbox_stalled_ = false;
+  Tell([weak = weak_from_this()](Listener& listener) {
+    if (const std::shared_ptr<Wire> self = weak.lock()) self->DeliverInbox(listener);
+  });
+}
+
+void Wire::ReleaseAnswer(size_t bytes) {
+  queued_responses_ -= bytes;
+  unsent_answers -= bytes;
+}
+
+void Wire::HoldLarge(Large large) {
+  large_held_ = large.frame.payload.size();
+  receiving += large_held_;
+  large_ = std::move(large);
+}
+
+void Wire::ReleaseLarge() { receiving -= std::exchange(large_held_, 0); }
+
+// ---- writing ----
+
+void Wire::Queue(OutFrame frame) {
+  if (out_.empty()) progress_out_ = Now();
+  if (frame.cost > 0) {
+    request_cost_ -= frame.cost;
+    --requests_;
+    CheckCredit();
+  }
+  out_.push_back(std::move(frame));
+}
+
+void Wire::WriteWhenWritable() {
+  if (std::exchange(waiting_writable_, true)) return;
+  socket_.async_wait(asio::ip::tcp::socket::wait_write, [self = shared_from_this()](const asio::error_code& error) {
+    self->waiting_writable_ = false;
+    if (!error) self->Write();
+  });
+}
+
+void Wire::Write() {
+  if (tls_) return WriteTls();
+  while (!ended_ && !out_.empty()) {
+    iovec parts[kMaxIovecs];
+    int count = 0;
+    size_t skip = out_offset_;
+    auto add = [&](const Buffer& b) {
+      if (skip >= b.size()) {
+        skip -= b.size();
+      } else if (count < kMaxIovecs) {
+        parts[count++] = {const_cast<uint8_t*>(b.data()) + skip, b.size() - skip};
+        skip = 0;
+      }
+    };
+    for (auto frame = out_.begin(); frame != out_.end() && count < kMaxIovecs; ++frame) {
+      add(frame->head);
+      for (const Buffer& part : frame->payload) add(part);
+    }
+    msghdr message{};
+    message.msg_iov = parts;
+    message.msg_iovlen = static_cast<size_t>(count);
+    ssize_t n = sendmsg(socket_.native_handle(), &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (n >= 0) {
+      DropSent(static_cast<size_t>(n));
+    } else if (errno == EAGAIN) {
+      return WriteWhenWritable();
+    } else if (errno != EINTR) {
+      return End(ErrnoError(errno, "cannot send"));
+    }
+  }
+}
+
+void Wire::DropSent(size_t bytes) {
+  if (bytes > 0) progress_out_ = Now();
+  taken_total_ += bytes;
+  bytes += out_offset_;
+  while (!out_.empty() && bytes >= out_.front().size) {
+    bytes -= out_.front().size;
+    if (out_.front().cost > 0) ReleaseAnswer(out_.front().size);
+    out_.pop_front();
+  }
+  out_offset_ = bytes;
+  CheckCredit();
+}
+
+}  // namespace shoal::rpc_internal
