@@ -4,7 +4,7 @@ add_library(shoal_chunkserver STATIC
   replica/replica_file.cc replica/table_editor.cc replica/write_intent.cc replica/write_order.cc
   disk/disk.cc disk/disk_space.cc disk/examine.cc disk/history.cc disk/history_marks.cc disk/name_sync.cc
   disk/open_disks.cc disk/pack.cc disk/packed_file.cc disk/packs.cc disk/run_mark.cc disk/slot.cc disk/suspects.cc
-  disk/work_queue.cc
+  disk/device.cc disk/disk_meter.cc disk/disk_queue.cc disk/work_queue.cc
   store/leaving.cc store/marks.cc store/marks_compare.cc store/scrub.cc store/store.cc store/store_files.cc
   store/store_suspects.cc
   ops/copy.cc ops/drop_replica.cc ops/freeze_replica.cc ops/node.cc ops/pass_control.cc ops/read_chunk.cc

@@ -7,6 +7,7 @@
 #include "common/daemon/server_main.h"
 #include "common/daemon/version.h"
 #include "common/os/host_name.h"
+#include "common/os/processors.h"
 
 namespace shoal {
 namespace {
@@ -20,7 +21,8 @@ struct Settings : ServerSettings {
   std::vector<std::string> meta{fmt::format("127.0.0.1:{}", kMetaPort)};
   std::vector<std::string> advertise;
   uint64_t capacity = 0;
-  uint32_t loops = 1;
+  uint32_t loops = 0;
+  uint32_t disk_depth = 0;
 };
 
 void Declare(Options& options, Settings& settings) {
@@ -49,7 +51,9 @@ void Declare(Options& options, Settings& settings) {
                "HOST[:PORT]");
   options.Rate("scrub-rate", &settings.server.scrub_rate,
                "Rate per data directory at which all data is read and verified in the background (0: never)");
-  options.Number("loops", &settings.loops, "Number of network threads", 1, 64);
+  options.Number("loops", &settings.loops, "Number of network threads (0: half of the processors, at most 16)", 0, 64);
+  options.Number("disk-depth", &settings.disk_depth,
+                 "Reads and writes that each data directory's disk gets at once (0: by the kind of device)", 0, 256);
 }
 
 Result<DataDirectory> ParseDirectory(const std::string& text, uint64_t capacity) {
@@ -74,6 +78,7 @@ Status Check(Settings& settings) {
     if (Status enough = CheckCapacity(directory.capacity); !enough) {
       return Fail(enough.error().code, fmt::format("--capacity of {}: {}", directory.path, enough.error().message));
     }
+    directory.depth = settings.disk_depth;
     settings.server.directories.push_back(std::move(directory));
   }
   for (const std::string& text : settings.meta) {
@@ -96,7 +101,8 @@ Status Check(Settings& settings) {
   }
   settings.server.version = Version();
   if (settings.server.name.empty()) settings.server.name = HostName();
-  settings.server.network_loops = static_cast<int>(settings.loops);
+  settings.server.network_loops =
+      static_cast<int>(settings.loops ? settings.loops : std::clamp(UsableProcessors() / 2, 1u, 16u));
   return {};
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "chunkserver/disk/device.h"
 #include "chunkserver/disk/disk_error.h"
 #include "chunkserver/disk/run_mark.h"
 #include "common/base/log.h"
@@ -23,6 +24,10 @@ Status MakeDirectory(Files& files, const std::string& path) {
   return {};
 }
 
+uint32_t DepthOf(Files& files, const DataDirectory& directory) {
+  return directory.depth ? directory.depth : DepthOfDevice(files.Space(directory.path).value_or(FileSystemSpace()).id);
+}
+
 }  // namespace
 
 Disk::Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::unique_ptr<DiskFile> lock)
@@ -30,8 +35,9 @@ Disk::Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::
       directory_(std::move(directory)),
       reserved_bytes_(reserved_bytes),
       lock_(std::move(lock)),
-      work_(std::make_unique<WorkQueue>("disk", kWorkLimit, 1)),
-      syncs_(std::make_unique<WorkQueue>("disk-sync", kWorkLimit, 2)),
+      work_(std::make_unique<DiskQueue>(kWorkLimit, DepthOf(files, directory_), &meter_)),
+      syncs_(std::make_unique<WorkQueue>("disk-sync", kWorkLimit, std::max<size_t>(2, work_->depth()),
+                                         EventLoop::kDefaultSpin, &meter_)),
       removals_(std::make_unique<WorkQueue>("disk-remove", kWorkLimit, 1, Duration{0})),
       names_(files, path(), packs_, *removals_) {}
 
@@ -100,8 +106,7 @@ Status Disk::EndCleanly() {
 }
 
 // Whatever is wrong with that replica is found again by whoever uses it.
-void Disk::SettleLastWrite() {
-  const WriteIntent::Content& left = intent_->left_behind();
+void Disk::SettleLastWrite(const WriteIntent::Content& left) {
   if (left.changes.empty()) return;
   auto file = OpenReplica(left.chunk, left.instance, true);
   if (!file) return;  // dropped since
@@ -183,7 +188,7 @@ Result<std::vector<std::pair<ChunkId, InstanceId>>> Disk::Scan() {
   }
   TRY(packs_.Load(&found, &replaced));
   history_.Begin(found, replaced);
-  SettleLastWrite();
+  for (const WriteIntent::Content& left : intent_->left_behind()) SettleLastWrite(left);
   return found;
 }
 

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "chunkserver/disk/data_directory.h"
+#include "chunkserver/disk/disk_queue.h"
 #include "chunkserver/disk/history.h"
 #include "chunkserver/disk/name_sync.h"
 #include "chunkserver/disk/packs.h"
@@ -50,8 +51,8 @@ class Disk {
   // Its path leads to another directory than the one that was opened, or to none (blocks; on a disk thread).
   bool WasSwapped();
   History& history() { return history_; }
-  // The replica whose last write was completed by Scan.
-  const std::optional<History::Name>& settled() const { return settled_; }
+  // The replicas whose last writes were completed by Scan.
+  const std::set<History::Name>& settled() const { return settled_; }
   Run run() const { return run_; }
   // All replicas were synced, and nothing is written any more: the next start need not doubt any.
   Status EndCleanly();
@@ -72,14 +73,15 @@ class Disk {
   // Durable when it returns; the format stays.
   Status SetIdentity(DirectoryIdentity identity);
 
-  // The names of all replicas; settles the write that a killed process left. Once, before any is used. May take long.
+  // The names of all replicas; settles the writes that a killed process left. Once, before any is used. May take long.
   Result<std::vector<std::pair<ChunkId, InstanceId>>> Scan();
 
-  // Reads and writes of replicas, in order of arrival; syncs beside them, so that writes need not wait for them.
-  WorkQueue& work() const { return *work_; }
+  // Reads and writes of replicas; syncs beside them, so that writes need not wait for them.
+  DiskQueue& work() const { return *work_; }
   WorkQueue& syncs() { return *syncs_; }
   // Replicas are removed beside both, and their names made durable together.
   WorkQueue& removals() { return *removals_; }
+  const DiskMeter& meter() const { return meter_; }  // of work() and syncs()
   NameSync& names() { return names_; }
   // Finishes what is queued and ends the threads; nothing may be queued after that.
   void StopThreads();
@@ -91,7 +93,7 @@ class Disk {
   void TookInode() { free_inodes_.fetch_sub(1); }
   void AddUsed(int64_t bytes) { used_.fetch_add(bytes); }
   void AddReplicas(int64_t count) { replicas_.fetch_add(count); }
-  // What the write under way replaces; on the thread of work().
+  // What the writes under way replace.
   WriteIntent& intent() { return *intent_; }
   DirectIo& direct_io() { return direct_io_; }
   RecentMisses& misses() { return misses_; }
@@ -146,7 +148,7 @@ class Disk {
   void TryOpening();
   void Reconsider(const FileSystemSpace& space);
   void ReportShortage(pb::DiskReport* report) const;
-  void SettleLastWrite();
+  void SettleLastWrite(const WriteIntent::Content& left);
   void FindMount();
 
   Files& files_;
@@ -160,7 +162,7 @@ class Disk {
   Packs packs_{*this};
   History history_{files_, directory_.path};
   std::string mount_;
-  std::optional<History::Name> settled_;
+  std::set<History::Name> settled_;
   std::mutex identity_mutex_;  // held while that file is replaced; guards identity_
   DirectoryIdentity identity_;
 
@@ -189,7 +191,8 @@ class Disk {
   std::set<std::pair<ChunkId, InstanceId>> unreadable_;  // since one could be read
   std::deque<std::pair<SteadyTime, std::shared_ptr<Replica>>> cleanable_;
 
-  std::unique_ptr<WorkQueue> work_;
+  DiskMeter meter_{path()};
+  std::unique_ptr<DiskQueue> work_;
   std::unique_ptr<WorkQueue> syncs_;
   std::unique_ptr<WorkQueue> removals_;
   NameSync names_;

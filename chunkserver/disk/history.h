@@ -112,6 +112,8 @@ class History {
   bool stored_ = false;    // the file holds header_
   bool put_back_ = false;  // not yet told
 
+  std::mutex noting_;  // held while a LastWrite changes, as chunks share places; taken before mutex_
+
   mutable std::mutex mutex_;  // guards what follows
   std::shared_ptr<DiskFile> file_;
   std::vector<LastWrite> last_writes_;

@@ -30,6 +30,7 @@ void History::Untouch(ChunkId chunk) {
 }
 
 void History::WillWrite(const Name& name, ChunkVersion version) {
+  std::lock_guard noting(noting_);
   std::optional<LastWrite> last = LastWriteOf(name, version);
   if (!last || last->seal == 0) return;
   last->seal = 0;
@@ -40,6 +41,7 @@ void History::WillWrite(const Name& name, ChunkVersion version) {
 void History::Wrote(const Name& name, ChunkVersion version, LastWrite write) {
   write.replica = KeyOfReplica(name, version);
   write.Seal();
+  std::lock_guard noting(noting_);
   Note(name, write);
   const SteadyTime now = Now();
   std::lock_guard lock(mutex_);

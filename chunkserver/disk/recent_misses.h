@@ -2,8 +2,8 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
-#include <utility>
 
 #include "common/base/checksum.h"
 #include "common/base/ids.h"
@@ -13,7 +13,7 @@ namespace shoal {
 // A region that is missed twice within about kRemembered misses is worth reading as a whole: a database that starts
 // has its pages in memory after a few reads of each region, not after one for each page. The more data the reads are
 // spread over, the rarer that gets, so little is read in vain of what would not fit into memory anyway.
-// Owner: the Disk; on the thread of Disk::work(). No errors.
+// Owner: the Disk. Any thread. No errors.
 class RecentMisses {
  public:
   static constexpr size_t kRemembered = 1024;
@@ -21,14 +21,14 @@ class RecentMisses {
   // Notes a miss. True: it is the second one, and both are forgotten.
   bool Repeats(ChunkId chunk, uint32_t region) {
     const uint64_t name = Checksum(&region, sizeof region, chunk.value) | 1;
-    uint64_t& place = missed_[(name >> 1) % kRemembered];
-    if (std::exchange(place, name) != name) return false;
+    std::atomic<uint64_t>& place = missed_[(name >> 1) % kRemembered];
+    if (place.exchange(name) != name) return false;
     place = 0;
     return true;
   }
 
  private:
-  std::array<uint64_t, kRemembered> missed_{};
+  std::array<std::atomic<uint64_t>, kRemembered> missed_{};
 };
 
 }  // namespace shoal

@@ -2,10 +2,17 @@
 
 #include <pthread.h>
 
+#include <system_error>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+
 namespace shoal {
 
-WorkQueue::WorkQueue(std::string name, size_t limit, int threads, Duration spin) : limit_(limit), spin_(spin) {
-  for (int i = 0; i < threads; ++i) threads_.emplace_back([this, name] { Run(name); });
+WorkQueue::WorkQueue(std::string name, size_t limit, size_t threads, Duration spin, DiskMeter* meter)
+    : name_(std::move(name)), limit_(limit), spin_(spin), meter_(meter), max_threads_(threads) {
+  std::lock_guard lock(mutex_);
+  StartThread();
 }
 
 WorkQueue::~WorkQueue() { Finish(); }
@@ -13,58 +20,85 @@ WorkQueue::~WorkQueue() { Finish(); }
 void WorkQueue::Finish() {
   {
     std::lock_guard lock(mutex_);
-    stopping_ = true;
+    stopping_ = true;  // so no more are started
+    for (Worker* worker : std::exchange(asleep_, {})) {
+      worker->called = true;
+      ++searching_;
+      worker->wake.notify_one();
+    }
   }
-  wake_.notify_all();
-  for (auto& thread : threads_) thread.join();
-  threads_.clear();
-}
-
-void WorkQueue::Push(Callback work) {
-  bool wake;
-  {
-    std::lock_guard lock(mutex_);
-    queue_.push_back(std::move(work));
-    size_.fetch_add(1);
-    wake = sleepers_ > 0 && !spinning_.load();
+  for (Worker& worker : workers_) {
+    if (worker.thread.joinable()) worker.thread.join();
   }
-  if (wake) wake_.notify_one();
 }
 
-// Yields for a while; whether work came.
-bool WorkQueue::Spin(Yielder& yielder) {
-  if (spin_ == Duration::zero() || spinning_.exchange(true)) return false;
-  const bool found = yielder.Until(spin_, [this] { return size_.load() > 0; });
-  spinning_.store(false);
-  return found;
+void WorkQueue::Add(Callback work) {
+  const DiskMeter::Time now = Now();
+  std::lock_guard lock(mutex_);
+  queue_.push_back({std::move(work), now});
+  size_.fetch_add(1);
 }
 
-void WorkQueue::Run(const std::string& name) {
-  pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
+void WorkQueue::Wake() {
+  std::unique_lock lock(mutex_);
+  CallOne(lock);
+}
+
+// mutex_ is held.
+void WorkQueue::StartThread() {
+  Worker& worker = workers_.emplace_back();
+  worker.thread = std::thread([this, &worker] { Run(worker); });
+  ++searching_;
+}
+
+// One at a time, and that one calls the next: so threads are added while the others wait for the disk, and not while
+// they wait for a processor. Unlocks.
+void WorkQueue::CallOne(std::unique_lock<std::mutex>& lock) {
+  if (queue_.empty() || searching_ > 0 || stopping_) return lock.unlock();
+  if (!asleep_.empty()) {
+    Worker* worker = asleep_.back();  // its caches are warmest
+    asleep_.pop_back();
+    worker->called = true;
+    ++searching_;
+    lock.unlock();
+    return worker->wake.notify_one();
+  }
+  try {
+    if (workers_.size() < max_threads_) StartThread();
+  } catch (const std::system_error& error) {
+    workers_.pop_back();
+    max_threads_ = workers_.size();
+    LogWarning("a disk gets only {} threads ({}): raise the limit of tasks", max_threads_, error.what());
+  }
+  lock.unlock();
+}
+
+void WorkQueue::Run(Worker& self) {
+  pthread_setname_np(pthread_self(), name_.substr(0, 15).c_str());
   Yielder yielder;
   std::unique_lock lock(mutex_);
   while (true) {
-    if (!queue_.empty()) {
-      Callback work = std::move(queue_.front());
-      queue_.pop_front();
-      size_.fetch_sub(1);
-      // More work, and somebody asleep who could do it (Push may have left it to a spinner that is now busy).
-      if (!queue_.empty() && sleepers_ > 0) wake_.notify_one();
+    if (queue_.empty() && searching_ == 1 && spin_ != Duration::zero()) {
       lock.unlock();
-      work();
-      work = nullptr;
+      yielder.Until(spin_, [this] { return size_.load() > 0; });
       lock.lock();
+    }
+    --searching_;
+    if (queue_.empty()) {
+      if (stopping_) return;
+      asleep_.push_back(&self);
+      self.wake.wait(lock, [&self] { return std::exchange(self.called, false); });
       continue;
     }
-    if (stopping_) return;
-    lock.unlock();
-    bool found = Spin(yielder);
+    Queued next = std::move(queue_.front());
+    queue_.pop_front();
+    size_.fetch_sub(1);
+    CallOne(lock);
+    const DiskMeter::Time began = meter_ ? meter_->Begin() : next.since;
+    std::exchange(next.work, nullptr)();
+    if (meter_) meter_->End(next.since, began);
     lock.lock();
-    // Looked at again under the lock: Push doesn't wake anybody while spinning_ is set.
-    if (found || !queue_.empty() || stopping_) continue;
-    ++sleepers_;
-    wake_.wait(lock);
-    --sleepers_;
+    ++searching_;
   }
 }
 

@@ -86,7 +86,7 @@ Copying::Copying(EventLoop& loop, Node& node, Peers& peers, std::optional<CopySo
       max_bytes_per_second_(max_bytes_per_second) {}
 
 Task<Status> Copying::ReadOwnTable(bool verify) {
-  OnQueue read(loop_, target_->disk.work(), [&]() -> Result<std::vector<uint64_t>> {
+  OnQueue read(loop_, target_->disk.work().For(target_->chunk), [&]() -> Result<std::vector<uint64_t>> {
     std::shared_lock io(target_->io);
     TRY_ASSIGN(auto table, file_->ReadTable());
     if (verify) {
@@ -106,7 +106,7 @@ Task<Status> Copying::ReadOwnTable(bool verify) {
 Task<Status> Copying::Lose(std::vector<BlockChange> blocks) {
   still_damaged_ = blocks.size();
   if (blocks.empty()) co_return Status();
-  OnQueue lose(loop_, target_->disk.work(), [&] {
+  OnQueue lose(loop_, target_->disk.work().For(target_->chunk), [&] {
     std::unique_lock io(target_->io);
     Status lost = file_->Lose(blocks);
     Written();
@@ -293,7 +293,9 @@ Task<Status> Copying::Apply(WriteOperation write) {
       if (own_[at / kBlockSize] == 0) new_bytes += kBlockSize;
     }
   }
-  OnQueue apply(loop_, target_->disk.work(), [&]() -> Status {
+  // Writers wait for the recovery of a replica that exists.
+  const auto priority = target_->exists ? DiskQueue::Priority::kClient : DiskQueue::Priority::kBackground;
+  OnQueue apply(loop_, target_->disk.work().For(target_->chunk, priority), [&]() -> Status {
     if (new_bytes > 0) {
       TRY(target_->disk.CheckSpace(new_bytes, true));
     }

@@ -81,11 +81,12 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, ChunkVersion{});
   if (!file) co_return Fail(std::move(file).error());
   if (!KnowsOrder(*replica)) {  // else the number of its last write says what it has
-    OnQueue read(loop_, replica->disk.work(), [&] { return DigestOfTable(*replica, **file); });
+    OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] { return DigestOfTable(*replica, **file); });
     const Result<uint64_t> digest = co_await read;
     if (digest) response.set_table_digest(*digest);
   }
-  OnQueue look(loop_, replica->disk.work(), [&] { return node_.store->LastNoted(*replica, **file); });
+  OnQueue look(loop_, replica->disk.work().For(replica->chunk),
+               [&] { return node_.store->LastNoted(*replica, **file); });
   const uint64_t noted = co_await look;
   std::lock_guard lock(replica->mutex);
   if (replica->bad) co_return Fail(*replica->bad);

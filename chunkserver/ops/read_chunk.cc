@@ -69,7 +69,8 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     node_.metrics.overloaded.Add();
     co_return Fail(ErrorCode::kOverloaded, "too many requests are waiting for the disk");
   }
-  OnQueue read(loop_, replica->disk.work(), [&] {
+  const auto priority = certain ? DiskQueue::Priority::kClient : DiskQueue::Priority::kBackground;  // else for a copy
+  OnQueue read(loop_, replica->disk.work().ToRead(replica->chunk, priority), [&] {
     std::shared_lock io(replica->io);
     Result<ReadBlocks> cold = file->Read(offset, length, ReplicaFile::Wait::kYes, verify, nullptr, direct);
     const uint32_t region = RegionOf(offset / kBlockSize);
@@ -81,7 +82,7 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     node_.store->Judge(replica, blocks.error());
   }
   if (!blocks && blocks.error().code == ErrorCode::kCorrupt) {
-    OnQueue again(loop_, replica->disk.work(), [&]() -> Result<ReadBlocks> {
+    OnQueue again(loop_, replica->disk.work().For(replica->chunk), [&]() -> Result<ReadBlocks> {
       if (!node_.store->Mend(replica, *file)) return std::move(blocks);
       std::shared_lock io(replica->io);
       return file->Read(offset, length, ReplicaFile::Wait::kYes, verify);

@@ -28,7 +28,7 @@ Task<void> Service::ReadTable(Request request) {
     co_return;
   }
   pb::ReadTableResponse response;
-  OnQueue read(loop_, replica->disk.work(), [&] {
+  OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] {
     std::shared_lock io(replica->io);  // the table and the write number belong together
     auto table = (*file)->ReadTable();
     if (!table && table.error().code == ErrorCode::kCorrupt) {

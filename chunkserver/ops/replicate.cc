@@ -113,7 +113,7 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
 // The file of a copy that failed, and its space.
 Task<void> Service::Discard(std::shared_ptr<Replica> copy) {
   Disk& disk = copy->disk;
-  OnQueue clean(loop_, disk.work(), [&]() -> Status {
+  OnQueue clean(loop_, disk.work().For(copy->chunk), [&]() -> Status {
     if (copy->file) {
       if (auto bytes = copy->file->file().AllocatedBytes()) disk.AddUsed(-static_cast<int64_t>(*bytes));
     }
@@ -137,7 +137,8 @@ Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest
   auto copy = std::make_shared<Replica>(chunk, instance, **disk);
   copy->exists = false;  // until it is published
   ReplicaHeader header{chunk, instance, version, node_.store->cluster()};
-  OnQueue make(loop_, (*disk)->work(), [&] { return MakeTemporary(**disk, header); });
+  OnQueue make(loop_, (*disk)->work().For(chunk, DiskQueue::Priority::kBackground),
+               [&] { return MakeTemporary(**disk, header); });
   Result<std::shared_ptr<ReplicaFile>> file = co_await make;
   Status ok;
   pb::ReplicateResponse done;
@@ -153,7 +154,8 @@ Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest
   if (ok) {
     FAULT_POINT("copy:filled");
     ReplicaStore& store = *node_.store;
-    OnQueue publish(loop_, (*disk)->work(), [&] { return Publish(store, copy); });
+    OnQueue publish(loop_, (*disk)->work().For(chunk, DiskQueue::Priority::kBackground),
+                    [&] { return Publish(store, copy); });
     ok = co_await publish;
     if (!ok) (*disk)->Note(ok.error());
   }

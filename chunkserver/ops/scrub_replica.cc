@@ -29,7 +29,8 @@ Task<Status> Service::ScrubAll(std::shared_ptr<Replica> replica, const pb::Scrub
                                pb::ScrubReplicaResponse* response) {
   ReplicaStore& store = *node_.store;
   ChunkVersion version{message.version()};
-  OnQueue read(loop_, replica->disk.work(), [&] { return ScrubTable(store, replica, version); });
+  OnQueue read(loop_, replica->disk.work().For(replica->chunk, DiskQueue::Priority::kBackground),
+               [&] { return ScrubTable(store, replica, version); });
   Result<ScrubbedTable> table = co_await read;
   if (!table) {
     if (IsBadReplica(table.error().code)) node_.metrics.scrub_errors.Add();
@@ -43,7 +44,8 @@ Task<Status> Service::ScrubAll(std::shared_ptr<Replica> replica, const pb::Scrub
   if (message.table_only()) co_return Status();
   for (uint32_t at = table->NextPiece(0); at < kChunkSize; at = table->NextPiece(at + kMaxIo)) {
     if (stopping_) co_return Fail(ErrorCode::kUnavailable, "the chunkserver is stopping");
-    OnQueue piece(loop_, replica->disk.work(), [&] { return ScrubPiece(store, replica, version, at); });
+    OnQueue piece(loop_, replica->disk.work().For(replica->chunk, DiskQueue::Priority::kBackground),
+                  [&] { return ScrubPiece(store, replica, version, at); });
     Result<uint32_t> bytes = co_await piece;
     if (!bytes && bytes.error().code == ErrorCode::kNoReplica)
       co_return Fail(ErrorCode::kNotReady, "it was deleted meanwhile");

@@ -102,7 +102,7 @@ Task<Status> Service::EnsureLoaded(std::shared_ptr<Replica> replica) {
     if (replica->file || !replica->exists) co_return Status();
   }
   ReplicaStore& store = *node_.store;
-  OnQueue load(loop_, replica->disk.work(), [&store, &replica] { return store.Load(replica); });
+  OnQueue load(loop_, replica->disk.work().For(replica->chunk), [&store, &replica] { return store.Load(replica); });
   co_return co_await load;
 }
 

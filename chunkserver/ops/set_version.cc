@@ -59,7 +59,7 @@ OtherReplicas OthersOf(const pb::SetVersionRequest& message) {
 // bytes or the new ones, unless the block was damaged before (true: there are such).
 Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                                    const pb::SetVersionRequest& message) {
-  OnQueue find(loop_, replica->disk.work(), [&] {
+  OnQueue find(loop_, replica->disk.work().For(replica->chunk), [&] {
     std::unique_lock io(replica->io);
     return file->FindDoubtful();
   });
@@ -72,7 +72,7 @@ Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared
   size_t found = blocks->size();
   Copying copying(loop_, node_, peers_, std::nullopt, OthersOf(message), replica, file, 0);
   CO_TRY(co_await copying.Heal(&*blocks, true));
-  OnQueue accept(loop_, replica->disk.work(), [&] {
+  OnQueue accept(loop_, replica->disk.work().For(replica->chunk), [&] {
     std::unique_lock io(replica->io);
     return file->Accept(*blocks);
   });
@@ -94,7 +94,7 @@ Task<Status> Service::Heal(std::shared_ptr<Replica> replica, std::shared_ptr<Rep
   if (!blocks) co_return Fail(std::move(blocks).error());
   size_t found = blocks->size();
   CO_TRY(co_await copying.Heal(&*blocks, false));
-  OnQueue keep(loop_, replica->disk.work(), [&] { return file->KeepLost(*blocks); });
+  OnQueue keep(loop_, replica->disk.work().For(replica->chunk), [&] { return file->KeepLost(*blocks); });
   CO_TRY(co_await keep);
   node_.metrics.healed_blocks.Add(found - blocks->size());
   LogWarning("chunk {:016x}: {} blocks were damaged: {} were restored from other replicas, {} are good on none",
@@ -116,7 +116,7 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
   if (!table) co_return Fail(table.error().code, "the source's table: " + table.error().message);
   Copying copying(loop_, node_, peers_, source, OthersOf(message), replica, file, 0);
   const std::set<uint32_t> lost(message.lost_blocks().begin(), message.lost_blocks().end());
-  OnQueue note(loop_, replica->disk.work(), [&] {
+  OnQueue note(loop_, replica->disk.work().For(replica->chunk), [&] {
     replica->disk.history().WillWrite(replica->name(), file->header().version);
     return Status();
   });
@@ -144,7 +144,7 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
   }
   *whole = false;
   if (damaged) {
-    OnQueue mend(loop_, replica->disk.work(), [&]() -> Result<uint32_t> {
+    OnQueue mend(loop_, replica->disk.work().For(replica->chunk), [&]() -> Result<uint32_t> {
       std::unique_lock io(replica->io);
       // Scrubbing passes over a replica that is known to be damaged: what else has befallen it is to be seen here.
       TRY(node_.store->CheckName(*replica, file->file()));
@@ -185,7 +185,7 @@ Task<Status> Service::RaiseVersion(std::shared_ptr<Replica> replica, const pb::S
   if (again) prepared = co_await Prepare(replica, *file, message, response, &whole);
   if (!prepared) co_return prepared;
   FAULT_POINT("version-raise:levelled");
-  OnQueue raise(loop_, replica->disk.work(), [&] {
+  OnQueue raise(loop_, replica->disk.work().For(replica->chunk), [&] {
     return RaiseOnDisk(*node_.store, replica, *file, ChunkVersion{message.new_version()}, message.lease(), whole);
   });
   CO_TRY(co_await raise);

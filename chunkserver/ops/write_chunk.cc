@@ -146,7 +146,7 @@ void ApplyWrites(ReplicaStore& store, std::shared_ptr<Replica> replica) {
     if (!status) JudgeFailure(store, replica, status.error());
     Tell(ended, status, Fail(ErrorCode::kChainFailed, "an earlier write to this replica failed"));
   }
-  WorkQueue& queue = replica->disk.work();
+  const DiskQueue::Entrance queue = replica->disk.work().For(replica->chunk);
   queue.Push([&store, replica = std::move(replica)]() mutable { ApplyWrites(store, std::move(replica)); });
 }
 
@@ -225,7 +225,9 @@ Status Service::AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOp
 // Waits until the write is applied here (and synced). A write whose predecessors don't come is given up after a while.
 Task<Status> Service::FinishLocal(LocalWrite& local, SteadyTime deadline, bool sync) {
   if (local.starts)
-    local.replica->disk.work().Push([&store = *node_.store, shared = local.replica] { ApplyWrites(store, shared); });
+    local.replica->disk.work().For(local.replica->chunk).Push([&store = *node_.store, shared = local.replica] {
+      ApplyWrites(store, shared);
+    });
   if (local.admission.job) {
     std::shared_ptr<Replica> replica = local.replica;
     std::shared_ptr<WriteJob> job = local.admission.job;

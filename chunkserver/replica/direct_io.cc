@@ -1,6 +1,7 @@
 #include "chunkserver/replica/direct_io.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace shoal {
 
@@ -22,7 +23,9 @@ Status DirectIo::Write(DiskFile& file, uint64_t offset, std::span<const uint8_t>
 
 void DirectIo::Account(size_t bytes, Time began) {
   bytes_->Add(bytes);
+  std::lock_guard lock(mutex_);
   const Time now = now_();
+  began = std::max(began, std::exchange(counted_until_, now));
   const std::chrono::nanoseconds allowed(bytes * std::nano::den / kRate);
   behind_ = std::max(behind_ + (now - began) - allowed, std::chrono::nanoseconds::zero());
   if (behind_ <= kSlack) return;

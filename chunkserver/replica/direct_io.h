@@ -4,6 +4,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <mutex>
 #include <span>
 
 #include "common/base/clock.h"
@@ -14,7 +15,7 @@ namespace shoal {
 
 // The page cache costs a copy and fresh pages, which takes longer than a fast disk does. A slow disk needs it: there
 // the kernel merges requests and keeps several under way. So one that falls behind kRate is left to the page cache for
-// a while. Owner: the Disk. Read and Write on the thread of Disk::work(), the rest on any. Errors as of DiskFile.
+// a while. Owner: the Disk. Any thread; time in which several are under way counts once. Errors as of DiskFile.
 class DirectIo {
  public:
   using Time = std::chrono::steady_clock::time_point;
@@ -45,7 +46,9 @@ class DirectIo {
   Counter* bytes_ = nullptr;
   std::atomic<bool> paused_{false};
   std::atomic<Time> paused_at_{};
+  std::mutex mutex_;  // guards what follows
   std::chrono::nanoseconds behind_{0};
+  Time counted_until_{};
 };
 
 }  // namespace shoal

@@ -222,6 +222,7 @@ struct ReplicaFile::Plan {
   std::vector<BlockChange> replaced;                 // blocks that have a checksum and get another
   std::vector<uint32_t> fresh;                       // blocks that have none yet
   std::vector<ChunkRange> holes;
+  WriteIntent::Hold intent;
 };
 
 // The block as it is, verified, to be changed in part.
@@ -306,7 +307,7 @@ Status ReplicaFile::Carry(Plan& plan, WriteIntent& intent, DirectIo* direct) {
   }
   TRY(Announce(plan.table.regions()));
   if (!plan.replaced.empty()) {
-    TRY(intent.Note(header_.chunk, header_.instance, plan.replaced));
+    TRY_ASSIGN(plan.intent, intent.Note(header_.chunk, header_.instance, plan.replaced));
   }
   for (const Plan::Run& run : plan.runs) {
     const uint64_t at = kDataOffset + run.offset;

@@ -45,7 +45,7 @@ Result<std::unique_ptr<WriteIntent>> WriteIntent::Open(Files& files, const std::
   if (!file && file.error().code == ErrorCode::kNotFound) {
     file = files.Open(path, Files::Mode::kCreate);
     // Its space is taken now, so that a full disk can still be overwritten.
-    std::vector<uint8_t> zeros(32 << 10, 0);
+    std::vector<uint8_t> zeros(kSlotBytes, 0);
     if (file) {
       TRY((*file)->Write(0, zeros));
     }
@@ -53,17 +53,46 @@ Result<std::unique_ptr<WriteIntent>> WriteIntent::Open(Files& files, const std::
   if (!file) return Fail(std::move(file).error());
   std::unique_ptr<WriteIntent> intent(new WriteIntent(std::move(*file)));
   TRY_ASSIGN(uint64_t size, intent->file_->Size());
-  std::vector<uint8_t> bytes(std::min<uint64_t>(size, kHeaderBytes + uint64_t{kBlocksPerChunk} * kEntryBytes + 8));
-  TRY_ASSIGN(size_t n, intent->file_->Read(0, bytes));
-  bytes.resize(n);
-  intent->left_behind_ = Decode(bytes);
+  for (uint64_t slot = 0; slot < std::clamp<uint64_t>(size / kSlotBytes, 1, kMaxSlots); ++slot) {
+    std::vector<uint8_t> bytes(kSlotBytes);
+    TRY_ASSIGN(size_t n, intent->file_->Read(slot * kSlotBytes, bytes));
+    bytes.resize(n);
+    const Content& left = intent->left_behind_.emplace_back(Decode(bytes));
+    intent->slots_.push_back({{left.chunk, left.instance}});
+  }
   return intent;
 }
 
-Status WriteIntent::Note(ChunkId chunk, InstanceId instance, const std::vector<BlockChange>& changes) {
-  bytes_.assign(kHeaderBytes + changes.size() * kEntryBytes + 8, 0);
-  auto put = [this](size_t at, auto value) { std::memcpy(bytes_.data() + at, &value, sizeof value); };
-  std::memcpy(bytes_.data(), kMagic, 8);
+size_t WriteIntent::TakeSlot(std::pair<ChunkId, InstanceId> replica) {
+  std::unique_lock lock(mutex_);
+  for (;;) {
+    auto slot = std::ranges::find(slots_, replica, &Use::replica);
+    if (slot == slots_.end() || slot->held) slot = std::ranges::find(slots_, false, &Use::held);
+    if (slot != slots_.end()) {
+      *slot = {replica, true};
+      return static_cast<size_t>(slot - slots_.begin());
+    }
+    if (slots_.size() < kMaxSlots && file_->Write(slots_.size() * kSlotBytes, std::vector<uint8_t>(kSlotBytes))) {
+      slots_.emplace_back();
+    } else {
+      freed_.wait(lock);
+    }
+  }
+}
+
+void WriteIntent::FreeSlot::operator()(WriteIntent* intent) const {
+  std::lock_guard lock(intent->mutex_);
+  intent->slots_[slot].held = false;
+  intent->freed_.notify_one();
+}
+
+Result<WriteIntent::Hold> WriteIntent::Note(ChunkId chunk, InstanceId instance,
+                                            const std::vector<BlockChange>& changes) {
+  std::vector<uint8_t> bytes(kHeaderBytes + changes.size() * kEntryBytes + 8);
+  // A frame's payload has at most 1,024 blocks, and each of 256 segments adds at most two.
+  if (bytes.size() > kSlotBytes) return Fail(ErrorCode::kTooLarge, "a write replaces too many blocks");
+  auto put = [&bytes](size_t at, auto value) { std::memcpy(bytes.data() + at, &value, sizeof value); };
+  std::memcpy(bytes.data(), kMagic, 8);
   put(8, kIntentFormat);
   put(12, static_cast<uint32_t>(changes.size()));
   put(16, chunk.value);
@@ -74,8 +103,11 @@ Status WriteIntent::Note(ChunkId chunk, InstanceId instance, const std::vector<B
     put(at + 8, change.checksum);
     at += kEntryBytes;
   }
-  put(at, Checksum(bytes_.data(), at));
-  return file_->Write(0, bytes_);
+  put(at, Checksum(bytes.data(), at));
+  const size_t slot = TakeSlot({chunk, instance});
+  Hold hold(this, {slot});
+  TRY(file_->Write(slot * kSlotBytes, bytes));
+  return hold;
 }
 
 }  // namespace shoal

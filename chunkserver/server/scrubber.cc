@@ -189,12 +189,14 @@ Task<void> Scrubber::ScrubOne(Run* run, ChunkId chunk, InstanceId instance) {
 Task<Status> Scrubber::ScrubData(Run* run, std::shared_ptr<Replica> replica) {
   ReplicaStore& store = *node_.store;
   co_await Pace(run, 0);
-  OnQueue read(loop_, run->disk.work(), [&] { return ScrubTable(store, replica, ChunkVersion{}); });
+  OnQueue read(loop_, run->disk.work().For(replica->chunk, DiskQueue::Priority::kBackground),
+               [&] { return ScrubTable(store, replica, ChunkVersion{}); });
   Result<ScrubbedTable> table = co_await read;
   if (!table) co_return Fail(std::move(table).error());
   co_await Pace(run, kDataOffset / 2);
   for (uint32_t at = table->NextPiece(0); at < kChunkSize && !stopping_; at = table->NextPiece(at + kMaxIo)) {
-    OnQueue piece(loop_, run->disk.work(), [&] { return ScrubPiece(store, replica, ChunkVersion{}, at); });
+    OnQueue piece(loop_, run->disk.work().For(replica->chunk, DiskQueue::Priority::kBackground),
+                  [&] { return ScrubPiece(store, replica, ChunkVersion{}, at); });
     Result<uint32_t> bytes = co_await piece;
     if (!bytes) co_return Fail(std::move(bytes).error());
     node_.metrics.scrubbed_bytes.Add(*bytes);
@@ -207,7 +209,8 @@ Task<Status> Scrubber::ScrubData(Run* run, std::shared_ptr<Replica> replica) {
 Task<void> Scrubber::Pace(Run* run, uint64_t bytes) {
   uint64_t rate = rate_;
   if (bytes > 0 && rate > 0) co_await Nap(run, std::chrono::nanoseconds(bytes * 1'000'000'000ull / rate));
-  for (int i = 0; i < kYields && run->disk.work().size() > 0 && !stopping_; ++i) co_await Nap(run, kYield);
+  for (int i = 0; i < kYields && run->disk.work().size() > run->disk.work().depth() / 2 && !stopping_; ++i)
+    co_await Nap(run, kYield);
 }
 
 Task<void> Scrubber::CheckNames(Run* run, uint64_t bucket) {

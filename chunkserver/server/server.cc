@@ -16,6 +16,7 @@
 #include "common/os/files.h"
 #include "common/os/host_name.h"
 #include "common/proto/control.pb.h"
+#include "common/rpc/ping.h"
 
 namespace shoal {
 
@@ -94,6 +95,19 @@ Status ChunkServer::Impl::OpenStore() {
   return {};
 }
 
+static void AddDisks(const ReplicaStore& store, pb::ProcessLoad* load) {
+  for (const auto& disk : store.disks()) {
+    const DiskMeter::Totals totals = disk->meter().totals();
+    pb::ProcessLoad::Disk* one = load->add_disks();
+    one->set_path(disk->path());
+    one->set_depth(static_cast<uint32_t>(disk->work().depth()));
+    one->set_requests(totals.requests);
+    one->set_waited_ns(totals.waited / 1ns);
+    one->set_worked_ns(totals.worked / 1ns);
+    one->set_busy_ns(totals.busy / 1ns);
+  }
+}
+
 void ChunkServer::Impl::MakeLoops() {
   int network = std::max(1, options_.network_loops);
   std::vector<Service*> services;
@@ -103,8 +117,9 @@ void ChunkServer::Impl::MakeLoops() {
     services.push_back(services_.back().get());
   }
   Service::Register(dispatcher_, services);
-  dispatcher_.On(pb::PING, [uuid = identity_.server_uuid](Request request) {
-    pb::PingResponse response;
+  dispatcher_.On(pb::PING, [this, uuid = identity_.server_uuid](Request request) {
+    pb::PingResponse response = PingResponseFor(request);
+    if (response.has_load()) AddDisks(*node_.store, response.mutable_load());
     response.set_server_uuid(uuid);
     request.Answer(response);
   });
@@ -233,6 +248,10 @@ void ChunkServer::Impl::AddGauges() {
     add("shoal_chunkserver_replicas", "Replicas", [](const pb::DiskReport& r) { return r.replicas(); });
     add("shoal_chunkserver_disk_failed", "1 if the disk has failed",
         [](const pb::DiskReport& r) { return r.failed(); });
+    add("shoal_chunkserver_disk_depth", "Reads and writes that the disk gets at once, at most",
+        [raw](const pb::DiskReport&) { return raw->work().depth(); });
+    add("shoal_chunkserver_disk_requests", "Reads and writes that are at the disk or wait for it",
+        [raw](const pb::DiskReport&) { return raw->work().size(); });
   }
   for (size_t i = 0; i < node_.store->disks().size(); ++i) {
     std::string label = Label("directory", node_.store->disks()[i]->path());

@@ -60,7 +60,7 @@ void ReplicaStore::Suspect(const Replica& replica) {
 uint64_t ReplicaStore::LastNoted(Replica& replica, ReplicaFile& file) {
   std::shared_lock io(replica.io);
   const std::optional<LastWrite> last = replica.disk.history().LastWriteOf(replica.name(), file.header().version);
-  const bool shown = last && (file.Shows(*last).value_or(false) || replica.disk.settled() == replica.name());
+  const bool shown = last && (file.Shows(*last).value_or(false) || replica.disk.settled().contains(replica.name()));
   if (file.overwritten()) Suspect(replica);
   return shown ? last->number : 0;
 }

@@ -42,12 +42,12 @@ void CheckIntent(std::string bytes, bool sealed) {
   Put(files, kIntent, bytes);
   auto intent = WriteIntent::Open(files, kIntent);
   CHECK(intent);
-  const WriteIntent::Content found = (*intent)->left_behind();
+  const WriteIntent::Content found = (*intent)->left_behind()[0];
   CHECK(found.changes.size() <= kBlocksPerChunk && found.changes.size() * 16 <= bytes.size());
   CHECK((*intent)->Note(found.chunk, found.instance, found.changes));
   auto again = WriteIntent::Open(files, kIntent);
-  CHECK(again && (*again)->left_behind().chunk == found.chunk &&
-        (*again)->left_behind().changes.size() == found.changes.size());
+  CHECK(again && (*again)->left_behind()[0].chunk == found.chunk &&
+        (*again)->left_behind()[0].changes.size() == found.changes.size());
 }
 
 }  // namespace

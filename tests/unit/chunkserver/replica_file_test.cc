@@ -495,9 +495,9 @@ TEST_F(ReplicaFileTest, ALostBlockIsNotWhatWasWrittenThereBefore) {
   Apply(Data(0, Pattern(kBlockSize, 4)));
   ASSERT_TRUE(file_->Lose({{0, BlockChecksum(missed.data(), missed.size())}}).has_value());
   auto left = std::move(*WriteIntent::Open(files_, "/intent"));
-  ASSERT_EQ(left->left_behind().changes.size(), 1u);
+  ASSERT_EQ(left->left_behind()[0].changes.size(), 1u);
   file_ = std::move(*Load());
-  EXPECT_EQ(*file_->Settle(left->left_behind().changes), 0u);
+  EXPECT_EQ(*file_->Settle(left->left_behind()[0].changes), 0u);
   EXPECT_FALSE(file_->Read(0, kBlockSize, ReplicaFile::Wait::kYes, true).has_value());
   EXPECT_EQ(Read(kBlockSize, kBlockSize), bytes.substr(kBlockSize));
 }
@@ -556,8 +556,8 @@ TEST_F(ReplicaFileTest, KilledInTheMiddleOfAWrite) {
       auto intent = WriteIntent::Open(files_, "/intent");
       ASSERT_TRUE(intent.has_value());
       file_ = std::move(*Load());
-      if ((*intent)->left_behind().chunk) {
-        ASSERT_TRUE(file_->Settle((*intent)->left_behind().changes).has_value());
+      if ((*intent)->left_behind()[0].chunk) {
+        ASSERT_TRUE(file_->Settle((*intent)->left_behind()[0].changes).has_value());
       }
       intent_ = std::move(*intent);
       std::string expected = old;

@@ -1,0 +1,35 @@
+#include "chunkserver/disk/device.h"
+
+#include <fmt/format.h>
+#include <sys/sysmacros.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <vector>
+
+namespace shoal {
+
+uint32_t DepthOfDevice(uint64_t device, const std::string& sysfs) {
+  namespace fs = std::filesystem;
+  std::vector<fs::path> left{fmt::format("{}/dev/block/{}:{}", sysfs, major(device), minor(device))};
+  uint32_t depth = 0;
+  while (!left.empty()) {
+    std::error_code error;
+    fs::path disk = fs::canonical(left.back(), error);
+    left.pop_back();
+    if (error) return kUnknownDepth;
+    if (fs::exists(disk / "partition", error)) disk = disk.parent_path();
+    const size_t before = left.size();
+    for (fs::directory_iterator part(disk / "slaves", error), end; part != end; part.increment(error))
+      left.push_back(part->path());
+    if (left.size() > before) continue;
+    bool rotational = false;
+    std::ifstream(disk / "queue/rotational") >> rotational;
+    // A virtio disk says that it spins, whatever is behind it.
+    depth += rotational && !disk.string().contains("/virtio") ? kSpinningDepth : kSolidDepth;
+  }
+  return std::min(depth, kSolidDepth);
+}
+
+}  // namespace shoal

@@ -1,0 +1,168 @@
+#include "chunkserver/disk/disk_queue.h"
+
+#include <gtest/gtest.h>
+#include <sys/sysmacros.h>
+
+#include <filesystem>
+#include <fstream>
+
+#include "chunkserver/disk/device.h"
+#include "chunkserver/replica/write_intent.h"
+#include "tests/support/eventually.h"
+#include "tests/support/fake_files.h"
+#include "tests/support/temp_dir.h"
+
+namespace shoal {
+namespace {
+
+// Requests that stay at the disk until the test lets them go.
+class DiskQueueTest : public testing::Test {
+ protected:
+  static constexpr int kDepth = 16;
+  ~DiskQueueTest() override { Release(); }
+  void Hold(DiskQueue::Entrance entrance) {
+    entrance.Push([this] {
+      ++begun_;
+      released_.wait(false);
+    });
+  }
+  void Release() {
+    released_ = true;
+    released_.notify_all();
+  }
+  // A later request of another chunk has run, so all that could begin have been given a thread.
+  void ExpectBegun(int count) {
+    std::packaged_task<void()> later([] {});
+    const std::future<void> ran = later.get_future();
+    queue_.For(ChunkId{1000}).Push(std::move(later));
+    ASSERT_EQ(ran.wait_for(30s), std::future_status::ready);
+    EXPECT_TRUE(test::Eventually([&] { return begun_ >= count; }));
+    EXPECT_EQ(begun_, count);
+  }
+
+  std::atomic<int> begun_{0};
+  std::atomic<bool> released_{false};
+  DiskQueue queue_{4, kDepth};
+};
+
+TEST_F(DiskQueueTest, ChunksFillTheDepthAndNoMore) {
+  for (uint64_t chunk = 1; chunk <= kDepth + 4; ++chunk) {
+    EXPECT_FALSE(queue_.overloaded());
+    Hold(queue_.For(ChunkId{chunk}));
+  }
+  EXPECT_TRUE(queue_.overloaded());
+  EXPECT_TRUE(test::Eventually([&] { return begun_ >= kDepth; }));
+  EXPECT_EQ(begun_, kDepth);
+  Release();
+  queue_.Finish();
+  EXPECT_EQ(begun_, kDepth + 4);
+}
+
+TEST_F(DiskQueueTest, AChunkThatWaitsTakesOneThread) {
+  for (int i = 0; i < 2 * kDepth; ++i) Hold(queue_.For(ChunkId{1}));
+  ExpectBegun(1);
+}
+
+TEST_F(DiskQueueTest, ReadsRunTogetherButPassNoWrite) {
+  for (int i = 0; i < 3; ++i) Hold(queue_.ToRead(ChunkId{1}));
+  Hold(queue_.For(ChunkId{1}));
+  Hold(queue_.ToRead(ChunkId{1}));
+  ExpectBegun(3);
+}
+
+TEST_F(DiskQueueTest, BackgroundWorkLeavesHalfOfAnIdleDisk) {
+  for (uint64_t chunk = 1; chunk <= kDepth; ++chunk) Hold(queue_.For(ChunkId{chunk}, DiskQueue::Priority::kBackground));
+  ExpectBegun(kDepth / 2);
+}
+
+TEST_F(DiskQueueTest, BackgroundWorkYieldsToClients) {
+  Hold(queue_.For(ChunkId{100}));
+  for (uint64_t chunk = 1; chunk <= kDepth; ++chunk) Hold(queue_.For(ChunkId{chunk}, DiskQueue::Priority::kBackground));
+  Hold(queue_.For(ChunkId{kDepth}));  // passes the background request of its chunk
+  ExpectBegun(2 + kDepth / 8);
+  Release();
+  queue_.Finish();
+  EXPECT_EQ(begun_, 2 + kDepth);
+}
+
+TEST_F(DiskQueueTest, EachChunkKeepsItsOrder) {
+  std::array<int, 5> done{};
+  for (int i = 0; i < 2000; ++i) {
+    for (uint64_t chunk = 0; chunk < done.size(); ++chunk) {
+      queue_.ToRead(ChunkId{chunk}).Push([&done, chunk, i] { EXPECT_EQ(done[chunk], i); });
+      queue_.For(ChunkId{chunk}).Push([&done, chunk, i] { EXPECT_EQ(done[chunk]++, i); });
+    }
+  }
+  queue_.Finish();
+  EXPECT_EQ(std::ranges::count(done, 2000), 5);
+}
+
+TEST(DeviceTest, DepthFollowsWhatIsBelow) {
+  namespace fs = std::filesystem;
+  const test::TempDir dir;
+  const fs::path sys = dir.path();
+  fs::create_directories(sys / "dev/block");
+  unsigned number = 0;
+  const auto depth_of = [&](const std::string& name, const std::string& file, int value,
+                            const std::vector<std::string>& below = {}) {
+    fs::create_directories(sys / name / "queue");
+    fs::create_directories(sys / name / "slaves");
+    std::ofstream(sys / name / file) << value << "\n";
+    for (const fs::path part : below) fs::create_symlink(sys / part, sys / name / "slaves" / part.filename());
+    fs::create_symlink(sys / name, sys / ("dev/block/8:" + std::to_string(++number)));
+    return DepthOfDevice(makedev(8, number), sys);
+  };
+  EXPECT_EQ(depth_of("nvme0n1", "queue/rotational", 0), kSolidDepth);
+  EXPECT_EQ(depth_of("virtio1/block/vda", "queue/rotational", 1), kSolidDepth);
+  EXPECT_EQ(depth_of("sda", "queue/rotational", 1), kSpinningDepth);
+  EXPECT_EQ(depth_of("sdb", "queue/rotational", 1), kSpinningDepth);
+  EXPECT_EQ(depth_of("sda/sda1", "partition", 1), kSpinningDepth);
+  EXPECT_EQ(depth_of("md0", "queue/rotational", 1, {"sda/sda1", "sdb"}), 2 * kSpinningDepth);
+  EXPECT_EQ(depth_of("dm-0", "queue/rotational", 1, {"md0", "nvme0n1"}), kSolidDepth);
+  EXPECT_EQ(DepthOfDevice(makedev(0, 40), sys), kUnknownDepth);
+}
+
+class IntentSlotsTest : public testing::Test {
+ protected:
+  WriteIntent::Hold Note(uint64_t chunk, uint64_t checksum) {
+    return intent_->Note(ChunkId{chunk}, InstanceId{1}, {{0, checksum}}).value();
+  }
+  // The checksums that the next start would find.
+  std::vector<uint64_t> Left() {
+    std::vector<uint64_t> sums;
+    const auto next = WriteIntent::Open(files_, "/intent").value();
+    for (const auto& left : next->left_behind()) sums.push_back(left.changes.at(0).checksum);
+    return sums;
+  }
+  test::FakeFiles files_;
+  std::unique_ptr<WriteIntent> intent_ = WriteIntent::Open(files_, "/intent").value();
+};
+
+TEST_F(IntentSlotsTest, AllWritesUnderWayAreFoundAndOnlyTheLastOfEachReplica) {
+  {
+    const auto first = Note(1, 11), second = Note(2, 21), third = Note(3, 31);
+    EXPECT_EQ(Left(), (std::vector<uint64_t>{11, 21, 31}));
+  }
+  Note(3, 32);
+  intent_ = WriteIntent::Open(files_, "/intent").value();
+  Note(2, 22);
+  Note(4, 41);
+  EXPECT_EQ(Left(), (std::vector<uint64_t>{41, 22, 32}));
+}
+
+TEST_F(IntentSlotsTest, OnAFullDiskWritesTakeTurns) {
+  WriteIntent::Hold first = Note(1, 11);
+  std::atomic<bool> refused{false};
+  files_.fails = [&](const std::string& call, const std::string&) {
+    return call == "write" && !refused.exchange(true) ? ENOSPC : 0;
+  };
+  std::jthread second([&] { Note(2, 21); });
+  EXPECT_TRUE(test::Eventually([&] { return refused.load(); }));
+  EXPECT_EQ(Left(), std::vector<uint64_t>{11});
+  first.reset();
+  second.join();
+  EXPECT_EQ(Left(), std::vector<uint64_t>{21});
+}
+
+}  // namespace
+}  // namespace shoal
