@@ -1,6 +1,6 @@
 # libshoal: the engine (for the mount and the tools) and the public C++ API.
 add_library(shoal_client STATIC
-  base/attr.cc
+  base/attr.cc base/slow_waits.cc
   session/cluster_clock.cc session/hand_in.cc session/keep_alive_sender.cc session/key_user.cc session/lock_users.cc
   session/meta_link.cc session/open_parts.cc session/patience.cc session/release_sender.cc session/request_sender.cc
   session/servers.cc session/session.cc session/unsynced.cc

@@ -51,6 +51,8 @@ std::vector<std::pair<uint64_t, uint64_t>> Engine::WaitingWrites(InodeId inode) 
   return state ? state->lease.waiting() : std::vector<std::pair<uint64_t, uint64_t>>();
 }
 size_t Engine::dirty_bytes() const { return impl_->core.dirty_bytes; }
+LoopPool& Engine::workers() { return impl_->core.workers; }
+std::string Engine::WaitsSince(SteadyTime began) const { return impl_->core.session.waits().Since(began); }
 
 // ---- start and stop ----
 

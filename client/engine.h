@@ -257,6 +257,9 @@ class Engine {
   const std::string& cluster_uuid() const;
   // Bytes gathered or on their way now.
   size_t dirty_bytes() const;
+  LoopPool& workers();  // for work on many bytes; it must end before the engine is destroyed
+  // For what the engine has waited long since then, in words; empty: for nothing.
+  std::string WaitsSince(SteadyTime began) const;
 
  private:
   Task<Result<Payload>> ReadUnderLease(Handle& handle, uint64_t offset, size_t length);

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "common/base/loop_pool.h"
 #include "fuse/convert.h"
 #include "fuse/mount_fs.h"
 
@@ -156,9 +157,7 @@ bool Call::Written(size_t bytes) {
   return req && Sent(fuse_reply_write(req, bytes));
 }
 
-bool Call::Data(const Payload& payload) {
-  fuse_req_t req = Take(0);
-  if (!req) return false;
+static int ReplyWithData(fuse_req_t req, const Payload& payload) {
   constexpr size_t kFew = 8;
   iovec few[kFew];
   std::vector<iovec> many;
@@ -171,7 +170,24 @@ bool Call::Data(const Payload& payload) {
   for (const Buffer& part : payload) {
     if (!part.empty()) parts[count++] = {const_cast<uint8_t*>(part.data()), part.size()};
   }
-  return Sent(count ? fuse_reply_iov(req, parts, count) : fuse_reply_buf(req, nullptr, 0));
+  return count ? fuse_reply_iov(req, parts, count) : fuse_reply_buf(req, nullptr, 0);
+}
+
+static Op ReplyOnWorker(MountFs& fs, fuse_req_t req, Payload payload) {
+  auto reply = [req, &payload] { return ReplyWithData(req, payload); };
+  co_await fs.engine().workers().Run(&reply);
+}
+
+bool Call::Data(const Payload& payload) {
+  fuse_req_t req = Take(0);
+  return req && Sent(ReplyWithData(req, payload));
+}
+
+void Call::DataByWorker(Payload payload) {
+  fuse_req_t req = Take(0);
+  if (!req) return;
+  fuse_req_interrupt_func(req, nullptr, nullptr);  // the request outlives this object
+  ReplyOnWorker(*fs_, req, std::move(payload));
 }
 
 bool Call::Bytes(const void* data, size_t size) {

@@ -52,6 +52,8 @@ class Call {
   bool Create(const client::Attr& attr, bool named, fuse_file_info* info);
   bool Written(size_t bytes);
   bool Data(const Payload& payload);
+  // The same by a worker, a moment later. Not for a short read, by which the kernel learns where the file ends.
+  void DataByWorker(Payload payload);
   bool Bytes(const void* data, size_t size);
   bool Text(const char* text);  // a symlink's target
   bool Size(size_t size);       // of an extended attribute

@@ -5,6 +5,7 @@
 #include <charconv>
 #include <cstdlib>
 
+#include "client/base/options.h"
 #include "common/daemon/config.h"
 
 namespace shoal::fuse {
@@ -24,7 +25,8 @@ constexpr std::string_view kKnown[] = {
     "dirsync", "remount",   "nosymfollow", "allow_suid",    "allow_dev",  "flush_on_close", "timeout",
     "config",  "key",       "fsname",      "attr_timeout",  "read_ahead", "entry_timeout",  "negative_timeout",
     "log",     "log_level", "pid_file",    "http",          "nofail",     "_netdev",        "defaults",
-    "noauto",  "user",      "nodiratime",  "strictatime",   "lazytime",   "sharecache",     "nosharecache"};
+    "noauto",  "user",      "nodiratime",  "strictatime",   "lazytime",   "sharecache",     "nosharecache",
+    "threads"};
 
 // What is wrong with an unknown option, and what may have been meant.
 std::string Unknown(std::string_view word) {
@@ -97,6 +99,10 @@ Status ApplyValue(std::string_view option, std::string_view name, std::string_vi
       return BadOption(option, "needs a size, such as 4096KiB or 4MiB");
     }
     options.read_ahead_kib = unit == "MiB" ? kib * 1024 : kib;
+  } else if (name == "threads") {
+    auto [end, error] = std::from_chars(value.begin(), value.end(), options.threads);
+    if (error != std::errc() || end != value.end() || options.threads > client::ClientOptions::kMaxThreads)
+      return BadOption(option, "needs a number from 0 to 64");
   } else if (name == "config") {
     options.config_option = std::string(value);
   } else if (name == "fsname") {
@@ -197,7 +203,7 @@ Status ParseMountOptions(std::string_view text, MountOptions& options) {
     if (IsPassedOver(option)) continue;
     if (equals == option.npos) {
       for (std::string_view known : {"timeout", "config", "key", "attr_timeout", "entry_timeout", "negative_timeout",
-                                     "read_ahead", "log", "log_level", "pid_file"}) {
+                                     "read_ahead", "log", "log_level", "pid_file", "threads"}) {
         if (name == known) return BadOption(option, "needs a value: " + std::string(name) + "=...");
       }
       return BadOption(option, Unknown(name));

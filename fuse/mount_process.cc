@@ -42,6 +42,7 @@ client::ClientOptions EngineOptions(const MountOptions& options, const ClusterKe
   engine.name = "mount:" + options.mountpoint;
   engine.subdir = options.subdir;
   engine.timeout = options.timeout;
+  engine.threads = options.threads;
   engine.flush_on_close = options.flush_on_close;
   // The kernel reads ahead by itself, but only root may tell it to do so by more than 128 KiB. It knows nothing
   // of the next file.

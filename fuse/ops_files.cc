@@ -8,6 +8,7 @@
 
 #include "client/state/inode_state.h"
 #include "common/base/log.h"
+#include "common/base/loop_pool.h"
 #include "fuse/ops.h"
 
 namespace shoal::fuse {
@@ -87,8 +88,9 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
   }
   auto data = co_await fs.engine().Read(*file->handle, offset, size);
   if (for_pages) fs.ends().GivesPages(file->inode(), file->leases);
-  if (data) call.Data(*data);
-  else call.Fail(data.error());
+  if (!data) call.Fail(data.error());
+  else if (fs.engine().workers().Suits(size) && PayloadSize(*data) == size) call.DataByWorker(std::move(*data));
+  else call.Data(*data);
 }
 
 bool Extends(const FileHandle& file, const client::WriteHow& how, uint64_t end) {

@@ -17,8 +17,6 @@
 namespace shoal::fuse {
 namespace {
 
-// libfuse reads up to 256 pages and a page of headers.
-constexpr size_t kRequestBuffer = kMaxIo + 4096;
 constexpr int kRequestsAtOnce = 16;     // read in one round of the loop
 constexpr uint32_t kMinimumMinor = 36;  // Linux 6.1 speaks 7.37; INIT_EXT came with 7.36
 // Newer than the headers that Debian 12 compiles with.
@@ -155,11 +153,29 @@ Status FuseSession::Mount(Callback on_ready, Callback on_end, Descriptor fuse) {
   return {};
 }
 
+// False: no request was waiting.
+bool FuseSession::ServeBatch() {
+  Wire& wire = fs_.wire();
+  std::vector<Buffer> batch = reader_.ReadBatch(fd_);
+  in_batches_ = std::ranges::count_if(batch, [this](const Buffer& one) { return reader_.Suits(one.size()); }) > 1;
+  for (Buffer& one : batch) {
+    wire.buffer.swap(one);
+    fuse_buf request{};
+    request.size = wire.size = wire.buffer.size();
+    request.mem = wire.buffer.mutable_data();
+    Translate(wire, static_cast<fuse_in_header*>(request.mem));
+    fuse_session_process_buf(session_, &request);
+    wire.buffer.swap(one);
+  }
+  return !batch.empty();
+}
+
 bool FuseSession::Poll() {
   if (ended_) return false;
+  if (in_batches_ && ServeBatch()) return true;
   Wire& wire = fs_.wire();
   bool worked = false;
-  for (int i = 0; i < kRequestsAtOnce; ++i) {
+  for (int i = 0; i < kRequestsAtOnce && !in_batches_; ++i) {
     // A large write's bytes stay in this buffer until the engine is done with them.
     if (wire.buffer.empty() || !wire.buffer.unique()) wire.buffer = Buffer::Allocate(kRequestBuffer);
     fuse_buf request{};
@@ -172,6 +188,10 @@ bool FuseSession::Poll() {
       return true;
     }
     worked = true;
+    if (reader_.Suits(wire.size)) {  // a single writer has only one request at a time
+      const uint32_t writer = static_cast<const fuse_in_header*>(request.mem)->pid;
+      in_batches_ = std::exchange(last_writer_, writer) != writer;
+    }
     fuse_session_process_buf(session_, &request);
     if (wire.ready && !ready_told_) {
       ready_told_ = true;

@@ -1,5 +1,5 @@
 // FuseSession: the connection to the kernel. Reads its requests on the loop that also holds the connections to the
-// servers, so that no request changes threads.
+// servers, so that no small request changes threads.
 #pragma once
 
 #include <functional>
@@ -8,6 +8,7 @@
 #include "common/base/result.h"
 #include "fuse/descriptor.h"
 #include "fuse/mount_fs.h"
+#include "fuse/request_reader.h"
 
 struct fuse_session;
 
@@ -17,7 +18,7 @@ namespace shoal::fuse {
 // the loop; MountFs outlives it. Errors: Mount says what was wrong with the mount point or the options.
 class FuseSession {
  public:
-  explicit FuseSession(MountFs& fs) : fs_(fs) {}
+  explicit FuseSession(MountFs& fs) : fs_(fs), reader_(fs.loop(), (fs.engine().workers().size() + 1) / 2) {}
   ~FuseSession();
   FuseSession(const FuseSession&) = delete;
   FuseSession& operator=(const FuseSession&) = delete;
@@ -36,9 +37,13 @@ class FuseSession {
 
  private:
   bool Poll();
+  bool ServeBatch();
   void End();
 
   MountFs& fs_;
+  RequestReader reader_;
+  bool in_batches_ = false;   // large writes are coming
+  uint32_t last_writer_ = 0;  // the thread of the last large write
   fuse_session* session_ = nullptr;
   int fd_ = -1;
   bool ready_told_ = false;

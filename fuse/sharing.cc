@@ -34,11 +34,11 @@ bool MayShare(const MountOptions& options) {
 std::string SharingName(const std::string& cluster, const MountOptions& options) {
   std::error_code ignore;
   const std::string names = std::filesystem::read_symlink("/proc/self/ns/mnt", ignore);
-  const std::string common =
-      fmt::format("{} {} {} {} {} {} {} {} {} {} {} {}\n{}\n{}", names, Version(), options.allow_other.value_or(true),
-                  options.sync, options.dirsync, options.flush_on_close, options.timeout.count(),
-                  options.attr_timeout_seconds, options.entry_timeout_seconds, options.negative_timeout_seconds,
-                  options.read_ahead_kib, options.log_level, options.log_file, options.http);
+  const std::string common = fmt::format(
+      "{} {} {} {} {} {} {} {} {} {} {} {} {}\n{}\n{}", names, Version(), options.allow_other.value_or(true),
+      options.sync, options.dirsync, options.flush_on_close, options.timeout.count(), options.attr_timeout_seconds,
+      options.entry_timeout_seconds, options.negative_timeout_seconds, options.read_ahead_kib, options.threads,
+      options.log_level, options.log_file, options.http);
   return fmt::format("shoal/mounts/{}/{:016x}", cluster, Checksum(common));
 }
 

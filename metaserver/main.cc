@@ -7,6 +7,7 @@
 #include "common/base/ini.h"
 #include "common/cluster/contact.h"
 #include "common/daemon/server_main.h"
+#include "common/os/processors.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/server/mark.h"
 #include "metaserver/server/server.h"
@@ -22,6 +23,7 @@ struct Settings : ServerSettings {
   std::string sync = "periodic";
   std::vector<std::string> join, meta;
   std::string advertise;
+  uint32_t threads = 0;
 };
 
 void Declare(Options& options, Settings& settings) {
@@ -61,6 +63,10 @@ void Declare(Options& options, Settings& settings) {
   options.Number("backup-keep", &settings.server.backup_keep, "With --backup: how many of these backups are kept", 1);
   options.Rate("scrub-rate", &settings.server.scrub_rate,
                "Rate at which the metadata is read and verified in the background (0: never)");
+  options.Number(
+      "threads", &settings.threads,
+      "Threads for requests: one for the namespace, the others for sockets and encryption (0: by the processors)", 0,
+      64);
   options.Size("cache", &settings.server.cache_bytes, "Size of the metadata cache in memory");
   options.Size(
       "reserved", &settings.server.reserved_bytes,
@@ -119,6 +125,9 @@ Status Check(Settings& settings, const Options& options) {
                             settings.server.backup_dir));
   }
   if (settings.server.backup_every < 1s) return Fail(ErrorCode::kInvalidArgument, "--backup-every must be at least 1s");
+  // On a small machine the way to another thread costs more than it saves.
+  const uint32_t processors = UsableProcessors(), usual = processors < 8 ? 0 : std::min(processors / 4, 8u);
+  settings.server.network_loops = settings.threads ? settings.threads - 1 : usual;
   settings.server.sync_always = settings.sync == "always";
   TRY_ASSIGN(settings.server.listen, ParseAddressOption("--listen", settings.listen, kMetaPort));
   return CheckStandby(settings, options);

@@ -6,7 +6,9 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <cstdlib>
+#include <cstring>
 #include <iterator>
 #include <system_error>
 #include <thread>
@@ -100,6 +102,12 @@ Result<client::ClientOptions> MakeOptions(const ConnectOptions& from) {
   options.timeout = from.timeout;
   options.write_memory = from.write_memory;
   options.read_ahead = from.read_ahead;
+  if (const char* env = std::getenv("SHOAL_THREADS"); env && *env) {
+    const auto [end, error] = std::from_chars(env, env + std::strlen(env), options.threads);
+    if (error != std::errc() || *end || options.threads > client::ClientOptions::kMaxThreads)
+      return Fail(ErrorCode::kInvalidArgument,
+                  "SHOAL_THREADS: '" + std::string(env) + "' is not a number from 0 to 64");
+  }
   return options;
 }
 

@@ -33,6 +33,9 @@ struct ClientOptions {
   // from the metaserver.
   Duration early_patience = 20ms;
   std::string cluster{};  // the UUID of the only one that will do; empty: the first that answers, from then on
+  // The loop and those that work on the bytes of large reads and writes; 0: by the processors.
+  uint32_t threads = 0;
+  static constexpr uint32_t kMaxThreads = 64;
 };
 
 }  // namespace shoal::client

@@ -44,6 +44,22 @@ bool SaidToBeBad(ErrorCode code) {
 }
 bool BadReplica(ErrorCode code) { return SaidToBeBad(code) || code == ErrorCode::kChecksumMismatch; }
 
+// Up to the first block that does not match its checksum. Blocks that were never written become zeros.
+Result<uint32_t> CountGoodBytes(Reply& reply, uint32_t length) {
+  pb::ReadChunkResponse response;
+  TRY(ParseReply(reply, response));
+  if (reply.payload.size() != length || static_cast<size_t>(response.checksums_size()) != length / kBlockSize)
+    return Fail(ErrorCode::kBadMessage, "the answer to a read has the wrong length");
+  uint32_t good = 0;
+  for (const uint64_t sum : response.checksums()) {
+    uint8_t* block = reply.payload.mutable_data() + good;
+    if (sum == 0) std::memset(block, 0, kBlockSize);
+    else if (BlockChecksum(block, kBlockSize) != sum) break;
+    good += kBlockSize;
+  }
+  return good;
+}
+
 }  // namespace
 
 // One replica's turn in a race.
@@ -179,8 +195,12 @@ Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t
 // ---- replicas ----
 
 uint64_t Reader::Awaited(const std::string& address) const {
-  auto awaited = awaited_.find(core_.servers.Live(address).get());
-  return awaited == awaited_.end() ? 0 : awaited->second;
+  uint64_t bytes = 0;
+  for (size_t lane = 0; lane < core_.servers.lanes(); ++lane) {
+    const auto awaited = awaited_.find(core_.servers.Live(address, lane).get());
+    if (awaited != awaited_.end()) bytes += awaited->second;
+  }
+  return bytes;
 }
 
 std::vector<size_t> Reader::Order(const Location& location, uint32_t begin, bool is_small) const {
@@ -210,6 +230,7 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
   auto race = std::make_shared<Race>(core_.loop, state, index, location, begin, length);
   std::vector<size_t> order = Order(*location, begin, state->size() <= kSmallFile);
   std::unique_ptr<EventLoop::Timer> timer;
+  const SteadyTime began = Core::Now();
   while (!race->won) {
     const Duration idle = GiveUpIdle(*race);
     const size_t started = race->turns.size();
@@ -230,6 +251,8 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
     co_await race->changed.Wait();
   }
   race->abandoned = true;
+  if (!order.empty() && !location->replicas[order[0]].address.empty())
+    core_.session.waits().Note(pb::READ_CHUNK, location->replicas[order[0]].address, began);
   if (race->won) co_return std::move(race->bytes);
   bool damaged = std::ranges::any_of(race->failures, [](const auto& f) { return BadReplica(f.second.code); });
   if (!damaged || length <= kBlockSize) co_return Fail(WhyLost(*race));
@@ -313,9 +336,10 @@ Task<void> Reader::TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn
   const size_t which = turn->which;
   const ReplicaPlace& place = race->location->replicas[which];
   Result<Buffer> bytes = Fail(ErrorCode::kUnavailable);
-  std::shared_ptr<Connection> connection = core_.servers.Live(place.address);
+  const size_t lane = core_.servers.LaneFor(race->location->chunk, race->length);
+  std::shared_ptr<Connection> connection = core_.servers.Live(place.address, lane);
   if (!connection) {
-    Result<std::shared_ptr<Connection>> made = co_await core_.servers.Connect(place.address, kReadConnectTry);
+    Result<std::shared_ptr<Connection>> made = co_await core_.servers.Connect(place.address, kReadConnectTry, lane);
     if (made) {
       connection = *made;
     } else {
@@ -327,7 +351,7 @@ Task<void> Reader::TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn
     if (!reply) {
       bytes = Fail(std::move(reply).error());
     } else if (!race->abandoned) {
-      bytes = Check(*race, which, *reply, connection);
+      bytes = co_await Check(race.get(), which, std::move(*reply), connection);
     }
   }
   const bool given_up = std::exchange(turn->over, true);
@@ -357,30 +381,23 @@ Task<void> Reader::TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn
   race->changed.WakeAll();
 }
 
-Result<Buffer> Reader::Check(Race& race, size_t which, const Reply& reply,
-                             const std::shared_ptr<Connection>& connection) {
-  pb::ReadChunkResponse response;
-  TRY(ParseReply(reply, response));
-  size_t blocks = race.length / kBlockSize;
-  if (reply.payload.size() != race.length || static_cast<size_t>(response.checksums_size()) != blocks) {
-    return Fail(ErrorCode::kBadMessage, "the answer to a read has the wrong length");
+Task<Result<Buffer>> Reader::Check(const Race* race, size_t which, Reply reply,
+                                   std::shared_ptr<Connection> connection) {
+  auto check = [&reply, length = race->length] { return CountGoodBytes(reply, length); };
+  Result<uint32_t> good;
+  if (core_.workers.Suits(race->length)) {
+    good = co_await core_.workers.Run(&check);
+  } else {
+    good = check();
   }
-  Buffer bytes = reply.payload;
-  for (size_t i = 0; i < blocks; ++i) {
-    const uint8_t* block = bytes.data() + i * kBlockSize;
-    uint64_t sum = response.checksums(static_cast<int>(i));
-    if (sum == 0) {
-      std::memset(bytes.mutable_data() + i * kBlockSize, 0, kBlockSize);
-    } else if (BlockChecksum(block, kBlockSize) != sum) {
-      core_.checksum_mismatches.Add();
-      uint32_t at = race.begin + static_cast<uint32_t>(i * kBlockSize);
-      LogWarning("chunk {:016x} from {}: the block at {} does not match its checksum", race.location->chunk.value,
-                 race.location->replicas[which].address, at);
-      core_.tasks.Spawn(Verify(connection, race.location, race.begin, race.length));
-      return Fail(ErrorCode::kChecksumMismatch, "the block at " + std::to_string(at) + " does not match its checksum");
-    }
-  }
-  return bytes;
+  if (!good) co_return Fail(std::move(good).error());
+  if (*good == race->length) co_return std::move(reply.payload);
+  core_.checksum_mismatches.Add();
+  const uint32_t at = race->begin + *good;
+  LogWarning("chunk {:016x} from {}: the block at {} does not match its checksum", race->location->chunk.value,
+             race->location->replicas[which].address, at);
+  core_.tasks.Spawn(Verify(connection, race->location, race->begin, race->length));
+  co_return Fail(ErrorCode::kChecksumMismatch, "the block at " + std::to_string(at) + " does not match its checksum");
 }
 
 // The server reads its copy again, and reports it if it is bad.

@@ -45,7 +45,7 @@ class Reader {
   std::vector<size_t> Order(const Location& location, uint32_t begin, bool is_small) const;
   uint64_t Awaited(const std::string& address) const;
   static Error WhyLost(const Race& race);
-  Result<Buffer> Check(Race& race, size_t which, const Reply& reply, const std::shared_ptr<Connection>& connection);
+  Task<Result<Buffer>> Check(const Race* race, size_t which, Reply reply, std::shared_ptr<Connection> connection);
 
   Core& core_;
   Locator& locator_;

@@ -103,11 +103,13 @@ Task<RequestSender::Slot> RequestSender::TakeSlot(pb::Method method, uint64_t ea
 Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller,
                                         CallKind kind, Duration try_time, uint64_t losses) {
   const uint64_t lock_losses = lock_losses_;
+  const SteadyTime began = Now();
   if (kind == CallKind::kRead || kind == CallKind::kEarlyOpen || kind == CallKind::kUnqueued) {
     const bool queued = kind == CallKind::kRead && method != pb::GET_EXTENTS;  // a recall may wait for a read
     if (queued && !reads_.TryAcquire()) co_await reads_.Acquire();
     Result<Reply> reply = co_await Attempts(method, request, caller, kind, nullptr, try_time, losses, lock_losses);
     if (queued) reads_.Release();
+    if (kind != CallKind::kUnqueued) waits_.Note(method, {}, began);  // those may wait for locks
     co_return reply;
   }
   const uint64_t early = kind == CallKind::kEarly ? early_.Add(Now(), slots_.epoch()) : 0;
@@ -118,6 +120,7 @@ Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::Mes
   if (opens) opening_.push_back(&slot);
   Result<Reply> reply = co_await Attempts(method, request, caller, kind, &slot, try_time, losses, lock_losses);
   if (opens) std::erase(opening_, &slot);
+  waits_.Note(method, {}, began);
   if (early) {
     early_.Answered(early);
     if (!early_answered_.empty()) early_answered_.WakeAll();

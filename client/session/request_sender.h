@@ -3,6 +3,7 @@
 
 #include "client/base/options.h"
 #include "client/base/semaphore.h"
+#include "client/base/slow_waits.h"
 #include "client/session/early_queue.h"
 #include "client/session/keep_alive_sender.h"
 #include "client/session/meta_link.h"
@@ -45,6 +46,7 @@ class RequestSender {
   // The slots of the session before are void.
   void NewSession(uint32_t slots);
   uint32_t slots() const { return slots_.count(); }
+  SlowWaits& waits() { return waits_; }
   // After the link's Close: ends all waits.
   void Close();
 
@@ -72,6 +74,7 @@ class RequestSender {
   EarlyQueue early_;
   WaitList early_answered_;
   Semaphore reads_;
+  SlowWaits waits_;
   uint64_t lock_losses_ = 0;
   uint64_t told_ = 0;
 };

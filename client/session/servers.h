@@ -1,25 +1,35 @@
 // Servers: the client's connections to chunkservers.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 #include <unordered_map>
 
+#include "common/base/loop_pool.h"
 #include "common/cluster/unreached.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::client {
 
-// One connection to each chunkserver that was ever needed, and the memory of which ones failed lately. Owner: the
+// Connections to each chunkserver that was ever needed, and the memory of which ones failed lately. There is one for
+// each lane: lane 0 is for small requests, and the bytes of each other lane pass through one worker. Owner: the
 // engine; lives on its loop. Errors: kUnavailable.
 class Servers {
  public:
-  Servers(EventLoop& loop, RpcContext& context) : loop_(loop), context_(context) {}
+  Servers(EventLoop& loop, RpcContext& context, LoopPool& workers)
+      : loop_(loop), context_(context), workers_(workers) {}
+
+  size_t lanes() const { return 1 + workers_.size(); }
+  // Large requests for one chunk take one lane, so that they reach its disk in their order.
+  size_t LaneFor(ChunkId chunk, size_t bytes) const {
+    return workers_.Suits(bytes) ? 1 + chunk.value % workers_.size() : 0;
+  }
 
   // The live connection or null.
-  std::shared_ptr<Connection> Live(const std::string& address);
+  std::shared_ptr<Connection> Live(const std::string& address, size_t lane = 0);
   // The live connection or a new one. An address that is empty fails at once.
-  Task<Result<std::shared_ptr<Connection>>> Connect(std::string address, Duration timeout);
+  Task<Result<std::shared_ptr<Connection>>> Connect(std::string address, Duration timeout, size_t lane = 0);
   // For `how_long` this server is nobody's first choice.
   void Avoid(const std::string& address, Duration how_long);
   bool Avoided(const std::string& address) const;
@@ -35,11 +45,12 @@ class Servers {
 
  private:
   struct Server {
-    std::unique_ptr<Channel> channel;
+    std::map<size_t, Channel> channels;  // by lane
     SteadyTime avoid_until{};
   };
   EventLoop& loop_;
   RpcContext& context_;
+  LoopPool& workers_;
   std::unordered_map<std::string, Server> servers_;
   bool closed_ = false;
 };

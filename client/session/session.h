@@ -103,6 +103,8 @@ class Session {
   void LoseLeases(bool certain = true) { link_.LoseLeases(certain); }
   // Nor can some lock.
   void LoseLock() { requests_.LoseLock(); }
+
+  SlowWaits& waits() { return requests_.waits(); }
   // How often the leases were lost.
   uint64_t losses() const { return link_.losses(); }
 

@@ -54,6 +54,8 @@ struct WriteOp {
   int timeouts = 0;       // tries without an answer: the next one may take longer
   SteadyTime deadline{};  // from the first attempt
   TxnId seen;             // the highest transaction known when it was sent
+
+  bool LacksChecksums() const { return checksums.empty() && !payload.empty(); }  // a worker is computing them
 };
 using WriteOpPtr = std::shared_ptr<WriteOp>;
 
@@ -128,6 +130,7 @@ struct ChunkWriter {
   SteadyTime oldest{};           // when the oldest gathered byte came
   std::deque<WriteOpPtr> queue;  // in order; done ones are taken off the front
   size_t in_flight = 0;
+  size_t lane = 0;       // of those: it changes only when there are none, so that requests keep their order
   bool running = false;  // the coroutine that sends is alive
   SendFailures failures;
   SyncProgress disks;

@@ -8,19 +8,25 @@
 #include "common/base/clock.h"
 #include "common/base/limits.h"
 #include "common/cluster/posix_rules.h"
+#include "common/os/processors.h"
 
 namespace shoal::client {
 namespace {
 
 Task<void> RefreshAlone(Core& core, StatePtr state) { (void)co_await core.Refresh(std::move(state)); }
 
+uint32_t ThreadsFor(const ClientOptions& options) {
+  return options.threads ? options.threads : std::clamp(UsableProcessors() / 2, 1u, 8u);
+}
+
 }  // namespace
 
 Core::Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener)
     : loop(l),
       options(std::move(o)),
+      workers(l, "bytes", ThreadsFor(options) - 1),
       session(l, options, context, listener),
-      servers(l, context),
+      servers(l, context, workers),
       tasks(l),
       room(l),
       rotation(std::random_device{}()),

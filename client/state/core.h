@@ -22,6 +22,7 @@ struct Core {
   EventLoop& loop;
   const ClientOptions options;
   RpcContext context;
+  LoopPool workers;
   Session session;
   Servers servers;
   TaskGroup tasks;

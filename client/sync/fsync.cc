@@ -181,7 +181,9 @@ Task<void> Fsync::SyncOneReplica(LocationPtr location, size_t which, std::vector
     one->set_instance(place.instance.value);
     one->set_pass(location->pass);
     PendingReply pending = (*connection)->Call(pb::SYNC_CHUNK, request, Payload(), kSyncChunkTry);
+    const SteadyTime began = Core::Now();
     Result<Reply> reply = co_await pending;
+    core_.session.waits().Note(pb::SYNC_CHUNK, place.address, began);
     if (!reply) (*results)[which] = Fail(std::move(reply).error());
   }
   if (--*left == 0) done->WakeAll();

@@ -9,15 +9,28 @@
 namespace shoal::client {
 namespace {
 
-// One checksum for each part of the segment within one block.
-void AddChecksums(uint32_t offset, std::span<const uint8_t> bytes, std::vector<uint64_t>& sums) {
-  size_t at = 0;
-  while (at < bytes.size()) {
-    size_t in_block = (offset + at) % kBlockSize;
-    size_t n = std::min(bytes.size() - at, kBlockSize - in_block);
-    sums.push_back(BlockChecksum(bytes.data() + at, n));
-    at += n;
+// One for each part of a segment within one block. No such part lies in two pieces of the payload.
+std::vector<uint64_t> ChecksumsOf(const std::vector<std::pair<uint32_t, uint32_t>>& segments, const Payload& payload) {
+  std::vector<uint64_t> sums;
+  auto piece = payload.begin();
+  std::span<const uint8_t> bytes;
+  for (const auto& [offset, length] : segments) {
+    for (uint32_t at = offset, end = offset + length; at < end;) {
+      while (bytes.empty()) bytes = (piece++)->bytes();
+      const uint32_t size = std::min(end - at, kBlockSize - at % kBlockSize);
+      CHECK(size <= bytes.size());
+      sums.push_back(BlockChecksum(bytes.data(), size));
+      bytes = bytes.subspan(size);
+      at += size;
+    }
   }
+  return sums;
+}
+
+Task<void> AddChecksums(LoopPool* workers, StatePtr state, WriteOpPtr op) {
+  auto sum = [segments = op->segments, payload = op->payload] { return ChecksumsOf(segments, payload); };
+  op->checksums = co_await workers->Run(&sum);
+  state->progress.WakeAll();
 }
 
 }  // namespace
@@ -122,22 +135,13 @@ WriteOpPtr Writer::MakeOp(WriteBatch batch) {
              batch.pieces[i - 1].offset + op->payload[i - 1].size() == batch.pieces[i].offset;
   }
   if (split) op->payload = {Flatten(op->payload)};
-  if (op->payload.size() == 1) {
-    size_t at = 0;
-    for (auto [offset, length] : op->segments) {
-      AddChecksums(offset, op->payload[0].bytes().subspan(at, length), op->checksums);
-      at += length;
-    }
-  } else {
-    for (size_t i = 0; i < batch.pieces.size(); ++i) {
-      AddChecksums(batch.pieces[i].offset, op->payload[i].bytes(), op->checksums);
-    }
-  }
+  if (!core_.workers.Suits(op->bytes)) op->checksums = ChecksumsOf(op->segments, op->payload);  // else by Enqueue
   return op;
 }
 
 void Writer::Enqueue(const StatePtr& state, const ChunkWriterPtr& writer, WriteOpPtr op) {
   op->seq = op->write_id = core_.next_seq++;
+  if (op->LacksChecksums()) core_.tasks.Spawn(AddChecksums(&core_.workers, state, op));
   writer->queue.push_back(std::move(op));
   Start(state, writer);
 }

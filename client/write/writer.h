@@ -73,7 +73,7 @@ class Writer {
 
  private:
   void Cut(const StatePtr& state, const ChunkWriterPtr& writer, bool all);
-  static WriteOpPtr MakeOp(WriteBatch batch);
+  WriteOpPtr MakeOp(WriteBatch batch);
   void Enqueue(const StatePtr& state, const ChunkWriterPtr& writer, WriteOpPtr op);
   void Start(const StatePtr& state, const ChunkWriterPtr& writer);
   Task<void> AllSettled(StatePtr state);

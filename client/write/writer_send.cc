@@ -75,9 +75,10 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       continue;
     }
     const std::string& head = location->replicas.front().address;
-    std::shared_ptr<Connection> connection = core_.servers.Live(head);
+    if (writer->in_flight == 0) writer->lane = core_.servers.LaneFor(location->chunk, writer->queue.back()->bytes);
+    std::shared_ptr<Connection> connection = core_.servers.Live(head, writer->lane);
     if (!connection) {
-      Result<std::shared_ptr<Connection>> made = co_await core_.servers.Connect(head, kWriteConnectTry);
+      Result<std::shared_ptr<Connection>> made = co_await core_.servers.Connect(head, kWriteConnectTry, writer->lane);
       if (!made) {
         writer->failures.AddUnsent(made.error());
         if (!writer->queue.empty()) StartClock(*writer->queue.front());
@@ -126,6 +127,7 @@ void Writer::SendWindow(const StatePtr& state, const ChunkWriterPtr& writer, con
   for (size_t i = 0; i < writer->queue.size() && writer->in_flight < kWindow && !writer->failures.IsPending(); ++i) {
     WriteOpPtr op = writer->queue[i];
     if (op->sent || op->done) continue;
+    if (op->LacksChecksums()) return;
     for (size_t j = 0; j < i; ++j) {
       if (!writer->queue[j]->done && Overlap(*writer->queue[j], *op)) return;
     }
@@ -172,6 +174,7 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   // The server compares the time-out of a copy with its clock, since the same bytes may be written anew after that.
   PendingReply pending = connection->Call(pb::WRITE_CHUNK, request, op->payload, op->source ? patience : kLongestTry);
   Result<Reply> reply = co_await AwaitPatiently(core_.loop, connection, pending, patience, CountsFrom::kArrival);
+  core_.session.waits().Note(pb::WRITE_CHUNK, head, began);
   if (reply) NoteAnswer(head, Core::Now() - began);
   op->waited = !reply && reply.error().code == ErrorCode::kTimeout ? patience : Duration{0};
   --writer->in_flight;

@@ -44,6 +44,7 @@ struct MetaServerOptions {
   uint32_t backup_keep = 48;
   uint64_t scrub_rate = 0;  // bytes per second of the database that are read again to find damage; 0: none
   Duration scrub_every = std::chrono::hours(6);
+  uint32_t network_loops = 0;  // threads for sockets and encryption; 0: the namespace thread does that, too
   int reader_threads = 2;
   uint32_t slots = 256;  // per session: with 50 ms to the client, 64 would do 1,280 changes a second
   // Whether and how a new file system comes to be (origin/guard.h).

@@ -2,6 +2,7 @@
 
 #include "common/base/event_loop.h"
 #include "common/base/log.h"
+#include "common/base/loop_pool.h"
 #include "common/proto/standby.pb.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/server/guard.h"
@@ -28,6 +29,7 @@ struct MetaServer::Impl {
   Metrics metrics;
   RpcContext rpc;
   EventLoop loop;
+  std::optional<LoopPool> network;
   meta::Front front;
   std::unique_ptr<meta::Roles> roles;
   std::unique_ptr<meta::Guard> guard;
@@ -55,6 +57,7 @@ Result<uint16_t> MetaServer::Impl::Listen() {
     TRY(guard->Opened());
   }
   server = std::make_unique<RpcServer>(std::vector<EventLoop*>{&loop}, rpc, front.dispatcher());
+  server->UseWireLoops(network.emplace(loop, "net", options.network_loops, EventLoop::kDefaultSpin));
   server->OnConnection([this](const std::shared_ptr<Connection>& connection) { front.Connected(connection); });
   TRY(server->Listen(options.listen));
   return server->port();
@@ -92,6 +95,7 @@ void MetaServer::Stop() {
   if (s.server) s.server->Stop();
   s.roles->Stop();
   s.loop.Stop();
+  s.network.reset();
   // Its etcd is no member any more either, and would end and be started again for ever.
   if (WasRemoved()) (void)meta::standby::EtcdDirectory(s.options.etcd_dir).Cancel();
 }

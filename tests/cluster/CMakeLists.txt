@@ -74,6 +74,7 @@ shoal_test(hand_in_test SOURCES hand_in_test.cc LIBS shoal_cluster_test shoal_co
 shoal_test(power_cut_test SOURCES power_cut_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
 add_dependencies(power_cut_test lossyfs)
 shoal_test(meta_test SOURCES meta_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
+shoal_test(threads_test SOURCES threads_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(formats_test SOURCES formats_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 add_executable(client_v1 formats/client_v1.cc)
 set_target_properties(client_v1 PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)

@@ -18,7 +18,15 @@ set(shoal_waiting_tests
   metaserver_balance_balancer_test metaserver_chunks_service_test client_engine_test rpc_client_key_test
   metaserver_chunks_copies_test old_copies_test one_cluster_test client_keys_test refusals_test)
 
+# These run with the threads of a large machine, whatever this one has.
+set(shoal_threaded_tests
+  storm_test linear_test kill_points_test power_cut_test matrix_test coherence_test corruption_test standby_faults_test
+  real_input_test client_cluster_test client_api_test threads_test)
+
 function(shoal_schedule name)
+  if(name IN_LIST shoal_threaded_tests)
+    set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT SHOAL_PROCESSORS=16)
+  endif()
   if(NOT name IN_LIST shoal_waiting_tests)
     set_tests_properties(${name} PROPERTIES PROCESSORS 2)
   endif()

@@ -3,7 +3,7 @@ shoal_test(client_inode_state_test SOURCES inode_state_test.cc LIBS shoal_client
 shoal_test(client_loss_test SOURCES loss_test.cc LIBS shoal_client)
 shoal_test(client_leases_test SOURCES leases_test.cc LIBS shoal_client)
 shoal_test(client_unstable_writes_test SOURCES unstable_writes_test.cc LIBS shoal_client)
-shoal_test(client_unsynced_test SOURCES unsynced_test.cc cluster_clock_test.cc session_parts_test.cc LIBS shoal_client)
+shoal_test(client_unsynced_test SOURCES unsynced_test.cc cluster_clock_test.cc session_parts_test.cc slow_waits_test.cc LIBS shoal_client)
 shoal_test(client_engine_test SOURCES engine_test.cc session_test.cc LIBS shoal_client)
 shoal_test(client_rounds_test SOURCES rounds_test.cc LIBS shoal_client)
 shoal_test(client_lost_lease_test SOURCES lost_lease_test.cc LIBS shoal_client)

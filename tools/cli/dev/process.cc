@@ -34,11 +34,12 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// The environment without Shoal's settings: a cluster's own files say all.
+// The environment without Shoal's settings: a cluster's own files say all, except how large the machine is.
 std::vector<char*> CleanEnvironment() {
   std::vector<char*> kept;
   for (char** variable = environ; *variable; ++variable) {
-    if (!std::string_view(*variable).starts_with("SHOAL_")) kept.push_back(*variable);
+    const std::string_view text = *variable;
+    if (!text.starts_with("SHOAL_") || text.starts_with("SHOAL_PROCESSORS=")) kept.push_back(*variable);
   }
   kept.push_back(nullptr);
   return kept;

@@ -1,0 +1,48 @@
+// A cluster and a mount with the threads of a large machine.
+#include <gtest/gtest.h>
+
+#include "tests/cluster/cluster.h"
+
+namespace shoal::test {
+namespace {
+
+class ManyThreads : public testing::Test {
+ protected:
+  void SetUp() override { ASSERT_NE(cluster_ = Cluster::Start(), nullptr); }
+  std::string ThreadsOf(const std::string& name) {
+    return Shell("cat /proc/" + std::to_string(cluster_->Pid(name)) + "/task/*/comm").out;
+  }
+  // Sixteen at once, each with its number in {}.
+  void ExpectAll(const std::string& command) {
+    const Outcome done =
+        Shell("seq 16 | xargs -P 16 -I {} sh -c '" + command + "'", Milliseconds(240000), cluster_->dir());
+    EXPECT_EQ(done.exit, 0) << command << ": " << done.Text();
+  }
+  std::unique_ptr<Cluster> cluster_;
+};
+
+TEST_F(ManyThreads, StreamsArriveWhole) {
+  ExpectAll("head -c $((8000000 + {})) /dev/urandom >source{}");
+  ExpectAll("dd if=source{} of=mnt/{} bs=$(({} % 2 ? 1048576 : 300001)) conv=fsync");
+  EXPECT_TRUE(ThreadsOf("mount").contains("bytes-6"));
+  EXPECT_TRUE(ThreadsOf("metaserver").contains("net-3"));
+  EXPECT_TRUE(ThreadsOf("chunkserver-1").contains("net-7"));
+  cluster_->Remount();
+  ExpectAll("cmp source{} mnt/{}");
+  cluster_->Kill("chunkserver-2");
+  ExpectAll("dd if=mnt/{} iflag=direct bs=1M | cmp - source{}");
+}
+
+TEST_F(ManyThreads, ASlowCallNamesWhatItWaitedFor) {
+  const std::string meta = std::to_string(cluster_->Pid("metaserver"));
+  // Again if the call began late. The pause is what makes it slow.
+  EXPECT_TRUE(Eventually([&] {
+    cluster_->Freeze("metaserver");
+    Shell("(touch mnt/f; sync mnt/f) & sleep 1.5; kill -CONT " + meta + "; wait", Milliseconds(60000), cluster_->dir());
+    return Shell("grep 'slow .* the mount waited .* at the metaserver' " + cluster_->dir() + "/log/mount.log").exit ==
+           0;
+  })) << cluster_->Log("mount");
+}
+
+}  // namespace
+}  // namespace shoal::test
