@@ -6,13 +6,16 @@ add_executable(shoal
   cli/dev/stop.cc cli/dev/wipe.cc cli/dev/writable.cc
   cli/key/change.cc cli/key/client.cc cli/key/create.cc cli/key/file.cc cli/key/install.cc cli/key/list.cc cli/key/rights.cc cli/key/until.cc
   cli/balance/drain.cc cli/balance/rebalance.cc cli/balance/watch.cc
+  cli/bench/bench.cc cli/bench/job.cc cli/bench/probe.cc cli/bench/recall.cc cli/bench/rows.cc cli/bench/scratch.cc
   cli/meta/backup.cc cli/meta/check.cc cli/meta/connection.cc cli/meta/owner.cc cli/meta/repair.cc cli/meta/restore.cc cli/meta/unknown.cc
   cli/meta/directory.cc cli/meta/members.cc cli/meta/standby.cc cli/meta/standby_force.cc
   cli/clients/evict.cc cli/clients/list.cc cli/clients/locks.cc
   cli/replicas/run.cc cli/replicas/set.cc cli/replicas/show.cc cli/placement/check.cc
   cli/server/change.cc cli/server/maintenance.cc cli/server/rack.cc cli/server/remove.cc cli/server/safe_to_stop.cc)
 add_subdirectory(cli/files)
-target_link_libraries(shoal PRIVATE shoal_files shoal_web shoal_report shoal_metaserver leveldb shoal_fuse shoal_client shoal_daemon shoal_common nlohmann_json::nlohmann_json)
+add_library(shoal_verdict STATIC cli/bench/counters.cc cli/bench/verdict.cc)
+target_link_libraries(shoal_verdict PUBLIC shoal_common)
+target_link_libraries(shoal PRIVATE shoal_files shoal_verdict shoal_web shoal_report shoal_metaserver leveldb shoal_fuse shoal_client shoal_daemon shoal_common nlohmann_json::nlohmann_json)
 
 shoal_precompile(shoal_files <tools/cli/cluster.h> <common/report/values.h> <fmt/format.h> <nlohmann/json.hpp>)
 target_precompile_headers(shoal REUSE_FROM shoal_files)

@@ -73,6 +73,7 @@ shoal_test(servers_test SOURCES servers_test.cc LIBS shoal_cluster_test LABELS c
 shoal_test(hand_in_test SOURCES hand_in_test.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 300)
 shoal_test(power_cut_test SOURCES power_cut_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
 add_dependencies(power_cut_test lossyfs)
+shoal_test(bench_command_test SOURCES bench_command_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(meta_test SOURCES meta_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
 shoal_test(threads_test SOURCES threads_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(formats_test SOURCES formats_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)

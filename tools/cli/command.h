@@ -87,6 +87,7 @@ int RunStat(const Arguments& arguments);
 int RunEvents(const Arguments& arguments);
 int RunHealth(const Arguments& arguments);
 int RunTop(const Arguments& arguments);
+int RunBench(const Arguments& arguments);
 int RunWhy(const Arguments& arguments);
 int RunFsck(const Arguments& arguments);
 int RunLeases(const Arguments& arguments);

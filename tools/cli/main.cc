@@ -49,6 +49,7 @@ const std::vector<Group>& Groups() {
         {"health", "[CODE]", "Explain what is wrong and how to fix it", RunHealth},
         {"top", "[--once]", "Show the load by mount, operation, server and directory", RunTop},
         {"web", "[--open]", "Show all that in a browser on this machine", RunWeb},
+        {"bench", "DIR", "Measure the speed of a mount, and show what limits it", RunBench},
         {"events", "[--follow]", "List recent events", RunEvents},
         {"why", "PATH|CHUNK|SERVER", "Show what happened to a file, chunk or server, and why", RunWhy},
         {"servers", "", "List chunkservers and their disks", RunServers},

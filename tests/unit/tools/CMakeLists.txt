@@ -1,1 +1,2 @@
+shoal_test(tools_bench_verdict_test SOURCES bench_verdict_test.cc LIBS shoal_verdict)
 shoal_test(tools_patience_test SOURCES patience_test.cc LIBS shoal_common)
