@@ -1,0 +1,98 @@
+"""What the verbs of tools/bench share: running programs, waiting, scratch directories, and types of options."""
+import argparse
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+class Failed(Exception):
+    """Something could not be measured; the text is for the user."""
+
+
+def call(*command: object) -> str:
+    """The program's output."""
+    words = [str(word) for word in command]
+    done = subprocess.run(words, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=900)
+    if done.returncode:
+        raise Failed(f"{' '.join(words)}: {(done.stderr or done.stdout).strip()[-600:]}")
+    return done.stdout
+
+
+def fio_jobs(folder: Path, jobs: int, mib: int, *settings: str) -> tuple[float, float]:
+    """Jobs on one file each; (MiB/s, operations/s) up to the end of the last job, with its fsync."""
+    said = call("fio", "--name=job", f"--directory={folder}", f"--numjobs={jobs}", f"--size={mib}M", "--thread",
+                "--ioengine=psync", "--invalidate=1", "--randrepeat=0", "--group_reporting", "--output-format=json",
+                *settings)
+    group = json.loads(said[said.index("{"):])["jobs"][0]
+    side = group["write"] if group["write"]["io_bytes"] else group["read"]
+    seconds = max(side["runtime"], 1) / 1000
+    return side["io_bytes"] / 2 ** 20 / seconds, side["total_ios"] / seconds
+
+
+def wait_for(what: str, attempt: Callable[[], object], seconds: float = 60) -> None:
+    """Until `attempt` returns something true, and raises nothing."""
+    end, why = time.monotonic() + seconds, ""
+    while time.monotonic() < end:
+        try:
+            if attempt():
+                return
+        except (Failed, OSError) as error:
+            why = f": {error}"
+        time.sleep(0.2)
+    raise Failed(f"waited {seconds:g} s for {what}{why}")
+
+
+def mount_points() -> list[Path]:
+    return [Path(line.split()[1].replace("\\040", " ")) for line in Path("/proc/mounts").read_text().splitlines()]
+
+
+def unmount(folder: Path) -> None:
+    if folder in mount_points():
+        call("umount", "--lazy", folder)
+
+
+@contextmanager
+def scratch() -> Iterator[Path]:
+    """A temporary directory. It stays if something is still mounted in it."""
+    folder = Path(tempfile.mkdtemp(prefix="shoal-bench-")).resolve()
+    try:
+        yield folder
+    finally:
+        if any(folder in point.parents for point in mount_points()):
+            print(f"bench: unmount what is left in {folder}, and remove it", file=sys.stderr)
+        else:
+            shutil.rmtree(folder, ignore_errors=True)
+
+
+def need_root(why: str) -> None:
+    if os.geteuid() != 0:
+        raise Failed(f"run this as root: it {why}")
+
+
+def in_turn(sides: Sequence[T], round_number: int) -> Sequence[T]:
+    """Whoever comes first pays for what the row before has left to do: so that is another one in the next round."""
+    return sides[::-1] if round_number % 2 else sides
+
+
+def chosen(only: str | None, rows: Sequence[str]) -> list[str]:
+    """The rows that --only names, in their own order."""
+    wanted = only.split(",") if only else rows
+    if unknown := [name for name in wanted if name not in rows]:
+        raise Failed(f"no such row: {', '.join(unknown)} (rows: {', '.join(rows)})")
+    return [name for name in rows if name in wanted]
+
+
+def positive(text: str) -> int:
+    if int(text) <= 0:
+        raise argparse.ArgumentTypeError("must be at least 1")
+    return int(text)

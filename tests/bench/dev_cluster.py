@@ -1,0 +1,112 @@
+"""The builds that --bin names, and a development cluster of one of them."""
+import argparse
+import json
+import os
+import re
+import shutil
+import urllib.request
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from bench_parts import Failed, call
+
+
+@dataclass(frozen=True)
+class Build:
+    """Programs to measure, with lines for the configuration of their chunkservers."""
+    name: str
+    shoal: str
+    settings: list[str]
+
+
+def declare_builds(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--bin", action="append", default=[], metavar="[NAME=]DIR[,SETTING=VALUE...]",
+                        help="Shoal's programs, and settings of the chunkserver such as disk-depth=4; repeat it to "
+                             "compare builds by turns (default: build/bin, else PATH)")
+
+
+def builds_of(arguments: list[str]) -> list[Build]:
+    if not arguments:
+        shoal = shutil.which("shoal", path=Path(__file__).resolve().parents[2] / "build/bin") or shutil.which("shoal")
+        if not shoal:
+            raise Failed("no shoal program: run tools/quickstart or tools/test first")
+        return [Build("Shoal", shoal, [])]
+    builds = []
+    for number, argument in enumerate(arguments, 1):
+        first, *settings = argument.split(",")
+        name, _, folder = first.rpartition("=")
+        shoal = shutil.which("shoal", path=os.path.abspath(folder))
+        if not shoal:
+            raise Failed(f"--bin: no shoal program in {folder}")
+        builds.append(Build(name or ("Shoal" if len(arguments) == 1 else f"build{number}"), shoal, settings))
+    if len({build.name for build in builds}) < len(builds):
+        raise Failed("--bin: give each build a name of its own")
+    return builds
+
+
+class Cluster:
+    """`shoal dev` in a folder; see running()."""
+
+    def __init__(self, build: Build, folder: Path) -> None:
+        self.build, self.folder, self.mount = build, folder, folder / "mnt"
+
+    def dev(self, *words: object) -> str:
+        return call(self.build.shoal, "dev", *words, "--dir", self.folder)
+
+    def parts(self) -> dict[str, Any]:
+        """What `shoal dev status` says of each server and of the mount, by name."""
+        status = json.loads(self.dev("status", "--json"))
+        return {"mount": status["mount"], **{server["name"]: server for server in status["servers"]}}
+
+    def calls(self) -> Counter[str]:
+        """The requests that the metaserver has had, by method."""
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(self.parts()["metaserver"]["http"] + "/metrics", timeout=30) as page:
+            found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\S+)', page.read().decode(), re.M)
+        return Counter({method: int(float(count)) for method, count in found})
+
+    @contextmanager
+    def another_mount(self, folder: Path) -> Iterator[Path]:
+        """With a process and a session of its own."""
+        folder.mkdir(exist_ok=True)
+        call(self.build.shoal, "mount", folder, "--config", self.folder / "shoal.conf", "-o", "nosharecache",
+             "--log-file", f"{folder}.log")
+        try:
+            yield folder
+        finally:
+            call(self.build.shoal, "umount", folder)
+
+
+def set_line(file: Path, setting: str) -> None:
+    """Replaces or adds NAME=VALUE."""
+    name, _, value = setting.partition("=")
+    others = [line for line in file.read_text().splitlines() if line.partition("=")[0].strip() != name]
+    file.write_text("\n".join([*others, f"{name} = {value}", ""]))
+
+
+@contextmanager
+def running(build: Build, folder: Path, *, single: bool = False, encrypted: bool = False,
+            disk: Path | None = None) -> Iterator[Cluster]:
+    """A mounted cluster, stopped afterwards. `single`: one chunkserver and one copy, whose data are on `disk`."""
+    cluster = Cluster(build, folder)
+    try:
+        cluster.dev("start", *(["--chunkservers", 1, "--replicas", 1] if single else []))
+        if encrypted or disk or build.settings:
+            cluster.dev("stop")
+            if encrypted:
+                set_line(folder / "cluster.key", "plain=none")
+            if disk:
+                shutil.move(folder / "chunkserver-1", disk / "data")
+                (folder / "chunkserver-1").symlink_to(disk / "data")
+            for file in folder.glob("etc/chunkserver-*.conf"):
+                for setting in build.settings:
+                    set_line(file, setting)
+            cluster.dev("start")
+        yield cluster
+    finally:
+        if (folder / "dev.json").exists():
+            cluster.dev("stop", "--force")

@@ -1,0 +1,127 @@
+"""How much of a disk's speed Shoal delivers: fio on a slow disk with O_DIRECT, and through a mount, by turns.
+
+Each side has a simulated disk of its own with ext4, kept in memory (jobs times mib each). Shoal has one chunkserver
+there, and one copy; its metaserver is in the temporary directory. Every row begins with the kernel's caches dropped.
+'busy' is the share of the whole machine's processor time: near 100 % the cores are the limit, so slow the disk down.
+Needs root. tests/bench/draw_disks.py draws the --json.
+"""
+import argparse
+import json
+import os
+from contextlib import ExitStack
+from dataclasses import asdict
+from pathlib import Path
+from statistics import median
+from typing import Any, NamedTuple
+
+import slow_disk
+from bench_parts import call, chosen, fio_jobs, in_turn, need_root, positive, scratch
+from dev_cluster import Build, builds_of, declare_builds, running
+from processor_time import MachineMeter
+
+CORES_LIMIT = 0.85  # a machine that is busier than this keeps requests waiting
+
+
+class Row(NamedTuple):
+    title: str
+    unit: str
+    fio: str
+
+
+class Sample(NamedTuple):
+    rate: float
+    busy: float
+
+
+# `write` makes the files of the others, so it always runs, and to its end. `read` goes to the end too, within reason:
+# if it is cut short, what was read ahead has cost time and counts for nothing.
+ROWS = {
+    "write": Row("write 1 MiB, fsync at the end", "MiB/s", "--rw=write --bs=1M --end_fsync=1"),
+    "read": Row("read 1 MiB", "MiB/s", "--rw=read --bs=1M --runtime=30"),
+    "rand_read": Row("read 4 KiB at random, direct", "io/s", "--rw=randread --bs=4k --direct=1 --runtime={seconds}"),
+    "fdatasync": Row("write 4 KiB at random, fdatasync each", "io/s",
+                     "--rw=randwrite --bs=4k --fdatasync=1 --end_fsync=1 --time_based --runtime={seconds}"),
+}
+
+
+def declare(parser: argparse.ArgumentParser) -> None:
+    declare_builds(parser)
+    parser.add_argument("--spinning", action="store_true",
+                        help="one request at a time, with the delay as seek time unless it follows the last one")
+    parser.add_argument("--delay", type=positive, metavar="US",
+                        help="microseconds for each request (default: 10000; spinning: 8000)")
+    parser.add_argument("--rate", type=positive, metavar="MIB_S",
+                        help="MiB/s within one request (default: 8; spinning: 150)")
+    parser.add_argument("--jobs", type=positive, default=32, help="each has a file (default: 32)")
+    parser.add_argument("--mib", type=positive, help="size of each file (default: 32; spinning: 8)")
+    parser.add_argument("--seconds", type=positive, default=5, help="of each random row (default: 5)")
+    parser.add_argument("--rounds", type=positive, default=1, help="each on new disks; figures are medians")
+    parser.add_argument("--only", metavar="ROW,...", help="of " + ", ".join(ROWS))
+    parser.add_argument("--json", type=Path, metavar="FILE")
+
+
+def measure(row: Row, folder: Path, raw: bool, options: argparse.Namespace) -> Sample:
+    os.sync()
+    Path("/proc/sys/vm/drop_caches").write_text("3")
+    call("fio", "--version")  # loads it again, before the meter runs
+    machine = MachineMeter()
+    mib_s, io_s = fio_jobs(folder, options.jobs, options.mib, f"--direct={int(raw)}",
+                           *row.fio.format(seconds=options.seconds).split())
+    return Sample(mib_s if row.unit == "MiB/s" else io_s, machine.busy())
+
+
+def one_round(number: int, builds: list[Build], model: slow_disk.Model, rows: list[str],
+              options: argparse.Namespace) -> dict[str, list[Sample]]:
+    """Of each row: the raw disk's sample, then that of each build."""
+    with scratch() as own, ExitStack() as stack:
+        program, mib = slow_disk.compile_into(own), max(8192, 4 * options.jobs * options.mib)
+        raw, *disks = [stack.enter_context(slow_disk.mounted(program, model, own / f"disk{i}", mib))
+                       for i in range(len(builds) + 1)]
+        sides = {raw: "disk"}
+        for i, (build, disk) in enumerate(zip(builds, disks, strict=True)):
+            sides[stack.enter_context(running(build, own / f"cluster{i}", single=True, disk=disk)).mount] = build.name
+        result = {}
+        for name in dict.fromkeys(["write", *rows]):
+            samples = {}
+            for folder in in_turn(list(sides), number):
+                samples[folder] = measure(ROWS[name], folder, folder == raw, options)
+                print(f"{name:10} {sides[folder]:12} {samples[folder].rate:9.1f} {ROWS[name].unit}", flush=True)
+            result[name] = [samples[folder] for folder in sides]
+        return result
+
+
+def summary(row: Row, rounds: list[list[Sample]]) -> dict[str, Any]:
+    """`rates` and `busy` begin with the raw disk; `ratios` are those of the builds to it."""
+    sides = range(len(rounds[0]))
+    return {"title": row.title, "unit": row.unit,
+            "rates": [median(r[i].rate for r in rounds) for i in sides],
+            "busy": [median(r[i].busy for r in rounds) for i in sides],
+            "ratios": [median(r[i].rate / r[0].rate for r in rounds) for i in sides[1:]]}
+
+
+def show(result: dict[str, Any]) -> None:
+    print("\n{kind} disk, {delay_us} us, {mib_s} MiB/s; {jobs} jobs of {mib} MiB; {cores} cores".format(**result))
+    print(f"{'':44}{'disk':>9}  busy " + "".join(f"{name:>12}  of disk  busy " for name in result["builds"]))
+    for row in result["rows"].values():
+        busy = [f"{share:6.0%}{'*' if share > CORES_LIMIT else ' '}" for share in row["busy"]]
+        builds = zip(row["rates"][1:], row["ratios"], busy[1:], strict=True)
+        print(f"{row['title']:39}{row['unit']:5}{row['rates'][0]:9.1f}{busy[0]}"
+              + "".join(f"{rate:12.1f}{ratio:9.2f}{share}" for rate, ratio, share in builds))
+    if any(max(row["busy"]) > CORES_LIMIT for row in result["rows"].values()):
+        print("* The cores may be the limit, not the disk: stop other work, raise --delay or lower --rate.")
+
+
+def run(options: argparse.Namespace) -> int:
+    builds, rows = builds_of(options.bin), chosen(options.only, list(ROWS))
+    need_root("makes loop devices and drops the kernel's caches")
+    kind, delay, rate, mib = ("spinning", 8000, 150, 8) if options.spinning else ("solid", 10000, 8, 32)
+    model = slow_disk.Model(kind, options.delay or delay, options.rate or rate)
+    options.mib = options.mib or mib
+    rounds = [one_round(number, builds, model, rows, options) for number in range(options.rounds)]
+    result = {**asdict(model), "jobs": options.jobs, "mib": options.mib, "seconds": options.seconds,
+              "cores": os.cpu_count(), "builds": [build.name for build in builds],
+              "rows": {name: summary(ROWS[name], [r[name] for r in rounds]) for name in rows}}
+    show(result)
+    if options.json:
+        options.json.write_text(json.dumps(result, indent=1))
+    return 0

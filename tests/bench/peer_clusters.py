@@ -1,0 +1,131 @@
+"""MooseFS 4 and SeaweedFS on this machine: three data servers, three copies, a mount, and otherwise their defaults.
+
+Each lives in a network namespace that has only a loopback device, so its ports are free and it reaches nothing else.
+"""
+import os
+import re
+import shutil
+import signal
+import subprocess
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+from bench_parts import Failed, call, mount_points, unmount, wait_for
+
+ADDRESS = "10.123.0.1"  # MooseFS refuses 127.x between its servers
+SERVERS = (1, 2, 3)
+
+
+class Peer:
+    """Processes in a namespace. Closing `stack` unmounts, ends them and removes the namespace. Needs root."""
+    name: str
+    source: str  # of its programs
+
+    def __init__(self, programs: str | None, folder: Path, stack: ExitStack) -> None:
+        self.programs, self.folder, self.stack, self.mount = programs, folder, stack, folder / "mnt"
+        self.mount.mkdir(parents=True)
+        namespace = f"bench-{self.name}-{os.getpid()}"
+        call("ip", "netns", "add", namespace)
+        stack.callback(call, "ip", "netns", "delete", namespace)
+        self.inside = ["nsenter", f"--net=/run/netns/{namespace}"]
+        call(*self.inside, "ip", "link", "set", "lo", "up")
+        call(*self.inside, "ip", "address", "add", f"{ADDRESS}/32", "dev", "lo")
+        stack.callback(unmount, self.mount)
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+
+    def program(self, name: str) -> str:
+        found = shutil.which(name, path=self.programs)
+        if not found:
+            raise Failed(f"no {name} in {self.programs or 'PATH'}: install {self.source}, "
+                         f"or give --{self.name.lower()} DIR")
+        return os.path.abspath(found)
+
+    def tool(self, name: str, *words: object) -> str:
+        return call(*self.inside, self.program(name), *words)
+
+    def spawn(self, part: str, port: int | None, name: str, *words: str) -> None:
+        """Runs it in the directory `part`, and waits until it listens, or without a port until it has mounted."""
+        (self.folder / part).mkdir(exist_ok=True)
+        log = self.folder / f"{part}.log"
+        with log.open("w") as output:
+            process = subprocess.Popen([*self.inside, self.program(name), *words], cwd=self.folder / part,
+                                       stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True,
+                                       env={"PATH": os.environ["PATH"]})
+        self.processes[part] = process
+        self.stack.callback(process.wait)
+        self.stack.callback(process.kill)
+        wait_for(f"{self.name}'s {part}", lambda: process.poll() is not None or (
+            call(*self.inside, "ss", "-Hltn", f"sport = :{port}") if port else self.mount in mount_points()))
+        if process.poll() is not None:
+            raise Failed(f"{self.name}'s {part} has ended: {log.read_text()[-600:]}")
+
+
+class MooseFS(Peer):
+    name, source = "MooseFS", "Debian 13's moosefs-master, moosefs-chunkserver and moosefs-client"
+    syncs = False
+
+    def version(self) -> str:
+        found = re.search(r"version: ((\d+)[\d.]+)", self.tool("mfsmaster", "-v"))
+        if not found or int(found[2]) < 4:
+            raise Failed(f"{self.program('mfsmaster')} is not MooseFS 4: install {self.source}")
+        return found[1]
+
+    def configure(self, part: str, **settings: object) -> str:
+        file = self.folder / f"{part}.cfg"
+        settings.update(WORKING_USER="root", WORKING_GROUP="root", DATA_PATH=self.folder / part)
+        file.write_text("".join(f"{name} = {value}\n" for name, value in settings.items()))
+        return str(file)
+
+    def configure_chunkserver(self, i: int) -> str:
+        return self.configure(f"chunkserver{i}", HDD_CONF_FILENAME=self.folder / f"disk{i}.cfg", BIND_HOST=ADDRESS,
+                              MASTER_HOST=ADDRESS, CSSERV_LISTEN_HOST=ADDRESS, CSSERV_LISTEN_PORT=9430 + i,
+                              HDD_FSYNC_BEFORE_CLOSE=int(self.syncs))
+
+    def start(self) -> None:
+        (self.folder / "master").mkdir()
+        (self.folder / "master/metadata.mfs").write_text("MFSM NEW")
+        (self.folder / "exports.cfg").write_text("* / rw,alldirs,admin,maproot=0:0\n")
+        self.spawn("master", 9421, "mfsmaster", "-f", "-c",
+                   self.configure("master", EXPORTS_FILENAME=self.folder / "exports.cfg"))
+        for i in SERVERS:
+            (self.folder / f"disk{i}").mkdir()
+            (self.folder / f"disk{i}.cfg").write_text(f"{self.folder}/disk{i}\n")
+            self.spawn(f"chunkserver{i}", 9430 + i, "mfschunkserver", "-f", "-c", self.configure_chunkserver(i))
+        self.spawn("mount", None, "mfsmount", str(self.mount), "-f", "-H", ADDRESS)
+        self.tool("mfssetsclass", "3CP", self.mount)
+        self.tool("mfssettrashretention", 0, self.mount)
+        probe = self.mount / "ready"
+        wait_for("three copies in MooseFS", lambda: probe.write_text("x") and "copy 3:" in self.tool("mfsfileinfo", probe))
+
+    def set_syncs(self, syncs: bool) -> None:
+        """Switches HDD_FSYNC_BEFORE_CLOSE. It applies to all writes, so it would be unfair in rows that don't sync."""
+        if syncs != self.syncs:
+            self.syncs = syncs
+            for i in SERVERS:
+                self.configure_chunkserver(i)
+                self.processes[f"chunkserver{i}"].send_signal(signal.SIGHUP)
+            time.sleep(1)  # nothing tells when a reload is done
+
+
+class SeaweedFS(Peer):
+    name, source = "SeaweedFS", "conda-forge's seaweedfs"
+
+    def version(self) -> str:
+        return self.tool("weed", "version").split()[2]
+
+    def weed(self, part: str, port: int | None, *words: str) -> None:
+        listen = [f"-ip={ADDRESS}", f"-port={port}"] if port else []
+        self.spawn(part, port, "weed", "-logdir=.", *words, *listen)
+
+    def start(self) -> None:
+        master = f"{ADDRESS}:9333"
+        self.weed("master", 9333, "master", "-mdir=.", "-peers=none", "-telemetry=false", "-defaultReplication=002",
+                  "-volumeSizeLimitMB=1024")
+        for i in SERVERS:
+            self.weed(f"volume{i}", 8080 + i, "volume", "-dir=.", "-max=40", f"-mserver={master}")
+        self.weed("filer", 8888, "filer", f"-master={master}", "-defaultStoreDir=.",
+                  f"-localSocket={self.folder}/filer.sock")
+        self.weed("mount", None, "mount", f"-filer={ADDRESS}:8888", f"-dir={self.mount}",
+                  f"-cacheDir={self.folder}/mount", f"-localSocket={self.folder}/mount.sock")
+        wait_for("a write to SeaweedFS", lambda: (self.mount / "ready").write_bytes(bytes(100_000)))

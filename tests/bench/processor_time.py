@@ -1,0 +1,46 @@
+"""Processor time of the machine, of a process and of its threads, from /proc. A meter starts when it is made."""
+import os
+from contextlib import suppress
+from pathlib import Path
+
+
+class MachineMeter:
+    """All processors together. Waiting for a disk counts as idle; time that a hypervisor took counts as busy."""
+
+    def __init__(self) -> None:
+        self.start = self.ticks()
+
+    @staticmethod
+    def ticks() -> list[int]:
+        return [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
+
+    def busy(self) -> float:
+        spent = [now - start for now, start in zip(self.ticks(), self.start, strict=True)]
+        idle, iowait = spent[3:5]
+        return 1 - (idle + iowait) / max(sum(spent), 1)
+
+
+class ProcessMeter:
+    """One process, in user space and in the kernel."""
+
+    def __init__(self, pid: int) -> None:
+        self.folder = Path(f"/proc/{pid}")
+        self.start = self.total_now()
+        self.thread_starts = {tid: seconds for tid, _, seconds in self.threads_now()}
+
+    def total_now(self) -> float:
+        user, system = (self.folder / "stat").read_text().rpartition(")")[2].split()[11:13]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+    def threads_now(self) -> list[tuple[str, str, float]]:
+        found = []
+        for task in (self.folder / "task").iterdir():
+            with suppress(FileNotFoundError, ProcessLookupError):  # it has ended
+                nanoseconds = int((task / "schedstat").read_text().split()[0])
+                found.append((task.name, (task / "comm").read_text().strip(), nanoseconds / 1e9))
+        return found
+
+    def spent(self) -> tuple[float, list[tuple[str, float]]]:
+        """Seconds in all, with threads that have ended; and name and seconds of each living thread, oldest first."""
+        threads = [(name, seconds - self.thread_starts.get(tid, 0)) for tid, name, seconds in self.threads_now()]
+        return max(self.total_now() - self.start, sum(seconds for _, seconds in threads)), threads
