@@ -4,7 +4,7 @@ COPY . /shoal
 RUN /shoal/tools/need python && /shoal/tools/package --debian /packages
 
 FROM debian:12-slim
-RUN --mount=from=build,source=/packages,target=/packages apt-get update && \
+RUN --mount=type=bind,from=build,source=/packages,target=/packages apt-get update && \
     apt-get install -y --no-install-recommends fuse3 etcd-server systemd-standalone-sysusers \
         systemd-standalone-tmpfiles /packages/shoal-*.deb && \
     rm -rf /var/lib/apt/lists/*
