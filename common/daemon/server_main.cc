@@ -108,7 +108,7 @@ std::string JsonQuote(std::string_view text) {
   std::string quoted = "\"";
   for (char c : AsUtf8(text)) {
     if (c == '"' || c == '\\') quoted += '\\';
-    quoted += c >= 0 && c < 0x20 ? fmt::format("\\u{:04x}", static_cast<int>(c)) : std::string(1, c);
+    quoted += static_cast<unsigned char>(c) < 0x20 ? fmt::format("\\u{:04x}", static_cast<int>(c)) : std::string(1, c);
   }
   return quoted + "\"";
 }

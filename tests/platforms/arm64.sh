@@ -40,8 +40,8 @@ fi
 check_out "$system/srv/shoal"
 emulated <<'END'
 PKG_CONFIG=aarch64-linux-gnu-pkg-config cmake --preset release -DSHOAL_WERROR=ON -DCMAKE_SYSTEM_NAME=Linux \
-	-DCMAKE_SYSTEM_PROCESSOR=aarch64 -DCMAKE_C_COMPILER=aarch64-linux-gnu-gcc -DCMAKE_CXX_COMPILER=aarch64-linux-gnu-g++ >/dev/null
-cmake --build build -j "$(nproc)" --target shoal shoal-metaserver shoal-chunkserver shoal-etcd unit_tests
+	-DCMAKE_SYSTEM_PROCESSOR=aarch64 -DCMAKE_CXX_COMPILER=aarch64-linux-gnu-g++ >/dev/null
+cmake --build build -j "$(nproc)" --target shoal shoal-metaserver shoal-chunkserver shoal-etcd unit_tests -- -k 0
 END
 
 echo "== a cluster, by turns"
