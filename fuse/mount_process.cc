@@ -17,6 +17,7 @@
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/daemon/server_main.h"
+#include "common/os/descriptors.h"
 #include "common/os/system_calls.h"
 #include "common/proto/meta.pb.h"
 #include "fuse/attach.h"
@@ -109,6 +110,7 @@ Status MountProcess::Run() {
   TRY_ASSIGN(ClusterKey key, ClusterKey::Load(options_.key_file));
   HoldFile(key.file);
   TRY(WatchSignals());
+  AllowDescriptors(kDescriptors);
   // Memory that this process needs to write out dirty pages must not wait for dirty pages to be written out.
   prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
   engine_ = std::make_unique<client::Engine>(loop_, EngineOptions(options_, key), metrics_);

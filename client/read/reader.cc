@@ -336,10 +336,10 @@ Task<void> Reader::TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn
   const size_t which = turn->which;
   const ReplicaPlace& place = race->location->replicas[which];
   Result<Buffer> bytes = Fail(ErrorCode::kUnavailable);
-  const size_t lane = core_.servers.LaneFor(race->location->chunk, race->length);
+  const size_t lane = core_.servers.LaneFor(place.address, race->location->chunk, race->length);
   std::shared_ptr<Connection> connection = core_.servers.Live(place.address, lane);
   if (!connection) {
-    Result<std::shared_ptr<Connection>> made = co_await core_.servers.Connect(place.address, kReadConnectTry, lane);
+    Result<std::shared_ptr<Connection>> made = co_await core_.servers.Connect(place.address, kReadConnectTry);
     if (made) {
       connection = *made;
     } else {

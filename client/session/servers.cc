@@ -12,17 +12,34 @@ std::shared_ptr<Connection> Servers::Live(const std::string& address, size_t lan
   return channel == it->second.channels.end() ? nullptr : channel->second.current();
 }
 
-Task<Result<std::shared_ptr<Connection>>> Servers::Connect(std::string address, Duration timeout, size_t lane) {
-  if (closed_) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
-  if (address.empty()) co_return Fail(ErrorCode::kUnavailable, "the chunkserver is down");
-  Server& server = servers_[address];  // stays where it is: entries are never erased
-  if (!server.channels.contains(lane)) {
-    auto parsed = Address::ParseAll(address, kChunkPort);
-    if (!parsed) co_return Fail(std::move(parsed).error());
-    Channel& made = server.channels.try_emplace(lane, loop_, context_, *parsed).first->second;
+Result<Channel*> Servers::ChannelTo(const std::string& address, size_t lane) {
+  if (closed_) return Fail(ErrorCode::kCancelled, "the client is stopping");
+  if (address.empty()) return Fail(ErrorCode::kUnavailable, "the chunkserver is down");
+  auto& channels = servers_[address].channels;  // they stay where they are: entries are never erased
+  if (!channels.contains(lane)) {
+    TRY_ASSIGN(auto parsed, Address::ParseAll(address, kChunkPort));
+    Channel& made = channels.try_emplace(lane, loop_, context_, std::move(parsed)).first->second;
     if (lane > 0) made.UseWireLoop(workers_.At(lane - 1));
   }
-  Result<std::shared_ptr<Connection>> connection = co_await server.channels.at(lane).Get(timeout);
+  return &channels.at(lane);
+}
+
+static Task<void> ConnectLane(Channel* channel) { (void)co_await channel->Get(1s); }
+
+size_t Servers::LaneFor(const std::string& address, ChunkId chunk, size_t bytes) {
+  if (!workers_.Suits(bytes) || !Live(address)) return 0;
+  // Many servers keep the workers busy with one lane each.
+  constexpr size_t kLanesPerWorker = 3;
+  const size_t each = std::clamp<size_t>(kLanesPerWorker * workers_.size() / servers_.size(), 1, workers_.size());
+  const size_t lane = 1 + (std::hash<std::string>()(address) + chunk.value % each) % workers_.size();
+  if (Live(address, lane)) return lane;
+  if (const Result<Channel*> channel = ChannelTo(address, lane)) connecting_.Spawn(ConnectLane(*channel));
+  return 0;
+}
+
+Task<Result<std::shared_ptr<Connection>>> Servers::Connect(std::string address, Duration timeout) {
+  CO_TRY_ASSIGN(Channel* const channel, ChannelTo(address, 0));
+  Result<std::shared_ptr<Connection>> connection = co_await channel->Get(timeout);
   Status outcome;
   if (!connection) outcome = Fail(connection.error());
   if (!closed_) unreached.Note(address, outcome);
@@ -67,6 +84,7 @@ Task<void> Servers::Stop() {
   for (auto& [address, server] : servers_) {
     for (auto& [lane, channel] : server.channels) co_await channel.Stop();
   }
+  co_await connecting_.Join();
 }
 
 }  // namespace shoal::client

@@ -21,15 +21,14 @@ class Servers {
       : loop_(loop), context_(context), workers_(workers) {}
 
   size_t lanes() const { return 1 + workers_.size(); }
-  // Large requests for one chunk take one lane, so that they reach its disk in their order.
-  size_t LaneFor(ChunkId chunk, size_t bytes) const {
-    return workers_.Suits(bytes) ? 1 + chunk.value % workers_.size() : 0;
-  }
+  // The lane for a request of that size. Large ones for one chunk take the same, so that they reach its disk in their
+  // order. Until that is connected, which this begins, they take lane 0: so no request fails for want of a lane.
+  size_t LaneFor(const std::string& address, ChunkId chunk, size_t bytes);
 
   // The live connection or null.
   std::shared_ptr<Connection> Live(const std::string& address, size_t lane = 0);
-  // The live connection or a new one. An address that is empty fails at once.
-  Task<Result<std::shared_ptr<Connection>>> Connect(std::string address, Duration timeout, size_t lane = 0);
+  // The live connection of lane 0, or a new one. An address that is empty fails at once.
+  Task<Result<std::shared_ptr<Connection>>> Connect(std::string address, Duration timeout);
   // For `how_long` this server is nobody's first choice.
   void Avoid(const std::string& address, Duration how_long);
   bool Avoided(const std::string& address) const;
@@ -48,10 +47,13 @@ class Servers {
     std::map<size_t, Channel> channels;  // by lane
     SteadyTime avoid_until{};
   };
+  Result<Channel*> ChannelTo(const std::string& address, size_t lane);
+
   EventLoop& loop_;
   RpcContext& context_;
   LoopPool& workers_;
   std::unordered_map<std::string, Server> servers_;
+  TaskGroup connecting_{loop_};
   bool closed_ = false;
 };
 

@@ -136,6 +136,11 @@ struct ChunkWriter {
   SyncProgress disks;
 
   bool IsIdle() const { return gather.empty() && queue.empty(); }
+  // False: those in flight must be answered first. Small requests just follow them.
+  bool TakeLane(size_t best) {
+    if (in_flight == 0) lane = best;
+    return best == lane || best == 0;
+  }
   bool HasOlderThan(uint64_t seq) const { return !queue.empty() && queue.front()->seq < seq; }
   // Something was sent, and nobody knows yet what becomes of it.
   bool IsUnsettled() const {

@@ -75,10 +75,13 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       continue;
     }
     const std::string& head = location->replicas.front().address;
-    if (writer->in_flight == 0) writer->lane = core_.servers.LaneFor(location->chunk, writer->queue.back()->bytes);
+    if (!writer->TakeLane(core_.servers.LaneFor(head, location->chunk, writer->queue.back()->bytes))) {
+      co_await state->progress.Wait();
+      continue;
+    }
     std::shared_ptr<Connection> connection = core_.servers.Live(head, writer->lane);
     if (!connection) {
-      Result<std::shared_ptr<Connection>> made = co_await core_.servers.Connect(head, kWriteConnectTry, writer->lane);
+      Result<std::shared_ptr<Connection>> made = co_await core_.servers.Connect(head, kWriteConnectTry);
       if (!made) {
         writer->failures.AddUnsent(made.error());
         if (!writer->queue.empty()) StartClock(*writer->queue.front());

@@ -33,6 +33,14 @@ TEST_F(ManyThreads, StreamsArriveWhole) {
   ExpectAll("dd if=mnt/{} iflag=direct bs=1M | cmp - source{}");
 }
 
+TEST_F(ManyThreads, WithoutDescriptorsTheFirstConnectionsDo) {
+  ExpectAll("for n in 1 2 3 4; do echo >mnt/small{}-$n; done; sync mnt/small{}-*; head -c 2M /dev/urandom >source{}");
+  const std::string limit = "prlimit --pid " + std::to_string(cluster_->Pid("mount")) + " --nofile=";
+  ASSERT_EQ(Shell(limit + "3:").exit, 0);
+  ExpectAll("dd if=source{} of=mnt/{} bs=1M conv=fsync && dd if=mnt/{} iflag=direct bs=1M | cmp - source{}");
+  EXPECT_EQ(Shell(limit + "1024:").exit, 0);
+}
+
 TEST_F(ManyThreads, ASlowCallNamesWhatItWaitedFor) {
   const std::string meta = std::to_string(cluster_->Pid("metaserver"));
   // Again if the call began late. The pause is what makes it slow.
