@@ -6,7 +6,7 @@
 
 namespace shoal {
 
-inline constexpr uint32_t kSpinningDepth = 2, kUnknownDepth = 8, kSolidDepth = 64;
+inline constexpr uint32_t kSpinningDepth = 1, kUnknownDepth = 8, kSolidDepth = 64;
 
 // How many requests the device with this number (st_dev) should have at once. One that is made of others, as by md or
 // LVM, gets the sum of theirs, up to kSolidDepth. btrfs and ZFS name no device.

@@ -100,6 +100,8 @@ class Disk {
   // Makes all of the file system durable (blocks; on a disk thread). Errors since Prepare are seen, also those of files
   // that were closed. kNotSupported where that does nothing: sync the files.
   Status SyncFileSystem() { return lock_ ? lock_->SyncFileSystem() : Fail(ErrorCode::kNotSupported); }
+  // Held from before that until its outcome is noted, as only one caller hears of an error. Taken before any other.
+  std::mutex& sweeping() { return sweeping_; }
   // Asks the file system, also whether it can still be written (blocks; on a disk thread).
   void RefreshSpace();
   pb::DiskReport Report() const;
@@ -163,6 +165,7 @@ class Disk {
   History history_{files_, directory_.path};
   std::string mount_;
   std::set<History::Name> settled_;
+  std::mutex sweeping_;
   std::mutex identity_mutex_;  // held while that file is replaced; guards identity_
   DirectoryIdentity identity_;
 

@@ -32,9 +32,7 @@ class DiskQueue {
   Entrance For(ChunkId chunk, Priority priority = Priority::kClient) {
     return {this, chunk, Access::kExclusive, priority};
   }
-  Entrance ToRead(ChunkId chunk, Priority priority = Priority::kClient) {
-    return {this, chunk, Access::kRead, priority};
-  }
+  Entrance ToRead(ChunkId chunk) { return {this, chunk, Access::kRead, Priority::kClient}; }
   // As those of WorkQueue.
   void Finish() { threads_.Finish(); }
   bool overloaded() const { return size_ >= limit_ + depth_; }

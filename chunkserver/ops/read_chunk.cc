@@ -69,8 +69,7 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     node_.metrics.overloaded.Add();
     co_return Fail(ErrorCode::kOverloaded, "too many requests are waiting for the disk");
   }
-  const auto priority = certain ? DiskQueue::Priority::kClient : DiskQueue::Priority::kBackground;  // else for a copy
-  OnQueue read(loop_, replica->disk.work().ToRead(replica->chunk, priority), [&] {
+  OnQueue read(loop_, replica->disk.work().ToRead(replica->chunk), [&] {
     std::shared_lock io(replica->io);
     Result<ReadBlocks> cold = file->Read(offset, length, ReplicaFile::Wait::kYes, verify, nullptr, direct);
     const uint32_t region = RegionOf(offset / kBlockSize);

@@ -7,6 +7,7 @@ namespace shoal {
 
 Result<size_t> DirectIo::Read(DiskFile& file, uint64_t offset, std::span<uint8_t> into) {
   if (!Suits(into.size())) return file.Read(offset, into);
+  ++under_way_;
   const Time began = now_();
   Result<size_t> read = file.ReadDirect(offset, into);
   Account(into.size(), began);
@@ -15,6 +16,7 @@ Result<size_t> DirectIo::Read(DiskFile& file, uint64_t offset, std::span<uint8_t
 
 Status DirectIo::Write(DiskFile& file, uint64_t offset, std::span<const uint8_t> bytes) {
   if (!Suits(bytes.size())) return file.Write(offset, bytes);
+  ++under_way_;
   const Time began = now_();
   Status written = file.WriteDirect(offset, bytes);
   Account(bytes.size(), began);
@@ -26,6 +28,7 @@ void DirectIo::Account(size_t bytes, Time began) {
   std::lock_guard lock(mutex_);
   const Time now = now_();
   began = std::max(began, std::exchange(counted_until_, now));
+  if (under_way_-- >= kDeep) began = now;
   const std::chrono::nanoseconds allowed(bytes * std::nano::den / kRate);
   behind_ = std::max(behind_ + (now - began) - allowed, std::chrono::nanoseconds::zero());
   if (behind_ <= kSlack) return;

@@ -15,7 +15,8 @@ namespace shoal {
 
 // The page cache costs a copy and fresh pages, which takes longer than a fast disk does. A slow disk needs it: there
 // the kernel merges requests and keeps several under way. So one that falls behind kRate is left to the page cache for
-// a while. Owner: the Disk. Any thread; time in which several are under way counts once. Errors as of DiskFile.
+// a while. Time with kDeep requests under way does not count: the kernel, which throttles write-back, would do worse.
+// Owner: the Disk. Any thread. Errors as of DiskFile.
 class DirectIo {
  public:
   using Time = std::chrono::steady_clock::time_point;
@@ -23,6 +24,7 @@ class DirectIo {
   static constexpr uint64_t kRate = 500'000'000;           // bytes a second
   static constexpr std::chrono::milliseconds kSlack{500};  // how far it may fall behind
   static constexpr std::chrono::seconds kPause{10};        // at least
+  static constexpr int kDeep = 12;
   static constexpr uint64_t kIdleBytes = 64 << 20;
 
   explicit DirectIo(Time (*now)() = Now) : now_(now) {}
@@ -44,6 +46,7 @@ class DirectIo {
 
   Time (*const now_)();
   Counter* bytes_ = nullptr;
+  std::atomic<int> under_way_{0};
   std::atomic<bool> paused_{false};
   std::atomic<Time> paused_at_{};
   std::mutex mutex_;  // guards what follows

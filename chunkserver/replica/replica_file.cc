@@ -325,7 +325,13 @@ Status ReplicaFile::Carry(Plan& plan, WriteIntent& intent, DirectIo* direct) {
 }
 
 Result<WriteEffect> ReplicaFile::Apply(const WriteOperation& write, WriteIntent& intent, DirectIo* direct) {
-  TRY(CheckHeader(Wait::kYes));
+  Status header = CheckHeader(Wait::kNo);
+  if (!header && header.error().code == ErrorCode::kWouldBlock) {
+    // The whole table at once: while single reads trickle in, Linux throttles all write-back (block/blk-wbt.c).
+    file_->Prefetch(0, kDataOffset);
+    header = CheckHeader(Wait::kYes);
+  }
+  TRY(std::move(header));
   Plan plan(*this);
   TRY(write.kind == WriteOperation::Kind::kData ? PlanData(write, plan) : PlanZeros(write, plan));
   TRY(ForgetLost(write));

@@ -25,6 +25,8 @@ class StopWatch {
 
 Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
   replica->touched.store(true, std::memory_order_relaxed);
+  // Without `io`: reads that overlap may never leave it free.
+  if (std::lock_guard lock(replica->mutex); replica->file) return {};
   std::unique_lock io(replica->io);
   {
     std::lock_guard lock(replica->mutex);
@@ -325,10 +327,13 @@ Status ReplicaStore::Sweep(Disk& disk, const std::vector<std::shared_ptr<Replica
     std::shared_ptr<ReplicaFile> file;
     uint64_t edits;
   };
+  std::lock_guard sweeping(disk.sweeping());
   const SteadyTime began = std::chrono::steady_clock::now();
+  Status lost;  // by the sweep that this one has waited for
   std::vector<Before> before;
   for (const auto& replica : dirty) {
     std::lock_guard lock(replica->mutex);
+    if (replica->bad && replica->bad->code == ErrorCode::kIo) lost = Fail(*replica->bad);
     const auto& file = replica->file;
     before.push_back({replica, replica->changes, replica->changed_bytes, file, file ? file->edits() : 0});
   }
@@ -336,7 +341,7 @@ Status ReplicaStore::Sweep(Disk& disk, const std::vector<std::shared_ptr<Replica
   if (!status && status.error().code == ErrorCode::kNotSupported) return status;
   if (!status) {
     disk.Note(status.error());
-    for (const auto& replica : dirty) {
+    for (const auto& replica : disk.DirtyReplicas()) {
       bool synced;
       {
         std::lock_guard lock(replica->mutex);
@@ -361,7 +366,7 @@ Status ReplicaStore::Sweep(Disk& disk, const std::vector<std::shared_ptr<Replica
     if (replica->synced_changes == replica->changes) disk.RemoveDirty(*replica);
     disk.AddCleanable(replica);
   }
-  return {};
+  return lost;
 }
 
 void ReplicaStore::Drop(const std::shared_ptr<Replica>& replica, NameSync::Done done) {
@@ -382,12 +387,15 @@ void ReplicaStore::Drop(const std::shared_ptr<Replica>& replica, NameSync::Done 
 Result<bool> ReplicaStore::Remove(const std::shared_ptr<Replica>& replica) {
   Disk& disk = replica->disk;
   std::lock_guard sync(replica->sync);
+  {
+    std::lock_guard lock(replica->mutex);
+    replica->dropped = true;  // first, so that its reads come to an end
+  }
   std::lock_guard io(replica->io);
   std::shared_ptr<ReplicaFile> file;
   bool exists;
   {
     std::lock_guard lock(replica->mutex);
-    replica->dropped = true;
     exists = replica->exists;
     file = std::move(replica->file);
     replica->file = nullptr;

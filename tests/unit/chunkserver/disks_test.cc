@@ -577,6 +577,30 @@ TEST_F(StoreTest, ADropIsDurable) {
   for (auto& path : files_.Paths()) EXPECT_EQ(path.find("/d/chunks/05/"), std::string::npos) << path;
 }
 
+TEST_F(StoreTest, ASyncWaitsForNoRead) {
+  const auto replica = MakeAndWrite(1);
+  std::shared_lock reading(replica->io);
+  auto synced = std::async(std::launch::async, [&] { return store_->Sync(replica); });
+  EXPECT_EQ(synced.wait_for(30s), std::future_status::ready);
+  reading.unlock();
+  EXPECT_TRUE(synced.get().has_value());
+}
+
+TEST_F(StoreTest, AFailedSyncOfAllCoversWhatWasWrittenWhileItWaited) {
+  std::vector<std::shared_ptr<Replica>> replicas;
+  for (uint64_t c = 1; c <= 100; ++c) replicas.push_back(Make(c));
+  for (size_t i = 1; i < replicas.size(); ++i) Dirty(replicas[i]);
+  files_.fails = [&](const std::string& call, const std::string&) {
+    if (call != "sync") return 0;
+    ++replicas[0]->changes;
+    replicas[0]->disk.AddDirty(replicas[0]);
+    return EIO;
+  };
+  EXPECT_FALSE(store_->SyncAll(replicas[0]->disk).has_value());
+  files_.fails = nullptr;
+  EXPECT_TRUE(replicas[0]->bad.has_value());
+}
+
 TEST_F(StoreTest, ManyDropsShareASync) {
   std::vector<std::shared_ptr<Replica>> replicas;
   for (uint64_t c = 1; c <= 100; ++c) {
