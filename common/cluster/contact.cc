@@ -37,6 +37,7 @@ std::string NextAfter(const Error& error, const Address& address, bool installed
     return "install the key of that cluster: ssh " + (here ? "HOST" : address.host) +
            " cat /etc/shoal/cluster.key | shoal key install --replace";
   }
+  if (error.code == ErrorCode::kNotSupported) return "compare the versions and the OpenSSL settings of both machines";
   if (error.code == ErrorCode::kNotReady || reason == ErrorReason::kNotPrimary) return "shoal meta standby status";
   // Somebody is there: perhaps the metaserver's port for HTTP.
   if (error.code == ErrorCode::kBadMessage || reason == ErrorReason::kNotShoal || reason == ErrorReason::kClosedByPeer)

@@ -53,7 +53,7 @@ void Connecting::Start() {
   }
 }
 
-void Connecting::LookUp(const Address& address) {
+void Connecting::LookUp(const Address& address) try {
   ++names_;
   resolver_.async_resolve(address.host, std::to_string(address.port),
                           [self = shared_from_this(), host = address.host](const asio::error_code& error,
@@ -64,6 +64,9 @@ void Connecting::LookUp(const Address& address) {
                             for (const auto& entry : found) self->endpoints_.push_back(entry.endpoint());
                             self->Go();
                           });
+} catch (const std::system_error& error) {  // asio starts a thread for it
+  --names_;
+  failures_.push_back({address.host, error.what(), ErrorReason::kNoNameService});
 }
 
 void Connecting::GiveNamesUp() {

@@ -256,7 +256,7 @@ void ConnectionImpl::Shut(const Error& why, bool clean) {
   pending_.clear();
   const bool not_shoal = why.code == ErrorCode::kBadMessage && state_ != State::kReady;
   const bool refused = why.code == ErrorCode::kAuthFailed || why.code == ErrorCode::kWrongCluster ||
-                       why.code == ErrorCode::kOldIncarnation || not_shoal;
+                       why.code == ErrorCode::kOldIncarnation || why.code == ErrorCode::kNotSupported || not_shoal;
   for (auto& [id, state] : pending) {
     state->Finish(refused ? Fail(why)
                           : Fail(ErrorCode::kUnavailable, "the connection to " + peer_ + " was lost: " + why.message,

@@ -246,8 +246,12 @@ Error TlsHandshake::Explain() const {
   if (!refusal_.empty()) return {ErrorCode::kAuthFailed, refusal_};
   if (reason == SSL_R_NO_PROTOCOLS_AVAILABLE || reason == SSL_R_NO_CIPHERS_AVAILABLE)
     return {ErrorCode::kNotSupported, "this machine's crypto policy or openssl.cnf must allow TLS 1.3 (" + text + ")"};
-  if (client_ && reason == SSL_AD_REASON_OFFSET + SSL_AD_HANDSHAKE_FAILURE)
-    return {ErrorCode::kNotSupported, "it shares no key exchange with this machine; in FIPS mode, upgrade Shoal there"};
+  const int alert = client_ ? reason - SSL_AD_REASON_OFFSET : 0;
+  if (alert == SSL_AD_PROTOCOL_VERSION || alert == SSL_AD_HANDSHAKE_FAILURE) {
+    return {ErrorCode::kNotSupported,
+            "its crypto policy or openssl.cnf must allow TLS 1.3 with AES-128-GCM; if this machine is in FIPS mode, "
+            "upgrade Shoal there"};
+  }
   // An alert of the other end (SSL_alert_type_string(3) has their numbers). A server of Shoal sends one when it can't
   // read the identity.
   if (client_ && ERR_GET_LIB(error) == ERR_LIB_SSL && reason > SSL_AD_REASON_OFFSET)

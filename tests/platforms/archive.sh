@@ -38,9 +38,14 @@ javac --release 17 -d "$system/srv" Hello.java
 
 echo "== installed, with the wheel and the jar"
 in_system "$system" --net <<'END'
-/srv/shoal/install
+mkdir /srv/shoal/shoal-dev
+ln -s shoal /srv/link
+sh /srv/link/install
+[ ! -e /opt/shoal-*/shoal-dev ]
 echo 'replicas = 1' >>/etc/shoal/metaserver.conf
+echo '# edited' >>/etc/systemd/system/shoal-metaserver.service
 /srv/shoal/install
+grep -x '# edited' /etc/systemd/system/shoal-metaserver.service
 grep -x 'replicas = 1' /etc/shoal/metaserver.conf
 rm -r /srv/shoal
 shoal key create

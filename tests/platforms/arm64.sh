@@ -23,7 +23,7 @@ turn() {
 	cp -r "$1/sample" "$1/mnt/$2"
 	for written in "$1"/mnt/*; do diff -r "$1/sample" "$written"; done
 	build/bin/shoal sync "$1/mnt"
-	build/bin/shoal scrub /
+	build/bin/shoal scrub shoal:/
 	build/bin/shoal fsck
 	build/bin/shoal dev stop --dir "$1"
 }
