@@ -3,9 +3,9 @@ find_package(GTest REQUIRED)
 option(SHOAL_LONG "Random tests run at full length, and have a day for it" OFF)
 include(support/schedule.cmake)
 
-# shoal_test_limits(NAME SECONDS [VARIABLE=VALUE...]): its time (three times that under a sanitizer), and its environment.
+# shoal_test_limits(NAME SECONDS [VARIABLE=VALUE...]): its time (three times that under a sanitizer or an emulator), and its environment.
 function(shoal_test_limits name seconds)
-  if(SHOAL_SANITIZER)
+  if(SHOAL_SANITIZER OR CMAKE_CROSSCOMPILING)
     math(EXPR seconds "${seconds} * 3")
   endif()
   if(SHOAL_LONG)
