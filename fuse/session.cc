@@ -160,7 +160,7 @@ bool FuseSession::ServeBatch() {
   in_batches_ = std::ranges::count_if(batch, [this](const Buffer& one) { return reader_.Suits(one.size()); }) > 1;
   for (Buffer& one : batch) {
     wire.buffer.swap(one);
-    fuse_buf request{};
+    fuse_buf request{};  // NOLINT(bugprone-invalid-enum-default-initialization): no flag is set
     request.size = wire.size = wire.buffer.size();
     request.mem = wire.buffer.mutable_data();
     Translate(wire, static_cast<fuse_in_header*>(request.mem));

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from bench_parts import Failed, call, chosen, fio_jobs, in_turn, positive, scratch
-from dev_cluster import Build, Cluster, builds_of, declare_builds, running
+from bench_cluster import Build, Cluster, builds_of, declare_builds, running
 from processor_time import ProcessMeter
 
 NAMESPACE_THREAD = "metaserver"  # the oldest of that name: threads that it starts inherit the name

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import slow_disk
 from bench_parts import call, chosen, fio_jobs, in_turn, need_root, positive, scratch
-from dev_cluster import Build, builds_of, declare_builds, running
+from bench_cluster import Build, builds_of, declare_builds, running
 from processor_time import MachineMeter
 
 CORES_LIMIT = 0.85  # a machine that is busier than this keeps requests waiting

@@ -11,6 +11,7 @@ from hypothesis import strategies
 
 import models
 from models import contents, names, rule
+from shoal._file import BUFFER
 
 ENDS = ("/", "//", "/.", "/..", "/a/b", "/../b", "/./a", "\0", "x" * 256)
 one_of = strategies.sampled_from
@@ -190,7 +191,11 @@ class Calls(models.Twins):
         buffering = buffering if "b" in mode else buffering or 1
 
         def begin(function: Any) -> Any:
-            pair.append(file := function(path, mode, buffering, **options))
+            # What Python's own buffer does after an append depends on its size, so both get the same.
+            resized = function is open and buffering == 1
+            pair.append(file := function(path, mode, BUFFER if resized else buffering, **options))
+            if resized:
+                file.reconfigure(line_buffering=True)
             return file.name, file.mode, file.tell(), file.readable(), file.writable(), file.seekable()
 
         if not isinstance(self.compare(("open", path, mode, buffering), lambda: begin(open),
