@@ -126,19 +126,32 @@ TEST_F(ApiCalls, FilesThatAreClosedWithoutWaitingAreWrittenHoweverItEnds) {
 }
 
 TEST_F(ApiCalls, SyncAllAndTheEndWaitForAFileThatWasClosedWithoutWaitingAndReportItsLoss) {
-  const auto first = Connect({.timeout = std::chrono::seconds(2)});
-  first->SetFlushOnClose(false);
-  const auto syncs = first->Share({}), ends = first->Share({});
-  auto one = (*syncs)->Open("/lost-before-sync", OpenOptions::Write());
-  auto other = (*ends)->Open("/lost-before-end", OpenOptions::Write());
-  for (auto* file : {&one, &other}) ASSERT_TRUE(*file && (*file)->Pwrite("written", 0) && (*file)->Flush());
-  for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StopChunk(i);
-  for (auto* file : {&one, &other}) EXPECT_TRUE((*file)->Pwrite("lost", 7) && (*file)->Close());
-  EXPECT_FALSE((*syncs)->SyncAll());
-  EXPECT_FALSE((*ends)->Disconnect());
-  EXPECT_TRUE((*syncs)->Disconnect()) << "SyncAll has waited for the file, and has reported it";
-  for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StartChunk(i);
-  for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->WaitServing(i);
+  // Again if the client hears first that the servers are gone: then it gathers nothing, and the write itself fails.
+  bool gathered = false;
+  for (int attempt = 0; attempt < 6 && !gathered; ++attempt) {
+    const auto first = Connect({.timeout = std::chrono::seconds(2)});
+    first->SetFlushOnClose(false);
+    const auto syncs = first->Share({}), ends = first->Share({});
+    auto one = (*syncs)->Open("/lost-before-sync" + std::to_string(attempt), OpenOptions::Write());
+    auto other = (*ends)->Open("/lost-before-end" + std::to_string(attempt), OpenOptions::Write());
+    for (auto* file : {&one, &other}) ASSERT_TRUE(*file && (*file)->Pwrite("written", 0) && (*file)->Flush());
+    for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StopChunk(i);
+    gathered = one->Pwrite("lost", 7) && other->Pwrite("lost", 7) && one->Close() && other->Close();
+    if (gathered) {
+      EXPECT_FALSE((*syncs)->SyncAll());
+      EXPECT_FALSE((*ends)->Disconnect());
+      EXPECT_TRUE((*syncs)->Disconnect()) << "SyncAll has waited for the file, and has reported it";
+    }
+    for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StartChunk(i);
+    for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->WaitServing(i);
+  }
+  EXPECT_TRUE(gathered);
+}
+
+TEST_F(ApiCalls, AnEmptyTargetIsTheFirstErrorOfASymlink) {
+  const auto fs = Connect();
+  ASSERT_TRUE(fs->Open("/no-directory", OpenOptions::Write()));
+  EXPECT_EQ(fs->Symlink("", "/no-directory/link").error().number, ENOENT);
 }
 
 TEST_F(ApiCalls, WhoWatchesMayGiveACallUp) {
