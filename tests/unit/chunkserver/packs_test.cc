@@ -145,7 +145,8 @@ TEST_F(PacksTest, ItStaysPackedWhereThereIsNoRoomToUnpackIt) {
   Fails("write", "tmp", ENOSPC);
   EXPECT_EQ(Write({0}, 1, kBlockSize, "more", false).error().code, ErrorCode::kNoSpace);
   EXPECT_TRUE(IsRight(1));
-  EXPECT_TRUE(In("tmp").empty() && In("chunks").empty() && meta_->bad_reports().empty());
+  EXPECT_TRUE(Eventually([&] { return In("tmp").empty(); })) << "a full disk is probed with a file there";
+  EXPECT_TRUE(In("chunks").empty() && meta_->bad_reports().empty());
 }
 
 TEST_F(PacksTest, TheSlotStaysUntilTheNameOfTheNewFileIsDurable) {
