@@ -109,6 +109,8 @@ class Trial:
     def strike(self, writer: Writer, source: pathlib.Path | None) -> None:
         cluster, when = self.cluster, self.cell.time
         rest = [server for server in cluster.servers if server != self.victim]
+        # Only the metaserver that stops last is in sync, and it needs its own etcd (docs/admin/standbys.md).
+        rest.sort(key=lambda name: etcd_of(name) == self.victim)
         writer.begin_stage()
         # One by one, so that each knows of those that went before it; the etcds note that, and go last.
         stopping = {"running": [], "stopped": [self.victim], "all-stopped": [*reversed(rest), self.victim]}[when]
