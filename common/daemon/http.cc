@@ -76,11 +76,13 @@ std::string HostOf(const sockaddr* address) {
 
 bool IsOnThisMachine(MHD_Connection* connection) {
   const auto* peer = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+  if (!peer) return false;
+  const std::string there = HostOf(peer->client_addr);  // in libmicrohttpd 1.0, the next call overwrites `peer`
   const auto* socket = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
   sockaddr_storage here{};
   socklen_t size = sizeof here;
-  if (!peer || !socket || getsockname(socket->connect_fd, reinterpret_cast<sockaddr*>(&here), &size) != 0) return false;
-  return IsWithinOneMachine(HostOf(reinterpret_cast<sockaddr*>(&here)), HostOf(peer->client_addr));
+  if (!socket || getsockname(socket->connect_fd, reinterpret_cast<sockaddr*>(&here), &size) != 0) return false;
+  return IsWithinOneMachine(HostOf(reinterpret_cast<sockaddr*>(&here)), there);
 }
 
 std::string Lower(std::string text) {

@@ -54,6 +54,8 @@ for server in metaserver chunkserver; do
 	setpriv --reuid shoal --regid shoal --clear-groups $command --daemon --log-file /tmp/$server.log
 done
 mount -t fuse.shoal 127.0.0.1:/ /mnt
+python3 -c 'import urllib.request
+for port in 7601, 7611: assert b"shoal_" in urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics").read()'
 pip install --quiet --no-index /srv/*.whl
 python3 -c 'import shoal
 with shoal.FileSystem().open("/python", "w") as file: file.write("python")'

@@ -12,4 +12,5 @@ grep Hello shoal-dev/mnt/hello.txt
 build/bin/shoal dev wipe
 tools/test
 END
+in_system "$1/system" <"$(dirname "$0")/fips"
 echo "tools/quickstart and tools/test work in Debian 13"

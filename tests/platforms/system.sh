@@ -8,6 +8,8 @@ make_system() {
 	ln -sf ../proc/self/mounts "$1/etc/mtab"  # as a boot does; fusermount3 needs it
 	mknod -m 0666 "$1/fuse" c 10 229  # as udev makes it; this machine's may be for root only
 	cp /etc/hosts "$1/etc/hosts"
+	# For pip behind a site's own proxy.
+	[ ! -d /usr/local/share/ca-certificates ] || cp -r /usr/local/share/ca-certificates "$1/usr/local/share"
 }
 
 # in_system DIR [OPTION OF UNSHARE...]: runs its input there, with mounts and processes of its own.
@@ -17,6 +19,7 @@ in_system() {
 		mount -t proc proc proc; mount -t sysfs -o ro sysfs sys; mount --rbind /dev dev; mount -t tmpfs tmpfs dev/shm
 		mount --bind fuse dev/fuse; pivot_root . mnt; hash -r; umount --lazy /mnt
 		env -i ${SHOAL_PROCESSORS:+SHOAL_PROCESSORS=$SHOAL_PROCESSORS} \
+			PIP_CERT=/etc/ssl/certs/ca-certificates.crt \
 			HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin bash -ec "$1"; exit' "$1" "$(cat)"
 }
 
