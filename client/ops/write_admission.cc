@@ -4,6 +4,13 @@
 #include <sys/stat.h>
 
 namespace shoal::client {
+namespace {
+
+bool Appends(const Handle& handle, const WriteHow& how) {
+  return how.append.value_or((handle.flags() & O_APPEND) != 0);
+}
+
+}  // namespace
 
 std::optional<Result<uint64_t>> WriteAdmission::TryWrite(Handle& handle, uint64_t offset, const Buffer& data,
                                                          const WriteHow& how) {
@@ -25,7 +32,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
     return std::nullopt;
   const Attr* known = core_.leases.Find(state.inode);
   const bool size_known = !known || known->change <= state.attr.change;
-  if (how.append.value_or((handle.flags() & O_APPEND) != 0)) {
+  if (Appends(handle, how)) {
     if (!known || !size_known) return std::nullopt;
     offset = state.size();
   }
@@ -33,6 +40,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
     return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
   }
   if (data.empty()) return offset;
+  if (writer_.HasUsedShare(state, offset)) return std::nullopt;
   return Add(handle, offset, data, how, size_known);
 }
 
@@ -74,6 +82,11 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
       CO_TRY(stored);
     }
     if (done) co_return std::move(*done);
+    if (leases_.MayGather(*state, how.mapped) &&
+        writer_.HasUsedShare(*state, Appends(handle, how) ? state->size() : offset)) {
+      co_await state->progress.Wait();
+      continue;
+    }
     CO_TRY(co_await WaitForAdmission(state, offset, data.size(), how.mapped));
   }
 }

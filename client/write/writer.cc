@@ -95,6 +95,13 @@ void Writer::Extend(const StatePtr& state, uint64_t size) {
   state->uncommitted.Apply(size, Core::Now());
 }
 
+bool Writer::HasUsedShare(const InodeState& state, uint64_t offset) const {
+  const size_t memory = core_.options.write_memory;
+  if (sending_ < 2 || core_.dirty_bytes < memory / 4) return false;
+  const ChunkWriterPtr writer = state.writers.Find(offset / kChunkSize);
+  return writer && writer->queue.size() > 1 && writer->bytes() >= memory / sending_;
+}
+
 Task<Status> Writer::MakeRoom(size_t bytes) {
   while (!HasRoom(bytes)) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");

@@ -24,6 +24,9 @@ class Writer {
   bool HasRoom(size_t bytes) const {
     return core_.dirty_bytes == 0 || core_.dirty_bytes + bytes <= core_.options.write_memory;
   }
+  // Whether a write at `offset` must wait for the file's progress, since its chunk holds its share of the memory. A
+  // replica takes one write at a time, so a disk's queue is only as deep as there are chunks with data.
+  bool HasUsedShare(const InodeState& state, uint64_t offset) const;
   // Starts writing out, and waits until there is room.
   Task<Status> MakeRoom(size_t bytes);
 
@@ -123,6 +126,7 @@ class Writer {
   Core& core_;
   Locator& locator_;
   std::unordered_map<std::string, Duration> patience_;  // by address, where it is more than options.write_try
+  size_t sending_ = 0;                                  // chunks
   size_t quiet_reports_ = 0;                            // under way, of chunks for which nobody waits
   WaitList turns_;                                      // woken when one has ended or somebody waits, and now and then
 };

@@ -45,6 +45,7 @@ bool Overlap(const WriteOp& a, const WriteOp& b) {
 }  // namespace
 
 Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
+  ++sending_;
   while (!writer->queue.empty()) {
     if (core_.stopping) {
       Error stopped{ErrorCode::kCancelled, "the client was stopped before the data was written"};
@@ -92,6 +93,7 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
     SendWindow(state, writer, location, connection);
     if (!writer->queue.empty() && !writer->failures.IsPending()) co_await state->progress.Wait();
   }
+  --sending_;
   writer->running = false;
   Rest(state);
 }

@@ -483,6 +483,29 @@ TEST(ClientData, GatheredBytesAreBounded) {
   EXPECT_EQ(c.engine->dirty_bytes(), 0u);
 }
 
+TEST(ClientData, ChunksShareTheWriteMemory) {
+  FakeCluster c;
+  c.options.write_memory = 8 << 20;
+  c.Start();
+  HandlePtr file = c.Create(O_RDWR);
+  bool hold = true;
+  c.chunk[0]->SetHook(pb::WRITE_CHUNK, [&](Request& request) {
+    if (hold) request.AnswerError(Error{ErrorCode::kOverloaded, "busy"});
+    return hold;
+  });
+  const std::string data = Pattern(1 << 20, 4);
+  for (const uint64_t mib : {64, 0, 1, 2, 3}) ASSERT_TRUE(c.Write(*file, mib << 20, data));
+  c.client_loop.Sync([&] {
+    EXPECT_FALSE(c.engine->TryWrite(*file, 4 << 20, Buffer::CopyOf(data)));
+    EXPECT_TRUE(c.engine->TryWrite(*file, 65 << 20, Buffer::CopyOf(data)));
+  });
+  auto blocked = c.Begin(c.engine->Write(*file, 4 << 20, Buffer::CopyOf(data)));
+  c.server_loop.Sync([&] { hold = false; });
+  ASSERT_TRUE(blocked.get());
+  EXPECT_TRUE(c.Read(*file, 4 << 20, data.size()) == data);
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
+}
+
 TEST(ClientData, EveryHandleReportsAnErrorOnce) {
   FakeCluster c;
   c.Start();
