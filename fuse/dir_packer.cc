@@ -31,7 +31,7 @@ void ListingCache::Keep(InodeId directory, const Page& page) {
     pages_.clear();
     entries_ = page->page.entries.size() + 1;
   }
-  pages_[directory] = page;
+  pages_[{directory, page->from}] = page;
 }
 
 std::optional<size_t> FetchedPage::Find(uint64_t cookie) const {

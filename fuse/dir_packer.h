@@ -4,10 +4,10 @@
 #include <sys/stat.h>
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
-#include <unordered_map>
 
 #include "client/base/attr.h"
 #include "common/base/ids.h"
@@ -48,21 +48,21 @@ struct FetchedPage {
   std::optional<size_t> Find(uint64_t cookie) const;
 };
 
-// Whole listings of directories that were read lately: as long as a listing is true, reading the directory again asks
+// Pages of directories that were read lately: as long as a page is true, reading that part again asks
 // nobody. Owner: MountFs; on the mount's loop. No errors.
 class ListingCache {
  public:
   using Page = std::shared_ptr<const FetchedPage>;
   // Null: none. Whether it is still true the caller finds out.
-  Page Find(InodeId directory) const {
-    auto it = pages_.find(directory);
+  Page Find(InodeId directory, uint64_t from) const {
+    auto it = pages_.find({directory, from});
     return it == pages_.end() ? nullptr : it->second;
   }
   void Keep(InodeId directory, const Page& page);
 
  private:
   static constexpr size_t kMaxEntries = 200'000;  // of all; beyond that all are forgotten
-  std::unordered_map<InodeId, Page> pages_;
+  std::map<std::pair<InodeId, uint64_t>, Page> pages_;
   size_t entries_ = 0;
 };
 

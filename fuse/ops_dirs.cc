@@ -27,6 +27,18 @@ bool IsTrue(MountFs& fs, InodeId directory, const FetchedPage& fetched) {
          fs.freshness().UnchangedSince(directory, fetched.freshness);
 }
 
+bool HasTrueAttr(MountFs& fs, const FetchedPage& fetched, const client::DirEntry& entry) {
+  return entry.attr.leased && fs.freshness().UnchangedSince(entry.inode, fetched.freshness) &&
+         fs.engine().HeldSince(entry.inode, fetched.leases);
+}
+
+// Each entry whose attributes have changed may cost a look-up; many cost more than a new page.
+bool SavesLookups(MountFs& fs, const FetchedPage& fetched) {
+  constexpr int kFew = 32;
+  const auto changed = [&](const client::DirEntry& entry) { return !HasTrueAttr(fs, fetched, entry); };
+  return std::ranges::count_if(fetched.page.entries, changed) <= kFew;
+}
+
 // Others may remove it while it is open here, and its attributes stay: so it is opened like a file.
 Op Opendir(MountFs& fs, Call call, uint64_t node, fuse_file_info info) {
   call.Arm();
@@ -50,8 +62,8 @@ Task<bool> IsRemoved(MountFs& fs, const client::Cred& cred, InodeId directory, c
 
 Task<Status> Fetch(MountFs& fs, CredPtr cred, DirHandle* dir, uint64_t cookie, bool with_attr) {
   const uint64_t from = cookie <= kDotDotCookie ? 0 : cookie;
-  if (ListingCache::Page kept = from == 0 ? fs.listings().Find(dir->inode) : nullptr) {
-    if (kept->with_attr >= with_attr && IsTrue(fs, dir->inode, *kept)) {
+  if (ListingCache::Page kept = fs.listings().Find(dir->inode, from)) {
+    if (kept->with_attr >= with_attr && IsTrue(fs, dir->inode, *kept) && (!with_attr || SavesLookups(fs, *kept))) {
       dir->fetched = std::move(kept);
       co_return Status();
     }
@@ -69,15 +81,14 @@ Task<Status> Fetch(MountFs& fs, CredPtr cred, DirHandle* dir, uint64_t cookie, b
   fetched->leases = fs.engine().LeaseClock();
   fetched->named = lease.Holds();
   dir->fetched = fetched;
-  if (from == 0 && fetched->page.end && fetched->named) fs.listings().Keep(dir->inode, dir->fetched);
+  if (fetched->named) fs.listings().Keep(dir->inode, dir->fetched);
   co_return Status();
 }
 
 // What is told of an entry: all, or, when its attributes or its name may be old, only its number and type.
 fuse_entry_param PlusEntry(MountFs& fs, const DirHandle& dir, const FetchedPage& fetched, const client::DirEntry& entry,
                            bool page_fresh) {
-  if (page_fresh && entry.attr.leased && fs.freshness().UnchangedSince(entry.inode, fetched.freshness) &&
-      fs.engine().HeldSince(entry.inode, fetched.leases) && fs.ends().IsSettled(entry.inode, 0)) {
+  if (page_fresh && HasTrueAttr(fs, fetched, entry) && fs.ends().IsSettled(entry.inode, 0)) {
     if (!S_ISDIR(entry.attr.mode) || fs.caches().PlacedNow(entry.inode, dir.node, entry.name)) {
       const bool named = !fs.nodes().Several(dir.inode) && fs.caches().MayCache(dir.inode, entry.name);
       return ToEntry(fs, entry.attr, named);

@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <filesystem>
 #include <fstream>
 #include <map>
 #include <set>
@@ -63,6 +64,32 @@ TEST_P(Coherence, NamesAreSeenAtOnce) {
     ASSERT_EQ(unlink(there("dir/in").c_str()), 0);
     ASSERT_EQ(rmdir(here("dir").c_str()), 0) << strerror(errno);
     ASSERT_FALSE(Exists(there("dir"))) << i;
+  }
+}
+
+TEST_P(Coherence, ALongListingIsNeverOld) {
+  std::map<std::string, uintmax_t> sizes;
+  const auto expect_listed = [&] {
+    for (const std::string& directory : {mounts_.a("d"), mounts_.b("d"), mounts_.a("d")}) {
+      std::map<std::string, uintmax_t> listed;
+      for (const auto& entry : std::filesystem::directory_iterator(directory))
+        EXPECT_TRUE(listed.emplace(entry.path().filename(), entry.file_size()).second) << entry.path();
+      EXPECT_TRUE(listed == sizes) << directory;
+    }
+  };
+  ASSERT_EQ(mkdir(mounts_.a("d").c_str(), 0755), 0);
+  for (int i = 0; i < 2500; ++i) {
+    ASSERT_EQ(mknod(mounts_.a("d/" + std::to_string(i)).c_str(), S_IFREG | 0644, 0), 0);
+    sizes[std::to_string(i)] = 0;
+  }
+  expect_listed();
+  for (int i = 0; i < 4; ++i) {
+    const std::string name = std::to_string(i), path = i % 2 ? mounts_.a("d/" + name) : mounts_.b("d/" + name);
+    std::filesystem::resize_file(path, sizes[name] = 7);
+    expect_listed();
+    std::filesystem::rename(path, path + "moved");
+    sizes[name + "moved"] = sizes.extract(name).mapped();
+    expect_listed();
   }
 }
 
