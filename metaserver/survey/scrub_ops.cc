@@ -170,7 +170,8 @@ Task<Status> ScrubOps::Repairs(Run* run, pb::ScrubResponse* response) {
     if (!kept.finding.repaired() && kept.instance) {
       auto op = [&](View& view) -> Status {
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(kept.chunk));
-        const bool there = damage_.IsBad(kept.instance) && record && FindReplica(*record, kept.instance);
+        const bool unchecked = VerdictIn(kept.finding) == ScrubVerdict::kUnreachable;
+        const bool there = (unchecked || damage_.IsBad(kept.instance)) && record && FindReplica(*record, kept.instance);
         kept.finding.set_repaired(!there && (!record || health.Judge(kept.chunk, *record) < pb::SHORT));
         return {};
       };

@@ -108,11 +108,11 @@ class CheckTest : public testing::Test {
       request.mutable_walk()->set_page(++page);
     } while (!last.done());
     request.set_repairs(true);
-    EXPECT_TRUE(!wait_for_repair || test::Eventually([&] {
+    EXPECT_TRUE(test::Eventually([&] {
       auto answer = client->Call<pb::ScrubResponse>(pb::SCRUB, request);
       if (!answer) return false;
       *last.mutable_findings() = answer->findings();
-      return std::ranges::all_of(last.findings(), [](const auto& f) { return f.repaired(); });
+      return !wait_for_repair || std::ranges::all_of(last.findings(), [](const auto& f) { return f.repaired(); });
     })) << last.DebugString();
     return last;
   }
@@ -279,6 +279,16 @@ TEST_F(CheckTest, WithoutAGreaterNumberARecoveryDecides) {
   EXPECT_TRUE(scrub.findings(0).repaired());
   EXPECT_EQ(cluster.Chunk(extent.chunk()).version(), 2u);
   EXPECT_TRUE(InRecord(0) && InRecord(1) && InRecord(2));
+}
+
+TEST_F(CheckTest, ACopyThatCouldNotBeCheckedIsNotRepaired) {
+  Quiet();
+  FakeServer& server = cluster.server(extent.replicas(2).server());
+  cluster.loop.Sync([&] { server.fail[pb::SCRUB_REPLICA].assign(100, ErrorCode::kUnavailable); });
+  const pb::ScrubResponse scrub = Scrub(false);
+  ASSERT_EQ(scrub.findings_size(), 1) << scrub.DebugString();
+  EXPECT_EQ(scrub.findings(0).what(), "unreachable");
+  EXPECT_FALSE(scrub.findings(0).repaired());
 }
 
 TEST_F(CheckTest, OfTwoCopiesThatDifferNoneGoesWhileTheThirdIsAway) {
