@@ -20,6 +20,7 @@ void DiskQueue::Push(Job job) {
 
 void DiskQueue::Enter(Job job) {
   Line& line = lines_[job.entrance.chunk];
+  job.entered = Now();
   line.waiting.push_back(std::move(job));
   Advance(line);
 }
@@ -39,7 +40,8 @@ void DiskQueue::Advance(Line& line) {
     if (line.running > 0 && (line.access != Access::kRead || next.entrance.access != Access::kRead)) return;
     ++line.running;
     line.access = next.entrance.access;
-    threads_.Add([this, job = std::move(next)]() mutable {
+    const DiskMeter::Time entered = next.entered;
+    threads_.Add(entered, [this, job = std::move(next)]() mutable {
       std::exchange(job.work, nullptr)();
       Leave(job.entrance);
     });

@@ -32,7 +32,9 @@ class DiskQueue {
   Entrance For(ChunkId chunk, Priority priority = Priority::kClient) {
     return {this, chunk, Access::kExclusive, priority};
   }
-  Entrance ToRead(ChunkId chunk) { return {this, chunk, Access::kRead, Priority::kClient}; }
+  Entrance ToRead(ChunkId chunk, Priority priority = Priority::kClient) {
+    return {this, chunk, Access::kRead, priority};
+  }
   // As those of WorkQueue.
   void Finish() { threads_.Finish(); }
   bool overloaded() const { return size_ >= limit_ + depth_; }
@@ -44,6 +46,7 @@ class DiskQueue {
   struct Job {
     Entrance entrance;
     Callback work;
+    DiskMeter::Time entered{};  // its line
   };
   // The requests of one chunk.
   struct Line {

@@ -118,7 +118,14 @@ std::optional<PackPlace> Pack::Allocate(uint32_t blocks) {
 }
 
 Result<Slot> Pack::ReadSlot(DiskFile& file, uint32_t index, bool from_disk) {
+  // Others don't wait for this read. If it met a write, its checksum shows that.
+  Result<Slot> slot = ReadSlotOnce(file, index, from_disk);
+  if (slot || slot.error().code != ErrorCode::kCorrupt) return slot;
   std::lock_guard lock(mutex_);
+  return ReadSlotOnce(file, index, from_disk);
+}
+
+Result<Slot> Pack::ReadSlotOnce(DiskFile& file, uint32_t index, bool from_disk) const {
   if (!IsLive(index)) return Fail(ErrorCode::kNotFound, path_ + " no longer has the replica");
   std::array<Slot, kSlotsPerPage> page{};
   Slot& slot = page[index % kSlotsPerPage];

@@ -69,6 +69,7 @@ class Pack {
  private:
   using Pages = std::bitset<kPackPages>;
   Result<std::unique_ptr<DiskFile>> OpenAnew();
+  Result<Slot> ReadSlotOnce(DiskFile& file, uint32_t index, bool from_disk) const;
   void ReadSlots(DiskFile& file, uint32_t first_page, std::span<Slot> into);
 
   Disk& disk_;
@@ -79,7 +80,7 @@ class Pack {
   std::atomic<uint64_t> changes_{1};                      // those of earlier processes count as one
   std::atomic<bool> growing_{false};                      // Allocate may give out more
 
-  mutable std::mutex mutex_;  // guards what follows, and the slots in the file
+  mutable std::mutex mutex_;  // guards what follows, and writes to the slots
   std::weak_ptr<DiskFile> open_;
   uint32_t next_slot_ = 0, next_page_ = kSlotPages;
   bool damaged_ = false;  // a slot could not be read: whose the other pages are is not known

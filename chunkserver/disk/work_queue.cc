@@ -4,7 +4,6 @@
 
 #include <system_error>
 
-#include "common/base/clock.h"
 #include "common/base/log.h"
 
 namespace shoal {
@@ -32,10 +31,9 @@ void WorkQueue::Finish() {
   }
 }
 
-void WorkQueue::Add(Callback work) {
-  const DiskMeter::Time now = Now();
+void WorkQueue::Add(DiskMeter::Time waiting_since, Callback work) {
   std::lock_guard lock(mutex_);
-  queue_.push_back({std::move(work), now});
+  queue_.push_back({std::move(work), waiting_since});
   size_.fetch_add(1);
 }
 

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "chunkserver/disk/disk_meter.h"
+#include "common/base/clock.h"
 #include "common/base/event_loop.h"
 #include "common/base/yielder.h"
 
@@ -27,11 +28,11 @@ class WorkQueue {
   WorkQueue& operator=(const WorkQueue&) = delete;
 
   void Push(Callback work) {
-    Add(std::move(work));
+    Add(Now(), std::move(work));
     Wake();
   }
   // The halves of Push. Work of this queue that is about to end needs no Wake.
-  void Add(Callback work);
+  void Add(DiskMeter::Time waiting_since, Callback work);
   void Wake();
   // Runs what is queued (and what that queues here) and ends the threads. Later work is destroyed, unrun.
   void Finish();

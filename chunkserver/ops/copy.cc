@@ -13,7 +13,7 @@
 namespace shoal {
 namespace {
 
-constexpr Duration kCopyTimeout = 10s;
+constexpr Duration kCopyTimeout = 10s, kBackgroundTimeout = 20s;
 constexpr uint32_t kBlocksAtOnce = kMaxIo / kBlockSize;
 constexpr uint64_t kUnknownContent = ~0ull;  // as an own checksum: equal to no other
 
@@ -75,7 +75,8 @@ Task<Result<SourceTable>> FetchTable(CopySource source) {
 }
 
 Copying::Copying(EventLoop& loop, Node& node, Peers& peers, std::optional<CopySource> source, OtherReplicas others,
-                 std::shared_ptr<Replica> target, std::shared_ptr<ReplicaFile> file, uint64_t max_bytes_per_second)
+                 std::shared_ptr<Replica> target, std::shared_ptr<ReplicaFile> file, uint64_t max_bytes_per_second,
+                 DiskQueue::Priority priority)
     : loop_(loop),
       node_(node),
       peers_(peers),
@@ -83,7 +84,8 @@ Copying::Copying(EventLoop& loop, Node& node, Peers& peers, std::optional<CopySo
       others_(std::move(others)),
       target_(std::move(target)),
       file_(std::move(file)),
-      max_bytes_per_second_(max_bytes_per_second) {}
+      max_bytes_per_second_(max_bytes_per_second),
+      priority_(priority) {}
 
 Task<Status> Copying::ReadOwnTable(bool verify) {
   OnQueue read(loop_, target_->disk.work().For(target_->chunk), [&]() -> Result<std::vector<uint64_t>> {
@@ -147,9 +149,11 @@ Task<Result<WriteOperation>> Copying::Fetch(CopySource source, uint32_t first_bl
   request.set_instance(source.instance.value);
   request.set_offset(first_block * kBlockSize);
   request.set_length(count * kBlockSize);
+  request.set_background(priority_ == DiskQueue::Priority::kBackground);
+  const Duration timeout = request.background() ? kBackgroundTimeout : kCopyTimeout;
   Payload nothing;
   auto reply = co_await CallTyped<pb::ReadChunkResponse>(source.connection, pb::READ_CHUNK, request, std::move(nothing),
-                                                         kCopyTimeout);
+                                                         timeout);
   if (!reply) co_return Fail(SourceError(std::move(reply).error()));
   if (reply->payload.size() != uint64_t{count} * kBlockSize ||
       reply->message.checksums_size() != static_cast<int>(count)) {
@@ -293,9 +297,7 @@ Task<Status> Copying::Apply(WriteOperation write) {
       if (own_[at / kBlockSize] == 0) new_bytes += kBlockSize;
     }
   }
-  // Writers wait for the recovery of a replica that exists.
-  const auto priority = target_->exists ? DiskQueue::Priority::kClient : DiskQueue::Priority::kBackground;
-  OnQueue apply(loop_, target_->disk.work().For(target_->chunk, priority), [&]() -> Status {
+  OnQueue apply(loop_, target_->disk.work().For(target_->chunk, priority_), [&]() -> Status {
     if (new_bytes > 0) {
       TRY(target_->disk.CheckSpace(new_bytes, true));
     }

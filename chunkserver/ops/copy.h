@@ -58,7 +58,8 @@ class Copying {
  public:
   // No source: for Heal only.
   Copying(EventLoop& loop, Node& node, Peers& peers, std::optional<CopySource> source, OtherReplicas others,
-          std::shared_ptr<Replica> target, std::shared_ptr<ReplicaFile> file, uint64_t max_bytes_per_second);
+          std::shared_ptr<Replica> target, std::shared_ptr<ReplicaFile> file, uint64_t max_bytes_per_second,
+          DiskQueue::Priority priority = DiskQueue::Priority::kClient);
 
   // `verify_own`: the target's blocks are read too, as what its table says of them may be wrong. `lost`: blocks that
   // nobody had good: where that is so still, the target's can't be read either afterwards.
@@ -95,6 +96,7 @@ class Copying {
   std::shared_ptr<Replica> target_;
   std::shared_ptr<ReplicaFile> file_;
   uint64_t max_bytes_per_second_;
+  DiskQueue::Priority priority_;  // at both ends
   std::vector<uint64_t> own_;  // the target's table, with kUnknownContent where its blocks do not match; as last read
   std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();
   uint64_t bytes_ = 0;

@@ -38,7 +38,8 @@ static bool IsInDoubt(Replica& replica, const ReplicaFile& file, uint32_t offset
 }
 
 Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica, ChunkVersion version, uint32_t offset,
-                                               uint32_t length, bool verify, bool certain) {
+                                               uint32_t length, bool verify, bool certain,
+                                               DiskQueue::Priority priority) {
   Result<std::shared_ptr<ReplicaFile>> opened = co_await OpenFor(replica, version);
   if (!opened) co_return Fail(std::move(opened).error());
   std::shared_ptr<ReplicaFile> file = std::move(*opened);
@@ -69,7 +70,7 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     node_.metrics.overloaded.Add();
     co_return Fail(ErrorCode::kOverloaded, "too many requests are waiting for the disk");
   }
-  OnQueue read(loop_, replica->disk.work().ToRead(replica->chunk), [&] {
+  OnQueue read(loop_, replica->disk.work().ToRead(replica->chunk, priority), [&] {
     std::shared_lock io(replica->io);
     Result<ReadBlocks> cold = file->Read(offset, length, ReplicaFile::Wait::kYes, verify, nullptr, direct);
     const uint32_t region = RegionOf(offset / kBlockSize);
@@ -117,8 +118,9 @@ Task<void> Service::ReadChunk(Request request) {
   // may take from a replica that is in doubt (Copying), clients do not.
   bool verify = request.connection()->peer_role() == pb::ROLE_CHUNKSERVER;
   ChunkVersion version{message.version()};
+  const auto priority = message.background() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
   Result<ReadBlocks> blocks =
-      co_await ReadBlocksOf(replica, version, message.offset(), message.length(), verify, !verify);
+      co_await ReadBlocksOf(replica, version, message.offset(), message.length(), verify, !verify, priority);
   ok = node_.lease.Check(node_.metrics);
   if (!blocks || !ok) {
     request.AnswerError(blocks ? ok.error() : blocks.error());

@@ -23,6 +23,11 @@ Result<std::shared_ptr<ReplicaFile>> MakeTemporary(Disk& disk, const ReplicaHead
   return std::shared_ptr<ReplicaFile>(std::move(formatted));
 }
 
+// Repairs and moves may fall behind the chunk's writers. For the copies of a recovery, those writers wait.
+DiskQueue::Priority PriorityOf(const pb::ReplicateRequest& message) {
+  return message.take_behind() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
+}
+
 // On a disk thread: a small copy goes into a pack, durably. False: it needs a file of its own.
 Result<bool> PackCopy(ReplicaStore& store, Replica& copy) {
   TRY_ASSIGN(const std::vector<uint64_t> table, copy.file->ReadTable());
@@ -89,7 +94,8 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
     if (table) from.erase(from.begin() + static_cast<ptrdiff_t>(i));
   }
   OtherReplicas others{std::move(from), 0};
-  Copying copying(loop_, node_, peers_, source, std::move(others), copy, copy->file, message.max_bytes_per_second());
+  Copying copying(loop_, node_, peers_, source, std::move(others), copy, copy->file, message.max_bytes_per_second(),
+                  PriorityOf(message));
   const std::set<uint32_t> lost(message.lost_blocks().begin(), message.lost_blocks().end());
   for (int round = 0; table && round < kRounds; ++round) {
     CO_TRY(co_await copying.Level(*table, false, lost));
@@ -137,8 +143,7 @@ Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest
   auto copy = std::make_shared<Replica>(chunk, instance, **disk);
   copy->exists = false;  // until it is published
   ReplicaHeader header{chunk, instance, version, node_.store->cluster()};
-  OnQueue make(loop_, (*disk)->work().For(chunk, DiskQueue::Priority::kBackground),
-               [&] { return MakeTemporary(**disk, header); });
+  OnQueue make(loop_, (*disk)->work().For(chunk, PriorityOf(message)), [&] { return MakeTemporary(**disk, header); });
   Result<std::shared_ptr<ReplicaFile>> file = co_await make;
   Status ok;
   pb::ReplicateResponse done;
@@ -154,8 +159,7 @@ Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest
   if (ok) {
     FAULT_POINT("copy:filled");
     ReplicaStore& store = *node_.store;
-    OnQueue publish(loop_, (*disk)->work().For(chunk, DiskQueue::Priority::kBackground),
-                    [&] { return Publish(store, copy); });
+    OnQueue publish(loop_, (*disk)->syncs(), [&] { return Publish(store, copy); });
     ok = co_await publish;
     if (!ok) (*disk)->Note(ok.error());
   }

@@ -109,7 +109,8 @@ class Service {
   Task<Result<std::shared_ptr<ReplicaFile>>> OpenFor(std::shared_ptr<Replica> replica, ChunkVersion version);
   // `verify`: what does not match its checksum is an error. `certain`: so is what may be old.
   Task<Result<ReadBlocks>> ReadBlocksOf(std::shared_ptr<Replica> replica, ChunkVersion version, uint32_t offset,
-                                        uint32_t length, bool verify, bool certain);
+                                        uint32_t length, bool verify, bool certain,
+                                        DiskQueue::Priority priority = DiskQueue::Priority::kClient);
   Task<Status> ScrubAll(std::shared_ptr<Replica> replica, const pb::ScrubReplicaRequest& message,
                         pb::ScrubReplicaResponse* response);
   Task<Status> SyncOne(std::shared_ptr<Replica> replica);

@@ -72,6 +72,19 @@ TEST_F(DirectIoPaceTest, ASlowDiskIsLeftToThePageCacheAndTriedAgain) {
   }
 }
 
+TEST_F(DirectIoPaceTest, TimeWithManyRequestsUnderWayDoesNotCount) {
+  int outer = 0;
+  // Each write begins the next one, and the innermost finds the disk slow.
+  files_.before = [&](const std::string&, const std::string&) {
+    if (++outer < DirectIo::kDeep) WriteMiBs(1, {});
+    else now_ += 2 * DirectIo::kSlack;
+  };
+  WriteMiBs(1, {});
+  EXPECT_FALSE(direct_.paused());
+  WriteMiBs(1, {});
+  EXPECT_TRUE(direct_.paused()) << "this one was alone";
+}
+
 // Both ways by turns on one real file, with memory at any address.
 void ExpectOneContent(const std::string& path) {
   constexpr size_t kBlocks = 1024;

@@ -11,6 +11,7 @@
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
 #include "tests/support/temp_dir.h"
+#include "tests/unit/chunkserver/cluster.h"
 
 namespace shoal {
 namespace {
@@ -95,6 +96,54 @@ TEST_F(DiskQueueTest, EachChunkKeepsItsOrder) {
   }
   queue_.Finish();
   EXPECT_EQ(std::ranges::count(done, 2000), 5);
+}
+
+TEST(DiskMeterTest, CountsTheWaitBehindTheSameChunk) {
+  DiskMeter meter("/data");
+  DiskQueue queue(4, 4, &meter);
+  std::promise<void> both_queued;
+  queue.For(ChunkId{1}).Push([&] {
+    both_queued.get_future().wait();
+    std::this_thread::sleep_for(50ms);  // the disk's time
+  });
+  queue.For(ChunkId{1}).Push([] {});
+  both_queued.set_value();
+  queue.Finish();
+  EXPECT_GE(meter.totals().waited, 50ms);
+}
+
+using CopyPriorityTest = test::ClusterTest;
+
+TEST_F(CopyPriorityTest, ARepairYieldsAtItsSourceAndARecoveryDoesNot) {
+  RpcContext context;
+  context.key = ClusterKey::ForTest();
+  context.role = pb::ROLE_CHUNKSERVER;
+  context.cluster_uuid = "cluster-1";
+  std::atomic<int> background{0}, urgent{0};
+  Dispatcher dispatcher;
+  dispatcher.On(pb::READ_TABLE, [](Request request) {
+    pb::ReadTableResponse table;
+    table.set_blocks(kBlocksPerChunk);
+    request.Answer(table, {Buffer::CopyOf(std::string(kBlocksPerChunk * sizeof(uint64_t), 'x'))});
+  });
+  dispatcher.On(pb::READ_CHUNK, [&](Request request) {
+    pb::ReadChunkRequest read;
+    ASSERT_TRUE(request.Parse(read));
+    ++(read.background() ? background : urgent);
+  });
+  RpcServer source({&meta_->loop()}, context, dispatcher);
+  StopMember(2);
+  ASSERT_TRUE(source.Listen({"127.0.0.1", members_[2].port}));
+  for (const bool repair : {false, true}) {
+    pb::ReplicateRequest copy = CopyRequest(0, 2, 7);
+    copy.set_take_behind(repair);
+    EXPECT_FALSE(Order<pb::ReplicateResponse>(0, pb::REPLICATE, copy));
+    EXPECT_EQ(background, repair ? 1 : 0);
+  }
+  EXPECT_TRUE(Write({1}, 7, 0, "old") && Freeze(1, 7, 2));
+  EXPECT_FALSE(Raise(1, 7, 2, 2, 2));
+  EXPECT_EQ(urgent, 2);
+  source.Stop();
 }
 
 TEST(DeviceTest, DepthFollowsWhatIsBelow) {
