@@ -52,7 +52,7 @@ std::vector<std::pair<uint64_t, uint64_t>> Engine::WaitingWrites(InodeId inode) 
 }
 size_t Engine::dirty_bytes() const { return impl_->core.dirty_bytes; }
 LoopPool& Engine::workers() { return impl_->core.workers; }
-std::string Engine::WaitsSince(SteadyTime began) const { return impl_->core.session.waits().Since(began); }
+void Engine::LogSlowCall(std::string_view call, Duration took) { impl_->core.session.waits().LogCall(call, took); }
 
 // ---- start and stop ----
 

@@ -258,8 +258,9 @@ class Engine {
   // Bytes gathered or on their way now.
   size_t dirty_bytes() const;
   LoopPool& workers();  // for work on many bytes; it must end before the engine is destroyed
-  // For what the engine has waited long since then, in words; empty: for nothing.
-  std::string WaitsSince(SteadyTime began) const;
+  // Logs a call that has just ended, with the servers for which this client has waited meanwhile.
+  void LogSlowCall(std::string_view call, Duration took);
+  static constexpr Duration kSlowCall = 1s;
 
  private:
   Task<Result<Payload>> ReadUnderLease(Handle& handle, uint64_t offset, size_t length);

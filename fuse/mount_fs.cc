@@ -216,14 +216,7 @@ void MountFs::Finished(uint32_t opcode, Duration latency, int error) {
   }
   histogram->Record(latency);
   if (error == EIO || error == ETIMEDOUT || error == ENOTCONN) errors_.Add();
-  constexpr Duration kSlow = 1s, kLoggedEvery = 5s;
-  if (latency < kSlow || opcode == FUSE_SETLKW) return;
-  const SteadyTime now = std::chrono::steady_clock::now();
-  if (now - last_slow_ < kLoggedEvery) return;
-  last_slow_ = now;
-  const std::string waits = engine().WaitsSince(now - latency);
-  LogInfo("slow {}: {} ms; meanwhile {}", OpcodeName(opcode), latency / 1ms,
-          waits.empty() ? "no single answer of a server took long" : "the mount waited " + waits);
+  if (latency >= client::Engine::kSlowCall && opcode != FUSE_SETLKW) engine().LogSlowCall(OpcodeName(opcode), latency);
 }
 
 void MountFs::AddInterrupted(Call* call) {

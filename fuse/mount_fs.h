@@ -207,7 +207,7 @@ class MountFs {
   static constexpr size_t kOpcodes = 64;
   std::array<Histogram*, kOpcodes> latency_{};  // by opcode; made when first needed
   Counter& errors_;
-  std::chrono::steady_clock::time_point last_trouble_, last_slow_;
+  std::chrono::steady_clock::time_point last_trouble_;
   uint64_t silent_troubles_ = 0;
 };
 

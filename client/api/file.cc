@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "client/api/shared.h"
+#include "common/base/loop_pool.h"
 
 namespace shoal {
 
@@ -48,12 +49,18 @@ size_t CopyOut(const Payload& payload, char* to) {
 }
 
 Task<FsResult<size_t>> DoRead(FileState* state, char* to, size_t length, uint64_t offset) {
+  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+  FileCall call(state);
+  LoopPool& workers = state->shared->engine->workers();
   size_t done = 0;
   do {
     const size_t piece = std::min(length - done, kReadPiece);
     FsResult<Payload> got = co_await ReadPiece(state, piece, offset + done);
     if (!got) co_return std::unexpected(std::move(got).error());
-    const size_t size = CopyOut(*got, to + done);
+    const size_t size = PayloadSize(*got);
+    auto copy = [&] { return CopyOut(*got, to + done); };
+    if (workers.Suits(size)) co_await workers.Run(&copy);
+    else copy();
     done += size;
     if (size < piece) break;
   } while (done < length);
@@ -92,17 +99,27 @@ Task<FsResult<size_t>> WritePieces(FileState* state, std::vector<Buffer> pieces,
   co_return done;
 }
 
-Task<FsResult<size_t>> DoWrite(FileState* state, const char* from, size_t length, uint64_t offset) {
+// `pieces`: the first part.
+Task<FsResult<size_t>> WriteParts(FileState* state, std::vector<Buffer> pieces, const char* from, size_t length,
+                                  uint64_t offset) {
   if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
   FileCall call(state);
-  size_t done = 0;
-  while (done < length) {
-    std::vector<Buffer> pieces = CopyIn(*state, from + done, length - done, offset + done);
-    FsResult<size_t> written = co_await WritePieces(state, std::move(pieces), offset + done);
-    if (!written) co_return written;
-    done += *written;
+  co_await state->write_turn.Acquire();
+  FsResult<size_t> written = 0;
+  for (size_t done = 0; written && done < length; done += written.value_or(0)) {
+    std::vector<Buffer> part;
+    if (done == 0) part.swap(pieces);
+    else part = CopyIn(*state, from + done, length - done, offset + done);
+    written = co_await WritePieces(state, std::move(part), offset + done);
   }
-  co_return done;
+  state->write_turn.Release();
+  if (written) written = length;
+  co_return written;
+}
+
+// The caller's thread copies the first part. On a worker, later calls would overtake this one.
+Task<FsResult<size_t>> DoWrite(FileState* state, const char* from, size_t length, uint64_t offset) {
+  return WriteParts(state, CopyIn(*state, from, length, offset), from, length, offset);
 }
 
 Task<FsResult<uint64_t>> DoAppend(FileState* state, Buffer record) {
@@ -118,6 +135,8 @@ enum class Out { kFlush, kSync, kDataSync };
 Task<FsStatus> WriteOut(FileState* state, Out how) {
   if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
   FileCall call(state);
+  co_await state->write_turn.Acquire();
+  state->write_turn.Release();
   Status status;
   if (how == Out::kFlush) {
     status = co_await state->shared->engine->Flush(call.handle);
@@ -182,7 +201,9 @@ Task<FsStatus> CloseBehind(FileState* state) {
 // Runs a task whose result goes to a callback; keeps the file's state until then.
 template <typename T>
 task_internal::Detached Deliver(StatePtr state, Task<T> task, std::move_only_function<void(T)> done) {
+  const SteadyTime began = Now();
   T result = co_await task;
+  api_internal::LogIfSlow(*state->shared->engine, began);
   done(std::move(result));
   state.reset();
 }

@@ -14,6 +14,7 @@
 #include <thread>
 
 #include "common/base/ini.h"
+#include "common/base/log.h"
 #include "common/rpc/client_key.h"
 
 namespace shoal::api_internal {
@@ -145,6 +146,13 @@ void DeleteSafely(T* object, EventLoop& loop, pid_t process) {
   }
 }
 
+Status StartLogFromEnvironment() {
+  const char* level = std::getenv("SHOAL_LOG_LEVEL");
+  if (!level || !*level) return {};
+  const Status started = StartLog({.file = "", .level = level});
+  return started ? started : Fail(started.error().code, "SHOAL_LOG_LEVEL: " + started.error().message);
+}
+
 task_internal::Detached StopBehind(std::shared_ptr<Link> link) {
   (void)co_await link->engine->Stop();
   link.reset();
@@ -163,6 +171,8 @@ Link::~Link() {
 }
 
 Status Link::Start(client::ClientOptions options) {
+  static const Status logging = StartLogFromEnvironment();
+  TRY(logging);
   loop.Start();
   loop.Sync([&] { engine = std::make_unique<client::Engine>(loop, std::move(options), metrics); });
   started = true;

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "client/api/waiting.h"
+#include "client/base/semaphore.h"
 #include "client/engine.h"
 #include "client/include/shoal/file_system.h"
 
@@ -172,16 +173,18 @@ struct FileState : std::enable_shared_from_this<FileState> {
         appends((h->flags() & O_APPEND) != 0),
         writes(h->writes()),
         handle(std::move(h)),
-        ended(shared->link->loop) {}
+        ended(shared->link->loop),
+        write_turn(shared->link->loop, 1) {}
   const std::shared_ptr<Shared> shared;
   const uint64_t lock_owner;
   const bool appends;  // every write goes to the end
   const bool writes;
   std::atomic<bool> locked{false};  // perhaps, some time
   // Touched on the loop only.
-  client::HandlePtr handle;  // null: closed
-  int calls = 0;             // under way: Close waits for them
-  WaitList ended;            // woken when none is left
+  client::HandlePtr handle;      // null: closed
+  int calls = 0;                 // under way: Close waits for them
+  WaitList ended;                // woken when none is left
+  client::Semaphore write_turn;  // keeps asynchronous writes in order, and before a later flush
 
   template <typename T>
   T Run(Task<T> task, const WorkPtr& work = nullptr) {

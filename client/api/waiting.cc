@@ -50,6 +50,10 @@ void YieldUntil(const std::atomic<bool>& over) {
   yielder.Until(EventLoop::kDefaultSpin, [&] { return over.load(std::memory_order_relaxed); });
 }
 
+void LogIfSlow(client::Engine& engine, SteadyTime began) {
+  if (const Duration took = Now() - began; took >= client::Engine::kSlowCall) engine.LogSlowCall("call", took);
+}
+
 }  // namespace api_internal
 
 void WatchCalls(Watch watch) { api_internal::LongCall::SetWatch(std::move(watch)); }

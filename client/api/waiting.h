@@ -9,6 +9,7 @@
 
 #include "client/engine.h"
 #include "client/include/shoal/types.h"
+#include "common/base/clock.h"
 
 namespace shoal::api_internal {
 
@@ -52,6 +53,9 @@ struct Awaited {
 // for a moment before it sleeps.
 void YieldUntil(const std::atomic<bool>& over);
 
+// At the end of a call, on the loop.
+void LogIfSlow(client::Engine& engine, SteadyTime began);
+
 // What was made for somebody who does not wait any more.
 template <typename T>
 Task<void> Discard(client::Engine&, T&) {
@@ -65,7 +69,9 @@ inline Task<void> Discard(client::Engine& engine, Result<client::Opened>& opened
 template <typename T>
 task_internal::Detached AwaitFor(client::Engine& engine, Task<T> task, std::shared_ptr<Awaited<T>> call,
                                  std::shared_ptr<const void> keep) {
+  const SteadyTime began = Now();
   T result = co_await task;
+  LogIfSlow(engine, began);
   bool given_up = false;
   {
     std::lock_guard lock(call->mutex);

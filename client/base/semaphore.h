@@ -8,7 +8,7 @@
 
 namespace shoal::client {
 
-// The others wait in the order of their coming. Owner: RequestSender; lives on its loop. No errors.
+// The others wait in the order of their coming. Lives on the loop of its owner. No errors.
 class Semaphore {
  public:
   Semaphore(EventLoop& loop, size_t count) : loop_(loop), free_(count) {}

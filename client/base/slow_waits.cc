@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <map>
 
+#include "common/base/log.h"
+
 namespace shoal::client {
 
 void SlowWaits::Note(pb::Method method, std::string_view chunkserver, SteadyTime began, SteadyTime ended) {
@@ -31,6 +33,16 @@ std::string SlowWaits::Since(SteadyTime began) const {
     longest.erase(next);
   }
   return text;
+}
+
+void SlowWaits::LogCall(std::string_view call, Duration took) {
+  constexpr Duration kLoggedEvery = 5s;
+  const SteadyTime now = Now();
+  if (now < quiet_until_) return;
+  quiet_until_ = now + kLoggedEvery;
+  const std::string waits = Since(now - took);
+  LogInfo("slow {}: {} ms; meanwhile {}", call, took / 1ms,
+          waits.empty() ? "no single answer of a server took long" : "this client waited " + waits);
 }
 
 }  // namespace shoal::client

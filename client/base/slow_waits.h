@@ -18,6 +18,8 @@ class SlowWaits {
   void Note(pb::Method method, std::string_view chunkserver, SteadyTime began, SteadyTime ended = Now());
   // The longest waits since then, one for each method and server: "1200 ms for READ_CHUNK at chunkserver a:7601, ...".
   std::string Since(SteadyTime began) const;
+  // Logs a call that has just ended, with the waits during it; at most one in a while.
+  void LogCall(std::string_view call, Duration took);
 
  private:
   struct Wait {
@@ -25,6 +27,7 @@ class SlowWaits {
     SteadyTime began, ended;
   };
   std::deque<Wait> waits_;  // in the order of their ends
+  SteadyTime quiet_until_{};
 };
 
 }  // namespace shoal::client

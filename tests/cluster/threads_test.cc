@@ -47,9 +47,19 @@ TEST_F(ManyThreads, ASlowCallNamesWhatItWaitedFor) {
   EXPECT_TRUE(Eventually([&] {
     cluster_->Freeze("metaserver");
     Shell("(touch mnt/f; sync mnt/f) & sleep 1.5; kill -CONT " + meta + "; wait", Milliseconds(60000), cluster_->dir());
-    return Shell("grep 'slow .* the mount waited .* at the metaserver' " + cluster_->dir() + "/log/mount.log").exit ==
+    return Shell("grep 'slow .* this client waited .* at the metaserver' " + cluster_->dir() + "/log/mount.log").exit ==
            0;
   })) << cluster_->Log("mount");
+}
+
+TEST_F(ManyThreads, SoDoesOneOfALibraryIfAsked) {
+  const std::string hello = Program("shoal-hello") + " " + cluster_->config();
+  EXPECT_TRUE(Shell("SHOAL_LOG_LEVEL=loud " + hello).err.contains("SHOAL_LOG_LEVEL: unknown log level 'loud'"));
+  const std::string thaw = "kill -CONT " + std::to_string(cluster_->Pid("metaserver"));
+  EXPECT_TRUE(Eventually([&] {
+    cluster_->Freeze("metaserver");
+    return Shell("SHOAL_LOG_LEVEL=info " + hello + " & sleep 1.5; " + thaw + "; wait").err.contains("slow call: ");
+  }));
 }
 
 }  // namespace

@@ -73,7 +73,8 @@ class SHOAL_API File {
   FsResult<uint64_t> Append(std::string_view bytes) { return Append(bytes.data(), bytes.size()); }
 
   // The same without waiting. The memory must stay until the future is ready or `done` was called. `done` runs on the
-  // library's own thread: it must not wait for anything, least of all for this library.
+  // library's own thread: it must not wait for anything, least of all for this library. Writes take effect in the
+  // order of these calls, and a later Flush or Fsync covers them.
   std::future<FsResult<size_t>> PreadAsync(void* to, size_t length, uint64_t offset) const;
   std::future<FsResult<size_t>> PwriteAsync(const void* from, size_t length, uint64_t offset);
   std::future<FsStatus> FsyncAsync();

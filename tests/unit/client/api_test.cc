@@ -150,6 +150,11 @@ TEST_F(ApiTest, ReadAheadAndAsync) {
   file->PreadAsync(part.data(), part.size(), 5, [&](FsResult<size_t> n) { called.set_value(n); });
   EXPECT_EQ(*called.get_future().get(), 10u);
   EXPECT_EQ(part, data.substr(5, 10));
+  std::ranges::fill(got, 0);
+  auto whole = file->PreadAsync(got.data(), got.size(), 0);
+  ASSERT_TRUE(file->Close());
+  EXPECT_EQ(whole.get().value_or(0), data.size());
+  EXPECT_TRUE(got == data);
 }
 
 TEST_F(ApiTest, CloseWaitsForCallsUnderWay) {
@@ -166,6 +171,22 @@ TEST_F(ApiTest, CloseWaitsForCallsUnderWay) {
   ASSERT_TRUE(size) << size.error().message;
   EXPECT_TRUE(synced.get());
   EXPECT_EQ(fs->Stat("/closed")->size, data.size());
+}
+
+TEST_F(ApiTest, AsynchronousWritesKeepTheirOrderAndPrecedeASync) {
+  ConnectOptions options;
+  options.write_memory = 4 << 20;
+  auto fs = Connect(options);
+  auto file = fs->Open("/ordered", OpenOptions::ReadWrite());
+  ASSERT_TRUE(file);
+  const std::string data(20 << 20, 'x');
+  auto first = file->PwriteAsync(data.data(), data.size(), 0), second = file->PwriteAsync("y", 1, data.size() - 1);
+  EXPECT_TRUE(file->FsyncAsync().get());
+  EXPECT_EQ(first.wait_for(0s), std::future_status::ready);
+  EXPECT_TRUE(first.get() && second.get());
+  char last = 0;
+  ASSERT_TRUE(file->Pread(&last, 1, data.size() - 1));
+  EXPECT_EQ(last, 'y');
 }
 
 TEST_F(ApiTest, ThreadsAppend) {
