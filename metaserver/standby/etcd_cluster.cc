@@ -114,7 +114,7 @@ Status Enter(const EtcdDirectory& directory, Member self, uint64_t epoch, const 
   } else {
     return Fail(ErrorCode::kStale, "etcd is not running, or is cut off: see the log of shoal-etcd");
   }
-  return Fail(ErrorCode::kNotReady, "etcd is starting");
+  return Fail(ErrorCode::kNotReady, "etcd is starting; if this lasts, check that it is not older than the others");
 }
 
 // An etcd with the files of another member would vote in that one's name: it is stopped at once.

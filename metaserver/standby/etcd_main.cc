@@ -7,10 +7,12 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstdio>
 #include <sstream>
 #include <thread>
 
 #include "common/base/clock.h"
+#include "common/base/printable.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/server_main.h"
 #include "common/os/files.h"
@@ -32,6 +34,23 @@ Result<std::string> FindEtcd(const std::string& program) {
   return Fail(
       ErrorCode::kNotFound,
       fmt::format("the program {} was not found: install the package etcd-server, or name it with --etcd", program));
+}
+
+// Those before 3.4 start, but have no learners. A program that tells no version is given a try.
+Result<std::string> RefuseIfOld(const std::string& program) {
+  const std::string command = "timeout 5 env -i " + Quoted(program) + " --version 2>/dev/null";
+  char line[64] = "";
+  if (FILE* told = popen(command.c_str(), "re")) {
+    if (!fgets(line, sizeof line, told)) line[0] = 0;
+    pclose(told);
+  }
+  for (const std::string old : {"2", "3.0", "3.1", "3.2", "3.3"}) {
+    if (!std::string_view(line).starts_with("etcd Version: " + old + ".")) continue;
+    return Fail(
+        ErrorCode::kNotSupported,
+        fmt::format("{} is etcd {}, which is too old: install etcd 3.5, and name it with --etcd", program, old));
+  }
+  return program;
 }
 
 // Lives on main's loop. Errors of the directory are logged, and it tries again.
@@ -147,7 +166,8 @@ int Main(int argc, char** argv) {
       "the settings that the metaserver writes. That etcd opens no port.");
   if (const ParseOutcome outcome = options.ParseOrExplain(argc, argv); !outcome.run) return outcome.exit_code;
   for (std::string* path : {&data, &log.file, &pid_path}) *path = AbsolutePath(*path);
-  const Result<std::string> program = FindEtcd(etcd);
+  Result<std::string> program = FindEtcd(etcd);
+  if (program) program = RefuseIfOld(*program);
   if (!program) return fmt::print(stderr, "shoal-etcd: {}\n", program.error().message), 2;
   auto daemon = Daemon::Start("shoal-etcd", !background);
   if (!daemon) return fmt::print(stderr, "shoal-etcd: {}\n", daemon.error().message), 1;

@@ -65,6 +65,15 @@ TEST_F(Cli, AnOpenSslWithoutAlgorithmsIsAnError) {
   }
 }
 
+TEST_F(Cli, AnEtcdWithoutLearnersIsRefused) {
+  const std::string etcd = cluster_->dir() + "/old etcd";
+  std::ofstream(etcd) << "#!/bin/sh\necho etcd Version: 3.3.25\n";
+  std::filesystem::permissions(etcd, std::filesystem::perms::owner_all);
+  const Outcome refused = RunProgram({Program("shoal-etcd"), "--etcd", etcd, "--data", etcd + ".data"});
+  EXPECT_EQ(refused.exit, 2);
+  EXPECT_TRUE(refused.err.contains("is etcd 3.3, which is too old")) << refused.Text();
+}
+
 TEST_F(Cli, EveryProgramTellsItsVersion) {
   const std::string version = cluster_->Json({"version"})["version"];
   EXPECT_TRUE(std::regex_match(version, std::regex(R"(\d+\.\d+\.\d+(\+g[0-9a-f]{7})?)"))) << version;

@@ -170,7 +170,7 @@ def a_learner_has_no_vote(site: Site) -> None:
     primary = site.standbys()["primary"]
     etcd = etcd_of(next(name for name in site.metaservers if name != primary))
     stuck = site.folder.parent / "stuck"
-    stuck.write_text("#!/bin/sh\n/bin/mkdir -p data/member/wal\nexec /bin/sleep 600\n")
+    stuck.write_text("#!/bin/sh\n[ $1 != --version ] || exit\n/bin/mkdir -p data/member/wal\nexec /bin/sleep 600\n")
     stuck.chmod(0o755)
     site.stop(etcd)
     shutil.rmtree(site.folder / etcd / "data")
