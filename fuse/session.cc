@@ -54,7 +54,8 @@ ssize_t WriteAnswer(int fd, iovec* parts, int count, void* data) {
   Wire& wire = static_cast<MountFs*>(data)->wire();
   if (wire.init_unique && count == 2 && static_cast<fuse_out_header*>(parts[0].iov_base)->unique == wire.init_unique) {
     auto* out = static_cast<fuse_init_out*>(parts[1].iov_base);
-    uint64_t more = wire.init_flags & (FUSE_HANDLE_KILLPRIV_V2 | kDirectIoAllowMmap);
+    // Before 3.17, libfuse drops PARALLEL_DIROPS from what is wanted.
+    uint64_t more = wire.init_flags & (FUSE_HANDLE_KILLPRIV_V2 | FUSE_PARALLEL_DIROPS | kDirectIoAllowMmap);
     out->flags |= static_cast<uint32_t>(more);
     if (wire.init_flags & FUSE_INIT_EXT) {
       out->flags |= FUSE_INIT_EXT;
@@ -102,6 +103,10 @@ void InitHandler(void* data, fuse_conn_info* connection) {
       (FUSE_CAP_EXPLICIT_INVAL_DATA | FUSE_CAP_READDIRPLUS | FUSE_CAP_ASYNC_READ | FUSE_CAP_PARALLEL_DIROPS |
        FUSE_CAP_EXPORT_SUPPORT | FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_IOCTL_DIR |
        FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_ASYNC_DIO | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
+#ifdef FUSE_CAP_OVER_IO_URING
+  // libfuse 3.18 would call the handlers on threads of its own, if the environment has FUSE_URING_ENABLE.
+  connection->want &= ~static_cast<unsigned>(FUSE_CAP_OVER_IO_URING);
+#endif
   connection->max_write = kMaxIo;
   connection->max_readahead = std::max<uint32_t>(fs->options().read_ahead_kib * 1024, 128 << 10);
   connection->max_background = 128;

@@ -1,5 +1,6 @@
 // A cluster and a mount with the threads of a large machine.
 #include <gtest/gtest.h>
+#include <linux/fuse.h>
 
 #include "tests/cluster/cluster.h"
 
@@ -39,6 +40,12 @@ TEST_F(ManyThreads, WithoutDescriptorsTheFirstConnectionsDo) {
   ASSERT_EQ(Shell(limit + "3:").exit, 0);
   ExpectAll("dd if=source{} of=mnt/{} bs=1M conv=fsync && dd if=mnt/{} iflag=direct bs=1M | cmp - source{}");
   EXPECT_EQ(Shell(limit + "1024:").exit, 0);
+}
+
+TEST_F(ManyThreads, LookupsInOneDirectoryMayOverlap) {
+  const std::string log = cluster_->Log("mount"), before = "agreed flags ";
+  ASSERT_TRUE(log.contains(before)) << log;
+  EXPECT_TRUE(std::stoull(log.substr(log.find(before) + before.size()), nullptr, 16) & FUSE_PARALLEL_DIROPS) << log;
 }
 
 TEST_F(ManyThreads, ASlowCallNamesWhatItWaitedFor) {
