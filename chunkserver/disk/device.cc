@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
+#include <set>
 #include <vector>
 
 namespace shoal {
@@ -13,6 +14,7 @@ namespace shoal {
 uint32_t DepthOfDevice(uint64_t device, const std::string& sysfs) {
   namespace fs = std::filesystem;
   std::vector<fs::path> left{fmt::format("{}/dev/block/{}:{}", sysfs, major(device), minor(device))};
+  std::set<fs::path> seen;
   uint32_t depth = 0;
   while (!left.empty()) {
     std::error_code error;
@@ -20,6 +22,7 @@ uint32_t DepthOfDevice(uint64_t device, const std::string& sysfs) {
     left.pop_back();
     if (error) return kUnknownDepth;
     if (fs::exists(disk / "partition", error)) disk = disk.parent_path();
+    if (!seen.insert(disk).second) continue;
     const size_t before = left.size();
     for (fs::directory_iterator part(disk / "slaves", error), end; part != end; part.increment(error))
       left.push_back(part->path());

@@ -166,6 +166,8 @@ TEST(DeviceTest, DepthFollowsWhatIsBelow) {
   EXPECT_EQ(depth_of("sda", "queue/rotational", 1), kSpinningDepth);
   EXPECT_EQ(depth_of("sdb", "queue/rotational", 1), kSpinningDepth);
   EXPECT_EQ(depth_of("sda/sda1", "partition", 1), kSpinningDepth);
+  EXPECT_EQ(depth_of("sda/sda2", "partition", 2), kSpinningDepth);
+  EXPECT_EQ(depth_of("dm-1", "queue/rotational", 1, {"sda/sda1", "sda/sda2"}), kSpinningDepth);
   EXPECT_EQ(depth_of("md0", "queue/rotational", 1, {"sda/sda1", "sdb"}), 2 * kSpinningDepth);
   EXPECT_EQ(depth_of("dm-0", "queue/rotational", 1, {"md0", "nvme0n1"}), kSolidDepth);
   EXPECT_EQ(DepthOfDevice(makedev(0, 40), sys), kUnknownDepth);

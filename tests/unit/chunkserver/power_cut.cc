@@ -63,8 +63,8 @@ ChunkSyncRules::Pages ChunkSyncRules::PagesOf(FakeFiles& files, const std::strin
 
 std::string ChunkSyncRules::RuleOfPack() const {
   if (OnThread("disk-remove")) return "slot-of-dropped";
-  if (!OnThread("disk")) return "packed-replica";
-  return copies_.empty() ? "slot" : "packed-copy";
+  if (OnThread("disk")) return "slot";
+  return copies_.empty() ? "packed-replica" : "packed-copy";
 }
 
 std::string ChunkSyncRules::RuleOf(FakeFiles& files, const std::string& call, const std::string& path) {
