@@ -10,4 +10,6 @@ shoal_precompile(shoal_fuse <fuse/ops.h>)
 # mount(8) and fstab find the file system by this name.
 add_executable(mount.fuse.shoal mount_helper.cc)
 target_link_libraries(mount.fuse.shoal PRIVATE shoal_version)
-install(TARGETS mount.fuse.shoal DESTINATION /sbin COMPONENT client)
+# mount(8) looks in /sbin. Where that is a link, packages must name its target.
+file(REAL_PATH /sbin sbin)
+install(TARGETS mount.fuse.shoal DESTINATION ${sbin} COMPONENT client)

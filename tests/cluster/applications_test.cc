@@ -119,13 +119,14 @@ TEST(Applications, PostgresqlLosesNothingThatWasCommitted) {
 // ---- NFS ----
 
 // nfs-ganesha, which exports a mount as docs/use/mount.md says, to this machine and at a port of its own. Owner:
-// a test.
+// a test. Version 6 needs Allow_Set_Io_Flusher_Fail where root lacks CAP_SYS_RESOURCE.
 class NfsServer {
  public:
   explicit NfsServer(const std::string& mount)
       : config_(
             place_.File("conf", fmt::format("NFS_CORE_PARAM {{ Protocols = 4; NFS_Port = {}; Bind_addr = 127.0.0.1; "
-                                            "Enable_NLM = false; Enable_RQUOTA = false; }}\n"
+                                            "Enable_NLM = false; Enable_RQUOTA = false; "
+                                            "Allow_Set_Io_Flusher_Fail = true; }}\n"
                                             "NFSv4 {{ RecoveryRoot = {}; Graceless = true; }}\n"
                                             "EXPORT {{ Export_Id = 1; Path = {}; Pseudo = /shoal; Access_Type = RW; "
                                             "Squash = No_Root_Squash; SecType = sys; FSAL {{ Name = VFS; }} }}\n",

@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <filesystem>
+
 #include "tests/cluster/cluster.h"
 
 namespace shoal::test {
@@ -15,9 +17,9 @@ TEST(Install, APackageThatOthersBuildWith) {
   std::string root = place.path() + "/root", build = place.path() + "/build";
   Outcome installed = Shell("DESTDIR=" + root + " cmake --install " + SHOAL_TEST_BUILD + " --prefix /usr");
   ASSERT_EQ(installed.exit, 0) << installed.Text();
-  for (const char* file :
-       {"/usr/bin/shoal", "/usr/bin/shoal-metaserver", "/usr/bin/shoal-etcd", "/usr/bin/shoal-chunkserver",
-        "/sbin/mount.fuse.shoal", "/usr/include/shoal/file_system.h"}) {
+  const std::string helper = std::filesystem::canonical("/sbin") / "mount.fuse.shoal";
+  for (const char* file : {"/usr/bin/shoal", "/usr/bin/shoal-metaserver", "/usr/bin/shoal-etcd",
+                           "/usr/bin/shoal-chunkserver", helper.c_str(), "/usr/include/shoal/file_system.h"}) {
     EXPECT_EQ(access((root + file).c_str(), R_OK), 0) << file;
   }
   Outcome version = RunProgram({root + "/usr/bin/shoal", "version", "--json"});
