@@ -63,7 +63,10 @@ EngineImpl::EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics)
 }
 
 Task<Status> EngineImpl::Start() {
-  CO_TRY(co_await core.session.Start());
+  const SteadyTime began = Core::Now();
+  const Status started = co_await core.session.Start();
+  core.session.waits().Note(pb::HELLO, "", began);
+  CO_TRY(started);
   if (core.options.open_session) {
     CO_TRY(co_await FindRoot());
     ArmTick();

@@ -72,7 +72,16 @@ FileInfo ToFileInfo(const client::Attr& attr) {
   return info;
 }
 
+static Status StartLogFromEnvironment() {
+  const char* level = std::getenv("SHOAL_LOG_LEVEL");
+  if (!level || !*level) return {};
+  const Status started = StartLog({.file = "", .level = level});
+  return started ? started : Fail(started.error().code, "SHOAL_LOG_LEVEL: " + started.error().message);
+}
+
 Result<client::ClientOptions> MakeOptions(const ConnectOptions& from) {
+  static const Status logging = StartLogFromEnvironment();
+  TRY(logging);
   std::vector<std::string> meta = from.meta;
   std::string key_file = from.key_file;
   if (const char* env = std::getenv("SHOAL_META"); env && meta.empty()) meta = SplitList(env);
@@ -146,13 +155,6 @@ void DeleteSafely(T* object, EventLoop& loop, pid_t process) {
   }
 }
 
-Status StartLogFromEnvironment() {
-  const char* level = std::getenv("SHOAL_LOG_LEVEL");
-  if (!level || !*level) return {};
-  const Status started = StartLog({.file = "", .level = level});
-  return started ? started : Fail(started.error().code, "SHOAL_LOG_LEVEL: " + started.error().message);
-}
-
 task_internal::Detached StopBehind(std::shared_ptr<Link> link) {
   (void)co_await link->engine->Stop();
   link.reset();
@@ -171,8 +173,6 @@ Link::~Link() {
 }
 
 Status Link::Start(client::ClientOptions options) {
-  static const Status logging = StartLogFromEnvironment();
-  TRY(logging);
   loop.Start();
   loop.Sync([&] { engine = std::make_unique<client::Engine>(loop, std::move(options), metrics); });
   started = true;

@@ -39,7 +39,9 @@ size_t Servers::LaneFor(const std::string& address, ChunkId chunk, size_t bytes)
 
 Task<Result<std::shared_ptr<Connection>>> Servers::Connect(std::string address, Duration timeout) {
   CO_TRY_ASSIGN(Channel* const channel, ChannelTo(address, 0));
+  const SteadyTime began = Now();
   Result<std::shared_ptr<Connection>> connection = co_await channel->Get(timeout);
+  waits_.Note(pb::HELLO, address, began);
   Status outcome;
   if (!connection) outcome = Fail(connection.error());
   if (!closed_) unreached.Note(address, outcome);

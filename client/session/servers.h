@@ -6,6 +6,7 @@
 #include <string>
 #include <unordered_map>
 
+#include "client/base/slow_waits.h"
 #include "common/base/loop_pool.h"
 #include "common/cluster/unreached.h"
 #include "common/rpc/rpc.h"
@@ -17,8 +18,8 @@ namespace shoal::client {
 // engine; lives on its loop. Errors: kUnavailable.
 class Servers {
  public:
-  Servers(EventLoop& loop, RpcContext& context, LoopPool& workers)
-      : loop_(loop), context_(context), workers_(workers) {}
+  Servers(EventLoop& loop, RpcContext& context, LoopPool& workers, SlowWaits& waits)
+      : loop_(loop), context_(context), workers_(workers), waits_(waits) {}
 
   size_t lanes() const { return 1 + workers_.size(); }
   // The lane for a request of that size. Large ones for one chunk take the same, so that they reach its disk in their
@@ -52,6 +53,7 @@ class Servers {
   EventLoop& loop_;
   RpcContext& context_;
   LoopPool& workers_;
+  SlowWaits& waits_;
   std::unordered_map<std::string, Server> servers_;
   TaskGroup connecting_{loop_};
   bool closed_ = false;

@@ -26,7 +26,7 @@ Core::Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener)
       options(std::move(o)),
       workers(l, "bytes", ThreadsFor(options) - 1),
       session(l, options, context, listener),
-      servers(l, context, workers),
+      servers(l, context, workers, session.waits()),
       tasks(l),
       room(l),
       rotation(std::random_device{}()),

@@ -25,7 +25,8 @@ TEST(BenchCommand, MeasuresAndLeavesNothing) {
     EXPECT_TRUE(written["resources"].dump().contains(seen)) << written;
   EXPECT_EQ(names(), "mine\n");
 
-  EXPECT_TRUE(cluster->Shoal({"bench", cluster->dir()}).err.contains("not under a Shoal mount"));
+  for (const std::string& wrong : {cluster->dir(), std::string("shoal:/")})
+    EXPECT_TRUE(cluster->Shoal({"bench", wrong}).err.contains("not under a Shoal mount"));
   EXPECT_TRUE(cluster->Shoal({"bench", mount, "--jobs", "256", "--json"}).out.contains("NO_SPACE"));
 
   const auto running = Process::Start({Program("shoal"), "bench", mount, "--seconds", "600"});
@@ -33,6 +34,14 @@ TEST(BenchCommand, MeasuresAndLeavesNothing) {
   running->Signal(SIGINT);
   EXPECT_EQ(running->Wait(Milliseconds(60000)).exit, 130);
   EXPECT_EQ(names(), "mine\n");
+}
+
+TEST(BenchCommand, NamesADeadServer) {
+  const auto cluster = Cluster::Start({.chunkservers = 2, .replicas = 1, .capacity = "1G"});
+  ASSERT_NE(cluster, nullptr);
+  cluster->Kill("chunkserver-2");
+  nlohmann::json answer = cluster->Json({"bench", cluster->mount(), "--seconds", "1", "--jobs", "1"});
+  EXPECT_TRUE(answer["notes"].dump().contains("chunkserver-2 is down")) << answer;
 }
 
 }  // namespace

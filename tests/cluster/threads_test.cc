@@ -59,14 +59,19 @@ TEST_F(ManyThreads, ASlowCallNamesWhatItWaitedFor) {
   })) << cluster_->Log("mount");
 }
 
-TEST_F(ManyThreads, SoDoesOneOfALibraryIfAsked) {
-  const std::string hello = Program("shoal-hello") + " " + cluster_->config();
+TEST(Library, LogsSlowCallsIfAsked) {
+  const auto cluster = Cluster::Start({.chunkservers = 1, .replicas = 1});
+  ASSERT_NE(cluster, nullptr);
+  const std::string hello = Program("shoal-hello") + " " + cluster->config();
   EXPECT_TRUE(Shell("SHOAL_LOG_LEVEL=loud " + hello).err.contains("SHOAL_LOG_LEVEL: unknown log level 'loud'"));
-  const std::string thaw = "kill -CONT " + std::to_string(cluster_->Pid("metaserver"));
-  EXPECT_TRUE(Eventually([&] {
-    cluster_->Freeze("metaserver");
-    return Shell("SHOAL_LOG_LEVEL=info " + hello + " & sleep 1.5; " + thaw + "; wait").err.contains("slow call: ");
-  }));
+  for (const std::string server : {"metaserver", "chunkserver-1"}) {
+    const std::string thaw = "kill -CONT " + std::to_string(cluster->Pid(server));
+    const std::string blamed = server == "metaserver" ? "HELLO at the metaserver" : "HELLO at chunkserver";
+    EXPECT_TRUE(Eventually([&] {
+      cluster->Freeze(server);
+      return Shell("SHOAL_LOG_LEVEL=info " + hello + " & sleep 1.5; " + thaw + "; wait").err.contains(blamed);
+    })) << server;
+  }
 }
 
 }  // namespace

@@ -95,8 +95,8 @@ int RunBench(const Arguments& arguments) {
   }
   if (report) return bench::PrintReport(command, path, plan, *report);
   if (!Interrupted()) return command.Fail(bench::Explained(report.error()));
-  Failure failure =
-      Failure::Of({ErrorCode::kInterrupted, "interrupted; its files are removed"}, "--seconds 2 is quicker");
+  Failure failure = Failure::Of({ErrorCode::kInterrupted, "interrupted; its files are removed"},
+                                plan.seconds > 2 ? "--seconds 2 is quicker" : "run it again");
   failure.exit = bench::kExitInterrupted;
   return command.Fail(failure);
 }

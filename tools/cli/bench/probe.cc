@@ -78,6 +78,17 @@ std::string Probe::Connect(const ClientSettings& settings) {
   return {};
 }
 
+std::vector<std::string> Probe::DeadServers() {
+  if (!metaserver_) return {};
+  auto listed = metaserver_->Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest(), kPingPatience);
+  if (!listed) return {};
+  std::vector<std::string> names;
+  for (const auto& status : listed->servers()) {
+    if (StateIn(status) == ServerState::kDead) names.push_back(status.name());
+  }
+  return names;
+}
+
 Task<void> Probe::ForAll(Task<void> (*work)(Server&)) {
   TaskGroup group(loop_);
   for (Server& server : servers_) group.Spawn(work(server));

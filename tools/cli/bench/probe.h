@@ -16,6 +16,8 @@ class Probe {
   std::vector<ProcessCounters> Read();
   // Why no server can be asked, as without the cluster key; else empty.
   const std::string& obstacle() const { return obstacle_; }
+  // The names of the chunkservers that are dead now.
+  std::vector<std::string> DeadServers();
   // Seconds, at the start; of chunkservers the median. 0: not known.
   double metaserver_trip() const { return metaserver_trip_; }
   double chunkserver_trip() const;

@@ -154,6 +154,8 @@ Result<Report> MeasureRows(const Plan& plan, const Scratch& scratch, const Clien
     measured.evidence.cached = row.recall_first && !recalled && row.bytes_each == 0;
     report.rows.push_back(std::move(measured));
   }
+  for (const std::string& name : runner.probe.DeadServers())
+    report.notes.push_back(name + " is down, so fewer copies may have been written: see `shoal status`");
   return report;
 }
 

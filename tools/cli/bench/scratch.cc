@@ -29,6 +29,8 @@ std::expected<Scratch, Failure> Scratch::Make(const std::string& parent, uint64_
   const auto refuse = [](const Error& error) { return std::unexpected(Explained(error)); };
   std::error_code error;
   const std::filesystem::path real = std::filesystem::canonical(parent, error);
+  if (error && (parent.empty() || parent.starts_with("shoal:")))
+    return refuse({ErrorCode::kNotFound, "'" + parent + "' is not under a Shoal mount"});
   if (error) return refuse(ErrnoError(error.value(), parent));
   const Descriptor directory(open(real.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   struct statvfs space {};
