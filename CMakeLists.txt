@@ -38,6 +38,8 @@ if(PROJECT_IS_TOP_LEVEL)
   if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
     # Switched off below are warnings of g++'s own; libstdc++ 12's stable_sort calls what it deprecates.
     add_compile_options(-Wno-unknown-warning-option -Wno-deprecated-declarations)
+  elseif(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 14)
+    add_compile_options(-Wno-maybe-uninitialized)  # it suspects results that wait in a coroutine's frame
   endif()
   if(SHOAL_SANITIZER STREQUAL "address")
     # Without what ASan finds itself, and what g++ spends most of its time on in coroutines.
