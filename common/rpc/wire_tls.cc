@@ -12,6 +12,7 @@ namespace {
 constexpr size_t kMaxTlsHello = 8 << 10;   // bytes that a client may send before it has proved the key
 constexpr size_t kSealAtOnce = 128 << 10;  // bytes; the other end decrypts while the next ones are encrypted
 constexpr size_t kSealedPieces = 64;
+constexpr int kSealsInARow = 16;
 constexpr size_t kMuch = 64 << 10;  // bytes still to come of a payload: they are taken from the socket in large pieces
 
 }  // namespace
@@ -75,11 +76,13 @@ asio::awaitable<size_t> Wire::ReceiveTls(uint8_t* to, size_t size, asio::error_c
 
 void Wire::WriteTls() {
   Tls& tls = *tls_;
-  while (!ended_) {
+  for (int seals = 0; !ended_;) {
     if (tls.sent == tls.sealed.size()) {
       tls.sealed = Buffer();
       tls.sent = 0;
       if (!tls.stream || out_.empty()) return;
+      // Where encrypting is slower than the link, the socket never fills, and this loop would not get to read.
+      if (++seals > kSealsInARow) return WriteWhenWritable();
       if (Status sealed = Seal(); !sealed) return End(sealed.error());
     }
     // What follows at once goes into the same packet (send(2), MSG_MORE).
