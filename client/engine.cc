@@ -78,6 +78,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   // When the time is over, what still waits for servers fails.
   std::unique_ptr<EventLoop::Timer> alarm = core.loop.RunAfter(timeout, [this] {
     core.stopping = true;
+    pause.Stop();
     core.session.Close();
     core.servers.Close();
     for (auto& [inode, state] : core.states) state->progress.WakeAll();
@@ -91,6 +92,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   alarm.reset();
   tick_.reset();
   core.stopping = true;
+  pause.Stop();
   core.room.WakeAll();
   for (auto& [inode, state] : core.states) state->progress.WakeAll();
   co_await core.session.Stop();

@@ -17,6 +17,7 @@
 #include "common/base/limits.h"
 #include "common/base/metrics.h"
 #include "common/base/result.h"
+#include "common/proto/areas.pb.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::pb {
@@ -177,7 +178,8 @@ class Engine {
   Task<Status> SetXattr(const Cred& cred, InodeId inode, std::string_view name, std::string_view value, uint32_t flags);
   Task<Result<std::vector<std::string>>> ListXattr(const Cred& cred, InodeId inode);
   Task<Status> RemoveXattr(const Cred& cred, InodeId inode, std::string_view name);
-  Task<Result<FsStat>> StatFs(const Cred& cred);
+  // With an inode: as far as the quotas over it allow.
+  Task<Result<FsStat>> StatFs(const Cred& cred, InodeId inode = {});
 
   // ---- files ----
   // `flags` as in open(2): access mode, O_TRUNC, O_APPEND are looked at. Fetches what close-to-open needs.
@@ -219,6 +221,29 @@ class Engine {
   // Where up to 64 chunks of a file are, from that index on, after what was written here has got there.
   Task<Result<pb::GetExtentsResponse>> GetExtents(const Cred& cred, InodeId inode, uint64_t first_index,
                                                   uint32_t count);
+
+  // ---- trash, quotas, clones and snapshots ----
+  // common/proto/areas.proto says what these do. They take and give the metaserver's inode numbers (OriginOf).
+  // kNotSupported: the metaserver is older.
+  Task<Result<pb::SetAreaResponse>> SetArea(const Cred& cred, const pb::SetAreaRequest& request);
+  Task<Result<pb::GetAreasResponse>> GetAreas(const Cred& cred, const pb::GetAreasRequest& request);
+  Task<Result<pb::ListTrashResponse>> ListTrash(const Cred& cred, const pb::ListTrashRequest& request);
+  Task<Result<pb::EmptyTrashResponse>> EmptyTrash(const Cred& cred, const pb::EmptyTrashRequest& request);
+  Task<Result<pb::CreateSnapshotResponse>> CreateSnapshot(const Cred& cred, const pb::CreateSnapshotRequest& request);
+  Task<Result<pb::DeleteSnapshotResponse>> DeleteSnapshot(const Cred& cred, const pb::DeleteSnapshotRequest& request);
+  Task<Result<pb::RenameSnapshotResponse>> RenameSnapshot(const Cred& cred, const pb::RenameSnapshotRequest& request);
+  Task<Result<pb::ListSnapshotsResponse>> ListSnapshots(const Cred& cred, const pb::ListSnapshotsRequest& request);
+  Task<Result<pb::ListChangesResponse>> ListChanges(const Cred& cred, const pb::ListChangesRequest& request);
+  Task<Result<pb::BlameResponse>> Blame(const Cred& cred, const pb::BlameRequest& request);
+  Task<Result<Attr>> Undelete(const Cred& cred, const pb::TrashId& id, InodeId parent, std::string_view name);
+  // As CopyRange, but the files share the chunks, and the source is read at one instant. Returns how much of the range
+  // that was: whole chunks, and the source's last one unless the target is longer. Shared bytes that were not synced
+  // survive a power cut after Fsync of either file. `optional`: see CloneRangeRequest.
+  Task<Result<uint64_t>> CloneRange(Handle& from, uint64_t from_offset, Handle& to, uint64_t to_offset, uint64_t length,
+                                    bool optional = false);
+  // What is below `.snapshots/NAME` has inode numbers of its own, with which all operations work that only read.
+  InodeId NumberOf(SnapshotInode origin);
+  SnapshotInode OriginOf(InodeId inode) const;
 
   // ---- locks ----
   // `owner` is any number of the caller's. `wait_id`: 0: kWouldBlock at once when somebody else has the lock; else it

@@ -223,7 +223,8 @@ Task<Status> Copying::TakeFromOthers(uint32_t block, uint64_t wanted, size_t sur
     auto connection = co_await peers_.Get(address, 0, 2s);
     connected_.emplace_back();
     if (!connection) continue;
-    connected_.back() = CopySource{*connection, target_->chunk, ChunkVersion{}, InstanceId{other.instance()}};
+    connected_.back() = CopySource{*connection, source_ ? source_->chunk : target_->chunk, ChunkVersion{},
+                                   InstanceId{other.instance()}};
   }
   std::optional<WriteOperation> second;
   for (size_t i = 0; i < connected_.size(); ++i) {

@@ -80,6 +80,8 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   from[0].set_instance(message.source_instance());
   // The first whose table can be read is the source; damaged blocks come from the others.
   CopySource source{nullptr, copy->chunk, version, {}};
+  const bool of_shared = message.source_chunk() != 0;
+  if (of_shared) source = {nullptr, ChunkId(message.source_chunk()), ChunkVersion(message.source_version()), {}};
   Result<SourceTable> table = Fail(ErrorCode::kChainFailed, "no source");
   for (size_t i = 0; i < from.size() && !table; ++i) {
     std::string address = from[i].address();
@@ -101,7 +103,13 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
     CO_TRY(co_await copying.Level(*table, false, lost));
     done->set_bytes(copying.bytes());
     Result<SourceTable> after = co_await FetchTable(source);
-    bool quiet = after && after->known && after->applied == table->applied && after->numbering == table->numbering;
+    if (of_shared && after && after->entries == table->entries) {
+      std::lock_guard lock(copy->mutex);
+      copy->order.Start(version);
+      co_return Status();
+    }
+    bool quiet =
+        !of_shared && after && after->known && after->applied == table->applied && after->numbering == table->numbering;
     if (quiet) {
       std::lock_guard lock(copy->mutex);
       copy->order.StartAt(version, after->numbering, after->applied);

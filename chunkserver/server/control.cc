@@ -168,6 +168,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_address(AdvertisedAddress(self_.advertised, self_.listening, here));
   if (!here.empty()) request.set_seen_from(Address{here, connection->local_port()}.ToString());
   request.set_machine(self_.machine);
+  request.set_copies_shared(true);
   request.set_host(self_.host);
   request.set_host_given(self_.host_given);
   request.set_rack(self_.rack);

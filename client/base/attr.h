@@ -50,9 +50,16 @@ struct Attr {
   int64_t btime_ns = 0;
   uint64_t change = 0;     // raised by every change of the inode or its data
   bool no_xattrs = false;  // it has no extended attribute
+  bool is_area = false;    // it has trash, a quota or snapshots of its own, or has had
   // They may be cached: whoever changes them asks this client to forget them first.
   bool leased = false;
   bool operator==(const Attr&) const = default;
+};
+
+// An inode as the metaserver knows it. A plain value.
+struct SnapshotInode {
+  uint64_t snapshot = 0;  // 0: the live one
+  InodeId inode;
 };
 
 // Whether the mode gives all of `access` (R_OK | W_OK | X_OK). It says nothing of ACLs: no_xattrs tells that there is

@@ -84,13 +84,20 @@ const Attr* EarlyOperations::MayMake(const Cred& cred, InodeId parent, const std
 const Attr* EarlyOperations::OwnVictim(const Cred& cred, const Attr& directory, const std::string& name) const {
   const InodeId* known = names_.Find(directory.inode, name);
   const Attr* victim = known && *known ? core_.leases.Own(*known) : nullptr;
-  // Who has extended attributes may be immutable.
-  if (!victim || victim->nlink == 0 || !victim->no_xattrs ||
+  // Who has extended attributes may be immutable, and an area may have snapshots.
+  if (!victim || victim->nlink == 0 || victim->is_area || !victim->no_xattrs ||
       !StickyAllows(OwnershipOf(directory), OwnershipOf(*victim), cred.uid))
     return nullptr;
   // The last name takes the data along, so nothing of it may be on its way.
   const StatePtr state = core_.Find(*known);
   return IsAsTold(state) && (!state || state->IsClean() || victim->nlink > 1) ? victim : nullptr;
+}
+
+// None: the metaserver must be asked.
+InodeId EarlyOperations::NumberForNew(const Cred& cred, InodeId parent) {
+  if (core_.credit.Spend(parent, {.files = 1})) return core_.session.NextInode();
+  core_.tasks.Spawn(core_.credit.AskAhead(cred, parent));
+  return {};
 }
 
 void EarlyOperations::ChangedTo(const Attr& attr) {
@@ -103,7 +110,7 @@ void EarlyOperations::ChangedTo(const Attr& attr) {
 std::optional<Opened> EarlyOperations::Create(const Cred& cred, pb::CreateRequest& request, int flags) {
   const InodeId parent(request.parent());
   const Attr* directory = MayMake(cred, parent, request.name(), request.mode());
-  const InodeId inode = directory ? core_.session.NextInode() : InodeId();
+  const InodeId inode = directory ? NumberForNew(cred, parent) : InodeId();
   if (!inode) return std::nullopt;
   const int64_t now = core_.session.Clock();
   const Attr now_there = WithNewNames(*directory, now);
@@ -111,7 +118,7 @@ std::optional<Opened> EarlyOperations::Create(const Cred& cred, pb::CreateReques
   opened.attr =
       NewAttr(inode, *directory, cred, S_IFREG | request.mode(), request.umask(), core_.session.default_copies(), now);
   opened.created = true;
-  core_.leases.Made(opened.attr);
+  core_.leases.Made(opened.attr, parent);
   core_.leases.ChangedName(parent, request.name(), inode, true);
   ChangedTo(now_there);
   StatePtr state = core_.State(inode);
@@ -141,13 +148,13 @@ Task<void> EarlyOperations::TellCreate(StatePtr state, pb::CreateRequest request
 std::optional<Attr> EarlyOperations::Mkdir(const Cred& cred, pb::MkdirRequest& request) {
   const InodeId parent(request.parent());
   const Attr* directory = MayMake(cred, parent, request.name(), request.mode());
-  const InodeId inode = directory ? core_.session.NextInode() : InodeId();
+  const InodeId inode = directory ? NumberForNew(cred, parent) : InodeId();
   if (!inode) return std::nullopt;
   const int64_t now = core_.session.Clock();
   const Attr now_there = WithNewNames(*directory, now, 1);
   const Attr made =
       NewAttr(inode, *directory, cred, S_IFDIR | request.mode(), request.umask(), core_.session.default_copies(), now);
-  core_.leases.Made(made);
+  core_.leases.Made(made, parent);
   core_.leases.ChangedName(parent, request.name(), inode, true);
   ChangedTo(now_there);
   request.set_inode(inode.value);
@@ -161,7 +168,7 @@ std::optional<Attr> EarlyOperations::Link(const Cred& cred, pb::LinkRequest& req
   const Attr* known = directory ? core_.leases.Own(InodeId(request.inode())) : nullptr;
   const bool may = known && known->no_xattrs && !S_ISDIR(known->mode) && known->nlink > 0 && known->nlink < kMaxLinks;
   const StatePtr state = may ? core_.Find(known->inode) : nullptr;
-  if (!may || !IsAsTold(state)) return std::nullopt;
+  if (!may || !IsAsTold(state) || !core_.credit.IsSameQuota(known->inode, parent)) return std::nullopt;
   const int64_t now = core_.session.Clock();
   const Attr now_there = WithNewNames(*directory, now);
   Attr linked = Touched(*known, now);
@@ -199,7 +206,7 @@ std::optional<Engine::Renamed> EarlyOperations::Rename(const Cred& cred, pb::Ren
   const Attr* new_directory = directory ? OwnDirectory(cred, to) : nullptr;
   const Attr* source =
       new_directory && !IsDots(request.new_name()) ? OwnVictim(cred, *directory, request.name()) : nullptr;
-  if (!source || S_ISDIR(source->mode)) return std::nullopt;
+  if (!source || S_ISDIR(source->mode) || !core_.credit.IsSameQuota(from, to)) return std::nullopt;
   const InodeId* there = names_.Find(to, request.new_name());
   const Attr* target = there && *there ? OwnVictim(cred, *new_directory, request.new_name()) : nullptr;
   const bool replaces = target && !S_ISDIR(target->mode) && target != source && !request.flags();

@@ -34,10 +34,13 @@ class EarlyOperations {
 
  private:
   static constexpr uint32_t kSpecialBits = S_ISUID | S_ISGID | S_ISVTX;
-  bool IsPossible() const { return core_.may_write && !core_.stopping && core_.session.MayCallEarly(); }
+  bool IsPossible() const {
+    return core_.may_write && core_.gate.admits() && !core_.stopping && core_.session.MayCallEarly();
+  }
   const Attr* OwnDirectory(const Cred& cred, InodeId id) const;
   const Attr* MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const;
   const Attr* OwnVictim(const Cred& cred, const Attr& directory, const std::string& name) const;
+  InodeId NumberForNew(const Cred& cred, InodeId parent);
   void ChangedTo(const Attr& attr);
   Task<void> TellCreate(StatePtr state, pb::CreateRequest request, Cred cred, std::vector<Attr> foreseen);
 

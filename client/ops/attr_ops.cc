@@ -208,8 +208,9 @@ Task<Status> Engine::RemoveXattr(const Cred& cred, InodeId inode, std::string_vi
   co_return Status{};
 }
 
-Task<Result<FsStat>> Engine::StatFs(const Cred& cred) {
+Task<Result<FsStat>> Engine::StatFs(const Cred& cred, InodeId inode) {
   pb::StatFsRequest request;
+  if (OriginOf(inode).snapshot == 0) request.set_inode(OriginOf(inode).inode.value);
   Result<pb::StatFsResponse> response =
       co_await impl_->core.session.Call<pb::StatFsResponse>(pb::STAT_FS, request, cred, CallKind::kRead);
   if (!response) co_return Fail(std::move(response).error());

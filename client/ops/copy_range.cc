@@ -1,4 +1,5 @@
-// copy_file_range: whole blocks go from chunkserver to chunkserver, what is left through this client.
+// copy_file_range: whole chunks are shared once the cluster uses that, whole blocks go from chunkserver to chunkserver,
+// and what is left goes through this client.
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <linux/falloc.h>
@@ -52,7 +53,7 @@ class RangeCopy {
 
  private:
   Task<Result<std::optional<uint64_t>>> CopySmall(uint64_t length);
-  Task<Result<uint64_t>> CopyParts(uint64_t length);
+  Task<Result<uint64_t>> CopyParts(uint64_t done, uint64_t length);
   Task<Result<uint64_t>> CopyData(uint64_t begin, uint64_t length);
   Task<Result<uint64_t>> CopyOnServers(uint64_t begin, uint64_t length);
   Task<Status> AcquireTarget(uint64_t begin, uint64_t length);
@@ -86,7 +87,12 @@ Task<Result<uint64_t>> RangeCopy::Run(uint64_t length) {
   if (to_offset_ > kMaxFileSize || length > kMaxFileSize - to_offset_) {
     co_return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
   }
-  Result<uint64_t> copied = co_await CopyParts(length);
+  uint64_t shared = 0;
+  if (parts_.core.shares_chunks && length >= kWorthServers) {
+    CO_TRY_ASSIGN(shared, co_await engine_.CloneRange(from_, from_offset_, to_, to_offset_, length, true));
+    if (shared == length) co_return length;
+  }
+  Result<uint64_t> copied = co_await CopyParts(shared, length);
   if (!copied) co_return copied;
   length = *copied;
   CO_TRY(co_await AcquireTarget(0, length));
@@ -110,8 +116,8 @@ Task<Result<std::optional<uint64_t>>> RangeCopy::CopySmall(uint64_t length) {
 }
 
 // Data and holes in turn. Gives how much there was: the source may have become shorter.
-Task<Result<uint64_t>> RangeCopy::CopyParts(uint64_t length) {
-  for (uint64_t done = 0; done < length;) {
+Task<Result<uint64_t>> RangeCopy::CopyParts(uint64_t done, uint64_t length) {
+  while (done < length) {
     Result<uint64_t> data = co_await engine_.SeekData(from_, from_offset_ + done);
     length = std::min(length, std::max(source_->size(), from_offset_ + done) - from_offset_);
     if (done == length) break;
@@ -167,11 +173,19 @@ Task<Result<uint64_t>> RangeCopy::CopyData(uint64_t begin, uint64_t length) {
 }
 
 Task<Status> RangeCopy::AcquireTarget(uint64_t begin, uint64_t length) {
-  while (target_->writes_blocked || !parts_.leases.MayGather(*target_, false)) {
-    if (!target_->writes_blocked) {
-      CO_TRY(co_await parts_.leases.AcquireForWrite(target_, to_offset_ + begin, length));
-    } else {
+  Core& core = parts_.core;
+  for (const uint64_t end = to_offset_ + begin + length;;) {
+    const QuotaCredit::Amount growth{.bytes = end - std::min(end, target_->size())};
+    if (target_->writes_blocked) {
       co_await target_->progress.Wait();
+    } else if (!core.gate.admits()) {
+      co_await core.gate.WaitForChange();
+    } else if (!parts_.leases.MayGather(*target_, false)) {
+      CO_TRY(co_await parts_.leases.AcquireForWrite(target_, to_offset_ + begin, length));
+    } else if (!core.credit.Spend(target_->inode, growth)) {
+      CO_TRY(co_await core.credit.Ask(to_.cred(), target_->inode, growth));
+    } else {
+      break;
     }
   }
   if (parts_.core.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");

@@ -13,6 +13,7 @@
 #include "client/cache/small_files.h"
 #include "client/engine.h"
 #include "client/ops/write_admission.h"
+#include "client/ops/write_pause.h"
 #include "client/read/reader.h"
 #include "client/state/core.h"
 #include "client/state/locator.h"
@@ -47,6 +48,7 @@ class EngineImpl final : private SessionListener {
   Ahead ahead{core};
   EarlyOperations early{core, opens, leases, names};
   WriteAdmission admission{core, writer, opens, leases};
+  WritePause pause{core, writer};
   LossCheck losses{core, locator, writer, reader};
   Fsync fsync{core, locator, writer, losses};
   SyncAll sync_all{core, losses};
@@ -64,11 +66,14 @@ class EngineImpl final : private SessionListener {
   void AmendOutdated(pb::Method method, google::protobuf::MessageLite& request) override;
   void HearRecall(Request request) override;
   void HearMode(Request request) override;
+  void HearPause(Request request) override { pause.Hear(std::move(request)); }
+  void HearCreditRecall(Request request) override;
   void FillKeepAlive(pb::KeepAliveRequest& request) override;
   void HearKeepAlive(const pb::KeepAliveResponse& response) override;
   bool IsClosed(InodeId inode) const override;
   std::shared_ptr<const Cred> RenewCredentials(const Cred& refused) override;
   Task<void> WriteOut(Request request);
+  Task<void> ReturnCredit(Request request);
   Task<void> TryUnreached(std::string address);
 
   InodeId root_ = kRootInode;

@@ -89,7 +89,7 @@ Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::strin
   request.set_exclusive((flags & O_EXCL) != 0);
   request.set_open(true);
   request.set_open_flags(static_cast<uint32_t>(flags & (O_ACCMODE | O_TRUNC | O_APPEND)));
-  request.set_first_chunk(for_writing && impl_->opens.ExpectsData());
+  request.set_first_chunk(for_writing && impl_->opens.ExpectsData() && impl_->core.gate.admits());
   request.set_truncate((flags & O_TRUNC) != 0);
   if (std::optional<Opened> early =
           unnamed ? std::nullopt : impl_->early.Create(impl_->core.session.Acting(cred), request, flags))
@@ -97,11 +97,15 @@ Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::strin
   const InodeId* known = impl_->names.Find(parent, request.name());
   const InodeId there = known ? *known : InodeId();
   const NameChanges::Request change(impl_->names, parent, name);  // none has the name ""
+  const uint64_t grant_epoch = impl_->core.gate.grant_epoch();
   Result<pb::OpenResponse> response =
       co_await impl_->core.session.Call<pb::OpenResponse>(pb::CREATE, request, cred, CallKind::kMutate);
   if (!unnamed && (!response || response->created())) impl_->names.Answered(response, parent, name, change);
   if (!response && there && (flags & O_TRUNC)) impl_->core.MayBeCut(there);
   if (!response) co_return Fail(std::move(response).error());
+  if (grant_epoch != impl_->core.gate.grant_epoch()) {
+    for (pb::Extent& extent : *response->mutable_extents()) extent.clear_lease();
+  }
   Opened opened;
   opened.created = response->created();
   StatePtr state = impl_->core.State(InodeId(response->attr().inode()));

@@ -12,6 +12,7 @@ constexpr Duration kTryUnreached = 5s;
 
 void EngineImpl::FillOpen(pb::OpenSessionRequest& request) {
   leases.FillOpen(request);
+  core.credit.Reconnected();
   for (const auto& [inode, state] : core.states) {
     for (int i = 0; i < state->opens.count(); ++i) request.add_open_inodes(inode.value);
     (void)state->opens.TakeUnreported();
@@ -55,6 +56,7 @@ void EngineImpl::HearMode(Request request) {
   pb::ModeNotice notice;
   if (Status parsed = request.Parse(notice); !parsed) return request.AnswerError(parsed.error());
   if (notice.has_spacious()) core.space.Hear(notice.spacious());
+  core.shares_chunks |= notice.shares_chunks();
   if (notice.read_only()) {
     Status refusal = Fail(ErrorCode::kReadOnly, "the file system is read-only: " + notice.reason());
     if (core.may_write || core.may_write.error().message != refusal.error().message)
@@ -72,6 +74,25 @@ Task<void> EngineImpl::WriteOut(Request request) {
   co_await writer.FlushAll();
   co_await core.session.EarlyAnswered();
   request.Answer(pb::ModeNoticeAnswer());
+}
+
+void EngineImpl::HearCreditRecall(Request request) {
+  if (!core.stopping) core.tasks.Spawn(ReturnCredit(std::move(request)));
+}
+
+Task<void> EngineImpl::ReturnCredit(Request request) {
+  pb::RecallCreditRequest recall;
+  if (Status parsed = request.Parse(recall); !parsed) {
+    request.AnswerError(parsed.error());
+    co_return;
+  }
+  // Credit that came just before this is spent first, or clients at the limit could take it from each other for ever.
+  co_await core.loop.Yield();
+  co_await core.loop.Yield();
+  core.credit.Recalled(recall.epoch(), recall.quotas_changed());
+  co_await writer.FlushAll();
+  co_await core.session.EarlyAnswered();
+  request.Answer(pb::RecallCreditResponse());
 }
 
 // ---- KEEP_ALIVE ----

@@ -10,11 +10,32 @@ bool Appends(const Handle& handle, const WriteHow& how) {
   return how.append.value_or((handle.flags() & O_APPEND) != 0);
 }
 
+// A mapping makes no file longer.
+QuotaCredit::Amount GrowthBy(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) {
+  if (how.mapped || bytes == 0 || offset > kMaxFileSize) return {};
+  if (Appends(handle, how)) return {.bytes = bytes};
+  return {.bytes = offset + bytes - std::min(offset + bytes, handle.state()->size())};
+}
+
 }  // namespace
+
+// The first write to a shared chunk takes up to a whole chunk of space, which nobody has promised.
+bool WriteAdmission::MayNeedCopy(const InodeState& state, uint64_t index) const {
+  if (!core_.shares_chunks || index * kChunkSize >= state.attr.size) return false;
+  const LocationPtr location = state.locations.Find(index);
+  return !location || (location->written && location->lease == 0);
+}
+
+bool WriteAdmission::MayGather(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) const {
+  if (!core_.space.IsPlenty() || !core_.session.connected() || !core_.gate.buffers()) return false;
+  const InodeState& state = *handle.state();
+  if (Appends(handle, how)) offset = state.size();
+  return !MayNeedCopy(state, offset / kChunkSize) && !MayNeedCopy(state, (offset + bytes - 1) / kChunkSize);
+}
 
 std::optional<Result<uint64_t>> WriteAdmission::TryWrite(Handle& handle, uint64_t offset, const Buffer& data,
                                                          const WriteHow& how) {
-  return MayGather() ? Take(handle, offset, data, how) : std::nullopt;
+  return MayGather(handle, offset, data.size(), how) ? Take(handle, offset, data, how) : std::nullopt;
 }
 
 Status WriteAdmission::MayWrite(const Handle& handle, bool mapped) const {
@@ -28,7 +49,8 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
                                                      const WriteHow& how) {
   const InodeState& state = *handle.state();
   TRY(MayWrite(handle, how.mapped));
-  if (state.writes_blocked || !leases_.MayGather(state, how.mapped) || !writer_.HasRoom(data.size()))
+  if (state.writes_blocked || !core_.gate.admits() || !leases_.MayGather(state, how.mapped) ||
+      !writer_.HasRoom(data.size()))
     return std::nullopt;
   const Attr* known = core_.leases.Find(state.inode);
   const bool size_known = !known || known->change <= state.attr.change;
@@ -41,6 +63,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   }
   if (data.empty()) return offset;
   if (writer_.HasUsedShare(state, offset)) return std::nullopt;
+  if (!core_.credit.Spend(state.inode, GrowthBy(handle, offset, data.size(), how))) return std::nullopt;
   return Add(handle, offset, data, how, size_known);
 }
 
@@ -70,7 +93,7 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
   for (;;) {
     if (how.asker.waits && !how.asker.waits(how.asker.who))
       co_return Fail(ErrorCode::kInterrupted, "the write was cancelled");
-    const bool gathers = MayGather();
+    const bool gathers = MayGather(handle, offset, data.size(), how);
     if (!gathers) writer_.Push(state);
     const uint64_t since = core_.next_seq;
     std::optional<Result<uint64_t>> done = Take(handle, offset, data, how);
@@ -85,6 +108,13 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
     if (leases_.MayGather(*state, how.mapped) &&
         writer_.HasUsedShare(*state, Appends(handle, how) ? state->size() : offset)) {
       co_await state->progress.Wait();
+      continue;
+    }
+    const QuotaCredit::Amount growth = GrowthBy(handle, offset, data.size(), how);
+    if (leases_.MayGather(*state, how.mapped) && !state->writes_blocked && !core_.credit.Covers(state->inode, growth)) {
+      Status asked = co_await core_.credit.Ask(handle.cred(), state->inode, growth);
+      // Another write may have paid for a part of it meanwhile.
+      if (!asked && GrowthBy(handle, offset, data.size(), how).bytes >= growth.bytes) co_return Fail(asked.error());
       continue;
     }
     CO_TRY(co_await WaitForAdmission(state, offset, data.size(), how.mapped));
@@ -160,7 +190,8 @@ Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
     co_return;
   }
   const bool too_large =
-      !begin && (begin.error().code == ErrorCode::kNoSpace || begin.error().code == ErrorCode::kFileTooBig);
+      !begin && (begin.error().code == ErrorCode::kNoSpace || begin.error().code == ErrorCode::kFileTooBig ||
+                 begin.error().code == ErrorCode::kQuota);
   if (too_large && records.size() > 1) {  // the others may find room
     for (const RecordPtr& one : records) {
       Records alone(1, one);
@@ -177,6 +208,10 @@ Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
 
 // For the first of the conditions that is not met.
 Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, size_t bytes, bool mapped) {
+  if (!core_.gate.admits()) {
+    co_await core_.gate.WaitForChange();
+    co_return Status{};
+  }
   if (!leases_.MayGather(*state, mapped)) {
     if (mapped) co_return co_await leases_.AcquireForMapping(state);
     co_return co_await leases_.AcquireForWrite(state, offset, bytes);

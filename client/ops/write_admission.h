@@ -13,10 +13,11 @@
 namespace shoal::client {
 
 // A write is taken when this client holds the exclusive lease (or the bytes come from a mapping whose lease is being
-// given up), no truncation is under way, there is memory, and, for an append, the end of the file is known. From then
-// on it is the Writer's: it is gathered while there is plenty of space, else Write ends when all replicas have it.
+// given up), no truncation is under way, there is memory and credit, no snapshot is being taken, and, for an append,
+// the end of the file is known. From then on it is the Writer's: it is gathered while there is plenty of space, else
+// Write ends when all replicas have it.
 //
-// Owner: EngineImpl; lives on its loop. Errors: kBadHandle, kFileTooBig, kReadOnly, kStale
+// Owner: EngineImpl; lives on its loop. Errors: kBadHandle, kFileTooBig, kQuota, kReadOnly, kStale
 // (FileLease::CheckMappedWrite), kInterrupted when the asker is gone, kCancelled when the engine stops, the
 // metaserver's; without plenty of space also those of writing out, such as kNoSpace.
 class WriteAdmission {
@@ -46,7 +47,8 @@ class WriteAdmission {
   Task<void> AppendAll(StatePtr state, Records records);
   // Whether a write may be answered before the chunkservers have its bytes (FreeSpace). Without a connection nobody
   // would tell when that is over.
-  bool MayGather() const { return core_.space.IsPlenty() && core_.session.connected(); }
+  bool MayGather(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) const;
+  bool MayNeedCopy(const InodeState& state, uint64_t index) const;
   std::optional<Result<uint64_t>> Take(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how);
   Result<uint64_t> Add(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how, bool size_known);
   Task<Status> WaitForAdmission(StatePtr state, uint64_t offset, size_t bytes, bool mapped);

@@ -34,6 +34,9 @@ class SessionListener {
   virtual void HearRecall(Request request) = 0;
   // It says whether the file system may be written (SET_MODE).
   virtual void HearMode(Request request) = 0;
+  // PAUSE_WRITES and RECALL_CREDIT.
+  virtual void HearPause(Request request) = 0;
+  virtual void HearCreditRecall(Request request) = 0;
 
   // ---- KEEP_ALIVE ----
   // What else it tells, and what its answer says.

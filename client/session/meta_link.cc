@@ -34,6 +34,8 @@ MetaLink::MetaLink(EventLoop& loop, RpcContext& context, const std::vector<Addre
   metaservers_.OnConnect(std::move(open));
   dispatcher_.On(pb::RECALL_LEASES, [this](Request request) { listener_.HearRecall(std::move(request)); });
   dispatcher_.On(pb::SET_MODE, [this](Request request) { listener_.HearMode(std::move(request)); });
+  dispatcher_.On(pb::PAUSE_WRITES, [this](Request request) { listener_.HearPause(std::move(request)); });
+  dispatcher_.On(pb::RECALL_CREDIT, [this](Request request) { listener_.HearCreditRecall(std::move(request)); });
 }
 
 // ---- connecting ----

@@ -155,6 +155,7 @@ pb::OpenSessionRequest Session::OpenRequest() {
   request.set_durable_txn(unsynced_.durable().value);
   request.set_kept_txn(unsynced_.last().value);
   request.set_knows_standbys(true);
+  request.set_knows_areas(true);
   return request;
 }
 
@@ -164,7 +165,8 @@ void Session::HearTerms(const pb::OpenSessionResponse& response, BootTime asked)
   terms_ = {.default_copies = response.default_copies(),
             .max_waits = std::max<size_t>(kFewWaits, response.max_waits()),
             .early = response.early(),
-            .early_links = response.early_links()};
+            .early_links = response.early_links(),
+            .quotas = response.quotas()};
   if (response.has_rights()) {
     key_user_.Use(response.rights(), geteuid(), getegid());
     listener_.HearRights(response.rights());

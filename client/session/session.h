@@ -123,6 +123,7 @@ class Session {
   }
   uint64_t id() const { return link_.session(); }
   const std::string& cluster_uuid() const { return identity_.uuid(); }
+  bool has_quotas() const { return terms_.quotas; }                  // when the session was last opened
   uint32_t default_copies() const { return terms_.default_copies; }  // of a file whose directory says nothing else
 
  private:
@@ -134,6 +135,7 @@ class Session {
     size_t max_waits = kFewWaits;
     bool early = false;
     bool early_links = false;
+    bool quotas = false;
   };
 
   static void FillCaller(pb::Caller* caller, const Cred& cred);

@@ -84,6 +84,7 @@ Attr Core::AttrOf(const pb::Attr& from, uint64_t since, bool own) {
   attr.leased = (mode != LeaseMode::kNone && leases.Take(attr.inode, mode, S_ISDIR(attr.mode), since)) ||
                 leases.HeldSince(attr.inode, since);
   attr.leased = attr.leased && leases.Learn(attr, since);
+  if (attr.leased && from.has_quota()) leases.LearnQuota(attr.inode, from.quota(), since);
   if (own && !attr.leased) leases.Changed(attr.inode);
   return attr;
 }
@@ -178,6 +179,7 @@ Attr FromProto(const pb::Attr& from) {
   attr.btime_ns = from.btime_ns();
   attr.change = from.change();
   attr.no_xattrs = from.no_xattrs();
+  attr.is_area = from.is_area();
   return attr;
 }
 

@@ -11,6 +11,8 @@
 #include "client/state/free_space.h"
 #include "client/state/inode_state.h"
 #include "client/state/leases.h"
+#include "client/state/quota_credit.h"
+#include "client/state/write_gate.h"
 #include "common/base/metrics.h"
 
 namespace shoal::client {
@@ -37,6 +39,9 @@ struct Core {
   bool stopping = false;
   Status may_write;  // an error in browse-only mode
   FreeSpace space;
+  QuotaCredit credit{session, leases};
+  WriteGate gate{loop};
+  bool shares_chunks = false;  // the cluster has used clones or snapshots
   // Files that are not open, and whose data could not be written out after they were closed: who opens them to write
   // hears of it, or who gives them another's name.
   std::unordered_map<InodeId, Error> unheard_errors;

@@ -32,7 +32,7 @@ class FreeSpace {
   }
   bool IsComing() const { return std::chrono::steady_clock::now() < coming_until_; }
 
-  // Whether a write was refused for want of space. (A quota's refusal belongs here, too.)
+  // Whether a write was refused for want of space.
   static bool Refuses(ErrorCode code) { return code == ErrorCode::kNoSpace; }
 
  private:

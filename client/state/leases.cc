@@ -50,6 +50,7 @@ void LeaseBook::Changed(InodeId inode) {
   }
   it->second.changed = ++clock_;
   it->second.sure = false;
+  it->second.quota.reset();  // it may have been moved
 }
 
 void LeaseBook::ChangedTo(const Attr& attr) {
@@ -59,11 +60,24 @@ void LeaseBook::ChangedTo(const Attr& attr) {
   it->second.attr = attr;
 }
 
-void LeaseBook::Made(const Attr& attr) {
+void LeaseBook::Made(const Attr& attr, InodeId parent) {
   const bool directory = S_ISDIR(attr.mode);
   Take(attr.inode, LeaseMode::kExclusive, directory, Now());
   Learn(attr, Now());
   if (directory) LearnNames(attr.inode, {}, Now());
+  if (const std::optional<uint64_t> quota = QuotaOf(parent)) LearnQuota(attr.inode, *quota, Now());
+}
+
+// A directory can't be moved to another quota.
+void LeaseBook::LearnQuota(InodeId inode, uint64_t quota, uint64_t since) {
+  auto it = held_.find(inode);
+  if (it == held_.end() || quotas_changed_ > since) return;
+  if (it->second.directory || it->second.changed <= since) it->second.quota = quota;
+}
+
+void LeaseBook::ForgetQuotas() {
+  quotas_changed_ = ++clock_;
+  for (auto& [inode, held] : held_) held.quota.reset();
 }
 
 void LeaseBook::NamesTermOver() {

@@ -28,9 +28,10 @@ class LeaseBook {
     LeaseMode mode = LeaseMode::kNone;
     bool directory = false;
     uint64_t taken = 0;
-    uint64_t changed = 0;  // by this client, last
-    Attr attr;             // as the metaserver told it last; no inode: never
-    bool sure = false;     // and it is so still
+    uint64_t changed = 0;           // by this client, last
+    Attr attr;                      // as the metaserver told it last; no inode: never
+    bool sure = false;              // and it is so still
+    std::optional<uint64_t> quota;  // as in pb::Attr
     // Of a directory, as far as they are known; no inode: there is none. `complete`: there are none but these.
     std::unordered_map<std::string, InodeId> names;
     bool complete = false;
@@ -77,7 +78,15 @@ class LeaseBook {
   // This client has changed it, and it is like this now.
   void ChangedTo(const Attr& attr);
   // This client has made it: nobody else knows of it.
-  void Made(const Attr& attr);
+  void Made(const Attr& attr, InodeId parent = {});
+
+  // Which quota counts it; nothing: that is not known.
+  std::optional<uint64_t> QuotaOf(InodeId inode) const {
+    auto it = held_.find(inode);
+    return it == held_.end() ? std::nullopt : it->second.quota;
+  }
+  void LearnQuota(InodeId inode, uint64_t quota, uint64_t since);
+  void ForgetQuotas();
 
   // The same for names in a directory.
   void LearnName(InodeId directory, std::string_view name, InodeId inode, uint64_t since);
@@ -125,7 +134,7 @@ class LeaseBook {
   bool FindParent(InodeId* inode, std::string* path, size_t* searched) const;
 
   uint64_t clock_ = 1;
-  uint64_t reconnected_ = 0;
+  uint64_t reconnected_ = 0, quotas_changed_ = 0;
   size_t names_ = 0;  // learnt since they were forgotten
   size_t located_ = 0;
   // When; inodes share slots, which may only void an answer too many. Changed: while no lease was held, or before it

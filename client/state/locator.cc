@@ -91,12 +91,14 @@ Task<Result<LocationPtr>> Locator::Grant(StatePtr state, uint64_t index) {
   request.set_count(1);
   request.set_expected_change(state->lease.expected_change());
   request.set_settled(state->lease.expected_change() == 0 && !state->uncommitted.HasSent(index));
-  const uint64_t losses = core_.session.losses();
+  const uint64_t losses = core_.session.losses(), epoch = core_.gate.grant_epoch();
   Result<pb::GrantWriteResponse> response =
       co_await core_.session.Call<pb::GrantWriteResponse>(pb::GRANT_WRITE, request, state->cred, CallKind::kMutate);
   if (!response) co_return Fail(std::move(response).error());
   if (losses != core_.session.losses())  // others may have changed the file since: it is asked for again
     co_return Fail(ErrorCode::kSessionEnded, "the lease was lost while a write grant was asked for");
+  if (epoch != core_.gate.grant_epoch())
+    co_return Fail(ErrorCode::kNotReady, "a snapshot was taken while a write grant was asked for");
   state->lease.ForgetExpectedChange();
   for (const pb::Extent& extent : response->extents()) {
     LocationPtr put = Put(*state, extent);
@@ -121,6 +123,7 @@ Task<Result<LocationPtr>> Locator::Report(StatePtr state, uint64_t index, Locati
   request.set_server(server.value);
   request.set_reason(static_cast<uint32_t>(reason));
   request.set_for_write(for_write);
+  const uint64_t epoch = core_.gate.grant_epoch();
   Result<pb::ReportReplicaResponse> response = co_await core_.session.Call<pb::ReportReplicaResponse>(
       pb::REPORT_REPLICA, request, state->cred, CallKind::kMutate);
   if (!response) co_return Fail(std::move(response).error());
@@ -131,7 +134,7 @@ Task<Result<LocationPtr>> Locator::Report(StatePtr state, uint64_t index, Locati
   pb::Extent extent = response->extent();
   extent.set_index(index);
   // That others have not changed the file since the lease was lost only GRANT_WRITE finds out.
-  if (state->lease.expected_change() != 0) extent.clear_lease();
+  if (state->lease.expected_change() != 0 || epoch != core_.gate.grant_epoch()) extent.clear_lease();
   LocationPtr put = Put(*state, extent);
   co_return put;
 }

@@ -92,9 +92,11 @@ Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
     if (response->remaining_size() == 0 && durable >= committed)
       co_return co_await losses_.CheckFile(state, TxnId(response->doubt_txn()));
     if (state->lease.epoch() == epoch && told.size() < kMaxToldSynced) state->synced.insert(told.begin(), told.end());
-    for (const pb::Extent& extent : response->remaining()) {
-      LocationPtr location = locator_.Put(*state, extent);
-      Result<LocationPtr> synced = co_await SyncReplicas(state, extent.index(), location);
+    // All at once: later a writer may have got a copy in the place of a shared chunk.
+    Locations remaining;
+    for (const pb::Extent& extent : response->remaining()) remaining[extent.index()] = locator_.Put(*state, extent);
+    for (const auto& [index, location] : remaining) {
+      Result<LocationPtr> synced = co_await SyncReplicas(state, index, location);
       if (!synced) co_return Fail(std::move(synced).error());
       state->synced.insert(location->chunk);
     }

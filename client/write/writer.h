@@ -48,7 +48,7 @@ class Writer {
   // before.
   Task<Status> PutThrough(StatePtr state, uint64_t since);
   // `record` becomes the end of the file, as a whole or not at all (writer_append.cc). Gives the offset where it
-  // begins; nothing: the exclusive lease is gone, and none of it is part of the file. Meanwhile writes are blocked.
+  // begins; nothing: lease or credit was lacking, and none of it is part of the file. Meanwhile writes are blocked.
   Task<Result<std::optional<uint64_t>>> Append(StatePtr state, Payload record);
   // Push, and waits until everything written before is applied or given up.
   Task<void> Settle(StatePtr state, bool sync = false);

@@ -18,6 +18,7 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
   CO_TRY(state->errors.Since(errors));
   const size_t size = PayloadSize(record);
   CO_TRY(co_await MakeRoom(size));
+  while (!core_.gate.admits()) co_await core_.gate.WaitForChange();
   const Attr* known = core_.leases.Find(state->inode);
   if (!known || known->change > state->attr.change) {
     CO_TRY(co_await core_.Refresh(state));
@@ -32,6 +33,10 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
   const uint64_t begin = state->attr.size, end = begin + size;
   if (end > kMaxFileSize) co_return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
   if (size == 0) co_return begin;
+  if (const QuotaCredit::Amount growth{.bytes = size}; !core_.credit.Spend(state->inode, growth)) {
+    CO_TRY(co_await core_.credit.Ask(state->cred, state->inode, growth));
+    co_return std::nullopt;
+  }
   ++state->data_epoch;
   core_.to_write.insert(state);
   state->uncommitted.BeginRecord(core_.session.Clock());

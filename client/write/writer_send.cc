@@ -52,6 +52,10 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       GiveUp(state, *writer, stopped);
       break;
     }
+    if (!core_.gate.sends()) {
+      co_await core_.gate.WaitForChange();
+      continue;
+    }
     if (writer->failures.IsPending() && writer->in_flight > 0) {
       co_await state->progress.Wait();
       continue;

@@ -25,6 +25,9 @@ inline constexpr size_t kSmallFileBytes = 64 << 10;   // of a file that is fetch
 inline constexpr size_t kMaxParked = 65536;  // requests of one connection that wait for locks (Connection::Park)
 inline constexpr size_t kMaxInDoubt = 1000;  // replicas of one disk that SyncReplicasResponse.in_doubt names
 
+inline constexpr uint64_t kNoLimit = UINT64_MAX;  // of a quota
+inline constexpr size_t kMaxSnapshots = 4096;     // of one directory
+
 inline constexpr Duration kHeartbeatInterval = 1s;
 inline constexpr Duration kServerLease = 5s;           // a chunkserver serves this long after its last heartbeat
 inline constexpr Duration kServerLeaseMargin = 500ms;  // what the metaserver waits beyond

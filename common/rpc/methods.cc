@@ -15,24 +15,24 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::CLOSE_SESSION: return kForClients;
     case pb::HAND_IN: return kForClients | kDuringHandIn;
 
-    case pb::LOOKUP: return kForClients;
-    case pb::GET_ATTR: return kForClients;
+    case pb::LOOKUP: return kForClients | kReadsSnapshots;
+    case pb::GET_ATTR: return kForClients | kReadsSnapshots;
     case pb::SET_ATTR: return kForWriters | kChanges | kHandedIn | kRepeatable | kMayDiscard;
     case pb::CREATE: return kForWriters | kChanges | kHandedIn | kOpens;
     case pb::MKDIR: return kForWriters | kChanges | kHandedIn;
     case pb::MKNOD: return kForWriters | kChanges | kHandedIn;
     case pb::SYMLINK: return kForWriters | kChanges | kHandedIn;
-    case pb::READLINK: return kForClients;
+    case pb::READLINK: return kForClients | kReadsSnapshots;
     case pb::LINK: return kForWriters | kChanges | kHandedIn;
     case pb::UNLINK: return kForWriters | kChanges | kHandedIn | kFreesSpace;
     case pb::RMDIR: return kForWriters | kChanges | kHandedIn | kFreesSpace;
     case pb::RENAME: return kForWriters | kChanges | kHandedIn;
-    case pb::READ_DIR: return kForClients;
-    case pb::OPEN: return kForClients | kChanges | kHandedIn | kRepeatable | kMayDiscard | kOpens;
+    case pb::READ_DIR: return kForClients | kReadsSnapshots;
+    case pb::OPEN: return kForClients | kChanges | kHandedIn | kRepeatable | kMayDiscard | kOpens | kReadsSnapshots;
     case pb::RELEASE: return kForClients | kDuringHandIn;
-    case pb::GET_XATTR: return kForClients;
+    case pb::GET_XATTR: return kForClients | kReadsSnapshots;
     case pb::SET_XATTR: return kForWriters | kChanges | kHandedIn;
-    case pb::LIST_XATTR: return kForClients;
+    case pb::LIST_XATTR: return kForClients | kReadsSnapshots;
     case pb::REMOVE_XATTR: return kForWriters | kChanges | kHandedIn;
     case pb::STAT_FS: return kForClients;
     case pb::GET_LOCK: return kForClients;
@@ -40,14 +40,28 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::RETURN_LOCKS: return kForClients | kRepeatable;
     case pb::REMOVE_TREE: return kForWriters | kChanges | kFreesSpace | kRepeatable;
 
-    case pb::GET_EXTENTS: return kForClients;
+    case pb::GET_EXTENTS: return kForClients | kReadsSnapshots;
     case pb::GRANT_WRITE: return kForWriters | kHandedIn | kWritesOut;
     case pb::COMMIT_WRITE: return kForWriters | kHandedIn | kWritesOut;
     case pb::FSYNC: return kForClients | kRepeatable | kWritesOut;
-    case pb::REPORT_REPLICA: return kForClients | kRepeatable | kWritesOut;
+    case pb::REPORT_REPLICA: return kForClients | kRepeatable | kWritesOut | kReadsSnapshots;
     case pb::FALLOCATE: return kForWriters | kChanges | kRepeatable | kMayDiscard;
     case pb::SYNC_ALL: return kForClients | kRepeatable;
-    case pb::FIND_EXTENT: return kForClients;
+    case pb::FIND_EXTENT: return kForClients | kReadsSnapshots;
+    case pb::SET_AREA: return kChanges | kFreesSpace | kRepeatable;
+    case pb::GET_AREAS: return kForClients;
+    case pb::GET_CREDIT: return kForWriters;
+    case pb::LIST_TRASH: return kForClients;
+    case pb::UNDELETE: return kForWriters | kChanges | kHandedIn;
+    case pb::EMPTY_TRASH: return kForWriters | kChanges | kFreesSpace | kRepeatable;
+    case pb::CLONE_RANGE: return kForWriters | kChanges | kRepeatable | kMayDiscard;
+    case pb::CREATE_SNAPSHOT: return kRepeatable;  // also of a read-only file system
+    case pb::DELETE_SNAPSHOT: return kChanges | kFreesSpace | kRepeatable;
+    case pb::RENAME_SNAPSHOT: return kChanges | kRepeatable;
+    case pb::LIST_SNAPSHOTS: return kForClients;
+    case pb::LIST_CHANGES: return kForClients;
+    case pb::BLAME: return 0;
+
     case pb::ACQUIRE_LEASE: return kForClients;
 
     case pb::LIST_CLIENTS: return 0;
@@ -56,7 +70,7 @@ uint32_t TraitsOf(pb::Method method) {
 
     case pb::CLUSTER_STATUS: return kDuringHandIn;
     case pb::LIST_SERVERS: return kDuringHandIn;
-    case pb::STAT_PATH: return 0;
+    case pb::STAT_PATH: return kReadsSnapshots;
     case pb::SAFE_TO_STOP: return 0;
     case pb::CHANGE_SERVER: return 0;
     case pb::REBALANCE: return 0;
@@ -103,6 +117,8 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::SCRUB_REPLICA: return kOrder;
 
     case pb::RECALL_LEASES: return 0;
+    case pb::RECALL_CREDIT: return 0;
+    case pb::PAUSE_WRITES: return 0;
 
     case pb::WRITE_CHUNK: return kForWriters;
     case pb::READ_CHUNK: return kForClients;

@@ -34,6 +34,8 @@ enum MethodTrait : uint32_t {
   // (common/rpc/client_key.h). kForWriters: those, too, unless their key is read-only.
   kForClients = 1 << 9,
   kForWriters = 1 << 10,
+  // May be asked of a snapshot (Caller.snapshot).
+  kReadsSnapshots = 1 << 11,
 };
 
 // Its traits, ORed; none for a number that this version does not know. Any thread; as cheap as a look into an array.

@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "shoal/areas.h"
 #include "shoal/error.h"
 #include "shoal/types.h"
 
@@ -201,7 +202,63 @@ class SHOAL_API FileSystem {
   // Which servers have the bytes from `offset` on, as far as the file goes: ranges without a gap.
   FsResult<std::vector<FileLocation>> Locate(std::string_view path, uint64_t offset = 0, uint64_t length = UINT64_MAX);
 
+  // Trash, quotas, clones and snapshots. Changing a directory's settings or snapshots needs the cluster's key, and is
+  // for its owner or the superuser (EACCES, EPERM). Such a change survives a power cut when the call returns.
+  // EOPNOTSUPP: a server is too old.
+
+  // Whether names that are removed below a directory are kept, and how long; not given: as before, at first seven days.
+  // What is in the trash stays until it expires, also when the trash is turned off.
+  FsStatus SetTrash(std::string_view directory, bool on, std::optional<std::chrono::seconds> keep = std::nullopt);
+  // The setting that holds for a path.
+  FsResult<TrashInfo> GetTrash(std::string_view path);
+  // Calls `each` on this thread for every name in the trash below a directory, until it returns false.
+  FsStatus ListTrash(std::string_view directory, const std::function<bool(const TrashEntry&)>& each);
+  // Deletes those for good. Returns how many names; EACCES if some had to stay.
+  FsResult<uint64_t> EmptyTrash(std::string_view directory);
+  // Brings back what was last removed at this path, with what was removed below it at the same time and the removed
+  // directories above it. For an existing directory: what was last removed below it. Nothing is replaced. ENOENT: the
+  // trash has nothing there. EEXIST: another file has the name.
+  FsResult<UndeleteResult> Undelete(std::string_view path, const UndeleteOptions& options = {});
+
+  // Limits what is below a directory; a limit that is not given stays. Returns when the usage is counted.
+  FsStatus SetQuota(std::string_view directory, std::optional<uint64_t> max_bytes, std::optional<uint64_t> max_files);
+  FsStatus RemoveQuota(std::string_view directory);  // fine if it has none
+  // The nearest quota over a path. ENODATA: there is none.
+  FsResult<QuotaInfo> GetQuota(std::string_view path);
+
+  // As CopyTree, but the copy shares the data until either is written, and `to` must not exist. Each file is of one
+  // instant; for a whole tree of one instant, clone a snapshot. The clone survives a power cut when this returns.
+  FsStatus Clone(std::string_view from, std::string_view to);
+
+  // The directory as it is now, over all clients, becomes readable as `.snapshots/NAME` in it and in each directory
+  // below. Without a name, one is made of the time.
+  FsResult<SnapshotInfo> CreateSnapshot(std::string_view directory, std::string_view name = {});
+  // These two take the directory of which the snapshot was taken.
+  FsStatus DeleteSnapshot(std::string_view directory, std::string_view name);
+  FsStatus RenameSnapshot(std::string_view directory, std::string_view name, std::string_view new_name);
+  // Those that contain the directory, the oldest first.
+  FsResult<std::vector<SnapshotInfo>> ListSnapshots(std::string_view directory);
+  FsStatus SetSnapshotSchedule(std::string_view directory, const SnapshotSchedule& schedule);
+  FsResult<SnapshotSchedule> GetSnapshotSchedule(std::string_view directory);  // its own
+  // Calls `each` on this thread for what differs below a directory, until it returns false; a directory comes before
+  // what is in it. An empty name means the live tree.
+  FsStatus DiffSnapshots(std::string_view directory, std::string_view from, std::string_view to,
+                         const std::function<bool(const Change&)>& each);
+  // Makes a path, which need not exist, what it was in a snapshot: what was added below it is removed. `each`, if
+  // given, hears of every change that is reverted; false stops with ECANCELED.
+  FsResult<RevertResult> Restore(std::string_view path, std::string_view snapshot, bool dry_run = false,
+                                 const std::function<bool(const Change&)>& each = {});
+  // Reverts what one user has changed below a directory since a time, from the last snapshot before that time. What
+  // others have changed too stays, and is reported as a conflict.
+  FsResult<RevertResult> Undo(std::string_view directory, uint32_t uid, FileTime since, bool dry_run = false,
+                              const std::function<bool(const Change&)>& each = {});
+  // One round of mirroring: makes a directory of another cluster equal to a new snapshot of `directory`, verifies it,
+  // and takes a snapshot there. It sends what has changed since the last round, and resumes one that was interrupted.
+  // At the first round the target must be empty or missing (ENOTEMPTY).
+  FsResult<MirrorResult> Mirror(std::string_view directory, FileSystem& other, std::string_view target);
+
   FsResult<SpaceInfo> Statfs();
+  FsResult<SpaceInfo> Statfs(std::string_view path);  // as far as the quotas over it allow
   // Everything written here, and everything the cluster has acknowledged to anyone, survives a power cut.
   FsStatus SyncAll();
   std::string cluster_uuid() const;

@@ -1,0 +1,145 @@
+// The operations on trash, quotas, clones and snapshots.
+#include "client/ops/engine_impl.h"
+#include "common/proto/areas.pb.h"
+
+namespace shoal::client {
+namespace {
+
+// These may wait for a silent client's session to end, or go through a large tree.
+constexpr Duration kLongCall = 300s;
+
+// An older metaserver knows none of these methods.
+template <typename Response>
+Result<Response> OrUpgrade(Result<Response> answer) {
+  if (answer || answer.error().code != ErrorCode::kUnknownMethod) return answer;
+  return Fail(ErrorCode::kNotSupported, "this metaserver has no trash, quotas, clones or snapshots: upgrade it");
+}
+
+// For requests that may be repeated, and change nothing that this client caches without a recall.
+template <typename Response, typename Message>
+Task<Result<Response>> AskAreas(Core& core, pb::Method method, Cred cred, Message request,
+                                Duration try_time = MetaLink::kTryTime) {
+  Result<Response> answer = co_await core.session.Call<Response>(method, request, cred, CallKind::kRead, try_time);
+  co_return OrUpgrade(std::move(answer));
+}
+
+// The metaserver hears of the file's opens and writes.
+Task<Status> TellAllOf(EngineImpl& engine, StatePtr state) {
+  const uint64_t errors = state->errors.count();
+  engine.opens.ReportLate(state);
+  CO_TRY(co_await engine.core.OpensReported(state, Core::Now() + engine.core.options.timeout));
+  if (!state->IsClean()) co_await engine.writer.Flush(state);
+  co_return state->errors.Since(errors);
+}
+
+// Writes to both files are blocked.
+Task<Result<uint64_t>> SendClone(EngineImpl& engine, const Handle& from, const Handle& to,
+                                 pb::CloneRangeRequest request) {
+  Core& core = engine.core;
+  const StatePtr &source = from.state(), &target = to.state();
+  CO_TRY(co_await TellAllOf(engine, source));
+  CO_TRY(co_await TellAllOf(engine, target));
+  CO_TRY(core.CheckLocks(from));
+  CO_TRY(core.CheckLocks(to));
+  const uint64_t since = core.leases.Now();
+  Result<pb::CloneRangeResponse> answer = co_await core.session.Call<pb::CloneRangeResponse>(
+      pb::CLONE_RANGE, request, to.cred(), Core::ChangeOf(*target), kLongCall);
+  if (answer && answer->length() == 0) co_return 0;
+  source->locations.DropGrants();
+  if (!answer) {
+    core.MayBeCut(target->inode);
+    co_return Fail(OrUpgrade(std::move(answer)).error());
+  }
+  core.shares_chunks = true;
+  target->locations.Clear();
+  target->writers.ForgetUnstable(request.index() * kChunkSize, request.index() * kChunkSize + answer->length());
+  ++target->data_epoch;
+  (void)core.Seen(answer->attr(), since, true);
+  co_return answer->length();
+}
+
+}  // namespace
+
+Task<Result<uint64_t>> Engine::CloneRange(Handle& from, uint64_t from_offset, Handle& to, uint64_t to_offset,
+                                          uint64_t length, bool optional) {
+  CO_TRY(impl_->core.may_write);
+  if (!to.writes()) co_return Fail(ErrorCode::kBadHandle, "the file is not open for writing");
+  if (from.inode() == to.inode() || from_offset % kChunkSize != 0 || to_offset % kChunkSize != 0) co_return 0;
+  const SnapshotInode origin = OriginOf(from.inode());
+  pb::CloneRangeRequest request;
+  request.set_source(origin.inode.value);
+  request.set_source_snapshot(origin.snapshot);
+  request.set_source_index(from_offset / kChunkSize);
+  request.set_inode(to.inode().value);
+  request.set_index(to_offset / kChunkSize);
+  request.set_length(length);
+  request.set_optional(optional);
+  StatePtr first = from.state(), second = to.state();
+  if (second->inode < first->inode) std::swap(first, second);  // another clone may go the other way
+  co_await impl_->writer.BlockWrites(first);
+  co_await impl_->writer.BlockWrites(second);
+  Result<uint64_t> cloned = co_await SendClone(*impl_, from, to, std::move(request));
+  impl_->writer.AllowWrites(second);
+  impl_->writer.AllowWrites(first);
+  co_return cloned;
+}
+
+Task<Result<Attr>> Engine::Undelete(const Cred& cred, const pb::TrashId& id, InodeId parent, std::string_view name) {
+  CO_TRY(CheckName(name));
+  pb::UndeleteRequest request;
+  *request.mutable_id() = id;
+  request.set_new_parent(parent.value);
+  request.set_new_name(name.data(), name.size());
+  const NameChanges::Request change(impl_->names, parent, name);
+  Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::UNDELETE, request, cred, CallKind::kMutate);
+  impl_->names.Answered(response, parent, name, change);
+  if (!response) co_return Fail(std::move(response).error());
+  co_return impl_->core.Seen(response->attr(), change.since(), true);
+}
+
+Task<Result<pb::SetAreaResponse>> Engine::SetArea(const Cred& cred, const pb::SetAreaRequest& request) {
+  return AskAreas<pb::SetAreaResponse>(impl_->core, pb::SET_AREA, cred, request, kLongCall);
+}
+
+Task<Result<pb::GetAreasResponse>> Engine::GetAreas(const Cred& cred, const pb::GetAreasRequest& request) {
+  return AskAreas<pb::GetAreasResponse>(impl_->core, pb::GET_AREAS, cred, request);
+}
+
+Task<Result<pb::ListTrashResponse>> Engine::ListTrash(const Cred& cred, const pb::ListTrashRequest& request) {
+  return AskAreas<pb::ListTrashResponse>(impl_->core, pb::LIST_TRASH, cred, request);
+}
+
+Task<Result<pb::EmptyTrashResponse>> Engine::EmptyTrash(const Cred& cred, const pb::EmptyTrashRequest& request) {
+  return AskAreas<pb::EmptyTrashResponse>(impl_->core, pb::EMPTY_TRASH, cred, request);
+}
+
+Task<Result<pb::CreateSnapshotResponse>> Engine::CreateSnapshot(const Cred& cred,
+                                                                const pb::CreateSnapshotRequest& request) {
+  return AskAreas<pb::CreateSnapshotResponse>(impl_->core, pb::CREATE_SNAPSHOT, cred, request, kLongCall);
+}
+
+Task<Result<pb::DeleteSnapshotResponse>> Engine::DeleteSnapshot(const Cred& cred,
+                                                                const pb::DeleteSnapshotRequest& request) {
+  return AskAreas<pb::DeleteSnapshotResponse>(impl_->core, pb::DELETE_SNAPSHOT, cred, request);
+}
+
+Task<Result<pb::RenameSnapshotResponse>> Engine::RenameSnapshot(const Cred& cred,
+                                                                const pb::RenameSnapshotRequest& request) {
+  return AskAreas<pb::RenameSnapshotResponse>(impl_->core, pb::RENAME_SNAPSHOT, cred, request);
+}
+
+Task<Result<pb::ListSnapshotsResponse>> Engine::ListSnapshots(const Cred& cred,
+                                                              const pb::ListSnapshotsRequest& request) {
+  return AskAreas<pb::ListSnapshotsResponse>(impl_->core, pb::LIST_SNAPSHOTS, cred, request);
+}
+
+Task<Result<pb::ListChangesResponse>> Engine::ListChanges(const Cred& cred, const pb::ListChangesRequest& request) {
+  return AskAreas<pb::ListChangesResponse>(impl_->core, pb::LIST_CHANGES, cred, request);
+}
+
+Task<Result<pb::BlameResponse>> Engine::Blame(const Cred& cred, const pb::BlameRequest& request) {
+  return AskAreas<pb::BlameResponse>(impl_->core, pb::BLAME, cred, request);
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,67 @@
+#include "client/state/quota_credit.h"
+
+#include "common/proto/areas.pb.h"
+
+namespace shoal::client {
+
+bool QuotaCredit::Covers(InodeId inode, Amount amount) const {
+  if (!AnyQuota() || (amount.bytes == 0 && amount.files == 0)) return true;
+  const std::optional<uint64_t> quota = leases_.QuotaOf(inode);
+  if (!quota || *quota == 0) return quota.has_value();
+  const auto left = credit_.find(*quota);
+  return left != credit_.end() && left->second.bytes >= amount.bytes && left->second.files >= amount.files;
+}
+
+bool QuotaCredit::Spend(InodeId inode, Amount amount) {
+  if (!Covers(inode, amount)) return false;
+  if (credit_.empty()) return true;
+  if (const auto left = credit_.find(leases_.QuotaOf(inode).value_or(0)); left != credit_.end()) {
+    left->second.bytes -= amount.bytes;
+    left->second.files -= amount.files;
+  }
+  return true;
+}
+
+bool QuotaCredit::IsSameQuota(InodeId a, InodeId b) const {
+  return !AnyQuota() || a == b || (leases_.QuotaOf(a) && leases_.QuotaOf(a) == leases_.QuotaOf(b));
+}
+
+Task<Status> QuotaCredit::Ask(Cred cred, InodeId inode, Amount amount, bool optional) {
+  pb::GetCreditRequest request;
+  request.set_inode(inode.value);
+  request.set_bytes(amount.bytes);
+  request.set_files(amount.files);
+  request.set_optional(optional);
+  const uint64_t since = leases_.Now(), connections = connections_;
+  CO_TRY_ASSIGN(const pb::GetCreditResponse given,
+                co_await session_.Call<pb::GetCreditResponse>(pb::GET_CREDIT, request, cred, CallKind::kRead));
+  if (leases_.HeldSince(inode, since)) leases_.LearnQuota(inode, given.quota(), since);
+  if (given.quota() == 0 || connections != connections_ || given.epoch() < epoch_) co_return Status();
+  Amount& left = credit_[given.quota()];
+  left.bytes += given.bytes();
+  left.files += given.files();
+  co_return Status();
+}
+
+Task<void> QuotaCredit::AskAhead(Cred cred, InodeId directory) {
+  if (std::exchange(asking_ahead_, true)) co_return;
+  const Amount one{.files = 1};
+  (void)co_await Ask(std::move(cred), directory, one, true);
+  asking_ahead_ = false;
+}
+
+void QuotaCredit::Recalled(uint64_t epoch, bool quotas_changed) {
+  recalled_ = true;
+  epoch_ = std::max(epoch_, epoch);
+  credit_.clear();
+  if (quotas_changed) leases_.ForgetQuotas();
+}
+
+void QuotaCredit::Reconnected() {
+  if (AnyQuota()) leases_.ForgetQuotas();
+  ++connections_;
+  epoch_ = 0;
+  credit_.clear();
+}
+
+}  // namespace shoal::client
