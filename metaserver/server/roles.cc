@@ -64,11 +64,15 @@ void Roles::Leave() {
 
 void Roles::Stop() {
   std::promise<void> stopped;
-  thread_.Run([this, &stopped] {
+  const auto stop = [this, &stopped] {
     StopNode();
     loop_.Sync([this] { CloseFront(); });
     StopCore();
     stopped.set_value();
+  };
+  loop_.Sync([this, &stop] {
+    thread_.Run(stop);         // first, so that no Mirror is started for the end of the term
+    if (node_) node_->Halt();  // the thread may be in StartCore
   });
   stopped.get_future().wait();
   thread_.Stop();
@@ -235,16 +239,20 @@ Task<Status> Roles::Make(const pb::ChangeStandbysRequest* change, const Connecti
     job = [this] { return Disable(); };
   } else if (change->change() == Asked::FORCE) {
     CO_TRY(node_->ExpectForcible());
+    ReaderPool aside(1);  // the thread may be in StartCore
+    job = [this] { return standby::ExpectSupervisor(standby::EtcdDirectory(options_.etcd_dir)); };
+    CO_TRY(co_await OnThread(&aside, job));
+    node_->Halt();
     job = [this] { return Force(); };
   } else {
     co_return Fail(ErrorCode::kNotSupported, "this metaserver does not know that change: upgrade it");
   }
-  co_return co_await OnThread(std::move(job));
+  co_return co_await OnThread(&thread_, std::move(job));
 }
 
-Task<Status> Roles::OnThread(std::function<Status()> job) {
+Task<Status> Roles::OnThread(ReaderPool* thread, std::function<Status()> job) {
   OneShot<Status> done(loop_);
-  thread_.Run([this, &job, &done] { loop_.Post([&done, status = job()] { done.Set(status); }); });
+  thread->Run([this, &job, &done] { loop_.Post([&done, status = job()] { done.Set(status); }); });
   co_return co_await done;
 }
 
@@ -270,7 +278,6 @@ Status Roles::Disable() {
 }
 
 Status Roles::Force() {
-  TRY(standby::ExpectSupervisor(standby::EtcdDirectory(options_.etcd_dir)));
   StopNode();
   const Result<pb::MemberFile> member = standby::LoadMember(*options_.files.files, options_.data_dir);
   Status changed = member ? standby::BecomeOnly(options_, *member) : Fail(member.error());

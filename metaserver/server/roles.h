@@ -53,7 +53,8 @@ class Roles {
     Core core;
   };
 
-  // On the thread.
+  // On the thread. StartCore waits for the standbys in sync. If they are gone and etcd has no majority, it returns only
+  // when the Node is halted.
   Status StartCore(Primacy* primacy);
   void StopCore();
   void StartMirror();
@@ -70,7 +71,7 @@ class Roles {
   void Serve(Request request);
   Task<void> Change(Request request);
   Task<Status> Make(const pb::ChangeStandbysRequest* change, const Connection* asker);
-  Task<Status> OnThread(std::function<Status()> job);
+  Task<Status> OnThread(ReaderPool* thread, std::function<Status()> job);
 
   EventLoop& loop_;
   const MetaServerOptions& options_;

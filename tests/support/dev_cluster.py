@@ -152,11 +152,17 @@ class Cluster:
         holds_within(seconds, lambda: all(one.poll() is not None for one in starting))
 
     def stop(self, *servers: str, how: signal.Signals = signal.SIGTERM) -> None:
-        pids = [pid for pid in map(self.pid, servers) if pid]
-        for pid in pids:
+        pids = {server: pid for server in servers if (pid := self.pid(server))}
+        for pid in pids.values():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, how)
-        await_that(f"{servers} end", lambda: all(map(has_ended, pids)))
+        holds_within(60, lambda: all(map(has_ended, pids.values())))
+        left = [
+            "\n".join([f"--- {server} (process {pid}, state {state_of(pid)})", *self.log(server).splitlines()[-10:]])
+            for server, pid in pids.items()
+            if not has_ended(pid)
+        ]
+        assert not left, "\n".join([f"not ended within 60 s of {how.name}:", *left])
 
     @contextlib.contextmanager
     def frozen(self, server: str) -> Iterator[None]:

@@ -6,6 +6,7 @@ the cluster gets well. They use the etcd that PATH has first, and need no root.
 """
 import concurrent.futures
 import contextlib
+import fcntl
 import filecmp
 import os
 import pathlib
@@ -182,6 +183,48 @@ def a_learner_has_no_vote(site: Site) -> None:
     site.expect(1, "etcd would have no majority", "safe-to-stop", primary)
 
 
+def strand_in_take_over(site: Site) -> str:
+    """Returns a new primary whose first transaction waits for a standby that is gone. No etcd runs to leave it out."""
+    primary = site.standbys()["primary"]
+    standbys = [name for name in site.metaservers if name != primary]
+    with contextlib.ExitStack() as stack:
+        # A new primary reads its events before that transaction, and open(2) waits while the file is leased.
+        files = {name: stack.enter_context(open(site.folder / name / "events.old", "wb")) for name in standbys}
+        for file in files.values():
+            fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # ignored, whereas SIGIO would end this process
+            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+
+        def waiting() -> list[str]:
+            return [name for name, file in files.items() if fcntl.fcntl(file, fcntl.F_GETLEASE) != fcntl.F_WRLCK]
+
+        site.stop(primary)
+        assert holds_within(WITHIN, waiting), "nobody takes over"
+        successor = waiting()[0]
+        site.stop(*site.etcds)
+        site.stop(*(name for name in standbys if name != successor), how=signal.SIGKILL)
+    return successor
+
+
+def a_primary_that_is_stranded_in_its_take_over_stops(site: Site) -> None:
+    site.put("files", 3)
+    stranded = strand_in_take_over(site)
+    site.stop(stranded)
+    assert "shoal-metaserver stopped" in site.log(stranded)
+    site.start(*site.etcds, *site.metaservers)
+    site.expect_whole()
+    site.expect_all_files()
+
+
+def a_primary_that_is_stranded_in_its_take_over_can_be_forced(site: Site) -> None:
+    site.put("files", 3)
+    stranded = strand_in_take_over(site)
+    force = ["meta", "standby", "force", stranded, "--others-are-gone"]
+    assert holds_within(WITHIN, lambda: "shoal-etcd is not running" in site.shoal(*force).stdout)
+    site.start(etcd_of(stranded))
+    site.expect(0, "is the primary", *force)
+    site.expect_all_files()
+
+
 def alone_it_tells_of_damage(site: Site) -> None:
     site.put("files", 400)
     site.restart("metaserver")
@@ -239,6 +282,7 @@ TESTS: list[Callable[[Site], None]] = [
     the_last_to_stop_comes_back_older, the_only_one_in_sync_comes_back_older,
     a_standby_and_its_etcd_come_back_two_restarts_older, a_damaged_primary_hands_over_and_copies_anew,
     an_etcd_that_was_copied_with_its_sockets_is_replaced,
+    a_primary_that_is_stranded_in_its_take_over_stops, a_primary_that_is_stranded_in_its_take_over_can_be_forced,
     a_learner_has_no_vote, alone_it_tells_of_damage, alone_it_misses_its_log, alone_it_comes_back_older,
     alone_it_catches_up_in_numbers]
 
