@@ -13,7 +13,7 @@ add_library(shoal_client STATIC
   cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/lease_keeper.cc cache/lock_table.cc
   cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/small_files.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc
-  ops/areas.cc ops/write_admission.cc ops/write_pause.cc
+  ops/areas.cc ops/checksums.cc ops/write_admission.cc ops/write_pause.cc
   engine.cc)
 target_link_libraries(shoal_client PUBLIC shoal_common)
 shoal_precompile(shoal_client <client/ops/engine_impl.h> <common/base/log.h>)
@@ -21,8 +21,15 @@ set_target_properties(shoal_client PROPERTIES POSITION_INDEPENDENT_CODE ON)
 
 # The public API, in C++ and C: shoal_api for programs in this tree, the shared libshoal for those that install it.
 add_library(shoal_api STATIC 
-  api/acl.cc api/c.cc api/c_beyond.cc api/copy_tree.cc api/directories.cc api/file.cc api/file_ranges.cc api/file_system.cc
-  api/names.cc api/places.cc api/remove_tree.cc api/shared.cc api/waiting.cc)
+  api/acl.cc api/c.cc api/c_areas.cc api/c_beyond.cc
+  api/copy_tree.cc api/directories.cc api/file.cc api/file_ranges.cc api/file_system.cc
+  api/names.cc api/places.cc api/remove_tree.cc api/shared.cc api/waiting.cc
+  api/mirror.cc api/mirror_apply.cc api/mirror_data.cc api/mirror_history.cc api/mirror_links.cc api/mirror_plan.cc
+  api/mirror_side.cc api/mirror_start.cc)
+target_sources(shoal_api PRIVATE
+  api/areas.cc api/inode_diff.cc api/live_path.cc api/revert.cc api/revert_apply.cc api/revert_blame.cc api/revert_inodes.cc
+  api/revert_links.cc api/revert_plan.cc api/snapshots.cc api/trash.cc api/tree_diff.cc api/trees.cc api/undelete.cc
+  api/undelete_plan.cc)
 target_include_directories(shoal_api PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 target_link_libraries(shoal_api PUBLIC shoal_client)
 set_target_properties(shoal_api PROPERTIES POSITION_INDEPENDENT_CODE ON)

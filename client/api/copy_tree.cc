@@ -2,8 +2,8 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <map>
-#include <random>
 
 #include "client/api/copied.h"
 #include "client/api/tree_path.h"
@@ -13,17 +13,18 @@
 namespace shoal::api_internal {
 namespace {
 
-constexpr size_t kAtOnce = 32;  // files
-
 using client::Attr;
 using client::TreePath;
 
 // Copies a tree, several files at the same time. Lives in the coroutine that awaits Run.
 class TreeCopy {
  public:
-  TreeCopy(Shared& shared, std::shared_ptr<TreeWork> work)
+  enum class Data { kCopied, kShared };
+
+  TreeCopy(Shared& shared, Data data, std::shared_ptr<TreeWork> work)
       : shared_(shared),
         engine_(*shared.engine),
+        clones_(data == Data::kShared),
         work_(std::move(work)),
         tasks_(shared.link->loop),
         ended_(shared.link->loop) {}
@@ -44,6 +45,9 @@ class TreeCopy {
   };
 
   bool Ends() const { return !fatal_ || work_->given_up; }
+  bool IsRefusal(const Error& error) const {
+    return error.code == ErrorCode::kQuota || (clones_ && error.code == ErrorCode::kNotSupported);
+  }
   void Failed(const TreePath& path, Error error);
   Task<Status> CheckOutside(InodeId from, InodeId directory);
   Task<void> CopyDirectory(Attr from, Target to);
@@ -59,19 +63,18 @@ class TreeCopy {
 
   Shared& shared_;
   client::Engine& engine_;
+  const bool clones_;
   const std::shared_ptr<TreeWork> work_;
   TaskGroup tasks_;
   WaitList ended_;  // woken when a file is done
   Status fatal_;    // what ends all
-  std::mt19937_64 random_{std::random_device{}()};
   std::vector<Filled> directories_;
   std::map<InodeId, InodeId> copies_;              // of files with several names
   std::vector<std::pair<InodeId, Target>> links_;  // their other names
 };
 
 void TreeCopy::Failed(const TreePath& path, Error error) {
-  const bool ends = error.code == ErrorCode::kTimeout || error.code == ErrorCode::kCancelled ||
-                    error.code == ErrorCode::kNoSpace || error.code == ErrorCode::kRestored;
+  const bool ends = EndsTreeWork(error) || IsRefusal(error);
   if (ends && fatal_) fatal_ = Fail(error);
   if (!ends) work_->AddFailure(path.Text(), std::move(error));
 }
@@ -89,7 +92,7 @@ Task<Status> TreeCopy::CheckOutside(InodeId from, InodeId directory) {
 }
 
 Task<Status> TreeCopy::Run(Attr from, InodeId to_parent, std::string to_name) {
-  Target top{to_parent, std::move(to_name), TreePath()};
+  Target top{to_parent, to_name, TreePath()};
   if (S_ISDIR(from.mode)) {
     CO_TRY(co_await CheckOutside(from.inode, to_parent));
     co_await CopyDirectory(std::move(from), std::move(top));
@@ -101,6 +104,10 @@ Task<Status> TreeCopy::Run(Attr from, InodeId to_parent, std::string to_name) {
   }
   co_await tasks_.Join();
   if (!Ends()) co_await MakeLinks();
+  if (clones_ && !fatal_ && IsRefusal(fatal_.error()) && !directories_.empty()) {
+    const Attr made{.inode = directories_.front().copy, .mode = S_IFDIR};
+    (void)co_await RemoveTree(&shared_, to_parent, to_name, made, std::make_shared<TreeWork>());
+  }
   // Those below come first: a mode may lock us out.
   while (!directories_.empty() && !Ends()) {
     Status kept = co_await KeepAttributes(directories_.back().from, directories_.back().copy);
@@ -155,7 +162,7 @@ Task<void> TreeCopy::Copy(Attr from, Target to) {
     links_.emplace_back(from.inode, std::move(to));
     co_return;
   }
-  while (tasks_.size() >= kAtOnce) co_await ended_.Wait();
+  while (tasks_.size() >= kFilesAtOnce) co_await ended_.Wait();
   tasks_.Spawn(CopyOne(std::move(from), std::move(to)));
 }
 
@@ -179,7 +186,7 @@ Task<void> TreeCopy::CopyOne(Attr from, Target to) {
 Task<Result<InodeId>> TreeCopy::CopyFile(const Attr& from, const Target& to) {
   Result<client::Opened> source = co_await engine_.Open(shared_.cred, from.inode, O_RDONLY);
   if (!source) co_return Fail(std::move(source).error());
-  const std::string part = ".shoal-copy-" + std::to_string(random_());
+  const std::string part = UnfinishedName();
   Result<client::Opened> made = co_await engine_.Create(shared_.cred, to.directory, part, client::kUnfinishedFileMode,
                                                         O_WRONLY | O_CREAT | O_EXCL);
   if (!made) {
@@ -187,7 +194,12 @@ Task<Result<InodeId>> TreeCopy::CopyFile(const Attr& from, const Target& to) {
     co_return Fail(std::move(made).error());
   }
   const InodeId copy = made->attr.inode;
-  Status done = co_await CopyBytes(*source->handle, *made->handle);
+  Status done;
+  if (clones_) {
+    done = co_await CloneBytes(shared_, *source, *made->handle, *work_);
+  } else {
+    done = co_await CopyBytes(*source->handle, *made->handle);
+  }
   if (done) done = co_await KeepAttributes(source->attr, copy);
   Status closed = co_await engine_.Release(std::move(made->handle));
   if (done) done = std::move(closed);
@@ -196,11 +208,11 @@ Task<Result<InodeId>> TreeCopy::CopyFile(const Attr& from, const Target& to) {
   co_return copy;
 }
 
-// Gives what was made as `part` its name, over what has that; removes it if anything has failed.
+// Gives what was made as `part` its name; removes it if anything has failed.
 Task<Status> TreeCopy::PutInPlace(Status made, std::string part, const Target& to) {
   if (made) {
-    Result<client::Engine::Renamed> renamed =
-        co_await engine_.Rename(shared_.cred, to.directory, part, to.directory, to.name, 0);
+    Result<client::Engine::Renamed> renamed = co_await engine_.Rename(shared_.cred, to.directory, part, to.directory,
+                                                                      to.name, clones_ ? RENAME_NOREPLACE : 0);
     if (!renamed) made = Fail(std::move(renamed).error());
   }
   if (!made) (void)co_await engine_.Unlink(shared_.cred, to.directory, part);
@@ -218,21 +230,8 @@ Task<Status> TreeCopy::CopyBytes(client::Handle& from, client::Handle& to) {
 }
 
 Task<Result<InodeId>> TreeCopy::CopySpecial(const Attr& from, const Target& to) {
-  std::string target;
-  if (S_ISLNK(from.mode)) {
-    Result<std::string> read = co_await engine_.Readlink(shared_.cred, from.inode);
-    if (!read) co_return Fail(std::move(read).error());
-    target = std::move(*read);
-  }
-  // Under another name first, as a file.
-  const std::string part = ".shoal-copy-" + std::to_string(random_());
-  Result<Attr> made = Fail(ErrorCode::kInternal);
-  if (S_ISLNK(from.mode)) {
-    made = co_await engine_.Symlink(shared_.cred, to.directory, part, target);
-  } else {
-    made = co_await engine_.Mknod(shared_.cred, to.directory, part, (from.mode & S_IFMT) | client::kUnfinishedFileMode,
-                                  from.rdev);
-  }
+  const std::string part = UnfinishedName();  // as a file
+  Result<Attr> made = co_await MakeSpecialLike(shared_, from, to.directory, part);
   if (!made) co_return Fail(std::move(made).error());
   Status done = co_await KeepAttributes(from, made->inode);
   CO_TRY(co_await PutInPlace(std::move(done), part, to));
@@ -283,9 +282,15 @@ Task<Result<client::Xattrs>> XattrsToCopy(Shared* shared, Attr original) {
 
 Task<Status> CopyTree(Shared* shared, Attr from, InodeId to_parent, std::string to_name,
                       std::shared_ptr<TreeWork> work) {
-  TreeCopy copy(*shared, std::move(work));
+  TreeCopy copy(*shared, TreeCopy::Data::kCopied, std::move(work));
   Status done = co_await copy.Run(std::move(from), to_parent, std::move(to_name));
   co_return done;
+}
+
+Task<Status> CloneTree(Shared* shared, Attr from, InodeId to_parent, std::string to_name,
+                       std::shared_ptr<TreeWork> work) {
+  TreeCopy copy(*shared, TreeCopy::Data::kShared, std::move(work));
+  co_return co_await copy.Run(std::move(from), to_parent, std::move(to_name));
 }
 
 }  // namespace shoal::api_internal

@@ -1,4 +1,4 @@
-// Directories as a whole: listed, removed, copied.
+// Directories as a whole: listed, removed, copied, cloned.
 #include <sys/stat.h>
 
 #include "client/api/shared.h"
@@ -12,8 +12,6 @@ using api_internal::kListBytes;
 using api_internal::kListEntries;
 using api_internal::Shared;
 using api_internal::ToFileInfo;
-using api_internal::ToFsError;
-using api_internal::ToFsStatus;
 using api_internal::TreeWork;
 using client::Attr;
 
@@ -104,16 +102,19 @@ Task<Status> CopyPath(Shared* shared, std::string from, std::string to, std::sha
   co_return done;
 }
 
-FsStatus Told(const Status& done, const TreeWork& work, std::string_view top) {
-  if (!done) return ToFsStatus(done);
-  if (work.failures.empty()) return {};
-  const TreeWork::Failure& first = work.failures.front();
-  FsError error = ToFsError(first.error);
-  std::string path(top);
-  if (!first.path.empty()) path += "/" + first.path;
-  error.message = path + ": " + error.message;
-  if (work.failed > 1) error.message += " (and " + std::to_string(work.failed - 1) + " more)";
-  return std::unexpected(std::move(error));
+Task<Status> ClonePath(Shared* shared, std::string from, std::string to, std::shared_ptr<TreeWork> work) {
+  CO_TRY_ASSIGN(const Attr source, co_await shared->Walk(std::move(from), false));
+  CO_TRY_ASSIGN(const Shared::Place place, co_await shared->WalkParent(to));
+  Result<Attr> there;
+  if (place.IsName()) there = co_await shared->engine->Lookup(shared->cred, place.parent, place.name);
+  if (there) co_return Fail(ErrorCode::kExists, to + " exists: give the clone a new name");
+  if (there.error().code != ErrorCode::kNotFound) co_return Fail(std::move(there).error());
+  if (place.slash && !S_ISDIR(source.mode))
+    co_return Fail(ErrorCode::kNotDirectory, "the new name ends with a slash, and the source is not a directory");
+  if (!IsLive(*shared, place.parent))
+    co_return Fail(ErrorCode::kReadOnly, to + " is in a snapshot, which never changes");
+  CO_TRY(co_await api_internal::CloneTree(shared, source, place.parent, place.name, work));
+  co_return co_await shared->engine->SyncAll(shared->cred);
 }
 
 }  // namespace
@@ -153,12 +154,19 @@ FsResult<std::vector<ListEntry>> FileSystem::List(std::string_view path) {
 
 FsStatus FileSystem::RemoveTree(std::string_view path) {
   const auto work = std::make_shared<TreeWork>();
-  return Told(shared_->Run(RemovePath(shared_.get(), std::string(path), work), work), *work, path);
+  return TreeOutcome(shared_->Run(RemovePath(shared_.get(), std::string(path), work), work), *work, path);
 }
 
 FsStatus FileSystem::CopyTree(std::string_view from, std::string_view to) {
   const auto work = std::make_shared<TreeWork>();
-  return Told(shared_->Run(CopyPath(shared_.get(), std::string(from), std::string(to), work), work), *work, from);
+  return TreeOutcome(shared_->Run(CopyPath(shared_.get(), std::string(from), std::string(to), work), work), *work,
+                     from);
+}
+
+FsStatus FileSystem::Clone(std::string_view from, std::string_view to) {
+  const auto work = std::make_shared<TreeWork>();
+  return TreeOutcome(shared_->Run(ClonePath(shared_.get(), std::string(from), std::string(to), work), work), *work,
+                     from);
 }
 
 }  // namespace shoal

@@ -102,6 +102,16 @@ Task<Result<std::vector<std::string>>> ListXattrPath(Shared* shared, std::string
   co_return names;
 }
 
+Task<Result<client::FsStat>> StatfsPath(Shared* shared, std::string path) {
+  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
+  co_return co_await shared->engine->StatFs(shared->cred, attr.inode);
+}
+
+FsResult<SpaceInfo> ToSpaceInfo(const Result<client::FsStat>& stat) {
+  if (!stat) return Failed(stat);
+  return SpaceInfo{stat->capacity_bytes, stat->free_bytes, stat->inodes - stat->free_inodes, stat->copies};
+}
+
 }  // namespace
 
 FileSystem::FileSystem(std::shared_ptr<Shared> shared) : shared_(std::move(shared)) {}
@@ -178,7 +188,7 @@ FsResult<std::string> FileSystem::Readlink(std::string_view path) {
 }
 
 namespace {
-FsStatus Change(Shared& shared, std::string_view path, AttrChange change) {
+FsStatus ChangeAttr(Shared& shared, std::string_view path, AttrChange change) {
   Result<Attr> changed = shared.Run(ChangePath(&shared, std::string(path), std::move(change)));
   if (!changed) return Failed(changed);
   return {};
@@ -186,26 +196,26 @@ FsStatus Change(Shared& shared, std::string_view path, AttrChange change) {
 }  // namespace
 
 FsStatus Shared::SetAttr(FileSystem& fs, std::string_view path, const AttrChange& change) {
-  return Change(*fs.shared_, path, change);
+  return ChangeAttr(*fs.shared_, path, change);
 }
 
 FsStatus FileSystem::Truncate(std::string_view path, uint64_t size) {
   AttrChange change;
   change.size = size;
-  return Change(*shared_, path, change);
+  return ChangeAttr(*shared_, path, change);
 }
 
 FsStatus FileSystem::Chmod(std::string_view path, uint32_t mode) {
   AttrChange change;
   change.mode = mode;
-  return Change(*shared_, path, change);
+  return ChangeAttr(*shared_, path, change);
 }
 
 FsStatus FileSystem::Chown(std::string_view path, std::optional<uint32_t> uid, std::optional<uint32_t> gid) {
   AttrChange change;
   change.uid = uid;
   change.gid = gid;
-  return Change(*shared_, path, change);
+  return ChangeAttr(*shared_, path, change);
 }
 
 FsStatus FileSystem::Utimens(std::string_view path, std::optional<FileTime> accessed,
@@ -213,7 +223,7 @@ FsStatus FileSystem::Utimens(std::string_view path, std::optional<FileTime> acce
   AttrChange change;
   if (accessed) change.atime_ns = accessed->time_since_epoch().count();
   if (modified) change.mtime_ns = modified->time_since_epoch().count();
-  return Change(*shared_, path, change);
+  return ChangeAttr(*shared_, path, change);
 }
 
 FsResult<std::string> FileSystem::GetXattr(std::string_view path, std::string_view name) {
@@ -241,10 +251,10 @@ FsStatus FileSystem::RemoveXattr(std::string_view path, std::string_view name) {
   return ToFsStatus(shared_->Run(SetXattrPath(shared_.get(), std::string(path), std::string(name), std::nullopt)));
 }
 
-FsResult<SpaceInfo> FileSystem::Statfs() {
-  Result<client::FsStat> stat = shared_->Run(shared_->engine->StatFs(shared_->cred));
-  if (!stat) return Failed(stat);
-  return SpaceInfo{stat->capacity_bytes, stat->free_bytes, stat->inodes - stat->free_inodes, stat->copies};
+FsResult<SpaceInfo> FileSystem::Statfs() { return ToSpaceInfo(shared_->Run(shared_->engine->StatFs(shared_->cred))); }
+
+FsResult<SpaceInfo> FileSystem::Statfs(std::string_view path) {
+  return ToSpaceInfo(shared_->Run(StatfsPath(shared_.get(), std::string(path))));
 }
 
 FsStatus FileSystem::SyncAll() {

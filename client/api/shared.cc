@@ -46,7 +46,6 @@ FsError ToFsError(const Error& error) {
 }
 
 FileInfo ToFileInfo(const client::Attr& attr) {
-  auto time = [](int64_t ns) { return FileTime(std::chrono::nanoseconds(ns)); };
   FileInfo info;
   info.inode = attr.inode.value;
   switch (attr.mode & S_IFMT) {
@@ -65,10 +64,10 @@ FileInfo ToFileInfo(const client::Attr& attr) {
   info.size = attr.size;
   info.allocated_bytes = attr.allocated_bytes;
   info.copies = attr.copies;
-  info.accessed = time(attr.atime_ns);
-  info.modified = time(attr.mtime_ns);
-  info.changed = time(attr.ctime_ns);
-  info.created = time(attr.btime_ns);
+  info.accessed = ToFileTime(attr.atime_ns);
+  info.modified = ToFileTime(attr.mtime_ns);
+  info.changed = ToFileTime(attr.ctime_ns);
+  info.created = ToFileTime(attr.btime_ns);
   return info;
 }
 

@@ -20,6 +20,7 @@ inline constexpr int kMaxLinks = 40;  // that are followed in one path
 
 FsError ToFsError(const Error& error);
 FileInfo ToFileInfo(const client::Attr& attr);
+inline FileTime ToFileTime(int64_t ns) { return FileTime(std::chrono::nanoseconds(ns)); }
 inline FsStatus ToFsStatus(const Status& status) {
   if (status) return {};
   return std::unexpected(ToFsError(status.error()));

@@ -1,4 +1,5 @@
-// Whole trees: removed by the metaserver, copied from chunkserver to chunkserver.
+// Whole trees: removed by the metaserver, copied from chunkserver to chunkserver, or cloned; and what all work on
+// trees shares.
 #pragma once
 
 #include <string>
@@ -15,6 +16,30 @@ inline constexpr uint32_t kListBytes = 256 << 10;
 
 // Whether what was listed has been removed meanwhile. After any other error a listing without it would be wrong.
 inline bool IsGone(const Error& error) { return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kStale; }
+
+// Whether the rest of a tree would fail in the same way.
+inline bool EndsTreeWork(const Error& error) {
+  return error.code == ErrorCode::kTimeout || error.code == ErrorCode::kCancelled ||
+         error.code == ErrorCode::kNoSpace || error.code == ErrorCode::kRestored;
+}
+// The error, with the path in front of its message.
+std::unexpected<Error> FailAt(std::string_view path, Error error);
+inline Status CheckWanted(const Work& work) {
+  return work.given_up ? Fail(ErrorCode::kCancelled, "the call was given up") : Status();
+}
+
+// On the loop. An inode in a snapshot has a number of its own; LiveInode gives the one that it has or had outside.
+inline bool IsLive(const Shared& shared, InodeId inode) { return shared.engine->OriginOf(inode).snapshot == 0; }
+inline InodeId LiveInode(const Shared& shared, InodeId inode) { return shared.engine->OriginOf(inode).inode; }
+
+uint64_t RandomToken();
+// For a file until it is whole.
+inline std::string UnfinishedName() { return ".shoal-copy-" + std::to_string(RandomToken()); }
+
+inline constexpr size_t kFilesAtOnce = 32;
+// Begins step(0) to step(count - 1) in this order, kFilesAtOnce at a time, until one fails or the work is given up.
+// Ends when none is under way, with the first error.
+Task<Status> InParallel(Shared& shared, const Work& work, size_t count, std::function<Task<Status>(size_t)> step);
 
 // Those that a copy of `original` gets. `shared` outlives the task. Errors: the engine's.
 Task<Result<client::Xattrs>> XattrsToCopy(Shared* shared, client::Attr original);
@@ -35,8 +60,11 @@ struct TreeWork : Work {
   }
 };
 
-// Both end with an error that ends all, such as kTimeout or kCancelled; what else went wrong is in `work`. `shared`
-// outlives them.
+// `done`, or else the first failure. `top`: the path of the tree.
+FsStatus TreeOutcome(const Status& done, const TreeWork& work, std::string_view top);
+
+// These three end with an error that ends all, such as kTimeout or kCancelled; what else went wrong is in `work`.
+// `shared` outlives them.
 
 // Removes a name that is `what` with all that is below it.
 Task<Status> RemoveTree(Shared* shared, InodeId parent, std::string name, client::Attr what,
@@ -44,5 +72,13 @@ Task<Status> RemoveTree(Shared* shared, InodeId parent, std::string name, client
 // Makes a copy of `from` with that name. If it is a directory, there must be no such name.
 Task<Status> CopyTree(Shared* shared, client::Attr from, InodeId to_parent, std::string to_name,
                       std::shared_ptr<TreeWork> work);
+// The same with shared chunks. It replaces nothing, and after kQuota or kNotSupported removes what it has made.
+Task<Status> CloneTree(Shared* shared, client::Attr from, InodeId to_parent, std::string to_name,
+                       std::shared_ptr<TreeWork> work);
+
+// Gives `to`, which is not longer, all chunks of `from`.
+Task<Status> CloneBytes(Shared& shared, client::Opened& from, client::Handle& to, Work& work);
+// Makes a link, device, FIFO or socket like `from`, without its attributes.
+Task<Result<client::Attr>> MakeSpecialLike(Shared& shared, client::Attr from, InodeId parent, std::string name);
 
 }  // namespace shoal::api_internal

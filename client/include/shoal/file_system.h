@@ -216,18 +216,20 @@ class SHOAL_API FileSystem {
   // Deletes those for good. Returns how many names; EACCES if some had to stay.
   FsResult<uint64_t> EmptyTrash(std::string_view directory);
   // Brings back what was last removed at this path, with what was removed below it at the same time and the removed
-  // directories above it. For an existing directory: what was last removed below it. Nothing is replaced. ENOENT: the
-  // trash has nothing there. EEXIST: another file has the name.
+  // directories above it. For an existing directory: what was last removed below it, or else what was in a
+  // removed one of that path. Nothing is replaced. ENOENT: the trash has nothing there. EEXIST: other files have all
+  // the names. After an interruption, a call for the path that the tree has now brings the rest.
   FsResult<UndeleteResult> Undelete(std::string_view path, const UndeleteOptions& options = {});
 
   // Limits what is below a directory; a limit that is not given stays. Returns when the usage is counted.
   FsStatus SetQuota(std::string_view directory, std::optional<uint64_t> max_bytes, std::optional<uint64_t> max_files);
   FsStatus RemoveQuota(std::string_view directory);  // fine if it has none
-  // The nearest quota over a path. ENODATA: there is none.
+  // The nearest quota over a path. ENODATA: there is none. EBUSY: its usage is still being counted.
   FsResult<QuotaInfo> GetQuota(std::string_view path);
 
   // As CopyTree, but the copy shares the data until either is written, and `to` must not exist. Each file is of one
   // instant; for a whole tree of one instant, clone a snapshot. The clone survives a power cut when this returns.
+  // After EDQUOT or EOPNOTSUPP nothing of it is left.
   FsStatus Clone(std::string_view from, std::string_view to);
 
   // The directory as it is now, over all clients, becomes readable as `.snapshots/NAME` in it and in each directory
@@ -244,12 +246,21 @@ class SHOAL_API FileSystem {
   // what is in it. An empty name means the live tree.
   FsStatus DiffSnapshots(std::string_view directory, std::string_view from, std::string_view to,
                          const std::function<bool(const Change&)>& each);
-  // Makes a path, which need not exist, what it was in a snapshot: what was added below it is removed. `each`, if
-  // given, hears of every change that is reverted; false stops with ECANCELED.
+  // Makes a path, which need not exist, what it was in a snapshot: what was added below it is removed. If more than the
+  // times of directories differs, it takes a snapshot first (RevertResult::backup). Then `each`, if given, hears of
+  // every change that will be reverted; false stops with ECANCELED, and nothing is changed. The result survives a power
+  // cut when this returns.
+  //  - The path itself is never removed: ENOENT if the snapshot lacks it. To reverse the restore of a missing path,
+  //    remove it, or restore its parent.
+  //  - Renamed directories are moved back. A file is replaced in one step, but is changed in place if it has hard links
+  //    outside the path, and is removed first if a quota has no room for both versions.
+  //  - What is immutable (EPERM), was changed after the backup (EBUSY), or can't get its owner back (EPERM) stays. The
+  //    rest is restored, and the first error is returned. Repeating the call finishes it.
   FsResult<RevertResult> Restore(std::string_view path, std::string_view snapshot, bool dry_run = false,
                                  const std::function<bool(const Change&)>& each = {});
   // Reverts what one user has changed below a directory since a time, from the last snapshot before that time. What
-  // others have changed too stays, and is reported as a conflict.
+  // others have changed too stays, and is reported as a conflict; so does what the user has changed or moved here, but
+  // is older than the time and not in that snapshot. Otherwise as Restore. ENOENT: no snapshot is old enough.
   FsResult<RevertResult> Undo(std::string_view directory, uint32_t uid, FileTime since, bool dry_run = false,
                               const std::function<bool(const Change&)>& each = {});
   // One round of mirroring: makes a directory of another cluster equal to a new snapshot of `directory`, verifies it,

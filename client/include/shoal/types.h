@@ -62,7 +62,7 @@ enum class FileLock { kNone, kShared, kExclusive };
 
 // What a call that takes long has done so far. A plain value.
 struct Progress {
-  uint64_t files = 0;  // copied or removed, of all types
+  uint64_t files = 0;  // copied, removed, brought back or compared, of all types
   uint64_t bytes = 0;  // copied
 };
 // False: give the call up.

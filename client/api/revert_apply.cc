@@ -1,0 +1,363 @@
+// ApplyPlan: changes the names of the live tree, in an order in which no step needs what a later one does.
+#include <algorithm>
+#include <cstdio>
+#include <unordered_map>
+
+#include "client/api/revert_inodes.h"
+#include "client/api/revert_plan.h"
+
+namespace shoal::api_internal {
+namespace {
+
+using client::Attr;
+
+// Lives in the coroutine that awaits Run.
+class PlanApplier {
+ public:
+  PlanApplier(Shared& shared, TreeWork& work, RevertPlan& plan);
+  Task<Status> Run();
+
+ private:
+  static constexpr size_t kNone = RevertPlan::kNone;
+  using Name = RevertPlan::Name;
+  using Directory = RevertPlan::Directory;
+  using File = RevertPlan::File;
+
+  Task<Status> ChangeTree();
+  Task<Status> Tidy();
+  // Takes a step for each. Failures are noted, and the result is one that ends all.
+  template <typename T>
+  Task<Status> Each(const std::vector<T*>& all, Task<Status> (PlanApplier::*step)(T&)) {
+    return InParallel(shared_, *watched_, all.size(),
+                      [this, &all, step](size_t i) { return Note((this->*step)(*all[i]), About(*all[i])); });
+  }
+  Task<Status> Note(Task<Status> step, const Difference& about);
+  const Difference& About(const Difference& one) const { return one; }
+  const Difference& About(const File& file) const { return plan_.names[file.names[0]]; }
+
+  Task<Status> Unlock(Directory& directory);
+  Task<Status> Clear(Name& name);
+  Task<Status> PlaceDirectory(Directory& directory);
+  Task<Status> LinkKept(File& file);
+  Task<Status> PlaceFile(File& file);
+  Task<Status> PlaceWithinQuota(File& file);
+  Task<Status> RemoveOldName(Name& name);
+  Task<Status> RemoveDirectory(Directory& directory);
+  Task<Status> Repair(File& file);
+  Task<Status> DropTemporaryNames(Name& name);
+  Task<Status> Finish(Directory& directory);
+
+  InodeId ParentOf(const Name& name) const { return plan_.directories[name.directory].live; }
+  const std::string& PresentName(const Name& name) const {
+    return aside_.contains(&name) ? aside_.at(&name) : name.name;
+  }
+  Task<Result<bool>> IsPresent(const Name& name);
+  Task<Status> Remove(const Name& name);
+  Task<Status> LinkBeside(const Name& name, InodeId inode);
+  Task<Status> TakeName(const Name& name);
+
+  Shared& shared_;
+  client::Engine& engine_;
+  TreeWork& work_;
+  const Work to_the_end_;
+  const Work* watched_ = &work_;
+  RevertPlan& plan_;
+  InodeReverter inodes_;
+  std::vector<Name*> names_;  // that change
+  std::vector<File*> files_, over_quota_;
+  std::vector<std::vector<Directory*>> levels_;  // by depth
+  std::unordered_set<const Directory*> touched_, unlocked_;
+  std::unordered_set<InodeId> needed_;  // files that keep their present names until they have their old ones
+  // Temporary names: of what had the name, and of what will have it.
+  std::unordered_map<const Name*, std::string> aside_, beside_;
+};
+
+PlanApplier::PlanApplier(Shared& shared, TreeWork& work, RevertPlan& plan)
+    : shared_(shared), engine_(*shared.engine), work_(work), plan_(plan), inodes_(shared, work) {
+  for (Name& name : plan.names) {
+    if (!plan.Changes(name)) continue;
+    names_.push_back(&name);
+    touched_.insert(&plan.directories[name.directory]);
+    if (name.to_directory != kNone) touched_.insert(&plan.directories[name.to_directory]);  // a move changes its ".."
+    if (name.file != kNone) needed_.insert(name.from_inode);
+  }
+  for (File& file : plan.files) files_.push_back(&file);
+  for (Directory& directory : plan.directories) {
+    if (directory.depth == levels_.size()) levels_.emplace_back();
+    levels_[directory.depth].push_back(&directory);
+  }
+}
+
+Task<Status> PlanApplier::Run() {
+  const Status changed = co_await ChangeTree();
+  if (!changed && changed.error().code == ErrorCode::kTimeout) co_return changed;
+  watched_ = &to_the_end_;
+  const Status tidied = co_await Tidy();
+  CO_TRY(changed);
+  co_return tidied;
+}
+
+Task<Status> PlanApplier::ChangeTree() {
+  for (const auto& level : levels_) {
+    CO_TRY(co_await Each(level, &PlanApplier::Unlock));
+  }
+  CO_TRY(co_await Each(names_, &PlanApplier::Clear));
+  // From the top: a directory's new parent is in its place then, so it is not below that directory.
+  for (const auto& level : levels_) {
+    CO_TRY(co_await Each(level, &PlanApplier::PlaceDirectory));
+  }
+  CO_TRY(co_await Each(files_, &PlanApplier::LinkKept));
+  CO_TRY(co_await Each(files_, &PlanApplier::PlaceFile));
+  CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));
+  CO_TRY(co_await Each(files_, &PlanApplier::Repair));
+  // One at a time, and first those that shrink most.
+  files_ = std::exchange(over_quota_, {});
+  std::ranges::sort(files_, {},
+                    [&](File* file) { return static_cast<int64_t>(About(*file).from.size - About(*file).to.size); });
+  for (File* file : files_) {
+    CO_TRY(CheckWanted(work_));
+    CO_TRY(co_await Note(PlaceWithinQuota(*file), About(*file)));
+  }
+  CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));  // of those
+  for (size_t depth = levels_.size(); depth-- > 0;) {
+    CO_TRY(co_await Each(levels_[depth], &PlanApplier::RemoveDirectory));
+  }
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::Tidy() {
+  CO_TRY(co_await Each(names_, &PlanApplier::DropTemporaryNames));
+  for (size_t depth = levels_.size(); depth-- > 0;) {
+    CO_TRY(co_await Each(levels_[depth], &PlanApplier::Finish));
+  }
+  CO_TRY(co_await Note(inodes_.SetFlags(), plan_.directories[0]));
+  co_return co_await engine_.SyncAll(shared_.cred);
+}
+
+Task<Status> PlanApplier::Note(Task<Status> step, const Difference& about) {
+  Status done = co_await step;
+  if (done || EndsTreeWork(done.error())) co_return done;
+  work_.AddFailure(about.path.Text(), std::move(done).error());
+  co_return Status{};
+}
+
+// ---- the steps ----
+
+// Lets the owner work in a read-only directory.
+Task<Status> PlanApplier::Unlock(Directory& directory) {
+  const bool locked = touched_.contains(&directory) && shared_.cred.uid != 0 && directory.to.uid == shared_.cred.uid &&
+                      (directory.to.mode & S_IRWXU) != S_IRWXU;
+  if (!locked && !directory.differs) co_return Status{};
+  const InodeDiff differs = std::exchange(directory.differs, {});  // if this fails, its attributes stay
+  CO_TRY_ASSIGN(const Attr now, co_await engine_.GetAttr(shared_.cred, directory.live));
+  CO_TRY(co_await inodes_.CheckUnchanged(directory.to, now));
+  directory.differs = differs;
+  if (!locked) co_return Status{};
+  CO_TRY(co_await inodes_.SetMode(directory.live, now.mode | S_IRWXU));
+  unlocked_.insert(&directory);
+  co_return Status{};
+}
+
+// Removes added files, which frees their quota, and moves aside what a rename can't replace.
+Task<Status> PlanApplier::Clear(Name& name) {
+  const bool is_file = name.to_directory == kNone;
+  if (!name.to_inode || (is_file && name.file != kNone)) co_return Status{};
+  if (is_file && !needed_.contains(name.to_inode)) {
+    const Status removed = co_await Remove(name);
+    name.to_inode = {};  // not to be tried again
+    co_return removed;
+  }
+  if (!name.from_inode) co_return Status{};
+  CO_TRY_ASSIGN(const bool present, co_await IsPresent(name));
+  if (!present) co_return Status{};
+  const std::string aside = ".shoal-aside-" + std::to_string(RandomToken());
+  CO_TRY(co_await engine_.Rename(shared_.cred, ParentOf(name), name.name, ParentOf(name), aside, RENAME_NOREPLACE));
+  aside_[&name] = aside;
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::PlaceDirectory(Directory& directory) {
+  if (directory.from_name == kNone) co_return Status{};
+  const Name& name = plan_.names[directory.from_name];
+  if (!plan_.Changes(name) || !ParentOf(name)) co_return Status{};
+  if (directory.live) {
+    const Name& now = plan_.names[directory.to_name];
+    CO_TRY(co_await IsPresent(now));
+    CO_TRY(co_await engine_.Rename(shared_.cred, ParentOf(now), PresentName(now), ParentOf(name), name.name,
+                                   RENAME_NOREPLACE));
+  } else {
+    CO_TRY_ASSIGN(directory.live, co_await inodes_.MakeDirectory(directory.from, ParentOf(name), name.name));
+  }
+  ++work_.files;
+  co_return Status{};
+}
+
+// Before any name is replaced: that may be the last one of another file that is kept.
+Task<Status> PlanApplier::LinkKept(File& file) {
+  if (!file.kept) co_return Status{};
+  for (size_t index : file.names) {
+    const Name& name = plan_.names[index];
+    if (!plan_.Changes(name) || !ParentOf(name)) continue;
+    const Status linked = co_await LinkBeside(name, file.kept);
+    if (linked) continue;
+    if (linked.error().code != ErrorCode::kCrossDevice || file.names.size() > 1) co_return linked;
+    file.kept = {};  // it was moved under another quota
+    file.repair = {};
+  }
+  co_return Status{};
+}
+
+// Names whose directory or link could not be made are left out; that was noted.
+Task<Status> PlanApplier::PlaceFile(File& file) {
+  InodeId clone;
+  bool whole = true;
+  for (size_t index : file.names) {
+    const Name& name = plan_.names[index];
+    if (!plan_.Changes(name)) continue;
+    if (!ParentOf(name) || (file.kept && !beside_.contains(&name))) {
+      whole = false;
+      continue;
+    }
+    if (clone) {
+      CO_TRY(co_await LinkBeside(name, clone));
+    } else if (!file.kept) {
+      const std::string beside = UnfinishedName();
+      const Result<InodeId> made = co_await inodes_.MakeFile(name.from, ParentOf(name), beside);
+      if (!made && made.error().code == ErrorCode::kQuota) {
+        over_quota_.push_back(&file);
+        co_return Status{};
+      }
+      CO_TRY_ASSIGN(clone, made);
+      beside_[&name] = beside;
+    }
+    CO_TRY(co_await TakeName(name));
+  }
+  if (whole) needed_.erase(plan_.names[file.names[0]].from_inode);
+  co_return Status{};
+}
+
+// If the quota has no room for both versions of a file, the present one goes first.
+Task<Status> PlanApplier::PlaceWithinQuota(File& file) {
+  const Name& name = plan_.names[file.names[0]];
+  const bool renamed = file.present_as != kNone && plan_.names[file.present_as].file == kNone;
+  const Name& old = renamed ? plan_.names[file.present_as] : name;
+  over_quota_.clear();
+  CO_TRY(co_await PlaceFile(file));
+  if (!over_quota_.empty() && old.to_inode && old.to_directory == kNone && ParentOf(name)) {
+    CO_TRY_ASSIGN(const bool fits, co_await inodes_.FitsInstead(name.from, old.to, ParentOf(name)));
+    if (fits) {
+      over_quota_.clear();
+      CO_TRY(co_await Remove(old));
+      CO_TRY(co_await PlaceFile(file));
+    }
+  }
+  if (over_quota_.empty()) co_return Status{};
+  co_return Fail(ErrorCode::kQuota, "the quota has no room for it: raise the quota and try again");
+}
+
+Task<Status> PlanApplier::RemoveOldName(Name& name) {
+  if (!name.to_inode || name.to_directory != kNone || name.file != kNone || needed_.contains(name.to_inode))
+    co_return Status{};
+  const Status removed = co_await Remove(name);
+  name.to_inode = {};
+  co_return removed;
+}
+
+Task<Status> PlanApplier::RemoveDirectory(Directory& directory) {
+  if (directory.from.inode || directory.to_name == kNone || plan_.names[directory.to_name].stays) co_return Status{};
+  CO_TRY(co_await Remove(plan_.names[directory.to_name]));
+  directory.live = {};
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::Repair(File& file) {
+  if (!file.repair) co_return Status{};
+  CO_TRY_ASSIGN(const Attr now, co_await engine_.GetAttr(shared_.cred, file.kept));
+  CO_TRY(co_await inodes_.CheckUnchanged(plan_.names[file.present_as].to, now));
+  if (file.repair.content) {
+    CO_TRY(co_await inodes_.SetContent(About(file).from, now));
+  }
+  ++work_.files;
+  co_return co_await inodes_.SetAttributes(About(file).from, file.kept);
+}
+
+// They are left only after a failure.
+Task<Status> PlanApplier::DropTemporaryNames(Name& name) {
+  const InodeId parent = ParentOf(name);
+  if (aside_.contains(&name))
+    (void)co_await engine_.Rename(shared_.cred, parent, aside_[&name], parent, name.name, RENAME_NOREPLACE);
+  if (!beside_.contains(&name)) co_return Status{};
+  CO_TRY_ASSIGN(const Attr left, co_await engine_.Lookup(shared_.cred, parent, beside_[&name]));
+  if (plan_.files[name.file].kept && left.nlink == 1) co_return Status{};  // it has lost its other name already
+  CO_TRY(co_await engine_.Unlink(shared_.cred, parent, beside_[&name]));
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::Finish(Directory& directory) {
+  if (!directory.live) co_return Status{};
+  if (directory.differs || !directory.to.inode)
+    co_return co_await inodes_.SetAttributes(directory.from, directory.live, !directory.keeps_time);
+  if (unlocked_.contains(&directory)) {
+    CO_TRY(co_await inodes_.SetMode(directory.live, directory.to.mode));
+  }
+  if (!directory.from.inode || directory.keeps_time) co_return Status{};
+  if (!touched_.contains(&directory) && directory.from.mtime_ns == directory.to.mtime_ns) co_return Status{};
+  client::AttrChange change;
+  change.mtime_ns = directory.from.mtime_ns;
+  const Result<Attr> set = co_await engine_.SetAttr(shared_.cred, directory.live, change);
+  if (!set && set.error().code != ErrorCode::kNotPermitted) co_return Fail(set.error());  // only its owner may
+  co_return Status{};
+}
+
+// ---- single names ----
+
+// Whether the name still has its `to`; kBusy if it has something that the backup lacks.
+Task<Result<bool>> PlanApplier::IsPresent(const Name& name) {
+  const Result<Attr> now = co_await engine_.Lookup(shared_.cred, ParentOf(name), PresentName(name));
+  if (!now && IsGone(now.error())) co_return false;
+  if (!now) co_return Fail(now.error());
+  if (S_ISDIR(now->mode) && now->inode == name.to_inode) co_return true;  // rmdir refuses if it has new names
+  CO_TRY(co_await inodes_.CheckUnchanged(name.to, *now));
+  co_return true;
+}
+
+Task<Status> PlanApplier::Remove(const Name& name) {
+  CO_TRY_ASSIGN(const bool present, co_await IsPresent(name));
+  if (!present) co_return Status{};
+  if (S_ISDIR(name.to.mode)) {
+    CO_TRY(co_await engine_.Rmdir(shared_.cred, ParentOf(name), PresentName(name)));
+  } else {
+    CO_TRY(co_await engine_.Unlink(shared_.cred, ParentOf(name), PresentName(name)));
+  }
+  aside_.erase(&name);
+  ++work_.files;
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::LinkBeside(const Name& name, InodeId inode) {
+  const std::string beside = UnfinishedName();
+  CO_TRY(co_await engine_.Link(shared_.cred, inode, ParentOf(name), beside));
+  beside_[&name] = beside;
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::TakeName(const Name& name) {
+  uint32_t flags = RENAME_NOREPLACE;
+  if (name.to_inode && name.to_directory == kNone) {
+    CO_TRY_ASSIGN(const bool present, co_await IsPresent(name));
+    if (present) flags = 0;
+  }
+  CO_TRY(co_await engine_.Rename(shared_.cred, ParentOf(name), beside_[&name], ParentOf(name), name.name, flags));
+  beside_.erase(&name);
+  ++work_.files;
+  co_return Status{};
+}
+
+}  // namespace
+
+Task<Status> ApplyPlan(Shared& shared, TreeWork& work, RevertPlan& plan) {
+  PlanApplier applier(shared, work, plan);
+  co_return co_await applier.Run();
+}
+
+}  // namespace shoal::api_internal

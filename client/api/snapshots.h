@@ -1,0 +1,20 @@
+// Snapshots by inode and number, for the calls that work on whole trees.
+//
+// On the loop; `shared` outlives the tasks. Directories are live ones. Errors: the engine's.
+#pragma once
+
+#include "client/api/trees.h"
+
+namespace shoal::api_internal {
+
+// Those that contain the directory, the oldest first. With a name: that one, or none.
+Task<Result<std::vector<pb::SnapshotInfo>>> SnapshotsOver(Shared& shared, InodeId directory, std::string name = {});
+// Without a name, the metaserver makes one.
+Task<Result<pb::SnapshotInfo>> TakeSnapshotOf(Shared& shared, InodeId directory, std::string name);
+Task<Status> DropSnapshot(Shared& shared, uint64_t number);
+// The directory in a snapshot that contains it; 0: as it is now.
+Task<Result<client::Attr>> DirectoryAsOf(Shared& shared, InodeId directory, uint64_t snapshot);
+
+std::unexpected<Error> NoSnapshotNamed(const std::string& name, const std::string& path);
+
+}  // namespace shoal::api_internal

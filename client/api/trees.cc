@@ -1,0 +1,79 @@
+#include "client/api/trees.h"
+
+#include <random>
+
+namespace shoal::api_internal {
+namespace {
+
+// What the workers of InParallel share.
+struct ParallelSteps {
+  EventLoop& loop;
+  const Work& work;
+  const size_t count;
+  const std::function<Task<Status>(size_t)>& step;
+  size_t next = 0;
+  Status outcome = {};
+};
+
+Task<void> TakeSteps(ParallelSteps& steps) {
+  for (size_t taken = 1; steps.outcome && steps.next < steps.count; ++taken) {
+    Status done = CheckWanted(steps.work);
+    if (done) done = co_await steps.step(steps.next++);
+    if (steps.outcome) steps.outcome = std::move(done);
+    if (taken % 64 == 0) co_await steps.loop.Yield();  // steps need not wait for anything
+  }
+}
+
+}  // namespace
+
+Task<Status> InParallel(Shared& shared, const Work& work, size_t count, std::function<Task<Status>(size_t)> step) {
+  ParallelSteps steps{shared.link->loop, work, count, step};
+  TaskGroup workers(shared.link->loop);
+  for (size_t i = 0; i < kFilesAtOnce && steps.next < count; ++i) workers.Spawn(TakeSteps(steps));
+  co_await workers.Join();
+  co_return steps.outcome;
+}
+
+std::unexpected<Error> FailAt(std::string_view path, Error error) {
+  if (!path.empty()) error.message = std::string(path) + ": " + ToFsError(error).message;
+  return Fail(std::move(error));
+}
+
+uint64_t RandomToken() {
+  std::random_device random;
+  return uint64_t{random()} << 32 | random();
+}
+
+FsStatus TreeOutcome(const Status& done, const TreeWork& work, std::string_view top) {
+  if (!done) return ToFsStatus(done);
+  if (work.failures.empty()) return {};
+  const TreeWork::Failure& first = work.failures.front();
+  FsError error = ToFsError(first.error);
+  std::string path(top);
+  if (!first.path.empty()) path += (path.ends_with('/') ? "" : "/") + first.path;
+  error.message = path + ": " + error.message;
+  if (work.failed > 1) error.message += " (and " + std::to_string(work.failed - 1) + " more)";
+  return std::unexpected(std::move(error));
+}
+
+Task<Status> CloneBytes(Shared& shared, client::Opened& from, client::Handle& to, Work& work) {
+  if (from.attr.size == 0) co_return Status{};
+  // All in one call, and whatever its size is by then: that makes it one instant.
+  CO_TRY_ASSIGN(const uint64_t cloned, co_await shared.engine->CloneRange(*from.handle, 0, to, 0, kMaxFileSize));
+  work.bytes += cloned;
+  if (cloned >= from.attr.size) co_return Status{};
+  CO_TRY_ASSIGN(const client::Attr now, co_await shared.engine->GetAttr(shared.cred, from.attr.inode));
+  if (now.change != from.attr.change) co_return Status{};  // it was cut meanwhile
+  co_return Fail(ErrorCode::kBusy, "only a part of the file could be cloned: try again");
+}
+
+Task<Result<client::Attr>> MakeSpecialLike(Shared& shared, client::Attr from, InodeId parent, std::string name) {
+  if (S_ISLNK(from.mode)) {
+    CO_TRY_ASSIGN(const std::string target, co_await shared.engine->Readlink(shared.cred, from.inode));
+    co_return co_await shared.engine->Symlink(shared.cred, parent, name, target);
+  }
+  const uint32_t mode = (from.mode & S_IFMT) | client::kUnfinishedFileMode;
+  co_return co_await shared.engine->Mknod(shared.cred, parent, name, mode, from.rdev);
+}
+
+}  // namespace shoal::api_internal

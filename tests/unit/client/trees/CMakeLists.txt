@@ -1,0 +1,2 @@
+shoal_test(client_trees_test SOURCES restore_test.cc snapshots_test.cc undelete_test.cc undo_test.cc
+  LIBS shoal_api shoal_metaserver shoal_chunkserver)
