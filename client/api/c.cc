@@ -32,21 +32,20 @@ namespace shoal::c_api {
 
 thread_local FsError last_error;
 
-namespace {
+uint32_t ToTypeBits(FileType type) {
+  switch (type) {
+    case FileType::kDirectory: return S_IFDIR;
+    case FileType::kSymlink: return S_IFLNK;
+    case FileType::kFifo: return S_IFIFO;
+    case FileType::kSocket: return S_IFSOCK;
+    case FileType::kCharDevice: return S_IFCHR;
+    case FileType::kBlockDevice: return S_IFBLK;
+    case FileType::kRegular: break;
+  }
+  return S_IFREG;
+}
 
 struct shoal_stat ToStat(const FileInfo& info) {
-  const auto type = [&]() -> uint32_t {
-    switch (info.type) {
-      case FileType::kDirectory: return S_IFDIR;
-      case FileType::kSymlink: return S_IFLNK;
-      case FileType::kFifo: return S_IFIFO;
-      case FileType::kSocket: return S_IFSOCK;
-      case FileType::kCharDevice: return S_IFCHR;
-      case FileType::kBlockDevice: return S_IFBLK;
-      case FileType::kRegular: break;
-    }
-    return S_IFREG;
-  };
   struct shoal_stat stat {};
   stat.inode = info.inode;
   stat.size = info.size;
@@ -55,13 +54,26 @@ struct shoal_stat ToStat(const FileInfo& info) {
   stat.mtime_ns = info.modified.time_since_epoch().count();
   stat.ctime_ns = info.changed.time_since_epoch().count();
   stat.btime_ns = info.created.time_since_epoch().count();
-  stat.mode = type() | info.mode;
+  stat.mode = ToTypeBits(info.type) | info.mode;
   stat.nlink = info.links;
   stat.uid = info.uid;
   stat.gid = info.gid;
   stat.copies = info.copies;
   return stat;
 }
+
+int StoreSpace(const FsResult<SpaceInfo>& space, struct shoal_statfs* into) {
+  if (!space) return Report(space.error());
+  if (!into) return Refuse("an argument is NULL");
+  *into = {};
+  into->capacity_bytes = space->capacity_bytes;
+  into->free_bytes = space->free_bytes;
+  into->files = space->files;
+  into->copies = space->copies;
+  return 0;
+}
+
+namespace {
 
 int StoreStat(const FsResult<FileInfo>& info, struct shoal_stat* into) {
   if (!info) return Report(info.error());
@@ -509,17 +521,7 @@ int shoal_closedir(shoal_dir* dir) {
 // ---- the whole ----
 
 int shoal_statfs(shoal_fs* fs, struct shoal_statfs* into) {
-  return With(fs, -1, [&] {
-    const shoal::FsResult<shoal::SpaceInfo> space = fs->fs->Statfs();
-    if (!space) return Report(space.error());
-    if (!into) return Refuse("an argument is NULL");
-    *into = {};
-    into->capacity_bytes = space->capacity_bytes;
-    into->free_bytes = space->free_bytes;
-    into->files = space->files;
-    into->copies = space->copies;
-    return 0;
-  });
+  return With(fs, -1, [&] { return shoal::c_api::StoreSpace(fs->fs->Statfs(), into); });
 }
 
 int shoal_sync(shoal_fs* fs) {

@@ -112,4 +112,9 @@ inline ssize_t Store(std::string_view text, void* to, size_t size) {
   return static_cast<ssize_t>(text.size());
 }
 
+uint32_t ToTypeBits(FileType type);  // S_IFREG and the like
+struct shoal_stat ToStat(const FileInfo& info);
+// Fills `into`, or reports the error.
+int StoreSpace(const FsResult<SpaceInfo>& space, struct shoal_statfs* into);
+
 }  // namespace shoal::c_api

@@ -73,7 +73,7 @@ func fromMode(mode fs.FileMode) C.mode_t {
 }
 
 func newInfo(name string, stat *C.struct_shoal_stat) *info {
-	at := func(ns C.int64_t) time.Time { return time.Unix(0, int64(ns)) }
+	at := fromNanoseconds
 	return &info{name, int64(stat.size), toMode(uint32(stat.mode)), at(stat.mtime_ns), Stat{
 		Inode: uint64(stat.inode), Links: uint32(stat.nlink), UID: uint32(stat.uid), GID: uint32(stat.gid),
 		Copies: uint32(stat.copies), Accessed: at(stat.atime_ns), Changed: at(stat.ctime_ns), Created: at(stat.btime_ns),

@@ -187,6 +187,14 @@ func (f *FS) CopyAll(from, to string) error {
 	})
 }
 
+// Clone is CopyAll, but the copy shares the data until either is written, and its name must not exist.
+func (f *FS) Clone(from, to string) error {
+	return f.onTwo("clone", from, to, func(fs *C.shoal_fs, from, to *C.char) (bool, error) {
+		r, errno := C.shoal_clone(fs, from, to)
+		return r < 0, errno
+	})
+}
+
 // Rename gives a file another name; a file that has it is replaced. As with os.Rename, a directory never is.
 func (f *FS) Rename(from, to string) error {
 	if there, err := f.Lstat(to); err == nil && there.IsDir() {

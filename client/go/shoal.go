@@ -39,8 +39,10 @@ type FS struct {
 
 // What all have that WithContext makes.
 type connection struct {
-	mutex sync.RWMutex // held for reading while a call uses fs
-	fs    *C.shoal_fs  // nil: closed
+	closing sync.Mutex     // a second Close waits for the first
+	mutex   sync.RWMutex   // guards fs. No call holds it: one within a callback would wait for a Close that waits for it
+	fs      *C.shoal_fs    // nil: closed
+	calls   sync.WaitGroup // that use fs
 }
 
 func (o Options) toC() (*C.shoal_options, error) {
@@ -114,14 +116,17 @@ func (f *FS) Share(options Options) (*FS, error) {
 func (f *FS) Close() error { return f.end(f.ctx) }
 
 func (c *connection) end(ctx context.Context) error {
+	c.closing.Lock()
+	defer c.closing.Unlock()
 	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	if c.fs == nil {
+	ended := c.fs
+	c.fs = nil
+	c.mutex.Unlock()
+	if ended == nil {
 		return fs.ErrClosed
 	}
 	runtime.SetFinalizer(c, nil)
-	ended := c.fs
-	c.fs = nil
+	c.calls.Wait()
 	return call(ctx, func() (bool, error) {
 		r, errno := C.shoal_disconnect(ended)
 		return r < 0, errno
@@ -131,13 +136,24 @@ func (c *connection) end(ctx context.Context) error {
 // Nobody can reach it any more. What waits for servers must not hold up other finalizers.
 func (c *connection) forgotten() { go c.end(context.Background()) }
 
-func (f *FS) use(work func(*C.shoal_fs) (bool, error)) error {
-	f.mutex.RLock()
-	defer f.mutex.RUnlock()
-	if f.fs == nil {
-		return fs.ErrClosed
+// hold keeps the connection open until calls.Done.
+func (c *connection) hold() (*C.shoal_fs, error) {
+	c.mutex.RLock()
+	defer c.mutex.RUnlock()
+	if c.fs == nil {
+		return nil, fs.ErrClosed
 	}
-	return call(f.ctx, func() (bool, error) { return work(f.fs) })
+	c.calls.Add(1)
+	return c.fs, nil
+}
+
+func (f *FS) use(work func(*C.shoal_fs) (bool, error)) error {
+	held, err := f.hold()
+	if err != nil {
+		return err
+	}
+	defer f.calls.Done()
+	return call(f.ctx, func() (bool, error) { return work(held) })
 }
 
 // toText refuses what C would take for a shorter text.
@@ -175,6 +191,19 @@ func (f *FS) on(op, name string, work func(*C.shoal_fs, *C.char) (bool, error)) 
 		err = f.use(func(fs *C.shoal_fs) (bool, error) { return work(fs, path) })
 	}
 	return pathError(op, name, err)
+}
+
+// onTexts runs a call with one path and texts that are no paths.
+func (f *FS) onTexts(op, name string, texts []string, work func(*C.shoal_fs, *C.char, []*C.char) (bool, error)) error {
+	made := make([]*C.char, len(texts))
+	for i, text := range texts {
+		var err error
+		if made[i], err = toText(text); err != nil {
+			return pathError(op, name, err)
+		}
+		defer C.free(unsafe.Pointer(made[i]))
+	}
+	return f.on(op, name, func(fs *C.shoal_fs, path *C.char) (bool, error) { return work(fs, path, made) })
 }
 
 // onTwo runs a call with two paths.

@@ -84,6 +84,9 @@ void AtExit() {
   for (shoal_fs* fs : clients) shoal_disconnect(fs);
 }
 
+template <typename Struct>
+using Owned = std::unique_ptr<Struct, decltype(&shoal_free)>;
+
 shoal_fs* Fs(jlong pointer) { return reinterpret_cast<shoal_fs*>(pointer); }
 shoal_file* File(jlong pointer) { return reinterpret_cast<shoal_file*>(pointer); }
 
@@ -161,6 +164,12 @@ void Store(JNIEnv* env, const struct shoal_stat& stat, jlongArray into) {
   jlong numbers[kNumbers];
   ToNumbers(stat, numbers);
   env->SetLongArrayRegion(into, 0, kNumbers, numbers);
+}
+
+void Store(JNIEnv* env, const struct shoal_statfs& space, jlongArray into) {
+  const jlong numbers[] = {static_cast<jlong>(space.capacity_bytes), static_cast<jlong>(space.free_bytes),
+                           static_cast<jlong>(space.files), space.copies};
+  env->SetLongArrayRegion(into, 0, 4, numbers);
 }
 
 timespec ToTime(jlong nanoseconds) {
@@ -538,15 +547,69 @@ NATIVE(void, closedir)(JNIEnv* env, jclass, jlong directory) {
   Call(env, [&] { Check(env, Use(shoal_closedir, reinterpret_cast<shoal_dir*>(directory))); });
 }
 
+// ---- quotas and snapshots ----
+
+NATIVE(void, setQuota)(JNIEnv* env, jclass, jlong fs, jbyteArray path, jlong bytes, jlong files) {
+  Call(env, [&] {
+    Check(env,
+          Use(shoal_set_quota, Fs(fs), Text(env, path).c_str(), static_cast<uint64_t>(bytes),
+              static_cast<uint64_t>(files)),
+          path);
+  });
+}
+
+NATIVE(void, removeQuota)(JNIEnv* env, jclass, jlong fs, jbyteArray path) {
+  Call(env, [&] { Check(env, Use(shoal_remove_quota, Fs(fs), Text(env, path).c_str()), path); });
+}
+
+NATIVE(jbyteArray, getQuota)(JNIEnv* env, jclass, jlong fs, jbyteArray path, jlongArray into) {
+  return Call(env, [&]() -> jbyteArray {
+    const std::string name = Text(env, path);
+    const Owned<shoal_quota> quota(Use(shoal_get_quota, Fs(fs), name.c_str()), shoal_free);
+    if ((!quota && errno == ENODATA) || !Check(env, quota.get(), path)) return nullptr;
+    const jlong numbers[] = {static_cast<jlong>(quota->inode),     static_cast<jlong>(quota->max_bytes),
+                             static_cast<jlong>(quota->max_files), static_cast<jlong>(quota->bytes),
+                             static_cast<jlong>(quota->files),     static_cast<jlong>(quota->directories)};
+    env->SetLongArrayRegion(into, 0, 6, numbers);
+    return Bytes(env, quota->directory);
+  });
+}
+
+NATIVE(jbyteArray, createSnapshot)(JNIEnv* env, jclass, jlong fs, jbyteArray path, jbyteArray name) {
+  return Call(env, [&] {
+    const Owned<shoal_snapshot> made(
+        Check(env, Use(shoal_create_snapshot, Fs(fs), Text(env, path).c_str(), Text(env, name).c_str()), path),
+        shoal_free);
+    return made ? Bytes(env, made->name) : nullptr;
+  });
+}
+
+NATIVE(void, deleteSnapshot)(JNIEnv* env, jclass, jlong fs, jbyteArray path, jbyteArray name) {
+  Call(env,
+       [&] { Check(env, Use(shoal_delete_snapshot, Fs(fs), Text(env, path).c_str(), Text(env, name).c_str()), path); });
+}
+
+NATIVE(void, renameSnapshot)(JNIEnv* env, jclass, jlong fs, jbyteArray path, jbyteArray from, jbyteArray to) {
+  Call(env, [&] {
+    Check(env,
+          Use(shoal_rename_snapshot, Fs(fs), Text(env, path).c_str(), Text(env, from).c_str(), Text(env, to).c_str()),
+          path);
+  });
+}
+
 // ---- the whole ----
 
 NATIVE(void, statfs)(JNIEnv* env, jclass, jlong fs, jlongArray into) {
   Call(env, [&] {
     struct shoal_statfs space;
-    if (Check(env, Use(shoal_statfs, Fs(fs), &space)) < 0) return;
-    const jlong numbers[] = {static_cast<jlong>(space.capacity_bytes), static_cast<jlong>(space.free_bytes),
-                             static_cast<jlong>(space.files), space.copies};
-    env->SetLongArrayRegion(into, 0, 4, numbers);
+    if (Check(env, Use(shoal_statfs, Fs(fs), &space)) == 0) Store(env, space, into);
+  });
+}
+
+NATIVE(void, statfsAt)(JNIEnv* env, jclass, jlong fs, jbyteArray path, jlongArray into) {
+  Call(env, [&] {
+    struct shoal_statfs space;
+    if (Check(env, Use(shoal_statfs_at, Fs(fs), Text(env, path).c_str(), &space), path) == 0) Store(env, space, into);
   });
 }
 

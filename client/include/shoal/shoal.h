@@ -266,6 +266,178 @@ shoal_dir* shoal_opendir(shoal_fs* fs, const char* path);
 const struct shoal_dirent* shoal_readdir(shoal_dir* dir);
 int shoal_closedir(shoal_dir* dir);
 
+/* ---- trash, quotas, clones and snapshots ---- */
+
+/*
+ * Changing a directory's settings or snapshots needs the cluster's key, and is for its owner or the superuser (EACCES,
+ * EPERM). Such a change survives a power cut when the call returns. EOPNOTSUPP: a server is too old.
+ *
+ * Structs with `reserved` are the program's, which sets that to 0 in those that it passes in. Only the library makes
+ * the others, and later versions may add fields at their ends.
+ *
+ * A callback `each` runs on the calling thread, and returns 0 to go on. What it gets lives until it returns.
+ */
+
+/* Frees a struct that a function of this section has returned, with its texts. NULL is fine. */
+void shoal_free(void* result);
+
+/*
+ * Whether names that are removed below a directory are kept, and how long; -1: as before, at first seven days. What is
+ * in the trash stays until it expires, also when the trash is turned off.
+ */
+int shoal_set_trash(shoal_fs* fs, const char* directory, int on, int64_t keep_seconds);
+/* The setting that holds for a path. */
+struct shoal_trash {
+  const char* directory; /* that has the setting, from the root of the cluster; "" if none has */
+  int64_t keep_seconds;
+  uint64_t names, bytes; /* in its trash */
+  int on;
+};
+struct shoal_trash* shoal_get_trash(shoal_fs* fs, const char* path);
+
+/* One removed name. */
+struct shoal_trash_entry {
+  const char* path; /* relative to the directory that is listed */
+  struct shoal_stat stat;
+  int64_t removed_ns, expires_ns;
+  uint32_t removed_by;
+  int replaced;          /* by a rename */
+  int directory_removed; /* its directory is in the trash, too */
+};
+typedef int (*shoal_each_trash_entry)(void* argument, const struct shoal_trash_entry* entry);
+/* Every name in the trash below a directory. */
+int shoal_list_trash(shoal_fs* fs, const char* directory, shoal_each_trash_entry each, void* argument);
+/* Deletes those for good. Gives how many names; EACCES if some had to stay. */
+int64_t shoal_empty_trash(shoal_fs* fs, const char* directory);
+
+/* What is 0 or NULL is not given. */
+struct shoal_undelete_options {
+  const char* to; /* another path for it */
+  /* Only what was removed between these. Without the first: the last run of removals with no pause of five seconds. */
+  int64_t since_ns, before_ns;
+  uint64_t reserved[5];
+};
+/* What shoal_undelete has done. */
+struct shoal_undeleted {
+  uint64_t names, bytes; /* that are back */
+  uint64_t earlier;      /* names that stay in the trash, because they were removed before those */
+  uint64_t taken;        /* names that stay, because another file has them */
+  uint64_t reserved[4];
+};
+/*
+ * Brings back what was last removed at this path, with what was removed below it at the same time and the removed
+ * directories above it. For an existing directory: what was last removed below it. Nothing is replaced. ENOENT: the
+ * trash has nothing there. EEXIST: other files have all the names. `options` and `into` may be NULL.
+ */
+int shoal_undelete(shoal_fs* fs, const char* path, const struct shoal_undelete_options* options,
+                   struct shoal_undeleted* into);
+
+#define SHOAL_UNLIMITED UINT64_MAX       /* as a limit: usage is only counted */
+#define SHOAL_UNCHANGED (UINT64_MAX - 1) /* for shoal_set_quota: this limit stays */
+/*
+ * Limits what is below a directory, and returns when the usage is counted. Beyond a limit, calls fail with EDQUOT.
+ * Renaming a directory into or out of a quota gives EXDEV, as does bringing a hard link in from outside.
+ */
+int shoal_set_quota(shoal_fs* fs, const char* directory, uint64_t max_bytes, uint64_t max_files);
+int shoal_remove_quota(shoal_fs* fs, const char* directory); /* fine if it has none */
+/* A quota and its usage, without the directory itself, trash and snapshots. */
+struct shoal_quota {
+  const char* directory; /* from the root of the cluster */
+  uint64_t inode;        /* of that */
+  uint64_t max_bytes, max_files;
+  uint64_t bytes; /* the sizes of the regular files */
+  uint64_t files; /* of all types */
+  uint64_t directories;
+  int64_t full_in_seconds; /* at the recent rate; -1: the usage is not growing */
+};
+/* The nearest quota over a path. ENODATA: there is none. EBUSY: its usage is still being counted. */
+struct shoal_quota* shoal_get_quota(shoal_fs* fs, const char* path);
+
+/*
+ * As shoal_copy_tree, but the copy shares the data until either is written, and `to` must not exist. Each file is of
+ * one instant; for a whole tree of one instant, clone a snapshot. The clone survives a power cut when this returns.
+ */
+int shoal_clone(shoal_fs* fs, const char* from, const char* to);
+
+/* A state of a directory, readable as .snapshots/NAME in it and in each directory below. */
+struct shoal_snapshot {
+  const char* name;
+  int64_t created_ns;
+  uint64_t bytes; /* of data that was replaced or removed before the next snapshot, not counting copies */
+  int inherited;  /* it was taken of a directory above */
+  int scheduled;
+};
+/* Of the directory as it is now, over all clients. `name` NULL: one is made of the time. */
+struct shoal_snapshot* shoal_create_snapshot(shoal_fs* fs, const char* directory, const char* name);
+/* These two take the directory of which the snapshot was taken. */
+int shoal_delete_snapshot(shoal_fs* fs, const char* directory, const char* name);
+int shoal_rename_snapshot(shoal_fs* fs, const char* directory, const char* name, const char* new_name);
+typedef int (*shoal_each_snapshot)(void* argument, const struct shoal_snapshot* snapshot);
+/* Those that contain the directory, the oldest first. */
+int shoal_list_snapshots(shoal_fs* fs, const char* directory, shoal_each_snapshot each, void* argument);
+
+/* How often the servers take a snapshot, and how long they keep each. */
+struct shoal_schedule {
+  int64_t every_seconds; /* 0: never */
+  int64_t keep_seconds;
+  uint64_t reserved[6];
+};
+int shoal_set_snapshot_schedule(shoal_fs* fs, const char* directory, const struct shoal_schedule* schedule);
+int shoal_get_snapshot_schedule(shoal_fs* fs, const char* directory, struct shoal_schedule* into); /* its own */
+
+enum {
+  SHOAL_ADDED = 1,
+  SHOAL_REMOVED = 2,
+  SHOAL_MODIFIED = 3, /* content or attributes; of a directory, not its names or times */
+  SHOAL_CONFLICT = 4  /* only from shoal_undo */
+};
+/* One difference. A rename is a removal and an addition. What is below an added or removed directory is not listed. */
+struct shoal_change {
+  const char* path; /* relative; "": the top itself */
+  int kind;         /* SHOAL_ADDED ... */
+  uint32_t type;    /* S_IFREG, S_IFDIR ... */
+};
+typedef int (*shoal_each_change)(void* argument, const struct shoal_change* change);
+/* What differs below a directory; a directory comes before what is in it. NULL as a name means the live tree. */
+int shoal_diff_snapshots(shoal_fs* fs, const char* directory, const char* from, const char* to, shoal_each_change each,
+                         void* argument);
+
+#define SHOAL_DRY_RUN 1 /* a flag of shoal_restore and shoal_undo: nothing is changed */
+/* What they have done, or would do. */
+struct shoal_reverted {
+  const char* snapshot; /* that was used */
+  const char* backup;   /* a snapshot taken first: restoring it reverses this. "" if nothing was changed */
+  uint64_t changes, conflicts;
+};
+/*
+ * Makes a path, which need not exist, what it was in a snapshot: what was added below it is removed. `each`, unless
+ * NULL, first hears of every change that will be reverted; if it stops the call, that fails with ECANCELED, and nothing
+ * is changed. ENOENT: the snapshot lacks the path. What can't be restored stays, and the first error is given
+ * (file_system.h has the cases). The result survives a power cut when this returns.
+ */
+struct shoal_reverted* shoal_restore(shoal_fs* fs, const char* path, const char* snapshot, int flags,
+                                     shoal_each_change each, void* argument);
+/*
+ * The same for what one user has changed below a directory since a time, from the last snapshot before that time. What
+ * others have changed too stays, and is a conflict. ENOENT: no snapshot is old enough.
+ */
+struct shoal_reverted* shoal_undo(shoal_fs* fs, const char* directory, uid_t uid, int64_t since_ns, int flags,
+                                  shoal_each_change each, void* argument);
+
+/* One round of mirroring. */
+struct shoal_mirrored {
+  const char* snapshot; /* that both sides have now */
+  int64_t created_ns;   /* of the source's */
+  uint64_t files;       /* made, changed or removed */
+  uint64_t bytes;       /* sent */
+};
+/*
+ * Makes a directory of another cluster equal to a new snapshot of `directory`, verifies it, and takes a snapshot there.
+ * It sends what has changed since the last round, and resumes one that was interrupted. At the first round the target
+ * must be empty or missing (ENOTEMPTY).
+ */
+struct shoal_mirrored* shoal_mirror(shoal_fs* fs, const char* directory, shoal_fs* other, const char* target);
+
 /* ---- the whole ---- */
 
 /* Space as a writer has it, at the number of copies that new files get. */
@@ -278,6 +450,8 @@ struct shoal_statfs {
   uint64_t reserved[4];
 };
 int shoal_statfs(shoal_fs* fs, struct shoal_statfs* into);
+/* The same, as far as the quotas over a path allow. */
+int shoal_statfs_at(shoal_fs* fs, const char* path, struct shoal_statfs* into);
 /* All that was written here, and all that the cluster has acknowledged to anyone, survives a power cut. */
 int shoal_sync(shoal_fs* fs);
 

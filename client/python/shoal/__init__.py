@@ -11,8 +11,10 @@ from typing import Any
 
 from shoal._file import RawFile
 from shoal._file_system import DirEntry, FileSystem, Location, Space
+from shoal._values import Change, Mirrored, Quota, Reverted, Schedule, Snapshot, Trash, TrashEntry, Undeleted
 
-__all__ = ["DirEntry", "FileSystem", "Location", "RawFile", "Space"]
+__all__ = ["Change", "DirEntry", "FileSystem", "Location", "Mirrored", "Quota", "RawFile", "Reverted", "Schedule",
+           "Snapshot", "Space", "Trash", "TrashEntry", "Undeleted"]
 
 
 def __getattr__(name: str) -> Any:

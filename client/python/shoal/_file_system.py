@@ -14,10 +14,12 @@ import threading
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple, Optional, overload
 
-from shoal import _exit, _trees
+from shoal import _exit, _move, _trees
+from shoal._areas import Areas
 from shoal._file import BUFFER, RawFile, Reader, Text, Updater, Writer
 from shoal._library import Handle, Stat, Statfs, StrPath, Timespec, encoded, last_error, lib, named, signals, signed
 from shoal._umask import umask
+from shoal._values import to_stat
 
 if TYPE_CHECKING:
     from _typeshed import OpenBinaryMode, OpenBinaryModeReading, OpenBinaryModeUpdating, OpenBinaryModeWriting, OpenTextMode
@@ -50,15 +52,6 @@ class Location(NamedTuple):
 
 def _texts(texts: Any) -> list[str]:
     return [text.decode() for text in itertools.takewhile(lambda text: text is not None, iter(texts))]
-
-
-def _to_result(stat: Stat) -> os.stat_result:
-    times = {"st_atime": stat.atime_ns, "st_mtime": stat.mtime_ns, "st_ctime": stat.ctime_ns}
-    seconds = [ns // 10**9 for ns in times.values()]
-    more: dict[str, Any] = {"st_blksize": BUFFER, "st_blocks": stat.allocated // 512}
-    for name, ns in times.items():
-        more[name], more[f"{name}_ns"] = ns // 10**9 + ns % 10**9 * 1e-9, ns
-    return os.stat_result((stat.mode, stat.inode, 0, stat.nlink, stat.uid, stat.gid, stat.size, *seconds), more)
 
 
 def _to_id(number: int) -> int:
@@ -136,7 +129,7 @@ class Listing(Iterator[DirEntry]):
         self.close()
 
 
-class FileSystem:
+class FileSystem(Areas):
     """The files of a cluster. Functions do what those of `os` do that have their names, and raise the same errors.
 
     Options are those of shoal.h: config, meta, key, name, root, timeout, write_memory, read_ahead, uid, gid, groups,
@@ -287,7 +280,7 @@ class FileSystem:
     def stat(self, path: StrPath, *, follow_symlinks: bool = True) -> os.stat_result:
         stat = Stat()
         (lib.stat if follow_symlinks else lib.lstat)(self.connection(), named(path), ctypes.byref(stat))
-        return _to_result(stat)
+        return to_stat(stat)
 
     def lstat(self, path: StrPath) -> os.stat_result:
         return self.stat(path, follow_symlinks=False)
@@ -410,6 +403,18 @@ class FileSystem:
         """As renameat2 with that flag: FileExistsError if there is a target."""
         lib.rename_noreplace(self.connection(), named(source), named(target))
 
+    def move(self, source: StrPath, target: StrPath) -> str:
+        """As shutil.move: renames, or copies and removes a directory that leaves or enters a quota.
+
+        If `target` is a directory, it moves into that, and replaces nothing there. Returns the new path.
+        """
+        source, target = os.fsdecode(source), os.fsdecode(target)
+        rename = self.rename
+        if self.isdir(target) and source != target and self.stat(target).st_ino != self.lstat(source).st_ino:
+            target, rename = os.path.join(target, os.path.basename(source.rstrip("/"))), self.rename_noreplace
+        _move.move(self, source, target, rename)
+        return target
+
     def link(self, source: StrPath, target: StrPath) -> None:
         lib.link(self.connection(), named(source), named(target))
 
@@ -434,7 +439,7 @@ class FileSystem:
                 signals.reraise()
             if entry:
                 found = entry.contents
-                yield DirEntry(self, path, decode(found.name), _to_result(found.stat))
+                yield DirEntry(self, path, decode(found.name), to_stat(found.stat))
             elif ctypes.get_errno():
                 raise last_error(os.fsencode(path))
             else:
@@ -450,9 +455,13 @@ class FileSystem:
 
     # ---- the whole ----
 
-    def disk_usage(self) -> Space:
+    def disk_usage(self, path: Optional[StrPath] = None) -> Space:
+        """Of the cluster; with a path, as far as the quotas over that allow."""
         space = Statfs()
-        lib.statfs(self.connection(), ctypes.byref(space))
+        if path is None:
+            lib.statfs(self.connection(), ctypes.byref(space))
+        else:
+            lib.statfs_at(self.connection(), named(path), ctypes.byref(space))
         return Space(space.capacity_bytes, space.capacity_bytes - space.free_bytes, space.free_bytes)
 
     def sync(self) -> None:

@@ -48,6 +48,61 @@ class Timespec(ctypes.Structure):
     _fields_ = [("seconds", ctypes.c_long), ("nanoseconds", ctypes.c_long)]
 
 
+class Trash(ctypes.Structure):
+    """struct shoal_trash"""
+    _fields_ = [("directory", _TEXT), ("keep_seconds", _I64), ("names", _U64), ("bytes", _U64), ("on", _INT)]
+
+
+class TrashEntry(ctypes.Structure):
+    """struct shoal_trash_entry"""
+    _fields_ = [("path", _TEXT), ("stat", Stat), ("removed_ns", _I64), ("expires_ns", _I64), ("removed_by", _U32),
+                ("replaced", _INT), ("directory_removed", _INT)]
+
+
+class UndeleteOptions(ctypes.Structure):
+    """struct shoal_undelete_options"""
+    _fields_ = [("to", _TEXT), ("since_ns", _I64), ("before_ns", _I64), ("reserved", _U64 * 5)]
+
+
+class Undeleted(ctypes.Structure):
+    """struct shoal_undeleted"""
+    _fields_ = [("names", _U64), ("bytes", _U64), ("earlier", _U64), ("taken", _U64), ("reserved", _U64 * 4)]
+
+
+class Quota(ctypes.Structure):
+    """struct shoal_quota"""
+    _fields_ = [("directory", _TEXT), ("inode", _U64), ("max_bytes", _U64), ("max_files", _U64), ("bytes", _U64),
+                ("files", _U64), ("directories", _U64), ("full_in_seconds", _I64)]
+
+
+class Snapshot(ctypes.Structure):
+    """struct shoal_snapshot"""
+    _fields_ = [("name", _TEXT), ("created_ns", _I64), ("bytes", _U64), ("inherited", _INT), ("scheduled", _INT)]
+
+
+class Schedule(ctypes.Structure):
+    """struct shoal_schedule"""
+    _fields_ = [("every_seconds", _I64), ("keep_seconds", _I64), ("reserved", _U64 * 6)]
+
+
+class Change(ctypes.Structure):
+    """struct shoal_change"""
+    _fields_ = [("path", _TEXT), ("kind", _INT), ("type", _U32)]
+
+
+class Reverted(ctypes.Structure):
+    """struct shoal_reverted"""
+    _fields_ = [("snapshot", _TEXT), ("backup", _TEXT), ("changes", _U64), ("conflicts", _U64)]
+
+
+class Mirrored(ctypes.Structure):
+    """struct shoal_mirrored"""
+    _fields_ = [("snapshot", _TEXT), ("created_ns", _I64), ("files", _U64), ("bytes", _U64)]
+
+
+UNLIMITED, UNCHANGED = (1 << 64) - 1, (1 << 64) - 2  # limits of a quota
+_EACH = [_POINTER, ctypes.py_object]  # a callback and its argument
+
 # What each gives, then what it takes.
 _SIGNATURES: dict[str, list[Any]] = {
     "error": [_TEXT],
@@ -96,13 +151,34 @@ _SIGNATURES: dict[str, list[Any]] = {
     "locate": [_POINTER, _POINTER, _TEXT, _I64, _I64],
     "location_at": [ctypes.POINTER(Location), _POINTER, _SIZE],
     "locations_free": [None, _POINTER],
+    "free": [None, _POINTER],
+    "set_trash": [_INT, _POINTER, _TEXT, _INT, _I64],
+    "get_trash": [_POINTER, _POINTER, _TEXT],
+    "list_trash": [_INT, _POINTER, _TEXT, *_EACH],
+    "empty_trash": [_I64, _POINTER, _TEXT],
+    "undelete": [_INT, _POINTER, _TEXT, ctypes.POINTER(UndeleteOptions), ctypes.POINTER(Undeleted)],
+    "set_quota": [_INT, _POINTER, _TEXT, _U64, _U64],
+    "remove_quota": [_INT, _POINTER, _TEXT],
+    "get_quota": [_POINTER, _POINTER, _TEXT],
+    "clone": [_INT, _POINTER, _TEXT, _TEXT],
+    "create_snapshot": [_POINTER, _POINTER, _TEXT, _TEXT],
+    "delete_snapshot": [_INT, _POINTER, _TEXT, _TEXT],
+    "rename_snapshot": [_INT, _POINTER, _TEXT, _TEXT, _TEXT],
+    "list_snapshots": [_INT, _POINTER, _TEXT, *_EACH],
+    "set_snapshot_schedule": [_INT, _POINTER, _TEXT, ctypes.POINTER(Schedule)],
+    "get_snapshot_schedule": [_INT, _POINTER, _TEXT, ctypes.POINTER(Schedule)],
+    "diff_snapshots": [_INT, _POINTER, _TEXT, _TEXT, _TEXT, *_EACH],
+    "restore": [_POINTER, _POINTER, _TEXT, _TEXT, _INT, *_EACH],
+    "undo": [_POINTER, _POINTER, _TEXT, _U32, _I64, _INT, *_EACH],
+    "mirror": [_POINTER, _POINTER, _TEXT, _POINTER, _TEXT],
+    "statfs_at": [_INT, _POINTER, _TEXT, ctypes.POINTER(Statfs)],
     "statfs": [_INT, _POINTER, ctypes.POINTER(Statfs)],
     "sync": [_INT, _POINTER],
     "watch_calls": [None, _POINTER, _POINTER],
 }
-_NEVER_FAIL = {"error", "options_free", "cluster", "readdir", "location_at", "locations_free",
+_NEVER_FAIL = {"error", "options_free", "cluster", "readdir", "location_at", "locations_free", "free",
                "watch_calls"}  # or say it otherwise
-_TWO_PATHS = {"copy_tree", "rename", "rename_noreplace", "link", "symlink"}
+_TWO_PATHS = {"clone", "copy_tree", "rename", "rename_noreplace", "link", "symlink"}
 
 
 def encoded(path: StrPath) -> bytes:

@@ -249,7 +249,10 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
                            literal=_is_called_by_mapper())
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: Optional[int] = None, **_: Any) -> None:
-        """Renames, which others see at once and as a whole. Lists and patterns go into the directory `path2`."""
+        """Renames, which others see at once and as a whole. Lists and patterns go into the directory `path2`.
+
+        A directory that leaves or enters a quota is copied, and then removed.
+        """
         source, target = _argument(path1, self._strip_protocol), _argument(path2, self._strip_protocol)
         _spec_plans.Mover(self.files, self._make_parent).move(source, target, maxdepth)
 

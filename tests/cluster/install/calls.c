@@ -194,6 +194,104 @@ static void beyond(shoal_fs* fs) {
   EXPECT(asked == 2 && shoal_close(locked) == 0 && shoal_close(waits) == 0 && shoal_remove(fs, "/c/ranges") == 0);
 }
 
+static void put(shoal_fs* fs, const char* path, const char* text) {
+  shoal_file* file = shoal_open(fs, path, O_WRONLY | O_CREAT | O_TRUNC, 0644);
+  EXPECT(file && shoal_pwrite(file, text, strlen(text), 0) == (ssize_t)strlen(text) && shoal_close(file) == 0);
+}
+
+static int has(shoal_fs* fs, const char* path, const char* text) {
+  char found[32] = "";
+  shoal_file* file = shoal_open(fs, path, O_RDONLY, 0);
+  EXPECT(file && shoal_pread(file, found, sizeof found - 1, 0) >= 0 && shoal_close(file) == 0);
+  return !strcmp(found, text);
+}
+
+static int count_removed(void* count, const struct shoal_trash_entry* entry) {
+  EXPECT(!strcmp(entry->path, "a") && entry->stat.size == 3 && entry->removed_by == geteuid());
+  EXPECT(entry->expires_ns - entry->removed_ns == 3600000000000 && !entry->replaced && !entry->directory_removed);
+  ++*(int*)count;
+  return 0;
+}
+
+static void trash(shoal_fs* fs) {
+  const struct shoal_undelete_options elsewhere = {.to = "/trash/b"}, unknown = {.reserved = {1}};
+  struct shoal_undeleted done;
+  int count = 0;
+  EXPECT(shoal_mkdir(fs, "/trash", 0755) == 0 && shoal_set_trash(fs, "/trash", 1, 3600) == 0);
+  FAILS(shoal_set_trash(fs, "/trash", 1, -2), EINVAL);
+  put(fs, "/trash/a", "abc");
+  EXPECT(shoal_unlink(fs, "/trash/a") == 0 && shoal_undelete(fs, "/trash/a", NULL, NULL) == 0);
+  EXPECT(shoal_unlink(fs, "/trash/a") == 0 && shoal_list_trash(fs, "/trash", count_removed, &count) == 0 && count == 1);
+  FAILS(shoal_list_trash(fs, "/trash", NULL, NULL), EINVAL);
+  struct shoal_trash* setting = shoal_get_trash(fs, "/trash");
+  EXPECT(setting && setting->on && !strcmp(setting->directory, "/trash") && setting->keep_seconds == 3600);
+  shoal_free(setting);
+  FAILS(shoal_undelete(fs, "/trash/a", &unknown, &done), EINVAL);
+  EXPECT(shoal_undelete(fs, "/trash/a", &elsewhere, &done) == 0 && done.names == 1 && done.bytes == 3);
+  EXPECT(has(fs, "/trash/b", "abc") && shoal_unlink(fs, "/trash/b") == 0 && shoal_empty_trash(fs, "/trash") == 1);
+  EXPECT(shoal_set_trash(fs, "/trash", 0, -1) == 0 && shoal_rmdir(fs, "/trash") == 0);
+}
+
+static void quotas(shoal_fs* fs) {
+  struct shoal_statfs space;
+  EXPECT(shoal_mkdir(fs, "/quota", 0755) == 0 && shoal_set_quota(fs, "/quota", 4096, SHOAL_UNLIMITED) == 0);
+  EXPECT(shoal_set_quota(fs, "/quota", SHOAL_UNCHANGED, 1) == 0);
+  put(fs, "/quota/a", "abc");
+  FAILS(shoal_mkdir(fs, "/quota/d", 0755), EDQUOT);
+  struct shoal_quota* quota = shoal_get_quota(fs, "/quota/a");
+  EXPECT(quota && !strcmp(quota->directory, "/quota") && quota->max_bytes == 4096 && quota->max_files == 1);
+  EXPECT(quota->bytes == 3 && quota->files == 1 && quota->directories == 0);
+  shoal_free(quota);
+  EXPECT(shoal_statfs_at(fs, "/quota", &space) == 0 && space.capacity_bytes == 4096);
+  EXPECT(shoal_remove_quota(fs, "/quota") == 0);
+  FAILS(shoal_get_quota(fs, "/quota"), ENODATA);
+  EXPECT(shoal_remove_tree(fs, "/quota") == 0);
+}
+
+static int stop_at_change(void* count, const struct shoal_change* change) {
+  EXPECT(!strcmp(change->path, "a") && change->kind == SHOAL_MODIFIED && S_ISREG(change->type));
+  return ++*(int*)count;
+}
+
+static int delete_snapshot(void* fs, const struct shoal_snapshot* snapshot) {
+  return shoal_delete_snapshot(fs, "/past", snapshot->name);
+}
+
+static void snapshots(shoal_fs* fs) {
+  int count = 0;
+  EXPECT(shoal_mkdir(fs, "/past", 0755) == 0);
+  put(fs, "/past/a", "old");
+  struct shoal_snapshot* made = shoal_create_snapshot(fs, "/past", NULL);
+  EXPECT(made && shoal_rename_snapshot(fs, "/past", made->name, "first") == 0);
+  FAILS(shoal_create_snapshot(fs, "/past", "first"), EEXIST);
+  put(fs, "/past/a", "new");
+  EXPECT(shoal_diff_snapshots(fs, "/past", "first", NULL, stop_at_change, &count) == 0 && count == 1);
+  FAILS(shoal_restore(fs, "/past", "first", SHOAL_DRY_RUN, stop_at_change, &count), ECANCELED);
+  FAILS(shoal_restore(fs, "/past", "first", 2, NULL, NULL), EINVAL);
+  struct shoal_reverted* undone = shoal_undo(fs, "/past", geteuid(), made->created_ns, 0, NULL, NULL);
+  EXPECT(undone && !strcmp(undone->snapshot, "first") && undone->changes == 1 && has(fs, "/past/a", "old"));
+  shoal_free(shoal_restore(fs, "/past/a", undone->backup, 0, NULL, NULL));
+  EXPECT(has(fs, "/past/a", "new"));
+  shoal_free(undone);
+  shoal_free(made);
+  shoal_free(NULL);
+  EXPECT(shoal_clone(fs, "/past/.snapshots/first/a", "/past/b") == 0 && has(fs, "/past/b", "old"));
+  EXPECT(shoal_list_snapshots(fs, "/past", delete_snapshot, fs) == 0 && shoal_remove_tree(fs, "/past") == 0);
+}
+
+static void schedules_and_mirrors(shoal_fs* fs) {
+  const struct shoal_schedule hourly = {.every_seconds = 3600, .keep_seconds = 86400}, never = {0};
+  struct shoal_schedule found;
+  EXPECT(shoal_mkdir(fs, "/site", 0755) == 0 && shoal_set_snapshot_schedule(fs, "/site", &hourly) == 0);
+  EXPECT(shoal_get_snapshot_schedule(fs, "/site", &found) == 0 && !memcmp(&found, &hourly, sizeof found));
+  EXPECT(shoal_set_snapshot_schedule(fs, "/site", &never) == 0);
+  put(fs, "/site/a", "abc");
+  FAILS(shoal_mirror(fs, "/site", NULL, "/mirror"), EINVAL);
+  struct shoal_mirrored* done = shoal_mirror(fs, "/site", fs, "/mirror");
+  EXPECT(done && *done->snapshot && done->bytes == 3 && has(fs, "/mirror/a", "abc"));
+  shoal_free(done);
+}
+
 /* A child that uses what is its parent's gets errors; with a connection of its own it works. */
 static void forks(shoal_fs* fs, const char* config) {
   int status;
@@ -226,6 +324,10 @@ int main(int argc, char** argv) {
   names(fs);
   ranges(fs);
   beyond(fs);
+  trash(fs);
+  quotas(fs);
+  snapshots(fs);
+  schedules_and_mirrors(fs);
   forks(fs, argv[1]);
   EXPECT(shoal_remove(fs, "/c/file") == 0 && shoal_remove(fs, "/c/link") == 0 && shoal_remove(fs, "/c/renamed") == 0);
   EXPECT(shoal_remove(fs, "/c") == 0);

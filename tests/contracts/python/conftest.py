@@ -27,4 +27,6 @@ def top(files: shoal.FileSystem) -> Iterator[str]:
     path = f"/test-{os.urandom(6).hex()}"
     files.mkdir(path)
     yield path
+    for snapshot in files.list_snapshots(path):
+        files.delete_snapshot(path, snapshot.name)
     files.rmtree(path)

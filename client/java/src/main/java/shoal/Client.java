@@ -4,7 +4,10 @@ import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.AccessDeniedException;
 import java.nio.file.ClosedFileSystemException;
+import java.nio.file.FileSystemLoopException;
 import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
+import java.nio.file.NotDirectoryException;
 import java.nio.file.OpenOption;
 import java.nio.file.Path;
 import java.nio.file.ProviderMismatchException;
@@ -13,11 +16,12 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 
 /**
- * A client of one cluster, with all that its servers can do. Programs that need files and nothing else use
+ * A client of one cluster, with what java.nio.file has no calls for. Programs that need files and nothing else use
  * {@link java.nio.file.Files}, and {@link #of} for the rest. Any thread may use it.
  *
  * <p>Paths begin at the cluster's root. Links are followed but by {@link #remove}, {@link #rename}, {@link #link} and
@@ -294,6 +298,52 @@ public final class Client implements AutoCloseable {
         return Names.decode(use(fs -> Native.readlink(fs, name)));
     }
 
+    // ---- quotas and snapshots: changing them needs the cluster's key, and is for the directory's owner or root ----
+
+    /** Limits what is below a directory. A limit may be {@link Quota#UNLIMITED} or {@link Quota#UNCHANGED}. */
+    public void setQuota(String directory, long maxBytes, long maxFiles) throws IOException {
+        if (Math.min(maxBytes, maxFiles) < Quota.UNCHANGED) {
+            throw new IllegalArgumentException("the limit " + Math.min(maxBytes, maxFiles) + " is negative");
+        }
+        byte[] name = Names.encode(directory);
+        run(fs -> Native.setQuota(fs, name, maxBytes, maxFiles));
+    }
+
+    /** Fine if it has none. */
+    public void removeQuota(String directory) throws IOException {
+        byte[] name = Names.encode(directory);
+        run(fs -> Native.removeQuota(fs, name));
+    }
+
+    /** The nearest quota over a path. */
+    public Optional<Quota> getQuota(String path) throws IOException {
+        byte[] name = Names.encode(path);
+        long[] numbers = new long[6];
+        byte[] directory = use(fs -> Native.getQuota(fs, name, numbers));
+        return Optional.ofNullable(directory).map(found -> new Quota(Names.decode(found), numbers[0], numbers[1], numbers[2],
+                numbers[3], numbers[4], numbers[5]));
+    }
+
+    /** The directory as it is now becomes readable as .snapshots/NAME in it. Gives the name; for null, one made of the time. */
+    public String createSnapshot(String directory, String snapshot) throws IOException {
+        byte[] name = Names.encode(directory);
+        byte[] wanted = Names.encode(snapshot == null ? "" : snapshot);
+        return Names.decode(use(fs -> Native.createSnapshot(fs, name, wanted)));
+    }
+
+    public void deleteSnapshot(String directory, String snapshot) throws IOException {
+        byte[] name = Names.encode(directory);
+        byte[] wanted = Names.encode(snapshot);
+        run(fs -> Native.deleteSnapshot(fs, name, wanted));
+    }
+
+    public void renameSnapshot(String directory, String from, String to) throws IOException {
+        byte[] name = Names.encode(directory);
+        byte[] old = Names.encode(from);
+        byte[] wanted = Names.encode(to);
+        run(fs -> Native.renameSnapshot(fs, name, old, wanted));
+    }
+
     // ---- the whole ----
 
     /** Space as a writer has it, at the number of copies that new files get. */
@@ -303,6 +353,22 @@ public final class Client implements AutoCloseable {
         long[] numbers = new long[4];
         run(fs -> Native.statfs(fs, numbers));
         return new Space(numbers[0], numbers[1], numbers[2], (int) numbers[3]);
+    }
+
+    /** As far as the quotas over a path allow. If it can't be reached, the nearest directory above it counts. */
+    public Space space(String path) throws IOException {
+        long[] numbers = new long[4];
+        for (String rest = path;; rest = rest.substring(0, Math.max(rest.lastIndexOf('/'), 0))) {
+            byte[] name = Names.encode(rest);
+            try {
+                run(fs -> Native.statfsAt(fs, name, numbers));
+                return new Space(numbers[0], numbers[1], numbers[2], (int) numbers[3]);
+            } catch (NoSuchFileException | NotDirectoryException | FileSystemLoopException | AccessDeniedException error) {
+                if (rest.isEmpty()) {
+                    throw error;
+                }
+            }
+        }
     }
 
     /** All that was written here, and all that the cluster has acknowledged to anyone, survives a power cut. */

@@ -10,15 +10,17 @@ import java.nio.file.attribute.PosixFileAttributeView;
 import java.nio.file.attribute.UserDefinedFileAttributeView;
 import java.util.Set;
 
-/** The space of a cluster, at the number of copies that new files get. */
+/** The space of a cluster, at the number of copies that new files get, as far as the quotas over a path allow. */
 final class ClusterFileStore extends FileStore {
     private static final Set<Class<?>> VIEWS = Set.of(BasicFileAttributeView.class, FileOwnerAttributeView.class,
             PosixFileAttributeView.class, UserDefinedFileAttributeView.class);
 
     private final Client client;
+    private final String path;
 
-    ClusterFileStore(Client client) {
+    ClusterFileStore(Client client, String path) {
         this.client = client;
+        this.path = path;
     }
 
     @Override
@@ -38,17 +40,17 @@ final class ClusterFileStore extends FileStore {
 
     @Override
     public long getTotalSpace() throws IOException {
-        return client.space().capacity();
+        return client.space(path).capacity();
     }
 
     @Override
     public long getUsableSpace() throws IOException {
-        return client.space().free();
+        return client.space(path).free();
     }
 
     @Override
     public long getUnallocatedSpace() throws IOException {
-        return client.space().free();
+        return client.space(path).free();
     }
 
     @Override

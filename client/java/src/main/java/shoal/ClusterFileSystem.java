@@ -68,7 +68,7 @@ final class ClusterFileSystem extends FileSystem {
 
     @Override
     public Iterable<FileStore> getFileStores() {
-        return List.of(new ClusterFileStore(client));
+        return List.of(new ClusterFileStore(client, "/"));
     }
 
     @Override

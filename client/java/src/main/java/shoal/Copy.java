@@ -3,6 +3,7 @@ package shoal;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.AccessDeniedException;
+import java.nio.file.AtomicMoveNotSupportedException;
 import java.nio.file.CopyOption;
 import java.nio.file.DirectoryNotEmptyException;
 import java.nio.file.FileAlreadyExistsException;
@@ -153,8 +154,23 @@ final class Copy {
         client.setTimes(target, file.lastAccessTime(), file.lastModifiedTime());
     }
 
-    /** Within a file system. Atomic, unless a directory is to replace something else, or the other way round. */
-    static void rename(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {
+    /** Within a file system. To a directory, another quota is as another device is to the default provider. */
+    static void moveWithin(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {
+        try {
+            rename(source, target, options);
+        } catch (ShoalException error) {
+            if (error.errno() != Errors.EXDEV) {
+                throw error;
+            }
+            if (options.contains(StandardCopyOption.ATOMIC_MOVE)) {
+                throw new AtomicMoveNotSupportedException(source.toString(), target.toString(), error.getReason());
+            }
+            moveToAnother(source, target, options);
+        }
+    }
+
+    /** Atomic, unless a directory is to replace something else, or the other way round. */
+    private static void rename(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {
         Client client = source.getFileSystem().client();
         String from = source.absolute();
         String to = target.absolute();
@@ -179,8 +195,24 @@ final class Copy {
             if (!kinds || there == null || there.isDirectory() == moved.isDirectory()) {
                 throw error;
             }
+            if (moved.isDirectory() && quotaAbove(source) != quotaAbove(target)) { // the servers check that last
+                throw new ShoalException(from, to, "they are not under the same quota", Errors.EXDEV);
+            }
             client.remove(to);
             client.rename(from, to, false);
+        }
+    }
+
+    /** The inode of the nearest directory with a quota; 0: there is none. */
+    private static long quotaAbove(ClusterPath path) throws IOException {
+        String directory = path.absolute().substring(0, path.absolute().lastIndexOf('/') + 1);
+        try {
+            return path.getFileSystem().client().getQuota(directory).map(Quota::inode).orElse(0L);
+        } catch (ShoalException error) {
+            if (error.errno() == Errors.EOPNOTSUPP) { // the servers are older than quotas
+                return 0;
+            }
+            throw error;
         }
     }
 

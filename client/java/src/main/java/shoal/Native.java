@@ -70,8 +70,17 @@ final class Native {
     static native int readdir(long directory, byte[][] names, long[] stats) throws IOException;
     static native void closedir(long directory) throws IOException;
 
+    static native void setQuota(long fs, byte[] path, long bytes, long files) throws IOException;
+    static native void removeQuota(long fs, byte[] path) throws IOException;
+    /** Gives the directory, and stores the numbers of a {@link Quota}; null: there is none. */
+    static native byte[] getQuota(long fs, byte[] path, long[] into) throws IOException;
+    static native byte[] createSnapshot(long fs, byte[] path, byte[] name) throws IOException;
+    static native void deleteSnapshot(long fs, byte[] path, byte[] name) throws IOException;
+    static native void renameSnapshot(long fs, byte[] path, byte[] from, byte[] to) throws IOException;
+
     /** Capacity, free bytes, files, copies. */
     static native void statfs(long fs, long[] into) throws IOException;
+    static native void statfsAt(long fs, byte[] path, long[] into) throws IOException;
     static native void sync(long fs) throws IOException;
 
     /** Of this machine's users and groups; null and -1: there is none. */

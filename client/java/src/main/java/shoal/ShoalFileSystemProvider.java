@@ -166,7 +166,7 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
     public void move(Path source, Path target, CopyOption... options) throws IOException {
         Set<CopyOption> all = known(options, StandardCopyOption.ATOMIC_MOVE);
         if (ours(source).getFileSystem() == ours(target).getFileSystem()) {
-            Copy.rename(ours(source), ours(target), all);
+            Copy.moveWithin(ours(source), ours(target), all);
         } else if (all.contains(StandardCopyOption.ATOMIC_MOVE)) {
             throw new AtomicMoveNotSupportedException(source.toString(), target.toString(), "they are in two file systems");
         } else {
@@ -245,7 +245,7 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
     @Override
     public FileStore getFileStore(Path path) throws IOException {
         client(path).attributes(name(path), true); // it must exist
-        return new ClusterFileStore(client(path));
+        return new ClusterFileStore(client(path), name(path));
     }
 
     @Override

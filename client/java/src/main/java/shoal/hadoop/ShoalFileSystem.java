@@ -21,11 +21,13 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.NoSuchElementException;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.BlockLocation;
 import org.apache.hadoop.fs.CommonPathCapabilities;
+import org.apache.hadoop.fs.ContentSummary;
 import org.apache.hadoop.fs.CreateFlag;
 import org.apache.hadoop.fs.FSDataInputStream;
 import org.apache.hadoop.fs.FSDataOutputStream;
@@ -34,6 +36,7 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.FsStatus;
 import org.apache.hadoop.fs.Options;
 import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.PathIsNotDirectoryException;
 import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
 import org.apache.hadoop.fs.RemoteIterator;
 import org.apache.hadoop.fs.XAttrSetFlag;
@@ -50,6 +53,7 @@ import shoal.Client;
 import shoal.Directory;
 import shoal.Location;
 import shoal.OpenFile;
+import shoal.Quota;
 import shoal.ShoalException;
 import shoal.Users;
 
@@ -242,7 +246,8 @@ public class ShoalFileSystem extends FileSystem {
 
     /**
      * Atomic. Into a directory if `target` is one. False, and nothing has changed: there is no `source`, a file is in the
-     * way, or the directory of `target` does not exist.
+     * way, or the directory of `target` does not exist. A directory can't leave or enter a quota: that throws, since a copy
+     * would not be atomic.
      */
     @Override
     public boolean rename(Path source, Path target) throws IOException {
@@ -545,7 +550,8 @@ public class ShoalFileSystem extends FileSystem {
 
     @Override
     public FsStatus getStatus(Path path) throws IOException {
-        Client.Space space = Translated.found("/", client::space);
+        String name = path == null ? "/" : name(path);
+        Client.Space space = Translated.found(name, () -> client.space(name));
         return new FsStatus(space.capacity(), space.capacity() - space.free(), space.free());
     }
 
@@ -659,11 +665,70 @@ public class ShoalFileSystem extends FileSystem {
         return Translated.found(name, () -> Acls.status(client, name));
     }
 
+    // ---- quotas and snapshots ----
+
+    /** The name of a directory whose quota or snapshots are about to change. */
+    private String directory(Path path) throws IOException {
+        if (!getFileStatus(path).isDirectory()) {
+            throw new PathIsNotDirectoryException(name(path));
+        }
+        statistics.incrementWriteOps(1);
+        return name(path);
+    }
+
+    /** As in HDFS, but `bytes` limits the lengths of the files, without their copies. */
+    @Override
+    public void setQuota(Path path, long names, long bytes) throws IOException {
+        String name = directory(path);
+        Translated.found(name, () -> Quotas.set(client, name, names, bytes));
+    }
+
+    /** A directory with a quota is not walked. getQuotaUsage comes here, too. */
+    @Override
+    public ContentSummary getContentSummary(Path path) throws IOException {
+        String name = name(path);
+        statistics.incrementReadOps(1);
+        Optional<Quota> quota = Translated.found(name, () -> Quotas.counted(client, name));
+        return quota.isPresent() ? Quotas.summary(quota.get()) : Quotas.count(this, path);
+    }
+
+    private static String snapshotPath(String directory, String snapshot) {
+        return (directory.equals("/") ? "" : directory) + "/.snapshots/" + snapshot;
+    }
+
+    /** Gives the qualified path at which it can be read. For null or "", a name is made of the time. */
+    @Override
+    public Path createSnapshot(Path path, String snapshot) throws IOException {
+        String name = directory(path);
+        String made = Translated.made(snapshot == null ? name : snapshotPath(name, snapshot),
+                () -> client.createSnapshot(name, snapshot));
+        return makeQualified(new Path(null, null, snapshotPath(name, made)));
+    }
+
+    @Override
+    public void renameSnapshot(Path path, String from, String to) throws IOException {
+        String name = directory(path);
+        Translated.found(snapshotPath(name, from), () -> {
+            try {
+                client.renameSnapshot(name, from, to);
+            } catch (FileAlreadyExistsException error) {
+                throw new org.apache.hadoop.fs.FileAlreadyExistsException(snapshotPath(name, to) + " already exists");
+            }
+        });
+    }
+
+    @Override
+    public void deleteSnapshot(Path path, String snapshot) throws IOException {
+        String name = directory(path);
+        Translated.found(snapshotPath(name, snapshot), () -> client.deleteSnapshot(name, snapshot));
+    }
+
     @Override
     public boolean hasPathCapability(Path path, String capability) throws IOException {
         return switch (capability.toLowerCase(java.util.Locale.ROOT)) {
             case CommonPathCapabilities.FS_ACLS, CommonPathCapabilities.FS_APPEND, CommonPathCapabilities.FS_PERMISSIONS,
-                    CommonPathCapabilities.FS_SYMLINKS, CommonPathCapabilities.FS_TRUNCATE, CommonPathCapabilities.FS_XATTRS -> true;
+                    CommonPathCapabilities.FS_SYMLINKS, CommonPathCapabilities.FS_TRUNCATE, CommonPathCapabilities.FS_XATTRS,
+                    CommonPathCapabilities.FS_SNAPSHOTS -> true;
             default -> super.hasPathCapability(path, capability);
         };
     }

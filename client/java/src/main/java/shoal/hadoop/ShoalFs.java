@@ -48,6 +48,21 @@ public class ShoalFs extends DelegateToFileSystem {
     }
 
     @Override
+    public Path createSnapshot(Path path, String snapshot) throws IOException {
+        return fs.createSnapshot(path, snapshot);
+    }
+
+    @Override
+    public void renameSnapshot(Path path, String from, String to) throws IOException {
+        fs.renameSnapshot(path, from, to);
+    }
+
+    @Override
+    public void deleteSnapshot(Path path, String snapshot) throws IOException {
+        fs.deleteSnapshot(path, snapshot);
+    }
+
+    @Override
     public void access(Path path, FsAction mode) throws IOException {
         fs.access(path, mode);
     }

@@ -53,8 +53,8 @@ final class ShoalOutput extends OutputStream implements Syncable, StreamCapabili
         try {
             step.run();
         } catch (IOException error) {
-            failure = error;
-            throw error;
+            failure = Translated.ofQuota(error);
+            throw failure;
         }
     }
 
@@ -137,7 +137,15 @@ final class ShoalOutput extends OutputStream implements Syncable, StreamCapabili
             open.remove(this);
             closed = true;
             buffer = null;
+            closeFile();
+        }
+    }
+
+    private void closeFile() throws IOException {
+        try {
             file.close();
+        } catch (IOException error) {
+            throw Translated.ofQuota(error);
         }
     }
 }

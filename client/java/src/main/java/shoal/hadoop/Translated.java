@@ -8,14 +8,18 @@ import java.nio.file.DirectoryNotEmptyException;
 import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.NotDirectoryException;
+import org.apache.hadoop.fs.ClusterStorageCapacityExceededException;
 import org.apache.hadoop.fs.ParentNotDirectoryException;
+import org.apache.hadoop.fs.PathIOException;
 import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
 import org.apache.hadoop.security.AccessControlException;
 import shoal.ShoalException;
 
 /** Runs calls, and throws the exceptions that Hadoop's programs expect where java.nio.file has others. */
 final class Translated {
+    private static final int EXDEV = 18;
     private static final int EISDIR = 21;
+    private static final int EDQUOT = 122;
 
     private Translated() {}
 
@@ -34,7 +38,7 @@ final class Translated {
         } catch (NotDirectoryException error) {
             throw with(error, new FileNotFoundException(path + ": a file is in the way"));
         } catch (ShoalException error) {
-            throw error.errno() == EISDIR ? with(error, new FileNotFoundException(path + " is a directory")) : error;
+            throw error.errno() == EISDIR ? with(error, new FileNotFoundException(path + " is a directory")) : ofQuota(error);
         } catch (IOException | ClosedFileSystemException error) {
             throw translate(path, error);
         }
@@ -46,7 +50,8 @@ final class Translated {
             return call.get();
         } catch (ShoalException error) {
             throw error.errno() == EISDIR
-                    ? with(error, new org.apache.hadoop.fs.FileAlreadyExistsException(path + " is a directory")) : error;
+                    ? with(error, new org.apache.hadoop.fs.FileAlreadyExistsException(path + " is a directory"))
+                    : ofQuota(error);
         } catch (IOException | ClosedFileSystemException error) {
             throw translate(path, error);
         }
@@ -64,6 +69,20 @@ final class Translated {
             action.run();
             return null;
         });
+    }
+
+    /** What a quota refuses; other errors stay as they are. */
+    static IOException ofQuota(IOException error) {
+        if (!(error instanceof ShoalException refused)) {
+            return error;
+        }
+        return switch (refused.errno()) {
+            // The superclass of HDFS's QuotaExceededException, which hadoop-common lacks.
+            case EDQUOT -> new ClusterStorageCapacityExceededException(error.getMessage(), error);
+            case EXDEV -> new PathIOException(refused.getFile(), "can't be renamed to " + refused.getOtherFile()
+                    + ", which is not under the same quota; copy it and delete it instead");
+            default -> error;
+        };
     }
 
     private static IOException translate(String path, Exception error) {

@@ -1,0 +1,183 @@
+"""The part of FileSystem for trash, quotas, clones and snapshots."""
+from __future__ import annotations
+
+import abc
+import ctypes
+import enum
+import errno
+import operator
+from datetime import datetime, timedelta, timezone
+from typing import Callable, Optional, Union
+
+from shoal import _library, _values
+from shoal._library import Handle, StrPath, encoded, lib, named, signed
+from shoal._results import calling, taken
+from shoal._values import Change, Mirrored, Quota, Reverted, Schedule, Snapshot, Trash, TrashEntry, Undeleted
+
+Duration = Union[timedelta, float]  # a number is seconds
+Time = Union[datetime, float]  # a number is as from time.time(); a naive datetime is local time
+
+
+class _Limit(enum.Enum):
+    UNCHANGED = _library.UNCHANGED
+
+
+def _to_limit(limit: Union[int, None, _Limit]) -> int:
+    if isinstance(limit, _Limit):
+        return limit.value
+    if limit is None:
+        return _library.UNLIMITED
+    if signed(limit) < 0:
+        raise ValueError(f"the limit {limit} is negative: None means unlimited")
+    return signed(limit)
+
+
+def _to_seconds(duration: Duration) -> int:
+    seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    if seconds < 1 or seconds != int(seconds):
+        raise ValueError(f"{duration!r} is not a positive whole number of seconds")
+    return signed(int(seconds))
+
+
+def _to_ns(time: Time) -> int:
+    """The nearest time that the library takes. Never 0, which it reads as "not given"."""
+    when = time.astimezone(timezone.utc) if isinstance(time, datetime) else datetime.fromtimestamp(time, timezone.utc)
+    return max(1, min((when - _values.EPOCH) // timedelta(microseconds=1) * 1000, (1 << 63) - 1))
+
+
+def _to_name(name: Optional[str]) -> Optional[bytes]:
+    return None if name is None else encoded(name)
+
+
+class Areas:
+    """Changing a directory's settings or snapshots needs the cluster's key, and is for its owner or the superuser."""
+
+    @abc.abstractmethod
+    def connection(self) -> Handle: ...
+
+    # ---- trash ----
+
+    def set_trash(self, directory: StrPath, on: bool = True, *, keep: Optional[Duration] = None) -> None:
+        """Whether names that are removed below a directory are kept. Without `keep`: as before, at first seven days."""
+        lib.set_trash(self.connection(), named(directory), bool(operator.index(on)),
+                      -1 if keep is None else _to_seconds(keep))
+
+    def get_trash(self, path: StrPath) -> Trash:
+        return taken(lib.get_trash(self.connection(), named(path)), _library.Trash, _values.to_trash)
+
+    def list_trash(self, directory: StrPath) -> list[TrashEntry]:
+        entries: list[TrashEntry] = []
+        with calling(entries.append, _library.TrashEntry, _values.to_trash_entry) as each:
+            lib.list_trash(self.connection(), named(directory), *each)
+        return entries
+
+    def empty_trash(self, directory: StrPath) -> int:
+        """Deletes for good what was removed below a directory. Returns how many names."""
+        return int(lib.empty_trash(self.connection(), named(directory)))
+
+    def undelete(self, path: StrPath, *, to: Optional[StrPath] = None, since: Optional[Time] = None,
+                 before: Optional[Time] = None) -> Undeleted:
+        """Brings back what was last removed at this path, or below it if it is a directory. Nothing is replaced.
+
+        Without `since`, that is the last run of removals with no pause of five seconds.
+        """
+        times = [0 if time is None else _to_ns(time) for time in (since, before)]
+        options, done = _library.UndeleteOptions(None if to is None else named(to), *times), _library.Undeleted()
+        lib.undelete(self.connection(), named(path), ctypes.byref(options), ctypes.byref(done))
+        return Undeleted(done.names, done.bytes, done.earlier, done.taken)
+
+    # ---- quotas and clones ----
+
+    def set_quota(self, directory: StrPath, *, max_bytes: Union[int, None, _Limit] = _Limit.UNCHANGED,
+                  max_files: Union[int, None, _Limit] = _Limit.UNCHANGED) -> None:
+        """A limit that is not given stays; None is unlimited. Beyond one, calls raise OSError with errno.EDQUOT."""
+        lib.set_quota(self.connection(), named(directory), _to_limit(max_bytes), _to_limit(max_files))
+
+    def remove_quota(self, directory: StrPath) -> None:
+        lib.remove_quota(self.connection(), named(directory))
+
+    def get_quota(self, path: StrPath) -> Optional[Quota]:
+        """The nearest quota over a path, if there is one."""
+        try:
+            return taken(lib.get_quota(self.connection(), named(path)), _library.Quota, _values.to_quota)
+        except OSError as error:
+            if error.errno != errno.ENODATA:
+                raise
+            return None
+
+    def clone(self, source: StrPath, target: StrPath) -> None:
+        """Copies a file, a link or a tree, sharing the data until either is written. `target` must not exist."""
+        lib.clone(self.connection(), named(source), named(target))
+
+    # ---- snapshots ----
+
+    def create_snapshot(self, directory: StrPath, name: Optional[str] = None) -> Snapshot:
+        """The directory as it is now becomes readable as .snapshots/NAME. The default name is made of the time."""
+        made = lib.create_snapshot(self.connection(), named(directory), _to_name(name))
+        return taken(made, _library.Snapshot, _values.to_snapshot)
+
+    def delete_snapshot(self, directory: StrPath, name: str) -> None:
+        lib.delete_snapshot(self.connection(), named(directory), encoded(name))
+
+    def rename_snapshot(self, directory: StrPath, name: str, new_name: str) -> None:
+        lib.rename_snapshot(self.connection(), named(directory), encoded(name), encoded(new_name))
+
+    def list_snapshots(self, directory: StrPath) -> list[Snapshot]:
+        """Those that contain the directory, the oldest first."""
+        snapshots: list[Snapshot] = []
+        with calling(snapshots.append, _library.Snapshot, _values.to_snapshot) as each:
+            lib.list_snapshots(self.connection(), named(directory), *each)
+        return snapshots
+
+    def set_snapshot_schedule(self, directory: StrPath, *, every: Duration, keep: Duration) -> None:
+        schedule = _library.Schedule(_to_seconds(every), _to_seconds(keep))
+        lib.set_snapshot_schedule(self.connection(), named(directory), ctypes.byref(schedule))
+
+    def remove_snapshot_schedule(self, directory: StrPath) -> None:
+        lib.set_snapshot_schedule(self.connection(), named(directory), ctypes.byref(_library.Schedule()))
+
+    def get_snapshot_schedule(self, directory: StrPath) -> Optional[Schedule]:
+        """The directory's own, if it has one."""
+        found = _library.Schedule()
+        lib.get_snapshot_schedule(self.connection(), named(directory), ctypes.byref(found))
+        if not found.every_seconds:
+            return None
+        return Schedule(timedelta(seconds=found.every_seconds), timedelta(seconds=found.keep_seconds))
+
+    def diff_snapshots(self, directory: StrPath, old: Optional[str], new: Optional[str] = None) -> list[Change]:
+        """What differs below a directory; a directory comes before what is in it. None means the live tree."""
+        changes: list[Change] = []
+        with calling(changes.append, _library.Change, _values.to_change) as each:
+            lib.diff_snapshots(self.connection(), named(directory), _to_name(old), _to_name(new), *each)
+        return changes
+
+    def restore(self, path: StrPath, snapshot: str, *, dry_run: bool = False,
+                on_change: Optional[Callable[[Change], object]] = None) -> Reverted:
+        """Makes a path, which need not exist, what it was in a snapshot: what was added below it is removed.
+
+        `on_change` first hears of each change that will be reverted. If it raises, nothing is changed.
+        """
+        with calling(on_change, _library.Change, _values.to_change) as each:
+            done = lib.restore(self.connection(), named(path), encoded(snapshot), bool(dry_run), *each)
+            return taken(done, _library.Reverted, _values.to_reverted)
+
+    def undo(self, directory: StrPath, uid: int, since: Time, *, dry_run: bool = False,
+             on_change: Optional[Callable[[Change], object]] = None) -> Reverted:
+        """Reverts what one user has changed below a directory since a time, from the last snapshot before that time.
+
+        What others have changed too stays, and is a conflict. `on_change` is as for restore.
+        """
+        uid = operator.index(uid)
+        if not 0 <= uid < 1 << 32:
+            raise OverflowError(f"{uid} is no id of a user")
+        with calling(on_change, _library.Change, _values.to_change) as each:
+            done = lib.undo(self.connection(), named(directory), uid, _to_ns(since), bool(dry_run), *each)
+            return taken(done, _library.Reverted, _values.to_reverted)
+
+    def mirror(self, directory: StrPath, other: Areas, target: StrPath) -> Mirrored:
+        """Makes `target` of another FileSystem equal to a new snapshot of `directory`, and takes a snapshot there.
+
+        It sends what has changed since the last round. At the first, `target` must be empty or missing.
+        """
+        done = lib.mirror(self.connection(), named(directory), other.connection(), named(target))
+        return taken(done, _library.Mirrored, _values.to_mirrored)

@@ -1,0 +1,144 @@
+"""What stat, trash, quotas and snapshots return, and how that is read from the library's structs."""
+from __future__ import annotations
+
+import os
+from datetime import datetime, timedelta, timezone
+from typing import Any, Literal, NamedTuple, Optional
+
+from shoal import _library
+from shoal._file import BUFFER
+
+EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+
+ChangeKind = Literal["added", "removed", "modified", "conflict"]
+_KINDS: dict[int, ChangeKind] = {1: "added", 2: "removed", 3: "modified", 4: "conflict"}
+
+
+class Trash(NamedTuple):
+    """The trash setting that holds for a path, and what is in that trash."""
+    on: bool
+    directory: Optional[str]  # that has the setting, from the root of the cluster
+    keep: timedelta
+    names: int
+    bytes: int
+
+
+class TrashEntry(NamedTuple):
+    """One removed name."""
+    path: str  # relative to the directory that is listed
+    stat: os.stat_result
+    removed: datetime
+    expires: datetime
+    removed_by: int
+    replaced: bool  # by a rename
+    directory_removed: bool  # its directory is in the trash, too
+
+
+class Undeleted(NamedTuple):
+    """What undelete has brought back, and how many names stay in the trash."""
+    names: int
+    bytes: int
+    earlier: int  # they were removed before the others
+    taken: int  # another file has the name
+
+
+class Quota(NamedTuple):
+    """Limits (None: unlimited) and usage, without the directory itself, trash and snapshots."""
+    directory: str  # from the root of the cluster
+    inode: int  # of that
+    max_bytes: Optional[int]
+    max_files: Optional[int]
+    bytes: int  # the sizes of the regular files
+    files: int  # of all types
+    directories: int
+    full_in: Optional[timedelta]  # at the recent rate; None: the usage is not growing
+
+
+class Snapshot(NamedTuple):
+    """A state of a directory, readable as .snapshots/NAME in it."""
+    name: str
+    created: datetime
+    bytes: int  # of data that was replaced or removed before the next snapshot, not counting copies
+    inherited: bool  # it was taken of a directory above
+    scheduled: bool
+
+
+class Schedule(NamedTuple):
+    """How often snapshots are taken, and how long each is kept."""
+    every: timedelta
+    keep: timedelta
+
+
+class Change(NamedTuple):
+    """One difference. A rename is a removal and an addition; what is in such a directory is not listed."""
+    kind: ChangeKind
+    path: str  # relative; "." is the top itself
+    type: int  # stat.S_IFREG, stat.S_IFDIR and so on
+
+
+class Reverted(NamedTuple):
+    """What restore or undo has done, or would do."""
+    snapshot: str  # that was used
+    backup: Optional[str]  # a snapshot taken first: restoring it reverses this. None if nothing was changed
+    changes: int
+    conflicts: int
+
+
+class Mirrored(NamedTuple):
+    """One round of mirror."""
+    snapshot: str  # that both sides have now
+    created: datetime
+    files: int  # made, changed or removed
+    bytes: int  # sent
+
+
+def _to_time(ns: int) -> datetime:
+    return EPOCH + timedelta(microseconds=ns // 1000)
+
+
+def _to_snapshot_time(ns: int) -> datetime:
+    """Rounded up: undo(since=snapshot.created) must not go back to the snapshot before."""
+    return _to_time(ns + 999)
+
+
+def to_stat(stat: _library.Stat) -> os.stat_result:
+    times = {"st_atime": stat.atime_ns, "st_mtime": stat.mtime_ns, "st_ctime": stat.ctime_ns}
+    seconds = [ns // 10**9 for ns in times.values()]
+    more: dict[str, Any] = {"st_blksize": BUFFER, "st_blocks": stat.allocated // 512}
+    for name, ns in times.items():
+        more[name], more[f"{name}_ns"] = ns // 10**9 + ns % 10**9 * 1e-9, ns
+    return os.stat_result((stat.mode, stat.inode, 0, stat.nlink, stat.uid, stat.gid, stat.size, *seconds), more)
+
+
+def to_trash(trash: _library.Trash) -> Trash:
+    return Trash(bool(trash.on), os.fsdecode(trash.directory) or None, timedelta(seconds=trash.keep_seconds),
+                 trash.names, trash.bytes)
+
+
+def to_trash_entry(entry: _library.TrashEntry) -> TrashEntry:
+    return TrashEntry(os.fsdecode(entry.path), to_stat(entry.stat), _to_time(entry.removed_ns),
+                      _to_time(entry.expires_ns), entry.removed_by, bool(entry.replaced), bool(entry.directory_removed))
+
+
+def to_quota(quota: _library.Quota) -> Quota:
+    max_bytes, max_files = (None if most == _library.UNLIMITED else most for most in (quota.max_bytes, quota.max_files))
+    full_in = None if quota.full_in_seconds < 0 else timedelta(seconds=quota.full_in_seconds)
+    return Quota(os.fsdecode(quota.directory), quota.inode, max_bytes, max_files, quota.bytes, quota.files,
+                 quota.directories, full_in)
+
+
+def to_snapshot(snapshot: _library.Snapshot) -> Snapshot:
+    return Snapshot(os.fsdecode(snapshot.name), _to_snapshot_time(snapshot.created_ns), snapshot.bytes,
+                    bool(snapshot.inherited), bool(snapshot.scheduled))
+
+
+def to_change(change: _library.Change) -> Change:
+    return Change(_KINDS[change.kind], os.fsdecode(change.path) or ".", change.type)
+
+
+def to_reverted(done: _library.Reverted) -> Reverted:
+    return Reverted(os.fsdecode(done.snapshot), os.fsdecode(done.backup) or None, done.changes, done.conflicts)
+
+
+def to_mirrored(done: _library.Mirrored) -> Mirrored:
+    return Mirrored(os.fsdecode(done.snapshot), _to_snapshot_time(done.created_ns), done.files, done.bytes)
