@@ -9,7 +9,21 @@
 
 namespace shoal::client {
 namespace {
+
 constexpr Duration kTick = 250ms;
+
+// The live directories above the root are of no further use, so they are not cached.
+Task<Result<Attr>> StepToRoot(Engine& engine, Core& core, InodeId parent, std::string_view name) {
+  const Cred cred;
+  if (name == kSnapshotListName || core.IsVirtual(parent)) co_return co_await engine.Lookup(cred, parent, name);
+  pb::LookupRequest request;
+  request.set_parent(parent.value);
+  request.set_name(name.data(), name.size());
+  CO_TRY_ASSIGN(const pb::AttrResponse found,
+                co_await core.session.Call<pb::AttrResponse>(pb::LOOKUP, request, cred, CallKind::kRead));
+  co_return FromProto(found.attr());
+}
+
 }  // namespace
 
 // ---- the outside ----
@@ -21,7 +35,7 @@ Engine::Engine(EventLoop& loop, ClientOptions options, Metrics& metrics)
 
 Engine::~Engine() = default;
 
-Task<Status> Engine::Start() { return impl_->Start(); }
+Task<Status> Engine::Start() { return impl_->Start(*this); }
 Task<Status> Engine::Stop(Duration timeout) { return impl_->Stop(timeout); }
 void Engine::SetName(std::string name) {
   impl_->core.context.name = std::move(name);
@@ -33,7 +47,9 @@ const std::string& Engine::cluster_uuid() const { return impl_->core.session.clu
 void Engine::UseCaches(Caches* caches) { impl_->leases.UseCaches(caches); }
 void Engine::OnRefused(Renew renew) { impl_->OnRefused(std::move(renew)); }
 uint64_t Engine::LeaseClock() const { return impl_->core.leases.Now(); }
-bool Engine::HeldSince(InodeId inode, uint64_t since) const { return impl_->core.leases.HeldSince(inode, since); }
+bool Engine::HeldSince(InodeId inode, uint64_t since) const {
+  return impl_->core.leases.HeldSince(inode, since) || impl_->core.session.numbers().IsFrozen(inode);
+}
 void Engine::Forgotten(InodeId inode) {
   constexpr size_t kMaxKept = 100'000;  // of some 300 bytes each, and as many where their chunks are
   LeaseBook& leases = impl_->core.leases;
@@ -62,13 +78,13 @@ EngineImpl::EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics)
   core.servers.unreached.OnNew([this] { core.session.KeepAliveSoon(); });
 }
 
-Task<Status> EngineImpl::Start() {
+Task<Status> EngineImpl::Start(Engine& engine) {
   const SteadyTime began = Core::Now();
   const Status started = co_await core.session.Start();
   core.session.waits().Note(pb::HELLO, "", began);
   CO_TRY(started);
   if (core.options.open_session) {
-    CO_TRY(co_await FindRoot());
+    CO_TRY(co_await FindRoot(engine));
     ArmTick();
   }
   co_return Status{};
@@ -93,6 +109,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   tick_.reset();
   core.stopping = true;
   pause.Stop();
+  locks.Stop();
   core.room.WakeAll();
   for (auto& [inode, state] : core.states) state->progress.WakeAll();
   co_await core.session.Stop();
@@ -108,19 +125,14 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   co_return Status{};
 }
 
-Task<Status> EngineImpl::FindRoot() {
-  Cred cred;
+Task<Status> EngineImpl::FindRoot(Engine& engine) {
   std::string_view rest = core.options.subdir;
   while (!rest.empty()) {
     size_t slash = rest.find('/');
     std::string_view name = rest.substr(0, slash);
     rest = slash == std::string_view::npos ? std::string_view() : rest.substr(slash + 1);
     if (name.empty()) continue;
-    pb::LookupRequest request;
-    request.set_parent(root_.value);
-    request.set_name(name.data(), name.size());
-    Result<pb::AttrResponse> found =
-        co_await core.session.Call<pb::AttrResponse>(pb::LOOKUP, request, cred, CallKind::kRead);
+    const Result<Attr> found = co_await StepToRoot(engine, core, root_, name);
     if (!found) {
       const Error& why = found.error();
       std::string what = "the directory " + core.options.subdir + " of the file system: ";
@@ -129,8 +141,8 @@ Task<Status> EngineImpl::FindRoot() {
                                                : why.message;
       co_return Fail(why.code, std::move(what));
     }
-    root_ = InodeId(found->attr().inode());
-    if (!S_ISDIR(found->attr().mode())) {
+    root_ = found->inode;
+    if (!S_ISDIR(found->mode)) {
       co_return Fail(ErrorCode::kNotDirectory, "'" + std::string(name) + "' in " + core.options.subdir +
                                                    " of the file system is not a directory");
     }
@@ -144,6 +156,7 @@ void EngineImpl::ArmTick() {
     opens.ReportAllLate();
     locks.Tick();
     small_files.Tick();
+    core.snapshot_leases.Expire(Core::Now());
     // The metaserver may have ended the session, and others may have changed what is cached here.
     if (core.session.Silent() && !core.leases.held().empty()) core.session.LoseLeases(false);
     sync_all.SyncIfMany();

@@ -136,6 +136,7 @@ class Engine {
 
   // ---- names ----
   // `to_read`: a file will be opened and read, which then needs no more calls.
+  // What it says of kSnapshotListName must not be cached.
   Task<Result<Attr>> Lookup(const Cred& cred, InodeId parent, std::string_view name, bool to_read = false);
   // `umask` does not count where the parent has a default ACL. With O_TMPFILE the file gets no name (`name` is not
   // looked at).
@@ -218,6 +219,9 @@ class Engine {
   // than `length` at the end of `from`.
   Task<Result<uint64_t>> CopyRange(Handle& from, uint64_t from_offset, Handle& to, uint64_t to_offset, uint64_t length);
 
+  // A checksum for each block of one chunk, as far as the file goes, of what the chunkservers have; 0: a hole. Equal
+  // content gives equal checksums in every cluster. Nobody may write the file meanwhile.
+  Task<Result<std::vector<uint64_t>>> Checksums(Handle& handle, uint64_t index);
   // Where up to 64 chunks of a file are, from that index on, after what was written here has got there.
   Task<Result<pb::GetExtentsResponse>> GetExtents(const Cred& cred, InodeId inode, uint64_t first_index,
                                                   uint32_t count);
@@ -242,6 +246,9 @@ class Engine {
   Task<Result<uint64_t>> CloneRange(Handle& from, uint64_t from_offset, Handle& to, uint64_t to_offset, uint64_t length,
                                     bool optional = false);
   // What is below `.snapshots/NAME` has inode numbers of its own, with which all operations work that only read.
+  // Others fail with kReadOnly, and all with kStale some seconds after the snapshot was deleted. Locks there hold only
+  // within this client. A directory has another number for each `.snapshots` that leads to it; with NumberOf's, don't
+  // ask for ".." of the snapshot's top.
   InodeId NumberOf(SnapshotInode origin);
   SnapshotInode OriginOf(InodeId inode) const;
 
@@ -288,6 +295,7 @@ class Engine {
   static constexpr Duration kSlowCall = 1s;
 
  private:
+  Task<Result<Attr>> LookUpEntry(const Cred& cred, InodeId parent, std::string_view name, bool to_read);
   Task<Result<Payload>> ReadUnderLease(Handle& handle, uint64_t offset, size_t length);
   std::unique_ptr<EngineImpl> impl_;
 };

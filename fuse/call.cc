@@ -101,6 +101,7 @@ NameLease::NameLease(MountFs& fs, InodeId parent) : fs_(fs), parent_(parent), si
 bool NameLease::Holds() const { return !fs_.nodes().Several(parent_) && fs_.engine().HeldSince(parent_, since_); }
 
 bool NameLease::MayBeCached(const std::string& name, uint32_t thread) const {
+  if (name == client::kSnapshotListName) return false;  // it comes and goes without a recall
   if (thread == 0 || !Holds() || !fs_.caches().MayCache(parent_, name)) return false;
   fs_.caches().Answered(thread, parent_);
   return true;

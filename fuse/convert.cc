@@ -107,6 +107,8 @@ struct statvfs ToStatVfs(const client::FsStat& stat) {
   st.f_bsize = st.f_frsize = kStatFsBlock;
   st.f_blocks = stat.capacity_bytes / kStatFsBlock;
   st.f_bfree = st.f_bavail = stat.free_bytes / kStatFsBlock;
+  if (stat.used_bytes)
+    st.f_bfree = (stat.capacity_bytes - std::min(*stat.used_bytes, stat.capacity_bytes)) / kStatFsBlock;
   st.f_files = stat.inodes;
   st.f_ffree = st.f_favail = stat.free_inodes;
   st.f_namemax = kMaxName;

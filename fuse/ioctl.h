@@ -23,7 +23,11 @@ struct MountInfo {
   char subdir[2048];    // directory of the file system that is mounted ("": its root)
   char key_file[2048];  // of the cluster key
   char config[2048];    // the mount's client configuration, or ""
-  char reserved[1024];
+  // Below `.snapshots`, `inode` has a meaning only in this mount. These are a client::SnapshotInode; older mounts
+  // leave both 0.
+  uint64_t snapshot;
+  uint64_t origin_inode;
+  char reserved[1008];
 };
 
 inline constexpr unsigned long kIoctlMountInfo = _IOR('S', 0xa1, MountInfo);

@@ -283,6 +283,7 @@ Task<bool> KernelCaches::CanMove(uint64_t directory, uint32_t thread) {
 }
 
 Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string name, uint32_t thread) {
+  if (dead_.contains(fs_.NodeOf(directory))) fs_.nodes().Renumber(directory);
   const uint64_t node = fs_.NodeOf(directory);
   auto known = places_.find(node);
   if (known != places_.end() && known->second.first != parent && fd_ >= 0) {
@@ -300,11 +301,16 @@ Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string n
 }
 
 bool KernelCaches::PlacedNow(InodeId directory, uint64_t parent, const std::string& name) {
+  if (dead_.contains(fs_.NodeOf(directory))) return false;
   return places_.try_emplace(fs_.NodeOf(directory), parent, name).first->second.first == parent;
 }
 
 void KernelCaches::Placed(InodeId directory, uint64_t parent, std::string_view name) {
   places_[fs_.NodeOf(directory)] = {parent, std::string(name)};
+}
+
+void KernelCaches::Died(InodeId inode) {
+  if (places_.contains(fs_.NodeOf(inode))) dead_.insert(fs_.NodeOf(inode));
 }
 
 std::vector<uint64_t> KernelCaches::LineOf(uint64_t directory) const {

@@ -100,12 +100,16 @@ class KernelCaches : public client::Caches {
   // The kernel has made or moved it itself.
   void Placed(InodeId directory, uint64_t parent, std::string_view name);
   void Renamed(InodeId inode, uint64_t parent, std::string_view name);
+  // The kernel has removed it itself. It refuses such a directory for as long as anybody holds it (S_DEAD), so one that
+  // comes back from the trash gets a new number.
+  void Died(InodeId inode);
   // A directory and its ancestors, as far as the kernel was told of them; and the name of one of them.
   std::vector<uint64_t> LineOf(uint64_t directory) const;
   std::string NameOf(uint64_t directory) const;
   void Forgotten(uint64_t node) {
     if (places_.erase(node)) changed_.WakeAll();
     paged_.erase(node);
+    dead_.erase(node);
   }
   // By whatever number.
   void Forgotten(InodeId inode) { cached_.Forget(inode); }
@@ -160,6 +164,7 @@ class KernelCaches : public client::Caches {
   SteadyTime listed_at_{};
   // Of directories, by number: parent's number and name.
   std::unordered_map<uint64_t, std::pair<uint64_t, std::string>> places_;
+  std::unordered_set<uint64_t> dead_;  // directories, by number
   UnderWay renames_;
   WaitList changed_;
   std::shared_ptr<bool> alive_;

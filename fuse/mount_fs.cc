@@ -109,7 +109,7 @@ FileHandle* MountFs::AddFile(client::HandlePtr handle, int flags, const client::
   file->flags = flags;
   bool writable = (flags & O_ACCMODE) != O_RDONLY;
   file->direct = (flags & O_DIRECT) || (writable && (flags & O_APPEND));
-  file->atime_checked = !keeps_atimes_ || (flags & O_NOATIME);
+  file->atime_checked = !keeps_atimes_ || (flags & O_NOATIME) || !IsLive(attr.inode);
   file->atime_ns = attr.atime_ns, file->mtime_ns = attr.mtime_ns, file->ctime_ns = attr.ctime_ns;
   file->leases = engine_.LeaseClock();
   files_.insert(file);

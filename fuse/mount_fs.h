@@ -119,6 +119,8 @@ class MountFs {
     return inode == root_ ? std::vector<uint64_t>{1} : nodes_.NumbersOf(inode);
   }
   InodeId InodeOf(uint64_t node) const { return node == 1 ? root_ : nodes_.InodeOf(node); }
+  // Neither a `.snapshots` nor below one.
+  bool IsLive(InodeId inode) const { return engine_.OriginOf(inode).snapshot == 0; }
 
   CredPtr CredOf(uint32_t uid, uint32_t gid, uint32_t pid) {
     return creds_.Get(uid, gid, pid, std::chrono::steady_clock::now());

@@ -60,9 +60,9 @@ Op Access(MountFs& fs, Call call, InodeId inode, int mask) {
   else call.Error(client::MayAccess(*attr, call.cred(), static_cast<uint32_t>(mask) & 7) ? 0 : EACCES);
 }
 
-Op Statfs(MountFs& fs, Call call) {
+Op Statfs(MountFs& fs, Call call, InodeId inode) {
   call.Arm();
-  auto stat = co_await fs.engine().StatFs(call.cred());
+  auto stat = co_await fs.engine().StatFs(call.cred(), inode);
   if (stat) call.StatFs(*stat);
   else call.Fail(stat.error());
 }
@@ -136,9 +136,9 @@ void AccessHandler(fuse_req_t req, fuse_ino_t node, int mask) {
   Access(fs, Call(fs, req), fs.InodeOf(node), mask);
 }
 
-void StatfsHandler(fuse_req_t req, fuse_ino_t) {
+void StatfsHandler(fuse_req_t req, fuse_ino_t node) {
   MountFs& fs = FsOf(req);
-  Statfs(fs, Call(fs, req));
+  Statfs(fs, Call(fs, req), fs.InodeOf(node));
 }
 
 void GetxattrHandler(fuse_req_t req, fuse_ino_t node, const char* name, size_t size) {

@@ -39,11 +39,16 @@ bool SavesLookups(MountFs& fs, const FetchedPage& fetched) {
   return std::ranges::count_if(fetched.page.entries, changed) <= kFew;
 }
 
+// A removed directory reads as empty. One of a deleted snapshot must not, or a backup would silently lack its files.
+bool MeansRemoved(const MountFs& fs, InodeId directory, const Error& error) {
+  return error.code == ErrorCode::kStale && fs.IsLive(directory);
+}
+
 // Others may remove it while it is open here, and its attributes stay: so it is opened like a file.
 Op Opendir(MountFs& fs, Call call, uint64_t node, fuse_file_info info) {
   call.Arm();
   auto opened = co_await fs.engine().Open(call.cred(), fs.InodeOf(node), O_RDONLY);
-  if (!opened && opened.error().code != ErrorCode::kStale) {  // that is a working directory which was removed
+  if (!opened && !MeansRemoved(fs, fs.InodeOf(node), opened.error())) {  // it may be a working directory
     call.Fail(opened.error());
     co_return;
   }
@@ -54,7 +59,7 @@ Op Opendir(MountFs& fs, Call call, uint64_t node, fuse_file_info info) {
 
 // There are no names in a removed directory, not even "." (iterate_dir() in Linux's fs/readdir.c).
 Task<bool> IsRemoved(MountFs& fs, const client::Cred& cred, InodeId directory, const Result<client::DirPage>& page) {
-  if (!page) co_return page.error().code == ErrorCode::kStale;
+  if (!page) co_return MeansRemoved(fs, directory, page.error());
   if (!page->end || !page->entries.empty()) co_return false;
   const Result<client::Attr> attr = co_await fs.engine().GetAttr(cred, directory);
   co_return attr && attr->nlink == 0;

@@ -31,6 +31,9 @@ void FillInfo(MountFs& fs, InodeId inode, MountInfo& info) {
   info.magic = MountInfo::kMagic;
   info.version = 1;
   info.inode = inode.value;
+  const client::SnapshotInode origin = fs.engine().OriginOf(inode);
+  info.snapshot = origin.snapshot;
+  info.origin_inode = origin.inode.value;
   info.root_inode = fs.root().value;
   info.pid = static_cast<uint32_t>(getpid());
   info.protocol_minor = fs.wire().kernel_minor;

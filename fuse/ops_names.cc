@@ -84,6 +84,7 @@ void AnswerRemoved(MountFs& fs, Call& call, InodeId parent, const std::string& n
   fs.caches().Removed(parent, name, call.thread());
   fs.freshness().Changed(attr->inode);
   fs.removed().Lost(*attr);
+  fs.caches().Died(attr->inode);
   call.Ok();
 }
 
@@ -131,6 +132,7 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
   fs.caches().Renamed(renamed->inode, new_node, new_name);
   if (renamed->replaced.inode) fs.freshness().Changed(renamed->replaced.inode);
   if (flags & RENAME_EXCHANGE) fs.caches().Renamed(renamed->replaced.inode, node, name);
+  else fs.caches().Died(renamed->replaced.inode);
   fs.removed().Lost(renamed->replaced);
   const bool exchange = (flags & RENAME_EXCHANGE) != 0;
   const bool cached = fs.caches().Moved(parent, name, new_parent, new_name, exchange, call.thread());

@@ -80,12 +80,13 @@ Task<size_t> WorkingDirs::FirstInPlace(std::vector<uint64_t> line) {
     const NameLease lease(fs_, parent);
     const Result<client::Attr> found = co_await fs_.engine().Lookup(root, parent, name);
     if (!found || found->inode != fs_.InodeOf(line[first - 1])) break;
-    recalled_ |= !lease.Holds();  // the rename may be yet to come
+    recalled_ |= !lease.Holds() && fs_.IsLive(parent);  // the rename may be yet to come
   }
   co_return first;
 }
 
 Task<Result<std::string>> WorkingDirs::NameIn(InodeId parent, InodeId directory) {
+  if (fs_.IsLive(parent) && !fs_.IsLive(directory)) co_return std::string(client::kSnapshotListName);
   const client::Cred root;
   for (uint64_t cookie = 0;;) {
     CO_TRY_ASSIGN(const client::DirPage page,

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/base/ids.h"
@@ -56,8 +57,13 @@ struct Attr {
   bool operator==(const Attr&) const = default;
 };
 
+// The unlisted name under which a directory shows its snapshots, unless it has an entry of that name.
+inline constexpr std::string_view kSnapshotListName = ".snapshots";
+
 // An inode as the metaserver knows it. A plain value.
 struct SnapshotInode {
+  static constexpr uint64_t kList = UINT64_MAX;  // as `snapshot`: the `.snapshots` of the live directory
+
   uint64_t snapshot = 0;  // 0: the live one
   InodeId inode;
 };
@@ -116,6 +122,7 @@ struct FsStat {
   uint64_t inodes = 0;
   uint64_t free_inodes = 0;
   uint32_t copies = 0;
+  std::optional<uint64_t> used_bytes;  // of a quota; the cluster may have less free than that leaves
 };
 
 using shoal::LockRange;

@@ -55,7 +55,8 @@ std::optional<Opened> EarlyOperations::Open(const Cred& cred, InodeId inode, int
   ApplyAttr(*state, *known);
   const bool all_known = directory || state->locations.Cover(state->size());
   const bool report = writes || !all_known || !core_.session.connected();
-  if (report && !opens_.MayReport()) {
+  const bool counted = !core_.IsVirtual(inode);
+  if (report && !(counted && opens_.MayReport())) {
     core_.DropIfUnused(state);
     return std::nullopt;
   }
@@ -65,7 +66,7 @@ std::optional<Opened> EarlyOperations::Open(const Cred& cred, InodeId inode, int
   opened.handle = opens_.MakeHandle(state, cred, flags);
   if (report) {
     opens_.Report(state, cred, flags);
-  } else {
+  } else if (counted) {
     opens_.ReportLater(state, cred);
   }
   return opened;

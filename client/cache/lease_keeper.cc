@@ -88,6 +88,7 @@ Task<void> LeaseKeeper::AskInto(StatePtr state, LeaseMode mode, std::shared_ptr<
 }
 
 Task<Status> LeaseKeeper::Ask(StatePtr state, LeaseMode mode) {
+  if (mode == LeaseMode::kShared && core_.IsVirtual(state->inode)) co_return co_await core_.Refresh(state);
   pb::AcquireLeaseRequest request;
   request.set_inode(state->inode.value);
   request.set_exclusive(mode == LeaseMode::kExclusive);
@@ -186,6 +187,7 @@ Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) 
 // ---- losing ----
 
 void LeaseKeeper::LoseAll(bool certain) {
+  core_.snapshot_leases.EndAll();
   std::unordered_map<InodeId, LeaseBook::Held> held = core_.leases.Clear();
   if (certain) unreturned_.clear();
   for (const auto& [inode, lease] : held) {
@@ -249,6 +251,7 @@ Task<void> LeaseKeeper::DropLost(std::shared_ptr<std::vector<Lost>> left) {
 
 void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
   constexpr size_t kMaxTold = 200'000;  // of 8 bytes each, in one message
+  core_.snapshot_leases.EndAll();
   core_.leases.Reconnected();
   if (core_.leases.held().size() + unreturned_.size() > kMaxTold) core_.session.LoseLeases();
   request.set_leases(true);

@@ -53,14 +53,14 @@ bool LockTable::Covers(const Key& key, const LockRange& range) const {
   return false;
 }
 
-bool LockTable::Blocks(const Key& key, const LockRange& range) const {
+std::optional<LockRange> LockTable::FindBlocker(const Key& key, const LockRange& range) const {
   for (const auto& [other, ranges] : Of(key.inode)) {
     if (other.owner == key.owner || other.flock != key.flock) continue;
     for (const LockRange& held : ranges) {
-      if (held.ConflictsWith(range)) return true;
+      if (held.ConflictsWith(range)) return held;
     }
   }
-  return false;
+  return std::nullopt;
 }
 
 }  // namespace shoal::client

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <ranges>
 #include <vector>
 
@@ -38,8 +39,9 @@ class LockTable {
   bool HasFewer(InodeId inode, size_t ranges) const;
   // Whether the owner has a lock on each byte.
   bool Covers(const Key& key, const LockRange& range) const;
-  // Whether another owner's lock stands against this one.
-  bool Blocks(const Key& key, const LockRange& range) const;
+  // Another owner's lock that stands against this one.
+  std::optional<LockRange> FindBlocker(const Key& key, const LockRange& range) const;
+  bool Blocks(const Key& key, const LockRange& range) const { return FindBlocker(key, range).has_value(); }
 
  private:
   std::map<Key, std::vector<LockRange>> held_;  // ascending; never an empty vector

@@ -50,6 +50,11 @@ Task<void> SendCancel(Session& session, uint64_t wait_id) {
 
 std::unexpected<Error> WaitCancelled() { return Fail(ErrorCode::kInterrupted, "the wait for the lock was cancelled"); }
 
+Status CheckLockRange(const LockRange& range) {
+  if (!range.IsValid()) return Fail(ErrorCode::kInvalidArgument, "the lock's range is invalid");
+  return {};
+}
+
 }  // namespace
 
 // ---- what programs ask for ----
@@ -64,6 +69,7 @@ Task<Status> Locks::Lock(const Cred& cred, Key key, LockRange range, uint64_t wa
 }
 
 Task<Status> Locks::Take(const Cred& cred, Key key, LockRange range, Wait* wait) {
+  if (core_.IsVirtual(key.inode)) co_return co_await TakeLocal(key, range, wait);
   // flock(2) gives the lock of the other kind up first, whether or not it gets this one.
   auto convert = [&] {
     if (key.flock && !table_.Holds(key, range.exclusive)) Forget(key, range);
@@ -88,7 +94,30 @@ Task<Status> Locks::Take(const Cred& cred, Key key, LockRange range, Wait* wait)
   co_return Status{};
 }
 
+Task<Status> Locks::TakeLocal(Key key, LockRange range, const Wait* wait) {
+  CO_TRY(CheckLockRange(range));
+  if (key.flock && local_.Holds(key, !range.exclusive)) {
+    local_.Unlock(key, range);
+    local_changed_.WakeAll();
+  }
+  while (local_.Blocks(key, range)) {
+    if (!wait) co_return Fail(ErrorCode::kWouldBlock, "the range is locked by another owner");
+    if (wait->cancelled) co_return WaitCancelled();
+    if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+    co_await local_changed_.Wait();
+  }
+  local_.Lock(key, range);
+  local_changed_.WakeAll();  // it may have been an exclusive one before
+  co_return Status{};
+}
+
 Task<Status> Locks::Unlock(const Cred& cred, Key key, LockRange range) {
+  if (core_.IsVirtual(key.inode)) {
+    CO_TRY(CheckLockRange(range));
+    local_.Unlock(key, range);
+    local_changed_.WakeAll();
+    co_return Status{};
+  }
   if (File* file = range.IsValid() ? Kept(key.inode) : nullptr) {
     file->changed = true;
     Forget(key, range);
@@ -117,10 +146,15 @@ void Locks::Cancel(uint64_t wait_id) {
     sent |= it->second->sent;
   }
   returned_.WakeAll();
+  local_changed_.WakeAll();
   if (sent && !core_.stopping) core_.tasks.Spawn(SendCancel(core_.session, wait_id));
 }
 
 Task<Result<std::optional<LockRange>>> Locks::Test(const Cred& cred, Key key, LockRange range) {
+  if (core_.IsVirtual(key.inode)) {
+    CO_TRY(CheckLockRange(range));
+    co_return local_.FindBlocker(key, range);
+  }
   std::optional<LockRange> found;
   if (range.IsValid() && Kept(key.inode) && !table_.Blocks(key, range)) co_return found;
   CO_TRY(co_await AwaitReturn(key.inode));  // only the metaserver joins neighbouring ranges, as the answer must

@@ -21,11 +21,13 @@ namespace shoal::client {
 // All locks are lost with the session, and single ones when the metaserver does not give them back after a restart.
 // Their handles are marked then (LockUsers).
 //
+// Locks in snapshots have no writer to keep out. They hold only within this client, and are never lost.
+//
 // Owner: EngineImpl; lives on its loop. Errors: the metaserver's; kWouldBlock; kInterrupted after Cancel.
 class Locks {
  public:
   using Key = LockTable::Key;
-  explicit Locks(Core& core) : core_(core), returned_(core.loop) {}
+  explicit Locks(Core& core) : core_(core), returned_(core.loop), local_changed_(core.loop) {}
   // Called with each file to which what was written under a lock must not go any more; the leases are lost by then.
   void OnLost(std::function<void(const StatePtr&)> discard) { discard_ = std::move(discard); }
 
@@ -34,7 +36,9 @@ class Locks {
   Task<Status> Unlock(const Cred& cred, Key key, LockRange range);
   void Cancel(uint64_t wait_id);
   Task<Result<std::optional<LockRange>>> Test(const Cred& cred, Key key, LockRange range);
-  bool Holds(const Key& key) const { return table_.Holds(key); }
+  bool Holds(const Key& key) const { return table_.Holds(key) || local_.Holds(key); }
+  // After Core::stopping was set.
+  void Stop() { local_changed_.WakeAll(); }
 
   // Ends when the metaserver knows all locks of the file, and decides about them again; however long that takes.
   Task<void> Return(InodeId inode);
@@ -67,6 +71,7 @@ class Locks {
   File* Kept(InodeId inode);
   // `wait`, here and below: null when it is not to wait.
   Task<Status> Take(const Cred& cred, Key key, LockRange range, Wait* wait);
+  Task<Status> TakeLocal(Key key, LockRange range, const Wait* wait);
   // Takes it out of the table.
   void Forget(const Key& key, const LockRange& range);
   Task<Status> Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait = nullptr);
@@ -89,6 +94,8 @@ class Locks {
   std::unordered_set<InodeId> unlocked_early_;
   std::function<void(const StatePtr&)> discard_;
   WaitList returned_;
+  LockTable local_;  // in snapshots
+  WaitList local_changed_;
 };
 
 }  // namespace shoal::client

@@ -84,6 +84,15 @@ Task<Result<uint64_t>> Engine::CloneRange(Handle& from, uint64_t from_offset, Ha
   co_return cloned;
 }
 
+InodeId Engine::NumberOf(SnapshotInode origin) {
+  return impl_->core.session.numbers().NumberOf({.snapshot = origin.snapshot}, origin.inode);
+}
+
+SnapshotInode Engine::OriginOf(InodeId inode) const {
+  const SnapshotNumbers& numbers = impl_->core.session.numbers();
+  return {numbers.ViewOf(inode).snapshot, numbers.RealOf(inode)};
+}
+
 Task<Result<Attr>> Engine::Undelete(const Cred& cred, const pb::TrashId& id, InodeId parent, std::string_view name) {
   CO_TRY(CheckName(name));
   pb::UndeleteRequest request;
@@ -94,7 +103,7 @@ Task<Result<Attr>> Engine::Undelete(const Cred& cred, const pb::TrashId& id, Ino
   Result<pb::AttrResponse> response =
       co_await impl_->core.session.Call<pb::AttrResponse>(pb::UNDELETE, request, cred, CallKind::kMutate);
   impl_->names.Answered(response, parent, name, change);
-  if (!response) co_return Fail(std::move(response).error());
+  if (!response) co_return Fail(OrUpgrade(std::move(response)).error());
   co_return impl_->core.Seen(response->attr(), change.since(), true);
 }
 

@@ -36,6 +36,12 @@ std::optional<uint32_t> ModeOfAcl(std::string_view value) {
   return acl.owner.e_perm << 6 | acl.group.e_perm << 3 | acl.others.e_perm;
 }
 
+// The inode is gone, or not for this caller.
+bool IsOutOfReach(ErrorCode code) {
+  return code == ErrorCode::kStale || code == ErrorCode::kNotFound || code == ErrorCode::kAccessDenied ||
+         code == ErrorCode::kNotPermitted;
+}
+
 // What was written before comes first: it takes the capabilities away, and set-ID bits as the mode was then.
 Task<void> WriteOutFor(EngineImpl& engine, InodeId inode) {
   StatePtr state = engine.core.Find(inode);
@@ -48,6 +54,10 @@ Task<Result<Attr>> Engine::GetAttr(const Cred& cred, InodeId inode) {
   if (const Attr* known = impl_->core.leases.Find(inode)) {
     StatePtr state = impl_->core.Find(inode);
     co_return state ? WithLocal(*state, *known) : *known;
+  }
+  if (impl_->core.session.numbers().IsList(inode)) {
+    CO_TRY_ASSIGN(const Attr directory, co_await GetAttr(cred, OriginOf(inode).inode));
+    co_return SnapshotLists::AttrOf(inode, directory);
   }
   pb::GetAttrRequest request;
   request.set_inode(inode.value);
@@ -138,6 +148,7 @@ Task<void> Engine::TouchAtime(InodeId inode, int64_t atime_ns) {
 Task<Result<std::string>> Engine::GetXattr(const Cred& cred, InodeId inode, std::string_view name) {
   const Attr* known = impl_->core.leases.Find(inode);
   if (known && known->no_xattrs && IsPlainXattr(name)) co_return Fail(ErrorCode::kNoData);
+  if (impl_->core.session.numbers().IsList(inode)) co_return Fail(ErrorCode::kNoData);
   if (name == kCapability) co_await WriteOutFor(*impl_, inode);
   pb::GetXattrRequest request;
   request.set_inode(inode.value);
@@ -184,6 +195,7 @@ Task<Status> Engine::SetXattr(const Cred& cred, InodeId inode, std::string_view 
 Task<Result<std::vector<std::string>>> Engine::ListXattr(const Cred& cred, InodeId inode) {
   if (const Attr* known = impl_->core.leases.Find(inode); known && known->no_xattrs)
     co_return std::vector<std::string>();
+  if (impl_->core.session.numbers().IsList(inode)) co_return std::vector<std::string>();
   pb::ListXattrRequest request;
   request.set_inode(inode.value);
   Result<pb::ListXattrResponse> response =
@@ -210,9 +222,11 @@ Task<Status> Engine::RemoveXattr(const Cred& cred, InodeId inode, std::string_vi
 
 Task<Result<FsStat>> Engine::StatFs(const Cred& cred, InodeId inode) {
   pb::StatFsRequest request;
-  if (OriginOf(inode).snapshot == 0) request.set_inode(OriginOf(inode).inode.value);
+  if (!impl_->core.IsVirtual(inode)) request.set_inode(inode.value);  // no quota counts snapshots
   Result<pb::StatFsResponse> response =
       co_await impl_->core.session.Call<pb::StatFsResponse>(pb::STAT_FS, request, cred, CallKind::kRead);
+  if (!response && request.inode() != 0 && IsOutOfReach(response.error().code))
+    co_return co_await StatFs(cred, InodeId());
   if (!response) co_return Fail(std::move(response).error());
   FsStat stat;
   stat.capacity_bytes = response->capacity_bytes();
@@ -220,6 +234,7 @@ Task<Result<FsStat>> Engine::StatFs(const Cred& cred, InodeId inode) {
   stat.inodes = response->inodes();
   stat.free_inodes = response->free_inodes();
   stat.copies = response->copies();
+  if (response->has_used_bytes()) stat.used_bytes = response->used_bytes();
   co_return stat;
 }
 

@@ -5,6 +5,22 @@
 #include "common/proto/mode.pb.h"
 
 namespace shoal::client {
+namespace {
+
+// From the root of the file system, without following symbolic links.
+Task<Result<InodeId>> FindByPath(Engine& engine, const Cred& cred, std::string_view path) {
+  InodeId at = kRootInode;
+  while (!path.empty()) {
+    const std::string_view name = path.substr(0, path.find('/'));
+    path.remove_prefix(std::min(name.size() + 1, path.size()));
+    if (name.empty()) continue;
+    CO_TRY_ASSIGN(const Attr found, co_await engine.Lookup(cred, at, name));
+    at = found.inode;
+  }
+  co_return at;
+}
+
+}  // namespace
 
 Task<Status> Engine::SyncAll(const Cred& cred) {
   uint64_t errors = impl_->core.write_errors.value();
@@ -40,6 +56,10 @@ Task<Result<pb::StatPathResponse>> Engine::StatPath(const Cred& cred, std::strin
   request.set_max_chunks(max_chunks);
   Result<pb::StatPathResponse> response =
       co_await impl_->core.session.Call<pb::StatPathResponse>(pb::STAT_PATH, request, cred, CallKind::kRead);
+  if (!response && response.error().code == ErrorCode::kNotFound && path.contains(kSnapshotListName)) {
+    const Result<InodeId> found = co_await FindByPath(*this, cred, path);
+    if (found) co_return co_await StatPath(cred, std::string_view(), *found, first_index, max_chunks);
+  }
   co_return response;
 }
 

@@ -22,6 +22,9 @@ bool MayKeepSetIds(const Cred& cred) {
   return cred.uid == 0 || (cred.privileges && (cred.privileges->capabilities >> CAP_FSETID & 1));
 }
 
+// A clone was refused. The handles allow a copy whatever the files' modes are by now, and whoever opened the source.
+bool MayCopyInstead(ErrorCode code) { return code == ErrorCode::kAccessDenied || code == ErrorCode::kNotSupported; }
+
 // Whether there may be a hole among these bytes of a file, from `offset` on.
 bool MayHaveHole(const Payload& bytes, uint64_t offset) {
   static constexpr std::array<uint8_t, kBlockSize> kZeros{};
@@ -89,7 +92,9 @@ Task<Result<uint64_t>> RangeCopy::Run(uint64_t length) {
   }
   uint64_t shared = 0;
   if (parts_.core.shares_chunks && length >= kWorthServers) {
-    CO_TRY_ASSIGN(shared, co_await engine_.CloneRange(from_, from_offset_, to_, to_offset_, length, true));
+    Result<uint64_t> cloned = co_await engine_.CloneRange(from_, from_offset_, to_, to_offset_, length, true);
+    if (!cloned && !MayCopyInstead(cloned.error().code)) co_return cloned;
+    shared = cloned.value_or(0);
     if (shared == length) co_return length;
   }
   Result<uint64_t> copied = co_await CopyParts(shared, length);

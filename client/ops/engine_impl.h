@@ -12,6 +12,7 @@
 #include "client/cache/open_files.h"
 #include "client/cache/small_files.h"
 #include "client/engine.h"
+#include "client/ops/snapshot_lists.h"
 #include "client/ops/write_admission.h"
 #include "client/ops/write_pause.h"
 #include "client/read/reader.h"
@@ -30,7 +31,7 @@ namespace shoal::client {
 class EngineImpl final : private SessionListener {
  public:
   EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics);
-  Task<Status> Start();
+  Task<Status> Start(Engine& engine);
   Task<Status> Stop(Duration timeout);
   InodeId root() const { return root_; }
   void OnRefused(Engine::Renew renew) { renew_ = std::move(renew); }
@@ -46,6 +47,7 @@ class EngineImpl final : private SessionListener {
   SmallFiles small_files{core, reader, leases};
   NameChanges names{core};
   Ahead ahead{core};
+  SnapshotLists lists{core};
   EarlyOperations early{core, opens, leases, names};
   WriteAdmission admission{core, writer, opens, leases};
   WritePause pause{core, writer};
@@ -54,7 +56,7 @@ class EngineImpl final : private SessionListener {
   SyncAll sync_all{core, losses};
 
  private:
-  Task<Status> FindRoot();
+  Task<Status> FindRoot(Engine& engine);
   void ArmTick();
 
   // ---- SessionListener: session_events.cc ----

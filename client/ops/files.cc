@@ -8,8 +8,25 @@
 #include "common/cluster/posix_rules.h"
 
 namespace shoal::client {
+namespace {
+
+Task<Result<Opened>> OpenSnapshotList(Engine& engine, EngineImpl& parts, const Cred& cred, InodeId list, int flags) {
+  Opened opened;
+  CO_TRY_ASSIGN(opened.attr, co_await engine.GetAttr(cred, list));
+  const StatePtr state = parts.core.State(list);
+  ApplyAttr(*state, opened.attr);
+  opened.handle = parts.opens.MakeHandle(state, cred, flags);
+  co_return opened;
+}
+
+}  // namespace
 
 Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
+  if (flags & (O_ACCMODE | O_TRUNC)) {
+    CO_TRY(impl_->core.session.numbers().CheckLive(inode));
+  }
+  if (impl_->core.session.numbers().IsList(inode))
+    co_return co_await OpenSnapshotList(*this, *impl_, cred, inode, flags);
   if (std::optional<Opened> early = impl_->early.Open(impl_->core.session.Acting(cred), inode, flags)) {
     early->handle->read_ahead_ = impl_->small_files.Open(*early->handle);
     co_return std::move(*early);
@@ -63,7 +80,7 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
     Result<Payload> result = co_await ReadUnderLease(handle, offset, length);
     CO_TRY(state->lock_users.Check(handle.number()));
     // Whoever asked may cache it: it must be true still, or be dropped with what the lease covers.
-    if (!result || leases.HeldSince(state->inode, since)) co_return result;
+    if (!result || HeldSince(state->inode, since)) co_return result;
     if (state->lease.AnswerRead(epoch)) co_return result;
   }
 }
@@ -133,6 +150,7 @@ Task<Status> Engine::Release(HandlePtr handle, bool heard) {
 }
 
 Task<Status> Engine::Fsync(Handle& handle, bool data_only) {
+  if (impl_->core.IsVirtual(handle.inode())) co_return Status{};
   Status status = impl_->core.CheckLocks(handle);
   if (status) status = co_await impl_->fsync.Sync(handle.state_, data_only);
   Status sticky = handle.state_->errors.Report(&handle.errors_seen_);
@@ -153,6 +171,7 @@ Task<Status> Engine::SetLock(const Cred& cred, const Handle& handle, uint64_t ow
   const Locks::Key key{handle.inode(), owner, flock};
   CO_TRY(impl_->core.CheckLocks(handle));
   CO_TRY(co_await impl_->locks.Lock(cred, key, range, wait_id));
+  if (impl_->core.IsVirtual(key.inode)) co_return Status{};                // it can't be lost
   const Status usable = handle.state_->lock_users.Check(handle.number());  // it may have lost another one meanwhile
   if (usable) handle.state_->lock_users.Locked(handle.number(), owner, flock);
   else (void)co_await impl_->locks.Unlock(cred, key, range);

@@ -9,10 +9,19 @@ namespace {
 
 void FillText(std::string* to, std::string_view name) { to->assign(name.data(), name.size()); }
 
+// The metaserver does not find a `.snapshots` that programs can see.
+Task<Error> WhyNotRemoved(EngineImpl& engine, const Cred& cred, InodeId parent, std::string_view name, Error error) {
+  if (error.code != ErrorCode::kNotFound || name != kSnapshotListName) co_return error;
+  const Result<InodeId> list = co_await engine.lists.Find(cred, parent);
+  if (list) error = engine.core.session.numbers().CheckLive(*list).error();
+  co_return error;
+}
+
 // UNLINK or RMDIR.
 Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method method, InodeId parent,
                           std::string_view name) {
   CO_TRY(CheckName(name));
+  CO_TRY(engine.core.session.numbers().CheckLive(parent));
   pb::UnlinkRequest request;
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
@@ -25,7 +34,10 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
   Result<pb::UnlinkResponse> response =
       co_await engine.core.session.Call<pb::UnlinkResponse>(method, request, cred, CallKind::kMutate);
   engine.names.AnsweredRemoval(response, parent, name, change);
-  if (!response) co_return Fail(std::move(response).error());
+  if (!response) {
+    Error why = co_await WhyNotRemoved(engine, cred, parent, name, response.error());
+    co_return Fail(std::move(why));
+  }
   Attr attr = engine.core.Seen(response->attr(), change.since(), true);
   attr.inode = InodeId(response->inode());
   co_return attr;
@@ -35,6 +47,21 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
 
 Task<Result<Attr>> Engine::Lookup(const Cred& cred, InodeId parent, std::string_view name, bool to_read) {
   CO_TRY(CheckName(name));
+  const SnapshotNumbers& numbers = impl_->core.session.numbers();
+  if (numbers.IsList(parent)) {
+    if (name == ".") co_return co_await GetAttr(cred, parent);
+    if (name == "..") co_return co_await GetAttr(cred, numbers.RealOf(parent));
+    co_return co_await impl_->lists.Lookup(cred, parent, name);
+  }
+  const InodeId above = name == ".." ? impl_->lists.Above(parent) : InodeId();
+  if (above) co_return co_await GetAttr(cred, above);
+  Result<Attr> entry = co_await LookUpEntry(cred, parent, name, to_read);
+  if (entry || entry.error().code != ErrorCode::kNotFound || name != kSnapshotListName) co_return entry;
+  CO_TRY_ASSIGN(const InodeId list, co_await impl_->lists.Find(cred, parent));
+  co_return co_await GetAttr(cred, list);
+}
+
+Task<Result<Attr>> Engine::LookUpEntry(const Cred& cred, InodeId parent, std::string_view name, bool to_read) {
   const bool plain = name != "." && name != "..";  // those are in no listing
   LeaseBook& leases = impl_->core.leases;
   const InodeId* known = nullptr;
@@ -192,6 +219,8 @@ Task<Result<std::string>> Engine::Readlink(const Cred& cred, InodeId inode) {
 
 Task<Result<Attr>> Engine::Link(const Cred& cred, InodeId inode, InodeId new_parent, std::string_view new_name) {
   CO_TRY(CheckName(new_name));
+  if (impl_->core.IsVirtual(inode) && !impl_->core.IsVirtual(new_parent))
+    co_return Fail(ErrorCode::kCrossDevice, "a file of a snapshot can't get a new name: copy or clone it");
   pb::LinkRequest request;
   request.set_inode(inode.value);
   request.set_new_parent(new_parent.value);
@@ -271,7 +300,10 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   // The answer does not tell what a whiteout is.
   leases.ChangedName(parent, name, flags & RENAME_EXCHANGE ? replaced : InodeId(), from && !(flags & RENAME_WHITEOUT));
   leases.ChangedName(new_parent, new_name, inode, to);
-  if (!response) co_return Fail(std::move(response).error());
+  if (!response) {
+    Error why = co_await WhyNotRemoved(*impl_, cred, parent, name, response.error());
+    co_return Fail(std::move(why));
+  }
   for (InodeId changed : {inode, replaced}) {
     leases.Changed(changed);
     // The answer does not tell how they are, and what is open here compares change counters when a lease is lost.
@@ -285,6 +317,8 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
 
 Task<Result<DirPage>> Engine::ReadDir(const Cred& cred, InodeId inode, uint64_t cookie, uint32_t max_entries,
                                       uint32_t max_bytes, bool with_attr) {
+  if (impl_->core.session.numbers().IsList(inode))
+    co_return co_await impl_->lists.Read(cred, inode, cookie, max_entries);
   pb::ReadDirRequest request;
   request.set_inode(inode.value);
   request.set_cookie(cookie <= 2 ? 0 : cookie);
@@ -292,10 +326,12 @@ Task<Result<DirPage>> Engine::ReadDir(const Cred& cred, InodeId inode, uint64_t 
   request.set_max_bytes(max_bytes);
   request.set_with_attr(with_attr);
   Result<DirPage> page = co_await impl_->ahead.Read(cred, std::move(request));
+  if (const InodeId list = impl_->lists.Above(inode); page && list) page->parent = list;
   co_return page;
 }
 
 Task<Status> Engine::FsyncDir(const Cred& cred, InodeId inode) {
+  if (impl_->core.IsVirtual(inode)) co_return Status{};
   pb::FsyncRequest request;
   request.set_inode(inode.value);
   Result<pb::FsyncResponse> response =

@@ -14,6 +14,7 @@ void EngineImpl::FillOpen(pb::OpenSessionRequest& request) {
   leases.FillOpen(request);
   core.credit.Reconnected();
   for (const auto& [inode, state] : core.states) {
+    if (core.IsVirtual(inode)) continue;
     for (int i = 0; i < state->opens.count(); ++i) request.add_open_inodes(inode.value);
     (void)state->opens.TakeUnreported();
   }

@@ -112,7 +112,10 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
     }
     const QuotaCredit::Amount growth = GrowthBy(handle, offset, data.size(), how);
     if (leases_.MayGather(*state, how.mapped) && !state->writes_blocked && !core_.credit.Covers(state->inode, growth)) {
+      const FileLease::Range here(offset, data.size());  // a recall must not wait for its locked page
+      state->lease.AddWaiting(here);
       Status asked = co_await core_.credit.Ask(handle.cred(), state->inode, growth);
+      state->lease.RemoveWaiting(here);
       // Another write may have paid for a part of it meanwhile.
       if (!asked && GrowthBy(handle, offset, data.size(), how).bytes >= growth.bytes) co_return Fail(asked.error());
       continue;

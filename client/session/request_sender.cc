@@ -175,7 +175,7 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
     PendingReply pending = connection->Call(method, request, Payload(), std::min<Duration>(try_time, deadline - Now()));
     Result<Reply> reply = co_await pending;
     if (reply) link_.liveness().Heard(asked, BootNow());
-    if (reply && unsure && kind == CallKind::kRead && method == pb::OPEN) {
+    if (reply && unsure && kind == CallKind::kRead && method == pb::OPEN && caller && caller->snapshot() == 0) {
       releases_.MayCountTwice(InodeId(static_cast<const pb::OpenRequest&>(request).inode()));
     }
     if (reply && slot && HasTrait(method, kHandedIn)) Keep(method, request, *reply);

@@ -178,6 +178,7 @@ void Session::HearTerms(const pb::OpenSessionResponse& response, BootTime asked)
 void Session::UseSession(const pb::OpenSessionResponse& response, bool resumed) {
   const bool first = !identity_.adopted();
   identity_.Adopt(response);
+  if (first) numbers_.UseIncarnation(response.incarnation());
   link_.Opened(response.session());
   if (resumed) {
     if (response.leases_lost()) LoseLeases();

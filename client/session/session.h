@@ -15,6 +15,7 @@
 #include "client/session/meta_link.h"
 #include "client/session/release_sender.h"
 #include "client/session/request_sender.h"
+#include "client/session/snapshot_numbers.h"
 #include "client/session/unsynced.h"
 #include "common/proto/meta.pb.h"
 #include "common/rpc/rpc.h"
@@ -48,6 +49,7 @@ class Session {
   Task<Result<Response>> Call(pb::Method method, RequestType& request, const Cred& cred, CallKind kind,
                               Duration try_time = MetaLink::kTryTime, TxnId* txn = nullptr) {
     const uint64_t losses = link_.losses();  // what the request says of leases was true until now
+    CO_TRY_ASSIGN(const SnapshotNumbers::View view, numbers_.Hide(method, &request));
     FillCaller(request.mutable_caller(), cred);
     key_user_.Hide(&request);
     Result<Reply> reply = co_await requests_.Send(method, request, request.mutable_caller(), kind, try_time, losses);
@@ -57,6 +59,7 @@ class Session {
     Response response;
     CO_TRY(ParseReply(*reply, response));
     key_user_.Show(&response);
+    numbers_.Show(view, &response);
     if (txn) *txn = reply->txn;
     co_return response;
   }
@@ -77,10 +80,13 @@ class Session {
   }
   // Who `cred` is to the metaserver.
   const Cred& Acting(const Cred& cred) const { return key_user_.Acting(cred); }
+  SnapshotNumbers& numbers() { return numbers_; }
   // How many requests may wait for locks at the metaserver.
   size_t max_waits() const { return terms_.max_waits; }
   // An open of this inode has ended: the metaserver is told soon.
-  void Released(InodeId inode) { releases_.Released(inode); }
+  void Released(InodeId inode) {
+    if (!numbers_.IsVirtual(inode)) releases_.Released(inode);
+  }
   // For what SessionListener::FillKeepAlive has to tell.
   void KeepAliveSoon() { keep_alive_.SendSoon(); }
 
@@ -153,6 +159,7 @@ class Session {
   ClusterIdentity identity_;
   Terms terms_;
   KeyUser key_user_;
+  SnapshotNumbers numbers_;
   ClusterClock clock_;
   InodeReservation inodes_;
   Unsynced unsynced_;

@@ -80,6 +80,11 @@ StatePtr Core::State(InodeId inode) {
 Attr Core::AttrOf(const pb::Attr& from, uint64_t since, bool own) {
   session.HearStamp(from.ctime_ns());
   Attr attr = FromProto(from);
+  if (IsVirtual(attr.inode)) {
+    attr.leased = true;
+    snapshot_leases.Take(attr, Now());
+    return attr;
+  }
   const auto mode = static_cast<LeaseMode>(std::min(from.lease(), 2u));
   attr.leased = (mode != LeaseMode::kNone && leases.Take(attr.inode, mode, S_ISDIR(attr.mode), since)) ||
                 leases.HeldSince(attr.inode, since);

@@ -12,6 +12,7 @@
 #include "client/state/inode_state.h"
 #include "client/state/leases.h"
 #include "client/state/quota_credit.h"
+#include "client/state/snapshot_leases.h"
 #include "client/state/write_gate.h"
 #include "common/base/metrics.h"
 
@@ -31,6 +32,7 @@ struct Core {
   size_t unstable = 0;  // pieces of all UnstableWrites
   std::unordered_map<InodeId, StatePtr> states;
   LeaseBook leases;
+  SnapshotLeases snapshot_leases{leases};
   std::unordered_set<StatePtr> to_write;  // inodes with data gathered, on its way, or to be committed
   std::atomic<size_t> dirty_bytes{0};     // gathered or on its way; metrics are read by other threads
   WaitList room;                          // woken when dirty_bytes has fallen
@@ -88,6 +90,9 @@ struct Core {
   static CallKind ChangeOf(const InodeState& state) {
     return state.lock_users.HasLocks() ? CallKind::kUnderLock : CallKind::kMutate;
   }
+
+  // It is a `.snapshots`, or below one. The metaserver counts no opens there, and keeps no locks.
+  bool IsVirtual(InodeId inode) { return session.numbers().IsVirtual(inode); }
 
   StatePtr State(InodeId inode);       // finds or makes it
   StatePtr Find(InodeId inode) const;  // or null

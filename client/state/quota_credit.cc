@@ -51,7 +51,7 @@ Task<void> QuotaCredit::AskAhead(Cred cred, InodeId directory) {
 }
 
 void QuotaCredit::Recalled(uint64_t epoch, bool quotas_changed) {
-  recalled_ = true;
+  recalled_ |= quotas_changed;  // else it may only ask for what is buffered
   epoch_ = std::max(epoch_, epoch);
   credit_.clear();
   if (quotas_changed) leases_.ForgetQuotas();
