@@ -13,6 +13,8 @@ add_executable(shoal
   cli/replicas/run.cc cli/replicas/set.cc cli/replicas/show.cc cli/placement/check.cc
   cli/server/change.cc cli/server/maintenance.cc cli/server/rack.cc cli/server/remove.cc cli/server/safe_to_stop.cc)
 add_subdirectory(cli/files)
+add_subdirectory(cli/areas)
+target_sources(shoal_files PRIVATE cli/mirror.cc)
 add_library(shoal_verdict STATIC cli/bench/counters.cc cli/bench/verdict.cc)
 target_link_libraries(shoal_verdict PUBLIC shoal_common)
 target_link_libraries(shoal PRIVATE shoal_files shoal_verdict shoal_web shoal_report shoal_metaserver leveldb shoal_fuse shoal_client shoal_daemon shoal_common nlohmann_json::nlohmann_json)

@@ -5,6 +5,7 @@
 #include <cctype>
 #include <charconv>
 #include <cmath>
+#include <span>
 
 #include "common/daemon/config.h"
 
@@ -12,45 +13,93 @@ namespace shoal {
 namespace {
 
 struct Unit {
-  std::string_view name;
+  std::string_view names;  // in lower case, each between blanks
   double factor;
 };
 
-constexpr Unit kSizeUnits[] = {{"", 1},         {"B", 1},         {"K", 1024.0},     {"KB", 1024.0},
-                               {"KiB", 1024.0}, {"M", 1048576.0}, {"MB", 1048576.0}, {"MiB", 1048576.0},
-                               {"G", 0x1p30},   {"GB", 0x1p30},   {"GiB", 0x1p30},   {"T", 0x1p40},
-                               {"TB", 0x1p40},  {"TiB", 0x1p40},  {"P", 0x1p50},     {"PiB", 0x1p50}};
-constexpr Unit kTimeUnits[] = {{"", 1e9},   {"ms", 1e6},   {"us", 1e3},   {"s", 1e9},
-                               {"m", 60e9}, {"h", 3600e9}, {"d", 86400e9}};
+constexpr Unit kSizeUnits[] = {{" b byte bytes ", 1},
+                               {" k kb ki kib kilobyte kilobytes ", 0x1p10},
+                               {" m mb mi mib megabyte megabytes ", 0x1p20},
+                               {" g gb gi gib gigabyte gigabytes ", 0x1p30},
+                               {" t tb ti tib terabyte terabytes ", 0x1p40},
+                               {" p pb pi pib petabyte petabytes ", 0x1p50}};
+constexpr double kDayNs = 86400e9;
+constexpr Unit kTimeUnits[] = {{" us ", 1e3},
+                               {" ms ", 1e6},
+                               {" s sec secs second seconds ", 1e9},
+                               {" m min mins minute minutes ", 60e9},
+                               {" h hr hrs hour hours ", 3600e9},
+                               {" d day days ", kDayNs},
+                               {" w wk wks week weeks ", 7 * kDayNs},
+                               {" mo month months ", 30 * kDayNs},
+                               {" y yr yrs year years ", 365 * kDayNs}};
 
-bool SameLetters(std::string_view a, std::string_view b) {
-  return std::ranges::equal(a, b, [](unsigned char x, unsigned char y) { return std::tolower(x) == std::tolower(y); });
+// A number, perhaps with a fraction, and the letters behind it.
+struct Quantity {
+  double number = 0;
+  std::string unit;
+};
+
+std::optional<Quantity> TakeQuantity(std::string_view& text) {
+  Quantity taken;
+  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), taken.number, std::chars_format::fixed);
+  if (error != std::errc() || !std::isfinite(taken.number) || taken.number < 0) return std::nullopt;
+  text.remove_prefix(end - text.data());
+  while (text.starts_with(' ')) text.remove_prefix(1);
+  for (; !text.empty() && std::isalpha(static_cast<unsigned char>(text[0])); text.remove_prefix(1))
+    taken.unit += text[0];
+  while (text.starts_with(' ')) text.remove_prefix(1);
+  return taken;
 }
 
-// A number, perhaps with a fraction, and one of `units`; the product must be below 2^63.
-template <size_t N>
-std::optional<double> ParseWithUnit(std::string_view text, const Unit (&units)[N], bool letters_matter) {
-  while (!text.empty() && text.back() == ' ') text.remove_suffix(1);
-  double number = 0;
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number, std::chars_format::fixed);
-  if (error != std::errc() || !std::isfinite(number) || number < 0) return std::nullopt;
-  std::string_view unit(end, text.data() + text.size() - end);
-  while (!unit.empty() && unit.front() == ' ') unit.remove_prefix(1);
-  for (const Unit& known : units) {
-    if (letters_matter ? unit == known.name : SameLetters(unit, known.name)) {
-      double value = number * known.factor;
-      if (value >= 0x1p63) return std::nullopt;
-      return value;
-    }
-  }
-  return std::nullopt;
+// 0: there is no such unit.
+double FactorOf(std::string unit, std::span<const Unit> units) {
+  for (char& c : unit) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  const auto found =
+      std::ranges::find_if(units, [&](const Unit& known) { return known.names.contains(" " + unit + " "); });
+  return found == units.end() ? 0 : found->factor;
+}
+
+// "1,000,000" -> "1000000". A single comma may be meant as a decimal sign, and stays.
+std::string WithoutThousands(std::string_view text) {
+  std::string plain(text);
+  size_t end = std::min(plain.find_first_not_of("0123456789,"), plain.size());
+  for (; end > 4 && plain[end - 4] == ','; end -= 4) plain.erase(end - 4, 1);
+  return plain.size() + 1 == text.size() ? std::string(text) : plain;
+}
+
+std::optional<double> ParseBytes(std::string_view text) {
+  const std::string plain = WithoutThousands(text);
+  std::string_view rest = plain;
+  const std::optional<Quantity> size = TakeQuantity(rest);
+  if (!size || !rest.empty()) return std::nullopt;
+  const double factor = size->unit.empty() ? 1 : FactorOf(size->unit, kSizeUnits);
+  if (factor == 0 || size->number * factor >= 0x1p63) return std::nullopt;
+  return size->number * factor;
+}
+
+// A bare number of seconds, or parts with ever smaller units.
+std::optional<double> ParseNanoseconds(std::string_view text) {
+  double sum = 0, previous = HUGE_VAL;
+  do {
+    const std::optional<Quantity> part = TakeQuantity(text);
+    if (!part || part->unit == "M") return std::nullopt;  // minutes or months
+    const bool bare = part->unit.empty() && text.empty() && previous == HUGE_VAL;
+    const double factor = bare ? 1e9 : FactorOf(part->unit, kTimeUnits);
+    if (factor == 0 || factor >= previous) return std::nullopt;
+    sum += part->number * factor;
+    previous = factor;
+  } while (!text.empty());
+  return sum < 0x1p63 ? std::optional(sum) : std::nullopt;
 }
 
 // The end of an error about a number with a comma in it.
 std::string Spelling(std::string_view text) {
-  std::string with_point(text);
-  std::ranges::replace(with_point, ',', '.');
-  return with_point == text ? "" : fmt::format(" (the decimal sign is a point: {})", with_point);
+  if (std::ranges::count(text, ',') != 1) return "";
+  const std::string_view before = text.substr(0, text.find(',')), after = text.substr(before.size() + 1);
+  if (std::min(after.find_first_not_of("0123456789"), after.size()) == 3)
+    return fmt::format(" (without the comma: {0}{1} or {0}.{1})", before, after);
+  return fmt::format(" (the decimal sign is a point: {}.{})", before, after);
 }
 
 }  // namespace
@@ -71,7 +120,7 @@ size_t EditDistance(std::string_view a, std::string_view b) {
 }
 
 Result<uint64_t> ParseSize(std::string_view text) {
-  auto value = ParseWithUnit(text, kSizeUnits, false);
+  auto value = ParseBytes(text);
   if (!value) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("'{}' is not a size: write 4096, 512KiB, 64MiB, 1.5GiB or 2TiB{}", text, Spelling(text)));
@@ -82,7 +131,7 @@ Result<uint64_t> ParseSize(std::string_view text) {
 Result<uint64_t> ParseRate(std::string_view text) {
   std::string_view size = text;
   if (size.ends_with("/s")) size.remove_suffix(2);
-  auto value = ParseWithUnit(size, kSizeUnits, false);
+  auto value = ParseBytes(size);
   if (!value) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("'{}' is not a rate: write 10MiB/s, 1GiB/s, or 0 for no limit{}", text, Spelling(text)));
@@ -91,7 +140,7 @@ Result<uint64_t> ParseRate(std::string_view text) {
 }
 
 Result<Duration> ParseDuration(std::string_view text) {
-  auto value = ParseWithUnit(text, kTimeUnits, true);
+  auto value = ParseNanoseconds(text);
   if (!value) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("'{}' is not a duration: write 250ms, 10s, 5m, 2h or 1d{}", text, Spelling(text)));

@@ -116,6 +116,37 @@ TEST_F(Cli, EveryAnswerHasItsSchema) {
   }
 }
 
+TEST_F(Cli, TrashQuotasAndSnapshotsHaveTheirSchemas) {
+  const auto own = Cluster::Start({.chunkservers = 1, .replicas = 1, .mount = false});  // the shared one uses none
+  ASSERT_NE(own, nullptr);
+  const auto expect = [&](const std::vector<std::string>& arguments, const std::string& verb, const char* member) {
+    auto object = own->Json(arguments);
+    EXPECT_EQ(object["schema"], "shoal." + verb + "/1");
+    EXPECT_TRUE(object.contains(member)) << object.dump();
+  };
+  const std::string dir = "shoal:/d", sub = dir + "/sub";
+  ASSERT_EQ(own->Shoal({"mkdir", "-p", sub}).exit, 0);
+  expect({"trash", "on", dir}, "trash_on", "keep_seconds");
+  ASSERT_EQ(own->Shoal({"rm", "-r", sub}).exit, 0);
+  expect({"trash", "list", dir}, "trash_list", "entries");
+  expect({"undelete", sub}, "undelete", "names");
+  expect({"trash", "empty", dir}, "trash_empty", "names");
+  expect({"trash", "off", dir}, "trash_off", "on");
+  expect({"quota", "set", dir, "--size", "1G"}, "quota_set", "quotas");
+  expect({"quota", "show"}, "quota_show", "quotas");
+  expect({"df", dir}, "df", "quotas");
+  expect({"quota", "remove", dir}, "quota_remove", "removed");
+  expect({"snapshot", "create", dir, "a"}, "snapshot_create", "name");
+  expect({"snapshot", "rename", dir, "a", "b"}, "snapshot_rename", "name");
+  expect({"snapshot", "list", dir}, "snapshot_list", "snapshots");
+  expect({"clone", sub, sub + "2"}, "clone", "source");
+  expect({"snapshot", "diff", dir}, "snapshot_diff", "changes");
+  expect({"undo", dir, "--user", "0", "--since", "now"}, "undo", "conflicts");
+  expect({"restore", dir, "--from", "b"}, "restore", "backup");
+  expect({"snapshot", "schedule", dir}, "snapshot_schedule", "every_seconds");
+  expect({"snapshot", "delete", dir, "b"}, "snapshot_delete", "deleted");
+}
+
 TEST_F(Cli, PathsBothWays) {
   fs::create_directories(cluster_->Path("a/b"));
   std::string sum = WritePattern(cluster_->Path("a/b/file"), 70 << 20, 3);

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <pwd.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -12,6 +13,7 @@
 #include <sstream>
 
 #include "common/proto/meta.pb.h"
+#include "tools/cli/areas/commands.h"
 #include "tools/cli/cluster.h"
 
 namespace shoal::cli {
@@ -42,18 +44,37 @@ void Offer(const std::string& word, const std::string& meaning = {}) {
   fmt::print("{}{}{}\n", word, meaning.empty() ? "" : "\t", meaning);
 }
 
+Arguments ClusterOptionsIn(const Arguments& words) {
+  Arguments config;
+  for (size_t i = 0; i + 1 < words.size(); ++i) {
+    if (words[i] == "--config" || words[i] == "--meta" || words[i] == "--key")
+      config.insert(config.end(), {words[i], words[i + 1]});
+  }
+  return config;
+}
+
+// Others choose these names, and shells expand what is offered.
+void OfferIfPlain(const std::string& name) {
+  if (Quoted(name) == name && !name.starts_with(':')) Offer(name);
+}
+
+void OfferSnapshots(const std::string& path, const Arguments& words) {
+  Arguments arguments = ClusterOptionsIn(words);
+  arguments.push_back(path);
+  std::ranges::for_each(SnapshotNames(arguments), OfferIfPlain);
+}
+
+void OfferUsers() {
+  while (const passwd* user = getpwent()) OfferIfPlain(user->pw_name);
+}
+
 // Of the cluster that the words before, the environment or the usual file name.
 void OfferServers(const Arguments& words) {
   ClientSettings settings;
   settings.patience = 500ms;
   Options options("shoal", "");
   settings.Declare(options);
-  Arguments config;
-  for (size_t i = 0; i + 1 < words.size(); ++i) {
-    if (words[i] == "--config" || words[i] == "--meta" || words[i] == "--key")
-      config.insert(config.end(), {words[i], words[i + 1]});
-  }
-  if (!options.Parse(config)) return;
+  if (!options.Parse(ClusterOptionsIn(words))) return;
   auto cluster = Cluster::Connect(settings, "complete", false);
   if (!cluster) return;
   auto servers = (*cluster)->Run((*cluster)->engine().ListServers());
@@ -61,8 +82,12 @@ void OfferServers(const Arguments& words) {
   for (const auto& server : servers->servers()) Offer(server.name(), server.state());
 }
 
-// `kind`: how --help calls the value: "FILE", "SERVER", "read-only|normal".
-void OfferValues(const std::string& kind, const Arguments& words) {
+// `kind`: how --help calls the value: "FILE", "SERVER", "read-only|normal". `given`: the arguments so far.
+void OfferValues(const std::string& kind, const Arguments& words, const Arguments& given) {
+  const bool takes_snapshots = words[0] == "restore" || (words[0] == "snapshot" && words[1] != "create");
+  if (kind == "NAME" && takes_snapshots && !given.empty()) return OfferSnapshots(given[0], words);
+  if (kind == "USER") return OfferUsers();
+  if (kind == "SOURCE" || kind == "TARGET") return Offer(":files");
   if (kind.find("SERVER") != kind.npos) return OfferServers(words);
   if (kind.find("DIR") != kind.npos) return Offer(":directories");
   if (kind.find("FILE") != kind.npos || kind.find("PATH") != kind.npos) return Offer(":files");
@@ -90,9 +115,18 @@ int Complete(const Arguments& words, const std::vector<Verb>& verbs) {
   if (verb == verbs.end()) return OfferVerbs(verbs, whole), kExitDone;
   const size_t behind = WordsOf(verb->name, whole);
   const std::vector<Offered> options = OptionsOf(*verb);
+  Arguments given;
+  for (size_t i = behind; i + 1 < words.size(); ++i) {
+    const bool value = i > behind && std::ranges::any_of(options, [&](const Offered& o) {
+                         return o.name == words[i - 1] && !o.value.empty();
+                       });
+    if (words[i].starts_with("-") || value) continue;
+    const bool split = !given.empty() && (words[i] == ":" || words[i - 1] == ":");  // as bash does with shoal:/a
+    (split ? given.back() : given.emplace_back()) += words[i];
+  }
   const std::string& last = words[words.size() - 2];
   for (const Offered& o : options) {
-    if (o.flag() && o.name == last && !o.value.empty()) return OfferValues(o.value, words), kExitDone;
+    if (o.flag() && o.name == last && !o.value.empty()) return OfferValues(o.value, words, given), kExitDone;
   }
   if (words.back().starts_with("-")) {
     for (const Offered& o : options) {
@@ -101,18 +135,11 @@ int Complete(const Arguments& words, const std::vector<Verb>& verbs) {
     return kExitDone;
   }
   // The argument that stands here: the last one, if it may be repeated.
-  size_t index = 0;
-  for (size_t i = behind; i + 1 < words.size(); ++i) {
-    const bool value = i > behind && std::ranges::any_of(options, [&](const Offered& o) {
-                         return o.name == words[i - 1] && !o.value.empty();
-                       });
-    index += !words[i].starts_with("-") && !value;
-  }
   std::vector<std::string> arguments;
   for (const Offered& o : options) {
     if (!o.flag()) arguments.push_back(o.name);
   }
-  if (!arguments.empty()) OfferValues(arguments[std::min(index, arguments.size() - 1)], words);
+  if (!arguments.empty()) OfferValues(arguments[std::min(given.size(), arguments.size() - 1)], words, given);
   return kExitDone;
 }
 

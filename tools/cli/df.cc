@@ -3,10 +3,77 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/limits.h"
 #include "common/report/values.h"
+#include "tools/cli/areas/area_list.h"
 #include "tools/cli/replicas/run.h"
 
 namespace shoal::cli {
+namespace {
+
+// Counts `space` at the target's number of copies, and gives the quotas over it.
+Result<std::vector<QuotaRow>> SpaceAt(Cluster& cluster, MetaConnection& metaserver, Target target,
+                                      client::FsStat* space) {
+  const client::Cred cred = Cluster::Self();
+  const auto find = [&] { return cluster.Run(cluster.engine().StatPath(cred, target.path, target.inode, 0, 1)); };
+  auto there = metaserver.Call<pb::SetCopiesResponse>(pb::SET_COPIES, CopiesRequestOf(target));
+  if (const size_t snapshots = ("/" + target.path + "/").rfind("/.snapshots/");
+      !there && snapshots != std::string::npos) {
+    TRY(find());
+    target.path.resize(snapshots ? snapshots - 1 : 0);
+    there = metaserver.Call<pb::SetCopiesResponse>(pb::SET_COPIES, CopiesRequestOf(target));
+  }
+  if (!there) return Fail(there.error());
+  space->capacity_bytes = there->capacity_bytes();
+  space->free_bytes = there->free_bytes();
+  space->copies = there->copies();
+  const auto found = find();
+  if (!found && found.error().code == ErrorCode::kAccessDenied) return std::vector<QuotaRow>();
+  if (!found) return Fail(found.error());
+  TRY_ASSIGN(const AreaList areas, ListAreas(cluster, InodeId(found->attr().inode()), false));
+  return QuotaRows(areas);
+}
+
+// `free`: in the cluster. Each quota leaves at most what those above it leave.
+void AddQuotas(const std::vector<QuotaRow>& quotas, uint64_t free, Table& table, nlohmann::ordered_json& answer) {
+  for (auto quota = quotas.rbegin(); quota != quotas.rend(); ++quota) {
+    const bool limited = quota->max_bytes != kNoLimit;
+    const std::string name = "quota of " + quota->directory, size = limited ? FormatSize(quota->max_bytes) : "-";
+    free = std::min(free, quota->FreeBytes());
+    if (quota->counting) {
+      table.Row({name, size, "still counting"});
+      continue;
+    }
+    table.Row(
+        {name, size, FormatSize(quota->bytes), FormatSize(free),
+         FormatPercent(quota->bytes, limited ? quota->max_bytes : 0),
+         std::to_string(quota->files) + (quota->max_files == kNoLimit ? "" : fmt::format(" of {}", quota->max_files))});
+  }
+  answer["available_bytes"] = free;
+  answer["quotas"] = nlohmann::ordered_json::array();
+  for (const QuotaRow& quota : quotas) answer["quotas"].push_back(quota.Json());
+}
+
+void AddKeptData(const AreaList& areas, std::string& text, nlohmann::ordered_json& answer) {
+  uint64_t names = 0, trash_bytes = 0, snapshots = 0, snapshot_bytes = 0;
+  for (const pb::AreaInfo& area : areas) {
+    names += area.record().trash().names();
+    trash_bytes += area.record().trash().bytes();
+    snapshots += area.snapshots();
+    snapshot_bytes += area.snapshot_bytes();
+  }
+  answer.update({{"trash_names", names},
+                 {"trash_bytes", trash_bytes},
+                 {"snapshots", snapshots},
+                 {"snapshot_bytes", snapshot_bytes}});
+  if (names) text += fmt::format("The cluster's trash holds {} ({}).\n", FormatSize(trash_bytes), Count(names, "name"));
+  if (snapshots) {
+    text += fmt::format("The cluster's snapshots hold {} that was since replaced or removed ({}).\n",
+                        FormatSize(snapshot_bytes), Count(snapshots, "snapshot"));
+  }
+}
+
+}  // namespace
 
 int RunDf(const Arguments& arguments) {
   Command command("df",
@@ -15,6 +82,8 @@ int RunDf(const Arguments& arguments) {
   std::string path;
   settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount", false);
+  command.options().Epilogue(
+      "It also shows the quotas over PATH, and what trash and snapshots hold in the whole cluster.");
   if (auto exit = command.Parse(arguments)) return *exit;
   std::optional<Target> target;
   if (!path.empty()) {
@@ -27,26 +96,32 @@ int RunDf(const Arguments& arguments) {
   client::Cred cred = Cluster::Self();
   auto fs = (*cluster)->Run((*cluster)->engine().StatFs(cred));
   if (!fs) return command.Fail(fs.error(), "shoal status");
+  std::vector<QuotaRow> quotas;
   if (target) {
     auto metaserver = MetaConnection::Connect(settings, "df");
     if (!metaserver) return command.Fail(metaserver.error());
-    auto there = (*metaserver)->Call<pb::SetCopiesResponse>(pb::SET_COPIES, CopiesRequestOf(*target));
+    auto there = SpaceAt(**cluster, **metaserver, *target, &*fs);
     if (!there) return command.Fail(Error{there.error().code, path + ": " + ToString(there.error())}, "shoal status");
-    fs->capacity_bytes = there->capacity_bytes();
-    fs->free_bytes = there->free_bytes();
-    fs->copies = there->copies();
+    quotas = std::move(*there);
   }
   uint64_t used = fs->capacity_bytes - std::min(fs->capacity_bytes, fs->free_bytes);
   Table table({"file system", ">size", ">used", ">free", ">use", ">files", ">copies"});
   table.Row({"shoal", FormatSize(fs->capacity_bytes), FormatSize(used), FormatSize(fs->free_bytes),
              FormatPercent(used, fs->capacity_bytes), fmt::format("{}", fs->inodes - fs->free_inodes),
              fmt::format("{}", fs->copies)});
-  return command.Answer({{"capacity_bytes", fs->capacity_bytes},
-                         {"used_bytes", used},
-                         {"free_bytes", fs->free_bytes},
-                         {"inodes", fs->inodes - fs->free_inodes},
-                         {"copies", fs->copies}},
-                        table.Text());
+  nlohmann::ordered_json answer{{"capacity_bytes", fs->capacity_bytes},
+                                {"used_bytes", used},
+                                {"free_bytes", fs->free_bytes},
+                                {"inodes", fs->inodes - fs->free_inodes},
+                                {"copies", fs->copies}};
+  if (target) AddQuotas(quotas, fs->free_bytes, table, answer);
+  std::string text = table.Text();
+  if (settings.LoadClusterKey()) {
+    const Result<AreaList> areas = ListAreas(**cluster, InodeId(), false);
+    if (!areas) return command.Fail(areas.error(), "shoal status");
+    AddKeptData(*areas, text, answer);
+  }
+  return command.Answer(std::move(answer), text);
 }
 
 }  // namespace shoal::cli

@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "common/daemon/config.h"
 #include "common/daemon/help.h"
+#include "tools/cli/areas/commands.h"
 #include "tools/cli/clients/clients.h"
 #include "tools/cli/command.h"
 #include "tools/cli/complete.h"
@@ -44,6 +45,27 @@ const std::vector<Group>& Groups() {
         {"du", "[-sh] PATH...", "Show how much space directories use", RunDu},
         {"find", "PATH... [-name '*.gz']", "List the files below directories that pass tests", RunFind},
         {"tail", "[-f] PATH...", "Show the ends of files", RunTail}}},
+      {"Trash",
+       {{"trash on", "DIR [--keep 7d]", "Keep what is removed below a directory for a while", RunTrashOn},
+        {"trash off", "DIR", "Stop keeping it", RunTrashOff},
+        {"trash list", "DIR [--all]", "List what can be brought back", RunTrashList},
+        {"trash empty", "DIR", "Delete that for good", RunTrashEmpty},
+        {"undelete", "PATH", "Bring back a removed file or tree", RunUndelete}}},
+      {"Quotas",
+       {{"quota set", "DIR --size 5TB", "Limit the size or the number of files below a directory", RunQuotaSet},
+        {"quota show", "[DIR]", "Show usage, limits, and when they will be reached", RunQuotaShow},
+        {"quota remove", "DIR", "Remove a quota", RunQuotaRemove}}},
+      {"Snapshots and clones",
+       {{"snapshot create", "DIR [NAME]", "Keep a directory as it is now, under .snapshots/NAME", RunSnapshotCreate},
+        {"snapshot list", "DIR", "List snapshots", RunSnapshotList},
+        {"snapshot diff", "DIR [NAME...]", "List what has changed since a snapshot, or between two", RunSnapshotDiff},
+        {"snapshot rename", "DIR NAME NEW", "Rename a snapshot", RunSnapshotRename},
+        {"snapshot delete", "DIR NAME...", "Delete snapshots", RunSnapshotDelete},
+        {"snapshot schedule", "DIR", "Take snapshots regularly, and delete the old ones", RunSnapshotSchedule},
+        {"restore", "PATH --from NAME", "Make a file or tree what it was in a snapshot", RunRestore},
+        {"undo", "DIR --user USER --since TIME", "Revert one user's changes", RunUndo},
+        {"clone", "SOURCE TARGET", "Copy a file or tree without copying its data", RunClone},
+        {"mirror", "SOURCE shoal://OTHER/DIR", "Keep a directory of another cluster in step", RunMirror}}},
       {"Monitoring",
        {{"status", "[--watch]", "Show health, activity, servers and clients", RunStatus},
         {"health", "[CODE]", "Explain what is wrong and how to fix it", RunHealth},

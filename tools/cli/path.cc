@@ -11,16 +11,14 @@
 
 #include "common/base/ini.h"
 #include "common/daemon/server_main.h"
-#include "fuse/ioctl.h"
+#include "tools/cli/areas/location.h"
+#include "tools/cli/ask_mount.h"
 #include "tools/cli/cluster.h"
 #include "tools/cli/files/place.h"
 
 namespace shoal::cli {
-namespace {
 
-// Asks the mount that `path` lies on. Devices, sockets and files one may not read can't be opened: then the nearest
-// directory above is asked.
-Result<std::unique_ptr<fuse::MountInfo>> AskMount(const std::string& path) {
+Result<std::unique_ptr<fuse::MountInfo>> AskMount(const std::string& path, const std::string& top) {
   auto info = std::make_unique<fuse::MountInfo>();
   std::string at = path;
   for (;;) {
@@ -35,10 +33,13 @@ Result<std::unique_ptr<fuse::MountInfo>> AskMount(const std::string& path) {
       }
     }
     size_t slash = at.rfind('/');
-    if (slash == at.npos || at == "/") return Fail(ErrorCode::kNotFound, path + " is not under a Shoal mount");
+    if (slash == at.npos || at == "/" || at == top)
+      return Fail(ErrorCode::kNotFound, path + " is not under a Shoal mount");
     at = slash == 0 ? "/" : at.substr(0, slash);
   }
 }
+
+namespace {
 
 // "/a//b/./c/" -> "a/b/c"; ".." is refused: only the file system knows where it leads.
 Result<std::string> CleanPath(const std::string& path) {
@@ -81,6 +82,12 @@ Result<Target> ResolvePath(const std::string& path, const Options& options, Clie
   if (lstat(absolute.c_str(), &st) != 0) return NoMount(ErrnoError(errno, path), path);
   auto info = AskMount(absolute);
   if (!info) return NoMount(std::move(info).error(), path);
+  if ((*info)->snapshot != 0) {  // the number has a meaning only in that mount
+    const auto location = Locate(path, {.follow = false}, options, settings);
+    if (!location) return Fail(ErrorCode::kNotFound, location.error().message);
+    target.path = location->path.substr(1);
+    return target;
+  }
   target.is_inode = true;
   target.inode = InodeId{st.st_ino};
   settings.TakeFromConfig(options, SplitList((*info)->meta), (*info)->key_file);

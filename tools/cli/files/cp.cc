@@ -48,7 +48,7 @@ std::string Describe(const std::vector<Named>& sources, const Named& target, Fil
 // To standard output, or to a device or pipe of this machine.
 int CopyOut(FileCommand& run, const std::vector<Named>& sources, const std::string& target) {
   const int out = target == "-" ? STDOUT_FILENO : open(target.c_str(), O_WRONLY | O_CLOEXEC | O_NOCTTY);
-  if (out < 0) run.Complain("cannot open", target, Error{ErrorFromErrno(errno), std::strerror(errno)});
+  if (out < 0) run.Complain("cannot open", target, Error{CodeOfErrno(errno), std::strerror(errno)});
   size_t files = 0;
   for (const Named& source : sources) {
     if (out < 0) break;

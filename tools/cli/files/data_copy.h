@@ -13,7 +13,8 @@ Error Said(const std::string& what, const Where& path, const Error& error);
 
 // Whether the same command may succeed later: then what is there of a long file is kept for it.
 inline bool MayPass(const Error& error) {
-  return error.code == ErrorCode::kCancelled || error.code == ErrorCode::kNoSpace || IsRetryable(error.code);
+  return error.code == ErrorCode::kCancelled || error.code == ErrorCode::kNoSpace || error.code == ErrorCode::kQuota ||
+         IsRetryable(error.code);
 }
 
 // How far two files are the same, up to `size`: some place before the first difference, and before what can't be read.

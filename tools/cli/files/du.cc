@@ -1,6 +1,7 @@
 // shoal du PATH...: how much directories hold, as du(1) counts it.
 #include <fmt/format.h>
 
+#include <map>
 #include <set>
 
 #include "tools/cli/files/commands.h"
@@ -27,6 +28,9 @@ class DiskUsage : public TreeVisitor {
   nlohmann::ordered_json TakeEntries() { return std::move(entries_); }
 
  private:
+  using Tops = std::vector<std::pair<FileTree*, Node>>;
+
+  void AskQuotas(const Tops& tops);
   bool Enter(const Node* above, const Node& node, uint64_t depth) override;
   void Leave(const Node* above, const Node& node, uint64_t depth) override;
   void CannotList(const Node& directory, const Error& error) override {
@@ -36,8 +40,9 @@ class DiskUsage : public TreeVisitor {
   FileCommand& run_;
   const DuOptions options_;
   FileTree* tree_ = nullptr;
-  std::set<std::pair<FileTree*, InodeId>> named_, seen_;  // only those are noted that can come again
-  std::vector<std::optional<uint64_t>> sums_ = {0};       // of all, and of each level; none: it was counted before
+  std::set<std::pair<FileTree*, InodeId>> named_, seen_;       // only those are noted that can come again
+  std::vector<std::optional<uint64_t>> sums_ = {0};            // of all, and of each level; none: it was counted before
+  std::map<std::pair<FileTree*, InodeId>, uint64_t> counted_;  // what is below those that need no walk
   nlohmann::ordered_json entries_ = nlohmann::ordered_json::array();
 };
 
@@ -57,7 +62,21 @@ bool DiskUsage::Enter(const Node*, const Node& node, uint64_t) {
   sums_.emplace_back();
   if (may_repeat && !seen_.insert(key).second) return false;
   sums_.back() = options_.apparent ? node.attr.size : node.attr.allocated_bytes;
-  return true;
+  const auto counted = counted_.find(key);
+  if (counted != counted_.end()) *sums_.back() += counted->second;
+  return counted == counted_.end();
+}
+
+// For all paths or none: a walk beside it could meet a file that a quota has counted already.
+void DiskUsage::AskQuotas(const Tops& tops) {
+  for (const auto& [tree, node] : tops) {
+    const auto below = node.IsDirectory() ? tree->CountedBelow(node) : std::nullopt;
+    if (!below) return counted_.clear();
+    for (const InodeId above : below->above) {
+      if (named_.contains({tree, above})) return counted_.clear();
+    }
+    counted_[{tree, node.attr.inode}] = options_.apparent ? below->bytes : below->allocated_bytes;
+  }
 }
 
 void DiskUsage::Leave(const Node*, const Node& node, uint64_t depth) {
@@ -70,7 +89,7 @@ void DiskUsage::Leave(const Node*, const Node& node, uint64_t depth) {
 }
 
 uint64_t DiskUsage::Count(const std::vector<Named>& paths) {
-  std::vector<std::pair<FileTree*, Node>> tops;
+  Tops tops;
   for (const Named& path : paths) {
     Result<Node> node = path.tree->Find(path.path, false);
     if (node) {
@@ -80,6 +99,7 @@ uint64_t DiskUsage::Count(const std::vector<Named>& paths) {
       run_.Complain("cannot access", path.Shown(), node.error());
     }
   }
+  if (options_.depth == 0) AskQuotas(tops);
   for (const auto& [tree, node] : tops) {
     tree_ = tree;
     WalkTree(*tree, node, *this);
@@ -94,7 +114,7 @@ int RunDu(const Arguments& arguments) {
   DuOptions count;
   std::string depth;
   std::vector<std::string> paths;
-  run.options().Flag("s,summarize", &count.summarize, "Only the sum for each PATH");
+  run.options().Flag("s,summarize", &count.summarize, "Only the sum for each PATH; instant if each has a quota");
   run.options().Flag("a,all", &count.all, "Files, too, not only directories");
   run.options().Flag("b,bytes", &count.apparent, "Add up the sizes of files, in bytes (else the space used, in KiB)");
   run.options().Flag("c,total", &count.total, "The sum of all, too");

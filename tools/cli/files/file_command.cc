@@ -125,7 +125,7 @@ int FileCommand::End(nlohmann::ordered_json answer, int failed) {
   }
   if (const bool flushed = fflush(stdout) == 0; !flushed || ferror(stdout)) {
     const int error = flushed ? EIO : errno;
-    Complain("standard output", ErrorFromErrno(error), fmt::format("write error: {}", std::strerror(error)));
+    Complain("standard output", CodeOfErrno(error), fmt::format("write error: {}", std::strerror(error)));
   }
   return errors_.empty() ? kExitDone : failed;
 }

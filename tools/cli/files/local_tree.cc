@@ -22,7 +22,7 @@
 namespace shoal::cli {
 namespace {
 
-Error LastError() { return Error{ErrorFromErrno(errno), std::strerror(errno)}; }
+Error LastError() { return Error{CodeOfErrno(errno), std::strerror(errno)}; }
 
 Status Done(int result) {
   if (result == 0) return {};

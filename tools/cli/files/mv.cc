@@ -5,6 +5,7 @@
 
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
+#include "tools/cli/files/move_across.h"
 #include "tools/cli/files/same_file.h"
 
 namespace shoal::cli {
@@ -65,6 +66,8 @@ bool MoveOne(FileCommand& run, const Named& path, const Spot& target, bool taken
       return refuse(ErrorCode::kExists, fmt::format("will not overwrite just-created '{}' with '{}'", to, from));
   }
   Status moved = tree.Rename(spot->directory, own, target.directory, target.name, !options.keep);
+  if (!moved && moved.error().code == ErrorCode::kCrossDevice)
+    moved = MoveAcross(run, tree, *spot, *source, target, !options.keep);
   if (!moved && options.keep && moved.error().code == ErrorCode::kExists) return false;
   if (!moved && moved.error().code == ErrorCode::kInvalidArgument && source->IsDirectory())
     return refuse(ErrorCode::kInvalidArgument,

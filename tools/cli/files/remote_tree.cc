@@ -189,6 +189,29 @@ Result<std::unique_ptr<OpenFile>> RemoteTree::Open(Node& node) {
   return std::make_unique<RemoteFile>(shared_, std::move(opened->handle));
 }
 
+std::optional<FileTree::Counted> RemoteTree::CountedBelow(const Node& directory) {
+  const InodeId inode = directory.attr.inode;
+  bool live = false;
+  shared_->link->loop.Sync([&] { live = api_internal::IsLive(*shared_, inode); });
+  if (!live || !client::MayAccess(directory.attr, shared_->cred, R_OK | X_OK)) return std::nullopt;
+  pb::GetAreasRequest request;
+  request.set_inode(inode.value);
+  Result<pb::GetAreasResponse> found;
+  for (const bool exact : {false, true}) {  // the second makes clients write out: only where it is of use
+    request.set_exact(exact);
+    found = Run(shared_->engine->GetAreas(shared_->cred, request));
+    if (!found || found->areas().empty() || found->areas(0).inode() != inode.value) return std::nullopt;
+    const pb::AreaRecord& record = found->areas(0).record();
+    if (!record.has_quota() || record.quota().counting()) return std::nullopt;
+  }
+  const pb::Usage& usage = found->areas(0).record().quota().usage();
+  Counted counted;
+  counted.bytes = static_cast<uint64_t>(usage.bytes()) + static_cast<uint64_t>(usage.other_bytes());
+  counted.allocated_bytes = usage.allocated_bytes();
+  for (int i = 1; i < found->areas_size(); ++i) counted.above.emplace_back(found->areas(i).inode());
+  return counted;
+}
+
 // ---- changing ----
 
 Result<FileTree::Created> RemoteTree::Create(const Node& directory, const std::string& name) {
@@ -242,6 +265,13 @@ Result<std::vector<FileTree::Left>> RemoteTree::RemoveAll(const Node& directory,
     left.push_back(
         {(failure.path.empty() ? node.path : node.path.Below(failure.path)).Text(), std::move(failure.error)});
   return left;
+}
+
+Status RemoteTree::CopyAll(const Node& node, const Node& directory, const std::string& name) {
+  const auto work = std::make_shared<api_internal::TreeWork>();
+  TRY(shared_->Run(api_internal::CopyTree(shared_.get(), node.attr, directory.attr.inode, name, work), work));
+  if (!work->failures.empty()) return Fail(work->failures.front().error);
+  return ToStatus(Run(shared_->engine->SyncAll(shared_->cred)));
 }
 
 Status RemoteTree::SetAttr(const Node& node, const client::AttrChange& change) {

@@ -39,6 +39,8 @@ class RemoteTree : public FileTree {
   Status Remove(const Node& directory, const std::string& name, bool is_directory) override;
   Result<std::vector<Left>> RemoveAll(const Node& directory, const std::string& name, const Node& node,
                                       uint64_t* removed) override;
+  Status CopyAll(const Node& node, const Node& directory, const std::string& name) override;
+  std::optional<Counted> CountedBelow(const Node& directory) override;
   Status SetAttr(const Node& node, const client::AttrChange& change) override;
   Result<Xattrs> ReadXattrs(const Node& node) override;
   Status SetXattr(const Node& node, const std::string& name, const std::string& value) override;

@@ -125,7 +125,7 @@ int RunRm(const Arguments& arguments) {
   run.options().Flag("v,verbose", &options.verbose, "Say what is removed");
   run.options().Arguments("PATH", &paths, "shoal:/a/b, also with the wildcards * ? [...]; with -f none is needed",
                           false);
-  run.options().Epilogue("Nobody is asked, and there is no way back.");
+  run.options().Epilogue("Nobody is asked. Without trash or a snapshot, there is no way back.");
   if (auto exit = run.Parse(WithSmallR(arguments))) return *exit;
   if (paths.empty() && !options.force) return run.Fail(Failure::Usage("PATH is missing"));
   auto named = run.Expand(paths);

@@ -16,7 +16,7 @@ Status WriteAll(int descriptor, const Buffer& data) {
   for (size_t done = 0; done < data.size();) {
     const ssize_t n = write(descriptor, data.data() + done, data.size() - done);
     if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return Fail(ErrorFromErrno(errno), fmt::format("write error: {}", std::strerror(errno)));
+    if (n < 0) return Fail(CodeOfErrno(errno), fmt::format("write error: {}", std::strerror(errno)));
     done += static_cast<size_t>(n);
   }
   return {};
@@ -49,7 +49,7 @@ Status WriteInputOut(int descriptor) {
     Buffer data = Buffer::Allocate(kMaxIo);
     const ssize_t n = read(STDIN_FILENO, data.mutable_data(), data.size());
     if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return Fail(ErrorFromErrno(errno), fmt::format("-: {}", std::strerror(errno)));
+    if (n < 0) return Fail(CodeOfErrno(errno), fmt::format("-: {}", std::strerror(errno)));
     if (n == 0) return {};
     TRY(WriteAll(descriptor, data.Slice(0, static_cast<size_t>(n))));
   }

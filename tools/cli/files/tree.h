@@ -3,6 +3,7 @@
 
 #include <sys/stat.h>
 
+#include <cerrno>
 #include <memory>
 #include <optional>
 #include <string>
@@ -26,6 +27,9 @@ std::string NameOf(const std::string& path);
 inline bool IsName(const std::string& name) { return !name.empty() && name != "." && name != ".."; }
 // Whether the file system has answered so, as opposed to servers that are away or damaged.
 inline bool IsAboutPath(const Error& error) { return error.code < ErrorCode::kIo; }
+
+// Of a system call on a user's file. ErrorFromErrno is for servers, to which a full quota is a full disk.
+inline ErrorCode CodeOfErrno(int number) { return number == EDQUOT ? ErrorCode::kQuota : ErrorFromErrno(number); }
 
 // Something that exists: where, and what it was like when it was looked at. A plain value.
 struct Node {
@@ -117,6 +121,17 @@ class FileTree {
                                               const Node& /*node*/, uint64_t* /*removed*/) {
     return Fail(ErrorCode::kNotSupported);
   }
+  // The same for a copy under a new name, which is durable on return. After an error a part of it may exist.
+  virtual Status CopyAll(const Node& /*node*/, const Node& /*directory*/, const std::string& /*name*/) {
+    return Fail(ErrorCode::kNotSupported);
+  }
+  // What is below a directory, by its quota. A plain value.
+  struct Counted {
+    uint64_t bytes = 0, allocated_bytes = 0;
+    std::vector<InodeId> above;  // includes all directories above it that have a quota
+  };
+  // Nothing: it has to be walked.
+  virtual std::optional<Counted> CountedBelow(const Node& /*directory*/) { return std::nullopt; }
   // Owner, mode and times, as far as the file system can keep them.
   virtual Status SetAttr(const Node& node, const client::AttrChange& change) = 0;
   // The user's attributes and ACLs; none where there can't be any.

@@ -69,6 +69,7 @@ struct Date {
   int year = 0, month = 0, day = 0;
   bool ok() const {
     using namespace std::chrono;
+    if (month > 12 || day > 31) return false;  // these types keep one byte
     return year_month_day{std::chrono::year(year), std::chrono::month(static_cast<unsigned>(month)),
                           std::chrono::day(static_cast<unsigned>(day))}
         .ok();
@@ -172,7 +173,8 @@ std::optional<int> TakeZone(std::string* text) {
   return west ? -seconds : seconds;
 }
 
-Result<int64_t> ParseMoment(const std::string& text, Words words, std::optional<int> zone, int64_t now_ns) {
+Result<int64_t> ParseMoment(const std::string& text, Words words, std::optional<int> zone, int64_t now_ns,
+                            bool whole_day) {
   if (const std::string& last = words.back().text; last == "z" || last == "utc" || last == "gmt") {
     zone = zone.value_or(0);
     words.pop_back();
@@ -181,6 +183,8 @@ Result<int64_t> ParseMoment(const std::string& text, Words words, std::optional<
   size_t used = 1;
   if (!words.empty() && (words[0].text == "today" || words[0].text == "tomorrow")) {
     at.tm_mday += words[0].text == "tomorrow" ? 1 : 0;
+  } else if (!words.empty() && words[0].text == "yesterday") {
+    --at.tm_mday;
   } else {
     TRY_ASSIGN(const Date date, ParseDate(text, words));
     if (!date.ok()) return NoDate(text);
@@ -192,7 +196,7 @@ Result<int64_t> ParseMoment(const std::string& text, Words words, std::optional<
   if (used < words.size() && (words[used].text == "t" || words[used].text == "at")) ++used;
   at.tm_hour = at.tm_min = at.tm_sec = 0;
   if (used >= words.size()) {
-    ++at.tm_mday;  // the whole day counts
+    if (whole_day) ++at.tm_mday;
   } else {
     const auto seconds = ParseTimeOfDay({words.begin() + static_cast<ptrdiff_t>(used), words.end()});
     if (!seconds) return NoDate(text);
@@ -213,11 +217,19 @@ Result<int64_t> ParseUntil(const std::string& text, int64_t now_ns) {
   TRY_ASSIGN(const std::optional<int64_t> span, ParseSpan(text, words, now_ns));
   int64_t until = span.value_or(0);
   if (!span) {
-    TRY_ASSIGN(until, ParseMoment(text, words, zone, now_ns));
+    TRY_ASSIGN(until, ParseMoment(text, words, zone, now_ns, true));
   }
   if (until <= now_ns / kSecond) return Bad(text, "is over already");
   if (until > kLatest) return Bad(text, "is too far away: without --until a key does not expire");
   return until * kSecond;
+}
+
+Result<int64_t> ParseDateAndTime(const std::string& text, int64_t now_ns) {
+  std::string rest = text;
+  const std::optional<int> zone = TakeZone(&rest);
+  const Words words = WordsOf(rest);
+  if (words.empty()) return NoDate(text);
+  return ParseMoment(text, words, zone, now_ns, false);
 }
 
 }  // namespace shoal::cli

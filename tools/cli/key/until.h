@@ -1,4 +1,4 @@
-// Moments in the future as people write them.
+// Dates, and moments in the future, as people write them.
 #pragma once
 
 #include <cstdint>
@@ -12,5 +12,8 @@ namespace shoal::cli {
 // "tomorrow": nanoseconds since 1970, by this machine's time zone. kInvalidArgument: it is none, or it is over, or it
 // has two readings, which the message names.
 Result<int64_t> ParseUntil(const std::string& text, int64_t now_ns);
+
+// Only the forms that name a day, and "yesterday": seconds since 1970. A day without a time means its start.
+Result<int64_t> ParseDateAndTime(const std::string& text, int64_t now_ns);
 
 }  // namespace shoal::cli

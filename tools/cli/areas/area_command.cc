@@ -1,0 +1,226 @@
+#include "tools/cli/areas/area_command.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "client/api/shared.h"
+#include "common/base/clock.h"
+#include "common/cluster/command_name.h"
+#include "common/report/event.h"
+#include "common/report/values.h"
+#include "tools/cli/areas/typed.h"
+#include "tools/cli/files/interrupt.h"
+
+namespace shoal::cli {
+
+AreaCommand::AreaCommand(const std::string& verb, const std::string& summary)
+    : command_(verb, summary), now_ns_(WallClock()) {
+  settings_.Declare(options());
+}
+
+AreaCommand::~AreaCommand() { (void)End(); }
+
+// ---- the command line ----
+
+void AreaCommand::Path(const std::string& name, Location* into, const std::string& help, PathUse use, bool required) {
+  const bool is_option = name.starts_with("--");
+  paths_.push_back({name.substr(is_option ? 2 : 0), "", into, use});
+  DeclaredPath& path = paths_.back();
+  is_option ? options().Text(path.name, &path.text, help, "PATH")
+            : options().Argument(name, &path.text, help, required);
+}
+
+void AreaCommand::Declare(const std::string& name, const std::string& help, const std::string& value,
+                          std::function<Status(const std::string&)> read) {
+  values_.push_back({name, "", std::move(read)});
+  options().Text(name, &values_.back().text, help, value);
+}
+
+void AreaCommand::Moment(const std::string& name, std::optional<FileTime>* into, const std::string& help) {
+  Declare(name, help, "TIME", [this, into](const std::string& text) -> Status {
+    TRY_ASSIGN(const int64_t ns, ParseSince(text, now_ns_));
+    *into = FileTime(std::chrono::nanoseconds(ns));
+    return {};
+  });
+}
+
+std::optional<Failure> AreaCommand::ReadValues() {
+  for (const DeclaredValue& value : values_) {
+    if (!options().Given(value.name)) continue;
+    if (const Status read = value.read(value.text); !read)
+      return Failure::Usage(fmt::format("--{}: {}", value.name, Printable(read.error().message)));
+  }
+  return std::nullopt;
+}
+
+std::optional<int> AreaCommand::Parse(const Arguments& arguments) {
+  if (auto exit = command_.Parse(arguments)) return exit;
+  if (auto failure = ReadValues()) return Fail(*failure);
+  const auto repeat = [this](const std::string& name, const std::string& value) {
+    if (options().SourceOf(name) == "--" + name) cluster_flags_ += fmt::format(" --{} {}", name, Quoted(value));
+  };
+  repeat("config", options().config_path());
+  for (const std::string& address : settings_.meta) repeat("meta", address);
+  repeat("key", settings_.key);
+  return std::nullopt;
+}
+
+std::optional<Failure> AreaCommand::CheckSince(std::optional<FileTime> since) const {
+  if (!since || NanosecondsOf(*since - 1s) <= now_ns_) return std::nullopt;
+  return Failure::Usage(fmt::format("--since: {} is in the future: name the day too, as in 'yesterday 14:30'",
+                                    LocalTime(NanosecondsOf(*since))));
+}
+
+// ---- the connection ----
+
+std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
+  // Where no cluster is configured, shoal:/a is in that of the other path.
+  const bool configured = !settings_.meta.empty() || access(settings_.key.c_str(), R_OK) == 0;
+  std::vector<ClientSettings> named;
+  for (const DeclaredPath& path : paths_) {
+    if (!options().Given(path.name)) continue;
+    ClientSettings own = settings_;
+    own.known = std::make_shared<KnownCluster>();
+    auto location = Locate(path.text, path.use, options(), own);
+    if (!location) return std::unexpected(location.error());
+    *path.into = std::move(*location);
+    if (configured || path.into->names_cluster) named.push_back(own);
+  }
+  if (named.empty()) named.push_back(settings_);
+  // If nobody answers now, that is said soon. Servers that go away later are waited for.
+  for (const ClientSettings& one : named) {
+    const bool needs_clock = options().Given("since") || options().Given("before");
+    auto cluster = Cluster::Connect(one, command_.verb(), needs_clock);
+    if (!cluster) return std::unexpected(cluster.error());
+    if (needs_clock) (*cluster)->loop().Sync([&] { now_ns_ = (*cluster)->engine().Clock(); });
+    if (one.known->uuid() != named.front().known->uuid()) {
+      return std::unexpected(Failure::Of({ErrorCode::kCrossDevice, "the two paths are in different clusters"},
+                                         "to copy between clusters: shoal cp -r"));
+    }
+  }
+  return named.front();
+}
+
+std::optional<Failure> AreaCommand::Connect() {
+  const auto settings = FindCluster();
+  if (!settings) return settings.error();
+  settings_ = *settings;
+  ConnectOptions how;
+  how.config_file = options().config_path();
+  for (const Address& address : settings->Addresses().value_or(std::vector<Address>()))
+    how.meta.push_back(address.ToString());
+  how.key_file = settings->key;
+  how.name = CommandName(command_.verb());
+  auto connected = FileSystem::Connect(how);
+  if (!connected) return Failure{kExitUnreachable, connected.error().code, connected.error().message, "shoal status"};
+  fs_ = std::move(*connected);
+  if (fs_->cluster_uuid() != settings->known->uuid())
+    return NoContact({ErrorCode::kWrongCluster, "the addresses lead to several clusters"}, *settings);
+  WatchInterrupts();
+  WatchCalls([this](const Progress& done) {
+    ShowProgress(done);
+    return !Interrupted();
+  });
+  for (const DeclaredPath& path : paths_) {
+    if (auto confirmed = Confirm(*fs_, *path.into); !confirmed) return confirmed.error();
+  }
+  return ReadValues();
+}
+
+std::optional<int> AreaCommand::Start(const Arguments& arguments) {
+  if (auto exit = Parse(arguments)) return exit;
+  if (auto failure = Connect()) return Fail(*failure);
+  return std::nullopt;
+}
+
+FsResult<AreaList> AreaCommand::AreasOver(const Location& location, bool exact) {
+  const FsResult<FileInfo> info = location.path.empty() ? FileInfo() : fs_->Stat(location.path);
+  if (!info) return std::unexpected(info.error());
+  ClientSettings patient = settings_;
+  patient.patience = ConnectOptions().timeout;
+  const auto cluster = Cluster::Connect(patient, command_.verb(), true);
+  if (!cluster) return std::unexpected(FsError{EIO, cluster.error().code, cluster.error().message, false});
+  return api_internal::ToFsResult(ListAreas(**cluster, InodeId(info->inode), exact));
+}
+
+FsStatus AreaCommand::End() {
+  WatchCalls(nullptr);
+  progress_.Clear();
+  const std::unique_ptr<FileSystem> fs = std::move(fs_);
+  return fs ? fs->Disconnect() : FsStatus();
+}
+
+// ---- what is said ----
+
+void AreaCommand::ShowProgress(const Progress& done) {
+  if (json() || !progress_.shown()) return;
+  const uint64_t names = std::max(done.files, steps_);
+  progress_.Show(doing_ + (names ? ": " + Count(names, "name") : "...") +
+                 (done.bytes ? ", " + FormatSize(done.bytes) : ""));
+}
+
+bool AreaCommand::Step() {
+  if (++steps_ % 1000 == 0) ShowProgress({});
+  cut_short_ = Interrupted();
+  return !cut_short_;
+}
+
+std::string AreaCommand::Suggest(const std::string& verb, const Location& location, const std::string& rest) const {
+  return fmt::format("shoal {} {}{}{}{}", verb, Quoted(location.typed), rest.empty() ? "" : " ", rest, cluster_flags_);
+}
+
+int AreaCommand::Answer(const Location& location, const nlohmann::ordered_json& object, const std::string& text,
+                        int exit) {
+  if (cut_short_) return Fail(Failure::Of({ErrorCode::kCancelled, "interrupted"}, "run it again"));
+  if (const FsStatus ended = End(); !ended) return Fail("finish with", location, ended.error());
+  nlohmann::ordered_json answer = nlohmann::ordered_json::object();
+  if (!location.typed.empty()) PutName(answer, "path", location.typed);
+  answer.update(object);
+  command_.Answer(std::move(answer), text);
+  if (!ferror(stdout)) return exit;
+  fmt::print(stderr, "shoal {}: cannot write to standard output\n", command_.verb());
+  return kExitNo;
+}
+
+int AreaCommand::Fail(const Failure& failure) {
+  (void)End();
+  return command_.Fail(failure);
+}
+
+int AreaCommand::Fail(const std::string& what, const Location& location, const FsError& error, std::string next) {
+  if (next.empty()) {
+    switch (error.number) {
+      case ENOENT:
+      case ENOTDIR: next = "check the path"; break;
+      case EACCES:
+      case EPERM: next = "run it as the owner or as root; settings and snapshots also need the cluster's key"; break;
+      case EDQUOT: next = "make room, or raise the limit: shoal quota show" + cluster_flags_; break;
+      case EOPNOTSUPP: next = "see whether all servers are upgraded: shoal status" + cluster_flags_; break;
+      case ECANCELED: next = "a part of it may be done: run it again"; break;
+      case ENOSPC:
+      case ETIMEDOUT:
+      case EIO: next = "shoal health" + cluster_flags_; break;
+      default: break;
+    }
+  }
+  return Fail({error.number == ETIMEDOUT ? kExitUnreachable : kExitNo, error.code,
+               Printable(fmt::format("cannot {} {}: {}", what, location.Shown(), error.message)), std::move(next)});
+}
+
+const char* TypeName(FileType type) {
+  switch (type) {
+    case FileType::kRegular: return FileTypeName(S_IFREG);
+    case FileType::kDirectory: return FileTypeName(S_IFDIR);
+    case FileType::kSymlink: return FileTypeName(S_IFLNK);
+    case FileType::kFifo: return FileTypeName(S_IFIFO);
+    case FileType::kSocket: return FileTypeName(S_IFSOCK);
+    case FileType::kCharDevice: return FileTypeName(S_IFCHR);
+    case FileType::kBlockDevice: return FileTypeName(S_IFBLK);
+  }
+  return FileTypeName(0);
+}
+
+}  // namespace shoal::cli

@@ -1,0 +1,193 @@
+// shoal snapshot diff, restore and undo: what has changed since a snapshot, and the way back.
+#include <fmt/format.h>
+
+#include <cerrno>
+
+#include "common/report/event.h"
+#include "common/report/values.h"
+#include "tools/cli/areas/area_command.h"
+#include "tools/cli/areas/commands.h"
+#include "tools/cli/areas/local_path.h"
+#include "tools/cli/areas/typed.h"
+
+namespace shoal::cli {
+namespace {
+
+const char* ChangeName(Change::Kind kind) {
+  switch (kind) {
+    case Change::Kind::kAdded: return "added";
+    case Change::Kind::kRemoved: return "removed";
+    case Change::Kind::kModified: return "modified";
+    case Change::Kind::kConflict: return "conflict";
+  }
+  return "unknown";
+}
+
+// What reverting it does.
+const char* RevertName(Change::Kind kind) {
+  switch (kind) {
+    case Change::Kind::kAdded: return "remove";
+    case Change::Kind::kRemoved: return "recreate";
+    case Change::Kind::kModified: return "revert";
+    case Change::Kind::kConflict: return "conflict";
+  }
+  return "unknown";
+}
+
+// Gathered, and printed at the end: a pager or a closed pipe must not stop a restore halfway.
+struct ChangeList {
+  std::function<bool(const Change&)> Collector(AreaCommand& run, const Location& top,
+                                               const char* (*word)(Change::Kind)) {
+    return [this, &run, &top, word](const Change& change) {
+      if (run.json()) {
+        json.push_back({{"change", ChangeName(change.kind)}, {"type", TypeName(change.type)}});
+        PutName(json.back(), "path", change.path);
+      } else {
+        const std::string path = Printable(JoinPath(top.typed, change.path));
+        const bool slash = change.type == FileType::kDirectory && !path.ends_with('/');
+        text += fmt::format("{:9} {}{}\n", word(change.kind), path, slash ? "/" : "");
+      }
+      if (change.path.empty()) top_changes.push_back(change.kind);
+      return run.Step();
+    };
+  }
+
+  nlohmann::ordered_json json = nlohmann::ordered_json::array();
+  std::string text;
+  std::vector<Change::Kind> top_changes;
+};
+
+int FailToRevert(AreaCommand& run, const std::string& what, const Location& path, const FsError& error) {
+  if (error.number != ENOENT && error.number != ECANCELED) return run.Fail(what, path, error);
+  const std::string list =
+      run.Suggest("snapshot list", path.At(NearestDirectory(run.fs(), path.path).value_or(path.path)));
+  return run.Fail(what, path, error, error.number == ENOENT ? list : "run it again to finish");
+}
+
+// `nothing`: what to say if nothing differs.
+int AnswerReverted(AreaCommand& run, const Location& path, const RevertResult& done, bool dry_run, ChangeList changes,
+                   const std::string& nothing) {
+  nlohmann::ordered_json answer{{"dry_run", dry_run}, {"reverted", done.reverted}, {"conflicts", done.conflicts}};
+  PutName(answer, "from", done.from);
+  PutName(answer, "backup", done.backup);
+  answer["changes"] = std::move(changes.json);
+  std::string& text = changes.text;
+  if (!done.reverted && !done.conflicts) text += nothing + "\n";
+  if (done.reverted) {
+    text += fmt::format("{} {} of {}, back to snapshot {}.{}\n", dry_run ? "Would revert" : "Reverted",
+                        Count(done.reverted, "change"), path.Shown(), Quoted(done.from),
+                        dry_run ? " To do so, leave out --dry-run." : "");
+  }
+  if (done.conflicts) {
+    text += fmt::format(
+        "{} left alone, since other changes would be lost. To revert one anyway: shoal restore PATH --from {}\n",
+        Count(done.conflicts, "conflict"), Quoted(done.from));
+  }
+  const bool was_missing = changes.top_changes == std::vector{Change::Kind::kRemoved};  // so the backup lacks it
+  if (!done.backup.empty() && was_missing) text += "To reverse this, remove it again.";
+  if (!done.backup.empty() && !was_missing)
+    text += "To reverse this: " + run.Suggest("restore", path, "--from " + Quoted(done.backup));
+  return run.Answer(path, answer, text);
+}
+
+}  // namespace
+
+int RunSnapshotDiff(const Arguments& arguments) {
+  AreaCommand run("snapshot diff", "Lists what was added, removed and modified below a directory since a snapshot.");
+  Location dir;
+  std::vector<std::string> names;
+  run.Path("DIR", &dir, kDirHelp);
+  run.options().Arguments("NAME", &names,
+                          "From this snapshot (default: the newest), to a second one (default: the live tree)", false);
+  run.options().Epilogue(
+      "A rename is a removal and an addition. What is below an added or removed directory is not listed.\n"
+      "For example: shoal snapshot diff shoal:/projects monday tuesday");
+  if (auto exit = run.Start(arguments)) return *exit;
+  const auto inside = LeaveSnapshot(run.fs(), dir);
+  if (!inside) return run.Fail("compare", dir, inside.error());
+  if (!inside->empty()) names.insert(names.begin(), *inside);
+  if (names.size() > 2) return run.Fail(Failure::Usage("at most two snapshots can be compared"));
+  if (std::ranges::count(names, "") > 0) return run.Fail(Failure::Usage("NAME is empty"));
+  if (names.empty()) {
+    const auto snapshots = run.fs().ListSnapshots(dir.path);
+    if (!snapshots) return run.Fail("compare", dir, snapshots.error());
+    if (snapshots->empty())
+      return run.Fail(
+          Failure::Of({ErrorCode::kNotFound, dir.Shown() + " is in no snapshot"}, run.Suggest("snapshot create", dir)));
+    names.push_back(snapshots->back().name);
+  }
+  names.resize(2);
+  ChangeList changes;
+  run.Doing("Comparing");
+  if (auto compared = run.fs().DiffSnapshots(dir.path, names[0], names[1], changes.Collector(run, dir, ChangeName));
+      !compared)
+    return run.Fail("compare", dir, compared.error(),
+                    compared.error().number == ENOENT ? run.Suggest("snapshot list", dir) : "");
+  nlohmann::ordered_json answer;
+  PutName(answer, "from", names[0]);
+  PutName(answer, "to", names[1]);
+  answer["changes"] = std::move(changes.json);
+  if (changes.text.empty())
+    changes.text = fmt::format("Nothing differs between {} and {}.", Quoted(names[0]),
+                               names[1].empty() ? "now" : Quoted(names[1]));
+  return run.Answer(dir, answer, changes.text);
+}
+
+int RunRestore(const Arguments& arguments) {
+  AreaCommand run("restore", "Makes a file or tree what it was in a snapshot. What was added since is removed.");
+  Location path;
+  std::string from;
+  bool dry_run = false;
+  run.Path("PATH", &path, "Under a mount, or shoal:/a/b; it need not exist any more",
+           {.follow = false, .destroys = true});
+  run.options().Text("from", &from, "The snapshot; not needed if PATH leads through .snapshots/NAME", "NAME");
+  run.options().Flag("n,dry-run", &dry_run, "Only list what would be done");
+  run.options().Epilogue(
+      "It takes a snapshot first, and prints the command that reverses it.\n"
+      "For example: shoal restore shoal:/projects/site --from before-upgrade");
+  if (auto exit = run.Start(arguments)) return *exit;
+  const std::string whole = path.path;
+  const auto inside = LeaveSnapshot(run.fs(), path);
+  if (!inside) return run.Fail("restore", path, inside.error());
+  if (!run.options().Given("from")) from = *inside;
+  if (from.empty()) return run.Fail(Failure::Usage("--from NAME is missing", "shoal snapshot list DIR"));
+  if (path.path != whole && from != *inside) {
+    return run.Fail(Failure::Usage(fmt::format("PATH is in .snapshots, but not in {}", Quoted(from)),
+                                   run.Suggest("restore", path, "--from " + Quoted(from) + " --dry-run")));
+  }
+  ChangeList changes;
+  run.Doing(dry_run ? "Comparing" : "Restoring");
+  const auto done = run.fs().Restore(path.path, from, dry_run, changes.Collector(run, path, RevertName));
+  if (!done) return FailToRevert(run, "restore", path, done.error());
+  return AnswerReverted(run, path, *done, dry_run, std::move(changes),
+                        fmt::format("Nothing to restore: {} is as in snapshot {}.", path.Shown(), Quoted(from)));
+}
+
+int RunUndo(const Arguments& arguments) {
+  AreaCommand run("undo", "Reverts what one user has changed below a directory, from the last snapshot before a time.");
+  Location dir;
+  std::optional<uint32_t> user;
+  std::optional<FileTime> since;
+  bool dry_run = false;
+  run.Path("DIR", &dir, kDirHelp, {.destroys = true});
+  run.Value("user", &user, ParseUser, "Whose changes, by name or number", "USER");
+  run.Moment("since", &since, "Since when, as 2h, yesterday, 14:30 or \"2026-12-27 14:30\"");
+  run.options().Flag("n,dry-run", &dry_run, "Only list what would be done");
+  run.options().Epilogue(
+      "What others have changed too stays, and is listed as a conflict; the exit status is still 0.\n"
+      "It takes a snapshot first, and prints the command that reverses it.\n"
+      "For example: shoal undo shoal:/projects --user ann --since \"2 hours ago\" --dry-run");
+  if (auto exit = run.Parse(arguments)) return *exit;
+  if (!user || !since) return run.Fail(Failure::Usage(user ? "--since TIME is missing" : "--user USER is missing"));
+  if (auto failure = run.Connect()) return run.Fail(*failure);
+  if (auto failure = run.CheckSince(since)) return run.Fail(*failure);
+  ChangeList changes;
+  run.Doing(dry_run ? "Comparing" : "Undoing");
+  const auto done = run.fs().Undo(dir.path, *user, *since, dry_run, changes.Collector(run, dir, RevertName));
+  if (!done) return FailToRevert(run, "undo changes in", dir, done.error());
+  return AnswerReverted(run, dir, *done, dry_run, std::move(changes),
+                        fmt::format("Nothing to undo: {} has no changes by user {} since {}.", dir.Shown(), *user,
+                                    LocalTime(NanosecondsOf(*since))));
+}
+
+}  // namespace shoal::cli

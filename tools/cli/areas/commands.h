@@ -1,0 +1,33 @@
+// The commands for trash, quotas, clones, snapshots and mirrors.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "tools/cli/command.h"
+
+namespace shoal::cli {
+
+int RunTrashOn(const Arguments& arguments);
+int RunTrashOff(const Arguments& arguments);
+int RunTrashList(const Arguments& arguments);
+int RunTrashEmpty(const Arguments& arguments);
+int RunUndelete(const Arguments& arguments);
+int RunQuotaSet(const Arguments& arguments);
+int RunQuotaShow(const Arguments& arguments);
+int RunQuotaRemove(const Arguments& arguments);
+int RunClone(const Arguments& arguments);
+int RunSnapshotCreate(const Arguments& arguments);
+int RunSnapshotList(const Arguments& arguments);
+int RunSnapshotDelete(const Arguments& arguments);
+int RunSnapshotRename(const Arguments& arguments);
+int RunSnapshotDiff(const Arguments& arguments);
+int RunSnapshotSchedule(const Arguments& arguments);
+int RunRestore(const Arguments& arguments);
+int RunUndo(const Arguments& arguments);
+int RunMirror(const Arguments& arguments);
+
+// For completion: the snapshots over the path that `arguments` name, beside cluster options. None after an error.
+std::vector<std::string> SnapshotNames(const Arguments& arguments);
+
+}  // namespace shoal::cli

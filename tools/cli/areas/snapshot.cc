@@ -1,0 +1,213 @@
+// shoal snapshot create|list|delete|rename|schedule DIR.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <set>
+
+#include "common/base/clock.h"
+#include "common/report/event.h"
+#include "common/report/values.h"
+#include "tools/cli/areas/area_command.h"
+#include "tools/cli/areas/commands.h"
+#include "tools/cli/areas/local_path.h"
+#include "tools/cli/areas/typed.h"
+
+namespace shoal::cli {
+namespace {
+
+nlohmann::ordered_json SnapshotJson(const SnapshotInfo& snapshot) {
+  nlohmann::ordered_json object;
+  PutName(object, "name", snapshot.name);
+  object.update({{"created", FormatTime(NanosecondsOf(snapshot.created))},
+                 {"inherited", snapshot.inherited},
+                 {"scheduled", snapshot.scheduled},
+                 {"held_bytes", snapshot.bytes}});
+  return object;
+}
+
+std::string SnapshotPathText(const Location& dir, const std::string& name) {
+  return Printable(JoinPath(dir.typed, ".snapshots/" + name));
+}
+
+std::string NextAfterName(const AreaCommand& run, const Location& dir, const FsError& error) {
+  return error.number == EEXIST ? "choose a name that is not listed by: " + run.Suggest("snapshot list", dir) : "";
+}
+
+// So that one mistyped name among several deletes nothing.
+FsStatus CheckOwnSnapshots(FileSystem& fs, const Location& dir, const std::vector<std::string>& names) {
+  const auto snapshots = fs.ListSnapshots(dir.path);
+  if (!snapshots) return std::unexpected(snapshots.error());
+  for (const std::string& name : names) {
+    const auto found = std::ranges::find(*snapshots, name, &SnapshotInfo::name);
+    if (found != snapshots->end() && !found->inherited) continue;
+    const std::string why = found == snapshots->end() ? "it has none named '" + name + "'"
+                                                      : "'" + name + "' was taken of a directory above: name that one";
+    return std::unexpected(FsError{ENOENT, "NOT_FOUND", why, false});
+  }
+  return {};
+}
+
+int ShowSchedule(AreaCommand& run, const Location& dir, const SnapshotSchedule& own, bool changed) {
+  const auto areas = run.AreasOver(dir, false);
+  if (!areas) return run.Fail("read the schedule of", dir, areas.error());
+  const bool on = own.every != 0s;
+  std::string text, failure;
+  if (!on && changed) text = dir.Shown() + " has no schedule now. Its snapshots stay until you delete them.\n";
+  if (!on && !changed) {
+    text = fmt::format("{} has no schedule of its own. To set one: {}\n", dir.Shown(),
+                       run.Suggest("snapshot schedule", dir, "--every 1h --keep 30d"));
+  }
+  for (const pb::AreaInfo& area : *areas) {
+    const pb::SnapshotSchedule& schedule = area.record().schedule();
+    if (!schedule.every_ns()) continue;
+    const auto period = [](int64_t ns) { return FormatPeriod(std::chrono::ceil<std::chrono::seconds>(Duration(ns))); };
+    text += fmt::format("A snapshot of {} is taken every {}, and kept for {}.\n", dir.At(area.path()).Shown(),
+                        period(schedule.every_ns()), period(schedule.keep_ns()));
+    if (area.schedule_failure().empty()) continue;
+    text += fmt::format("The last one failed: {}. See 'shoal health'.\n", Printable(area.schedule_failure()));
+    if (failure.empty()) failure = area.schedule_failure();
+  }
+  nlohmann::ordered_json answer{{"on", on}, {"every_seconds", own.every.count()}, {"keep_seconds", own.keep.count()}};
+  if (!failure.empty()) answer["failure"] = failure;
+  return run.Answer(dir, answer, text);
+}
+
+}  // namespace
+
+int RunSnapshotCreate(const Arguments& arguments) {
+  AreaCommand run("snapshot create", "Keeps a directory as it is now, readable as .snapshots/NAME in it and below it.");
+  Location dir;
+  std::string name;
+  run.Path("DIR", &dir, kDirHelp);
+  run.options().Argument("NAME", &name, "The snapshot's name (default: the time)", false);
+  run.options().Epilogue("For example: shoal snapshot create shoal:/projects before-upgrade");
+  if (auto exit = run.Start(arguments)) return *exit;
+  if (name.empty() && run.options().Given("NAME")) return run.Fail(Failure::Usage("NAME is empty"));
+  run.Doing("Waiting for all mounts to write out");
+  const auto made = run.fs().CreateSnapshot(dir.path, name);
+  if (!made) return run.Fail("take a snapshot of", dir, made.error(), NextAfterName(run, dir, made.error()));
+  return run.Answer(dir, SnapshotJson(*made),
+                    fmt::format("Created {}\nTo go back to it: {}", SnapshotPathText(dir, made->name),
+                                run.Suggest("restore", dir, "--from " + Quoted(made->name))));
+}
+
+int RunSnapshotList(const Arguments& arguments) {
+  AreaCommand run("snapshot list", "Lists the snapshots that contain a directory, the oldest first.");
+  Location dir;
+  run.Path("DIR", &dir, kDirHelp);
+  run.options().Epilogue(
+      "A snapshot holds the data that was replaced or removed before the next one.\n"
+      "For example: shoal snapshot list shoal:/projects");
+  if (auto exit = run.Start(arguments)) return *exit;
+  if (auto left = LeaveSnapshot(run.fs(), dir); !left) return run.Fail("read", dir, left.error());
+  const auto snapshots = run.fs().ListSnapshots(dir.path);
+  if (!snapshots) return run.Fail("list the snapshots of", dir, snapshots.error());
+  Table table({"name", "created", ">holds", "kind"});
+  auto list = nlohmann::ordered_json::array();
+  for (const SnapshotInfo& one : *snapshots) {
+    table.Row({one.name, LocalTime(NanosecondsOf(one.created)), FormatSize(one.bytes),
+               std::string(one.scheduled ? "scheduled" : "manual") + (one.inherited ? ", of a directory above" : "")});
+    list.push_back(SnapshotJson(one));
+  }
+  const std::string none = dir.Shown() + " is in no snapshot. To take one: " + run.Suggest("snapshot create", dir);
+  return run.Answer(dir, {{"snapshots", list}}, table.empty() ? none : table.Text());
+}
+
+int RunSnapshotDelete(const Arguments& arguments) {
+  AreaCommand run("snapshot delete", "Deletes snapshots, and frees the data that only they hold.");
+  Location dir;
+  std::vector<std::string> names;
+  run.Path("DIR", &dir, "The directory of which they were taken; or DIR/.snapshots/NAME alone", {.destroys = true});
+  run.options().Arguments("NAME", &names, "The snapshots", false);
+  run.options().Epilogue(
+      "Nobody is asked, and there is no way back.\nFor example: shoal snapshot delete shoal:/projects before-upgrade");
+  if (auto exit = run.Start(arguments)) return *exit;
+  if (names.empty()) {
+    const std::string whole = dir.path;
+    const auto name = LeaveSnapshot(run.fs(), dir);
+    if (!name) return run.Fail("read", dir, name.error());
+    if (whole != JoinPath(dir.path, ".snapshots/" + *name))
+      return run.Fail(Failure::Usage(name->empty() ? "NAME is missing" : "only a whole snapshot can be deleted"));
+    names.push_back(*name);
+  }
+  const std::string list = run.Suggest("snapshot list", dir);
+  if (auto own = CheckOwnSnapshots(run.fs(), dir, names); !own)
+    return run.Fail("delete snapshots of", dir, own.error(), list);
+  std::set<std::string> deleted;
+  run.Doing("Deleting");
+  for (const std::string& name : names) {
+    if (deleted.contains(name) || !run.Step()) continue;
+    if (auto gone = run.fs().DeleteSnapshot(dir.path, name); !gone)
+      return run.Fail("delete snapshot '" + name + "' of", dir, gone.error(),
+                      deleted.empty() ? "" : "see what is left: " + list);
+    deleted.insert(name);
+  }
+  return run.Answer(dir, {{"deleted", deleted.size()}},
+                    fmt::format("Deleted {} of {}. Space is freed in the background.",
+                                Count(deleted.size(), "snapshot"), dir.Shown()));
+}
+
+int RunSnapshotRename(const Arguments& arguments) {
+  AreaCommand run("snapshot rename", "Gives a snapshot another name. A scheduled one then stays until it is deleted.");
+  Location dir;
+  std::string name, new_name;
+  run.Path("DIR", &dir, "The directory of which it was taken");
+  run.options().Argument("NAME", &name, "The snapshot", true);
+  run.options().Argument("NEW", &new_name, "Its new name", true);
+  run.options().Epilogue("For example: shoal snapshot rename shoal:/projects before-upgrade v1");
+  if (auto exit = run.Start(arguments)) return *exit;
+  if (auto own = CheckOwnSnapshots(run.fs(), dir, {name}); !own)
+    return run.Fail("rename a snapshot of", dir, own.error(), run.Suggest("snapshot list", dir));
+  if (auto renamed = run.fs().RenameSnapshot(dir.path, name, new_name); !renamed)
+    return run.Fail("rename a snapshot of", dir, renamed.error(), NextAfterName(run, dir, renamed.error()));
+  nlohmann::ordered_json answer;
+  PutName(answer, "name", new_name);
+  return run.Answer(dir, answer, "The snapshot is now " + SnapshotPathText(dir, new_name));
+}
+
+int RunSnapshotSchedule(const Arguments& arguments) {
+  AreaCommand run("snapshot schedule",
+                  "Takes snapshots regularly and deletes the old ones. Without options, shows the schedule.");
+  Location dir;
+  std::optional<std::chrono::seconds> every, keep;
+  bool off = false;
+  run.Path("DIR", &dir, kDirHelp);
+  run.Value("every", &every, ParsePeriod, "How often, as 15m, 1h or daily (default: as before)", "TIME");
+  run.Value("keep", &keep, ParsePeriod, "How long each stays, as 30d or 2w (default: as before)", "TIME");
+  run.options().Flag("off", &off, "End the schedule; its snapshots stay");
+  run.options().Epilogue("For example: shoal snapshot schedule shoal:/home --every 1h --keep 30d");
+  if (auto exit = run.Parse(arguments)) return *exit;
+  if (off && (every || keep)) return run.Fail(Failure::Usage("--off can't be combined with --every or --keep"));
+  if (auto failure = run.Connect()) return run.Fail(*failure);
+  const auto before = run.fs().GetSnapshotSchedule(dir.path);
+  if (!before) return run.Fail("read the schedule of", dir, before.error());
+  if (!off && !every && !keep) return ShowSchedule(run, dir, *before, false);
+  SnapshotSchedule wanted;
+  if (!off) wanted = {every.value_or(before->every), keep.value_or(before->keep)};
+  if (!off && (wanted.every == 0s || wanted.keep == 0s))
+    return run.Fail(Failure::Usage("a new schedule needs both --every and --keep, as in --every 1h --keep 30d"));
+  if (wanted.keep < wanted.every) {  // swapped, or 6m for six months: that would delete the existing ones
+    return run.Fail(
+        Failure::Usage(fmt::format("--keep {} is shorter than --every {}: each would expire before the next",
+                                   FormatPeriod(wanted.keep), FormatPeriod(wanted.every))));
+  }
+  if (auto set = run.fs().SetSnapshotSchedule(dir.path, wanted); !set)
+    return run.Fail("set the schedule of", dir, set.error());
+  return ShowSchedule(run, dir, wanted, true);
+}
+
+std::vector<std::string> SnapshotNames(const Arguments& arguments) {
+  AreaCommand run("complete", "");
+  run.settings().patience = 500ms;
+  Location path;
+  run.Path("PATH", &path, "");
+  std::vector<std::string> names;
+  if (!run.options().Parse(arguments) || run.Connect()) return names;
+  WatchCalls([end = Now() + 2s](const Progress&) { return Now() < end; });
+  const auto snapshots = run.fs().ListSnapshots(NearestDirectory(run.fs(), path.path).value_or(path.path));
+  if (snapshots) std::ranges::transform(*snapshots, std::back_inserter(names), &SnapshotInfo::name);
+  return names;
+}
+
+}  // namespace shoal::cli

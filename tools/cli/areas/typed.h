@@ -1,0 +1,29 @@
+// Limits, periods, past moments and users as people type them. Errors: kInvalidArgument, with a way to write it.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+
+#include "common/base/result.h"
+
+namespace shoal::cli {
+
+// As ParseSize; "unlimited" is kNoLimit.
+Result<uint64_t> ParseSizeLimit(const std::string& text);
+// "1000000", "1,000,000", "1M", "2.5 million", "50k": powers of 1000. "unlimited" is kNoLimit.
+Result<uint64_t> ParseCountLimit(const std::string& text);
+
+// As ParseDuration, also "hour", "a week", "daily". Whole seconds, up to 100 years. A number needs its unit.
+Result<std::chrono::seconds> ParsePeriod(const std::string& text);
+// "1d12h30s": nothing is rounded away.
+std::string FormatPeriod(std::chrono::seconds period);
+
+// "2h", "2 hours ago", "yesterday", "14:30" (today), "2026-12-27 14:30", RFC 3339: nanoseconds since 1970, by this
+// machine's time zone. A day means its start. A date may lie after `now_ns`.
+Result<int64_t> ParseSince(const std::string& text, int64_t now_ns);
+
+// A name that this machine knows, or a number; "+1000" is always the number.
+Result<uint32_t> ParseUser(const std::string& text);
+
+}  // namespace shoal::cli
