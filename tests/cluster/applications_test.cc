@@ -29,8 +29,8 @@ void Open(const Cluster& cluster) {
 // One in a directory of a mount. Owner: a test.
 class Postgres {
  public:
-  explicit Postgres(const Cluster& cluster) : data_(cluster.Path("pg")) {
-    EXPECT_EQ(mkdir(data_.c_str(), 0700), 0);
+  explicit Postgres(const Cluster& cluster, const std::string& name = "pg") : data_(cluster.Path(name)) {
+    EXPECT_TRUE(mkdir(data_.c_str(), 0700) == 0 || errno == EEXIST);
     EXPECT_EQ(chown(data_.c_str(), user_->pw_uid, user_->pw_gid), 0);
     EXPECT_EQ(chmod(sockets_.path().c_str(), 0777), 0);
   }
@@ -47,8 +47,8 @@ class Postgres {
     return Process::Start({"/bin/bash", "-c", Environment() + command}, "/", user_->pw_uid);
   }
   // As a child of the test: one that is dead and not yet waited for would still count as running.
-  void Start() {
-    server_ = Begin("exec postgres -D " + data_ + " -k " + sockets_.path() + " -c listen_addresses=");
+  void Start(const std::string& flags = {}) {
+    server_ = Begin("exec postgres -D " + data_ + " -k " + sockets_.path() + " -c listen_addresses= " + flags);
     if (!Eventually([&] { return Do("pg_isready -q").exit == 0; })) FAIL() << server_->Wait(Milliseconds(0)).Text();
   }
   std::string Value(const std::string& query) const {
@@ -56,6 +56,14 @@ class Postgres {
     EXPECT_EQ(outcome.exit, 0) << query << "\n" << outcome.Text();
     return outcome.out;
   }
+  void ExpectBalanced() const {
+    EXPECT_EQ(Value("SELECT count(*) FROM (SELECT sum(abalance) FROM pgbench_accounts UNION SELECT sum(bbalance) "
+                    "FROM pgbench_branches UNION SELECT sum(tbalance) FROM pgbench_tellers UNION SELECT "
+                    "sum(delta) FROM pgbench_history) AS sums"),
+              "1\n")
+        << "a transaction was done in part";
+  }
+  int Transactions() const { return std::stoi(Value("SELECT count(*) FROM pgbench_history")); }
   void Kill() {
     const std::string pid = std::to_string(server_->pid());
     // Its children hold its shared memory until they have ended.
@@ -107,13 +115,52 @@ TEST(Applications, PostgresqlLosesNothingThatWasCommitted) {
     ASSERT_NE(at, std::string::npos) << aborted.Text();
     EXPECT_GE(std::stoi(database.Value("SELECT count(*) FROM pgbench_history")),
               std::stoi(before) + std::stoi(aborted.out.substr(at + told.size())));
-    EXPECT_EQ(
-        database.Value("SELECT count(*) FROM (SELECT sum(abalance) FROM pgbench_accounts UNION SELECT sum(bbalance) "
-                       "FROM pgbench_branches UNION SELECT sum(tbalance) FROM pgbench_tellers UNION SELECT "
-                       "sum(delta) FROM pgbench_history) AS sums"),
-        "1\n")
-        << "a transaction was done in part";
+    database.ExpectBalanced();
   }
+}
+
+TEST(Applications, PostgresqlStartsFromACloneOfEachSnapshot) {
+  if (geteuid() != 0) GTEST_SKIP() << "needs root";
+  ASSERT_TRUE(Postgres::IsThere()) << "tools/need test";
+  std::unique_ptr<Cluster> cluster = Cluster::Start();
+  ASSERT_NE(cluster, nullptr);
+  Open(*cluster);
+  std::vector<int> committed;  // before each snapshot
+  {
+    Postgres database(*cluster);
+    Outcome outcome =
+        database.Do("initdb -N -k -D " + database.data() + " -A trust -E UTF8 --locale=C --wal-segsize=1");
+    ASSERT_EQ(outcome.exit, 0) << outcome.Text();
+    // So that tables are written and checkpoints run all the time.
+    ASSERT_NO_FATAL_FAILURE(database.Start("-c shared_buffers=1MB -c min_wal_size=2MB -c max_wal_size=4MB"));
+    outcome = database.Do("pgbench -q -i postgres");
+    ASSERT_EQ(outcome.exit, 0) << outcome.Text();
+    const auto load = database.Begin("exec pgbench -n -c 4 -T 600 postgres");
+    for (int i = 0; i < 10; ++i) {
+      const int before = database.Transactions();
+      int& now = committed.emplace_back();
+      ASSERT_TRUE(Eventually([&] { return (now = database.Transactions()) > before + 30; }));
+      outcome = cluster->Shoal({"snapshot", "create", "shoal:/pg", std::to_string(i)});
+      ASSERT_EQ(outcome.exit, 0) << outcome.Text();
+    }
+    ASSERT_TRUE(load->running()) << load->Wait(Milliseconds(0)).Text();
+    database.ExpectBalanced();
+  }
+  for (size_t i = 0; i < committed.size(); ++i) {
+    const std::string name = std::to_string(i);
+    SCOPED_TRACE("snapshot " + name);
+    Outcome outcome = cluster->Shoal({"clone", "shoal:/pg/.snapshots/" + name, "shoal:/" + name});
+    ASSERT_EQ(outcome.exit, 0) << outcome.Text();
+    Postgres clone(*cluster, name);
+    ASSERT_EQ(unlink((clone.data() + "/postmaster.pid").c_str()), 0);
+    ASSERT_NO_FATAL_FAILURE(clone.Start("-c fsync=off"));
+    EXPECT_GE(clone.Transactions(), committed[i]);
+    clone.ExpectBalanced();
+    outcome = clone.Do("pg_amcheck --install-missing --heapallindexed --schema public postgres");
+    EXPECT_EQ(outcome.exit, 0) << outcome.Text();
+  }
+  const Outcome check = cluster->Shoal({"meta", "check"});
+  EXPECT_EQ(check.exit, 0) << check.Text();
 }
 
 // ---- NFS ----

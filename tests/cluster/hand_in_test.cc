@@ -38,7 +38,7 @@ void Put(const std::string& path, const std::string& text) {
   EXPECT_EQ(close(file), 0);
 }
 
-TEST(HandIn, AMetaserverWithoutItsLastSecondsHasThemFromTheMount) {
+void LoseTheLastSeconds(bool snapshots) {
   auto cluster = Cluster::Start();
   ASSERT_NE(cluster, nullptr);
   cluster->Configure("metaserver", "sync-interval = 1h");  // nothing is synced but when it is asked for
@@ -47,6 +47,19 @@ TEST(HandIn, AMetaserverWithoutItsLastSecondsHasThemFromTheMount) {
   // The file that `dev start` made is gone, and its chunk is dropped after a while, which syncs.
   for (const std::string& server : cluster->Chunkservers())
     ASSERT_TRUE(Eventually([&] { return PackedIn(RealFiles(), cluster->dir() + "/" + server).empty(); }));
+  for (const char* name : {"moved", "removed"}) Put(cluster->Path(name), name);
+  if (snapshots) {
+    ASSERT_EQ(cluster->Shoal({"clone", "shoal:/removed", "shoal:/clone"}).exit, 0);
+    // That drops the chunk which the clone was given in advance. It is gone when one that is dropped later is.
+    ASSERT_NE(WritePattern(cluster->Path("later"), 1024, 1), "");
+    ASSERT_EQ(cluster->Shoal({"sync", cluster->mount()}).exit, 0);
+    ASSERT_EQ(unlink(cluster->Path("later").c_str()), 0);
+    for (const std::string& server : cluster->Chunkservers())
+      ASSERT_TRUE(Eventually([&] { return PackedIn(RealFiles(), cluster->dir() + "/" + server).size() == 2; }));
+    ASSERT_EQ(cluster->Shoal({"trash", "on", "shoal:/"}).exit, 0);
+    ASSERT_EQ(cluster->Shoal({"quota", "set", "shoal:/", "--size", "1TB", "--files", "100000"}).exit, 0);
+    ASSERT_EQ(cluster->Shoal({"snapshot", "create", "shoal:/", "s"}).exit, 0);
+  }
   Put(cluster->Path("appended"), "before ");
   ASSERT_EQ(cluster->Shoal({"sync", cluster->mount()}).exit, 0);
   // The command's own session ends with a sync, too.
@@ -68,6 +81,10 @@ TEST(HandIn, AMetaserverWithoutItsLastSecondsHasThemFromTheMount) {
     ASSERT_EQ(setxattr((dir + "/f6").c_str(), "user.x", "value", 5, 0),
               0);  // what syncs by itself (truncate) must not be here
   }
+  ASSERT_EQ(rename(cluster->Path("moved").c_str(), cluster->Path("d0/moved").c_str()), 0);
+  if (snapshots) {
+    ASSERT_EQ(unlink(cluster->Path("removed").c_str()), 0);
+  }
   int open_file = open(cluster->Path("appended").c_str(), O_RDWR | O_APPEND | O_CLOEXEC);
   ASSERT_GE(open_file, 0);
   ASSERT_EQ(write(open_file, "middle ", 7), 7);
@@ -82,7 +99,7 @@ TEST(HandIn, AMetaserverWithoutItsLastSecondsHasThemFromTheMount) {
   cluster->Kill("metaserver");
   fs::remove_all(db);
   fs::copy(local.path() + "/db", db, fs::copy_options::recursive);
-  cluster->StartMissing();
+  ASSERT_NO_FATAL_FAILURE(cluster->StartMissing());
 
   EXPECT_EQ(Look(cluster->mount()), before);
   EXPECT_EQ(ReadFile(cluster->Path("d3/f7")), cluster->Path("d3") + "7");
@@ -99,7 +116,17 @@ TEST(HandIn, AMetaserverWithoutItsLastSecondsHasThemFromTheMount) {
   EXPECT_EQ(checked.exit, 0) << checked.Text();
   Outcome safe = cluster->Shoal({"fsck"});
   EXPECT_EQ(safe.exit, 0) << safe.Text();
+  if (!snapshots) return;
+  const Outcome back = cluster->Shoal({"undelete", "shoal:/removed"});
+  EXPECT_EQ(ReadFile(cluster->Path("removed")), "removed") << back.Text();
+  cluster->Remount();
+  EXPECT_EQ(Shell("cd " + cluster->Path(".snapshots/s") + " && ls && cat *").out,
+            "clone\nmoved\nremoved\nremovedmovedremoved");
+  EXPECT_EQ(ReadFile(cluster->Path("clone")), "removed");
 }
+
+TEST(HandIn, AMetaserverWithoutItsLastSecondsHasThemFromTheMount) { LoseTheLastSeconds(false); }
+TEST(HandIn, TrashUsageAndPastRecordsComeBackToo) { LoseTheLastSeconds(true); }
 
 }  // namespace
 }  // namespace shoal::test

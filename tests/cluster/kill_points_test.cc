@@ -14,6 +14,7 @@
 
 #include "tests/cluster/standbys.h"
 #include "tests/fault/actors.h"
+#include "tests/fault/historian.h"
 
 namespace shoal::test {
 namespace {
@@ -42,6 +43,7 @@ class KillPoints : public testing::TestWithParam<KillGroup> {
   static void LoseServers();
   static void KillWriter();
   static void ChangeCopies();
+  static void KeepHistory();
 
  protected:
   static void SetUpTestSuite();
@@ -57,10 +59,12 @@ class KillPoints : public testing::TestWithParam<KillGroup> {
 
   static std::atomic<bool> done_;
   static Cluster* cluster_;
+  static Historian* historian_;  // from the first group on that needs it
   static std::vector<std::unique_ptr<Actor>>* actors_;
 };
 std::atomic<bool> KillPoints::done_{false};
 Cluster* KillPoints::cluster_ = nullptr;
+Historian* KillPoints::historian_ = nullptr;
 std::vector<std::unique_ptr<Actor>>* KillPoints::actors_ = nullptr;
 
 const std::vector<KillGroup>& Groups() {
@@ -132,6 +136,20 @@ const std::vector<KillGroup>& Groups() {
        meta,
        KillPoints::ChangeCopies,
        {{"copies:marked-some", 2}, {"copies:changed-one", 3}}},
+      // These come last, so that the others run without the features.
+      {"MetaserverWithSnapshots",
+       meta,
+       KillPoints::KeepHistory,
+       {{"quota:counted"},
+        {"snapshot:recorded"},
+        {"snapshot:listed"},
+        {"copy-on-write:copied"},
+        {"copy-on-write:switched"},
+        {"clone:shared-some"},
+        {"truncate:intended"},
+        {"snapshot:reaped-some"},
+        {"delete:reaped"}}},
+      {"ChunkserverWithSnapshots", chunk, KillPoints::KeepHistory, {{"copy:filled"}, {"copy:published"}}},
   };
   return groups;
 }
@@ -161,9 +179,13 @@ void KillPoints::TearDownTestSuite() {
     for (auto& actor : *actors_) EXPECT_EQ(actor->Close(), "");
     cluster_->Remount();
     for (auto& actor : *actors_) EXPECT_EQ(actor->Verify(), "");
+    if (historian_) {
+      EXPECT_EQ(historian_->Verify(), "");
+    }
     Outcome scrub = cluster_->Shoal({"scrub"}, Milliseconds(300000));
     EXPECT_EQ(scrub.exit, 0) << scrub.Text();
   }
+  delete historian_;
   delete actors_;
   delete cluster_;
 }
@@ -232,6 +254,11 @@ void KillPoints::ChangeCopies() {
     EXPECT_TRUE(set("2"));
     EXPECT_TRUE(set("3"));
   } while (!done_ && !HasFailure());
+}
+
+void KillPoints::KeepHistory() {
+  if (!historian_) historian_ = new Historian(*cluster_, cluster_->mount(), 6);
+  while (!done_ && !HasFailure()) ASSERT_EQ(historian_->OneRound(), "");
 }
 
 // In many files: not every chunk has a copy on every server.

@@ -17,6 +17,7 @@
 #include <thread>
 
 #include "tests/cluster/lossy.h"
+#include "tests/fault/historian.h"
 #include "tests/support/seed.h"
 
 namespace fs = std::filesystem;
@@ -299,11 +300,13 @@ class PowerCut : public testing::Test {
   void Round(Kind kind, const std::string& how, uint64_t seed);
   void Work(uint64_t seed, size_t steps, std::atomic<size_t>* done, std::string* error);
   void CheckAll(Kind kind);
+  void Rounds(uint64_t cuts);
 
   std::unique_ptr<Cluster> cluster_;
   std::unique_ptr<LossyDisks> disks_;
   std::vector<std::unique_ptr<ModelFile>> files_;
   std::unique_ptr<ModelNames> names_;
+  std::unique_ptr<Historian> historian_;  // may be null
   bool may_lose_ = false;
 };
 
@@ -330,11 +333,16 @@ void PowerCut::Round(Kind kind, const std::string& how, uint64_t seed) {
   fflush(stdout);
   std::atomic<size_t> done{0};
   std::string error;
+  std::thread history([&] {
+    if (!historian_) return;
+    EXPECT_EQ(historian_->OneRound(may_lose_), "");
+  });
   std::thread work([&] { Work(seed, steps, &done, &error); });
   EXPECT_TRUE(Eventually([&] { return done >= at; }, Milliseconds(120000)));
   disks_->Cut(victims, how, seed);
   cluster_->StartMissing();
   work.join();
+  history.join();
   ASSERT_EQ(error, "");
   CheckAll(kind);
 }
@@ -356,13 +364,39 @@ void PowerCut::CheckAll(Kind kind) {
   ASSERT_EQ(SyncAll(), "");
 }
 
-TEST_F(PowerCut, WhatWasSyncedIsThere) {
-  const uint64_t cuts = Setting("SHOAL_CUTS", 8), first = TestSeed();
+void PowerCut::Rounds(uint64_t cuts) {
+  const uint64_t first = TestSeed();
   for (uint64_t seed = first; seed < first + cuts; ++seed) {
     static const char* ways[] = {"none", "random", "prefix"};
     Round(static_cast<Kind>(seed % 4), ways[seed / 4 % 3], seed);
     ASSERT_FALSE(HasFailure()) << "SHOAL_CUTS=1 SHOAL_SEED=" << seed;
   }
+}
+
+TEST_F(PowerCut, WhatWasSyncedIsThere) { Rounds(Setting("SHOAL_CUTS", 8)); }
+
+TEST_F(PowerCut, SnapshotsAndClonesNeverChange) {
+  historian_ = std::make_unique<Historian>(*cluster_, cluster_->mount(), TestSeed());
+  ASSERT_EQ(historian_->OneRound(), "");
+  ASSERT_NO_FATAL_FAILURE(Rounds(Setting("SHOAL_CUTS", 4)));
+  cluster_->Remount();
+  EXPECT_EQ(historian_->Verify(), "");
+}
+
+TEST_F(PowerCut, ASnapshotOrCloneOfUnsyncedWritesIsDurable) {
+  std::vector<std::string> servers = cluster_->Chunkservers();
+  servers.emplace_back("metaserver");
+  const std::string bytes(kLongest, 'u');
+  const auto survives = [&](ModelFile& file, const std::vector<std::string>& command, const std::string& copy) {
+    ASSERT_EQ(file.Write(0, bytes, false), "");
+    const Outcome made = cluster_->Shoal(command);
+    ASSERT_EQ(made.exit, 0) << made.Text();
+    disks_->Cut(servers, "none", 1);
+    cluster_->StartMissing();
+    EXPECT_TRUE(ReadFile(cluster_->Path(copy)) == bytes) << copy;
+  };
+  survives(*files_[0], {"clone", "shoal:/f0", "shoal:/clone"}, "clone");
+  survives(*files_[1], {"snapshot", "create", "shoal:/", "s"}, ".snapshots/s/f1");
 }
 
 // More files than a chunkserver syncs one by one elsewhere.

@@ -310,8 +310,8 @@ TEST_F(Standbys, TheNextReleaseWorksWithThisOneAndTheOneAfterItDoesNot) {
   ASSERT_NO_FATAL_FAILURE(Start());
   Writer writer(cluster_->Path("written"));
   writer.Start();
-  const std::vector<std::string> next{Program("tests/metaserver-protocol-2")},
-      later{Program("tests/metaserver-protocol-3")};
+  const std::vector<std::string> next{Program("tests/metaserver-protocol-3")},
+      later{Program("tests/metaserver-protocol-4")};
   std::vector<std::string> order = StandbysOf(*cluster_);
   StopServer(*cluster_, order[0]);
   ASSERT_EQ(StartMetaserver(*cluster_, order[0], false, later).exit, 0);
@@ -328,7 +328,7 @@ TEST_F(Standbys, TheNextReleaseWorksWithThisOneAndTheOneAfterItDoesNot) {
   EXPECT_EQ(writer.Verify(), "");
   printf("the longest call took %ld ms\n", writer.worst().count());
   const json status = cluster_->Json({"meta", "standby", "status"});
-  for (const json& member : status["members"]) EXPECT_EQ(member["protocol"], 2) << member;
+  for (const json& member : status["members"]) EXPECT_EQ(member["protocol"], 3) << member;
   ExpectEqualMetaservers(*cluster_);
 }
 

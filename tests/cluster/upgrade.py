@@ -6,6 +6,8 @@ old ones. Then one after the other is restarted with the new ones, in the order 
 reverse one. After each step a mount of either version reads what all have written so far, and writes; meanwhile two
 programs, in the mount that is there from the beginning to the end and in one of the new version, write and check
 without a pause. No call may fail, and nothing may be missing.
+
+If OLD has no snapshots, upgrade_features.py follows.
 """
 import contextlib
 import multiprocessing
@@ -18,6 +20,8 @@ import subprocess
 import sys
 import tempfile
 import time
+
+import upgrade_features
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "hosts"))
 from hosts import await_that  # noqa: E402
@@ -229,6 +233,11 @@ def main() -> None:
             raise
         finally:
             cluster.end()
+        subprocess.run(["rm", "-r", "--one-file-system", folder], check=True)
+    if subprocess.run([versions["old"] / "shoal", "snapshot", "--help"], capture_output=True).returncode != 0:
+        folder = pathlib.Path(tempfile.mkdtemp(prefix="shoal-upgrade-"))
+        print(f"trash, quotas, clones and snapshots, in {folder}", flush=True)
+        upgrade_features.run(folder, versions, Work)
         subprocess.run(["rm", "-r", "--one-file-system", folder], check=True)
     print("old and new work together")
 

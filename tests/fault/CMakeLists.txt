@@ -1,11 +1,13 @@
 if(SHOAL_LONG)
   set(storm_length --seconds 600)
   set(corruption_length --count 3000 --files 300)
+  set(snapshot_storm_length --seconds 600)
   set(linear_seconds 300)
   set(standby_linear_seconds 300)
 else()
   set(storm_length --seconds 30)  # it goes on until each kind of fault has struck
   set(corruption_length --count 150 --files 60 --seconds 150)
+  set(snapshot_storm_length --seconds 15 --faults kill-metaserver,kill-chunkserver,freeze-chunkserver)
   set(linear_seconds 15)
   set(standby_linear_seconds 25)  # three take-overs
 endif()
@@ -19,15 +21,22 @@ shoal_unity(storm)
 add_dependencies(storm shoal shoal-metaserver shoal-chunkserver lossyfs)
 add_test(NAME storm_test COMMAND storm ${storm_length})
 add_test(NAME standby_storm_test COMMAND storm --metaservers 3 ${storm_length})
+add_test(NAME snapshot_storm_test COMMAND storm --snapshots ${snapshot_storm_length})
 shoal_test_limits(storm_test 900)
+shoal_test_limits(snapshot_storm_test 900)
 shoal_test_limits(standby_storm_test 900)
-set_tests_properties(storm_test standby_storm_test PROPERTIES LABELS cluster)
+set_tests_properties(storm_test standby_storm_test snapshot_storm_test PROPERTIES LABELS cluster)
 set_tests_properties(standby_storm_test PROPERTIES RUN_SERIAL TRUE)
 
 # Disks that turn read-only, or run out of bytes or inodes. 77: not without root.
 add_test(NAME bad_disks_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bad_disks.py ${CMAKE_BINARY_DIR}/bin/shoal)
 shoal_test_limits(bad_disks_test 600)
 set_tests_properties(bad_disks_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77)
+
+# Snapshots beside a silent mount, a quota across a take-over, and trash in a full cluster.
+add_test(NAME area_faults_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/area_faults.py ${CMAKE_BINARY_DIR}/bin)
+shoal_test_limits(area_faults_test 600 PYTHONDONTWRITEBYTECODE=1)
+set_tests_properties(area_faults_test PROPERTIES LABELS cluster)
 
 # The corruption run: replica files are damaged by the thousand.
 add_executable(corruption corruption.cc damage.cc data_set.cc pack_damage.cc)
@@ -49,8 +58,9 @@ shoal_unity(linear)
 add_dependencies(linear shoal shoal-metaserver shoal-chunkserver)
 add_test(NAME linear_test COMMAND linear --seconds ${linear_seconds})
 add_test(NAME standby_linear_test COMMAND linear --take-overs --seconds ${standby_linear_seconds})
+add_test(NAME snapshot_linear_test COMMAND linear --snapshots --seconds ${linear_seconds})
 add_test(NAME linear_finds_test COMMAND linear --calm --without-drops)
-foreach(name linear_test standby_linear_test linear_finds_test)
+foreach(name linear_test snapshot_linear_test standby_linear_test linear_finds_test)
   shoal_test_limits(${name} 300)
   set_tests_properties(${name} PROPERTIES LABELS cluster)
 endforeach()

@@ -13,6 +13,7 @@
 #include "tests/fault/actors.h"
 #include "tests/fault/disk_faults.h"
 #include "tests/fault/faults.h"
+#include "tests/fault/historian.h"
 #include "tests/fault/standby_faults.h"
 #include "tests/support/seed.h"
 
@@ -31,6 +32,7 @@ struct StormOptions {
   uint64_t seed = 0;                // 0: TestSeed
   std::vector<std::string> faults;  // empty: all
   bool standbys = false;            // three metaservers, and StandbyFaults
+  bool snapshots = false;           // with a Historian
   // Not empty: a cluster runs already and is mounted there, and this command does the faults (CommandFaults).
   std::string mount, command;
 } options;
@@ -66,13 +68,15 @@ class Storm : public testing::Test {
   void Rage();
   void Calm();
   bool AnyFailed() const {
-    return reader_->failed() || std::ranges::any_of(actors_, [](const auto& actor) { return actor->failed(); });
+    return reader_->failed() || (historian_ && historian_->failed()) ||
+           std::ranges::any_of(actors_, [](const auto& actor) { return actor->failed(); });
   }
 
   std::mt19937_64 random_;
   std::unique_ptr<Cluster> cluster_;
   std::vector<std::unique_ptr<Actor>> actors_;
   std::unique_ptr<Reader> reader_;
+  std::unique_ptr<Historian> historian_;
   std::unique_ptr<Faults> faults_;
   std::map<std::string, Tally> tally_;
 };
@@ -197,6 +201,10 @@ void Storm::Calm() {
     Say(actor->name() + ": " + std::to_string(actor->calls()) + " calls");
   }
   EXPECT_EQ(reader_->Stop(), "");
+  if (historian_) {
+    EXPECT_EQ(historian_->Stop(), "");
+    Say("historian: " + std::to_string(historian_->progress()) + " rounds");
+  }
   for (const std::string& kind : options.faults) {
     Say(kind + ": " + std::to_string(tally_[kind].strikes) + " times, " + std::to_string(tally_[kind].hits) +
         " with calls under way; the longest call, of " + tally_[kind].longest.actor + ", took " +
@@ -210,6 +218,11 @@ void Storm::Calm() {
 TEST_F(Storm, NothingAcknowledgedIsLost) {
   for (const auto& actor : actors_) actor->Start();
   reader_->Start();
+  if (options.snapshots) {
+    historian_ = std::make_unique<Historian>(*cluster_, cluster_->mount(), options.seed);
+    ASSERT_EQ(historian_->OneRound(), "");
+    historian_->Start();
+  }
   Rage();
   Calm();
   if (options.mount.empty()) cluster_->StartMissing();
@@ -221,6 +234,9 @@ TEST_F(Storm, NothingAcknowledgedIsLost) {
   for (const auto& actor : actors_) {
     if (actor->failed()) continue;
     EXPECT_EQ(actor->Verify(), "");
+  }
+  if (historian_ && !historian_->failed()) {
+    EXPECT_EQ(historian_->Verify(), "");
   }
   std::string short_of;
   EXPECT_TRUE(Eventually([&] { return (short_of = cluster_->Shortage()).empty(); }, Milliseconds(120000))) << short_of;
@@ -241,6 +257,10 @@ int main(int argc, char** argv) {
   testing::InitGoogleTest(&argc, argv);
   for (int i = 1; i < argc; ++i) {
     std::string flag = argv[i];
+    if (flag == "--snapshots") {
+      options.snapshots = true;
+      continue;
+    }
     std::string value = i + 1 < argc ? argv[++i] : "";
     if (flag == "--seconds" && atoi(value.c_str()) > 0) {
       options.seconds = atoi(value.c_str());
@@ -260,9 +280,9 @@ int main(int argc, char** argv) {
         at = comma + 1;
       }
     } else {
-      fprintf(
-          stderr,
-          "storm [--seconds N] [--seed N] [--faults KIND,KIND...] [--metaservers 3 | --mount DIR --by COMMAND]\nkinds:");
+      fprintf(stderr,
+              "storm [--seconds N] [--seed N] [--faults KIND,KIND...] [--snapshots] "
+              "[--metaservers 3 | --mount DIR --by COMMAND]\nkinds:");
       for (const std::string& kind : shoal::test::AllKinds()) fprintf(stderr, " %s", kind.c_str());
       fprintf(stderr, "\n");
       return 2;

@@ -10,7 +10,8 @@
 set(shoal_long_tests
   kill_points_test storm_test linear_test power_cut_test balance_test
   contracts_python contracts_java corruption_test real_input_test chunkserver_power_cut coherence_test bad_disks_test
-  cli_test commands_alike_test see_test web_test client_locks_test applications_test)
+  cli_test commands_alike_test see_test web_test client_locks_test applications_test
+  snapshot_storm_test snapshot_linear_test area_faults_test)
 
 # These need a fifth of a processor or less, their servers included. Those without processes come first, beside the storm: a
 # new cluster could be given the port of a server that the storm has killed.

@@ -10,6 +10,7 @@
 
 #include "tests/cluster/cluster.h"
 #include "tests/cluster/standbys.h"
+#include "tests/fault/historian.h"
 #include "tests/fault/linear/objects.h"
 #include "tests/support/seed.h"
 
@@ -27,6 +28,7 @@ struct LinearOptions {
   uint64_t seed = 0;  // 0: TestSeed
   bool faults = true;
   bool take_overs = false;
+  bool snapshots = false;      // with a Historian
   bool without_drops = false;  // the mounts keep what they are asked to forget: then something must be found
 } options;
 
@@ -40,6 +42,9 @@ class Linear : public testing::Test {
     if (options.take_overs && !HasEtcd()) GTEST_SKIP() << "needs the package etcd-server";
     cluster_ = Cluster::Start({.mount = false, .metaservers = options.take_overs ? 3 : 1});
     ASSERT_NE(cluster_, nullptr);
+    if (options.snapshots) {  // each waits for the session of a killed mount
+      for (const std::string& name : cluster_->Metaservers()) cluster_->Configure(name, "session-timeout = 5s");
+    }
     for (int i = 0; i <= kMounts; ++i) {
       mounts_.push_back(cluster_->dir() + "/m" + std::to_string(i));
       ASSERT_EQ(mkdir(mounts_.back().c_str(), 0755), 0);
@@ -157,11 +162,20 @@ void Linear::Round(int number) {
 }
 
 TEST_F(Linear, WhateverIsSeenHasAnOrder) {
+  std::unique_ptr<Historian> historian;
+  if (options.snapshots) {
+    historian = std::make_unique<Historian>(*cluster_, mounts_[0], options.seed);
+    historian->Start();
+  }
   const auto end = Clock::now() + std::chrono::seconds(options.seconds);
   int rounds = 0;
   while (Clock::now() < end && !HasFailure() && !found_) Round(rounds++);
   printf("%d rounds, %zu calls; %d mounts frozen, %d killed, the metaserver lost %d times\n", rounds, calls_, froze_,
          killed_, restarted_);
+  if (historian) {
+    EXPECT_EQ(historian->Verify(), "");
+    printf("%llu rounds of snapshots\n", static_cast<unsigned long long>(historian->progress()));
+  }
   EXPECT_EQ(found_, options.without_drops) << "whether a result was found that no order explains";
   EXPECT_TRUE(found_ || calls_ > 1000) << "only " << calls_ << " calls were made";
 }
@@ -178,6 +192,8 @@ int main(int argc, char** argv) {
       options.without_drops = true;
     } else if (flag == "--take-overs") {
       options.take_overs = true;
+    } else if (flag == "--snapshots") {
+      options.snapshots = true;
     } else if (flag == "--calm") {
       options.faults = false;
     } else if (flag == "--seconds" && i + 1 < argc) {
@@ -185,7 +201,7 @@ int main(int argc, char** argv) {
     } else if (flag == "--seed" && i + 1 < argc) {
       options.seed = strtoull(argv[++i], nullptr, 10);
     } else {
-      fprintf(stderr, "linear [--seconds N] [--seed N] [--calm] [--take-overs] [--without-drops]\n");
+      fprintf(stderr, "linear [--seconds N] [--seed N] [--calm] [--take-overs] [--snapshots] [--without-drops]\n");
       return 2;
     }
   }

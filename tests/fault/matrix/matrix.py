@@ -29,11 +29,11 @@ LIMIT = 400  # seconds for a cell
 FAILED = "FAILED"
 
 
-def inside(programs: pathlib.Path, cell: Cell, seed: int, folder: pathlib.Path) -> None:
+def inside(programs: pathlib.Path, cell: Cell, seed: int, snapshots: bool, folder: pathlib.Path) -> None:
     """The last line of the output is the outcome."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8G", "matrix", folder], check=True)
-    trial = Trial(programs, folder, cell, seed)
+    trial = Trial(programs, folder, cell, seed, snapshots)
     try:
         outcome = trial.run()
     except Exception:
@@ -47,7 +47,8 @@ def inside(programs: pathlib.Path, cell: Cell, seed: int, folder: pathlib.Path) 
     os._exit(0)  # the servers and mounts end with the namespace
 
 
-def outside(programs: pathlib.Path, cell: Cell, seed: int) -> str:
+def outside(programs: pathlib.Path, cell: Cell, seed: int, share: float) -> str:
+    snapshots = random.Random(f"{seed} {cell} snapshots").random() < share
     begin = time.monotonic()
     with (
         tempfile.TemporaryDirectory(prefix="shoal-") as folder,
@@ -76,6 +77,7 @@ def outside(programs: pathlib.Path, cell: Cell, seed: int) -> str:
                 str(cell),
                 "--seed",
                 str(seed),
+                f"--snapshots={int(snapshots)}",
                 "--inside",
                 folder,
             ],
@@ -87,7 +89,8 @@ def outside(programs: pathlib.Path, cell: Cell, seed: int) -> str:
         text = output.read()
     outcome = text.splitlines()[-1] if ended and text else FAILED
     outcome = outcome if outcome in OUTCOMES else FAILED
-    print(f"{text if outcome == FAILED else ''}{cell}: {outcome} ({time.monotonic() - begin:.0f} s)", flush=True)
+    name = f"{cell} with snapshots" if snapshots else cell
+    print(f"{text if outcome == FAILED else ''}{name}: {outcome} ({time.monotonic() - begin:.0f} s)", flush=True)
     return outcome
 
 
@@ -105,6 +108,8 @@ def main() -> int:
     parser.add_argument("programs", type=pathlib.Path, help="the folder with shoal and the servers")
     parser.add_argument("cells", nargs="*", default=["*"], help="shell patterns")
     parser.add_argument("--sample", type=int, default=0)
+    parser.add_argument("--snapshots", type=float, default=0.5, metavar="SHARE",
+                        help="of the cells that use trash, quotas, clones and snapshots: 0 to 1")
     parser.add_argument("--list", action="store_true")
     parser.add_argument("--jobs", type=int, default=2, help="cells at once; they mostly wait")
     parser.add_argument("--seed", type=int, default=os.environ.get("SHOAL_SEED", random.getrandbits(32)))
@@ -112,7 +117,7 @@ def main() -> int:
     options = parser.parse_intermixed_args()
     programs = options.programs.resolve()
     if options.inside:
-        inside(programs, Cell(*options.cells[0].split("/")), options.seed, options.inside)
+        inside(programs, Cell(*options.cells[0].split("/")), options.seed, options.snapshots > 0, options.inside)
     cells = chosen(options.cells, options.sample, options.seed)
     if not cells:
         parser.error("no cell has such a name; --list shows them")
@@ -124,7 +129,9 @@ def main() -> int:
         return 77
     print(f"SHOAL_SEED={options.seed}", flush=True)
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
-        outcomes = collections.Counter(pool.map(lambda cell: outside(programs, cell, options.seed), cells))
+        outcomes = collections.Counter(
+            pool.map(lambda cell: outside(programs, cell, options.seed, options.snapshots), cells)
+        )
     print(f"{len(cells)} cells:", ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common()))
     return 1 if outcomes[FAILED] else 0
 

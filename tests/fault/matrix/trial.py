@@ -1,5 +1,6 @@
 """One cell of the matrix on a new cluster. An AssertionError says which promise was broken."""
 
+import errno
 import pathlib
 import random
 import re
@@ -13,6 +14,7 @@ from writer import Model, Writer
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
 from dev_cluster import Cluster, etcd_of, holds_within  # noqa: E402
+from historian import Historian  # noqa: E402
 
 HEALS_WITHIN = 20  # seconds
 NOTICED_WITHIN = 5  # seconds, in which a running server looks at its directory and its etcd, and status tells of it
@@ -28,7 +30,7 @@ OUTCOMES = (HEALS, REPORTED, AT_NEXT_START, NO_FILE)
 
 
 class Trial:
-    def __init__(self, programs: pathlib.Path, folder: pathlib.Path, cell: Cell, seed: int) -> None:
+    def __init__(self, programs: pathlib.Path, folder: pathlib.Path, cell: Cell, seed: int, snapshots: bool) -> None:
         self.cell, self.folder, self.chance = cell, folder, random.Random(f"{seed} {cell}")
         self.alone = cell.role == "lone"
         self.shape = (1, 3) if cell.role == "chunkserver" else (1, 1) if self.alone else (3, 1)
@@ -37,6 +39,8 @@ class Trial:
         self.victim = self.chance.choice(self.peers)
         self.others = [server for server in self.peers if server != self.victim]
         self.data = cluster.folder / self.victim
+        self.snapshots = snapshots
+        self.historian: Historian | None = None
 
     def run(self) -> str:
         writer = self.prepare()
@@ -65,6 +69,11 @@ class Trial:
         writer = Writer(mount, self.chance.getrandbits(32))
         writer.begin_stage()
         writer.wait()
+        if self.snapshots:
+            seed = self.chance.getrandbits(32)
+            self.historian = Historian(cluster.programs / "shoal", cluster.folder / "shoal.conf", mount, seed)
+            self.historian.begin()
+            self.historian.round()
         cluster.stop(self.victim)  # a new start also makes LevelDB write a table
         put_on_own_disk(self.data, self.folder / "disk", self.folder / "older")
         cluster.start(self.victim)
@@ -103,6 +112,8 @@ class Trial:
             with self.cluster.frozen(server):
                 copy(self.cluster.folder / server, source)
         writer.begin_stage()
+        if self.historian:
+            self.historian.round()
         writer.wait()
         return source
 
@@ -125,7 +136,17 @@ class Trial:
     def check(self, model: Model, may_fail: bool = False) -> bool:
         mount = self.cluster.mount("2s" if may_fail else "60s")
         assert mount or may_fail, "can't mount"
-        return mount is not None and model.check(mount, may_fail)
+        return mount is not None and model.check(mount, may_fail) and self.check_history(mount, may_fail)
+
+    def check_history(self, mount: pathlib.Path, may_fail: bool) -> bool:
+        """As Model.check, for snapshots and clones."""
+        try:
+            if self.historian:
+                self.historian.verify(mount)
+        except OSError as error:
+            assert may_fail and error.errno != errno.ENOENT, f"a snapshot or clone can't be read: {error}"
+            return False
+        return True
 
     def heals(self) -> bool:
         cluster = self.cluster
@@ -174,6 +195,8 @@ class Trial:
     def prove(self, model: Model) -> None:
         """All is said to be well: then the server that was harmed can do without the others."""
         cluster = self.cluster
+        if self.historian:
+            self.historian.shoal("meta", "check")
         if self.cell.role == "chunkserver":
             cluster.stop(*self.others)
         elif not self.alone:

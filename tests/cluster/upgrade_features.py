@@ -1,0 +1,164 @@
+"""For upgrade.py: what programs without trash, quotas, clones and snapshots do in a cluster that has them."""
+
+import errno
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+from collections.abc import Callable
+from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from dev_cluster import Cluster, await_that, holds_within  # noqa: E402
+from historian import CHUNK, Historian  # noqa: E402
+
+SHARING = ["clone shoal:/file shoal:/clone", "snapshot create shoal:/ first"]
+FIRST_USES = ["trash on shoal:/", "quota set shoal:/ --size 1TB", *SHARING]
+
+
+def expect(done: subprocess.CompletedProcess[str], *refusals: str) -> str:
+    """Success, or a failure with one of these texts."""
+    good = done.returncode > 0 and any(text in done.stdout for text in refusals) if refusals else done.returncode == 0
+    assert good, f"{done.args}: exit status {done.returncode}, expected {refusals or 'success'}\n{done.stdout}"
+    return done.stdout
+
+
+class Mixed:
+    """One development cluster, as the programs of either version see it. It begins old, with one file."""
+
+    def __init__(self, folder: pathlib.Path, versions: dict[str, pathlib.Path], *shape: int) -> None:
+        self.folder = folder
+        self.old, self.new = (Cluster(versions[name], folder / "cluster", *shape) for name in ("old", "new"))
+        self.mounts: list[pathlib.Path] = []
+
+    def __enter__(self) -> "Mixed":
+        self.old.create()
+        expect(self.new.shoal("cp", __file__, "shoal:/file"))
+        return self
+
+    def __exit__(self, *unused: object) -> None:
+        for at in self.mounts:
+            self.new.shoal("umount", "--force", str(at))
+        self.new.stop(*self.new.servers, how=signal.SIGKILL)
+
+    def change(self, version: Cluster, *servers: str) -> None:
+        for server in servers:
+            version.stop(server)
+            expect(version.try_start(server))
+            await_that(f"all is well with {server}", self.new.is_whole)
+
+    def mount(self, version: Cluster) -> pathlib.Path:
+        at = self.folder / f"mount-{len(self.mounts)}"
+        at.mkdir()
+        own = ["-o", "nosharecache"] if version is self.new else []
+        expect(version.shoal("mount", str(at), "--log-file", f"{at}.log", *own))
+        self.mounts.append(at)
+        return at
+
+    def expect_file(self, version: Cluster, path: str) -> None:
+        assert expect(version.shoal("cat", f"shoal:/{path}")) == pathlib.Path(__file__).read_text()
+
+
+def old_chunkservers(mixed: Mixed) -> None:
+    old, new = mixed.old, mixed.new
+    mixed.change(new, "metaserver", "chunkserver-1")
+    for command in SHARING:
+        expect(new.shoal(*command.split()), "too old")
+    expect(new.shoal("cp", "shoal:/file", "shoal:/copy"))
+    mixed.change(old, "metaserver", "chunkserver-1")
+    mixed.expect_file(old, "copy")
+    expect(old.shoal("meta", "check"))
+    print("  sharing waits for the chunkservers, and an unused cluster can be downgraded", flush=True)
+    mixed.change(new, "metaserver", "chunkserver-1", "chunkserver-2")
+
+
+def old_mount(mixed: Mixed, make_work: Callable[[pathlib.Path], Any]) -> None:
+    """One chunkserver is still old."""
+    new = mixed.new
+    old_root, new_root = mixed.mount(mixed.old), mixed.mount(new)
+    work = make_work(old_root / "work")
+    work.process.start()
+    work.go_on()
+    historian = Historian(new.programs / "shoal", new.folder / "shoal.conf", new_root, 1, whole=True)
+    historian.begin()
+    for number in range(3):
+        historian.round()
+        work.go_on()
+        historian.keep_clone("work/large", f"large-{number}")
+        work.go_on()
+    work.end()
+    historian.mount = mixed.mount(new)
+    work.verify(historian.mount)
+    historian.check()
+    print("  an old mount changes no snapshot or clone, and loses nothing", flush=True)
+    old_mount_under_quota(new, old_root / "limited")
+
+
+def old_mount_under_quota(new: Cluster, folder: pathlib.Path) -> None:
+    def accepted(most: int, step: Callable[[int], object]) -> int:
+        for done in range(most):
+            try:
+                step(done)
+            except OSError as error:
+                assert error.errno == errno.ENOSPC, error
+                return done
+        raise AssertionError("the quota does not stop an old mount")
+
+    def append(_: int) -> None:
+        with open(folder / "0", "ab") as file:
+            file.write(b"x" * (1 << 20))
+            file.flush()
+            os.fsync(file.fileno())
+
+    folder.mkdir()
+    expect(new.shoal("quota", "set", f"shoal:/{folder.name}", "--size", "8MiB", "--files", "50"))
+    assert accepted(51, lambda n: (folder / str(n)).touch()) == 50
+    mib = accepted(2 * CHUNK >> 20, append)
+    quotas = json.loads(expect(new.shoal("quota", "show", f"shoal:/{folder.name}", "--json")))["quotas"]
+    assert mib >= 8 and (50, mib << 20) in [(one["files"], one["used_bytes"]) for one in quotas], (mib, quotas)
+    expect(new.shoal("meta", "check"))
+    print(f"  it gets ENOSPC under a quota of 8 MiB, after {mib} MiB", flush=True)
+
+
+def old_metaservers(mixed: Mixed) -> None:
+    old, new = mixed.old, mixed.new
+    unknown = ("format", "which this version lacks")
+    mixed.change(new, *new.chunkservers, "metaserver", "metaserver-2")
+    if new.standbys()["primary"] != "metaserver":
+        expect(new.shoal("meta", "switch-to", "metaserver"))
+    await_that("the standbys are in sync", new.is_whole)
+    for command in FIRST_USES:
+        expect(new.shoal(*command.split()), "standby metaserver-3")
+    mixed.change(new, "metaserver-3")
+    new.stop("metaserver-3")
+    for command in FIRST_USES:
+        expect(new.shoal(*command.split()))
+    old.start("metaserver-3", seconds=3)  # its own metadata does not have the features yet
+    assert not holds_within(5, new.is_whole), "an old standby has rejoined, and could take over"
+    mixed.change(new, "metaserver-3")
+    new.stop("metaserver-3")
+    expect(old.try_start("metaserver-3"), *unknown)
+    print("  the first use waits for the standbys, and an old one can't return", flush=True)
+
+    backup, data = str(mixed.folder / "backup"), str(new.folder / "metaserver")
+    expect(new.shoal("meta", "backup", backup))
+    expect(old.shoal("meta", "restore", backup, "--to", str(mixed.folder / "restored")), *unknown)
+    expect(new.shoal("meta", "standby", "disable"))
+    new.stop(*new.metaservers)
+    expect(old.try_start("metaserver"), *unknown)
+    expect(new.shoal("meta", "restore", backup, "--to", data, "--move-aside"))
+    expect(old.try_start("metaserver"), *unknown)
+    expect(new.try_start("metaserver"))
+    for path in ("clone", ".snapshots/first/file"):
+        mixed.expect_file(new, path)
+    print("  old programs refuse the metadata and its backup, also without standbys and after a restore", flush=True)
+
+
+def run(folder: pathlib.Path, versions: dict[str, pathlib.Path], make_work: Callable[[pathlib.Path], Any]) -> None:
+    with Mixed(folder / "alone", versions, 1, 3) as mixed:
+        old_chunkservers(mixed)
+        old_mount(mixed, make_work)
+    with Mixed(folder / "standbys", versions, 3, 1) as mixed:
+        old_metaservers(mixed)

@@ -1,0 +1,236 @@
+#!/usr/bin/env python3
+"""Snapshots beside a silent mount, quotas across a take-over, and trash in a full cluster: area_faults.py BIN [TEST...]
+
+SHOAL_MOUNTER names another release's `shoal` for the silent mount.
+"""
+
+import contextlib
+import errno
+import functools
+import itertools
+import json
+import os
+import pathlib
+import signal
+import socket
+import sys
+import tempfile
+import threading
+import time
+import unittest
+from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from dev_cluster import Cluster, await_that, holds_within  # noqa: E402
+from historian import expect_sums, sums_of  # noqa: E402
+
+BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+BLOCK, BLOCKS = 4096, 4096
+MIB = 1 << 20
+PATIENCE = 120  # seconds
+
+
+class Relay:
+    """Passes connections on to a port of this machine."""
+
+    def __init__(self, port: int) -> None:
+        self.port, self.passing = port, threading.Event()
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        self.passing.set()
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def _accept(self) -> None:
+        with contextlib.suppress(OSError):
+            while True:
+                ends = self.listener.accept()[0], socket.create_connection(("127.0.0.1", self.port))
+                for pair in (ends, ends[::-1]):
+                    threading.Thread(target=self._pass, args=pair, daemon=True).start()
+
+    def _pass(self, source: socket.socket, sink: socket.socket) -> None:
+        with source, contextlib.suppress(OSError):
+            while (data := source.recv(MIB)) and self.passing.wait():
+                sink.sendall(data)
+        self.passing.wait()
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+    @contextlib.contextmanager
+    def cut(self) -> Iterator[None]:
+        self.passing.clear()
+        try:
+            yield
+        finally:
+            self.passing.set()
+
+
+def overwrite(path: pathlib.Path, flags: int, working: pathlib.Path) -> tuple[int, str]:
+    """Each block once, so that none hides a loss, while `working` exists. Gives their number, and the error."""
+    done = 0
+    try:
+        with open(os.open(path, os.O_WRONLY | flags), "wb", buffering=0) as file:
+            while done < BLOCKS and (done <= 20 or working.exists()):
+                file.write(b"n" * BLOCK)
+                done += 1
+                if done == 10:
+                    os.fsync(file.fileno())
+                if done == 20:
+                    working.touch()
+                time.sleep(0.01)  # the blocks must outlast the fault
+            os.fsync(file.fileno())
+    except OSError as error:
+        return done, str(error)
+    return done, ""
+
+
+def fill(stem: pathlib.Path, by_size: bool, started: pathlib.Path) -> int:
+    """How many blocks or files were accepted before EDQUOT. The fsync and close after it must succeed."""
+    with open(stem, "wb", buffering=0) as file:
+        for done in itertools.count():
+            try:
+                if by_size:
+                    assert file.write(b"q" * BLOCK) == BLOCK
+                else:
+                    stem.with_suffix(f".{done}").touch(exist_ok=False)
+            except OSError as error:
+                assert error.errno == errno.EDQUOT, error
+                break
+            if done == 10:
+                started.touch()
+            if started.exists():
+                time.sleep(0.05)  # the room must last until the primary is dead
+        os.fsync(file.fileno())
+    return done
+
+
+class AreaFaults(unittest.TestCase):
+    def start(self, metaservers: int = 1) -> None:
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="shoal-")))
+        self.cluster = Cluster(BIN, self.folder / "cluster", metaservers, 1)
+        self.addCleanup(self.cluster.stop, *self.cluster.servers, how=signal.SIGKILL)
+        self.cluster.create()
+
+    def restart(self, server: str, *words: str) -> None:
+        self.cluster.stop(server)
+        done = self.cluster.try_start(server, *words)
+        self.assertEqual(done.returncode, 0, done.stdout)
+
+    def shoal(self, *words: str) -> str:
+        done = self.cluster.shoal(*words)
+        self.assertEqual(done.returncode, 0, f"{done.stdout}\n{self.cluster.log('metaserver')[-3000:]}")
+        return str(done.stdout)
+
+    def mount(self, name: str, *words: str, programs: pathlib.Path = BIN) -> pathlib.Path:
+        at, home = self.folder / name, self.cluster.folder
+        at.mkdir()
+        done = Cluster(programs, home, 1, 1).shoal(
+            "mount", str(at), *words, *(["-o", "nosharecache"] if programs == BIN else []),
+            f"--pid-file={home}/run/{name}.pid", f"--log-file={home}/log/{name}.log")
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.addCleanup(self.cluster.shoal, "umount", "--force", str(at))
+        return at
+
+    def pool(self, size: int) -> ProcessPoolExecutor:
+        """The test itself keeps nothing open in a mount: starting a program would wait for it."""
+        pool = ProcessPoolExecutor(size)
+        self.addCleanup(pool.shutdown, wait=False)
+        return pool
+
+    def beside_silence(self, silence: Callable[[Relay], contextlib.AbstractContextManager[None]]) -> None:
+        self.start()
+        self.restart("metaserver", "--session-timeout", "5s")
+        settings = (self.cluster.folder / "shoal.conf").read_text().splitlines()
+        relay = Relay(next(int(line.rpartition(":")[2]) for line in settings if line.startswith("meta")))
+        self.addCleanup(relay.listener.close)
+        other = self.mount("other")
+        mounter = pathlib.Path(os.environ.get("SHOAL_MOUNTER", BIN / "shoal"))
+        silent = self.mount("silent", "--meta", relay.address, programs=mounter.parent)
+        ways = {"buffered": 0, "direct": os.O_DIRECT}
+        for name in ways:
+            (other / name).write_bytes(b"o" * BLOCK * BLOCKS)
+        pool = self.pool(len(ways))
+        writers = {name: pool.submit(overwrite, silent / name, ways[name], self.folder / name) for name in ways}
+        await_that("the writers work", lambda: all((self.folder / name).exists() for name in ways))
+        with silence(relay):
+            self.shoal("snapshot", "create", "shoal:/", "s")
+            self.shoal("clone", "shoal:/direct", "shoal:/clone")
+            sums = {path: sums_of(other / path, whole=True) for path in (".snapshots/s", "clone")}
+            self.assertEqual(len(json.loads(self.cluster.shoal("status", "--json").stdout)["clients"]), 1)
+        for name in ways:
+            (self.folder / name).unlink()
+        results = {name: writer.result(PATIENCE) for name, writer in writers.items()}
+        fresh = self.mount("fresh")
+        for name, (done, error) in results.items():
+            print(f"{name}: {done} blocks, {error or 'no error'}")
+            self.assertTrue((fresh / ".snapshots/s" / name).read_bytes().startswith(b"n" * BLOCK * 10))
+            wanted = b"n" * BLOCK * 10 if error else (b"n" * BLOCK * done).ljust(BLOCK * BLOCKS, b"o")
+            self.assertTrue((fresh / name).read_bytes().startswith(wanted), f"{name} has lost writes silently")
+            with open(silent / name, "r+b", buffering=0) as file:
+                file.write(b"back")
+                os.fsync(file.fileno())
+        for path, wanted_sums in sums.items():
+            expect_sums(fresh / path, wanted_sums, whole=True)
+        self.shoal("meta", "check")
+
+    def test_a_frozen_mount_changes_no_snapshot(self) -> None:
+        self.beside_silence(lambda _: self.cluster.frozen("silent"))
+
+    def test_a_mount_that_is_cut_off_changes_no_snapshot(self) -> None:
+        self.beside_silence(Relay.cut)
+
+    def test_four_mounts_stop_at_the_limit_across_a_take_over(self) -> None:
+        self.start(metaservers=3)
+        await_that("the standbys are in sync", self.cluster.is_whole)
+        mounts = [self.mount(f"m{n}") for n in range(4)]
+        limits = {"size": 5000 * BLOCK, "files": 1500}
+        for kind, limit in limits.items():
+            (mounts[0] / kind).mkdir()
+            self.shoal("quota", "set", f"shoal:/{kind}", f"--{kind}", f"{limit}B" if kind == "size" else str(limit))
+        primary, pool = self.cluster.standbys()["primary"], self.pool(8)
+        fillers = {kind: [pool.submit(fill, at / kind / at.name, kind == "size", self.folder / f"at-{kind}-{at.name}")
+                          for at in mounts] for kind in limits}
+        await_that("all write", lambda: len([*self.folder.glob("at-*")]) == 8)
+        self.cluster.stop(primary, how=signal.SIGKILL)
+        self.assertFalse(any(one.done() for some in fillers.values() for one in some))
+        for started in self.folder.glob("at-*"):
+            started.unlink()
+        done = {kind: sum(one.result(PATIENCE) for one in some) for kind, some in fillers.items()}
+        self.assertEqual({"size": done["size"] * BLOCK, "files": done["files"] + len(mounts)}, limits)
+        for kind, limit in limits.items():
+            sizes = [path.stat().st_size for path in (mounts[0] / kind).iterdir()]
+            self.assertEqual(sum(sizes) if kind == "size" else len(sizes), limit)
+            (quota,) = json.loads(self.shoal("quota", "show", f"shoal:/{kind}", "--json"))["quotas"]
+            self.assertEqual((quota["used_bytes"], quota["files"]), (sum(sizes), len(sizes)))
+        self.shoal("meta", "check")
+
+    def test_a_full_cluster_makes_room_from_its_trash(self) -> None:
+        self.start()
+        self.restart("chunkserver-1", "--capacity", "400MiB")
+        mount, data = self.mount("m"), os.urandom(8 * MIB)
+        self.shoal("trash", "on", "shoal:/", "--keep", "7d")
+
+        def fits(name: str) -> bool:
+            try:
+                with open(mount / name, "wb") as file:
+                    file.write(data)
+                    file.flush()
+                    os.fsync(file.fileno())
+            except OSError as error:
+                self.assertEqual(error.errno, errno.ENOSPC)
+                return False
+            return True
+
+        count = next(n for n in range(100) if not fits(f"old-{n}"))
+        for n in range(count):
+            (mount / f"old-{n}").unlink()
+        for n in range(8):
+            self.assertTrue(holds_within(30, functools.partial(fits, f"new-{n}")), self.shoal("df"))
+        self.assertEqual(self.cluster.shoal("undelete", "shoal:/old-0").returncode, 1, "the oldest goes first")
+        self.shoal("undelete", f"shoal:/old-{count - 1}")
+        self.assertTrue((mount / f"old-{count - 1}").read_bytes() == data)
+        self.shoal("meta", "check")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,48 @@
+// Historian: trash, quotas, clones and snapshots beside a test's writers.
+#pragma once
+
+#include "tests/cluster/cluster.h"
+#include "tests/cluster/load.h"
+
+namespace shoal::test {
+
+// Runs tests/support/historian.py, which the Python tests use too. Making one turns on trash and a quota for the whole
+// cluster. Progress is in rounds. Errors are texts, "" is success. Owner: the test.
+class Historian : public Background {
+ public:
+  Historian(const Cluster& cluster, std::string mount, uint64_t seed)
+      : config_(cluster.config()), mount_(std::move(mount)), seed_(seed) {
+    if (const std::string error = Step("begin"); !error.empty()) Fail(error);
+  }
+  ~Historian() override { Stop(); }
+
+  // Instead of Start. `may_lose`: all chunkservers may lose power meanwhile.
+  std::string OneRound(bool may_lose = false) { return failed() ? Stop() : Step("round", may_lose); }
+  // Stops. No snapshot or clone has changed, and `meta check` finds nothing. A new mount makes it stricter.
+  std::string Verify() {
+    const std::string error = Stop();
+    return error.empty() ? Step("check") : error;
+  }
+
+ protected:
+  void Round() override {
+    if (const std::string error = Step("round"); !error.empty()) return Fail(error);
+    ++progress_;
+  }
+
+ private:
+  std::string Step(const std::string& step, bool may_lose = false) {
+    const std::string script = SHOAL_SOURCE "/tests/support/historian.py";
+    std::vector<std::string> command{
+        script, step, Program("shoal"), config_, mount_, own_.path() + "/state", std::to_string(++seed_)};
+    if (may_lose) command.emplace_back("--may-lose");
+    const Outcome outcome = RunProgram(command, Milliseconds(400000) * kSlowness);
+    return outcome.exit == 0 ? "" : "historian: " + outcome.Text();
+  }
+
+  const TempDir own_;
+  const std::string config_, mount_;
+  uint64_t seed_;
+};
+
+}  // namespace shoal::test
