@@ -76,9 +76,11 @@ TEST_F(AreasInMounts, CpSharesChunksAfterAFirstClone) {
   Script(R"sh(
     head -c 3000000 /dev/urandom > $TMP/f; cp $TMP/f f
     shoal clone f first
-    chmod 444 f; cp f copy; chmod 644 f copy
   )sh");
-  EXPECT_EQ(FirstChunk("copy"), FirstChunk("f"));
+  EXPECT_TRUE(Eventually([this] {  // mounts hear of the first clone in the background
+    Script("rm -f copy; chmod 444 f; cp f copy; chmod 644 f copy");
+    return FirstChunk("copy") == FirstChunk("f");
+  }));
   Script(R"sh(
     exec 3>> f; echo one >&3; cp f second; echo two >&3; sync f
     printf x | dd of=$B/copy conv=notrunc,fsync
@@ -310,6 +312,15 @@ TEST_F(AreasInMounts, WhatComesBackFromTheTrashWorksWhereItWasRemoved) {
     done
     echo two >&3; says $'one\ntwo' cat $B/d/open; says 1 stat -c %h $A/d/open
     says 7 wc -l < $C/d/e/f
+  )sh");
+}
+
+TEST_F(AreasInMounts, ADirectoryIsUndeletedFromWithin) {
+  Script(R"sh(
+    shoal trash on shoal:$DIR
+    mkdir -p a/b; echo x > a/b/f
+    (cd a/b; rm -r ../b; shoal undelete .)
+    says x cat a/b/f
   )sh");
 }
 
