@@ -25,6 +25,7 @@ class Undeletion {
 
   Task<Status> FindTarget();
   Task<Status> List(size_t level, bool everywhere);
+  Task<Result<size_t>> HighestListable(size_t level);
   Status PlanPath();
   Task<Status> PlanBelow(bool of_predecessor);
   Task<Status> MarkIfTaken(UndeleteStep& step);
@@ -55,10 +56,9 @@ Task<Result<UndeleteResult>> Undeletion::Run() {
   const size_t nearest = to_ ? std::min(live_.depth(), live_.names.size() - 1) : live_.depth();
   CO_TRY(co_await Search(nearest, false));
   // A directory on the way may have been moved here, or removed and made again.
-  for (size_t level = 0; order_.empty() && level <= nearest; ++level) {
-    const Status searched = co_await Search(level, true);
-    if (searched) break;
-    if (searched.error().code != ErrorCode::kAccessDenied) co_return Fail(searched.error());
+  if (order_.empty()) {
+    CO_TRY_ASSIGN(const size_t highest, co_await HighestListable(nearest));
+    CO_TRY(co_await Search(highest, true));
   }
   states_.resize(plan_->steps.size());
   for (size_t index : order_) ++refilled_[plan_->steps[index].directory].missing;
@@ -103,6 +103,17 @@ Task<Status> Undeletion::List(size_t level, bool everywhere) {
     if (!part.has_next()) co_return Status{};
     *request.mutable_from() = part.next();
   }
+}
+
+// The trash shows nothing through a directory that the caller may not list.
+Task<Result<size_t>> Undeletion::HighestListable(size_t level) {
+  for (; level > 0; --level) {
+    const auto page =
+        co_await shared_.engine->ReadDir(shared_.cred, live_.directories[level - 1], 0, 1, kListBytes, false);
+    if (!page && page.error().code == ErrorCode::kAccessDenied) break;
+    CO_TRY(page);
+  }
+  co_return level;
 }
 
 Task<Status> Undeletion::Search(size_t level, bool everywhere) {
