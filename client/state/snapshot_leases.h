@@ -6,7 +6,7 @@
 #include <deque>
 
 #include "client/state/leases.h"
-#include "common/base/event_loop.h"
+#include "common/rpc/rpc.h"
 
 namespace shoal::client {
 
