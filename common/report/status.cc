@@ -13,6 +13,7 @@
 #include "common/cluster/states.h"
 #include "common/daemon/config.h"
 #include "common/proto/events.pb.h"
+#include "common/report/areas.h"
 #include "common/report/balance.h"
 #include "common/report/event.h"
 #include "common/report/standbys.h"
@@ -285,6 +286,7 @@ Json StatusJson(const pb::TopResponse& top) {
   object.update(OverviewJson(top));
   object["metadata"] = MetadataJson(top.overview());
   if (top.overview().has_standbys()) object["metaservers"] = StandbysJson(top.overview().standbys());
+  if (top.overview().has_areas()) object["areas"] = AreasJson(top.overview().areas());
   return object;
 }
 
@@ -319,7 +321,7 @@ std::string StatusText(const pb::TopResponse& top) {
   text += CopiesText(top.overview());
   if (top.overview().has_standbys()) text += "\n" + StandbysText(top.overview().standbys());
   text += fmt::format("\nservers: {} of {} live\n", live, status.servers_size()) + ServersText(status);
-  return text + ClientsText(status);
+  return text + AreasText(top.overview().areas()) + ClientsText(status);
 }
 
 }  // namespace shoal

@@ -251,6 +251,7 @@ class Restorer {
     life_.set_restored_incarnation(result_.incarnation);
     life_.set_restored_ns(WallClock());
     life_.set_restored_txn(commit_.txn());
+    life_.clear_reconciled();  // that was of an earlier restore
     uint64_t id = 0;
     while (id == 0) CHECK(::getrandom(&id, sizeof id, 0) == sizeof id);
     life_.set_id(id);

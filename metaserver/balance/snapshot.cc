@@ -11,6 +11,7 @@
 #include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/verified.h"
+#include "metaserver/namespace/versions.h"
 
 namespace shoal::meta {
 namespace {
@@ -54,6 +55,11 @@ class Sizes {
   uint64_t inode_ = 0, size_ = 0;
 };
 
+uint32_t BytesOnDisk(const pb::ChunkRecord& chunk, Sizes& sizes) {
+  if (chunk.references() == 0) return BytesOnDisk(sizes.Of(chunk.inode()), chunk.index());
+  return BytesOnDisk(HeldBytes(chunk), 0);  // the file in which it began may be gone, or have another size
+}
+
 }  // namespace
 
 Status ReadChunkTable(leveldb::DB* db, const std::atomic<bool>& stop, BalanceInput* input,
@@ -82,9 +88,7 @@ Status ReadChunkTable(leveldb::DB* db, const std::atomic<bool>& stop, BalanceInp
       if (place != places.end()) on.push_back(place->second);
     }
     // Without a byte written there is no replica that could be moved for the room it takes.
-    if (!on.empty())
-      input->chunks.Add(ChunkId(key.number(0)),
-                        record.written() ? BytesOnDisk(sizes.Of(record.inode()), record.index()) : 0, on);
+    if (!on.empty()) input->chunks.Add(ChunkId(key.number(0)), record.written() ? BytesOnDisk(record, sizes) : 0, on);
   }
   if (!it->status().ok()) return Fail(ErrorCode::kIo, "reading the chunks: " + it->status().ToString());
   return {};

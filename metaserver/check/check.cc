@@ -20,14 +20,20 @@ struct Invariant {
   Status (*check)(CheckRun& run);
 };
 
-// Directories stand before links, which use their names; the totals use what the others have counted.
+// Directories stand before links, which use their names; references and totals use what the others have counted.
 constexpr Invariant kInvariants[] = {
     {"records", CheckRecords},
+    {"areas", CheckAreas},
     {"directories", CheckDirectories},
     {"inodes", CheckInodes},
     {"links", CheckLinks},
     {"file maps", CheckExtents},
     {"chunks", CheckChunks},
+    {"past records", CheckPastRecords},
+    {"snapshots", CheckSnapshotTrees},
+    {"shared chunks", CheckReferences},
+    {"trash", CheckTrash},
+    {"quotas", CheckQuotas},
     {"index by server", CheckByServer},
     {"xattrs", CheckXattrs},
     {"unlinked files", CheckUnlinked},
@@ -98,7 +104,12 @@ Status MendState(leveldb::DB* db, const CheckResult& result) {
     if (!got.ok() && !got.IsNotFound()) read = got;
     return it->second;
   };
+  leveldb::WriteBatch batch;
   for (const CheckResult::Mending& mending : result.mends) {
+    if (!mending.mend) {
+      batch.Put(SliceOf(mending.key), "");
+      continue;
+    }
     std::string& value = current(mending.key);
     value = mending.mend(value);
   }
@@ -109,7 +120,6 @@ Status MendState(leveldb::DB* db, const CheckResult& result) {
   commit.set_txn(commit.txn() + 1);
   commit.clear_previous();
   last = commit.SerializeAsString();
-  leveldb::WriteBatch batch;
   for (const auto& [key, value] : values) {
     if (value.empty()) {
       batch.Delete(key);

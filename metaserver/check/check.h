@@ -14,6 +14,7 @@ Result<CheckResult> CheckState(leveldb::DB* db, const leveldb::Snapshot* snapsho
                                CheckProgress& progress, uint32_t hash_bits = 55);
 
 // Makes the mends of a result, in one durable batch with the next transaction number. Nobody else uses the state.
+// One mend can call for another, as in a quota's usage: check and mend until there are none.
 Status MendState(leveldb::DB* db, const CheckResult& result);
 
 }  // namespace shoal::meta

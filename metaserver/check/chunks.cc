@@ -1,4 +1,4 @@
-// Chunks: each belongs to one place of one file, and its replicas stand in the index by server.
+// Chunks: each is shared or belongs to one place of one file, and its replicas stand in the index by server.
 #include <fmt/format.h>
 
 #include <set>
@@ -66,7 +66,7 @@ Status CheckChunk(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk) {
     }
     TRY(CheckReplica(run, key, chunk, replica));
   }
-  return CheckOwner(run, key, chunk);
+  return chunk.references() > 0 ? Status() : CheckOwner(run, key, chunk);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// File maps: every extent belongs to a file and names a chunk that is the file's, and the inode counts them.
+// File maps: every extent belongs to a file and names a chunk that is its own or shared, and the inode counts them.
 #include <fmt/format.h>
 #include <sys/stat.h>
 
@@ -29,13 +29,19 @@ Status CheckExtent(CheckRun& run, const Key& key, const pb::ExtentRecord& extent
   map->written += chunk->written();
   map->counted += chunk->written() && chunk->has_blocks();
   map->blocks += chunk->written() ? chunk->blocks() : 0;
-  if (chunk->inode() != key.number(0) || chunk->index() != key.number(1)) {
+  if (chunk->references() > 0) {
+    const Key back = BackrefKey(ChunkId(extent.chunk()), InodeId(key.number(0)), key.number(1));
+    TRY_ASSIGN(const auto known, run.Get<pb::BackrefRecord>(back));
+    if (!known) run.Mendable("references", back, "it is missing", back, nullptr);
+  } else if (chunk->inode() == key.number(0) && chunk->index() == key.number(1)) {
+    return {};
+  } else {
     run.Problem(
         "extents", key,
         fmt::format("chunk {:x} belongs to inode {:x}, index {}", extent.chunk(), chunk->inode(), chunk->index()),
         kNext);
   }
-  return {};
+  return run.AddUse(Use::kLiveExtent, extent.chunk());
 }
 
 void CheckCounts(CheckRun& run, const Key& key, const pb::InodeRecord& inode, const Map& map) {

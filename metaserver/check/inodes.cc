@@ -61,9 +61,12 @@ Status CheckInode(CheckRun& run, const Key& key, const pb::InodeRecord& inode) {
                      : "it is marked as having extended attributes, but has none",
                  key, CheckRun::Edit<pb::InodeRecord>([has](pb::InodeRecord& r) { r.set_has_xattrs(has); }));
   }
+  if (inode.is_area() && !run.areas.contains(id))
+    run.Problem("areas", key, "the record of its trash, quota or snapshots is missing", kNext);
+  run.saw_trash |= inode.has_trash();
   if (inode.nlink() == 0) {
     TRY_ASSIGN(auto orphan, run.Get<pb::OrphanRecord>(OrphanKey(InodeId(id))));
-    if (!orphan) {
+    if (!orphan && !inode.trash().dormant()) {
       run.Mendable("orphans", key, "it has no name and is not listed as an orphan, so its space is never freed",
                    OrphanKey(InodeId(id)), [](const std::string&) {
                      pb::OrphanRecord record;

@@ -27,6 +27,9 @@ void CheckParentsOfFile(CheckRun& run, const Key& key, const pb::InodeRecord& in
   std::ranges::sort(right);
   if (told == right) return;
   if (names.count > kMostParents) right.clear();
+  // The first one decides which quotas count the file.
+  if (const auto first = std::ranges::find(right, inode.parent()); first != right.end())
+    std::iter_swap(first, right.begin());
   run.Mendable("parents", key, "its names are in other directories than it says", key,
                CheckRun::Edit<pb::InodeRecord>([right](pb::InodeRecord& r) {
                  r.set_parent(right.empty() ? 0 : right.front());

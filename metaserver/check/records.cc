@@ -46,6 +46,19 @@ const std::map<KeyKind, Form>& Forms() {
       {KeyKind::kUnknown, {3, &pb::UnknownRecord::default_instance()}},
       {KeyKind::kSession, {1, &pb::SessionRecord::default_instance()}},
       {KeyKind::kSlot, {2, &pb::SlotRecord::default_instance()}},
+      {KeyKind::kCopying, {1, &pb::ChunkRecord::default_instance()}},
+      {KeyKind::kArea, {1, &pb::AreaRecord::default_instance()}},
+      {KeyKind::kSnapshot, {1, &pb::SnapshotRecord::default_instance()}},
+      {KeyKind::kRemovedName, {3, &pb::RemovedName::default_instance()}},
+      {KeyKind::kSnapshotCounter, {0, &pb::SnapshotCounter::default_instance()}},
+      {KeyKind::kInodeVersions, {1, &pb::VersionList::default_instance()}},
+      {KeyKind::kDentryVersions, {2, &pb::VersionList::default_instance()}},
+      {KeyKind::kXattrsVersions, {1, &pb::VersionList::default_instance()}},
+      {KeyKind::kExtentVersions, {2, &pb::VersionList::default_instance()}},
+      {KeyKind::kPastInode, {2, &pb::InodeRecord::default_instance()}},
+      {KeyKind::kPastDentry, {3, &pb::DentryBucket::default_instance()}},
+      {KeyKind::kPastXattrs, {2, &pb::XattrsRecord::default_instance()}},
+      {KeyKind::kPastExtent, {3, &pb::ExtentRecord::default_instance()}},
   };
   return forms;
 }
@@ -71,6 +84,7 @@ void CheckRecord(CheckRun& run, const leveldb::Slice& bytes, const leveldb::Slic
   std::unique_ptr<Message> record(form->second.prototype->New());
   if (!record->ParseFromArray(value.data(), static_cast<int>(value.size()))) {
     run.Problem("records", key, "its record can't be parsed", kNext);
+    run.incomplete = true;
   }
 }
 

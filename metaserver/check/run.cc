@@ -2,10 +2,13 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kKept = 1000;  // findings and mends; beyond that they are counted only
+constexpr size_t kKept = 1000;          // findings and mends; beyond that they are counted only
+constexpr uint64_t kUses = UINT64_MAX;  // begins their keys in the scratch database, behind the names
 
 std::string BigEndian(std::initializer_list<uint64_t> numbers) {
   std::string bytes;
@@ -52,6 +55,30 @@ Status CheckRun::AddName(InodeId inode, InodeId parent, uint64_t cookie, uint32_
   return {};
 }
 
+void CheckRun::NeedFeature(const char* feature, const Key& where) {
+  if (!needed_features_.insert(feature).second || std::ranges::count(cluster.features(), std::string(feature)) > 0)
+    return;
+  Problem("features", where, fmt::format("it needs the feature \"{}\", which the cluster record lacks", feature),
+          "restore a backup, and start no older version of Shoal on this metadata");
+}
+
+Status CheckRun::AddUse(Use use, uint64_t id) {
+  leveldb::Status put =
+      scratch_->Put(leveldb::WriteOptions(), BigEndian({kUses, static_cast<uint64_t>(use), id, uses_++}), "");
+  if (!put.ok()) return Fail(ErrorCode::kIo, "writing temporary data of the check: " + put.ToString());
+  return {};
+}
+
+Result<uint64_t> UseCounts::Of(Use use, uint64_t id) {
+  const std::string prefix = BigEndian({kUses, static_cast<uint64_t>(use), id});
+  uint64_t count = 0;
+  for (it_->Seek(prefix); it_->Valid() && it_->key().starts_with(prefix); it_->Next()) ++count;
+  if (it_->status().ok()) return count;
+  return Fail(ErrorCode::kIo, "reading temporary data of the check: " + it_->status().ToString());
+}
+
+bool NameCursor::valid() const { return it_->Valid() && !it_->value().empty(); }
+
 NameCursor::NameCursor(CheckRun& run) : it_(run.scratch()->NewIterator(leveldb::ReadOptions())) {
   it_->SeekToFirst();
   Load();
@@ -63,7 +90,7 @@ void NameCursor::Next() {
 }
 
 void NameCursor::Load() {
-  if (!it_->Valid()) return;
+  if (!valid()) return;
   name_ = {InodeId(NumberAt(it_->key(), 0)), InodeId(NumberAt(it_->key(), 1)), NumberAt(it_->key(), 2),
            static_cast<uint32_t>(NumberAt(it_->value(), 0))};
 }

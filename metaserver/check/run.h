@@ -5,8 +5,10 @@
 
 #include <atomic>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -21,7 +23,7 @@
 namespace shoal::meta {
 
 // A change that mends a record: gets what stands there now (empty: nothing), says what shall stand there (empty:
-// nothing).
+// nothing). Without a function, a record that has no fields is put there.
 using Mend = std::function<std::string(const std::string& value)>;
 
 // How far a check has come; written by its thread, read by any.
@@ -49,6 +51,9 @@ struct CheckResult {
 
 class CheckRun;
 
+// What refers to a chunk or an inode that counts it.
+enum class Use : uint64_t { kLiveExtent, kPastExtent, kRemovedName };
+
 // All records of one kind (or of one kind and first number), in the order of their keys. A record that can't be parsed
 // is passed over: CheckRecords tells of it. One thread; the run outlives it.
 template <typename T>
@@ -59,6 +64,8 @@ class Cursor {
   const Key& key() const { return key_; }
   const T& record() const { return record_; }
   void Next();
+  // To the first record from `key` on. With ascending keys, deleted records are passed only once.
+  void Seek(const Key& key);
   // Whether it has come to an end because of an error.
   Status status() const;
 
@@ -67,6 +74,7 @@ class Cursor {
   CheckRun& run_;
   std::unique_ptr<leveldb::Iterator> it_;
   std::string end_;
+  Key passed_;  // there is no record between this and key_
   Key key_;
   T record_;
   bool valid_ = false;
@@ -105,6 +113,15 @@ class CheckRun {
     };
   }
 
+  // A count in the record there that differs from the records that it counts. Not mended while some are missing.
+  template <typename T>
+  void Recount(const char* check, const Key& key, std::string what, std::function<void(T&)> edit) {
+    if (incomplete) Problem(check, key, std::move(what), "see to the missing or damaged records first");
+    else Mendable(check, key, std::move(what), key, Edit<T>(std::move(edit)));
+  }
+  // A problem, once, unless the cluster record names the feature.
+  void NeedFeature(const char* feature, const Key& where);
+
   // Counts a record that was looked at; kCancelled when the check shall end.
   Status Step() {
     progress_.records.fetch_add(1, std::memory_order_relaxed);
@@ -115,6 +132,8 @@ class CheckRun {
 
   // Names sorted by the inode that they name.
   Status AddName(InodeId inode, InodeId parent, uint64_t cookie, uint32_t type);
+  // For UseCounts.
+  Status AddUse(Use use, uint64_t id);
 
   leveldb::DB* db() { return db_; }
   leveldb::DB* scratch() { return scratch_; }
@@ -129,7 +148,13 @@ class CheckRun {
   uint32_t hash_bits = 55;
   // A part can't be read. The other invariants would take it for missing, and mend what follows from that.
   bool unreadable = false;
+  bool incomplete = false;  // a record can't be parsed, or past records are not as they are listed
+  // Read by CheckAreas.
+  std::map<uint64_t, pb::AreaRecord> areas;
+  std::map<uint64_t, pb::SnapshotRecord> snapshots;
+  uint64_t last_snapshot = 0;
   // Counted on the way.
+  bool saw_trash = false;  // in an inode
   int64_t inodes = 0, file_bytes = 0, chunks = 0;
   CheckResult result;
 
@@ -139,6 +164,8 @@ class CheckRun {
   const leveldb::Snapshot* snapshot_;
   leveldb::DB* scratch_;
   CheckProgress& progress_;
+  uint64_t uses_ = 0;
+  std::set<std::string> needed_features_;
 };
 
 // A name in the scratch database. A plain value.
@@ -152,7 +179,7 @@ struct SortedName {
 class NameCursor {
  public:
   explicit NameCursor(CheckRun& run);
-  bool valid() const { return it_->Valid(); }
+  bool valid() const;
   const SortedName& name() const { return name_; }
   void Next();
   Status status() const;
@@ -162,6 +189,27 @@ class NameCursor {
   std::unique_ptr<leveldb::Iterator> it_;
   SortedName name_;
 };
+
+// Counts the uses that were added before it was made. One thread.
+class UseCounts {
+ public:
+  explicit UseCounts(CheckRun& run) : it_(run.scratch()->NewIterator(leveldb::ReadOptions())) {}
+  Result<uint64_t> Of(Use use, uint64_t id);
+
+ private:
+  std::unique_ptr<leveldb::Iterator> it_;
+};
+
+// Calls `each` with the key and record of all of a kind, until it fails.
+template <typename T, typename Each>
+Status ForEach(CheckRun& run, KeyKind kind, Each each) {
+  Cursor<T> cursor(run, Key(kind));
+  for (; cursor.valid(); cursor.Next()) {
+    TRY(run.Step());
+    TRY(each(cursor.key(), cursor.record()));
+  }
+  return cursor.status();
+}
 
 // ---- Cursor ----
 
@@ -173,7 +221,16 @@ Cursor<T>::Cursor(CheckRun& run, const Key& prefix) : run_(run), end_(prefix.Pre
 }
 
 template <typename T>
+void Cursor<T>::Seek(const Key& key) {
+  if (passed_ < key && !(valid_ && key_ < key)) return;
+  passed_ = key;
+  it_->Seek(SliceOf(key));
+  Load();
+}
+
+template <typename T>
 void Cursor<T>::Next() {
+  passed_ = key_;
   it_->Next();
   Load();
 }

@@ -197,7 +197,8 @@ Task<void> Top::PlaceTraffic(std::shared_ptr<Window> window) {
     for (const auto& [chunk, sums] : chunks) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(chunk)));
     for (const auto& [chunk, sums] : chunks) {
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(chunk)));
-      inodes.push_back(record ? record->inode() : 0);
+      // A chunkserver does not know through which file a shared chunk was read.
+      inodes.push_back(record && record->references() == 0 ? record->inode() : 0);
     }
     return {};
   };

@@ -82,6 +82,8 @@ Task<CheckOutcome> ChunkChecker::Check(ChunkId chunk, bool data) {
     Judge(chunk, first.record.version(), copies, same && !unready, &outcome);
     if (!same || unready) continue;
     answered = true;
+    if (copies.empty() && outcome.findings.empty())
+      outcome.findings.push_back({.what = ScrubVerdict::kBad, .why = "no copy is known to be good"});
     Digests now;
     outcome.replicas = 0;
     for (const Copy& copy : copies) {

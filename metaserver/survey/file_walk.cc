@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/verified.h"
+#include "metaserver/survey/held_walk.h"
 
 namespace shoal::meta {
 namespace {
@@ -25,6 +26,11 @@ Status Parse(const leveldb::Iterator& it, T* record) {
 }
 
 }  // namespace
+
+bool WalkVisitor::IsFirstVisit(ChunkId chunk, const pb::ChunkRecord& record) {
+  if (record.references() <= 1) return true;
+  return shared_.size() < kMaxSeen ? shared_.insert(chunk.value).second : !shared_.contains(chunk.value);
+}
 
 FileWalk::FileWalk(leveldb::DB* db, InodeId start) : db_(db), snapshot_(db->GetSnapshot()), start_(start) {}
 
@@ -44,6 +50,7 @@ Status FileWalk::Step(WalkVisitor& visitor, size_t steps) {
   if (!started_) {
     started_ = true;
     TRY(Enter(start_, visitor));
+    if (!frames_.empty()) held_ = std::make_unique<HeldWalk>(db_, snapshot_, start_);
   }
   const leveldb::ReadOptions read = Verified(snapshot_);
   std::unique_ptr<leveldb::Iterator> entries(db_->NewIterator(read)), extents(db_->NewIterator(read));
@@ -52,11 +59,14 @@ Status FileWalk::Step(WalkVisitor& visitor, size_t steps) {
       TRY(NextChunk(*extents, visitor));
     } else if (!frames_.empty()) {
       TRY(NextEntry(*entries, visitor));
+    } else if (held_) {
+      TRY_ASSIGN(const bool more, held_->Step(visitor));
+      if (!more) held_.reset();
     } else {
       done_ = true;
     }
   }
-  done_ |= !file_ && frames_.empty();
+  done_ |= !file_ && frames_.empty() && !held_;
   for (const auto* it : {entries.get(), extents.get()}) {
     if (!it->status().ok()) return Fail(ErrorCode::kIo, "reading metadata: " + it->status().ToString());
   }

@@ -1,6 +1,7 @@
 // FileWalk: all files under a directory, as a snapshot of the metadata has them, a part at a time.
 #pragma once
 
+#include <memory>
 #include <string>
 #include <unordered_set>
 #include <vector>
@@ -18,6 +19,8 @@ class Snapshot;
 
 namespace shoal::meta {
 
+class HeldWalk;
+
 // What a walk tells of what it finds. Called on the thread that steps.
 class WalkVisitor {
  public:
@@ -27,13 +30,27 @@ class WalkVisitor {
   virtual void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) = 0;
   virtual void Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) = 0;
   virtual void EndFile() = 0;
+  // In place of BeginFile for a file in the trash or in a snapshot, with a label for its path.
+  virtual void BeginHeldFile(const std::string& label, InodeId inode, const pb::InodeRecord& record) {
+    BeginFile(label, inode, record);
+  }
+  // Before the end of such a file. Not null: it is reported, so its path is worth the search, and is put there.
+  virtual std::string* ReportedPath() { return nullptr; }
   // The step ends here.
   virtual bool Full() const = 0;
+
+ protected:
+  // False if it was asked of this shared chunk before. It remembers a million.
+  bool IsFirstVisit(ChunkId chunk, const pb::ChunkRecord& record);
+
+ private:
+  std::unordered_set<uint64_t> shared_;
 };
 
 // Goes through directories depth first. Holds one name of each level and a position: its memory is that of the longest
-// path, and of the inodes with several names (a million, at most; those beyond are met once for each name). What is
-// without a name is not met. One thread at a time; owner: who asked. It holds a snapshot of LevelDB, which outlives it.
+// path, and of the inodes with several names (a million, at most; those beyond are met once for each name). After a
+// directory comes what the trash and snapshots hold of it (HeldWalk); other files without a name are not met. One
+// thread at a time; owner: who asked. It holds a snapshot of LevelDB, which outlives it.
 class FileWalk {
  public:
   FileWalk(leveldb::DB* db, InodeId start);
@@ -71,6 +88,7 @@ class FileWalk {
   uint64_t file_size_ = 0;
   Key next_extent_;
   std::unordered_set<uint64_t> seen_;
+  std::unique_ptr<HeldWalk> held_;
   uint64_t directories_ = 0, others_ = 0;
 };
 

@@ -31,19 +31,27 @@ void FsckVisitor::EndPage(const FileWalk& walk, pb::FsckResponse* response) {
   *response->mutable_totals() = totals_;
 }
 
-void FsckVisitor::BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) {
+void FsckVisitor::BeginHeldFile(const std::string& label, InodeId inode, const pb::InodeRecord& record) {
   file_.Clear();
-  file_.set_path(path);
+  file_.set_path(label);
   file_.set_inode(inode.value);
   file_.set_size(record.size());
+}
+
+std::string* FsckVisitor::ReportedPath() { return IsTrouble(file_.safety()) ? file_.mutable_path() : nullptr; }
+
+void FsckVisitor::BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) {
+  BeginHeldFile(path, inode, record);
   totals_.set_files(totals_.files() + 1);
   totals_.set_bytes(totals_.bytes() + record.size());
 }
 
 void FsckVisitor::Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) {
   pb::Safety safety = health_->Judge(chunk, record);
-  totals_.set_chunks(totals_.chunks() + 1);
-  totals_.set_chunks_by_safety(safety, totals_.chunks_by_safety(safety) + 1);
+  if (IsFirstVisit(chunk, record)) {
+    totals_.set_chunks(totals_.chunks() + 1);
+    totals_.set_chunks_by_safety(safety, totals_.chunks_by_safety(safety) + 1);
+  }
   file_.set_safety(std::max(file_.safety(), safety));
   if (!IsTrouble(safety)) return;
   auto blocks = health_->LostBlocksOf(chunk);

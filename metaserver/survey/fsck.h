@@ -16,6 +16,9 @@ class FsckVisitor final : public WalkVisitor {
   void EndPage(const FileWalk& walk, pb::FsckResponse* response);
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) override;
   void Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) override;
+  // These count in files_by_safety, but not in `files` and `bytes`.
+  void BeginHeldFile(const std::string& label, InodeId inode, const pb::InodeRecord& record) override;
+  std::string* ReportedPath() override;
   void EndFile() override;
   bool Full() const override;
 

@@ -13,6 +13,7 @@
 #include "common/cluster/states.h"
 #include "common/daemon/config.h"
 #include "common/proto/check.pb.h"
+#include "common/report/areas.h"
 #include "common/report/standbys.h"
 #include "metaserver/chunks/server_word.h"
 #include "metaserver/standby/version.h"
@@ -21,6 +22,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr uint64_t kNearlyFullPercent = 95;
+constexpr Duration kPurgeShown = 1h;
 
 constexpr HealthCode kCodes[] = {
     {"READ_ONLY", pb::ERROR,
@@ -104,6 +106,20 @@ constexpr HealthCode kCodes[] = {
      "free some space there"},
     {"DRAIN_STUCK", pb::WARNING, "A chunkserver can't be drained, as no other server can take its remaining chunks.",
      "add a chunkserver, or put the other back into use: shoal undrain SERVER"},
+    {"SNAPSHOT_FAILED", pb::WARNING, "A scheduled snapshot was not taken. It is tried again within a minute.",
+     "remove the cause that is named; to see since when: shoal events"},
+    {"TRASH_PURGED", pb::WARNING,
+     "Within the last hour, files have left the trash before their time, as the cluster or the metaserver's disk was nearly full.",
+     "free some space, or add a chunkserver; to see what was short: shoal events"},
+    {"QUOTA_REACHED", pb::INFO,
+     "A directory has reached its quota: making or extending files there fails with \"Disk quota exceeded\".",
+     "delete files there, or raise the limit with 'shoal quota set'"},
+    {"QUOTA_NEAR", pb::INFO,
+     "A directory has used 90 % of its quota, or has used half and will reach it within a day at the recent rate.",
+     "delete files there, or raise the limit with 'shoal quota set'"},
+    {"QUOTA_OLD_CLIENTS", pb::INFO,
+     "Clients of a version without quotas can exceed a size limit by the chunks that they are writing.",
+     "upgrade those clients, and mount again"},
     {"STANDBY_BEHIND", pb::INFO,
      "A standby metaserver is copying the metadata or catching up, and can't take over yet.",
      "shoal meta standby status"},
@@ -344,12 +360,44 @@ std::string NextForShort(const pb::Overview& overview) {
                      seconds.count() > 0 ? " in " + FormatDuration(seconds) : "");
 }
 
+std::string NextForLost(const pb::AreasOverview& areas) {
+  if (areas.snapshots() == 0 && areas.trash_names() == 0) return "";
+  return fmt::format(
+      "{}; those in the trash or in snapshots are reported until 'shoal trash empty' or 'shoal snapshot delete'",
+      FindHealthCode("CHUNKS_LOST")->next);
+}
+
+// Quotas are no trouble of the cluster: any user can set one, and reach it.
+void CheckAreaHealth(const pb::AreasOverview& areas, Checks& checks) {
+  for (const pb::AreaInfo& area : areas.listed()) {
+    const std::string path = Printable(area.path());
+    if (!area.schedule_failure().empty())
+      checks.Add("SNAPSHOT_FAILED",
+                 fmt::format("no snapshot of {} was taken: {}", path, Printable(area.schedule_failure())));
+    if (!IsQuotaNear(area)) continue;
+    const bool reached = QuotaFill(area) >= 1;
+    std::string text = fmt::format("{} has {}", path, QuotaText(area));
+    if (!reached && area.has_full_in_ns())
+      text += "; at the recent rate it is full in " +
+              FormatDuration(std::chrono::ceil<std::chrono::minutes>(Duration(area.full_in_ns())));
+    checks.Add(reached ? "QUOTA_REACHED" : "QUOTA_NEAR", std::move(text));
+  }
+  if (const Duration age(WallClock() - areas.purged_early_ns()); age < kPurgeShown) {
+    checks.Add("TRASH_PURGED", fmt::format("files have left the trash early for lack of space, last {} ago",
+                                           FormatDuration(std::chrono::ceil<std::chrono::seconds>(age))));
+  }
+  if (!areas.old_clients().empty())
+    checks.Add("QUOTA_OLD_CLIENTS",
+               Printable(fmt::format("{} can exceed quotas", fmt::join(areas.old_clients(), ", "))));
+}
+
 void CheckChunks(const pb::Overview& overview, Checks& checks) {
   const pb::ClusterStatusResponse& status = overview.status();
   if (status.chunks_lost()) {
     checks.Add("CHUNKS_LOST",
                fmt::format("{} of {} lost, with no good copy left{}", Count(status.chunks_lost(), "chunk"),
-                           Count(status.files_lost(), "file"), SomeNames(status, pb::LOST)));
+                           Count(status.files_lost(), "file"), SomeNames(status, pb::LOST)),
+               NextForLost(overview.areas()));
   }
   if (status.chunks_unavailable()) {
     checks.Add("CHUNKS_UNAVAILABLE",
@@ -477,6 +525,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
   CheckPaths(status, checks);
   CheckChunks(overview, checks);
   CheckBalance(status, overview.rebalance(), checks);
+  CheckAreaHealth(overview.areas(), checks);
   return checks.Take();
 }
 

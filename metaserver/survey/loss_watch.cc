@@ -12,8 +12,9 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMaxLost = 100000;  // looked at for one answer
-constexpr size_t kReadAtOnce = 256;  // read in one operation
+constexpr size_t kMaxLost = 100000;   // looked at for one answer
+constexpr size_t kReadAtOnce = 256;   // read in one operation
+constexpr size_t kUsersPerScan = 10;  // what the search for the files of a shared chunk counts for in kMaxLost
 constexpr size_t kMaxNamed = 16;
 constexpr size_t kMaxDepth = 4096;  // of a path
 constexpr Duration kLookEvery = 5s, kFindEvery = 60s;
@@ -103,12 +104,14 @@ Status LossWatch::JudgeSome(View& view, const ClusterHealth& health, const std::
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(chunks[i])));
     pb::Safety safety = record ? health.Judge(ChunkId(chunks[i]), *record) : pb::SAFE;
     if (!IsTrouble(safety)) continue;
-    uint64_t inode = record->inode();
-    if (safety >= pb::UNAVAILABLE) {
-      TRY_ASSIGN(const pb::InodeRecord* file, view.GetInode(InodeId(inode)));
-      if (!file || file->nlink() == 0) continue;  // deleted
+    Judged& one = judged->emplace_back();
+    one.safety = safety;
+    if (safety < pb::UNAVAILABLE) continue;
+    if (record->references() > 0) {
+      one.shared = ChunkId(chunks[i]);
+    } else {
+      TRY(AddUserOfExtent(view, InodeId(record->inode()), record->index(), &one.users));
     }
-    judged->push_back({inode, safety});
   }
   return {};
 }
@@ -117,29 +120,36 @@ Task<Result<LossWatch::Found>> LossWatch::JudgeAll(std::set<uint64_t> chunks) {
   ClusterHealth health(servers_, damage_);
   std::vector<uint64_t> all(chunks.begin(), chunks.end());
   Found found;
+  size_t users_read = 0;
   for (size_t at = 0; at < all.size(); at += kReadAtOnce) {
     std::vector<Judged> judged;
     auto op = [&](View& view) { return JudgeSome(view, health, all, at, &judged); };
     CO_TRY(co_await driver_.Execute(op));
-    for (const Judged& j : judged) {
+    for (Judged& j : judged) {
+      const bool counted_only = j.shared && users_read >= kMaxLost;
+      if (j.shared && !counted_only) {
+        CO_TRY_ASSIGN(j.users, co_await UsersOfShared(driver_, store_, j.shared));
+        users_read += kUsersPerScan + j.users.size();
+      }
+      if (j.safety >= pb::UNAVAILABLE && j.users.empty() && !counted_only) continue;  // deleted
       found.chunks_short += IsShort(j.safety);
       found.chunks_unavailable += j.safety == pb::UNAVAILABLE;
       found.chunks_lost += j.safety == pb::LOST;
-      if (j.safety == pb::UNAVAILABLE) found.files_unavailable.insert(j.inode);
-      if (j.safety == pb::LOST) found.files_lost.insert(j.inode);
+      if (j.safety == pb::UNAVAILABLE) found.files_unavailable.insert(j.users.begin(), j.users.end());
+      if (j.safety == pb::LOST) found.files_lost.insert(j.users.begin(), j.users.end());
     }
   }
   co_return found;
 }
 
 void LossWatch::FillTroubled(const Found& found, pb::ClusterStatusResponse* out) {
-  auto add = [&](const std::set<uint64_t>& inodes, pb::Safety safety) {
-    for (uint64_t inode : inodes) {
+  auto add = [&](const std::set<ChunkUser>& users, pb::Safety safety) {
+    for (const ChunkUser& user : users) {
       if (out->troubled_size() >= static_cast<int>(kMaxNamed)) return;
       pb::TroubledFile* file = out->add_troubled();
-      file->set_inode(inode);
+      file->set_inode(user.inode);
       file->set_safety(safety);
-      file->set_path(NameOf(inode));
+      file->set_path(NameOf(user));
     }
   };
   add(found.files_lost, pb::LOST);
@@ -148,7 +158,9 @@ void LossWatch::FillTroubled(const Found& found, pb::ClusterStatusResponse* out)
 
 // ---- names: an inode does not know its own, so all directories are looked through, once ----
 
-std::string LossWatch::NameOf(uint64_t inode) {
+std::string LossWatch::NameOf(const ChunkUser& file) {
+  if (file.keeper != ChunkUser::Keeper::kName) return file.Label();
+  const uint64_t inode = file.inode;
   auto known = names_.find(inode);
   if (known != names_.end() && !known->second.empty()) return known->second;
   if (known == names_.end()) {

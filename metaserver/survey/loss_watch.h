@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "metaserver/chunks/health.h"
+#include "metaserver/survey/chunk_users.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -26,7 +27,7 @@ class LossWatch {
   // A few of the files, lost ones first. A plain value.
   struct Found {
     uint64_t chunks_short = 0, chunks_unavailable = 0, chunks_lost = 0;
-    std::set<uint64_t> files_unavailable, files_lost;  // inodes; bounded
+    std::set<ChunkUser> files_unavailable, files_lost;  // bounded
   };
   LossWatch(Background& background, Driver& driver, Store& store, Journal& journal, Chunkservers& servers,
             const KnownDamage& damage, Repairer& repairer)
@@ -47,8 +48,10 @@ class LossWatch {
  private:
   // Of one chunk. A plain value.
   struct Judged {
-    uint64_t inode = 0;
     pb::Safety safety = pb::SAFE;
+    // If it can't be read: its file, or its number if it is shared.
+    std::vector<ChunkUser> users;
+    ChunkId shared;
   };
   Task<Status> AddAway(std::set<uint64_t>* chunks);
   Task<Result<Found>> JudgeAll(std::set<uint64_t> chunks);
@@ -57,7 +60,7 @@ class LossWatch {
   Task<void> LookAtBad();
   std::set<uint64_t> BadChunks() const;
   void SetHealth(const Found& found);
-  std::string NameOf(uint64_t inode);
+  std::string NameOf(const ChunkUser& file);
   Task<void> FindNames();
   Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> FindEntries(Key start, Key end,
                                                                                  std::set<uint64_t> inodes);

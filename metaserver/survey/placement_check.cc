@@ -30,7 +30,7 @@ void PlacementVisitor::BeginFile(const std::string& path, InodeId inode, const p
 }
 
 void PlacementVisitor::Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) {
-  if (!record.written()) return;
+  if (!record.written() || !IsFirstVisit(chunk, record)) return;
   chunks_++;
   ClusterHealth::Spread spread = health_->SpreadOf(record);
   if (spread.good()) return;

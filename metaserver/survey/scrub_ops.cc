@@ -38,7 +38,7 @@ class ScrubOps::Collector final : public WalkVisitor {
     files++;
   }
   void Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) override {
-    if (record.written()) items.push_back({path_, inode_.value, index, chunk});
+    if (record.written() && IsFirstVisit(chunk, record)) items.push_back({path_, inode_.value, index, chunk});
   }
   void EndFile() override {}
   bool Full() const override { return items.size() >= kChunksAhead; }

@@ -21,6 +21,7 @@ class StopVisitor final : public WalkVisitor {
   void EndPage(const FileWalk& walk, pb::SafeToStopResponse* response);
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) override;
   void Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) override;
+  std::string* ReportedPath() override { return worse_ ? file_.mutable_path() : nullptr; }
   void EndFile() override;
   bool Full() const override;
 

@@ -13,6 +13,7 @@
 #include "metaserver/events/top.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/mode.h"
+#include "metaserver/survey/area_watch.h"
 #include "metaserver/survey/health.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/primacy.h"
@@ -29,7 +30,7 @@ TopOps::TopOps(Metrics& metrics, Background& background, const MetaServerOptions
                Commit& commit, meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy, Backups& backups,
                MetadataScrubber& scrubber, const Totals& totals, const Life& life, const Stranger& stranger,
                SteadyTime started, Chunkservers& servers, ChunkMetrics& counters, Repairer& repairer, LossWatch& losses,
-               CopiesCount& copies)
+               CopiesCount& copies, AreaWatch& areas)
     : background_(background),
       options_(options),
       driver_(driver),
@@ -49,6 +50,7 @@ TopOps::TopOps(Metrics& metrics, Background& background, const MetaServerOptions
       repairer_(repairer),
       losses_(losses),
       copies_(copies),
+      areas_(areas),
       live_(metrics.gauge("shoal_metaserver_servers", "Chunkservers by state", "state=\"live\"")),
       suspect_(metrics.gauge("shoal_metaserver_servers", "", "state=\"suspect\"")),
       dead_(metrics.gauge("shoal_metaserver_servers", "", "state=\"dead\"")),
@@ -132,6 +134,7 @@ Task<Status> TopOps::FillState(pb::Overview* out) {
 }
 
 Task<Status> TopOps::FillOverview(pb::Overview* out) {
+  co_await areas_.Fill(out);
   CO_TRY(co_await FillState(out));
   for (const auto& [copies, chunks] : copies_.matrix()) {
     pb::CopiesCount* count = out->add_copies();

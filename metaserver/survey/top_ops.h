@@ -11,6 +11,7 @@
 
 namespace shoal::meta {
 
+class AreaWatch;
 class Background;
 class Backups;
 class Chunkservers;
@@ -28,7 +29,7 @@ class TopOps {
   TopOps(Metrics& metrics, Background& background, const MetaServerOptions& options, Driver& driver, Commit& commit,
          meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy, Backups& backups, MetadataScrubber& scrubber,
          const Totals& totals, const Life& life, const Stranger& stranger, SteadyTime started, Chunkservers& servers,
-         ChunkMetrics& counters, Repairer& repairer, LossWatch& losses, CopiesCount& copies);
+         ChunkMetrics& counters, Repairer& repairer, LossWatch& losses, CopiesCount& copies, AreaWatch& areas);
   void Register();
   // Called often: measures how fast copies are made again.
   void Tick();
@@ -64,6 +65,7 @@ class TopOps {
   Repairer& repairer_;
   LossWatch& losses_;
   CopiesCount& copies_;
+  AreaWatch& areas_;
 
   RepairProgress repair_progress_;
   SteadyTime gauges_set_{};

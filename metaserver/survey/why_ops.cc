@@ -89,9 +89,10 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
   if (request.chunk()) {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(request.chunk())));
     chunks->insert(request.chunk());
-    response->set_subject(
-        record ? fmt::format("chunk {:016x}: part {} of inode {:#x}", request.chunk(), record->index(), record->inode())
-               : fmt::format("chunk {:016x} does not exist (any more)", request.chunk()));
+    response->set_subject(record
+                              ? fmt::format("chunk {:016x}: {}part {} of inode {:#x}", request.chunk(),
+                                            record->references() ? "began as " : "", record->index(), record->inode())
+                              : fmt::format("chunk {:016x} does not exist (any more)", request.chunk()));
     if (record) AddChunk(ChunkId(request.chunk()), *record, response);
     return {};
   }
@@ -137,6 +138,10 @@ void WhyOps::AddChunk(ChunkId chunk, const pb::ChunkRecord& record, pb::WhyRespo
   response->add_now(fmt::format("chunk {:016x}: version {} on {}; {} wanted: {}", chunk.value, record.version(), where,
                                 record.copies(),
                                 record.written() ? NameOf(health.Judge(chunk, record)) : "not written yet"));
+  if (record.references() > 0) {
+    response->add_now(fmt::format("chunk {:016x} is shared, so writers get a copy; uses in files and snapshots: {}",
+                                  chunk.value, record.references()));
+  }
 }
 
 void WhyOps::AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const {

@@ -188,6 +188,21 @@ function showMetaservers({metaservers}) {
     [one.name, one.text, one.address, one.version || '–', one.etcd_votes ? 'votes' : one.etcd_problem || '–']));
 }
 
+function showAreas({areas}) {
+  $('#areas').hidden = !areas || !(areas.directories.length || areas.trash_names);
+  if (!areas) return;
+  $('#areas small').textContent = `${bytes(areas.trash_bytes)} in the trash, ${bytes(areas.snapshot_bytes)} in ${count(areas.snapshots, 'snapshot')}` +
+    (areas.directories_left_out ? `; ${number(areas.directories_left_out)} more not shown` : '');
+  const used = (unit, n, limit) => unit(n) + (limit === null ? '' : ' of ' + unit(limit));
+  const marked = (text, warn) => make('span', warn ? {class: 'tag warning'} : {}, text);
+  fillTable($('#areas table'), ['directory', 'quota', 'trash', 'snapshots', 'newest'], areas.directories.map(({quota, ...one}) => [
+    one.path ?? atob(one.path_b64),
+    quota ? marked(`${used(bytes, quota.used_bytes, quota.max_bytes)}, ${used(number, quota.files, quota.max_files)} files`, quota.near) : '–',
+    one.trash || one.trash_names ? bytes(one.trash_bytes) : '–',
+    one.snapshots ? `${number(one.snapshots)} (${bytes(one.snapshot_bytes)})` : '–',
+    marked(one.snapshots ? ago(one.newest_snapshot_time) : '–', one.schedule_failure)]));
+}
+
 function showDisks(status) {
   const disks = status.servers.flatMap(server => server.disks.map(disk => [`${server.name}:${disk.path}`, disk]));
   fillTable($('#disks table'), ['disk', 'state', 'full', 'of', 'verified'], disks.map(([name, disk]) => [
@@ -259,6 +274,7 @@ async function refresh() {
     showMetaservers(status);
     showServers(status);
     showCopies(status);
+    showAreas(status);
     showDisks(status);
     showClients(status);
     showEvents(events.events);

@@ -98,5 +98,28 @@ TEST(Formats, Version2OpensWhole) {
   ExpectSoundAndUsable(*cluster);
 }
 
+TEST(Formats, Version3OpensWhole) {
+  std::unique_ptr<Cluster> cluster = Unpack("v3.tar.gz");
+  ASSERT_NE(cluster, nullptr);
+  cluster->StartMissing();
+  const nlohmann::json quota = cluster->Json({"quota", "show", "shoal:/home"})["quotas"][0];
+  EXPECT_EQ(quota["max_bytes"], 1'000'000);
+  EXPECT_EQ(quota["used_bytes"], 12);
+  EXPECT_EQ(cluster->Shoal({"undelete", "shoal:/home/tree"}).exit, 0);
+  EXPECT_EQ(ReadFile(cluster->Path("home/tree/deleted")), "deleted");
+  EXPECT_NE(WritePattern(cluster->Path("home/file"), 100000, 1), "");
+  EXPECT_EQ(ReadFile(cluster->Path("home/clone")), "second");
+  EXPECT_EQ(ReadFile(cluster->Path("home/.snapshots/two/file")), "second");
+  EXPECT_EQ(cluster->Shoal({"snapshot", "delete", "shoal:/home", "two"}).exit, 0);
+  EXPECT_NE(WritePattern(cluster->Path("moved"), 100, 1), "");
+  EXPECT_EQ(ReadFile(cluster->Path("home/.snapshots/one/moved")), "moved");
+  const std::string first = cluster->Path("home/.snapshots/one/file");
+  EXPECT_EQ(ReadFile(first), "first");
+  char colour[8] = {};
+  EXPECT_EQ(getxattr(first.c_str(), "user.colour", colour, sizeof colour), 4);
+  EXPECT_STREQ(colour, "blue");
+  ExpectSoundAndUsable(*cluster);
+}
+
 }  // namespace
 }  // namespace shoal::test

@@ -60,6 +60,13 @@ uint64_t NotSafe(const pb::CheckTotals& totals) {
   return n;
 }
 
+// In the trash or in snapshots: they have a state, but are not among `files`.
+uint64_t HeldFiles(const pb::CheckTotals& totals) {
+  uint64_t all = 0;
+  for (uint64_t n : totals.files_by_safety()) all += n;
+  return all - std::min(all, totals.files());
+}
+
 int ExitOf(const pb::CheckTotals& totals) {
   if (Files(totals, pb::LOST) + Files(totals, pb::UNAVAILABLE) > 0) return kExitNo;
   return NotSafe(totals) > 0 ? kExitNotSafe : kExitDone;
@@ -93,6 +100,7 @@ nlohmann::ordered_json ToJson(const Target& target, const pb::FsckResponse& last
   PutName(object, "path", target.shown);
   object.update({{"safe", NotSafe(totals) == 0},
                  {"files", totals.files()},
+                 {"held_files", HeldFiles(totals)},
                  {"directories", totals.directories()},
                  {"others", totals.others()},
                  {"file_bytes", totals.bytes()},
@@ -126,6 +134,8 @@ std::string ToText(const Target& target, const pb::FsckResponse& last, const Fin
   text += fmt::format("{}: {}, {}, {} in {}\n", Printable(target.shown), Count(totals.files(), "file"),
                       totals.directories() == 1 ? "1 directory" : fmt::format("{} directories", totals.directories()),
                       FormatSize(totals.bytes()), Count(totals.chunks(), "chunk"));
+  if (HeldFiles(totals) > 0)
+    text += fmt::format("and {} in the trash or in snapshots\n", Count(HeldFiles(totals), "earlier file"));
   std::vector<std::pair<std::string, uint64_t>> lines;
   for (int s = 0; s < totals.files_by_safety_size(); ++s) {
     auto same = std::ranges::find(lines, Words(s), &std::pair<std::string, uint64_t>::first);
@@ -138,6 +148,11 @@ std::string ToText(const Target& target, const pb::FsckResponse& last, const Fin
   for (const auto& [words, count] : lines) {
     if (count || words == Words(pb::SAFE) || words == Words(pb::LOST))
       text += fmt::format("  {:<32}{:>10}\n", words, count);
+  }
+  if (HeldFiles(totals) > 0 && Files(totals, pb::LOST) > 0) {
+    text +=
+        "A lost file in the trash or in snapshots is listed until you give it up: 'shoal trash empty DIR', or\n"
+        "'shoal snapshot delete DIR NAME' for each snapshot that has it. Both delete all else that they hold, too.\n";
   }
   return NotSafe(totals) == 0 ? text + "All files are safe.\n" : text;
 }

@@ -116,6 +116,15 @@ TEST_F(RestoreTest, TheStateIsThatOfTheBackupWithANewLife) {
   EXPECT_EQ(checked->problems, 0u) << checked->findings[0].what();
 }
 
+TEST_F(RestoreTest, ASecondRestoreWaitsForTheChunkserversToo) {
+  Change<pb::LifeRecord>(LifeKey(), [](auto& r) { r.set_reconciled(true); });
+  fs::remove(backup_);
+  MakeBackup();
+  ASSERT_TRUE(RunRestore());
+  OpenRestored();
+  EXPECT_FALSE(Get<pb::LifeRecord>(LifeKey()).reconciled());
+}
+
 TEST_F(RestoreTest, AStateIsNeverOverwritten) {
   ASSERT_TRUE(RunRestore());
   auto again = RunRestore();

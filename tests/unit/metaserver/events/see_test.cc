@@ -252,6 +252,28 @@ TEST(HealthTest, BackupsThatFailOrAreLateAndDamagedMetadata) {
   EXPECT_EQ(CheckHealth(overview, {}, false)[0].next(), "repair it");
 }
 
+TEST(HealthTest, QuotasAreNotesAndLostProtectionIsAWarning) {
+  pb::Overview overview;
+  overview.mutable_status()->add_servers()->set_state("live");
+  auto codes = [&](pb::Severity severity) {
+    std::string all;
+    for (const auto& check : CheckHealth(overview, {}, false))
+      all += check.severity() == severity ? check.code() + " " : "";
+    return all;
+  };
+  pb::AreaInfo& area = *overview.mutable_areas()->add_listed();
+  area.mutable_record()->mutable_quota()->set_max_files(100);
+  area.mutable_record()->mutable_quota()->mutable_usage()->set_files(89);
+  overview.mutable_areas()->set_purged_early_ns(WallClock() - Duration(2h).count());
+  EXPECT_EQ(codes(pb::INFO) + codes(pb::WARNING), "");
+  area.set_full_in_ns(Duration(3h).count());
+  area.set_schedule_failure("a mount does not answer");
+  overview.mutable_areas()->set_purged_early_ns(WallClock());
+  overview.mutable_areas()->add_old_clients("mount on old");
+  EXPECT_EQ(codes(pb::INFO), "QUOTA_NEAR QUOTA_OLD_CLIENTS ");
+  EXPECT_EQ(codes(pb::WARNING), "SNAPSHOT_FAILED TRASH_PURGED ");
+}
+
 TEST(HealthTest, NamesBothEndsOfABrokenPathAndWhatOpensIt) {
   pb::Overview overview;
   for (const char* name : {"m1", "m3"}) {

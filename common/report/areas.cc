@@ -1,0 +1,100 @@
+#include "common/report/areas.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "common/base/clock.h"
+#include "common/daemon/config.h"
+#include "common/proto/events.pb.h"
+#include "common/report/values.h"
+
+namespace shoal {
+namespace {
+
+uint64_t UsedAmount(int64_t used) { return static_cast<uint64_t>(std::max<int64_t>(used, 0)); }
+
+nlohmann::ordered_json ListedAreaJson(const pb::AreaInfo& area) {
+  auto given = [](bool has, const auto& value) { return has ? nlohmann::ordered_json(value) : nullptr; };
+  const pb::QuotaRecord& quota = area.record().quota();
+  const pb::TrashRecord& trash = area.record().trash();
+  nlohmann::ordered_json one;
+  PutName(one, "path", area.path());
+  one["quota"] = nullptr;
+  if (area.record().has_quota() && !quota.counting()) {
+    one["quota"] = {{"used_bytes", quota.usage().bytes()},
+                    {"max_bytes", given(quota.has_max_bytes(), quota.max_bytes())},
+                    {"files", quota.usage().files()},
+                    {"max_files", given(quota.has_max_files(), quota.max_files())},
+                    {"full_in_seconds", given(area.has_full_in_ns(), Duration(area.full_in_ns()) / 1s)},
+                    {"near", IsQuotaNear(area)}};
+  }
+  one.update({{"trash", trash.on()},
+              {"trash_names", trash.names()},
+              {"trash_bytes", trash.bytes()},
+              {"snapshots", area.snapshots()},
+              {"snapshot_bytes", area.snapshot_bytes()},
+              {"newest_snapshot_time", given(area.snapshots() > 0, FormatTime(area.newest_snapshot_ns()))},
+              {"schedule_failure", area.schedule_failure()}});
+  return one;
+}
+
+}  // namespace
+
+double QuotaFill(const pb::AreaInfo& area) {
+  const pb::QuotaRecord& quota = area.record().quota();
+  auto part = [&](bool limited, int64_t used, uint64_t limit) {
+    if (!limited || quota.counting()) return 0.0;
+    return limit ? static_cast<double>(used) / static_cast<double>(limit) : 1.0;
+  };
+  return std::max(part(quota.has_max_bytes(), quota.usage().bytes(), quota.max_bytes()),
+                  part(quota.has_max_files(), quota.usage().files(), quota.max_files()));
+}
+
+bool IsQuotaNear(const pb::AreaInfo& area) {
+  // The rate alone would report each new quota, whose first seconds are all that is known of it.
+  const bool soon = area.has_full_in_ns() && Duration(area.full_in_ns()) < 24h;
+  return QuotaFill(area) >= (soon ? 0.5 : 0.9);
+}
+
+std::string QuotaText(const pb::AreaInfo& area) {
+  const pb::QuotaRecord& quota = area.record().quota();
+  if (quota.counting()) return "being counted";
+  const uint64_t files = UsedAmount(quota.usage().files());
+  return fmt::format(
+      "{}{}, {}", FormatSize(UsedAmount(quota.usage().bytes())),
+      quota.has_max_bytes() ? " of " + FormatSize(quota.max_bytes()) : "",
+      quota.has_max_files() ? fmt::format("{} of {}", files, Count(quota.max_files(), "file")) : Count(files, "file"));
+}
+
+nlohmann::ordered_json AreasJson(const pb::AreasOverview& areas) {
+  auto listed = nlohmann::ordered_json::array();
+  for (const pb::AreaInfo& area : areas.listed()) listed.push_back(ListedAreaJson(area));
+  return {{"quotas", areas.quotas()},
+          {"snapshots", areas.snapshots()},
+          {"snapshot_bytes", areas.snapshot_bytes()},
+          {"trash_names", areas.trash_names()},
+          {"trash_bytes", areas.trash_bytes()},
+          {"directories", std::move(listed)},
+          {"directories_left_out", areas.areas() - static_cast<uint64_t>(areas.listed_size())}};
+}
+
+std::string AreasText(const pb::AreasOverview& areas) {
+  if (areas.areas() == 0 && areas.trash_names() == 0) return "";
+  Table table({"directory", "quota", ">trash", ">snapshots", ">they hold"});
+  for (const pb::AreaInfo& area : areas.listed()) {
+    const pb::TrashRecord& trash = area.record().trash();
+    table.Row({area.path(), area.record().has_quota() ? QuotaText(area) : "-",
+               trash.on() || trash.names() ? FormatSize(trash.bytes()) : "-",
+               area.snapshots() ? std::to_string(area.snapshots()) : "-",
+               area.snapshots() ? FormatSize(area.snapshot_bytes()) : "-"});
+  }
+  const uint64_t more = areas.areas() - static_cast<uint64_t>(areas.listed_size());
+  return fmt::format("\n{}, {} ({}) in the trash, {} holding {}\n{}{}", Count(areas.quotas(), "quota"),
+                     Count(areas.trash_names(), "name"), FormatSize(areas.trash_bytes()),
+                     Count(areas.snapshots(), "snapshot"), FormatSize(areas.snapshot_bytes()),
+                     table.empty() ? "" : table.Text("  "), more ? fmt::format("  and {} more\n", more) : "");
+}
+
+}  // namespace shoal

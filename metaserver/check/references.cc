@@ -1,0 +1,70 @@
+// Shared chunks: each counts the live and past extents that name it, and has a back-reference for each live one.
+#include <fmt/format.h>
+
+#include "metaserver/check/invariants.h"
+#include "metaserver/db/metadata_format.h"
+
+namespace shoal::meta {
+namespace {
+
+Status CheckReferenceCount(CheckRun& run, UseCounts& uses, const Key& key, const pb::ChunkRecord& chunk) {
+  TRY_ASSIGN(const uint64_t past, uses.Of(Use::kPastExtent, key.number(0)));
+  if (chunk.references() == 0 && past == 0) return {};
+  TRY_ASSIGN(const uint64_t live, uses.Of(Use::kLiveExtent, key.number(0)));
+  uint64_t count = live + past;
+  if (chunk.references() == count) return {};
+  if (count == 0) {
+    run.Problem("references", key, "no file or snapshot uses it, and its space is never freed", kNext);
+    return {};
+  }
+  std::string what = fmt::format("it counts {} references, but has {}", chunk.references(), count);
+  if (chunk.references() == 0) {
+    TRY_ASSIGN(const auto own, run.Get<pb::ExtentRecord>(ExtentKey(InodeId(chunk.inode()), chunk.index())));
+    count += own && own->chunk() == key.number(0);
+    what = "a snapshot holds it, but it is not marked as shared, so it may have been overwritten";
+  }
+  run.Recount<pb::ChunkRecord>("references", key, std::move(what), [count](auto& r) { r.set_references(count); });
+  return {};
+}
+
+// CheckExtents finds those that are missing.
+Status CheckBackrefs(CheckRun& run) {
+  return ForEach<pb::BackrefRecord>(run, KeyKind::kBackref, [&](const Key& key, const auto&) -> Status {
+    TRY_ASSIGN(const auto chunk, run.Get<pb::ChunkRecord>(ChunkKey(ChunkId(key.number(0)))));
+    TRY_ASSIGN(const auto extent, run.Get<pb::ExtentRecord>(ExtentKey(InodeId(key.number(1)), key.number(2))));
+    if (!extent || extent->chunk() != key.number(0)) {
+      run.Mendable("references", key, "the file does not use the chunk there", key,
+                   [](const std::string&) { return std::string(); });
+    } else if (chunk && chunk->references() == 0) {
+      run.Problem("references", key, "the chunk is not marked as shared, so it may have been overwritten", kNext);
+    }
+    return {};
+  });
+}
+
+Status CheckUnfinishedCopies(CheckRun& run) {
+  return ForEach<pb::ChunkRecord>(run, KeyKind::kCopying, [&](const Key& key, const auto&) -> Status {
+    if (!IdWasGiven(run, key.number(0), run.ids.chunk()))
+      run.Problem("ids", key, "its number was never allocated, and may be used again", kNext);
+    TRY_ASSIGN(const auto chunk, run.Get<pb::ChunkRecord>(ChunkKey(ChunkId(key.number(0)))));
+    if (chunk) {
+      run.Mendable("drops", key, "the chunk is in use, but the next start would delete its replicas", key,
+                   [](const std::string&) { return std::string(); });
+    }
+    return {};
+  });
+}
+
+}  // namespace
+
+Status CheckReferences(CheckRun& run) {
+  UseCounts uses(run);
+  TRY(ForEach<pb::ChunkRecord>(run, KeyKind::kChunk, [&](const Key& key, const pb::ChunkRecord& chunk) {
+    if (chunk.references() > 0 && run.last_snapshot == 0) run.NeedFeature(kClonesFeature, key);
+    return CheckReferenceCount(run, uses, key, chunk);
+  }));
+  TRY(CheckBackrefs(run));
+  return CheckUnfinishedCopies(run);
+}
+
+}  // namespace shoal::meta

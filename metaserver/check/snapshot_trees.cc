@@ -1,0 +1,191 @@
+// Snapshots are whole: each name in one has its inode, and each inode the entries, extents and xattrs that it counts.
+//
+// All snapshots are walked at once, so a record is read once however many of them see it. Only a tree that was moved
+// between snapshots may be read again.
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "common/base/printable.h"
+#include "metaserver/check/invariants.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kFilesSorted = 200'000;
+
+// Consecutive snapshots of one area, as positions in SnapshotTrees::order_, and the entry that leads them to an inode.
+struct Sight {
+  uint64_t directory = 0;  // 0: the inode is their top
+  uint32_t type = 0;
+  size_t begin = 0, end = 0;
+  auto operator<=>(const Sight&) const = default;
+};
+using Sights = std::vector<Sight>;
+
+// A number for each snapshot, kept as the differences between neighbours.
+struct SnapshotTally {
+  void Add(const Sight& sight, uint64_t n) {
+    if (n == 0) return;
+    steps[sight.begin] += n;
+    steps[sight.end] -= n;
+  }
+  std::map<size_t, uint64_t> steps;
+};
+
+// The live records of one kind, and their lists of versions.
+template <typename T>
+struct VersionCursors {
+  VersionCursors(CheckRun& run, KeyKind of)
+      : kind(of), live(run, Key(of)), lists(run, Key(VersionsKey(Key(of, 0)).kind())) {}
+  KeyKind kind;
+  Cursor<T> live;
+  Cursor<pb::VersionList> lists;
+};
+
+class SnapshotTrees {
+ public:
+  explicit SnapshotTrees(CheckRun& run) : run_(run) {}
+
+  Status Run() {
+    for (const auto& [number, snapshot] : run_.snapshots) {
+      if (snapshot.state() != pb::SnapshotRecord::DELETING) order_.push_back({snapshot.area(), number});
+    }
+    std::ranges::sort(order_);
+    for (size_t i = 0; i < order_.size(); ++i) directories_[order_[i].area].push_back({0, S_IFDIR, i, i + 1});
+    // In sweeps by number, which mostly puts a directory behind all that have had it.
+    for (uint64_t last = 0; !directories_.empty();) {
+      const auto next = directories_.upper_bound(last);
+      auto directory = directories_.extract(next == directories_.end() ? directories_.begin() : next);
+      last = directory.key();
+      TRY(Visit(last, std::move(directory.mapped())));
+      if (files_.size() < kFilesSorted && !directories_.empty()) continue;
+      for (auto& [id, sights] : std::exchange(files_, {})) {
+        TRY(Visit(id, std::move(sights)));
+      }
+    }
+    return {};
+  }
+
+ private:
+  struct Taken {
+    uint64_t area = 0, number = 0;
+    auto operator<=>(const Taken&) const = default;
+  };
+
+  Status Visit(uint64_t id, Sights named) {
+    named = Joined(std::move(named));
+    SnapshotTally missing, entries, extents, xattrs;
+    for (const Sight& sight : named) missing.Add(sight, 1);
+    Sights found;
+    TRY(EachSeen(inodes_, id, named, [&](const Sight& sight, const pb::InodeRecord& inode) {
+      if (!Fits(id, inode, sight)) return;
+      missing.Add(sight, -1);
+      found.push_back({0, 0, sight.begin, sight.end});
+    }));
+    ExpectZero(missing, id, "it is missing, or is not what its name refers to");
+    found = Joined(std::move(found));  // each snapshot once, however many names the inode has there
+    TRY(EachSeen(counts_, id, found, [&](const Sight& sight, const pb::InodeRecord& inode) {
+      entries.Add(sight, inode.entries());
+      extents.Add(sight, inode.extents());
+      xattrs.Add(sight, inode.has_xattrs());
+    }));
+    TRY(EachSeen(buckets_, id, found, [&](const Sight& sight, const pb::DentryBucket& bucket) {
+      entries.Add(sight, -bucket.entries_size());
+      for (const pb::DentryRecord& entry : bucket.entries())
+        (S_ISDIR(entry.type()) ? directories_ : files_)[entry.inode()].push_back(
+            {id, entry.type(), sight.begin, sight.end});
+    }));
+    TRY(EachSeen(extents_, id, found, [&](const Sight& sight, const auto&) { extents.Add(sight, -1); }));
+    TRY(EachSeen(xattrs_, id, found, [&](const Sight& sight, const auto&) { xattrs.Add(sight, -1); }));
+    ExpectZero(entries, id, "it does not have as many entries as it counts");
+    ExpectZero(extents, id, "it does not have as many chunks as it counts");
+    ExpectZero(xattrs, id, "its extended attributes are not as it is marked");
+    return {};
+  }
+
+  // A directory is entered from its parent only, and a top from none, so the walk ends even in damaged metadata.
+  bool Fits(uint64_t id, const pb::InodeRecord& inode, const Sight& sight) const {
+    if ((inode.mode() & S_IFMT) != sight.type || inode.nlink() == 0 || inode.trash().dormant()) return false;
+    if (!S_ISDIR(inode.mode()) || sight.directory == 0) return true;
+    return inode.parent() == sight.directory && order_[sight.begin].area != id;
+  }
+
+  Sights Joined(Sights sights) const {
+    std::ranges::sort(sights);
+    Sights joined;
+    for (const Sight& sight : sights) {
+      Sight* last = joined.empty() ? nullptr : &joined.back();
+      const bool joins = last && last->directory == sight.directory && last->type == sight.type &&
+                         last->end >= sight.begin && order_[last->begin].area == order_[sight.begin].area;
+      if (joins) last->end = std::max(last->end, sight.end);
+      else joined.push_back(sight);
+    }
+    return joined;
+  }
+
+  // Those of the snapshots with numbers from `first` to `last`.
+  Sights Clipped(const Sights& sights, uint64_t first, uint64_t last) const {
+    Sights clipped;
+    for (Sight sight : sights) {
+      const Taken *begin = order_.data() + sight.begin, *end = order_.data() + sight.end;
+      sight.begin = std::ranges::lower_bound(begin, end, first, {}, &Taken::number) - order_.data();
+      sight.end = std::ranges::upper_bound(begin, end, last, {}, &Taken::number) - order_.data();
+      if (sight.begin < sight.end) clipped.push_back(sight);
+    }
+    return clipped;
+  }
+
+  // Calls `each` for the live and past records of an inode, with those of the snapshots that see them.
+  template <typename T, typename Each>
+  Status EachSeen(VersionCursors<T>& of, uint64_t id, const Sights& sights, Each each) {
+    const Key first(of.kind, id);
+    for (of.live.Seek(first); of.live.valid() && of.live.key().number(0) == id; of.live.Next()) {
+      TRY(run_.Step());
+      for (const Sight& sight : Clipped(sights, of.live.record().since(), UINT64_MAX)) each(sight, of.live.record());
+    }
+    for (of.lists.Seek(VersionsKey(first)); of.lists.valid() && of.lists.key().number(0) == id; of.lists.Next()) {
+      for (const auto& version : of.lists.record().versions()) {
+        TRY(run_.Step());
+        for (const Sight& sight : Clipped(sights, version.since(), version.holder())) {
+          const Key key = PastKey(version.holder(), LiveKey(of.lists.key()));
+          TRY_ASSIGN(const auto past, run_.Get<T>(key));
+          if (past) each(sight, *past);
+          if (std::ranges::none_of(version.areas(), [&](uint64_t a) { return !a || a == order_[sight.begin].area; }))
+            Report(key, sight.begin, "it is needed, but would be deleted with the snapshot that holds it");
+        }
+      }
+    }
+    TRY(of.live.status());
+    return of.lists.status();
+  }
+
+  void ExpectZero(const SnapshotTally& tally, uint64_t id, const char* what) {
+    const auto step = std::ranges::find_if(tally.steps, [](const auto& one) { return one.second != 0; });
+    if (step != tally.steps.end()) Report(InodeKey(InodeId(id)), step->first, what);
+  }
+
+  void Report(const Key& key, size_t position, const char* what) {
+    const Taken& taken = order_[position];
+    run_.Problem("snapshot_trees", key,
+                 fmt::format("in snapshot \"{}\" of directory {:x} {}",
+                             Printable(run_.snapshots.at(taken.number).name()), taken.area, what),
+                 kNext);
+  }
+
+  CheckRun& run_;
+  std::vector<Taken> order_;
+  std::map<uint64_t, Sights> directories_, files_;  // still to be visited
+  // Inodes are read twice, and a cursor is slow to go back.
+  VersionCursors<pb::InodeRecord> inodes_{run_, KeyKind::kInode}, counts_{run_, KeyKind::kInode};
+  VersionCursors<pb::DentryBucket> buckets_{run_, KeyKind::kDentry};
+  VersionCursors<pb::ExtentRecord> extents_{run_, KeyKind::kExtent};
+  VersionCursors<pb::XattrsRecord> xattrs_{run_, KeyKind::kXattrs};
+};
+
+}  // namespace
+
+Status CheckSnapshotTrees(CheckRun& run) { return run.snapshots.empty() ? Status() : SnapshotTrees(run).Run(); }
+
+}  // namespace shoal::meta

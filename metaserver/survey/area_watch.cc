@@ -1,0 +1,93 @@
+#include "metaserver/survey/area_watch.h"
+
+#include <algorithm>
+
+#include "common/base/clock.h"
+#include "common/report/areas.h"
+#include "metaserver/events/paths.h"
+#include "metaserver/namespace/quota_limits.h"
+#include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kPathsEvery = 60s;
+constexpr int kAreasListed = 20, kOldClientsListed = 20;
+constexpr int kRestPerWork = 200;  // with very many areas, the gauges are set less often than each second
+
+auto Urgency(const pb::AreaInfo& area) {
+  return std::tuple(!area.schedule_failure().empty(), IsQuotaNear(area), QuotaFill(area),
+                    area.snapshot_bytes() + area.record().trash().bytes());
+}
+
+}  // namespace
+
+void AreaWatch::Tick() {
+  if ((areas_.all().empty() && paths_.empty()) || Now() < next_gauges_ || background_.stopping()) return;
+  next_gauges_ = SteadyTime::max();
+  background_.Spawn(SetGauges());
+}
+
+Task<void> AreaWatch::SetGauges() {
+  co_await FindPaths();
+  const SteadyTime began = Now();
+  gauges_.Set(Look(), areas_);
+  if (areas_.all().empty()) paths_.clear();
+  next_gauges_ = Now() + std::clamp<Duration>(kRestPerWork * (Now() - began), 1s, 15s);
+}
+
+Task<void> AreaWatch::FindPaths() {
+  std::vector<InodeId> ids;
+  for (const auto& [id, area] : areas_.all()) ids.push_back(id);
+  const bool known = std::ranges::all_of(ids, [this](InodeId id) { return paths_.contains(id); });
+  // Reading would wait with all other requests.
+  if (ids.empty() || (known && Now() < next_paths_) || hand_in_.holding()) co_return;
+  next_paths_ = Now() + kPathsEvery;
+  const Result<std::vector<std::string>> found = co_await PathsOfFiles(driver_, store_, ids);
+  if (!found) co_return;
+  paths_.clear();
+  for (size_t i = 0; i < ids.size(); ++i) paths_[ids[i]] = ids[i] == kRootInode ? "/" : (*found)[i];
+}
+
+pb::AreasOverview AreaWatch::Look() const {
+  pb::AreasOverview all;
+  all.set_purged_early_ns(areas_.purged_early_ns);
+  for (const auto& [id, area] : areas_.all()) {
+    pb::AreaInfo info;
+    FillAreaInfo(areas_, id, WallClock(), &info);
+    const pb::AreaRecord& record = area.record;
+    all.set_snapshots(all.snapshots() + info.snapshots());
+    all.set_snapshot_bytes(all.snapshot_bytes() + info.snapshot_bytes());
+    all.set_trash_names(all.trash_names() + record.trash().names());
+    all.set_trash_bytes(all.trash_bytes() + record.trash().bytes());
+    const auto path = paths_.find(id);
+    info.set_path(path == paths_.end() ? fmt::format("inode {:#x}", id.value) : path->second);
+    const bool used = record.has_quota() || record.has_schedule() || record.trash().on() ||
+                      record.trash().names() > 0 || info.snapshots() > 0;
+    if (!used || info.path().empty()) continue;
+    all.set_areas(all.areas() + 1);
+    all.set_quotas(all.quotas() + record.has_quota());
+    *all.add_listed() = std::move(info);
+  }
+  return all;
+}
+
+Task<void> AreaWatch::Fill(pb::Overview* out) {
+  if (areas_.all().empty() && areas_.purged_early_ns == 0) co_return;
+  co_await FindPaths();
+  pb::AreasOverview& all = *out->mutable_areas() = Look();
+  auto& listed = *all.mutable_listed();
+  const bool limits = std::any_of(listed.begin(), listed.end(),
+                                  [](const pb::AreaInfo& area) { return area.record().quota().has_max_bytes(); });
+  std::stable_sort(listed.pointer_begin(), listed.pointer_end(),
+                   [](const pb::AreaInfo* a, const pb::AreaInfo* b) { return Urgency(*a) > Urgency(*b); });
+  if (listed.size() > kAreasListed) listed.DeleteSubrange(kAreasListed, listed.size() - kAreasListed);
+  for (const auto& [id, session] : sessions_.all()) {
+    if (limits && session->resumed && !session->knows_areas && all.old_clients_size() < kOldClientsListed)
+      all.add_old_clients(fmt::format("{} on {}", session->name, session->host));
+  }
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,60 @@
+#include "metaserver/survey/chunk_users.h"
+
+#include <fmt/format.h>
+
+#include "metaserver/db/store.h"
+#include "metaserver/namespace/viewers.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kMostUsers = 10'000, kUsersAtOnce = 256;
+
+}  // namespace
+
+std::string ChunkUser::Label() const {
+  return fmt::format("(inode {:#x} in {})", inode, keeper == Keeper::kTrash ? "the trash" : "a snapshot");
+}
+
+Status AddUserOfExtent(View& view, InodeId file, uint64_t index, std::vector<ChunkUser>* users) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(file));
+  if (inode && (inode->nlink() > 0 || inode->trash().names() > 0)) {
+    users->push_back({inode->nlink() > 0 ? ChunkUser::Keeper::kName : ChunkUser::Keeper::kTrash, file.value});
+    return {};
+  }
+  if (view.areas().snapshots().empty()) return {};
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(file, index));
+  if (!extent) return {};
+  TRY_ASSIGN(const bool kept, IsKeptBySnapshot(view, file, *extent));
+  if (kept) users->push_back({ChunkUser::Keeper::kSnapshot, file.value});
+  return {};
+}
+
+Task<Result<std::vector<ChunkUser>>> UsersOfShared(Driver& driver, Store& store, ChunkId chunk) {
+  std::vector<ChunkUser> users;
+  Store::ScanOptions options;
+  options.start = Key(KeyKind::kBackref, chunk.value);
+  options.end = options.start.PrefixEnd();
+  options.max_records = kUsersAtOnce;
+  for (uint64_t live = 0; !options.start.empty() && users.size() < kMostUsers;) {
+    CO_TRY_ASSIGN(const Store::ScanResult page, co_await store.Scan(options));
+    live += page.records.size();
+    const size_t before = users.size();
+    auto add = [&](View& view) -> Status {
+      users.resize(before);
+      for (const ScannedRecord& back : page.records) view.Want<pb::InodeRecord>(InodeKey(InodeId(back.key.number(1))));
+      for (const ScannedRecord& back : page.records) {
+        TRY(AddUserOfExtent(view, InodeId(back.key.number(1)), back.key.number(2), &users));
+      }
+      TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+      if (page.next.empty() && record && record->references() > live)
+        users.push_back({ChunkUser::Keeper::kSnapshot, record->inode()});
+      return {};
+    };
+    CO_TRY(co_await driver.Execute(add));
+    options.start = page.next;
+  }
+  co_return users;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,30 @@
+// Who would miss a chunk.
+#pragma once
+
+#include <compare>
+#include <string>
+#include <vector>
+
+#include "metaserver/txn/driver.h"
+
+namespace shoal::meta {
+
+// A file that has a chunk, and what keeps that file. A plain value.
+struct ChunkUser {
+  enum class Keeper { kName, kTrash, kSnapshot };
+  Keeper keeper = Keeper::kName;
+  uint64_t inode = 0;
+  auto operator<=>(const ChunkUser&) const = default;
+
+  // In place of a path, for one that has no name.
+  std::string Label() const;
+};
+
+// Part of an operation: adds the file of a live extent, unless it is deleted for good.
+Status AddUserOfExtent(View& view, InodeId file, uint64_t index, std::vector<ChunkUser>* users);
+
+// The first 10,000 files of a shared chunk. All its past extents count as one, the file in which it began.
+// Namespace thread.
+Task<Result<std::vector<ChunkUser>>> UsersOfShared(Driver& driver, Store& store, ChunkId chunk);
+
+}  // namespace shoal::meta
