@@ -94,7 +94,6 @@ Task<Status> FindForUndo(Shared& shared, RevertWork& work) {
 
 // Against the backup, or without one against the live tree. False: there is nothing to revert.
 Task<Result<bool>> MakeRevertPlan(Shared& shared, RevertWork& work) {
-  work.plan = {};
   const uint64_t to = work.backup.number();
   CO_TRY(co_await FindDifferences(shared, work, work.source, to, work.plan));
   if (work.undo) {

@@ -246,9 +246,13 @@ Task<Status> PlanApplier::PlaceWithinQuota(File& file) {
   if (!over_quota_.empty() && old.to_inode && old.to_directory == kNone && ParentOf(name)) {
     CO_TRY_ASSIGN(const bool fits, co_await inodes_.FitsInstead(name.from, old.to, ParentOf(name)));
     if (fits) {
-      over_quota_.clear();
       CO_TRY(co_await Remove(old));
-      CO_TRY(co_await PlaceFile(file));
+      // It counts until the metaserver hears that it is closed.
+      for (Duration pause = 1ms; !over_quota_.empty() && pause < 5s; pause *= 4) {
+        co_await shared_.link->loop.Sleep(pause);
+        over_quota_.clear();
+        CO_TRY(co_await PlaceFile(file));
+      }
     }
   }
   if (over_quota_.empty()) co_return Status{};

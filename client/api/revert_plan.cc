@@ -9,12 +9,16 @@ namespace {
 
 using client::Attr;
 
+// Directories that are known to be on both sides, with their `to`.
+using MovedDirectories = std::unordered_map<InodeId, Attr>;
+
 // Pairs directories by inode where it can: one that was renamed is then moved back with its settings, and with what
 // others have done in it. So it opens an added or removed directory last if its other half may still turn up.
 class DifferenceFinder {
  public:
-  DifferenceFinder(Shared& shared, const Work& work, const RevertSource& source, RevertPlan& plan)
-      : shared_(shared), work_(work), source_(source), plan_(plan), diff_(shared, work) {}
+  DifferenceFinder(Shared& shared, const Work& work, const RevertSource& source, const MovedDirectories& moved,
+                   RevertPlan& plan)
+      : shared_(shared), work_(work), source_(source), moved_(moved), plan_(plan), diff_(shared, work) {}
   Task<Status> Run(uint64_t to);
 
  private:
@@ -34,8 +38,10 @@ class DifferenceFinder {
   Shared& shared_;
   const Work& work_;
   const RevertSource& source_;
+  const MovedDirectories& moved_;
   RevertPlan& plan_;
   TreeDiff diff_;
+  std::unordered_map<InodeId, size_t> awaited_;          // directories whose name in `to` is still to be found
   std::unordered_map<InodeId, size_t> removed_, added_;  // names of directories without a pair
   std::vector<size_t> found_;                            // such names, not yet looked at
   std::vector<size_t> came_, went_;                      // those whose `to`, or `from`, was moved
@@ -57,6 +63,8 @@ Task<Status> DifferenceFinder::Run(uint64_t to) {
       for (size_t name : std::exchange(went_, {})) Open(name, true, false);
     }
   }
+  if (!awaited_.empty() || !added_.empty())
+    co_return Fail(ErrorCode::kBusy, "directories were moved meanwhile: try again");
   co_return co_await InParallel(shared_, work_, plan_.directories.size(),
                                 [&](size_t i) { return CompareMoved(plan_.directories[i]); });
 }
@@ -112,6 +120,17 @@ void DifferenceFinder::Add(const Difference& one, std::string name) {
   for (InodeId inode : {added.from_inode, added.to_inode}) {
     if (removed_.contains(inode) && added_.contains(inode)) Enter(Pair(removed_[inode], added_[inode]));
   }
+  if (removed_.contains(added.from_inode) && moved_.contains(added.from_inode)) {
+    const size_t directory = awaited_[added.from_inode] = Pair(index, kNone);
+    plan_.directories[directory].to = moved_.at(added.from_inode);
+    plan_.directories[directory].live = added.from_inode;
+    Enter(directory);
+  }
+  if (const auto awaited = awaited_.extract(added.to_inode)) {
+    plan_.directories[awaited.mapped()].to_name = index;
+    plan_.names[index].to_directory = awaited.mapped();
+    added_.erase(added.to_inode);
+  }
 }
 
 // Makes one directory of the `from` of one name and the `to` of another. Either may be kNone.
@@ -141,7 +160,7 @@ size_t DifferenceFinder::Pair(size_t from_name, size_t to_name) {
 void DifferenceFinder::Open(size_t name, bool from, bool to) {
   const RevertPlan::Name& one = plan_.names[name];
   from &= S_ISDIR(one.from.mode) && one.from_directory == kNone;
-  to &= S_ISDIR(one.to.mode) && one.to_directory == kNone;
+  to &= S_ISDIR(one.to.mode) && one.to_directory == kNone && !moved_.contains(one.to_inode);
   if (from || to) Enter(Pair(from ? name : kNone, to ? name : kNone));
 }
 
@@ -175,6 +194,21 @@ Task<Status> DifferenceFinder::CompareMoved(RevertPlan::Directory& directory) {
   co_return Status{};
 }
 
+// Adds those that the plan would remove and make again, as when one has changed places with its parent, and each hides
+// the other's name. False: there are none.
+bool AddMissedMoves(const RevertPlan& plan, MovedDirectories& moved) {
+  std::unordered_map<InodeId, size_t> directories;
+  for (const RevertPlan::Name& name : plan.names) {
+    if (S_ISDIR(name.from.mode)) directories[name.from_inode] = name.from_directory;
+  }
+  const size_t known = moved.size();
+  for (const RevertPlan::Name& name : plan.names) {
+    const auto found = directories.find(name.to_inode);
+    if (found != directories.end() && found->second != name.to_directory) moved.emplace(name.to_inode, name.to);
+  }
+  return moved.size() > known;
+}
+
 // What is in a directory that is made or removed goes without saying.
 bool IsImplied(const RevertPlan& plan, const RevertPlan::Name& name) {
   if (name.above_top) return true;
@@ -188,8 +222,13 @@ bool IsImplied(const RevertPlan& plan, const RevertPlan::Name& name) {
 
 Task<Status> FindDifferences(Shared& shared, const Work& work, const RevertSource& source, uint64_t to,
                              RevertPlan& plan) {
-  DifferenceFinder finder(shared, work, source, plan);
-  co_return co_await finder.Run(to);
+  MovedDirectories moved;
+  do {
+    plan = {};
+    DifferenceFinder finder(shared, work, source, moved, plan);
+    CO_TRY(co_await finder.Run(to));
+  } while (AddMissedMoves(plan, moved));
+  co_return Status{};
 }
 
 bool RevertPlan::Changes(const Name& name) const {

@@ -59,7 +59,7 @@ struct RevertPlan {
   bool Report(const std::function<bool(const Change&)>& each) const;
 };
 
-// Fills in directories and names. `to`: a snapshot, or 0.
+// Begins a plan, with directories and names. `to`: a snapshot, or 0.
 Task<Status> FindDifferences(Shared& shared, const Work& work, const RevertSource& source, uint64_t to,
                              RevertPlan& plan);
 

@@ -59,6 +59,9 @@ TEST_F(ApiRestore, DirectoriesAreMovedBack) {
   ASSERT_TRUE(fs_->Rename("/t/a/b", "/t/b") && fs_->Rename("/t/b", "/t/a"));  // in place of its parent
   ASSERT_TRUE(Ok(fs_->Restore("/t", "s")));
   EXPECT_TRUE(Is("/t", then));
+  ASSERT_TRUE(fs_->CreateSnapshot("/t", "r") && fs_->Rename("/t/a/b", "/t/b") && fs_->Rename("/t/a", "/t/b/a"));
+  ASSERT_TRUE(Ok(fs_->Restore("/t", "r")));
+  EXPECT_TRUE(Is("/t", then));
   EXPECT_EQ(Get("/t/a/b/.snapshots/inner/f"), "f");
 }
 

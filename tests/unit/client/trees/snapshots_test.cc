@@ -1,4 +1,5 @@
 // The public API: clones, and what differs between snapshots.
+#include "tests/support/eventually.h"
 #include "tests/unit/client/trees/tree_fixture.h"
 
 namespace shoal {
@@ -43,7 +44,8 @@ TEST_F(ApiSnapshots, ARefusedCloneLeavesNothing) {
   EXPECT_EQ(Errno(fs_->Clone("/t/d/small", "/t/d/e/big")), EEXIST);
   EXPECT_EQ(Errno(fs_->Clone("/t/none", "/t/new")), ENOENT);
   EXPECT_EQ(Names("/"), before);
-  EXPECT_EQ(fs_->GetQuota("/q").value().files, 0u);
+  // A removed file counts until the metaserver hears that it is closed.
+  EXPECT_TRUE(test::Eventually([&] { return fs_->GetQuota("/q").value().files == 0; }));
   EXPECT_EQ(Errno(fs_->GetQuota("/t")), ENODATA);
 }
 
