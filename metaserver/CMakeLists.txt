@@ -3,16 +3,19 @@ add_library(shoal_metaserver STATIC
   db/advice.cc db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc
   db/gaps.cc db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
   db/metadata_format.cc db/metadata_scrubber.cc db/put_record.cc db/quiet_thread.cc db/reader_pool.cc
-  db/replace_state.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
+  db/replace_state.cc db/scans.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
   txn/applier.cc txn/background.cc txn/busy_table.cc txn/driver.cc txn/features.cc txn/fields.cc txn/ids.cc
-  txn/session_table.cc txn/turns.cc txn/view.cc
+  txn/area_table.cc txn/session_table.cc txn/turns.cc txn/view.cc
   events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
   events/top.cc
   namespace/acl.cc namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc
   namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
+  namespace/ancestors.cc namespace/quota_limits.cc namespace/trash.cc namespace/usage.cc namespace/versions.cc
+  namespace/viewers.cc
   sessions/admission.cc sessions/client_keys.cc sessions/client_ops.cc sessions/hand_in.cc sessions/key_rights.cc
   sessions/lease_ops.cc sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc
   sessions/lock_table.cc sessions/mode.cc sessions/session_ops.cc sessions/sessions.cc
+  sessions/client_calls.cc sessions/write_pause.cc
   ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc
   ops/readdir.cc ops/register.cc ops/remove_tree.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc
   ops/unlink.cc ops/xattr.cc
@@ -22,15 +25,21 @@ add_library(shoal_metaserver STATIC
   chunks/repair.cc chunks/replica_copy.cc chunks/roll_call.cc chunks/room.cc chunks/server_admin.cc
   chunks/server_marks.cc chunks/server_ops.cc chunks/server_watch.cc chunks/set_copies.cc chunks/set_copies_fit.cc
   chunks/set_copies_mark.cc chunks/surplus.cc chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc
-  chunks/unsynced.cc chunks/writers.cc
+  chunks/unsynced.cc chunks/writers.cc chunks/clone.cc chunks/copy_on_write.cc
+  areas/area_ops.cc areas/changes.cc areas/credit.cc areas/first_count.cc areas/service.cc areas/snapshot_maker.cc
+  areas/snapshot_ops.cc areas/snapshot_reaper.cc areas/snapshot_schedule.cc areas/trash_expiry.cc areas/trash_ops.cc
+  areas/undelete.cc
   backup/backup_ops.cc backup/backups.cc backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc
   backup/restore.cc backup/write.cc
   check/by_server.cc check/check.cc check/check_ops.cc check/chunks.cc check/copies.cc check/directories.cc
   check/extents.cc check/inodes.cc check/links.cc check/orders.cc check/records.cc check/run.cc check/sessions.cc
   check/totals.cc check/unlinked.cc check/xattrs.cc
+  check/areas.cc check/past_records.cc check/quotas.cc check/references.cc check/removed_names.cc
+  check/snapshot_trees.cc
   survey/chunk_check.cc survey/copies_count.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
   survey/health.cc survey/loss_watch.cc survey/placement_check.cc survey/repair_progress.cc survey/scrub_ops.cc
   survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
+  survey/area_gauges.cc survey/area_watch.cc survey/chunk_users.cc survey/held_walk.cc survey/past_paths.cc
   server/chunk_service.cc server/component_list.cc server/core.cc server/founding.cc server/front.cc server/guard.cc
   server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc)
 # Not leveldb::leveldb: that target asks for the development files of snappy, too.

@@ -53,14 +53,33 @@ Error SourceError(Error error) {
 
 }  // namespace
 
+Task<Result<Typed<pb::ReadTableResponse>>> OwnSource::ReadTable(ChunkVersion version) const {
+  Typed<pb::ReadTableResponse> reply;
+  CO_TRY_ASSIGN(const std::vector<uint64_t> table, co_await service->ReadTableOf(replica, version, reply.message));
+  reply.message.set_blocks(static_cast<uint32_t>(table.size()));
+  reply.payload = Buffer::Allocate(table.size() * sizeof(uint64_t));
+  std::memcpy(reply.payload.mutable_data(), table.data(), reply.payload.size());
+  co_return reply;
+}
+
+Task<Result<Typed<pb::ReadChunkResponse>>> OwnSource::ReadChunk(const pb::ReadChunkRequest& request) const {
+  CO_TRY_ASSIGN(ReadBlocks blocks, co_await service->ReadBlocksOf(replica, ChunkVersion{request.version()},
+                                                                  request.offset(), request.length(), true, true));
+  Typed<pb::ReadChunkResponse> reply;
+  reply.message.mutable_checksums()->Assign(blocks.checksums.begin(), blocks.checksums.end());
+  reply.payload = std::move(blocks.data);
+  co_return reply;
+}
+
 Task<Result<SourceTable>> FetchTable(CopySource source) {
   pb::ReadTableRequest request;
   request.set_chunk(source.chunk.value);
   request.set_version(source.version.value);
   request.set_instance(source.instance.value);
-  Payload nothing;
-  auto reply = co_await CallTyped<pb::ReadTableResponse>(source.connection, pb::READ_TABLE, request, std::move(nothing),
-                                                         kCopyTimeout);
+  auto read = source.connection ? CallTyped<pb::ReadTableResponse>(source.connection, pb::READ_TABLE, request,
+                                                                   Payload(), kCopyTimeout)
+                                : source.own.ReadTable(source.version);
+  auto reply = co_await read;
   if (!reply) co_return Fail(SourceError(std::move(reply).error()));
   if (reply->message.blocks() != kBlocksPerChunk || reply->payload.size() != kBlocksPerChunk * sizeof(uint64_t)) {
     co_return Fail(ErrorCode::kBadMessage, "the source's checksum table has a different size");
@@ -151,9 +170,10 @@ Task<Result<WriteOperation>> Copying::Fetch(CopySource source, uint32_t first_bl
   request.set_length(count * kBlockSize);
   request.set_background(priority_ == DiskQueue::Priority::kBackground);
   const Duration timeout = request.background() ? kBackgroundTimeout : kCopyTimeout;
-  Payload nothing;
-  auto reply = co_await CallTyped<pb::ReadChunkResponse>(source.connection, pb::READ_CHUNK, request, std::move(nothing),
-                                                         timeout);
+  auto read = source.connection
+                  ? CallTyped<pb::ReadChunkResponse>(source.connection, pb::READ_CHUNK, request, Payload(), timeout)
+                  : source.own.ReadChunk(request);
+  auto reply = co_await read;
   if (!reply) co_return Fail(SourceError(std::move(reply).error()));
   if (reply->payload.size() != uint64_t{count} * kBlockSize ||
       reply->message.checksums_size() != static_cast<int>(count)) {

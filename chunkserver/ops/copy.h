@@ -10,9 +10,22 @@
 #include "chunkserver/ops/node.h"
 #include "chunkserver/replica/replica.h"
 #include "common/base/event_loop.h"
+#include "common/proto/chunk.pb.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal {
+
+class Service;
+
+// A replica on this very server, which can't connect to itself. Gives what READ_TABLE and READ_CHUNK would. A plain
+// value.
+struct OwnSource {
+  Service* service = nullptr;
+  std::shared_ptr<Replica> replica;
+
+  Task<Result<Typed<pb::ReadTableResponse>>> ReadTable(ChunkVersion version) const;
+  Task<Result<Typed<pb::ReadChunkResponse>>> ReadChunk(const pb::ReadChunkRequest& request) const;
+};
 
 // Whom to copy from. A plain value.
 struct CopySource {
@@ -20,6 +33,7 @@ struct CopySource {
   ChunkId chunk;
   ChunkVersion version;
   InstanceId instance;
+  OwnSource own{};  // instead of a connection
 };
 
 // The checksums of all blocks of a source, and up to which write they are. A plain value.

@@ -5,29 +5,15 @@
 
 namespace shoal {
 
-Task<void> Service::ReadTable(Request request) {
-  pb::ReadTableRequest message;
-  Status ok = request.Parse(message);
-  if (ok) ok = node_.lease.Check(node_.metrics);
-  std::shared_ptr<Replica> replica;
-  if (ok) ok = FindFor(request, message, true, &replica);
-  if (!ok) {
-    request.AnswerError(ok.error());
-    co_return;
-  }
-  ChunkVersion version{message.version()};
+Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica> replica, ChunkVersion version,
+                                                         pb::ReadTableResponse& response) {
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, version);
-  if (!file) {
-    request.AnswerError(file.error());
-    co_return;
-  }
+  if (!file) co_return Fail(file.error());
   if ((*file)->in_doubt()) {
     Error why{ErrorCode::kNotReady, "the replica may be outdated until a recovery"};
     node_.store->ReportDoubt(replica, why);
-    request.AnswerError(why);
-    co_return;
+    co_return Fail(why);
   }
-  pb::ReadTableResponse response;
   OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] {
     std::shared_lock io(replica->io);  // the table and the write number belong together
     auto table = (*file)->ReadTable();
@@ -45,16 +31,30 @@ Task<void> Service::ReadTable(Request request) {
     return table;
   });
   Result<std::vector<uint64_t>> table = co_await read;
-  if (ok = node_.store->CheckTrusted(replica, **file); !ok) {
-    request.AnswerError(ok.error());
-    co_return;
-  }
-  if (ok = node_.lease.Check(node_.metrics); table && !ok) table = Fail(ok.error());
+  if (const Status ok = node_.store->CheckTrusted(replica, **file); !ok) co_return Fail(ok.error());
+  if (const Status ok = node_.lease.Check(node_.metrics); table && !ok) table = Fail(ok.error());
   if (!table) {
     if (table.error().code == ErrorCode::kCorrupt || table.error().code == ErrorCode::kIo) {
       node_.store->Judge(replica, table.error());
     }
     if (table.error().code == ErrorCode::kNotReady) node_.store->ReportDoubt(replica, table.error());
+  }
+  co_return table;
+}
+
+Task<void> Service::ReadTable(Request request) {
+  pb::ReadTableRequest message;
+  Status ok = request.Parse(message);
+  if (ok) ok = node_.lease.Check(node_.metrics);
+  std::shared_ptr<Replica> replica;
+  if (ok) ok = FindFor(request, message, true, &replica);
+  if (!ok) {
+    request.AnswerError(ok.error());
+    co_return;
+  }
+  pb::ReadTableResponse response;
+  Result<std::vector<uint64_t>> table = co_await ReadTableOf(replica, ChunkVersion{message.version()}, response);
+  if (!table) {
     request.AnswerError(table.error());
     co_return;
   }

@@ -1,4 +1,4 @@
-// REPLICATE: makes a new replica as a copy of another server's.
+// REPLICATE: makes a new replica as a copy of another server's, or of a shared chunk's.
 #include <fmt/format.h>
 
 #include "chunkserver/disk/disk_error.h"
@@ -84,17 +84,25 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   if (of_shared) source = {nullptr, ChunkId(message.source_chunk()), ChunkVersion(message.source_version()), {}};
   Result<SourceTable> table = Fail(ErrorCode::kChainFailed, "no source");
   for (size_t i = 0; i < from.size() && !table; ++i) {
-    std::string address = from[i].address();
-    auto connection = co_await peers_.Get(address, 0, 5s);
-    if (!connection) {
-      table = Fail(connection.error().code, address + ": " + connection.error().message);
-      continue;
-    }
-    source.connection = *connection;
     source.instance = InstanceId{from[i].instance()};
+    source.connection = nullptr;
+    if (of_shared) source.own = {this, node_.store->Find(source.chunk, source.instance)};
+    if (!source.own.replica) {
+      std::string address = from[i].address();
+      auto connection = co_await peers_.Get(address, 0, 5s);
+      if (!connection) {
+        table = Fail(connection.error().code, address + ": " + connection.error().message);
+        continue;
+      }
+      source.connection = *connection;
+    }
     table = co_await FetchTable(source);
     if (table) from.erase(from.begin() + static_cast<ptrdiff_t>(i));
   }
+  auto is_own = [&](const pb::Replica& r) {
+    return node_.store->Find(source.chunk, InstanceId{r.instance()}) != nullptr;
+  };
+  if (of_shared) std::erase_if(from, is_own);
   OtherReplicas others{std::move(from), 0};
   Copying copying(loop_, node_, peers_, source, std::move(others), copy, copy->file, message.max_bytes_per_second(),
                   PriorityOf(message));

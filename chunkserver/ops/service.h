@@ -126,6 +126,10 @@ class Service {
   Task<Status> RaiseVersion(std::shared_ptr<Replica> replica, const pb::SetVersionRequest& message,
                             pb::SetVersionResponse* response);
   Task<Result<pb::ReplicateResponse>> MakeCopy(const pb::ReplicateRequest& message);
+  friend struct OwnSource;
+  // Fills in all of the response but `blocks`.
+  Task<Result<std::vector<uint64_t>>> ReadTableOf(std::shared_ptr<Replica> replica, ChunkVersion version,
+                                                  pb::ReadTableResponse& response);
   Task<Status> FillCopy(const pb::ReplicateRequest& message, std::shared_ptr<Replica> copy,
                         pb::ReplicateResponse* done);
   Task<void> Discard(std::shared_ptr<Replica> copy);

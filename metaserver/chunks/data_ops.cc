@@ -10,6 +10,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/copy_on_write.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/make_room.h"
 #include "metaserver/chunks/records.h"
@@ -18,9 +19,13 @@
 #include "metaserver/chunks/room.h"
 #include "metaserver/chunks/truncate.h"
 #include "metaserver/chunks/writers.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/permission.h"
+#include "metaserver/namespace/quota_limits.h"
+#include "metaserver/namespace/usage.h"
+#include "metaserver/namespace/viewers.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/leases.h"
@@ -38,7 +43,7 @@ constexpr Duration kStartRetry = 20ms;
 constexpr uint32_t kBlocksOfChunk = kChunkSize / kBlockSize;
 
 Status CheckRegular(InodeId id, const pb::InodeRecord* inode) {
-  if (!inode) return Fail(ErrorCode::kStale, fmt::format("inode {} no longer exists", id.value));
+  if (IsGone(inode)) return Fail(ErrorCode::kStale, fmt::format("inode {} no longer exists", id.value));
   if (S_ISDIR(inode->mode())) return Fail(ErrorCode::kIsDirectory, fmt::format("inode {} is a directory", id.value));
   if (!S_ISREG(inode->mode()))
     return Fail(ErrorCode::kInvalidArgument, fmt::format("inode {} is not a regular file", id.value));
@@ -72,6 +77,7 @@ void DataOps::Register() {
 
 // Permission was checked when the session opened the file; others need it now.
 Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode) {
+  view.ActFor(&caller);
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(*inode, view.GetInode(id));
   TRY(CheckRegular(id, *inode));
@@ -124,8 +130,9 @@ Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint
 Status DataOps::FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
                         const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const {
   servers_.FillExtent(chunk, index, record, lease, out);
-  const Session* asker = sessions_.Find(SessionId(caller.session()));
+  Session* asker = sessions_.Find(SessionId(caller.session()));
   if (!asker) return {};
+  if (lease) view.OnApplied([asker](TxnId) { ++asker->grants; });
   // A loopback address would lead another machine to itself.
   for (int i = 0; asker->remote && i < out->replicas_size(); ++i) {
     const ServerEntry* entry = servers_.registry().Find(ServerId(out->replicas(i).server()));
@@ -167,6 +174,7 @@ Status DataOps::OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPt
 }
 
 Result<const pb::InodeRecord*> DataOps::NeedOpened(View& view, const pb::Caller& caller, InodeId id) const {
+  TRY(view.ReadAt(caller.snapshot()));
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   TRY(CheckRegular(id, inode));
@@ -198,17 +206,21 @@ Task<Result<TxnId>> DataOps::FindExtent(CallInfo, const pb::FindExtentRequest& r
   };
   CO_TRY(co_await driver_.Execute(check));
   const TxnId submitted = commit_.submitted();
-  Key next = ExtentKey(id, request.first_index());
-  const Key end = Key(KeyKind::kExtent, id.value).PrefixEnd();
-  while (!next.empty() && !response.found()) {
-    Store::ScanOptions options;
-    options.start = next;
-    options.end = end;
-    options.max_records = 1;
-    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(std::move(options)));
-    response.set_found(!found.records.empty());
-    if (response.found()) response.set_index(found.records.front().key.number(1));
-    next = found.next;
+  const uint64_t snapshot = request.caller().snapshot();
+  for (uint64_t next = request.first_index(); next != NumberPage::kEnd && !response.found();) {
+    CO_TRY_ASSIGN(const NumberPage page,
+                  co_await ScanNumbers(store_, ExtentKey(id, next), snapshot ? kMaxExtents : 1, snapshot != 0));
+    auto find = [&](View& view) -> Status {
+      TRY(view.ReadAt(snapshot));
+      for (auto index = page.numbers.begin(); index != page.numbers.end() && !response.found(); ++index) {
+        TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, *index));
+        response.set_found(extent != nullptr);
+        if (extent) response.set_index(*index);
+      }
+      return {};
+    };
+    CO_TRY(co_await driver_.Execute(find));
+    next = page.next;
   }
   // The snapshot has seen what was submitted then.
   CO_TRY(co_await commit_.Wait(submitted, CommitLevel::kLogged));
@@ -216,6 +228,17 @@ Task<Result<TxnId>> DataOps::FindExtent(CallInfo, const pb::FindExtentRequest& r
 }
 
 // ---- grants ----
+
+// A client that knows no quotas takes no credit. Once it buffers nothing, refusing a grant loses no acknowledged write.
+Status DataOps::CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, uint64_t index) const {
+  const Session* session = view.areas().quotas().empty() ? nullptr : sessions_.Find(view.session());
+  if (!session || session->knows_areas || !session->unbuffered || view.again()) return {};
+  if ((index + 1) * kChunkSize <= inode.size()) return {};
+  TRY_ASSIGN(const Quotas quotas, QuotasOf(view, inode));
+  const uint64_t hole = index * kChunkSize - std::min(index * kChunkSize, inode.size());
+  if (std::ranges::all_of(quotas, [&](uint64_t id) { return FreeBytes(view.areas().QuotaOf(id)) > hole; })) return {};
+  return Fail(ErrorCode::kNoSpace, "the quota is used up: see 'shoal quota show'");
+}
 
 Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb::GrantWriteResponse& response) {
   InodeId id(request.inode());
@@ -228,6 +251,7 @@ Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb:
     return Fail(ErrorCode::kFileTooBig, "the offset is beyond the maximum file size");
   }
   for (uint32_t i = 0; i < count; i++) view.Want<pb::ExtentRecord>(ExtentKey(id, request.first_index() + i));
+  TRY(CheckOldClientMayGrow(view, *inode, request.first_index() + count - 1));
   for (uint32_t i = 0; request.settled() && i < count; i++) {
     TRY(truncator_.ClearTorn(view, id, request.first_index() + i));
   }
@@ -239,6 +263,7 @@ Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb:
 
 Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out) {
   const SessionId session(caller.session());
+  TRY(copy_on_write_.MakePrivate(view, id, index));
   TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
   if (!extent) return Allocate(view, caller, id, index, out);
   ChunkId chunk(extent->chunk());
@@ -377,6 +402,8 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
 Result<bool> DataOps::GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) {
   if (view.caller().early() && !view.again() && servers_.StartingUp())
     return false;  // its client's other requests would wait, too
+  pb::InodeRecord* made = view.MutableInode(id);
+  TRY(CheckOldClientMayGrow(view, *made, 0));
   Status granted = Allocate(view, view.caller(), id, 0, extent);
   if (granted) return true;
   if (view.abandoned()) return Fail(granted.error());
@@ -405,6 +432,11 @@ Result<uint64_t> DataOps::CommitChunks(View& view, const pb::CommitWriteRequest&
     ChunkId chunk(extent->chunk());
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
     if (!record || record->written()) continue;
+    TRY_ASSIGN(const bool sealed, IsSealed(view, id, *extent, *record));
+    if (sealed) {
+      return Fail(ErrorCode::kStale,
+                  "a snapshot was taken while this client had no session; its unwritten data is discarded");
+    }
     view.MutableChunk(chunk)->set_written(true);
     FAULT_POINT("allocate:written");
     (*newly_written)++;
@@ -458,6 +490,7 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
     return Fail(ErrorCode::kInvalidArgument, "the number of chunk ids must match the number of indices");
   }
   if (request.end() > kMaxFileSize) return Fail(ErrorCode::kFileTooBig, "the size is beyond the maximum file size");
+  view.MarkPrepaid();
   TRY(ClearEndFor(view, request, *inode));
   uint64_t newly_written = 0;
   TRY_ASSIGN(uint64_t end, CommitChunks(view, request, *inode, &newly_written));
@@ -549,6 +582,9 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   const bool believed =
       !caller.read_only() && (!caller.squashed() || sessions_.CheckOpened(caller, id, *inode, kWrite).has_value());
   SessionId self(caller.session());
+  // An older client takes each answer in when it has synced those before. By then the chunk may have been replaced.
+  const Session* asker = sessions_.Find(self);
+  const int max_remaining = view.areas().shares_chunks() && asker && !asker->knows_areas ? 1 : kMaxRemaining;
   const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());
   std::vector<uint64_t> indices(marked->begin(), marked->end());
   for (uint64_t index : indices) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
@@ -572,7 +608,8 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
     if (!record->written()) continue;  // nobody has seen what may be there
     bool others = std::any_of(record->writers().begin(), record->writers().end(),
                               [&](uint64_t writer) { return writer != self.value; });
-    if (others && response->remaining_size() < kMaxRemaining) {
+    others |= record->references() > 0;  // the caller may have written it as part of another file
+    if (others && response->remaining_size() < max_remaining) {
       TRY(AddExtent(view, caller, id, index, response->mutable_remaining()));
     }
   }
@@ -587,7 +624,8 @@ Status DataOps::ClearWriters(View& view, const pb::FsyncRequest& request, uint64
   std::vector<uint64_t> left;
   for (uint64_t writer : record.writers()) {
     SessionId session(writer);
-    if (writers_.MayWrite(session, id) || sessions_.Lapsed(session)) left.push_back(writer);
+    if ((record.references() == 0 && writers_.MayWrite(session, id)) || sessions_.Lapsed(session))
+      left.push_back(writer);
   }
   if (left.size() == static_cast<size_t>(record.writers_size())) return {};
   auto* changed = view.MutableChunk(chunk);
@@ -615,6 +653,7 @@ Task<Status> DataOps::WaitForLive(ChunkId chunk, SteadyTime deadline) {
 
 // Of a client with a key of its own: it may use the file like that, and the chunk is the file's.
 Status DataOps::CheckReport(View& view, const pb::ReportReplicaRequest& request) const {
+  TRY(view.ReadAt(request.caller().snapshot()));
   const InodeId id(request.inode());
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   TRY(CheckRegular(id, inode));
@@ -631,6 +670,8 @@ Status DataOps::CheckReport(View& view, const pb::ReportReplicaRequest& request)
 Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplicaRequest& request,
                                            pb::ReportReplicaResponse& response) {
   ChunkId chunk(request.chunk());
+  if (request.caller().snapshot() && request.for_write())
+    co_return Fail(ErrorCode::kReadOnly, "a snapshot can't be changed");
   if (info.connection && info.connection->rights()) {
     auto check = [&](View& view) { return CheckReport(view, request); };
     CO_TRY(co_await driver_.Execute(check));
@@ -653,6 +694,7 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
   pb::GetExtentsResponse found;
   auto op = [&](View& view) -> Status {
     found.Clear();
+    TRY(view.ReadAt(request.caller().snapshot()));
     TRY(view.WaitWhileBusy(id));
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
     TRY(CheckRegular(id, inode));
@@ -662,7 +704,11 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     // A grant only in place of one that the session had: before it gives another, GRANT_WRITE finds out whether others
     // have changed the file since a lease was lost.
     const SessionId session(request.caller().session());
-    const bool had = record && HasWriter(*record, session) && !sessions_.IsLate(session);
+    bool had = record && HasWriter(*record, session) && !sessions_.IsLate(session);
+    if (had && request.for_write()) {  // nor a copy, of which other clients would not hear
+      TRY_ASSIGN(const bool sealed, IsSealed(view, id, *extent, *record));
+      had = !sealed;
+    }
     if (!request.for_write() || !had)
       return AddExtent(view, request.caller(), id, request.index(), found.mutable_extents());
     return GrantIndex(view, request.caller(), id, request.index(), found.add_extents());

@@ -17,6 +17,7 @@ class ChunkRecords;
 class ChunkWriters;
 class Chunkservers;
 class ClientKeys;
+class CopyOnWrite;
 class Leases;
 class Repairer;
 class RoomMaker;
@@ -31,7 +32,7 @@ class DataOps {
           ClientKeys& client_keys, const Life& life, const uint32_t& default_copies, SteadyTime started,
           Chunkservers& servers, const KnownDamage& damage, Choices& choices, ChunkRecords& records,
           const ChunkWriters& writers, Recovery& recovery, Repairer& repairer, RoomMaker& room_maker,
-          Truncator& truncator)
+          Truncator& truncator, CopyOnWrite& copy_on_write)
       : background_(background),
         driver_(driver),
         store_(store),
@@ -50,7 +51,8 @@ class DataOps {
         recovery_(recovery),
         repairer_(repairer),
         room_maker_(room_maker),
-        truncator_(truncator) {}
+        truncator_(truncator),
+        copy_on_write_(copy_on_write) {}
   void Register();
 
   // See ChunkHooks.
@@ -58,6 +60,11 @@ class DataOps {
   Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents);
   Status OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents);
+
+  // The beginning of an operation that changes a file's data.
+  Status CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode);
+  // The file has got a chunk that its next fsync must look at.
+  void NoteUnsynced(InodeId id, uint64_t index) { unsynced_.Marked(id, index, false); }
 
   // ---- the methods ----
   Status GetExtents(View& view, const pb::GetExtentsRequest& request, pb::GetExtentsResponse& response);
@@ -97,7 +104,7 @@ class DataOps {
   Status CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::FsyncResponse* response);
   Status ClearWriters(View& view, const pb::FsyncRequest& request, uint64_t index, ChunkId chunk,
                       const pb::ChunkRecord& record);
-  Status CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode);
+  Status CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, uint64_t index) const;
   Status CheckReport(View& view, const pb::ReportReplicaRequest& request) const;
   Task<Status> WaitForLive(ChunkId chunk, SteadyTime deadline);
 
@@ -120,6 +127,7 @@ class DataOps {
   Repairer& repairer_;
   RoomMaker& room_maker_;
   Truncator& truncator_;
+  CopyOnWrite& copy_on_write_;
 
   UnsyncedIndex unsynced_;
   KeptChains chains_;

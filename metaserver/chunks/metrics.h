@@ -12,6 +12,8 @@ struct ChunkMetrics {
         recoveries(metrics.counter("shoal_metaserver_recoveries_total", "Chunk versions raised by recoveries")),
         replicated_chunks(metrics.counter("shoal_metaserver_replicated_chunks_total", "Replicas copied for repair")),
         replicated_bytes(metrics.counter("shoal_metaserver_replicated_bytes_total", "Bytes copied for repair")),
+        unshared_bytes(metrics.counter("shoal_metaserver_copy_on_write_bytes_total",
+                                       "Bytes copied before a shared chunk was written")),
         dropped_replicas(
             metrics.counter("shoal_metaserver_dropped_replicas_total", "Replicas deleted by chunkservers")),
         unknown_replicas(
@@ -21,6 +23,7 @@ struct ChunkMetrics {
   Counter& recoveries;
   Counter& replicated_chunks;
   Counter& replicated_bytes;
+  Counter& unshared_bytes;
   Counter& dropped_replicas;
   Gauge& unknown_replicas;
 };

@@ -3,6 +3,7 @@
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/namespace/viewers.h"
 
 namespace shoal::meta {
 
@@ -54,6 +55,22 @@ void ChunkRecords::SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* recor
   }
 }
 
+Status ChunkRecords::DropReference(View& view, ChunkId chunk) {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  if (!record) return {};
+  if (record->references() > 1) {
+    view.MutableChunk(chunk)->set_references(record->references() - 1);
+    return {};
+  }
+  for (const pb::ReplicaRecord& replica : record->replicas()) {
+    view.Delete(ByServerKey(ServerId(replica.server()), chunk));
+    PutDrop(view, chunk, replica, record->version());
+  }
+  view.Delete(ChunkKey(chunk));
+  view.OnApplied([this, chunk](TxnId) { damage_.lost_blocks.erase(chunk); });
+  return {};
+}
+
 Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
   TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
   if (!extent) return {};
@@ -63,12 +80,13 @@ Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
   const bool written = record && record->written();
   const uint64_t counted = written && record->has_blocks(), blocks = written ? record->blocks() : 0;
   if (record) {
-    for (const pb::ReplicaRecord& replica : record->replicas()) {
-      view.Delete(ByServerKey(ServerId(replica.server()), chunk));
-      PutDrop(view, chunk, replica, record->version());
+    if (record->references() > 0) view.Delete(BackrefKey(chunk, id, index));
+    TRY_ASSIGN(const bool kept, IsKeptBySnapshot(view, id, *extent));
+    if (!kept) {
+      TRY(DropReference(view, chunk));
+    } else if (record->references() == 0) {  // the past extent takes over the reference
+      view.MutableChunk(chunk)->set_references(1);
     }
-    view.Delete(ChunkKey(chunk));
-    view.OnApplied([this, chunk](TxnId) { damage_.lost_blocks.erase(chunk); });
   }
   view.Delete(ExtentKey(id, index));
   if (inode) {
@@ -81,9 +99,18 @@ Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
   return {};
 }
 
+void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) {
+  view.Put<pb::ExtentRecord>(ExtentKey(id, index))->set_chunk(chunk.value);
+  pb::InodeRecord* inode = view.MutableInode(id);
+  inode->set_extents(inode->extents() + 1);
+  inode->set_written_chunks(inode->written_chunks() + 1);
+  inode->set_counted_chunks(inode->counted_chunks() + record.has_blocks());
+  inode->set_blocks(inode->blocks() + record.blocks());
+}
+
 Status CountBlocks(View& view, ChunkId id, std::optional<uint32_t> blocks) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(id));
-  if (!record || !record->written()) return {};
+  if (!record || !record->written() || record->references() > 0) return {};
   const std::optional<uint32_t> before = record->has_blocks() ? std::optional(record->blocks()) : std::nullopt;
   if (before == blocks) return {};
   const InodeId file(record->inode());

@@ -42,6 +42,8 @@ class ChunkRecords {
   void PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version, bool was_member = false);
   // See ChunkHooks::DropExtent.
   Status DropExtent(View& view, InodeId id, uint64_t index);
+  // An extent names the chunk no longer. It goes with the last one.
+  Status DropReference(View& view, ChunkId chunk);
 
  private:
   Journal& journal_;
@@ -50,9 +52,11 @@ class ChunkRecords {
   Listener& listener_;
 };
 
-// Part of an operation.
+// Parts of operations.
+// Fills a hole of a file, which was read, with a chunk that has data.
+void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record);
 // How many blocks of the chunk have data, as a server has told (nothing: that is not known), in its record and its
-// file's. One that is only allocated is not counted.
+// file's. One that is only allocated is not counted, and a shared one keeps its count.
 Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);
 
 // How many copies the new chunks of a file get. `default_copies`: the root's.
@@ -60,6 +64,10 @@ inline uint32_t CopiesOf(const pb::InodeRecord& inode, uint32_t default_copies) 
   return std::max(1u, inode.copies() ? inode.copies() : default_copies);
 }
 
+// A file of before a restore may have bytes behind its end that were written after the backup.
+inline bool HasOldTail(const Life& life, InodeId id, const pb::InodeRecord& inode) {
+  return IsOfBefore(life, id.value) && inode.cut_incarnation() < life.restored_incarnation;
+}
 // Versions that a restored metaserver gives lie above this one, and so above all that were given before.
 inline uint32_t VersionFloor(const Life& life) {
   return life.restored_incarnation > 1 ? (life.restored_incarnation - 1) << 16 : 0;

@@ -667,7 +667,7 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
     // They may have written behind the end of the file, and not committed it.
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(changed->inode())));
     const bool is_inside = changed->written() && inode && inode->size() >= (changed->index() + 1) * kChunkSize;
-    changed->set_torn(changed->torn() || !is_inside);
+    changed->set_torn(changed->torn() || !is_inside || view.areas().shares_chunks());  // others may end inside it
   }
   if (empty) changed->clear_torn();
   if (plan.blocks) {

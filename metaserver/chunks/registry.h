@@ -41,9 +41,10 @@ struct ServerEntry {
   ServerMarks marks;
   // As it said of itself last.
   std::string version;
-  std::string machine;    // servers on one machine may share file systems
-  std::string domain;     // what must not fail at once with it: its machine, or `host` as an operator has set it
-  bool loopback = false;  // its address is good on its own machine only
+  std::string machine;         // servers on one machine may share file systems
+  std::string domain;          // what must not fail at once with it: its machine, or `host` as an operator has set it
+  bool loopback = false;       // its address is good on its own machine only
+  bool copies_shared = false;  // as in RegisterRequest
   uint64_t start_id = 0;
   int64_t restarted_ns = 0;  // wall clock: it came as another process than before; 0: not as far as is known
   std::vector<DiskState> disks;

@@ -48,7 +48,13 @@ Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
   request.set_source(source->address);
   request.set_source_instance(copy->source.value);
   request.set_max_bytes_per_second(copy->max_bytes_per_second);
-  request.set_take_behind(true);
+  request.set_take_behind(!copy->into);
+  if (copy->into) {
+    request.set_source_chunk(request.chunk());
+    request.set_source_version(request.version());
+    request.set_chunk(copy->into.value);
+    request.set_version(copy->into_version);
+  }
   if (auto lost = damage_.lost_blocks.find(copy->chunk); lost != damage_.lost_blocks.end()) {
     for (auto [first, last] : lost->second.ranges) {
       for (uint32_t block = first; block <= last; ++block) request.add_lost_blocks(block);
@@ -68,7 +74,7 @@ Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
                 co_await servers_.Call<pb::ReplicateResponse>(copy->target, pb::REPLICATE, request, timeout));
   copy->behind = copied.behind();
   copy->bytes = copied.bytes();
-  counters_.replicated_bytes.Add(copied.bytes());
+  (copy->into ? counters_.unshared_bytes : counters_.replicated_bytes).Add(copied.bytes());
   co_return Status();
 }
 

@@ -18,6 +18,8 @@ struct KnownDamage;
 struct ReplicaCopy {
   ChunkId chunk;
   pb::ChunkRecord record;
+  ChunkId into{};  // not none: the copy is a replica of this other chunk
+  uint32_t into_version = 0;
   uint32_t source_server = 0;
   InstanceId source;
   std::vector<pb::ReplicaRecord> others;  // live ones: for blocks that the source has damaged

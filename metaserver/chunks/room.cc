@@ -108,6 +108,20 @@ FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies) {
   return room;
 }
 
+uint64_t BytesShortOfTenth(const Chunkservers& chunkservers, uint32_t copies) {
+  size_t live = 0;
+  for (const auto& [id, entry] : chunkservers.registry().all()) {
+    if (chunkservers.IsGone(id.value)) continue;
+    if (!chunkservers.IsLive(id.value) || entry.disks.empty()) return 0;  // its space may be back soon
+    live += !std::ranges::all_of(entry.disks, &DiskState::failed);
+  }
+  if (live < chunkservers.MinCopies(copies)) return 0;
+  const uint64_t replicas = std::clamp<uint64_t>(live, 1, copies);
+  const uint64_t used = chunkservers.registry().Space(BootNow()).used / replicas;
+  const uint64_t free = RoomForCopies(chunkservers, copies).bytes, wanted = (used + free) / 10;
+  return wanted - std::min(wanted, free);
+}
+
 bool TakesWrites(const ServerEntry& entry) {
   return entry.disks.empty() ||
          std::ranges::any_of(entry.disks, [](const DiskState& d) { return !d.failed && d.free > 0; });

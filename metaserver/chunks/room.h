@@ -31,6 +31,9 @@ struct FreeRoom {
 // With so many copies. A full server counts as little as a dead one, while min-copies others have room.
 FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies);
 
+// See ChunkHooks::BytesShort. Space that others use on the same disks counts neither as free nor as used.
+uint64_t BytesShortOfTenth(const Chunkservers& chunkservers, uint32_t copies);
+
 // Some directory of it takes writes to the replicas that it has, or it has not told yet.
 bool TakesWrites(const ServerEntry& entry);
 

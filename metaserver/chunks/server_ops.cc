@@ -305,6 +305,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   entry.host = request.host();
   entry.rack = request.rack();
   entry.version = request.version();
+  entry.copies_shared = request.copies_shared();
   entry.machine = !request.machine().empty()     ? request.machine()
                   : IsOnThisMachine(*connection) ? MachineId()
                                                  : connection->peer_host();

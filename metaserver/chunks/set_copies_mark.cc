@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "metaserver/chunks/redundancy.h"
 #include "metaserver/chunks/set_copies.h"
+#include "metaserver/namespace/viewers.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -166,6 +167,13 @@ Status CopiesSetter::MarkChunk(View& view, pb::CopiesRun* run, const pb::InodeRe
                                ChunkId chunk) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
   if (!record || record->copies() == run->copies()) return {};
+  if (run->copies() < record->copies() && view.areas().shares_chunks()) {  // others that have it keep their copies
+    const InodeId owner(record->inode());
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(owner, record->index()));
+    if (!extent || record->references() > 0) return {};
+    TRY_ASSIGN(const bool kept, IsKeptBySnapshot(view, owner, *extent));
+    if (kept) return {};
+  }
   pb::ChunkRecord* changed = view.MutableChunk(chunk);
   changed->set_copies(run->copies());
   const Redundancy redundancy = Redundancy::AsRecorded(*changed);

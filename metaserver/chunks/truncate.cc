@@ -6,6 +6,7 @@
 #include "common/base/log.h"
 #include "common/proto/chunk.pb.h"
 #include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/copy_on_write.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
@@ -72,13 +73,9 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
   return {};
 }
 
-bool Truncator::HasOldTail(InodeId id, const pb::InodeRecord& inode) const {
-  return IsOfBefore(life_, id.value) && inode.cut_incarnation() < life_.restored_incarnation;
-}
-
 Status Truncator::CutTail(View& view, InodeId id) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode || !HasOldTail(id, *inode)) return {};
+  if (!inode || !HasOldTail(life_, id, *inode)) return {};
   uint64_t size = inode->size();
   if (size % kChunkSize && inode->extents() > 0) {
     TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, size / kChunkSize));
@@ -170,6 +167,7 @@ Task<Status> Truncator::Start() {
       job.id = InodeId(record.key.number(0));
       if (!job.intent.ParseFromString(record.value)) continue;
       job.begun = true;
+      intents_.insert(job.id);
       job.tail = job.intent.tail();
       LogInfo("inode {}: resuming its truncation to {} bytes", job.id.value, job.intent.size());
       busy_.Set(job.id);
@@ -192,6 +190,7 @@ Task<void> Truncator::Drive(Job job) {
     co_await background_.loop().Sleep(kRetry);
     if (background_.stopping()) break;
   }
+  intents_.erase(job.id);
   busy_.Clear(job.id);
 }
 
@@ -238,7 +237,7 @@ Status Truncator::Begin(View& view, Job* job, bool* nothing) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(job->id));
   *nothing = !inode || (job->tail ? inode->size() != size : inode->size() <= size);
   if (*nothing) return {};
-  const bool all = !job->tail || HasOldTail(job->id, *inode);  // not only what is torn
+  const bool all = !job->tail || HasOldTail(life_, job->id, *inode);  // not only what is torn
   job->intent.Clear();
   job->intent.set_size(size);
   job->intent.set_tail(job->tail);
@@ -248,6 +247,7 @@ Status Truncator::Begin(View& view, Job* job, bool* nothing) {
       TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
       if (chunk && chunk->written() && (all || writers_.MayBeTorn(*chunk))) {
         TRY(CheckCanCut(ChunkId(extent->chunk()), *chunk));
+        TRY(copy_on_write_.MakePrivate(view, job->id, size / kChunkSize));
         job->intent.set_chunk(extent->chunk());
         job->intent.set_index(size / kChunkSize);
         job->intent.set_cut(static_cast<uint32_t>(size % kChunkSize));
@@ -256,6 +256,8 @@ Status Truncator::Begin(View& view, Job* job, bool* nothing) {
   }
   *nothing = !all && !job->intent.chunk();
   if (*nothing) return {};
+  if (held_) return view.RetryAfter(1ms);
+  view.OnApplied([this, id = job->id](TxnId) { intents_.insert(id); });
   *view.Put<pb::TruncateIntent>(TruncateKey(job->id)) = job->intent;
   return {};
 }
@@ -375,7 +377,7 @@ Status Truncator::Commit(View& view, const Job& job) {
     changed->set_ctime_ns(view.now_ns());
     changed->set_change(changed->change() + 1);
   }
-  if (inode && HasOldTail(job.id, *inode)) {
+  if (inode && HasOldTail(life_, job.id, *inode)) {
     view.MutableInode(job.id)->set_cut_incarnation(life_.restored_incarnation);
   }
   const pb::ChunkRecord* chunk = nullptr;

@@ -12,6 +12,7 @@ class Background;
 class ChunkRecords;
 class ChunkWriters;
 class Chunkservers;
+class CopyOnWrite;
 class Recovery;
 class Repairer;
 class Sessions;
@@ -25,7 +26,7 @@ class Truncator {
  public:
   Truncator(Background& background, Driver& driver, Store& store, BusyTable& busy, Sessions& sessions, const Life& life,
             Chunkservers& servers, ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery,
-            Repairer& repairer)
+            Repairer& repairer, CopyOnWrite& copy_on_write)
       : background_(background),
         driver_(driver),
         store_(store),
@@ -36,7 +37,8 @@ class Truncator {
         records_(records),
         writers_(writers),
         recovery_(recovery),
-        repairer_(repairer) {}
+        repairer_(repairer),
+        copy_on_write_(copy_on_write) {}
   // See ChunkHooks::Truncate.
   Status Truncate(View& view, InodeId id, uint64_t size);
   // After a restore, before a file of before it grows: bytes that were written behind its end since the backup become
@@ -49,6 +51,9 @@ class Truncator {
   Status ClearTorn(View& view, InodeId id, uint64_t index);
   // The same of the chunk in which the file ends, before it gets longer.
   Status ClearEnd(View& view, InodeId id);
+  // See ChunkHooks::HoldCuts.
+  void Hold(bool held) { held_ = held; }
+  bool IsCutting() const { return !intents_.empty(); }
   // Resumes the jobs whose intents are stored. They are busy when this ends.
   Task<Status> Start();
   // Drops the extents [first, last] of an inode as far as they exist, in bounded batches.
@@ -67,7 +72,6 @@ class Truncator {
     std::shared_ptr<Status> result = std::make_shared<Status>();  // of the last try, when it ends
   };
   Task<Status> RunJob(InodeId id, uint64_t size, bool tail);
-  bool HasOldTail(InodeId id, const pb::InodeRecord& inode) const;
   Task<void> Drive(Job job);
   Task<Status> Steps(Job* job);
   Status Begin(View& view, Job* job, bool* nothing);
@@ -91,6 +95,9 @@ class Truncator {
   const ChunkWriters& writers_;
   Recovery& recovery_;
   Repairer& repairer_;
+  CopyOnWrite& copy_on_write_;
+  std::unordered_set<InodeId> intents_;  // that are stored
+  bool held_ = false;
 };
 
 }  // namespace shoal::meta

@@ -35,9 +35,14 @@ bool ChunkWriters::MayBeTorn(const pb::ChunkRecord& record) const {
 
 bool ChunkWriters::IsQuiet(const pb::ChunkRecord& record) const {
   InodeId inode(record.inode());
-  if (record.pending_version() || NeedsFence(record) || busy_.Contains(inode)) return false;
-  return std::none_of(record.writers().begin(), record.writers().end(),
-                      [&](uint64_t writer) { return MayWrite(SessionId(writer), inode); });
+  if (record.pending_version() || NeedsFence(record)) return false;
+  return record.references() > 0 || (!busy_.Contains(inode) && !MayBeGranted(record));
+}
+
+bool ChunkWriters::MayBeGranted(const pb::ChunkRecord& record) const {
+  const InodeId inode(record.inode());
+  return std::any_of(record.writers().begin(), record.writers().end(),
+                     [&](uint64_t writer) { return MayWrite(SessionId(writer), inode); });
 }
 
 }  // namespace shoal::meta

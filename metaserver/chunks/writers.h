@@ -26,6 +26,8 @@ class ChunkWriters {
   bool NeedsFence(const pb::ChunkRecord& record) const;
   // Behind the end of its file it may have bytes that were never committed, and whose writer is gone.
   bool MayBeTorn(const pb::ChunkRecord& record) const;
+  // One of its writers may hold a grant.
+  bool MayBeGranted(const pb::ChunkRecord& record) const;
   // Nobody may be writing the chunk at this instant.
   bool IsQuiet(const pb::ChunkRecord& record) const;
 

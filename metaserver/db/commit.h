@@ -9,6 +9,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "common/base/result.h"
+#include "common/rpc/rpc.h"
 #include "metaserver/db/commit_sink.h"
 
 namespace shoal::meta {

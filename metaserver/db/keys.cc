@@ -32,11 +32,48 @@ const char* KindName(KeyKind kind) {
     case KeyKind::kUnknown: return "unknown replica on server";
     case KeyKind::kSession: return "session";
     case KeyKind::kSlot: return "slot of session";
+    case KeyKind::kCopying: return "unfinished copy";
+    case KeyKind::kArea: return "area";
+    case KeyKind::kSnapshot: return "snapshot";
+    case KeyKind::kRemovedName: return "name in the trash of area";
+    case KeyKind::kSnapshotCounter: return "snapshot counter";
+    case KeyKind::kInodeVersions: return "versions of inode";
+    case KeyKind::kDentryVersions: return "versions of directory entries";
+    case KeyKind::kXattrsVersions: return "versions of xattrs of inode";
+    case KeyKind::kExtentVersions: return "versions of extent of inode";
+    case KeyKind::kPastInode: return "inode in snapshot";
+    case KeyKind::kPastDentry: return "directory entries in snapshot";
+    case KeyKind::kPastXattrs: return "xattrs in snapshot";
+    case KeyKind::kPastExtent: return "extent in snapshot";
   }
   return "unknown record";
 }
 
+// The three groups of four kinds are in the same order.
+KeyKind InGroupOf(KeyKind first, KeyKind kind) {
+  return static_cast<KeyKind>(static_cast<int>(first) | (static_cast<int>(kind) & 3));
+}
+
 }  // namespace
+
+KeyKind PastKindOf(KeyKind versioned) { return InGroupOf(KeyKind::kPastInode, versioned); }
+
+Key VersionsKey(const Key& live) {
+  const KeyKind kind = InGroupOf(KeyKind::kInodeVersions, live.kind());
+  return live.numbers() == 1 ? Key(kind, live.number(0)) : Key(kind, live.number(0), live.number(1));
+}
+
+Key PastKey(uint64_t holder, const Key& live) {
+  const KeyKind kind = PastKindOf(live.kind());
+  return live.numbers() == 1 ? Key(kind, holder, live.number(0)) : Key(kind, holder, live.number(0), live.number(1));
+}
+
+Key LiveKey(const Key& key) {
+  const KeyKind kind = InGroupOf(KeyKind::kInode, key.kind());
+  const size_t first = key.kind() >= KeyKind::kPastInode ? 1 : 0;
+  return key.numbers() == first + 1 ? Key(kind, key.number(first))
+                                    : Key(kind, key.number(first), key.number(first + 1));
+}
 
 std::string Key::ToString() const {
   if (size_ < kHead) return "no key";

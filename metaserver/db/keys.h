@@ -20,31 +20,46 @@ inline constexpr uint32_t kVolume = 1;
 
 // Numbers are on disk: never reuse one. The comment names the numbers that follow, and the record.
 enum class KeyKind : uint8_t {
-  kCommit = 0x01,      // -> CommitRecord
-  kCluster = 0x02,     // -> ClusterRecord
-  kLife = 0x03,        // -> LifeRecord
-  kIdRanges = 0x04,    // -> IdRanges
-  kMode = 0x05,        // -> ModeRecord
-  kBalance = 0x06,     // -> BalanceRecord
-  kClientKey = 0x07,   // serial number -> ClientKeyRecord (keys.proto)
-  kInode = 0x10,       // inode -> InodeRecord
-  kDentry = 0x11,      // parent, hash << 8 -> DentryBucket
-  kXattrs = 0x12,      // inode -> XattrsRecord
-  kExtent = 0x13,      // inode, index -> ExtentRecord
-  kOrphan = 0x14,      // inode -> OrphanRecord
-  kReap = 0x15,        // inode -> ReapRecord
-  kTruncate = 0x16,    // inode -> TruncateIntent
-  kCopies = 0x17,      // run -> CopiesRun
-  kCopiesLeft = 0x18,  // run, CopiesStep, inode or chunk -> CopiesLeft
-  kChunk = 0x20,       // chunk -> ChunkRecord
-  kBackref = 0x21,     // chunk, inode, index -> BackrefRecord
-  kByServer = 0x22,    // server, chunk -> ByServerRecord
-  kServer = 0x23,      // server -> ServerRecord
-  kDrop = 0x24,        // server, chunk, instance -> DropRecord
-  kWork = 0x25,        // chunk -> WorkRecord
-  kUnknown = 0x26,     // server, chunk, instance -> UnknownRecord
-  kSession = 0x30,     // session -> SessionRecord
-  kSlot = 0x31,        // session, slot -> SlotRecord
+  kCommit = 0x01,           // -> CommitRecord
+  kCluster = 0x02,          // -> ClusterRecord
+  kLife = 0x03,             // -> LifeRecord
+  kIdRanges = 0x04,         // -> IdRanges
+  kMode = 0x05,             // -> ModeRecord
+  kBalance = 0x06,          // -> BalanceRecord
+  kClientKey = 0x07,        // serial number -> ClientKeyRecord (keys.proto)
+  kInode = 0x10,            // inode -> InodeRecord
+  kDentry = 0x11,           // parent, hash << 8 -> DentryBucket
+  kXattrs = 0x12,           // inode -> XattrsRecord
+  kExtent = 0x13,           // inode, index -> ExtentRecord
+  kOrphan = 0x14,           // inode -> OrphanRecord
+  kReap = 0x15,             // inode -> ReapRecord
+  kTruncate = 0x16,         // inode -> TruncateIntent
+  kCopies = 0x17,           // run -> CopiesRun
+  kCopiesLeft = 0x18,       // run, CopiesStep, inode or chunk -> CopiesLeft
+  kChunk = 0x20,            // chunk -> ChunkRecord
+  kBackref = 0x21,          // chunk, inode, index -> BackrefRecord
+  kByServer = 0x22,         // server, chunk -> ByServerRecord
+  kServer = 0x23,           // server -> ServerRecord
+  kDrop = 0x24,             // server, chunk, instance -> DropRecord
+  kWork = 0x25,             // chunk -> WorkRecord
+  kUnknown = 0x26,          // server, chunk, instance -> UnknownRecord
+  kCopying = 0x27,          // chunk -> ChunkRecord: the copy of a shared chunk, while it is made
+  kSession = 0x30,          // session -> SessionRecord
+  kSlot = 0x31,             // session, slot -> SlotRecord
+  kArea = 0x40,             // directory -> AreaRecord
+  kSnapshot = 0x41,         // snapshot -> SnapshotRecord
+  kRemovedName = 0x42,      // area, time, inode -> RemovedName
+  kSnapshotCounter = 0x43,  // -> SnapshotCounter
+  // The numbers of a key of kInode to kExtent -> VersionList
+  kInodeVersions = 0x50,
+  kDentryVersions = 0x51,
+  kXattrsVersions = 0x52,
+  kExtentVersions = 0x53,
+  // The snapshot that holds it, then the numbers of such a key -> the record as it was
+  kPastInode = 0x58,
+  kPastDentry = 0x59,
+  kPastXattrs = 0x5a,
+  kPastExtent = 0x5b,
 };
 
 // What is left to do for a change of the number of copies (chunks/set_copies.h). On disk, too.
@@ -162,5 +177,21 @@ inline Key UnknownKey(ServerId server, ChunkId chunk, InstanceId instance) {
 }
 inline Key SessionKey(SessionId session) { return Key(KeyKind::kSession, session.value); }
 inline Key SlotKey(SessionId session, uint32_t slot) { return Key(KeyKind::kSlot, session.value, slot); }
+inline Key CopyingKey(ChunkId chunk) { return Key(KeyKind::kCopying, chunk.value); }
+inline Key AreaKey(InodeId directory) { return Key(KeyKind::kArea, directory.value); }
+inline Key SnapshotKey(uint64_t snapshot) { return Key(KeyKind::kSnapshot, snapshot); }
+inline Key SnapshotCounterKey() { return Key(KeyKind::kSnapshotCounter); }
+inline Key RemovedNameKey(InodeId area, int64_t removed_ns, InodeId inode) {
+  return Key(KeyKind::kRemovedName, area.value, static_cast<uint64_t>(removed_ns), inode.value);
+}
+
+// The kinds of which snapshots keep past records.
+inline constexpr std::array kVersionedKinds{KeyKind::kInode, KeyKind::kDentry, KeyKind::kXattrs, KeyKind::kExtent};
+inline bool IsVersioned(KeyKind kind) { return kind >= KeyKind::kInode && kind <= KeyKind::kExtent; }
+KeyKind PastKindOf(KeyKind versioned);
+Key VersionsKey(const Key& live);
+Key PastKey(uint64_t holder, const Key& live);
+// Of a key that one of these two has made.
+Key LiveKey(const Key& key);
 
 }  // namespace shoal::meta

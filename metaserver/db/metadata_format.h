@@ -19,6 +19,8 @@ namespace shoal::meta {
 // programs have it. A feature is whatever a program without it would misread or destroy. Names are stored, so they
 // never change. Only tests add to it, while no metaserver runs.
 std::map<std::string, uint32_t>& KnownFeatures();
+inline constexpr const char *kTrashFeature = "trash", *kQuotasFeature = "quotas", *kClonesFeature = "clones",
+                            *kSnapshotsFeature = "snapshots";
 
 // The part of the cluster record that keeps the wrong programs away. Its number is for those that know no features by
 // name: they take 1 and 2 only.

@@ -45,6 +45,10 @@ enum class EventKind {
   // the cluster as a whole
   kRebalance,
   kCopiesSet,
+  kAreaChanged,
+  kSnapshot,
+  kSnapshotFailed,
+  kTrashPurged,
   // one chunk
   kPlaced,
   kVersionRaised,

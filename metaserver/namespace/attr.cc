@@ -13,8 +13,18 @@ namespace shoal::meta {
 
 Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode) return Fail(ErrorCode::kStale, fmt::format("inode {:x} no longer exists", id.value));
+  if (IsGone(inode)) return Fail(ErrorCode::kStale, fmt::format("inode {:x} no longer exists", id.value));
   return inode;
+}
+
+uint64_t AllocatedBytes(const pb::InodeRecord& inode) {
+  if (!S_ISREG(inode.mode())) return S_ISDIR(inode.mode()) ? kBlockSize : 0;
+  const uint64_t full = (inode.size() + kBlockSize - 1) / kBlockSize * kBlockSize;
+  const uint64_t uncounted = inode.written_chunks() - std::min(inode.written_chunks(), inode.counted_chunks());
+  // GNU tar takes a file without blocks for one hole and does not read it. A restored state, or one whose last writer
+  // has died, may know of fewer than there are: so a file that was ever written has one.
+  const uint64_t least = inode.written_chunks() > 0 ? kBlockSize : 0;
+  return std::min(full, std::max(least, uncounted * kChunkSize + inode.blocks() * kBlockSize));
 }
 
 void FillAttr(InodeId id, const pb::InodeRecord& inode, pb::Attr* attr) {
@@ -25,23 +35,14 @@ void FillAttr(InodeId id, const pb::InodeRecord& inode, pb::Attr* attr) {
   attr->set_gid(inode.gid());
   attr->set_rdev(inode.rdev());
   attr->set_size(inode.size());
-  if (S_ISREG(inode.mode())) {
-    const uint64_t full = (inode.size() + kBlockSize - 1) / kBlockSize * kBlockSize;
-    const uint64_t uncounted = inode.written_chunks() - std::min(inode.written_chunks(), inode.counted_chunks());
-    // GNU tar takes a file without blocks for one hole and does not read it. A restored state, or one whose last writer
-    // has died, may know of fewer than there are: so a file that was ever written has one.
-    const uint64_t least = inode.written_chunks() > 0 ? kBlockSize : 0;
-    const uint64_t allocated = std::max(least, uncounted * kChunkSize + inode.blocks() * kBlockSize);
-    attr->set_allocated_bytes(std::min(full, allocated));
-  } else if (S_ISDIR(inode.mode())) {
-    attr->set_allocated_bytes(kBlockSize);
-  }
+  attr->set_allocated_bytes(AllocatedBytes(inode));
   attr->set_atime_ns(inode.atime_ns());
   attr->set_mtime_ns(inode.mtime_ns());
   attr->set_ctime_ns(inode.ctime_ns());
   attr->set_btime_ns(inode.btime_ns());
   attr->set_change(inode.change());
   attr->set_copies(inode.copies());
+  attr->set_is_area(inode.is_area());
   attr->set_no_xattrs(!inode.has_xattrs() && inode.access_acl().empty() && inode.default_acl().empty());
 }
 

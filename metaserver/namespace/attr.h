@@ -8,9 +8,12 @@
 
 namespace shoal::meta {
 
+// To clients, an inode that only the trash keeps does not exist.
+inline bool IsGone(const pb::InodeRecord* inode) { return !inode || inode->trash().dormant(); }
 // The inode's record; kStale when there is none (any more).
 Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id);
 
+uint64_t AllocatedBytes(const pb::InodeRecord& inode);
 void FillAttr(InodeId id, const pb::InodeRecord& inode, pb::Attr* attr);
 
 // Each raises `change`, too.

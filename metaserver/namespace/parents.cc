@@ -64,18 +64,19 @@ void AddParent(pb::InodeRecord* file, InodeId directory) {
 void RemoveParent(pb::InodeRecord* file, InodeId directory) {
   auto* others = file->mutable_other_parents();
   if (others->empty()) return;
-  if (file->parent() == directory.value) {
+  if (const auto found = std::ranges::find(*others, directory.value); found != others->end()) {
+    others->erase(found);
+  } else if (file->parent() == directory.value) {
     file->set_parent(*others->rbegin());
-    return others->RemoveLast();
+    others->RemoveLast();
   }
-  const auto found = std::ranges::find(*others, directory.value);
-  if (found != others->end()) others->erase(found);
 }
 
 void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to) {
-  if (file->nlink() == 1) return file->set_parent(to.value);
-  RemoveParent(file, from);
-  AddParent(file, to);
+  // The first one stays the first: its quotas count the file.
+  if (file->nlink() == 1 || file->parent() == from.value) return file->set_parent(to.value);
+  const auto found = std::ranges::find(*file->mutable_other_parents(), from.value);
+  if (found != file->mutable_other_parents()->end()) *found = to.value;
 }
 
 Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store) {

@@ -29,6 +29,12 @@ void BecomeOrphan(View& view, InodeId id) { view.Put<pb::OrphanRecord>(OrphanKey
 void NoOrphan(View& view, InodeId id) { view.Delete(OrphanKey(id)); }
 
 void ForgetInode(View& view, InodeId id, const pb::InodeRecord& inode) {
+  if (inode.trash().names() > 0) return view.MutableInode(id)->mutable_trash()->set_dormant(true);
+  if (pb::AreaRecord* area = inode.is_area() ? view.MutableArea(id) : nullptr) {
+    area->clear_quota();
+    area->clear_schedule();
+    if (area->trash().names() == 0) view.Delete(AreaKey(id));
+  }
   if (inode.has_xattrs()) view.Delete(XattrsKey(id));
   if (inode.extents() > 0) {
     auto* reap = view.Put<pb::ReapRecord>(ReapKey(id));

@@ -17,7 +17,8 @@ void BecomeOrphan(View& view, InodeId id);
 // It has a name (again).
 void NoOrphan(View& view, InodeId id);
 
-// Deletes the inode's record and xattrs, and leaves a ReapRecord where there are extents to drop.
+// Deletes the inode's record and xattrs, and leaves a ReapRecord where there are extents to drop. While the trash
+// has a name of it, it only becomes dormant.
 void ForgetInode(View& view, InodeId id, const pb::InodeRecord& inode);
 
 }  // namespace shoal::meta

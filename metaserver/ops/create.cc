@@ -5,6 +5,7 @@
 #include "common/cluster/posix_rules.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/namespace/usage.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/mode.h"
@@ -15,6 +16,7 @@ namespace shoal::meta {
 namespace {
 
 void CountOpen(const Namespace& ns, View& view, InodeId id, uint32_t flags) {
+  if (view.snapshot()) return;                                // its files stay, open or not
   if (view.again() || view.caller().open_reported()) return;  // the session has told what it has open
   Sessions* sessions = &ns.sessions;
   SessionId session = view.session();
@@ -76,7 +78,7 @@ Status OpenMade(const Namespace& ns, View& view, InodeId id, const pb::CreateReq
     TRY(TellExtents(ns, view, id, *inode, response.mutable_extents()));
   }
   TRY(TellAttr(ns, view, id, *inode, response.mutable_attr(), LeaseMode::kExclusive));  // nobody else knows of it
-  response.set_spacious(ns.mode.spacious());
+  response.set_spacious(ns.mode.IsSpaciousFor(view.session()));
   if (request.open()) CountOpen(ns, view, id, request.open_flags());
   return {};
 }
@@ -90,6 +92,8 @@ Status CreateUnnamed(const Namespace& ns, View& view, const pb::CreateRequest& r
   TRY_ASSIGN(NewInode made, MakeInode(view, parent, *directory, S_IFREG | (request.mode() & 07777), request.umask()));
   made.record->set_nlink(0);
   made.record->set_linkable(!request.exclusive());
+  TRY_ASSIGN(const Quotas quotas, QuotasIn(view, parent));
+  made.record->mutable_quotas()->Assign(quotas.begin(), quotas.end());
   BecomeOrphan(view, made.id);
   return OpenMade(ns, view, made.id, request, response);
 }
@@ -145,7 +149,7 @@ Status Open(const Namespace& ns, View& view, const pb::OpenRequest& request, pb:
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
   TRY(TellAttr(ns, view, id, *now, response.mutable_attr(), LeaseOfOpen(*now, request.flags())));
   TRY(TellExtents(ns, view, id, *now, response.mutable_extents()));
-  response.set_spacious(ns.mode.spacious());
+  response.set_spacious(ns.mode.IsSpaciousFor(view.session()));
   CountOpen(ns, view, id, request.flags());
   return {};
 }

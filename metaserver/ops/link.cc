@@ -6,6 +6,7 @@
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/namespace/usage.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 
@@ -48,6 +49,7 @@ Status Link(const Namespace& ns, View& view, const pb::LinkRequest& request, pb:
   changed->clear_linkable();
   changed->set_nlink(changed->nlink() + 1);
   TouchChanged(changed, view.now_ns());
+  TRY(CheckCounted(view, id, {}, parent));
   TRY(TellDirectory(ns, view, parent, response.mutable_directory()));
   return TellAttr(ns, view, id, *changed, response.mutable_attr());
 }

@@ -9,6 +9,7 @@
 #include "metaserver/namespace/acl.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/usage.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/mode.h"
 #include "metaserver/txn/chunk_hooks.h"
@@ -17,7 +18,7 @@ namespace shoal::meta {
 
 Result<const pb::InodeRecord*> NeedDirectory(const Namespace& ns, View& view, InodeId id, uint32_t access) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode) return Fail(ErrorCode::kNotFound, "the directory was removed");  // in which there are no names
+  if (IsGone(inode)) return Fail(ErrorCode::kNotFound, "the directory was removed");  // in which there are no names
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
   if (access) {
     TRY(ns.leases.ReadNames(view, view.session(), id));
@@ -35,6 +36,13 @@ Status CheckMayRemove(View& view, InodeId directory, const pb::InodeRecord& dire
   TRY(CheckSticky(view.caller(), directory_record, inode));
   TRY(CheckFlags(view, directory, directory_record, FS_APPEND_FL));
   return CheckFlags(view, id, inode, FS_IMMUTABLE_FL | FS_APPEND_FL);
+}
+
+Status CheckEmpty(const View& view, InodeId id, const pb::InodeRecord& directory) {
+  if (directory.entries() > 0) return Fail(ErrorCode::kNotEmpty);
+  const Area* area = view.areas().Find(id);
+  if (!area || area->snapshots.empty()) return {};
+  return Fail(ErrorCode::kNotEmpty, "the directory has snapshots: see 'shoal snapshot list'");
 }
 
 Status CheckIsInode(const Dentry& entry, uint64_t expected) {
@@ -68,6 +76,10 @@ Result<const pb::InodeRecord*> NeedNamed(View& view, const Dentry& entry, std::s
 
 Status TellAttr(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr,
                 LeaseMode want) {
+  if (want == LeaseMode::kExclusive && !view.areas().quotas().empty() && !view.prepaid()) {
+    TRY_ASSIGN(const Quotas quotas, QuotasAt(view, id, inode));
+    attr->set_quota(quotas.empty() ? 0 : quotas.front());
+  }
   TRY_ASSIGN(LeaseMode mode, ns.leases.Tell(view, view.session(), id, want));
   FillAttr(id, inode, attr);
   attr->set_lease(static_cast<uint32_t>(mode));
@@ -145,6 +157,7 @@ Result<const pb::InodeRecord*> PrepareNew(const Namespace& ns, View& view, Inode
 }
 
 Status CheckWritable(const Namespace& ns, View& view) {
+  if (view.snapshot()) return Fail(ErrorCode::kReadOnly, "a snapshot can't be changed");
   if (view.caller().read_only()) return Fail(ErrorCode::kReadOnly, "the client's key is read-only");
   return view.answered() ? Status() : ns.mode.Allows(pb::OPEN);
 }

@@ -21,6 +21,9 @@ Result<const pb::InodeRecord*> NeedDirectory(const Namespace& ns, View& view, In
 // either.
 Status CheckMayRemove(View& view, InodeId directory, const pb::InodeRecord& directory_record, InodeId id,
                       const pb::InodeRecord& inode);
+// kNotEmpty if a directory has names or snapshots.
+Status CheckEmpty(const View& view, InodeId id, const pb::InodeRecord& directory);
+
 // An error unless the entry names what the client thinks (`expected`; none: whatever it is).
 Status CheckIsInode(const Dentry& entry, uint64_t expected);
 // The inode that an early request makes, if it was made by the same request in a session that has ended; else null.

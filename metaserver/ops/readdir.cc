@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/clock.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/db/store.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/ops/ops.h"
@@ -24,6 +25,7 @@ constexpr Duration kOthersTell = 1s;  // what other clients have not told by the
 // `attributes`: whether those of what is in it may be told. A mount's kernel asks that by itself.
 Status CheckDirectory(const Namespace& ns, View& view, const pb::ReadDirRequest& request, pb::ReadDirResponse& response,
                       bool* attributes) {
+  TRY(view.ReadAt(request.caller().snapshot()));
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, InodeId(request.inode())));
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
   TRY(ns.leases.ReadNames(view, SessionId(request.caller().session()), InodeId(request.inode())));
@@ -68,14 +70,37 @@ Status FillAttrs(const Namespace& ns, View& view, SessionId session, pb::ReadDir
   for (auto& entry : *response.mutable_entries()) {
     entry.clear_attr();  // of an attempt before
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(entry.inode())));
-    if (!inode) continue;  // removed since the snapshot: listed without attributes
+    if (IsGone(inode)) continue;  // removed since the snapshot: listed without attributes
     // So is what another client may be writing: who wants to know asks for it.
-    std::optional<LeaseMode> lease = ns.leases.TellNow(session, InodeId(entry.inode()));
+    std::optional<LeaseMode> lease =
+        view.snapshot() ? LeaseMode::kNone : ns.leases.TellNow(session, InodeId(entry.inode()));
     if (!lease) continue;
     FillAttr(InodeId(entry.inode()), *inode, entry.mutable_attr());
     entry.mutable_attr()->set_lease(static_cast<uint32_t>(*lease));
   }
   return {};
+}
+
+// As Store::Scan, of the buckets that a snapshot has.
+Task<Result<Store::ScanResult>> ScanBuckets(const Namespace& ns, Store::ScanOptions options, uint64_t snapshot) {
+  if (!snapshot) co_return co_await ns.store.Scan(std::move(options));
+  constexpr size_t kAtOnce = 128;  // with their versions they fit the smallest cache
+  const InodeId directory(options.start.number(0));
+  CO_TRY_ASSIGN(const NumberPage page, co_await ScanNumbers(ns.store, options.start, kAtOnce, true));
+  Store::ScanResult found;
+  auto read = [&](View& view) -> Status {
+    TRY(view.ReadAt(snapshot));
+    found.records.clear();
+    for (uint64_t number : page.numbers) view.Want<pb::DentryBucket>(DentryKey(directory, number));
+    for (uint64_t number : page.numbers) {
+      TRY_ASSIGN(const pb::DentryBucket* bucket, view.Get<pb::DentryBucket>(DentryKey(directory, number)));
+      if (bucket) found.records.push_back({DentryKey(directory, number), bucket->SerializeAsString()});
+    }
+    return {};
+  };
+  CO_TRY(co_await ns.driver.Execute(read));
+  if (page.next != NumberPage::kEnd) found.next = DentryKey(directory, page.next);
+  co_return found;
 }
 
 }  // namespace
@@ -95,7 +120,7 @@ Task<Result<TxnId>> ReadDir(const Namespace& ns, const pb::ReadDirRequest& reque
   const TxnId submitted = ns.commit.submitted();
   size_t bytes = 0;
   while (true) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await ns.store.Scan(options));
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await ScanBuckets(ns, options, request.caller().snapshot()));
     bool full = false;
     for (const ScannedRecord& record : page.records) {
       pb::DentryBucket bucket;
@@ -111,12 +136,15 @@ Task<Result<TxnId>> ReadDir(const Namespace& ns, const pb::ReadDirRequest& reque
     options.start = page.next;
   }
   const SessionId session(request.caller().session());
-  if (attributes && request.complete() && response.entries_size() > 0) {
+  if (attributes && request.complete() && !request.caller().snapshot() && response.entries_size() > 0) {
     auto hear = [&](View& view) { return HearOthers(ns, view, session, response); };
     (void)co_await ns.driver.Execute(hear, CommitLevel::kLogged, Now() + kOthersTell);
   }
   if (attributes && response.entries_size() > 0) {
-    auto fill = [&](View& view) { return FillAttrs(ns, view, session, response); };
+    auto fill = [&](View& view) -> Status {
+      TRY(view.ReadAt(request.caller().snapshot()));
+      return FillAttrs(ns, view, session, response);
+    };
     CO_TRY(co_await ns.driver.Execute(fill));
   }
   // The snapshot has seen what was submitted then.

@@ -4,7 +4,9 @@
 #include "common/base/fault_point.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/parents.h"
+#include "metaserver/namespace/trash.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/namespace/usage.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
@@ -88,7 +90,7 @@ Status CheckTypes(const Namespace& ns, View& view, const Move& move) {
   if (move.source_is_directory()) {
     if (!move.target_is_directory()) return Fail(ErrorCode::kNotDirectory);
     TRY(ns.leases.ReadNames(view, view.session(), move.target.inode));
-    if (move.target_record->entries() > 0) return Fail(ErrorCode::kNotEmpty);
+    TRY(CheckEmpty(view, move.target.inode, *move.target_record));
   } else if (move.target_is_directory()) {
     return Fail(ErrorCode::kIsDirectory);
   }
@@ -134,6 +136,7 @@ Status Replace(const Namespace& ns, View& view, const Move& move, bool whiteout,
     if (!move.target_is_directory() && move.target_record->nlink() <= 1) {
       TRY(view.WaitWhileBusy(move.target.inode));
     }
+    TRY(KeepInTrash(view, move.to, move.new_name, move.target.inode, true));
     ReplaceDentry(view, move.to, move.new_name, move.source.inode, move.source.type);
   } else {
     TRY(AddDentry(view, move.to, move.new_name, move.source.inode, move.source.type));
@@ -184,12 +187,14 @@ Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request,
   TRY(CheckPermissions(ns, view, move, flags));
   if (flags & kExchange) {
     Exchange(view, move);
+    TRY(CheckCounted(view, move.target.inode, move.to, move.from));
     response.set_replaced_inode(move.target.inode.value);
     FillAttr(move.target.inode, *view.MutableInode(move.target.inode), response.mutable_replaced());
   } else {
     TRY(CheckTypes(ns, view, move));
     TRY(Replace(ns, view, move, (flags & kWhiteout) != 0, &response));
   }
+  TRY(CheckCounted(view, move.source.inode, move.from, move.to));
   TRY(TellDirectory(ns, view, move.from, response.mutable_directory()));
   return move.from == move.to ? Status() : TellDirectory(ns, view, move.to, response.mutable_new_directory());
 }

@@ -2,6 +2,7 @@
 #include <sys/stat.h>
 
 #include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/trash.h"
 #include "metaserver/namespace/unlinked.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
@@ -26,7 +27,8 @@ Status Rmdir(const Namespace& ns, View& view, const pb::UnlinkRequest& request, 
   TRY(CheckMayRemove(view, parent, *directory, entry.inode, *inode));
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
   TRY(ns.leases.ReadNames(view, view.session(), entry.inode));
-  if (inode->entries() > 0) return Fail(ErrorCode::kNotEmpty);
+  TRY(CheckEmpty(view, entry.inode, *inode));
+  TRY(KeepInTrash(view, parent, name, entry.inode, false));
   RemoveDentry(view, parent, name);
   pb::InodeRecord* changed = TouchParent(view, parent, -1);
   changed->set_nlink(changed->nlink() - 1);

@@ -3,6 +3,7 @@
 
 #include "common/base/fault_point.h"
 #include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/trash.h"
 #include "metaserver/namespace/unlinked.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
@@ -27,6 +28,7 @@ Status Unlink(const Namespace& ns, View& view, const pb::UnlinkRequest& request,
   if (inode->nlink() <= 1) {
     TRY(view.WaitWhileBusy(entry.inode));
   }
+  TRY(KeepInTrash(view, parent, name, entry.inode, false));
   RemoveDentry(view, parent, name);
   TouchParent(view, parent, -1);
   pb::InodeRecord left = LoseLink(view, entry.inode, parent, ns.sessions.MayBeOpen(entry.inode));

@@ -1,6 +1,8 @@
 // ChunkService: puts the parts of the chunks' side together behind ChunkHooks.
 #include "metaserver/balance/balancer.h"
 #include "metaserver/chunks/bad_replicas.h"
+#include "metaserver/chunks/clone.h"
+#include "metaserver/chunks/copy_on_write.h"
 #include "metaserver/chunks/data_ops.h"
 #include "metaserver/chunks/drops.h"
 #include "metaserver/chunks/inventory.h"
@@ -10,6 +12,7 @@
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/chunks/server_admin.h"
 #include "metaserver/chunks/server_ops.h"
 #include "metaserver/chunks/server_watch.h"
@@ -19,6 +22,7 @@
 #include "metaserver/chunks/writers.h"
 #include "metaserver/server/parts.h"
 #include "metaserver/sessions/hand_in.h"
+#include "metaserver/survey/area_watch.h"
 #include "metaserver/survey/fsck.h"
 #include "metaserver/survey/loss_watch.h"
 #include "metaserver/survey/placement_check.h"
@@ -55,11 +59,14 @@ struct ChunkParts final : ChunkRecords::Listener {
                    drops),
         unknown(background, c.env.options, c.driver, c.store, c.file_system.life, servers, damage, records, reconciler),
         room_maker(c.driver, servers, recovery, copier),
+        copy_on_write(background, c.driver, c.store, c.file_system.life, servers, records, writers, recovery, copier),
         truncator(background, c.driver, c.store, c.busy, c.sessions, c.file_system.life, servers, records, writers,
-                  recovery, repairer),
+                  recovery, repairer, copy_on_write),
         data(background, c.driver, c.store, c.commit, c.sessions, c.leases, c.client_keys, c.file_system.life,
              c.file_system.default_copies, c.file_system.started, servers, damage, choices, records, writers, recovery,
-             repairer, room_maker, truncator),
+             repairer, room_maker, truncator, copy_on_write),
+        cloner(background, c.driver, c.store, c.commit, c.busy, c.sessions, c.leases, c.primacy, records, writers,
+               recovery, copy_on_write, truncator, data),
         server_ops(background, c.env.options, c.env.rpc, c.driver, c.store, c.commit, c.journal, c.top, c.hand_in,
                    c.client_keys, c.file_system.life, servers, counters, recovery, bad, repairer, drops),
         inventory(background, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters, records, bad,
@@ -89,8 +96,10 @@ struct ChunkParts final : ChunkRecords::Listener {
   Reconciler reconciler;
   UnknownReplicas unknown;
   RoomMaker room_maker;
+  CopyOnWrite copy_on_write;
   Truncator truncator;
   DataOps data;
+  Cloner cloner;
   ServerOps server_ops;
   Inventory inventory;
   ServerAdmin admin;
@@ -118,11 +127,13 @@ class Surveys {
         placement_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers,
                          chunks.damage),
         scrub_(chunks.background, c.driver, chunks.servers, chunks.damage, checker_, c.commit, thread_),
+        areas_(c.env.metrics, chunks.background, c.driver, c.store, c.sessions, c.hand_in, c.file_system.areas),
         top_(c.env.metrics, chunks.background, c.env.options, c.driver, c.commit, c.top, c.hand_in, c.mode, c.primacy,
              c.backups, c.scrubber, c.file_system.totals, c.file_system.life, c.file_system.stranger,
-             c.file_system.started, chunks.servers, chunks.counters, chunks.repairer, losses_, copies_) {}
+             c.file_system.started, chunks.servers, chunks.counters, chunks.repairer, losses_, copies_, areas_) {}
 
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
+  Task<Status> SyncServers(SteadyTime deadline) { return status_.SyncServers(deadline); }
   const Status& health() const { return losses_.health(); }
 
   void Register() {
@@ -137,6 +148,7 @@ class Surveys {
 
   void Tick() {
     top_.Tick();
+    areas_.Tick();
     losses_.Tick();
     fsck_.Tick();
     stop_check_.Tick();
@@ -155,6 +167,7 @@ class Surveys {
   StopMethod stop_check_;
   PlacementMethod placement_check_;
   ScrubOps scrub_;
+  AreaWatch areas_;
   TopOps top_;
 };
 
@@ -170,6 +183,7 @@ class ChunkService final : public ChunkHooks {
     parts_.server_ops.Register();
     parts_.inventory.Register();
     parts_.data.Register();
+    parts_.cloner.Register();
     parts_.admin.Register();
     parts_.set_copies.Register();
     parts_.unknown.Register();
@@ -179,6 +193,7 @@ class ChunkService final : public ChunkHooks {
 
   Task<Status> Start() override {
     CO_TRY(co_await parts_.server_ops.Start());
+    CO_TRY(co_await parts_.copy_on_write.Start());
     CO_TRY(co_await parts_.truncator.Start());
     CO_TRY(co_await parts_.set_copies.Start());
     CO_TRY(co_await parts_.balancer.Start());
@@ -207,6 +222,17 @@ class ChunkService final : public ChunkHooks {
   }
   Status DropExtent(View& view, InodeId id, uint64_t index) override {
     return parts_.records.DropExtent(view, id, index);
+  }
+  Status DropReference(View& view, ChunkId chunk) override { return parts_.records.DropReference(view, chunk); }
+  Status CheckCanShare() const override { return parts_.copy_on_write.CheckCanShare(); }
+  void HoldCuts(bool held) override { parts_.truncator.Hold(held); }
+  bool IsCutting() const override { return parts_.truncator.IsCutting(); }
+  Task<Result<TxnId>> SyncAll(SteadyTime deadline) override {
+    CO_TRY(co_await surveys_.SyncServers(deadline));
+    co_return parts_.damage.doubt_txn;
+  }
+  uint64_t BytesShort(uint32_t copies) const override {
+    return BytesShortOfTenth(parts_.servers, std::max(copies, 1u));
   }
   Status Health() const override { return surveys_.health(); }
   void SessionSays(SessionId session, const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,

@@ -1,5 +1,6 @@
 #include "metaserver/server/parts.h"
 
+#include "metaserver/areas/service.h"
 #include "metaserver/backup/backup_ops.h"
 #include "metaserver/check/check_ops.h"
 #include "metaserver/sessions/admission.h"
@@ -24,10 +25,11 @@ FileSystem FileSystemOf(const Database& database, const MetaServerOptions& optio
           .started = std::chrono::steady_clock::now()};
 }
 
-// Reads the root directory, before anything is made in it.
+// Reads the root directory and the areas, before anything is changed.
 class RootReader final : public Component {
  public:
-  RootReader(Driver& driver, FileSystem& file_system) : driver_(driver), file_system_(file_system) {}
+  RootReader(Driver& driver, Store& store, FileSystem& file_system)
+      : driver_(driver), store_(store), file_system_(file_system) {}
   Task<Status> Start() override {
     auto read = [this](View& view) -> Status {
       TRY_ASSIGN(const pb::InodeRecord* root, view.GetInode(kRootInode));
@@ -36,11 +38,12 @@ class RootReader final : public Component {
       return {};
     };
     CO_TRY(co_await driver_.Execute(read));
-    co_return Status();
+    co_return co_await file_system_.areas.Load(store_);
   }
 
  private:
   Driver& driver_;
+  Store& store_;
   FileSystem& file_system_;
 };
 
@@ -55,7 +58,7 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       ids(list.Add<IdAllocator>(env, commit, applier, tasks, database.ids())),
       driver(list.Add<Driver>(env, dispatcher, View::Sources{store, commit, ids, busy, session_table, file_system},
                               applier, tasks)),
-      root_reader(list.Add<RootReader>(driver, file_system)),
+      root_reader(list.Add<RootReader>(driver, store, file_system)),
       top(list.Add<Top>(env, driver, store, session_table, journal)),
       events_ops(list.Add<EventsOps>(env.loop, driver, journal)),
       sessions(list.Add<Sessions>(env, file_system, session_table, driver, store, commit, applier, busy, journal)),
@@ -73,6 +76,7 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       chunks(list.Adopt(make_chunks(*this))),
       reaper(list.Add<Reaper>(env, driver, store, applier, chunks)),
       names(list.Add<Namespace>(driver, store, commit, sessions, leases, mode, chunks)),
+      areas(list.Add<AreaService>(env, names, file_system, primacy, journal, hand_in, database.db())),
       // A metaserver that has just got its first standby goes on as after a restart.
       session_ops(list.Add<SessionOps>(env, file_system, primacy, driver, commit, ids, sessions, hand_in, leases, locks,
                                        mode, chunks, primacy && database.last().term() != 0)) {}

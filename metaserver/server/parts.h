@@ -25,6 +25,7 @@
 namespace shoal::meta {
 
 class Admission;
+class AreaService;
 class BackupOps;
 class CheckOps;
 class ClientOps;
@@ -81,6 +82,7 @@ struct Parts : Foundation {
   ChunkHooks& chunks;
   Reaper& reaper;
   Namespace& names;
+  AreaService& areas;
   SessionOps& session_ops;
 };
 

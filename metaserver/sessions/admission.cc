@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "common/rpc/client_key.h"
+#include "common/rpc/methods.h"
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/key_rights.h"
@@ -39,12 +40,14 @@ Status Admission::Passes(Check check, const Applicant& applicant, View* view) {
     case Check::kRunning:
       if (driver_.stopping()) return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
       break;
-    case Check::kSession: return CheckSession(applicant.call->caller());
+    case Check::kSession: return CheckSession(applicant.call->caller(), applicant.method);
     case Check::kKey: return CheckKey(applicant.connection->rights(), applicant);
     case Check::kRecipe: return CheckRecipe(applicant);
-    case Check::kReach:
+    case Check::kReach: {
+      TRY(view->ReadAt(applicant.call->caller()->snapshot()));
       if (applicant.call->caller()->squashed()) return CheckReach(sessions_, *view, applicant.method, *applicant.call);
       break;
+    }
     case Check::kLeases: return RecallLeases(*view);
     case Check::kStore: return commit_.health() ? mode_.MayWrite() : commit_.health();
     case Check::kMode: return view && view->answered() ? Status() : mode_.Allows(applicant.method);
@@ -52,7 +55,9 @@ Status Admission::Passes(Check check, const Applicant& applicant, View* view) {
   return {};
 }
 
-Status Admission::CheckSession(const pb::Caller* caller) {
+Status Admission::CheckSession(const pb::Caller* caller, pb::Method method) {
+  if (caller && caller->snapshot() && !HasTrait(method, kReadsSnapshots))
+    return Fail(ErrorCode::kReadOnly, "a snapshot can't be changed");
   if (!caller || caller->session() == 0) return {};
   Session* session = sessions_.Find(SessionId(caller->session()));
   if (!session) return NoSession();

@@ -30,7 +30,7 @@ class Admission final : public Component, public Gate {
 
  private:
   Status Passes(Check check, const Applicant& applicant, View* view);
-  Status CheckSession(const pb::Caller* caller);
+  Status CheckSession(const pb::Caller* caller, pb::Method method);
   Status CheckKey(const pb::ClientRights* rights, const Applicant& applicant);
   Status CheckRecipe(const Applicant& applicant);
   Status RecallLeases(View& view);

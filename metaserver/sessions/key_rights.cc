@@ -6,26 +6,32 @@
 namespace shoal::meta {
 namespace {
 
+Status CheckSearch(View& view, const pb::Caller& caller, InodeId id);
+
+bool IsTopOfSnapshot(const View& view, InodeId id) {
+  return view.snapshot() && view.areas().snapshots().at(view.snapshot()).area() == id.value;
+}
+
+// The way into a snapshot leads through the live directory.
+Status CheckLiveSearch(View& view, const pb::Caller& caller, InodeId id) {
+  const uint64_t snapshot = view.snapshot();
+  TRY(view.ReadAt(0));
+  const Status way = CheckSearch(view, caller, id);
+  TRY(view.ReadAt(snapshot));
+  return way;
+}
+
 // Whether the caller may search this directory and all above it.
 Status CheckSearch(View& view, const pb::Caller& caller, InodeId id) {
   for (;;) {
     TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(id));
+    if (!directory && view.snapshot()) return Fail(ErrorCode::kStale, "it is not in that snapshot");
     if (!directory) return {};  // removed: under nothing
     TRY(CheckAccess(caller, *directory, kExecute));
+    if (IsTopOfSnapshot(view, id)) return CheckLiveSearch(view, caller, id);
     if (id == kRootInode) return {};
     id = InodeId(directory->parent());
   }
-}
-
-Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
-  // Who has it open has come to it before.
-  if (id == kRootInode || sessions.Permitted(SessionId(caller.session()), id) != 0) return {};
-  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode || !inode->parent()) return {};  // gone, or not known (parents.h)
-  Status way = CheckSearch(view, caller, InodeId(inode->parent()));
-  for (int i = 0; !way && !view.abandoned() && i < inode->other_parents_size(); ++i)
-    way = CheckSearch(view, caller, InodeId(inode->other_parents(i)));
-  return way;
 }
 
 Status CheckOpenable(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
@@ -35,6 +41,18 @@ Status CheckOpenable(const Sessions& sessions, View& view, const pb::Caller& cal
 }
 
 }  // namespace
+
+Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
+  // Who has it open has come to it before.
+  if (id == kRootInode || (!view.snapshot() && sessions.Permitted(SessionId(caller.session()), id) != 0)) return {};
+  if (IsTopOfSnapshot(view, id)) return CheckLiveSearch(view, caller, id);
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode || !inode->parent()) return {};  // gone, or not known (parents.h)
+  Status way = CheckSearch(view, caller, InodeId(inode->parent()));
+  for (int i = 0; !way && !view.abandoned() && i < inode->other_parents_size(); ++i)
+    way = CheckSearch(view, caller, InodeId(inode->other_parents(i)));
+  return way;
+}
 
 void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
   caller->set_read_only(rights.read_only());

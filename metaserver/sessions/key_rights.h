@@ -15,6 +15,8 @@ void Squash(const pb::ClientRights& rights, pb::Caller* caller);
 // names by their numbers, that is, search all directories above one of their names. (A kernel that looks paths up does
 // so by itself.) And whether he may open what only those who have it open may ask for.
 Status CheckReach(const Sessions& sessions, View& view, pb::Method method, const Call& call);
+// The first of these for one inode, in the tree that the view reads.
+Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id);
 // The same for a lock that such a user's client says to have had before the connection or the metaserver was lost.
 Status CheckLock(const Sessions& sessions, View& view, SessionId session, InodeId inode);
 

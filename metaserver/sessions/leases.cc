@@ -58,6 +58,16 @@ bool Leases::Takes(SessionId id) const {
   return session && session->takes_leases && !session->ending;
 }
 
+bool Leases::IsPaused(SessionId id) const {
+  const Session* session = sessions_.Find(id);
+  return session && session->paused;
+}
+
+bool Leases::HasExited(SessionId id) const {
+  const auto gone = left_.find(id);
+  return gone != left_.end() && Now() - gone->second > kComesBack;
+}
+
 // ---- parts of operations ----
 
 // New leases would only have to be recalled at once.
@@ -85,7 +95,9 @@ void Leases::Grant(SessionId session, InodeId id, LeaseMode mode) {
 }
 
 Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseMode want, bool insist) {
-  if (view.again()) return LeaseMode::kNone;
+  if (view.again() || view.snapshot()) return LeaseMode::kNone;
+  if (want == LeaseMode::kExclusive && !view.caller().early() && IsPaused(session))
+    return Fail(view.RetryAfter(kTryAgain).error());
   const bool recalled = !asked_.empty() && asked_.contains({session, id});
   std::vector<Wanted> conflicts;
   LeaseMode held = LeaseMode::kNone;
@@ -121,7 +133,7 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
 }
 
 Status Leases::ReadNames(View& view, SessionId session, InodeId directory) {
-  if (view.again() || Alone(session)) return {};
+  if (view.again() || view.snapshot() || Alone(session)) return {};
   const bool changes = view.caller().sequence() != 0;  // then Change would ask for the rest
   for (const LeaseHolder& holder : table_.Holders(directory)) {
     if (holder.session == session || holder.mode != LeaseMode::kExclusive) continue;
@@ -181,7 +193,8 @@ Status Leases::TellLater(View& view, SessionId session, const std::vector<InodeI
 bool Leases::TakeAlone(SessionId session, InodeId id) {
   const std::vector<LeaseHolder>& holders = table_.Holders(id);
   const bool alone = holders.size() == 1 && holders[0].session == session;
-  if (!alone || asked_.contains({session, id}) || IsSharedLately(id) || Closed(id, session)) return false;
+  if (!alone || IsPaused(session) || asked_.contains({session, id}) || IsSharedLately(id) || Closed(id, session))
+    return false;
   table_.Set(session, id, LeaseMode::kExclusive);
   return true;
 }
@@ -231,6 +244,17 @@ Status Leases::NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wan
 }
 
 // ---- recalling ----
+
+Task<Status> Leases::RecallOpen(SessionId id) {
+  std::vector<Wanted> wanted;
+  if (const Session* session = sessions_.Find(id)) {
+    for (const auto& [inode, count] : session->opens) {
+      if (table_.Held(id, inode) == LeaseMode::kNone) table_.Set(id, inode, LeaseMode::kShared);
+      wanted.push_back({id, inode, LeaseMode::kNone});
+    }
+  }
+  return Recall(SessionId(), std::move(wanted));
+}
 
 // Ends when nobody holds any more than wanted. The caller bounds the wait.
 Task<Status> Leases::Recall(SessionId waiting, std::vector<Wanted> wanted) {
@@ -289,8 +313,7 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
     }
     std::shared_ptr<Connection> connection = session->connection.lock();
     const Duration left = until - Now();
-    const auto gone = left_.find(id);
-    const bool dead = gone != left_.end() && Now() - gone->second > kComesBack;
+    const bool dead = HasExited(id);
     if (dead || left <= 0s) {
       evictions_.Add();
       sessions_.Evict(id, dead ? "its process exited" : "it did not return a lease that another client needs");

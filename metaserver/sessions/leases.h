@@ -93,6 +93,10 @@ class Leases final : public Component, public RecordWatcher {
   // ---- sessions ----
   // It is back after a restart of the metaserver: what it says that it holds counts, if nothing was changed yet.
   bool Reclaim(SessionId session, const pb::OpenSessionRequest& request);
+  // Its side closed the connection a while ago, as when a process ends.
+  bool HasExited(SessionId session) const;
+  // It writes out all files that it has open and forgets their grants, even where it holds no lease.
+  Task<Status> RecallOpen(SessionId session);
   // It is there (again).
   void Connected(SessionId session, Connection& connection);
 
@@ -115,6 +119,7 @@ class Leases final : public Component, public RecordWatcher {
   void Changed(const RecordChange& change) override;
   void SessionEnded(SessionId session);
   bool Takes(SessionId session) const;
+  bool IsPaused(SessionId session) const;
   bool Closed(InodeId id, SessionId session);
   // Makes a shared lease the exclusive one, if nobody else has one or wanted to know of the inode lately.
   bool TakeAlone(SessionId session, InodeId id);

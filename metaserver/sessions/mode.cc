@@ -149,6 +149,19 @@ void Mode::SetSpacious(bool spacious) {
   if (std::exchange(spacious_, spacious) != spacious) Changed();
 }
 
+void Mode::SetQuotaNear(bool near) {
+  if (std::exchange(quota_near_, near) != near) Changed();
+}
+
+void Mode::SetSharesChunks() {
+  if (!std::exchange(shares_chunks_, true)) Changed();
+}
+
+bool Mode::IsSpaciousFor(SessionId id) const {
+  const Session* session = quota_near_ ? sessions_.Find(id) : nullptr;
+  return spacious_ && (!session || session->knows_areas);
+}
+
 void Mode::Changed() {
   ++change_;
   settled_.clear();
@@ -171,7 +184,9 @@ Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
   pb::ModeNotice notice;
   notice.set_read_only(read_only());
   if (read_only()) notice.set_reason(Why());
-  notice.set_spacious(spacious_ && !KeyEndsSoon(*connection, WallClock()));
+  notice.set_spacious(IsSpaciousFor(id) && !KeyEndsSoon(*connection, WallClock()));
+  notice.set_shares_chunks(shares_chunks_);
+  if (Session* session = sessions_.Find(id); session && notice.spacious()) session->unbuffered = false;
   const uint64_t change = change_;
   PendingReply pending = connection->Call(pb::SET_MODE, notice, Payload(), kWriteOutTime);
   Result<Reply> reply = co_await pending;
@@ -179,6 +194,7 @@ Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
   const bool over = reply || reply.error().code == ErrorCode::kUnknownMethod;
   if (!over || change != change_ || !sessions_.Find(id)) co_return;
   settled_.insert(id);
+  sessions_.Find(id)->unbuffered = !notice.spacious();
   progress_.WakeAll();
 }
 

@@ -59,8 +59,12 @@ class Mode final : public Component {
   void SessionOpened(const Session& session);
   // There is room for all that clients can write before they hear otherwise.
   bool spacious() const { return spacious_; }
-  // Tells all clients, if that is news.
+  bool IsSpaciousFor(SessionId id) const;
+  // These tell all clients, if that is news.
   void SetSpacious(bool spacious);
+  // Clients that know no quotas then buffer nothing, so that their writes can be refused.
+  void SetQuotaNear(bool near);
+  void SetSharesChunks();
   // What a look at the metadata's disk has found.
   void SpaceIs(const FileSystemSpace& space);
 
@@ -82,7 +86,7 @@ class Mode final : public Component {
   Sessions& sessions_;
   ReaderPool& pool_;
   pb::ModeRecord record_;
-  bool spacious_ = false;
+  bool spacious_ = false, quota_near_ = false, shares_chunks_ = false;
   bool disk_full_ = false;
   std::string disk_reason_;
   int64_t disk_since_ns_ = 0;

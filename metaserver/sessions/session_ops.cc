@@ -173,6 +173,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
     before->Close(Error{ErrorCode::kUnavailable, "the client has opened another connection"});
   session->last_seen = Now();
   session->takes_leases = request.leases();
+  session->knows_areas = request.knows_areas();
+  session->answers_early = session->knows_areas || !file_system_.areas.restricts_old_clients();
   if (rights) {
     session->rights = std::make_shared<const pb::ClientRights>(*rights);
     *response.mutable_rights() = *rights;
@@ -186,7 +188,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   response.set_default_copies(file_system_.default_copies);
   response.set_incarnation(env_.rpc.incarnation.load());
   response.set_max_waits(kMaxParked);
-  response.set_early(true);
+  response.set_early(session->answers_early);
+  response.set_quotas(!file_system_.areas.quotas().empty());
   response.set_early_links(true);
   response.set_standbys(primacy_ != nullptr);
   response.set_now_ns(WallClock());

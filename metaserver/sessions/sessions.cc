@@ -148,6 +148,8 @@ uint32_t Sessions::Permitted(SessionId id, InodeId inode) const {
 Status Sessions::CheckOpened(const pb::Caller& caller, InodeId id, const pb::InodeRecord& inode,
                              uint32_t wanted) const {
   const SessionId session(caller.session());
+  // Opens in snapshots are not counted.
+  if (caller.snapshot()) return caller.squashed() ? CheckAccess(caller, inode, wanted) : Status();
   const bool goes_on = caller.squashed() ? caller.uid() == inode.uid() || (Permitted(session, id) & wanted) == wanted
                                          : IsOpen(session, id);
   return goes_on ? Status() : CheckAccess(caller, inode, wanted);
@@ -250,6 +252,7 @@ void Sessions::Resume(Session& session) {
     session.resumed = true;
     --unresumed_;
     CheckOrphans();
+    for (const auto& back : on_back_) back(session.id);
   }
 }
 

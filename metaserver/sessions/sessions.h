@@ -38,6 +38,8 @@ class Sessions final : public Component, public RecordWatcher {
   void Interrupt() override { timer_.reset(); }
   // Called at the instant when a session has left the table.
   void OnGone(std::function<void(SessionId)> callback) { on_gone_.push_back(std::move(callback)); }
+  // Called when one from before the start has resumed.
+  void OnBack(std::function<void(SessionId)> callback) { on_back_.push_back(std::move(callback)); }
   // Called when that is durable: others may have what was the session's.
   void OnEnded(std::function<void(SessionId)> callback) { on_ended_.push_back(std::move(callback)); }
 
@@ -51,6 +53,7 @@ class Sessions final : public Component, public RecordWatcher {
     const Session* session = Find(id);
     return session && (!session->resumed || session->was_late);
   }
+  bool AreAllBack() const { return unresumed_ == 0; }
   const SessionTable::Map& all() const { return table_.all(); }
 
   // Durable when it returns. `brief_trust`: as in the SessionRecord.
@@ -108,7 +111,7 @@ class Sessions final : public Component, public RecordWatcher {
   Applier& applier_;
   BusyTable& busy_;
   Journal& journal_;
-  std::vector<std::function<void(SessionId)>> on_gone_, on_ended_;
+  std::vector<std::function<void(SessionId)>> on_gone_, on_back_, on_ended_;
   std::unordered_set<SessionId> lapsed_;
   std::unordered_set<InodeId> orphans_;
   size_t unresumed_ = 0;

@@ -2,7 +2,7 @@
 
 // Tests build later releases by raising it.
 #ifndef SHOAL_STANDBY_PROTOCOL
-#define SHOAL_STANDBY_PROTOCOL 1
+#define SHOAL_STANDBY_PROTOCOL 2
 #endif
 
 namespace shoal::meta::standby {

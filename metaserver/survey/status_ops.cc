@@ -16,6 +16,7 @@
 #include "metaserver/chunks/sync_failure.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/path.h"
+#include "metaserver/namespace/usage.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/background.h"
 
@@ -248,7 +249,7 @@ Task<Result<TxnId>> StatusOps::SyncAll(CallInfo info, const pb::SyncAllRequest&,
   co_return seen;
 }
 
-Status StatusOps::StatFs(View&, const pb::StatFsRequest&, pb::StatFsResponse& response) {
+Status StatusOps::StatFs(View& view, const pb::StatFsRequest& request, pb::StatFsResponse& response) {
   uint32_t copies = std::max<uint32_t>(1, default_copies_);
   const FreeRoom room = RoomForCopies(servers_, copies);
   response.set_capacity_bytes(room.capacity);
@@ -257,7 +258,7 @@ Status StatusOps::StatFs(View&, const pb::StatFsRequest&, pb::StatFsResponse& re
   response.set_inodes(inodes + room.files);
   response.set_free_inodes(room.files);
   response.set_copies(copies);
-  return {};
+  return LimitToQuotas(view, InodeId(request.inode()), &response);
 }
 
 static void FillOpeners(const Sessions& sessions, InodeId inode, pb::StatPathResponse* response) {

@@ -37,6 +37,8 @@ class StatusOps {
         recovery_(recovery),
         losses_(losses) {}
   void Register();
+  // The chunkservers' part of SYNC_ALL.
+  Task<Status> SyncServers(SteadyTime deadline);
 
  private:
   Task<Result<TxnId>> ClusterStatus(CallInfo info, const pb::ClusterStatusRequest& request,
@@ -51,7 +53,6 @@ class StatusOps {
     bool done = false;
     Status status;
   };
-  Task<Status> SyncServers(SteadyTime deadline);
   Task<void> SyncServer(ServerId server, SteadyTime deadline, ServerSync* sync);
   void FillServer(const ServerEntry& entry, pb::ServerStatus* out) const;
   void FillBrokenPaths(pb::ClusterStatusResponse* out) const;

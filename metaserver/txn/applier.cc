@@ -38,6 +38,7 @@ void Applier::Follow(const RecordChange& change) {
   const KeyKind kind = change.key.kind();
   AddToTotals(kind, change.before, -1, &file_system_.totals);
   AddToTotals(kind, change.record.get(), 1, &file_system_.totals);
+  file_system_.areas.Follow(change.key, change.record.get());
   for (const auto& [watched, watcher] : watchers_) {
     if (watched == kind) watcher->Changed(change);
   }

@@ -32,6 +32,19 @@ class ChunkHooks : public Component {
   // may be gone already. The inode record need not exist any more.
   virtual Status DropExtent(View& view, InodeId id, uint64_t index) = 0;
 
+  // A past extent that named this shared chunk is deleted.
+  virtual Status DropReference(View&, ChunkId) { return {}; }
+  // An error says why no chunk may become shared now.
+  virtual Status CheckCanShare() const { return {}; }
+  // While held, no truncation begins to cut a chunk. `IsCutting`: one is under way.
+  virtual void HoldCuts(bool) {}
+  virtual bool IsCutting() const { return false; }
+  // As SYNC_ALL; gives its doubt_txn.
+  virtual Task<Result<TxnId>> SyncAll(SteadyTime) { co_return TxnId(); }
+  // How much file data with so many copies must go until a tenth of the space is free. 0 also while servers are
+  // missing.
+  virtual uint64_t BytesShort(uint32_t) const { return 0; }
+
   // An error: files are lost. What `shoal status` and /healthz say of the chunks.
   virtual Status Health() const { return {}; }
 

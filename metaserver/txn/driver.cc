@@ -182,7 +182,11 @@ Status Driver::Attempt(const Applicant& applicant, View& view, FunctionRef<Statu
   TRY(gate_->Admit(Stage::kAttempt, applicant, &view));
   TRY(run(view));
   if (view.abandoned_ || !view.changed()) return {};
+  CHECK(view.snapshot() == 0);
   TRY(view.ReadReplaced());
+  if (trigger_) {
+    TRY(trigger_(view));
+  }
   return gate_->Admit(Stage::kCommit, applicant, &view);
 }
 
@@ -443,6 +447,7 @@ Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, F
     Needs needs;
     {
       View view(sources_, caller, WallClock(), IsAnsweredEarly(*caller), nullptr);
+      if (origin == Origin::kInternal) view.ActFor(nullptr);
       Status status = Attempt(applicant, view, run);
       if (!view.abandoned_) {
         if (!status) co_return Fail(status.error());

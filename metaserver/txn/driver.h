@@ -40,6 +40,9 @@ class Driver final : public Component {
   // Both before the first operation.
   void SetGate(Gate* gate) { gate_ = gate; }
   void SetCounter(CallCounter* counter) { counter_ = counter; }
+  // A part of every operation that changes something, whatever its origin. It runs last, and adds the records that
+  // follow from the others.
+  void SetTrigger(std::function<Status(View&)> trigger) { trigger_ = std::move(trigger); }
   // Refuses new requests, ends those that wait, and returns when none is left.
   Task<void> Stop() override;
 
@@ -112,6 +115,7 @@ class Driver final : public Component {
   // Spawns background work that Stop waits for.
   void Spawn(Task<void> task) { tasks_.Spawn(std::move(task)); }
   bool stopping() const { return stopping_; }
+  EventLoop& loop() const { return env_.loop; }
   Turns& turns() { return turns_; }
 
   // One method's numbers.
@@ -199,6 +203,7 @@ class Driver final : public Component {
   TaskGroup& tasks_;
   Gate* gate_ = nullptr;
   CallCounter* counter_ = nullptr;
+  std::function<Status(View&)> trigger_;
   Turns turns_;
   std::unordered_map<int, std::unique_ptr<Operation>> operations_;
   std::unordered_map<int, std::unique_ptr<StepsMethod>> steps_;

@@ -5,6 +5,7 @@ namespace {
 
 void ClearInAttr(pb::Attr* attr) {
   attr->clear_lease();
+  attr->clear_quota();
   attr->clear_copies();
   attr->clear_allocated_bytes();
 }

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/proto/areas.pb.h"
 #include "common/proto/lease.pb.h"
 #include "common/proto/meta.pb.h"
 
@@ -56,6 +57,14 @@ inline NamedInodes InodesOf(const pb::ReportReplicaRequest& r) { return {.inode 
 inline NamedInodes InodesOf(const pb::FallocateRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::StatPathRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::ListLeasesRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::GetAreasRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::GetCreditRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::ListTrashRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::EmptyTrashRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::CloneRangeRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::ListSnapshotsRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::ListChangesRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::UndeleteRequest& r) { return {.directory = r.new_parent()}; }
 NamedInodes InodesOf(const pb::RemoveTreeRequest& r);
 
 inline NamedInodes InodesOf(const pb::OpenSessionRequest&) { return {}; }

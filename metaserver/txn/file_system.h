@@ -7,6 +7,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/ids.h"
+#include "metaserver/txn/area_table.h"
 
 namespace shoal::meta {
 
@@ -46,6 +47,7 @@ struct FileSystem {
   uint32_t hash_bits = 55;      // tests make it small to force collisions
   uint32_t default_copies = 0;  // the root's
   SteadyTime started{};         // when this metaserver began to serve it
+  AreaTable areas{};
 };
 
 }  // namespace shoal::meta

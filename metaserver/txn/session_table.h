@@ -69,8 +69,13 @@ struct Session {
   bool resumed = true;    // false: known from before a restart, and not heard of since
   bool was_late = false;  // it resumed when others might have its leases: what it sent before may still arrive
   bool takes_leases = false;
-  bool leases_void = false;  // as its SessionRecord says
-  bool brief_trust = false;  // the same
+  bool knows_areas = false;
+  bool answers_early = false;  // it was told that it may
+  bool unbuffered = false;     // it knows that space is short, and has written out what it had
+  bool paused = false;         // it gets no exclusive lease, as a snapshot is being taken
+  uint64_t grants = 0;         // given since the start
+  bool leases_void = false;    // as its SessionRecord says
+  bool brief_trust = false;    // the same
   std::unordered_map<InodeId, uint32_t> opens;
   std::vector<SlotState> slots;
   uint64_t early_done = 0;  // the last early request that was executed since the start (Turns)

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "metaserver/db/commit.h"
+#include "metaserver/db/versioned.h"
 #include "metaserver/txn/busy_table.h"
 #include "metaserver/txn/ids.h"
 #include "metaserver/txn/session_table.h"
@@ -32,11 +33,17 @@ RecordChange* View::FindChange(const Key& key) {
   return nullptr;
 }
 
-bool View::FindMessage(const Key& key, const Message& prototype, const Message** message) {
+bool View::FindMessage(const Key& key, const Message& prototype, bool fetch, const Message** message) {
+  if (snapshot_ && IsVersioned(key.kind())) [[unlikely]]
+    return FindInSnapshot(key, prototype, fetch, message);
   if (const RecordChange* change = FindChange(key)) {
     *message = change->record.get();
     return true;
   }
+  return FindStored(key, prototype, fetch, message);
+}
+
+bool View::FindStored(const Key& key, const Message& prototype, bool fetch, const Message** message) {
   const StoreEntry* entry = sources_.store.Find(key);
   if (entry) [[likely]] {
     *message = entry->record.get();
@@ -44,7 +51,7 @@ bool View::FindMessage(const Key& key, const Message& prototype, const Message**
     return true;
   }
   for (const auto& [kind, id] : fresh_) {
-    if (key.numbers() > 0 && key.number(0) == id && Store::Covers(kind, key.kind())) {
+    if (key.numbers() > 0 && key.number(0) == id && (kind == key.kind() || Store::Covers(kind, key.kind()))) {
       *message = nullptr;
       return true;
     }
@@ -58,13 +65,49 @@ bool View::FindMessage(const Key& key, const Message& prototype, const Message**
       return true;
     }
   }
+  if (fetch) needs_.cold.push_back({key, &prototype});
   return false;
 }
 
-bool View::GetMessage(const Key& key, const Message& prototype, const Message** message) {
-  if (FindMessage(key, prototype, message)) return true;
-  needs_.cold.push_back({key, &prototype});
-  return false;
+static Task<Status> ReportMissing(Key key) {
+  co_return Fail(ErrorCode::kCorrupt, key.ToString() + " is missing; run 'shoal meta check'");
+}
+
+bool View::FindInSnapshot(const Key& key, const Message& prototype, bool fetch, const Message** message) {
+  const Message *live = nullptr, *list = nullptr;
+  if (!FindStored(key, prototype, fetch, &live)) return false;
+  if (live && SinceOf(key.kind(), *live) <= snapshot_) {
+    *message = live;
+    return true;
+  }
+  if (!FindStored(VersionsKey(key), pb::VersionList::default_instance(), fetch, &list)) return false;
+  const auto* version = VersionIn(static_cast<const pb::VersionList*>(list), snapshot_);
+  if (!version) return true;
+  const Key past = PastKey(version->holder(), key);
+  if (!FindStored(past, prototype, fetch, message)) return false;
+  if (!*message && fetch) needs_.prerequisite = [past] { return ReportMissing(past); };  // it would pass for a hole
+  return *message != nullptr;
+}
+
+Status View::ReadAt(uint64_t snapshot) {
+  if (snapshot) {
+    TRY(areas().NeedSnapshot(snapshot));
+  }
+  snapshot_ = snapshot;
+  return {};
+}
+
+pb::AreaRecord* View::MutableArea(InodeId directory) {
+  if (RecordChange* change = FindChange(AreaKey(directory))) return static_cast<pb::AreaRecord*>(change->record.get());
+  const Area* area = areas().Find(directory);
+  return area ? &(*Put<pb::AreaRecord>(AreaKey(directory)) = area->record) : nullptr;
+}
+
+pb::SnapshotRecord* View::MutableSnapshot(uint64_t number) {
+  const Key key = SnapshotKey(number);
+  if (RecordChange* change = FindChange(key)) return static_cast<pb::SnapshotRecord*>(change->record.get());
+  const auto found = areas().snapshots().find(number);
+  return found == areas().snapshots().end() ? nullptr : &(*Put<pb::SnapshotRecord>(key) = found->second);
 }
 
 Message* View::MutableMessage(const Key& key, const Message& prototype) {
@@ -234,7 +277,7 @@ Result<uint64_t> View::NewOrder() { return NewId(IdAllocator::kOrder); }
 Result<uint64_t> View::NewLease() { return NewId(IdAllocator::kLease); }
 
 Status View::WaitWhileBusy(InodeId id) {
-  if (!sources_.busy.Contains(id)) return {};
+  if (snapshot_ || !sources_.busy.Contains(id)) return {};
   needs_.busy = id;
   return ColdError();
 }

@@ -64,6 +64,10 @@ class View {
   const FileSystem& file_system() const { return sources_.file_system; }
   // Who asks; for internal operations root, of session 0.
   const pb::Caller& caller() const { return *caller_; }
+  // Whose change this is: the caller's, or null for the metaserver's own work. It outlives this.
+  const pb::Caller* actor() const { return actor_; }
+  void ActFor(const pb::Caller* caller) { actor_ = caller; }
+  const AreaTable& areas() const { return sources_.file_system.areas; }
   SessionId session() const { return SessionId(caller_->session()); }
   int64_t now_ns() const { return now_ns_; }
   // The request is replayed after a power cut. It was permitted and answered before; whatever depended on more than
@@ -78,7 +82,7 @@ class View {
   Result<const T*> Get(const Key& key) {
     static_assert(std::is_base_of_v<Message, T>);
     const Message* message = nullptr;
-    if (!GetMessage(key, T::default_instance(), &message)) [[unlikely]]
+    if (!FindMessage(key, T::default_instance(), true, &message)) [[unlikely]]
       return ColdError();
     return static_cast<const T*>(message);
   }
@@ -91,19 +95,30 @@ class View {
   Result<const pb::ServerRecord*> GetServer(ServerId id) { return Get<pb::ServerRecord>(ServerKey(id)); }
   Result<const pb::XattrsRecord*> GetXattrs(InodeId id) { return Get<pb::XattrsRecord>(XattrsKey(id)); }
   // Directory entries: see dentry.h.
+  // As it was before this attempt changed anything.
+  template <typename T>
+  Result<const T*> GetBefore(const Key& key) {
+    const Message* message = nullptr;
+    if (!FindStored(key, T::default_instance(), true, &message)) return ColdError();
+    return static_cast<const T*>(message);
+  }
+  // From now on inodes, entries, xattrs and extents are read as a snapshot has them, and nothing may be changed; 0:
+  // live again. What was outside the snapshot's area may be missing. Errors: kStale.
+  Status ReadAt(uint64_t snapshot);
+  uint64_t snapshot() const { return snapshot_; }
 
   // The record if it can be had at once. Null also when it would take the disk, or is damaged. Never fails.
   template <typename T>
   const T* Peek(const Key& key) {
     const Message* message = nullptr;
-    FindMessage(key, T::default_instance(), &message);
+    FindMessage(key, T::default_instance(), false, &message);
     return static_cast<const T*>(message);
   }
   // Names records that will be read, so that they are fetched together. Never fails.
   template <typename T>
   void Want(const Key& key) {
     const Message* message = nullptr;
-    GetMessage(key, T::default_instance(), &message);
+    FindMessage(key, T::default_instance(), true, &message);
   }
 
   // ---- changing ----
@@ -120,6 +135,9 @@ class View {
     return static_cast<T*>(PutMessage(key, T::default_instance()));
   }
   pb::InodeRecord* PutInode(InodeId id) { return Put<pb::InodeRecord>(InodeKey(id)); }
+  // These are in memory, and need not have been read. Null: there is none.
+  pb::AreaRecord* MutableArea(InodeId directory);
+  pb::SnapshotRecord* MutableSnapshot(uint64_t number);
   void Delete(const Key& key);  // need not have been read, nor exist
 
   // New ids. Fail (cold) while the next range is being made durable.
@@ -152,6 +170,11 @@ class View {
   // What it changes may stay in other clients' caches as it was.
   void LeaveCaches() { leave_caches_ = true; }
 
+  // The program was told that this succeeded, so no quota may refuse it.
+  void MarkPrepaid() { prepaid_ = true; }
+  bool prepaid() const { return prepaid_ || again() || caller_->early() != 0; }
+
+  bool Changes(const Key& key) { return FindChange(key) != nullptr; }
   bool changed() const { return !changes_.empty(); }
   const std::vector<RecordChange>& changes() const { return changes_; }
   bool leaves_caches() const { return leave_caches_; }
@@ -164,8 +187,10 @@ class View {
   // Completes RecordChange::before. Fails (cold) when that takes the disk.
   Status ReadReplaced();
   std::unexpected<Error> ColdError();
-  bool FindMessage(const Key& key, const Message& prototype, const Message** message);  // false: it is cold
-  bool GetMessage(const Key& key, const Message& prototype, const Message** message);   // and then has it fetched
+  // False: it is cold, and with `fetch` will be there for the next attempt.
+  bool FindMessage(const Key& key, const Message& prototype, bool fetch, const Message** message);
+  bool FindStored(const Key& key, const Message& prototype, bool fetch, const Message** message);
+  bool FindInSnapshot(const Key& key, const Message& prototype, bool fetch, const Message** message);
   Message* MutableMessage(const Key& key, const Message& prototype);
   Message* PutMessage(const Key& key, const Message& prototype);
   RecordChange* FindChange(const Key& key);
@@ -175,6 +200,9 @@ class View {
 
   const Sources& sources_;
   const pb::Caller* caller_;
+  const pb::Caller* actor_ = caller_;
+  uint64_t snapshot_ = 0;
+  bool prepaid_ = false;
   const int64_t now_ns_;
   const bool answered_;
   const pb::Recipe* recipe_;

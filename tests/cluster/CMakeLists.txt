@@ -10,6 +10,7 @@ target_compile_definitions(shoal_cluster_test PUBLIC SHOAL_TEST_BIN="${CMAKE_BIN
 add_dependencies(shoal_cluster_test shoal shoal-metaserver shoal-chunkserver)
 
 shoal_test(cli_test SOURCES cli_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
+shoal_test(areas_admin_test SOURCES areas_admin_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 200)
 shoal_test(areas_cli_test SOURCES areas_cli_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 200)
 shoal_test(files_test SOURCES files_test.cc LIBS shoal_cluster_test shoal_api LABELS cluster TIMEOUT 120)
 foreach(kind alike cases growth)

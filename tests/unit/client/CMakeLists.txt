@@ -1,7 +1,7 @@
 shoal_test(client_gather_test SOURCES gather_test.cc LIBS shoal_client)
 shoal_test(client_inode_state_test SOURCES inode_state_test.cc LIBS shoal_client)
 shoal_test(client_loss_test SOURCES loss_test.cc LIBS shoal_client)
-shoal_test(client_leases_test SOURCES leases_test.cc LIBS shoal_client)
+shoal_test(client_leases_test SOURCES leases_test.cc snapshot_numbers_test.cc LIBS shoal_client)
 shoal_test(client_unstable_writes_test SOURCES unstable_writes_test.cc LIBS shoal_client)
 shoal_test(client_unsynced_test SOURCES unsynced_test.cc cluster_clock_test.cc session_parts_test.cc slow_waits_test.cc LIBS shoal_client)
 shoal_test(client_engine_test SOURCES engine_test.cc session_test.cc LIBS shoal_client)
@@ -16,6 +16,7 @@ shoal_test(client_rights_test SOURCES rights_test.cc LIBS shoal_client shoal_met
   DEFINITIONS SHOAL_SOURCE="${CMAKE_SOURCE_DIR}")
 shoal_test(client_full_test SOURCES full_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_torn_test SOURCES torn_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
+shoal_test(client_mirror_test SOURCES mirror_test.cc mirror_mistakes_test.cc LIBS shoal_api shoal_metaserver shoal_chunkserver TIMEOUT 240)
 shoal_test(client_api_test SOURCES api_calls_test.cc api_test.cc api_trees_test.cc LIBS shoal_api shoal_metaserver shoal_chunkserver)
 
 # libshoal's public and internal classes share a namespace. If two had one name, the linker would silently give both the

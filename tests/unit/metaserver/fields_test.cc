@@ -21,18 +21,24 @@ using FieldPath = std::vector<const Field*>;
 
 // Numbers that are not inodes, by message.
 const std::map<std::string, std::string> kNoInodes = {
-    {"Caller", "slot sequence uid gid groups early after now_ns capabilities mapped_users mapped_groups"},
+    {"Caller", "slot sequence uid gid groups early after now_ns capabilities mapped_users mapped_groups snapshot"},
+    {"ChangesPlace", "holder key"},
+    {"CloneRangeRequest", "source_snapshot source_index index length"},
     {"CommitWriteRequest", "end mtime_ns written_indices chunk_ids expected_change"},
     {"CreateRequest", "mode open_flags umask"},
+    {"EmptyTrashRequest", "before_ns"},
     {"FallocateRequest", "mode offset length"},
     {"FindExtentRequest", "first_index"},
     {"FsyncRequest", "synced_chunks"},
+    {"GetCreditRequest", "bytes files"},
     {"GetExtentsRequest", "first_index count"},
     {"GetLockRequest", "owner"},
     {"GrantWriteRequest", "first_index count expected_change"},
     {"HandedIn", "txn method"},
     {"KeepAliveRequest", "keys"},
     {"LinkRequest", "change"},
+    {"ListChangesRequest", "from to"},
+    {"ListSnapshotsRequest", "after"},
     {"LockOwnerState", "owner"},
     {"LockRange", "start end pid"},
     {"MkdirRequest", "mode umask"},
@@ -46,6 +52,7 @@ const std::map<std::string, std::string> kNoInodes = {
     {"SetAttrRequest", "mode uid gid size atime_ns mtime_ns ctime_ns change"},
     {"SetLockRequest", "owner wait_id cancel"},
     {"SetXattrRequest", "flags"},
+    {"TrashId", "area removed_ns inode"},  // a key; the way to its directory is checked
     {"TreePlace", "cookie"},
     {"UnlinkRequest", "change"},
     {"Unreachable", "reason"},
@@ -55,6 +62,9 @@ const std::map<std::string, std::string> kNoInodes = {
 // Inodes that the driver does not check, by their path in the request.
 const std::set<std::string> kUncheckedInodes = {
     "AcquireLeaseRequest.alone",       // counts only where the session holds a lease already
+    "CloneRangeRequest.source",        // checked in its snapshot (CheckWay)
+    "GetAreasRequest.after",           // counts only with the cluster's key
+    "StatFsRequest.inode",             // tells only sums, as statfs(2) does
     "KeepAliveRequest.released",       // ends the session's own opens
     "ReleaseRequest.inodes",           // the same
     "OpenSessionRequest.open_inodes",  // keeps a removed file, and permits nothing (Session::permitted)

@@ -1,0 +1,206 @@
+#include "metaserver/areas/area_ops.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <sys/stat.h>
+
+#include "common/base/limits.h"
+#include "common/daemon/config.h"
+#include "metaserver/db/metadata_format.h"
+#include "metaserver/events/paths.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/parents.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/namespace/quota_limits.h"
+#include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/txn/features.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kDefaultKeep = 7 * 24h, kLongestKeep = 100 * 365 * 24h;
+constexpr size_t kAreasInAnswer = 256;
+constexpr int64_t kMostScheduled = 4000;  // leaves room for others
+static_assert(kMostScheduled < kMaxSnapshots);
+
+bool SetsQuota(const pb::SetAreaRequest& request) { return request.has_max_bytes() || request.has_max_files(); }
+
+Status CheckSettings(const pb::SetAreaRequest& request) {
+  auto refuse = [](std::string why) { return Fail(ErrorCode::kInvalidArgument, std::move(why)); };
+  auto is_span = [](int64_t ns) { return Duration(ns) >= 1s && Duration(ns) <= kLongestKeep; };
+  if (request.has_trash_keep_ns() && (!request.has_trash() || !is_span(request.trash_keep_ns())))
+    return refuse("the trash keeps files for a time from one second to 100 years");
+  for (uint64_t limit : {request.max_bytes(), request.max_files()}) {
+    if (limit != kNoLimit && limit > INT64_MAX) return refuse("a quota's limit must be below 2^63");
+  }
+  if (SetsQuota(request) && request.remove_quota()) return refuse("a quota can't be both set and removed");
+  const int64_t every = request.schedule().every_ns(), keep = request.schedule().keep_ns();
+  if (every == 0) return {};
+  if (!is_span(every) || !is_span(keep)) return refuse("the times of a schedule go from one second to 100 years");
+  if (keep < every) return refuse("snapshots must be kept at least until the next one is taken");
+  if (keep / every <= kMostScheduled) return {};
+  return refuse(fmt::format(
+      "that would keep {} snapshots, and a schedule can keep {}: take them less often, or keep them for less time",
+      keep / every, kMostScheduled));
+}
+
+std::string SettingsText(const pb::SetAreaRequest& request) {
+  std::vector<std::string> parts;
+  if (request.has_trash()) parts.emplace_back(request.trash() ? "trash on" : "trash off");
+  if (request.has_trash_keep_ns()) parts.push_back("kept for " + FormatDuration(Duration(request.trash_keep_ns())));
+  if (request.has_max_bytes())
+    parts.push_back(request.max_bytes() == kNoLimit ? "no size limit" : "at most " + FormatSize(request.max_bytes()));
+  if (request.has_max_files())
+    parts.push_back(request.max_files() == kNoLimit ? "no file limit"
+                                                    : fmt::format("at most {} files", request.max_files()));
+  if (request.remove_quota()) parts.emplace_back("no quota");
+  if (const Duration every(request.schedule().every_ns()); request.has_schedule())
+    parts.push_back(every == 0s ? "no scheduled snapshots" : "a snapshot every " + FormatDuration(every));
+  return fmt::format("{}", fmt::join(parts, ", "));
+}
+
+Result<std::vector<InodeId>> AreasAt(View& view, InodeId id) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  std::vector<InodeId> found;
+  TRY(WalkUp(view, When::kNow, S_ISDIR(inode->mode()) ? id : InodeId(inode->parent()),
+             [&](InodeId at, const auto& record) {
+               if (record.is_area()) found.push_back(at);
+               return true;
+             }));
+  return found;
+}
+
+}  // namespace
+
+Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(directory));
+  if (!inode || inode->nlink() == 0) return Fail(ErrorCode::kNotFound, "the directory was removed");
+  if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory, "trash, quotas and snapshots are for directories");
+  if (MayActAsOwner(caller, *inode)) return {};
+  return Fail(ErrorCode::kNotPermitted, "only the directory's owner or the superuser may do that");
+}
+
+Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory) {
+  if (pb::AreaRecord* area = view.MutableArea(directory)) return area;
+  TRY(ns.leases.Change(view, SessionId(), directory));
+  view.MutableInode(directory)->set_is_area(true);
+  return view.Put<pb::AreaRecord>(AreaKey(directory));
+}
+
+Task<void> NoteAtArea(const Namespace& ns, Journal& journal, EventKind kind, InodeId directory, std::string what) {
+  const Result<std::string> path = co_await PathOfDirectory(ns.driver, ns.store, directory);
+  journal.Note({.kind = kind,
+                .text = fmt::format("{}: {}", path ? "/" + *path : "a removed directory", what),
+                .inode = directory});
+}
+
+void AreaOps::Register() {
+  ns_.driver.OnTask(pb::SET_AREA, this, &AreaOps::Set);
+  ns_.driver.OnTask(pb::GET_AREAS, this, &AreaOps::Get);
+}
+
+uint64_t AreaOps::QuotaIdOf(InodeId directory) const {
+  const Area* area = areas_.Find(directory);
+  return area ? area->record.quota().id() : 0;
+}
+
+Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse&) {
+  const InodeId directory(request.inode());
+  CO_TRY(CheckSettings(request));
+  if (SetsQuota(request)) {  // a file counts where its record says that it is
+    CO_TRY(co_await FindParents(loop_, ns_.driver, ns_.store));
+  }
+  auto change = [&](View& view) { return Change(view, request); };
+  CO_TRY_ASSIGN(const TxnId txn, co_await ns_.driver.Execute(change, CommitLevel::kDurable, info.deadline));
+  co_await NoteAtArea(ns_, journal_, EventKind::kAreaChanged, directory, SettingsText(request));
+  if (const uint64_t quota = QuotaIdOf(directory); quota && SetsQuota(request)) {
+    CO_TRY(co_await first_count_.Count(quota));
+    CO_TRY(co_await credit_.RecallAll(quota));  // during the count they may have got too much
+  }
+  co_return txn;
+}
+
+Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
+  const InodeId directory(request.inode());
+  TRY(CheckMayManage(view, request.caller(), directory));
+  // Turning off what was never on is no first use.
+  const bool trash = request.has_trash() && (request.trash() || areas_.uses_trash());
+  const bool schedule = request.schedule().every_ns() != 0;
+  if (!trash && !schedule && !SetsQuota(request) && !areas_.Find(directory)) return {};
+  TRY_ASSIGN(pb::AreaRecord * area, MakeArea(ns_, view, directory));
+  if (trash) {
+    TRY(UseFeature(view, kTrashFeature, primacy_));
+    if (!area->has_trash()) area->mutable_trash()->set_keep_ns(kDefaultKeep.count());
+    if (request.has_trash_keep_ns()) area->mutable_trash()->set_keep_ns(request.trash_keep_ns());
+    area->mutable_trash()->set_on(request.trash());
+  }
+  TRY(ChangeQuota(view, request, area));
+  if (request.has_schedule()) area->clear_schedule();
+  if (schedule) {
+    TRY(ns_.chunks.CheckCanShare());
+    TRY(UseFeature(view, kSnapshotsFeature, primacy_));
+    *area->mutable_schedule() = request.schedule();
+  }
+  if (area->ByteSizeLong() > 0) return {};
+  view.Delete(AreaKey(directory));
+  view.MutableInode(directory)->set_is_area(false);
+  return ns_.leases.Change(view, SessionId(), directory);
+}
+
+Status AreaOps::ChangeQuota(View& view, const pb::SetAreaRequest& request, pb::AreaRecord* area) {
+  if (request.remove_quota() && area->has_quota()) {
+    area->clear_quota();
+    view.OnApplied([this](TxnId) { credit_.QuotaChanged(0); });
+  }
+  if (!SetsQuota(request)) return {};
+  TRY(UseFeature(view, kQuotasFeature, primacy_));
+  pb::QuotaRecord* quota = area->mutable_quota();
+  if (quota->id() == 0) {
+    TRY_ASSIGN(const uint64_t id, view.NewOrder());
+    quota->set_id(id);
+    quota->set_counting(true);
+    view.OnApplied([this, id](TxnId) { credit_.QuotaChanged(id); });
+  }
+  if (request.has_max_bytes()) quota->set_max_bytes(request.max_bytes());
+  if (request.has_max_files()) quota->set_max_files(request.max_files());
+  if (quota->max_bytes() == kNoLimit) quota->clear_max_bytes();
+  if (quota->max_files() == kNoLimit) quota->clear_max_files();
+  return {};
+}
+
+Task<Result<TxnId>> AreaOps::Get(CallInfo info, const pb::GetAreasRequest& request, pb::GetAreasResponse& response) {
+  std::vector<InodeId> found;
+  auto find = [&](View& view) -> Status {
+    if (request.inode()) {
+      TRY_ASSIGN(found, AreasAt(view, InodeId(request.inode())));
+      return {};
+    }
+    if (info.connection && info.connection->rights())
+      return Fail(ErrorCode::kAccessDenied, "listing all areas needs the cluster's key: name a directory");
+    auto next = areas_.all().upper_bound(InodeId(request.after()));
+    for (; next != areas_.all().end() && found.size() < kAreasInAnswer; ++next) found.push_back(next->first);
+    response.set_more(next != areas_.all().end());
+    return {};
+  };
+  CO_TRY(co_await ns_.driver.Execute(find));
+  for (InodeId directory : found) {
+    if (const uint64_t quota = QuotaIdOf(directory); quota && request.exact()) {
+      CO_TRY(co_await credit_.RecallAll(quota));
+    }
+  }
+  std::vector<std::string> paths(found.size());
+  if (request.paths()) {
+    CO_TRY_ASSIGN(paths, co_await PathsOfFiles(ns_.driver, ns_.store, found));
+  }
+  for (size_t i = 0; i < found.size(); ++i) {
+    if (!areas_.Find(found[i])) continue;
+    pb::AreaInfo* area = response.add_areas();
+    FillAreaInfo(areas_, found[i], WallClock(), area);
+    area->set_path(request.paths() && found[i] == kRootInode ? "/" : paths[i]);
+  }
+  const TxnId seen = ns_.commit.submitted();
+  CO_TRY(co_await ns_.commit.Wait(seen, CommitLevel::kLogged));
+  co_return seen;
+}
+
+}  // namespace shoal::meta

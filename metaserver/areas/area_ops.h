@@ -1,0 +1,48 @@
+// AreaOps: SET_AREA and GET_AREAS.
+#pragma once
+
+#include "metaserver/areas/credit.h"
+#include "metaserver/areas/first_count.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/ops/namespace.h"
+
+namespace shoal::meta {
+
+// Part of an operation: the directory must be there, and the caller its owner or the superuser.
+Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory);
+// Part of an operation, after that: the directory's area, which is made if need be. Clients must hear of a new one.
+Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory);
+// Writes "PATH: what" into the journal.
+Task<void> NoteAtArea(const Namespace& ns, Journal& journal, EventKind kind, InodeId directory, std::string what);
+
+// Owner: AreaService; namespace thread.
+class AreaOps {
+ public:
+  AreaOps(EventLoop& loop, const Namespace& ns, const AreaTable& areas, const Primacy* primacy, Journal& journal,
+          CreditLedger& credit, FirstCount& first_count)
+      : loop_(loop),
+        ns_(ns),
+        areas_(areas),
+        primacy_(primacy),
+        journal_(journal),
+        credit_(credit),
+        first_count_(first_count) {}
+  void Register();
+
+ private:
+  Task<Result<TxnId>> Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse& response);
+  Task<Result<TxnId>> Get(CallInfo info, const pb::GetAreasRequest& request, pb::GetAreasResponse& response);
+  Status Change(View& view, const pb::SetAreaRequest& request);
+  Status ChangeQuota(View& view, const pb::SetAreaRequest& request, pb::AreaRecord* area);
+  uint64_t QuotaIdOf(InodeId directory) const;
+
+  EventLoop& loop_;
+  const Namespace& ns_;
+  const AreaTable& areas_;
+  const Primacy* primacy_;
+  Journal& journal_;
+  CreditLedger& credit_;
+  FirstCount& first_count_;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,27 @@
+// ChangeOps: LIST_CHANGES and BLAME.
+#pragma once
+
+#include "metaserver/areas/credit.h"
+#include "metaserver/ops/namespace.h"
+
+namespace shoal::meta {
+
+// A record that has changed between two snapshots is held by the first of them or by one in between, so the work is
+// that of the changes, not of the tree. Owner: AreaService; namespace thread.
+class ChangeOps {
+ public:
+  ChangeOps(const Namespace& ns, const AreaTable& areas, CreditLedger& credit)
+      : ns_(ns), areas_(areas), credit_(credit) {}
+  void Register();
+
+ private:
+  Task<Result<TxnId>> List(CallInfo info, const pb::ListChangesRequest& request, pb::ListChangesResponse& response);
+  // The newest snapshot below this number, even if it is being deleted; 0: none.
+  uint64_t HolderBelow(uint64_t number) const;
+
+  const Namespace& ns_;
+  const AreaTable& areas_;
+  CreditLedger& credit_;
+};
+
+}  // namespace shoal::meta

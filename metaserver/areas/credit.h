@@ -1,0 +1,67 @@
+// CreditLedger: enforces quotas.
+#pragma once
+
+#include <unordered_map>
+
+#include "metaserver/namespace/usage.h"
+#include "metaserver/sessions/client_calls.h"
+
+namespace shoal::meta {
+
+// Clients answer creates and writes before the metaserver hears of them, and spend credit for that. Usage and credit
+// together never pass a limit. Before anything is refused, the credit is recalled, so a refusal is exact.
+//
+// What a client holds is known only as an upper bound: it falls as its changes arrive, and is zero after a recall. In
+// memory only. Owner: AreaService; namespace thread. Errors: kQuota.
+class CreditLedger {
+ public:
+  CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,
+               Metrics& metrics);
+  void Register();
+
+  // The last part of every operation: refuses it if it passes a limit and is not prepaid.
+  Status Charge(View& view, std::vector<UsageChange> changes);
+  // A quota was made, changed or (0) removed: clients may have buffered anything there, until they have answered.
+  void QuotaChanged(uint64_t quota);
+  // Ends when the usage of the quota includes all that clients had buffered.
+  Task<Status> RecallAll(uint64_t quota) { return RecallHolders(quota, {1, 1}); }
+  // Ends when all clients have written out what they had.
+  Task<Status> FlushClients();
+
+ private:
+  // A plain value.
+  struct Amount {
+    uint64_t bytes = 0, files = 0;
+  };
+  // What is still to be sent to a client that is being asked.
+  struct Recall {
+    bool again = false, quotas_changed = false;
+  };
+  static constexpr uint64_t kAnyQuota = 0;
+
+  Task<Result<TxnId>> GetCredit(CallInfo info, const pb::GetCreditRequest& request, pb::GetCreditResponse& response);
+  void Grant(SessionId session, const Quotas& quotas, Amount needed, pb::GetCreditResponse* response);
+  // What neither usage nor credit takes.
+  Amount Unpromised(uint64_t quota) const;
+  bool Fits(uint64_t quota, Amount needed) const;
+  // For what does not fit: waits for credit that may come back, or refuses.
+  Status MakeRoom(View& view, uint64_t quota, Amount needed);
+  Task<Status> RecallHolders(uint64_t quota, Amount lacking);
+  Task<Status> AwaitRecalls(std::vector<SessionId> ids);
+  void BeginRecall(SessionId id, bool quotas_changed);
+  Task<void> RunRecall(SessionId id);
+  void Forget(SessionId id);
+
+  Background& background_;
+  Driver& driver_;
+  Sessions& sessions_;
+  ClientCalls& clients_;
+  const AreaTable& areas_;
+  std::unordered_map<uint64_t, std::unordered_map<SessionId, Amount>> credit_;  // by quota
+  std::unordered_map<SessionId, Recall> recalls_;
+  std::unordered_map<uint64_t, SteadyTime> orphaned_;  // when a quota last got a removed file that was still open
+  uint64_t epoch_ = 0;
+  Counter& refusals_;
+};
+
+}  // namespace shoal::meta

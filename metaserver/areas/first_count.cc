@@ -1,0 +1,145 @@
+#include "metaserver/areas/first_count.h"
+
+#include <leveldb/db.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "common/base/fault_point.h"
+#include "metaserver/db/held_snapshot.h"
+#include "metaserver/db/scans.h"
+#include "metaserver/db/slice.h"
+#include "metaserver/db/verified.h"
+#include "metaserver/db/walk_thread.h"
+#include "metaserver/namespace/quota_limits.h"
+#include "metaserver/namespace/usage.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kCountsAtOnce = 4;  // so that a small tree need not wait for a large one
+
+// One walk, on its thread.
+class TreeCount {
+ public:
+  TreeCount(leveldb::DB* db, const std::atomic<bool>& stop) : db_(db), snapshot_(db), stop_(stop) {}
+
+  Result<Usage> Uncounted(InodeId top) {
+    TRY_ASSIGN(const auto area, Read<pb::AreaRecord>(AreaKey(top)));
+    usage_.Add(Usage::Of(area.quota().usage()), -1);
+    for (left_.push_back(top); !left_.empty();) {
+      const InodeId directory = left_.back();
+      left_.pop_back();
+      TRY(CountIn(directory));
+    }
+    TRY(CountUnplaced(area.quota().id()));
+    return usage_;
+  }
+
+ private:
+  template <typename T>
+  Result<T> Read(const Key& key) {
+    ScannedRecord found{key, {}};
+    const leveldb::Status read = db_->Get(Verified(snapshot_.get()), SliceOf(key), &found.value);
+    if (read.ok() || read.IsNotFound()) return ParseScanned<T>(found);
+    return Fail(ErrorCode::kIo, "reading " + key.ToString() + ": " + read.ToString());
+  }
+
+  Status ForEach(const Key& prefix, FunctionRef<Status(const ScannedRecord&)> each) {
+    const std::unique_ptr<leveldb::Iterator> it(db_->NewIterator(Verified(snapshot_.get())));
+    for (it->Seek(SliceOf(prefix)); it->Valid() && it->key().starts_with(SliceOf(prefix)); it->Next()) {
+      if (stop_) return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
+      TRY(each({Key::FromBytes(ViewOf(it->key())), it->value().ToString()}));
+    }
+    return it->status().ok() ? Status() : Fail(ErrorCode::kIo, "scanning metadata: " + it->status().ToString());
+  }
+
+  Status CountIn(InodeId directory) {
+    std::vector<uint64_t> inodes;
+    TRY(ForEach(Key(KeyKind::kDentry, directory.value), [&](const ScannedRecord& record) -> Status {
+      TRY_ASSIGN(const auto bucket, ParseScanned<pb::DentryBucket>(record));
+      for (const pb::DentryRecord& entry : bucket.entries()) inodes.push_back(entry.inode());
+      return {};
+    }));
+    std::ranges::sort(inodes);  // neighbours share a block
+    inodes.erase(std::unique(inodes.begin(), inodes.end()), inodes.end());
+    for (uint64_t id : inodes) {
+      TRY_ASSIGN(const auto inode, Read<pb::InodeRecord>(InodeKey(InodeId(id))));
+      if (!IsPlaced(inode)) unplaced_.emplace(id);
+      if (!IsPlaced(inode) || inode.parent() != directory.value) continue;
+      usage_.Add(Usage::Of(&inode));
+      if (S_ISDIR(inode.mode())) left_.emplace_back(id);
+    }
+    return {};
+  }
+
+  // Those that have lost their place since the quota was made.
+  Status CountUnplaced(uint64_t quota) {
+    TRY(ForEach(Key(KeyKind::kOrphan), [&](const ScannedRecord& record) {
+      unplaced_.emplace(record.key.number(0));
+      return Status();
+    }));
+    for (InodeId id : unplaced_) {
+      TRY_ASSIGN(const auto inode, Read<pb::InodeRecord>(InodeKey(id)));
+      if (std::ranges::count(inode.quotas(), quota) > 0) usage_.Add(Usage::Of(&inode));
+    }
+    return {};
+  }
+
+  leveldb::DB* db_;
+  const HeldSnapshot snapshot_;
+  const std::atomic<bool>& stop_;
+  std::vector<InodeId> left_;
+  std::set<InodeId> unplaced_;
+  Usage usage_;
+};
+
+}  // namespace
+
+Task<Status> FirstCount::Count(uint64_t quota) {
+  while (IsCounting(quota) && (running_.contains(quota) || running_.size() >= kCountsAtOnce))
+    co_await background_.WaitForChange();
+  if (!IsCounting(quota)) co_return Status();
+  running_.insert(quota);
+  Status counted = co_await Walk(quota);
+  running_.erase(quota);
+  background_.Changed();
+  co_return counted;
+}
+
+Task<Status> FirstCount::CountAll() {
+  std::vector<uint64_t> quotas;
+  for (const auto& [quota, directory] : areas_.quotas()) {
+    if (IsCounting(quota)) quotas.push_back(quota);
+  }
+  for (uint64_t quota : quotas) {
+    CO_TRY(co_await Count(quota));
+  }
+  co_return Status();
+}
+
+Task<Status> FirstCount::Walk(uint64_t quota) {
+  const InodeId directory = areas_.quotas().at(quota);
+  CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
+  Result<Usage> uncounted;
+  WalkThread thread(background_.loop());
+  thread.UseDatabase(db_);
+  std::function<void(leveldb::DB*)> walk = [&](leveldb::DB* db) {
+    uncounted = TreeCount(db, stop_).Uncounted(directory);
+  };
+  co_await thread.Run(std::move(walk));
+  CO_TRY(uncounted);
+  FAULT_POINT("quota:counted");
+  auto add = [&](View& view) {
+    if (!IsCounting(quota)) return Status();
+    pb::QuotaRecord* record = view.MutableArea(directory)->mutable_quota();
+    uncounted->AddTo(record->mutable_usage());
+    record->set_counting(false);
+    RestartSamples(record, view.now_ns());
+    return Status();
+  };
+  CO_TRY(co_await driver_.Execute(add, CommitLevel::kDurable));
+  co_return Status();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,38 @@
+// FirstCount: finds the usage of a new quota.
+#pragma once
+
+#include <atomic>
+#include <set>
+
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+
+// Walks the tree in a LevelDB snapshot on a thread of its own, while writers go on. Their changes are added to the
+// quota all the time, so the walk only has to supply what the same snapshot's record lacks. After a restart it begins
+// again. Owner: AreaService; namespace thread.
+class FirstCount {
+ public:
+  FirstCount(Background& background, Driver& driver, Commit& commit, const AreaTable& areas, leveldb::DB* db)
+      : background_(background), driver_(driver), commit_(commit), areas_(areas), db_(db) {}
+
+  // Ends when the quota is counted or gone. Errors: kIo, kCorrupt; kNotReady when the metaserver stops.
+  Task<Status> Count(uint64_t quota);
+  // Those that nobody waits for.
+  Task<Status> CountAll();
+  void Interrupt() { stop_ = true; }
+
+ private:
+  bool IsCounting(uint64_t quota) const { return areas_.quotas().contains(quota) && areas_.QuotaOf(quota).counting(); }
+  Task<Status> Walk(uint64_t quota);
+
+  Background& background_;
+  Driver& driver_;
+  Commit& commit_;
+  const AreaTable& areas_;
+  leveldb::DB* db_;
+  std::set<uint64_t> running_;
+  std::atomic<bool> stop_{false};
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,95 @@
+#include "metaserver/areas/service.h"
+
+#include <algorithm>
+
+#include "common/base/log.h"
+#include "metaserver/areas/snapshot_reaper.h"
+#include "metaserver/areas/trash_ops.h"
+#include "metaserver/namespace/quota_limits.h"
+#include "metaserver/namespace/versions.h"
+#include "metaserver/sessions/mode.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kBetweenChores = 250ms, kAfterFailedChore = 10s;
+constexpr uint64_t kNearQuota = 512 << 20;  // for each old client: more than it writes until it has been told
+
+}  // namespace
+
+AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem& file_system, const Primacy* primacy,
+                         Journal& journal, const HandIn& hand_in, leveldb::DB* db)
+    : ns_(ns),
+      areas_(file_system.areas),
+      hand_in_(hand_in),
+      background_(env.loop, ns.driver, [this] { Tick(); }),
+      clients_(background_, ns.driver, ns.commit, ns.sessions, ns.leases, areas_),
+      credit_(background_, ns.driver, ns.sessions, clients_, areas_, env.metrics),
+      first_count_(background_, ns.driver, ns.commit, areas_, db),
+      area_ops_(env.loop, ns, areas_, primacy, journal, credit_, first_count_),
+      trash_expiry_(background_, ns, file_system, journal, env.options.drop_delay),
+      pause_(background_, ns.driver, ns.sessions, ns.chunks, clients_, env.metrics),
+      maker_(background_, ns, areas_, primacy, pause_),
+      schedules_(background_, ns, file_system.areas, journal, maker_),
+      snapshot_ops_(ns, areas_, journal, maker_),
+      change_ops_(ns, areas_, credit_),
+      chores_{{"counting a quota's usage", [this] { return first_count_.CountAll(); }},
+              {"deleting from the trash", [this] { return trash_expiry_.Run(); }},
+              {"discarding unfinished snapshots", [this] { return maker_.DiscardUnlisted(); }},
+              {"taking scheduled snapshots", [this] { return schedules_.Run(); }},
+              {"deleting snapshots", [this] { return ReapSnapshots(ns_, areas_, background_); }}} {}
+
+void AreaService::Register() {
+  ns_.driver.SetTrigger([this](View& view) -> Status {
+    TRY_ASSIGN(std::vector<UsageChange> changes, CountUsage(view));
+    TRY(credit_.Charge(view, std::move(changes)));
+    return KeepVersions(view);
+  });
+  ns_.driver.OnTask(pb::LIST_TRASH, &ns_, ListTrash);
+  ns_.driver.OnTask(pb::EMPTY_TRASH, &ns_, EmptyTrash);
+  ns_.driver.On(pb::UNDELETE, OpKind::kMutation, &ns_, Undelete);
+  credit_.Register();
+  area_ops_.Register();
+  snapshot_ops_.Register();
+  change_ops_.Register();
+}
+
+Task<Status> AreaService::Start() {
+  if (areas_.shares_chunks()) ns_.mode.SetSharesChunks();
+  background_.Start();
+  co_return Status();
+}
+
+void AreaService::Interrupt() {
+  first_count_.Interrupt();
+  background_.Interrupt();
+}
+
+void AreaService::Tick() {
+  if (background_.stopping() || hand_in_.holding()) return;
+  if (areas_.shares_chunks()) ns_.mode.SetSharesChunks();
+  ns_.mode.SetQuotaNear(IsQuotaNearForOldClients());
+  if (areas_.all().empty() && areas_.snapshots().empty()) return;
+  for (Chore& chore : chores_) {
+    if (chore.due <= Now()) background_.Spawn(Run(&chore));
+  }
+}
+
+Task<void> AreaService::Run(Chore* chore) {
+  chore->due = SteadyTime::max();
+  const Status done = co_await chore->run();
+  if (!done && !background_.stopping()) LogWarning("{}: {}; retrying", chore->name, ToString(done.error()));
+  chore->due = Now() + (done ? kBetweenChores : kAfterFailedChore);
+}
+
+bool AreaService::IsQuotaNearForOldClients() const {
+  if (areas_.quotas().empty()) return false;
+  uint64_t margin = 0;
+  for (const auto& [id, session] : ns_.sessions.all())
+    margin += session->resumed && !session->knows_areas ? kNearQuota : 0;
+  return margin > 0 && std::ranges::any_of(areas_.quotas(), [&](const auto& quota) {
+           return FreeBytes(areas_.QuotaOf(quota.first)) < margin;
+         });
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,68 @@
+#include "metaserver/areas/snapshot_schedule.h"
+
+#include "metaserver/areas/area_ops.h"
+#include "metaserver/sessions/mode.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kAfterFailure = 60s;
+constexpr size_t kExpiredAtOnce = 256;
+
+}  // namespace
+
+Task<Status> SnapshotSchedules::Run() {
+  std::erase_if(retry_at_, [](const auto& entry) { return entry.second <= Now(); });
+  if (ns_.mode.read_only()) co_return Status();
+  std::map<InodeId, Duration> due;
+  for (const auto& [id, area] : areas_.all()) {
+    if (!retry_at_.contains(id) && IsDue(area, WallClock())) due[id] = Duration(area.record.schedule().every_ns());
+  }
+  TaskGroup group(background_.loop());
+  for (const auto& [id, every] : due) group.Spawn(TakeOne(id, every));
+  co_await group.Join();
+  co_return Status();
+}
+
+bool SnapshotSchedules::IsDue(const Area& area, int64_t now_ns) const {
+  const int64_t every = area.record.schedule().every_ns();
+  if (every <= 0) return false;
+  for (auto number = area.snapshots.rbegin(); number != area.snapshots.rend(); ++number) {
+    const pb::SnapshotRecord& snapshot = areas_.snapshots().at(*number);
+    if (snapshot.scheduled()) return snapshot.created_ns() / every != now_ns / every;
+  }
+  return true;
+}
+
+Task<void> SnapshotSchedules::TakeOne(InodeId directory, Duration every) {
+  SnapshotMaker::Order order{.directory = directory, .scheduled = true};
+  const Result<uint64_t> taken = co_await maker_.Take(std::move(order));
+  auto expire = [&](View& view) { return Expire(view, directory); };
+  (void)co_await ns_.driver.Execute(expire);  // else with the next one
+  // A directory in the trash keeps its schedule, but that is no failure.
+  const bool failed = !taken && taken.error().code != ErrorCode::kNotFound && !background_.stopping();
+  const std::string why = failed ? taken.error().message : "";
+  const Area* area = areas_.Find(directory);
+  const bool news = failed && area && area->schedule_failure != why;
+  areas_.NoteScheduleFailure(directory, why);
+  if (!taken)
+    retry_at_[directory] = Now() + (taken.error().code == ErrorCode::kNotReady ? 1s : std::min(every, kAfterFailure));
+  if (news) co_await NoteAtArea(ns_, journal_, EventKind::kSnapshotFailed, directory, "no snapshot was taken: " + why);
+}
+
+Status SnapshotSchedules::Expire(View& view, InodeId directory) const {
+  const Area* area = areas_.Find(directory);
+  if (!area || !area->record.has_schedule()) return {};
+  const pb::SnapshotSchedule& schedule = area->record.schedule();
+  int64_t newer = 0;
+  for (auto number = area->snapshots.rbegin(); number != area->snapshots.rend(); ++number) {
+    const pb::SnapshotRecord& snapshot = areas_.snapshots().at(*number);
+    if (!snapshot.scheduled() || snapshot.state() != pb::SnapshotRecord::READY) continue;
+    const bool surplus = newer++ >= schedule.keep_ns() / schedule.every_ns();
+    if (surplus && snapshot.created_ns() < view.now_ns() - schedule.keep_ns() && view.changes().size() < kExpiredAtOnce)
+      view.MutableSnapshot(*number)->set_state(pb::SnapshotRecord::DELETING);
+  }
+  return {};
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,36 @@
+// SnapshotSchedules: takes and deletes snapshots by the clock.
+#pragma once
+
+#include <map>
+
+#include "metaserver/areas/snapshot_maker.h"
+#include "metaserver/events/journal.h"
+
+namespace shoal::meta {
+
+// A snapshot is due once in each period since 1970, so directories with like schedules share a pause. One expires when
+// it is older than the schedule keeps, and as many newer ones exist as fit into that time: neither an outage nor a
+// wrong clock wipes out the history. Owner: AreaService; namespace thread.
+class SnapshotSchedules {
+ public:
+  SnapshotSchedules(Background& background, const Namespace& ns, AreaTable& areas, Journal& journal,
+                    SnapshotMaker& maker)
+      : background_(background), ns_(ns), areas_(areas), journal_(journal), maker_(maker) {}
+
+  // What is due now. One at a time.
+  Task<Status> Run();
+
+ private:
+  bool IsDue(const Area& area, int64_t now_ns) const;
+  Task<void> TakeOne(InodeId directory, Duration every);
+  Status Expire(View& view, InodeId directory) const;
+
+  Background& background_;
+  const Namespace& ns_;
+  AreaTable& areas_;
+  Journal& journal_;
+  SnapshotMaker& maker_;
+  std::map<InodeId, SteadyTime> retry_at_;
+};
+
+}  // namespace shoal::meta

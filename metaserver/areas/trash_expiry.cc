@@ -1,0 +1,107 @@
+#include "metaserver/areas/trash_expiry.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "common/base/limits.h"
+#include "common/daemon/config.h"
+#include "metaserver/db/scans.h"
+#include "metaserver/namespace/trash.h"
+#include "metaserver/sessions/mode.h"
+#include "metaserver/txn/chunk_hooks.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kExpiredInOneBatch = 64;
+constexpr uint64_t kNamesForMetadata = 10'000;  // in each round while its disk is nearly full
+
+}  // namespace
+
+bool TrashExpiry::MayGoOn() const { return !background_.stopping() && ns_.mode.Allows(pb::EMPTY_TRASH); }
+
+Task<Status> TrashExpiry::Run() {
+  std::map<InodeId, int64_t> known = std::exchange(oldest_ns_, {});
+  for (const auto& [id, area] : file_system_.areas.all()) {
+    if (area.record.trash().names() > 0) oldest_ns_[id] = known[id];
+  }
+  const int64_t now = WallClock();
+  const Amount all{UINT64_MAX, UINT64_MAX};
+  for (const auto& [id, oldest] : oldest_ns_) {
+    // The time to keep may be raised meanwhile.
+    for (const Area* area = nullptr; (area = file_system_.areas.Find(id)) && MayGoOn();) {
+      const int64_t until = now - area->record.trash().keep_ns();
+      // A restored trash may have files that were undeleted after the backup.
+      if (file_system_.life.restored_ns > std::max<int64_t>(until, 0)) break;
+      if (oldest != 0 && oldest > until) break;
+      Amount dropped;
+      CO_TRY(co_await DropOldest(id, until, all, &dropped));
+    }
+  }
+  Status made = co_await MakeSpace();
+  std::erase_if(oldest_ns_, [](const auto& entry) { return entry.second == INT64_MAX; });
+  co_return made;
+}
+
+Task<Status> TrashExpiry::MakeSpace() {
+  if (oldest_ns_.empty() || Now() < next_purge_) co_return Status();
+  const Amount enough{ns_.mode.Health() ? 0 : kNamesForMetadata, ns_.chunks.BytesShort(file_system_.default_copies)};
+  Amount dropped;
+  while ((dropped.names < enough.names || dropped.bytes < enough.bytes) && MayGoOn()) {
+    std::array<std::pair<InodeId, int64_t>, 2> first;
+    first.fill({InodeId(), INT64_MAX});
+    std::partial_sort_copy(oldest_ns_.begin(), oldest_ns_.end(), first.begin(), first.end(),
+                           [](const auto& a, const auto& b) { return a.second < b.second; });
+    if (first[0].second == INT64_MAX) break;
+    CO_TRY(co_await DropOldest(first[0].first, first[1].second, enough, &dropped));
+  }
+  if (dropped.names == 0) co_return Status();
+  next_purge_ = Now() + drop_delay_ + 5 * kHeartbeatInterval;  // by then the chunkservers have reported the space
+  file_system_.areas.purged_early_ns = WallClock();
+  journal_.Note(
+      {.kind = EventKind::kTrashPurged,
+       .text = fmt::format("{}: the {} oldest names ({}) have left the trash early",
+                           enough.bytes ? "less than 10% of the space is free" : "the metadata's disk is nearly full",
+                           dropped.names, FormatSize(dropped.bytes))});
+  co_return Status();
+}
+
+Task<Status> TrashExpiry::DropOldest(InodeId area, int64_t until_ns, Amount enough, Amount* dropped) {
+  int64_t& oldest = oldest_ns_.at(area);
+  Store::ScanOptions options;
+  // Only the first of many batches starts at the beginning, where it has to pass all that was deleted.
+  options.start = RemovedNameKey(area, resumed_ == area ? oldest : 0, {});
+  options.end = Key(KeyKind::kRemovedName, area.value).PrefixEnd();
+  options.max_records = kExpiredInOneBatch;
+  CO_TRY_ASSIGN(const Store::ScanResult page, co_await ns_.store.Scan(std::move(options)));
+  Key next = page.next;
+  std::vector<Key> keys;
+  for (const ScannedRecord& record : page.records) {
+    const bool done = dropped->names >= enough.names && dropped->bytes >= enough.bytes;
+    if (done || static_cast<int64_t>(record.key.number(1)) > until_ns) {
+      next = record.key;
+      break;
+    }
+    CO_TRY_ASSIGN(const auto name, ParseScanned<pb::RemovedName>(record));
+    *dropped = {dropped->names + 1, dropped->bytes + name.bytes()};
+    keys.push_back(record.key);
+  }
+  auto drop = [&](View& view) -> Status {
+    for (const Key& key : keys) {
+      view.Want<pb::RemovedName>(key);
+      view.Want<pb::InodeRecord>(InodeKey(InodeId(key.number(2))));
+    }
+    for (const Key& key : keys) {
+      TRY(DropFromTrash(view, key));
+    }
+    return {};
+  };
+  CO_TRY(co_await ns_.driver.Execute(drop));
+  oldest = next.empty() ? INT64_MAX : static_cast<int64_t>(next.number(1));
+  resumed_ = keys.size() == kExpiredInOneBatch ? area : InodeId();
+  co_return Status();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,54 @@
+// UNDELETE: gives an inode in the trash a name again.
+#include <sys/stat.h>
+
+#include "common/base/limits.h"
+#include "metaserver/areas/trash_ops.h"
+#include "metaserver/namespace/parents.h"
+#include "metaserver/namespace/trash.h"
+#include "metaserver/namespace/unlinked.h"
+#include "metaserver/namespace/usage.h"
+#include "metaserver/ops/parts.h"
+#include "metaserver/sessions/key_rights.h"
+
+namespace shoal::meta {
+
+Status CheckMayUndelete(View& view, const pb::Caller& caller, const pb::RemovedName& name, InodeId id) {
+  TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(InodeId(name.directory())));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!directory || !inode) return Fail(ErrorCode::kNotFound, "it has left the trash");
+  TRY(CheckAccess(caller, *directory, kWrite | kExecute));
+  return CheckSticky(caller, *directory, *inode);
+}
+
+Status Undelete(const Namespace& ns, View& view, const pb::UndeleteRequest& request, pb::AttrResponse& response) {
+  const InodeId id(request.id().inode()), parent(request.new_parent());
+  TRY(PrepareNew(ns, view, parent, request.new_name()));
+  TRY_ASSIGN(const pb::RemovedName* name, view.Get<pb::RemovedName>(KeyOf(request.id())));
+  if (!name) return Fail(ErrorCode::kNotFound, "it has left the trash");
+  if (view.caller().squashed()) {
+    TRY(CheckWay(ns.sessions, view, view.caller(), InodeId(name->directory())));
+  }
+  TRY(CheckMayUndelete(view, view.caller(), *name, id));
+
+  pb::InodeRecord* inode = view.MutableInode(id);
+  if (inode->nlink() >= kMaxLinks) return Fail(ErrorCode::kTooManyLinks);
+  TouchChanged(inode, view.now_ns());
+  if (inode->nlink() == 0) {
+    if (!inode->trash().dormant()) NoOrphan(view, id);
+    inode->mutable_trash()->set_dormant(false);
+    inode->mutable_trash()->clear_name();
+    inode->set_nlink(S_ISDIR(inode->mode()) ? 2 : 1);
+    TRY(NameInode(view, parent, request.new_name(), {id, inode}));
+  } else {
+    inode->set_nlink(inode->nlink() + 1);
+    AddParent(inode, parent);
+    TRY(AddDentry(view, parent, request.new_name(), id, inode->mode() & S_IFMT));
+    TouchParent(view, parent, 1);
+    TRY(CheckCounted(view, id, InodeId(name->directory()), parent));
+  }
+  TRY(DropFromTrash(view, KeyOf(request.id())));
+  TRY(TellDirectory(ns, view, parent, response.mutable_directory()));
+  return TellAttr(ns, view, id, *inode, response.mutable_attr());
+}
+
+}  // namespace shoal::meta

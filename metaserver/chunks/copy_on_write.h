@@ -1,0 +1,71 @@
+// CopyOnWrite: gives a file its own copy of a chunk that a clone or snapshot has used.
+#pragma once
+
+#include <set>
+#include <vector>
+
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/replica_copy.h"
+#include "metaserver/chunks/writers.h"
+
+namespace shoal::meta {
+
+// The copy is a new chunk, made on the servers of the old one where they have room. It takes the old one's place in the
+// file, durably, before anybody may write it: a hand-in could not repeat it. Namespace thread; owner: ChunkService.
+// Errors: kNoSpace, kNotEnoughServers, kUnavailable; kNotReady after a failed copy, which is worth another try.
+class CopyOnWrite {
+ public:
+  CopyOnWrite(Background& background, Driver& driver, Store& store, const Life& life, Chunkservers& servers,
+              ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery, Copier& copier)
+      : background_(background),
+        driver_(driver),
+        store_(store),
+        life_(life),
+        servers_(servers),
+        records_(records),
+        writers_(writers),
+        recovery_(recovery),
+        copier_(copier),
+        ended_(background.loop()) {}
+
+  // Has the replicas of interrupted copies dropped.
+  Task<Status> Start();
+
+  // Part of every operation that lets a chunk be changed. When it succeeds, the file has the chunk to itself, or a hole
+  // there: a sealed chunk without data is dropped.
+  Status MakePrivate(View& view, InodeId id, uint64_t index);
+  // See ChunkHooks.
+  Status CheckCanShare() const;
+
+ private:
+  using Place = std::pair<InodeId, uint64_t>;
+  struct Job {
+    Place place;
+    std::vector<ReplicaCopy> copies;  // none: there is nothing to do
+    std::vector<Status> made;
+  };
+
+  Task<Status> Run(Place place);
+  Task<Status> Copy(Job* job);
+  Task<Status> CopyAndSwitch(Job* job);
+  Task<void> MakeOne(ReplicaCopy* copy, Status* made);
+  Status Plan(View& view, Job* job);
+  Result<std::vector<ServerId>> ChooseServers(const pb::ChunkRecord& old, uint32_t copies);
+  Status Switch(View& view, const Job& job);
+  // Orders the drop of the planned replicas but those that are `used`, and forgets the plan.
+  Status Close(View& view, ChunkId chunk, const std::vector<pb::ReplicaRecord>& used);
+
+  Background& background_;
+  Driver& driver_;
+  Store& store_;
+  const Life& life_;
+  Chunkservers& servers_;
+  ChunkRecords& records_;
+  const ChunkWriters& writers_;
+  Recovery& recovery_;
+  Copier& copier_;
+  std::set<Place> running_;
+  WaitList ended_;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,34 @@
+// The four kinds of records that snapshots keep, treated alike.
+#pragma once
+
+#include <algorithm>
+
+#include "common/proto/record.pb.h"
+#include "metaserver/db/keys.h"
+
+namespace shoal::meta {
+
+// Calls `function` with a null pointer to the type of record that a versioned kind of key has.
+template <typename Function>
+decltype(auto) WithRecordType(KeyKind versioned, Function function) {
+  switch (versioned) {
+    case KeyKind::kInode: return function(static_cast<pb::InodeRecord*>(nullptr));
+    case KeyKind::kDentry: return function(static_cast<pb::DentryBucket*>(nullptr));
+    case KeyKind::kXattrs: return function(static_cast<pb::XattrsRecord*>(nullptr));
+    default: return function(static_cast<pb::ExtentRecord*>(nullptr));
+  }
+}
+
+inline uint64_t SinceOf(KeyKind versioned, const google::protobuf::MessageLite& record) {
+  return WithRecordType(versioned, [&]<typename T>(T*) { return static_cast<const T&>(record).since(); });
+}
+
+// The version that a snapshot sees, or null. `list` may be null.
+inline const pb::VersionList::Version* VersionIn(const pb::VersionList* list, uint64_t snapshot) {
+  if (!list) return nullptr;
+  const auto found = std::partition_point(list->versions().begin(), list->versions().end(),
+                                          [=](const auto& version) { return version.holder() < snapshot; });
+  return found != list->versions().end() && found->since() <= snapshot ? &*found : nullptr;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,81 @@
+#include "metaserver/namespace/trash.h"
+
+#include <sys/stat.h>
+
+#include "metaserver/namespace/ancestors.h"
+#include "metaserver/namespace/unlinked.h"
+
+namespace shoal::meta {
+namespace {
+
+// None: the trash is off there.
+Result<InodeId> TrashAreaOf(View& view, InodeId directory) {
+  InodeId found;
+  TRY(WalkUp(view, When::kBefore, directory, [&](InodeId id, const pb::InodeRecord& record) {
+    const Area* area = record.is_area() ? view.areas().Find(id) : nullptr;
+    if (!area || !area->record.has_trash()) return true;
+    if (area->record.trash().on()) found = id;
+    return false;
+  }));
+  return found;
+}
+
+// `earlier` counts only while its trash has names.
+InodeId LongerKept(const AreaTable& areas, InodeId area, InodeId earlier) {
+  const Area *one = areas.Find(area), *other = areas.Find(earlier);
+  if (!other || other->record.trash().names() == 0) return area;
+  return !one || other->record.trash().keep_ns() > one->record.trash().keep_ns() ? earlier : area;
+}
+
+}  // namespace
+
+Status KeepInTrash(View& view, InodeId directory, std::string_view name, InodeId id, bool replaced) {
+  if (!view.areas().uses_trash()) return {};
+  TRY_ASSIGN(const pb::InodeRecord* parent, view.GetBefore<pb::InodeRecord>(InodeKey(directory)));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  TRY_ASSIGN(InodeId area, TrashAreaOf(view, directory));
+  // A directory stays as long as the names that it had, or nobody could find those.
+  area = LongerKept(view.areas(), area, InodeId(inode->trash().area()));
+  if (!area) return {};
+
+  pb::TrashState* state = view.MutableInode(id)->mutable_trash();
+  state->set_names(state->names() + 1);
+  state->set_removed_ns(std::max(view.now_ns(), state->removed_ns() + 1));
+  if (S_ISDIR(inode->mode())) state->set_name(name.data(), name.size());
+  pb::TrashState* above = view.MutableInode(directory)->mutable_trash();
+  above->set_area(LongerKept(view.areas(), area, InodeId(above->area())).value);
+
+  auto* removed = view.Put<pb::RemovedName>(RemovedNameKey(area, state->removed_ns(), id));
+  removed->set_directory(directory.value);
+  removed->set_name(name.data(), name.size());
+  removed->set_uid(view.caller().uid());
+  if (S_ISREG(inode->mode()) && inode->nlink() == 1) removed->set_bytes(inode->size());
+  removed->set_directory_mtime_ns(parent->mtime_ns());
+  removed->set_replaced(replaced);
+  pb::TrashRecord* trash = view.MutableArea(area)->mutable_trash();
+  trash->set_names(trash->names() + 1);
+  trash->set_bytes(trash->bytes() + removed->bytes());
+  return {};
+}
+
+Status DropFromTrash(View& view, const Key& key) {
+  const InodeId area(key.number(0)), id(key.number(2));
+  TRY_ASSIGN(const pb::RemovedName* removed, view.Get<pb::RemovedName>(key));
+  if (!removed) return {};
+  TRY_ASSIGN(const pb::InodeRecord* top, view.GetInode(area));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (pb::AreaRecord* record = view.MutableArea(area)) {
+    pb::TrashRecord* trash = record->mutable_trash();
+    trash->set_names(trash->names() - 1);
+    trash->set_bytes(trash->bytes() - removed->bytes());
+    if (!top && trash->names() == 0) view.Delete(AreaKey(area));
+  }
+  view.Delete(key);
+  if (!inode) return {};
+  pb::InodeRecord* changed = view.MutableInode(id);
+  changed->mutable_trash()->set_names(changed->trash().names() - 1);
+  if (changed->trash().dormant()) ForgetInode(view, id, *changed);
+  return {};
+}
+
+}  // namespace shoal::meta

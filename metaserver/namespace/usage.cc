@@ -1,0 +1,156 @@
+#include "metaserver/namespace/usage.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "common/base/clock.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/quota_limits.h"
+
+namespace shoal::meta {
+namespace {
+
+UsageChange& ChangeOf(std::vector<UsageChange>* changes, uint64_t quota) {
+  const auto found = std::ranges::find(*changes, quota, &UsageChange::quota);
+  return found != changes->end() ? *found : changes->emplace_back(UsageChange{.quota = quota});
+}
+
+Status CountInode(View& view, const pb::InodeRecord* before, pb::InodeRecord* now, std::vector<UsageChange>* changes) {
+  const Usage lost = Usage::Of(before), gained = Usage::Of(now);
+  const bool stays = before && now && before->parent() == now->parent() && IsPlaced(*before) == IsPlaced(*now);
+  if (stays && lost == gained) return {};
+  Quotas from;
+  if (before) {
+    TRY_ASSIGN(from, QuotasOf(view, *before, When::kBefore));
+  }
+  for (uint64_t quota : from) ChangeOf(changes, quota).usage.Add(lost, -1);
+  if (!now) return {};
+
+  if (IsPlaced(*now)) now->clear_quotas();
+  else if (before) now->mutable_quotas()->Assign(from.begin(), from.end());
+  Quotas to = from;
+  if (!stays) {
+    TRY_ASSIGN(to, QuotasOf(view, *now));
+  }
+  if (S_ISDIR(now->mode()) && before && IsPlaced(*before) && from != to)
+    return Fail(ErrorCode::kCrossDevice, "a directory can't be moved into or out of a quota: copy it, as mv does");
+  const bool unlinks = before && now->nlink() < before->nlink();
+  for (uint64_t quota : to) {
+    UsageChange& change = ChangeOf(changes, quota);
+    change.usage.Add(gained);
+    change.unlinks |= unlinks && from != to;
+    change.orphans |= unlinks && now->nlink() == 0 && gained.files > 0;
+  }
+  return {};
+}
+
+}  // namespace
+
+Usage Usage::Of(const pb::InodeRecord* inode) {
+  if (!inode || inode->trash().dormant()) return {};
+  Usage usage{.files = 1,
+              .directories = S_ISDIR(inode->mode()),
+              .allocated_bytes = static_cast<int64_t>(AllocatedBytes(*inode))};
+  (S_ISREG(inode->mode()) ? usage.bytes : usage.other_bytes) = static_cast<int64_t>(inode->size());
+  return usage;
+}
+
+Usage Usage::Of(const pb::Usage& stored) {
+  return {stored.bytes(), stored.files(), stored.directories(), stored.allocated_bytes(), stored.other_bytes()};
+}
+
+void Usage::Add(const Usage& other, int sign) {
+  for (const auto sum :
+       {&Usage::bytes, &Usage::files, &Usage::directories, &Usage::allocated_bytes, &Usage::other_bytes}) {
+    const uint64_t term = static_cast<uint64_t>(sign) * static_cast<uint64_t>(other.*sum);
+    this->*sum = static_cast<int64_t>(static_cast<uint64_t>(this->*sum) + term);
+  }
+}
+
+void Usage::AddTo(pb::Usage* stored) const {
+  Usage sum = Of(*stored);
+  sum.Add(*this);
+  stored->set_bytes(sum.bytes);
+  stored->set_files(sum.files);
+  stored->set_directories(sum.directories);
+  stored->set_allocated_bytes(sum.allocated_bytes);
+  stored->set_other_bytes(sum.other_bytes);
+}
+
+Result<Quotas> QuotasIn(View& view, InodeId directory, When when) {
+  Quotas quotas;
+  if (view.areas().quotas().empty()) return quotas;
+  TRY(WalkUp(view, when, directory, [&](InodeId id, const pb::InodeRecord& record) {
+    const Area* area = record.is_area() ? view.areas().Find(id) : nullptr;
+    if (area && area->record.has_quota()) quotas.push_back(area->record.quota().id());
+    return true;
+  }));
+  return quotas;
+}
+
+Result<Quotas> QuotasOf(View& view, const pb::InodeRecord& inode, When when) {
+  if (IsPlaced(inode)) return QuotasIn(view, InodeId(inode.parent()), when);
+  Quotas quotas(inode.quotas().begin(), inode.quotas().end());
+  std::erase_if(quotas, [&](uint64_t id) { return !view.areas().quotas().contains(id); });
+  return quotas;
+}
+
+Result<Quotas> QuotasAt(View& view, InodeId id, const pb::InodeRecord& inode) {
+  return S_ISDIR(inode.mode()) ? QuotasIn(view, id) : QuotasOf(view, inode);
+}
+
+Status CheckCounted(View& view, InodeId file, InodeId from, InodeId to) {
+  if (view.areas().quotas().empty() || view.prepaid() || from == to) return {};
+  TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(file));
+  TRY_ASSIGN(const pb::InodeRecord* before, view.GetBefore<pb::InodeRecord>(InodeKey(file)));
+  TRY_ASSIGN(const Quotas counting, QuotasOf(view, IsPlaced(*now) ? *now : *before));
+  TRY_ASSIGN(const Quotas left, QuotasIn(view, from));
+  TRY_ASSIGN(const Quotas entered, QuotasIn(view, to));
+  for (uint64_t quota : entered) {
+    if (std::ranges::count(counting, quota) + std::ranges::count(left, quota) == 0)
+      return Fail(ErrorCode::kCrossDevice, "a hard link from outside would bypass the quota: copy the file");
+  }
+  return {};
+}
+
+Result<std::vector<UsageChange>> CountUsage(View& view) {
+  std::vector<UsageChange> changes;
+  if (view.areas().quotas().empty()) return changes;
+  for (const RecordChange& change : view.changes()) {
+    if (change.key.kind() != KeyKind::kInode) continue;
+    TRY(CountInode(view, static_cast<const pb::InodeRecord*>(change.before),
+                   static_cast<pb::InodeRecord*>(change.record.get()), &changes));
+  }
+  for (const UsageChange& change : changes) {
+    pb::AreaRecord* area = change.usage == Usage() ? nullptr : view.MutableArea(view.areas().quotas().at(change.quota));
+    if (!area || !area->has_quota()) continue;
+    pb::QuotaRecord* quota = area->mutable_quota();
+    RollSamples(quota, WallClock());
+    change.usage.AddTo(quota->mutable_usage());
+  }
+  return changes;
+}
+
+// The nearest limit of each kind is shown; those further up may leave less of it.
+Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
+  if (!id || view.areas().quotas().empty()) return {};
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return {};
+  TRY_ASSIGN(const Quotas quotas, QuotasAt(view, id, *inode));
+  for (auto at = quotas.rbegin(); at != quotas.rend(); ++at) {
+    const pb::QuotaRecord& quota = view.areas().QuotaOf(*at);
+    if (quota.has_max_bytes()) {
+      space->set_capacity_bytes(quota.max_bytes());
+      space->set_used_bytes(quota.max_bytes() - FreeBytes(quota));
+      space->set_free_bytes(std::min(space->free_bytes(), FreeBytes(quota)));
+    }
+    if (quota.has_max_files()) {
+      space->set_inodes(quota.max_files());
+      space->set_free_inodes(FreeFiles(quota));
+    }
+  }
+  return {};
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,159 @@
+#include "metaserver/namespace/versions.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "common/base/limits.h"
+#include "metaserver/db/versioned.h"
+#include "metaserver/namespace/viewers.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr int kMostEditors = 4;
+
+void FillEditor(const View& view, pb::Editor* editor) {
+  editor->set_uid(view.actor()->uid());
+  editor->set_since(view.areas().last_snapshot() + 1);
+  editor->set_time_ns(view.now_ns());
+}
+
+Status CountHeld(View& view, const pb::ExtentRecord& extent, uint64_t from, uint64_t to) {
+  TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent.chunk())));
+  const uint64_t bytes = chunk ? HeldBytes(*chunk) : 0;
+  if (auto* old = view.MutableSnapshot(from)) old->set_bytes(old->bytes() - std::min(old->bytes(), bytes));
+  if (auto* holder = view.MutableSnapshot(to)) holder->set_bytes(holder->bytes() + bytes);
+  return {};
+}
+
+template <typename T>
+Status KeepPast(View& view, const Key& key, const T& before) {
+  if (!view.areas().IsOlderThanLast(before.since())) return {};
+  TRY_ASSIGN(const Viewers viewers, Viewers::Before(view, InodeId(key.number(0))));
+  const uint64_t holder = viewers.HolderOf(view.areas(), before.since());
+  if (!holder) return {};
+  const Key list_key = VersionsKey(key);
+  TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(list_key));
+  auto* version =
+      (list ? view.Mutable<pb::VersionList>(list_key) : view.Put<pb::VersionList>(list_key))->add_versions();
+  version->set_since(before.since());
+  version->set_holder(holder);
+  for (const Viewers::Range& range : viewers.ranges()) {
+    if (range.newest >= before.since()) version->add_areas(range.area.value);
+  }
+  if (key.kind() == KeyKind::kDentry && view.actor()) FillEditor(view, version->mutable_ended_by());
+  *view.Put<T>(PastKey(holder, key)) = before;
+  if constexpr (std::is_same_v<T, pb::ExtentRecord>) return CountHeld(view, before, 0, holder);
+  return {};
+}
+
+// Records that hang on the inode, or lie below it, may be older than its own, and are not touched now.
+Status KeepFormerAreas(View& view, InodeId id, const pb::InodeRecord& before, pb::InodeRecord* now) {
+  const bool stays = now && now->parent() == before.parent() && (now->nlink() == 0) == (before.nlink() == 0) &&
+                     std::ranges::equal(now->other_parents(), before.other_parents());
+  if (stays || (!now && !view.Changes(ReapKey(id)))) return {};
+  TRY_ASSIGN(const Viewers old, Viewers::Of(view, When::kBefore, id, before));
+  if (!now) {
+    old.KeepLeft({}, view.Mutable<pb::ReapRecord>(ReapKey(id))->mutable_former_areas());
+    return {};
+  }
+  TRY_ASSIGN(const Viewers current, Viewers::Of(view, When::kNow, id, *now));
+  old.KeepLeft(current, now->mutable_former_areas());
+  return {};
+}
+
+bool IsEdit(View& view, InodeId id, const pb::InodeRecord& before, const pb::InodeRecord& now) {
+  if (!S_ISDIR(now.mode())) return now.change() != before.change();
+  return now.mode() != before.mode() || now.uid() != before.uid() || now.gid() != before.gid() ||
+         now.access_acl() != before.access_acl() || now.default_acl() != before.default_acl() ||
+         view.Changes(XattrsKey(id));
+}
+
+void AddEditor(const View& view, pb::InodeRecord* inode) {
+  auto* editors = inode->mutable_editors();
+  auto own =
+      std::find_if(editors->begin(), editors->end(), [&](const auto& e) { return e.uid() == view.actor()->uid(); });
+  if (own == editors->end() && editors->size() == kMostEditors) own = editors->begin();
+  if (own != editors->end()) editors->erase(own);
+  FillEditor(view, editors->Add());
+}
+
+template <typename T>
+Status KeepVersion(View& view, const Key& key, T* now) {
+  TRY_ASSIGN(const T* before, view.GetBefore<T>(key));
+  if constexpr (std::is_same_v<T, pb::InodeRecord>) {
+    // Otherwise reading a tree would copy every inode.
+    if (before && now && before->change() == now->change() && before->atime_ns() != now->atime_ns()) return {};
+    const InodeId id(key.number(0));
+    if (before) {
+      TRY(KeepFormerAreas(view, id, *before, now));
+    }
+    if (now && view.actor() && (!before || IsEdit(view, id, *before, *now))) AddEditor(view, now);
+  }
+  if constexpr (std::is_same_v<T, pb::DentryBucket>) {
+    if (now && view.actor()) FillEditor(view, now->mutable_editor());
+  }
+  if (now) now->set_since(view.areas().last_snapshot() + 1);
+  return before ? KeepPast(view, key, *before) : Status();
+}
+
+template <typename T>
+Result<ChunkId> PassOn(View& view, const Key& past) {
+  const Key key = LiveKey(past), list_key = VersionsKey(key);
+  const uint64_t from = past.number(0);
+  TRY_ASSIGN(const T* record, view.Get<T>(past));
+  TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(list_key));
+  if (!record) return ChunkId();
+  const auto* version = VersionIn(list, from);
+  if (!version || version->holder() != from)
+    return Fail(ErrorCode::kCorrupt, past.ToString() + " is in no list of versions; run 'shoal meta check'");
+  uint64_t to = 0;
+  for (uint64_t area : version->areas()) to = std::max(to, view.areas().NewestSnapshot(InodeId(area), from));
+  if (to < version->since()) to = 0;
+
+  auto* versions = view.Mutable<pb::VersionList>(list_key)->mutable_versions();
+  const auto changed =
+      std::find_if(versions->begin(), versions->end(), [=](const auto& v) { return v.holder() == from; });
+  if (to) {
+    changed->set_holder(to);
+    *view.Put<T>(PastKey(to, key)) = *record;
+  } else {
+    versions->erase(changed);
+    if (versions->empty()) view.Delete(list_key);
+  }
+  view.Delete(past);
+  if constexpr (std::is_same_v<T, pb::ExtentRecord>) {
+    TRY(CountHeld(view, *record, from, to));
+    if (!to) return ChunkId(record->chunk());
+  }
+  return ChunkId();
+}
+
+}  // namespace
+
+Status KeepVersions(View& view) {
+  if (view.areas().last_snapshot() == 0) return {};
+  Status all;
+  // It goes on after a cold record, so that the others are fetched with it.
+  for (size_t i = 0, count = view.changes().size(); i < count; ++i) {
+    const Key key = view.changes()[i].key;
+    if (!IsVersioned(key.kind())) continue;
+    Message* now = view.changes()[i].record.get();
+    Status kept =
+        WithRecordType(key.kind(), [&]<typename T>(T*) { return KeepVersion(view, key, static_cast<T*>(now)); });
+    if (!kept) all = std::move(kept);
+  }
+  return all;
+}
+
+Result<ChunkId> PassOnVersion(View& view, const Key& past) {
+  return WithRecordType(LiveKey(past).kind(), [&]<typename T>(T*) { return PassOn<T>(view, past); });
+}
+
+uint64_t HeldBytes(const pb::ChunkRecord& chunk) {
+  if (!chunk.written()) return 0;
+  return chunk.has_blocks() ? uint64_t{chunk.blocks()} * kBlockSize : kChunkSize;
+}
+
+}  // namespace shoal::meta

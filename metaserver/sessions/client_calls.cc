@@ -1,0 +1,78 @@
+#include "metaserver/sessions/client_calls.h"
+
+#include <fmt/format.h>
+
+#include "common/base/printable.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kClientCallTime = 60s;
+constexpr Duration kAfterRefusal = 10ms;
+
+}  // namespace
+
+Task<Status> ClientCalls::WriteOut(SessionId id, pb::Method method, const Message* request, SteadyTime deadline) {
+  Outcome outcome;
+  while (Session* session = sessions_.Find(id)) {
+    if (session->rights && session->rights->read_only()) break;
+    if (outcome && *outcome && **outcome) break;
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    if (Now() >= deadline) {
+      co_return Fail(ErrorCode::kTimeout,
+                     fmt::format("the client {} did not write out its data in time: see 'shoal clients'",
+                                 Printable(session->name)));
+    }
+    if (outcome && *outcome) {
+      outcome = nullptr;
+      co_await background_.loop().Sleep(kAfterRefusal);
+      continue;
+    }
+    // With an open file it may only be cut off, and go on writing until its session times out.
+    if (session->opens.empty() && leases_.HasExited(id)) sessions_.Evict(id, "its process exited");
+    else if (!outcome) outcome = Begin(*session, method, *request);
+    if (!outcome || !*outcome) co_await background_.WaitForChange();
+  }
+  co_return Status();
+}
+
+ClientCalls::Outcome ClientCalls::Begin(Session& session, pb::Method method, const Message& request) {
+  if (!session.resumed || session.ending) return nullptr;
+  const std::shared_ptr<Connection> connection = session.connection.lock();
+  const bool connected = connection && !connection->closed();
+  auto outcome = std::make_shared<std::optional<Status>>();
+  if (session.knows_areas) {
+    if (!connected) return nullptr;
+    driver_.Spawn(Await(connection->Call(method, request, Payload(), kClientCallTime), outcome));
+  } else if (session.takes_leases && session.answers_early && areas_.restricts_old_clients()) {
+    // Only the answer to OPEN_SESSION can tell it.
+    if (connected) connection->Close({ErrorCode::kUnavailable, "quotas or snapshots need new terms for the session"});
+    return nullptr;
+  } else {
+    driver_.Spawn(RecallOpen(session.id, outcome));
+  }
+  return outcome;
+}
+
+void ClientCalls::Notify(const Session& session, pb::Method method, const Message& request) {
+  const std::shared_ptr<Connection> connection = session.connection.lock();
+  if (!connection || !session.knows_areas || background_.stopping()) return;
+  driver_.Spawn(Await(connection->Call(method, request, Payload(), 1s), nullptr));
+}
+
+Task<void> ClientCalls::Await(PendingReply pending, Outcome outcome) {
+  const Result<Reply> reply = co_await pending;
+  if (!outcome) co_return;
+  *outcome = reply ? Status() : Fail(reply.error());
+  background_.Changed();
+}
+
+Task<void> ClientCalls::RecallOpen(SessionId id, Outcome outcome) {
+  // Answers that carry grants must arrive before the recall.
+  Status done = co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
+  if (done) done = co_await leases_.RecallOpen(id);
+  *outcome = std::move(done);
+  background_.Changed();
+}
+
+}  // namespace shoal::meta

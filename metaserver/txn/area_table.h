@@ -1,0 +1,68 @@
+// AreaTable: the areas and snapshots, in memory.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <unordered_map>
+
+#include "common/proto/record.pb.h"
+#include "metaserver/db/store.h"
+
+namespace shoal::meta {
+
+// A directory with trash, a quota or snapshots. A plain value.
+struct Area {
+  pb::AreaRecord record;
+  // Both without those that are being deleted.
+  std::set<uint64_t> snapshots;
+  std::map<std::string, uint64_t> names;
+  std::string schedule_failure;  // in memory only
+};
+
+// All AreaRecords and SnapshotRecords, as of the last submitted batch: the Applier keeps it in step. Pointers into it
+// are good until the next batch. Owner: FileSystem; namespace thread.
+class AreaTable {
+ public:
+  Task<Status> Load(Store& store);
+  // `record`: null when it is deleted. Other kinds are ignored.
+  void Follow(const Key& key, const Message* record);
+
+  const std::map<InodeId, Area>& all() const { return areas_; }
+  const Area* Find(InodeId directory) const;
+  // The directories by the ids of their quotas.
+  const std::unordered_map<uint64_t, InodeId>& quotas() const { return quotas_; }
+  const pb::QuotaRecord& QuotaOf(uint64_t id) const { return areas_.at(quotas_.at(id)).record.quota(); }
+
+  const std::map<uint64_t, pb::SnapshotRecord>& snapshots() const { return snapshots_; }
+  const std::set<uint64_t>& deleting() const { return deleting_; }
+  // kStale unless it is ready.
+  Result<const pb::SnapshotRecord*> NeedSnapshot(uint64_t number) const;
+  uint64_t last_snapshot() const { return last_snapshot_; }  // that was ever taken
+  bool IsOlderThanLast(uint64_t since) const { return last_snapshot_ > 0 && since <= last_snapshot_; }
+  // The newest one of an area (none: of any) up to a number, that is not being deleted; 0: there is none.
+  uint64_t NewestSnapshot(InodeId area, uint64_t up_to) const;
+
+  // These stay true from the first use on.
+  bool uses_trash() const { return uses_trash_; }
+  bool shares_chunks() const { return uses_clones_ || uses_snapshots_; }
+  // Clients that know no areas must not answer anything early.
+  bool restricts_old_clients() const { return uses_snapshots_ || !quotas_.empty(); }
+
+  void NoteScheduleFailure(InodeId directory, std::string why);
+  int64_t purged_early_ns = 0;  // see AreasOverview
+
+ private:
+  void FollowArea(InodeId directory, const pb::AreaRecord* record);
+  void FollowSnapshot(uint64_t number, const pb::SnapshotRecord* record);
+
+  std::map<InodeId, Area> areas_;
+  std::unordered_map<uint64_t, InodeId> quotas_;
+  std::map<uint64_t, pb::SnapshotRecord> snapshots_;
+  std::set<uint64_t> kept_;  // of all areas, as Area::snapshots
+  std::set<uint64_t> deleting_;
+  uint64_t last_snapshot_ = 0;
+  bool uses_trash_ = false, uses_clones_ = false, uses_snapshots_ = false;
+};
+
+}  // namespace shoal::meta
