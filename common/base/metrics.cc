@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <bit>
+#include <cmath>
 
 #include "common/base/printable.h"
 #include "common/base/result.h"
@@ -102,7 +103,10 @@ std::string Metrics::Text() const {
     out += fmt::format("# HELP {} {}\n# TYPE {} {}\n", name, family.help, name, family.type);
     for (const auto& [labels, c] : family.counters) out += fmt::format("{}{} {}\n", name, Braces(labels), c->value());
     for (const auto& [labels, g] : family.gauges) out += fmt::format("{}{} {}\n", name, Braces(labels), g->value());
-    for (const auto& [labels, f] : family.functions) out += fmt::format("{}{} {}\n", name, Braces(labels), f());
+    for (const auto& [labels, f] : family.functions) {
+      // NaN: what it measured is gone.
+      if (const double value = f(); !std::isnan(value)) out += fmt::format("{}{} {}\n", name, Braces(labels), value);
+    }
     for (const auto& [labels, h] : family.histograms) AppendHistogram(out, name, labels, *h);
   }
   return out;

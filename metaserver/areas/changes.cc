@@ -38,6 +38,11 @@ Status BlameName(View& view, const pb::BlameRequest& request, pb::BlameResponse&
   if (version && version->has_ended_by() && (!request.to() || version->holder() < request.to()))
     *response.mutable_removed_by() = version->ended_by();
   TRY_ASSIGN(const pb::DentryBucket* bucket, view.Get<pb::DentryBucket>(key));
+  for (int i = 0; !bucket && response.has_removed_by() && i < list->versions_size(); ++i) {  // the last one counts
+    const pb::VersionList::Version& later = list->versions(i);
+    if (later.has_ended_by() && (!request.to() || later.holder() < request.to()))
+      *response.mutable_removed_by() = later.ended_by();
+  }
   if (bucket && bucket->editor().since() > request.from()) *response.mutable_named_by() = bucket->editor();
   return {};
 }

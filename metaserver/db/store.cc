@@ -27,6 +27,7 @@ void Unlink(StoreEntry* entry) {
 KeyKind FreshKindOf(KeyKind kind) {
   switch (kind) {
     case KeyKind::kDentry:
+    case KeyKind::kDentryVersions:
     case KeyKind::kXattrs:
     case KeyKind::kExtent:
     case KeyKind::kOrphan:

@@ -79,6 +79,14 @@ void AddEditor(const View& view, pb::InodeRecord* inode) {
   FillEditor(view, editors->Add());
 }
 
+// Editors save a file by replacing its name. For undo it counts who removes the name after that.
+Status NoteRemover(View& view, const Key& key) {
+  TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(VersionsKey(key)));
+  if (!list || list->versions().empty()) return {};
+  FillEditor(view, view.Mutable<pb::VersionList>(VersionsKey(key))->mutable_versions()->rbegin()->mutable_ended_by());
+  return {};
+}
+
 template <typename T>
 Status KeepVersion(View& view, const Key& key, T* now) {
   TRY_ASSIGN(const T* before, view.GetBefore<T>(key));
@@ -95,7 +103,9 @@ Status KeepVersion(View& view, const Key& key, T* now) {
     if (now && view.actor()) FillEditor(view, now->mutable_editor());
   }
   if (now) now->set_since(view.areas().last_snapshot() + 1);
-  return before ? KeepPast(view, key, *before) : Status();
+  if (!before) return {};
+  TRY(KeepPast(view, key, *before));
+  return key.kind() == KeyKind::kDentry && !now && view.actor() ? NoteRemover(view, key) : Status();
 }
 
 template <typename T>

@@ -1,0 +1,133 @@
+// The rules of snapshots, shared chunks, trash and quotas, compared with full copies.
+#include <linux/falloc.h>
+
+#include "common/proto/admin.pb.h"
+#include "tests/unit/client/trees/tree_fixture.h"
+
+namespace shoal {
+namespace {
+
+class AreaModel : public TreeTest {
+ protected:
+  // References, usage and past records agree. Gives the number of chunks.
+  static uint64_t CheckMetadata() {
+    MetaServer& meta = cluster_->meta();
+    pb::MetaCheckPollRequest poll;
+    poll.set_id(meta.Ask<pb::MetaCheckStartResponse>(pb::META_CHECK_START, pb::MetaCheckStartRequest()).value().id());
+    pb::MetaCheckPollResponse found;
+    EXPECT_TRUE(test::Eventually([&] {
+      found = meta.Ask<pb::MetaCheckPollResponse>(pb::META_CHECK_POLL, poll).value();
+      return found.done();
+    }));
+    EXPECT_TRUE(found.problems() == 0 && found.error().empty()) << found.DebugString();
+    return found.chunks();
+  }
+  std::string AnyOf(FileType type) {
+    std::vector<std::string> paths;
+    for (const auto& [path, info] : Walk("/t")) {
+      if (info.type == type) paths.push_back("/t" + path);
+    }
+    return paths.empty() ? "/t" : paths[random_() % paths.size()];
+  }
+  // Directories move.
+  std::string PathOf(uint64_t inode) {
+    for (const auto& [path, info] : Walk("/t")) {
+      if (info.inode == inode) return "/t" + path;
+    }
+    ADD_FAILURE() << "a directory with snapshots was removed";
+    return "/t";
+  }
+};
+
+TEST_F(AreaModel, SnapshotsAndClonesEqualFullCopiesWhateverFollows) {
+  struct Taken {
+    uint64_t directory;
+    std::string name;
+    Tree tree;
+  };
+  std::vector<Taken> snapshots;
+  std::map<std::string, Tree> clones;
+  const auto other = As(0);
+  std::array<File, 3> open;  // with buffered writes and grants; they get moved, linked and removed
+  Grow("/t");
+  for (int step = 0; step < 120; ++step) {
+    Scramble("/t", 4);
+    auto opened = other->Open(AnyOf(FileType::kRegular), {.write = true});
+    if (opened && step % 3 == 0) open[random_() % open.size()] = std::move(*opened);
+    const std::string directory = AnyOf(FileType::kDirectory), name = std::to_string(step);
+    for (File& file : open) ASSERT_TRUE(!file.is_open() || file.Pwrite(name, random_() % 30)) << step;
+    const uint64_t choice = random_() % 10;
+    if (choice < 4) {
+      ASSERT_TRUE(Ok(fs_->CreateSnapshot(directory, name)));
+      snapshots.push_back({fs_->Stat(directory).value().inode, name, Look(directory)});
+    } else if (choice == 4) {
+      ASSERT_TRUE(Ok(fs_->Clone(directory, "/" + name)));
+      clones["/" + name] = Look(directory);
+    } else if (choice == 5 && !snapshots.empty()) {
+      const Taken& taken = snapshots.front();
+      ASSERT_TRUE(Ok(fs_->Clone(PathOf(taken.directory) + "/.snapshots/" + taken.name, "/" + name)));
+      clones["/" + name] = taken.tree;
+    } else if (choice == 6) {
+      ASSERT_TRUE(Ok(random_() % 2 ? fs_->SetQuota(directory, 1ull << 40, {}) : fs_->RemoveQuota(directory)));
+    } else if (choice == 7) {
+      ASSERT_TRUE(Ok(fs_->SetTrash(directory, random_() % 4 != 0)));
+    } else if (choice == 8) {
+      (void)fs_->Undelete(directory);
+      ASSERT_TRUE(Ok(fs_->EmptyTrash(directory)));
+    }
+    // Each is first read just before it is deleted, so no cache answers.
+    while (snapshots.size() > (step < 119 ? 6 : 0)) {
+      const auto taken = snapshots.begin() + static_cast<ptrdiff_t>(random_() % snapshots.size());
+      ASSERT_TRUE(Is(PathOf(taken->directory) + "/.snapshots/" + taken->name, taken->tree));
+      ASSERT_TRUE(Ok(fs_->DeleteSnapshot(PathOf(taken->directory), taken->name)));
+      snapshots.erase(taken);
+    }
+    if (step % 20 == 19) CheckMetadata();
+  }
+  for (const auto& [path, tree] : clones) EXPECT_TRUE(Is(path, tree));
+
+  open = {};
+  for (const auto& [path, tree] : clones) EXPECT_TRUE(Ok(fs_->RemoveTree(path)));
+  ASSERT_TRUE(Ok(fs_->RemoveTree("/t")) && Ok(fs_->EmptyTrash("/")));
+  EXPECT_TRUE(test::Eventually([] { return CheckMetadata() == 0; })) << "chunks are left";
+}
+
+TEST_F(AreaModel, EachWayToChangeAChunkLeavesItsOtherUsersIntact) {
+  constexpr int kPunch = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
+  const std::vector<std::function<bool(File&)>> changes = {
+      [](File& f) { return f.Pwrite("new", 1).has_value(); },
+      [](File& f) { return f.Append("new").has_value(); },
+      [](File& f) { return f.Truncate(5) && f.Truncate(50); },
+      [](File& f) { return f.Truncate(0).has_value(); },
+      [](File& f) { return f.Fallocate(kPunch, 2, 9).has_value(); },
+      [](File& f) { return f.Fallocate(kPunch, 0, kChunkSize).has_value(); },
+  };
+  int round = 0;
+  for (const size_t size : {20, 200'000}) {  // packed, and not
+    for (const auto& change : changes) {
+      for (const bool snapshot : {false, true}) {
+        const std::string name = std::to_string(++round), old(size, 'o');
+        SCOPED_TRACE(name);
+        File file = fs_->Open("/t/" + name, OpenOptions::ReadWrite()).value();
+        File plain = fs_->Open("/plain" + name, OpenOptions::ReadWrite()).value();
+        ASSERT_TRUE(file.Pwrite(old, 0) && plain.Pwrite(old, 0));
+        ASSERT_TRUE(snapshot ? Ok(As(0)->CreateSnapshot("/t", name)) : Ok(As(0)->Clone("/t/" + name, name)));
+        ASSERT_TRUE(change(file) && change(plain) && file.Fsync());
+        EXPECT_EQ(Get("/t/" + name), Get("/plain" + name));
+        EXPECT_EQ(Get(snapshot ? "/t/.snapshots/" + name + "/" + name : name), old.substr(0, 40));
+      }
+    }
+  }
+  CheckMetadata();
+}
+
+TEST_F(AreaModel, UndoBringsBackWhatAnotherUserHadSavedByARename) {
+  ASSERT_TRUE(Put("/t/f", "old") && fs_->CreateSnapshot("/t", "s"));
+  const FileTime since = Time();
+  ASSERT_TRUE(Put("/t/new", "saved") && fs_->Rename("/t/new", "/t/f") && As(7)->Remove("/t/f"));
+  ASSERT_TRUE(Ok(fs_->Undo("/t", 7, since)));
+  EXPECT_EQ(Get("/t/f"), "old");
+}
+
+}  // namespace
+}  // namespace shoal
