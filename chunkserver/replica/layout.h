@@ -85,6 +85,8 @@ struct ReplicaState {
 
   void Encode(Page& page) const;
   static Result<ReplicaState> Decode(const Page& page);
+  // Whether the other page may be blank. No sync parts states 2 and 3, so a power cut can keep only the later one.
+  bool MayBeAlone() const { return sequence == 1 || sequence == 3; }
 };
 
 // Whose page of the checksum table, and which. A plain value.

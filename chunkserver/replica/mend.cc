@@ -96,7 +96,7 @@ Result<bool> ReplicaFile::MendState() {
     Page page;
     const uint64_t at = StatePageOffset(state_.sequence + older);
     TRY(ReadPage(at, page, Wait::kYes, "state"));
-    if (ReplicaState::Decode(page) || (older && state_.sequence == 1 && IsBlank(page))) continue;
+    if (ReplicaState::Decode(page) || (older && state_.MayBeAlone() && IsBlank(page))) continue;
     if (older) {
       TRY(WriteState());
     } else {
@@ -121,7 +121,7 @@ Status ReplicaFile::CheckPages() {
     Page page;
     TRY(ReadPage(StatePageOffset(state_.sequence + older), page, Wait::kYes, "state"));
     auto state = ReplicaState::Decode(page);
-    if (!state && older && state_.sequence == 1 && IsBlank(page)) continue;
+    if (!state && older && state_.MayBeAlone() && IsBlank(page)) continue;
     if (!state) return Fail(ErrorCode::kCorrupt, "a state page does not match its checksum");
     if (older || state->sequence == state_.sequence) continue;
     return Fail(ErrorCode::kCorrupt, "the state page is outdated");

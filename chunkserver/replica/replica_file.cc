@@ -67,7 +67,7 @@ Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Load(std::unique_ptr<DiskFile>
   auto decoded = ReplicaHeader::Decode(pages[0]);
   bool damaged = !decoded && decoded.error().code == ErrorCode::kCorrupt && (first || second);
   // One that was never written is blank; it is the second.
-  bool state_damaged = (first || second) && (!first || (!second && !(IsBlank(pages[2]) && first->sequence == 1)));
+  bool state_damaged = (first || second) && (!first || (!second && !(IsBlank(pages[2]) && first->MayBeAlone())));
   if (damaged) {
     // All that it says is known from elsewhere.
     ReplicaHeader expected{chunk, instance, (use_second ? *second : *first).version, cluster_uuid};

@@ -70,6 +70,20 @@ class ReplicaFileTest : public testing::Test {
   std::unique_ptr<WriteIntent> intent_;
 };
 
+TEST_F(ReplicaFileTest, ASecondStateThatNeverReachedTheDiskIsNoDamage) {
+  for (const uint32_t block : {600, 1200}) {  // new pages of the table, so each sync writes a state
+    Apply(Data(block * kBlockSize, "x"));
+    ASSERT_TRUE(file_->Sync(0));
+  }
+  ASSERT_EQ(file_->sequence(), 3u);
+  const Page blank{};
+  ASSERT_TRUE(file_->file().Write(2 * sizeof blank, blank));
+  const auto loaded = Load();
+  ASSERT_TRUE(loaded);
+  EXPECT_FALSE((*loaded)->header_damaged());
+  EXPECT_TRUE((*loaded)->CheckPages());
+}
+
 TEST_F(ReplicaFileTest, WhereTheBytesAre) {
   std::string bytes = Pattern(2 * kBlockSize, 1);
   Apply(Data(511 * kBlockSize - kBlockSize, bytes));  // the last entry of table page 0 and the first of page 1
