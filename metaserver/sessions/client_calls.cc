@@ -63,7 +63,8 @@ void ClientCalls::Notify(const Session& session, pb::Method method, const Messag
 Task<void> ClientCalls::Await(PendingReply pending, Outcome outcome) {
   const Result<Reply> reply = co_await pending;
   if (!outcome) co_return;
-  *outcome = reply ? Status() : Fail(reply.error());
+  if (reply) outcome->emplace();
+  else outcome->emplace(Fail(reply.error()));
   background_.Changed();
 }
 
@@ -71,7 +72,7 @@ Task<void> ClientCalls::RecallOpen(SessionId id, Outcome outcome) {
   // Answers that carry grants must arrive before the recall.
   Status done = co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
   if (done) done = co_await leases_.RecallOpen(id);
-  *outcome = std::move(done);
+  outcome->emplace(std::move(done));
   background_.Changed();
 }
 
