@@ -30,7 +30,9 @@ bool WriteAdmission::MayGather(const Handle& handle, uint64_t offset, size_t byt
   if (!core_.space.IsPlenty() || !core_.session.connected() || !core_.gate.buffers()) return false;
   const InodeState& state = *handle.state();
   if (Appends(handle, how)) offset = state.size();
-  return !MayNeedCopy(state, offset / kChunkSize) && !MayNeedCopy(state, (offset + bytes - 1) / kChunkSize);
+  // A write behind the end may have to clear the last chunk.
+  return !MayNeedCopy(state, std::min(offset, state.attr.size) / kChunkSize) &&
+         !MayNeedCopy(state, (offset + bytes - 1) / kChunkSize);
 }
 
 std::optional<Result<uint64_t>> WriteAdmission::TryWrite(Handle& handle, uint64_t offset, const Buffer& data,

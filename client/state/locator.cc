@@ -12,6 +12,11 @@ constexpr uint32_t kMaxFetch = 64;    // the metaserver's limit
 }  // namespace
 
 LocationPtr Locator::Put(InodeState& state, const pb::Extent& extent) {
+  // A late answer may name the shared chunk of which this client writes a copy by now.
+  LocationPtr known = state.locations.Find(extent.index());
+  if (known && known->lease && !extent.lease() && known->chunk.value > extent.chunk() &&
+      known->version.value > extent.version())
+    return known;
   auto location = std::make_shared<Location>();
   location->chunk = ChunkId(extent.chunk());
   location->version = ChunkVersion(extent.version());

@@ -60,7 +60,7 @@ Task<Result<TxnId>> Cloner::CloneRange(CallInfo info, const pb::CloneRangeReques
   };
   const Result<TxnId> begun = co_await driver_.Execute(begin, CommitLevel::kLogged, info.deadline);
   Status shared;
-  if (begun) shared = co_await ShareAll(&job);
+  if (begun) shared = co_await ShareAll(&job, info.deadline);
   for (InodeId id : job.busy) busy_.Clear(id);
   if (job.busy.empty() || !begun) co_return begun;
   // No client can hand this in after a power cut.
@@ -120,11 +120,15 @@ Status Cloner::Begin(View& view, Job* job) {
   return {};
 }
 
-Task<Status> Cloner::ShareAll(const Job* job) {
+Task<Status> Cloner::ShareAll(const Job* job, SteadyTime deadline) {
   for (uint64_t next = 0; next < job->chunks();) {
     if (background_.stopping()) co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
     CO_TRY_ASSIGN(const NumberPage page, co_await NextPage(job, next));
-    auto share = [&](View& view) { return SharePage(view, *job, page); };
+    auto share = [&](View& view) -> Status {
+      // After that its client uses the target again.
+      if (Now() >= deadline) return Fail(ErrorCode::kTimeout, "the clone timed out");
+      return SharePage(view, *job, page);
+    };
     // A recall of credit may wait for a client that waits for these files.
     CO_TRY(co_await driver_.Execute(share, CommitLevel::kLogged, Now() + 2 * kSessionTimeout));
     FAULT_POINT("clone:shared-some");

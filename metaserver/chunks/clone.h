@@ -48,7 +48,7 @@ class Cloner {
   Task<Result<TxnId>> CloneRange(CallInfo info, const pb::CloneRangeRequest& request, pb::CloneRangeResponse& response);
   Status Begin(View& view, Job* job);
   Result<const pb::InodeRecord*> NeedSource(View& view, const Job& job);
-  Task<Status> ShareAll(const Job* job);
+  Task<Status> ShareAll(const Job* job, SteadyTime deadline);
   // Where either file has an extent, counted from the beginning of the range.
   Task<Result<NumberPage>> NextPage(const Job* job, uint64_t from);
   Status SharePage(View& view, const Job& job, const NumberPage& page);

@@ -63,6 +63,14 @@ Status CheckExpected(View& view, Leases& leases, InodeId id, uint64_t change, co
       "another client changed the file after this client lost its lease; this client's unwritten data is discarded");
 }
 
+Result<bool> MayBeSharedAndTorn(View& view, const ChunkWriters& writers, InodeId id, uint64_t index) {
+  if (!view.areas().shares_chunks()) return false;
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+  if (!extent) return false;
+  TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
+  return chunk && chunk->written() && writers.MayBeTorn(*chunk);
+}
+
 }  // namespace
 
 void DataOps::Register() {
@@ -252,6 +260,13 @@ Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb:
   }
   for (uint32_t i = 0; i < count; i++) view.Want<pb::ExtentRecord>(ExtentKey(id, request.first_index() + i));
   TRY(CheckOldClientMayGrow(view, *inode, request.first_index() + count - 1));
+  // The commit will clear a torn end, and must not fail for want of a copy.
+  if (const uint64_t last = inode->size() / kChunkSize; last < request.first_index() && !view.again()) {
+    TRY_ASSIGN(const bool torn, MayBeSharedAndTorn(view, writers_, id, last));
+    if (torn) {
+      TRY(copy_on_write_.MakePrivate(view, id, last));
+    }
+  }
   for (uint32_t i = 0; request.settled() && i < count; i++) {
     TRY(truncator_.ClearTorn(view, id, request.first_index() + i));
   }
