@@ -38,7 +38,7 @@ Task<Result<uint64_t>> EmptyTrashAt(Shared& shared, std::string path, api_intern
     work->files += part.names();
     work->bytes += part.bytes();
     refused += part.refused();
-    more = part.has_next();
+    more = part.has_next() && refused == 0;  // the next part may have the directories of what stays
     *request.mutable_from() = part.next();
   }
   if (refused == 0) co_return work->files.load();

@@ -54,7 +54,7 @@ Task<Status> ReapSnapshot(const Namespace& ns, const Background& background, uin
 
 Task<Status> ReapSnapshots(const Namespace& ns, const AreaTable& areas, const Background& background) {
   Status all;
-  const std::set<uint64_t> numbers = areas.deleting();
+  const std::vector<uint64_t> numbers(areas.deleting().begin(), areas.deleting().end());
   for (uint64_t number : numbers) {
     Status reaped = co_await ReapSnapshot(ns, background, number);
     if (!reaped) all = std::move(reaped);

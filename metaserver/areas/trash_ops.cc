@@ -32,10 +32,11 @@ bool IsOnWay(std::string_view a, std::string_view b) {
 
 // Where a directory is that names were removed from. A plain value.
 struct TrashPlace {
-  bool below = false;    // the directory that was asked for
-  bool visible = false;  // the caller may list it
-  InodeId live;          // itself, or the nearest one above that is not removed
-  std::string rest;      // the way from there, with a "/" in front of each name
+  bool below = false;     // the directory that was asked for
+  bool visible = false;   // the caller may list it
+  bool stranded = false;  // a directory on the way has left the trash, so nobody can find it
+  InodeId live;           // itself, or the nearest one above that is not removed
+  std::string rest;       // the way from there, with a "/" in front of each name
 };
 
 // One part of a listing: the removed names below a directory. Lives in the coroutine that awaits it.
@@ -71,7 +72,8 @@ class TrashPage {
         CO_TRY(co_await ns_.driver.Execute(locate));
         co_await ns_.driver.loop().Yield();
       }
-      if (places_[directory].below) items.push_back({record.key, std::move(name), &places_[directory]});
+      if (places_[directory].below || places_[directory].stranded)
+        items.push_back({record.key, std::move(name), &places_[directory]});
     }
     co_return Status();
   }
@@ -90,20 +92,22 @@ class TrashPage {
       if (!places_.contains(at->first)) {
         TRY(Locate(view, at->first));
       }
-      if (everywhere || above || places_[at->first].below) return at->first;
+      if (everywhere || above || places_[at->first].below || places_[at->first].stranded) return at->first;
     }
     return InodeId();
   }
 
   Status Locate(View& view, InodeId directory) {
     TrashPlace place{.visible = true};
-    TRY(WalkUp(view, When::kNow, directory, [&](InodeId id, const pb::InodeRecord& record) {
+    auto visit = [&](InodeId id, const pb::InodeRecord& record) {
       place.visible &= CheckAccess(caller_, record, kRead | kExecute).has_value();
       if (record.nlink() == 0) place.rest.insert(0, "/" + record.trash().name());
       else if (!place.live) place.live = id;
       place.below = id == top_ && place.live;
       return id != top_;
-    }));
+    };
+    TRY_ASSIGN(const bool whole, WalkUp(view, When::kNow, directory, visit));
+    place.stranded = !whole && !place.live;
     places_[directory] = std::move(place);
     return {};
   }
@@ -158,7 +162,11 @@ Status EmptySome(View& view, const pb::Caller& caller, std::span<const TrashPage
   for (const TrashPage::Item& item : items) {
     const Status may = CheckMayUndelete(view, caller, item.name, InodeId(item.key.number(2)));
     if (view.abandoned()) return may;
-    if (!item.place->visible || (!may && may.error().code != ErrorCode::kNotFound)) {
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(item.key.number(2))));
+    // Names that stay need their directories, which come after them.
+    const bool needed = inode && inode->trash().area() && (sum->refused() > 0 || !MayActAsOwner(caller, *inode));
+    const bool denied = needed || !item.place->visible || (!may && may.error().code != ErrorCode::kNotFound);
+    if (denied && !item.place->stranded) {
       sum->set_refused(sum->refused() + 1);
       continue;
     }
@@ -176,7 +184,7 @@ Task<Result<TxnId>> ListTrash(const Namespace& ns, const pb::ListTrashRequest& r
   const InodeId top(request.inode());
   TrashPage page(ns, request.caller(), top);
   CO_TRY(co_await page.Read(KeyOf(request.from()), request.everywhere()));
-  std::erase_if(page.items, [](const TrashPage::Item& item) { return !item.place->visible; });
+  std::erase_if(page.items, [](const TrashPage::Item& item) { return !item.place->visible || !item.place->below; });
   CO_TRY_ASSIGN(auto ways, co_await WaysOf(ns, &page, top));
   size_t bytes = 0;
   for (TrashPage::Item& item : page.items) {

@@ -92,7 +92,7 @@ Task<Result<std::vector<std::string>>> PathsOfFiles(Driver& driver, Store& store
   for (const InodeId file : files) {
     std::string& path = paths.emplace_back();
     InodeId at = file;
-    for (int depth = 0; at != kRootInode && !places[at].second.empty() && depth < kMaxDepth; ++depth) {
+    for (size_t depth = 0; at != kRootInode && !places[at].second.empty() && depth < places.size(); ++depth) {
       path.insert(0, "/" + places[at].second);
       at = places[at].first;
     }

@@ -74,9 +74,10 @@ void RemoveParent(pb::InodeRecord* file, InodeId directory) {
 
 void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to) {
   // The first one stays the first: its quotas count the file.
-  if (file->nlink() == 1 || file->parent() == from.value) return file->set_parent(to.value);
+  if (file->nlink() == 1) return file->set_parent(to.value);
   const auto found = std::ranges::find(*file->mutable_other_parents(), from.value);
   if (found != file->mutable_other_parents()->end()) *found = to.value;
+  else if (file->parent() == from.value) file->set_parent(to.value);
 }
 
 Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store) {

@@ -39,7 +39,7 @@ Status CountInode(View& view, const pb::InodeRecord* before, pb::InodeRecord* no
   for (uint64_t quota : to) {
     UsageChange& change = ChangeOf(changes, quota);
     change.usage.Add(gained);
-    change.unlinks |= unlinks && from != to;
+    change.unlinks |= unlinks && std::ranges::count(from, quota) == 0;
     change.orphans |= unlinks && now->nlink() == 0 && gained.files > 0;
   }
   return {};

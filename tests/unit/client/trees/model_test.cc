@@ -121,6 +121,24 @@ TEST_F(AreaModel, EachWayToChangeAChunkLeavesItsOtherUsersIntact) {
   CheckMetadata();
 }
 
+TEST_F(AreaModel, EmptyingTheTrashLeavesTheWayToWhatIsRefused) {
+  const auto owner = As(7);
+  ASSERT_TRUE(fs_->SetTrash("/t", true) && owner->Mkdir("/t/d", 0700) && Put(*owner, "/t/d/f", "mine"));
+  ASSERT_TRUE(Ok(owner->RemoveTree("/t/d")));
+  EXPECT_EQ(Errno(As(8)->EmptyTrash("/t")), EACCES);
+  EXPECT_TRUE(Ok(owner->Undelete("/t/d")));
+  EXPECT_EQ(Get("/t/d/f"), "mine");
+}
+
+TEST_F(AreaModel, HardLinksOpenNoWayAroundAQuota) {
+  ASSERT_TRUE(fs_->Mkdir("/t/in") && fs_->SetQuota("/t", 10, {}) && fs_->SetQuota("/t/in", 1000, {}));
+  ASSERT_TRUE(Put("/t/in/a", "x") && fs_->Link("/t/in/a", "/t/b") && Put("/large", std::string(100, 'x')));
+  EXPECT_EQ(Errno(fs_->Rename("/large", "/t/in/a")), EDQUOT);
+  ASSERT_TRUE(Put("/t/c", "x") && fs_->Link("/t/c", "/t/d") && fs_->Rename("/t/d", "/outside"));
+  EXPECT_EQ(Errno(fs_->Truncate("/t/c", 100)), EDQUOT);
+  CheckMetadata();
+}
+
 TEST_F(AreaModel, UndoBringsBackWhatAnotherUserHadSavedByARename) {
   ASSERT_TRUE(Put("/t/f", "old") && fs_->CreateSnapshot("/t", "s"));
   const FileTime since = Time();
