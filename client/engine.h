@@ -149,7 +149,9 @@ class Engine {
   Task<Result<std::string>> Readlink(const Cred& cred, InodeId inode);
   Task<Result<Attr>> Link(const Cred& cred, InodeId inode, InodeId new_parent, std::string_view new_name);
   // Both give the inode that the name was (its attributes: nlink may be 0).
-  Task<Result<Attr>> Unlink(const Cred& cred, InodeId parent, std::string_view name);
+  // `unchanged`, here and in Rename: kStale unless what would lose its name is that inode with that `change`, after all
+  // clients have written out. A metaserver without snapshots does not compare `change`.
+  Task<Result<Attr>> Unlink(const Cred& cred, InodeId parent, std::string_view name, const Attr* unchanged = nullptr);
   Task<Result<Attr>> Rmdir(const Cred& cred, InodeId parent, std::string_view name);
   // What a rename moved and what it replaced (none: nothing).
   struct Renamed {
@@ -157,7 +159,7 @@ class Engine {
     Attr replaced;  // what is left of what had the new name; inode 0: nothing had
   };
   Task<Result<Renamed>> Rename(const Cred& cred, InodeId parent, std::string_view name, InodeId new_parent,
-                               std::string_view new_name, uint32_t flags);
+                               std::string_view new_name, uint32_t flags, const Attr* unchanged = nullptr);
   // The entries after `cookie` (0: from the start; 1 and 2, the cookies of "." and "..", mean the same).
   Task<Result<DirPage>> ReadDir(const Cred& cred, InodeId inode, uint64_t cookie, uint32_t max_entries,
                                 uint32_t max_bytes, bool with_attr);

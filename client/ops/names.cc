@@ -17,9 +17,15 @@ Task<Error> WhyNotRemoved(EngineImpl& engine, const Cred& cred, InodeId parent, 
   co_return error;
 }
 
+// The metaserver recalls only what other clients have gathered.
+Task<void> WriteOutOwn(EngineImpl& engine, InodeId inode) {
+  const StatePtr state = engine.core.Find(inode);
+  if (state && !state->IsClean()) co_await engine.writer.Flush(state);
+}
+
 // UNLINK or RMDIR.
 Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method method, InodeId parent,
-                          std::string_view name) {
+                          std::string_view name, const Attr* unchanged = nullptr) {
   CO_TRY(CheckName(name));
   CO_TRY(engine.core.session.numbers().CheckLive(parent));
   pb::UnlinkRequest request;
@@ -27,8 +33,14 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
   FillText(request.mutable_name(), name);
   const UnderWay::Mark removal = engine.names.BeginRemoval();
   co_await engine.opens.ReportBeforeRemoval(engine.names.Find(parent, request.name()));
-  if (std::optional<Attr> early = engine.early.Remove(engine.core.session.Acting(cred), method, request))
+  if (unchanged) {
+    request.set_if_unchanged(true);
+    request.set_inode(unchanged->inode.value);
+    request.set_change(unchanged->change);
+    co_await WriteOutOwn(engine, unchanged->inode);
+  } else if (std::optional<Attr> early = engine.early.Remove(engine.core.session.Acting(cred), method, request)) {
     co_return std::move(*early);
+  }
   engine.ahead.Removes(cred, method, parent);
   const NameChanges::Request change(engine.names, parent, name);
   Result<pb::UnlinkResponse> response =
@@ -235,8 +247,8 @@ Task<Result<Attr>> Engine::Link(const Cred& cred, InodeId inode, InodeId new_par
   co_return impl_->core.Seen(response->attr(), change.since(), true);
 }
 
-Task<Result<Attr>> Engine::Unlink(const Cred& cred, InodeId parent, std::string_view name) {
-  Result<Attr> removed = co_await Remove(*impl_, cred, pb::UNLINK, parent, name);
+Task<Result<Attr>> Engine::Unlink(const Cred& cred, InodeId parent, std::string_view name, const Attr* unchanged) {
+  Result<Attr> removed = co_await Remove(*impl_, cred, pb::UNLINK, parent, name, unchanged);
   if (removed && removed->nlink == 0) impl_->core.space.GiveBack(removed->size);
   co_return removed;
 }
@@ -269,7 +281,8 @@ static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode) {
 }
 
 Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, std::string_view name,
-                                             InodeId new_parent, std::string_view new_name, uint32_t flags) {
+                                             InodeId new_parent, std::string_view new_name, uint32_t flags,
+                                             const Attr* unchanged) {
   CO_TRY(CheckName(name));
   CO_TRY(CheckName(new_name));
   const InodeId* known = impl_->core.leases.FindName(parent, std::string(name));
@@ -287,8 +300,14 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   request.set_flags(flags);
   const UnderWay::Mark removal = impl_->names.BeginRemoval();
   co_await impl_->opens.ReportBeforeRemoval(impl_->names.Find(new_parent, request.new_name()));
-  if (std::optional<Renamed> early = impl_->early.Rename(impl_->core.session.Acting(cred), request))
+  if (unchanged) {
+    request.set_if_unchanged(true);
+    request.set_replaced(unchanged->inode.value);
+    request.set_replaced_change(unchanged->change);
+    co_await WriteOutOwn(*impl_, unchanged->inode);
+  } else if (std::optional<Renamed> early = impl_->early.Rename(impl_->core.session.Acting(cred), request)) {
     co_return std::move(*early);
+  }
   const NameChanges::Request change(impl_->names, parent, name), new_change(impl_->names, new_parent, new_name);
   Result<pb::RenameResponse> response =
       co_await impl_->core.session.Call<pb::RenameResponse>(pb::RENAME, request, cred, CallKind::kMutate);

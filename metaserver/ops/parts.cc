@@ -56,7 +56,8 @@ Result<const pb::InodeRecord*> MadeBefore(View& view, InodeId id) {
   return view.GetInode(id);
 }
 
-Status CheckUnchanged(View& view, const pb::InodeRecord& inode, uint64_t change) {
+Status CheckUnchanged(View& view, const pb::InodeRecord& inode, uint64_t change, bool asked) {
+  if (asked && !view.again() && inode.change() != change) return Fail(ErrorCode::kStale, "it was changed meanwhile");
   // What others did after the lease was lost is newer than what the client did under it. The counter alone can't tell
   // their change from an earlier one of the client that was refused.
   const bool same = inode.change() == change && inode.ctime_ns() <= view.caller().now_ns();

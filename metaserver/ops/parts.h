@@ -29,8 +29,8 @@ Status CheckIsInode(const Dentry& entry, uint64_t expected);
 // The inode that an early request makes, if it was made by the same request in a session that has ended; else null.
 Result<const pb::InodeRecord*> MadeBefore(View& view, InodeId id);
 // An error when the client's leases were lost and the inode was changed since: `change` is its counter as the client
-// knew it.
-Status CheckUnchanged(View& view, const pb::InodeRecord& inode, uint64_t change);
+// knew it. `asked`: also if they were not lost.
+Status CheckUnchanged(View& view, const pb::InodeRecord& inode, uint64_t change, bool asked = false);
 // The inode that an entry names; its absence means damaged metadata.
 Result<const pb::InodeRecord*> NeedNamed(View& view, const Dentry& entry, std::string_view name);
 

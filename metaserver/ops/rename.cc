@@ -74,6 +74,9 @@ Status CheckPermissions(const Namespace& ns, View& view, const Move& move, uint3
   if (move.target) {
     TRY(CheckMayRemove(view, move.to, *move.to_record, move.target.inode, *move.target_record));
   }
+  // Linux compares the types here.
+  if (move.target && !(flags & kExchange) && move.source_is_directory() != move.target_is_directory())
+    return Fail(move.source_is_directory() ? ErrorCode::kNotDirectory : ErrorCode::kIsDirectory);
   if (move.from == move.to) return {};
   // The directory's ".." changes.
   if (move.source_is_directory()) {
@@ -85,16 +88,10 @@ Status CheckPermissions(const Namespace& ns, View& view, const Move& move, uint3
   return {};
 }
 
-Status CheckTypes(const Namespace& ns, View& view, const Move& move) {
-  if (!move.target) return {};
-  if (move.source_is_directory()) {
-    if (!move.target_is_directory()) return Fail(ErrorCode::kNotDirectory);
-    TRY(ns.leases.ReadNames(view, view.session(), move.target.inode));
-    TRY(CheckEmpty(view, move.target.inode, *move.target_record));
-  } else if (move.target_is_directory()) {
-    return Fail(ErrorCode::kIsDirectory);
-  }
-  return {};
+Status CheckTargetEmpty(const Namespace& ns, View& view, const Move& move) {
+  if (!move.target_is_directory()) return {};
+  TRY(ns.leases.ReadNames(view, view.session(), move.target.inode));
+  return CheckEmpty(view, move.target.inode, *move.target_record);
 }
 
 void Reparent(View& view, InodeId id, bool is_directory, InodeId from, InodeId to) {
@@ -163,10 +160,11 @@ Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request,
   Move move;
   TRY(LookUp(ns, view, request, &move));
   TRY(CheckIsInode(move.source, request.inode()));
-  if (request.inode() && move.target.inode.value != request.replaced())
+  const bool conditional = request.inode() || request.if_unchanged();
+  if (conditional && move.target.inode.value != request.replaced())
     return Fail(ErrorCode::kStale, "the new name was changed meanwhile");
-  if (request.inode() && move.target) {
-    TRY(CheckUnchanged(view, *move.target_record, request.replaced_change()));
+  if (conditional && move.target) {
+    TRY(CheckUnchanged(view, *move.target_record, request.replaced_change(), request.if_unchanged()));
   }
   if ((flags & kNoReplace) && move.target) return Fail(ErrorCode::kExists);
   if ((flags & kExchange) && !move.target) return Fail(ErrorCode::kNotFound);
@@ -191,7 +189,7 @@ Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request,
     response.set_replaced_inode(move.target.inode.value);
     FillAttr(move.target.inode, *view.MutableInode(move.target.inode), response.mutable_replaced());
   } else {
-    TRY(CheckTypes(ns, view, move));
+    TRY(CheckTargetEmpty(ns, view, move));
     TRY(Replace(ns, view, move, (flags & kWhiteout) != 0, &response));
   }
   TRY(CheckCounted(view, move.source.inode, move.from, move.to));

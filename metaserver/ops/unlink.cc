@@ -21,7 +21,7 @@ Status Unlink(const Namespace& ns, View& view, const pb::UnlinkRequest& request,
   if (!entry) return Fail(ErrorCode::kNotFound);
   TRY(CheckIsInode(entry, request.inode()));
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedNamed(view, entry, name));
-  TRY(CheckUnchanged(view, *inode, request.change()));
+  TRY(CheckUnchanged(view, *inode, request.change(), request.if_unchanged()));
   TRY(NeedDirectory(ns, view, parent, kWrite | kExecute));
   TRY(CheckMayRemove(view, parent, *directory, entry.inode, *inode));
   if (S_ISDIR(inode->mode())) return Fail(ErrorCode::kIsDirectory);
