@@ -32,14 +32,18 @@ Task<Result<uint64_t>> EmptyTrashAt(Shared& shared, std::string path, api_intern
   request.set_inode(directory.value);
   request.set_before_ns(shared.engine->Clock());
   uint64_t refused = 0;
-  for (bool more = true; more;) {
+  for (bool parents = false;;) {
     CO_TRY(CheckWanted(*work));
     CO_TRY_ASSIGN(const pb::EmptyTrashResponse part, co_await shared.engine->EmptyTrash(shared.cred, request));
     work->files += part.names();
     work->bytes += part.bytes();
     refused += part.refused();
-    more = part.has_next() && refused == 0;  // the next part may have the directories of what stays
+    parents |= part.more_parents();
     *request.mutable_from() = part.next();
+    if (part.has_next()) continue;
+    // Names that stay need their directories, which may be in any area's trash. So those go last.
+    if (refused > 0 || !std::exchange(parents, false)) break;
+    request.set_parents(true);
   }
   if (refused == 0) co_return work->files.load();
   co_return Fail(ErrorCode::kAccessDenied, "no permission to delete " + std::to_string(refused) + " of " +

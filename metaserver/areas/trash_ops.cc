@@ -153,8 +153,9 @@ Status FillEntries(View& view, pb::ListTrashResponse& response, int first) {
   return {};
 }
 
-Status EmptySome(View& view, const pb::Caller& caller, std::span<const TrashPage::Item> items,
+Status EmptySome(View& view, const pb::EmptyTrashRequest& request, std::span<const TrashPage::Item> items,
                  pb::EmptyTrashResponse* sum) {
+  const pb::Caller& caller = request.caller();
   for (const TrashPage::Item& item : items) {
     view.Want<pb::RemovedName>(item.key);
     view.Want<pb::InodeRecord>(InodeKey(InodeId(item.key.number(2))));
@@ -163,11 +164,15 @@ Status EmptySome(View& view, const pb::Caller& caller, std::span<const TrashPage
     const Status may = CheckMayUndelete(view, caller, item.name, InodeId(item.key.number(2)));
     if (view.abandoned()) return may;
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(item.key.number(2))));
-    // Names that stay need their directories, which come after them.
-    const bool needed = inode && inode->trash().area() && (sum->refused() > 0 || !MayActAsOwner(caller, *inode));
-    const bool denied = needed || !item.place->visible || (!may && may.error().code != ErrorCode::kNotFound);
+    const bool parent = inode && inode->trash().area();
+    const bool denied = (parent && !MayActAsOwner(caller, *inode)) || !item.place->visible ||
+                        (!may && may.error().code != ErrorCode::kNotFound);
     if (denied && !item.place->stranded) {
       sum->set_refused(sum->refused() + 1);
+      continue;
+    }
+    if (parent && !request.parents()) {
+      sum->set_more_parents(true);
       continue;
     }
     TRY(DropFromTrash(view, item.key));
@@ -222,7 +227,7 @@ Task<Result<TxnId>> EmptyTrash(const Namespace& ns, const pb::EmptyTrashRequest&
   for (size_t first = 0; first < page.items.size(); first += kTrashBatch) {
     const auto items = std::span(page.items).subspan(first, std::min(kTrashBatch, page.items.size() - first));
     const pb::EmptyTrashResponse before = response;
-    auto drop = [&](View& view) { return EmptySome(view, request.caller(), items, &(response = before)); };
+    auto drop = [&](View& view) { return EmptySome(view, request, items, &(response = before)); };
     CO_TRY_ASSIGN(const TxnId txn, co_await ns.driver.Execute(drop));
     last = std::max(last, txn);
   }
