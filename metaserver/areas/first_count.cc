@@ -18,6 +18,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kCountsAtOnce = 4;  // so that a small tree need not wait for a large one
+constexpr size_t kAdoptedAtOnce = 64;
 
 // One walk, on its thread.
 class TreeCount {
@@ -35,6 +36,8 @@ class TreeCount {
     TRY(CountUnplaced(area.quota().id()));
     return usage_;
   }
+
+  std::vector<InodeId> strays;  // have a name in the tree, but know neither their directory nor the quota
 
  private:
   template <typename T>
@@ -82,6 +85,7 @@ class TreeCount {
     for (InodeId id : unplaced_) {
       TRY_ASSIGN(const auto inode, Read<pb::InodeRecord>(InodeKey(id)));
       if (std::ranges::count(inode.quotas(), quota) > 0) usage_.Add(Usage::Of(&inode));
+      else if (inode.nlink() > 0) strays.push_back(id);
     }
     return {};
   }
@@ -118,17 +122,37 @@ Task<Status> FirstCount::CountAll() {
   co_return Status();
 }
 
+Status FirstCount::Adopt(View& view, uint64_t quota, std::span<const InodeId> files) {
+  if (!IsCounting(quota)) return {};
+  for (InodeId id : files) view.Want<pb::InodeRecord>(InodeKey(id));
+  for (InodeId id : files) {
+    TRY_ASSIGN(const pb::InodeRecord* file, view.GetInode(id));
+    if (!file || IsPlaced(*file) || std::ranges::count(file->quotas(), quota) > 0) continue;
+    Usage::Of(file).AddTo(view.MutableArea(areas_.quotas().at(quota))->mutable_quota()->mutable_usage());
+    view.MutableInode(id)->add_quotas(quota);
+  }
+  return {};
+}
+
 Task<Status> FirstCount::Walk(uint64_t quota) {
   const InodeId directory = areas_.quotas().at(quota);
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
   Result<Usage> uncounted;
+  std::vector<InodeId> strays;
   WalkThread thread(background_.loop());
   thread.UseDatabase(db_);
   std::function<void(leveldb::DB*)> walk = [&](leveldb::DB* db) {
-    uncounted = TreeCount(db, stop_).Uncounted(directory);
+    TreeCount count(db, stop_);
+    uncounted = count.Uncounted(directory);
+    strays = std::move(count.strays);
   };
   co_await thread.Run(std::move(walk));
   CO_TRY(uncounted);
+  for (size_t first = 0; first < strays.size(); first += kAdoptedAtOnce) {
+    const auto some = std::span(strays).subspan(first, std::min(kAdoptedAtOnce, strays.size() - first));
+    auto adopt = [&](View& view) { return Adopt(view, quota, some); };
+    CO_TRY(co_await driver_.Execute(adopt));
+  }
   FAULT_POINT("quota:counted");
   auto add = [&](View& view) {
     if (!IsCounting(quota)) return Status();

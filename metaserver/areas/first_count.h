@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <set>
+#include <span>
 
 #include "metaserver/txn/background.h"
 
@@ -25,6 +26,8 @@ class FirstCount {
  private:
   bool IsCounting(uint64_t quota) const { return areas_.quotas().contains(quota) && areas_.QuotaOf(quota).counting(); }
   Task<Status> Walk(uint64_t quota);
+  // Files without a known directory note the quota themselves.
+  Status Adopt(View& view, uint64_t quota, std::span<const InodeId> files);
 
   Background& background_;
   Driver& driver_;
