@@ -378,3 +378,16 @@ func (f *File) Lock(how int) error {
 		return r < 0, errno
 	})
 }
+
+// LockRange locks bytes as fcntl(2) does, but for this File rather than the process. `kind`: syscall.F_RDLCK, F_WRLCK or
+// F_UNLCK. A size of 0 reaches to any end. Without `wait`, it fails with EAGAIN if somebody else has a lock there.
+func (f *File) LockRange(kind int, offset, size int64, wait bool) error {
+	waits := C.int(0)
+	if wait {
+		waits = 1
+	}
+	return f.on("lock", func(file *C.shoal_file) (bool, error) {
+		r, errno := C.shoal_lock(file, C.int(kind), C.off_t(offset), C.off_t(size), waits)
+		return r < 0, errno
+	})
+}

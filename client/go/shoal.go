@@ -112,6 +112,16 @@ func (f *FS) Share(options Options) (*FS, error) {
 	return &FS{shared, f.ctx}, nil
 }
 
+// Cluster gives the name of the cluster, which no other has.
+func (f *FS) Cluster() (string, error) {
+	held, err := f.hold()
+	if err != nil {
+		return "", err
+	}
+	defer f.calls.Done()
+	return C.GoString(C.shoal_cluster(held)), nil
+}
+
 // Close writes out everything. The connection ends with the last FS that uses it; open files can then only be closed.
 func (f *FS) Close() error { return f.end(f.ctx) }
 

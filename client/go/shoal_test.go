@@ -254,3 +254,11 @@ func TestContextsEndTheWaiting(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestConnectionsAgreeOnTheCluster(t *testing.T) {
+	one, err := connect(t).Cluster()
+	must(t, err)
+	if other, err := connect(t).Cluster(); one == "" || one != other {
+		t.Errorf("%q and %q: %v", one, other, err)
+	}
+}

@@ -6,3 +6,8 @@ foreach(script ${scripts})
   shoal_test_limits(contracts_${language} 900)
   set_tests_properties(contracts_${language} PROPERTIES LABELS cluster SKIP_RETURN_CODE 77)
 endforeach()
+
+# The Kubernetes driver, with csi-sanity.
+add_test(NAME csi_test COMMAND ${CMAKE_SOURCE_DIR}/client/csi/tests/run ${CMAKE_BINARY_DIR})
+shoal_test_limits(csi_test 900)
+set_tests_properties(csi_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77 RUN_SERIAL ON)

@@ -1,0 +1,126 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"io/fs"
+	"os"
+	"path"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"shoal"
+	"shoal-csi/internal/secret"
+	"shoal-csi/internal/volume"
+)
+
+const (
+	shared    = syscall.F_RDLCK
+	exclusive = syscall.F_WRLCK
+
+	lockTimeout = 5 * time.Second // also ends the wait of two calls for each other
+	lockRetry   = 20 * time.Millisecond
+)
+
+// call is one request's session with the cluster, and its locks.
+type call struct {
+	ctx       context.Context // ends only the waiting for locks
+	files     *secret.Connection
+	locks     []lock
+	afterStep func()
+}
+
+// lock is on one byte of an empty file that is never removed.
+type lock struct {
+	file   *shoal.File
+	kind   int
+	offset int64
+}
+
+func (l lock) try() error { return l.file.LockRange(l.kind, l.offset, 1, false) }
+
+func (s *Server) begin(ctx context.Context, fields map[string]string, setting string) (*call, error) {
+	given, err := secret.Parse(fields, setting)
+	if err != nil {
+		return nil, err
+	}
+	files, err := given.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &call{ctx: ctx, files: files, afterStep: s.AfterStep}, nil
+}
+
+func (c *call) end() {
+	for _, held := range c.locks {
+		held.file.Close()
+	}
+	c.files.Close()
+}
+
+// private gives the path of one of the driver's own files in the directory of a StorageClass.
+func private(directory, name string) string { return path.Join(directory, ".shoal-csi", name) }
+
+// lock holds a volume or snapshot, which need not exist, until the call ends. Its directory must exist.
+func (c *call) lock(id volume.ID, kind int) error {
+	if err := c.files.Mkdir(private(id.Directory, ""), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	file, err := c.files.OpenFile(private(id.Directory, "locks"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	hash := fnv.New64a()
+	fmt.Fprintf(hash, "%s:%s", id.Kind, id.Name)
+	wanted := lock{file, kind, int64(hash.Sum64() >> 2)}
+	c.locks = append(c.locks, wanted)
+	for start := time.Now(); time.Since(start) < lockTimeout && c.ctx.Err() == nil; time.Sleep(lockRetry) {
+		if err := wanted.try(); !errors.Is(err, syscall.EAGAIN) {
+			return err
+		}
+	}
+	return status.Errorf(codes.Aborted, "another call is still at work on %s, such as a large clone or deletion", id.Name)
+}
+
+// steps makes changes in order, up to the first that fails. A controller that was cut off has lost its locks, and stops.
+func (c *call) steps(changes ...func() error) error {
+	for _, change := range changes {
+		for _, held := range c.locks {
+			if err := held.try(); err != nil {
+				return status.Errorf(codes.Aborted, "the call has lost its lock: %v", err)
+			}
+		}
+		if err := change(); err != nil {
+			return err
+		}
+		if c.afterStep != nil {
+			c.afterStep()
+		}
+	}
+	return nil
+}
+
+func isMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}
+
+// missingAs replaces the error of a name that does not exist.
+func missingAs(err, replacement error) error {
+	if isMissing(err) {
+		return replacement
+	}
+	return err
+}
+
+// managing explains the refusal of a change to a quota, trash or snapshot.
+func managing(err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w: the controller needs a key from 'shoal key client NAME --root DIR --manage'", err)
+	}
+	return err
+}

@@ -1,0 +1,158 @@
+package controller
+
+import (
+	"context"
+	"crypto/rand"
+	"io/fs"
+	"log/slog"
+	"path"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"shoal"
+	"shoal-csi/internal/volume"
+)
+
+// The data directory and the marker count against a volume's quota.
+const ownFiles = 2
+
+func (s *Server) CreateVolume(ctx context.Context, request *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
+	wanted, err := parseOrder(request)
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.begin(ctx, request.Secrets, provisionerSecret)
+	if err != nil {
+		return nil, err
+	}
+	defer c.end()
+	size, err := c.create(wanted)
+	if err == nil {
+		err = c.files.Sync()
+	}
+	if err != nil {
+		return nil, err
+	}
+	slog.Info("created", "volume", wanted.id, "bytes", size, "claim", wanted.Claim, "source", wanted.Source)
+	return &csi.CreateVolumeResponse{Volume: &csi.Volume{
+		VolumeId: wanted.id.String(), CapacityBytes: size, ContentSource: request.VolumeContentSource}}, nil
+}
+
+// order is a valid request for a volume.
+type order struct {
+	record
+	id, source volume.ID // the source may be zero
+	size       int64
+	capacity   *csi.CapacityRange
+}
+
+func parseOrder(request *csi.CreateVolumeRequest) (o order, err error) {
+	if request.Name == "" || len(request.VolumeCapabilities) == 0 {
+		return o, volume.Invalid("the volume's name and capabilities are required")
+	}
+	if len(request.MutableParameters) > 0 {
+		return o, volume.Invalid("the driver has no mutable parameters: remove volumeAttributesClassName from the claim")
+	}
+	if err = checkCapabilities(request.VolumeCapabilities...); err != nil {
+		return o, err
+	}
+	if o.Parameters, err = parseParameters(request.Parameters); err != nil {
+		return o, err
+	}
+	if request.VolumeContentSource != nil {
+		if o.source, err = sourceID(request.VolumeContentSource); err != nil {
+			return o, err
+		}
+		o.Source = o.source.String()
+	}
+	o.id = volume.NewID(volume.Dynamic, o.Parameters.Directory, request.Name)
+	o.Format, o.Name, o.capacity = recordFormat, o.id.Name, request.CapacityRange
+	o.Claim = path.Join(request.Parameters[sidecarPrefix+"pvc/namespace"], request.Parameters[sidecarPrefix+"pvc/name"])
+	o.size, err = wantedSize(o.capacity)
+	return o, err
+}
+
+func (c *call) create(o order) (size int64, err error) {
+	if err := c.makeDirectory(o.id.Directory); err != nil {
+		return 0, err
+	}
+	if err := c.lock(o.id, exclusive); err != nil {
+		return 0, err
+	}
+	found, stored, err := c.inspect(o.id)
+	switch {
+	case err != nil:
+		return 0, err
+	case found == foreign:
+		return 0, status.Errorf(codes.AlreadyExists, "/%s exists and is not a volume: move it away", o.id.Home())
+	case found == complete:
+		size, err = c.sizeOf(o.id)
+		if err == nil && (!fits(size, o.capacity) || stored.Parameters != o.Parameters || stored.Source != o.Source) {
+			err = status.Errorf(codes.AlreadyExists, "%s exists with another size, source or parameters", o.id)
+		}
+		return size, err
+	}
+	if size, err = c.build(o, found); err != nil {
+		// Nobody will ask to delete a volume whose creation has failed.
+		if left := c.discard(o.id); left != nil {
+			slog.Warn("an unfinished volume stays until the next attempt", "volume", o.id, "error", left)
+		}
+	}
+	return size, err
+}
+
+// makeDirectory is MkdirAll without symbolic links, which the node plugin would not follow.
+func (c *call) makeDirectory(directory string) error {
+	for above := directory; above != "."; above = path.Dir(above) {
+		if info, err := c.files.Lstat(above); err == nil && info.Mode().Type() != fs.ModeDir {
+			return volume.Invalid("/%s is a file or symbolic link: change the parameter 'directory'", above)
+		}
+	}
+	return c.files.MkdirAll(directory, 0o755)
+}
+
+func (c *call) build(o order, found state) (int64, error) {
+	from, err := c.openSource(o)
+	if err != nil {
+		return 0, err
+	}
+	size := max(o.size, from.size)
+	if !fits(size, o.capacity) {
+		return 0, status.Errorf(codes.OutOfRange, "%s needs a volume of at least %d bytes", o.source, size)
+	}
+	maxBytes, maxFiles := shoal.Unlimited, shoal.Unlimited
+	if size > 0 {
+		maxBytes = uint64(size)
+	}
+	if o.Parameters.MaxFiles > 0 {
+		maxFiles = o.Parameters.MaxFiles + ownFiles
+	}
+	// A controller that has lost its lock may still be filling a directory, so each attempt has its own.
+	unfinished := o.id.Home() + "/unfinished-" + rand.Text()
+	return size, c.steps(
+		func() error { return c.makeHome(o, found) },
+		func() error { return managing(c.files.SetQuota(o.id.Home(), maxBytes, maxFiles)) },
+		func() error { return from.fill(unfinished) },
+		func() error { return c.files.Rename(unfinished, o.id.Data()) },
+		func() error { return c.files.WriteFile(o.id.Marker(), nil, 0o444) },
+	)
+}
+
+// makeHome leaves an empty home, which never has its name without its record.
+func (c *call) makeHome(o order, found state) error {
+	if found == incomplete {
+		return c.steps(
+			func() error { return c.emptyHome(o.id) },
+			func() error { return c.writeRecord(o.id.Home(), o.record) },
+		)
+	}
+	// Made in the same directory, to inherit its number of copies. The mode keeps the users of other mounts out.
+	unnamed := path.Join(o.id.Directory, ".shoal-csi-"+o.id.Name)
+	return c.steps(
+		func() error { return c.files.MkdirAll(unnamed, 0o700) },
+		func() error { return c.writeRecord(unnamed, o.record) },
+		func() error { return c.files.Rename(unnamed, o.id.Home()) },
+	)
+}

@@ -1,0 +1,159 @@
+package mounts
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Descriptors are what a keeper needs to recover a mount; the first is /dev/fuse. They are bare numbers, because an
+// os.File may poll them or change their flags, which the keeper shares.
+type Descriptors []int
+
+func (d Descriptors) Close() {
+	for _, fd := range d {
+		unix.Close(fd)
+	}
+}
+
+// ended is whether the kernel has cut the connection.
+func (d Descriptors) ended() bool {
+	device := []unix.PollFd{{Fd: int32(d[0])}}
+	_, err := unix.Poll(device, 0)
+	return err == nil && device[0].Revents&unix.POLLERR != 0
+}
+
+// Holder keeps copies of the mounts' descriptors, so that a mount outlives its keeper. Plugin and supervisor each have
+// one, and each survives the other. Any goroutine may use it.
+type Holder struct {
+	state State
+	peer  string // the socket of the other holder
+
+	mutex sync.Mutex
+	held  map[Mount]Descriptors
+}
+
+// NewHolder fetches the descriptors of all mounts, and follows them until the process ends.
+func NewHolder(state State, peer string) *Holder {
+	h := &Holder{state: state, peer: peer, held: map[Mount]Descriptors{}}
+	orphaned := map[Mount]time.Time{}
+	h.tend(orphaned)
+	go func() {
+		for range time.Tick(time.Second) {
+			h.tend(orphaned)
+		}
+	}()
+	return h
+}
+
+// Hold fetches a mount's descriptors if need be. True proves that the mount lives; false proves nothing.
+func (h *Holder) Hold(m Mount) bool {
+	if h.keep(m, nil) {
+		return true
+	}
+	fetched, err := AskBriefly(m.Socket(), Hold)
+	if err != nil {
+		fetched, _ = AskBriefly(h.peer, Hold, m.ID())
+	}
+	return h.keep(m, fetched)
+}
+
+// keep holds the first of the present and the fetched descriptors that are of a live mount, and closes the rest.
+func (h *Holder) keep(m Mount, fetched Descriptors) bool {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	present := h.held[m]
+	delete(h.held, m)
+	for _, one := range []Descriptors{present, fetched} {
+		if h.held[m] == nil && len(one) > 0 && !one.ended() {
+			h.held[m] = one
+		} else {
+			one.Close()
+		}
+	}
+	return h.held[m] != nil
+}
+
+// Copies gives none if none are held. The caller closes them.
+func (h *Holder) Copies(m Mount) (Descriptors, error) {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	var copies Descriptors
+	for _, fd := range h.held[m] {
+		copied, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+		if err != nil {
+			copies.Close()
+			return nil, os.NewSyscallError("dup", err)
+		}
+		copies = append(copies, copied)
+	}
+	return copies, nil
+}
+
+// Answer is the Handler for the other holder.
+func (h *Holder) Answer(verb, id string) (Descriptors, error) {
+	if verb != Hold {
+		return nil, fmt.Errorf("this version of shoal-csi does not know the request %q", verb)
+	}
+	return h.Copies(h.state.Mount(id))
+}
+
+// tend holds new mounts, lets go of removed ones, and ends those that have had no keeper for too long.
+func (h *Holder) tend(orphaned map[Mount]time.Time) {
+	h.dropRemoved()
+	all, err := h.state.Mounts()
+	if err != nil {
+		slog.Warn("can't list the mounts", "error", err)
+		return
+	}
+	maps.DeleteFunc(orphaned, func(m Mount, _ time.Time) bool { return !slices.Contains(all, m) })
+	for _, m := range all {
+		h.Hold(m)
+		if hasKeeper(m) {
+			delete(orphaned, m)
+		} else if since, known := orphaned[m]; !known {
+			orphaned[m] = time.Now()
+		} else if spec, _ := m.Spec(); time.Since(since) > spec.Timeout() {
+			giveUp(m)
+		}
+	}
+}
+
+func (h *Holder) dropRemoved() {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	for m, descriptors := range h.held {
+		if _, err := os.Lstat(string(m)); errors.Is(err, fs.ErrNotExist) {
+			descriptors.Close()
+			delete(h.held, m)
+		}
+	}
+}
+
+func hasKeeper(m Mount) bool {
+	connection, err := dial(m.Socket())
+	if err == nil {
+		connection.Close()
+	}
+	return !errors.Is(err, ErrNobody)
+}
+
+// giveUp cuts the connection, whoever holds it. Otherwise the mount's users would hang for ever.
+func giveUp(m Mount) {
+	unlock, err := m.TryLock()
+	if err != nil {
+		return
+	}
+	defer unlock()
+	if !hasKeeper(m) && unix.Unmount(m.Point(), unix.MNT_FORCE|unix.MNT_DETACH) == nil {
+		slog.Error("gave up a mount that had no keeper: check the supervisor, and restart the pods that used it", "mount", m.ID())
+	}
+}

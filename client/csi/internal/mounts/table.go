@@ -1,0 +1,41 @@
+package mounts
+
+import (
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+)
+
+// Table is the mount table of this process, by mount point.
+type Table map[string]Entry
+
+// Entry is the topmost mount at a point.
+type Entry struct {
+	Shoal  bool
+	Device uint64 // a mount and its bind mounts have the same
+}
+
+// ReadTable never waits for a mount.
+func ReadTable() (Table, error) {
+	all, err := mountinfo.GetMounts(nil)
+	table := Table{}
+	for _, one := range all {
+		table[one.Mountpoint] = Entry{one.FSType == "fuse.shoal", unix.Mkdev(uint32(one.Major), uint32(one.Minor))}
+	}
+	return table, err
+}
+
+// Has is also true of a dead mount.
+func (t Table) Has(m Mount) bool { return t[m.Point()].Shoal }
+
+// InUse is whether the mount has bind mounts: volumes, or the kubelet's for a subPath.
+func (t Table) InUse(m Mount) bool {
+	own, itself := t[m.Point()], "/"+m.ID()+"/root" // the state directory may be visible at several paths
+	for point, entry := range t {
+		if entry == own && !strings.HasSuffix(point, itself) {
+			return own.Shoal
+		}
+	}
+	return false
+}

@@ -1,0 +1,90 @@
+package node
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"shoal-csi/internal/mounts"
+	"shoal-csi/internal/volume"
+)
+
+// target is a volume as one pod has it.
+type target struct {
+	Path   string        `json:"path"`
+	Volume string        `json:"volume"`
+	Data   string        `json:"data"`
+	Access volume.Access `json:"access"`
+}
+
+// targets has a file for each target. It is written before mounting, and counts only while the target is mounted.
+type targets struct {
+	directory string
+	adding    sync.Mutex
+}
+
+// resolve gives a path as the mount table has it, without touching what is mounted there.
+func resolve(path string) string {
+	path = filepath.Clean(path)
+	if parent, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
+		return filepath.Join(parent, filepath.Base(path))
+	}
+	return path
+}
+
+func (t *targets) file(path string) string { return filepath.Join(t.directory, volume.Hash(path)) }
+
+// find gives nil if nothing is mounted at the path. Of a Shoal mount whose file is lost, it knows only the path.
+func (t *targets) find(path string) (*target, error) {
+	table, err := mounts.ReadTable()
+	entry, mounted := table[path]
+	if err != nil || !mounted {
+		return nil, err
+	}
+	if !entry.Shoal {
+		return nil, status.Errorf(codes.FailedPrecondition, "another file system is mounted at %s: unmount it", path)
+	}
+	found := &target{Path: path}
+	if err := mounts.ReadJSON(t.file(path), found); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return found, nil
+}
+
+// add records a target and mounts it.
+func (t *targets) add(wanted target, mount func() error) error {
+	if wanted.Access.Exclusive {
+		t.adding.Lock()
+		defer t.adding.Unlock()
+		if err := t.checkAlone(wanted); err != nil {
+			return err
+		}
+	}
+	if err := mounts.WriteJSON(t.file(wanted.Path), wanted); err != nil {
+		return err
+	}
+	return mount()
+}
+
+func (t *targets) checkAlone(wanted target) error {
+	table, err := mounts.ReadTable()
+	if err != nil {
+		return err
+	}
+	files, err := os.ReadDir(t.directory)
+	for _, file := range files {
+		var other target
+		if mounts.ReadJSON(filepath.Join(t.directory, file.Name()), &other) == nil &&
+			other.Volume == wanted.Volume && other.Path != wanted.Path && table[other.Path].Shoal {
+			return status.Errorf(codes.FailedPrecondition, "%s is ReadWriteOncePod, and in use at %s", wanted.Volume, other.Path)
+		}
+	}
+	return err
+}
+
+func (t *targets) forget(path string) error { return mounts.RemoveFile(t.file(path)) }

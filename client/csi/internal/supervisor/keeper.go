@@ -1,0 +1,92 @@
+package supervisor
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"shoal-csi/internal/mounts"
+)
+
+// The kernel must cache no names: making it drop them would unmount whatever is mounted inside any volume.
+const fixedOptions = "allow_other,entry_timeout=0,negative_timeout=0"
+
+// startKeeper returns when the keeper serves the mount. The keeper itself decides whether to take it over, recover it
+// from the held descriptors, or mount it.
+func startKeeper(program string, m mounts.Mount, holder *mounts.Holder) (*os.Process, error) {
+	spec, err := m.Spec()
+	if err != nil {
+		return nil, err
+	}
+	held, err := holder.Copies(m)
+	if err != nil {
+		return nil, err
+	}
+	defer held.Close()
+	arguments := []string{program, "mount", "--foreground", "--config", os.DevNull, "--socket", m.Socket(),
+		"--key", m.KeyFile(), "--meta", spec.Meta, "-o", fixedOptions + "," + spec.Options}
+	if len(held) > 0 {
+		arguments = append(arguments, "--inherit", strconv.Itoa(len(held)))
+	}
+	process, output, err := spawn(append(arguments, m.Point()), held)
+	if err != nil {
+		return nil, fmt.Errorf("can't run %s: %w", program, err)
+	}
+	ready, lastLine := make(chan struct{}), make(chan string, 1)
+	go func() { lastLine <- relay(m, output, ready) }()
+	select {
+	case <-ready:
+		return process, nil
+	case line := <-lastLine:
+		how, _ := process.Wait()
+		return nil, fmt.Errorf("%s (%s)", line, how)
+	}
+}
+
+// spawn does without os/exec, which would need the descriptors as files.
+func spawn(arguments []string, held mounts.Descriptors) (process *os.Process, output *os.File, err error) {
+	output, writer, err := os.Pipe()
+	if err != nil {
+		return nil, nil, err
+	}
+	defer writer.Close()
+	files := []uintptr{uintptr(syscall.Stdin), writer.Fd(), writer.Fd()}
+	for _, fd := range held {
+		files = append(files, uintptr(fd))
+	}
+	// Kubernetes sets SHOAL_... for Services of such names, and the mount would read them as settings.
+	environment := slices.DeleteFunc(os.Environ(), func(one string) bool { return strings.HasPrefix(one, "SHOAL_") })
+	// In a group of its own it misses the supervisor's SIGTERM, on which it would unmount.
+	pid, err := syscall.ForkExec(arguments[0], arguments,
+		&syscall.ProcAttr{Env: environment, Files: files, Sys: &syscall.SysProcAttr{Setpgid: true}})
+	if err != nil {
+		output.Close()
+		return nil, nil, err
+	}
+	process, err = os.FindProcess(pid)
+	return process, output, err
+}
+
+// relay copies a keeper's output to the log, up to its end, and gives the last line that is not advice for a terminal.
+func relay(m mounts.Mount, output *os.File, ready chan<- struct{}) (last string) {
+	defer output.Close()
+	for lines := bufio.NewReader(output); ; {
+		line, err := lines.ReadString('\n')
+		if line = strings.TrimSpace(line); line == "ready" && ready != nil {
+			close(ready)
+			ready = nil
+		} else if line != "" {
+			fmt.Fprintf(os.Stderr, "mount %s: %s\n", m.ID(), line)
+			if !strings.HasPrefix(line, "next: ") {
+				last = line
+			}
+		}
+		if err != nil {
+			return last
+		}
+	}
+}

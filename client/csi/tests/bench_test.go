@@ -1,0 +1,65 @@
+package tests
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Each round mounts anew, and gives a volume of 100,000 files to another group.
+func BenchmarkPublishWithFSGroup(b *testing.B) {
+	m := newMachine(b)
+	id := m.create(m.claim("one", "")).String()
+	request := m.use(id)
+	target := m.publish(request)
+	for i := range 100_000 {
+		must(b, os.WriteFile(fmt.Sprint(target, "/", i), nil, 0o644))
+	}
+	m.unpublish(request)
+	var longest time.Duration
+	for group := 1000; b.Loop(); group++ {
+		request.VolumeCapability.GetMount().VolumeMountGroup = strconv.Itoa(group)
+		start := time.Now()
+		m.publish(request)
+		longest = max(longest, time.Since(start))
+		m.unpublish(request)
+	}
+	b.ReportMetric(longest.Seconds()*1000, "longest-ms")
+	if longest > time.Second {
+		b.Errorf("publishing took %v", longest)
+	}
+}
+
+// The memory of plugin, supervisor, keeper and worker, with 100 volumes that are each read and written. Each round
+// publishes them all, as the kubelet keeps doing.
+func BenchmarkHundredVolumes(b *testing.B) {
+	m := newMachine(b)
+	var pods []func()
+	for range 100 {
+		request := m.use(m.filled(unique("volume")).String())
+		pods = append(pods, func() {
+			target := m.publish(request)
+			must(b, os.WriteFile(target+"/copy", []byte(contents(b, target+"/file")), 0o644))
+		})
+	}
+	for b.Loop() {
+		for _, run := range pods {
+			run()
+		}
+	}
+	var total float64
+	for _, pid := range append(m.plugin.processes(), m.supervisor.processes()...) {
+		_, line, _ := strings.Cut(contents(b, fmt.Sprintf("/proc/%d/smaps_rollup", pid)), "\nPss:")
+		var kib float64
+		_, err := fmt.Sscan(line, &kib)
+		must(b, err)
+		total += kib / 1024
+	}
+	b.ReportMetric(total, "PSS-MiB")
+	if total > 100 {
+		b.Errorf("100 volumes take %.0f MiB", total)
+	}
+}
