@@ -126,6 +126,10 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
 }
 
 Task<Status> EngineImpl::FindRoot(Engine& engine) {
+  if (root_ != kRootInode) {  // the key's, which may be gone
+    const Cred anybody;
+    CO_TRY(co_await engine.GetAttr(anybody, root_));
+  }
   std::string_view rest = core.options.subdir;
   while (!rest.empty()) {
     size_t slash = rest.find('/');

@@ -169,7 +169,7 @@ Op Fsyncdir(MountFs& fs, Call call, InodeId inode) {
   Status status = co_await fs.engine().FsyncDir(call.cred(), inode);
   // It was removed: that is durable with whatever was done before this.
   if (!status && status.error().code == ErrorCode::kStale)
-    status = co_await fs.engine().FsyncDir(call.cred(), kRootInode);
+    status = co_await fs.engine().FsyncDir(call.cred(), fs.root());
   call.Answer(status);
 }
 

@@ -22,6 +22,7 @@ void EngineImpl::FillOpen(pb::OpenSessionRequest& request) {
 }
 
 void EngineImpl::HearRights(const pb::ClientRights& rights) {
+  if (!key_ && rights.root() && root_ == kRootInode) root_ = InodeId(rights.root());
   if (std::exchange(key_, rights.serial()) != rights.serial()) core.servers.Renew();
   const bool allowed = key_allows_.has_value();
   key_allows_ = Status();

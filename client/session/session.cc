@@ -156,6 +156,7 @@ pb::OpenSessionRequest Session::OpenRequest() {
   request.set_kept_txn(unsynced_.last().value);
   request.set_knows_standbys(true);
   request.set_knows_areas(true);
+  request.set_knows_roots(true);
   return request;
 }
 

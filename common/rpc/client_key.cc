@@ -48,7 +48,11 @@ std::string SerialText(uint32_t serial) { return fmt::format("{:08x}", serial); 
 Status CheckMethod(const pb::ClientRights& rights, pb::Method method) {
   const uint32_t traits = TraitsOf(method);
   if (traits & kForClients) return {};
-  if (!(traits & kForWriters))
+  if ((traits & kForManagers) && !rights.manage())
+    return Fail(
+        ErrorCode::kAccessDenied,
+        fmt::format("this takes the cluster's own key, and '{}' is a client key without --manage", rights.name()));
+  if (!IsForClientKeys(method))
     return Fail(ErrorCode::kAccessDenied,
                 fmt::format("this takes the cluster's own key, and '{}' is a client key", rights.name()));
   return rights.read_only()

@@ -120,9 +120,10 @@ Result<ClusterKey> ClusterKey::Load(const std::string& path) {
     if (n < 0) return Fail(KeyError(errno, path));
   }
   TRY_ASSIGN(ClusterKey key, Parse(std::string_view(bytes).substr(0, size), path));
-  if (st.st_mode & 077) {
-    return Fail(ErrorCode::kInvalidArgument,
-                "the cluster key " + path + " is readable by other users: run chmod 600 " + path);
+  // Its group may read it: Kubernetes gives Secrets to a pod's fsGroup.
+  if (st.st_mode & (S_IWGRP | S_IRWXO)) {
+    const char* how = st.st_mode & S_IROTH ? " is readable by" : " is open to";
+    return Fail(ErrorCode::kInvalidArgument, "the cluster key " + path + how + " other users: run chmod 600 " + path);
   }
   std::error_code ignored;
   key.file = std::filesystem::absolute(path, ignored);  // the process may go elsewhere

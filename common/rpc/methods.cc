@@ -48,19 +48,19 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::FALLOCATE: return kForWriters | kChanges | kRepeatable | kMayDiscard;
     case pb::SYNC_ALL: return kForClients | kRepeatable;
     case pb::FIND_EXTENT: return kForClients | kReadsSnapshots;
-    case pb::SET_AREA: return kChanges | kFreesSpace | kRepeatable;
+    case pb::SET_AREA: return kForManagers | kChanges | kFreesSpace | kRepeatable;
     case pb::GET_AREAS: return kForClients;
     case pb::GET_CREDIT: return kForWriters;
     case pb::LIST_TRASH: return kForClients;
     case pb::UNDELETE: return kForWriters | kChanges | kHandedIn;
     case pb::EMPTY_TRASH: return kForWriters | kChanges | kFreesSpace | kRepeatable;
     case pb::CLONE_RANGE: return kForWriters | kChanges | kRepeatable | kMayDiscard;
-    case pb::CREATE_SNAPSHOT: return kRepeatable;  // also of a read-only file system
-    case pb::DELETE_SNAPSHOT: return kChanges | kFreesSpace | kRepeatable;
-    case pb::RENAME_SNAPSHOT: return kChanges | kRepeatable;
+    case pb::CREATE_SNAPSHOT: return kForManagers | kRepeatable;  // also of a read-only file system
+    case pb::DELETE_SNAPSHOT: return kForManagers | kChanges | kFreesSpace | kRepeatable;
+    case pb::RENAME_SNAPSHOT: return kForManagers | kChanges | kRepeatable;
     case pb::LIST_SNAPSHOTS: return kForClients;
     case pb::LIST_CHANGES: return kForClients;
-    case pb::BLAME: return 0;
+    case pb::BLAME: return kForManagers;
 
     case pb::ACQUIRE_LEASE: return kForClients;
 

@@ -36,11 +36,17 @@ enum MethodTrait : uint32_t {
   kForWriters = 1 << 10,
   // May be asked of a snapshot (Caller.snapshot).
   kReadsSnapshots = 1 << 11,
+  // In place of kForClients and kForWriters: for client keys with ClientRights.manage.
+  kForManagers = 1 << 12,
 };
 
 // Its traits, ORed; none for a number that this version does not know. Any thread; as cheap as a look into an array.
 uint32_t TraitsOf(pb::Method method);
 
 inline bool HasTrait(pb::Method method, MethodTrait trait) { return (TraitsOf(method) & trait) != 0; }
+// Whether any kind of client key may call it.
+inline bool IsForClientKeys(pb::Method method) {
+  return (TraitsOf(method) & (kForClients | kForWriters | kForManagers)) != 0;
+}
 
 }  // namespace shoal

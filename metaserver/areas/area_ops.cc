@@ -9,6 +9,7 @@
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/permission.h"
 #include "metaserver/namespace/quota_limits.h"
@@ -70,12 +71,27 @@ Result<std::vector<InodeId>> AreasAt(View& view, InodeId id) {
   return found;
 }
 
+// The areas above a key's root are hidden, but their trash applies. Its setting is shown as the root's.
+Status InheritTrash(View& view, pb::AreaInfo* root) {
+  TRY_ASSIGN(const std::vector<InodeId> above, AreasAt(view, InodeId(root->inode())));
+  for (const InodeId id : above) {
+    const Area* area = view.areas().Find(id);
+    if (root->record().has_trash() || !area || !area->record.has_trash()) continue;
+    pb::TrashRecord* trash = root->mutable_record()->mutable_trash();
+    trash->set_on(area->record.trash().on());
+    trash->set_keep_ns(area->record.trash().keep_ns());
+  }
+  return {};
+}
+
 }  // namespace
 
 Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(directory));
   if (!inode || inode->nlink() == 0) return Fail(ErrorCode::kNotFound, "the directory was removed");
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory, "trash, quotas and snapshots are for directories");
+  if (directory.value == caller.root())
+    return Fail(ErrorCode::kNotPermitted, "this key manages only the directories below its root: name one of those");
   if (MayActAsOwner(caller, *inode)) return {};
   return Fail(ErrorCode::kNotPermitted, "only the directory's owner or the superuser may do that");
 }
@@ -147,7 +163,26 @@ Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
   return ns_.leases.Change(view, SessionId(), directory);
 }
 
+Status AreaOps::MakeKeyRoot(View& view, InodeId directory) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, directory));
+  if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory, "the root of a key must be a directory");
+  TRY(CheckMayManage(view, view.caller(), directory));
+  TRY(UseFeature(view, kKeyRootsFeature, primacy_));
+  TRY_ASSIGN(pb::AreaRecord * area, MakeArea(ns_, view, directory));
+  if (!area->has_quota()) {
+    pb::SetAreaRequest unlimited;
+    unlimited.set_max_bytes(kNoLimit);
+    TRY(ChangeQuota(view, unlimited, area));
+  }
+  area->mutable_quota()->set_key_root(true);
+  return {};
+}
+
 Status AreaOps::ChangeQuota(View& view, const pb::SetAreaRequest& request, pb::AreaRecord* area) {
+  if (request.remove_quota() && area->quota().key_root()) {
+    return Fail(ErrorCode::kBusy,
+                "the root of a client key needs its quota: set the limits to 'unlimited', or revoke the key first");
+  }
   if (request.remove_quota() && area->has_quota()) {
     area->clear_quota();
     view.OnApplied([this](TxnId) { credit_.QuotaChanged(0); });
@@ -168,35 +203,57 @@ Status AreaOps::ChangeQuota(View& view, const pb::SetAreaRequest& request, pb::A
   return {};
 }
 
-Task<Result<TxnId>> AreaOps::Get(CallInfo info, const pb::GetAreasRequest& request, pb::GetAreasResponse& response) {
-  std::vector<InodeId> found;
-  auto find = [&](View& view) -> Status {
+Task<Result<std::vector<InodeId>>> AreaOps::Find(const pb::GetAreasRequest& request, pb::GetAreasResponse& response) {
+  std::vector<InodeId> candidates, found;
+  auto list = [&](View& view) -> Status {
     if (request.inode()) {
-      TRY_ASSIGN(found, AreasAt(view, InodeId(request.inode())));
+      TRY_ASSIGN(candidates, AreasAt(view, InodeId(request.inode())));
       return {};
     }
-    if (info.connection && info.connection->rights())
-      return Fail(ErrorCode::kAccessDenied, "listing all areas needs the cluster's key: name a directory");
-    auto next = areas_.all().upper_bound(InodeId(request.after()));
-    for (; next != areas_.all().end() && found.size() < kAreasInAnswer; ++next) found.push_back(next->first);
-    response.set_more(next != areas_.all().end());
+    for (auto next = areas_.all().upper_bound(InodeId(request.after())); next != areas_.all().end(); ++next)
+      candidates.push_back(next->first);
     return {};
   };
-  CO_TRY(co_await ns_.driver.Execute(find));
+  CO_TRY(co_await ns_.driver.Execute(list));
+  for (const InodeId id : candidates) {
+    response.set_more(!request.inode() && found.size() == kAreasInAnswer);
+    if (response.more()) break;
+    bool within = true;
+    auto check = [&](View& view) -> Status {
+      TRY_ASSIGN(within, IsInRoot(view, request.caller(), id));
+      return {};
+    };
+    if (request.caller().root()) {
+      CO_TRY(co_await ns_.driver.Execute(check));
+      co_await loop_.Yield();
+    }
+    if (within) found.push_back(id);
+  }
+  co_return found;
+}
+
+Task<Result<TxnId>> AreaOps::Get(CallInfo info, const pb::GetAreasRequest& request, pb::GetAreasResponse& response) {
+  if (!request.inode() && !request.caller().root() && info.connection && info.connection->rights())
+    co_return Fail(ErrorCode::kAccessDenied, "listing all areas needs the cluster's key: name a directory");
+  CO_TRY_ASSIGN(const std::vector<InodeId> found, co_await Find(request, response));
   for (InodeId directory : found) {
     if (const uint64_t quota = QuotaIdOf(directory); quota && request.exact()) {
       CO_TRY(co_await credit_.RecallAll(quota));
     }
   }
+  const InodeId root = request.caller().root() ? InodeId(request.caller().root()) : kRootInode;
   std::vector<std::string> paths(found.size());
   if (request.paths()) {
-    CO_TRY_ASSIGN(paths, co_await PathsOfFiles(ns_.driver, ns_.store, found));
+    CO_TRY_ASSIGN(paths, co_await PathsOfFiles(ns_.driver, ns_.store, found, root));
   }
   for (size_t i = 0; i < found.size(); ++i) {
     if (!areas_.Find(found[i])) continue;
     pb::AreaInfo* area = response.add_areas();
     FillAreaInfo(areas_, found[i], WallClock(), area);
-    area->set_path(request.paths() && found[i] == kRootInode ? "/" : paths[i]);
+    area->set_path(request.paths() && found[i] == root ? "/" : paths[i]);
+    if (found[i].value != request.caller().root()) continue;
+    auto inherit = [&](View& view) { return InheritTrash(view, area); };
+    CO_TRY(co_await ns_.driver.Execute(inherit));
   }
   const TxnId seen = ns_.commit.submitted();
   CO_TRY(co_await ns_.commit.Wait(seen, CommitLevel::kLogged));

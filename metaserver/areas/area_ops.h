@@ -8,7 +8,8 @@
 
 namespace shoal::meta {
 
-// Part of an operation: the directory must be there, and the caller its owner or the superuser.
+// Part of an operation: the directory must be there, and the caller its owner or the superuser. The root of the
+// caller's key is refused.
 Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory);
 // Part of an operation, after that: the directory's area, which is made if need be. Clients must hear of a new one.
 Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory);
@@ -28,10 +29,14 @@ class AreaOps {
         credit_(credit),
         first_count_(first_count) {}
   void Register();
+  // Part of an operation: see namespace/key_root.h. The first count follows in the background.
+  Status MakeKeyRoot(View& view, InodeId directory);
 
  private:
   Task<Result<TxnId>> Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse& response);
   Task<Result<TxnId>> Get(CallInfo info, const pb::GetAreasRequest& request, pb::GetAreasResponse& response);
+  // The areas for one answer, as far as they are within the caller's root.
+  Task<Result<std::vector<InodeId>>> Find(const pb::GetAreasRequest& request, pb::GetAreasResponse& response);
   Status Change(View& view, const pb::SetAreaRequest& request);
   Status ChangeQuota(View& view, const pb::SetAreaRequest& request, pb::AreaRecord* area);
   uint64_t QuotaIdOf(InodeId directory) const;

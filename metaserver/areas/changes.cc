@@ -7,6 +7,7 @@
 #include "metaserver/db/scans.h"
 #include "metaserver/db/versioned.h"
 #include "metaserver/namespace/dentry.h"
+#include "metaserver/namespace/key_root.h"
 
 namespace shoal::meta {
 namespace {
@@ -100,7 +101,7 @@ Task<Result<TxnId>> ChangeOps::List(CallInfo, const pb::ListChangesRequest& requ
     const uint64_t id = record.key.number(1);
     std::vector<uint64_t> ways(inode.other_parents().begin(), inode.other_parents().end());
     ways.push_back(S_ISDIR(inode.mode()) ? id : inode.parent());
-    bool below = ways.back() == 0;
+    bool below = ways.back() == 0 && WasInRoot(areas_, request.caller(), inode);
     if (below) response.set_anywhere(true);
     for (uint64_t way : ways) {
       auto add = [&](View& view) -> Status {

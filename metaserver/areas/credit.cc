@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "common/daemon/config.h"
 #include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/quota_limits.h"
 
 namespace shoal::meta {
@@ -20,6 +21,12 @@ constexpr Duration kCloseLag = 250ms;
 
 uint64_t Less(uint64_t amount, uint64_t taken) { return amount - std::min(amount, taken); }
 uint64_t Growth(int64_t change) { return static_cast<uint64_t>(std::max<int64_t>(change, 0)); }
+
+// Only a quota that the caller's key could raise.
+Result<bool> MayOverdraw(View& view, const pb::Caller& caller, InodeId area) {
+  if (!caller.overdraft() || area.value == caller.root()) return false;
+  return IsInRoot(view, caller, area);
+}
 
 }  // namespace
 
@@ -80,7 +87,9 @@ Status CreditLedger::Charge(View& view, std::vector<UsageChange> changes) {
   if (changes.empty() || !view.actor()) return {};
   for (const UsageChange& change : changes) {
     const Amount needed{Growth(change.usage.bytes), Growth(change.usage.files)};
-    if (!view.prepaid() && !change.unlinks && !Fits(change.quota, needed)) return MakeRoom(view, change.quota, needed);
+    if (view.prepaid() || change.unlinks || Fits(change.quota, needed)) continue;
+    TRY_ASSIGN(const bool allowed, MayOverdraw(view, *view.actor(), areas_.quotas().at(change.quota)));
+    if (!allowed) return MakeRoom(view, change.quota, needed);
   }
   const SessionId payer = view.prepaid() ? view.session() : SessionId();
   view.OnApplied([this, payer, changes = std::move(changes)](TxnId) {

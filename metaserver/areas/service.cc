@@ -18,10 +18,11 @@ constexpr uint64_t kNearQuota = 512 << 20;  // for each old client: more than it
 }  // namespace
 
 AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem& file_system, const Primacy* primacy,
-                         Journal& journal, const HandIn& hand_in, leveldb::DB* db)
+                         Journal& journal, const HandIn& hand_in, ClientKeys& client_keys, leveldb::DB* db)
     : ns_(ns),
       areas_(file_system.areas),
       hand_in_(hand_in),
+      client_keys_(client_keys),
       background_(env.loop, ns.driver, [this] { Tick(); }),
       clients_(background_, ns.driver, ns.commit, ns.sessions, ns.leases, areas_),
       credit_(background_, ns.driver, ns.sessions, clients_, areas_, env.metrics),
@@ -48,6 +49,7 @@ void AreaService::Register() {
   ns_.driver.OnTask(pb::LIST_TRASH, &ns_, ListTrash);
   ns_.driver.OnTask(pb::EMPTY_TRASH, &ns_, EmptyTrash);
   ns_.driver.On(pb::UNDELETE, OpKind::kMutation, &ns_, Undelete);
+  client_keys_.SetRootMaker([this](View& view, InodeId root) { return area_ops_.MakeKeyRoot(view, root); });
   credit_.Register();
   area_ops_.Register();
   snapshot_ops_.Register();

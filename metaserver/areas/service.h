@@ -6,6 +6,7 @@
 #include "metaserver/areas/snapshot_ops.h"
 #include "metaserver/areas/snapshot_schedule.h"
 #include "metaserver/areas/trash_expiry.h"
+#include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/hand_in.h"
 
 namespace shoal::meta {
@@ -15,7 +16,7 @@ namespace shoal::meta {
 class AreaService final : public Component {
  public:
   AreaService(const Environment& env, const Namespace& ns, FileSystem& file_system, const Primacy* primacy,
-              Journal& journal, const HandIn& hand_in, leveldb::DB* db);
+              Journal& journal, const HandIn& hand_in, ClientKeys& client_keys, leveldb::DB* db);
 
   void Register() override;
   Task<Status> Start() override;
@@ -37,6 +38,7 @@ class AreaService final : public Component {
   const Namespace& ns_;
   const AreaTable& areas_;
   const HandIn& hand_in_;
+  ClientKeys& client_keys_;
   Background background_;
   ClientCalls clients_;
   CreditLedger credit_;

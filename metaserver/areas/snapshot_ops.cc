@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "metaserver/areas/area_ops.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/viewers.h"
 #include "metaserver/ops/parts.h"
 
@@ -33,13 +34,19 @@ Result<uint64_t> SnapshotNamed(View& view, const std::vector<const Area*>& areas
 }
 
 // The nearest first.
-std::vector<const Area*> AreasOf(const AreaTable& table, const Viewers& viewers) {
-  std::vector<const Area*> areas;
-  for (const Viewers::Range& range : viewers.ranges()) {
-    if (const Area* area = table.Find(range.area)) areas.push_back(area);
+Result<std::vector<const Area*>> AreasOf(View& view, const Viewers& viewers) {
+  std::vector<InodeId> ids;
+  for (const Viewers::Range& range : viewers.ranges()) ids.push_back(range.area);
+  if (std::ranges::count(ids, InodeId()) > 0) {
+    for (const auto& [id, area] : view.areas().all()) ids.push_back(id);
   }
-  if (std::ranges::count(viewers.ranges(), InodeId(), &Viewers::Range::area) == 0) return areas;
-  for (const auto& [id, area] : table.all()) areas.push_back(&area);
+  std::vector<const Area*> areas;
+  for (const InodeId id : ids) {
+    const Area* area = view.areas().Find(id);
+    if (!area || area->snapshots.empty()) continue;
+    TRY_ASSIGN(const bool within, IsInRoot(view, view.caller(), id));
+    if (within) areas.push_back(area);
+  }
   return areas;
 }
 
@@ -83,7 +90,9 @@ Task<Result<TxnId>> SnapshotOps::Create(CallInfo, const pb::CreateSnapshotReques
 
 Result<pb::SnapshotRecord*> SnapshotOps::Change(View& view, const pb::Caller& caller, uint64_t number,
                                                 pb::SnapshotRecord* before) {
-  TRY_ASSIGN(const pb::SnapshotRecord* record, areas_.NeedSnapshot(number));
+  TRY_ASSIGN(const bool there, IsSnapshotInRoot(view, caller, number));
+  if (!there) return Fail(ErrorCode::kStale, "the snapshot was deleted");
+  const pb::SnapshotRecord* record = &areas_.snapshots().at(number);
   TRY(CheckMayManage(view, caller, InodeId(record->area())));
   *before = *record;
   return view.MutableSnapshot(number);
@@ -93,7 +102,8 @@ Task<Result<TxnId>> SnapshotOps::Delete(CallInfo, const pb::DeleteSnapshotReques
                                         pb::DeleteSnapshotResponse&) {
   pb::SnapshotRecord before;
   auto mark = [&](View& view) -> Status {
-    if (!areas_.NeedSnapshot(request.number())) return {};
+    TRY_ASSIGN(const bool there, IsSnapshotInRoot(view, request.caller(), request.number()));
+    if (!there) return {};
     TRY_ASSIGN(pb::SnapshotRecord * record, Change(view, request.caller(), request.number(), &before));
     record->set_state(pb::SnapshotRecord::DELETING);
     return {};
@@ -126,7 +136,7 @@ Status SnapshotOps::List(View& view, const pb::ListSnapshotsRequest& request, pb
   TRY(CheckAccess(view.caller(), *directory, kExecute));
   if (areas_.snapshots().empty()) return {};
   TRY_ASSIGN(const Viewers viewers, Viewers::Of(view, When::kNow, id, *directory));
-  const std::vector<const Area*> areas = AreasOf(areas_, viewers);
+  TRY_ASSIGN(const std::vector<const Area*> areas, AreasOf(view, viewers));
   size_t looked = 0;
   for (uint64_t number : CandidatesFor(request, areas)) {
     if (request.name().empty() && ++looked > kSnapshotsInAnswer) {

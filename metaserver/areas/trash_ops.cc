@@ -7,6 +7,7 @@
 #include "metaserver/db/scans.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/ancestors.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/trash.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
@@ -72,8 +73,15 @@ class TrashPage {
         CO_TRY(co_await ns_.driver.Execute(locate));
         co_await ns_.driver.loop().Yield();
       }
-      if (places_[directory].below || places_[directory].stranded)
-        items.push_back({record.key, std::move(name), &places_[directory]});
+      bool wanted = places_[directory].below || places_[directory].stranded;
+      auto confine = [&](View& view) -> Status {
+        TRY_ASSIGN(wanted, IsInRoot(view, caller_, InodeId(record.key.number(2))));
+        return {};
+      };
+      if (wanted && caller_.root()) {
+        CO_TRY(co_await ns_.driver.Execute(confine));
+      }
+      if (wanted) items.push_back({record.key, std::move(name), &places_[directory]});
     }
     co_return Status();
   }
@@ -89,6 +97,8 @@ class TrashPage {
     for (auto at = view.areas().all().lower_bound(from); at != view.areas().all().end(); ++at) {
       if (at->second.record.trash().names() == 0) continue;
       TRY_ASSIGN(const bool above, IsWithin(view, top_, at->first));
+      TRY_ASSIGN(const bool within, IsInRoot(view, caller_, at->first));
+      if (!above && !within) continue;
       if (!places_.contains(at->first)) {
         TRY(Locate(view, at->first));
       }

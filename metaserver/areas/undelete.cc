@@ -3,6 +3,7 @@
 
 #include "common/base/limits.h"
 #include "metaserver/areas/trash_ops.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/trash.h"
 #include "metaserver/namespace/unlinked.h"
@@ -24,7 +25,9 @@ Status Undelete(const Namespace& ns, View& view, const pb::UndeleteRequest& requ
   const InodeId id(request.id().inode()), parent(request.new_parent());
   TRY(PrepareNew(ns, view, parent, request.new_name()));
   TRY_ASSIGN(const pb::RemovedName* name, view.Get<pb::RemovedName>(KeyOf(request.id())));
-  if (!name) return Fail(ErrorCode::kNotFound, "it has left the trash");
+  TRY_ASSIGN(const bool within, IsInRoot(view, view.caller(), id));
+  TRY_ASSIGN(const bool was_within, IsInRoot(view, view.caller(), InodeId(name ? name->directory() : 0)));
+  if (!name || !within || !was_within) return Fail(ErrorCode::kNotFound, "it has left the trash");
   if (view.caller().squashed()) {
     TRY(CheckWay(ns.sessions, view, view.caller(), InodeId(name->directory())));
   }

@@ -13,6 +13,7 @@ namespace {
 Status CheckArea(CheckRun& run, const Key& key, const pb::AreaRecord& area) {
   if (area.has_trash()) run.NeedFeature(kTrashFeature, key);
   if (area.has_quota()) run.NeedFeature(kQuotasFeature, key);
+  if (area.quota().key_root()) run.NeedFeature(kKeyRootsFeature, key);
   if (area.has_schedule()) run.NeedFeature(kSnapshotsFeature, key);
   if (area.newest_snapshot() > run.last_snapshot)
     run.Problem("snapshots", key, "the number of its newest snapshot may be used again", kNext);

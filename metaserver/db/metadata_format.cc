@@ -19,7 +19,7 @@ static_assert(MetadataFormat::kNewest == kWithStandbysAndFeatures);
 
 std::map<std::string, uint32_t>& KnownFeatures() {
   static std::map<std::string, uint32_t> known{
-      {kTrashFeature, 2}, {kQuotasFeature, 2}, {kClonesFeature, 2}, {kSnapshotsFeature, 2}};
+      {kTrashFeature, 2}, {kQuotasFeature, 2}, {kClonesFeature, 2}, {kSnapshotsFeature, 2}, {kKeyRootsFeature, 2}};
   return known;
 }
 

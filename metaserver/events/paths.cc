@@ -71,12 +71,13 @@ Task<Result<std::string>> PathOfDirectory(Driver& driver, Store& store, InodeId 
 }
 
 // Upwards, level by level.
-Task<Result<std::vector<std::string>>> PathsOfFiles(Driver& driver, Store& store, std::vector<InodeId> files) {
+Task<Result<std::vector<std::string>>> PathsOfFiles(Driver& driver, Store& store, std::vector<InodeId> files,
+                                                    InodeId top) {
   std::map<InodeId, std::pair<InodeId, std::string>> places;  // parent and name
   for (std::vector<InodeId> level = files; !level.empty();) {
     std::map<InodeId, NameByInode> by_parent;
     for (const InodeId id : level) {
-      if (id == kRootInode || !places.try_emplace(id).second) continue;
+      if (id == top || id == kRootInode || !places.try_emplace(id).second) continue;
       const Result<InodeId> parent = co_await ParentOf(driver, id);
       if (!parent && parent.error().code != ErrorCode::kNotFound) co_return Fail(parent.error());
       if (parent) by_parent[*parent].try_emplace(id);
@@ -92,11 +93,11 @@ Task<Result<std::vector<std::string>>> PathsOfFiles(Driver& driver, Store& store
   for (const InodeId file : files) {
     std::string& path = paths.emplace_back();
     InodeId at = file;
-    for (size_t depth = 0; at != kRootInode && !places[at].second.empty() && depth < places.size(); ++depth) {
+    for (size_t depth = 0; at != top && !places[at].second.empty() && depth < places.size(); ++depth) {
       path.insert(0, "/" + places[at].second);
       at = places[at].first;
     }
-    if (at != kRootInode) path.clear();
+    if (at != top) path.clear();
   }
   co_return paths;
 }

@@ -16,8 +16,9 @@ class Store;
 // The path of a directory from the root, without a "/" in front; "": the root. Looks through the directories above it,
 // on the threads that read the store. kNotFound when it was moved or removed meanwhile. Namespace thread.
 Task<Result<std::string>> PathOfDirectory(Driver& driver, Store& store, InodeId directory);
-// One path of each file, in their order and with a "/" in front; "": it has none, or none is known. Each of their
-// directories is looked through once.
-Task<Result<std::vector<std::string>>> PathsOfFiles(Driver& driver, Store& store, std::vector<InodeId> files);
+// One path of each file from `top`, in their order and with a "/" in front; "": it has none, or none is known. Each of
+// their directories is looked through once.
+Task<Result<std::vector<std::string>>> PathsOfFiles(Driver& driver, Store& store, std::vector<InodeId> files,
+                                                    InodeId top = kRootInode);
 
 }  // namespace shoal::meta

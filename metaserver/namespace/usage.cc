@@ -134,12 +134,24 @@ Result<std::vector<UsageChange>> CountUsage(View& view) {
 
 // The nearest limit of each kind is shown; those further up may leave less of it.
 Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
+  const InodeId root(view.caller().root());
+  if (!id) id = root;
   if (!id || view.areas().quotas().empty()) return {};
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return {};
-  TRY_ASSIGN(const Quotas quotas, QuotasAt(view, id, *inode));
+  TRY_ASSIGN(Quotas quotas, QuotasAt(view, id, *inode));
+  const auto is_of_root = [&](uint64_t quota) { return view.areas().quotas().at(quota) == root; };
+  // A file with several names may count elsewhere.
+  if (root && (!IsPlaced(*inode) || std::ranges::none_of(quotas, is_of_root))) {
+    TRY_ASSIGN(quotas, QuotasIn(view, root));
+  }
   for (auto at = quotas.rbegin(); at != quotas.rend(); ++at) {
     const pb::QuotaRecord& quota = view.areas().QuotaOf(*at);
+    if (is_of_root(*at)) {  // what its neighbours use is not told
+      space->set_used_bytes(std::max<int64_t>(quota.usage().bytes(), 0));
+      space->set_capacity_bytes(space->used_bytes() + space->free_bytes());
+      space->set_inodes(std::max<int64_t>(quota.usage().files(), 0) + space->free_inodes());
+    }
     if (quota.has_max_bytes()) {
       space->set_capacity_bytes(quota.max_bytes());
       space->set_used_bytes(quota.max_bytes() - FreeBytes(quota));

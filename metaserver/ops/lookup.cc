@@ -2,6 +2,7 @@
 #include <sys/stat.h>
 
 #include "common/base/limits.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/txn/chunk_hooks.h"
@@ -16,7 +17,7 @@ Status Lookup(const Namespace& ns, View& view, const pb::LookupRequest& request,
     return TellAttr(ns, view, parent, *directory, response.mutable_attr());
   }
   if (name == "..") {
-    const InodeId up(directory->parent());
+    TRY_ASSIGN(const InodeId up, ParentInRoot(view, view.caller(), parent, *directory));
     TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, up));
     return TellAttr(ns, view, up, *inode, response.mutable_attr());
   }

@@ -3,11 +3,13 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <map>
 
 #include "common/base/clock.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/db/store.h"
 #include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
@@ -26,6 +28,7 @@ constexpr Duration kOthersTell = 1s;  // what other clients have not told by the
 Status CheckDirectory(const Namespace& ns, View& view, const pb::ReadDirRequest& request, pb::ReadDirResponse& response,
                       bool* attributes) {
   TRY(view.ReadAt(request.caller().snapshot()));
+  TRY(CheckInRoot(view, request.caller(), InodeId(request.inode())));  // also for REMOVE_TREE
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, InodeId(request.inode())));
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
   TRY(ns.leases.ReadNames(view, SessionId(request.caller().session()), InodeId(request.inode())));
@@ -35,7 +38,8 @@ Status CheckDirectory(const Namespace& ns, View& view, const pb::ReadDirRequest&
   }
   *attributes =
       request.with_attr() && (!request.caller().squashed() || CheckAccess(request.caller(), *inode, kExecute));
-  response.set_parent(inode->parent());
+  TRY_ASSIGN(const InodeId up, ParentInRoot(view, request.caller(), InodeId(request.inode()), *inode));
+  response.set_parent(up.value);
   return {};
 }
 
@@ -65,12 +69,15 @@ Status HearOthers(const Namespace& ns, View& view, SessionId session, const pb::
   return ns.leases.TellLater(view, session, listed);
 }
 
-Status FillAttrs(const Namespace& ns, View& view, SessionId session, pb::ReadDirResponse& response) {
+Status FillAttrs(const Namespace& ns, View& view, const pb::Caller& caller, pb::ReadDirResponse& response) {
+  const SessionId session(caller.session());
   for (const auto& entry : response.entries()) view.Want<pb::InodeRecord>(InodeKey(InodeId(entry.inode())));
   for (auto& entry : *response.mutable_entries()) {
     entry.clear_attr();  // of an attempt before
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(entry.inode())));
     if (IsGone(inode)) continue;  // removed since the snapshot: listed without attributes
+    TRY_ASSIGN(const bool within, IsInRoot(view, caller, InodeId(entry.inode())));
+    if (!within) continue;  // or moved out
     // So is what another client may be writing: who wants to know asks for it.
     std::optional<LeaseMode> lease =
         view.snapshot() ? LeaseMode::kNone : ns.leases.TellNow(session, InodeId(entry.inode()));
@@ -83,23 +90,34 @@ Status FillAttrs(const Namespace& ns, View& view, SessionId session, pb::ReadDir
 
 // As Store::Scan, of the buckets that a snapshot has.
 Task<Result<Store::ScanResult>> ScanBuckets(const Namespace& ns, Store::ScanOptions options, uint64_t snapshot) {
-  if (!snapshot) co_return co_await ns.store.Scan(std::move(options));
+  CO_TRY_ASSIGN(Store::ScanResult live, co_await ns.store.Scan(options));
+  if (!snapshot) co_return live;
   constexpr size_t kAtOnce = 128;  // with their versions they fit the smallest cache
   const InodeId directory(options.start.number(0));
-  CO_TRY_ASSIGN(const NumberPage page, co_await ScanNumbers(ns.store, options.start, kAtOnce, true));
-  Store::ScanResult found;
+  // Second, so that a bucket that is deleted in between is found.
+  CO_TRY_ASSIGN(NumberPage changed, co_await ScanNumbers(ns.store, VersionsKey(options.start), kAtOnce, false));
+  if (!live.next.empty()) changed.Merge({.next = live.next.number(1)});
+  std::map<uint64_t, std::string> buckets;
+  for (ScannedRecord& record : live.records) {
+    if (record.key.number(1) >= changed.next) break;
+    CO_TRY_ASSIGN(const auto bucket, ParseScanned<pb::DentryBucket>(record));
+    if (bucket.since() > snapshot) continue;
+    changed.numbers.erase(record.key.number(1));
+    buckets[record.key.number(1)] = std::move(record.value);
+  }
   auto read = [&](View& view) -> Status {
     TRY(view.ReadAt(snapshot));
-    found.records.clear();
-    for (uint64_t number : page.numbers) view.Want<pb::DentryBucket>(DentryKey(directory, number));
-    for (uint64_t number : page.numbers) {
+    for (uint64_t number : changed.numbers) view.Want<pb::DentryBucket>(DentryKey(directory, number));
+    for (uint64_t number : changed.numbers) {
       TRY_ASSIGN(const pb::DentryBucket* bucket, view.Get<pb::DentryBucket>(DentryKey(directory, number)));
-      if (bucket) found.records.push_back({DentryKey(directory, number), bucket->SerializeAsString()});
+      if (bucket) buckets[number] = bucket->SerializeAsString();
     }
     return {};
   };
   CO_TRY(co_await ns.driver.Execute(read));
-  if (page.next != NumberPage::kEnd) found.next = DentryKey(directory, page.next);
+  Store::ScanResult found;
+  for (auto& [number, bucket] : buckets) found.records.push_back({DentryKey(directory, number), std::move(bucket)});
+  if (changed.next != NumberPage::kEnd) found.next = DentryKey(directory, changed.next);
   co_return found;
 }
 
@@ -143,7 +161,7 @@ Task<Result<TxnId>> ReadDir(const Namespace& ns, const pb::ReadDirRequest& reque
   if (attributes && response.entries_size() > 0) {
     auto fill = [&](View& view) -> Status {
       TRY(view.ReadAt(request.caller().snapshot()));
-      return FillAttrs(ns, view, session, response);
+      return FillAttrs(ns, view, request.caller(), response);
     };
     CO_TRY(co_await ns.driver.Execute(fill));
   }

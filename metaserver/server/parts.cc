@@ -76,7 +76,7 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       chunks(list.Adopt(make_chunks(*this))),
       reaper(list.Add<Reaper>(env, driver, store, applier, chunks)),
       names(list.Add<Namespace>(driver, store, commit, sessions, leases, mode, chunks)),
-      areas(list.Add<AreaService>(env, names, file_system, primacy, journal, hand_in, database.db())),
+      areas(list.Add<AreaService>(env, names, file_system, primacy, journal, hand_in, client_keys, database.db())),
       // A metaserver that has just got its first standby goes on as after a restart.
       session_ops(list.Add<SessionOps>(env, file_system, primacy, driver, commit, ids, sessions, hand_in, leases, locks,
                                        mode, chunks, primacy && database.last().term() != 0)) {}

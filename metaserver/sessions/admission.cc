@@ -5,6 +5,7 @@
 #include "common/rpc/client_key.h"
 #include "common/rpc/methods.h"
 #include "metaserver/sessions/client_keys.h"
+#include "metaserver/sessions/confinement.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/key_rights.h"
 #include "metaserver/sessions/leases.h"
@@ -44,8 +45,9 @@ Status Admission::Passes(Check check, const Applicant& applicant, View* view) {
     case Check::kKey: return CheckKey(applicant.connection->rights(), applicant);
     case Check::kRecipe: return CheckRecipe(applicant);
     case Check::kReach: {
-      TRY(view->ReadAt(applicant.call->caller()->snapshot()));
-      if (applicant.call->caller()->squashed()) return CheckReach(sessions_, *view, applicant.method, *applicant.call);
+      const pb::Caller& caller = *applicant.call->caller();
+      TRY(caller.root() ? CheckConfined(*view, applicant.method, *applicant.call) : view->ReadAt(caller.snapshot()));
+      if (caller.squashed()) return CheckReach(sessions_, *view, applicant.method, *applicant.call);
       break;
     }
     case Check::kLeases: return RecallLeases(*view);
@@ -69,8 +71,13 @@ Status Admission::CheckSession(const pb::Caller* caller, pb::Method method) {
 Status Admission::CheckKey(const pb::ClientRights* rights, const Applicant& applicant) {
   if (!rights) return {};
   TRY(client_keys_.Check(*rights));
-  if (applicant.method == pb::OPEN_SESSION) return {};  // a session that is not its own it does not get
   Call& call = *applicant.call;
+  if (applicant.method == pb::OPEN_SESSION) {  // a session that is not its own it does not get
+    const auto& request = static_cast<const pb::OpenSessionRequest&>(call.request());
+    if (!rights->root() || request.knows_roots() || request.part()) return {};
+    return Fail(ErrorCode::kAccessDenied,
+                fmt::format("the key '{}' has a root, which this client is too old for: upgrade it", rights->name()));
+  }
   if (const SessionId id = call.session()) {
     const Session* session = sessions_.Find(id);
     if (!session || session->client_key != rights->serial()) return NoSession();

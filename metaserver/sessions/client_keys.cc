@@ -17,6 +17,8 @@
 #include "metaserver/db/keys.h"
 #include "metaserver/db/store.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/events/paths.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/sessions.h"
@@ -45,6 +47,8 @@ Status CheckRights(const pb::ClientRights& rights) {
   if (rights.groups_size() > static_cast<int>(kMaxGroups))
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("a key can have at most {} groups: name one, as in --squash USER:GROUP", kMaxGroups));
+  if (rights.manage() && (!rights.root() || rights.read_only()))
+    return Fail(ErrorCode::kInvalidArgument, "a key that manages needs a root, and can't be read-only");
   return {};
 }
 
@@ -189,13 +193,38 @@ Task<void> ClientKeys::SaveSeen(std::vector<uint32_t> serials) {
 
 Task<void> ClientKeys::Forget(std::vector<uint32_t> serials) {
   auto run = [&](View& view) -> Status {
-    for (uint32_t serial : serials) view.Delete(ClientKeyKey(serial));
+    for (uint32_t serial : serials) {
+      if (const auto found = keys_.find(serial); found != keys_.end()) ReleaseRoot(view, found->second.record.rights());
+      view.Delete(ClientKeyKey(serial));
+    }
     view.OnApplied([this, serials](TxnId) {
       for (uint32_t serial : serials) keys_.erase(serial);
     });
     return {};
   };
   (void)co_await driver_.Execute(run);
+}
+
+// ---- roots ----
+
+void ClientKeys::ReleaseRoot(View& view, const pb::ClientRights& rights) const {
+  const InodeId root(rights.root());
+  const Area* area = view.areas().Find(root);
+  if (!area || !area->record.quota().key_root()) return;
+  for (const auto& [serial, entry] : keys_) {
+    if (serial != rights.serial() && entry.record.rights().root() == root.value &&
+        !HasEnded(entry.record, view.now_ns()))
+      return;
+  }
+  view.MutableArea(root)->mutable_quota()->clear_key_root();
+}
+
+Task<Result<std::string>> ClientKeys::PathOfRoot(InodeId root) {
+  if (!root) co_return std::string();
+  const Result<std::string> path = co_await PathOfDirectory(driver_, store_, root);
+  if (path) co_return "/" + *path;
+  if (path.error().code != ErrorCode::kNotFound) co_return Fail(path.error());
+  co_return std::string();
 }
 
 // ---- the methods ----
@@ -243,8 +272,17 @@ Result<pb::ClientKeyRecord> ClientKeys::RecordFor(const pb::AddClientKeyRequest&
 
 Task<Result<TxnId>> ClientKeys::Add(CallInfo, const pb::AddClientKeyRequest& request,
                                     pb::AddClientKeyResponse& response) {
+  if (request.rights().root()) {  // a file is where its record says that it is
+    CO_TRY(co_await FindParents(env_.loop, driver_, store_));
+  }
   auto run = [&](View& view) -> Status {
     TRY_ASSIGN(pb::ClientKeyRecord record, RecordFor(request));
+    if (const InodeId root(record.rights().root()); root && request.renew()) {
+      TRY_ASSIGN(const bool there, IsKeyRoot(view, root));
+      if (!there) return Fail(ErrorCode::kNotFound, "the key has lost its root: revoke it, and make a new one");
+    } else if (root) {
+      TRY(make_root_(view, root));
+    }
     record.set_cluster_key(request.cluster_key());
     *response.mutable_rights() = record.rights();
     Put(view, std::move(record));
@@ -254,6 +292,8 @@ Task<Result<TxnId>> ClientKeys::Add(CallInfo, const pb::AddClientKeyRequest& req
   FindParentsFor(response.rights());
   LogInfo("client key '{}' ({}) was {}", response.rights().name(), SerialText(response.rights().serial()),
           request.renew() ? "made anew" : "made");
+  const Result<std::string> path = co_await PathOfRoot(InodeId(response.rights().root()));
+  response.set_root_path(path.value_or(""));
   co_return txn;
 }
 
@@ -264,6 +304,7 @@ Task<Result<TxnId>> ClientKeys::Revoke(CallInfo, const pb::RevokeClientKeyReques
     if (!known) return Fail(ErrorCode::kNotFound, WhyNone(keys_, request.name()));
     pb::ClientKeyRecord record = known->record;
     record.set_revoked_ns(WallClock());
+    ReleaseRoot(view, record.rights());
     Put(view, std::move(record));
     return {};
   };
@@ -306,6 +347,19 @@ Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::L
   for (const auto& [id, server] : servers_) add("chunkserver " + server.name, server.host, server.keys);
   for (const auto& [id, session] : sessions_.all()) {
     if (session->client_key == 0) add(session->name, session->host, session->keys);
+  }
+  response.set_knows_roots(true);
+  for (pb::ListKeysResponse::Client& client : *response.mutable_clients()) {
+    const InodeId root(client.key().rights().root());
+    bool shown = false;
+    auto look = [&](View& view) -> Status {
+      TRY_ASSIGN(shown, IsKeyRoot(view, root));
+      shown |= HasEnded(client.key(), view.now_ns());
+      return {};
+    };
+    CO_TRY(co_await driver_.Execute(look));
+    if (!shown) continue;
+    CO_TRY_ASSIGN(*client.mutable_root_path(), co_await PathOfRoot(root));
   }
   co_return TxnId();
 }

@@ -1,6 +1,7 @@
 // ClientKeys: the register of client keys, and what only this metaserver can say for them.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -31,6 +32,8 @@ class ClientKeys final : public Component {
   void Register() override;
   Task<Status> Start() override;  // reads the register
   void Interrupt() override { timer_.reset(); }
+  // Sets the part of an operation that prepares a directory to be a key's root (namespace/key_root.h).
+  void SetRootMaker(std::function<Status(View&, InodeId)> make) { make_root_ = std::move(make); }
 
   // Whether the key counts now: kAccessDenied. It was seen.
   Status Check(const pb::ClientRights& rights);
@@ -67,6 +70,10 @@ class ClientKeys final : public Component {
   uint32_t NewSerial() const;
   // Part of an operation: what is known here changes when that is applied.
   void Put(View& view, pb::ClientKeyRecord record);
+  // Part of an operation that ends a key: its root becomes an ordinary directory, unless another key needs it.
+  void ReleaseRoot(View& view, const pb::ClientRights& rights) const;
+  // Empty: the key has no root, or that is gone.
+  Task<Result<std::string>> PathOfRoot(InodeId root);
   // Of keys that have ended; gives how many sessions these had.
   uint32_t EndSessions();
   Task<void> Forget(std::vector<uint32_t> serials);
@@ -86,6 +93,7 @@ class ClientKeys final : public Component {
   HandIn& hand_in_;
   std::map<uint32_t, Entry> keys_;  // by serial number
   std::map<uint32_t, Server> servers_;
+  std::function<Status(View&, InodeId)> make_root_;
   bool finding_parents_ = false;
   std::shared_ptr<const ClusterKey> key_;                // of which `secrets_` are
   std::vector<ClusterKey::Secret> secrets_;              // for passes

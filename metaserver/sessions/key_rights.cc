@@ -1,5 +1,6 @@
 #include "metaserver/sessions/key_rights.h"
 
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/permission.h"
 #include "metaserver/sessions/sessions.h"
 
@@ -7,6 +8,9 @@ namespace shoal::meta {
 namespace {
 
 Status CheckSearch(View& view, const pb::Caller& caller, InodeId id);
+
+// The directories above a key's root are not its user's concern.
+bool IsTopFor(const pb::Caller& caller, InodeId id) { return id == kRootInode || id.value == caller.root(); }
 
 bool IsTopOfSnapshot(const View& view, InodeId id) {
   return view.snapshot() && view.areas().snapshots().at(view.snapshot()).area() == id.value;
@@ -29,7 +33,7 @@ Status CheckSearch(View& view, const pb::Caller& caller, InodeId id) {
     if (!directory) return {};  // removed: under nothing
     TRY(CheckAccess(caller, *directory, kExecute));
     if (IsTopOfSnapshot(view, id)) return CheckLiveSearch(view, caller, id);
-    if (id == kRootInode) return {};
+    if (IsTopFor(caller, id)) return {};
     id = InodeId(directory->parent());
   }
 }
@@ -44,7 +48,7 @@ Status CheckOpenable(const Sessions& sessions, View& view, const pb::Caller& cal
 
 Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
   // Who has it open has come to it before.
-  if (id == kRootInode || (!view.snapshot() && sessions.Permitted(SessionId(caller.session()), id) != 0)) return {};
+  if (IsTopFor(caller, id) || (!view.snapshot() && sessions.Permitted(SessionId(caller.session()), id) != 0)) return {};
   if (IsTopOfSnapshot(view, id)) return CheckLiveSearch(view, caller, id);
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode || !inode->parent()) return {};  // gone, or not known (parents.h)
@@ -56,6 +60,8 @@ Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, 
 
 void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
   caller->set_read_only(rights.read_only());
+  caller->set_root(rights.root());
+  if (!rights.manage()) caller->clear_overdraft();
   caller->set_squashed(rights.squash());
   if (!rights.squash()) return;
   caller->set_uid(rights.uid());
@@ -82,7 +88,11 @@ Status CheckLock(const Sessions& sessions, View& view, SessionId id, InodeId ino
   pb::Caller caller;
   caller.set_session(id.value);
   Squash(*session->rights, &caller);
-  return CheckOpenable(sessions, view, caller, inode);
+  TRY_ASSIGN(const pb::InodeRecord* record, view.GetInode(inode));
+  if (record || !view.file_system().hand_in_above) {  // else see foreign_claims.h
+    TRY(CheckInRoot(view, caller, inode));
+  }
+  return caller.squashed() ? CheckOpenable(sessions, view, caller, inode) : Status();
 }
 
 }  // namespace shoal::meta

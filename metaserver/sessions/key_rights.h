@@ -8,7 +8,7 @@ namespace shoal::meta {
 
 class Sessions;
 
-// The caller becomes the user that the key names, if it names one, and is read-only if the key is.
+// The caller becomes the user that the key names, if it names one, and gets the key's other limits.
 void Squash(const pb::ClientRights& rights, pb::Caller* caller);
 
 // At the beginning of an operation for a user that a key names: whether he may come to the inodes that the request
@@ -17,7 +17,8 @@ void Squash(const pb::ClientRights& rights, pb::Caller* caller);
 Status CheckReach(const Sessions& sessions, View& view, pb::Method method, const Call& call);
 // The first of these for one inode, in the tree that the view reads.
 Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id);
-// The same for a lock that such a user's client says to have had before the connection or the metaserver was lost.
+// The same, and the key's root, for a lock that a client says to have had before the connection or the metaserver was
+// lost.
 Status CheckLock(const Sessions& sessions, View& view, SessionId session, InodeId inode);
 
 }  // namespace shoal::meta

@@ -4,6 +4,7 @@
 #include "common/proto/lease.pb.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/call_info.h"
@@ -26,9 +27,17 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
   const SessionId session(request.caller().session());
   const InodeId id(request.inode());
   const LeaseMode want = request.exclusive() ? LeaseMode::kExclusive : LeaseMode::kShared;
+  // A client discards a lease that it asked for before a recall, and asks again at once, so before the next recall. To
+  // keep it from losing every turn, a request that crosses a recall gets no lease, and is answered after that recall.
+  bool crossed = false;
   auto run = [&](View& view) -> Status {
+    TRY(CheckInRoot(view, request.caller(), id));  // it may have left while this waited
     TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
-    TRY_ASSIGN(LeaseMode mode, Tell(view, session, id, want, true));
+    if (request.exclusive() && asked_.contains({session, id})) {
+      crossed = true;
+      return view.RetryAfter(1ms);
+    }
+    TRY_ASSIGN(LeaseMode mode, crossed ? LeaseMode::kNone : Tell(view, session, id, want, true));
     FillAttr(id, *inode, response.mutable_attr());
     response.mutable_attr()->set_lease(static_cast<uint32_t>(mode));
     for (int i = 0; i < std::min(request.alone_size(), kMaxAlone); ++i) {

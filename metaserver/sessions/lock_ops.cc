@@ -231,11 +231,11 @@ void LockOps::SessionOpened(SessionId session, const pb::OpenSessionRequest& req
   // Its client has not heard of these yet, and others may have had them since.
   std::set<decltype(KeyOf(pb::LockOwnerState()))> lost;
   for (const pb::LockOwnerState& lock : opened->lost_locks) lost.insert(KeyOf(lock));
-  const bool squashed = opened->rights && opened->rights->squash();
+  const bool limited = opened->rights && (opened->rights->squash() || opened->rights->root());
   std::vector<pb::LockOwnerState> to_check;
   for (const pb::LockOwnerState& lock : request.locks()) {
     if (lost.contains(KeyOf(lock))) continue;
-    if (squashed) to_check.push_back(lock);
+    if (limited) to_check.push_back(lock);
     else Reclaim(session, lock);
   }
   if (to_check.empty()) return;

@@ -4,6 +4,7 @@
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/os/host_name.h"
+#include "metaserver/sessions/foreign_claims.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/lock_ops.h"
@@ -195,6 +196,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   response.set_now_ns(WallClock());
   response.set_machine(MachineId());
   locks_.SessionOpened(session->id, request, resumed);
+  if (rights && rights->root())
+    driver_.Spawn(DropForeignClaims({driver_, hand_in_, sessions_, leases_, locks_}, session->id, request));
   mode_.SessionOpened(*session);
   if (resumed) hand_in_.SessionResumed(*session, request, response);
   co_return txn;

@@ -45,10 +45,8 @@ void Driver::Finish(MethodStats& stats, SteadyTime start, bool ok) {
   stats.latency->Record(std::chrono::steady_clock::now() - start);
 }
 
-static bool IsForClients(pb::Method method) { return HasTrait(method, kForClients) || HasTrait(method, kForWriters); }
-
 void Driver::Add(pb::Method method, OpKind kind, std::unique_ptr<OpCall> call) {
-  CHECK(call->declares_inodes() || !IsForClients(method));
+  CHECK(call->declares_inodes() || !IsForClientKeys(method));
   CHECK(call->is_comparable() || kind == OpKind::kRead);
   auto operation = std::make_unique<Operation>(Operation{kind, std::move(call), method_stats(method)});
   Operation* raw = operation.get();
@@ -57,7 +55,7 @@ void Driver::Add(pb::Method method, OpKind kind, std::unique_ptr<OpCall> call) {
 }
 
 void Driver::Add(pb::Method method, std::unique_ptr<TaskCall> call) {
-  CHECK(call->declares_inodes() || !IsForClients(method));
+  CHECK(call->declares_inodes() || !IsForClientKeys(method));
   auto steps = std::make_unique<StepsMethod>(StepsMethod{std::move(call), method_stats(method)});
   StepsMethod* raw = steps.get();
   steps_[method] = std::move(steps);
@@ -315,7 +313,7 @@ Task<void> Driver::ServeSteps(StepsMethod* method, Request request) {
   // in a view, and are spared it.
   static_assert(ChecksOnly(Check::kReach, Origin::kTaskRequest, {Stage::kAttempt}));
   static_assert(ChecksOnly(Check::kNone, Origin::kTaskRequest, {Stage::kCommit}));  // only its steps commit
-  if (ready && caller && caller->squashed()) {
+  if (ready && caller && (caller->squashed() || caller->root())) {
     auto check = [&](View& view) { return gate_->Admit(Stage::kAttempt, applicant, &view); };
     Result<TxnId> reached = co_await Execute(check, CommitLevel::kLogged, request.deadline());
     ready = gate_->Admit(Stage::kWaited, applicant);

@@ -65,6 +65,9 @@ inline NamedInodes InodesOf(const pb::CloneRangeRequest& r) { return {.inode = r
 inline NamedInodes InodesOf(const pb::ListSnapshotsRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::ListChangesRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::UndeleteRequest& r) { return {.directory = r.new_parent()}; }
+inline NamedInodes InodesOf(const pb::SetAreaRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::CreateSnapshotRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::BlameRequest& r) { return {.inode = r.inode(), .directory = r.parent()}; }
 NamedInodes InodesOf(const pb::RemoveTreeRequest& r);
 
 inline NamedInodes InodesOf(const pb::OpenSessionRequest&) { return {}; }
@@ -75,6 +78,8 @@ inline NamedInodes InodesOf(const pb::ReleaseRequest&) { return {}; }
 inline NamedInodes InodesOf(const pb::ReturnLocksRequest&) { return {}; }
 inline NamedInodes InodesOf(const pb::StatFsRequest&) { return {}; }
 inline NamedInodes InodesOf(const pb::SyncAllRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::DeleteSnapshotRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::RenameSnapshotRequest&) { return {}; }
 
 // The inode that an answer tells of, where the request may have had only its name.
 inline InodeId InodeOf(const pb::AttrResponse& r) { return InodeId(r.attr().inode()); }

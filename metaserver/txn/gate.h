@@ -36,7 +36,7 @@ enum class Check : uint8_t {
   kSession,  // the caller's session lives, and this is a sign of life; a snapshot is only read
   kKey,      // a client key counts, and the session is its own; the caller becomes the user that the key names
   kRecipe,   // kKey for the key of the session; also that it may call the method, and that the recipe was signed here
-  kReach,    // the view reads the caller's snapshot; a user that a key names may come to the inodes of the request
+  kReach,    // the view reads the caller's snapshot; a key's root and user allow the inodes of the request
   kLeases,   // other clients have given up what they cache of the inodes that change
   kStore,    // the store takes changes, and its disk is not full
   kMode,     // the method is allowed in read-only mode, or its program has the answer already (View::answered)

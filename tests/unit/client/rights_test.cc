@@ -17,6 +17,7 @@
 #include "common/rpc/client_key.h"
 #include "common/rpc/methods.h"
 #include "tests/support/client.h"
+#include "tests/support/raw_client.h"
 
 namespace shoal::client {
 namespace {
@@ -24,6 +25,7 @@ namespace {
 using test::Client;
 using test::Eventually;
 using test::InProcessCluster;
+using test::Raw;
 
 constexpr uint32_t kUser = 1000;
 
@@ -31,72 +33,6 @@ template <typename T>
 ErrorCode CodeOf(const Result<T>& result) {
   return result ? ErrorCode::kOk : result.error().code;
 }
-
-// A connection without a client behind it: says what it likes. Its session is the one that it has opened.
-class Raw {
- public:
-  Raw(const Address& to, const ClusterKey& key) : loop_("raw") {
-    context_.key = key;
-    context_.name = "raw";
-    loop_.Start();
-    loop_.Sync([&] { channel_ = std::make_unique<Channel>(loop_, context_, to); });
-  }
-  ~Raw() {
-    loop_.Sync([&] { channel_.reset(); });
-    loop_.Stop();
-  }
-  template <typename Response, typename Request>
-  Result<Typed<Response>> Ask(pb::Method method, Request request, Payload payload = {}) {
-    if constexpr (requires { request.mutable_caller(); }) {
-      if (request.caller().session() == 0) request.mutable_caller()->set_session(session);
-    }
-    auto connection = RunOn(loop_, channel_->Get(5s));
-    if (!connection) return Fail(connection.error());
-    return RunOn(loop_, CallTyped<Response>(*connection, method, request, std::move(payload), 10s));
-  }
-  // The second is sent behind the first, before that has an answer. How both ended.
-  std::pair<ErrorCode, ErrorCode> AskBoth(pb::Method method, const google::protobuf::MessageLite& first,
-                                          pb::Method next, const google::protobuf::MessageLite& second) {
-    auto connection = RunOn(loop_, channel_->Get(5s));
-    if (!connection) return {connection.error().code, connection.error().code};
-    return RunOn(loop_, SendBoth(*connection, method, &first, next, &second));
-  }
-  // What it says when it comes back: the locks it had, each of owner 1 on the first byte.
-  pb::OpenSessionRequest Resumption(const std::vector<InodeId>& locked = {}) const {
-    pb::OpenSessionRequest request;
-    request.set_client_uuid(std::to_string(reinterpret_cast<uintptr_t>(this)));
-    request.set_session(session);
-    for (InodeId inode : locked) {
-      pb::LockOwnerState* lock = request.add_locks();
-      lock->set_inode(inode.value);
-      lock->set_owner(1);
-      lock->mutable_range()->set_exclusive(true);
-    }
-    return request;
-  }
-  // Resumes the one it has.
-  void OpenSession() {
-    const pb::OpenSessionRequest request = Resumption();
-    auto opened = Ask<pb::OpenSessionResponse>(pb::OPEN_SESSION, request);
-    if (opened) session = opened->message.session();
-  }
-  uint64_t session = 0;
-
- private:
-  static Task<std::pair<ErrorCode, ErrorCode>> SendBoth(std::shared_ptr<Connection> connection, pb::Method method,
-                                                        const google::protobuf::MessageLite* first, pb::Method next,
-                                                        const google::protobuf::MessageLite* second) {
-    PendingReply one = connection->Call(method, *first, Payload(), 10s);
-    PendingReply other = connection->Call(next, *second, Payload(), 10s);
-    Result<Reply> answer = co_await one;
-    Result<Reply> later = co_await other;
-    co_return std::pair(CodeOf(answer), CodeOf(later));
-  }
-
-  EventLoop loop_;
-  RpcContext context_;
-  std::unique_ptr<Channel> channel_;
-};
 
 pb::ClientRights Rights(const std::string& name, bool squash, bool read_only) {
   pb::ClientRights rights;

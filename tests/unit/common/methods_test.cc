@@ -40,7 +40,8 @@ TEST(Methods, HaveTheirTraits) {
   EXPECT_EQ(Those(kWritesOut), " GRANT_WRITE COMMIT_WRITE FSYNC REPORT_REPLICA");
   EXPECT_EQ(Those(kOpens), " CREATE OPEN");
   EXPECT_EQ(Those(kOrder), " FREEZE_REPLICA SET_VERSION DROP_REPLICA REPLICATE SYNC_REPLICAS SCRUB_REPLICA");
-  // What is in neither list takes the cluster's key.
+  // What is in none of these lists takes the cluster's key.
+  EXPECT_EQ(Those(kForManagers), " SET_AREA CREATE_SNAPSHOT DELETE_SNAPSHOT RENAME_SNAPSHOT BLAME");
   EXPECT_EQ(
       Those(kForClients),
       " PROVE PING OPEN_SESSION KEEP_ALIVE CLOSE_SESSION HAND_IN LOOKUP GET_ATTR READLINK READ_DIR OPEN RELEASE "

@@ -196,7 +196,10 @@ int AreaCommand::Fail(const std::string& what, const Location& location, const F
       case ENOENT:
       case ENOTDIR: next = "check the path"; break;
       case EACCES:
-      case EPERM: next = "run it as the owner or as root; settings and snapshots also need the cluster's key"; break;
+      case EPERM:
+        next =
+            "run it as the owner or as root; settings and snapshots also need the cluster's key, or one that manages";
+        break;
       case EDQUOT: next = "make room, or raise the limit: shoal quota show" + cluster_flags_; break;
       case EOPNOTSUPP: next = "see whether all servers are upgraded: shoal status" + cluster_flags_; break;
       case ECANCELED: next = "a part of it may be done: run it again"; break;

@@ -129,9 +129,11 @@ std::expected<void, Failure> Confirm(FileSystem& fs, const Location& location) {
   const std::string there = Printable(location.prefix + location.witness);
   if (!found && found.error().number != ENOENT && found.error().number != ENOTDIR)
     return std::unexpected(Failure{kExitNo, found.error().code, there + ": " + found.error().message, ""});
-  return std::unexpected(Failure::Of(
-      {ErrorCode::kStale, fmt::format("{} is no longer in {}: a directory was moved", location.Shown(), there)},
-      "name it by its new path, as shoal:/path, or mount it again"));
+  return std::unexpected(
+      Failure::Of({ErrorCode::kStale,
+                   fmt::format("{} is no longer in {}: a directory was moved, or the mount's key has another root",
+                               location.Shown(), there)},
+                  "name it by its new path, as shoal:/path, or mount it again"));
 }
 
 FsResult<std::string> NearestDirectory(FileSystem& fs, std::string path) {

@@ -76,14 +76,10 @@ int RunQuotaShow(const Arguments& arguments) {
   run.Path("DIR", &dir, "Only the quotas over this path, the nearest first (default: all)", {}, false);
   run.options().Epilogue("For example: shoal quota show /mnt/shoal/scratch");
   if (auto exit = run.Start(arguments)) return *exit;
-  if (dir.path.empty()) {
-    if (auto key = run.settings().LoadClusterKey(); !key) {
-      key.error().next = "name a directory: shoal quota show DIR";
-      return run.Fail(key.error());
-    }
-  }
   if (auto left = LeaveSnapshot(run.fs(), dir); !left) return run.Fail("read", dir, left.error());
   const auto areas = run.AreasOver(dir, true);
+  if (!areas && dir.path.empty() && areas.error().number == EACCES)
+    return run.Fail("read the quotas of", dir.At("/"), areas.error(), "name a directory: shoal quota show DIR");
   if (!areas) return run.Fail("read the quotas of", dir.path.empty() ? dir.At("/") : dir, areas.error());
   return AnswerWithQuotas(run, dir, QuotaRows(*areas));
 }

@@ -10,6 +10,7 @@
 #include "common/report/event.h"
 #include "common/report/values.h"
 #include "common/rpc/client_key.h"
+#include "tools/cli/clients/clients.h"
 #include "tools/cli/key/rights.h"
 #include "tools/cli/key/until.h"
 #include "tools/cli/meta/connection.h"
@@ -23,12 +24,13 @@ void HideOutput() {
   if (fstat(STDOUT_FILENO, &st) == 0 && S_ISREG(st.st_mode)) (void)!fchmod(STDOUT_FILENO, 0600);
 }
 
-std::string Notes(const pb::ClientRights& rights) {
+std::string Notes(const pb::ClientRights& rights, const std::string& root) {
   std::string text =
-      fmt::format("Key '{}' ({}): {}", Printable(rights.name()), SerialText(rights.serial()), RightsText(rights));
+      fmt::format("Key '{}' ({}): {}", Printable(rights.name()), SerialText(rights.serial()), RightsText(rights, root));
   text += rights.until_ns() ? fmt::format("; it expires at {}.\n", LocalTime(rights.until_ns())) : ".\n";
   if (!rights.squash()) text += "Whoever has it may act as any user, root included. To allow only one: --squash USER\n";
-  if (rights.squash() && rights.uid() == 0) text += "Whoever has it is root in the whole file system.\n";
+  if (rights.squash() && rights.uid() == 0 && !rights.root())
+    text += "Whoever has it is root in the whole file system.\n";
   return text +
          "Save it on the client as ~/.config/shoal/client.key, with mode 600. To take it back: shoal key revoke " +
          Quoted(rights.name()) + "\n";
@@ -47,16 +49,36 @@ Status Fill(const Options& options, const std::string& squash, const std::string
   return {};
 }
 
+std::expected<InodeId, Failure> FindRoot(MetaConnection& metaserver, const Target& root) {
+  // An older metaserver would register a key that it then refuses.
+  const auto keys = metaserver.Call<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
+  if (!keys) return std::unexpected(Failure::Of(keys.error()));
+  if (!keys->knows_roots())
+    return std::unexpected(
+        Failure::Of({ErrorCode::kNotSupported, "the metaserver is too old for --root"}, "upgrade all servers"));
+  const Result<InodeId> found = InodeOf(metaserver, root);
+  if (found) return *found;
+  const Error& why = found.error();
+  return std::unexpected(
+      Failure::Of({why.code, Printable(root.shown) + ": " + ToString(why)},
+                  why.code == ErrorCode::kNotFound ? "create it: shoal mkdir -p " + Quoted(root.shown) : ""));
+}
+
 }  // namespace
 
 int RunKeyClient(const Arguments& arguments) {
   Command command("key client", "Makes a key for a client that may do less than those who have the cluster's key.");
   ClientSettings settings;
-  std::string name, squash, until;
-  bool read_only = false, renew = false;
+  std::string name, squash, until, root;
+  bool read_only = false, renew = false, manage = false;
   settings.Declare(command.options());
   command.options().Argument("NAME", &name, "What the key is called in lists and logs: laptop", true);
   command.options().Flag("read-only", &read_only, "The client can't change anything");
+  command.options().Text("root", &root,
+                         "The client sees only this directory, as its \"/\": shoal:/teams/blue, or /teams/blue", "DIR");
+  command.options().Flag(
+      "manage", &manage,
+      "With --root: the client may change quotas, trash and snapshots of the directories below the root");
   command.options().Text("squash", &squash, "All that the client does is done as this user, by name or number",
                          "USER[:GROUP]");
   command.options().Text(
@@ -71,14 +93,29 @@ int RunKeyClient(const Arguments& arguments) {
   pb::ClientRights& rights = *request.mutable_rights();
   rights.set_name(name);
   rights.set_read_only(read_only);
-  if (renew && (read_only || command.options().Given("squash") || command.options().Given("until")))
+  rights.set_manage(manage);
+  const bool confined = command.options().Given("root");
+  if (renew &&
+      (read_only || manage || confined || command.options().Given("squash") || command.options().Given("until")))
     return command.Fail(Failure::Usage("--renew leaves the rights as they are"));
+  if (manage && !confined) return command.Fail(Failure::Usage("--manage needs a directory: add --root DIR"));
+  if (manage && read_only) return command.Fail(Failure::Usage("--manage changes things: leave out --read-only"));
+  if (root.starts_with('/')) root = "shoal:" + root.substr(std::min(root.find_first_not_of('/'), root.size()) - 1);
+  if (confined && !root.starts_with("shoal:"))
+    return command.Fail(Failure::Usage("--root '" + Printable(root) + "': write the whole path, as in /teams/blue"));
+  const Result<Target> target = confined ? ResolvePath(root, command.options(), settings) : Result<Target>();
+  if (!target) return command.Fail(Failure::Usage("--root " + target.error().message));
   if (Status filled = Fill(command.options(), squash, until, &rights); !filled)
     return command.Fail(Failure::Usage(filled.error().message));
   auto cluster = settings.LoadClusterKey();
   if (!cluster) return command.Fail(cluster.error());
   auto metaserver = MetaConnection::Connect(settings, "key client");
   if (!metaserver) return command.Fail(metaserver.error());
+  if (confined) {
+    const auto found = FindRoot(**metaserver, *target);
+    if (!found) return command.Fail(found.error());
+    rights.set_root(found->value);
+  }
   request.set_renew(renew);
   request.set_cluster_key(KeyId(cluster->bytes));
   auto added = (*metaserver)->Call<pb::AddClientKeyResponse>(pb::ADD_CLIENT_KEY, request);
@@ -86,14 +123,14 @@ int RunKeyClient(const Arguments& arguments) {
   const pb::ClientRights& given = added->rights();
   const std::string expires = given.until_ns() ? FormatTime(given.until_ns()) : "";
   ClusterKey key = MakeClientKey(*cluster, given);
-  key.about.emplace_back("rights", RightsText(given));
+  key.about.emplace_back("rights", RightsText(given, added->root_path()));
   if (!expires.empty()) key.about.emplace_back("until", expires);
   if (auto addresses = settings.Addresses(); key.meta.empty() && addresses) key.meta = *addresses;
   HideOutput();
-  if (!command.json()) fmt::print(stderr, "{}", Notes(given));
+  if (!command.json()) fmt::print(stderr, "{}", Notes(given, added->root_path()));
   return command.Answer({{"name", name},
                          {"serial", SerialText(given.serial())},
-                         {"rights", RightsText(given)},
+                         {"rights", RightsText(given, added->root_path())},
                          {"expires", expires.empty() ? nlohmann::ordered_json() : nlohmann::ordered_json(expires)},
                          {"key", key.ToText()}},
                         key.ToText());

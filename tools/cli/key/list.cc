@@ -53,7 +53,9 @@ int RunKeyList(const Arguments& arguments) {
     const pb::ClientRights& rights = key.rights();
     const bool lost = HasLostItsKey(key, *listed);
     const char* state = lost && IsValid(key, now) ? "ended: the cluster's key was changed" : StateOf(key, now);
-    table.Row({rights.name(), SerialText(rights.serial()), state, RightsText(rights),
+    const bool rootless = rights.root() && client.root_path().empty();
+    if (rootless && IsValid(key, now)) state = "ended: its root is gone";
+    table.Row({rights.name(), SerialText(rights.serial()), state, RightsText(rights, client.root_path()),
                rights.until_ns() ? LocalTime(rights.until_ns()) : "never",
                key.seen_ns() ? LocalTime(key.seen_ns()) : "never", std::to_string(client.sessions())});
     keys.push_back({{"name", rights.name()},
@@ -65,7 +67,11 @@ int RunKeyList(const Arguments& arguments) {
                     {"gid", rights.squash() ? nlohmann::ordered_json(rights.gid()) : nlohmann::ordered_json()},
                     {"expires", TimeOrNull(rights.until_ns())},
                     {"last_used", TimeOrNull(key.seen_ns())},
-                    {"clients", client.sessions()}});
+                    {"clients", client.sessions()},
+                    {"manage", rights.manage()},
+                    {"root_gone", rootless},
+                    {"root", nullptr}});
+    if (rights.root()) PutName(keys.back(), "root", client.root_path());
   }
   const std::string text =
       table.empty() ? "There are no client keys. To make one: shoal key client NAME\n" : table.Text();

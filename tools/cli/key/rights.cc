@@ -8,6 +8,8 @@
 #include <optional>
 #include <vector>
 
+#include "common/base/printable.h"
+
 namespace shoal::cli {
 namespace {
 
@@ -51,9 +53,12 @@ std::vector<gid_t> OtherGroupsOf(const passwd& user) {
 
 }  // namespace
 
-std::string RightsText(const pb::ClientRights& rights) {
-  return fmt::format("{}, as {}", rights.read_only() ? "read-only" : "read and write",
-                     rights.squash() ? fmt::format("user {} (group {})", rights.uid(), rights.gid()) : "any user");
+std::string RightsText(const pb::ClientRights& rights, const std::string& root) {
+  const char* writes = rights.manage() ? "read, write and manage" : "read and write";
+  const std::string where = root.empty() ? ", in a directory that is gone" : ", in " + Printable(root) + " only";
+  return fmt::format("{}, as {}{}", rights.read_only() ? "read-only" : writes,
+                     rights.squash() ? fmt::format("user {} (group {})", rights.uid(), rights.gid()) : "any user",
+                     rights.root() ? where : "");
 }
 
 bool IsValid(const pb::ClientKeyRecord& key, int64_t now_ns) {

@@ -8,8 +8,9 @@
 
 namespace shoal::cli {
 
-// "read-only, as user 1000 (group 1000)", "read and write, as any user".
-std::string RightsText(const pb::ClientRights& rights);
+// "read-only, as user 1000 (group 1000)", "read and write, as any user, in /team only". `root`: the path of the key's
+// root; empty: it is gone.
+std::string RightsText(const pb::ClientRights& rights, const std::string& root);
 
 // Whether the key counts: it was not revoked, and has not expired.
 bool IsValid(const pb::ClientKeyRecord& key, int64_t now_ns);

@@ -1,0 +1,96 @@
+#include "metaserver/sessions/confinement.h"
+
+#include "metaserver/namespace/key_root.h"
+
+namespace shoal::meta {
+namespace {
+
+Status CheckInRootAt(View& view, const pb::Caller& caller, uint64_t snapshot, uint64_t inode) {
+  TRY(ReadInRoot(view, caller, snapshot));
+  return CheckInRoot(view, caller, InodeId(inode));
+}
+
+// A lock on a file that has left the root can still be given up.
+Status ConfineLock(View& view, pb::SetLockRequest& request) {
+  const Status within = CheckInRoot(view, request.caller(), InodeId(request.inode()));
+  if (within || view.abandoned() || !(request.unlock() || request.cancel())) return within;
+  request.clear_keep();
+  return {};
+}
+
+// A directory that is within the root at one time never was outside. A file may have left.
+Status ConfineBlame(View& view, pb::BlameRequest& request) {
+  const pb::Caller& caller = request.caller();
+  TRY(ReadInRoot(view, caller, request.from()));
+  TRY_ASSIGN(const bool directory_was, IsInRoot(view, caller, InodeId(request.parent())));
+  TRY(ReadInRoot(view, caller, request.to()));
+  TRY_ASSIGN(const bool directory_is, IsInRoot(view, caller, InodeId(request.parent())));
+  TRY_ASSIGN(const bool inode_is, IsInRoot(view, caller, InodeId(request.inode())));
+  if (!directory_was && !directory_is) request.clear_parent();
+  if (!inode_is) request.clear_inode();
+  return {};
+}
+
+// A number that nothing has yet is refused as well: a neighbour may get it while the request waits, or its lock lasts.
+Status CheckNamed(View& view, const pb::Caller& caller, const NamedInodes& named) {
+  TRY(ReadInRoot(view, caller, caller.snapshot()));
+  for (const InodeId id : named.All()) {
+    const Status within = CheckInRoot(view, caller, id);
+    if (within) continue;
+    const bool has_names = id.value == named.directory || id.value == named.new_directory;
+    if (view.abandoned() || !has_names) return within;
+    return Fail(ErrorCode::kNotFound, "the directory was removed, or is outside the key's root");
+  }
+  return {};
+}
+
+// A method that is not named here has all its inodes checked.
+Status CheckRequest(View& view, pb::Method method, Call& call) {
+  const pb::Caller& caller = *call.caller();
+  NamedInodes named = call.named();
+  switch (method) {
+    case pb::CREATE:
+    case pb::MKDIR:  // View::NewInodeId checks the number, unless the inode may be made already
+      if (caller.late()) {
+        TRY_ASSIGN(const pb::InodeRecord* made, view.GetInode(InodeId(named.inode)));
+        if (made) break;
+      }
+      named.inode = 0;
+      break;
+    case pb::UNLINK:
+    case pb::RMDIR:
+    case pb::RENAME: named.inode = 0; break;  // only compared with what the name is
+    case pb::REMOVE_TREE:  // its places are checked as they are read, since others may have removed them
+      named = {.directory = named.directory};
+      break;
+    case pb::SET_LOCK: return ConfineLock(view, static_cast<pb::SetLockRequest&>(call.request()));
+    case pb::BLAME: return ConfineBlame(view, static_cast<pb::BlameRequest&>(call.request()));
+    case pb::STAT_FS: named.inode = static_cast<const pb::StatFsRequest&>(call.request()).inode(); break;
+    case pb::CLONE_RANGE: {
+      const auto& request = static_cast<const pb::CloneRangeRequest&>(call.request());
+      TRY(CheckInRootAt(view, caller, request.source_snapshot(), request.source()));
+      break;
+    }
+    case pb::LIST_CHANGES: {
+      const auto& request = static_cast<const pb::ListChangesRequest&>(call.request());
+      TRY(ReadInRoot(view, caller, request.to()));
+      return CheckInRootAt(view, caller, request.from(), request.inode());
+    }
+    default: break;
+  }
+  return CheckNamed(view, caller, named);
+}
+
+}  // namespace
+
+Status CheckConfined(View& view, pb::Method method, Call& call) {
+  TRY_ASSIGN(const bool there, IsKeyRoot(view, InodeId(call.caller()->root())));
+  if (!there) {
+    return Fail(ErrorCode::kAccessDenied,
+                "the directory of this key was removed, or restored from an older backup: ask for a new key");
+  }
+  TRY(CheckRequest(view, method, call));
+  return view.ReadAt(call.caller()->snapshot());
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,113 @@
+// Raw: sends requests that no engine would.
+#pragma once
+
+#include <future>
+
+#include "common/base/run_on.h"
+#include "common/proto/lease.pb.h"
+#include "common/rpc/rpc.h"
+
+namespace shoal::test {
+
+// A connection without a client behind it: says what it likes. Its session is the one that it has opened.
+class Raw {
+ public:
+  Raw(const Address& to, const ClusterKey& key) : loop_("raw") {
+    context_.key = key;
+    context_.name = "raw";
+    dispatcher_.On(pb::RECALL_LEASES, [this](Request request) {
+      if (at_recall_) std::exchange(at_recall_, nullptr)();
+      request.Answer(pb::RecallLeasesResponse());
+    });
+    loop_.Start();
+    loop_.Sync([&] { channel_ = std::make_unique<Channel>(loop_, context_, to, &dispatcher_); });
+  }
+  ~Raw() {
+    loop_.Sync([&] { channel_.reset(); });
+    loop_.Stop();
+  }
+  template <typename Response, typename Request>
+  Result<Typed<Response>> Ask(pb::Method method, Request request, Payload payload = {}) {
+    if constexpr (requires { request.mutable_caller(); }) {
+      if (request.caller().session() == 0) request.mutable_caller()->set_session(session);
+    }
+    auto connection = RunOn(loop_, channel_->Get(5s));
+    if (!connection) return Fail(connection.error());
+    return RunOn(loop_, CallTyped<Response>(*connection, method, request, std::move(payload), 10s));
+  }
+  // For a request whose type is not known here. It must name the session itself.
+  Status AskAny(pb::Method method, const google::protobuf::MessageLite& request,
+                google::protobuf::MessageLite* response) {
+    TRY_ASSIGN(const auto connection, RunOn(loop_, channel_->Get(5s)));
+    TRY_ASSIGN(const auto answer,
+               RunOn(loop_, CallTyped<pb::ReleaseResponse>(connection, method, request, Payload(), 10s)));
+    CHECK(response->ParseFromString(answer.message.SerializeAsString()));  // as unknown fields
+    return {};
+  }
+  // The second is sent behind the first, before that has an answer. How both ended.
+  std::pair<ErrorCode, ErrorCode> AskBoth(pb::Method method, const google::protobuf::MessageLite& first,
+                                          pb::Method next, const google::protobuf::MessageLite& second) {
+    auto connection = RunOn(loop_, channel_->Get(5s));
+    if (!connection) return {connection.error().code, connection.error().code};
+    return RunOn(loop_, SendBoth(*connection, method, &first, next, &second));
+  }
+  // Sends it just before the answer to the next recall. The result must be fetched once that has come.
+  template <typename Response>
+  std::future<Response> AskAtNextRecall(pb::Method method, const google::protobuf::MessageLite& request) {
+    const auto connection = RunOn(loop_, channel_->Get(5s)).value();
+    loop_.Sync([&] {
+      at_recall_ = [=, this, &request] { crossing_.emplace(connection->Call(method, request, Payload(), 10s)); };
+    });
+    return std::async(std::launch::deferred, [this] { return RunOn(loop_, AwaitCrossing<Response>()); });
+  }
+  // What it says when it comes back: the locks it had, each of owner 1 on the first byte.
+  pb::OpenSessionRequest Resumption(const std::vector<InodeId>& locked = {}) const {
+    pb::OpenSessionRequest request;
+    request.set_client_uuid(std::to_string(reinterpret_cast<uintptr_t>(this)));
+    request.set_session(session);
+    request.set_knows_roots(true);
+    for (InodeId inode : locked) {
+      pb::LockOwnerState* lock = request.add_locks();
+      lock->set_inode(inode.value);
+      lock->set_owner(1);
+      lock->mutable_range()->set_exclusive(true);
+    }
+    return request;
+  }
+  // Resumes the one it has.
+  void OpenSession() {
+    const pb::OpenSessionRequest request = Resumption();
+    auto opened = Ask<pb::OpenSessionResponse>(pb::OPEN_SESSION, request);
+    if (opened) session = opened->message.session();
+  }
+  uint64_t session = 0;
+
+ private:
+  template <typename Response>
+  Task<Response> AwaitCrossing() {
+    PendingReply& pending = *crossing_;
+    Result<Reply> reply = co_await pending;
+    crossing_.reset();
+    Response response;
+    CHECK(reply && ParseReply(*reply, response));
+    co_return response;
+  }
+  static Task<std::pair<ErrorCode, ErrorCode>> SendBoth(std::shared_ptr<Connection> connection, pb::Method method,
+                                                        const google::protobuf::MessageLite* first, pb::Method next,
+                                                        const google::protobuf::MessageLite* second) {
+    PendingReply one = connection->Call(method, *first, Payload(), 10s);
+    PendingReply other = connection->Call(next, *second, Payload(), 10s);
+    Result<Reply> answer = co_await one;
+    Result<Reply> later = co_await other;
+    co_return std::pair(answer ? ErrorCode::kOk : answer.error().code, later ? ErrorCode::kOk : later.error().code);
+  }
+
+  EventLoop loop_;
+  RpcContext context_;
+  Dispatcher dispatcher_;
+  std::unique_ptr<Channel> channel_;
+  std::function<void()> at_recall_;
+  std::optional<PendingReply> crossing_;
+};
+
+}  // namespace shoal::test

@@ -1,0 +1,116 @@
+// The numbers in the requests of clients, found by reflection.
+#pragma once
+
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <sstream>
+
+#include "metaserver/txn/call.h"
+
+namespace shoal::meta {
+
+using Field = google::protobuf::FieldDescriptor;
+using FieldPath = std::vector<const Field*>;
+
+// Numbers that are not inodes, by message.
+inline const std::map<std::string, std::string> kNoInodes = {
+    {"BlameRequest", "from to"},
+    {"Caller",
+     "slot sequence uid gid groups early after now_ns capabilities mapped_users mapped_groups snapshot root generation"},
+    {"ChangesPlace", "holder key"},
+    {"CloneRangeRequest", "source_snapshot source_index index length"},
+    {"CommitWriteRequest", "end mtime_ns written_indices chunk_ids expected_change"},
+    {"CreateRequest", "mode open_flags umask"},
+    {"CreateSnapshotRequest", "token"},
+    {"DeleteSnapshotRequest", "number"},
+    {"EmptyTrashRequest", "before_ns"},
+    {"FallocateRequest", "mode offset length"},
+    {"FindExtentRequest", "first_index"},
+    {"FsyncRequest", "synced_chunks"},
+    {"GetCreditRequest", "bytes files"},
+    {"GetExtentsRequest", "first_index count"},
+    {"GetLockRequest", "owner"},
+    {"GrantWriteRequest", "first_index count expected_change"},
+    {"HandedIn", "txn method"},
+    {"KeepAliveRequest", "keys"},
+    {"LinkRequest", "change"},
+    {"ListChangesRequest", "from to"},
+    {"ListSnapshotsRequest", "after"},
+    {"LockOwnerState", "owner"},
+    {"LockRange", "start end pid"},
+    {"MkdirRequest", "mode umask"},
+    {"MknodRequest", "mode rdev umask"},
+    {"Opening", "slot sequence"},
+    {"OpenRequest", "flags"},
+    {"OpenSessionRequest", "seen_txn durable_txn kept_txn generation"},
+    {"ReadDirRequest", "cookie max_entries max_bytes"},
+    {"RenameRequest", "flags replaced_change"},
+    {"RenameSnapshotRequest", "number"},
+    {"ReportReplicaRequest", "index chunk version server reason"},
+    {"SetAreaRequest", "trash_keep_ns max_bytes max_files"},
+    {"SetAttrRequest", "mode uid gid size atime_ns mtime_ns ctime_ns change"},
+    {"SetLockRequest", "owner wait_id cancel"},
+    {"SetXattrRequest", "flags"},
+    {"SnapshotSchedule", "every_ns keep_ns"},
+    {"TrashId", "area removed_ns inode"},  // a key; the way to its directory is checked
+    {"TreePlace", "cookie"},
+    {"UnlinkRequest", "change"},
+    {"Unreachable", "reason"},
+    {"WrittenChunk", "index chunk blocks"},
+};
+
+inline bool IsInteger(const Field& field) {
+  const Field::CppType type = field.cpp_type();
+  return type == Field::CPPTYPE_UINT64 || type == Field::CPPTYPE_INT64 || type == Field::CPPTYPE_UINT32 ||
+         type == Field::CPPTYPE_INT32;
+}
+
+inline void FindIntegers(const google::protobuf::Descriptor& message, const FieldPath& above,
+                         std::vector<FieldPath>* found) {
+  for (int i = 0; i < message.field_count(); ++i) {
+    const Field* field = message.field(i);
+    if (std::ranges::count(above, field) > 0) continue;  // a message that contains itself
+    FieldPath path = above;
+    path.push_back(field);
+    if (IsInteger(*field)) found->push_back(path);
+    if (field->message_type()) FindIntegers(*field->message_type(), path, found);
+  }
+}
+
+inline std::string PathText(const FieldPath& path) {
+  std::string text = path.front()->containing_type()->name();
+  for (const Field* field : path) text += "." + field->name();
+  return text;
+}
+
+inline std::set<std::string> NoInodes() {
+  std::set<std::string> names;
+  for (const auto& [message, fields] : kNoInodes) {
+    std::istringstream words(fields);
+    for (std::string field; words >> field;) names.insert(message + "." + field);
+  }
+  return names;
+}
+
+inline google::protobuf::Message& RequestOf(Call& call) {
+  return dynamic_cast<google::protobuf::Message&>(call.request());
+}
+
+inline void PutNumber(google::protobuf::Message* at, const FieldPath& path, uint64_t number) {
+  for (const Field* field : path) {
+    const google::protobuf::Reflection& reflection = *at->GetReflection();
+    if (field != path.back()) {
+      at = field->is_repeated() ? reflection.AddMessage(at, field) : reflection.MutableMessage(at, field);
+    } else if (field->is_repeated()) {
+      reflection.AddUInt64(at, field, number);
+    } else {
+      reflection.SetUInt64(at, field, number);
+    }
+  }
+}
+
+}  // namespace shoal::meta

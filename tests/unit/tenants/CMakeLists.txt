@@ -1,0 +1,1 @@
+shoal_test(tenant_requests_test SOURCES edges_test.cc every_field_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
