@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -151,6 +152,17 @@ func TestDeletingTouchesNothingElse(t *testing.T) {
 	equal(t, n.list("volumes"), ".shoal-csi copy empty kept link")
 	equal(t, n.list("static")+" "+n.list("static/set"), "set data")
 	equal(t, n.read(kept.Data()+"/file")+n.read("volumes/copy/data/file"), "keptkept")
+}
+
+func TestVolumesComeAndGoWhileAChunkserverHangs(t *testing.T) {
+	n := newTenant(t)
+	first := n.filled("first")
+	pid, err := strconv.Atoi(strings.Fields(contents(t, testDir+"/cluster/run/chunkserver-1.pid"))[0])
+	must(t, err)
+	must(t, syscall.Kill(pid, syscall.SIGSTOP))
+	defer syscall.Kill(pid, syscall.SIGCONT)
+	n.create(n.claim("second", ""))
+	must(t, n.delete(first.String()))
 }
 
 func TestParameters(t *testing.T) {

@@ -127,6 +127,29 @@ func TestKeeperIsKilledWithoutAPlugin(t *testing.T) {
 	})
 }
 
+func TestSupervisorDiesAlone(t *testing.T) {
+	needResending(t)
+	survives(t, func(m *machine, running pod) {
+		old := m.supervisor
+		must(t, old.command.Process.Kill())
+		running.goesOn()
+		m.startSupervisor()
+		old.kill()
+	})
+}
+
+func TestPodEndsWhileItsWritesAwaitAKeeper(t *testing.T) {
+	m := newMachine(t)
+	id := m.filled("one")
+	request := m.use(id.String())
+	must(t, os.WriteFile(m.publish(request)+"/file", []byte("result"), 0o644))
+	m.supervisor.kill()
+	m.unpublish(request)
+	equal(t, len(m.mounts()), 1)
+	m.startSupervisor()
+	equal(t, m.read(id.Data()+"/file"), "result")
+}
+
 func isDead(target string) bool {
 	_, err := os.Stat(target + "/file")
 	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)
@@ -138,6 +161,7 @@ func TestDeadMountIsMadeAnew(t *testing.T) {
 	restarted, deleted := m.use(id), m.use(id)
 	m.publish(restarted)
 	m.publish(deleted)
+	m.filled("one") // takes the mount's leases, for which the new one would wait until the session ends
 	m.plugin.kill()
 	m.supervisor.kill()
 	equal(t, isDead(restarted.TargetPath), true)

@@ -78,13 +78,29 @@ func (c *call) lock(id volume.ID, kind int) error {
 	hash := fnv.New64a()
 	fmt.Fprintf(hash, "%s:%s", id.Kind, id.Name)
 	wanted := lock{file, kind, int64(hash.Sum64() >> 2)}
-	c.locks = append(c.locks, wanted)
-	for start := time.Now(); time.Since(start) < lockTimeout && c.ctx.Err() == nil; time.Sleep(lockRetry) {
-		if err := wanted.try(); !errors.Is(err, syscall.EAGAIN) {
-			return err
+	start := time.Now()
+	for err = wanted.try(); errors.Is(err, syscall.EAGAIN); err = wanted.try() {
+		if time.Since(start) > lockTimeout || c.ctx.Err() != nil {
+			err = status.Errorf(codes.Aborted, "another call is still at work on %s, such as a large clone or deletion", id.Name)
+			break
 		}
+		time.Sleep(lockRetry)
 	}
-	return status.Errorf(codes.Aborted, "another call is still at work on %s, such as a large clone or deletion", id.Name)
+	if err != nil {
+		file.Close()
+		return err
+	}
+	c.locks = append(c.locks, wanted)
+	return nil
+}
+
+// sync makes the call's changes survive a power cut. The metaserver has one log, so syncing any file does that, and
+// clones sync their own data. FS.Sync would wait for every chunkserver.
+func (c *call) sync() error {
+	if len(c.locks) == 0 { // it has changed nothing
+		return nil
+	}
+	return c.locks[0].file.Sync()
 }
 
 // steps makes changes in order, up to the first that fails. A controller that was cut off has lost its locks, and stops.

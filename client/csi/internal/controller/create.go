@@ -30,7 +30,7 @@ func (s *Server) CreateVolume(ctx context.Context, request *csi.CreateVolumeRequ
 	defer c.end()
 	size, err := c.create(wanted)
 	if err == nil {
-		err = c.files.Sync()
+		err = c.sync()
 	}
 	if err != nil {
 		return nil, err

@@ -33,7 +33,7 @@ func (s *Server) DeleteVolume(ctx context.Context, request *csi.DeleteVolumeRequ
 	if err := c.delete(id); err != nil {
 		return nil, err
 	}
-	return &csi.DeleteVolumeResponse{}, c.files.Sync()
+	return &csi.DeleteVolumeResponse{}, c.sync()
 }
 
 func (c *call) delete(id volume.ID) error {

@@ -56,7 +56,7 @@ func (s *Server) CreateSnapshot(ctx context.Context, request *csi.CreateSnapshot
 		return nil, err
 	}
 	return &csi.CreateSnapshotResponse{Snapshot: &csi.Snapshot{SnapshotId: id.String(), SourceVolumeId: of.String(),
-		SizeBytes: made.size, CreationTime: timestamppb.New(made.created), ReadyToUse: true}}, c.files.Sync()
+		SizeBytes: made.size, CreationTime: timestamppb.New(made.created), ReadyToUse: true}}, c.sync()
 }
 
 func (c *call) createSnapshot(id, of volume.ID) (snapshot, error) {
@@ -107,7 +107,7 @@ func (s *Server) DeleteSnapshot(ctx context.Context, request *csi.DeleteSnapshot
 	if err := c.deleteSnapshot(id); err != nil {
 		return nil, err
 	}
-	return &csi.DeleteSnapshotResponse{}, c.files.Sync()
+	return &csi.DeleteSnapshotResponse{}, c.sync()
 }
 
 func (c *call) deleteSnapshot(id volume.ID) error {

@@ -82,6 +82,9 @@ func (h *Holder) keep(m Mount, fetched Descriptors) bool {
 	return h.held[m] != nil
 }
 
+// AwaitsKeeper is whether only the held descriptors keep the mount alive. They may have acknowledged writes.
+func (h *Holder) AwaitsKeeper(m Mount) bool { return h.keep(m, nil) && !hasKeeper(m) }
+
 // Copies gives none if none are held. The caller closes them.
 func (h *Holder) Copies(m Mount) (Descriptors, error) {
 	h.mutex.Lock()

@@ -163,7 +163,7 @@ func (p *pool) retireUnused() (unused []mounts.Mount, err error) {
 	}
 	all, err := p.state.Mounts()
 	for _, m := range all {
-		if p.pending[m] > 0 || table.InUse(m) {
+		if p.pending[m] > 0 || table.InUse(m) || p.holder.AwaitsKeeper(m) {
 			continue
 		}
 		if err := m.Retire(); err != nil {

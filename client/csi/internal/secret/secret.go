@@ -99,7 +99,7 @@ func (s Secret) Connect(ctx context.Context) (*Connection, error) {
 	return c, nil
 }
 
-// Close ends the session. It reports nothing: whoever changes something calls Sync first.
+// Close ends the session. It reports nothing: whoever changes something syncs first.
 func (c *Connection) Close() {
 	c.FS.Close()
 	c.keyFile.Close()
