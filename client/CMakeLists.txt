@@ -1,11 +1,12 @@
 # libshoal: the engine (for the mount and the tools) and the public C++ API.
 add_library(shoal_client STATIC
   base/attr.cc base/slow_waits.cc
+  journal/arena.cc journal/journal.cc
   session/cluster_clock.cc session/hand_in.cc session/keep_alive_sender.cc session/key_user.cc session/lock_users.cc
   session/meta_link.cc session/open_parts.cc session/patience.cc session/release_sender.cc session/request_sender.cc
-  session/servers.cc session/session.cc session/snapshot_numbers.cc session/unsynced.cc
+  session/servers.cc session/session.cc session/session_journal.cc session/snapshot_numbers.cc session/unsynced.cc
   state/chunk_locations.cc state/chunk_writer.cc state/core.cc state/file_lease.cc state/gather.cc state/leases.cc
-  state/locator.cc state/quota_credit.cc state/uncommitted.cc state/unstable_writes.cc
+  state/locator.cc state/quota_credit.cc state/uncommitted.cc state/unstable_writes.cc state/write_log.cc
   write/closed_files.cc write/writer.cc write/writer_append.cc write/writer_commit.cc write/writer_failures.cc
   write/writer_send.cc
   read/read_ahead.cc read/reader.cc
@@ -14,6 +15,7 @@ add_library(shoal_client STATIC
   cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/small_files.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc
   ops/areas.cc ops/checksums.cc ops/snapshot_lists.cc ops/write_admission.cc ops/write_pause.cc
+  ops/hand_over.cc ops/succession.cc
   engine.cc)
 target_link_libraries(shoal_client PUBLIC shoal_common)
 shoal_precompile(shoal_client <client/ops/engine_impl.h> <common/base/log.h>)
@@ -29,7 +31,7 @@ add_library(shoal_api STATIC
 target_sources(shoal_api PRIVATE
   api/areas.cc api/inode_diff.cc api/live_path.cc api/revert.cc api/revert_apply.cc api/revert_blame.cc api/revert_inodes.cc
   api/revert_links.cc api/revert_plan.cc api/snapshots.cc api/trash.cc api/tree_diff.cc api/trees.cc api/undelete.cc
-  api/undelete_plan.cc)
+  api/undelete_plan.cc api/move_tree.cc api/replace.cc api/revert_moves.cc)
 target_include_directories(shoal_api PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 target_link_libraries(shoal_api PUBLIC shoal_client)
 set_target_properties(shoal_api PROPERTIES POSITION_INDEPENDENT_CODE ON)

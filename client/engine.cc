@@ -37,6 +37,11 @@ Engine::~Engine() = default;
 
 Task<Status> Engine::Start() { return impl_->Start(*this); }
 Task<Status> Engine::Stop(Duration timeout) { return impl_->Stop(timeout); }
+Task<Result<Inheritance>> Engine::Succeed() { return impl_->Succeed(); }
+void Engine::Proceed() { impl_->Proceed(); }
+Task<Status> Engine::WriteOut(Duration timeout) { return impl_->succession.WriteOut(timeout); }
+Task<Status> Engine::Freeze(Duration timeout) { return impl_->succession.Freeze(timeout); }
+void Engine::Abandon() { impl_->Abandon(); }
 void Engine::SetName(std::string name) {
   impl_->core.context.name = std::move(name);
   impl_->core.session.KeepAliveSoon();
@@ -79,27 +84,52 @@ EngineImpl::EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics)
 }
 
 Task<Status> EngineImpl::Start(Engine& engine) {
+  if (core.journal) core.journal->TakeInherited().clear();  // of a start that did not get this far
   const SteadyTime began = Core::Now();
   const Status started = co_await core.session.Start();
   core.session.waits().Note(pb::HELLO, "", began);
   CO_TRY(started);
   if (core.options.open_session) {
     CO_TRY(co_await FindRoot(engine));
+    if (core.journal) StoreWord(core.journal->head().root, root_.value);
     ArmTick();
   }
   co_return Status{};
 }
 
+Task<Result<Inheritance>> EngineImpl::Succeed() {
+  CO_TRY_ASSIGN(Inheritance inheritance, co_await succession.Succeed());
+  root_ = InodeId(core.journal->head().root);
+  co_return inheritance;
+}
+
+void EngineImpl::Proceed() {
+  succession.Proceed();
+  for (auto& [hear, request] : std::exchange(postponed_, {})) (this->*hear)(std::move(request));
+  ArmTick();
+}
+
+void EngineImpl::Abandon() {
+  core.journal->Detach();
+  core.inheriting = false;
+  tick_.reset();
+  Interrupt();
+  postponed_.clear();
+}
+
+// What still waits for servers fails.
+void EngineImpl::Interrupt() {
+  core.stopping = true;
+  pause.Stop();
+  core.session.Close();
+  core.servers.Close();
+  for (auto& [inode, state] : core.states) state->progress.WakeAll();
+  core.room.WakeAll();
+}
+
 Task<Status> EngineImpl::Stop(Duration timeout) {
-  // When the time is over, what still waits for servers fails.
-  std::unique_ptr<EventLoop::Timer> alarm = core.loop.RunAfter(timeout, [this] {
-    core.stopping = true;
-    pause.Stop();
-    core.session.Close();
-    core.servers.Close();
-    for (auto& [inode, state] : core.states) state->progress.WakeAll();
-    core.room.WakeAll();
-  });
+  if (core.inheriting) Abandon();
+  std::unique_ptr<EventLoop::Timer> alarm = core.loop.RunAfter(timeout, [this] { Interrupt(); });
   uint64_t errors = core.write_errors.value();
   if (core.options.open_session && !core.session.closed()) {
     co_await writer.FlushAll();
@@ -164,6 +194,7 @@ void EngineImpl::ArmTick() {
     // The metaserver may have ended the session, and others may have changed what is cached here.
     if (core.session.Silent() && !core.leases.held().empty()) core.session.LoseLeases(false);
     sync_all.SyncIfMany();
+    if (core.journal) core.journal->Tick();
     if (!core.stopping) ArmTick();
   });
 }

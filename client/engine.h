@@ -8,10 +8,12 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "client/base/attr.h"
 #include "client/base/options.h"
+#include "client/journal/journaled.h"
 #include "common/base/buffer.h"
 #include "common/base/event_loop.h"
 #include "common/base/limits.h"
@@ -54,6 +56,9 @@ class Handle {
   const Cred& cred() const { return cred_; }  // of the opener: data is written on its behalf
   const std::shared_ptr<InodeState>& state() const { return state_; }
   uint64_t number() const { return number_; }  // among the file's handles (LockUsers)
+  uint64_t id() const { return id_; }  // with a journal: never 0, never used again, and the same in all successors
+  // Reports the write errors since the open once more: the predecessor may have died before it passed one on.
+  void RepeatErrors() { errors_seen_ = errors_at_open_; }
 
  private:
   friend class OpenFiles;  // makes it
@@ -64,7 +69,9 @@ class Handle {
   Cred cred_;
   std::shared_ptr<InodeState> state_;
   uint64_t number_ = 0;
-  uint64_t errors_seen_ = 0;  // how many of the inode's write errors this handle has reported
+  uint64_t id_ = 0;
+  uint64_t errors_at_open_ = 0;
+  Journaled<uint64_t> errors_seen_;  // how many of the inode's write errors this handle has reported
   std::shared_ptr<ReadAhead> read_ahead_;
 
  public:
@@ -77,6 +84,19 @@ struct Opened {
   Attr attr;
   HandlePtr handle;
   bool created = false;
+};
+
+// What Succeed gives. A plain value.
+struct Inheritance {
+  struct Lock {
+    InodeId inode;
+    uint64_t owner = 0;
+    bool flock = false;
+  };
+  std::unordered_map<uint64_t, HandlePtr> handles;  // by id
+  std::vector<std::pair<InodeId, bool>> cached;     // what the Caches may have, and whether it is a directory
+  std::vector<Lock> locks;                          // who held any
+  bool planned = false;                             // the predecessor froze
 };
 
 // The client of one cluster: one session, its connections, the data on its way to the chunkservers.
@@ -109,6 +129,22 @@ class Engine {
   // Writes out everything (waiting up to `timeout`), closes the session and the connections. Operations under way or
   // begun later fail with kCancelled. The status is the first failure of writing out.
   Task<Status> Stop(Duration timeout = 30s);
+
+  // ---- from one process to the next, with options.journal (docs/internals/succession.md) ----
+  // Instead of Start: goes on with the session of an engine that is dead, frozen or abandoned. Its unanswered
+  // operations were done when this returns, or never will be. If that is too late, the handles of files that have
+  // changed or lost a lock fail with kIo. After an error the engine is stopped, and another may try, unless it is
+  // kNotSupported: the journal is incomplete, or the metaserver too old to go on after a crash.
+  Task<Result<Inheritance>> Succeed();
+  // After Succeed, before any operation. Until now the Caches are left alone, and other clients may be waiting.
+  void Proceed();
+  // Writes out and syncs what was written until now, so that Freeze has little to do. Errors: as SyncAll, kTimeout.
+  Task<Status> WriteOut(Duration timeout);
+  // Writes out, and then Abandon. No operation but Release may be under way. After an error (kTimeout, kTooLarge) the
+  // engine goes on.
+  Task<Status> Freeze(Duration timeout);
+  // Leaves session and journal as a crash would. Only Stop may follow, and handles may simply be destroyed.
+  void Abandon();
 
   // Tells who caches above this engine what is to be dropped (client/state/leases.h). Before Start; it outlives Stop.
   void UseCaches(Caches* caches);

@@ -29,6 +29,7 @@ struct Cred {
   std::vector<uint32_t> groups;                  // supplementary
   std::shared_ptr<const Privileges> privileges;  // null: none
   uint32_t process = 0;                          // of a mount's caller, if it can be seen
+  bool overdraft = false;                        // see pb::Caller
 };
 
 // The superuser counts as a member of every group.

@@ -1,6 +1,7 @@
 // ClientOptions: what an Engine is told at its start.
 #pragma once
 
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -8,6 +9,8 @@
 #include "common/rpc/rpc.h"
 
 namespace shoal::client {
+
+class Journal;
 
 // How to reach a cluster and what the client may use. A plain value; the defaults suit a mount.
 struct ClientOptions {
@@ -36,6 +39,7 @@ struct ClientOptions {
   // The loop and those that work on the bytes of large reads and writes; 0: by the processors.
   uint32_t threads = 0;
   static constexpr uint32_t kMaxThreads = 64;
+  std::shared_ptr<Journal> journal{};  // of a mount; null: no other process can succeed this one
 };
 
 }  // namespace shoal::client

@@ -17,7 +17,7 @@ bool IsGone(ErrorCode code) {
 }  // namespace
 
 void LeaseKeeper::DropCaches(InodeId inode, bool directory) {
-  if (caches_) core_.tasks.Spawn(caches_->Drop(inode, directory));
+  if (caches_ && !core_.stopping) core_.tasks.Spawn(caches_->Drop(inode, directory));
 }
 
 bool LeaseKeeper::MayGather(const InodeState& state, bool mapped) const {
@@ -201,15 +201,36 @@ void LeaseKeeper::LoseAll(bool certain) {
     const bool cached = caches_ && (held.contains(inode) || state->lease.IsRecalled());
     state->lease.Lose(state->attr.change, !state->IsClean(), cached);
   }
+  if (!caches_) return;
+  std::vector<Lost> lost;
+  for (auto& [inode, lease] : held)
+    lost.push_back({inode, lease.attr, lease.directory, nullptr, std::move(lease.record)});
+  DropAll(std::move(lost));
+}
+
+void LeaseKeeper::DropAll(std::vector<Lost> lost) {
   if (!caches_ || core_.stopping) return;
-  auto lost = std::make_shared<std::vector<Lost>>();
-  for (auto& [inode, lease] : held) {
-    StatePtr state = core_.Find(inode);
-    if (state) ++state->pins;
-    if (state) state->lease.BeginDrop();
-    lost->push_back({inode, lease.attr, lease.directory, std::move(state)});
+  for (Lost& one : lost) {
+    one.state = core_.Find(one.inode);
+    if (!one.state) continue;
+    ++one.state->pins;
+    one.state->lease.BeginDrop();
   }
-  for (size_t i = std::min(lost->size(), kDropsAtOnce); i > 0; --i) core_.tasks.Spawn(DropLost(lost));
+  const auto left = std::make_shared<std::vector<Lost>>(std::move(lost));
+  for (size_t i = std::min(left->size(), kDropsAtOnce); i > 0; --i) core_.tasks.Spawn(DropLost(left));
+}
+
+void LeaseKeeper::Inherit(JournalEntry entry) {
+  const LeaseRecord& record = entry.As<LeaseRecord>();
+  if (record.epoch == core_.journal->head().lease_epoch) return core_.leases.Inherit(std::move(entry));
+  inherited_lost_.push_back({InodeId(record.inode), {}, record.directory != 0, nullptr, std::move(entry)});
+}
+
+void LeaseKeeper::EndInheriting() {
+  for (const Lost& one : inherited_lost_) {  // the predecessor may have died in the middle of LoseAll
+    if (const StatePtr state = core_.Find(one.inode)) state->lease.Lose(state->attr.change, false, true);
+  }
+  DropAll(std::exchange(inherited_lost_, {}));
 }
 
 void LeaseKeeper::Discard(const StatePtr& state) {
@@ -227,6 +248,7 @@ Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
   state->lease.BeginDiscard();
   ++state->pins;
   co_await core_.loop.Yield();  // the session may be in the middle of a change
+  while (core_.inheriting) co_await core_.gate.WaitForChange();
   co_await writer_.Flush(state);
   state->lease.EndDiscard();
   state->errors.Mute(state->lease.IsDiscarding());
@@ -237,6 +259,7 @@ Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
 }
 
 Task<void> LeaseKeeper::DropLost(std::shared_ptr<std::vector<Lost>> left) {
+  while (core_.inheriting) co_await core_.gate.WaitForChange();
   while (!left->empty() && !core_.stopping) {
     const Lost one = std::move(left->back());
     left->pop_back();
@@ -253,7 +276,7 @@ void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
   constexpr size_t kMaxTold = 200'000;  // of 8 bytes each, in one message
   core_.snapshot_leases.EndAll();
   core_.leases.Reconnected();
-  if (core_.leases.held().size() + unreturned_.size() > kMaxTold) core_.session.LoseLeases();
+  if (core_.leases.held().size() + unreturned_.size() > kMaxTold && !core_.inheriting) core_.session.LoseLeases();
   request.set_leases(true);
   for (const auto& [inode, held] : core_.leases.held()) {
     if (held.mode == LeaseMode::kExclusive) {

@@ -48,12 +48,17 @@ class LeaseKeeper {
   // What a resumed session holds.
   void FillOpen(pb::OpenSessionRequest& request);
 
+  // A predecessor's leases. What is cached under those that it has lost is dropped after EndInheriting.
+  void Inherit(JournalEntry entry);
+  void EndInheriting();
+
  private:
   struct Lost {
     InodeId inode;
     Attr attr;
     bool directory = false;
     StatePtr state;  // null: it was not open here
+    JournalEntry record;
   };
   Task<Status> Ask(StatePtr state, LeaseMode mode);
   Task<void> AskInto(StatePtr state, LeaseMode mode, std::shared_ptr<std::optional<Status>> answer);
@@ -64,6 +69,7 @@ class LeaseKeeper {
   Task<void> WriteBackAndDrop(InodeId inode, bool keep_shared);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
   Task<void> DiscardUnstored(StatePtr state);
+  void DropAll(std::vector<Lost> lost);
   Task<void> DropLost(std::shared_ptr<std::vector<Lost>> left);
 
   Core& core_;
@@ -73,6 +79,7 @@ class LeaseKeeper {
   Caches* caches_ = nullptr;
   std::unordered_map<InodeId, LeaseMode> giving_up_;  // as they were held before
   WaitList given_up_;
+  std::vector<Lost> inherited_lost_;
   // Exclusive leases that were given up only because the metaserver was silent, and that it has not recalled. They are
   // claimed from its successor, so that others wait for what was done under them and is not written out yet.
   std::unordered_set<InodeId> unreturned_;

@@ -14,6 +14,11 @@ auto FirstFrom(Ranges& ranges, uint64_t byte) {
 }  // namespace
 
 void LockTable::Unlock(const Key& key, const LockRange& range) {
+  Cut(key, range);
+  Record(key);
+}
+
+void LockTable::Cut(const Key& key, const LockRange& range) {
   const auto it = held_.find(key);
   if (it == held_.end()) return;
   std::vector<LockRange>& held = it->second;
@@ -28,9 +33,10 @@ void LockTable::Unlock(const Key& key, const LockRange& range) {
 }
 
 void LockTable::Lock(const Key& key, const LockRange& range) {
-  Unlock(key, range);
+  Cut(key, range);
   std::vector<LockRange>& held = held_[key];
   held.insert(FirstFrom(held, range.start), range);
+  Record(key);
 }
 
 bool LockTable::HasFewer(InodeId inode, size_t ranges) const {
@@ -61,6 +67,33 @@ std::optional<LockRange> LockTable::FindBlocker(const Key& key, const LockRange&
     }
   }
   return std::nullopt;
+}
+
+void LockTable::Record(const Key& key) {
+  if (!journal_) return;
+  const auto held = held_.find(key);
+  if (held == held_.end()) {
+    records_.erase(key);
+    return;
+  }
+  std::vector<LocksRecord::Range> ranges;
+  ranges.reserve(held->second.size());
+  for (const LockRange& range : held->second) ranges.push_back({range.start, range.end, range.exclusive, range.pid});
+  const std::string_view bytes(reinterpret_cast<const char*>(ranges.data()), std::span(ranges).size_bytes());
+  records_[key] = journal_->Add(LocksRecord{key.inode.value, key.owner, key.flock}, bytes);
+}
+
+void LockTable::Inherit(JournalEntry entry) {
+  const LocksRecord& record = entry.As<LocksRecord>();
+  const Key key{InodeId(record.inode), record.owner, record.flock != 0};
+  const std::string_view bytes = entry.Tail<LocksRecord>();
+  const std::span ranges(reinterpret_cast<const LocksRecord::Range*>(bytes.data()),
+                         bytes.size() / sizeof(LocksRecord::Range));
+  std::vector<LockRange>& held = held_[key];
+  held.clear();
+  for (const LocksRecord::Range& range : ranges)
+    held.push_back({range.start, range.end, range.exclusive != 0, range.pid});
+  records_[key] = std::move(entry);
 }
 
 }  // namespace shoal::client

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/base/attr.h"
+#include "client/journal/journal.h"
 
 namespace shoal::client {
 
@@ -21,6 +22,10 @@ class LockTable {
     bool flock = false;
     auto operator<=>(const Key&) const = default;
   };
+
+  LockTable() = default;
+  explicit LockTable(Journal* journal) : journal_(journal) {}
+  void Inherit(JournalEntry entry);
 
   void Lock(const Key& key, const LockRange& range);
   void Unlock(const Key& key, const LockRange& range);
@@ -44,6 +49,11 @@ class LockTable {
   bool Blocks(const Key& key, const LockRange& range) const { return FindBlocker(key, range).has_value(); }
 
  private:
+  void Cut(const Key& key, const LockRange& range);
+  void Record(const Key& key);
+
+  Journal* journal_ = nullptr;
+  std::map<Key, JournalEntry> records_;
   std::map<Key, std::vector<LockRange>> held_;  // ascending; never an empty vector
 };
 

@@ -136,7 +136,9 @@ void Locks::Forget(const Key& key, const LockRange& range) {
   table_.Unlock(key, range);
   const StatePtr state = core_.Find(key.inode);
   if (state && !table_.Holds(key)) state->lock_users.Unlocked(key.owner, key.flock);
-  if (state && state->HasUnstored()) unlocked_early_.insert(key.inode);
+  if (!state || !state->HasUnstored()) return;
+  unlocked_early_.insert(key.inode);
+  state->unlocked_early = true;
 }
 
 void Locks::Cancel(uint64_t wait_id) {
@@ -248,6 +250,11 @@ Task<void> Locks::Return(InodeId inode) {
   while (BeginReturn(inode)) co_await returned_.Wait();
 }
 
+Task<void> Locks::ReturnAll() {
+  while (std::ranges::count_if(files_, [this](const auto& entry) { return BeginReturn(entry.first); }) > 0)
+    co_await returned_.Wait();
+}
+
 Task<Status> Locks::AwaitReturn(InodeId inode, const Wait* wait) {
   if (!BeginReturn(inode)) co_return Status{};
   Status status;
@@ -285,7 +292,8 @@ Task<void> Locks::TellAll(InodeId inode, bool changed) {
 void Locks::Tick() {
   std::erase_if(unlocked_early_, [this](InodeId inode) {
     const StatePtr state = core_.Find(inode);
-    return !state || !state->HasUnstored();
+    if (state) state->unlocked_early = state->HasUnstored();
+    return !state || !state->unlocked_early;
   });
   const BootTime now = BootNow();
   for (auto it = files_.begin(); it != files_.end();) {
@@ -298,7 +306,7 @@ void Locks::Tick() {
 
 void Locks::CheckSession() {
   if (std::exchange(session_, core_.session.id()) == core_.session.id()) return;
-  const LockTable lost = std::exchange(table_, {});
+  const LockTable lost = std::exchange(table_, LockTable(core_.journal));
   Lose(lost, std::exchange(unlocked_early_, {}));
 }
 
@@ -308,10 +316,12 @@ void Locks::Lose(const pb::OpenSessionResponse& response) {
     const Key key{InodeId(lock.inode()), lock.owner(), lock.flock()};
     const LockRange range{lock.range().start(), lock.range().end(), lock.range().exclusive(), lock.range().pid()};
     if (!range.IsValid()) continue;
-    table_.Unlock(key, range);
     lost.Lock(key, range);
   }
-  Lose(lost, {});
+  Lose(lost, {});  // first, or a successor might find neither the locks nor their loss
+  for (const auto& [key, ranges] : lost.held()) {
+    for (const LockRange& range : ranges) table_.Unlock(key, range);
+  }
 }
 
 void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
@@ -334,6 +344,25 @@ void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
 void Locks::FillOpen(pb::OpenSessionRequest& request) {
   CheckSession();
   AddLocks(table_.held(), request);
+}
+
+void Locks::Inherit(JournalEntry entry) {
+  LockTable& table = core_.IsVirtual(InodeId(entry.As<LocksRecord>().inode)) ? local_ : table_;
+  table.Inherit(std::move(entry));
+}
+
+std::vector<Inheritance::Lock> Locks::EndInheriting() {
+  session_ = core_.session.id();
+  for (const auto& [inode, state] : core_.states) {
+    if (state->unlocked_early) unlocked_early_.insert(inode);
+    for (const auto& [key, ranges] : table_.Of(inode))
+      state->lock_users.Locked(LockUsers::kInherited, key.owner, key.flock);
+  }
+  std::vector<Inheritance::Lock> holders;
+  for (const LockTable* table : {&table_, &local_}) {
+    for (const auto& [key, ranges] : table->held()) holders.push_back({key.inode, key.owner, key.flock});
+  }
+  return holders;
 }
 
 }  // namespace shoal::client

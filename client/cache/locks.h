@@ -42,6 +42,7 @@ class Locks {
 
   // Ends when the metaserver knows all locks of the file, and decides about them again; however long that takes.
   Task<void> Return(InodeId inode);
+  Task<void> ReturnAll();
   void Tick();
   // Forgets the locks of a session that has ended, since others may have them now.
   void CheckSession();
@@ -49,6 +50,9 @@ class Locks {
   void Lose(const pb::OpenSessionResponse& response);
   // What a resumed session holds.
   void FillOpen(pb::OpenSessionRequest& request);
+  // A predecessor's locks, after its files and handles.
+  void Inherit(JournalEntry entry);
+  std::vector<Inheritance::Lock> EndInheriting();
 
  private:
   // A file whose locks were changed lately.
@@ -85,7 +89,7 @@ class Locks {
   Task<void> TellAll(InodeId inode, bool changed);
 
   Core& core_;
-  LockTable table_;
+  LockTable table_{core_.journal};
   uint64_t session_ = 0;  // that has them
   std::unordered_map<InodeId, File> files_;
   std::multimap<uint64_t, Wait*> waits_;  // by their ids
@@ -94,7 +98,7 @@ class Locks {
   std::unordered_set<InodeId> unlocked_early_;
   std::function<void(const StatePtr&)> discard_;
   WaitList returned_;
-  LockTable local_;  // in snapshots
+  LockTable local_{core_.journal};  // in snapshots
   WaitList local_changed_;
 };
 

@@ -18,16 +18,45 @@ void OpenFiles::TakeExtents(InodeState& state, const Answer& answer) {
   state.locations.FillHoles(std::min((answer.attr().size() + kChunkSize - 1) / kChunkSize, kFirstExtents));
 }
 
-HandlePtr OpenFiles::MakeHandle(const StatePtr& state, const Cred& cred, int flags) {
+HandlePtr OpenFiles::NewHandle(const StatePtr& state, const Cred& cred, int flags) {
   HandlePtr handle(new Handle);
   handle->inode_ = state->inode;
   handle->flags_ = flags;
   handle->cred_ = cred;
   handle->state_ = state;
-  handle->number_ = state->lock_users.AddHandle();
-  handle->errors_seen_ = handle->writes() ? state->errors.unheard_place() : state->errors.count();
   state->opens.Add();
   if (handle->writes() || state->opens.count() == 1) state->cred = cred;
+  state->Record();
+  return handle;
+}
+
+HandlePtr OpenFiles::MakeHandle(const StatePtr& state, const Cred& cred, int flags) {
+  HandlePtr handle = NewHandle(state, cred, flags);
+  const uint64_t errors = handle->writes() ? state->errors.unheard_place() : state->errors.count();
+  handle->errors_seen_ = handle->errors_at_open_ = errors;
+  JournalEntry entry;
+  if (core_.journal) {
+    pb::Caller opener;
+    Session::FillCaller(&opener, cred);
+    handle->id_ = core_.next_seq++;
+    const HandleRecord record{handle->id_, state->inode.value, static_cast<uint32_t>(flags), errors, errors};
+    entry = core_.journal->Add(record, opener.SerializeAsString());
+    handle->errors_seen_.Attach(entry.As<HandleRecord>().errors_seen);
+  }
+  handle->number_ = state->lock_users.AddHandle(std::move(entry));
+  return handle;
+}
+
+HandlePtr OpenFiles::InheritHandle(JournalEntry entry) {
+  HandleRecord& record = entry.As<HandleRecord>();
+  pb::Caller opener;
+  CHECK(opener.ParseFromString(std::string(entry.Tail<HandleRecord>())));
+  const StatePtr state = core_.State(InodeId(record.inode));
+  HandlePtr handle = NewHandle(state, Session::CredOf(opener), static_cast<int>(record.flags));
+  handle->id_ = record.id;
+  handle->errors_at_open_ = record.errors_at_open;
+  handle->errors_seen_.Attach(record.errors_seen);
+  handle->number_ = state->lock_users.InheritHandle(std::move(entry));
   return handle;
 }
 

@@ -14,6 +14,7 @@ class OpenFiles {
   OpenFiles(Core& core, Locator& locator) : core_(core), locator_(locator), answered_(core.loop) {}
 
   HandlePtr MakeHandle(const StatePtr& state, const Cred& cred, int flags);
+  HandlePtr InheritHandle(JournalEntry entry);
   // The handle is gone: the metaserver is told soon.
   void End(StatePtr state);
   // What the answer to an open says of the first chunks and of free space.
@@ -42,6 +43,7 @@ class OpenFiles {
   static constexpr int kMaxUnanswered = 64;
   template <typename Answer>
   void TakeExtents(InodeState& state, const Answer& answer);
+  static HandlePtr NewHandle(const StatePtr& state, const Cred& cred, int flags);
   Task<void> SendReport(StatePtr state, Cred cred, int flags);
   Task<void> EndOpen(StatePtr state);
 

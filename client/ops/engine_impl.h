@@ -13,6 +13,7 @@
 #include "client/cache/small_files.h"
 #include "client/engine.h"
 #include "client/ops/snapshot_lists.h"
+#include "client/ops/succession.h"
 #include "client/ops/write_admission.h"
 #include "client/ops/write_pause.h"
 #include "client/read/reader.h"
@@ -33,6 +34,9 @@ class EngineImpl final : private SessionListener {
   EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics);
   Task<Status> Start(Engine& engine);
   Task<Status> Stop(Duration timeout);
+  Task<Result<Inheritance>> Succeed();
+  void Proceed();
+  void Abandon();
   InodeId root() const { return root_; }
   void OnRefused(Engine::Renew renew) { renew_ = std::move(renew); }
 
@@ -54,10 +58,12 @@ class EngineImpl final : private SessionListener {
   LossCheck losses{core, locator, writer, reader};
   Fsync fsync{core, locator, writer, losses};
   SyncAll sync_all{core, losses};
+  Succession succession{*this, core};
 
  private:
   Task<Status> FindRoot(Engine& engine);
   void ArmTick();
+  void Interrupt();
 
   // ---- SessionListener: session_events.cc ----
   void FillOpen(pb::OpenSessionRequest& request) override;
@@ -68,12 +74,14 @@ class EngineImpl final : private SessionListener {
   void AmendOutdated(pb::Method method, google::protobuf::MessageLite& request) override;
   void HearRecall(Request request) override;
   void HearMode(Request request) override;
-  void HearPause(Request request) override { pause.Hear(std::move(request)); }
+  void HearPause(Request request) override;
   void HearCreditRecall(Request request) override;
   void FillKeepAlive(pb::KeepAliveRequest& request) override;
   void HearKeepAlive(const pb::KeepAliveResponse& response) override;
   bool IsClosed(InodeId inode) const override;
   std::shared_ptr<const Cred> RenewCredentials(const Cred& refused) override;
+  using Hear = void (EngineImpl::*)(Request);
+  void Postpone(Hear hear, Request request) { postponed_.emplace_back(hear, std::move(request)); }
   Task<void> WriteOut(Request request);
   Task<void> ReturnCredit(Request request);
   Task<void> TryUnreached(std::string address);
@@ -82,6 +90,7 @@ class EngineImpl final : private SessionListener {
   uint32_t key_ = 0;   // serial number of the client's key; 0: it has the cluster's
   Status key_allows_;  // an error with a key that is read-only
   Engine::Renew renew_;
+  std::vector<std::pair<Hear, Request>> postponed_;  // the metaserver's, until Proceed
   std::unique_ptr<EventLoop::Timer> tick_;
 };
 

@@ -37,6 +37,7 @@ void EngineImpl::Resumed() { core.leases.NamesTermOver(); }
 // ---- leases ----
 
 void EngineImpl::LeasesLost(bool certain) {
+  if (certain) succession.CameTooLate();
   leases.LoseAll(certain);
   locks.CheckSession();
 }
@@ -51,10 +52,19 @@ void EngineImpl::AmendOutdated(pb::Method method, google::protobuf::MessageLite&
 
 // ---- requests of the metaserver ----
 
-void EngineImpl::HearRecall(Request request) { leases.Recall(std::move(request)); }
+void EngineImpl::HearRecall(Request request) {
+  if (core.inheriting) return Postpone(&EngineImpl::HearRecall, std::move(request));
+  leases.Recall(std::move(request));
+}
+
+void EngineImpl::HearPause(Request request) {
+  if (core.inheriting) return Postpone(&EngineImpl::HearPause, std::move(request));
+  pause.Hear(std::move(request));
+}
 
 // Browse-only mode begins or ends. Answered when all is written out.
 void EngineImpl::HearMode(Request request) {
+  if (core.inheriting) return Postpone(&EngineImpl::HearMode, std::move(request));
   pb::ModeNotice notice;
   if (Status parsed = request.Parse(notice); !parsed) return request.AnswerError(parsed.error());
   if (notice.has_spacious()) core.space.Hear(notice.spacious());
@@ -79,6 +89,7 @@ Task<void> EngineImpl::WriteOut(Request request) {
 }
 
 void EngineImpl::HearCreditRecall(Request request) {
+  if (core.inheriting) return Postpone(&EngineImpl::HearCreditRecall, std::move(request));
   if (!core.stopping) core.tasks.Spawn(ReturnCredit(std::move(request)));
 }
 

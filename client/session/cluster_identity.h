@@ -35,6 +35,12 @@ class ClusterIdentity {
     uuid_ = response.cluster_uuid();
     incarnation_ = response.incarnation();
   }
+  // As a predecessor has adopted it.
+  void Inherit(std::string uuid, int64_t created_ns, uint32_t incarnation) {
+    uuid_ = std::move(uuid);
+    created_ns_ = created_ns;
+    incarnation_ = incarnation;
+  }
   bool adopted() const { return incarnation_.has_value(); }
 
   // A client without a session knows it from its connection.

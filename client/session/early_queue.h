@@ -6,6 +6,7 @@
 #include <iterator>
 #include <map>
 
+#include "client/journal/journal.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::client {
@@ -16,10 +17,12 @@ class EarlyQueue {
  public:
   // Gives its number.
   uint64_t Add(SteadyTime now, uint64_t epoch) {
-    calls_.emplace(++last_, Call{now, epoch});
+    calls_.emplace(++last_, Call{now, epoch, {}});
     return last_;
   }
   void GotSlot(uint64_t number, uint64_t epoch) { calls_[number].epoch = epoch; }
+  void Record(uint64_t number, JournalEntry entry) { calls_[number].record = std::move(entry); }
+  void SkipTo(uint64_t number) { last_ = number; }
   void Answered(uint64_t number) { calls_.erase(number); }
 
   bool empty() const { return calls_.empty(); }
@@ -43,6 +46,7 @@ class EarlyQueue {
   struct Call {
     SteadyTime since;
     uint64_t epoch = 0;  // of the session in which it has a slot
+    JournalEntry record;
   };
 
   uint64_t last_ = 0;

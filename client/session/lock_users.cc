@@ -9,8 +9,8 @@ std::unexpected<Error> LockLost() {
               "a lock on the file was lost, and others may have changed it: close it and open it again");
 }
 
-uint64_t LockUsers::AddHandle() {
-  handles_.try_emplace(++last_handle_);
+uint64_t LockUsers::AddHandle(JournalEntry record) {
+  handles_[++last_handle_].record = std::move(record);
   return last_handle_;
 }
 
@@ -19,7 +19,10 @@ void LockUsers::RemoveHandle(uint64_t handle) {
   if (gone && gone.mapped().lost) --lost_handles_;
 }
 
-void LockUsers::UsedBy(uint64_t handle, uint32_t process) { handles_.at(handle).process = process; }
+void LockUsers::UsedBy(uint64_t handle, uint32_t process) {
+  handles_.at(handle).process = process;
+  if (has_lost_) RecordLoss(handle);
+}
 
 void LockUsers::Locked(uint64_t handle, uint64_t owner, bool flock) { locks_.emplace(flock, owner, handle); }
 
@@ -32,9 +35,10 @@ void LockUsers::Lose(uint64_t owner, bool flock, uint32_t process) {
   if (!flock && process != 0) lost_processes_[process] = last_handle_;
   const auto end = locks_.upper_bound({flock, owner, UINT64_MAX});
   for (auto it = locks_.lower_bound({flock, owner, 0}); it != end; ++it) {
-    const auto user = handles_.find(std::get<2>(*it));
-    if (user != handles_.end() && !std::exchange(user->second.lost, true)) ++lost_handles_;
+    if (std::get<2>(*it) == kInherited) LoseInherited();
+    else MarkLost(std::get<2>(*it));
   }
+  for (const auto& [handle, user] : handles_) RecordLoss(handle);
   Unlocked(owner, flock);
 }
 
@@ -43,6 +47,30 @@ Status LockUsers::CheckLost(uint64_t handle) const {
   const auto process = lost_processes_.find(user.process);
   if (user.lost || (process != lost_processes_.end() && handle <= process->second)) return LockLost();
   return {};
+}
+
+uint64_t LockUsers::InheritHandle(JournalEntry record) {
+  const bool lost = record.As<HandleRecord>().lost != 0;
+  last_inherited_ = AddHandle(std::move(record));
+  if (lost) MarkLost(last_inherited_);
+  return last_inherited_;
+}
+
+void LockUsers::LoseInherited() {
+  for (uint64_t handle = 1; handle <= last_inherited_; ++handle) MarkLost(handle);
+}
+
+void LockUsers::MarkLost(uint64_t handle) {
+  const auto user = handles_.find(handle);
+  if (user == handles_.end() || std::exchange(user->second.lost, true)) return;
+  has_lost_ = true;
+  ++lost_handles_;
+  RecordLoss(handle);
+}
+
+void LockUsers::RecordLoss(uint64_t handle) {
+  const JournalEntry& record = handles_.at(handle).record;
+  if (record && !CheckLost(handle)) StoreWord(record.As<HandleRecord>().lost, 1);
 }
 
 }  // namespace shoal::client

@@ -6,6 +6,7 @@
 #include <set>
 #include <tuple>
 
+#include "client/journal/journal.h"
 #include "common/base/result.h"
 
 namespace shoal::client {
@@ -15,8 +16,12 @@ namespace shoal::client {
 // that are made later are not concerned. Owner: the file's InodeState; lives on the engine's loop. Errors: kIo (Check).
 class LockUsers {
  public:
-  // Gives the new handle's number.
-  uint64_t AddHandle();
+  // Gives the new handle's number. `record`: its HandleRecord, if there is a journal.
+  uint64_t AddHandle(JournalEntry record = {});
+  // A predecessor's handles come first. Each counts on all locks that are Locked through kInherited.
+  static constexpr uint64_t kInherited = 0;
+  uint64_t InheritHandle(JournalEntry record);
+  void LoseInherited();
   void RemoveHandle(uint64_t handle);
   // The process that reads and writes through it from now on. Only a mount serves several.
   void UsedBy(uint64_t handle, uint32_t process);
@@ -38,11 +43,15 @@ class LockUsers {
   struct User {
     uint32_t process = 0;
     bool lost = false;
+    JournalEntry record;
   };
   Status CheckLost(uint64_t handle) const;
+  void MarkLost(uint64_t handle);
+  void RecordLoss(uint64_t handle);
 
   std::map<uint64_t, User> handles_;
   uint64_t last_handle_ = 0;
+  uint64_t last_inherited_ = 0;
   std::set<std::tuple<bool, uint64_t, uint64_t>> locks_;  // flock, owner, handle
   std::map<uint32_t, uint64_t> lost_processes_;           // and the last handle that there was then
   size_t lost_handles_ = 0;

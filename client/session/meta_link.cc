@@ -20,7 +20,7 @@ std::string RandomHex() {
 bool Final(ErrorCode code, bool first) {
   return (first && code == ErrorCode::kBadMessage) || code == ErrorCode::kAuthFailed ||
          code == ErrorCode::kWrongCluster || code == ErrorCode::kCancelled || code == ErrorCode::kRestored ||
-         code == ErrorCode::kAccessDenied;
+         code == ErrorCode::kAccessDenied || (first && code == ErrorCode::kNotSupported);
 }
 
 }  // namespace

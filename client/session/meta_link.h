@@ -46,6 +46,11 @@ class MetaLink {
   const Liveness& liveness() const { return liveness_; }
 
   // ---- changes of the state ----
+  // The first connection is to resume a predecessor's session.
+  void Inherit(uint64_t session, std::string client_uuid) {
+    session_ = session;
+    client_uuid_ = std::move(client_uuid);
+  }
   // The metaserver has opened or resumed this session.
   void Opened(uint64_t session);
   // It knows the session no more.

@@ -53,6 +53,7 @@ void RequestSender::NewSession(uint32_t slots) {
 
 void RequestSender::FillOpen(pb::OpenSessionRequest& request) {
   ++told_;
+  request.set_generation(generation_);
   for (const Slot* slot : opening_) {
     if (slot->epoch != slots_.epoch()) continue;
     pb::OpenSessionRequest::Opening* opening = request.add_opening();
@@ -121,13 +122,17 @@ Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::Mes
   Result<Reply> reply = co_await Attempts(method, request, caller, kind, &slot, try_time, losses, lock_losses);
   if (opens) std::erase(opening_, &slot);
   waits_.Note(method, {}, began);
+  Finish(early, slot, reply);
+  co_return reply;
+}
+
+void RequestSender::Finish(uint64_t early, const Slot& slot, const Result<Reply>& reply) {
   if (early) {
     early_.Answered(early);
     if (!early_answered_.empty()) early_answered_.WakeAll();
     slot_free_.WakeAll();
   }
   if (slots_.Give(slot, reply || reply.error().code != ErrorCode::kTimeout)) slot_free_.WakeAll();
-  co_return reply;
 }
 
 Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf::MessageLite& request,
@@ -160,15 +165,19 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
     }
     if (caller) {
       caller->set_session(link_.session());
+      caller->set_generation(generation_);
       caller->set_after(early_.LastBelow(before));
-      caller->set_late(early && losses != link_.losses());
-      caller->set_open_reported((early || kind == CallKind::kEarlyOpen) && told != told_);
+      caller->set_late(early && (caller->late() || losses != link_.losses()));
+      caller->set_open_reported((early || kind == CallKind::kEarlyOpen) && (caller->open_reported() || told != told_));
       if (slot) {
         caller->set_slot(slot->number);
         caller->set_sequence(slot->sequence);
       }
     }
     if (losses != link_.losses()) listener_.AmendOutdated(method, request);
+    if (early && options_.journal)
+      early_.Record(before,
+                    options_.journal->Add(EarlyRecord{static_cast<uint64_t>(method)}, request.SerializeAsString()));
     sent = true;
     const SteadyTime began = Now();
     const BootTime asked = BootNow();

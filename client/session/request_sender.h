@@ -50,6 +50,22 @@ class RequestSender {
   // After the link's Close: ends all waits.
   void Close();
 
+  // ---- succession: session_journal.cc ----
+
+  // An early call of a predecessor. A plain value.
+  struct InheritedCall {
+    pb::Method method{};
+    std::shared_ptr<google::protobuf::MessageLite> request;
+    pb::Caller* caller = nullptr;
+    RequestSlots::Slot slot;
+  };
+  void BeginGeneration(uint32_t generation, uint32_t slots);
+  // All requests wait for it, until RepeatInherited.
+  void Inherit(InheritedCall call, JournalEntry entry);
+  Task<size_t> RepeatInherited();
+  void AvoidSlot(uint32_t number) { slots_.Avoid(number); }
+  bool IsQuiet() const { return slots_.free() == slots_.count(); }
+
  private:
   using Slot = RequestSlots::Slot;
   // A server stops reading a connection with 4096 requests in work, and would hear no sign of life.
@@ -60,6 +76,8 @@ class RequestSender {
   size_t SlotsToLeave(pb::Method method, uint64_t early) const;
   Task<Slot> TakeSlot(pb::Method method, uint64_t early);
   void Keep(pb::Method method, const google::protobuf::MessageLite& request, const Reply& reply);
+  void Finish(uint64_t early, const Slot& slot, const Result<Reply>& reply);
+  Task<void> Repeat(InheritedCall call, size_t* failed);
 
   EventLoop& loop_;
   const ClientOptions& options_;
@@ -77,6 +95,8 @@ class RequestSender {
   SlowWaits waits_;
   uint64_t lock_losses_ = 0;
   uint64_t told_ = 0;
+  uint32_t generation_ = 0;
+  std::map<uint64_t, InheritedCall> inherited_;  // by their numbers
 };
 
 }  // namespace shoal::client

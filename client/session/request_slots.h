@@ -24,8 +24,10 @@ class RequestSlots {
     ++epoch_;
     free_.clear();
     count_ = std::clamp(offered, 1u, kMax);
-    for (uint32_t i = count_; i-- > 0;) free_.push_back({i, 0, epoch_});
+    for (uint32_t i = count_; i-- > 0;) free_.push_back({i, first_sequence_, epoch_});
   }
+  // Before Reset: sequences begin behind this.
+  void SkipTo(uint64_t sequence) { first_sequence_ = sequence; }
   uint64_t epoch() const { return epoch_; }
   uint32_t count() const { return count_; }
   size_t free() const { return free_.size(); }
@@ -42,11 +44,22 @@ class RequestSlots {
     ++slot.sequence;
     return slot;
   }
+  // For a request of a predecessor.
+  Slot TakeInherited(uint32_t number, uint64_t sequence) {
+    std::erase_if(free_, [number](const Slot& slot) { return slot.number == number; });
+    return {number, sequence, epoch_};
+  }
+  // It is the last one to be used.
+  void Avoid(uint32_t number) {
+    const auto slot = std::ranges::find(free_, number, &Slot::number);
+    if (slot != free_.end()) std::rotate(free_.begin(), slot, slot + 1);
+  }
   // A slot whose last request may still be under way at the metaserver is the last one to be used again. False: it is
   // of an earlier session.
   bool Give(const Slot& slot, bool answered) {
     if (slot.epoch != epoch_) return false;
-    free_.insert(answered ? free_.end() : free_.begin(), slot);
+    free_.insert(answered ? free_.end() : free_.begin(),
+                 {slot.number, std::max(slot.sequence, first_sequence_), epoch_});
     return true;
   }
 
@@ -56,6 +69,7 @@ class RequestSlots {
   static constexpr size_t kForWritingOut = 8;
 
   uint64_t epoch_ = 1;
+  uint64_t first_sequence_ = 0;
   uint32_t count_ = 0;
   std::vector<Slot> free_;  // the next one last
 };

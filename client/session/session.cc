@@ -20,7 +20,11 @@ Session::Session(EventLoop& loop, const ClientOptions& options, RpcContext& cont
             [this](std::shared_ptr<Connection> connection) { return OpenSession(std::move(connection)); }),
       releases_(loop, link_),
       keep_alive_(loop, context, link_, listener, releases_, unsynced_, inodes_, clock_),
-      requests_(loop, options, link_, listener, unsynced_, releases_, keep_alive_) {}
+      requests_(loop, options, link_, listener, unsynced_, releases_, keep_alive_) {
+  if (!options.journal) return;
+  numbers_.UseJournal(options.journal.get());
+  unsynced_.UseJournal(options.journal.get());
+}
 
 Session::~Session() = default;
 
@@ -67,6 +71,21 @@ void Session::FillCaller(pb::Caller* caller, const Cred& cred) {
   caller->mutable_mapped_users()->Assign(more.mapped_users.begin(), more.mapped_users.end());
   caller->mutable_mapped_groups()->Assign(more.mapped_groups.begin(), more.mapped_groups.end());
   caller->set_unseen(more.unseen);
+  caller->set_overdraft(cred.overdraft);
+}
+
+Cred Session::CredOf(const pb::Caller& caller) {
+  Cred cred;
+  cred.uid = caller.uid();
+  cred.gid = caller.gid();
+  cred.groups.assign(caller.groups().begin(), caller.groups().end());
+  Privileges more;
+  more.capabilities = caller.capabilities();
+  more.mapped_users.assign(caller.mapped_users().begin(), caller.mapped_users().end());
+  more.mapped_groups.assign(caller.mapped_groups().begin(), caller.mapped_groups().end());
+  more.unseen = caller.unseen();
+  if (more != Privileges()) cred.privileges = std::make_shared<const Privileges>(std::move(more));
+  return cred;
 }
 
 bool Session::Renew(ErrorCode refusal, const Cred& cred, CallKind kind, pb::Caller* caller) {
@@ -121,6 +140,11 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
     pb::OpenSessionResponse response;
     CO_TRY(ParseReply(*reply, response));
     CO_TRY(identity_.CheckFileSystem(response, connection->peer()));
+    if (needs_fence_ && !response.knows_generations()) {
+      co_return Fail(ErrorCode::kNotSupported,
+                     "the metaserver is too old to let a mount go on after a crash: upgrade it, and mount again");
+    }
+    needs_fence_ = false;
     const bool resumed = response.session() == id() && response.resumed();
     // An older metaserver, which refuses what is under way in the other slots: that goes on in another session.
     if (resumed && response.slots() < requests_.slots() && response.hand_in_above() == 0) {
@@ -132,6 +156,8 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
     }
     HearTerms(response, asked);
     UseSession(response, resumed);
+    for (const uint32_t slot : response.busy_slots()) requests_.AvoidSlot(slot);
+    Record(response);
     connection->OnClose([this](const Error&, bool) { keep_alive_.ConnectionClosed(); });
     if (resumed && response.hand_in_above() != 0) {
       CO_TRY(co_await HandIn(connection, &response, &unsynced_));

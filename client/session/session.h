@@ -42,6 +42,20 @@ class Session {
   void Close();
   bool closed() const { return link_.closed(); }
 
+  // ---- succession: session_journal.cc ----
+
+  // Before Start, and the SessionRecord first. Errors: kNotSupported.
+  void Inherit(JournalEntry entry);
+  Status InheritEarly(JournalEntry entry);
+  void InheritKept(JournalEntry entry) { unsynced_.Inherit(std::move(entry)); }
+  // After Start. Gives how many of the early calls have failed.
+  Task<size_t> RepeatInherited() { return requests_.RepeatInherited(); }
+  Task<void> SendReleases() { return releases_.Send(); }
+  // The metaserver is there, and has answered all that changes something.
+  bool IsQuiet() const { return connected() && requests_.IsQuiet() && !releases_.HasUnsent(); }
+  static void FillCaller(pb::Caller* caller, const Cred& cred);
+  static Cred CredOf(const pb::Caller& caller);
+
   // ---- requests ----
   // One request for `cred`, whose answer is parsed into a Response. `request` must have a Caller; it lives until the
   // task ends. `try_time`: how long one attempt may take (a lock may wait for hours).
@@ -144,13 +158,13 @@ class Session {
     bool quotas = false;
   };
 
-  static void FillCaller(pb::Caller* caller, const Cred& cred);
   // Whether it is refused to a caller whose credentials are others now; then it is to be sent once more.
   bool Renew(ErrorCode refusal, const Cred& cred, CallKind kind, pb::Caller* caller);
   Task<Status> OpenSession(std::shared_ptr<Connection> connection);
   pb::OpenSessionRequest OpenRequest();
   void HearTerms(const pb::OpenSessionResponse& response, BootTime asked);
   void UseSession(const pb::OpenSessionResponse& response, bool resumed);
+  void Record(const pb::OpenSessionResponse& response);
   std::unexpected<Error> Restored(const std::string& what);
 
   const ClientOptions& options_;
@@ -158,6 +172,8 @@ class Session {
   SessionListener& listener_;
   ClusterIdentity identity_;
   Terms terms_;
+  JournalEntry record_;
+  bool needs_fence_ = false;  // requests of a predecessor may still be on their way
   KeyUser key_user_;
   SnapshotNumbers numbers_;
   ClusterClock clock_;

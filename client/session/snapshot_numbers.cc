@@ -23,6 +23,13 @@ void SnapshotNumbers::UseIncarnation(uint32_t incarnation) {
   first_prefix_ = std::max<uint64_t>(kLowestPrefix, (uint64_t{incarnation} + 1) << (kSerialBits - 32));
 }
 
+void SnapshotNumbers::Inherit(JournalEntry entry) {
+  const PrefixRecord& record = entry.As<PrefixRecord>();
+  meanings_[static_cast<uint32_t>(record.prefix)] = {{record.snapshot, InodeId(record.entry)},
+                                                     static_cast<uint32_t>(record.high)};
+  records_.push_back(std::move(entry));
+}
+
 Status SnapshotNumbers::CheckRoom() const {
   if (first_prefix_ + 4 * kMaxPrefixes > kPrefixEnd)
     return Fail(ErrorCode::kNotSupported, "the cluster's incarnation leaves no inode numbers for snapshots");
@@ -37,8 +44,10 @@ InodeId SnapshotNumbers::NumberOf(View view, InodeId real) {
   const Meaning meaning{view, static_cast<uint32_t>(real.value >> 32)};
   for (uint64_t hash = Scramble(Scramble(Scramble(view.snapshot) + view.entry.value) + meaning.high);; ++hash) {
     const uint64_t prefix = first_prefix_ + hash % (kPrefixEnd - first_prefix_);
-    if (meanings_.try_emplace(static_cast<uint32_t>(prefix), meaning).first->second == meaning)
-      return InodeId(prefix << 32 | (real.value & UINT32_MAX));
+    const auto [known, fresh] = meanings_.try_emplace(static_cast<uint32_t>(prefix), meaning);
+    if (fresh && journal_)
+      records_.push_back(journal_->Add(PrefixRecord{prefix, view.snapshot, view.entry.value, meaning.high}));
+    if (known->second == meaning) return InodeId(prefix << 32 | (real.value & UINT32_MAX));
   }
 }
 

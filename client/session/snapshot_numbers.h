@@ -4,6 +4,7 @@
 #include <unordered_map>
 
 #include "client/base/attr.h"
+#include "client/journal/journal.h"
 #include "client/session/key_user.h"
 #include "common/base/result.h"
 
@@ -28,6 +29,8 @@ class SnapshotNumbers {
 
   // Before the first number is given.
   void UseIncarnation(uint32_t incarnation);
+  void UseJournal(Journal* journal) { journal_ = journal; }
+  void Inherit(JournalEntry entry);
   // Whether more views may be entered. Errors: kNotSupported, kTooLarge.
   Status CheckRoom() const;
 
@@ -82,6 +85,8 @@ class SnapshotNumbers {
 
   uint64_t first_prefix_ = kLowestPrefix;
   std::unordered_map<uint32_t, Meaning> meanings_;  // by prefix
+  Journal* journal_ = nullptr;
+  std::vector<JournalEntry> records_;
 };
 
 }  // namespace shoal::client

@@ -19,17 +19,41 @@ void Unsynced::Keep(TxnId txn, pb::Method method, const google::protobuf::Messag
   entry.set_method(method);
   CHECK(request.SerializeToString(entry.mutable_request()));
   entry.set_response(response.data(), response.size());
-  bytes_ += Cost(entry);
+  JournalEntry record;
+  if (journal_)
+    record = journal_->Add(KeptRecord{txn.value, entry.method(), entry.request().size()}, entry.request(), response);
+  Insert(std::move(entry), std::move(record));
+}
+
+void Unsynced::UseJournal(Journal* journal) {
+  journal_ = journal;
+  if (journal->HasSession()) durable_ = TxnId(journal->head().durable_txn);
+}
+
+void Unsynced::Inherit(JournalEntry record) {
+  const KeptRecord& kept = record.As<KeptRecord>();
+  const std::string_view both = record.Tail<KeptRecord>();
+  pb::HandedIn done;
+  done.set_txn(kept.txn);
+  done.set_method(static_cast<uint32_t>(kept.method));
+  done.set_request(std::string(both.substr(0, kept.request_size)));
+  done.set_response(std::string(both.substr(kept.request_size)));
+  Insert(std::move(done), std::move(record));
+}
+
+void Unsynced::Insert(pb::HandedIn done, JournalEntry record) {
+  bytes_ += Cost(done);
   // Answers come in the order of the transactions, but for those of retries.
   auto place = entries_.end();
-  while (place != entries_.begin() && std::prev(place)->txn() > txn.value) --place;
-  entries_.insert(place, std::move(entry));
+  while (place != entries_.begin() && std::prev(place)->txn() > done.txn()) --place;
+  entries_.insert(place, {std::move(done), std::move(record)});
 }
 
 void Unsynced::Covered(TxnId durable) {
   durable_ = std::max(durable_, durable);
+  if (journal_) StoreWord(journal_->head().durable_txn, durable_.value);
   for (; !entries_.empty() && entries_.front().txn() <= durable_.value; entries_.pop_front()) {
-    bytes_ -= Cost(entries_.front());
+    bytes_ -= Cost(entries_.front().done);
   }
 }
 
@@ -40,22 +64,24 @@ void Unsynced::Clear() {
 
 bool Unsynced::Fill(uint64_t* above, uint64_t below, size_t max_bytes, pb::HandInRequest* request) const {
   auto next = std::upper_bound(entries_.begin(), entries_.end(), *above,
-                               [](uint64_t txn, const pb::HandedIn& entry) { return txn < entry.txn(); });
+                               [](uint64_t txn, const Entry& entry) { return txn < entry.txn(); });
   size_t bytes = 0;
   for (; next != entries_.end() && next->txn() < below; ++next) {
     if (bytes >= max_bytes && next->txn() != *above) return true;
-    *request->add_done() = *next;
-    bytes += Cost(*next);
+    *request->add_done() = next->done;
+    bytes += Cost(next->done);
     *above = next->txn();
   }
   return false;
 }
 
 void Unsynced::Renumber(uint64_t above, uint64_t below, TxnId txn) {
-  for (pb::HandedIn& entry : entries_) {
-    if (entry.txn() > above && entry.txn() < below) entry.set_txn(std::max(entry.txn(), txn.value));
+  for (Entry& entry : entries_) {
+    if (entry.txn() <= above || entry.txn() >= below) continue;
+    entry.done.set_txn(std::max(entry.txn(), txn.value));
+    if (entry.record) StoreWord(entry.record.As<KeptRecord>().txn, entry.txn());
   }
-  std::ranges::stable_sort(entries_, {}, [](const pb::HandedIn& entry) { return entry.txn(); });
+  std::ranges::stable_sort(entries_, {}, &Entry::txn);
 }
 
 }  // namespace shoal::client

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "client/journal/journal.h"
 #include "common/base/ids.h"
 #include "common/proto/meta.pb.h"
 #include "common/proto/methods.pb.h"
@@ -21,6 +22,8 @@ class Unsynced {
   static constexpr size_t kMaxEntries = 100'000;
   static constexpr size_t kMaxBytes = 64 << 20;
 
+  void UseJournal(Journal* journal);
+  void Inherit(JournalEntry record);
   void Keep(TxnId txn, pb::Method method, const google::protobuf::MessageLite& request, std::string_view response);
   // What was done up to `durable` need not be kept any more.
   void Covered(TxnId durable);
@@ -41,7 +44,15 @@ class Unsynced {
   void Renumber(uint64_t above, uint64_t below, TxnId txn);
 
  private:
-  std::deque<pb::HandedIn> entries_;  // ascending by txn
+  struct Entry {
+    pb::HandedIn done;
+    JournalEntry record;
+    uint64_t txn() const { return done.txn(); }
+  };
+  void Insert(pb::HandedIn done, JournalEntry record);
+
+  Journal* journal_ = nullptr;
+  std::deque<Entry> entries_;  // ascending by txn
   size_t bytes_ = 0;
   TxnId durable_;
 };

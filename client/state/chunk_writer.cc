@@ -29,14 +29,15 @@ Duration SendFailures::NextPause() {
 
 // ---- disks ----
 
-bool SyncProgress::Apply(const WriteOp& op, ChunkVersion version, uint64_t number, size_t& total) {
+bool SyncProgress::Apply(const WriteOp& op, ChunkVersion version, uint64_t number, size_t& total,
+                         UnstableWrites::Place place) {
   const bool raised = version_ != version;
   const bool doubtful = raised && unstable_;
   if (raised) {
     version_ = version;
     plain_number_ = sync_number_ = 0;
   }
-  if (!op.sync && !unstable_) unstable_ = std::make_unique<UnstableWrites>(total);
+  if (!op.sync && !unstable_) unstable_ = std::make_unique<UnstableWrites>(total, place);
   if (unstable_) unstable_->Add(op.segments, op.checksums, version, op.seen);
   uint64_t& highest = op.sync ? sync_number_ : plain_number_;
   highest = std::max(highest, number);
@@ -60,7 +61,9 @@ void SyncProgress::ForgetIfSynced(ChunkVersion version) {
 void SyncProgress::ForgetUnstable(uint32_t begin, uint32_t end) {
   if (!unstable_) return;
   unstable_->Forget(begin, end);
-  if (unstable_->empty()) unstable_.reset();
+  // Its record tells a successor that the rest of the chunk needs a sync.
+  const bool needed = unstable_->journaled() && !AllSynced() && end - begin < kChunkSize;
+  if (unstable_->empty() && !needed) unstable_.reset();
 }
 
 void SyncProgress::Resume(std::unique_ptr<UnstableWrites> unstable) {

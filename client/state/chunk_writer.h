@@ -12,6 +12,7 @@
 #include "client/state/chunk_locations.h"
 #include "client/state/gather.h"
 #include "client/state/unstable_writes.h"
+#include "client/state/write_log.h"
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "common/base/result.h"
@@ -54,6 +55,7 @@ struct WriteOp {
   int timeouts = 0;       // tries without an answer: the next one may take longer
   SteadyTime deadline{};  // from the first attempt
   TxnId seen;             // the highest transaction known when it was sent
+  WriteLog log;           // ends when this and all before it are done
 
   bool LacksChecksums() const { return checksums.empty() && !payload.empty(); }  // a worker is computing them
 };
@@ -93,7 +95,7 @@ class SyncProgress {
  public:
   // The whole chain has applied it at this version, as this number. `total`: see UnstableWrites. False: the version is
   // another than before, and there were unstable writes.
-  bool Apply(const WriteOp& op, ChunkVersion version, uint64_t number, size_t& total);
+  bool Apply(const WriteOp& op, ChunkVersion version, uint64_t number, size_t& total, UnstableWrites::Place place = {});
   uint64_t applied() const { return applied_; }
   // So many of the first are on the disks, as replicas of this version; none: there is no such chunk any more.
   void Sync(uint64_t applied, ChunkVersion version);
@@ -127,6 +129,7 @@ struct ChunkWriter {
   explicit ChunkWriter(uint64_t i) : index(i) {}
   const uint64_t index;
   Gather gather;
+  WriteLog log;                  // since `gather` was last empty
   SteadyTime oldest{};           // when the oldest gathered byte came
   std::deque<WriteOpPtr> queue;  // in order; done ones are taken off the front
   size_t in_flight = 0;
@@ -134,6 +137,8 @@ struct ChunkWriter {
   bool running = false;  // the coroutine that sends is alive
   SendFailures failures;
   SyncProgress disks;
+  // Writes of a predecessor may still arrive at this version, or be on some replicas only (Locator::Fence).
+  std::optional<std::pair<ChunkId, ChunkVersion>> unfenced;
 
   bool IsIdle() const { return gather.empty() && queue.empty(); }
   // False: those in flight must be answered first. Small requests just follow them.
@@ -144,7 +149,8 @@ struct ChunkWriter {
   bool HasOlderThan(uint64_t seq) const { return !queue.empty() && queue.front()->seq < seq; }
   // Something was sent, and nobody knows yet what becomes of it.
   bool IsUnsettled() const {
-    return in_flight > 0 || std::ranges::any_of(queue, [](const WriteOpPtr& op) { return op->tried && !op->done; });
+    return in_flight > 0 || unfenced ||
+           std::ranges::any_of(queue, [](const WriteOpPtr& op) { return op->tried && !op->done; });
   }
   bool HasAwaited() const {
     return std::ranges::any_of(queue, [](const WriteOpPtr& op) { return op->awaited && !op->done; });

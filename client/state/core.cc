@@ -63,6 +63,8 @@ StatePtr Core::State(InodeId inode) {
       state->attr = *known;
       state->locations = ChunkLocations(leases.TakeLocations(inode));
     }
+    if (journal) state->Attach(options.journal, journal->Add(FileRecord{inode.value}));
+    state->Record();
     if (auto it = unsynced.find(inode); it != unsynced.end()) {
       for (UnsyncedChunk& chunk : it->second) {
         state->writers.Get(chunk.index)->disks.Resume(std::move(chunk.unstable));
@@ -70,7 +72,7 @@ StatePtr Core::State(InodeId inode) {
       unsynced.erase(it);
     }
     if (auto it = unheard_errors.find(inode); it != unheard_errors.end()) {
-      state->errors.Add(std::move(it->second));
+      state->errors.Add(std::move(it->second.error));
       unheard_errors.erase(it);
     }
   }
@@ -147,11 +149,17 @@ void Core::DropIfUnused(const StatePtr& state) {
   } else {
     const bool refreshed = state->locations.refreshed();
     leases.KeepLocations(state->inode, state->locations.Take(), refreshed);
-    if (const Error* error = state->errors.unheard()) unheard_errors.insert_or_assign(state->inode, *error);
+    if (const Error* error = state->errors.unheard()) {
+      Unheard& kept = unheard_errors[state->inode];
+      kept.error = *error;
+      if (journal) kept.record = journal->Add(UnheardRecord{state->inode.value, static_cast<uint64_t>(error->code)});
+    }
     for (const auto& [index, writer] : state->writers) {
       if (!writer->disks.IsDurable()) unsynced[state->inode].push_back({index, writer->disks.TakeUnstable(), next_seq});
     }
   }
+  state->record.Withdraw();
+  state->uncommitted.Settle();
   states.erase(state->inode);
 }
 
@@ -196,6 +204,7 @@ void ApplyAttr(InodeState& state, const Attr& attr, bool own) {
   }
   if (own) state.lease.OwnChange(attr.change);
   state.attr = attr;
+  state.Record();
 }
 
 namespace {

@@ -24,6 +24,7 @@ struct Core {
 
   EventLoop& loop;
   const ClientOptions options;
+  Journal* const journal = options.journal.get();  // null: none
   RpcContext context;
   LoopPool workers;
   Session session;
@@ -31,7 +32,7 @@ struct Core {
   TaskGroup tasks;
   size_t unstable = 0;  // pieces of all UnstableWrites
   std::unordered_map<InodeId, StatePtr> states;
-  LeaseBook leases;
+  LeaseBook leases{journal};
   SnapshotLeases snapshot_leases{leases};
   std::unordered_set<StatePtr> to_write;  // inodes with data gathered, on its way, or to be committed
   std::atomic<size_t> dirty_bytes{0};     // gathered or on its way; metrics are read by other threads
@@ -39,14 +40,19 @@ struct Core {
   uint64_t next_seq = 1;                  // of write operations: order and write id
   uint32_t rotation;                      // spreads clients over replicas
   bool stopping = false;
-  Status may_write;  // an error in browse-only mode
+  bool inheriting = false;  // until Engine::Proceed; the gate is closed meanwhile
+  Status may_write;         // an error in browse-only mode
   FreeSpace space;
   QuotaCredit credit{session, leases};
   WriteGate gate{loop};
   bool shares_chunks = false;  // the cluster has used clones or snapshots
   // Files that are not open, and whose data could not be written out after they were closed: who opens them to write
   // hears of it, or who gives them another's name.
-  std::unordered_map<InodeId, Error> unheard_errors;
+  struct Unheard {
+    Error error;
+    JournalEntry record;
+  };
+  std::unordered_map<InodeId, Unheard> unheard_errors;
   // Of some file the servers have not everything that was written here.
   bool HasUnwritten() const { return !to_write.empty() || !unheard_errors.empty(); }
   // Chunks of closed files that were written here and not synced since: an fsync through a later open must sync them.

@@ -6,6 +6,13 @@
 
 namespace shoal::client {
 
+void FileLease::Attach(FileRecord& record) {
+  expected_change_.Attach(record.expected_change);
+  pages_change_.Attach(record.pages_change);
+  pages_void_.Attach(record.pages_void);
+  discards_.Attach(record.discards);
+}
+
 void FileLease::BeginRecall() {
   CHECK(!recalled_);
   recalled_ = true;
@@ -41,7 +48,7 @@ void FileLease::UnguardPages() {
 }
 
 void FileLease::OwnChange(uint64_t change) {
-  for (uint64_t* before : {&expected_change_, &pages_change_}) {
+  for (Journaled<uint64_t>* before : {&expected_change_, &pages_change_}) {
     if (*before != 0 && *before + 1 == change) *before = change;
   }
 }
@@ -54,7 +61,7 @@ Status FileLease::CheckMappedWrite(uint64_t change, bool exclusive) {
         ErrorCode::kStale,
         "another client changed the file after this client lost its lease: data written through mmap before that is discarded");
   }
-  if (!exclusive && expected_change_ == 0) expected_change_ = pages_change_;  // the metaserver compares
+  if (!exclusive && expected_change_ == 0) expected_change_ = pages_change_.get();  // the metaserver compares
   return {};
 }
 

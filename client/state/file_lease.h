@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "client/journal/journaled.h"
+#include "client/journal/records.h"
 #include "common/base/result.h"
 
 namespace shoal::client {
@@ -23,6 +25,8 @@ namespace shoal::client {
 class FileLease {
  public:
   using Range = std::pair<uint64_t, uint64_t>;  // offset, length
+
+  void Attach(FileRecord& record);
 
   // ---- recall ----
   void BeginRecall();
@@ -44,7 +48,7 @@ class FileLease {
   void EndDrop();
   // What the next request that writes must name, so that the metaserver refuses it if others have changed the file; 0:
   // nothing.
-  uint64_t expected_change() const { return IsDiscarding() ? UINT64_MAX : expected_change_; }
+  uint64_t expected_change() const { return IsDiscarding() ? UINT64_MAX : expected_change_.get(); }
   // The metaserver has compared it, or nothing is left of what was written under a lost lease.
   void ForgetExpectedChange() { expected_change_ = 0; }
   // This client has changed the file itself, which now has this change counter.
@@ -55,9 +59,10 @@ class FileLease {
 
   // ---- loss of a lock, after Lose ----
   // Meanwhile nothing is read or written.
-  void BeginDiscard() { ++discards_; }
-  void EndDiscard() { --discards_; }
+  void BeginDiscard() { discards_ = discards_ + 1; }
+  void EndDiscard() { discards_ = discards_ - 1; }
   bool IsDiscarding() const { return discards_ > 0; }
+  int discards() const { return discards_; }
   // The pages that are being dropped are not written.
   void DiscardPages() { pages_void_ = pages_change_ != 0; }
 
@@ -79,11 +84,11 @@ class FileLease {
   bool recalled_ = false;
   uint64_t epoch_ = 0;
   uint64_t reads_answered_ = 0;
-  uint64_t expected_change_ = 0;  // for data that is written out here; 0: none
-  uint64_t pages_change_ = 0;     // for pages that a kernel may still write; 0: none
-  int drops_ = 0;                 // of such pages, under way
-  bool pages_void_ = false;
-  int discards_ = 0;
+  Journaled<uint64_t> expected_change_;  // for data that is written out here; 0: none
+  Journaled<uint64_t> pages_change_;     // for pages that a kernel may still write; 0: none
+  int drops_ = 0;                        // of such pages, under way
+  Journaled<bool> pages_void_;
+  Journaled<int> discards_;
   std::vector<Range> waiting_;
   bool mapping_request_ = false;
   Status mapping_refused_;

@@ -154,4 +154,10 @@ WriteBatch Gather::Take() {
   return batch;
 }
 
+std::vector<WriteBatch::Piece> Gather::Peek() const {
+  std::vector<WriteBatch::Piece> all;
+  for (const auto& [offset, piece] : pieces_) all.push_back({offset, piece.block.Slice(piece.start, piece.length)});
+  return all;
+}
+
 }  // namespace shoal::client

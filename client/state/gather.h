@@ -53,6 +53,9 @@ class Gather {
   bool ReadIfCovered(uint32_t begin, uint32_t end, uint8_t* to) const;
   // Takes the next batch out. A run that goes on behind the batch is cut at a multiple of 4096.
   WriteBatch Take();
+  // All that is here. The bytes may change with the next Insert.
+  std::vector<WriteBatch::Piece> Peek() const;
+  size_t pieces() const { return pieces_.size(); }
 
  private:
   struct Piece {

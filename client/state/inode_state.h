@@ -25,6 +25,8 @@ namespace shoal::client {
 struct InodeState {
   InodeState(EventLoop& loop, InodeId i) : inode(i), progress(loop) {}
   const InodeId inode;
+  std::shared_ptr<Journal> journal;  // null: none. A handle may keep this longer than the engine lives
+  JournalEntry record;
   Attr attr;     // as the metaserver told it last
   Cred cred;     // of the last who opened it for writing
   int pins = 0;  // operations that need it to stay in the table
@@ -43,11 +45,35 @@ struct InodeState {
   std::set<ChunkId> synced;
   uint64_t raises = 0;  // how often chunks with unstable writes were found to have another version
 
-  bool writes_blocked = false;  // a truncation, fallocate or append is under way: writes wait
-  bool made_here = false;       // by Create, and neither written nor closed yet
-  uint64_t data_epoch = 0;      // raised by every write and truncation: prefetched data is old
-  WaitList progress;            // woken whenever something above has changed for those who wait
-  size_t awaited = 0;           // how many programs or other clients wait until its data is written
+  bool writes_blocked = false;     // a truncation, fallocate or append is under way: writes wait
+  bool made_here = false;          // by Create, and neither written nor closed yet
+  uint64_t data_epoch = 0;         // raised by every write and truncation: prefetched data is old
+  WaitList progress;               // woken whenever something above has changed for those who wait
+  size_t awaited = 0;              // how many programs or other clients wait until its data is written
+  Journaled<bool> unverified;      // a successor has yet to find out whether others have changed it
+  Journaled<bool> unlocked_early;  // see Locks
+
+  // Takes what the FileRecord says, and keeps it up to date.
+  void Attach(std::shared_ptr<Journal> to, JournalEntry entry) {
+    journal = std::move(to);
+    record = std::move(entry);
+    FileRecord& file = record.As<FileRecord>();
+    lease.Attach(file);
+    uncommitted.Attach(journal.get(), file);
+    errors.Attach(file);
+    unverified.Attach(file.unverified);
+    unlocked_early.Attach(file.unlocked_early);
+  }
+  // After a change of `attr` or `cred`.
+  void Record() const {
+    if (!record) return;
+    FileRecord& file = record.As<FileRecord>();
+    StoreWord(file.uid, cred.uid);
+    StoreWord(file.gid, cred.gid);
+    StoreWord(file.mode, attr.mode);
+    StoreWord(file.size, attr.size);
+    StoreWord(file.change, attr.change);
+  }
 
   uint64_t size() const { return std::max(attr.size, uncommitted.end()); }
   // It was truncated to nothing: its chunks are gone.

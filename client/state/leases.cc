@@ -18,6 +18,7 @@ bool LeaseBook::Take(InodeId inode, LeaseMode mode, bool directory, uint64_t sin
   if (held.mode == LeaseMode::kNone) held.taken = ++clock_;
   held.mode = std::max(held.mode, mode);
   held.directory = directory;
+  Record(inode, held);
   return true;
 }
 
@@ -82,7 +83,9 @@ void LeaseBook::ForgetQuotas() {
 
 void LeaseBook::NamesTermOver() {
   for (auto& [inode, held] : held_) {
-    if (held.directory) held.mode = std::min(held.mode, LeaseMode::kShared);
+    if (!held.directory) continue;
+    held.mode = std::min(held.mode, LeaseMode::kShared);
+    Record(inode, held);
   }
 }
 
@@ -195,14 +198,37 @@ LeaseBook::Held LeaseBook::Recall(InodeId inode, LeaseMode left) {
   auto it = held_.find(inode);
   if (it == held_.end()) return {};
   if (left == LeaseMode::kNone) return std::move(held_.extract(it).mapped());  // a directory may have many names
-  Held before = it->second;
+  Held before;
+  before.mode = it->second.mode;
+  before.directory = it->second.directory;
+  before.attr = it->second.attr;
+  before.record = std::move(it->second.record);
   it->second.mode = std::min(before.mode, left);
+  Record(inode, it->second);
   return before;
 }
 
 std::unordered_map<InodeId, LeaseBook::Held> LeaseBook::Clear() {
+  if (journal_) StoreWord(journal_->head().lease_epoch, journal_->head().lease_epoch + 1);
   Reconnected();
   return std::exchange(held_, {});
+}
+
+void LeaseBook::Record(InodeId inode, Held& held) {
+  const auto mode = static_cast<uint64_t>(held.mode);
+  if (held.record) StoreWord(held.record.As<LeaseRecord>().mode, mode);
+  else if (journal_)
+    held.record = journal_->Add(LeaseRecord{inode.value, mode, held.directory, journal_->head().lease_epoch});
+}
+
+// Of two records the stronger counts: its recall was not answered, and comes again.
+void LeaseBook::Inherit(JournalEntry entry) {
+  const LeaseRecord& record = entry.As<LeaseRecord>();
+  Held& held = held_[InodeId(record.inode)];
+  if (static_cast<LeaseMode>(record.mode) <= held.mode) return;
+  held.mode = static_cast<LeaseMode>(record.mode);
+  held.directory = record.directory != 0;
+  held.record = std::move(entry);
 }
 
 }  // namespace shoal::client

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "client/base/attr.h"
+#include "client/journal/journal.h"
 #include "client/state/chunk_locations.h"
 #include "common/base/ids.h"
 #include "common/base/task.h"
@@ -38,7 +39,12 @@ class LeaseBook {
     // Of a file that nobody has open here: where its chunks were a short while ago.
     Locations locations;
     std::chrono::steady_clock::time_point located{};
+    JournalEntry record;  // whoever gives the lease up keeps it until nothing is cached under that
   };
+  explicit LeaseBook(Journal* journal = nullptr) : journal_(journal) {}
+  // A predecessor's lease, without what it knew of the inode.
+  void Inherit(JournalEntry entry);
+
   uint64_t Now() const { return clock_; }
   // An answer to what was asked at `since` gives this lease. False: it was recalled meanwhile.
   bool Take(InodeId inode, LeaseMode mode, bool directory, uint64_t since);
@@ -107,7 +113,7 @@ class LeaseBook {
   void KeepLocations(InodeId inode, Locations locations, bool fresh);
   Locations TakeLocations(InodeId inode);
 
-  // The metaserver wants it back; `left` stays. Gives what was held.
+  // The metaserver wants it back; `left` stays, and with it names and locations. Gives what was held.
   Held Recall(InodeId inode, LeaseMode left);
   // The inode is in nobody's cache here any more; the metaserver may think otherwise.
   void Forget(InodeId inode);
@@ -130,10 +136,12 @@ class LeaseBook {
   static_assert(1ull << (64 - 52) == kSlots);
 
   void SetName(Held& directory, std::string_view name, InodeId inode);
+  void Record(InodeId inode, Held& held);
   // Goes one step up: puts the inode's name before the path. False: not found.
   bool FindParent(InodeId* inode, std::string* path, size_t* searched) const;
 
   uint64_t clock_ = 1;
+  Journal* journal_;
   uint64_t reconnected_ = 0, quotas_changed_ = 0;
   size_t names_ = 0;  // learnt since they were forgotten
   size_t located_ = 0;

@@ -144,4 +144,20 @@ Task<Result<LocationPtr>> Locator::Report(StatePtr state, uint64_t index, Locati
   co_return put;
 }
 
+Task<Status> Locator::Fence(StatePtr state, ChunkWriterPtr writer) {
+  auto old = std::make_shared<Location>();
+  std::tie(old->chunk, old->version) = *writer->unfenced;
+  // Only after kInterrupted does the metaserver take a new chunk without replicas for no loss.
+  const ErrorCode reason =
+      state->uncommitted.HasFirst(writer->index, old->chunk) ? ErrorCode::kCancelled : ErrorCode::kInterrupted;
+  Result<LocationPtr> raised = co_await Report(state, writer->index, old, ServerId(), reason, true);
+  const ErrorCode code = raised ? ErrorCode::kOk : raised.error().code;
+  const bool gone = code == ErrorCode::kStale || code == ErrorCode::kNotFound || code == ErrorCode::kNoReplica;
+  if (!raised && !gone) co_return Fail(std::move(raised).error());
+  if (raised) state->locations.DropGrant(writer->index, **raised);  // only GRANT_WRITE clears what is torn
+  writer->unfenced.reset();
+  state->uncommitted.RecordSettled(writer->index);
+  co_return Status{};
+}
+
 }  // namespace shoal::client

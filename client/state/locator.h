@@ -24,6 +24,8 @@ class Locator {
                                    ErrorCode reason, bool for_write);
   // Takes what an answer said of a chunk.
   LocationPtr Put(InodeState& state, const pb::Extent& extent);
+  // Has the version of an `unfenced` chunk raised: that levels its replicas, and they refuse what is still on its way.
+  Task<Status> Fence(StatePtr state, ChunkWriterPtr writer);
 
  private:
   Task<Status> Fetch(StatePtr state, uint64_t first, uint64_t count);

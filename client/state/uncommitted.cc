@@ -18,14 +18,18 @@ void Uncommitted::SetMtime(int64_t mtime_ns) {
 void Uncommitted::KillSetIds(const Cred& writer, uint32_t gid) {
   if (!kill_set_ids_ || !IsMember(writer, gid)) killer_ = writer;
   kill_set_ids_ = true;
+  if (!record_) return;
+  StoreWord(record_->killer_uid, killer_.uid);
+  StoreWord(record_->killer_gid, IsMember(killer_, gid) ? gid : killer_.gid);
+  StoreWord(record_->kill_set_ids, 1);
 }
 
 void Uncommitted::ApplyTo(Attr& attr) const {
   attr.size = std::max(attr.size, end_);
   if (kill_set_ids_ || killing_) attr.mode &= ~SetIdsToClear(attr.mode, IsMember(killer_, attr.gid));
   if (mtime_ns_ != 0) {
-    attr.mtime_ns = std::max(attr.mtime_ns, mtime_ns_);
-    attr.ctime_ns = std::max(attr.ctime_ns, mtime_ns_);
+    attr.mtime_ns = std::max(attr.mtime_ns, mtime_ns_.get());
+    attr.ctime_ns = std::max(attr.ctime_ns, mtime_ns_.get());
   }
 }
 
@@ -33,18 +37,21 @@ void Uncommitted::Settle() {
   end_ = 0;
   mtime_ns_ = 0;
   sent_.clear();
+  sent_records_.clear();
 }
 
 void Uncommitted::Send(uint64_t index, ChunkId chunk) {
   SentChunk& sent = sent_[index];
   if (sent.chunk != chunk) sent = {.chunk = chunk, .changes = sent.changes};
   ++sent.changes;
+  RecordSent(index);
 }
 
 void Uncommitted::Tear(uint64_t index, SteadyTime now) {
   SentChunk& sent = sent_[index];
   sent.torn = true;
   ++sent.changes;
+  RecordSent(index);
   Apply(now);
 }
 
@@ -58,6 +65,7 @@ void Uncommitted::Arrive(uint64_t index, ChunkId chunk, bool first) {
   if (sent.chunk != chunk) sent = {.chunk = chunk, .changes = sent.changes};
   sent.applied = true;
   sent.first |= first;
+  RecordSent(index);
   ++sent.changes;
 }
 
@@ -67,6 +75,7 @@ void Uncommitted::CountBlocks(uint64_t index, ChunkVersion version, uint64_t num
   if (place < sent.counted) return;  // answers may overtake each other
   sent.counted = place;
   sent.blocks = blocks;
+  RecordSent(index);
 }
 
 void Uncommitted::Apply(SteadyTime now) {
@@ -75,6 +84,7 @@ void Uncommitted::Apply(SteadyTime now) {
 
 void Uncommitted::Apply(uint64_t end, SteadyTime now) {
   applied_end_ = std::max(applied_end_, end);
+  if (record_ && end > record_->applied_end) StoreWord(record_->applied_end, end);
   Apply(now);
 }
 
@@ -101,6 +111,7 @@ void Uncommitted::TellTornAgain(const Commit& commit, SteadyTime now) {
     SentChunk& sent = sent_.try_emplace(index, told).first->second;
     sent.torn = true;
     ++sent.changes;
+    RecordSent(index);
     Apply(now);
   }
 }
@@ -124,15 +135,72 @@ void Uncommitted::DropRecord(bool tell, SteadyTime now) {
 
 void Uncommitted::End(const Commit& commit, bool idle) {
   under_way_ = killing_ = false;
+  if (record_) {
+    StoreWord(record_->applied_end, applied_end_);
+    StoreWord(record_->kill_set_ids, kill_set_ids_);
+  }
   for (const auto& [index, told] : commit.chunks) {
     auto it = sent_.find(index);
     if (it == sent_.end() || it->second.chunk != told.chunk) continue;
     const bool same = it->second.changes == told.changes;
     if (told.first) it->second.first = false;
     if (same) it->second.torn = false;
-    if (same && !told.under_way) sent_.erase(it);
+    if (!same || told.under_way) continue;
+    sent_.erase(it);
+    sent_records_.erase(index);
   }
   if (mtime_ns_ == commit.mtime_ns && idle && !pending_) mtime_ns_ = 0;
+}
+
+// ---- the journal ----
+
+void Uncommitted::Attach(Journal* journal, FileRecord& record) {
+  journal_ = journal;
+  record_ = &record;
+  mtime_ns_.Attach(record.mtime_ns);
+  end_ = applied_end_ = record.applied_end;
+  pending_ = HasMtime() || applied_end_ != 0;
+  kill_set_ids_ = record.kill_set_ids != 0;
+  killer_.uid = static_cast<uint32_t>(record.killer_uid);
+  killer_.gid = static_cast<uint32_t>(record.killer_gid);
+}
+
+void Uncommitted::Inherit(JournalEntry entry, SteadyTime now) {
+  const SentRecord& record = entry.As<SentRecord>();
+  SentChunk& sent = sent_[record.index];
+  sent = {.chunk = ChunkId(record.chunk),
+          .applied = record.applied != 0,
+          .first = record.first != 0,
+          .torn = record.torn != 0};
+  if (record.blocks != 0) sent.blocks = static_cast<uint32_t>(record.blocks - 1);
+  if (sent.torn) Apply(now);
+  sent_records_[record.index] = std::move(entry);
+}
+
+// Flags stay set until the record ends: telling one again does no harm.
+void Uncommitted::RecordSent(uint64_t index) {
+  if (!journal_) return;
+  const SentChunk& sent = sent_[index];
+  JournalEntry& entry = sent_records_[index];
+  if (!entry || entry.As<SentRecord>().chunk != sent.chunk.value)
+    entry = journal_->Add(SentRecord{record_->inode, index, sent.chunk.value});
+  SentRecord& record = entry.As<SentRecord>();
+  if (sent.torn) StoreWord(record.torn, 1);
+  if (sent.applied) StoreWord(record.applied, 1);
+  if (sent.first) StoreWord(record.first, 1);
+  if (sent.blocks) StoreWord(record.blocks, *sent.blocks + 1);
+}
+
+void Uncommitted::RecordUnsettled(uint64_t index, ChunkVersion version, bool repeatable) {
+  if (!journal_) return;
+  SentRecord& record = sent_records_.at(index).As<SentRecord>();
+  StoreWord(record.unsettled, version.value);
+  if (!repeatable) StoreWord(record.torn, 1);
+}
+
+void Uncommitted::RecordSettled(uint64_t index) {
+  const auto entry = sent_records_.find(index);
+  if (entry != sent_records_.end()) StoreWord(entry->second.As<SentRecord>().unsettled, 0);
 }
 
 }  // namespace shoal::client

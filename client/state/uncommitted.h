@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "client/base/attr.h"
+#include "client/journal/journal.h"
 #include "common/base/ids.h"
 #include "common/rpc/rpc.h"
 
@@ -31,10 +32,20 @@ struct SentChunk {
 // the data below it. Owner: the file's InodeState; lives on the engine's loop. No errors.
 class Uncommitted {
  public:
+  // ---- the journal ----
+
+  // What a predecessor has left in the record is to be committed.
+  void Attach(Journal* journal, FileRecord& record);
+  void Inherit(JournalEntry entry, SteadyTime now);
+  // After Send: a write at this version is about to leave. `repeatable`: the journal has its bytes, if it has any.
+  void RecordUnsettled(uint64_t index, ChunkVersion version, bool repeatable);
+  void RecordSettled(uint64_t index);
+
   // ---- written, applied or not ----
   void Write(int64_t now_ns) { mtime_ns_ = now_ns; }
   // The file is at least this long.
   void Write(uint64_t end, int64_t now_ns);
+  void Reach(uint64_t end) { end_ = std::max(end_, end); }
   // The application has set the time after it wrote.
   void SetMtime(int64_t mtime_ns);
   // One without CAP_FSETID writes: the next commit clears the set-id bits. `gid`: the file's group, whose members keep
@@ -102,8 +113,10 @@ class Uncommitted {
   const Cred& Committer(const Cred& writer) const { return killing_ ? killer_ : writer; }
 
  private:
+  void RecordSent(uint64_t index);
+
   uint64_t end_ = 0;
-  int64_t mtime_ns_ = 0;  // of the last write; 0: none
+  Journaled<int64_t> mtime_ns_;  // of the last write; 0: none
   bool kill_set_ids_ = false;
   bool killing_ = false;  // the commit under way does it
   Cred killer_;
@@ -113,6 +126,10 @@ class Uncommitted {
   uint64_t applied_end_ = 0;
   std::map<uint64_t, SentChunk> sent_;
   bool under_way_ = false;
+
+  Journal* journal_ = nullptr;
+  FileRecord* record_ = nullptr;  // it also has what the commit under way tells
+  std::map<uint64_t, JournalEntry> sent_records_;
 };
 
 }  // namespace shoal::client

@@ -9,6 +9,7 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kWorthCompacting = 4096;
+constexpr size_t kPiecesOfRecord = 256;
 
 // Ranges that do not touch. Adds [begin, end); true if none of it was there.
 bool AddRange(std::map<uint32_t, uint32_t>& ranges, uint32_t begin, uint32_t end) {
@@ -50,6 +51,7 @@ void UnstableWrites::Add(std::span<const std::pair<uint32_t, uint32_t>> segments
     }
   }
   total_ += pieces_.size() - before;
+  Record(before);
   if (pieces_.size() < std::max(kWorthCompacting, 2 * compacted_)) return;
   Replace(Current());
   compacted_ = pieces_.size();
@@ -83,6 +85,48 @@ void UnstableWrites::Replace(std::vector<Piece> pieces) {
   total_ += pieces.size();
   total_ -= pieces_.size();
   pieces_ = std::move(pieces);
+  std::vector<JournalEntry> old = std::exchange(records_, {});
+  room_ = 0;
+  Record(0);
+  for (JournalEntry& entry : old) entry.Reset();
+}
+
+// ---- the journal ----
+
+// The oldest first, here and in Replace: alone it would describe bytes that were overwritten.
+UnstableWrites::~UnstableWrites() {
+  total_ -= pieces_.size();
+  for (JournalEntry& entry : records_) entry.Reset();
+}
+
+void UnstableWrites::SetSince(TxnId txn) {
+  since_ = txn;
+  for (const JournalEntry& entry : records_) StoreWord(entry.As<UnstableRecord>().since, txn.value);
+}
+
+void UnstableWrites::Record(size_t first) {
+  while (journaled() && (first < pieces_.size() || records_.empty())) {
+    if (room_ == 0) {
+      recorded_ = 0;
+      room_ = std::min(pieces_.size(), kPiecesOfRecord);
+      const UnstableRecord head{place_.inode.value, place_.index, since_.value};
+      records_.push_back(place_.journal->Add(head, {}, {}, room_ * sizeof(Piece)));
+    }
+    UnstableRecord& record = records_.back().As<UnstableRecord>();
+    auto* recorded = reinterpret_cast<Piece*>(&record + 1);
+    for (; room_ > 0 && first < pieces_.size(); --room_) recorded[recorded_++] = pieces_[first++];
+    StoreWord(record.count, recorded_);
+  }
+}
+
+void UnstableWrites::Inherit(JournalEntry entry) {
+  const UnstableRecord& record = entry.As<UnstableRecord>();
+  const auto* recorded = reinterpret_cast<const Piece*>(&record + 1);
+  pieces_.insert(pieces_.end(), recorded, recorded + record.count);
+  total_ += record.count;
+  if (records_.empty() || record.since < since_.value) since_ = TxnId(record.since);
+  mixed_ = true;  // the version is not known
+  records_.push_back(std::move(entry));
 }
 
 }  // namespace shoal::client

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/journal/journal.h"
 #include "common/base/ids.h"
 
 namespace shoal::client {
@@ -25,9 +26,17 @@ class UnstableWrites {
     uint32_t end() const { return begin + length; }
   };
 
+  static_assert(sizeof(Piece) == 16, "they stand in the journal as they are");
+  // Whose they are in the journal, if there is one. A plain value.
+  struct Place {
+    Journal* journal;
+    InodeId inode;
+    uint64_t index;
+  };
+
   // `total`: the pieces of all, kept up to date here; it must live longer.
-  explicit UnstableWrites(size_t& total) : total_(total) {}
-  ~UnstableWrites() { total_ -= pieces_.size(); }
+  explicit UnstableWrites(size_t& total, Place place = {}) : total_(total), place_(place) {}
+  ~UnstableWrites();
   UnstableWrites(const UnstableWrites&) = delete;
   UnstableWrites& operator=(const UnstableWrites&) = delete;
 
@@ -41,18 +50,26 @@ class UnstableWrites {
   // All were written at this version: whoever synced that one has synced them.
   bool OnlyAt(ChunkVersion version) const { return version == version_ && !mixed_; }
   // Known to be there after this transaction.
-  void SetSince(TxnId txn) { since_ = txn; }
+  void SetSince(TxnId txn);
   TxnId since() const { return since_; }
   // What is to be found in the chunk now, ascending; of a piece that was overwritten in part nothing can be said.
   std::vector<Piece> Current() const;
   bool empty() const { return pieces_.empty(); }
   size_t size() const { return pieces_.size(); }
+  bool journaled() const { return place_.journal != nullptr; }
+  // The oldest record first.
+  void Inherit(JournalEntry entry);
 
  private:
   void Replace(std::vector<Piece> pieces);
+  // The pieces from this one on.
+  void Record(size_t first);
   size_t& total_;
-  std::vector<Piece> pieces_;  // in the order of the writes
-  size_t compacted_ = 0;       // how many the last compaction has left
+  const Place place_;
+  std::vector<JournalEntry> records_;
+  size_t recorded_ = 0, room_ = 0;  // pieces in the last of them, and how many more fit
+  std::vector<Piece> pieces_;       // in the order of the writes
+  size_t compacted_ = 0;            // how many the last compaction has left
   ChunkVersion version_;
   bool mixed_ = false;
   TxnId since_;

@@ -40,6 +40,7 @@ Task<void> AddChecksums(LoopPool* workers, StatePtr state, WriteOpPtr op) {
 void Writer::Add(const StatePtr& state, uint64_t offset, const Buffer& data) {
   ++state->data_epoch;
   core_.to_write.insert(state);
+  state->uncommitted.Write(offset + data.size(), core_.session.Clock());
   for (size_t at = 0; at < data.size();) {
     uint64_t index = (offset + at) / kChunkSize;
     auto in_chunk = static_cast<uint32_t>((offset + at) % kChunkSize);
@@ -47,12 +48,35 @@ void Writer::Add(const StatePtr& state, uint64_t offset, const Buffer& data) {
     const ChunkWriterPtr writer = state->writers.Get(index);
     if (writer->gather.empty()) writer->oldest = Core::Now();
     size_t before = writer->gather.bytes();
-    writer->gather.Insert(in_chunk, n == data.size() ? data : data.Slice(at, n));
+    const Buffer part = data.Slice(at, n);
+    if (core_.journal) writer->log.Add(*core_.journal, state->inode, offset + at, part);
+    writer->gather.Insert(in_chunk, part);
     core_.dirty_bytes += writer->gather.bytes() - before;
     if (writer->gather.bytes() >= core_.options.gather_bytes) Cut(state, writer, false);
+    if (writer->log.Exceeds(writer->gather.bytes(), writer->gather.pieces())) RecordAnew(state->inode, *writer);
     at += n;
   }
-  state->uncommitted.Write(offset + data.size(), core_.session.Clock());
+}
+
+void Writer::Inherit(Journal::Inherited record) {
+  const WriteRecord& write = record.entry.As<WriteRecord>();
+  const StatePtr state = core_.State(InodeId(write.inode));
+  const ChunkWriterPtr writer = state->writers.Get(write.offset / kChunkSize);
+  const size_t before = writer->gather.bytes();
+  writer->gather.Insert(static_cast<uint32_t>(write.offset % kChunkSize),
+                        write.position ? record.bytes : Buffer::CopyOf(record.entry.Tail<WriteRecord>()));
+  core_.dirty_bytes += writer->gather.bytes() - before;
+  state->uncommitted.Reach(write.offset + write.size);
+  writer->log.Adopt(std::move(record.entry), std::move(record.bytes));
+}
+
+// Most of the log was overwritten or is on its way, and the gathered bytes may not run out for long.
+void Writer::RecordAnew(InodeId inode, ChunkWriter& writer) {
+  WriteLog old;
+  writer.log.MoveTo(writer.queue.empty() ? old : writer.queue.back()->log);
+  for (const WriteBatch::Piece& piece : writer.gather.Peek())
+    writer.log.Add(*core_.journal, inode, writer.index * kChunkSize + piece.offset, piece.bytes);
+  old.Clear();
 }
 
 void Writer::AddZeros(const StatePtr& state, uint64_t index, uint32_t begin, uint32_t end) {
@@ -155,7 +179,9 @@ void Writer::Enqueue(const StatePtr& state, const ChunkWriterPtr& writer, WriteO
 
 void Writer::Cut(const StatePtr& state, const ChunkWriterPtr& writer, bool all) {
   while (!writer->gather.empty() && (all || writer->gather.bytes() >= core_.options.gather_bytes)) {
-    Enqueue(state, writer, MakeOp(writer->gather.Take()));
+    WriteOpPtr op = MakeOp(writer->gather.Take());
+    if (writer->gather.empty()) writer->log.MoveTo(op->log);
+    Enqueue(state, writer, std::move(op));
   }
   writer->oldest = Core::Now();
 }
@@ -169,6 +195,7 @@ void Writer::Push(const StatePtr& state, bool sync) {
       bool was_running = std::exchange(writer->running, true);  // nothing is sent while they are made
       for (WriteBatch& batch : batches) Enqueue(state, writer, MakeOp(std::move(batch)));
       writer->queue.back()->sync = true;
+      writer->log.MoveTo(writer->queue.back()->log);
       writer->running = was_running;
       Start(state, writer);
     } else {

@@ -32,6 +32,8 @@ class Writer {
 
   // Takes the bytes (which may cross chunks). The caller has seen to room and to `writes_blocked`.
   void Add(const StatePtr& state, uint64_t offset, const Buffer& data);
+  // The same for a predecessor's WriteRecord. Nothing is sent before the next Push.
+  void Inherit(Journal::Inherited record);
   // [begin, end) of one chunk becomes zeros. Nothing may be gathered there (Settle before).
   void AddZeros(const StatePtr& state, uint64_t index, uint32_t begin, uint32_t end);
   // Blocks of one chunk, from `begin` on, get those of another, which has these checksums; at most kMaxIo. The caller
@@ -76,6 +78,7 @@ class Writer {
 
  private:
   void Cut(const StatePtr& state, const ChunkWriterPtr& writer, bool all);
+  void RecordAnew(InodeId inode, ChunkWriter& writer);
   WriteOpPtr MakeOp(WriteBatch batch);
   void Enqueue(const StatePtr& state, const ChunkWriterPtr& writer, WriteOpPtr op);
   void Start(const StatePtr& state, const ChunkWriterPtr& writer);

@@ -71,6 +71,7 @@ Task<void> Writer::CommitOnce(StatePtr state) {
     response = co_await core_.session.Call<pb::CommitWriteResponse>(
         pb::COMMIT_WRITE, request, state->uncommitted.Committer(state->cred), CallKind::kMutate, &state->committed);
   }
+  if (!response) state->errors.Add(response.error());  // before the journal forgets the size
   state->uncommitted.End(commit, state->writers.AllIdle());
   if (response) {
     // It may have been executed before the lease was lost.
@@ -81,7 +82,6 @@ Task<void> Writer::CommitOnce(StatePtr state) {
     LogError("{}: its new size could not be saved: {}", core_.leases.NameOf(state->inode), ToString(response.error()));
     core_.leases.Changed(state->inode);  // it may have been
     if (IsRetryable(response.error().code)) state->uncommitted.TellTornAgain(commit, Core::Now());
-    state->errors.Add(response.error());
   }
   state->progress.WakeAll();
 }

@@ -125,6 +125,7 @@ void Writer::GiveUpAwaited(const StatePtr& state, ChunkWriter& writer, const Err
     if (!op->awaited || op->done) return false;
     Tear(*state, writer, *op, error.code);
     op->failure = error;
+    op->log.Clear();
     bytes += op->bytes;
     return true;
   });
@@ -144,12 +145,13 @@ void Writer::GiveUp(const StatePtr& state, ChunkWriter& writer, const Error& err
     bytes += op->bytes;
     first = std::min<uint64_t>(first, op->begin);
   }
+  state->errors.Add(error);  // before the journal forgets the bytes
+  for (const WriteOpPtr& op : writer.queue) op->log.Clear();
   writer.queue.clear();
   Credit(bytes);
   core_.write_errors.Add();
   LogError("{}: {} bytes from offset {} on could not be written and are lost: {}", core_.leases.NameOf(state->inode),
            bytes, writer.index * kChunkSize + first, ToString(error));
-  state->errors.Add(error);
   state->progress.WakeAll();
 }
 
@@ -200,6 +202,7 @@ void Writer::GiveUpLost(InodeState& state, ChunkWriter& writer, const WriteOpPtr
     return Retire(writer);
   }
   if (std::vector<WriteOpPtr> parts = PartsOf(*op); parts.size() > 1) {
+    op->log.MoveTo(parts.back()->log);
     writer.queue.insert(writer.queue.erase(at), parts.begin(), parts.end());
     return;
   }

@@ -75,7 +75,7 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       continue;
     }
     // A grant is of a session: without one, nothing would fence the write.
-    if (!location || !location->chunk || location->lease == 0 || core_.session.id() == 0) {
+    if (!location || !location->chunk || location->lease == 0 || core_.session.id() == 0 || writer->unfenced) {
       co_await AskForGrant(state, writer);
       continue;
     }
@@ -103,6 +103,14 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
 }
 
 Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
+  if (writer->unfenced) {
+    const Status fenced = co_await locator_.Fence(state, writer);
+    if (fenced || writer->queue.empty()) co_return;
+    const bool again = IsSentAgain(fenced.error().code) && Core::Now() < StartClock(*writer->queue.front());
+    if (again) co_await core_.loop.Sleep(writer->failures.NextPause());
+    else GiveUp(state, *writer, fenced.error());
+    co_return;
+  }
   // What was given up there is cleared by the grant, when the metaserver knows of it.
   if (state->uncommitted.IsTorn(writer->index)) co_await Commit(state);
   if (writer->queue.empty()) co_return;
@@ -142,6 +150,7 @@ void Writer::SendWindow(const StatePtr& state, const ChunkWriterPtr& writer, con
     }
     op->sent = op->tried = true;
     state->uncommitted.Send(writer->index, location->chunk);
+    state->uncommitted.RecordUnsettled(writer->index, location->version, !op->source && !op->of_record);
     StartClock(*op);
     ++writer->in_flight;
     core_.tasks.Spawn(SendOne(state, writer, op, location, connection));
@@ -255,6 +264,7 @@ void Writer::Refused(ChunkWriter& writer, const WriteOpPtr& op, ChunkVersion ver
 void Writer::Retire(ChunkWriter& writer) {
   while (!writer.queue.empty() && writer.queue.front()->done) {
     Credit(writer.queue.front()->bytes);
+    writer.queue.front()->log.Clear();
     writer.queue.pop_front();
   }
 }
@@ -263,7 +273,9 @@ void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPt
                      const pb::WriteChunkResponse& answer) {
   op->done = true;
   writer.failures.Succeeded();
-  if (!writer.disks.Apply(*op, location->version, answer.number(), core_.unstable)) ++state->raises;
+  if (!writer.disks.Apply(*op, location->version, answer.number(), core_.unstable,
+                          {core_.journal, state->inode, writer.index}))
+    ++state->raises;
   // Without the lease others may write there next.
   const bool alone = core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive || state->lease.IsRecalled();
   if (writer.disks.AllSynced() && alone) {
@@ -282,6 +294,7 @@ void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPt
   } else if (!op->of_record) {  // a record counts when all of it is there
     state->uncommitted.Apply(writer.index * kChunkSize + op->end, Core::Now());
   }
+  if (core_.journal && !writer.IsUnsettled()) state->uncommitted.RecordSettled(writer.index);
   Retire(writer);
   if (state->uncommitted.applied_end() > state->attr.size + kCommitBytes && !state->uncommitted.IsUnderWay()) {
     core_.tasks.Spawn(CommitInBackground(state));

@@ -90,7 +90,19 @@ struct Buffer::Block {
   std::atomic<uint32_t> references{1};
   uint8_t* pages = nullptr;  // null: the bytes follow this header
   size_t size = 0;
+  void (*release)(void*) = nullptr;  // of borrowed memory
+  void* owner = nullptr;
 };
+
+Buffer Buffer::Borrow(std::span<uint8_t> memory, void (*release)(void* owner), void* owner) {
+  void* header = std::malloc(sizeof(Block));
+  CHECK(header != nullptr);
+  Buffer b;
+  b.block_ = new (header) Block{.release = release, .owner = owner};
+  b.data_ = memory.data();
+  b.size_ = memory.size();
+  return b;
+}
 
 Buffer Buffer::Allocate(size_t size) {
   Buffer b;
@@ -131,6 +143,7 @@ Buffer::Buffer(const Buffer& other) : block_(other.block_), data_(other.data_), 
 Buffer::~Buffer() {
   if (!block_ || block_->references.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
   if (block_->pages) GivePages(block_->pages, block_->size);
+  if (block_->release) block_->release(block_->owner);
   block_->~Block();
   std::free(block_);
 }

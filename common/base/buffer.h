@@ -29,6 +29,8 @@ class Buffer {
   static Buffer Allocate(size_t size);
   static Buffer CopyOf(std::string_view bytes);
   static Buffer Zeros(size_t size);
+  // Memory of somebody else. `release(owner)` is called by the thread that drops the last reference.
+  static Buffer Borrow(std::span<uint8_t> memory, void (*release)(void* owner), void* owner);
 
   size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }

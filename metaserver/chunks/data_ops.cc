@@ -699,6 +699,7 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     recovery.chunk = chunk;
     recovery.version = request.version();
     recovery.last = ServerId(request.server());
+    recovery.interrupted = ErrorFromWire(request.reason()) == ErrorCode::kInterrupted;
     Status recovered = co_await room_maker_.RecoverForWriter(recovery, ErrorFromWire(request.reason()));
     if (!recovered && recovered.error().code != ErrorCode::kNotFound) co_return Fail(recovered.error());
   } else {

@@ -379,7 +379,8 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   CO_TRY_ASSIGN(const RollCall call, ChooseMembers(request->chunk, plan));
   plan->doubtful = call.doubtful;
   if (call.verdict == RollCall::Verdict::kPlaceAnew) {
-    NoteDoubt();
+    // Doubt has every client read back all that it has not synced.
+    if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt();
     co_return Status();  // by the commit
   }
   const bool away = std::ranges::any_of(plan->members, [this](const Member& m) {  // it may have more than is in reach

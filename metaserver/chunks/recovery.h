@@ -30,10 +30,11 @@ struct RecoveryRequest {
   bool damaged = false;       // `bad` is so in places only: it stays, and is healed
   uint32_t extra_server = 0;  // a fresh copy to be taken in
   InstanceId extra;
-  InstanceId surplus;     // a good replica that may go: it does if the others, all level, are as many as wanted
-  bool for_write = true;  // needs min-copies servers
-  bool no_space = false;  // members whose disks are full are left out, while min-copies stay
-  ServerId last;          // becomes the end of the chain: the writer can't reach it as its head
+  InstanceId surplus;        // a good replica that may go: it does if the others, all level, are as many as wanted
+  bool for_write = true;     // needs min-copies servers
+  bool no_space = false;     // members whose disks are full are left out, while min-copies stay
+  ServerId last;             // becomes the end of the chain: the writer can't reach it as its head
+  bool interrupted = false;  // its writer crashed, and had no answer to an uncommitted write: so it can miss none
 };
 
 // Of a replica that its server reports as in doubt. Nothing happens when it was recovered since, or no

@@ -114,6 +114,7 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   if (request.unlock()) {
     // A resumed session's list still has this lock, and would bring it back. Absent clients are not waited for.
     if (checking_ > 0) co_await AwaitChecks();
+    CO_TRY(sessions_.CheckGeneration(request.caller()));
     table_.Unlock(inode, request.flock(), {session, request.owner()}, span);
   } else {
     CO_TRY(co_await Take(std::move(info), request, span));
@@ -148,6 +149,7 @@ Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, Loc
   CO_TRY(ready);
   // From a session that has ended meanwhile nobody would take it away again.
   if (!sessions_.Find(owner.session)) co_return NoSession();
+  CO_TRY(sessions_.CheckGeneration(request.caller()));
   if (!request.wait()) co_return table_.Lock(inode, request.flock(), owner, span);
   auto answer = std::make_shared<OneShot<Status>>(background_.loop());
   std::shared_ptr<Connection> connection = info.connection;
@@ -206,6 +208,7 @@ Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest&
   const InodeId inode(request.file());
   // A resumed session's list is older than what follows this request.
   if (checking_ > 0) co_await AwaitChecks();
+  CO_TRY(sessions_.CheckGeneration(request.caller()));
   if (!session || KeeperOf(inode) != session) co_return TxnId();
   keepers_.erase(inode);
   if (!request.changed()) co_return TxnId();
@@ -218,8 +221,12 @@ Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest&
 
 // ---- sessions ----
 
-void LockOps::SessionEnded(SessionId session) {
+void LockOps::EndKeeping(SessionId session) {
   std::erase_if(keepers_, [session](const auto& entry) { return entry.second == session; });
+}
+
+void LockOps::SessionEnded(SessionId session) {
+  EndKeeping(session);
   table_.ReleaseSession(session);
 }
 

@@ -30,6 +30,8 @@ class LockOps final : public Component {
   void Register() override;
   void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed);
   void SessionEnded(SessionId session);
+  // The session keeps no file's locks any more: its next SessionOpened tells them all.
+  void EndKeeping(SessionId session);
   // Ends when the locks that resumed sessions have told are theirs, or among their lost ones.
   Task<void> AwaitChecks();
   // For people: ends when the table has all locks of the file (none: of all files), or a keeper is overdue.

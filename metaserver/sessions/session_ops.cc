@@ -10,6 +10,7 @@
 #include "metaserver/sessions/lock_ops.h"
 #include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/succession.h"
 #include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/ids.h"
@@ -146,6 +147,10 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   if (session &&
       (session->ending || session->client_uuid != request.client_uuid() || session->client_key != client_key))
     session = nullptr;
+  if (session && request.generation() < session->generation)
+    co_return Fail(ErrorCode::kAccessDenied, "another process has taken over the session");
+  const bool succeeds = session && request.generation() > session->generation;
+  if (succeeds) PassToSuccessor(sessions_, locks_, *session, request, response);
   TxnId txn = commit_.logged();
   const bool resumed = session != nullptr;
   if (resumed) {
@@ -174,6 +179,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
     before->Close(Error{ErrorCode::kUnavailable, "the client has opened another connection"});
   session->last_seen = Now();
   session->takes_leases = request.leases();
+  session->generation = request.generation();
   session->knows_areas = request.knows_areas();
   session->answers_early = session->knows_areas || !file_system_.areas.restricts_old_clients();
   if (rights) {
@@ -192,6 +198,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   response.set_early(session->answers_early);
   response.set_quotas(!file_system_.areas.quotas().empty());
   response.set_early_links(true);
+  response.set_knows_generations(true);
   response.set_standbys(primacy_ != nullptr);
   response.set_now_ns(WallClock());
   response.set_machine(MachineId());
@@ -200,6 +207,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
     driver_.Spawn(DropForeignClaims({driver_, hand_in_, sessions_, leases_, locks_}, session->id, request));
   mode_.SessionOpened(*session);
   if (resumed) hand_in_.SessionResumed(*session, request, response);
+  // Nobody could hand in what the predecessor did without hearing the answer. After a failure nothing changes anyway.
+  if (succeeds && !hand_in_.holding()) (void)co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
   co_return txn;
 }
 

@@ -46,6 +46,7 @@ class Sessions final : public Component, public RecordWatcher {
   // A live session or null.
   Session* Find(SessionId id) const { return table_.Find(id); }
   Session* FindClient(const std::string& client_uuid);
+  Status CheckGeneration(const pb::Caller& caller) const { return table_.CheckGeneration(caller); }
   // It ended without a word. One that its client closed had nothing left on its way.
   bool Lapsed(SessionId id) const { return lapsed_.contains(id); }
   // Its client was not heard of since a restart, or only after others might have its leases.

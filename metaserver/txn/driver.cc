@@ -177,8 +177,14 @@ bool Driver::IsAnsweredEarly(const pb::Caller& caller) const {
 }
 
 Status Driver::Attempt(const Applicant& applicant, View& view, FunctionRef<Status(View&)> run) {
+  if (!view.again()) {
+    TRY(sources_.sessions.CheckGeneration(view.caller()));
+  }
   TRY(gate_->Admit(Stage::kAttempt, applicant, &view));
   TRY(run(view));
+  if (view.actor() && view.actor() != &view.caller() && !view.again()) {
+    TRY(sources_.sessions.CheckGeneration(*view.actor()));
+  }
   if (view.abandoned_ || !view.changed()) return {};
   CHECK(view.snapshot() == 0);
   TRY(view.ReadReplaced());

@@ -11,6 +11,13 @@ Session* SessionTable::Find(SessionId id) const {
   return it == sessions_.end() ? nullptr : it->second.get();
 }
 
+// With an error that is not final: an early request keeps its turn for the successor.
+Status SessionTable::CheckGeneration(const pb::Caller& caller) const {
+  const Session* session = Find(SessionId(caller.session()));
+  if (!session || caller.generation() >= session->generation) return {};
+  return Fail(ErrorCode::kUnavailable, "another process has taken over the session");
+}
+
 Session* SessionTable::Add(std::unique_ptr<Session> session) {
   const SessionId id = session->id;
   return (sessions_[id] = std::move(session)).get();

@@ -59,6 +59,7 @@ struct Session {
   std::vector<std::string> former_names;  // by which chunkservers may still know it
   std::string host;
   std::weak_ptr<Connection> connection;
+  uint32_t generation = 0;  // of the process that has it now (OpenSessionRequest)
   int64_t opened_ns = 0;
   SteadyTime last_seen;
   // It is not ended against its will before that: so long its client may grant locks by itself.
@@ -100,6 +101,8 @@ class SessionTable {
 
   // A live session or null.
   Session* Find(SessionId id) const;
+  // Errors: kUnavailable if another process has succeeded the one that asks.
+  Status CheckGeneration(const pb::Caller& caller) const;
   const Map& all() const { return sessions_; }
   Session* Add(std::unique_ptr<Session> session);
   // Null: it is not there. Its opens count until they are removed.

@@ -11,9 +11,11 @@ shoal_test(client_appends_test SOURCES appends_test.cc LIBS shoal_client)
 shoal_test(client_cluster_test SOURCES cluster_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver TIMEOUT 240)
 shoal_test(client_early_test SOURCES early_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_far_test SOURCES far_test.cc small_files_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
-shoal_test(client_locks_test SOURCES locks_test.cc lost_locks_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
+shoal_test(client_locks_test SOURCES lease_turns_test.cc locks_test.cc lost_locks_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_rights_test SOURCES rights_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver
   DEFINITIONS SHOAL_SOURCE="${CMAKE_SOURCE_DIR}")
+shoal_test(client_succession_test SOURCES journal_test.cc succession_test.cc succession_model_test.cc
+  LIBS shoal_client shoal_metaserver shoal_chunkserver TIMEOUT 240)
 shoal_test(client_full_test SOURCES full_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_torn_test SOURCES torn_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_mirror_test SOURCES mirror_test.cc mirror_mistakes_test.cc LIBS shoal_api shoal_metaserver shoal_chunkserver TIMEOUT 240)

@@ -1,0 +1,228 @@
+#include "client/ops/succession.h"
+
+#include <sys/stat.h>
+
+#include "client/ops/engine_impl.h"
+#include "common/base/log.h"
+
+namespace shoal::client {
+
+Task<Result<Inheritance>> Succession::Succeed() {
+  Inheritance inheritance;
+  Status status = Load(&inheritance);
+  if (status) status = co_await CatchUp();
+  if (status) co_return inheritance;
+  parts_.Abandon();
+  (void)co_await parts_.Stop(0s);
+  co_return Fail(std::move(status).error());
+}
+
+// ---- reading the journal ----
+
+Status Succession::Load(Inheritance* inheritance) {
+  CHECK(core_.journal && core_.journal->HasSession());
+  JournalHead& head = core_.journal->head();
+  if (head.missing != 0)
+    return Fail(ErrorCode::kNotSupported, "the mount's journal had no room for all that was under way: mount again");
+  StoreWord(head.generation, head.generation + 1);
+  core_.next_seq = FirstNumberOf(head.generation);
+  core_.inheriting = true;
+  core_.gate.Set(WriteGate::Phase::kClosed);
+  inheritance->planned = head.frozen != 0;
+  for (Journal::Inherited& record : core_.journal->TakeInherited()) {
+    TRY(LoadRecord(std::move(record), inheritance));
+  }
+  if (core_.session.id() == 0) return Fail(ErrorCode::kNotSupported, "the mount's session was closed: mount again");
+  for (const StatePtr& state : files_) Prepare(state);
+  inheritance->locks = parts_.locks.EndInheriting();
+  parts_.leases.EndInheriting();
+  for (const StatePtr& state : files_) state->lease.EndDrop();
+  return {};
+}
+
+Status Succession::LoadRecord(Journal::Inherited record, Inheritance* inheritance) {
+  JournalEntry& entry = record.entry;
+  switch (entry.kind()) {
+    case RecordKind::kSession: core_.session.Inherit(std::move(entry)); break;
+    case RecordKind::kEarly: return core_.session.InheritEarly(std::move(entry));
+    case RecordKind::kKept: core_.session.InheritKept(std::move(entry)); break;
+    case RecordKind::kPrefix: core_.session.numbers().Inherit(std::move(entry)); break;
+    case RecordKind::kLease: {
+      const LeaseRecord& lease = entry.As<LeaseRecord>();
+      if (core_.IsVirtual(InodeId(lease.inode))) break;
+      inheritance->cached.emplace_back(InodeId(lease.inode), lease.directory != 0);
+      parts_.leases.Inherit(std::move(entry));
+      break;
+    }
+    case RecordKind::kFile: LoadFile(std::move(entry)); break;
+    case RecordKind::kHandle: {
+      const uint64_t id = entry.As<HandleRecord>().id;
+      inheritance->handles[id] = parts_.opens.InheritHandle(std::move(entry));
+      break;
+    }
+    case RecordKind::kLocks: parts_.locks.Inherit(std::move(entry)); break;
+    case RecordKind::kSent: LoadSent(std::move(entry)); break;
+    case RecordKind::kWrite: parts_.writer.Inherit(std::move(record)); break;
+    case RecordKind::kUnstable: LoadUnstable(std::move(entry)); break;
+    case RecordKind::kUnheard: LoadUnheard(std::move(entry)); break;
+    default:
+      core_.journal->Detach();  // before the records end
+      return Fail(ErrorCode::kNotSupported, "the mount's journal has an unknown record: mount again");
+  }
+  return {};
+}
+
+void Succession::LoadFile(JournalEntry entry) {
+  const FileRecord& record = entry.As<FileRecord>();
+  const auto state = std::make_shared<InodeState>(core_.loop, InodeId(record.inode));
+  // Enough for a file without a lease: whoever takes one hears the rest.
+  state->attr = {.inode = state->inode,
+                 .mode = static_cast<uint32_t>(record.mode),
+                 .nlink = 1,
+                 .size = record.size,
+                 .change = record.change};
+  state->cred.uid = static_cast<uint32_t>(record.uid);
+  state->cred.gid = static_cast<uint32_t>(record.gid);
+  state->Attach(core_.options.journal, std::move(entry));
+  state->lease.BeginDrop();  // its pages stay guarded only if a lost lease is found for them
+  ++state->pins;
+  core_.states[state->inode] = state;
+  files_.push_back(state);
+}
+
+void Succession::LoadSent(JournalEntry entry) {
+  const SentRecord& record = entry.As<SentRecord>();
+  const StatePtr state = core_.Find(InodeId(record.inode));
+  if (!state) return;
+  if (record.unsettled != 0) {
+    state->writers.Get(record.index)->unfenced = {ChunkId(record.chunk),
+                                                  ChunkVersion(static_cast<uint32_t>(record.unsettled))};
+  }
+  state->uncommitted.Inherit(std::move(entry), Core::Now());
+}
+
+void Succession::LoadUnstable(JournalEntry entry) {
+  const InodeId inode(entry.As<UnstableRecord>().inode);
+  const uint64_t index = entry.As<UnstableRecord>().index;
+  auto make = [&] {
+    return std::make_unique<UnstableWrites>(core_.unstable, UnstableWrites::Place{core_.journal, inode, index});
+  };
+  if (const StatePtr state = core_.Find(inode)) {
+    SyncProgress& disks = state->writers.Get(index)->disks;
+    if (!disks.unstable()) disks.Resume(make());
+    return disks.unstable()->Inherit(std::move(entry));
+  }
+  std::vector<UnsyncedChunk>& chunks = core_.unsynced[inode];
+  auto chunk = std::ranges::find(chunks, index, &UnsyncedChunk::index);
+  if (chunk == chunks.end()) chunk = chunks.insert(chunk, {index, make(), 0});
+  chunk->unstable->Inherit(std::move(entry));
+}
+
+void Succession::LoadUnheard(JournalEntry entry) {
+  const InodeId inode(entry.As<UnheardRecord>().inode);
+  Error error = WriteErrors::Inherited(entry.As<UnheardRecord>().error_code);
+  if (const StatePtr state = core_.Find(inode)) state->errors.Add(std::move(error));
+  else core_.unheard_errors[inode] = {std::move(error), std::move(entry)};
+}
+
+void Succession::Prepare(const StatePtr& state) {
+  const int discards = state->lease.discards();
+  if (discards > 0) parts_.leases.Discard(state);
+  for (int i = 0; i < discards; ++i) state->lease.EndDiscard();
+  if (state->IsClean()) return;
+  core_.to_write.insert(state);
+  state->opens.Add();
+  dirty_.push_back(state);
+  if (core_.leases.ModeOf(state->inode) == LeaseMode::kNone) state->lease.Lose(state->attr.change, true, false);
+}
+
+// ---- with the metaserver ----
+
+void Succession::CameTooLate() {
+  for (const StatePtr& state : files_) state->unverified = S_ISREG(state->attr.mode) && !core_.IsVirtual(state->inode);
+}
+
+Task<Status> Succession::CatchUp() {
+  CO_TRY(co_await core_.session.Start());
+  if (const size_t failed = co_await core_.session.RepeatInherited(); failed > 0) {
+    core_.write_errors.Add(failed);
+    core_.session.LoseLeases(false);  // what is cached was foreseen wrongly
+  }
+  Status all;
+  do {
+    TaskGroup group(core_.loop);
+    for (const StatePtr& state : files_) group.Spawn(CatchUpFile(state, &all));
+    co_await group.Join();
+  } while (all && std::ranges::any_of(files_, [](const StatePtr& state) { return state->unverified.get(); }));
+  if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+  co_return all;
+}
+
+Task<void> Succession::CatchUpFile(StatePtr state, Status* all) {
+  // The other chunks are fenced when their writes are repeated, for which only their own users wait.
+  const std::vector<ChunkWriterPtr> chunks = state->writers.All();
+  for (const ChunkWriterPtr& chunk : chunks) {
+    if (!chunk->unfenced || (!chunk->IsIdle() && !state->uncommitted.IsTorn(chunk->index))) continue;
+    const Status fenced = co_await parts_.locator.Fence(state, chunk);
+    if (!fenced) FailHandles(state, "its last writes could not be settled: " + ToString(fenced.error()));
+  }
+  if (!state->unverified && core_.leases.ModeOf(state->inode) == LeaseMode::kNone) co_return;
+  const uint64_t since = core_.leases.Now();
+  const Result<pb::Attr> now = co_await AskAttr(state);
+  if (!now && IsRetryable(now.error().code)) {
+    *all = Fail(now.error());
+    co_return;
+  }
+  if (!now) FailHandles(state, ToString(now.error()));
+  else if (state->unverified && now->change() != state->attr.change)
+    FailHandles(state, "it was changed while this mount had no session");
+  if (now) {
+    state->attr.change = 0;  // that may have been foreseen for a call that was never sent
+    ApplyAttr(*state, core_.AttrOf(*now, since));
+  }
+  state->unverified = false;
+}
+
+// Unlike GET_ATTR, GET_EXTENTS waits for a truncation that the predecessor has begun.
+Task<Result<pb::Attr>> Succession::AskAttr(StatePtr state) {
+  pb::GetExtentsRequest extents;
+  extents.set_inode(state->inode.value);
+  extents.set_first_index(kMaxFileSize / kChunkSize);
+  Result<pb::GetExtentsResponse> file =
+      co_await core_.session.Call<pb::GetExtentsResponse>(pb::GET_EXTENTS, extents, state->cred, CallKind::kRead);
+  if (file) co_return file->attr();
+  if (IsRetryable(file.error().code)) co_return Fail(std::move(file).error());
+  pb::GetAttrRequest request;
+  request.set_inode(state->inode.value);
+  CO_TRY_ASSIGN(const pb::AttrResponse other,
+                co_await core_.session.Call<pb::AttrResponse>(pb::GET_ATTR, request, state->cred, CallKind::kRead));
+  co_return other.attr();
+}
+
+void Succession::FailHandles(const StatePtr& state, const std::string& why) {
+  if (state->opens.count() == 0 || core_.stopping) return;
+  LogError("inode {}: programs get errors until they open it again: {}", state->inode.value, why);
+  state->lock_users.LoseInherited();
+  parts_.leases.Discard(state);
+}
+
+// ---- going on ----
+
+void Succession::Proceed() {
+  StoreWord(core_.journal->head().frozen, 0);
+  core_.inheriting = false;
+  core_.gate.Set(WriteGate::Phase::kOpen);
+  for (StatePtr& state : std::exchange(dirty_, {})) core_.tasks.Spawn(FinishWriting(std::move(state)));
+  for (const StatePtr& state : std::exchange(files_, {})) {
+    --state->pins;
+    parts_.writer.Rest(state);
+  }
+}
+
+Task<void> Succession::FinishWriting(StatePtr state) {
+  co_await parts_.writer.SettleQuietly(state);
+  co_await parts_.writer.Commit(state);
+  parts_.opens.End(std::move(state));
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,55 @@
+// Succession: an engine leaves its session to the next process, or takes it from the last.
+#pragma once
+
+#include <vector>
+
+#include "client/state/core.h"
+
+namespace shoal::client {
+
+class EngineImpl;
+
+// The successor first rebuilds its predecessor's state from the journal, and then connects. So to the other parts this
+// is a reconnection, and they deal with a session or leases that were lost meanwhile as ever. Records are adopted, not
+// copied: the journal is complete at every moment. Owner: EngineImpl; lives on its loop. Errors: see Engine.
+class Succession {
+ public:
+  Succession(EngineImpl& parts, Core& core) : parts_(parts), core_(core) {}
+
+  // ---- the successor: succession.cc ----
+
+  Task<Result<Inheritance>> Succeed();
+  void Proceed();
+  // Others may have changed files while no process had the session. Does nothing after Proceed.
+  void CameTooLate();
+
+  // ---- the predecessor: hand_over.cc ----
+
+  Task<Status> WriteOut(Duration timeout);
+  Task<Status> Freeze(Duration timeout);
+
+ private:
+  Status Load(Inheritance* inheritance);
+  Status LoadRecord(Journal::Inherited record, Inheritance* inheritance);
+  void LoadFile(JournalEntry entry);
+  void LoadSent(JournalEntry entry);
+  void LoadUnstable(JournalEntry entry);
+  void LoadUnheard(JournalEntry entry);
+  void Prepare(const StatePtr& state);
+  Task<Status> CatchUp();
+  Task<void> CatchUpFile(StatePtr state, Status* all);
+  Task<Result<pb::Attr>> AskAttr(StatePtr state);
+  void FailHandles(const StatePtr& state, const std::string& why);
+  Task<void> FinishWriting(StatePtr state);
+
+  Task<Status> Within(Duration timeout, Task<Status> work);
+  Task<Status> FlushAndSync();
+  Task<Status> Drain(SteadyTime deadline);
+
+  EngineImpl& parts_;
+  Core& core_;
+  std::vector<StatePtr> files_;  // pinned until Proceed
+  std::vector<StatePtr> dirty_;  // each has an open of ours until it is written out
+};
+
+}  // namespace shoal::client
