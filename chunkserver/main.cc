@@ -123,6 +123,8 @@ class Running : public RunningServer {
     if (server_.serving()) return {};
     return Fail(ErrorCode::kNotReady, server_.state());
   }
+  Status Readiness() const override { return server_.Readiness(); }
+  void AwaitLoops() const override { server_.AwaitLoops(); }
   std::string StatusMembers() const override {
     std::string scrubs;
     for (const ScrubStatus& s : server_.scrubs()) {

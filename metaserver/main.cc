@@ -167,6 +167,8 @@ class Running : public RunningServer {
   }
   Metrics& metrics() override { return server_.metrics(); }
   Status Health() const override { return server_.Health(); }
+  Status Readiness() const override { return server_.Readiness(); }
+  void AwaitLoops() const override { server_.AwaitLoop(); }
   std::string StatusMembers() const override {
     return fmt::format("\"cluster\": {}", JsonQuote(server_.cluster_uuid()));
   }

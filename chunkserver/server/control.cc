@@ -343,6 +343,7 @@ Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* se
     if (!compared) LogDebug("the marks could not be compared again: {}", compared.error().message);
   }
   if (!stopping_) node_.lease.RenewedAt(sent, reply->message.lease_ms());
+  reached_ = !reply->message.cut_off();
   *send_inventory = reply->message.send_inventory();
   const auto& draining = reply->message.draining_disks();
   node_.store->SetDraining({draining.begin(), draining.end()});

@@ -1,6 +1,7 @@
 // Control: the connection to the metaserver.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -73,6 +74,7 @@ class Control {
   // Any thread.
   void ReportSoon();  // the store has a new bad replica, or another server can't be reached
   std::string state() const;
+  bool reached() const { return reached_; }  // by the metaserver, as of the last heartbeat
 
  private:
   Task<void> Run();
@@ -106,6 +108,7 @@ class Control {
   std::shared_ptr<OneShot<bool>> nap_;
   bool stopping_ = false;
   bool inventory_running_ = false;
+  std::atomic<bool> reached_ = false;
   // Bad replicas (chunk, instance, version, damaged) that the metaserver took since Register.
   std::set<std::tuple<uint64_t, uint64_t, uint32_t, bool>> told_;
 

@@ -130,6 +130,7 @@ Status ChunkServer::Impl::Start() {
   if (options_.metaservers.empty())
     return Fail(ErrorCode::kInvalidArgument, "no metaserver was given: use --meta HOST:PORT");
   TRY(OpenStore());
+  for (const Address& address : options_.advertise) node_.network.advertised.push_back(address.host);
   MakeLoops();
   std::vector<EventLoop*> network;
   for (size_t i = 0; i + 1 < loops_.size(); ++i) network.push_back(loops_[i].get());
@@ -299,6 +300,17 @@ void ChunkServer::Stop() { impl_->Stop(true); }
 uint16_t ChunkServer::port() const { return impl_->server_ ? impl_->server_->port() : 0; }
 Metrics& ChunkServer::metrics() { return impl_->metrics_; }
 bool ChunkServer::serving() const { return impl_->node_.lease.valid(); }
+
+Status ChunkServer::Readiness() const {
+  if (!serving()) return Fail(ErrorCode::kNotReady, state());
+  if (impl_->control_->reached()) return {};
+  return Fail(ErrorCode::kNotReady, "the metaserver has not reached this server at its address: see 'shoal health'");
+}
+
+void ChunkServer::AwaitLoops() const {
+  for (const auto& loop : impl_->loops_) loop->Sync([] {});
+}
+
 std::vector<ScrubStatus> ChunkServer::scrubs() const {
   std::vector<ScrubStatus> all;
   if (!impl_->scrubber_) return all;

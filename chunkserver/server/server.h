@@ -78,6 +78,10 @@ class ChunkServer {
   Metrics& metrics();
   // Any thread. Registered, and the lease has not lapsed.
   bool serving() const;
+  // Any thread. It serves, and the metaserver reaches it at its advertised address.
+  Status Readiness() const;
+  // A plain thread, between Start and Stop. Returns when each loop has run.
+  void AwaitLoops() const;
   std::vector<ScrubStatus> scrubs() const;  // any thread; one a directory
   // One line for people: "registered as server 3" or what is in the way of it.
   std::string state() const;

@@ -214,17 +214,21 @@ void HttpServer::AllowNames(const std::vector<std::string>& names) {
   for (const std::string& name : names) impl_->names.insert(Lower(name));
 }
 
+void HttpServer::Probe(const std::string& path, std::function<Status()> check) {
+  const auto page = [check = std::move(check)] {
+    Status now = check();
+    return now ? HttpAnswer{200, "text/plain", "ok\n"}
+               : HttpAnswer{503, "text/plain", PrintableLines(now.error().message) + "\n"};
+  };
+  Route(path, page, For::kEverybody);
+}
+
 void HttpServer::Standard(const Metrics& metrics, std::function<Status()> health, std::function<std::string()> status) {
   const auto metrics_page = [&metrics] {
     return HttpAnswer{200, "text/plain; version=0.0.4; charset=utf-8", metrics.Text() + ProcessMetricsText()};
   };
-  const auto health_page = [health = std::move(health)] {
-    Status now = health();
-    return now ? HttpAnswer{200, "text/plain", "ok\n"}
-               : HttpAnswer{503, "text/plain", PrintableLines(now.error().message) + "\n"};
-  };
   Route("/metrics", metrics_page, For::kEverybody);
-  Route("/healthz", health_page, For::kEverybody);
+  Probe("/healthz", std::move(health));
   Route("/status", [status = std::move(status)] { return HttpAnswer{200, "application/json", status() + "\n"}; });
 }
 

@@ -38,6 +38,8 @@ class HttpServer {
   void Route(const std::string& path, std::function<HttpAnswer()> page, For whom = For::kThisMachine);
   // For everybody /metrics and /healthz ("ok", or 503 with the reason from `health`); /status (`status`, JSON).
   void Standard(const Metrics& metrics, std::function<Status()> health, std::function<std::string()> status);
+  // A page for everybody: "ok", or 503 with the reason from `check`.
+  void Probe(const std::string& path, std::function<Status()> check);
   // Names with a dot by which it may be asked, besides that of this machine and the one that Start is given.
   void AllowNames(const std::vector<std::string>& names);
   // kBusy when the port is in use. Port 0 picks one. `option` is named in errors ("--http").

@@ -58,8 +58,8 @@ void ServerSettings::Declare(Options& options) {
       "SUBNET");
   options.Text(
       "http", &http,
-      "Address that serves /metrics, /healthz and /status over HTTP, or 'none' (default: the port after that of "
-      "--listen, on loopback). Other machines get /metrics and /healthz alone",
+      "Address that serves /metrics, /healthz, /livez, /readyz and /status over HTTP, or 'none' (default: the port "
+      "after that of --listen, on loopback). Other machines get only the first four",
       "HOST:PORT");
   options.List("http-name", &http_names,
                "Names with a dot by which HTTP may ask this server, such as m1.example.com; its addresses need none",
@@ -169,6 +169,11 @@ int RunServer(const ServerSettings& settings, std::function<std::unique_ptr<Runn
   if (settings.http != "none") {
     http.Standard(
         server->metrics(), [&] { return server->Health(); }, [&] { return StatusPage(settings, *server, started); });
+    http.Probe("/readyz", [&] { return server->Readiness(); });
+    http.Probe("/livez", [&] {
+      server->AwaitLoops();
+      return Status();
+    });
     server->AddPages(http);
     http.AllowNames(settings.http_names);
     auto address = HttpAddress(settings, server->port());

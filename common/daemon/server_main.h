@@ -50,7 +50,7 @@ std::expected<ServerStart, int> PrepareServer(ServerSettings& settings, Options&
                                               const std::function<Status()>& check,
                                               const std::function<uint16_t(const ClusterKey&)>& port);
 
-// A server that runs, as RunServer sees it. Made and destroyed on main's thread; Health and StatusJson on any.
+// A server that runs, as RunServer sees it. Made and destroyed on main's thread; its const members on any.
 class RunningServer {
  public:
   virtual ~RunningServer() = default;
@@ -64,6 +64,10 @@ class RunningServer {
   virtual uint16_t port() const = 0;
   virtual Metrics& metrics() = 0;
   virtual Status Health() const = 0;
+  // Whether it does its part, so that the next server may be stopped. The state of the files does not count.
+  virtual Status Readiness() const = 0;
+  // Returns when each event loop with state has run, so never if one is stuck.
+  virtual void AwaitLoops() const = 0;
   // More for its HTTP server, before that starts; it is stopped before this.
   virtual void AddPages(HttpServer&) {}
   // Members of a JSON object, without the braces, or empty.

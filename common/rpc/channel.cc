@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <asio/ip/tcp.hpp>
 #include <optional>
 
@@ -14,6 +15,12 @@ constexpr Duration kMaxBackoff = 300ms;
 // It says more than that nobody is there.
 bool IsRefusal(const Error& error) {
   return error.code != ErrorCode::kUnavailable && error.code != ErrorCode::kTimeout;
+}
+
+bool IsHostName(const Address& address) {
+  asio::error_code is_name;
+  asio::ip::make_address(address.host, is_name);
+  return static_cast<bool>(is_name);
 }
 
 }  // namespace
@@ -41,6 +48,7 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
   std::shared_ptr<Connection> opening;  // connected, not yet live
   bool attempt_running = false;
   bool closed = false;
+  bool expects_advertised = false;
   bool encrypt = false;  // the server wants it where this end took it for needless
   Duration backoff{0};
   SteadyTime not_before{};
@@ -107,6 +115,7 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
     Status ready = co_await connection->Handshake();
     // Something between them, such as a forwarded port, makes the server see another machine than this one.
     if (!ready && ready.error().code == ErrorCode::kNotPermitted && !connection->encrypted()) self->encrypt = true;
+    if (ready) ready = self->CheckAdvertised(*connection);
     if (ready && self->on_connect) {
       std::shared_ptr<Connection> base = connection;
       ready = co_await self->on_connect(base);
@@ -122,6 +131,16 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
     if (result->closed())
       co_return Fail(ErrorCode::kUnavailable, "the connection to " + self->address.ToString() + " was lost");
     co_return result;
+  }
+
+  // The connection would outlast the record, and a chunkserver would store replicas where nobody looks for them.
+  Status CheckAdvertised(const rpc_internal::ConnectionImpl& connection) const {
+    const std::vector<std::string>& hosts = connection.peer_advertised();
+    if (hosts.empty() || !(expects_advertised || connection.peer_role() == pb::ROLE_CHUNKSERVER)) return {};
+    const auto is_its = [&hosts](const Address& one) { return std::ranges::count(hosts, one.host) > 0; };
+    if (std::ranges::any_of(addresses, is_its) || std::ranges::none_of(addresses, IsHostName)) return {};
+    return Fail(ErrorCode::kUnavailable,
+                "cannot connect to " + address.ToString() + ": the name leads to another server, " + connection.peer());
   }
 
   void StartAttempt() {
@@ -147,6 +166,8 @@ void Channel::OnConnect(std::function<Task<Status>(std::shared_ptr<Connection>)>
 }
 
 void Channel::UseWireLoop(EventLoop& loop) { impl_->wire_loop = &loop; }
+
+void Channel::ExpectAdvertised() { impl_->expects_advertised = true; }
 
 const Address& Channel::address() const { return impl_->address; }
 

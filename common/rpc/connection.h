@@ -47,6 +47,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   const std::string& peer_name() const override { return peer_name_; }
   std::string peer_cluster() const override { return peer_cluster_; }
   bool peer_has_standbys() const override { return peer_has_standbys_; }
+  const std::vector<std::string>& peer_advertised() const { return peer_advertised_; }
   const pb::ClientRights* rights() const override {
     return known_.identity.has_rights() ? &known_.identity.rights() : nullptr;
   }
@@ -115,6 +116,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   std::string peer_cluster_, peer_instance_;
   bool compares_later_ = false;  // the other end belongs to a cluster, and this one to none yet
   bool peer_has_standbys_ = false;
+  std::vector<std::string> peer_advertised_;
   void NoteSuperseded() const;
   uint32_t peer_incarnation_ = 0;  // the highest that the other end has seen, as it says
   pb::Role peer_role_ = pb::ROLE_NONE;

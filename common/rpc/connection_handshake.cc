@@ -84,6 +84,7 @@ Task<Status> ConnectionImpl::Handshake() {
   CO_TRY(CompareClusters());  // this end may have learned its own since it said hello
   peer_role_ = answer.role();
   peer_has_standbys_ = answer.standbys();
+  peer_advertised_.assign(answer.advertised().begin(), answer.advertised().end());
   peer_ += " (" + peer_name_ + ")";
   if (!encrypted_) {
     pb::ProveRequest prove;
@@ -167,6 +168,7 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   response.set_protocol(kWireVersion);
   response.set_client_keys(true);
   response.set_standbys(context_.standbys.load(std::memory_order_relaxed));
+  for (const std::string& host : context_.advertised) response.add_advertised(host);
   client_nonce_ = hello.nonce();
   if (encrypted_) return {};
   server_nonce_ = MakeNonce();

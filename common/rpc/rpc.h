@@ -100,6 +100,8 @@ struct RpcContext {
 
   // At a server, on the connection's loop, before clusters are compared: an error refuses the visitor. May be null.
   std::function<Status(const Visitor&)> admit;
+  // At a server, read on the connection's loop: the hosts under which the cluster knows it. Empty: any.
+  std::vector<std::string> advertised;
 
   pb::Role role = pb::ROLE_CLIENT;
   std::string name;                      // for logs and status pages: "chunkserver-2", "mount:/mnt/x"
@@ -303,6 +305,9 @@ class Channel {
   void OnConnect(std::function<Task<Status>(std::shared_ptr<Connection>)> callback);
   // Sockets and encryption of later connections run on this loop, which lives until they are closed. Nothing else does.
   void UseWireLoop(EventLoop& loop);
+  // The addresses are those that the server advertises, as is always assumed of a chunkserver. If an outdated DNS
+  // record leads to a server that advertises others, the attempt fails with kUnavailable.
+  void ExpectAdvertised();
   const Address& address() const;  // the first
   // Ends the connection, and an attempt to make one. The next Get makes another.
   void Disconnect(const Error& why);

@@ -441,6 +441,7 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
     const Reach::Told told = servers_.ServersAt(request.unreachable(), response.mutable_not_serving());
     if (servers_.reach().Say(id, told, BootNow())) repairer_.ServersChanged();
   }
+  response.set_cut_off(servers_.reach().IsCutOff(id));
   for (const std::string& disk : entry->marks.draining_disks) response.add_draining_disks(disk);
   co_return TxnId();
 }

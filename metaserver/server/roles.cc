@@ -88,6 +88,12 @@ Result<Parts*> Roles::Serving() const {
 
 Status Roles::StandbyHealth() const { return node_ ? node_->Health() : Fail(Serving().error()); }
 
+Status Roles::Readiness() const {
+  if (node_) return node_->Readiness();
+  TRY(Serving());
+  return {};
+}
+
 std::vector<std::string> Roles::MemberAddresses() const {
   std::vector<std::string> addresses;
   if (!node_) return addresses;

@@ -42,6 +42,8 @@ class Roles {
   Result<Parts*> Serving() const;
   // On the loop: of a metaserver that does not serve.
   Status StandbyHealth() const;
+  // On the loop: see MetaServer::Readiness.
+  Status Readiness() const;
   // On the loop: the addresses of all members; none without standbys.
   std::vector<std::string> MemberAddresses() const;
 

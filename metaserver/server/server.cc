@@ -74,6 +74,7 @@ Status MetaServer::Start() {
   s.rpc.key = s.options.key;
   s.rpc.role = pb::ROLE_METASERVER;
   s.rpc.name = s.options.name;
+  if (s.options.advertise) s.rpc.advertised = {s.options.advertise->host};
   s.loop.Start();
   s.roles = std::make_unique<meta::Roles>(s.loop, s.options, s.metrics, s.rpc, s.front, s.fatal);
   Status started = s.Start();
@@ -126,6 +127,16 @@ Status MetaServer::Health() const {
     if (health) health = parts.chunks.Health();
   });
   return health;
+}
+
+Status MetaServer::Readiness() const {
+  Status ready;
+  impl_->loop.Sync([&] { ready = impl_->roles->Readiness(); });
+  return ready;
+}
+
+void MetaServer::AwaitLoop() const {
+  impl_->loop.Sync([] {});
 }
 
 }  // namespace shoal

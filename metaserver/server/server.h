@@ -45,6 +45,10 @@ class MetaServer {
   // Any thread, after Start: an error says why the server is read-only, or which files are lost; of a standby, that
   // it has no primary.
   Status Health() const;
+  // Likewise. It serves or is in sync; with standbys, its etcd also has a vote.
+  Status Readiness() const;
+  // Likewise. Returns when the loop has run.
+  void AwaitLoop() const;
 
  private:
   Result<std::string> AskRaw(int method, std::string request);

@@ -68,7 +68,9 @@ struct EtcdRelay::Pipe {
 
 struct EtcdRelay::Gateway {
   Gateway(EventLoop& loop, RpcContext& context, Member m, const Address& address)
-      : member(m), channel(loop, context, address) {}
+      : member(m), channel(loop, context, address) {
+    channel.ExpectAdvertised();
+  }
   void StopListening(EtcdDirectory::Socket kind) {
     asio::error_code ignored;
     if (const auto old = acceptors.extract(kind)) old.mapped()->close(ignored);

@@ -60,6 +60,8 @@ class Node {
   Status ExpectPrimary() const;
   // Ok: it follows a primary, or is one.
   Status Health() const;
+  // Ok: it is also in sync, and its etcd has a vote.
+  Status Readiness() const;
   Status ExpectForcible() const;
   // It does so every second by itself.
   void SetGauges();

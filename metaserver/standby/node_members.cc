@@ -142,6 +142,14 @@ Status Node::ExpectPrimary() const {
 
 Status Node::Health() const { return protocol_->followed() != 0 ? Status() : ExpectPrimary(); }
 
+Status Node::Readiness() const {
+  TRY(Health());
+  if (!Serves() && StateOf(self_) != pb::MemberStatus::IN_SYNC)
+    return Fail(ErrorCode::kNotReady, NameOf(self_) + " is not in sync: see 'shoal meta standby status'");
+  if (etcd_.own_problem().empty()) return {};
+  return Fail(ErrorCode::kNotReady, "its etcd has no vote: " + etcd_.own_problem());
+}
+
 // ---- who leads ----
 
 Status Node::ExpectRolesCanChange() const {

@@ -16,7 +16,9 @@ constexpr size_t kMaxQueued = 64 << 20, kMaxUnanswered = 2500;  // less than the
 }  // namespace
 
 struct Peers::Link {
-  Link(EventLoop& loop, RpcContext& context, const Address& address) : channel(loop, context, address) {}
+  Link(EventLoop& loop, RpcContext& context, const Address& address) : channel(loop, context, address) {
+    channel.ExpectAdvertised();
+  }
   Channel channel;
   bool connecting = false;
   size_t unanswered = 0;
@@ -66,6 +68,7 @@ void Peers::Update(const Record& record) {
   });
   for (const auto& [member, contact] : record.members) {
     const Result<Address> address = Address::Parse(contact.address, kMetaPort);
+    if (member == self_ && address) context_.advertised = {address->host};  // whatever its setting says by now
     if (member != self_ && address && !links_.contains(member))
       links_[member] = std::make_shared<Link>(loop_, context_, *address);
   }

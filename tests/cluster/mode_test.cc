@@ -116,6 +116,7 @@ TEST_F(ModeTest, TheMetaserversDiskFillsUp) {
   disk_.Leave(60);  // an eighth of 512 MiB are kept in reserve
   EXPECT_TRUE(Eventually([&] { return mode() == "read-only"; }));
   EXPECT_TRUE(cluster_->Http("metaserver", "/healthz").starts_with("HTTP/1.1 503"));
+  for (const char* probe : {"/livez", "/readyz"}) EXPECT_TRUE(cluster_->Http("metaserver", probe).contains(" 200 "));
   EXPECT_EQ(Open("new", O_WRONLY | O_CREAT), EROFS);
   EXPECT_EQ(Sha256OfFile(cluster_->Path("file")), sum_);
   EXPECT_EQ(unlink(cluster_->Path("a").c_str()), 0) << "deleting helps";

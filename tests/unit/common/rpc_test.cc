@@ -415,6 +415,31 @@ TEST_F(RpcTest, AnAnswerNeedNotBeAwaited) {
   EXPECT_EQ(reply.error().code, ErrorCode::kBusy);
 }
 
+TEST_F(RpcTest, ANameMustLeadToTheServerThatAdvertisesIt) {
+  struct Case {
+    pb::Role role;
+    const char *advertised, *asked;
+    bool expects_advertised, connects;
+  };
+  for (const Case& one : {Case{pb::ROLE_CHUNKSERVER, "localhost", "localhost", false, true},
+                          Case{pb::ROLE_CHUNKSERVER, "another", "localhost", false, false},
+                          Case{pb::ROLE_CHUNKSERVER, "another", "127.0.0.1", false, true},
+                          Case{pb::ROLE_METASERVER, "another", "localhost", false, true},
+                          Case{pb::ROLE_METASERVER, "another", "localhost", true, false}}) {
+    server_loop_.Sync([&] {
+      server_context_.role = one.role;
+      server_context_.advertised = {one.advertised};
+    });
+    client_loop_.Sync([&] {
+      channel_ = std::make_unique<Channel>(client_loop_, client_context_, Address{one.asked, server_->port()});
+      if (one.expects_advertised) channel_->ExpectAdvertised();
+    });
+    const auto made = RunOn(client_loop_, test::Connect(channel_.get()));
+    ASSERT_EQ(made.has_value(), one.connects) << one.role << " " << one.advertised << " " << one.asked;
+    EXPECT_TRUE(made || made.error().code == ErrorCode::kUnavailable);
+  }
+}
+
 TEST(AddressTest, Parses) {
   EXPECT_EQ(Address::Parse("h", 7)->ToString(), "h:7");
   EXPECT_EQ(Address::Parse("h:9", 7)->ToString(), "h:9");
