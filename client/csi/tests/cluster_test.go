@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -96,6 +97,14 @@ func administer(t testing.TB, arguments ...string) string {
 		t.Fatalf("shoal %v: %v: %s", arguments, err, &complaints)
 	}
 	return string(output)
+}
+
+func freeze(t testing.TB, server string) (thaw func()) {
+	var pid int
+	_, err := fmt.Sscan(contents(t, testDir+"/cluster/run/"+server+".pid"), &pid)
+	must(t, err)
+	must(t, syscall.Kill(pid, syscall.SIGSTOP))
+	return func() { syscall.Kill(pid, syscall.SIGCONT) }
 }
 
 // tenant has a directory and a key of its own, and calls the controller in this process.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -157,10 +156,7 @@ func TestDeletingTouchesNothingElse(t *testing.T) {
 func TestVolumesComeAndGoWhileAChunkserverHangs(t *testing.T) {
 	n := newTenant(t)
 	first := n.filled("first")
-	pid, err := strconv.Atoi(strings.Fields(contents(t, testDir+"/cluster/run/chunkserver-1.pid"))[0])
-	must(t, err)
-	must(t, syscall.Kill(pid, syscall.SIGSTOP))
-	defer syscall.Kill(pid, syscall.SIGCONT)
+	defer freeze(t, "chunkserver-1")()
 	n.create(n.claim("second", ""))
 	must(t, n.delete(first.String()))
 }

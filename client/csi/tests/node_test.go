@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 	"testing"
 
@@ -173,4 +174,15 @@ func TestRenewedKeyReachesTheMount(t *testing.T) {
 	m.publish(pod)
 	refused(t, m.tryPublish(m.use(id)), codes.PermissionDenied, "revoked")
 	equal(t, contents(t, m.mounts()[0].KeyFile()) == renewed, true)
+}
+
+func TestClusterKeyIsRotated(t *testing.T) {
+	m := newMachine(t)
+	m.secrets["key"] = contents(t, testDir+"/cluster/cluster.key") + "meta = " + m.secrets["meta"] + "\n"
+	delete(m.secrets, "meta")
+	pod := m.use(m.create(m.claim("one", "")).String())
+	m.publish(pod)
+	m.secrets["key"] += "next = " + strings.Repeat("5a", 32) + "\n"
+	m.publish(pod)
+	equal(t, strings.Contains(contents(t, m.mounts()[0].KeyFile()), "next = "), true)
 }

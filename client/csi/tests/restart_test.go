@@ -1,11 +1,13 @@
 package tests
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -55,6 +57,22 @@ func TestOthersChangeTheNamesAroundANestedMount(t *testing.T) {
 			must(t, m.files.Mkdir(directory+"/"+unique("rival"), 0o755))
 			running.goesOn()
 		}
+	})
+}
+
+func TestMountThatWaitsForItsClusterStays(t *testing.T) {
+	survives(t, func(m *machine, _ pod) {
+		old, next := m.use("volume:/volumes/one"), m.use("volume:/volumes/one")
+		m.publish(old)
+		defer freeze(t, "metaserver")()
+		m.plugin.kill()
+		m.startPlugin()
+		m.publish(old)
+		m.unpublish(old)
+		brief, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		_, err := m.node.NodePublishVolume(brief, next)
+		equal(t, err == nil || exists(next.TargetPath), false)
 	})
 }
 
