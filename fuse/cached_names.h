@@ -5,10 +5,10 @@
 #include <chrono>
 #include <string>
 #include <unordered_map>
-#include <unordered_set>
 #include <vector>
 
 #include "common/base/ids.h"
+#include "fuse/ledger.h"
 
 namespace shoal::fuse {
 
@@ -19,7 +19,16 @@ class CachedNames {
   using Time = std::chrono::steady_clock::time_point;
   // Where others are at work, names are not cached for so long: then there is nothing to wait for when they come back.
   static constexpr auto kShared = std::chrono::seconds(10);
-  static constexpr size_t kMax = 1'000'000;  // of some 80 bytes each
+  static constexpr size_t kMax = 1'000'000;  // of some 130 bytes each
+
+  explicit CachedNames(Ledger& ledger) : ledger_(ledger) {}
+  void Inherit() {
+    for (Record& record : ledger_.Inherit(RecordKind::kName)) {
+      std::string name = record.text<uint64_t>();
+      Names& names = names_[InodeId(record.body<uint64_t>())];
+      size_ += names.try_emplace(std::move(name), std::move(record)).second;
+    }
+  }
 
   // The kernel is about to be told of it. False: it must not cache it.
   bool Add(InodeId directory, const std::string& name, Time now) {
@@ -28,8 +37,14 @@ class CachedNames {
       auto shared = shared_until_.find(directory);
       if (shared != shared_until_.end() && now < shared->second) return false;
     }
-    size_ += names_[directory].insert(name).second;
+    Insert(directory, name);
     return true;
+  }
+  // The kernel may have cached it already.
+  void Insert(InodeId directory, const std::string& name) {
+    const auto [at, is_new] = names_[directory].try_emplace(name);
+    if (is_new) at->second = ledger_.Put(RecordKind::kName, directory.value, name);
+    size_ += is_new;
   }
   // The kernel has forgotten it. Whether it may have cached it.
   bool Remove(InodeId directory, const std::string& name) {
@@ -50,8 +65,8 @@ class CachedNames {
     // Who expires it waits for the end of this rename, and then finds nothing by that name.
     moved |= IsExpiring(from, name), replaced |= IsExpiring(to, new_name);
     const bool cached = moved || (exchange && replaced);
-    if (cached) size_ += names_[to].insert(new_name).second;
-    if (cached && exchange) size_ += names_[from].insert(name).second;
+    if (cached) Insert(to, new_name);
+    if (cached && exchange) Insert(from, name);
     return {cached, replaced};
   }
   // Others change the directory: what is to expire. To be asked again, until there is nothing: then Expired is called.
@@ -61,9 +76,12 @@ class CachedNames {
     shared_until_[directory] = now + kShared;
     auto it = names_.find(directory);
     if (it == names_.end()) return {};
-    std::vector<std::string> names(it->second.begin(), it->second.end());
-    expiring_[directory].insert(names.begin(), names.end());
-    Forget(directory);
+    std::vector<std::string> names;
+    names.reserve(it->second.size());
+    for (const auto& [name, record] : it->second) names.push_back(name);
+    size_ -= names.size();
+    expiring_[directory].merge(it->second);
+    names_.erase(it);
     return names;
   }
   void Expired(InodeId directory) { expiring_.erase(directory); }
@@ -84,7 +102,10 @@ class CachedNames {
 
   static constexpr size_t kMaxShared = 10'000;  // then those are left out whose time is over
 
-  std::unordered_map<InodeId, std::unordered_set<std::string>> names_, expiring_;
+  using Names = std::unordered_map<std::string, Record>;
+
+  Ledger& ledger_;
+  std::unordered_map<InodeId, Names> names_, expiring_;
   std::unordered_map<InodeId, Time> shared_until_;
   size_t size_ = 0;
 };

@@ -111,8 +111,9 @@ bool Call::Entry(const client::Attr& attr, bool named) {
   fuse_req_t req = Take(0);
   if (!req) return false;
   fuse_entry_param entry = ToEntry(*fs_, attr, named);
+  fs_->nodes().Told(entry.ino);
   const bool sent = Sent(fuse_reply_entry(req, &entry));
-  if (sent) fs_->nodes().Told(entry.ino);
+  if (!sent) fs_->nodes().Forget(entry.ino, 1);
   if (sent && !attr.leased) fs_->removed().MayBeLost(attr, WallNanoseconds());
   return sent;
 }
@@ -148,8 +149,9 @@ bool Call::Create(const client::Attr& attr, bool named, fuse_file_info* info) {
   fuse_req_t req = Take(0);
   if (!req) return false;
   fuse_entry_param entry = ToEntry(*fs_, attr, named);
+  fs_->nodes().Told(entry.ino);
   const bool sent = Sent(fuse_reply_create(req, &entry, info));
-  if (sent) fs_->nodes().Told(entry.ino);
+  if (!sent) fs_->nodes().Forget(entry.ino, 1);
   return sent;
 }
 

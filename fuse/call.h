@@ -39,6 +39,7 @@ class Call {
   uint32_t umask() const { return umask_; }  // of the caller
   uint32_t thread() const;                   // its number
   bool waiting() const { return req_ != nullptr; }
+  bool interrupted() const { return interrupted_; }
 
   bool Ok() { return Error(0); }
   bool Error(int error);

@@ -36,7 +36,16 @@ int ConnectTo(const std::string& name) {
   return -1;
 }
 
-// True: `fd` has something to say. False: the time is over.
+// What TellLoss has said there, if anything.
+Status HearLoss(int fd) {
+  char text[512];
+  const ssize_t size = recv(fd, text, sizeof text, MSG_DONTWAIT);
+  if (size <= 0) return {};
+  return Fail(ErrorCode::kIo, std::string(text, static_cast<size_t>(size)));
+}
+
+}  // namespace
+
 bool PollFor(int fd, Duration timeout) {
   auto deadline = std::chrono::steady_clock::now() + timeout;
   for (;;) {
@@ -48,16 +57,6 @@ bool PollFor(int fd, Duration timeout) {
     if (errno != EINTR) return true;
   }
 }
-
-// What TellLoss has said there, if anything.
-Status HearLoss(int fd) {
-  char text[512];
-  const ssize_t size = recv(fd, text, sizeof text, MSG_DONTWAIT);
-  if (size <= 0) return {};
-  return Fail(ErrorCode::kIo, std::string(text, static_cast<size_t>(size)));
-}
-
-}  // namespace
 
 socklen_t FillAbstractName(sockaddr_un& address, const std::string& name) {
   address = {};

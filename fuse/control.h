@@ -19,6 +19,8 @@ namespace shoal::fuse {
 socklen_t FillAbstractName(sockaddr_un& address, const std::string& name);
 // Anybody can use such names. Whether the process at the other end is this user's, or root's.
 bool IsTrusted(int socket);
+// True: `fd` has something to say. False: the time is over.
+bool PollFor(int fd, Duration timeout);
 
 // The mount's end. Owner: the mount's main function. On its loop, which it must not outlive.
 class ControlSocket {

@@ -3,7 +3,9 @@
 
 #include <sys/types.h>
 
+#include <span>
 #include <string_view>
+#include <vector>
 
 #include "common/os/descriptor.h"
 
@@ -13,5 +15,9 @@ namespace shoal::fuse {
 bool SendDescriptor(int socket, std::string_view text, int descriptor);
 // As recv(2); puts a descriptor that has come with the bytes into `descriptor`.
 ssize_t ReceiveDescriptor(int socket, char* bytes, size_t size, int flags, Descriptor* descriptor);
+
+// The same for up to eight.
+bool SendDescriptors(int socket, std::string_view text, std::span<const int> descriptors);
+ssize_t ReceiveDescriptors(int socket, char* bytes, size_t size, int flags, std::vector<Descriptor>* descriptors);
 
 }  // namespace shoal::fuse

@@ -11,11 +11,29 @@ constexpr Duration kSoon = 1ms;  // the other has his lease by then, or will hav
 constexpr Duration kSeldom = 1s;
 }  // namespace
 
-FileEnds::FileEnds(MountFs& fs) : fs_(fs), wake_(fs.loop()), tasks_(fs.loop()) {}
+FileEnds::FileEnds(MountFs& fs)
+    : fs_(fs),
+      was_shared_(fs.ledger(), RecordKind::kShared),
+      was_followed_(fs.ledger(), RecordKind::kFollowed),
+      wake_(fs.loop()),
+      tasks_(fs.loop()) {}
+
+FileEnds::Shared& FileEnds::Share(InodeId file) {
+  Shared& shared = shared_.try_emplace(file, Shared{.read = was_shared_.contains(file.value)}).first->second;
+  was_shared_.insert(file.value);
+  return shared;
+}
+
+bool FileEnds::Inherit(InodeId file) {
+  inherited_.insert(file);
+  if (was_followed_.contains(file.value)) Exposed(file);
+  return was_shared_.contains(file.value);
+}
 
 void FileEnds::Exposed(InodeId file) {
   if (stopping_ || !fs_.IsOpen(file)) return;
-  shared_.try_emplace(file);
+  Share(file);
+  was_followed_.insert(file.value);
   auto [followed, is_new] = followed_.try_emplace(file, true);
   followed->second = true;
   if (is_new) tasks_.Spawn(Follow(file));
@@ -29,6 +47,7 @@ Task<void> FileEnds::Follow(InodeId file) {
     if (!told && pause < kSeldom) followed_[file] = true;
   }
   followed_.erase(file);
+  was_followed_.erase(file.value);
 }
 
 Task<void> FileEnds::Pause(Duration length) {
@@ -83,13 +102,13 @@ void FileEnds::Opened(InodeId file, uint64_t asked) {
 
 // Who opens the file later does not make the kernel's size right, so that goes by the file and not by the handle.
 void FileEnds::GivesPages(InodeId file, uint64_t opened) {
-  if (fs_.engine().HeldSince(file, opened) && !shared_.contains(file)) return;
-  Shared& shared = shared_[file];
+  if (fs_.engine().HeldSince(file, opened) && !was_shared_.contains(file.value)) return;
+  Shared& shared = Share(file);
   if (shared.sized == 0 || !fs_.engine().HeldSince(file, shared.sized)) shared.read = true;
 }
 
 Task<void> FileEnds::DropZeroed(InodeId file, uint64_t offset, uint64_t length, bool extends) {
-  shared_[file].read = false;
+  Share(file).read = false;
   co_await fs_.caches().DropMisplaced(file, offset, length);
   const uint64_t clock = fs_.engine().LeaseClock();
   const client::Cred root{};
@@ -99,7 +118,7 @@ Task<void> FileEnds::DropZeroed(InodeId file, uint64_t offset, uint64_t length, 
     const bool told = co_await fs_.caches().ExtendNow(file, attr->size);
     if (!told) co_return;
   }
-  shared_[file].sized = clock;
+  Share(file).sized = clock;
 }
 
 void FileEnds::Stop() {

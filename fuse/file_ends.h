@@ -4,10 +4,12 @@
 #include <cstdint>
 #include <memory>
 #include <unordered_map>
+#include <unordered_set>
 
 #include "client/base/attr.h"
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
+#include "fuse/ledger.h"
 
 namespace shoal::fuse {
 
@@ -34,6 +36,12 @@ class FileEnds {
 
   // Others may change the file from now on.
   void Exposed(InodeId file);
+  // The worker before had it open. True: others could change it meanwhile.
+  bool Inherit(InodeId file);
+  // Of an inherited lease, the engine tells no more than that the file's caches are to be dropped.
+  void Dropped(InodeId file) {
+    if (inherited_.erase(file)) Exposed(file);
+  }
 
   // `thread` is about to hear that it has written there, past the kernel's page cache.
   void WroteDirectly(InodeId file, uint32_t thread, uint64_t offset, uint64_t length);
@@ -65,7 +73,7 @@ class FileEnds {
   // Whether it may have read some while its size was old.
   bool MayBeZeroed(InodeId file) const {
     const auto found = shared_.find(file);
-    return found != shared_.end() && found->second.read;
+    return found != shared_.end() ? found->second.read : was_shared_.contains(file.value);
   }
   // Then this comes before the answer to a write through the page cache, or a fallocate, of that range. `extends`: by
   // that answer the kernel knows the file to reach to its end.
@@ -74,6 +82,9 @@ class FileEnds {
   void Forgotten(InodeId file) {
     written_.erase(file);
     shared_.erase(file);
+    was_shared_.erase(file.value);
+    was_followed_.erase(file.value);
+    inherited_.erase(file);
     last_dropped_.erase(file);
   }
 
@@ -94,6 +105,7 @@ class FileEnds {
     uint64_t sized = 0;  // the lease clock when the kernel had the right size
   };
   static constexpr uint64_t kDone = 0;
+  Shared& Share(InodeId file);
   Task<void> Follow(InodeId file);
   Task<void> Pause(Duration length);
   Task<bool> Tell(InodeId file);
@@ -104,6 +116,8 @@ class FileEnds {
   std::unordered_map<InodeId, uint64_t> last_dropped_;  // the number of a drop under way, or kDone
   uint64_t drops_ = 0;
   std::unordered_map<InodeId, bool> followed_;  // true: changed since the kernel was told
+  SavedSet was_shared_, was_followed_;          // the files of shared_ and followed_, also of earlier workers
+  std::unordered_set<InodeId> inherited_;
   bool stopping_ = false;
   WaitList wake_;
   TaskGroup tasks_;

@@ -8,7 +8,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <tuple>
 
 #include "common/base/fault_point.h"
 #include "fuse/convert.h"
@@ -34,6 +33,12 @@ constexpr uint64_t kTakenInNs = 100'000;      // of processor time, in which a t
 constexpr Duration kGivenUp = 10s;            // so long nobody waits for a processor
 const int64_t kPage = sysconf(_SC_PAGESIZE);  // up to 64 KiB on arm64
 
+constexpr Duration kGivenUpInexact = 200ms;  // the same where it is likelier that a crash has spoilt the count
+
+struct SavedPlace {
+  uint64_t node, parent;
+};
+
 // False: the kernel does not know the inode.
 bool Send(int fd, int code, const void* body, size_t size) {
   fuse_out_header header{};
@@ -41,6 +46,11 @@ bool Send(int fd, int code, const void* body, size_t size) {
   header.error = code;
   iovec parts[] = {{&header, sizeof header}, {const_cast<void*>(body), size}};
   return writev(fd, parts, size ? 2 : 1) >= 0 || errno != ENOENT;
+}
+
+bool SendOldAttributes(int fd, uint64_t node) {
+  const fuse_notify_inval_inode_out body{node, -1, 0};  // no pages: waits for nothing
+  return Send(fd, FUSE_NOTIFY_INVAL_INODE, &body, sizeof body);
 }
 
 // FUSE_NOTIFY_STORE of a file's last byte: the kernel takes the size that this means, then copies the byte into its
@@ -63,7 +73,13 @@ bool KernelCaches::AreDone(const std::vector<CallPtr>& calls) {
   return std::ranges::all_of(calls, [](const CallPtr& call) { return call->done; });
 }
 
-KernelCaches::KernelCaches(MountFs& fs) : fs_(fs), changed_(fs.loop()), alive_(std::make_shared<bool>(true)) {}
+KernelCaches::KernelCaches(MountFs& fs)
+    : fs_(fs),
+      paged_(fs.ledger(), RecordKind::kPaged),
+      cached_(fs.ledger()),
+      dead_(fs.ledger(), RecordKind::kDead),
+      changed_(fs.loop()),
+      alive_(std::make_shared<bool>(true)) {}
 
 KernelCaches::~KernelCaches() { Stop(); }
 
@@ -72,6 +88,42 @@ void KernelCaches::Start(int fd, uint32_t kernel_minor) {
   const MountOptions& options = fs_.options();
   names_ = kernel_minor >= kEpochMinor && (options.entry_timeout_seconds > 0 || options.negative_timeout_seconds > 0);
   keeps_overwritten_ = kernel_minor < kDropsOverwrittenMinor;
+}
+
+void KernelCaches::Inherit() {
+  cached_.Inherit();
+  for (Record& record : fs_.ledger().Inherit(RecordKind::kPlace)) {
+    const auto [node, parent] = record.body<SavedPlace>();
+    places_[node] = {parent, record.text<SavedPlace>(), std::move(record)};
+  }
+}
+
+void KernelCaches::DoubtName(uint64_t directory, const std::string& name) {
+  DropAttributes(fs_.InodeOf(directory));
+  if (!std::exchange(doubted_links_, true)) {  // nobody knows any more which inode had the name
+    Call all;
+    all.work = [fd = fd_, nodes = fs_.nodes().AllTold()] {
+      for (uint64_t node : nodes) SendOldAttributes(fd, node);
+    };
+    doubts_.push_back(Begin(std::move(all)));
+  }
+  if (!names_) return;
+  cached_.Insert(fs_.InodeOf(directory), name);
+  Call call;
+  call.nodes = {directory};
+  call.names = {name};
+  doubts_.push_back(Begin(std::move(call)));
+}
+
+void KernelCaches::DoubtContent(uint64_t node) {
+  DropAttributes(fs_.InodeOf(node));
+  doubts_.push_back(BeginPages(node, 0, 0));
+}
+
+Task<void> KernelCaches::SettleDoubts() {
+  const std::vector<CallPtr> calls = doubts_;
+  co_await WaitFor(calls, kNamesLocked);  // who asks may hold the directory's lock
+  std::erase_if(doubts_, [](const CallPtr& call) { return call->done; });
 }
 
 void KernelCaches::Stop() {
@@ -93,7 +145,9 @@ void KernelCaches::Listed(InodeId directory) {
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (fd_ < 0 || LEFT_OUT("mount:drop")) co_return;
   const SteadyTime begin = std::chrono::steady_clock::now();
+  const Duration patience = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
   if (directory) co_await ExpireNames(inode);
+  else fs_.ends().Dropped(inode);
   // Who has asked for an inode that was new to the kernel may not have run since the answer: he would cache now what is
   // dropped here.
   for (;;) {
@@ -103,7 +157,7 @@ Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
     } else {
       dropped = co_await DropPages(inode);
     }
-    if (dropped || !*alive_ || std::chrono::steady_clock::now() - begin > kGivenUp) break;
+    if (dropped || !*alive_ || std::chrono::steady_clock::now() - begin > patience) break;
     co_await fs_.loop().Sleep(kAskAgain);
   }
   if (directory && *alive_ && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
@@ -185,8 +239,7 @@ Task<void> KernelCaches::WaitForAnswered(InodeId directory) {
 bool KernelCaches::DropAttributes(InodeId directory) {
   bool dropped = true;
   for (uint64_t node : fs_.NodesOf(directory)) {
-    fuse_notify_inval_inode_out body{node, -1, 0};  // no pages: waits for nothing
-    dropped &= Send(fd_, FUSE_NOTIFY_INVAL_INODE, &body, sizeof body) || !fs_.nodes().IsTold(node);
+    dropped &= SendOldAttributes(fd_, node) || !fs_.nodes().IsTold(node);
   }
   return dropped;
 }
@@ -272,7 +325,8 @@ std::unique_ptr<EventLoop::Timer> KernelCaches::WakeLater(bool* late) {
 // old parent's, and that of all renames between directories, which `thread` may hold itself.
 Task<bool> KernelCaches::CanMove(uint64_t directory, uint32_t thread) {
   Call old;
-  std::tie(old.node, old.name) = places_[directory];
+  old.node = places_[directory].parent;
+  old.name = places_[directory].name;
   const CallPtr call = Begin(std::move(old));
   bool late = false;
   const auto timer = WakeLater(&late);
@@ -286,7 +340,7 @@ Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string n
   if (dead_.contains(fs_.NodeOf(directory))) fs_.nodes().Renumber(directory);
   const uint64_t node = fs_.NodeOf(directory);
   auto known = places_.find(node);
-  if (known != places_.end() && known->second.first != parent && fd_ >= 0) {
+  if (known != places_.end() && known->second.parent != parent && fd_ >= 0) {
     // The kernel can't put a directory below what it takes for its own subdirectory (ELOOP).
     const std::vector<uint64_t> line = LineOf(parent);
     bool can_move = std::ranges::find(line, node) == line.end();
@@ -302,11 +356,15 @@ Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string n
 
 bool KernelCaches::PlacedNow(InodeId directory, uint64_t parent, const std::string& name) {
   if (dead_.contains(fs_.NodeOf(directory))) return false;
-  return places_.try_emplace(fs_.NodeOf(directory), parent, name).first->second.first == parent;
+  const auto known = places_.find(fs_.NodeOf(directory));
+  if (known != places_.end()) return known->second.parent == parent;
+  Placed(directory, parent, name);
+  return true;
 }
 
 void KernelCaches::Placed(InodeId directory, uint64_t parent, std::string_view name) {
-  places_[fs_.NodeOf(directory)] = {parent, std::string(name)};
+  const uint64_t node = fs_.NodeOf(directory);
+  places_[node] = {parent, std::string(name), fs_.ledger().Put(RecordKind::kPlace, SavedPlace{node, parent}, name)};
 }
 
 void KernelCaches::Died(InodeId inode) {
@@ -318,14 +376,14 @@ std::vector<uint64_t> KernelCaches::LineOf(uint64_t directory) const {
   // The size: answers that did not reach the kernel can leave a circle.
   for (auto at = places_.find(directory); at != places_.end() && line.size() <= places_.size();
        at = places_.find(line.back())) {
-    line.push_back(at->second.first);
+    line.push_back(at->second.parent);
   }
   return line;
 }
 
 std::string KernelCaches::NameOf(uint64_t directory) const {
   const auto place = places_.find(directory);
-  return place == places_.end() ? std::string() : place->second.second;
+  return place == places_.end() ? std::string() : place->second.name;
 }
 
 void KernelCaches::Renamed(InodeId inode, uint64_t parent, std::string_view name) {
@@ -334,6 +392,7 @@ void KernelCaches::Renamed(InodeId inode, uint64_t parent, std::string_view name
 
 KernelCaches::CallPtr KernelCaches::Begin(Call what) {
   auto call = std::make_shared<Call>(std::move(what));
+  ++calls_;
   {
     std::lock_guard lock(mutex_);
     queue_.push_back(call);
@@ -356,7 +415,9 @@ void KernelCaches::Work() {
     Notify(*call);
     fs_.loop().Post([this, alive = alive_, call] {
       call->done = true;
-      if (*alive) changed_.WakeAll();
+      if (!*alive) return;
+      --calls_;
+      changed_.WakeAll();
     });
     lock.lock();
   }

@@ -39,6 +39,15 @@ class KernelCaches : public client::Caches {
   ~KernelCaches() override;
   // The kernel and the mount have agreed.
   void Start(int fd, uint32_t kernel_minor);
+  void Inherit();
+  // A thread has yet to come back from there.
+  bool WaitsForKernel() const { return calls_ > 0; }
+  // A request is about to fail that a crashed worker may have done: the kernel is made to forget what that would have
+  // changed. It can do so only after the answer, so its next question for attributes waits for SettleDoubts.
+  void DoubtName(uint64_t directory, const std::string& name);
+  void DoubtContent(uint64_t node);
+  bool HasDoubts() const { return !doubts_.empty(); }
+  Task<void> SettleDoubts();
   // After the descriptor was cut: nothing waits any more.
   void Stop();
   // Whether names may be cached: the kernel can be told to forget them.
@@ -68,7 +77,7 @@ class KernelCaches : public client::Caches {
 
   // The file is opened for more than direct I/O, or mapped.
   void MayHavePages(InodeId file) { paged_.insert(file.value); }
-  bool HasPages(InodeId file) const override { return !paged_.empty() && paged_.contains(file.value); }
+  bool HasPages(InodeId file) const override { return paged_.contains(file.value); }
   // Kernels before Linux 6.6 keep the pages that direct I/O, which goes past them, makes old. True: this is one, and
   // may have some of the file. Then DropOverwritten comes before the answer to the write.
   bool KeepsOverwritten(InodeId file) const { return keeps_overwritten_ && HasPages(file); }
@@ -152,7 +161,7 @@ class KernelCaches : public client::Caches {
   int fd_ = -1;
   bool names_ = false;
   bool keeps_overwritten_ = false;
-  std::unordered_set<uint64_t> paged_;  // files, by number
+  SavedSet paged_;  // files, by number
   CachedNames cached_;
   std::unordered_set<InodeId> expiring_;  // directories
   struct Answer {
@@ -162,10 +171,17 @@ class KernelCaches : public client::Caches {
   std::unordered_map<uint32_t, Answer> answered_;  // by thread
   InodeId listed_;                                 // the directory listed last, and when
   SteadyTime listed_at_{};
-  // Of directories, by number: parent's number and name.
-  std::unordered_map<uint64_t, std::pair<uint64_t, std::string>> places_;
-  std::unordered_set<uint64_t> dead_;  // directories, by number
+  struct Spot {
+    uint64_t parent = 0;
+    std::string name;
+    Record record;
+  };
+  std::unordered_map<uint64_t, Spot> places_;  // of directories, by number
+  SavedSet dead_;                              // directories, by number
   UnderWay renames_;
+  std::vector<CallPtr> doubts_;
+  bool doubted_links_ = false;
+  size_t calls_ = 0;  // that are not done
   WaitList changed_;
   std::shared_ptr<bool> alive_;
 

@@ -15,12 +15,12 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <sstream>
 
 #include "common/base/held_file.h"
 #include "common/base/log.h"
 #include "common/daemon/daemon.h"
 #include "fuse/attach.h"
+#include "fuse/keeper/keeper.h"
 #include "fuse/mount_process.h"
 #include "fuse/mount_table.h"
 #include "fuse/remount.h"
@@ -37,8 +37,7 @@ std::string Absolute(const std::string& path) {
   return std::filesystem::absolute(path, ignore).lexically_normal().string();
 }
 
-Status CheckMountpoint(MountOptions& options) {
-  TRY_ASSIGN(options.mountpoint, AbsolutePath(options.mountpoint));
+Status CheckMountpoint(const MountOptions& options) {
   const std::string& where = options.mountpoint;
   auto mount = FindMount(where);
   if (mount && mount->is_shoal()) AbortIfKilled(*mount);
@@ -75,7 +74,7 @@ Result<MountOptions> Prepare(const MountOptions& given) {
     return Fail(ErrorCode::kInvalidArgument,
                 "no key file was given: use --key FILE, or set key= in the client configuration");
   }
-  TRY(CheckMountpoint(options));
+  TRY_ASSIGN(options.mountpoint, AbsolutePath(options.mountpoint));
   options.key_file = Absolute(options.key_file);
   options.config = Absolute(options.config);
   options.log_file = Absolute(options.log_file);
@@ -92,42 +91,19 @@ Result<PidFile> TakePidFile(const std::string& path) {
 
 // One that is opened again on SIGHUP.
 Status StartHeldLog(const std::string& path, const std::string& level) {
-  TRY(StartLog({path, level}));
+  TRY(StartLog({HeldPath(path), level}));
   HoldFile(path);
   return {};
 }
 
-// A daemon's log; without any it runs all the same.
-Status StartDaemonLog(const MountOptions& options) {
-  if (!options.log_file.empty()) return StartHeldLog(options.log_file, options.log_level);
-  std::string path = DefaultMountLog(options.mountpoint, geteuid() == 0);
-  std::error_code ignore;
-  if (!path.empty()) std::filesystem::create_directories(std::filesystem::path(path).parent_path(), ignore);
-  if (!path.empty() && StartHeldLog(path, options.log_level)) return {};
-  return StartLog({"/dev/null", options.log_level});
-}
-
-void LeaveTerminal() {
-  int null = open("/dev/null", O_RDWR);
-  for (int fd : {0, 1, 2}) dup2(null, fd);
-  if (null > 2) close(null);
-}
-
-// What the daemon tells the command: the numbers of the error's code (0: usable) and reason, each followed by a blank,
-// then its message; and with what it is still to be mounted (-1: it is).
-void Tell(int socket, const Status& status, int fuse = -1) {
-  if (status) return (void)SendDescriptor(socket, "0 ", fuse);
-  const Error& error = status.error();
-  SendDescriptor(
-      socket, fmt::format("{} {} {}", std::to_underlying(error.code), std::to_underlying(error.reason), error.message),
-      fuse);
-}
+// What the daemon tells the command, and with what the file system is still to be mounted (-1: it is).
+void Tell(int socket, const Status& status, int fuse = -1) { SendDescriptor(socket, EncodeStatus(status), fuse); }
 
 [[noreturn]] void RunDaemon(const MountOptions& options, int socket) {
   setsid();
   CloseInherited();
   if (chdir("/") != 0) _exit(1);
-  Status log = StartDaemonLog(options);
+  Status log = StartMountLog(options);
   if (!log) {
     Tell(socket, log);
     _exit(1);
@@ -143,7 +119,7 @@ void Tell(int socket, const Status& status, int fuse = -1) {
       Tell(socket, {}, fuse);
       if (fuse < 0) shutdown(socket, SHUT_RDWR);
     };
-    result = MountProcess(options, on_usable, socket).Run();
+    result = Keeper(options, on_usable, socket).Run(Inheritance());
   }
   if (!usable)
     Tell(socket, result ? Fail(ErrorCode::kInternal, "the mount process exited before the mount was usable") : result);
@@ -187,21 +163,21 @@ Result<Descriptor> WaitForDaemon(const MountOptions& options, int socket, pid_t 
   }
   int status = 0;
   waitpid(child, &status, 0);
-  std::istringstream told(text);
-  uint32_t code = 0, reason = 0;
-  if (!(told >> code >> reason) || told.get() != ' ') {
+  if (text.empty()) {
     return Fail(ErrorCode::kInternal, "the mount process exited unexpectedly (status " + std::to_string(status) +
                                           "); run it with -f to see why");
   }
-  return Fail(ErrorFromWire(code), text.substr(static_cast<size_t>(told.tellg())), static_cast<ErrorReason>(reason));
+  return Fail(DecodeStatus(text).error());
 }
 
-Status RunInForeground(const MountOptions& options) {
-  TRY(StartLog({options.log_file, options.log_level}));
+Status RunInForeground(const MountOptions& options, Inheritance inheritance) {
+  TRY(StartMountLog(options));
   TRY_ASSIGN(PidFile pid_file, TakePidFile(options.pid_file));
-  return MountProcess(
-             options, [](int) {}, -1)
-      .Run();
+  auto on_usable = [&options](int) {
+    if (!options.socket.empty()) std::puts("ready");
+    std::fflush(stdout);
+  };
+  return Keeper(options, on_usable, -1).Run(std::move(inheritance));
 }
 
 // `again`: the daemon has found a file system, and this could not mount it.
@@ -227,11 +203,25 @@ Status RunInBackground(const MountOptions& options, bool* again) {
 
 }  // namespace
 
+Status StartMountLog(const MountOptions& options) {
+  if (!options.log_file.empty()) return StartHeldLog(options.log_file, options.log_level);
+  if (options.foreground) return StartLog({"", options.log_level});
+  std::string path = DefaultMountLog(options.mountpoint, geteuid() == 0);
+  std::error_code ignore;
+  if (!path.empty()) std::filesystem::create_directories(std::filesystem::path(HeldPath(path)).parent_path(), ignore);
+  if (!path.empty() && StartHeldLog(path, options.log_level)) return {};
+  return StartLog({"/dev/null", options.log_level});
+}
+
 Status RunMount(const MountOptions& given) {
   TRY_ASSIGN(MountOptions options, Prepare(given));
+  TRY_ASSIGN(Inheritance inheritance, FindInheritance(options));
+  if (inheritance.estate.empty()) {
+    TRY(CheckMountpoint(options));
+  }
   if (options.nosymfollow && (options.foreground || geteuid() != 0))
     return Fail(ErrorCode::kInvalidArgument, "mount option 'nosymfollow' takes root, and a mount in the background");
-  if (options.foreground) return RunInForeground(options);
+  if (options.foreground) return RunInForeground(options, std::move(inheritance));
   Status status;
   for (int i = 1; i <= kTries + 1; ++i) {
     options.share = options.share && i <= kTries;  // then with a process of its own, which works or says what is wrong

@@ -6,6 +6,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
 #include "fuse/mount_options.h"
+#include "fuse/mount_table.h"
 
 namespace shoal::fuse {
 
@@ -20,6 +21,19 @@ namespace shoal::fuse {
 // ("Transport endpoint is not connected") is removed first. Nothing is left behind in any case: no mount, no process,
 // no pid file.
 Status RunMount(const MountOptions& options);
+
+// Has this program serve a mount from now on, and all that share its process. After an error, the old program does,
+// unless the message says that the mount is dead. kNotSupported, kNotFound: it can't be upgraded from here.
+Status UpgradeMount(const MountEntry& mount);
+// One mount of each file system that this user may upgrade.
+std::vector<MountEntry> UpgradableMounts();
+
+// A keeper runs a new program as `shoal __worker DIR`. Returns only if no keeper is at standard input.
+inline constexpr char kWorkerVerb[] = "__worker";
+void RunWorker();
+
+// For a process of a mount: starts the log that the options ask for. A daemon without any runs all the same.
+Status StartMountLog(const MountOptions& options);
 
 // How to unmount. A plain value.
 struct UnmountOptions {

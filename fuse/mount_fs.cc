@@ -71,17 +71,21 @@ bool Wire::KillSuidSgid() const {
   }
 }
 
-MountFs::MountFs(EventLoop& loop, client::Engine& engine, const MountOptions& options, Metrics& metrics, InodeId root)
+MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const MountOptions& options, Metrics& metrics)
     : loop_(loop),
       engine_(engine),
+      ledger_(ledger),
       options_(options),
       metrics_(metrics),
-      root_(root),
       keeps_atimes_(!options.noatime && !options.read_only),
+      nodes_(ledger),
       caches_(*this),
       ends_(*this),
+      removed_(ledger),
       working_dirs_(*this),
       scratch_(std::make_unique_for_overwrite<char[]>(kScratch)),
+      unanswered_(ledger),
+      lock_waits_(loop, engine),
       background_(loop),
       idle_(loop),
       errors_(metrics.counter("shoal_mount_trouble_total", "Requests that failed because of the cluster")) {
@@ -92,87 +96,10 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, const MountOptions& op
                          [&engine] { return static_cast<double>(engine.dirty_bytes()); });
 }
 
-MountFs::~MountFs() {
-  for (FileHandle* file : files_) delete file;
-  for (DirHandle* dir : dirs_) delete dir;
-}
-
 Task<void> MountFs::SyncNames(const client::Cred& cred, InodeId directory) {
   if (!options_.dirsync) co_return;
   Status synced = co_await engine_.FsyncDir(cred, directory);
   if (!synced) LogWarning("dirsync: inode {}: {}", directory.value, ToString(synced.error()));
-}
-
-FileHandle* MountFs::AddFile(client::HandlePtr handle, int flags, const client::Attr& attr) {
-  auto* file = new FileHandle;
-  file->handle = std::move(handle);
-  file->flags = flags;
-  bool writable = (flags & O_ACCMODE) != O_RDONLY;
-  file->direct = (flags & O_DIRECT) || (writable && (flags & O_APPEND));
-  file->atime_checked = !keeps_atimes_ || (flags & O_NOATIME) || !IsLive(attr.inode);
-  file->atime_ns = attr.atime_ns, file->mtime_ns = attr.mtime_ns, file->ctime_ns = attr.ctime_ns;
-  file->leases = engine_.LeaseClock();
-  files_.insert(file);
-  return file;
-}
-
-DirHandle* MountFs::AddDir(uint64_t node, client::HandlePtr handle) {
-  auto* dir = new DirHandle;
-  dir->handle = std::move(handle);
-  dir->inode = InodeOf(node);
-  dir->node = node;
-  dirs_.insert(dir);
-  return dir;
-}
-
-namespace {
-Op ReleaseOp(MountFs& fs, client::HandlePtr handle) {
-  InodeId inode = handle->inode();
-  Status status = co_await fs.engine().Release(std::move(handle), false);
-  if (!status) {
-    LogWarning("inode {} was closed, but its last writes failed: {}", inode.value, ToString(status.error()));
-  }
-}
-}  // namespace
-
-void MountFs::Drop(FileHandle* file) {
-  files_.erase(file);
-  client::HandlePtr handle = std::move(file->handle);
-  delete file;
-  ReleaseOp(*this, std::move(handle));
-}
-
-bool MountFs::IsOpen(InodeId inode) const {
-  return std::ranges::any_of(files_, [inode](const FileHandle* file) { return file->inode() == inode; });
-}
-
-bool MountFs::MayBeMapped(InodeId inode) const {
-  return std::ranges::any_of(files_, [inode](const FileHandle* file) {
-    return file->inode() == inode && (file->flags & O_ACCMODE) == O_RDWR;
-  });
-}
-
-void MountFs::RemoveFile(FileHandle* file) {
-  file->released = true;
-  if (file->users == 0) Drop(file);
-}
-
-void MountFs::Unuse(FileHandle* file) {
-  if (--file->users == 0 && file->released) Drop(file);
-}
-
-void MountFs::RemoveDir(DirHandle* dir) {
-  dir->released = true;
-  Use(dir);
-  Unuse(dir);
-}
-
-void MountFs::Unuse(DirHandle* dir) {
-  if (--dir->users > 0 || !dir->released) return;
-  dirs_.erase(dir);
-  client::HandlePtr handle = std::move(dir->handle);
-  delete dir;
-  if (handle) ReleaseOp(*this, std::move(handle));
 }
 
 void MountFs::NoteRead(FileHandle& file) {
@@ -256,17 +183,25 @@ void MountFs::OpEnds() {
 }
 
 Task<void> MountFs::ReleaseAll() {
-  std::vector<FileHandle*> files(files_.begin(), files_.end());
+  std::vector<FileHandle*> files;
+  files.reserve(files_.size());
+  for (auto& [number, file] : files_) files.push_back(&file);
   for (FileHandle* file : files) {
     if (!file->released) RemoveFile(file);
   }
-  std::vector<DirHandle*> dirs(dirs_.begin(), dirs_.end());
+  std::vector<DirHandle*> dirs;
+  dirs.reserve(dirs_.size());
+  for (auto& [number, dir] : dirs_) dirs.push_back(&dir);
   for (DirHandle* dir : dirs) {
     if (!dir->released) RemoveDir(dir);
   }
   ends_.Stop();
   working_dirs_.Stop();
   atime_timer_.reset();
+  co_await FlushAtimes();
+}
+
+Task<void> MountFs::FlushAtimes() {
   if (atimes_.empty()) co_return;
   background_.Spawn(SendAtimes());
   bool late = false;

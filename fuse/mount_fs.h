@@ -3,6 +3,7 @@
 
 #include <array>
 #include <chrono>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,9 +19,12 @@
 #include "fuse/file_ends.h"
 #include "fuse/freshness.h"
 #include "fuse/kernel_caches.h"
+#include "fuse/ledger.h"
+#include "fuse/lock_waits.h"
 #include "fuse/mount_options.h"
 #include "fuse/nodes.h"
 #include "fuse/removed.h"
+#include "fuse/unanswered.h"
 #include "fuse/working_dirs.h"
 
 struct fuse_lowlevel_ops;
@@ -32,6 +36,8 @@ class Call;
 // A file the kernel has open: what stands behind fuse_file_info::fh. Owner: MountFs, from open to the kernel's release
 // and the end of the last request that uses it, whichever is later (a killed caller's requests outlive its release).
 struct FileHandle {
+  uint64_t number = 0;  // fh: that of the request that opened it, so it is never used twice
+  Record record;
   client::HandlePtr handle;
   int flags = 0;        // open(2)'s
   bool direct = false;  // its reads and writes bypass the page cache
@@ -45,7 +51,7 @@ struct FileHandle {
   std::optional<uint32_t> failed_by;
   // Who took fcntl(2) locks through it and has not closed a descriptor since. At the end these are the locks of the
   // open file itself (F_OFD_SETLK), which the kernel never gives back by itself.
-  std::vector<uint64_t> lock_owners;
+  std::map<uint64_t, Record> lock_owners;
   uint32_t used_by = 0;  // the thread whose process the engine takes for its user (NoteUser)
 
   InodeId inode() const { return handle->inode(); }
@@ -53,6 +59,8 @@ struct FileHandle {
 
 // A directory the kernel has open. Owner: as of FileHandle.
 struct DirHandle {
+  uint64_t number = 0;
+  Record record;
   client::HandlePtr handle;  // null: it was gone before
   InodeId inode;
   uint64_t node = 0;                           // the number it was opened by
@@ -65,6 +73,9 @@ struct DirHandle {
 struct Wire {
   Buffer buffer;              // the request being dispatched lies at its start
   size_t size = 0;            // of it
+  uint64_t unique = 0;        // its number
+  bool resent = false;        // an earlier worker has read it, and may have done it
+  std::string init;           // the INIT request
   uint64_t init_unique = 0;   // of the INIT request until it is answered
   uint64_t init_flags = 0;    // what the kernel offered there
   uint32_t kernel_minor = 0;  // its protocol
@@ -84,9 +95,7 @@ struct Wire {
 // kernel as errno; those that mean trouble in the cluster are logged.
 class MountFs {
  public:
-  // `root`: of what the kernel has mounted: the engine's, or that of the whole file system, of which mounts show parts.
-  MountFs(EventLoop& loop, client::Engine& engine, const MountOptions& options, Metrics& metrics, InodeId root);
-  ~MountFs();
+  MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const MountOptions& options, Metrics& metrics);
   MountFs(const MountFs&) = delete;
   MountFs& operator=(const MountFs&) = delete;
 
@@ -96,6 +105,9 @@ class MountFs {
   EventLoop& loop() { return loop_; }
   client::Engine& engine() { return engine_; }
   const MountOptions& options() const { return options_; }
+  Ledger& ledger() { return ledger_; }
+  Unanswered& unanswered() { return unanswered_; }
+  LockWaits& lock_waits() { return lock_waits_; }
   Wire& wire() { return wire_; }
   Freshness& freshness() { return freshness_; }
   ListingCache& listings() { return listings_; }
@@ -112,6 +124,8 @@ class MountFs {
   char* scratch() { return scratch_.get(); }  // kScratch bytes, for one answer being put together
   static constexpr size_t kScratch = 1 << 20;
 
+  // Of what the kernel has mounted: the engine's, or that of the whole file system, of which mounts show parts.
+  void SetRoot(InodeId root) { root_ = root; }
   InodeId root() const { return root_; }
   // The kernel's number of an inode and back: the root of the mount is 1 there, whatever it is in the cluster.
   uint64_t NodeOf(InodeId inode) const { return inode == root_ ? 1 : nodes_.NumberOf(inode); }
@@ -125,14 +139,24 @@ class MountFs {
   CredPtr CredOf(uint32_t uid, uint32_t gid, uint32_t pid) {
     return creds_.Get(uid, gid, pid, std::chrono::steady_clock::now());
   }
-  uint64_t NextWaitId() { return ++last_wait_id_; }
 
   // With -o dirsync: returns when the names of `directory` are on the metaserver's disk. A failure is logged: the
   // change itself was done.
   Task<void> SyncNames(const client::Cred& cred, InodeId directory);
 
-  FileHandle* AddFile(client::HandlePtr handle, int flags, const client::Attr& attr);
-  DirHandle* AddDir(uint64_t node, client::HandlePtr handle);
+  // Takes up where the worker before has left off, and lets the engine proceed. After an error the process must exit.
+  Status Inherit(client::Inheritance& inheritance);
+
+  FileHandle* AddFile(uint64_t number, client::HandlePtr handle, int flags, const client::Attr& attr);
+  DirHandle* AddDir(uint64_t number, uint64_t node, client::HandlePtr handle);
+  // Null only for a RELEASE that an earlier worker has begun.
+  FileHandle* FindFile(uint64_t number);
+  DirHandle* FindDir(uint64_t number);
+  // Of a request that comes again: the kernel has never heard of what it has opened.
+  void UndoOpen(uint64_t number);
+  void AddLockOwner(FileHandle& file, uint64_t owner);
+  // Before the answer to RELEASE: a successor finishes that. `flock_owner`: whose lock goes with it, or 0.
+  void BeginRelease(FileHandle& file, uint64_t flock_owner);
   void RemoveFile(FileHandle* file);  // the kernel has released it
   void RemoveDir(DirHandle* dir);
   bool IsOpen(InodeId inode) const;
@@ -153,6 +177,8 @@ class MountFs {
     return it == atimes_.end() ? nullptr : &it->second;
   }
   void ForgetAtime(InodeId inode) { atimes_.erase(inode); }
+  // Tells them now, and waits for up to a second.
+  Task<void> FlushAtimes();
 
   // For Call: the books of requests.
   void Finished(uint32_t opcode, Duration latency, int error);
@@ -163,6 +189,7 @@ class MountFs {
   // For Op: coroutines under way.
   void OpBegins() { ++ops_; }
   void OpEnds();
+  bool IsQuiet() const { return ops_ == lock_waits_.parked(); }
   // Gives back all handles the kernel will not release any more, and tells what was read, if that takes no longer than
   // a second; then waits until no request is under way. The engine must be told to stop first if requests may be
   // waiting for servers.
@@ -174,12 +201,14 @@ class MountFs {
   Task<void> SendAtimes();
   void CheckInterrupted();
   void Drop(FileHandle* file);
+  Status InheritHandles(client::Inheritance& inheritance);
 
   EventLoop& loop_;
   client::Engine& engine_;
+  Ledger& ledger_;
   const MountOptions& options_;
   Metrics& metrics_;
-  const InodeId root_;
+  InodeId root_;
   bool keeps_atimes_;
   std::string device_;
   Wire wire_;
@@ -192,10 +221,11 @@ class MountFs {
   Removed removed_;
   WorkingDirs working_dirs_;
   std::unique_ptr<char[]> scratch_;
-  uint64_t last_wait_id_ = 0;
+  Unanswered unanswered_;
+  LockWaits lock_waits_;
 
-  std::unordered_set<FileHandle*> files_;
-  std::unordered_set<DirHandle*> dirs_;
+  std::unordered_map<uint64_t, FileHandle> files_;
+  std::unordered_map<uint64_t, DirHandle> dirs_;
   std::unordered_map<InodeId, int64_t> atimes_;  // to be told
   bool sending_atimes_ = false;                  // or soon
   std::unique_ptr<EventLoop::Timer> atime_timer_;

@@ -1,5 +1,7 @@
 #include "fuse/mount_options.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -211,6 +213,57 @@ Status ParseMountOptions(std::string_view text, MountOptions& options) {
     TRY(ApplyValue(option, name, option.substr(equals + 1), options));
   }
   return {};
+}
+
+// Words of -o and a few more, each ended by NUL. The kernel keeps the mount's flags.
+std::string EncodeOptions(const MountOptions& options) {
+  std::string text;
+  const auto flag = [&text](std::string_view name, bool set) {
+    if (set) text.append(name).push_back('\0');
+  };
+  const auto value = [&flag](std::string_view name, const auto& one) { flag(fmt::format("{}={}", name, one), true); };
+  for (const Address& address : options.meta) value("meta", address.ToString());
+  value("subdir", options.subdir);
+  value("mountpoint", options.mountpoint);
+  value("timeout_ns", options.timeout.count());
+  value("key", options.key_file);
+  value("config", options.config);
+  value("fsname", options.fsname);
+  value("attr_timeout", options.attr_timeout_seconds);
+  value("entry_timeout", options.entry_timeout_seconds);
+  value("negative_timeout", options.negative_timeout_seconds);
+  value("threads", options.threads);
+  value("read_ahead", options.read_ahead_kib);
+  value("http", options.http);
+  value("log", options.log_file);
+  value("log_level", options.log_level);
+  flag("foreground", options.foreground);
+  flag("ro", options.read_only);
+  flag(options.allow_other == true ? "allow_other" : "noallow_other", options.allow_other.has_value());
+  flag("noatime", options.noatime);
+  flag("sync", options.sync);
+  flag("dirsync", options.dirsync);
+  flag("flush_on_close", options.flush_on_close);
+  return text;
+}
+
+Result<MountOptions> DecodeOptions(std::string_view text) {
+  MountOptions options;
+  for (std::string_view option : Split(text, '\0')) {
+    const std::string_view name = option.substr(0, option.find('='));
+    const std::string value(option.substr(std::min(name.size() + 1, option.size())));
+    if (name == "meta") {
+      TRY_ASSIGN(options.meta.emplace_back(), Address::Parse(value, kMetaPort));
+      continue;
+    }
+    if (name == "subdir") options.subdir = value;
+    else if (name == "mountpoint") options.mountpoint = value;
+    else if (name == "timeout_ns") options.timeout = Duration(std::strtoll(value.c_str(), nullptr, 10));
+    else if (name == "config") options.config = value;
+    else if (name == "foreground") options.foreground = true;
+    else if (!ApplyFlag(name, options)) static_cast<void>(ApplyValue(option, name, value, options));
+  }
+  return options;
 }
 
 std::string DefaultMountLog(const std::string& mountpoint, bool root) {

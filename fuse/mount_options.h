@@ -49,7 +49,14 @@ struct MountOptions {
   std::string log_level = "info";
   // The process that serves the machine's other mounts of the cluster serves this one, too, if it can (sharing.h).
   bool share = true;
+  // For supervisors (docs/internals/mount-handover.md).
+  std::string socket;    // "": none
+  uint32_t inherit = 0;  // so many descriptors, from 3 on
 };
+
+// All that a worker needs, also one of another version: it ignores what it doesn't know.
+std::string EncodeOptions(const MountOptions& options);
+Result<MountOptions> DecodeOptions(std::string_view text);
 
 // What mount(8), findmnt(8) and df(1) show as the source: fsname, or the metaservers and the directory.
 std::string SourceText(const MountOptions& options);

@@ -13,7 +13,6 @@
 #include <fstream>
 #include <ranges>
 
-#include "common/base/held_file.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/daemon/server_main.h"
@@ -22,7 +21,6 @@
 #include "common/proto/meta.pb.h"
 #include "fuse/attach.h"
 #include "fuse/mount_table.h"
-#include "fuse/watchdog.h"
 
 namespace shoal::fuse {
 namespace {
@@ -93,27 +91,52 @@ void SyncAndUnmount(const MountOptions& options, const std::string& device) {
 
 }  // namespace
 
-MountProcess::MountProcess(const MountOptions& options, std::function<void(int)> on_usable, int parent)
-    : options_(options),
-      on_usable_(std::move(on_usable)),
-      parent_(parent),
-      loop_("mount"),
-      changed_(loop_),
-      tasks_(loop_) {}
+Result<Descriptor> CatchMountSignals() {
+  sigset_t set;
+  sigemptyset(&set);
+  for (int signal : {SIGINT, SIGTERM, SIGHUP, SIGUSR1}) sigaddset(&set, signal);
+  if (pthread_sigmask(SIG_BLOCK, &set, nullptr) != 0) return Fail(ErrorCode::kInternal, "blocking signals");
+  std::signal(SIGPIPE, SIG_IGN);
+  std::signal(SIGXFSZ, SIG_IGN);  // `ulimit -f` counts for a memfd, too
+  Descriptor signals(signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC));
+  if (!signals) return Fail(ErrnoError(errno, "signalfd"));
+  return signals;
+}
+
+bool AsksToUnmount(int signal, const MountOptions& options) {
+  return signal == SIGINT || signal == SIGTERM || (signal == SIGHUP && options.foreground);
+}
+
+void LeaveTerminal() {
+  int null = open("/dev/null", O_RDWR);
+  for (int fd : {0, 1, 2}) dup2(null, fd);
+  if (null > 2) close(null);
+}
+
+MountProcess::MountProcess(const MountOptions& options, Channel& keeper)
+    : options_(options), keeper_(keeper), loop_("mount"), changed_(loop_), tasks_(loop_) {}
 
 MountProcess::~MountProcess() {
   if (unmounter_.joinable()) unmounter_.join();
-  if (signals_ >= 0) close(signals_);
+}
+
+Status MountProcess::Mount(int parent) {
+  parent_ = parent;
+  return Run();
+}
+
+Status MountProcess::Succeed() {
+  succeeds_ = true;
+  return Run();
 }
 
 Status MountProcess::Run() {
-  TRY_ASSIGN(ClusterKey key, ClusterKey::Load(options_.key_file));
-  HoldFile(key.file);
+  TRY_ASSIGN(const ClusterKey key, ClusterKey::Load(options_.key_file));
+  engine_options_ = EngineOptions(options_, key);
   TRY(WatchSignals());
   AllowDescriptors(kDescriptors);
   // Memory that this process needs to write out dirty pages must not wait for dirty pages to be written out.
   prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
-  engine_ = std::make_unique<client::Engine>(loop_, EngineOptions(options_, key), metrics_);
   TaskGroup group(loop_);
   loop_.Post([&] { group.Spawn(Main()); });
   loop_.Run();
@@ -127,14 +150,9 @@ Status MountProcess::Run() {
 }
 
 Status MountProcess::WatchSignals() {
-  sigset_t set;
-  sigemptyset(&set);
-  for (int signal : {SIGINT, SIGTERM, SIGHUP, SIGUSR1}) sigaddset(&set, signal);
-  if (pthread_sigmask(SIG_BLOCK, &set, nullptr) != 0) return Fail(ErrorCode::kInternal, "blocking signals");
-  std::signal(SIGPIPE, SIG_IGN);
-  signals_ = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
-  if (signals_ < 0) return Fail(ErrnoError(errno, "signalfd"));
-  loop_.WatchReadable(signals_, [this] { OnSignals(); });
+  TRY_ASSIGN(signals_, CatchMountSignals());
+  loop_.WatchReadable(signals_.get(), [this] { OnSignals(); });
+  loop_.WatchReadable(keeper_.fd(), [this] { OnKeeper(); });
   CheckParent();
   return {};
 }
@@ -161,25 +179,36 @@ void MountProcess::GiveUp(int exit_status) {
 
 void MountProcess::OnSignals() {
   signalfd_siginfo info;
-  while (read(signals_, &info, sizeof info) == sizeof info) {
-    if (info.ssi_signo == SIGUSR1) {
-      LogInfo("metrics:\n{}", metrics_.Text());
-    } else if (info.ssi_signo == SIGHUP && !options_.foreground) {
-      ReopenLog();
-    } else {
-      if (!ready_) GiveUp(128 + static_cast<int>(info.ssi_signo));
-      LogInfo("unmounting {1} on signal {0}", info.ssi_signo, options_.mountpoint);
-      ++stop_;
-      changed_.WakeAll();
-    }
+  while (read(signals_.get(), &info, sizeof info) == sizeof info) {
+    const auto signal = static_cast<int>(info.ssi_signo);
+    if (AsksToUnmount(signal, options_)) OnStop(signal, ++stops_caught_);
+    else if (signal == SIGHUP) ReopenLog();
+    else LogInfo("metrics:\n{}", metrics_.Text());
   }
 }
 
+void MountProcess::OnStop(int signal, int count) {
+  if (count <= stop_) return;
+  if (!ready_ && !succeeds_) GiveUp(128 + signal);
+  // A successor has data to write out, so it goes on until the second signal.
+  if (!ready_ && count > 1) ExitWorker(keeper_, Fail(ErrorCode::kCancelled, "it was stopped while it took over"));
+  LogInfo("unmounting {1} on signal {0}", signal, options_.mountpoint);
+  stop_ = count;
+  changed_.WakeAll();
+}
+
 Task<void> MountProcess::Main() {
-  result_ = co_await Begin();
+  if (succeeds_) {
+    const Status taken = co_await TakeOver();
+    if (!taken) ExitWorker(keeper_, taken);  // which leaves all to the next one
+  } else {
+    result_ = co_await Begin();
+  }
+  if (result_ && parent_ >= 0) LeaveTerminal();
   if (other_) {
     LogInfo("{} is served by the process of another mount of this cluster", options_.mountpoint);
-    on_usable_(other_.get());
+    keeper_.Send(word::kAttach, {}, std::array{other_.get()});
+    keeper_.Send(word::kServing);
   } else if (result_) {
     OnUsable();
     co_await WaitForEnd();
@@ -193,7 +222,7 @@ Task<void> MountProcess::Main() {
 // Asks the cluster who it is, without a session: that would make the other process forget things.
 Task<Status> MountProcess::FindOther() {
   Metrics metrics;
-  client::ClientOptions asking = engine_->options();
+  client::ClientOptions asking = engine_options_;
   asking.open_session = false;
   client::Engine engine(loop_, std::move(asking), metrics);
   Status asked = co_await engine.Start();
@@ -239,12 +268,22 @@ Task<Status> MountProcess::Begin() {
     CO_TRY(co_await FindOther());
     if (other_) co_return Status();
   }
+  CO_TRY(OpenEstate());
   CO_TRY(co_await engine_->Start());
   started_ = true;
   Descriptor fuse;
   if (sharing_) fuse = MakeShared();
-  const InodeId root = sharing_ ? kRootInode : engine_->root();
-  fs_ = std::make_unique<MountFs>(loop_, *engine_, options_, metrics_, root);
+  fs_ = std::make_unique<MountFs>(loop_, *engine_, *ledger_, options_, metrics_);
+  fs_->SetRoot(sharing_ ? kRootInode : engine_->root());
+  CO_TRY(StartSession(std::move(fuse)));
+  while (!ready_ && !ended_) co_await changed_.Wait();
+  if (ended_) {
+    co_return Fail(ErrorCode::kNotSupported, "the kernel and libfuse could not agree on a protocol: see the log");
+  }
+  co_return Status();
+}
+
+Status MountProcess::StartSession(Descriptor fuse) {
   session_ = std::make_unique<FuseSession>(*fs_);
   auto ready = [this] {
     ready_ = true;
@@ -254,35 +293,37 @@ Task<Status> MountProcess::Begin() {
     ended_ = true;
     changed_.WakeAll();
   };
-  CO_TRY(session_->Mount(ready, end, std::move(fuse)));
-  while (!ready_ && !ended_) co_await changed_.Wait();
-  if (ended_) {
-    co_return Fail(ErrorCode::kNotSupported, "the kernel and libfuse could not agree on a protocol: see the log");
-  }
-  co_return Status();
+  return session_->Mount(ready, end, std::move(fuse));
 }
 
-Status MountProcess::StartHttp() {
-  if (options_.http.empty()) return {};
-  TRY_ASSIGN(Address address, ParseAddressOption("-o http=", options_.http, 0));
-  http_.Standard(
-      metrics_, [] { return Status(); }, [this] { return "{\"mountpoint\": " + JsonQuote(options_.mountpoint) + "}"; });
-  return http_.Start(address, "-o http=");
+void MountProcess::StartHttp() {
+  if (options_.http.empty()) return;
+  const Result<Address> address = ParseAddressOption("-o http=", options_.http, 0);
+  const Status started = address ? http_.Start(*address, "-o http=") : Fail(address.error());
+  if (started) return;
+  // The predecessor has the port until its last thread has left the kernel.
+  if (succeeds_ && !http_timer_) http_timer_ = loop_.RunAfter(1s, [this] { StartHttp(); });
+  else LogWarning("{}", ToString(started.error()));
 }
 
 void MountProcess::OnUsable() {
-  if (Status status = StartHttp(); !status) LogWarning("{}", ToString(status.error()));
-  auto mount = sharing_ ? std::nullopt : FindMount(options_.mountpoint);
+  http_.Standard(
+      metrics_, [] { return Status(); }, [this] { return "{\"mountpoint\": " + JsonQuote(options_.mountpoint) + "}"; });
+  StartHttp();
+  auto mount = device_.empty() ? FindMount(options_.mountpoint) : std::nullopt;
   if (mount) device_ = mount->device;
-  if (!device_.empty()) {
+  if (!device_.empty()) ListenForUnmounts();
+  if (succeeds_) {
+    keeper_.Send(word::kServing, device_);
+    if (sharing_) LookAround();
+  } else {
     fs_->SetDevice(device_);
-    if (!StartWatchdog(device_)) LogInfo("there is no watchdog, as /sys/fs/fuse/connections is not mounted");
     SetReadAhead();
-    ListenForUnmounts();
+    LogInfo("cluster {} is mounted on {}", engine_->cluster_uuid(), options_.mountpoint);
+    if (sharing_) keeper_.Send(word::kAttach, {}, std::array{session_->fd()});
+    Bequeath();
   }
-  LogInfo("cluster {} is mounted on {}", engine_->cluster_uuid(), options_.mountpoint);
-  if (!sharing_) return on_usable_(-1);
-  on_usable_(session_->fd());
+  if (!sharing_) return;
   CheckParent();
   sharing_->Offer(session_->fd(), [this] { look_timer_ = loop_.RunAfter(1s, [this] { LookAround(); }); });
 }
@@ -334,7 +375,7 @@ void MountProcess::SetReadAhead() {
 }
 
 Task<void> MountProcess::WaitForEnd() {
-  while (!ended_ && stop_ == 0) co_await changed_.Wait();
+  while ((!ended_ && stop_ == 0) || retiring_) co_await changed_.Wait();
   if (!ended_) co_await TakeAway();
 }
 
@@ -367,7 +408,9 @@ Task<void> MountProcess::Finish() {
   look_timer_.reset();
   control_timer_.reset();
   ended_ = true;
+  http_timer_.reset();
   if (control_) control_->Release();
+  if (result_) keeper_.Send(word::kEnding);
   if (session_) session_->Cut(device_);  // whoever still waits gets ENOTCONN
   if (unmounter_.joinable()) unmounter_.join();
   if (fs_) co_await fs_->ReleaseAll();

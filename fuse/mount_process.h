@@ -1,7 +1,6 @@
-// The process of a mount, or of several of one cluster: loop, engine, session, signals.
+// The worker of a mount, or of several of one cluster: loop, engine, session, signals.
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <thread>
@@ -13,6 +12,8 @@
 #include "common/daemon/http.h"
 #include "fuse/control.h"
 #include "fuse/descriptor.h"
+#include "fuse/keeper/channel.h"
+#include "fuse/ledger.h"
 #include "fuse/mount_fs.h"
 #include "fuse/mount_options.h"
 #include "fuse/session.h"
@@ -20,23 +21,32 @@
 
 namespace shoal::fuse {
 
-// One mount from its connection to the cluster to its end; and others of that cluster that join it (sharing.h), until
-// the last of them is gone. Owner: RunMount. Run is called once, on a thread that becomes the loop; no other thread may
-// exist that could take the signals (it blocks SIGINT, SIGTERM, SIGHUP and SIGUSR1 and reads them from the loop).
+// Blocks SIGINT, SIGTERM, SIGHUP and SIGUSR1, and gives a signalfd for them. No other thread may exist.
+Result<Descriptor> CatchMountSignals();
+bool AsksToUnmount(int signal, const MountOptions& options);
+// Points the standard descriptors at /dev/null.
+void LeaveTerminal();
+
+// Serves one mount, and others of that cluster that join it (sharing.h), until the last of them is gone or its keeper
+// has it retire. Owner: the worker's main function. Mount or Succeed is called once, on the only thread, which becomes
+// the loop.
 class MountProcess {
  public:
-  // `on_usable` is called once, on the loop, when the file system can be used. Its argument: -1, or the descriptor with
-  // which it is to be mounted (Attach); if that is another process's, this one ends. `parent`: a descriptor whose end
-  // of file means that nobody waits any more: before that for the file system, then with that descriptor (-1: none).
-  MountProcess(const MountOptions& options, std::function<void(int)> on_usable, int parent);
+  MountProcess(const MountOptions& options, Channel& keeper);
   ~MountProcess();
   MountProcess(const MountProcess&) = delete;
   MountProcess& operator=(const MountProcess&) = delete;
 
   // Until the file system is unmounted. The error that stopped it from being mounted, or the first of writing out.
-  Status Run();
+  // `parent`: a descriptor whose end of file means that nobody waits any more: first for the file system, then with the
+  // descriptor by which that is to be mounted (-1: none).
+  Status Mount(int parent);
+  // The same for a mount that another worker has served.
+  Status Succeed();
 
  private:
+  Status Run();
+  Status StartSession(Descriptor fuse);
   Task<void> Main();
   Task<Status> FindOther();
   Task<Status> Begin();
@@ -46,6 +56,7 @@ class MountProcess {
   Task<void> Finish();
   Status WatchSignals();
   void OnSignals();
+  void OnStop(int signal, int count);
   void CheckParent();
   [[noreturn]] void GiveUp(int exit_status);
   void OnUsable();
@@ -53,16 +64,30 @@ class MountProcess {
   void LookAround();
   Task<void> WriteOut(Descriptor asking);
   void SetReadAhead();
-  Status StartHttp();
+  void StartHttp();
+
+  // mount_handover.cc
+  void OnKeeper();
+  Status OpenEstate();
+  void Bequeath();
+  Task<Status> Check(const Estate& estate);
+  Task<void> AnswerCheck(Estate estate);
+  Task<Status> TakeOver();
+  Task<void> Retire();
+  Task<Status> Freeze();
 
   const MountOptions& options_;
-  std::function<void(int)> on_usable_;
-  int parent_;
-  int signals_ = -1;
+  Channel& keeper_;
+  int parent_ = -1;
+  Descriptor signals_;
+  client::ClientOptions engine_options_;  // but for the journal
+  Estate estate_;
+  std::unique_ptr<Ledger> ledger_;
   Metrics metrics_;
   EventLoop loop_;
   WaitList changed_;  // one of the flags below has changed
   std::unique_ptr<client::Engine> engine_;
+  client::Inheritance inheritance_;  // here, so that a failure destroys none of its handles
   std::unique_ptr<MountFs> fs_;
   std::unique_ptr<FuseSession> session_;
   std::unique_ptr<ControlSocket> control_;
@@ -72,14 +97,16 @@ class MountProcess {
   TaskGroup tasks_;
   HttpServer http_;
   std::vector<Descriptor> leaving_;  // of those who wait for this process to end
-  std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_;
+  std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_;
   std::thread unmounter_;
-  std::string device_;    // of the mount, "MAJOR:MINOR"
-  std::string name_;      // for the cluster's status pages
-  bool started_ = false;  // the engine
-  bool ready_ = false;    // mounted, the kernel has agreed
-  bool ended_ = false;    // unmounted
-  int stop_ = 0;          // SIGTERM and SIGINT received
+  std::string device_;                     // of the mount, "MAJOR:MINOR"
+  std::string name_;                       // for the cluster's status pages
+  bool started_ = false;                   // the engine
+  bool ready_ = false;                     // mounted, the kernel has agreed
+  bool ended_ = false;                     // unmounted
+  int stop_ = 0;                           // SIGTERM and SIGINT received
+  int stops_caught_ = 0, stops_told_ = 0;  // one signal may reach this process, its keeper, or both
+  bool succeeds_ = false, retiring_ = false;
   bool taken_away_ = false;
   Status result_;
 };

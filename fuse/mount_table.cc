@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <climits>
 #include <cstdlib>
 #include <cstring>
@@ -18,6 +19,7 @@
 #include <set>
 
 #include "fuse/control.h"
+#include "fuse/keeper/channel.h"
 #include "fuse/mount_api.h"
 
 extern char** environ;
@@ -94,6 +96,9 @@ std::vector<MountEntry> ParseMountInfo(std::string_view text) {
     if (dash + 2 >= words.size()) continue;
     mounts.push_back({std::string(words[2]), Unescape(words[4]), std::string(words[dash + 1]),
                       Unescape(words[dash + 2]), std::string(words[5]), std::string(words[0]), std::string(words[1])});
+    constexpr std::string_view kOwner = ",user_id=";
+    if (const size_t at = words.back().find(kOwner); at != line.npos)
+      std::from_chars(words.back().begin() + at + kOwner.size(), words.back().end(), mounts.back().owner);
   }
   return mounts;
 }
@@ -106,6 +111,16 @@ std::optional<MountEntry> FindMount(std::string_view mountpoint) {
     if (it->mountpoint == mountpoint) return *it;
   }
   return std::nullopt;
+}
+
+Result<MountEntry> FindShoalMount(const std::string& path) {
+  TRY_ASSIGN(std::string mountpoint, AbsolutePath(path));
+  std::optional<MountEntry> mount = FindMount(mountpoint);
+  if (!mount) return Fail(ErrorCode::kNotFound, mountpoint + " is not a mount point");
+  if (!mount->is_shoal()) {
+    return Fail(ErrorCode::kNotFound, mountpoint + " is a mount of " + mount->type + ", not of Shoal");
+  }
+  return *mount;
 }
 
 std::vector<MountEntry> MountsOf(const std::string& device) {
@@ -146,7 +161,8 @@ bool HasNestedMounts(const std::string& device) {
 
 bool IsDeadMount(const std::string& path) {
   struct statx st;  // not from the kernel's cache, which outlives the mount's process
-  return statx(AT_FDCWD, path.c_str(), AT_STATX_FORCE_SYNC, STATX_TYPE, &st) != 0 && errno == ENOTCONN;
+  return statx(AT_FDCWD, path.c_str(), AT_STATX_FORCE_SYNC, STATX_TYPE, &st) != 0 &&
+         (errno == ENOTCONN || errno == ECONNABORTED);
 }
 
 Result<std::string> AbsolutePath(const std::string& path) {
@@ -201,6 +217,7 @@ void AbortConnection(const std::string& device, const std::string& mountpoint, i
 }
 
 void AbortIfKilled(const MountEntry& mount) {
+  if (Channel::Connect(KeeperAddress(mount.device))) return;
   if (MountWatch(mount.device).killed()) AbortConnection(mount.device, mount.mountpoint);
 }
 

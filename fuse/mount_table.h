@@ -20,6 +20,7 @@ struct MountEntry {
   std::string source;
   std::string options;  // of this mount alone: "rw,nosuid"
   std::string id, parent_id;
+  uid_t owner = 0;  // who has mounted a FUSE file system
 
   bool is_shoal() const { return type == "fuse.shoal"; }
 };
@@ -28,6 +29,8 @@ std::vector<MountEntry> ParseMountInfo(std::string_view text);
 std::vector<MountEntry> ReadMountTable();
 // The topmost mount on exactly this directory.
 std::optional<MountEntry> FindMount(std::string_view mountpoint);
+// The same for any path to it. kNotFound: no Shoal mount is there.
+Result<MountEntry> FindShoalMount(const std::string& path);
 
 // All mounts of one file system, in the order in which they were made.
 std::vector<MountEntry> MountsOf(const std::string& device);
@@ -55,7 +58,7 @@ Descriptor OpenAbortFile(const std::string& device);
 // may take the mount away, too. `descriptor`: /dev/fuse as the process itself has it open, which tells when the
 // device's number is another mount's by now.
 void AbortConnection(const std::string& device, const std::string& mountpoint, int descriptor = -1);
-// The same if the process was killed while the kernel dropped pages for it. That waits for requests which nobody
+// The same if keeper and worker were killed while the kernel dropped pages. That waits for requests which nobody
 // answers any more, and keeps the connection; whoever looks at such a mount would wait for ever.
 void AbortIfKilled(const MountEntry& mount);
 // A process that keeps a mount busy. A plain value.

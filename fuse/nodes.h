@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "fuse/ledger.h"
 
 namespace shoal::fuse {
 
@@ -19,6 +20,28 @@ namespace shoal::fuse {
 // left does it know nothing of the inode any more. Owner: MountFs; on the mount's loop. No errors.
 class Nodes {
  public:
+  explicit Nodes(Ledger& ledger) : ledger_(ledger) {}
+  // `crashed`: the worker before may have counted an answer that it never gave, or missed a FORGET.
+  void Inherit(bool crashed) {
+    for (Record& record : ledger_.Inherit(RecordKind::kNumbering)) {
+      if (record.body<Numbering>().next < next_) continue;
+      next_ = record.body<Numbering>().next;
+      mount_ = record.body<Numbering>().generation;
+      numbering_ = std::move(record);
+    }
+    for (Record& record : ledger_.Inherit(RecordKind::kNode)) {
+      Saved& saved = record.body<Saved>();
+      if (crashed) saved.inexact = 1;
+      if (saved.number >= kNew) inodes_[saved.number] = InodeId(saved.inode);
+      counts_[saved.number] = {saved.count, std::move(record)};
+    }
+    for (const auto& [number, inode] : inodes_) renumbered_[inode].push_back(number);
+    for (auto& [inode, numbers] : renumbered_) {
+      if (IsTold(inode.value)) numbers.push_back(inode.value);
+      std::ranges::sort(numbers);
+    }
+  }
+
   // The newest.
   uint64_t NumberOf(InodeId inode) const {
     auto it = renumbered_.find(inode);
@@ -45,16 +68,33 @@ class Nodes {
     auto& numbers = renumbered_.try_emplace(inode, std::vector{inode.value}).first->second;
     numbers.push_back(next_);
     inodes_[next_++] = inode;
+    numbering_ = ledger_.Put(RecordKind::kNumbering, Numbering{mount_, next_});
   }
 
-  void Told(uint64_t number) { ++counts_[number]; }
+  // Before the answer, so that a successor never counts too few. One that fails is undone by Forget.
+  void Told(uint64_t number) {
+    Count& count = counts_[number];
+    if (count.value == 0) count.record = ledger_.Put(RecordKind::kNode, Saved{number, InodeOf(number).value, 1, 0});
+    count.Set(count.value + 1);
+  }
+  // False: the kernel may have forgotten it although IsTold.
+  bool IsExact(uint64_t number) const {
+    const auto told = counts_.find(number);
+    return told == counts_.end() || !told->second.record || told->second.record.body<Saved>().inexact == 0;
+  }
+  std::vector<uint64_t> AllTold() const {
+    std::vector<uint64_t> numbers;
+    numbers.reserve(counts_.size());
+    for (const auto& [number, count] : counts_) numbers.push_back(number);
+    return numbers;
+  }
   bool IsTold(uint64_t number) const { return counts_.contains(number); }  // and has not forgotten it
   bool Knows(InodeId inode) const { return counts_.contains(inode.value) || renumbered_.contains(inode); }
   // True: it does not know this number any more.
   bool Forget(uint64_t number, uint64_t count) {
     auto told = counts_.find(number);
-    if (told != counts_.end() && told->second > count) {
-      told->second -= count;
+    if (told != counts_.end() && told->second.value > count) {
+      told->second.Set(told->second.value - count);
       return false;
     }
     if (told != counts_.end()) counts_.erase(told);
@@ -72,12 +112,30 @@ class Nodes {
  private:
   static constexpr uint64_t kNew = 0xffffull << 48;  // no inode has such a number: its top 16 bits are the incarnation
 
-  std::unordered_map<uint64_t, uint64_t> counts_;  // by number
+  struct Numbering {
+    uint64_t generation, next;
+  };
+  struct Saved {
+    uint64_t number, inode;
+    uint64_t count : 63, inexact : 1;
+  };
+  struct Count {
+    uint64_t value = 0;
+    Record record;
+    void Set(uint64_t now) {
+      value = now;
+      if (record) record.body<Saved>().count = now;
+    }
+  };
+
+  Ledger& ledger_;
+  Record numbering_;
+  std::unordered_map<uint64_t, Count> counts_;  // by number
   // The numbers that the kernel may know, the newest last.
   std::unordered_map<InodeId, std::vector<uint64_t>> renumbered_;
   std::unordered_map<uint64_t, InodeId> inodes_;  // by new number
   uint64_t next_ = kNew;
-  const uint64_t mount_ = std::random_device()() | 2u;
+  uint64_t mount_ = std::random_device()() | 2u;
 };
 
 }  // namespace shoal::fuse

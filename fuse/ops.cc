@@ -1,6 +1,25 @@
 #include "fuse/ops.h"
 
+#include <cerrno>
+
+#include "common/base/log.h"
+
 namespace shoal::fuse {
+
+bool FailIfResent(fuse_req_t req) {
+  MountFs& fs = FsOf(req);
+  if (!fs.wire().resent) return false;
+  LogWarning("{} of thread {} was under way at the crash, and fails; it may have been done",
+             OpcodeName(fs.wire().opcode()), fuse_req_ctx(req)->pid);
+  Call(fs, req).Error(EIO);
+  return true;
+}
+
+bool FailIfResent(fuse_req_t req, fuse_ino_t parent, const char* name) {
+  MountFs& fs = FsOf(req);
+  if (fs.wire().resent) fs.caches().DoubtName(parent, name);
+  return FailIfResent(req);
+}
 
 const fuse_lowlevel_ops& MountFs::Operations() {
   static const fuse_lowlevel_ops operations = [] {

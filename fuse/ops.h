@@ -8,8 +8,13 @@
 namespace shoal::fuse {
 
 inline MountFs& FsOf(fuse_req_t req) { return *static_cast<MountFs*>(fuse_req_userdata(req)); }
-inline FileHandle* FileOf(const fuse_file_info* info) { return reinterpret_cast<FileHandle*>(info->fh); }
-inline DirHandle* DirOf(const fuse_file_info* info) { return reinterpret_cast<DirHandle*>(info->fh); }
+inline FileHandle* FileOf(fuse_req_t req, const fuse_file_info* info) { return FsOf(req).FindFile(info->fh); }
+inline DirHandle* DirOf(fuse_req_t req, const fuse_file_info* info) { return FsOf(req).FindDir(info->fh); }
+
+// Answers EIO, if a crashed worker may have done the request already. For those that can't be done twice.
+bool FailIfResent(fuse_req_t req);
+// The same for one that makes or removes this name.
+bool FailIfResent(fuse_req_t req, fuse_ino_t parent, const char* name);
 
 // ops_names.cc
 void LookupHandler(fuse_req_t req, fuse_ino_t parent, const char* name);
@@ -36,6 +41,9 @@ void ListxattrHandler(fuse_req_t req, fuse_ino_t node, size_t size);
 void RemovexattrHandler(fuse_req_t req, fuse_ino_t node, const char* name);
 
 // ops_files.cc
+// Gives up the locks of an open file when its last descriptor is closed, then the file: that of flock(2), whose owner
+// the kernel tells (else 0), and those of F_OFD_SETLK.
+Op UnlockAndRemove(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t flock_owner);
 void CreateHandler(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, fuse_file_info* info);
 void OpenHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info);
 void ReadHandler(fuse_req_t req, fuse_ino_t node, size_t size, off_t offset, fuse_file_info* info);

@@ -1,5 +1,6 @@
 // Attributes of inodes and of the file system, extended attributes.
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,6 +15,7 @@ namespace {
 
 Op Getattr(MountFs& fs, Call call, InodeId inode) {
   call.Arm();
+  if (fs.caches().HasDoubts()) co_await fs.caches().SettleDoubts();
   auto attr = co_await fs.engine().GetAttr(call.cred(), inode);
   const client::Attr* left = attr || attr.error().code != ErrorCode::kStale ? nullptr : fs.removed().Find(inode);
   if (const int64_t* read = attr ? fs.FindAtime(inode) : nullptr) attr->atime_ns = std::max(attr->atime_ns, *read);
@@ -125,10 +127,10 @@ void GetattrHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info*) {
 void SetattrHandler(fuse_req_t req, fuse_ino_t node, struct stat* attr, int to_set, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
   client::AttrChange change = ToAttrChange(*attr, to_set, fs.wire().KillSuidSgid());
-  if (info && change.size) NoteUser(*FileOf(info), req);
+  if (info && change.size) NoteUser(*FileOf(req, info), req);
   Call call(fs, req);
-  if (info && change.size && IsOldSize(fs, *FileOf(info), call.thread())) return void(call.Error(EINTR));
-  Setattr(fs, std::move(call), fs.InodeOf(node), change, info ? FileOf(info) : nullptr);
+  if (info && change.size && IsOldSize(fs, *FileOf(req, info), call.thread())) return void(call.Error(EINTR));
+  Setattr(fs, std::move(call), fs.InodeOf(node), change, info ? FileOf(req, info) : nullptr);
 }
 
 void AccessHandler(fuse_req_t req, fuse_ino_t node, int mask) {
@@ -148,6 +150,7 @@ void GetxattrHandler(fuse_req_t req, fuse_ino_t node, const char* name, size_t s
 
 void SetxattrHandler(fuse_req_t req, fuse_ino_t node, const char* name, const char* value, size_t size, int flags) {
   MountFs& fs = FsOf(req);
+  if ((flags & XATTR_CREATE) && FailIfResent(req)) return;
   Setxattr(fs, Call(fs, req), fs.InodeOf(node), name, std::string(value, size), static_cast<uint32_t>(flags));
 }
 
@@ -158,6 +161,7 @@ void ListxattrHandler(fuse_req_t req, fuse_ino_t node, size_t size) {
 
 void RemovexattrHandler(fuse_req_t req, fuse_ino_t node, const char* name) {
   MountFs& fs = FsOf(req);
+  if (FailIfResent(req)) return;
   Removexattr(fs, Call(fs, req), fs.InodeOf(node), name);
 }
 

@@ -52,8 +52,7 @@ Op Opendir(MountFs& fs, Call call, uint64_t node, fuse_file_info info) {
     call.Fail(opened.error());
     co_return;
   }
-  DirHandle* dir = fs.AddDir(node, opened ? std::move(opened->handle) : nullptr);
-  info.fh = reinterpret_cast<uint64_t>(dir);
+  DirHandle* dir = fs.AddDir(info.fh, node, opened ? std::move(opened->handle) : nullptr);
   if (!call.Open(&info)) fs.RemoveDir(dir);
 }
 
@@ -160,8 +159,9 @@ Op Readdir(MountFs& fs, Call call, DirHandle* dir, size_t size, uint64_t cookie,
   // No suspension from here to the answer: others use the scratch memory too.
   std::vector<uint64_t> told;
   if (PackDots(*dir, cookie, plus, packer)) told = PackPage(fs, *dir, *first, plus, packer);
-  if (!call.Bytes(fs.scratch(), packer.used())) co_return;
   for (uint64_t node : told) fs.nodes().Told(node);
+  if (call.Bytes(fs.scratch(), packer.used())) co_return;
+  for (uint64_t node : told) fs.nodes().Forget(node, 1);
 }
 
 Op Fsyncdir(MountFs& fs, Call call, InodeId inode) {
@@ -177,29 +177,31 @@ Op Fsyncdir(MountFs& fs, Call call, InodeId inode) {
 
 void OpendirHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
+  info->fh = fs.wire().unique;
   Opendir(fs, Call(fs, req), node, *info);
 }
 
 void ReaddirHandler(fuse_req_t req, fuse_ino_t, size_t size, off_t offset, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  Readdir(fs, Call(fs, req), DirOf(info), size, static_cast<uint64_t>(offset), false);
+  Readdir(fs, Call(fs, req), DirOf(req, info), size, static_cast<uint64_t>(offset), false);
 }
 
 void ReaddirplusHandler(fuse_req_t req, fuse_ino_t, size_t size, off_t offset, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  Readdir(fs, Call(fs, req), DirOf(info), size, static_cast<uint64_t>(offset), true);
+  Readdir(fs, Call(fs, req), DirOf(req, info), size, static_cast<uint64_t>(offset), true);
 }
 
 void ReleasedirHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  DirHandle* dir = DirOf(info);
+  DirHandle* dir = DirOf(req, info);
+  if (dir) dir->record = Record();
   Call(fs, req).Ok();
-  fs.RemoveDir(dir);
+  if (dir) fs.RemoveDir(dir);
 }
 
 void FsyncdirHandler(fuse_req_t req, fuse_ino_t, int, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  Fsyncdir(fs, Call(fs, req), DirOf(info)->inode);
+  Fsyncdir(fs, Call(fs, req), DirOf(req, info)->inode);
 }
 
 }  // namespace shoal::fuse

@@ -18,8 +18,6 @@ constexpr size_t kSharedFrom = 64 << 10;  // bytes of a write that waits in the 
 
 // What the kernel shall do with an open file's pages.
 void SetCaching(MountFs& fs, FileHandle& file, fuse_file_info& info) {
-  // The kernel would give its pages to who has lost a lock, without asking.
-  file.direct |= file.handle->state()->lock_users.HasLostHandles();
   if (!file.direct) fs.caches().MayHavePages(file.inode());
   info.direct_io = file.direct;
   info.keep_cache = !file.direct;  // what others change was dropped before (KernelCaches)
@@ -38,13 +36,12 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
     co_return;
   }
   fs.freshness().Changed(opened->attr.inode);
-  FileHandle* file = fs.AddFile(std::move(opened->handle), info.flags, opened->attr);
+  FileHandle* file = fs.AddFile(info.fh, std::move(opened->handle), info.flags, opened->attr);
   if (!S_ISREG(opened->attr.mode)) {
     call.Error(ESTALE);
     fs.RemoveFile(file);
     co_return;
   }
-  info.fh = reinterpret_cast<uint64_t>(file);
   SetCaching(fs, *file, info);
   const bool named = (info.flags & O_TMPFILE) != O_TMPFILE;
   if (named) co_await fs.SyncNames(call.cred(), parent);
@@ -61,7 +58,7 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
     call.Fail(opened.error());
     co_return;
   }
-  FileHandle* file = fs.AddFile(std::move(opened->handle), info.flags, opened->attr);
+  FileHandle* file = fs.AddFile(info.fh, std::move(opened->handle), info.flags, opened->attr);
   if (!(info.flags & O_TRUNC)) fs.ends().Opened(inode, asked);
   if (kill_suid_sgid && (info.flags & O_TRUNC) && (opened->attr.mode & 06000)) {
     client::AttrChange change;
@@ -70,7 +67,6 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
     if (!attr)
       LogWarning("inode {}: clearing set-id bits after O_TRUNC failed: {}", inode.value, ToString(attr.error()));
   }
-  info.fh = reinterpret_cast<uint64_t>(file);
   SetCaching(fs, *file, info);
   if (!call.Open(&info)) fs.RemoveFile(file);
 }
@@ -215,34 +211,37 @@ Op Fsync(MountFs& fs, Call call, FileHandle* file, bool data_only) {
   call.Answer(status);
 }
 
-// Gives up the locks of an open file when its last descriptor is closed, then the file: that of flock(2), whose owner
-// the kernel tells (else 0), and those of F_OFD_SETLK.
+}  // namespace
+
 Op UnlockAndRemove(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t flock_owner) {
   Using<FileHandle> use(fs, file);
   fs.RemoveFile(file);  // when `use` ends
   if (flock_owner) co_await UnlockAll(fs, cred, file, flock_owner, true);
-  for (uint64_t owner : std::exchange(file->lock_owners, {})) {
+  const std::map<uint64_t, Record> owners = std::exchange(file->lock_owners, {});
+  for (const auto& saved : owners) {
+    const uint64_t owner = saved.first;
     if (fs.engine().HoldsLocks(file->inode(), owner, false)) co_await UnlockAll(fs, cred, file, owner, false);
   }
 }
-
-}  // namespace
 
 void CreateHandler(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
   fuse_file_info how = *info;
   if (fs.wire().tmpfile) how.flags |= O_TMPFILE;
+  else if ((how.flags & O_EXCL) && FailIfResent(req, parent, name)) return;
+  how.fh = fs.wire().unique;
   Create(fs, Call(fs, req), fs.InodeOf(parent), name, mode, how);
 }
 
 void OpenHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
+  info->fh = fs.wire().unique;
   Open(fs, Call(fs, req), fs.InodeOf(node), *info, fs.wire().KillSuidSgid());
 }
 
 void ReadHandler(fuse_req_t req, fuse_ino_t, size_t size, off_t offset, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  FileHandle* file = FileOf(info);
+  FileHandle* file = FileOf(req, info);
   NoteUser(*file, req);
   fs.NoteRead(*file);
   Read(fs, Call(fs, req), file, static_cast<uint64_t>(offset), size, IsForPages(*file, *info));
@@ -250,7 +249,7 @@ void ReadHandler(fuse_req_t req, fuse_ino_t, size_t size, off_t offset, fuse_fil
 
 void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off_t offset, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  FileHandle* file = FileOf(info);
+  FileHandle* file = FileOf(req, info);
   const Wire& wire = fs.wire();
   // fcntl(2) may have changed O_APPEND since the open. What the kernel writes out of a mapping comes through any handle
   // that is open for writing, and has its place.
@@ -259,6 +258,12 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   client::WriteHow how{
       .kill_suid_sgid = wire.KillSuidSgid(), .mapped = mapped, .append = (info->flags & O_APPEND) && !mapped};
   bool sync = IsSync(fs, *file, info->flags);
+  if (wire.resent && how.append == true) {
+    fs.caches().DoubtContent(fs.NodeOf(file->inode()));
+    file->failed_by = static_cast<uint32_t>(fuse_req_ctx(req)->pid);
+    return void(FailIfResent(req));
+  }
+  if (wire.resent && sync) file->handle->RepeatErrors();
   size_t at = static_cast<size_t>(reinterpret_cast<const uint8_t*>(data) - wire.buffer.data());
   Buffer piece = wire.buffer.Slice(at, size);
   Call call(fs, req);
@@ -283,9 +288,10 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
 
 void FlushHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  FileHandle* file = FileOf(info);
+  FileHandle* file = FileOf(req, info);
   Call call(fs, req);
-  std::erase(file->lock_owners, info->lock_owner);
+  if (fs.wire().resent) file->handle->RepeatErrors();
+  file->lock_owners.erase(info->lock_owner);
   if (!fs.engine().HoldsLocks(file->inode(), info->lock_owner, false) && fs.engine().CloseNow(*file->handle)) {
     call.Ok();
     return;
@@ -295,18 +301,21 @@ void FlushHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {
 
 void FsyncHandler(fuse_req_t req, fuse_ino_t, int data_only, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  NoteUser(*FileOf(info), req);
-  Fsync(fs, Call(fs, req), FileOf(info), data_only != 0);
+  NoteUser(*FileOf(req, info), req);
+  if (fs.wire().resent) FileOf(req, info)->handle->RepeatErrors();
+  Fsync(fs, Call(fs, req), FileOf(req, info), data_only != 0);
 }
 
 void ReleaseHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  FileHandle* file = FileOf(info);
+  FileHandle* file = FileOf(req, info);
   Call call(fs, req);
+  if (!file) return void(call.Ok());
   uint64_t owner = 0;
   if (info->flock_release && fs.engine().HoldsLocks(file->inode(), info->lock_owner, true)) owner = info->lock_owner;
   bool locked = owner != 0 || !file->lock_owners.empty();
   CredPtr cred = locked ? call.cred_ptr() : nullptr;
+  fs.BeginRelease(*file, owner);
   call.Ok();
   if (locked) UnlockAndRemove(fs, cred, file, owner);
   else fs.RemoveFile(file);

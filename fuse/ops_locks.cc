@@ -34,10 +34,15 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
   Using<FileHandle> use(fs, file);
   call.Arm(wait_id);
   Status status = co_await fs.engine().SetLock(call.cred(), *file->handle, owner, flock, range, wait_id);
+  while (wait_id != 0 && !status && status.error().code == ErrorCode::kInterrupted && !call.interrupted()) {
+    co_await fs.lock_waits().Park(wait_id);
+    if (call.interrupted()) break;
+    status = co_await fs.engine().SetLock(call.cred(), *file->handle, owner, flock, range, wait_id);
+  }
+  fs.lock_waits().End(wait_id);
   if (call.Answer(status) || !status) co_return;
   // Its process was killed. If it has closed the file meanwhile, nobody gives this lock back.
-  const bool closed =
-      file->released || (!flock && std::ranges::find(file->lock_owners, owner) == file->lock_owners.end());
+  const bool closed = file->released || (!flock && !file->lock_owners.contains(owner));
   if (closed) status = co_await fs.engine().Unlock(call.cred(), file->inode(), owner, flock, range);
   if (!status)
     LogWarning("inode {}: unlocking for a killed process failed: {}", file->inode().value, ToString(status.error()));
@@ -69,19 +74,19 @@ void NoteUser(FileHandle& file, fuse_req_t req) {
 
 void GetlkHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, struct flock* lock) {
   MountFs& fs = FsOf(req);
-  Getlk(fs, Call(fs, req), FileOf(info), info->lock_owner, ToLockRange(*lock));
+  Getlk(fs, Call(fs, req), FileOf(req, info), info->lock_owner, ToLockRange(*lock));
 }
 
 void SetlkHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, struct flock* lock, int sleep) {
   MountFs& fs = FsOf(req);
   Call call(fs, req);
   client::LockRange range = ToLockRange(*lock);
-  if (lock->l_type == F_UNLCK) return void(Unlock(fs, std::move(call), FileOf(info), info->lock_owner, false, range));
-  FileOf(info)->handle->state()->lock_users.UsedBy(FileOf(info)->handle->number(), range.pid);
-  FileOf(info)->used_by = 0;
-  std::vector<uint64_t>& owners = FileOf(info)->lock_owners;
-  if (std::ranges::find(owners, info->lock_owner) == owners.end()) owners.push_back(info->lock_owner);
-  SetLock(fs, std::move(call), FileOf(info), info->lock_owner, false, range, sleep ? fs.NextWaitId() : 0);
+  FileHandle* file = FileOf(req, info);
+  if (lock->l_type == F_UNLCK) return void(Unlock(fs, std::move(call), file, info->lock_owner, false, range));
+  file->handle->state()->lock_users.UsedBy(file->handle->number(), range.pid);
+  file->used_by = 0;
+  fs.AddLockOwner(*file, info->lock_owner);
+  SetLock(fs, std::move(call), file, info->lock_owner, false, range, sleep ? fs.lock_waits().Begin() : 0);
 }
 
 void FlockHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, int operation) {
@@ -90,9 +95,9 @@ void FlockHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, int operatio
   client::LockRange range;
   range.exclusive = (operation & LOCK_EX) != 0;
   range.pid = ProcessOfFlock(fs.wire());
-  if (operation & LOCK_UN) return void(Unlock(fs, std::move(call), FileOf(info), info->lock_owner, true, range));
-  uint64_t wait_id = operation & LOCK_NB ? 0 : fs.NextWaitId();
-  SetLock(fs, std::move(call), FileOf(info), info->lock_owner, true, range, wait_id);
+  if (operation & LOCK_UN) return void(Unlock(fs, std::move(call), FileOf(req, info), info->lock_owner, true, range));
+  uint64_t wait_id = operation & LOCK_NB ? 0 : fs.lock_waits().Begin();
+  SetLock(fs, std::move(call), FileOf(req, info), info->lock_owner, true, range, wait_id);
 }
 
 }  // namespace shoal::fuse

@@ -179,16 +179,19 @@ void ForgetMultiHandler(fuse_req_t req, size_t count, fuse_forget_data* forgets)
 
 void MkdirHandler(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode) {
   MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
   Mkdir(fs, Call(fs, req), parent, name, mode);
 }
 
 void MknodHandler(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, dev_t rdev) {
   MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
   Mknod(fs, Call(fs, req), fs.InodeOf(parent), name, mode, rdev);
 }
 
 void SymlinkHandler(fuse_req_t req, const char* target, fuse_ino_t parent, const char* name) {
   MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
   Symlink(fs, Call(fs, req), fs.InodeOf(parent), name, target);
 }
 
@@ -199,22 +202,27 @@ void ReadlinkHandler(fuse_req_t req, fuse_ino_t node) {
 
 void LinkHandler(fuse_req_t req, fuse_ino_t node, fuse_ino_t new_parent, const char* new_name) {
   MountFs& fs = FsOf(req);
+  if (FailIfResent(req, new_parent, new_name)) return;
   Link(fs, Call(fs, req), fs.InodeOf(node), fs.InodeOf(new_parent), new_name);
 }
 
 void UnlinkHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
   MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
   Unlink(fs, Call(fs, req), fs.InodeOf(parent), name);
 }
 
 void RmdirHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
   MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
   Rmdir(fs, Call(fs, req), fs.InodeOf(parent), name);
 }
 
 void RenameHandler(fuse_req_t req, fuse_ino_t parent, const char* name, fuse_ino_t new_parent, const char* new_name,
                    unsigned flags) {
   MountFs& fs = FsOf(req);
+  if (fs.wire().resent) fs.caches().DoubtName(new_parent, new_name);
+  if (FailIfResent(req, parent, name)) return;
   Rename(fs, Call(fs, req), parent, name, new_parent, new_name, flags);
 }
 

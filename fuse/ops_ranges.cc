@@ -50,8 +50,8 @@ Op Copy(MountFs& fs, Call call, FileHandle* from, uint64_t from_offset, FileHand
 
 void FallocateHandler(fuse_req_t req, fuse_ino_t, int mode, off_t offset, off_t length, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
-  NoteUser(*FileOf(info), req);
-  Fallocate(fs, Call(fs, req), FileOf(info), mode, static_cast<uint64_t>(offset), static_cast<uint64_t>(length));
+  NoteUser(*FileOf(req, info), req);
+  Fallocate(fs, Call(fs, req), FileOf(req, info), mode, static_cast<uint64_t>(offset), static_cast<uint64_t>(length));
 }
 
 void LseekHandler(fuse_req_t req, fuse_ino_t, off_t offset, int whence, fuse_file_info* info) {
@@ -59,7 +59,7 @@ void LseekHandler(fuse_req_t req, fuse_ino_t, off_t offset, int whence, fuse_fil
   Call call(fs, req);
   if (whence != SEEK_DATA && whence != SEEK_HOLE) return void(call.Error(EINVAL));
   if (offset < 0) return void(call.Error(ENXIO));
-  Seek(fs, std::move(call), FileOf(info), static_cast<uint64_t>(offset), whence == SEEK_DATA);
+  Seek(fs, std::move(call), FileOf(req, info), static_cast<uint64_t>(offset), whence == SEEK_DATA);
 }
 
 void CopyFileRangeHandler(fuse_req_t req, fuse_ino_t, off_t from_offset, fuse_file_info* from_info, fuse_ino_t,
@@ -67,9 +67,9 @@ void CopyFileRangeHandler(fuse_req_t req, fuse_ino_t, off_t from_offset, fuse_fi
   MountFs& fs = FsOf(req);
   Call call(fs, req);
   if (flags) return void(call.Error(EINVAL));
-  NoteUser(*FileOf(from_info), req);
-  NoteUser(*FileOf(to_info), req);
-  Copy(fs, std::move(call), FileOf(from_info), static_cast<uint64_t>(from_offset), FileOf(to_info),
+  NoteUser(*FileOf(req, from_info), req);
+  NoteUser(*FileOf(req, to_info), req);
+  Copy(fs, std::move(call), FileOf(req, from_info), static_cast<uint64_t>(from_offset), FileOf(req, to_info),
        static_cast<uint64_t>(to_offset), std::min<uint64_t>(length, kCopyAtOnce));
 }
 

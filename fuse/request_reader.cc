@@ -11,10 +11,12 @@ namespace shoal::fuse {
 std::vector<Buffer> RequestReader::ReadBatch(int fd) {
   if (pollfd waiting{fd, POLLIN, 0}; poll(&waiting, 1, 0) != 1) return {};
   std::vector<std::future<Buffer>> reads;
+  std::vector<Record> landings(pool_.size());
   for (size_t i = 0; i < pool_.size(); ++i) {
-    std::packaged_task<Buffer()> read_one([fd] {
-      Buffer request = Buffer::Allocate(kRequestBuffer);
-      const ssize_t n = read(fd, request.mutable_data(), request.size());
+    landings[i] = unanswered_.NewLanding();
+    std::packaged_task<Buffer()> read_one([this, fd, &landing = landings[i]] {
+      Buffer request = journal_.NewBuffer();
+      const ssize_t n = Unanswered::Read(fd, request.mutable_data(), request.size(), landing);
       return n < static_cast<ssize_t>(sizeof(fuse_in_header)) ? Buffer() : request.Slice(0, static_cast<size_t>(n));
     });
     reads.push_back(read_one.get_future());
@@ -26,9 +28,11 @@ std::vector<Buffer> RequestReader::ReadBatch(int fd) {
   for (std::future<Buffer>& one : reads) {
     if (Buffer request = one.get(); !request.empty()) batch.push_back(std::move(request));
   }
-  // The kernel numbers them as it queues them (fuse_get_unique in Linux's fs/fuse/dev.c).
+  for (Record& landing : landings) unanswered_.Keep(std::move(landing));
+  // The kernel numbers them as it queues them (fuse_get_unique in Linux's fs/fuse/dev.c). The top bit marks those
+  // that it sends again.
   std::ranges::sort(batch, {},
-                    [](const Buffer& one) { return reinterpret_cast<const fuse_in_header*>(one.data())->unique; });
+                    [](const Buffer& one) { return reinterpret_cast<const fuse_in_header*>(one.data())->unique << 1; });
   return batch;
 }
 

@@ -3,9 +3,11 @@
 
 #include <vector>
 
+#include "client/journal/journal.h"
 #include "common/base/buffer.h"
 #include "common/base/limits.h"
 #include "common/base/loop_pool.h"
+#include "fuse/unanswered.h"
 
 namespace shoal::fuse {
 
@@ -17,7 +19,8 @@ inline constexpr size_t kRequestBuffer = kMaxIo + 4096;
 // descriptor meets them again.
 class RequestReader {
  public:
-  RequestReader(EventLoop& loop, size_t threads) : pool_(loop, "fuse-in", threads) {}
+  RequestReader(EventLoop& loop, client::Journal& journal, Unanswered& unanswered, size_t threads)
+      : journal_(journal), unanswered_(unanswered), pool_(loop, "fuse-in", threads) {}
 
   // Whether a request of that size makes a batch worth trying.
   bool Suits(size_t bytes) const { return pool_.size() > 1 && pool_.Suits(bytes); }
@@ -25,6 +28,8 @@ class RequestReader {
   std::vector<Buffer> ReadBatch(int fd);
 
  private:
+  client::Journal& journal_;
+  Unanswered& unanswered_;
   LoopPool pool_;
 };
 

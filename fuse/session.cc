@@ -2,12 +2,15 @@
 
 #include <fcntl.h>
 #include <linux/fuse.h>
+#include <poll.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
 
+#include "client/journal/journal.h"
+#include "common/base/fault_point.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "fuse/fuse_api.h"
@@ -20,39 +23,57 @@ namespace {
 constexpr int kRequestsAtOnce = 16;     // read in one round of the loop
 constexpr uint32_t kMinimumMinor = 36;  // Linux 6.1 speaks 7.37; INIT_EXT came with 7.36
 // Newer than the headers that Debian 12 compiles with.
-constexpr uint64_t kDirectIoAllowMmap = 1ull << 36;
+constexpr uint64_t kDirectIoAllowMmap = 1ull << 36, kHasResend = 1ull << 39, kUniqueResent = 1ull << 63;
+constexpr int kNotifyResend = 7;
 
 // Both requests begin like the one that libfuse takes them for; the handlers know what they were (Wire).
 constexpr uint32_t kTmpfile = 51, kStatx = 52;
 
-void Translate(Wire& wire, fuse_in_header* in) {
+void NoteInit(Wire& wire, const fuse_in_header* in) {
+  auto* init = reinterpret_cast<const fuse_init_in*>(in + 1);
+  wire.init.assign(reinterpret_cast<const char*>(in), in->len);
+  wire.init_unique = in->unique;
+  wire.kernel_minor = init->minor;
+  wire.init_flags = init->flags;
+  if (init->flags & FUSE_INIT_EXT) wire.init_flags |= uint64_t{init->flags2} << 32;
+}
+
+// Before libfuse sees a request.
+void Translate(MountFs& fs, fuse_in_header* in, bool repeated) {
+  Wire& wire = fs.wire();
   wire.tmpfile = in->opcode == kTmpfile;
   wire.statx = in->opcode == kStatx;
   if (wire.tmpfile) in->opcode = FUSE_CREATE;
   if (wire.statx) in->opcode = FUSE_GETATTR;
+  if (in->opcode == FUSE_INIT) NoteInit(wire, in);
+  wire.unique = in->unique & ~kUniqueResent;
+  wire.resent = repeated || (in->unique & kUniqueResent) != 0;
+  if (wire.resent) fs.UndoOpen(wire.unique);
+}
+
+void NoteAnswer(MountFs& fs, uint64_t unique) {
+  if (fs.loop().InThisThread()) fs.unanswered().Answered(unique);
+  else fs.loop().Post([&fs, unique] { fs.unanswered().Answered(unique); });
 }
 
 // These two stand between libfuse 3.14 and the descriptor, for what it doesn't know: they set flags in the answer to
 // INIT, above all HANDLE_KILLPRIV_V2, without which the kernel asks for security.capability before every write(2).
 ssize_t ReadRequest(int fd, void* buffer, size_t size, void* data) {
-  Wire& wire = static_cast<MountFs*>(data)->wire();
-  ssize_t n = read(fd, buffer, std::min(size, kRequestBuffer));
-  wire.size = n > 0 ? static_cast<size_t>(n) : 0;
-  if (n > 0) Translate(wire, static_cast<fuse_in_header*>(buffer));
-  if (n > 0 && wire.opcode() == FUSE_INIT) {
-    auto* in = static_cast<const fuse_in_header*>(buffer);
-    auto* init = reinterpret_cast<const fuse_init_in*>(in + 1);
-    wire.init_unique = in->unique;
-    wire.kernel_minor = init->minor;
-    wire.init_flags = init->flags;
-    if (init->flags & FUSE_INIT_EXT) wire.init_flags |= uint64_t{init->flags2} << 32;
-  }
+  MountFs& fs = *static_cast<MountFs*>(data);
+  Record landing = fs.unanswered().NewLanding();
+  const ssize_t n = Unanswered::Read(fd, buffer, std::min(size, kRequestBuffer), landing);
+  fs.wire().size = n > 0 ? static_cast<size_t>(n) : 0;
+  if (n <= 0) return n;
+  fs.unanswered().Keep(std::move(landing));
+  Translate(fs, static_cast<fuse_in_header*>(buffer), false);
   return n;
 }
 
 ssize_t WriteAnswer(int fd, iovec* parts, int count, void* data) {
-  Wire& wire = static_cast<MountFs*>(data)->wire();
-  if (wire.init_unique && count == 2 && static_cast<fuse_out_header*>(parts[0].iov_base)->unique == wire.init_unique) {
+  MountFs& fs = *static_cast<MountFs*>(data);
+  Wire& wire = fs.wire();
+  const auto& header = *static_cast<const fuse_out_header*>(parts[0].iov_base);
+  if (wire.init_unique && count == 2 && header.unique == wire.init_unique) {
     auto* out = static_cast<fuse_init_out*>(parts[1].iov_base);
     // Before 3.17, libfuse drops PARALLEL_DIROPS from what is wanted.
     uint64_t more = wire.init_flags & (FUSE_HANDLE_KILLPRIV_V2 | FUSE_PARALLEL_DIROPS | kDirectIoAllowMmap);
@@ -64,9 +85,15 @@ ssize_t WriteAnswer(int fd, iovec* parts, int count, void* data) {
     wire.answer_flags = out->flags | uint64_t{out->flags2} << 32;
     wire.init_unique = 0;
     wire.ready = true;
+    if (wire.resent) return header.len;  // the kernel has had its answer
   }
   ssize_t n = writev(fd, parts, count);
   // Every answer goes as a whole or not at all; ENOENT: the request is gone (its caller was killed).
+  if (fs.unanswered().enabled()) {
+    const int error = errno;
+    NoteAnswer(fs, header.unique);
+    errno = error;
+  }
   return n;
 }
 
@@ -153,36 +180,79 @@ Status FuseSession::Mount(Callback on_ready, Callback on_end, Descriptor fuse) {
   io.writev = WriteAnswer;
   CHECK(fuse_session_custom_io(session_, &io, fd_) == 0);
   fcntl(fd_, F_SETFL, fcntl(fd_, F_GETFL) | O_NONBLOCK);
-  fs_.loop().AddPoller([this] { return Poll(); });
+  fs_.loop().AddPoller([this] { return !paused_ && Serve(); });
   fs_.loop().WatchReadable(fd_, [] {});
   return {};
 }
 
+void FuseSession::OnAgreed() {
+  const Wire& wire = fs_.wire();
+  ready_told_ = true;
+  fs_.caches().Start(fd_, wire.kernel_minor);
+  if (!(wire.init_flags & kHasResend) || LEFT_OUT("mount:resend")) fs_.unanswered().Enable();
+  if (!wire.resent) {
+    LogInfo("FUSE protocol 7.{} (libfuse {}), agreed flags {:#x}", wire.kernel_minor, fuse_pkgversion(),
+            wire.answer_flags);
+  }
+  on_ready_();
+}
+
+Status FuseSession::RepeatInit(std::string_view init) {
+  Dispatch(Buffer::CopyOf(init), true);
+  if (!fs_.wire().ready) return Fail(ErrorCode::kNotSupported, "libfuse refused the protocol of the mount");
+  OnAgreed();
+  return {};
+}
+
+Status FuseSession::RepeatRequests() {
+  if (!fs_.unanswered().enabled()) {
+    const fuse_out_header resend{.len = sizeof resend, .error = kNotifyResend, .unique = 0};
+    pollfd ended{fd_, 0, 0};
+    if (write(fd_, &resend, sizeof resend) >= 0 || poll(&ended, 1, 0) != 0) return {};
+    return Fail(ErrnoError(errno, "asking the kernel for the unanswered requests"));
+  }
+  for (const std::string& request : fs_.unanswered().Inherit(fd_)) {
+    const auto& in = *reinterpret_cast<const fuse_in_header*>(request.data());
+    if (in.len == request.size()) {
+      Dispatch(Buffer::CopyOf(request), true);
+      continue;
+    }
+    LogWarning("inode {}: a large {} was under way at the crash, and fails", in.nodeid, OpcodeName(in.opcode));
+    fs_.caches().DoubtContent(in.nodeid);
+    fuse_out_header failed{.len = sizeof failed, .error = -EIO, .unique = in.unique};
+    iovec answer{&failed, sizeof failed};
+    WriteAnswer(fd_, &answer, 1, &fs_);
+  }
+  return {};
+}
+
+void FuseSession::Dispatch(Buffer request, bool repeated) {
+  Wire& wire = fs_.wire();
+  wire.buffer.swap(request);
+  fuse_buf bytes{};  // NOLINT(bugprone-invalid-enum-default-initialization): no flag is set
+  bytes.size = wire.size = wire.buffer.size();
+  bytes.mem = wire.buffer.mutable_data();
+  Translate(fs_, static_cast<fuse_in_header*>(bytes.mem), repeated);
+  fuse_session_process_buf(session_, &bytes);
+  wire.buffer.swap(request);
+}
+
 // False: no request was waiting.
 bool FuseSession::ServeBatch() {
-  Wire& wire = fs_.wire();
   std::vector<Buffer> batch = reader_.ReadBatch(fd_);
   in_batches_ = std::ranges::count_if(batch, [this](const Buffer& one) { return reader_.Suits(one.size()); }) > 1;
-  for (Buffer& one : batch) {
-    wire.buffer.swap(one);
-    fuse_buf request{};  // NOLINT(bugprone-invalid-enum-default-initialization): no flag is set
-    request.size = wire.size = wire.buffer.size();
-    request.mem = wire.buffer.mutable_data();
-    Translate(wire, static_cast<fuse_in_header*>(request.mem));
-    fuse_session_process_buf(session_, &request);
-    wire.buffer.swap(one);
-  }
+  for (Buffer& one : batch) Dispatch(std::move(one), false);
   return !batch.empty();
 }
 
-bool FuseSession::Poll() {
+bool FuseSession::Serve() {
   if (ended_) return false;
   if (in_batches_ && ServeBatch()) return true;
   Wire& wire = fs_.wire();
   bool worked = false;
   for (int i = 0; i < kRequestsAtOnce && !in_batches_; ++i) {
     // A large write's bytes stay in this buffer until the engine is done with them.
-    if (wire.buffer.empty() || !wire.buffer.unique()) wire.buffer = Buffer::Allocate(kRequestBuffer);
+    if (wire.buffer.empty() || !wire.buffer.unique()) wire.buffer = fs_.engine().options().journal->NewBuffer();
     fuse_buf request{};
     request.mem = wire.buffer.mutable_data();
     int n = fuse_session_receive_buf(session_, &request);
@@ -198,13 +268,7 @@ bool FuseSession::Poll() {
       in_batches_ = std::exchange(last_writer_, writer) != writer;
     }
     fuse_session_process_buf(session_, &request);
-    if (wire.ready && !ready_told_) {
-      ready_told_ = true;
-      fs_.caches().Start(fd_, wire.kernel_minor);
-      LogInfo("FUSE protocol 7.{} (libfuse {}), agreed flags {:#x}", wire.kernel_minor, fuse_pkgversion(),
-              wire.answer_flags);
-      on_ready_();
-    }
+    if (wire.ready && !ready_told_) OnAgreed();
     if (fuse_session_exited(session_)) {
       End();
       return true;

@@ -18,7 +18,9 @@ namespace shoal::fuse {
 // the loop; MountFs outlives it. Errors: Mount says what was wrong with the mount point or the options.
 class FuseSession {
  public:
-  explicit FuseSession(MountFs& fs) : fs_(fs), reader_(fs.loop(), (fs.engine().workers().size() + 1) / 2) {}
+  explicit FuseSession(MountFs& fs)
+      : fs_(fs),
+        reader_(fs.loop(), *fs.engine().options().journal, fs.unanswered(), (fs.engine().workers().size() + 1) / 2) {}
   ~FuseSession();
   FuseSession(const FuseSession&) = delete;
   FuseSession& operator=(const FuseSession&) = delete;
@@ -35,8 +37,17 @@ class FuseSession {
   // the mount, "MAJOR:MINOR" ("": not known yet).
   void Cut(const std::string& device);
 
+  // After Mount, for a connection that another worker has served: tells libfuse what was agreed, and calls `on_ready`.
+  Status RepeatInit(std::string_view init);
+  // Then the requests that were left unanswered come again, as Wire::resent.
+  Status RepeatRequests();
+  // While it is paused, requests wait in the kernel, unless Serve takes a few. False: none was there.
+  void Pause(bool paused) { paused_ = paused; }
+  bool Serve();
+
  private:
-  bool Poll();
+  void Dispatch(Buffer request, bool repeated);
+  void OnAgreed();
   bool ServeBatch();
   void End();
 
@@ -47,6 +58,7 @@ class FuseSession {
   fuse_session* session_ = nullptr;
   int fd_ = -1;
   bool ready_told_ = false;
+  bool paused_ = false;
   bool ended_ = false;
   Callback on_ready_;
   Callback on_end_;

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
-#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -13,17 +12,13 @@
 #include "common/daemon/version.h"
 #include "common/rpc/rpc.h"
 #include "fuse/control.h"
+#include "fuse/keeper/channel.h"
 
 namespace shoal::fuse {
 namespace {
 
 constexpr Duration kLookAgain = 2ms;
-
-// The file system behind it has not ended (fuse_dev_poll() in Linux's fs/fuse/dev.c).
-bool Stands(const Descriptor& fuse) {
-  pollfd connection{fuse.get(), 0, 0};
-  return poll(&connection, 1, 0) == 0;
-}
+constexpr Duration kTakeAgain = 200ms;
 
 }  // namespace
 
@@ -92,6 +87,10 @@ Task<Descriptor> Sharing::Ask(SteadyTime end) {
 }
 
 void Sharing::Offer(int fuse, std::function<void()> given) {
+  if (listener_ < 0 && !Take()) {
+    again_ = loop_.RunAfter(kTakeAgain, [this, fuse, given] { Offer(fuse, given); });
+    return;
+  }
   fuse_ = fuse;
   given_ = std::move(given);
   loop_.WatchReadable(listener_, [this] { Answer(); });
@@ -106,6 +105,7 @@ void Sharing::Answer() {
 }
 
 void Sharing::End() {
+  again_.reset();
   if (std::exchange(fuse_, -1) >= 0) {  // the loop goes on watching the number
     const Descriptor null(open("/dev/null", O_RDWR | O_CLOEXEC));
     if (null) dup3(null.get(), listener_, O_CLOEXEC);

@@ -31,7 +31,7 @@ class Sharing {
   // What the process that has the name gives. An empty one: this process has it from now on, and who asks for it waits
   // for Offer. kTimeout: that process does not answer.
   Task<Result<Descriptor>> Find();
-  // `fuse` is for everybody who asks; `given` is called each time.
+  // `fuse` is for everybody who asks; `given` is called each time. Without Find, that begins when the name is free.
   void Offer(int fuse, std::function<void()> given);
   // Nobody finds this process any more.
   void End();
@@ -47,6 +47,7 @@ class Sharing {
   int listener_ = -1;
   int fuse_ = -1;
   std::function<void()> given_;
+  std::unique_ptr<EventLoop::Timer> again_;
 };
 
 }  // namespace shoal::fuse

@@ -11,8 +11,7 @@
 namespace shoal::fuse {
 namespace {
 
-// After a fork beside other threads, so nothing but system calls. It keeps no descriptor by whose closing others learn
-// of the parent's end.
+// It keeps no descriptor by whose closing others learn of the parent's end.
 [[noreturn]] void AbortAfter(pid_t parent, int abort_file) {
   prctl(PR_SET_NAME, "fuse-watchdog");
   sigset_t signals;
@@ -23,9 +22,7 @@ namespace {
   prctl(PR_SET_PDEATHSIG, SIGUSR2);
   sigemptyset(&signals);
   sigaddset(&signals, SIGUSR2);
-  // The signal comes with the end of the thread; the parent's number stays as long as another one hangs.
-  siginfo_t from{};
-  while (getppid() == parent && from.si_pid != parent) sigwaitinfo(&signals, &from);
+  while (getppid() == parent) sigwaitinfo(&signals, nullptr);
   _exit(write(STDIN_FILENO, "1", 1) == 1 ? 0 : 1);
 }
 

@@ -2,12 +2,15 @@
 
 #include <fcntl.h>
 
+#include <cstdlib>
 #include <filesystem>
 #include <map>
 #include <mutex>
 
 namespace shoal {
 namespace {
+
+constexpr std::string_view kOwnDescriptors = "/proc/self/fd/";
 
 struct HeldFiles {
   std::mutex mutex;                          // guards what follows
@@ -28,16 +31,19 @@ std::filesystem::path FollowOut(const std::filesystem::path& file) {
   return error ? file : end;
 }
 
+std::string HeldVariable(const char* what, size_t index) { return "_SHOAL_HELD_" + (what + std::to_string(index)); }
+
 }  // namespace
 
 void HoldFile(const std::string& path) {
+  if (HeldPath(path) != path) return;
   const std::filesystem::path file = FollowOut(path);
   const int directory = open(file.parent_path().c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC);
   if (directory < 0) return;
   HeldFiles& held = Held();
   std::lock_guard lock(held.mutex);
   // The kernel goes from such a link to the directory itself, and not by its path (symlink(7), "Magic links").
-  held.names[path] = "/proc/self/fd/" + std::to_string(directory) + "/" + file.filename().string();
+  held.names[path] = std::string(kOwnDescriptors) + std::to_string(directory) + "/" + file.filename().string();
 }
 
 std::string HeldPath(const std::string& path) {
@@ -45,6 +51,24 @@ std::string HeldPath(const std::string& path) {
   std::lock_guard lock(held.mutex);
   const auto found = held.names.find(path);
   return found == held.names.end() ? path : found->second;
+}
+
+void BequeathHeldFiles() {
+  size_t index = 0;
+  for (const auto& [path, name] : Held().names) {
+    fcntl(std::stoi(name.substr(kOwnDescriptors.size())), F_SETFD, 0);
+    setenv(HeldVariable("PATH", index).c_str(), path.c_str(), 1);
+    setenv(HeldVariable("NAME", index++).c_str(), name.c_str(), 1);
+  }
+}
+
+void InheritHeldFiles() {
+  for (size_t index = 0;; ++index) {
+    const char* path = std::getenv(HeldVariable("PATH", index).c_str());
+    const char* name = std::getenv(HeldVariable("NAME", index).c_str());
+    if (!path || !name) return;
+    Held().names[path] = name;
+  }
 }
 
 }  // namespace shoal

@@ -11,4 +11,8 @@ void HoldFile(const std::string& path);
 // A name by which to open the file now: one in the directory that is held, else `path`. Any thread.
 std::string HeldPath(const std::string& path);
 
+// Before execve(2) and after it, in a process without threads: the new program holds the same directories.
+void BequeathHeldFiles();
+void InheritHeldFiles();
+
 }  // namespace shoal

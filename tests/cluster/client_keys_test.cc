@@ -147,6 +147,8 @@ TEST_F(ClientKeys, AMountCoversItsOwnFiles) {
   const std::string covered = "/proc/self/fd/" + std::to_string(home.get()) + "/";
   const Outcome mounted = AsUser("shoal mount . -o log=mount.log,pid_file=mount.pid");
   ASSERT_EQ(mounted.exit, 0) << mounted.Text();
+  const Outcome upgraded = cluster_->Shoal({"mount", "--upgrade", home_.path()});  // the new program sees them, too
+  ASSERT_EQ(upgraded.exit, 0) << upgraded.Text();
 
   std::ofstream(covered + ".config/shoal/client.key") << "no key";
   const auto log = [&] { return ReadFile(covered + "mount.log"); };

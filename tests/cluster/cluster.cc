@@ -102,6 +102,10 @@ pid_t Cluster::Pid(const std::string& name) const {
   return dead ? 0 : atoi(ReadFile(path).c_str());
 }
 
+pid_t WorkerOf(pid_t keeper) {
+  return std::stoi(Shell("pgrep --newest --exact shoal --parent " + std::to_string(keeper)).out);
+}
+
 void Cluster::Kill(const std::string& name) {
   pid_t pid = Pid(name);
   ASSERT_GT(pid, 0) << name << " does not run";
@@ -112,11 +116,11 @@ void Cluster::Kill(const std::string& name) {
 void Cluster::Freeze(const std::string& name) {
   pid_t pid = Pid(name);
   ASSERT_GT(pid, 0) << name << " does not run";
-  kill(pid, SIGSTOP);
+  kill(name == "mount" ? WorkerOf(pid) : pid, SIGSTOP);
 }
 
 void Cluster::Thaw(const std::string& name) {
-  if (pid_t pid = Pid(name); pid > 0) kill(pid, SIGCONT);
+  if (pid_t pid = Pid(name); pid > 0) kill(name == "mount" ? WorkerOf(pid) : pid, SIGCONT);
 }
 
 void Cluster::Configure(const std::string& server, const std::string& line) {

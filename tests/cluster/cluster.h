@@ -52,7 +52,7 @@ class Cluster {
   // `name`: "metaserver", "chunkserver-2", "mount". 0 if it does not run.
   pid_t Pid(const std::string& name) const;
   void Kill(const std::string& name);    // kill -9; returns when it is dead
-  void Freeze(const std::string& name);  // SIGSTOP
+  void Freeze(const std::string& name);  // SIGSTOP; of the mount, to its worker
   void Thaw(const std::string& name);    // SIGCONT
   // Adds a line ("sync-interval = 1h") to a server's configuration file, and starts the server again with it.
   void Configure(const std::string& server, const std::string& line);
@@ -85,6 +85,9 @@ class Cluster {
   std::string mount_, config_;
   std::shared_ptr<void> prepared_;  // before the directory, which it may keep busy
 };
+
+// The process that serves a mount, of the one in its pid file.
+pid_t WorkerOf(pid_t keeper);
 
 std::string ReadFile(const std::string& path);
 // 64 hex digits; "" if the file can't be read to its end. Drops its pages from the kernel's cache first.

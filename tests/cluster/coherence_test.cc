@@ -507,9 +507,9 @@ TEST(Leases, AMountThatIsKilledWhileItForgetsKeepsNobodyWaiting) {
   };
   EXPECT_TRUE(Eventually([&] { return is_in("/proc/" + std::to_string(reader->pid()), SYS_read); }));
   auto writer = Process::Start({"/bin/bash", "-c", "printf x >> " + mounts.b("f")});
-  const pid_t mount = cluster.Pid("mount");
+  const pid_t mount = cluster.Pid("mount"), worker = WorkerOf(mount);
   ASSERT_TRUE(Eventually([&] {
-    const std::filesystem::directory_iterator tasks("/proc/" + std::to_string(mount) + "/task");
+    const std::filesystem::directory_iterator tasks("/proc/" + std::to_string(worker) + "/task");
     return std::ranges::any_of(tasks, [&](const auto& task) { return is_in(task.path(), SYS_writev); });
   }));
   EXPECT_EQ(kill(mount, SIGKILL), 0);

@@ -105,7 +105,8 @@ class TwoMounts(unittest.TestCase):
         assert user.stdout
         user.stdout.readline()
         pid = int(subprocess.check_output(["pgrep", "--oldest", "-f", f"shoal mount {mount} "]))
-        threads = pathlib.Path(f"/proc/{pid}/task")
+        worker = int(subprocess.check_output(["pgrep", "--exact", "shoal", "--parent", str(pid)]))
+        threads = pathlib.Path(f"/proc/{worker}/task")
         with self.cluster.frozen("metaserver"):
             self.assertTrue(holds_within(40, lambda: any(state_of(int(one.name)) == "D" for one in threads.iterdir())))
             os.kill(pid, signal.SIGKILL)

@@ -119,11 +119,12 @@ class TwoMounts(unittest.TestCase):
 
     @contextlib.contextmanager
     def frozen(self, mount: pathlib.Path) -> Iterator[None]:
-        os.kill(self.pid(mount), signal.SIGSTOP)
+        group = os.getpgid(self.pid(mount))  # of keeper and worker
+        os.killpg(group, signal.SIGSTOP)
         try:
             yield
         finally:
-            os.kill(self.pid(mount), signal.SIGCONT)
+            os.killpg(group, signal.SIGCONT)
 
     def shoal(self, *words: str, status: int = 0) -> str:
         done = subprocess.run([BIN / "shoal", *words, *self.where], capture_output=True, text=True, timeout=PATIENCE)

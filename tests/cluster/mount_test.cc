@@ -340,14 +340,14 @@ TEST_F(Mount, CanBeKilledWhileItWaitsForItself) {
   ASSERT_GE(fd, 0);
   // Another client takes the root's lease, under which the mount would answer by itself.
   ASSERT_EQ(cluster_->Shoal({"mkdir", "--config", cluster_->config(), "shoal:/d"}).exit, 0);
-  const pid_t pid = cluster_->Pid("mount");
+  const pid_t pid = cluster_->Pid("mount"), worker = WorkerOf(pid);
   FreezeMetaserver();
   ASSERT_EQ(kill(pid, SIGTERM), 0);
-  ASSERT_TRUE(Eventually([&] { return WaitsIn(pid, SYS_openat); }));
+  ASSERT_TRUE(Eventually([&] { return WaitsIn(worker, SYS_openat); }));
   // Requests are read in their order: when this one is answered, the mount has read its own.
   EXPECT_EQ(ioctl(fd, _IO(0, 0)), -1);
   ASSERT_EQ(kill(pid, SIGKILL), 0);
-  EXPECT_TRUE(Eventually([&] { return !Lives(pid); }));
+  EXPECT_TRUE(Eventually([&] { return !Lives(pid) && !Lives(worker); }));
   cluster_->Thaw("metaserver");
   cluster_->StartMissing();
   close(fd);

@@ -173,11 +173,11 @@ TEST_F(SharedMounts, ManyThatBeginAtOnceGetOneProcess) {
   EXPECT_EQ(pids.size(), 1u);
 }
 
-TEST_F(SharedMounts, AfterItsProcessWasKilledAnotherIsStarted) {
+TEST_F(SharedMounts, AfterItsKeeperWasKilledAnotherIsStarted) {
   const std::string a = Mount(), b = Mount();
   ASSERT_EQ(Shell("echo kept > " + a + "/f && sync " + a + "/f").exit, 0);
   const pid_t killed = ProcessOf(a);
-  ASSERT_EQ(kill(killed, SIGKILL), 0);
+  ASSERT_EQ(kill(std::stoi(Shell("ps -o ppid= " + std::to_string(killed)).out), SIGKILL), 0);
   for (const std::string& place : {b, a}) {
     Outcome mounted = RunProgram(MountCommand("", place));
     EXPECT_EQ(mounted.exit, 0) << mounted.Text();

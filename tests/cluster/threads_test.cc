@@ -11,7 +11,8 @@ class ManyThreads : public testing::Test {
  protected:
   void SetUp() override { ASSERT_NE(cluster_ = Cluster::Start(), nullptr); }
   std::string ThreadsOf(const std::string& name) {
-    return Shell("cat /proc/" + std::to_string(cluster_->Pid(name)) + "/task/*/comm").out;
+    const pid_t pid = cluster_->Pid(name);
+    return Shell("cat /proc/" + std::to_string(name == "mount" ? WorkerOf(pid) : pid) + "/task/*/comm").out;
   }
   // Sixteen at once, each with its number in {}.
   void ExpectAll(const std::string& command) {
@@ -36,7 +37,7 @@ TEST_F(ManyThreads, StreamsArriveWhole) {
 
 TEST_F(ManyThreads, WithoutDescriptorsTheFirstConnectionsDo) {
   ExpectAll("for n in 1 2 3 4; do echo >mnt/small{}-$n; done; sync mnt/small{}-*; head -c 2M /dev/urandom >source{}");
-  const std::string limit = "prlimit --pid " + std::to_string(cluster_->Pid("mount")) + " --nofile=";
+  const std::string limit = "prlimit --pid " + std::to_string(WorkerOf(cluster_->Pid("mount"))) + " --nofile=";
   ASSERT_EQ(Shell(limit + "3:").exit, 0);
   ExpectAll("dd if=source{} of=mnt/{} bs=1M conv=fsync && dd if=mnt/{} iflag=direct bs=1M | cmp - source{}");
   EXPECT_EQ(Shell(limit + "1024:").exit, 0);

@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "common/daemon/config.h"
 #include "common/daemon/help.h"
+#include "fuse/mount.h"
 #include "tools/cli/areas/commands.h"
 #include "tools/cli/clients/clients.h"
 #include "tools/cli/command.h"
@@ -254,6 +255,7 @@ int Main(int argc, char** argv) {
     return kExitDone;
   }
   if (arguments[0] == "__complete") return Complete(Arguments(arguments.begin() + 1, arguments.end()), AllVerbs());
+  if (arguments[0] == fuse::kWorkerVerb) fuse::RunWorker();
   if (arguments[0] == "--version") arguments[0] = "version";
   size_t words = 0;
   const Verb* verb = Find(arguments, &words);

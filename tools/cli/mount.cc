@@ -6,12 +6,14 @@
 #include <fmt/ranges.h>
 #include <signal.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <nlohmann/json.hpp>
 
 #include "common/daemon/server_main.h"
+#include "common/daemon/version.h"
 #include "fuse/remount.h"
 #include "tools/cli/cluster.h"
 #include "tools/cli/command.h"
@@ -23,9 +25,10 @@ namespace {
 struct MountArguments {
   std::vector<std::string> places;  // [SOURCE] DIR
   std::vector<std::string> words;   // of -o, in order
-  bool foreground = false;
+  bool foreground = false, upgrade = false;
   Duration timeout = kMountTimeout;
-  std::string log_file, log_level = "info", pid_file;
+  std::string log_file, log_level = "info", pid_file, socket;
+  uint32_t inherit = 0;
 };
 
 void Declare(Options& options, ClientSettings& settings, MountArguments& mount) {
@@ -37,6 +40,11 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
   options.CommandLineOnly(true);
   options.Flag("f,foreground", &mount.foreground, "Stay in the foreground; Ctrl-C unmounts");
   options.Text("pid-file", &mount.pid_file, "Write the process id of the mount to FILE", "FILE");
+  options.Flag("upgrade", &mount.upgrade, "Hand the mount on DIR, or every mount, to this program without unmounting");
+  options.Text("socket", &mount.socket, "For supervisors, with -f: take over the mount that listens here, and listen",
+               "PATH");
+  options.Number("inherit", &mount.inherit, "With --socket: recover the mount from N descriptors, numbered from 3", 0,
+                 8);
   options.CommandLineOnly(false);
   options.List("meta", &settings.meta, kMetaHelp, "HOST:PORT");
   options.Text("key", &settings.key, "File with the cluster's secret key", "FILE");
@@ -49,7 +57,7 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
   options.CommandLineOnly(true);
   for (const std::string& name : MountKeys()) options.KnownInFile(name);
   options.Arguments("[SOURCE] DIR", &mount.places,
-                    "SOURCE is HOST[:PORT][,HOST...][:/subdir], DIR an existing directory", true);
+                    "SOURCE is HOST[:PORT][,HOST...][:/subdir], DIR an existing directory", !mount.upgrade);
   options.Epilogue(
       "Mount options:\n"
       "  ro, noatime, noexec    As in mount(8); also nosymfollow, suid and dev. The default is nosuid,nodev\n"
@@ -101,6 +109,15 @@ Arguments WithConfig(Arguments arguments) {
   return arguments;
 }
 
+Status CheckSupervision(const fuse::MountOptions& options) {
+  const auto wrong = [](std::string message) { return Fail(ErrorCode::kInvalidArgument, std::move(message)); };
+  if (options.socket.empty()) return options.inherit == 0 ? Status() : wrong("--inherit needs --socket");
+  if (!options.foreground || !options.pid_file.empty()) return wrong("--socket needs -f, and no pid file");
+  if (options.socket.size() >= sizeof(sockaddr_un::sun_path))
+    return wrong(fmt::format("--socket {}: a socket's path has at most 107 bytes", options.socket));
+  return {};
+}
+
 Result<fuse::MountOptions> Combine(const Options& options, const ClientSettings& settings,
                                    const MountArguments& mount) {
   fuse::MountOptions result;
@@ -119,6 +136,9 @@ Result<fuse::MountOptions> Combine(const Options& options, const ClientSettings&
   if (!words.empty()) {
     TRY(fuse::ParseMountOptions(words, result));
   }
+  result.socket = AbsolutePath(mount.socket);
+  result.inherit = mount.inherit;
+  TRY(CheckSupervision(result));
   std::string named = mount.places.size() == 2 ? mount.places[0] : "";
   if (struct stat st; !named.empty() && named.find_first_of(":/") == named.npos && named != "none" &&
                       stat(named.c_str(), &st) == 0 && S_ISDIR(st.st_mode)) {
@@ -175,14 +195,46 @@ bool IsOfContact(ErrorCode code) {
          code == ErrorCode::kWrongCluster || code == ErrorCode::kBadMessage || code == ErrorCode::kAccessDenied;
 }
 
+int UpgradeMounts(Command& command, const Arguments& arguments, const MountArguments& given) {
+  const auto is_setting = [](const std::string& word) {
+    return word.starts_with('-') && word != "--upgrade" && word != "--json" && word != "--" &&
+           !word.starts_with("--config");
+  };
+  if (given.places.size() > 1 || std::ranges::any_of(arguments, is_setting))
+    return command.Fail(Failure::Usage("an upgrade keeps a mount's source and options", "shoal mount --upgrade [DIR]"));
+  std::vector<fuse::MountEntry> mounts = fuse::UpgradableMounts();
+  if (!given.places.empty()) {
+    Result<fuse::MountEntry> one = fuse::FindShoalMount(given.places[0]);
+    if (!one) return command.Fail(one.error(), "to list the mounts, run: mount -t fuse.shoal");
+    mounts = {std::move(*one)};
+  }
+  auto rows = nlohmann::ordered_json::array();
+  std::string text = mounts.empty() ? "There is no mount to upgrade.\n" : "";
+  int exit = kExitDone;
+  for (const fuse::MountEntry& mount : mounts) {
+    const Status upgraded = fuse::UpgradeMount(mount);
+    const std::string why = upgraded ? "" : upgraded.error().message;
+    if (!upgraded) exit = kExitNo;
+    for (const fuse::MountEntry& place : fuse::MountsOf(mount.device)) {
+      rows.push_back({{"mountpoint", place.mountpoint}, {"upgraded", upgraded.has_value()}, {"reason", why}});
+      text += upgraded ? fmt::format("{} now runs version {}\n", Printable(place.mountpoint), Version())
+                       : fmt::format("{} was not upgraded: {}\n", Printable(place.mountpoint), Printable(why));
+    }
+  }
+  return command.Answer({{"version", Version()}, {"mounts", std::move(rows)}}, text, exit);
+}
+
 }  // namespace
 
 int RunMount(const Arguments& arguments) {
   Command command("mount", "Mounts the file system of a cluster.");
   ClientSettings settings;
   MountArguments mount;
+  mount.upgrade = std::ranges::find(arguments, "--upgrade") != arguments.end();  // then DIR is optional
   Declare(command.options(), settings, mount);
   if (auto exit = command.Parse(WithConfig(WithLongO(arguments)))) return *exit;
+  if (mount.upgrade) return UpgradeMounts(command, arguments, mount);
+  if (mount.places.empty()) return command.Fail(Failure::Usage("DIR is missing", "shoal mount --help"));
   if (const std::string words = fmt::format("{}", fmt::join(mount.words, ",")); fuse::AsksForRemount(words)) {
     const std::string dir = AbsolutePath(mount.places.back());
     if (Status status = fuse::Remount(dir, words); !status) return command.Fail(status.error());
@@ -190,7 +242,8 @@ int RunMount(const Arguments& arguments) {
   }
   auto options = Combine(command.options(), settings, mount);
   if (!options) return command.Fail(Failure::Usage(options.error().message, "shoal mount --help"));
-  if (Status status = CheckMountpoint(options->mountpoint); !status) {
+  // A supervised mount may stand there and wait for this very process.
+  if (Status status = options->socket.empty() ? CheckMountpoint(options->mountpoint) : Status(); !status) {
     const std::string& place = mount.places.front();
     if (status.error().code != ErrorCode::kNotFound || mount.places.size() > 1 || !IsSource(place))
       return command.Fail(status.error());

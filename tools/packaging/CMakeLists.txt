@@ -88,9 +88,9 @@ foreach(SERVER metaserver chunkserver)
 endforeach()
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles "/etc/shoal/client.conf\n/etc/logrotate.d/shoal\n")
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/triggers "activate-noawait ldconfig\n")
-# CPack writes scripts that call ldconfig, too, unless scripts are named here. These don't exist, so there are none.
+# CPack writes scripts that call ldconfig, too, unless scripts are named here. The last doesn't exist, so there is none.
 set(CPACK_DEBIAN_CLIENT_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles ${CMAKE_CURRENT_BINARY_DIR}/client/triggers
-  none/postinst none/postrm)
+  ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postinst none/postrm)
 
 set(sysusers "systemd | systemd-standalone-sysusers, systemd | systemd-standalone-tmpfiles")
 set(CPACK_DEBIAN_METASERVER_PACKAGE_DEPENDS "${sysusers}, shoal-client (= ${CPACK_PACKAGE_VERSION})")

@@ -100,7 +100,7 @@ void Linear::Disturb() {
   std::this_thread::sleep_for(Milliseconds(random_() % 60));
   switch (random_() % 4) {
     case 0: {  // shorter than the time after which a mount that does not answer is given up
-      const pid_t pid = PidOf(static_cast<int>(random_() % kMounts));
+      const pid_t pid = WorkerOf(PidOf(static_cast<int>(random_() % kMounts)));
       kill(pid, SIGSTOP);
       std::this_thread::sleep_for(Milliseconds(100 + random_() % 900));
       kill(pid, SIGCONT);

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "tests/unit/fuse/test_ledger.h"
+
 namespace shoal::fuse {
 namespace {
 
@@ -9,7 +11,8 @@ constexpr InodeId kOne{10}, kOther{20};
 const CachedNames::Time kStart{std::chrono::hours(1)};
 
 TEST(CachedNames, AreTakenWithTheirDirectory) {
-  CachedNames names;
+  Ledger ledger(NewMemory());
+  CachedNames names(ledger);
   for (const char* name : {"a", "b", "a"}) EXPECT_TRUE(names.Add(kOne, name, kStart));
   EXPECT_TRUE(names.Add(kOther, "c", kStart));
   EXPECT_EQ(names.size(), 3u);
@@ -23,7 +26,8 @@ TEST(CachedNames, AreTakenWithTheirDirectory) {
 }
 
 TEST(CachedNames, AreNotKeptForAWhileWhereOthersAreAtWork) {
-  CachedNames names;
+  Ledger ledger(NewMemory());
+  CachedNames names(ledger);
   names.Take(kOne, kStart);
   EXPECT_FALSE(names.Add(kOne, "a", kStart + CachedNames::kShared / 2));
   EXPECT_TRUE(names.Add(kOther, "a", kStart));
@@ -31,7 +35,8 @@ TEST(CachedNames, AreNotKeptForAWhileWhereOthersAreAtWork) {
 }
 
 TEST(CachedNames, GoWithARename) {
-  CachedNames names;
+  Ledger ledger(NewMemory());
+  CachedNames names(ledger);
   names.Add(kOne, "a", kStart);
   EXPECT_TRUE(names.Move(kOne, "a", kOther, "b", false).moved);
   EXPECT_FALSE(names.Remove(kOne, "a"));
@@ -48,7 +53,8 @@ TEST(CachedNames, GoWithARename) {
 
 // The rename holds the lock for which the expiry of the old name waits.
 TEST(CachedNames, GoWithARenameWhileTheyExpire) {
-  CachedNames names;
+  Ledger ledger(NewMemory());
+  CachedNames names(ledger);
   names.Add(kOne, "a", kStart);
   EXPECT_EQ(names.Take(kOne, kStart), std::vector<std::string>{"a"});
   EXPECT_TRUE(names.Move(kOne, "a", kOne, "b", false).moved);

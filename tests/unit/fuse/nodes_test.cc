@@ -2,13 +2,16 @@
 
 #include <gtest/gtest.h>
 
+#include "tests/unit/fuse/test_ledger.h"
+
 namespace shoal::fuse {
 namespace {
 
 constexpr InodeId kInode{77};
 
 TEST(NodesTest, AnInodeHasItsOwnNumber) {
-  Nodes nodes;
+  Ledger ledger(NewMemory());
+  Nodes nodes(ledger);
   EXPECT_EQ(nodes.NumberOf(kInode), 77u);
   EXPECT_EQ(nodes.InodeOf(77), kInode);
   nodes.Told(77);
@@ -20,7 +23,8 @@ TEST(NodesTest, AnInodeHasItsOwnNumber) {
 }
 
 TEST(NodesTest, ADirectoryIsKnownByAllItsNumbersUntilTheKernelForgetsThem) {
-  Nodes nodes;
+  Ledger ledger(NewMemory());
+  Nodes nodes(ledger);
   nodes.Told(77);
   nodes.Renumber(kInode);
   const uint64_t second = nodes.NumberOf(kInode);
@@ -39,7 +43,8 @@ TEST(NodesTest, ADirectoryIsKnownByAllItsNumbersUntilTheKernelForgetsThem) {
 }
 
 TEST(NodesTest, TheOldNumberCountsAgainWhenTheNewOneIsForgotten) {
-  Nodes nodes;
+  Ledger ledger(NewMemory());
+  Nodes nodes(ledger);
   nodes.Told(77);
   nodes.Renumber(kInode);
   const uint64_t second = nodes.NumberOf(kInode);
@@ -51,7 +56,8 @@ TEST(NodesTest, TheOldNumberCountsAgainWhenTheNewOneIsForgotten) {
 }
 
 TEST(NodesTest, ANumberThatNeverReachedTheKernelGoesWithTheOthers) {
-  Nodes nodes;
+  Ledger ledger(NewMemory());
+  Nodes nodes(ledger);
   nodes.Told(77);
   nodes.Renumber(kInode);
   EXPECT_TRUE(nodes.Forget(77, 1));
@@ -59,7 +65,8 @@ TEST(NodesTest, ANumberThatNeverReachedTheKernelGoesWithTheOthers) {
 }
 
 TEST(NodesTest, GenerationsTellNumbersOfOtherMountsApart) {
-  Nodes nodes, later;
+  Ledger ledger(NewMemory());
+  Nodes nodes(ledger), later(ledger);
   const InodeId directory(77);
   EXPECT_EQ(nodes.GenerationOf(1), 0u) << "the root";
   EXPECT_EQ(nodes.GenerationOf(77), later.GenerationOf(77));

@@ -160,5 +160,18 @@ TEST(MountLog, IsNamedAfterTheMountPoint) {
   EXPECT_EQ(DefaultMountLog("/home/u/m", false), "/home/u/.state/shoal/mount-home-u-m.log");
 }
 
+TEST(EncodedOptions, ReachAnotherProgram) {
+  MountOptions options;
+  ASSERT_TRUE(ParseMountOptions(
+      "sync,dirsync,flush_on_close,noallow_other,entry_timeout=0,attr_timeout=0.5,read_ahead=0", options));
+  options.meta = ParseMountSource("[::1]:7,host")->meta;
+  options.mountpoint = options.key_file = options.subdir = "/a,b=c \xff";
+  options.timeout = 1500ms;
+  const Result<MountOptions> decoded = DecodeOptions(EncodeOptions(options) + "of_a_later_version=1");
+  ASSERT_TRUE(decoded);
+  EXPECT_EQ(EncodeOptions(*decoded), EncodeOptions(options));
+  EXPECT_TRUE(decoded->sync && decoded->dirsync && decoded->flush_on_close);
+}
+
 }  // namespace
 }  // namespace shoal::fuse

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <fstream>
 #include <nlohmann/json.hpp>
 
 #include "common/base/printable.h"
@@ -27,6 +28,10 @@ MountState StateOfMount(const Layout& layout) {
   if (!IsMounted(layout.mount)) return MountState::kNotMounted;
   const auto pid = Running(layout, "mount");
   if (!pid) return MountState::kDead;
+  std::ifstream children(fmt::format("/proc/{0}/task/{0}/children", *pid));  // the keeper's worker is among them
+  for (pid_t child = 0; children >> child;) {
+    if (StateOfProcess(child) == ProcessState::kFrozen) return MountState::kFrozen;
+  }
   return StateOfProcess(pid) == ProcessState::kFrozen ? MountState::kFrozen : MountState::kMounted;
 }
 

@@ -1,0 +1,147 @@
+// The keeper's loop: its signals, its sockets, and what its worker tells.
+#include "fuse/keeper/keeper.h"
+
+#include <poll.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+
+#include <cerrno>
+#include <csignal>
+
+#include "common/base/held_file.h"
+#include "common/base/log.h"
+#include "fuse/control.h"
+#include "fuse/mount_process.h"
+#include "fuse/mount_table.h"
+#include "fuse/watchdog.h"
+
+namespace shoal::fuse {
+namespace {
+constexpr int kLookAtWorkerMs = 250;
+constexpr int kListenAgainMs = 10;  // the keeper before, of this device number, is about to let go of the name
+}  // namespace
+
+Status Keeper::Run(Inheritance inheritance) {
+  HoldFile(options_.key_file);
+  TRY(WatchSignals());
+  TRY(inheritance.estate.empty() ? MountAnew() : Inherit(std::move(inheritance)));
+  on_usable_(to_attach_.get());
+  to_attach_ = Descriptor();
+  while (!result_) {
+    Wait();
+    OnSignals();
+    const bool dead = worker_->IsDead();  // first, or its last words could be missed
+    while (const std::optional<Message> message = worker_->channel().Receive()) Hear(*message);
+    if (dead && !result_) Restart();
+    Accept();
+    for (Channel& peer : peers_) Serve(peer);
+    std::erase_if(peers_, [](const Channel& peer) { return !peer; });
+    std::erase_if(unreaped_, [](pid_t pid) { return waitpid(pid, nullptr, WNOHANG) != 0; });
+  }
+  Finish();
+  return *result_;
+}
+
+Status Keeper::WatchSignals() {
+  std::signal(SIGCHLD, SIG_DFL);  // where it is ignored, the number of a dead worker could be given to another process
+  TRY_ASSIGN(signals_, CatchMountSignals());
+  return {};
+}
+
+void Keeper::OnSignals() {
+  signalfd_siginfo info;
+  while (read(signals_.get(), &info, sizeof info) == sizeof info) {
+    const auto signal = static_cast<int>(info.ssi_signo);
+    if (AsksToUnmount(signal, options_)) {
+      stop_signal_ = signal;
+      if (worker_) worker_->channel().Send(word::kStop, std::to_string(signal));
+      continue;
+    }
+    if (signal == SIGHUP) ReopenLog();
+    if (worker_) kill(worker_->pid(), signal);
+  }
+}
+
+Status Keeper::MountAnew() {
+  if (!options_.socket.empty()) {
+    TRY(Channel::Listen(options_.socket));  // a wrong path must fail before anything is mounted
+  }
+  auto body = [this](Channel& keeper) { return MountProcess(options_, keeper).Mount(command_); };
+  TRY_ASSIGN(worker_, Worker::Fork(body));
+  Result<Message> serving = Await(*worker_, word::kServing, Duration::max());
+  if (!serving && stop_signal_ != 0) _exit(128 + stop_signal_);
+  if (!serving) return Fail(std::move(serving).error());
+  device_ = serving->text;
+  estate_ = std::move(serving->descriptors);
+  if (estate_.empty()) return {};  // the process of another mount serves this one, too
+  TRY(LockEstate(true));
+  // With a socket, others may hold the connection for the next keeper.
+  if (options_.socket.empty() && !StartWatchdog(device_))
+    LogInfo("there is no watchdog, as /sys/fs/fuse/connections is not mounted");
+  return Announce();
+}
+
+Status Keeper::Announce() {
+  Accept();
+  if (options_.socket.empty()) return {};
+  TRY_ASSIGN(by_path_, Channel::Listen(options_.socket));
+  return {};
+}
+
+// Not for /dev/fuse: each request would wake this process.
+void Keeper::Wait() {
+  std::vector<pollfd> wanted;
+  for (int fd : {signals_.get(), by_device_.get(), by_path_.get(), worker_->channel().fd()})
+    wanted.push_back({fd, POLLIN, 0});
+  for (const Channel& peer : peers_) wanted.push_back({peer.fd(), POLLIN, 0});
+  poll(wanted.data(), wanted.size(), by_device_ || estate_.empty() ? kLookAtWorkerMs : kListenAgainMs);
+}
+
+void Keeper::Hear(const Message& message) {
+  if (message.word == word::kEnded) result_ = DecodeStatus(message.text);
+  if (message.word != word::kEnding) return;
+  Accept();
+  by_device_ = Descriptor();  // the next mount may get the same number
+  by_path_ = Descriptor();
+  estate_.clear();
+}
+
+void Keeper::Accept() {
+  if (!by_device_ && !estate_.empty()) by_device_ = Channel::Listen(KeeperAddress(device_)).value_or(Descriptor());
+  for (int listener : {by_device_.get(), by_path_.get()}) {
+    while (Descriptor peer{accept4(listener, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK)}) {
+      if (IsTrusted(peer.get())) peers_.emplace_back(std::move(peer));
+      else Channel(std::move(peer)).Answer(Fail(ErrorCode::kNotPermitted, "the mount is another user's"));
+    }
+  }
+}
+
+void Keeper::Serve(Channel& peer) {
+  std::optional<Message> message = peer.Receive();
+  if (!message) return;
+  if (const Status serving = CheckServing(); !serving) return peer.Answer(serving);
+  const bool supervised = !options_.socket.empty();
+  if (message->word == word::kHold && supervised) {
+    peer.Send(word::kOk, {}, DescriptorsOf(estate_));
+  } else if (message->word == word::kYield && supervised) {
+    Yield(peer);
+  } else if (message->word == word::kUpgrade && supervised) {
+    peer.Answer(Fail(ErrorCode::kNotSupported, "it was mounted with --socket: upgrade the program that started it"));
+  } else if (message->word == word::kUpgrade && message->descriptors.size() == 1) {
+    const Status upgraded = Upgrade(std::move(message->descriptors[0]));
+    if (!upgraded) LogWarning("{} was not upgraded: {}", options_.mountpoint, upgraded.error().message);
+    peer.Answer(upgraded);
+  } else {
+    peer.Answer(Fail(ErrorCode::kUnknownMethod, "the mount's keeper does not know this request"));
+  }
+}
+
+void Keeper::Finish() {
+  worker_.reset();
+  if (handed_over_) return;
+  if (!estate_.empty()) AbortConnection(device_, options_.mountpoint, estate_[0].get());
+  if (*result_) return;
+  for (const Channel& peer : peers_) peer.Send(word::kEnded, EncodeStatus(*result_));
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,224 @@
+// How a keeper replaces its worker, and how another keeper replaces it. At most one worker has the estate at any time.
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <thread>
+
+#include "common/base/log.h"
+#include "fuse/attach.h"
+#include "fuse/control.h"
+#include "fuse/keeper/keeper.h"
+#include "fuse/ledger.h"
+#include "fuse/mount_process.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr size_t kMaxCrashes = 3;
+constexpr Duration kCrashesCountFor = 60s;
+constexpr Duration kLookWhileWaiting = 20ms;
+constexpr Duration kTakeOverTime = 10s;  // while programs wait
+constexpr int kFirstInherited = STDERR_FILENO + 1;
+
+Result<Estate> InheritedEstate(uint32_t count) {
+  Estate estate;
+  for (int fd = kFirstInherited; estate.size() < count; ++fd) {
+    struct stat st {};
+    const bool inherited = fcntl(fd, F_GETFD) == 0 && fstat(fd, &st) == 0;
+    if (!inherited || count < 2 || (st.st_mode & S_IFMT) != (estate.empty() ? S_IFCHR : S_IFREG)) {
+      return Fail(ErrorCode::kInvalidArgument,
+                  fmt::format("--inherit {}: descriptor {} is not what a mount's socket gives", count, fd));
+    }
+    fcntl(fd, F_SETFD, FD_CLOEXEC);
+    estate.emplace_back(fd);
+  }
+  return estate;
+}
+
+}  // namespace
+
+Result<Inheritance> FindInheritance(const MountOptions& options) {
+  Inheritance found;
+  if (options.socket.empty()) return found;
+  TRY_ASSIGN(found.estate, InheritedEstate(options.inherit));
+  found.keeper = Channel::Connect(options.socket);
+  if (found.keeper) {
+    if (!IsTrusted(found.keeper.fd())) return Fail(ErrorCode::kNotPermitted, options.socket + " is another user's");
+    TRY_ASSIGN(Message held, found.keeper.Ask(word::kHold, kUpgradeTime));
+    found.estate = std::move(held.descriptors);
+  }
+  if (found.estate.empty() || !Stands(found.estate[0])) return Inheritance();
+  return found;
+}
+
+// Such a lock is the process's own, and ends with it.
+Status Keeper::LockEstate(bool lock) {
+  struct flock all {};
+  all.l_type = lock ? F_WRLCK : F_UNLCK;
+  if (fcntl(estate_.back().get(), F_SETLK, &all) == 0) return {};
+  return Fail(ErrorCode::kBusy, "another process keeps the mount on " + options_.mountpoint);
+}
+
+Result<std::unique_ptr<Worker>> Keeper::Start(const Descriptor& program) {
+  if (program) return Worker::Execute(program, options_);
+  return Worker::Fork([this](Channel& keeper) {
+    // Others learn from the closing of these that the keeper or the file system has ended.
+    by_device_ = Descriptor();
+    by_path_ = Descriptor();
+    peers_.clear();
+    estate_.clear();
+    return MountProcess(options_, keeper).Succeed();
+  });
+}
+
+Result<std::unique_ptr<Worker>> Keeper::StartChecked(const Descriptor& program) {
+  TRY_ASSIGN(std::unique_ptr<Worker> next, Start(program));
+  next->channel().Send(word::kCheck, {}, DescriptorsOf(estate_));
+  TRY(Await(*next, word::kOk, kUpgradeStep));
+  return next;
+}
+
+// kInterrupted: it has died.
+Result<Message> Keeper::Await(Worker& worker, std::string_view wanted, Duration timeout) {
+  for (const SteadyTime begin = std::chrono::steady_clock::now(); std::chrono::steady_clock::now() - begin < timeout;) {
+    OnSignals();
+    const bool dead = worker.IsDead();
+    std::optional<Message> message = worker.channel().Receive(kLookWhileWaiting);
+    if (!message && dead) {
+      return Fail(ErrorCode::kInterrupted,
+                  fmt::format("the mount's process {} {}", worker.pid(), DescribeEnd(worker.End())));
+    }
+    if (!message) continue;
+    if (message->word == wanted) return std::move(*message);
+    if (message->word == word::kAttach && !message->descriptors.empty())
+      to_attach_ = std::move(message->descriptors[0]);
+    if (message->word == word::kFailed || message->word == word::kEnded) {
+      TRY(DecodeStatus(message->text));
+    }
+    if (message->word == word::kEnding) {
+      Hear(*message);
+      TRY(CheckServing());
+    }
+  }
+  return Fail(ErrorCode::kTimeout, fmt::format("the mount's process {} does not answer", worker.pid()));
+}
+
+void Keeper::Dismiss(std::unique_ptr<Worker> worker) {
+  if (!worker->End()) unreaped_.push_back(worker->pid());
+}
+
+Status Keeper::Install(std::unique_ptr<Worker> worker, Duration timeout) {
+  worker_ = std::move(worker);
+  worker_->channel().Send(word::kGo, {}, DescriptorsOf(estate_));
+  if (stop_signal_ != 0) worker_->channel().Send(word::kStop, std::to_string(stop_signal_));
+  Result<Message> serving = Await(*worker_, word::kServing, timeout);
+  if (serving) return {};
+  Dismiss(std::move(worker_));
+  return Fail(std::move(serving).error());
+}
+
+// One that retires after the time is over is replaced as if it had crashed.
+Status Keeper::Retire() {
+  worker_->channel().Send(word::kRetire);
+  TRY(Await(*worker_, word::kOk, kUpgradeStep));
+  Dismiss(std::move(worker_));
+  return {};
+}
+
+// Afterwards there is a worker, or a result.
+void Keeper::Restart() {
+  Status status;
+  if (worker_) {
+    status = Fail(ErrorCode::kInterrupted,
+                  fmt::format("the mount's process {} {}", worker_->pid(), DescribeEnd(worker_->End())));
+    Dismiss(std::move(worker_));
+  }
+  while (!estate_.empty() && (status || status.error().code == ErrorCode::kInterrupted)) {
+    if (!status) {
+      crashes_.push_back(std::chrono::steady_clock::now());
+      while (crashes_.back() - crashes_.front() > kCrashesCountFor) crashes_.pop_front();
+      if (crashes_.size() >= kMaxCrashes) {
+        status.error().message += ", which is the third crash within a minute";
+        break;
+      }
+      LogError("{}: {}; another takes over", options_.mountpoint, status.error().message);
+    }
+    Result<std::unique_ptr<Worker>> next = Start(program_);
+    status = next ? Install(std::move(*next), options_.timeout + kUpgradeStep) : Fail(next.error());
+    if (status) return;
+  }
+  result_ = Fail(ErrorCode::kIo, fmt::format("the mount on {} is dead, and its buffered writes are lost: {}",
+                                             options_.mountpoint, status ? "it has ended" : status.error().message));
+  LogError("{}", result_->error().message);
+}
+
+Status Keeper::CheckServing() const {
+  if (!result_ && !estate_.empty() && stop_signal_ == 0) return {};
+  return Fail(ErrorCode::kUnavailable, "the mount is ending");
+}
+
+Status Keeper::Upgrade(Descriptor program) {
+  if (DeviceOf(program).value_or("") == device_)
+    return Fail(ErrorCode::kInvalidArgument, "the new program lies in the mount itself: copy it to a local disk");
+  TRY_ASSIGN(std::unique_ptr<Worker> next, StartChecked(program));
+  TRY(Retire());
+  if (Status installed = Install(std::move(next), kTakeOverTime); !installed) {
+    Restart();
+    return result_.value_or(installed);
+  }
+  program_ = std::move(program);
+  crashes_.clear();
+  return {};
+}
+
+Status Keeper::Inherit(Inheritance inheritance) {
+  estate_ = std::move(inheritance.estate);
+  TRY_ASSIGN(const MountFacts facts, ReadFacts(estate_));
+  if (facts.mountpoint != options_.mountpoint || facts.subdir != options_.subdir) {
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("{} belongs to the mount of {} on {}: name that, or another socket", options_.socket,
+                            facts.subdir.empty() ? "/" : facts.subdir, facts.mountpoint));
+  }
+  device_ = facts.device;
+  if (!inheritance.keeper) {
+    TRY(LockEstate(true));
+    Restart();
+    if (!result_) return Announce();
+    Finish();
+    return *result_;
+  }
+  Channel& old = peers_.emplace_back(std::move(inheritance.keeper));
+  TRY_ASSIGN(std::unique_ptr<Worker> next, StartChecked(program_));
+  TRY(old.Ask(word::kYield, kUpgradeTime));
+  TRY(LockEstate(true));
+  TRY(Install(std::move(next), kTakeOverTime));
+  TRY(Announce());
+  old.Send(word::kTaken);
+  return {};
+}
+
+void Keeper::Yield(Channel& successor) {
+  Status retired = Retire();
+  if (retired) retired = LockEstate(false);
+  successor.Answer(retired);
+  if (worker_) return;
+  std::optional<Message> verdict = successor.Receive(kUpgradeTime);
+  const auto taken = [&verdict] { return verdict && verdict->word == word::kTaken; };
+  // The lock decides: one that is merely slow may still succeed.
+  while (!taken() && !LockEstate(true)) {
+    std::this_thread::sleep_for(kLookWhileWaiting);
+    verdict = successor.Receive();
+  }
+  if (taken()) {
+    LogInfo("{} is handed over to process {}", options_.mountpoint, successor.peer());
+    handed_over_ = true;
+    result_ = Status();
+    return;
+  }
+  LogWarning("process {} has failed to take {} over", successor.peer(), options_.mountpoint);
+  Restart();
+  if (const Status announced = Announce(); !announced) LogError("{}", announced.error().message);
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,97 @@
+#!/usr/bin/env python3
+"""Upgrades and kills the worker of a mount that is under load. The full length is --rounds 100."""
+
+import argparse
+import ctypes
+import multiprocessing
+import os
+import pathlib
+import random
+import subprocess
+import time
+
+from handover_load import ON_BOTH, ON_ONE, Load, Program
+from handover_site import Site
+
+PATIENCE = 120  # seconds
+
+
+class Actor:
+    def __init__(self, program: Program, load: Load, here: pathlib.Path, there: pathlib.Path) -> None:
+        self.steps = multiprocessing.RawValue(ctypes.c_long, 0)
+        seed = random.random()
+
+        def run() -> None:
+            random.seed(seed)
+            for _ in program(load, here, there):
+                self.steps.value += 1
+                time.sleep(0.005)  # leaves the others some processor time
+
+        self.process = multiprocessing.get_context("fork").Process(target=run, name=repr(program), daemon=True)
+        self.process.start()
+
+
+def await_steps(actors: list[Actor]) -> None:
+    """Until every step that is under way has ended."""
+    deadline = time.monotonic() + PATIENCE
+    for actor, steps in [(actor, actor.steps.value) for actor in actors]:
+        while actor.steps.value == steps:
+            actor.process.join(0.01)
+            assert actor.process.is_alive(), f"{actor.process.name} has failed"
+            assert time.monotonic() < deadline, f"{actor.process.name} hangs"
+
+
+def storm(site: Site, rounds: int, resends: bool) -> float:
+    mount, rival = site.mount("" if resends else "mount:resend"), site.mount()
+    here, there = mount / "work", rival / "work"
+    here.mkdir()
+    if os.geteuid() == 0:
+        here = site.place()
+        subprocess.run(["mount", "--bind", mount / "work", here], check=True)
+    kernel = tuple(int(part) for part in os.uname().release.split(".")[:2])
+    load = Load(site.top, resends and kernel >= (6, 9))
+    actors = [Actor(program, load, here, there) for program in ON_ONE + ON_BOTH]
+    actors += [Actor(program, load, there, here) for program in ON_BOTH]
+    await_steps(actors)
+    for _ in range(rounds):
+        site.upgrade(mount)  # after which crashes are counted anew
+        await_steps(actors)
+        load.crashing.value = True
+        time.sleep(random.random() / 5)  # at any point of the slowest program's step
+        site.crash(mount)
+        site.worker(mount)
+        await_steps(actors)
+        load.crashing.value = False
+    load.running.value = False
+    for actor in actors:
+        actor.process.join(10 * PATIENCE)
+        assert actor.process.exitcode == 0, f"{actor.process.name} has failed"
+    print(
+        f"{'with' if resends else 'without'} resending: {rounds} upgrades and {rounds} kills,",
+        f"{sum(actor.steps.value for actor in actors)} steps, nothing lost, longest pause {load.pause.value:.2f} s",
+        flush=True,
+    )
+    return load.pause.value
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=pathlib.Path)
+    parser.add_argument("--rounds", type=int, default=8)
+    parser.add_argument("--resend", choices=["yes", "no"], help="default: one run of each")
+    parser.add_argument("--max-pause", type=float, default=PATIENCE, help="seconds; 1 on a machine that is idle")
+    arguments = parser.parse_args()
+    random.seed(os.environ.get("SHOAL_SEED"))
+    for resend in [arguments.resend] if arguments.resend else ["yes", "no"]:
+        with Site(arguments.programs.resolve()) as site:
+            try:
+                assert storm(site, arguments.rounds, resend == "yes") < arguments.max_pause, "a pause was too long"
+            except BaseException:
+                print(site.logs())
+                for child in multiprocessing.active_children():
+                    child.kill()
+                raise
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,92 @@
+#include "fuse/ledger.h"
+
+#include <fcntl.h>
+#include <gtest/gtest.h>
+#include <sys/sendfile.h>
+
+#include "fuse/cached_names.h"
+#include "fuse/nodes.h"
+#include "tests/unit/fuse/test_ledger.h"
+
+namespace shoal::fuse {
+namespace {
+
+// What a successor would find if the process died now.
+std::unique_ptr<Ledger> LeftBy(const Ledger& ledger) {
+  Descriptor copy = NewMemory();
+  for (off_t offset = 0; sendfile(copy.get(), ledger.fd(), &offset, 1 << 20) > 0;) {
+  }
+  return Ledger::Open(std::move(copy)).value();
+}
+
+Result<MountFacts> FactsOf(const Ledger& ledger) {
+  std::vector<Descriptor> estate(kEstateSize);
+  estate[kEstateLedger] = Descriptor(dup(ledger.fd()));
+  return ReadFacts(estate);
+}
+
+TEST(LedgerTest, RecordsOfAllSizesPassOn) {
+  Ledger ledger(NewMemory());
+  std::vector<Record> records(20'000);
+  for (uint64_t i = 0; i < records.size(); ++i)
+    records[i] = ledger.Put(RecordKind::kName, i, std::string(i % 256, 'x'));
+  for (size_t i = 0; i < records.size(); i += 2) records[i] = Record();
+  const auto next = LeftBy(ledger);
+  const Record added = next->Put(RecordKind::kPaged, uint64_t{0}, "y");
+  const std::vector<Record> found = next->Inherit(RecordKind::kName);
+  EXPECT_EQ(found.size(), 10'000u);
+  for (const Record& one : found) ASSERT_EQ(one.text<uint64_t>(), std::string((one.body<uint64_t>() | 1) % 256, 'x'));
+}
+
+TEST(LedgerTest, NodesKeepCountsAndNewNumbers) {
+  constexpr InodeId kMoved{77};
+  Ledger ledger(NewMemory());
+  Nodes before(ledger);
+  before.Told(77);
+  before.Told(77);
+  before.Renumber(kMoved);
+  const uint64_t second = before.NumberOf(kMoved);
+  before.Told(second);
+  const auto next = LeftBy(ledger);
+  Nodes after(*next);
+  after.Inherit(true);
+  EXPECT_EQ(after.NumbersOf(kMoved), before.NumbersOf(kMoved));
+  EXPECT_EQ(after.InodeOf(second), kMoved);
+  EXPECT_EQ(after.GenerationOf(second), before.GenerationOf(second));
+  EXPECT_FALSE(after.IsExact(77));
+  EXPECT_FALSE(after.Forget(77, 1));
+  after.Renumber(kMoved);
+  EXPECT_GT(after.NumberOf(kMoved), second);
+}
+
+TEST(LedgerTest, NamesStayUntilTheyHaveExpired) {
+  Ledger ledger(NewMemory());
+  CachedNames before(ledger);
+  before.Add(kRootInode, "name", {});
+  before.Take(kRootInode, {});
+  const auto next = LeftBy(ledger);
+  CachedNames after(*next);
+  after.Inherit();
+  EXPECT_EQ(after.Take(kRootInode, {}), std::vector<std::string>{"name"});
+  before.Expired(kRootInode);
+  EXPECT_TRUE(LeftBy(ledger)->Inherit(RecordKind::kName).empty());
+}
+
+TEST(LedgerTest, OneThatLacksARecordIsRefused) {
+  Ledger ledger(Descriptor(memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING)));
+  ledger.WriteFacts(MountFacts());
+  EXPECT_TRUE(FactsOf(ledger));
+  ASSERT_EQ(fcntl(ledger.fd(), F_ADD_SEALS, F_SEAL_GROW), 0);
+  EXPECT_FALSE(ledger.Put(RecordKind::kPaged, uint64_t{1}));
+  EXPECT_FALSE(FactsOf(ledger));
+}
+
+TEST(LedgerTest, AnUnknownVersionIsRefused) {
+  Ledger ledger(NewMemory());
+  ledger.WriteFacts(MountFacts());
+  ASSERT_EQ(pwrite(ledger.fd(), "\x7f", 1, 8), 1);
+  EXPECT_FALSE(FactsOf(ledger));
+}
+
+}  // namespace
+}  // namespace shoal::fuse
