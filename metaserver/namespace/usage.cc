@@ -150,13 +150,14 @@ Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
     if (is_of_root(*at)) {  // what its neighbours use is not told
       space->set_used_bytes(std::max<int64_t>(quota.usage().bytes(), 0));
       space->set_capacity_bytes(space->used_bytes() + space->free_bytes());
-      space->set_inodes(std::max<int64_t>(quota.usage().files(), 0) + space->free_inodes());
     }
     if (quota.has_max_bytes()) {
       space->set_capacity_bytes(quota.max_bytes());
       space->set_used_bytes(quota.max_bytes() - FreeBytes(quota));
       space->set_free_bytes(std::min(space->free_bytes(), FreeBytes(quota)));
     }
+    if (quota.has_max_bytes() || is_of_root(*at))
+      space->set_inodes(std::max<int64_t>(quota.usage().files(), 0) + space->free_inodes());
     if (quota.has_max_files()) {
       space->set_inodes(quota.max_files());
       space->set_free_inodes(FreeFiles(quota));

@@ -50,6 +50,7 @@ TEST(TenantKeys, ATenantManagesWhatIsBelowItsRoot) {
     tenant snapshot create m/volume monday
     tenant quota set m/volume --size 1MB
     fails 'quota exceeded' dd if=/dev/zero of=m/volume/big bs=1M count=2
+    (($(df --output=iused m/volume | tail -1) == 2))
     shows 1024 df --output=size m/volume
     rm m/volume/{big,f}
     tenant undelete m/volume/f
