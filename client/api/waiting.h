@@ -76,7 +76,10 @@ task_internal::Detached AwaitFor(client::Engine& engine, Task<T> task, std::shar
   {
     std::lock_guard lock(call->mutex);
     given_up = call->given_up;
-    if (!given_up) call->result.emplace(std::move(result));
+    if (!given_up) {
+      call->result.emplace(std::move(result));
+      keep.reset();  // the caller must be the last owner, or its process could exit before the session is closed
+    }
   }
   call->over.store(true, std::memory_order_relaxed);
   call->came.notify_one();

@@ -66,6 +66,12 @@ class Mirror(unittest.TestCase):
         self.assertIn("is part of", self.says(2, "mirror", "shoal:/data", "shoal:/data/copy"))
         self.assertEqual(self.says(0, "ls", "shoal:/data") + self.target.shoal("ls", "shoal:/").stdout, "")
 
+    def test_it_closes_its_sessions(self) -> None:
+        for _ in range(10):
+            self.says(0, *self.command)
+        for cluster in (self.source, self.target):
+            self.assertNotIn("its process exited", (cluster.folder / "log" / "metaserver.log").read_text())
+
     def test_it_resumes_after_a_kill(self) -> None:
         self.target.stop("metaserver")
         self.start_target()
