@@ -34,9 +34,7 @@ Task<Result<pb::GetAreasResponse>> AreasOverPath(Shared& shared, std::string pat
 
 Task<Result<SnapshotSchedule>> ScheduleAt(Shared& shared, std::string path) {
   CO_TRY_ASSIGN(const InodeId directory, co_await WalkToLiveDirectory(shared, std::move(path)));
-  pb::GetAreasRequest request;
-  request.set_inode(directory.value);
-  CO_TRY_ASSIGN(const pb::GetAreasResponse found, co_await shared.engine->GetAreas(shared.cred, request));
+  CO_TRY_ASSIGN(const pb::GetAreasResponse found, co_await AreasOver(shared, directory));
   if (found.areas().empty() || found.areas(0).inode() != directory.value) co_return SnapshotSchedule();
   const pb::SnapshotSchedule& schedule = found.areas(0).record().schedule();
   co_return SnapshotSchedule{WholeSeconds(schedule.every_ns()), WholeSeconds(schedule.keep_ns())};

@@ -181,6 +181,10 @@ int shoal_statfs_at(shoal_fs* fs, const char* path, struct shoal_statfs* into) {
   return With(fs, -1, {path}, [&] { return shoal::c_api::StoreSpace(fs->fs->Statfs(path), into); });
 }
 
+int shoal_move(shoal_fs* fs, const char* from, const char* to, int replace) {
+  return With(fs, -1, {from, to}, [&] { return Report(fs->fs->Move(from, to, replace != 0)); });
+}
+
 int shoal_clone(shoal_fs* fs, const char* from, const char* to) {
   return With(fs, -1, {from, to}, [&] { return Report(fs->fs->Clone(from, to)); });
 }

@@ -6,6 +6,7 @@
 #include <map>
 
 #include "client/api/copied.h"
+#include "client/api/revert_inodes.h"
 #include "client/api/tree_path.h"
 #include "client/api/trees.h"
 #include "common/base/limits.h"
@@ -21,11 +22,13 @@ class TreeCopy {
  public:
   enum class Data { kCopied, kShared };
 
-  TreeCopy(Shared& shared, Data data, std::shared_ptr<TreeWork> work)
+  // With `originals`, it is part of a move.
+  TreeCopy(Shared& shared, Data data, std::shared_ptr<TreeWork> work, std::deque<Original>* originals = nullptr)
       : shared_(shared),
         engine_(*shared.engine),
         clones_(data == Data::kShared),
         work_(std::move(work)),
+        originals_(originals),
         tasks_(shared.link->loop),
         ended_(shared.link->loop) {}
   Task<Status> Run(Attr from, InodeId to_parent, std::string to_name);
@@ -44,7 +47,7 @@ class TreeCopy {
     TreePath path;
   };
 
-  bool Ends() const { return !fatal_ || work_->given_up; }
+  bool Ends() const { return !fatal_ || work_->given_up || (originals_ && work_->failed > 0); }
   bool IsRefusal(const Error& error) const {
     return error.code == ErrorCode::kQuota || (clones_ && error.code == ErrorCode::kNotSupported);
   }
@@ -65,6 +68,8 @@ class TreeCopy {
   client::Engine& engine_;
   const bool clones_;
   const std::shared_ptr<TreeWork> work_;
+  std::deque<Original>* const originals_;
+  InodeReverter inodes_{shared_, *work_};
   TaskGroup tasks_;
   WaitList ended_;  // woken when a file is done
   Status fatal_;    // what ends all
@@ -124,6 +129,7 @@ Task<void> TreeCopy::CopyDirectory(Attr from, Target to) {
     Failed(to.path, std::move(made).error());
     co_return;
   }
+  if (originals_) co_await inodes_.SetCopies(from, *made);
   ++work_->files;
   directories_.push_back({std::move(from), made->inode, std::move(to.path)});
 }
@@ -146,6 +152,7 @@ Task<void> TreeCopy::CopyNames(InodeId from, InodeId copy, TreePath path) {
         if (!now) continue;
         attr = *now;
       }
+      if (originals_) originals_->push_back({from, entry.name, to.path, attr});
       co_await Copy(std::move(attr), std::move(to));
     }
     if (page->end || page->entries.empty()) co_return;
@@ -194,6 +201,7 @@ Task<Result<InodeId>> TreeCopy::CopyFile(const Attr& from, const Target& to) {
     co_return Fail(std::move(made).error());
   }
   const InodeId copy = made->attr.inode;
+  if (originals_) co_await inodes_.SetCopies(from, made->attr);
   Status done;
   if (clones_) {
     done = co_await CloneBytes(shared_, *source, *made->handle, *work_);
@@ -231,7 +239,7 @@ Task<Status> TreeCopy::CopyBytes(client::Handle& from, client::Handle& to) {
 
 Task<Result<InodeId>> TreeCopy::CopySpecial(const Attr& from, const Target& to) {
   const std::string part = UnfinishedName();  // as a file
-  Result<Attr> made = co_await MakeSpecialLike(shared_, from, to.directory, part);
+  Result<Attr> made = co_await MakeSpecialLike(engine_, shared_.cred, from, to.directory, part);
   if (!made) co_return Fail(std::move(made).error());
   Status done = co_await KeepAttributes(from, made->inode);
   CO_TRY(co_await PutInPlace(std::move(done), part, to));
@@ -239,11 +247,20 @@ Task<Result<InodeId>> TreeCopy::CopySpecial(const Attr& from, const Target& to) 
 }
 
 Task<Status> TreeCopy::KeepAttributes(const Attr& from, InodeId copy) {
+  const client::AttrChange change = client::AttributesOfCopy(from, shared_.cred.uid);
+  if (originals_ || clones_) {  // under another group, the mode would let others in
+    Attr model = from;
+    model.uid = change.uid.value_or(shared_.cred.uid);
+    model.mode = (from.mode & S_IFMT) | change.mode.value_or(0);
+    const Status kept = co_await inodes_.SetAttributes(model, copy);
+    if (kept || kept.error().code != ErrorCode::kNotPermitted) co_return kept;
+    if (originals_)
+      co_return Fail(ErrorCode::kNotPermitted, "its copy can't get the same group and attributes: move it as root");
+  }
   CO_TRY_ASSIGN(const client::Xattrs xattrs, co_await XattrsToCopy(&shared_, from));
   for (const auto& [name, value] : xattrs) {
     CO_TRY(co_await engine_.SetXattr(shared_.cred, copy, name, value, 0));
   }
-  const client::AttrChange change = client::AttributesOfCopy(from, shared_.cred.uid);
   Result<Attr> set = co_await engine_.SetAttr(shared_.cred, copy, change);
   if (!set) co_return Fail(std::move(set).error());
   co_return Status{};
@@ -285,6 +302,12 @@ Task<Status> CopyTree(Shared* shared, Attr from, InodeId to_parent, std::string 
   TreeCopy copy(*shared, TreeCopy::Data::kCopied, std::move(work));
   Status done = co_await copy.Run(std::move(from), to_parent, std::move(to_name));
   co_return done;
+}
+
+Task<Status> CopyTreeToMove(Shared* shared, Attr from, InodeId to_parent, std::string to_name,
+                            std::shared_ptr<TreeWork> work, std::deque<Original>* originals) {
+  TreeCopy copy(*shared, TreeCopy::Data::kCopied, std::move(work), originals);
+  co_return co_await copy.Run(std::move(from), to_parent, std::move(to_name));
 }
 
 Task<Status> CloneTree(Shared* shared, Attr from, InodeId to_parent, std::string to_name,

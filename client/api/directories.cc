@@ -1,5 +1,7 @@
-// Directories as a whole: listed, removed, copied, cloned.
+// Directories as a whole: listed, removed, copied, cloned, moved.
 #include <sys/stat.h>
+
+#include <cerrno>
 
 #include "client/api/shared.h"
 #include "client/api/trees.h"
@@ -102,6 +104,12 @@ Task<Status> CopyPath(Shared* shared, std::string from, std::string to, std::sha
   co_return done;
 }
 
+Task<Status> MovePath(Shared* shared, std::string from, std::string to, bool replace, std::shared_ptr<TreeWork> work) {
+  CO_TRY_ASSIGN(const Shared::Place source, co_await shared->WalkParent(std::move(from)));
+  CO_TRY_ASSIGN(const Shared::Place target, co_await shared->WalkParent(std::move(to)));
+  co_return co_await api_internal::MoveAcross(shared, source, target, replace, work);
+}
+
 Task<Status> ClonePath(Shared* shared, std::string from, std::string to, std::shared_ptr<TreeWork> work) {
   CO_TRY_ASSIGN(const Attr source, co_await shared->Walk(std::move(from), false));
   CO_TRY_ASSIGN(const Shared::Place place, co_await shared->WalkParent(to));
@@ -161,6 +169,15 @@ FsStatus FileSystem::CopyTree(std::string_view from, std::string_view to) {
   const auto work = std::make_shared<TreeWork>();
   return TreeOutcome(shared_->Run(CopyPath(shared_.get(), std::string(from), std::string(to), work), work), *work,
                      from);
+}
+
+FsStatus FileSystem::Move(std::string_view from, std::string_view to, bool replace) {
+  if (FsStatus renamed = Rename(from, to, replace); renamed || renamed.error().number != EXDEV) return renamed;
+  const auto work = std::make_shared<TreeWork>();
+  const Status placed = shared_->Run(MovePath(shared_.get(), std::string(from), std::string(to), replace, work), work);
+  FsStatus moved = TreeOutcome(placed, *work, from);
+  if (placed && !moved) moved.error().message += "; that stays, and the copy is at " + std::string(to);
+  return moved;
 }
 
 FsStatus FileSystem::Clone(std::string_view from, std::string_view to) {

@@ -1,10 +1,9 @@
 // Changes a mirror's target as a plan says.
-#include <linux/fs.h>
-
 #include <algorithm>
 
 #include "client/api/copied.h"
 #include "client/api/mirror_plan.h"
+#include "client/api/replace.h"
 
 namespace shoal::api_internal::mirror {
 namespace {
@@ -26,13 +25,15 @@ class Applier {
   Task<Status> RemoveDirectory(Plan::Directory& directory);
   Task<Status> MakeDirectory(Plan::Directory& directory);
   Task<Status> FinishDirectory(Plan::Directory& directory);
-  Task<Status> CheckUnchanged(const Plan::Name& name);
-  Task<Status> Remove(Plan::Name& name);
+  Task<Result<client::Attr>> FindUnchanged(const Plan::Name& name);
+  Task<Status> Remove(const Plan::Name& name);
+  Task<Status> TryRemove(const Plan::Name& name);
   Task<Status> PutInPlace(const Plan::Name& name);
+  Task<Status> TryPutInPlace(const Plan::Name& name);
   Task<Status> MakeOrPutOff(Plan::File& file);
-  Task<Status> MakeInPlaceOfOld(Plan::File& file);
-  Task<Status> Make(Plan::File& file);
-  Task<Status> MakePart(Plan::File& file);
+  Task<Status> MakeWithinQuota(Plan::File& file);
+  Task<Status> Make(Plan::File& file, const client::Cred& maker);
+  Task<Status> MakePart(Plan::File& file, const client::Cred& maker);
   Task<Status> AddLink(InodeId copy, const Plan::Name& name);
   Task<Status> SetAttributes(const Item& wanted, InodeId copy);
 
@@ -40,6 +41,8 @@ class Applier {
   Plan& plan_;
   client::Engine& engine_;
   const client::Cred& cred_;
+  Shared& shared_ = *round_.target.place.shared;
+  CheckedRemovals removals_{round_.loop};
   std::vector<Plan::File*> over_quota_;
 };
 
@@ -56,8 +59,9 @@ Task<Status> Applier::Run() {
                                  [&](size_t i) { return At(files[i].name.Path(), MakeOrPutOff(files[i])); }));
   std::ranges::sort(over_quota_, {},
                     [](const Plan::File* file) { return static_cast<int64_t>(file->wanted.size - file->name.size); });
-  for (Plan::File* file : over_quota_) {
-    CO_TRY(co_await At(file->name.Path(), MakeInPlaceOfOld(*file)));
+  const std::vector<Plan::File*> put_off = std::exchange(over_quota_, {});
+  for (Plan::File* file : put_off) {
+    CO_TRY(co_await At(file->name.Path(), MakeWithinQuota(*file)));
   }
   co_return co_await EachDirectory(Order::kUpwards, &Applier::FinishDirectory);
 }
@@ -68,7 +72,8 @@ Task<Status> Applier::At(client::TreePath path, Task<Status> step) {
   Error error = About("cannot update " + round_.Shown(path), done.error()).error();
   if (error.code == ErrorCode::kQuota) error.message += "; raise the target's quota";
   if (error.code == ErrorCode::kNotEmpty) error.message += "; it has new files, or snapshots of its own";
-  if (error.code == ErrorCode::kNotEmpty || error.code == ErrorCode::kExists) error.code = ErrorCode::kStale;
+  if (error.code == ErrorCode::kNotEmpty || error.code == ErrorCode::kExists || error.code == ErrorCode::kBusy)
+    error.code = ErrorCode::kStale;
   if (cred_.uid != 0 && (error.code == ErrorCode::kNotPermitted || error.code == ErrorCode::kAccessDenied))
     error.message += "; run the mirror as root";
   co_return Fail(std::move(error));
@@ -121,36 +126,42 @@ Task<Status> Applier::FinishDirectory(Plan::Directory& directory) {
   co_return co_await SetAttributes(directory.wanted, directory.found.inode);
 }
 
-// The plan may be hours old.
-Task<Status> Applier::CheckUnchanged(const Plan::Name& name) {
-  if (name.found) {
-    CO_TRY_ASSIGN(const Item now, co_await round_.target.Find(name.directory->found.inode, name.name));
-    if (now.inode != name.found || now.size != name.size || now.mtime_ns != name.mtime_ns)
-      co_return Fail(ErrorCode::kStale, "somebody has just changed it; stop what writes to the target");
-  }
-  co_return round_.GoesOn();
+// The plan may be hours old. Without an inode if the name was free.
+Task<Result<client::Attr>> Applier::FindUnchanged(const Plan::Name& name) {
+  CO_TRY(round_.GoesOn());
+  if (!name.found) co_return client::Attr{};
+  const Result<client::Attr> now = co_await engine_.Lookup(cred_, name.directory->found.inode, name.name);
+  if (!now && !IsGone(now.error())) co_return now;
+  if (now && now->inode == name.found && now->size == name.size && now->mtime_ns == name.mtime_ns) co_return now;
+  co_return Fail(ErrorCode::kBusy, "somebody has just changed it; stop what writes to the target");
 }
 
-Task<Status> Applier::Remove(Plan::Name& name) {
-  CO_TRY(co_await CheckUnchanged(name));
-  CO_TRY(co_await engine_.Unlink(cred_, name.directory->found.inode, name.name));
+Task<Status> Applier::Remove(const Plan::Name& name) {
+  return removals_.Run(name.found, [this, &name] { return TryRemove(name); });
+}
+
+Task<Status> Applier::TryRemove(const Plan::Name& name) {
+  CO_TRY_ASSIGN(const client::Attr present, co_await FindUnchanged(name));
+  CO_TRY(co_await engine_.Unlink(cred_, name.directory->found.inode, name.name, &present));
   ++round_.work->files;
   co_return Status{};
 }
 
 Task<Status> Applier::PutInPlace(const Plan::Name& name) {
-  const InodeId directory = name.directory->found.inode;
+  return removals_.Run(name.found, [this, &name] { return TryPutInPlace(name); });
+}
+
+Task<Status> Applier::TryPutInPlace(const Plan::Name& name) {
   const std::string part = round_.PartName(name.name);
-  const uint32_t flags = name.found ? 0 : RENAME_NOREPLACE;
-  CO_TRY(co_await CheckUnchanged(name));
-  CO_TRY(co_await engine_.Rename(cred_, directory, part, directory, name.name, flags));
+  CO_TRY_ASSIGN(const client::Attr present, co_await FindUnchanged(name));
+  CO_TRY(co_await RenameOver(shared_, name.directory->found.inode, part, name.name, present));
   ++round_.work->files;
   co_return Status{};
 }
 
 // A quota counts both a file and the one that will replace it.
 Task<Status> Applier::MakeOrPutOff(Plan::File& file) {
-  const Status made = co_await Make(file);
+  const Status made = co_await Make(file, cred_);
   if (made || made.error().code != ErrorCode::kQuota || file.copy) co_return made;
   over_quota_.push_back(&file);
   if (!std::exchange(file.part, {})) co_return Status{};
@@ -159,21 +170,24 @@ Task<Status> Applier::MakeOrPutOff(Plan::File& file) {
   co_return Status{};
 }
 
-// One file at a time, so the target lacks at most that one. Its snapshot still has it.
-Task<Status> Applier::MakeInPlaceOfOld(Plan::File& file) {
-  for (size_t i = 0; i <= file.links.size(); ++i) {
-    Plan::Name& name = i < file.links.size() ? file.links[i] : file.name;
-    CO_TRY(co_await CheckUnchanged(name));
-    if (!std::exchange(name.found, {})) continue;
-    CO_TRY(co_await engine_.Unlink(cred_, name.directory->found.inode, name.name));
-  }
-  file.seed = file.twins.copy;
-  co_return co_await Make(file);
+// One file at a time, so the quota is exceeded by at most that one's old version.
+Task<Status> Applier::MakeWithinQuota(Plan::File& file) {
+  std::vector<InodeId> old(1, file.name.found);
+  for (const Plan::Name& link : file.links) old.push_back(link.found);
+  std::erase(old, InodeId());
+  const uint64_t bytes = file.wanted.IsRegular() ? file.wanted.size : 0;
+  // The file that was replaced last counts until the metaserver hears that it is closed. A refusal waits for that.
+  CO_TRY(co_await MakeOrPutOff(file));
+  if (file.copy) co_return Status{};
+  CO_TRY_ASSIGN(const bool fits, co_await FitsInstead(shared_, file.name.directory->found.inode, bytes, old));
+  if (!fits) co_return Fail(ErrorCode::kQuota);
+  const client::Cred maker = WithOverdraft(cred_);
+  co_return co_await Make(file, maker);
 }
 
-Task<Status> Applier::Make(Plan::File& file) {
+Task<Status> Applier::Make(Plan::File& file, const client::Cred& maker) {
   if (!file.copy) {
-    CO_TRY(co_await MakePart(file));
+    CO_TRY(co_await MakePart(file, maker));
     CO_TRY(co_await SetAttributes(file.wanted, file.part));
     CO_TRY(co_await PutInPlace(file.name));
     file.copy = file.part;
@@ -182,22 +196,22 @@ Task<Status> Applier::Make(Plan::File& file) {
                                     [&](size_t i) { return AddLink(file.copy, file.links[i]); });
 }
 
-Task<Status> Applier::MakePart(Plan::File& file) {
+Task<Status> Applier::MakePart(Plan::File& file, const client::Cred& maker) {
   const InodeId directory = file.name.directory->found.inode;
   const std::string part = round_.PartName(file.name.name);
   const Item& wanted = file.wanted;
   client::Opened made;
   if (S_ISLNK(wanted.mode)) {
     CO_TRY_ASSIGN(const std::string text, co_await round_.source.Readlink(wanted.inode));
-    CO_TRY_ASSIGN(made.attr, co_await engine_.Symlink(cred_, directory, part, text));
+    CO_TRY_ASSIGN(made.attr, co_await engine_.Symlink(maker, directory, part, text));
   } else if (!wanted.IsRegular()) {
     const uint32_t mode = (wanted.mode & S_IFMT) | client::kUnfinishedFileMode;
-    CO_TRY_ASSIGN(made.attr, co_await engine_.Mknod(cred_, directory, part, mode, wanted.rdev));
+    CO_TRY_ASSIGN(made.attr, co_await engine_.Mknod(maker, directory, part, mode, wanted.rdev));
   } else if (file.part) {
-    CO_TRY_ASSIGN(made, co_await engine_.Open(cred_, file.part, O_RDWR));
+    CO_TRY_ASSIGN(made, co_await engine_.Open(maker, file.part, O_RDWR));
   } else {
     CO_TRY_ASSIGN(
-        made, co_await engine_.Create(cred_, directory, part, client::kUnfinishedFileMode, O_RDWR | O_CREAT | O_EXCL));
+        made, co_await engine_.Create(maker, directory, part, client::kUnfinishedFileMode, O_RDWR | O_CREAT | O_EXCL));
   }
   file.part = made.attr.inode;
   if (!made.handle) co_return Status{};

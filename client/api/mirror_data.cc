@@ -149,7 +149,7 @@ Task<Status> Resize(Side& target, client::Handle& file, uint64_t size) {
   if (now.size == size) co_return Status{};
   client::AttrChange change;
   change.size = size;
-  CO_TRY(co_await target.engine.SetAttr(target.cred, file.inode(), change, &file));
+  CO_TRY(co_await target.engine.SetAttr(file.cred(), file.inode(), change, &file));
   co_return Status{};
 }
 
@@ -177,8 +177,9 @@ Task<Status> SendBytes(Round& round, const Item& original, client::Opened& copy,
   if (seed) {
     CO_TRY(co_await CloneSeed(round.target, seed, copy, original.size));
   }
-  // The size comes first, so that a quota refuses before the data is sent. Small new files save that call.
-  if (seed || copy.attr.size > 0 || original.size > kMaxIo) {
+  // The size comes first, so that a quota refuses before the data is sent. Small new files save that call,
+  // unless they need an overdraft, which writes don't get.
+  if (seed || copy.attr.size > 0 || original.size > kMaxIo || copy.handle->cred().overdraft) {
     CO_TRY(co_await Resize(round.target, *copy.handle, original.size));
   }
   CO_TRY_ASSIGN(const auto chunks, co_await DoubtfulChunks(round, round.source, original, copy.attr.inode, twins));

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 #include <ctime>
-#include <random>
 
+#include "client/api/trees.h"
 #include "common/base/checksum.h"
 #include "common/base/printable.h"
 
@@ -84,11 +84,10 @@ std::vector<Snapshot> History::With(const History& other) const {
 }
 
 Task<Result<Snapshot>> History::Create(std::string name) {
-  std::random_device random;
   pb::CreateSnapshotRequest request;
   request.set_inode(directory_.value);
   request.set_name(name);
-  request.set_token(uint64_t{random()} << 32 | random());
+  request.set_token(RandomToken());
   const auto made = co_await side_.Call([&] { return side_.engine.CreateSnapshot(side_.cred, request); });
   if (!made) co_return About("cannot take a snapshot of " + Printable(side_.place.shown), made.error());
   Snapshot snapshot;

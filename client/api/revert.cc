@@ -106,9 +106,7 @@ Task<Result<bool>> MakeRevertPlan(Shared& shared, RevertWork& work) {
 
 // Of the snapshot's area. If the tree has left that, or the caller does not own it, of the tree's own directory.
 Task<Status> TakeBackup(Shared& shared, RevertWork& work) {
-  pb::GetAreasRequest request;
-  request.set_inode(work.source.directory.value);
-  CO_TRY_ASSIGN(const pb::GetAreasResponse over, co_await shared.engine->GetAreas(shared.cred, request));
+  CO_TRY_ASSIGN(const pb::GetAreasResponse over, co_await AreasOver(shared, work.source.directory));
   InodeId area(work.source.snapshot.record().area());
   if (std::ranges::count(over.areas(), area.value, &pb::AreaInfo::inode) == 0) area = work.source.directory;
   const std::string stem =

@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <unordered_map>
 
+#include "client/api/replace.h"
 #include "client/api/revert_inodes.h"
 #include "client/api/revert_plan.h"
 
@@ -39,7 +40,8 @@ class PlanApplier {
   Task<Status> Clear(Name& name);
   Task<Status> PlaceDirectory(Directory& directory);
   Task<Status> LinkKept(File& file);
-  Task<Status> PlaceFile(File& file);
+  Task<Status> PlaceFile(File& file) { return PlaceFileAs(shared_.cred, file); }
+  Task<Status> PlaceFileAs(const client::Cred& maker, File& file);
   Task<Status> PlaceWithinQuota(File& file);
   Task<Status> RemoveOldName(Name& name);
   Task<Status> RemoveDirectory(Directory& directory);
@@ -51,10 +53,15 @@ class PlanApplier {
   const std::string& PresentName(const Name& name) const {
     return aside_.contains(&name) ? aside_.at(&name) : name.name;
   }
-  Task<Result<bool>> IsPresent(const Name& name);
-  Task<Status> Remove(const Name& name);
+  Task<Result<Attr>> FindPresent(const Name& name);
+  Task<Status> Remove(const Name& name) {
+    return removals_.Run(name.to_inode, [this, &name] { return TryRemove(name); });
+  }
+  Task<Status> TryRemove(const Name& name);
   Task<Status> LinkBeside(const Name& name, InodeId inode);
+  Task<Status> DropBeside(const Name& name);
   Task<Status> TakeName(const Name& name);
+  Task<Status> TryTakeName(const Name& name);
 
   Shared& shared_;
   client::Engine& engine_;
@@ -63,6 +70,7 @@ class PlanApplier {
   const Work* watched_ = &work_;
   RevertPlan& plan_;
   InodeReverter inodes_;
+  CheckedRemovals removals_{shared_.link->loop};
   std::vector<Name*> names_;  // that change
   std::vector<File*> files_, over_quota_;
   std::vector<std::vector<Directory*>> levels_;  // by depth
@@ -168,8 +176,8 @@ Task<Status> PlanApplier::Clear(Name& name) {
     co_return removed;
   }
   if (!name.from_inode) co_return Status{};
-  CO_TRY_ASSIGN(const bool present, co_await IsPresent(name));
-  if (!present) co_return Status{};
+  CO_TRY_ASSIGN(const Attr present, co_await FindPresent(name));
+  if (!present.inode) co_return Status{};
   const std::string aside = ".shoal-aside-" + std::to_string(RandomToken());
   CO_TRY(co_await engine_.Rename(shared_.cred, ParentOf(name), name.name, ParentOf(name), aside, RENAME_NOREPLACE));
   aside_[&name] = aside;
@@ -182,7 +190,7 @@ Task<Status> PlanApplier::PlaceDirectory(Directory& directory) {
   if (!plan_.Changes(name) || !ParentOf(name)) co_return Status{};
   if (directory.live) {
     const Name& now = plan_.names[directory.to_name];
-    CO_TRY(co_await IsPresent(now));
+    CO_TRY(co_await FindPresent(now));
     CO_TRY(co_await engine_.Rename(shared_.cred, ParentOf(now), PresentName(now), ParentOf(name), name.name,
                                    RENAME_NOREPLACE));
   } else {
@@ -200,15 +208,21 @@ Task<Status> PlanApplier::LinkKept(File& file) {
     if (!plan_.Changes(name) || !ParentOf(name)) continue;
     const Status linked = co_await LinkBeside(name, file.kept);
     if (linked) continue;
-    if (linked.error().code != ErrorCode::kCrossDevice || file.names.size() > 1) co_return linked;
-    file.kept = {};  // it was moved under another quota
-    file.repair = {};
+    const bool all_change = std::ranges::all_of(file.names, [&](size_t i) { return plan_.Changes(plan_.names[i]); });
+    if (linked.error().code != ErrorCode::kCrossDevice || !all_change) co_return linked;
+    // It is under another quota now, so a clone gets its names.
+    for (size_t made : file.names) {
+      CO_TRY(co_await DropBeside(plan_.names[made]));
+    }
+    file.kept = {};
+    file.repair = false;
+    break;
   }
   co_return Status{};
 }
 
 // Names whose directory or link could not be made are left out; that was noted.
-Task<Status> PlanApplier::PlaceFile(File& file) {
+Task<Status> PlanApplier::PlaceFileAs(const client::Cred& maker, File& file) {
   InodeId clone;
   bool whole = true;
   for (size_t index : file.names) {
@@ -222,7 +236,7 @@ Task<Status> PlanApplier::PlaceFile(File& file) {
       CO_TRY(co_await LinkBeside(name, clone));
     } else if (!file.kept) {
       const std::string beside = UnfinishedName();
-      const Result<InodeId> made = co_await inodes_.MakeFile(name.from, ParentOf(name), beside);
+      const Result<InodeId> made = co_await inodes_.MakeFile(maker, name.from, ParentOf(name), beside);
       if (!made && made.error().code == ErrorCode::kQuota) {
         over_quota_.push_back(&file);
         co_return Status{};
@@ -236,27 +250,32 @@ Task<Status> PlanApplier::PlaceFile(File& file) {
   co_return Status{};
 }
 
-// If the quota has no room for both versions of a file, the present one goes first.
+// If the quota has room for only one version of a file, it is exceeded until the present one has gone.
 Task<Status> PlanApplier::PlaceWithinQuota(File& file) {
-  const Name& name = plan_.names[file.names[0]];
-  const bool renamed = file.present_as != kNone && plan_.names[file.present_as].file == kNone;
-  const Name& old = renamed ? plan_.names[file.present_as] : name;
+  const Name& first = plan_.names[file.names[0]];
+  Name* const renamed =
+      file.present_as != kNone && plan_.names[file.present_as].file == kNone ? &plan_.names[file.present_as] : nullptr;
   over_quota_.clear();
   CO_TRY(co_await PlaceFile(file));
-  if (!over_quota_.empty() && old.to_inode && old.to_directory == kNone && ParentOf(name)) {
-    CO_TRY_ASSIGN(const bool fits, co_await inodes_.FitsInstead(name.from, old.to, ParentOf(name)));
+  if (!over_quota_.empty() && ParentOf(first)) {
+    std::vector<InodeId> old;
+    if (renamed && renamed->to_inode) old.push_back(renamed->to_inode);
+    for (size_t index : file.names) {
+      const Name& name = plan_.names[index];
+      if (name.to_inode && name.to_directory == kNone) old.push_back(name.to_inode);
+    }
+    const uint64_t bytes = S_ISREG(first.from.mode) ? first.from.size : 0;
+    CO_TRY_ASSIGN(const bool fits, co_await FitsInstead(shared_, ParentOf(first), bytes, old));
     if (fits) {
-      CO_TRY(co_await Remove(old));
-      // It counts until the metaserver hears that it is closed.
-      for (Duration pause = 1ms; !over_quota_.empty() && pause < 5s; pause *= 4) {
-        co_await shared_.link->loop.Sleep(pause);
-        over_quota_.clear();
-        CO_TRY(co_await PlaceFile(file));
-      }
+      over_quota_.clear();
+      const client::Cred maker = WithOverdraft(shared_.cred);
+      CO_TRY(co_await PlaceFileAs(maker, file));
     }
   }
-  if (over_quota_.empty()) co_return Status{};
-  co_return Fail(ErrorCode::kQuota, "the quota has no room for it: raise the quota and try again");
+  if (!over_quota_.empty())
+    co_return Fail(ErrorCode::kQuota, "the quota has no room for it: raise the quota and try again");
+  if (!renamed) co_return Status{};
+  co_return co_await RemoveOldName(*renamed);
 }
 
 Task<Status> PlanApplier::RemoveOldName(Name& name) {
@@ -278,11 +297,9 @@ Task<Status> PlanApplier::Repair(File& file) {
   if (!file.repair) co_return Status{};
   CO_TRY_ASSIGN(const Attr now, co_await engine_.GetAttr(shared_.cred, file.kept));
   CO_TRY(co_await inodes_.CheckUnchanged(plan_.names[file.present_as].to, now));
-  if (file.repair.content) {
-    CO_TRY(co_await inodes_.SetContent(About(file).from, now));
-  }
   ++work_.files;
-  co_return co_await inodes_.SetAttributes(About(file).from, file.kept);
+  const Attr& then = About(file).from;
+  co_return co_await inodes_.SetAttributes(then, file.kept, then.mtime_ns != now.mtime_ns);
 }
 
 // They are left only after a failure.
@@ -290,11 +307,7 @@ Task<Status> PlanApplier::DropTemporaryNames(Name& name) {
   const InodeId parent = ParentOf(name);
   if (aside_.contains(&name))
     (void)co_await engine_.Rename(shared_.cred, parent, aside_[&name], parent, name.name, RENAME_NOREPLACE);
-  if (!beside_.contains(&name)) co_return Status{};
-  CO_TRY_ASSIGN(const Attr left, co_await engine_.Lookup(shared_.cred, parent, beside_[&name]));
-  if (plan_.files[name.file].kept && left.nlink == 1) co_return Status{};  // it has lost its other name already
-  CO_TRY(co_await engine_.Unlink(shared_.cred, parent, beside_[&name]));
-  co_return Status{};
+  co_return co_await DropBeside(name);
 }
 
 Task<Status> PlanApplier::Finish(Directory& directory) {
@@ -315,23 +328,22 @@ Task<Status> PlanApplier::Finish(Directory& directory) {
 
 // ---- single names ----
 
-// Whether the name still has its `to`; kBusy if it has something that the backup lacks.
-Task<Result<bool>> PlanApplier::IsPresent(const Name& name) {
+// The name's `to` as it is now; without an inode if the name is gone. kBusy if it has something that the backup lacks.
+Task<Result<Attr>> PlanApplier::FindPresent(const Name& name) {
   const Result<Attr> now = co_await engine_.Lookup(shared_.cred, ParentOf(name), PresentName(name));
-  if (!now && IsGone(now.error())) co_return false;
-  if (!now) co_return Fail(now.error());
-  if (S_ISDIR(now->mode) && now->inode == name.to_inode) co_return true;  // rmdir refuses if it has new names
+  if (!now && IsGone(now.error())) co_return Attr{};
+  if (!now || (S_ISDIR(now->mode) && now->inode == name.to_inode)) co_return now;  // rmdir refuses if it has new names
   CO_TRY(co_await inodes_.CheckUnchanged(name.to, *now));
-  co_return true;
+  co_return now;
 }
 
-Task<Status> PlanApplier::Remove(const Name& name) {
-  CO_TRY_ASSIGN(const bool present, co_await IsPresent(name));
-  if (!present) co_return Status{};
+Task<Status> PlanApplier::TryRemove(const Name& name) {
+  CO_TRY_ASSIGN(const Attr present, co_await FindPresent(name));
+  if (!present.inode) co_return Status{};
   if (S_ISDIR(name.to.mode)) {
     CO_TRY(co_await engine_.Rmdir(shared_.cred, ParentOf(name), PresentName(name)));
   } else {
-    CO_TRY(co_await engine_.Unlink(shared_.cred, ParentOf(name), PresentName(name)));
+    CO_TRY(co_await engine_.Unlink(shared_.cred, ParentOf(name), PresentName(name), &present));
   }
   aside_.erase(&name);
   ++work_.files;
@@ -345,13 +357,25 @@ Task<Status> PlanApplier::LinkBeside(const Name& name, InodeId inode) {
   co_return Status{};
 }
 
+Task<Status> PlanApplier::DropBeside(const Name& name) {
+  const auto beside = beside_.extract(&name);
+  if (!beside) co_return Status{};
+  CO_TRY_ASSIGN(const Attr left, co_await engine_.Lookup(shared_.cred, ParentOf(name), beside.mapped()));
+  if (plan_.files[name.file].kept && left.nlink == 1) co_return Status{};  // it has lost its other name already
+  CO_TRY(co_await engine_.Unlink(shared_.cred, ParentOf(name), beside.mapped()));
+  co_return Status{};
+}
+
 Task<Status> PlanApplier::TakeName(const Name& name) {
-  uint32_t flags = RENAME_NOREPLACE;
+  return removals_.Run(name.to_inode, [this, &name] { return TryTakeName(name); });
+}
+
+Task<Status> PlanApplier::TryTakeName(const Name& name) {
+  Attr present;
   if (name.to_inode && name.to_directory == kNone) {
-    CO_TRY_ASSIGN(const bool present, co_await IsPresent(name));
-    if (present) flags = 0;
+    CO_TRY_ASSIGN(present, co_await FindPresent(name));
   }
-  CO_TRY(co_await engine_.Rename(shared_.cred, ParentOf(name), beside_[&name], ParentOf(name), name.name, flags));
+  CO_TRY(co_await RenameOver(shared_, ParentOf(name), beside_[&name], name.name, present));
   beside_.erase(&name);
   ++work_.files;
   co_return Status{};

@@ -34,18 +34,18 @@ Task<Result<InodeId>> InodeReverter::MakeDirectory(const Attr& then, InodeId par
   co_return made.inode;
 }
 
-Task<Result<InodeId>> InodeReverter::MakeFile(const Attr& then, InodeId parent, const std::string& name) {
+Task<Result<InodeId>> InodeReverter::MakeFile(const client::Cred& maker, const Attr& then, InodeId parent,
+                                              const std::string& name) {
   Attr made;
   Status done;
   if (S_ISREG(then.mode)) {
-    CO_TRY_ASSIGN(
-        client::Opened opened,
-        co_await engine_.Create(shared_.cred, parent, name, client::kUnfinishedFileMode, O_WRONLY | O_CREAT | O_EXCL));
+    CO_TRY_ASSIGN(client::Opened opened, co_await engine_.Create(maker, parent, name, client::kUnfinishedFileMode,
+                                                                 O_WRONLY | O_CREAT | O_EXCL));
     made = opened.attr;
     co_await SetCopies(then, made);
     done = co_await CloneAndClose(then, std::move(opened));
   } else {
-    CO_TRY_ASSIGN(made, co_await MakeSpecialLike(shared_, then, parent, name));
+    CO_TRY_ASSIGN(made, co_await MakeSpecialLike(engine_, maker, then, parent, name));
   }
   if (done) done = co_await SetAttributes(then, made.inode);
   if (done) co_return made.inode;
@@ -57,28 +57,11 @@ Task<Status> InodeReverter::CloneAndClose(const Attr& then, client::Opened targe
   Status done;
   Result<client::Opened> source = co_await engine_.Open(shared_.cred, then.inode, O_RDONLY);
   if (!source) done = Fail(source.error());
-  if (done && target.attr.size > then.size) {
-    client::AttrChange cut;
-    cut.size = then.size;
-    const Result<Attr> shorter = co_await engine_.SetAttr(shared_.cred, target.attr.inode, cut, target.handle.get());
-    if (!shorter) done = Fail(shorter.error());
-  }
   if (done) done = co_await CloneBytes(shared_, *source, *target.handle, work_);
   if (source) (void)co_await engine_.Release(std::move(source->handle));
   Status closed = co_await engine_.Release(std::move(target.handle));
   if (!done) co_return done;
   co_return closed;
-}
-
-Task<Status> InodeReverter::SetContent(const Attr& then, const Attr& now) {
-  // This also fails early for who could not set the attributes afterwards.
-  CO_TRY(co_await SetMode(now.inode, now.mode | S_IWUSR));
-  Result<client::Opened> target = co_await engine_.Open(shared_.cred, now.inode, O_WRONLY);
-  Status done;
-  if (!target) done = Fail(target.error());
-  if (done) done = co_await CloneAndClose(then, std::move(*target));
-  if (!done) (void)co_await SetMode(now.inode, now.mode);
-  co_return done;
 }
 
 Task<Status> InodeReverter::SetMode(InodeId live, uint32_t mode) {
@@ -132,21 +115,6 @@ Task<Status> InodeReverter::SetFlags() {
   co_return co_await InParallel(shared_, to_the_end, flags_.size(), [&](size_t i) {
     return engine_.SetXattr(shared_.cred, flags_[i].first, kFlagsXattr, flags_[i].second, 0);
   });
-}
-
-Task<Result<bool>> InodeReverter::FitsInstead(const Attr& then, const Attr& old, InodeId directory) {
-  pb::GetAreasRequest request;
-  request.set_inode(directory.value);
-  request.set_exact(true);
-  CO_TRY_ASSIGN(const pb::GetAreasResponse found, co_await engine_.GetAreas(shared_.cred, request));
-  const auto counted = [](const Attr& file) { return S_ISREG(file.mode) ? static_cast<int64_t>(file.size) : 0; };
-  for (const pb::AreaInfo& area : found.areas()) {
-    const pb::QuotaRecord& quota = area.record().quota();
-    const int64_t bytes = quota.usage().bytes() - counted(old) + counted(then);
-    if (quota.has_max_bytes() && std::cmp_greater(bytes, quota.max_bytes())) co_return false;
-    if (quota.has_max_files() && std::cmp_greater(quota.usage().files(), quota.max_files())) co_return false;
-  }
-  co_return old.nlink == 1;
 }
 
 }  // namespace shoal::api_internal

@@ -1,11 +1,11 @@
-// InodeReverter: makes single live inodes like those of a snapshot.
+// InodeReverter: makes single live inodes like those of a snapshot, or like the originals of a move or clone.
 #pragma once
 
 #include "client/api/inode_diff.h"
 
 namespace shoal::api_internal {
 
-// `then` is always an inode in a snapshot. Owner: one call; `shared`, `work` and arguments outlive it or the task. On
+// `then` is the model. Owner: one call; `shared`, `work` and arguments outlive it or the task. On
 // the loop. Errors: the engine's.
 class InodeReverter {
  public:
@@ -16,18 +16,15 @@ class InodeReverter {
   // Without its attributes.
   Task<Result<InodeId>> MakeDirectory(const client::Attr& then, InodeId parent, const std::string& name);
   // Of any other type, and whole. After an error the name is not there.
-  Task<Result<InodeId>> MakeFile(const client::Attr& then, InodeId parent, const std::string& name);
-  // In place; SetAttributes must follow.
-  Task<Status> SetContent(const client::Attr& then, const client::Attr& now);
+  Task<Result<InodeId>> MakeFile(const client::Cred& maker, const client::Attr& then, InodeId parent,
+                                 const std::string& name);
   // All but the flags, which would forbid further work. SetFlags sets them at the end.
   Task<Status> SetAttributes(const client::Attr& then, InodeId live, bool with_times = true);
   Task<Status> SetFlags();
   Task<Status> SetMode(InodeId live, uint32_t mode);
-  // Whether the quotas over a directory have room for `then` once `old` is removed.
-  Task<Result<bool>> FitsInstead(const client::Attr& then, const client::Attr& old, InodeId directory);
+  Task<void> SetCopies(const client::Attr& then, const client::Attr& made);
 
  private:
-  Task<void> SetCopies(const client::Attr& then, const client::Attr& made);
   Task<Status> CloneAndClose(const client::Attr& then, client::Opened target);
   Task<Status> SetXattrs(const client::Attr& then, const client::Attr& now);
 

@@ -17,14 +17,12 @@ class LinkPlanner {
   // An inode of `to`.
   struct Present {
     size_t name = 0;  // one of them
-    size_t names = 0;
     bool kept = false;
   };
 
   bool HadNamesOutside(const RevertPlan::File& file) const {
     return plan_.names[file.names[0]].from.nlink > file.names.size();
   }
-  bool HasNamesOutside(const Present& inode) const { return plan_.names[inode.name].to.nlink > inode.names; }
 
   Shared& shared_;
   RevertPlan& plan_;
@@ -36,7 +34,7 @@ LinkPlanner::LinkPlanner(Shared& shared, RevertPlan& plan) : shared_(shared), pl
   for (size_t i = 0; i < plan.names.size(); ++i) {
     RevertPlan::Name& name = plan.names[i];
     if (name.stays) continue;
-    if (name.to_inode) ++present_.try_emplace(name.to_inode, Present{.name = i}).first->second.names;
+    if (name.to_inode) present_.try_emplace(name.to_inode, Present{.name = i});
     if (!name.from_inode || S_ISDIR(name.from.mode)) continue;
     name.file = plan.files.size();
     if (name.from.nlink > 1) name.file = linked.try_emplace(name.from_inode, name.file).first->second;
@@ -56,11 +54,12 @@ Task<Status> LinkPlanner::KeepItself(RevertPlan::File& file) {
   if (now.from_inode != now.to_inode) differs = co_await CompareInodes(shared_, then.from, now.to);
   if (!differs && IsGone(differs.error())) co_return Status{};
   if (!differs) co_return FailAt(now.path.Text(), differs.error());
-  // A clone takes the names in one step, but would part them from those outside.
-  if (differs->content && !(HadNamesOutside(file) && HasNamesOutside(present))) co_return Status{};
+  // A clone parts the names from those outside. But a rewrite in place could overwrite somebody's write, or stop
+  // halfway.
+  if (differs->content) co_return Status{};
   present.kept = true;
   file.kept = then.from_inode;
-  file.repair = *differs;
+  file.repair = differs->attributes;
   co_return Status{};
 }
 

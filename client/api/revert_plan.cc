@@ -2,6 +2,7 @@
 
 #include <unordered_map>
 
+#include "client/api/revert_moves.h"
 #include "client/api/snapshots.h"
 
 namespace shoal::api_internal {
@@ -9,16 +10,13 @@ namespace {
 
 using client::Attr;
 
-// Directories that are known to be on both sides, with their `to`.
-using MovedDirectories = std::unordered_map<InodeId, Attr>;
-
 // Pairs directories by inode where it can: one that was renamed is then moved back with its settings, and with what
 // others have done in it. So it opens an added or removed directory last if its other half may still turn up.
 class DifferenceFinder {
  public:
-  DifferenceFinder(Shared& shared, const Work& work, const RevertSource& source, const MovedDirectories& moved,
+  DifferenceFinder(Shared& shared, const Work& work, const RevertSource& source, const DirectoryMoves& moves,
                    RevertPlan& plan)
-      : shared_(shared), work_(work), source_(source), moved_(moved), plan_(plan), diff_(shared, work) {}
+      : shared_(shared), work_(work), source_(source), moves_(moves), plan_(plan), diff_(shared, work) {}
   Task<Status> Run(uint64_t to);
 
  private:
@@ -38,7 +36,7 @@ class DifferenceFinder {
   Shared& shared_;
   const Work& work_;
   const RevertSource& source_;
-  const MovedDirectories& moved_;
+  const DirectoryMoves& moves_;
   RevertPlan& plan_;
   TreeDiff diff_;
   std::unordered_map<InodeId, size_t> awaited_;          // directories whose name in `to` is still to be found
@@ -118,11 +116,12 @@ void DifferenceFinder::Add(const Difference& one, std::string name) {
   if (S_ISDIR(one.from.mode)) removed_[added.from_inode] = index;
   if (S_ISDIR(one.to.mode)) added_[added.to_inode] = index;
   for (InodeId inode : {added.from_inode, added.to_inode}) {
-    if (removed_.contains(inode) && added_.contains(inode)) Enter(Pair(removed_[inode], added_[inode]));
+    if (removed_.contains(inode) && added_.contains(inode) && !moves_.CrossesQuota(inode))
+      Enter(Pair(removed_[inode], added_[inode]));
   }
-  if (removed_.contains(added.from_inode) && moved_.contains(added.from_inode)) {
+  if (removed_.contains(added.from_inode) && moves_.Missed(added.from_inode)) {
     const size_t directory = awaited_[added.from_inode] = Pair(index, kNone);
-    plan_.directories[directory].to = moved_.at(added.from_inode);
+    plan_.directories[directory].to = *moves_.Missed(added.from_inode);
     plan_.directories[directory].live = added.from_inode;
     Enter(directory);
   }
@@ -160,7 +159,7 @@ size_t DifferenceFinder::Pair(size_t from_name, size_t to_name) {
 void DifferenceFinder::Open(size_t name, bool from, bool to) {
   const RevertPlan::Name& one = plan_.names[name];
   from &= S_ISDIR(one.from.mode) && one.from_directory == kNone;
-  to &= S_ISDIR(one.to.mode) && one.to_directory == kNone && !moved_.contains(one.to_inode);
+  to &= S_ISDIR(one.to.mode) && one.to_directory == kNone && !moves_.Missed(one.to_inode);
   if (from || to) Enter(Pair(from ? name : kNone, to ? name : kNone));
 }
 
@@ -194,21 +193,6 @@ Task<Status> DifferenceFinder::CompareMoved(RevertPlan::Directory& directory) {
   co_return Status{};
 }
 
-// Adds those that the plan would remove and make again, as when one has changed places with its parent, and each hides
-// the other's name. False: there are none.
-bool AddMissedMoves(const RevertPlan& plan, MovedDirectories& moved) {
-  std::unordered_map<InodeId, size_t> directories;
-  for (const RevertPlan::Name& name : plan.names) {
-    if (S_ISDIR(name.from.mode)) directories[name.from_inode] = name.from_directory;
-  }
-  const size_t known = moved.size();
-  for (const RevertPlan::Name& name : plan.names) {
-    const auto found = directories.find(name.to_inode);
-    if (found != directories.end() && found->second != name.to_directory) moved.emplace(name.to_inode, name.to);
-  }
-  return moved.size() > known;
-}
-
 // What is in a directory that is made or removed goes without saying.
 bool IsImplied(const RevertPlan& plan, const RevertPlan::Name& name) {
   if (name.above_top) return true;
@@ -222,12 +206,13 @@ bool IsImplied(const RevertPlan& plan, const RevertPlan::Name& name) {
 
 Task<Status> FindDifferences(Shared& shared, const Work& work, const RevertSource& source, uint64_t to,
                              RevertPlan& plan) {
-  MovedDirectories moved;
-  do {
+  DirectoryMoves moves(shared);
+  for (bool again = true; again;) {
     plan = {};
-    DifferenceFinder finder(shared, work, source, moved, plan);
+    DifferenceFinder finder(shared, work, source, moves, plan);
     CO_TRY(co_await finder.Run(to));
-  } while (AddMissedMoves(plan, moved));
+    CO_TRY_ASSIGN(again, co_await moves.LearnFrom(plan));
+  }
   co_return Status{};
 }
 

@@ -46,7 +46,7 @@ struct RevertPlan {
     std::vector<size_t> names;
     InodeId kept;               // the live inode that gets these names; none: a clone does
     size_t present_as = kNone;  // a name that the inode has in `to`
-    InodeDiff repair;           // what is reverted in place
+    bool repair = false;        // its attributes are reverted in place
   };
 
   std::deque<Directory> directories;  // the first is RevertSource::directory

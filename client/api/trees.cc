@@ -39,6 +39,13 @@ std::unexpected<Error> FailAt(std::string_view path, Error error) {
   return Fail(std::move(error));
 }
 
+Task<Result<pb::GetAreasResponse>> AreasOver(Shared& shared, InodeId inode, bool exact) {
+  pb::GetAreasRequest request;
+  request.set_inode(inode.value);
+  request.set_exact(exact);
+  co_return co_await shared.engine->GetAreas(shared.cred, request);
+}
+
 uint64_t RandomToken() {
   std::random_device random;
   return uint64_t{random()} << 32 | random();
@@ -67,13 +74,14 @@ Task<Status> CloneBytes(Shared& shared, client::Opened& from, client::Handle& to
   co_return Fail(ErrorCode::kBusy, "only a part of the file could be cloned: try again");
 }
 
-Task<Result<client::Attr>> MakeSpecialLike(Shared& shared, client::Attr from, InodeId parent, std::string name) {
+Task<Result<client::Attr>> MakeSpecialLike(client::Engine& engine, const client::Cred& cred, client::Attr from,
+                                           InodeId parent, std::string name) {
   if (S_ISLNK(from.mode)) {
-    CO_TRY_ASSIGN(const std::string target, co_await shared.engine->Readlink(shared.cred, from.inode));
-    co_return co_await shared.engine->Symlink(shared.cred, parent, name, target);
+    CO_TRY_ASSIGN(const std::string target, co_await engine.Readlink(cred, from.inode));
+    co_return co_await engine.Symlink(cred, parent, name, target);
   }
   const uint32_t mode = (from.mode & S_IFMT) | client::kUnfinishedFileMode;
-  co_return co_await shared.engine->Mknod(shared.cred, parent, name, mode, from.rdev);
+  co_return co_await engine.Mknod(cred, parent, name, mode, from.rdev);
 }
 
 }  // namespace shoal::api_internal

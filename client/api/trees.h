@@ -2,11 +2,13 @@
 // trees shares.
 #pragma once
 
+#include <deque>
 #include <string>
 #include <vector>
 
 #include "client/api/copied.h"
 #include "client/api/shared.h"
+#include "client/api/tree_path.h"
 
 namespace shoal::api_internal {
 
@@ -31,6 +33,9 @@ inline Status CheckWanted(const Work& work) {
 // On the loop. An inode in a snapshot has a number of its own; LiveInode gives the one that it has or had outside.
 inline bool IsLive(const Shared& shared, InodeId inode) { return shared.engine->OriginOf(inode).snapshot == 0; }
 inline InodeId LiveInode(const Shared& shared, InodeId inode) { return shared.engine->OriginOf(inode).inode; }
+
+// The nearest first. `exact`: clients write out first, so that the usage is up to date.
+Task<Result<pb::GetAreasResponse>> AreasOver(Shared& shared, InodeId inode, bool exact = false);
 
 uint64_t RandomToken();
 // For a file until it is whole.
@@ -63,7 +68,7 @@ struct TreeWork : Work {
 // `done`, or else the first failure. `top`: the path of the tree.
 FsStatus TreeOutcome(const Status& done, const TreeWork& work, std::string_view top);
 
-// These three end with an error that ends all, such as kTimeout or kCancelled; what else went wrong is in `work`.
+// These end with an error that ends all, such as kTimeout or kCancelled; what else went wrong is in `work`.
 // `shared` outlives them.
 
 // Removes a name that is `what` with all that is below it.
@@ -75,10 +80,27 @@ Task<Status> CopyTree(Shared* shared, client::Attr from, InodeId to_parent, std:
 // The same with shared chunks. It replaces nothing, and after kQuota or kNotSupported removes what it has made.
 Task<Status> CloneTree(Shared* shared, client::Attr from, InodeId to_parent, std::string to_name,
                        std::shared_ptr<TreeWork> work);
+// A name, and what it was before it was copied. A plain value.
+struct Original {
+  InodeId directory;
+  std::string name;
+  client::TreePath path;  // below the tree's top
+  client::Attr attr;
+};
+// As CopyTree, but it also keeps groups, numbers of copies and all extended attributes, and inherits no ACL. Appends
+// what is below `from` to `originals`, each behind its directory.
+Task<Status> CopyTreeToMove(Shared* shared, client::Attr from, InodeId to_parent, std::string to_name,
+                            std::shared_ptr<TreeWork> work, std::deque<Original>* originals);
+
+// FileSystem::Move, after a rename has failed with kCrossDevice. An error says why `to` was not made. Otherwise the
+// failures in `work` say what stays at `from`.
+Task<Status> MoveAcross(Shared* shared, Shared::Place from, Shared::Place to, bool replace,
+                        std::shared_ptr<TreeWork> work);
 
 // Gives `to`, which is not longer, all chunks of `from`.
 Task<Status> CloneBytes(Shared& shared, client::Opened& from, client::Handle& to, Work& work);
 // Makes a link, device, FIFO or socket like `from`, without its attributes.
-Task<Result<client::Attr>> MakeSpecialLike(Shared& shared, client::Attr from, InodeId parent, std::string name);
+Task<Result<client::Attr>> MakeSpecialLike(client::Engine& engine, const client::Cred& cred, client::Attr from,
+                                           InodeId parent, std::string name);
 
 }  // namespace shoal::api_internal

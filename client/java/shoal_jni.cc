@@ -498,6 +498,12 @@ NATIVE(void, rename)(JNIEnv* env, jclass, jlong fs, jbyteArray from, jbyteArray 
   });
 }
 
+NATIVE(void, move)(JNIEnv* env, jclass, jlong fs, jbyteArray from, jbyteArray to, jboolean replace) {
+  Call(env, [&] {
+    Check(env, Use(shoal_move, Fs(fs), Text(env, from).c_str(), Text(env, to).c_str(), int{replace}), from, to);
+  });
+}
+
 NATIVE(void, link)(JNIEnv* env, jclass, jlong fs, jbyteArray existing, jbyteArray path) {
   Call(env, [&] {
     Check(env, Use(shoal_link, Fs(fs), Text(env, existing).c_str(), Text(env, path).c_str()), existing, path);

@@ -176,6 +176,10 @@ class SHOAL_API FileSystem {
   // directory must not exist. What can't be copied is left out, and the first error is returned.
   FsStatus CopyTree(std::string_view from, std::string_view to);
   FsStatus Rename(std::string_view from, std::string_view to, bool replace = true);
+  // Renames; or, where a quota forbids that (EXDEV), copies, and removes the source once the copy is whole and durable.
+  // If the copy fails, or the source changes during it (EBUSY), nothing is moved. What changes later, or can't be
+  // removed, stays at the source beside its copy, and the call fails too.
+  FsStatus Move(std::string_view from, std::string_view to, bool replace = true);
   FsStatus Link(std::string_view existing, std::string_view path);
   FsStatus Symlink(std::string_view target, std::string_view path);
   FsResult<std::string> Readlink(std::string_view path);
@@ -202,9 +206,9 @@ class SHOAL_API FileSystem {
   // Which servers have the bytes from `offset` on, as far as the file goes: ranges without a gap.
   FsResult<std::vector<FileLocation>> Locate(std::string_view path, uint64_t offset = 0, uint64_t length = UINT64_MAX);
 
-  // Trash, quotas, clones and snapshots. Changing a directory's settings or snapshots needs the cluster's key, and is
-  // for its owner or the superuser (EACCES, EPERM). Such a change survives a power cut when the call returns.
-  // EOPNOTSUPP: a server is too old.
+  // Trash, quotas, clones and snapshots. Changing a directory's settings or snapshots needs the cluster's key or one
+  // that manages, and is for its owner or the superuser (EACCES, EPERM). Such a change survives a power cut when the
+  // call returns. EOPNOTSUPP: a server is too old.
 
   // Whether names that are removed below a directory are kept, and how long; not given: as before, at first seven days.
   // What is in the trash stays until it expires, also when the trash is turned off.

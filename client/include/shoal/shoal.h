@@ -248,6 +248,12 @@ int shoal_remove_tree(shoal_fs* fs, const char* path);
 int shoal_copy_tree(shoal_fs* fs, const char* from, const char* to);
 int shoal_rename(shoal_fs* fs, const char* from, const char* to);
 int shoal_rename_noreplace(shoal_fs* fs, const char* from, const char* to); /* EEXIST if `to` exists */
+/*
+ * Renames; or, where a quota forbids that (EXDEV), copies, and removes the source once the copy is whole and durable.
+ * If the copy fails, or the source changes during it (EBUSY), nothing is moved. What changes later, or can't be
+ * removed, stays at the source beside its copy, and the call fails too.
+ */
+int shoal_move(shoal_fs* fs, const char* from, const char* to, int replace);
 int shoal_link(shoal_fs* fs, const char* existing, const char* path);
 int shoal_symlink(shoal_fs* fs, const char* target, const char* path);
 ssize_t shoal_readlink(shoal_fs* fs, const char* path, char* buffer, size_t size);
@@ -269,8 +275,8 @@ int shoal_closedir(shoal_dir* dir);
 /* ---- trash, quotas, clones and snapshots ---- */
 
 /*
- * Changing a directory's settings or snapshots needs the cluster's key, and is for its owner or the superuser (EACCES,
- * EPERM). Such a change survives a power cut when the call returns. EOPNOTSUPP: a server is too old.
+ * Changing a directory's settings or snapshots needs the cluster's key or one that manages, and is for its owner or the
+ * superuser (EACCES, EPERM). Such a change survives a power cut when the call returns. EOPNOTSUPP: a server is too old.
  *
  * Structs with `reserved` are the program's, which sets that to 0 in those that it passes in. Only the library makes
  * the others, and later versions may add fields at their ends.

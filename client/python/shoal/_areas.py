@@ -50,7 +50,7 @@ def _to_name(name: Optional[str]) -> Optional[bytes]:
 
 
 class Areas:
-    """Changing a directory's settings or snapshots needs the cluster's key, and is for its owner or the superuser."""
+    """Changing a directory's settings or snapshots is for its owner or root, with the cluster's key or one that manages."""
 
     @abc.abstractmethod
     def connection(self) -> Handle: ...

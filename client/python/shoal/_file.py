@@ -9,12 +9,11 @@ import threading
 from typing import TYPE_CHECKING, Any, Callable, Optional
 
 from shoal import _exit
-from shoal._library import Buffer, Handle, Stat, StrPath, lib, named, signed
+from shoal._library import BUFFER, Buffer, Handle, Stat, StrPath, lib, named, signed
 
 if TYPE_CHECKING:
     from shoal._file_system import FileSystem
 
-BUFFER = 512 << 10  # pieces of more, as programs that are in a hurry use them, pass it by
 _SMALL = 64 << 10
 _LARGE = 16 << 20
 _COPY_STEP = 64 << 20  # between two looks for holes

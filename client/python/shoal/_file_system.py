@@ -14,10 +14,10 @@ import threading
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple, Optional, overload
 
-from shoal import _exit, _move, _trees
+from shoal import _exit, _trees
 from shoal._areas import Areas
-from shoal._file import BUFFER, RawFile, Reader, Text, Updater, Writer
-from shoal._library import Handle, Stat, Statfs, StrPath, Timespec, encoded, last_error, lib, named, signals, signed
+from shoal._file import RawFile, Reader, Text, Updater, Writer
+from shoal._library import BUFFER, Handle, Stat, Statfs, StrPath, Timespec, encoded, last_error, lib, named, signals, signed
 from shoal._umask import umask
 from shoal._values import to_stat
 
@@ -409,10 +409,10 @@ class FileSystem(Areas):
         If `target` is a directory, it moves into that, and replaces nothing there. Returns the new path.
         """
         source, target = os.fsdecode(source), os.fsdecode(target)
-        rename = self.rename
-        if self.isdir(target) and source != target and self.stat(target).st_ino != self.lstat(source).st_ino:
-            target, rename = os.path.join(target, os.path.basename(source.rstrip("/"))), self.rename_noreplace
-        _move.move(self, source, target, rename)
+        into = self.isdir(target) and source != target and self.stat(target).st_ino != self.lstat(source).st_ino
+        if into:
+            target = os.path.join(target, os.path.basename(source.rstrip("/")))
+        _trees.move(self, source, target, replace=not into)
         return target
 
     def link(self, source: StrPath, target: StrPath) -> None:

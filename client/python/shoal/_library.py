@@ -15,6 +15,8 @@ from typing import Any, Callable, Optional, Union
 
 StrPath = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
 
+BUFFER = 512 << 10  # of an open file; larger reads and writes bypass it
+
 _U32, _U64, _I64 = ctypes.c_uint32, ctypes.c_uint64, ctypes.c_int64
 _INT, _SIZE, _TEXT, _POINTER = ctypes.c_int, ctypes.c_size_t, ctypes.c_char_p, ctypes.c_void_p
 
@@ -142,6 +144,7 @@ _SIGNATURES: dict[str, list[Any]] = {
     "copy_tree": [_INT, _POINTER, _TEXT, _TEXT],
     "rename": [_INT, _POINTER, _TEXT, _TEXT],
     "rename_noreplace": [_INT, _POINTER, _TEXT, _TEXT],
+    "move": [_INT, _POINTER, _TEXT, _TEXT, _INT],
     "link": [_INT, _POINTER, _TEXT, _TEXT],
     "symlink": [_INT, _POINTER, _TEXT, _TEXT],
     "readlink": [_I64, _POINTER, _TEXT, _POINTER, _SIZE],
@@ -178,7 +181,7 @@ _SIGNATURES: dict[str, list[Any]] = {
 }
 _NEVER_FAIL = {"error", "options_free", "cluster", "readdir", "location_at", "locations_free", "free",
                "watch_calls"}  # or say it otherwise
-_TWO_PATHS = {"clone", "copy_tree", "rename", "rename_noreplace", "link", "symlink"}
+_TWO_PATHS = {"clone", "copy_tree", "move", "rename", "rename_noreplace", "link", "symlink"}
 
 
 def encoded(path: StrPath) -> bytes:

@@ -12,9 +12,8 @@ import stat as modes
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Optional, Union
 
-from shoal._move import move
 from shoal._patterns import check_depth, expand, glob, is_pattern
-from shoal._trees import MAX_LINKS, is_directory, look, same_file_error
+from shoal._trees import MAX_LINKS, is_directory, look, move, same_file_error
 
 if TYPE_CHECKING:
     from shoal._file_system import FileSystem
@@ -221,13 +220,13 @@ class Mover:
                 raise same_file_error(source, target.name)
             if there.st_ino in self._moving:
                 raise _Exists(errno.EEXIST, "it would replace another file of this move", source, None, target.name)
-        move(files, source, target.name, files.rename)
+        move(files, source, target.name, replace=True)
 
     def _put(self, source: str, target: str) -> None:
         self._files.lstat(source)  # no directory is made for nothing
         self._make_parent(target)
         try:
-            move(self._files, source, target, self._files.rename_noreplace)
+            move(self._files, source, target, replace=False)
         except FileExistsError:
             raise _Exists(errno.EEXIST, "the directory has that name already; to replace it, name it as the target",
                           source, None, target) from None

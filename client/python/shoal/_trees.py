@@ -10,6 +10,8 @@ import stat as modes
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Callable, Optional, TypeVar
 
+from shoal._library import lib, named
+
 if TYPE_CHECKING:
     from shoal._file_system import FileSystem
 
@@ -61,6 +63,16 @@ def refuse_same(files: FileSystem, source: str, target: str) -> None:
     one, other = look(files.stat, source), look(files.stat, target)
     if one and other and one.st_ino == other.st_ino:
         raise same_file_error(source, target)
+
+
+def move(files: FileSystem, source: str, target: str, *, replace: bool) -> None:
+    try:  # an older library can rename, but has no shoal_move
+        (files.rename if replace else files.rename_noreplace)(source, target)
+        return
+    except OSError as error:
+        if error.errno != errno.EXDEV:
+            raise
+    lib.move(files.connection(), named(source), named(target), replace)
 
 
 def makedirs(files: FileSystem, path: str, mode: int, exist_ok: bool) -> None:

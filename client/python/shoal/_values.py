@@ -6,7 +6,6 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, Literal, NamedTuple, Optional
 
 from shoal import _library
-from shoal._file import BUFFER
 
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
@@ -104,7 +103,7 @@ def _to_snapshot_time(ns: int) -> datetime:
 def to_stat(stat: _library.Stat) -> os.stat_result:
     times = {"st_atime": stat.atime_ns, "st_mtime": stat.mtime_ns, "st_ctime": stat.ctime_ns}
     seconds = [ns // 10**9 for ns in times.values()]
-    more: dict[str, Any] = {"st_blksize": BUFFER, "st_blocks": stat.allocated // 512}
+    more: dict[str, Any] = {"st_blksize": _library.BUFFER, "st_blocks": stat.allocated // 512}
     for name, ns in times.items():
         more[name], more[f"{name}_ns"] = ns // 10**9 + ns % 10**9 * 1e-9, ns
     return os.stat_result((stat.mode, stat.inode, 0, stat.nlink, stat.uid, stat.gid, stat.size, *seconds), more)

@@ -17,9 +17,9 @@ from fsspec.spec import AbstractFileSystem
 from fsspec.utils import isfilelike, stringify_path
 
 from shoal import _patterns, _spec_plans
-from shoal._file import BUFFER, Text, Updater, Writer
+from shoal._file import Text, Updater, Writer
 from shoal._file_system import FileSystem
-from shoal._library import Buffer
+from shoal._library import BUFFER, Buffer
 from shoal._spec_copy import copy_file
 from shoal._spec_files import CachedReader, DeferredUpdater, DeferredWriter, pending
 from shoal._trees import MISSING, is_about_path, look, same_file_error, traverse

@@ -276,6 +276,8 @@ static void snapshots(shoal_fs* fs) {
   shoal_free(made);
   shoal_free(NULL);
   EXPECT(shoal_clone(fs, "/past/.snapshots/first/a", "/past/b") == 0 && has(fs, "/past/b", "old"));
+  FAILS(shoal_move(fs, "/past/b", "/past/a", 0), EEXIST);
+  EXPECT(shoal_move(fs, "/past/b", "/past/a", 1) == 0);
   EXPECT(shoal_list_snapshots(fs, "/past", delete_snapshot, fs) == 0 && shoal_remove_tree(fs, "/past") == 0);
 }
 

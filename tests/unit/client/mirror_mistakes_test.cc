@@ -1,4 +1,5 @@
 // What a mirror refuses, and how it goes on after a mishap.
+#include "tests/unit/client/late_writer.h"
 #include "tests/unit/client/mirror_fixture.h"
 
 namespace shoal::test {
@@ -116,6 +117,25 @@ TEST_F(MirrorTest, NeverOverwritesWhatIsWrittenDuringARound) {
   std::call_once(once, write);
   for (const std::string& name : to_.Snapshots()) ExpectSame(from_.Read(name), to_.Read(name));
   ExpectRefused(ErrorCode::kStale, "/file");
+}
+
+TEST_F(MirrorTest, KeepsWhatIsWrittenAtTheLastMoment) {
+  for (int i = 0; i < 100; ++i) from_.Put(std::to_string(i), "old");
+  Mirror();
+  for (int i = 0; i < 100; ++i) from_.Put(std::to_string(i), "new");
+  LateWriter writer(*to_.fs, "/");
+  const bool done = Try().has_value();
+  EXPECT_EQ(done, writer.ExpectNothingLost() == 0);
+}
+
+TEST_F(MirrorTest, AFileThatOutgrowsTheQuotaKeepsItsOldVersion) {
+  Surely(to_.fs->SetQuota("/", 10, std::nullopt));
+  from_.Put("file", "old");
+  Mirror();
+  const std::string old = to_.Data("file");
+  from_.Put("file", "far too long");
+  EXPECT_EQ(Try().error().code, ErrorCode::kQuota);
+  EXPECT_EQ(to_.Data("file"), old);
 }
 
 TEST_F(MirrorTest, GoesOnWithoutTheTargetsSnapshot) {

@@ -33,6 +33,11 @@ std::string Why(const Error& error) {
   return error.message.empty() ? std::string(ErrorName(error.code)) : error.message;
 }
 
+std::string WhyInFull(const Error& error) {
+  const std::string why = Why(error);
+  return error.message.empty() || why.contains(error.message) ? why : fmt::format("{} ({})", why, error.message);
+}
+
 FileCommand::FileCommand(const std::string& verb, const std::string& summary)
     : command_(verb, summary), at_terminal_(isatty(STDOUT_FILENO) == 1) {
   std::setlocale(LC_CTYPE, "C.UTF-8");  // a question mark stands for a character, not for a byte
@@ -96,7 +101,8 @@ void FileCommand::Complain(const std::string& path, ErrorCode code, const std::s
 }
 
 void FileCommand::Complain(const std::string& what, const std::string& path, const Error& error) {
-  Complain(path, error.code, fmt::format("{} '{}': {}", what, path, Why(error)));
+  const auto explain = error.code == ErrorCode::kNotEmpty ? WhyInFull : Why;  // it may have only snapshots
+  Complain(path, error.code, fmt::format("{} '{}': {}", what, path, explain(error)));
 }
 
 void FileCommand::Warn(const std::string& message) {

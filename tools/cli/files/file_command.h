@@ -20,6 +20,8 @@ namespace shoal::cli {
 
 // The reason as the coreutils say it: "No such file or directory".
 std::string Why(const Error& error);
+// The same, followed by the error's own message if that says more.
+std::string WhyInFull(const Error& error);
 
 // "shoal:/a/b", as it stands in a tree. A plain value.
 struct Named {

@@ -3,9 +3,10 @@
 
 #include <set>
 
+#include "client/include/shoal/file_system.h"
+#include "common/report/values.h"
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
-#include "tools/cli/files/move_across.h"
 #include "tools/cli/files/same_file.h"
 
 namespace shoal::cli {
@@ -36,6 +37,23 @@ Error CheckReplace(FileTree& tree, const Node& source, const Node& there, const 
   return {ErrorCode::kOk, ""};
 }
 
+// The error says why `to` was not made. Complains itself of what stays at `from`.
+Status MoveBetweenQuotas(FileCommand& run, FileTree& tree, const Spot& from, const Spot& to, bool replace) {
+  WatchCalls([&run](const Progress& done) {
+    if (!run.json())
+      run.ShowProgress(fmt::format("Copying: {}, {}", Count(done.files, "file"), FormatSize(done.bytes)));
+    return true;
+  });
+  const auto left = tree.MoveAcross(from.directory, from.name, to.directory, to.name, replace);
+  WatchCalls(nullptr);
+  if (!left) return Fail(left.error());
+  for (const FileTree::Left& one : *left) {
+    const std::string shown = tree.Shown(one.path);
+    run.Complain(shown, one.error.code, fmt::format("cannot remove '{}': {}", shown, WhyInFull(one.error)));
+  }
+  return {};
+}
+
 // Moves one path to `target`, which an earlier source has got if `taken`. False: it has complained, or there is
 // something that is to be kept.
 bool MoveOne(FileCommand& run, const Named& path, const Spot& target, bool taken, const MvOptions& options) {
@@ -45,8 +63,8 @@ bool MoveOne(FileCommand& run, const Named& path, const Spot& target, bool taken
     run.Complain(from, code, message);
     return false;
   };
-  const auto cannot_move = [&](const Error& why) {
-    return refuse(why.code, fmt::format("cannot move '{}' to '{}': {}", from, to, Why(why)));
+  const auto cannot_move = [&](const Error& why, std::string (*explain)(const Error&) = Why) {
+    return refuse(why.code, fmt::format("cannot move '{}' to '{}': {}", from, to, explain(why)));
   };
   const std::string own = NameOf(path.path);
   if (!IsName(own)) return cannot_move({ErrorCode::kBusy, ""});
@@ -66,13 +84,13 @@ bool MoveOne(FileCommand& run, const Named& path, const Spot& target, bool taken
       return refuse(ErrorCode::kExists, fmt::format("will not overwrite just-created '{}' with '{}'", to, from));
   }
   Status moved = tree.Rename(spot->directory, own, target.directory, target.name, !options.keep);
-  if (!moved && moved.error().code == ErrorCode::kCrossDevice)
-    moved = MoveAcross(run, tree, *spot, *source, target, !options.keep);
+  const bool copies = !moved && moved.error().code == ErrorCode::kCrossDevice;
+  if (copies) moved = MoveBetweenQuotas(run, tree, *spot, target, !options.keep);
   if (!moved && options.keep && moved.error().code == ErrorCode::kExists) return false;
   if (!moved && moved.error().code == ErrorCode::kInvalidArgument && source->IsDirectory())
     return refuse(ErrorCode::kInvalidArgument,
                   fmt::format("cannot move '{}' to a subdirectory of itself, '{}'", from, to));
-  if (!moved) return cannot_move(moved.error());
+  if (!moved) return cannot_move(moved.error(), copies ? WhyInFull : Why);
   if (options.verbose && !run.json()) run.Print(fmt::format("renamed '{}' -> '{}'", from, to));
   return true;
 }

@@ -101,6 +101,14 @@ class RemoteFile : public OpenFile {
   bool locked_ = false;
 };
 
+std::vector<FileTree::Left> LeftBelow(const TreePath& top, const api_internal::TreeWork& work) {
+  std::vector<FileTree::Left> left;
+  left.reserve(work.failures.size());
+  for (const auto& [path, error] : work.failures)
+    left.push_back({(path.empty() ? top : top.Below(path)).Text(), error});
+  return left;
+}
+
 }  // namespace
 
 RemoteTree::RemoteTree(const std::string& cluster, std::shared_ptr<Shared> shared)
@@ -260,18 +268,17 @@ Result<std::vector<FileTree::Left>> RemoteTree::RemoveAll(const Node& directory,
   Status done = Run(api_internal::RemoveTree(shared_.get(), directory.attr.inode, name, node.attr, work));
   *removed += work->files;
   if (!done) return Fail(std::move(done).error());
-  std::vector<Left> left;
-  for (api_internal::TreeWork::Failure& failure : work->failures)
-    left.push_back(
-        {(failure.path.empty() ? node.path : node.path.Below(failure.path)).Text(), std::move(failure.error)});
-  return left;
+  return LeftBelow(node.path, *work);
 }
 
-Status RemoteTree::CopyAll(const Node& node, const Node& directory, const std::string& name) {
+Result<std::vector<FileTree::Left>> RemoteTree::MoveAcross(const Node& directory, const std::string& name,
+                                                           const Node& new_directory, const std::string& new_name,
+                                                           bool replace) {
   const auto work = std::make_shared<api_internal::TreeWork>();
-  TRY(shared_->Run(api_internal::CopyTree(shared_.get(), node.attr, directory.attr.inode, name, work), work));
-  if (!work->failures.empty()) return Fail(work->failures.front().error);
-  return ToStatus(Run(shared_->engine->SyncAll(shared_->cred)));
+  TRY(shared_->Run(api_internal::MoveAcross(shared_.get(), {directory.attr.inode, name},
+                                            {new_directory.attr.inode, new_name}, replace, work),
+                   work));
+  return LeftBelow(directory.path.Below(name), *work);
 }
 
 Status RemoteTree::SetAttr(const Node& node, const client::AttrChange& change) {

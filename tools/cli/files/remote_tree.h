@@ -39,7 +39,8 @@ class RemoteTree : public FileTree {
   Status Remove(const Node& directory, const std::string& name, bool is_directory) override;
   Result<std::vector<Left>> RemoveAll(const Node& directory, const std::string& name, const Node& node,
                                       uint64_t* removed) override;
-  Status CopyAll(const Node& node, const Node& directory, const std::string& name) override;
+  Result<std::vector<Left>> MoveAcross(const Node& directory, const std::string& name, const Node& new_directory,
+                                       const std::string& new_name, bool replace) override;
   std::optional<Counted> CountedBelow(const Node& directory) override;
   Status SetAttr(const Node& node, const client::AttrChange& change) override;
   Result<Xattrs> ReadXattrs(const Node& node) override;

@@ -121,8 +121,10 @@ class FileTree {
                                               const Node& /*node*/, uint64_t* /*removed*/) {
     return Fail(ErrorCode::kNotSupported);
   }
-  // The same for a copy under a new name, which is durable on return. After an error a part of it may exist.
-  virtual Status CopyAll(const Node& /*node*/, const Node& /*directory*/, const std::string& /*name*/) {
+  // Moves by copying what Rename refuses with kCrossDevice. An error says why the new name was not made.
+  virtual Result<std::vector<Left>> MoveAcross(const Node& /*directory*/, const std::string& /*name*/,
+                                               const Node& /*new_directory*/, const std::string& /*new_name*/,
+                                               bool /*replace*/) {
     return Fail(ErrorCode::kNotSupported);
   }
   // What is below a directory, by its quota. A plain value.

@@ -1,6 +1,7 @@
 // The public API: Restore.
-#include "client/api/shared.h"
+#include "client/api/replace.h"
 #include "common/cluster/file_flags.h"
+#include "tests/unit/client/late_writer.h"
 #include "tests/unit/client/trees/tree_fixture.h"
 
 namespace shoal {
@@ -65,16 +66,20 @@ TEST_F(ApiRestore, DirectoriesAreMovedBack) {
   EXPECT_EQ(Get("/t/a/b/.snapshots/inner/f"), "f");
 }
 
-TEST_F(ApiRestore, HardLinksToTheOutsideAreAsTheyWere) {
+TEST_F(ApiRestore, HardLinksOutsideKeepTheirContent) {
   ASSERT_TRUE(fs_->Mkdir("/t/d") && Put("/t/d/edited", "old") && Put("/t/d/removed", "r") && Put("/t/d/alone", "old"));
   ASSERT_TRUE(fs_->Link("/t/d/edited", "/t/edited") && fs_->Link("/t/d/removed", "/t/removed"));
   ASSERT_TRUE(Ok(fs_->CreateSnapshot("/t", "s")));
   ASSERT_TRUE(Put("/t/edited", "a longer text") && fs_->Remove("/t/d/removed"));
   ASSERT_TRUE(fs_->Link("/t/d/alone", "/t/alone") && Put("/t/alone", "new"));
-  ASSERT_TRUE(Ok(fs_->Restore("/t/d", "s")));
+  const Tree before = Look("/t");
+  const auto restored = fs_->Restore("/t/d", "s");
+  ASSERT_TRUE(Ok(restored));
   EXPECT_TRUE(Is("/t/d", Look("/t/d/.snapshots/s")));
-  EXPECT_EQ(Get("/t/edited") + Get("/t/alone"), "oldnew");
+  EXPECT_EQ(Get("/t/edited") + Get("/t/alone"), "a longer textnew");
   EXPECT_EQ(fs_->Stat("/t/removed")->links, 2u);
+  ASSERT_TRUE(Ok(fs_->Restore("/t/d", restored->backup)));
+  EXPECT_TRUE(Is("/t", before));
 }
 
 TEST_F(ApiRestore, OwnersRestoreReadOnlyDirectories) {
@@ -131,6 +136,67 @@ TEST_F(ApiRestore, AQuotaNeedsRoomForOneVersionOnly) {
   ASSERT_TRUE(Put("/t/f", "short") && fs_->SetQuota("/t", 100, std::nullopt));
   EXPECT_EQ(Errno(fs_->Restore("/t", "s")), EDQUOT);
   EXPECT_EQ(Get("/t/f"), "short");
+}
+
+TEST_F(ApiRestore, AFullQuotaNeverMakesAFileVanish) {
+  ASSERT_TRUE(Put("/t/f", "old") && fs_->Link("/t/f", "/t/g") && fs_->SetQuota("/t", 3, 1));
+  ASSERT_TRUE(fs_->SetTrash("/t", true) && fs_->CreateSnapshot("/t", "s") && Put("/t/f", "new"));
+  ASSERT_TRUE(Ok(fs_->Restore("/t", "s")));
+  EXPECT_TRUE(Is("/t", Look("/t/.snapshots/s")));
+  ASSERT_TRUE(fs_->ListTrash("/t", [](const TrashEntry& entry) {
+    EXPECT_TRUE(entry.replaced) << entry.path;
+    return true;
+  }));
+}
+
+TEST_F(ApiRestore, DirectoriesReturnAcrossNewQuotas) {
+  for (const std::string limited : {"x", "y"}) {
+    const std::string top = "/t/" + limited;
+    Grow(top + "/x/d");
+    ASSERT_TRUE(fs_->Mkdir(top + "/y") && Put(top + "/x/d/f", "f") && fs_->Link(top + "/x/d/f", top + "/x/d/g"));
+    ASSERT_TRUE(Ok(fs_->CreateSnapshot(top, "s")));
+    const Tree then = Look(top);
+    ASSERT_TRUE(fs_->Rename(top + "/x/d", top + "/y/d") && fs_->SetQuota(top + "/" + limited, std::nullopt, 1000));
+    const Tree now = Look(top);
+    const auto restored = fs_->Restore(top, "s");
+    ASSERT_TRUE(Ok(restored));
+    EXPECT_TRUE(Is(top, then));
+    ASSERT_TRUE(Ok(fs_->Restore(top, restored->backup)));
+    EXPECT_TRUE(Is(top, now));
+  }
+}
+
+TEST_F(ApiRestore, KeepsWhatIsWrittenAtTheLastMoment) {
+  const auto restorer = Distant();
+  for (const bool replaces : {false, true}) {
+    const std::string top = replaces ? "/t/replaced" : "/t/removed";
+    ASSERT_TRUE(fs_->Mkdir(top));
+    for (int i = 0; i < 100 && replaces; ++i) ASSERT_TRUE(Put(top + "/" + std::to_string(i), ""));
+    ASSERT_TRUE(Ok(fs_->CreateSnapshot(top, "s")));
+    for (int i = 0; i < 100; ++i) ASSERT_TRUE(Put(top + "/" + std::to_string(i), "new"));
+    test::LateWriter writer(*fs_, top);
+    const auto restored = restorer->Restore(top, "s");
+    EXPECT_EQ(Errno(restored), writer.ExpectNothingLost() ? EBUSY : 0);
+  }
+}
+
+TEST_F(ApiRestore, AWriteBetweenCheckAndRenameBringsAnotherCheck) {
+  ASSERT_TRUE(Put("/t/live", "1") && Put("/t/next", "2"));
+  const auto link = api_internal::Link::Make();
+  ASSERT_TRUE(link->Start(*api_internal::MakeOptions({.config_file = config_})));
+  const auto shared = api_internal::Shared::Make(link, {}, InodeId(fs_->Stat("/t")->inode));
+  const std::string live = "live", next = "next";
+  const client::Attr checked = shared->Run(shared->Walk(live, false)).value();
+  auto file = fs_->Open("/t/live", {.write = true});
+  ASSERT_TRUE(file && file->Pwrite("3", 0));  // perhaps only into its buffer
+  api_internal::CheckedRemovals removals(link->loop);
+  int attempts = 0;
+  const client::Attr nothing;
+  const Status renamed = shared->Run(removals.Run(
+      checked.inode, [&] { return RenameOver(*shared, shared->root, next, live, attempts++ ? nothing : checked); }));
+  EXPECT_FALSE(renamed);
+  EXPECT_EQ(attempts, 2);
+  EXPECT_EQ(Get("/t/live"), "3");
 }
 
 TEST_F(ApiRestore, RefusalsChangeNothing) {

@@ -34,6 +34,20 @@ TEST_F(ApiSnapshots, ClonesEqualTheirSourcesAndStaySo) {
   EXPECT_TRUE(Is("/t/past", before));
 }
 
+TEST_F(ApiSnapshots, AClonesAttributesAreThoseThatTheCallerMaySet) {
+  ASSERT_TRUE(Put("/t/f", "f") && fs_->Chown("/t/f", 7, 50) && fs_->SetXattr("/t/f", "user.k", "v"));
+  ASSERT_TRUE(fs_->SetXattr("/t/f", "trusted.k", "v") && fs_->SetXattr("/t/f", "security.k", "v"));
+  ASSERT_TRUE(Ok(fs_->Clone("/t/f", "/t/root")));
+  EXPECT_TRUE(Is("/t/root", Look("/t/f")));
+  for (const uint32_t group : {50, 51}) {
+    const std::string clone = "/t/" + std::to_string(group);
+    const auto user = Connect({.root = root_, .uid = 1000, .gid = 1000, .groups = std::vector{group}});
+    ASSERT_TRUE(Ok(user->Clone("/t/f", clone)));
+    EXPECT_EQ(fs_->Stat(clone)->gid, group == 50 ? 50u : 1000u);
+    EXPECT_EQ(fs_->GetXattr(clone, "user.k").value(), "v");
+  }
+}
+
 TEST_F(ApiSnapshots, ARefusedCloneLeavesNothing) {
   ASSERT_TRUE(fs_->Mkdirs("/t/d/e") && Put("/t/d/small", "1") && Put("/t/d/e/big", "x", 5000) && fs_->Mkdir("/q"));
   ASSERT_TRUE(Ok(fs_->SetQuota("/q", 1000, std::nullopt)));

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "common/base/limits.h"
+#include "tests/support/relay.h"
 #include "tests/support/seed.h"
 #include "tests/unit/client/api_fixture.h"
 
@@ -33,6 +34,11 @@ class TreeTest : public ApiTest {
     fs_ = std::move(*all->Share({.root = root_}));
   }
   std::unique_ptr<FileSystem> As(uint32_t user) { return Connect({.root = root_, .uid = user, .gid = user}); }
+  // Others can act between its requests to the metaserver. One for each test.
+  std::unique_ptr<FileSystem> Distant() {
+    relay_.emplace(cluster_->meta_address().port).Delay(5ms);
+    return Connect({.meta = {relay_->address().ToString()}, .root = root_, .uid = 0, .gid = 0});
+  }
 
   template <typename T>
   static testing::AssertionResult Ok(const FsResult<T>& result) {
@@ -151,6 +157,7 @@ class TreeTest : public ApiTest {
     };
   }
 
+  std::optional<test::Relay> relay_;
   std::string root_;
   std::unique_ptr<FileSystem> fs_;
   std::mt19937_64 random_{test::TestSeed()};

@@ -86,5 +86,14 @@ TEST_F(ApiUndo, RandomChangesOfOneUserAllGo) {
   }
 }
 
+TEST_F(ApiUndo, AMoveAcrossANewQuotaIsAConflict) {
+  ASSERT_TRUE(fs_->Mkdir("/t/q", 0777));
+  Begin({"d/f"});
+  ASSERT_TRUE(ann_->Rename("/t/d", "/t/q/d") && Put(*bob_, "/t/q/d/f", "B") && fs_->SetQuota("/t/q", 1000, 1000));
+  const Tree before = Look("/t");
+  EXPECT_GT(Undo().value().conflicts, 0u);
+  EXPECT_TRUE(Is("/t", before));
+}
+
 }  // namespace
 }  // namespace shoal

@@ -280,6 +280,13 @@ public final class Client implements AutoCloseable {
         run(fs -> Native.rename(fs, name, target, replace));
     }
 
+    /** As {@link #rename}, but copies what can't be renamed into or out of a quota. A source that changes meanwhile stays. */
+    public void move(String from, String to, boolean replace) throws IOException {
+        byte[] name = Names.encode(from);
+        byte[] target = Names.encode(to);
+        run(fs -> Native.move(fs, name, target, replace));
+    }
+
     /** A further name for a file. */
     public void link(String existing, String path) throws IOException {
         byte[] name = Names.encode(existing);
@@ -298,7 +305,7 @@ public final class Client implements AutoCloseable {
         return Names.decode(use(fs -> Native.readlink(fs, name)));
     }
 
-    // ---- quotas and snapshots: changing them needs the cluster's key, and is for the directory's owner or root ----
+    // ---- quotas and snapshots: the owner or root changes them, with the cluster's key or one that manages ----
 
     /** Limits what is below a directory. A limit may be {@link Quota#UNLIMITED} or {@link Quota#UNCHANGED}. */
     public void setQuota(String directory, long maxBytes, long maxFiles) throws IOException {

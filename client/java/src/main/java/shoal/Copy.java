@@ -165,7 +165,12 @@ final class Copy {
             if (options.contains(StandardCopyOption.ATOMIC_MOVE)) {
                 throw new AtomicMoveNotSupportedException(source.toString(), target.toString(), error.getReason());
             }
-            moveToAnother(source, target, options);
+            Client client = source.getFileSystem().client();
+            if (client.attributes(source.absolute(), false).isDirectory()) {
+                moveToAnother(source, target, options);
+            } else {
+                client.move(source.absolute(), target.absolute(), options.contains(StandardCopyOption.REPLACE_EXISTING));
+            }
         }
     }
 

@@ -61,6 +61,7 @@ final class Native {
     static native void remove(long fs, byte[] path) throws IOException;
     static native void removeTree(long fs, byte[] path) throws IOException;
     static native void rename(long fs, byte[] from, byte[] to, boolean replace) throws IOException;
+    static native void move(long fs, byte[] from, byte[] to, boolean replace) throws IOException;
     static native void link(long fs, byte[] existing, byte[] path) throws IOException;
     static native void symlink(long fs, byte[] target, byte[] path) throws IOException;
     static native byte[] readlink(long fs, byte[] path) throws IOException;

@@ -119,6 +119,20 @@ public class QuotasTest {
     }
 
     @Test
+    public void aHardLinkMovesIntoAQuota() throws IOException {
+        fs.setQuota(top, DONT_SET, 4000);
+        var inside = java.nio.file.Path.of(top.toUri()).resolve("d/a");
+        var first = Files.write(java.nio.file.Path.of(home.toUri()).resolve("first"), new byte[5000]);
+        var link = Files.createLink(first.resolveSibling("link"), first);
+        assertThrows(IOException.class, () -> Files.move(link, inside, StandardCopyOption.REPLACE_EXISTING));
+        assertEquals(1000, Files.size(inside));
+        Files.writeString(first, "fits");
+        Files.move(link, inside, StandardCopyOption.REPLACE_EXISTING);
+        assertEquals("fits", Files.readString(inside));
+        assertTrue(Files.notExists(link));
+    }
+
+    @Test
     public void snapshots() throws Exception {
         assertTrue(context.hasPathCapability(top, CommonPathCapabilities.FS_SNAPSHOTS));
         fs.setQuota(top, 10, DONT_SET);
