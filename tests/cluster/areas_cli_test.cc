@@ -51,6 +51,7 @@ class AreasCli : public testing::Test {
 
 TEST_F(AreasCli, TrashKeepsATreeAsOneLine) {
   Says("shoal trash list .", "Trash is off");
+  if (Json("mkdir cache; shoal trash off cache")["directory"] == "") Says("shoal trash off cache", "again after");
   Says("touch lost; rm lost; shoal undelete lost", "shoal trash on", 1);
   Says("shoal trash on . --keep '2 weeks'", "14d");
   Ok("mkdir -p tree/sub; echo one > tree/a; echo three > tree/sub/b; cp -a tree $OUT; rm -r tree");
@@ -201,6 +202,7 @@ TEST_F(AreasCli, SnapshotsAreListedComparedAndRead) {
   Ok("diff -r cloned $OUT/one; shoal cp shoal:$D/.snapshots/one/d/f shoal:$D/d/f; grep old d/f");
   Says("shoal mv shoal:$D/.snapshots/one/d shoal:$D/e", "Read-only", 1);
 
+  Says("shoal snapshot create made own; shoal rm -r shoal:$D/made", "has snapshots", 1);
   Says("shoal snapshot delete d one", "above", 1);
   Ok("shoal snapshot delete . one one; shoal snapshot delete .snapshots/two/");
   Says("shoal snapshot list .", "no snapshot");
@@ -212,6 +214,14 @@ TEST_F(AreasCli, Schedules) {
   Says("shoal snapshot schedule . --every daily", "every 1d, and kept for 14d");
   Says("mkdir d; shoal snapshot schedule d", "every 1d");
   EXPECT_EQ(Json("shoal snapshot schedule . --off >&2; shoal snapshot schedule .")["on"], false);
+}
+
+TEST_F(AreasCli, AShorterKeepDeletesOnlyByForce) {
+  Ok("shoal trash on .; touch f; rm f; shoal trash on . --keep 1h; shoal snapshot schedule . --every 1s --keep 1h");
+  ASSERT_TRUE(Eventually([&] { return Json("shoal snapshot list .")["snapshots"].size() > 2; }));
+  Says("shoal trash on . --keep 1s", "would delete 1 name", 1);
+  Says("shoal snapshot schedule . --keep 1s", "--force", 1);
+  Ok("shoal undelete f; shoal snapshot schedule . --keep 1s --force; shoal snapshot schedule . --off");
 }
 
 TEST_F(AreasCli, ARestoreSaysHowToReverseIt) {

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "common/base/clock.h"
 #include "common/cluster/command_name.h"
 #include "common/daemon/http.h"
 #include "common/daemon/server_main.h"
@@ -104,8 +105,6 @@ std::string MirrorProgress(const MirrorWork& work) {
   return fmt::format("sending: {} of {}, {}", work.files.load(), Count(work.planned, "file"), FormatSize(work.bytes));
 }
 
-int64_t MirrorClock() { return Duration(std::chrono::system_clock::now().time_since_epoch()).count(); }
-
 // The rounds of one command. Main's thread; the pages are made on another.
 class MirrorRounds {
  public:
@@ -137,7 +136,7 @@ class MirrorRounds {
 Status MirrorRounds::Listen(const Address& address, const std::vector<std::string>& names) {
   const auto lag = [this] {
     const int64_t until = copied_until_ns_;
-    return until ? std::max(0.0, static_cast<double>(MirrorClock() - until) / 1e9)
+    return until ? std::max(0.0, static_cast<double>(WallClock() - until) / 1e9)
                  : std::numeric_limits<double>::infinity();
   };
   metrics_.gauge_function("shoal_mirror_lag_seconds", "Age of the newest verified copy; infinite while none is known",
@@ -273,7 +272,6 @@ int RunMirror(const Arguments& arguments) {
   const bool repeats = options.Given("every");
   const Result<std::chrono::seconds> every = ParsePeriod(period);
   if (repeats && !every) return command.Fail(Failure::Usage("--every: " + every.error().message));
-  if (repeats && *every < 1s) return command.Fail(Failure::Usage("--every must be at least 1s"));
   if (repeats && overwrite)
     return command.Fail(Failure::Usage("--overwrite is for one round: run it without --every first"));
   target.is_target = true;

@@ -46,6 +46,7 @@ TEST(Typed, PeriodsNeedAUnit) {
   EXPECT_EQ(*ParsePeriod("1h30m"), 90min);
   EXPECT_EQ(*ParsePeriod("1 hour 30 minutes"), 90min);
   EXPECT_EQ(*ParsePeriod("6 months"), 180 * 24h);
+  EXPECT_TRUE(ParsePeriod("6M").error().message.contains("6mo"));
   EXPECT_TRUE(ParsePeriod("7").error().message.contains("7d"));
   for (const char* text :
        {"", "0", "0d", "1.5", "-7d", "1h-30m", "1h30", "30m1h", "6M", "500ms", "101y", "1e9d", "999999d"})
@@ -64,6 +65,11 @@ TEST(Typed, Moments) {
   EXPECT_EQ(since("yesterday at 9am"), December(26, 9, 0));
   EXPECT_EQ(since("2026-12-20"), December(20, 0, 0));
   EXPECT_EQ(since("now"), now);
+  EXPECT_EQ(since("Friday"), December(25, 0, 0));
+  EXPECT_EQ(since("last sunday 9am"), December(20, 9, 0));
+  EXPECT_EQ(since("@1000000000"), kNs * kNs);
+  EXPECT_EQ(since("Sun Sep  9 01:46:40 UTC 2001"), kNs * kNs);
+  EXPECT_EQ(since("2026-12-27 14:30 XYZ"), -1);
   EXPECT_EQ(since("2001-09-09T01:46:40.123456789Z"), kNs * kNs + 123'456'789);
   EXPECT_EQ(since("2001-09-09T03:46:40.5+02:00"), kNs * kNs + kNs / 2);
   EXPECT_EQ(since("2001-09-08T20:46:40-05:00"), kNs * kNs);

@@ -92,7 +92,7 @@ std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
   if (named.empty()) named.push_back(settings_);
   // If nobody answers now, that is said soon. Servers that go away later are waited for.
   for (const ClientSettings& one : named) {
-    const bool needs_clock = options().Given("since") || options().Given("before");
+    const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep");
     auto cluster = Cluster::Connect(one, command_.verb(), needs_clock);
     if (!cluster) return std::unexpected(cluster.error());
     if (needs_clock) (*cluster)->loop().Sync([&] { now_ns_ = (*cluster)->engine().Clock(); });
@@ -211,6 +211,11 @@ int AreaCommand::Fail(const std::string& what, const Location& location, const F
   }
   return Fail({error.number == ETIMEDOUT ? kExitUnreachable : kExitNo, error.code,
                Printable(fmt::format("cannot {} {}: {}", what, location.Shown(), error.message)), std::move(next)});
+}
+
+Failure KeepWouldDelete(std::chrono::seconds keep, const std::string& what) {
+  return Failure::Of({ErrorCode::kNotEmpty, fmt::format("--keep {} would delete {} at once", FormatPeriod(keep), what)},
+                     "check the unit (m is minutes, mo months), or add --force");
 }
 
 const char* TypeName(FileType type) {

@@ -49,6 +49,8 @@ class AreaCommand {
   std::optional<int> Start(const Arguments& arguments);
 
   FileSystem& fs() { return *fs_; }
+  // When the command began; by the cluster's clock if it was given a time or --keep.
+  FileTime now() const { return FileTime(Duration(now_ns_)); }
   // As ListAreas; all of them for a path that was not given.
   FsResult<AreaList> AreasOver(const Location& location, bool exact);
   // A usage error if --since lies after the cluster's present.
@@ -99,6 +101,8 @@ class AreaCommand {
 };
 
 inline int64_t NanosecondsOf(FileTime time) { return time.time_since_epoch().count(); }
+// For a --keep that may be a slip, such as 6m for six months. `what`: "3 snapshots".
+Failure KeepWouldDelete(std::chrono::seconds keep, const std::string& what);
 // As FileTypeName.
 const char* TypeName(FileType type);
 

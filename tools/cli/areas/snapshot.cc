@@ -48,6 +48,17 @@ FsStatus CheckOwnSnapshots(FileSystem& fs, const Location& dir, const std::vecto
   return {};
 }
 
+// Those that a schedule would delete: they are too old, and more than fit into its time.
+int64_t CountSurplus(const std::vector<SnapshotInfo>& snapshots, const SnapshotSchedule& schedule, FileTime now) {
+  int64_t all = 0, old = 0;
+  for (const SnapshotInfo& one : snapshots) {
+    if (!one.scheduled || one.inherited) continue;
+    ++all;
+    old += one.created + schedule.keep < now;
+  }
+  return std::clamp<int64_t>(all - schedule.keep / schedule.every, 0, old);
+}
+
 int ShowSchedule(AreaCommand& run, const Location& dir, const SnapshotSchedule& own, bool changed) {
   const auto areas = run.AreasOver(dir, false);
   if (!areas) return run.Fail("read the schedule of", dir, areas.error());
@@ -171,11 +182,12 @@ int RunSnapshotSchedule(const Arguments& arguments) {
                   "Takes snapshots regularly and deletes the old ones. Without options, shows the schedule.");
   Location dir;
   std::optional<std::chrono::seconds> every, keep;
-  bool off = false;
+  bool off = false, force = false;
   run.Path("DIR", &dir, kDirHelp);
   run.Value("every", &every, ParsePeriod, "How often, as 15m, 1h or daily (default: as before)", "TIME");
   run.Value("keep", &keep, ParsePeriod, "How long each stays, as 30d or 2w (default: as before)", "TIME");
   run.options().Flag("off", &off, "End the schedule; its snapshots stay");
+  run.options().Flag("force", &force, "Shorten --keep even if that deletes snapshots");
   run.options().Epilogue("For example: shoal snapshot schedule shoal:/home --every 1h --keep 30d");
   if (auto exit = run.Parse(arguments)) return *exit;
   if (off && (every || keep)) return run.Fail(Failure::Usage("--off can't be combined with --every or --keep"));
@@ -191,6 +203,12 @@ int RunSnapshotSchedule(const Arguments& arguments) {
     return run.Fail(
         Failure::Usage(fmt::format("--keep {} is shorter than --every {}: each would expire before the next",
                                    FormatPeriod(wanted.keep), FormatPeriod(wanted.every))));
+  }
+  if (keep && !force && (before->every == 0s || *keep < before->keep)) {
+    const auto snapshots = run.fs().ListSnapshots(dir.path);
+    if (!snapshots) return run.Fail("list the snapshots of", dir, snapshots.error());
+    if (const int64_t surplus = CountSurplus(*snapshots, wanted, run.now()))
+      return run.Fail(KeepWouldDelete(*keep, Count(surplus, "snapshot")));
   }
   if (auto set = run.fs().SetSnapshotSchedule(dir.path, wanted); !set)
     return run.Fail("set the schedule of", dir, set.error());

@@ -68,17 +68,45 @@ FsResult<std::vector<TrashRow>> ReadTrash(AreaCommand& run, const std::string& e
   return rows.Take();
 }
 
+// The names that a shorter time would delete. Some may belong to another setting further down.
+FsResult<uint64_t> CountExpiring(AreaCommand& run, const Location& dir, std::chrono::seconds keep) {
+  const auto trash = run.fs().GetTrash(dir.path);
+  if (!trash) return std::unexpected(trash.error());
+  const auto inode = [&](const std::string& path) { return run.fs().Stat(path).value_or(FileInfo()).inode; };
+  if (keep >= trash->keep || inode(trash->directory) != inode(dir.path)) return 0;
+  uint64_t names = 0;
+  run.Doing("Reading the trash");
+  const FsStatus listed = run.fs().ListTrash(dir.path, [&](const TrashEntry& entry) {
+    names += entry.expires - entry.removed >= trash->keep && entry.expires - trash->keep + keep <= run.now();
+    return true;
+  });
+  if (!listed) return std::unexpected(listed.error());
+  return names;
+}
+
 int SwitchTrash(AreaCommand& run, bool on, const Arguments& arguments) {
   Location dir;
   std::optional<std::chrono::seconds> keep;
   run.Path("DIR", &dir, kDirHelp);
   run.Value("keep", &keep, ParsePeriod, "How long removed files stay, as 12h or 30d (default: as before, at first 7d)",
             "TIME");
+  bool force = false;
+  run.options().Flag("force", &force, "Shorten --keep even if that deletes what is in the trash");
   if (auto exit = run.Start(arguments)) return *exit;
+  if (keep && !force) {
+    const auto names = CountExpiring(run, dir, *keep);
+    if (!names) return run.Fail("read the trash of", dir, names.error());
+    if (*names) return run.Fail(KeepWouldDelete(*keep, Count(*names, "name") + " in the trash"));
+  }
   if (auto set = run.fs().SetTrash(dir.path, on, keep); !set)
     return run.Fail(on ? "turn on the trash of" : "turn off the trash of", dir, set.error());
   const auto trash = run.fs().GetTrash(dir.path);
   if (!trash) return run.Fail("read the new trash setting of", dir, trash.error());
+  if (trash->directory.empty()) {  // recording it would end downgrades
+    return run.Answer(dir, TrashJson(*trash),
+                      "This cluster has no trash yet, so nothing was changed. To exempt " + dir.Shown() +
+                          ", run this again after the first 'shoal trash on'.");
+  }
   const std::string text =
       on ? fmt::format(
                "Trash is on for {}: what is removed from now on stays for {}.\nTo bring it back: shoal undelete PATH",

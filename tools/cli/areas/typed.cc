@@ -6,7 +6,9 @@
 #include <algorithm>
 #include <cctype>
 #include <charconv>
+#include <ctime>
 #include <optional>
+#include <sstream>
 #include <utility>
 
 #include "common/base/limits.h"
@@ -85,6 +87,47 @@ int64_t FractionOf(const std::string& text) {
   return WholeNumber<int64_t>(digits).value_or(0);
 }
 
+// "Sun Dec 27 14:30:00 CET 2026", as date(1) prints it -> "Dec 27 2026 14:30:00 CET".
+std::string WithYearFirst(const std::string& text) {
+  std::istringstream words(text);
+  std::string weekday, month, day, time, zone, year, more;
+  if (!(words >> weekday >> month >> day >> time >> zone >> year) || words >> more || !time.contains(':') ||
+      !IsBareNumber(year))
+    return text;
+  return fmt::format("{} {} {} {} {}", month, day, year, time, zone);
+}
+
+// "friday 14:30" -> "2026-12-25 14:30": the last such day before today.
+std::string WithDateOfWeekday(const std::string& text, int64_t now_ns) {
+  const std::string rest = Trimmed(text).substr(Folded(text).starts_with("last ") ? 5 : 0);
+  std::tm named{}, day{};
+  const char* time = strptime(rest.c_str(), "%A", &named);
+  if (!time || (*time && *time != ' ')) return text;
+  const std::time_t now = now_ns / kNsPerSecond;
+  localtime_r(&now, &day);
+  day.tm_mday -= (day.tm_wday - named.tm_wday + 6) % 7 + 1;
+  timegm(&day);  // into the month before, if need be
+  return fmt::format("{}-{}-{}{}", day.tm_year + 1900, day.tm_mon + 1, day.tm_mday, time);
+}
+
+// Seconds since 1970.
+Result<int64_t> ParseTimeOnCalendar(const std::string& typed, int64_t now_ns) {
+  if (typed.starts_with('@')) {
+    if (const auto seconds = WholeNumber<int64_t>(typed.substr(1))) return *seconds;
+  }
+  const std::string text = WithDateOfWeekday(WithYearFirst(typed), now_ns);
+  Result<int64_t> seconds = ParseDateAndTime(text, now_ns);
+  if (!seconds && text.find_first_of(kDigits) != text.npos && (text.contains(':') || Folded(text).ends_with('m')))
+    seconds = ParseDateAndTime("today " + text, now_ns);
+  if (seconds || !text.contains(' ')) return seconds;
+  // Names of zones are ambiguous, so only this machine's counts.
+  const size_t blank = text.rfind(' ');
+  TRY_ASSIGN(const std::time_t local, ParseDateAndTime(text.substr(0, blank), now_ns));
+  std::tm there{};
+  if (localtime_r(&local, &there) && text.substr(blank + 1) == there.tm_zone) return local;
+  return seconds;
+}
+
 }  // namespace
 
 Result<uint64_t> ParseSizeLimit(const std::string& text) {
@@ -116,13 +159,16 @@ Result<uint64_t> ParseCountLimit(const std::string& text) {
 
 Result<std::chrono::seconds> ParsePeriod(const std::string& text) {
   constexpr std::pair<std::string_view, const char*> kWords[] = {
-      {"minute", "1m"}, {"hour", "1h"},   {"hourly", "1h"}, {"day", "1d"},     {"daily", "1d"},
-      {"week", "1w"},   {"weekly", "1w"}, {"month", "1mo"}, {"monthly", "1mo"}};
+      {"minute", "1m"}, {"hour", "1h"},   {"hourly", "1h"},   {"day", "1d"},  {"daily", "1d"}, {"week", "1w"},
+      {"weekly", "1w"}, {"month", "1mo"}, {"monthly", "1mo"}, {"year", "1y"}, {"yearly", "1y"}};
   std::string spelled = WithNumber(text);
   for (const auto& [word, meaning] : kWords) {
     if (Folded(text) == word) spelled = meaning;
   }
-  TRY_ASSIGN(const Duration exact, ParseDuration(spelled));
+  if (Folded(text) == "forever" || IsUnlimited(text)) return Mistyped(text, "is too long: the most is 100y");
+  const Result<Duration> parsed = ParseDuration(spelled);
+  if (!parsed) return Mistyped(text, "is not a duration: write 15m, 1.5h, 7d, 2w, 6mo or 1y");
+  const Duration exact = *parsed;
   if (exact != Duration::zero() && IsBareNumber(text))
     return Mistyped(text,
                     fmt::format("needs a unit: write {0}d for days, {0}h for hours or {0}m for minutes", spelled));
@@ -153,9 +199,7 @@ Result<int64_t> ParseSince(const std::string& text, int64_t now_ns) {
     return now_ns - ago->count();
   }
   if (span.starts_with('-') || span.starts_with('+')) return Mistyped(text, "has a sign: write 2h or '2 hours ago'");
-  Result<int64_t> seconds = ParseDateAndTime(text, now_ns);
-  if (!seconds && text.find_first_of(kDigits) != text.npos && (text.contains(':') || Folded(text).ends_with('m')))
-    seconds = ParseDateAndTime("today " + text, now_ns);
+  const Result<int64_t> seconds = ParseTimeOnCalendar(text, now_ns);
   if (!seconds) return Mistyped(text, "is not a time: write '2 hours ago', yesterday, 14:30 or '2026-12-27 14:30'");
   if (*seconds < 0 || *seconds >= INT64_MAX / kNsPerSecond) return out_of_range;
   return *seconds * kNsPerSecond + FractionOf(text);
