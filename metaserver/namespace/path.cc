@@ -25,6 +25,10 @@ Result<InodeId> ResolvePath(View& view, std::string_view path) {
       id = InodeId(inode->parent() ? inode->parent() : kRootInode.value);
     } else {
       TRY_ASSIGN(Dentry entry, FindDentry(view, id, name));
+      if (!entry && name == ".snapshots" && !view.areas().snapshots().empty()) {
+        return Fail(ErrorCode::kNotFound,
+                    "this command takes no path in a snapshot: name the directory above .snapshots");
+      }
       if (!entry) return Fail(ErrorCode::kNotFound, fmt::format("\"{}\" in the path does not exist", name));
       id = entry.inode;
     }

@@ -231,6 +231,23 @@ class AreaFaults(unittest.TestCase):
         self.assertTrue((mount / f"old-{count - 1}").read_bytes() == data)
         self.shoal("meta", "check")
 
+    def test_a_restored_trash_keeps_what_was_undeleted_since_the_backup(self) -> None:
+        self.start()
+        backup, keep = str(self.folder / "backup"), 8
+        (self.mount("m") / "f").write_text("wanted")
+        self.shoal("trash", "on", "shoal:/", "--keep", f"{keep}s")
+        self.shoal("rm", "shoal:/f")
+        expiry = time.monotonic() + keep
+        self.shoal("meta", "backup", backup)
+        self.shoal("undelete", "shoal:/f")
+        self.cluster.stop("metaserver")
+        self.assertTrue(holds_within(60, lambda: time.monotonic() > expiry))
+        self.shoal("meta", "restore", backup, "--to", str(self.cluster.folder / "metaserver"), "--move-aside")
+        restored = time.monotonic()
+        self.restart("metaserver")
+        self.assertTrue(holds_within(60, lambda: not json.loads(self.shoal("trash", "list", "shoal:/", "--json"))["entries"]))
+        self.assertGreater(time.monotonic() - restored, keep - 2, "it is kept for the whole time again")
+
 
 if __name__ == "__main__":
     unittest.main()

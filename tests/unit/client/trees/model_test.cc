@@ -130,6 +130,40 @@ TEST_F(AreaModel, EmptyingTheTrashLeavesTheWayToWhatIsRefused) {
   EXPECT_EQ(Get("/t/d/f"), "mine");
 }
 
+TEST_F(AreaModel, EmptyingOneTrashLeavesTheWayToAnother) {
+  const auto owner = As(7), other = As(8);
+  ASSERT_TRUE(fs_->SetTrash("/t", true) && owner->Mkdir("/t/d") && owner->Chmod("/t/d", 0777));
+  ASSERT_TRUE(other->Mkdir("/t/d/own", 0700) && fs_->SetTrash("/t/d/own", true, std::chrono::hours(1)));
+  ASSERT_TRUE(Put(*other, "/t/d/own/f", "mine") && fs_->RemoveTree("/t/d"));
+  EXPECT_EQ(Errno(owner->EmptyTrash("/t")), EACCES);
+  EXPECT_TRUE(Ok(fs_->Undelete("/t/d")));
+  EXPECT_EQ(Get("/t/d/own/f"), "mine");
+
+  // The directories are the owner's, but one of them is closed.
+  ASSERT_TRUE(fs_->Chown("/t/d/own", 7, 7) && fs_->Chmod("/t/d/own", 0) && fs_->RemoveTree("/t/d"));
+  EXPECT_EQ(Errno(owner->EmptyTrash("/t")), EACCES);
+  EXPECT_TRUE(Ok(fs_->Undelete("/t/d")));
+  EXPECT_EQ(Get("/t/d/own/f"), "mine");
+}
+
+TEST_F(AreaModel, ALargeDirectoryOfASnapshotIsListedWhole) {
+  auto path = [](int i) { return "/t/" + std::to_string(i); };
+  for (int i = 0; i < 1500; ++i) ASSERT_TRUE(fs_->Mkdir(path(i)));
+  const Lines before = Names("/t");
+  ASSERT_TRUE(Ok(fs_->CreateSnapshot("/t", "s")));
+  for (int i = 0; i < 300; ++i) ASSERT_TRUE(fs_->Rename(path(i), path(i % 2 ? i + 300 : i + 2000)));
+  EXPECT_EQ(Names("/t/.snapshots/s"), before);
+}
+
+TEST_F(AreaModel, ANewQuotaCountsAFileWithManyNames) {
+  ASSERT_TRUE(Put("/t/f", "12345"));
+  for (int i = 0; i < 70; ++i) ASSERT_TRUE(fs_->Link("/t/f", "/t/" + std::to_string(i)));
+  ASSERT_TRUE(Ok(fs_->SetQuota("/t", 10, {})));
+  EXPECT_EQ(fs_->GetQuota("/t").value().bytes, 5u);
+  EXPECT_EQ(Errno(fs_->Truncate("/t/f", 11)), EDQUOT);
+  CheckMetadata();
+}
+
 TEST_F(AreaModel, HardLinksOpenNoWayAroundAQuota) {
   ASSERT_TRUE(fs_->Mkdir("/t/in") && fs_->SetQuota("/t", 10, {}) && fs_->SetQuota("/t/in", 1000, {}));
   ASSERT_TRUE(Put("/t/in/a", "x") && fs_->Link("/t/in/a", "/t/b") && Put("/large", std::string(100, 'x')));

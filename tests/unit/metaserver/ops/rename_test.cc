@@ -33,6 +33,27 @@ TEST_F(RenameTest, MovesFilesBetweenDirectories) {
   EXPECT_EQ(CodeOf(fs.Rename(a, "x", b, "z")), ErrorCode::kNotFound);
 }
 
+TEST_F(RenameTest, ComparesTypesBeforeTheRightToMoveADirectory) {
+  ASSERT_TRUE(fs.Chmod(a, 0777) && fs.Chmod(b, 0777) && fs.Mkdir(a, "d", 0555) && fs.Create(b, "f"));
+  Names user(h, 7);
+  EXPECT_EQ(CodeOf(user.Rename(a, "d", b, "f")), ErrorCode::kNotDirectory);
+  EXPECT_EQ(CodeOf(user.Rename(a, "d", b, "new")), ErrorCode::kAccessDenied);
+}
+
+TEST_F(RenameTest, AConditionalOneSparesAChangedTarget) {
+  const pb::Attr seen = fs.Create(a, "old").value();
+  ASSERT_TRUE(fs.Create(a, "new") && fs.Truncate(seen.inode(), 1));
+  auto request = fs.Named<pb::RenameRequest>(a, "new");
+  request.set_new_parent(a);
+  request.set_new_name("old");
+  request.set_if_unchanged(true);
+  request.set_replaced(seen.inode());
+  request.set_replaced_change(seen.change());
+  EXPECT_EQ(CodeOf(fs.Do<pb::RenameResponse>(pb::RENAME, request)), ErrorCode::kStale);
+  request.set_replaced_change(fs.Stat(seen.inode())->change());
+  EXPECT_TRUE(fs.Do<pb::RenameResponse>(pb::RENAME, request));
+}
+
 TEST_F(RenameTest, ReplacesAFile) {
   uint64_t x = fs.Create(a, "x")->inode();
   uint64_t y = fs.Create(a, "y")->inode();
