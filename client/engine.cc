@@ -48,6 +48,7 @@ void Engine::SetName(std::string name) {
 }
 InodeId Engine::root() const { return impl_->root(); }
 const ClientOptions& Engine::options() const { return impl_->core.options; }
+std::shared_ptr<const ClusterKey> Engine::current_key() const { return impl_->core.context.current_key(); }
 const std::string& Engine::cluster_uuid() const { return impl_->core.session.cluster_uuid(); }
 void Engine::UseCaches(Caches* caches) { impl_->leases.UseCaches(caches); }
 void Engine::OnRefused(Renew renew) { impl_->OnRefused(std::move(renew)); }
@@ -152,7 +153,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   core.states.clear();
   if (unheard || core.write_errors.value() != errors)
     co_return Fail(ErrorCode::kIo, "some data or changes could not be written: see the log");
-  co_return Status{};
+  co_return succession.ReportLoss(&JournalHead::lost_changes);
 }
 
 Task<Status> EngineImpl::FindRoot(Engine& engine) {

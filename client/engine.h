@@ -169,6 +169,7 @@ class Engine {
 
   InodeId root() const;
   const ClientOptions& options() const;
+  std::shared_ptr<const ClusterKey> current_key() const;  // its file may have been renewed since the start
 
   // ---- names ----
   // `to_read`: a file will be opened and read, which then needs no more calls.

@@ -239,7 +239,7 @@ void LeaseKeeper::Discard(const StatePtr& state) {
 }
 
 Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
-  LogError("{}: what was written under a lock that is lost now, and not yet stored, is discarded",
+  LogError("{}: what was written under a lock or lease that is lost now, and not yet stored, is discarded",
            core_.leases.NameOf(state->inode));
   uint64_t place = state->errors.count();
   state->errors.Add(LockLost().error());

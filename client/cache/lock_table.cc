@@ -14,11 +14,6 @@ auto FirstFrom(Ranges& ranges, uint64_t byte) {
 }  // namespace
 
 void LockTable::Unlock(const Key& key, const LockRange& range) {
-  Cut(key, range);
-  Record(key);
-}
-
-void LockTable::Cut(const Key& key, const LockRange& range) {
   const auto it = held_.find(key);
   if (it == held_.end()) return;
   std::vector<LockRange>& held = it->second;
@@ -26,17 +21,24 @@ void LockTable::Cut(const Key& key, const LockRange& range) {
   const auto behind = std::ranges::upper_bound(held, range.end, {}, &LockRange::start);
   if (first >= behind) return;
   const std::optional<LockRange> before = first->PartBefore(range), after = std::prev(behind)->PartBehind(range);
+  if (journal_) {  // what stays is recorded before the old records end
+    if (after) records_[{key, after->start}] = Record(key, *after);
+    if (before) records_[{key, before->start}] = Record(key, *before);
+    records_.erase(records_.lower_bound({key, range.start}), records_.upper_bound({key, range.end}));
+  }
   auto at = held.erase(first, behind);
   if (after) at = held.insert(at, *after);
   if (before) held.insert(at, *before);
   if (held.empty()) held_.erase(it);
 }
 
-void LockTable::Lock(const Key& key, const LockRange& range) {
-  Cut(key, range);
+void LockTable::Lock(const Key& key, const LockRange& range) { Insert(key, range, Record(key, range)); }
+
+void LockTable::Insert(const Key& key, const LockRange& range, JournalEntry record) {
+  Unlock(key, range);
   std::vector<LockRange>& held = held_[key];
   held.insert(FirstFrom(held, range.start), range);
-  Record(key);
+  if (record) records_[{key, range.start}] = std::move(record);
 }
 
 bool LockTable::HasFewer(InodeId inode, size_t ranges) const {
@@ -69,31 +71,16 @@ std::optional<LockRange> LockTable::FindBlocker(const Key& key, const LockRange&
   return std::nullopt;
 }
 
-void LockTable::Record(const Key& key) {
-  if (!journal_) return;
-  const auto held = held_.find(key);
-  if (held == held_.end()) {
-    records_.erase(key);
-    return;
-  }
-  std::vector<LocksRecord::Range> ranges;
-  ranges.reserve(held->second.size());
-  for (const LockRange& range : held->second) ranges.push_back({range.start, range.end, range.exclusive, range.pid});
-  const std::string_view bytes(reinterpret_cast<const char*>(ranges.data()), std::span(ranges).size_bytes());
-  records_[key] = journal_->Add(LocksRecord{key.inode.value, key.owner, key.flock}, bytes);
+JournalEntry LockTable::Record(const Key& key, const LockRange& range) {
+  if (!journal_) return {};
+  return journal_->Add(
+      LockRecord{key.inode.value, key.owner, key.flock, range.start, range.end, range.exclusive, range.pid});
 }
 
 void LockTable::Inherit(JournalEntry entry) {
-  const LocksRecord& record = entry.As<LocksRecord>();
-  const Key key{InodeId(record.inode), record.owner, record.flock != 0};
-  const std::string_view bytes = entry.Tail<LocksRecord>();
-  const std::span ranges(reinterpret_cast<const LocksRecord::Range*>(bytes.data()),
-                         bytes.size() / sizeof(LocksRecord::Range));
-  std::vector<LockRange>& held = held_[key];
-  held.clear();
-  for (const LocksRecord::Range& range : ranges)
-    held.push_back({range.start, range.end, range.exclusive != 0, range.pid});
-  records_[key] = std::move(entry);
+  const LockRecord& record = entry.As<LockRecord>();
+  const LockRange range{record.start, record.end, record.exclusive != 0, static_cast<uint32_t>(record.pid)};
+  Insert({InodeId(record.inode), record.owner, record.flock != 0}, range, std::move(entry));
 }
 
 }  // namespace shoal::client

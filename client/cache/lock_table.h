@@ -49,12 +49,12 @@ class LockTable {
   bool Blocks(const Key& key, const LockRange& range) const { return FindBlocker(key, range).has_value(); }
 
  private:
-  void Cut(const Key& key, const LockRange& range);
-  void Record(const Key& key);
+  void Insert(const Key& key, const LockRange& range, JournalEntry record);
+  JournalEntry Record(const Key& key, const LockRange& range);
 
   Journal* journal_ = nullptr;
-  std::map<Key, JournalEntry> records_;
-  std::map<Key, std::vector<LockRange>> held_;  // ascending; never an empty vector
+  std::map<std::pair<Key, uint64_t>, JournalEntry> records_;  // by the start of their ranges
+  std::map<Key, std::vector<LockRange>> held_;                // ascending; never an empty vector
 };
 
 }  // namespace shoal::client

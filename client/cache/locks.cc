@@ -347,7 +347,7 @@ void Locks::FillOpen(pb::OpenSessionRequest& request) {
 }
 
 void Locks::Inherit(JournalEntry entry) {
-  LockTable& table = core_.IsVirtual(InodeId(entry.As<LocksRecord>().inode)) ? local_ : table_;
+  LockTable& table = core_.IsVirtual(InodeId(entry.As<LockRecord>().inode)) ? local_ : table_;
   table.Inherit(std::move(entry));
 }
 

@@ -19,6 +19,8 @@ struct JournalHead {
   uint64_t missing = 0;      // records for which there was no room
   uint64_t lease_epoch = 0;  // raised when all leases are lost
   uint64_t durable_txn = 0;  // Unsynced::durable
+  // A successor could not repeat something, perhaps of a closed file: for the next FsyncDir, and SyncAll or Stop.
+  uint64_t lost_names = 0, lost_changes = 0;
 };
 
 // A successor reads them in this order, and those of one kind by age. A record is replaced by adding the new one
@@ -32,7 +34,7 @@ enum class RecordKind : uint32_t {
   kLease,
   kFile,
   kHandle,
-  kLocks,
+  kLock,
   kSent,
   kWrite,
   kUnstable,
@@ -85,14 +87,10 @@ struct HandleRecord {
   uint64_t id = 0, inode = 0, flags = 0, errors_at_open = 0, errors_seen = 0, lost = 0;
 };
 
-// The locks of one owner and kind. Followed by their ranges.
-struct LocksRecord {
-  static constexpr RecordKind kKind = RecordKind::kLocks;
-  struct Range {
-    uint64_t start, end;
-    uint32_t exclusive, pid;
-  };
-  uint64_t inode = 0, owner = 0, flock = 0;
+// One range of a LockTable. Where two of an owner overlap, the younger counts.
+struct LockRecord {
+  static constexpr RecordKind kKind = RecordKind::kLock;
+  uint64_t inode = 0, owner = 0, flock = 0, start = 0, end = 0, exclusive = 0, pid = 0;
 };
 
 // A SentChunk.

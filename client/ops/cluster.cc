@@ -30,7 +30,7 @@ Task<Status> Engine::SyncAll(const Cred& cred) {
     co_return Fail(ErrorCode::kIo,
                    "some data could not be written: the next fsync or close of the files returns the error");
   }
-  co_return Status{};
+  co_return impl_->succession.ReportLoss(&JournalHead::lost_changes);
 }
 
 Task<Result<pb::ClusterStatusResponse>> Engine::ClusterStatus() {

@@ -35,8 +35,7 @@ Task<Status> Succession::Freeze(Duration timeout) {
   CO_TRY(co_await Within(timeout, Drain(Core::Now() + timeout)));
   JournalHead& head = core_.journal->head();
   if (head.missing != 0)
-    co_return Fail(ErrorCode::kTooLarge,
-                   "the mount's journal has no room for all its locks and files: try again later");
+    co_return Fail(ErrorCode::kTooLarge, "the mount's journal could not grow: see its log, and 'ulimit -f -v'");
   StoreWord(head.frozen, 1);
   parts_.Abandon();
   co_return Status{};

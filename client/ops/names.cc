@@ -356,7 +356,7 @@ Task<Status> Engine::FsyncDir(const Cred& cred, InodeId inode) {
   Result<pb::FsyncResponse> response =
       co_await impl_->core.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
   if (!response) co_return Fail(std::move(response).error());
-  co_return Status{};
+  co_return impl_->succession.ReportLoss(&JournalHead::lost_names);
 }
 
 }  // namespace shoal::client

@@ -60,7 +60,7 @@ Status Succession::LoadRecord(Journal::Inherited record, Inheritance* inheritanc
       inheritance->handles[id] = parts_.opens.InheritHandle(std::move(entry));
       break;
     }
-    case RecordKind::kLocks: parts_.locks.Inherit(std::move(entry)); break;
+    case RecordKind::kLock: parts_.locks.Inherit(std::move(entry)); break;
     case RecordKind::kSent: LoadSent(std::move(entry)); break;
     case RecordKind::kWrite: parts_.writer.Inherit(std::move(record)); break;
     case RecordKind::kUnstable: LoadUnstable(std::move(entry)); break;
@@ -173,9 +173,11 @@ Task<void> Succession::CatchUpFile(StatePtr state, Status* all) {
     *all = Fail(now.error());
     co_return;
   }
+  const bool changed = now && state->unverified && now->change() != state->attr.change;
   if (!now) FailHandles(state, ToString(now.error()));
-  else if (state->unverified && now->change() != state->attr.change)
-    FailHandles(state, "it was changed while this mount had no session");
+  else if (changed) FailHandles(state, "it was changed while this mount had no session");
+  if (!now || changed) parts_.leases.Discard(state);
+  if (state->lease.IsDiscarding()) StoreWord(core_.journal->head().lost_changes, 1);
   if (now) {
     state->attr.change = 0;  // that may have been foreseen for a call that was never sent
     ApplyAttr(*state, core_.AttrOf(*now, since));
@@ -203,7 +205,6 @@ void Succession::FailHandles(const StatePtr& state, const std::string& why) {
   if (state->opens.count() == 0 || core_.stopping) return;
   LogError("inode {}: programs get errors until they open it again: {}", state->inode.value, why);
   state->lock_users.LoseInherited();
-  parts_.leases.Discard(state);
 }
 
 // ---- going on ----
@@ -217,6 +218,12 @@ void Succession::Proceed() {
     --state->pins;
     parts_.writer.Rest(state);
   }
+}
+
+Status Succession::ReportLoss(uint64_t JournalHead::*word) {
+  if (!core_.journal || core_.journal->head().*word == 0) return {};
+  StoreWord(core_.journal->head().*word, 0);
+  return Fail(ErrorCode::kIo, "some changes could not be repeated after the mount's crash: see the log");
 }
 
 Task<void> Succession::FinishWriting(StatePtr state) {

@@ -22,6 +22,8 @@ class Succession {
   void Proceed();
   // Others may have changed files while no process had the session. Does nothing after Proceed.
   void CameTooLate();
+  // kIo, once, if that word says that something could not be repeated.
+  Status ReportLoss(uint64_t JournalHead::*word);
 
   // ---- the predecessor: hand_over.cc ----
 

@@ -58,6 +58,7 @@ class RequestSender {
     std::shared_ptr<google::protobuf::MessageLite> request;
     pb::Caller* caller = nullptr;
     RequestSlots::Slot slot;
+    std::string what;  // for the log
   };
   void BeginGeneration(uint32_t generation, uint32_t slots);
   // All requests wait for it, until RepeatInherited.

@@ -1,6 +1,7 @@
 // What a Session keeps in the journal, and how a successor's goes on from there.
 #include "client/session/session.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 
 namespace shoal::client {
 namespace {
@@ -9,7 +10,11 @@ template <typename Request>
 RequestSender::InheritedCall ParseCall(pb::Method method, std::string_view bytes) {
   auto request = std::make_shared<Request>();
   if (!request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
-  return {method, request, request->mutable_caller(), {}};
+  std::string what = pb::Method_Name(method);
+  if constexpr (requires { request->name(); }) what += " of '" + Printable(request->name()) + "'";
+  if constexpr (requires { request->new_name(); }) what += " to '" + Printable(request->new_name()) + "'";
+  what += fmt::format(" (inode {})", request->inode());
+  return {method, request, request->mutable_caller(), {}, std::move(what)};
 }
 
 RequestSender::InheritedCall ParseEarly(const JournalEntry& entry) {
@@ -102,7 +107,9 @@ Task<void> RequestSender::Repeat(InheritedCall call, size_t* failed) {
                                                 MetaLink::kTryTime, 0, lock_losses_);
   if (!reply && !link_.closed()) {
     ++*failed;
-    LogError("{} was reported as done, but {}: {}", pb::Method_Name(call.method),
+    StoreWord(options_.journal->head().lost_names, 1);
+    StoreWord(options_.journal->head().lost_changes, 1);
+    LogError("{} was reported as done, but {}: {}", call.what,
              call.caller->late() ? "may be lost with its lease" : "failed", ToString(reply.error()));
   }
   Finish(call.caller->early(), call.slot, reply);

@@ -1,6 +1,9 @@
 // An engine goes on where its predecessor has stopped or died.
 #include <future>
 
+#include "common/proto/keys.pb.h"
+#include "common/rpc/client_key.h"
+#include "tests/support/raw_client.h"
 #include "tests/support/relay.h"
 #include "tests/unit/client/successors.h"
 
@@ -125,6 +128,45 @@ TEST_F(NextEngine, TellsLocksThatWereDelegated) {
   for (uint64_t byte = 0; byte < 6; ++byte) EXPECT_EQ(RivalLocks(byte), byte == 1) << byte;
 }
 
+TEST_F(NextEngine, KeepsBothEndsOfASplitLock) {
+  ASSERT_TRUE(mount.Run(mount->SetLock(root, mount[file], 1, false, {0, 4, true}, 0)));
+  ASSERT_TRUE(mount.Run(mount->Unlock(root, inode, 1, false, {2, 2})));
+  ASSERT_TRUE(Lock(3));
+  Restart();
+  for (uint64_t byte = 0; byte < 5; ++byte) EXPECT_EQ(RivalLocks(byte), byte == 2) << byte;
+}
+
+TEST_F(NextEngine, GoesOnUnderAClientKeyAndAFullQuota) {
+  const InodeId team = rival.Run(rival.engine().Mkdir(root, kRootInode, "team", 0777)).value().inode;
+  pb::SetAreaRequest quota;
+  quota.set_inode(team.value);
+  quota.set_max_bytes(10'000);
+  ASSERT_TRUE(rival.Run(rival.engine().SetArea(root, quota)));
+  pb::AddClientKeyRequest request;
+  request.set_cluster_key(KeyId(ClusterKey::ForTest().bytes));
+  pb::ClientRights& rights = *request.mutable_rights();
+  rights.set_name("team");
+  rights.set_squash(true);
+  rights.set_uid(1000);
+  test::Raw admin(cluster.meta_address(), ClusterKey::ForTest());
+  ClientOptions options = test::Successors::Gathering();
+  options.subdir = "team";
+  options.key = MakeClientKey(
+      options.key, admin.Ask<pb::AddClientKeyResponse>(pb::ADD_CLIENT_KEY, request).value().message.rights());
+  test::Successors tenant(cluster.meta_address(), options);
+  const uint64_t made = tenant.Create("made", team);
+  const std::string all(10'000, 'x');
+  ASSERT_TRUE(tenant.Run(tenant->SetLock(root, tenant[made], 1, false, {.exclusive = true}, 0)));
+  ASSERT_TRUE(tenant.Write(made, 0, all));
+  tenant.Crash();
+  ASSERT_TRUE(tenant.Succeed());
+  EXPECT_EQ(tenant->root(), team);
+  EXPECT_FALSE(tenant.Write(made, all.size(), "more"));
+  EXPECT_TRUE(tenant.Run(tenant->Fsync(tenant[made], false)));
+  EXPECT_TRUE(RivalReads("made", team) == all);
+  EXPECT_TRUE(rival.Run(rival.engine().GetLock(root, tenant[made].inode(), 1, {})).value());
+}
+
 TEST_F(NextEngine, HandsInWhatTheMetaserverLostAndReclaimsLeases) {
   ASSERT_TRUE(mount.Close(file));
   cluster.BeginLosing();
@@ -240,6 +282,21 @@ TEST_F(LateEngine, FailsOnlyFilesThatChangedOrLostALock) {
   EXPECT_TRUE(RivalLocks(0));
   EXPECT_TRUE(mount.HasDropped(changed_inode));
   EXPECT_EQ(mount.Read(mount.Open(changed_inode)), "rival");
+}
+
+TEST_F(LateEngine, ReportsANameThatARivalHasTaken) {
+  const InodeId directory = OwnDirectory();
+  relay.LoseRequests();
+  ASSERT_TRUE(mount.Run(mount->Mkdir(root, directory, "taken", 0755)));
+  mount.Crash();
+  relay.Heal();
+  rival.Close(rival.Create("taken", directory));
+  ASSERT_TRUE(mount.Succeed());
+  Restart();
+  for (const bool heard : {false, true}) {
+    EXPECT_EQ(mount.Run(mount->FsyncDir(root, directory)).has_value(), heard);
+    EXPECT_EQ(mount.Run(mount->SyncAll(root)).has_value(), heard);
+  }
 }
 
 TEST_F(LateEngine, ReportsErrorsThatNobodyHasHeard) {
