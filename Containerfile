@@ -2,12 +2,17 @@
 FROM debian:12 AS build
 COPY . /shoal
 RUN /shoal/tools/need python && /shoal/tools/package --debian /packages
+COPY --from=docker.io/library/golang:1.26-bookworm /usr/local/go /usr/local/go
+ENV PATH=/usr/local/go/bin:$PATH
+RUN /shoal/client/csi/build /shoal/build /driver/bin/shoal-csi && \
+    /shoal/tools/packaging/go-licences /shoal/client/csi /driver/share/doc/shoal-csi
 
 FROM debian:12-slim
 RUN --mount=type=bind,from=build,source=/packages,target=/packages apt-get update && \
-    apt-get install -y --no-install-recommends fuse3 etcd-server systemd-standalone-sysusers \
+    apt-get install -y --no-install-recommends curl etcd-server fuse3 jq systemd-standalone-sysusers \
         systemd-standalone-tmpfiles /packages/shoal-*.deb && \
     rm -rf /var/lib/apt/lists/*
+COPY --from=build /driver /usr/local
 COPY tools/packaging/try /usr/local/bin/shoal-try
 EXPOSE 7600 7610
 CMD ["shoal-try"]
