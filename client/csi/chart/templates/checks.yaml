@@ -1,0 +1,31 @@
+{{- /* What the schema can't check, or can't explain. */}}
+{{- $cluster := .Values.cluster }}
+{{- if not .Values.image }}
+  {{- fail "image is missing: build the Containerfile, push the image, and add --set image=REGISTRY/shoal:TAG" }}
+{{- end }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" .Release.Name) }}
+  {{- fail "the release's name becomes part of host names: use a letter, then at most 39 letters, digits and hyphens" }}
+{{- end }}
+{{- if not (or $cluster.enabled .Values.driver.secret) }}
+  {{- fail "the driver has no servers: add --set cluster.enabled=true to install them, or --set driver.secret=NAME to use existing ones" }}
+{{- end }}
+{{- if $cluster.enabled }}
+  {{- if .Values.driver.secret }}
+    {{- fail "driver.secret is for servers that run elsewhere: set either that or cluster.enabled" }}
+  {{- end }}
+  {{- if gt (int $cluster.copies) (int $cluster.chunkserver.replicas) }}
+    {{- fail "cluster.copies exceeds cluster.chunkserver.replicas: each copy needs a chunkserver of its own" }}
+  {{- end }}
+  {{- range $kind := list "metaserver" "chunkserver" }}
+    {{- $server := get $cluster $kind }}
+    {{- $isOwn := or (eq $server.storageClass $.Release.Name) (and $.Values.storageClass.default (not $server.storageClass)) }}
+    {{- if and $.Values.storageClass.create $isOwn }}
+      {{- fail (printf "the servers would keep their data on Shoal itself: name another class in cluster.%s.storageClass" $kind) }}
+    {{- end }}
+    {{- range list "advertise" "backup" "daemon" "data" "etcd-data" "host" "http" "join" "key" "listen" "mark-dir" "meta" "name" "replicas" }}
+      {{- if hasKey $server.settings . }}
+        {{- fail (printf "cluster.%s.settings.%s is set by the chart: remove it" $kind .) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
