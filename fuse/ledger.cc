@@ -16,16 +16,19 @@ namespace shoal::fuse {
 namespace {
 
 constexpr size_t kSegmentBytes = 1 << 20;
+constexpr off_t kFirstTexts = 256, kSecondTexts = kSegmentBytes / 2;
 constexpr uint64_t kLedgerMagic = 0x72656764656c6853;  // "Shledger"
 constexpr uint32_t kLedgerVersion = 1;
 constexpr std::array kFactTexts = {&MountFacts::mountpoint, &MountFacts::subdir, &MountFacts::device,
-                                   &MountFacts::cluster, &MountFacts::init};
+                                   &MountFacts::cluster,    &MountFacts::init,   &MountFacts::flags,
+                                   &MountFacts::key};
 
 struct LedgerHeader {
   uint64_t magic = 0;  // 0: records are missing
   uint32_t version = 0;
   uint32_t shared = 0;
-  std::array<uint64_t, kFactTexts.size()> sizes{};  // of the texts that follow
+  off_t texts = 0;                                  // where they begin: at one of two places in turn
+  std::array<uint64_t, kFactTexts.size()> sizes{};  // of the texts
 };
 
 // Only the compiler could reorder stores as a successor sees them.
@@ -55,7 +58,7 @@ Result<MountFacts> ReadFacts(std::span<const Descriptor> estate) {
     return Fail(ErrorCode::kNotSupported, "the mount's saved state is of a newer version of Shoal");
   MountFacts facts;
   facts.shared = header.shared != 0;
-  off_t offset = sizeof header;
+  off_t offset = header.texts;
   for (size_t i = 0; i < kFactTexts.size(); ++i) {
     std::string& text = facts.*kFactTexts[i];
     text.resize(std::min<size_t>(header.sizes[i], kSegmentBytes));
@@ -72,8 +75,12 @@ void Ledger::WriteFacts(const MountFacts& facts) {
     header.sizes[i] = (facts.*kFactTexts[i]).size();
     bytes += facts.*kFactTexts[i];
   }
-  bytes.insert(0, reinterpret_cast<const char*>(&header), sizeof header);
-  if (complete_ && pwrite(fd(), bytes.data(), bytes.size(), 0) != std::ssize(bytes)) GiveUp();
+  if (!complete_) return;
+  LedgerHeader old;
+  header.texts = pread(fd(), &old, sizeof old, 0) > 0 && old.texts == kFirstTexts ? kSecondTexts : kFirstTexts;
+  const bool written = pwrite(fd(), bytes.data(), bytes.size(), header.texts) == std::ssize(bytes) &&
+                       pwrite(fd(), &header, sizeof header, 0) == sizeof header;
+  if (!written) GiveUp();
 }
 
 void Ledger::GiveUp() {

@@ -35,10 +35,12 @@ enum class RecordKind : uint32_t {
   kRequest = 13,    // Unanswered
 };
 
-// What is settled when a mount begins. A plain value.
+// All but the key are settled when a mount begins. A plain value.
 struct MountFacts {
   std::string mountpoint, subdir, device, cluster;
   std::string init;     // the kernel's INIT request
+  std::string flags;    // KernelFlags
+  std::string key;      // the one in use, as in a key file
   bool shared = false;  // by several mounts (sharing.h)
 };
 
@@ -98,7 +100,7 @@ class Ledger {
 
   int fd() const { return memory_.get(); }
   bool complete() const { return complete_; }
-  void WriteFacts(const MountFacts& facts);
+  void WriteFacts(const MountFacts& facts);  // replaces them at once
 
   // `room`: further bytes, of any value.
   template <typename Body>

@@ -79,8 +79,6 @@ Result<MountOptions> Prepare(const MountOptions& given) {
   options.config = Absolute(options.config);
   options.log_file = Absolute(options.log_file);
   options.pid_file = Absolute(options.pid_file);
-  TRY_ASSIGN(const ClusterKey key, ClusterKey::Load(options.key_file));
-  if (!key.identity.empty()) options.share = false;  // others may do other things
   return options;
 }
 
@@ -219,6 +217,8 @@ Status RunMount(const MountOptions& given) {
   if (inheritance.estate.empty()) {
     TRY(CheckMountpoint(options));
   }
+  TRY_ASSIGN(const ClusterKey key, ClusterKey::Load(options.key_file));
+  if (!key.identity.empty()) options.share = false;  // others may do other things
   if (options.nosymfollow && (options.foreground || geteuid() != 0))
     return Fail(ErrorCode::kInvalidArgument, "mount option 'nosymfollow' takes root, and a mount in the background");
   if (options.foreground) return RunInForeground(options, std::move(inheritance));

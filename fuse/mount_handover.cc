@@ -7,6 +7,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "common/daemon/version.h"
+#include "common/rpc/client_key.h"
 #include "fuse/mount_process.h"
 
 namespace shoal::fuse {
@@ -16,6 +17,7 @@ namespace {
 constexpr Duration kWriteAhead = 20s, kFinishRequests = 4s, kFreeze = 4s;
 constexpr Duration kReachCluster = 5s;
 constexpr Duration kLookAtRequests = 2ms;
+constexpr Duration kLookAtKey = 1s;
 
 Task<Status> ReachCluster(EventLoop& loop, client::ClientOptions options) {
   Metrics metrics;
@@ -48,6 +50,7 @@ Status MountProcess::OpenEstate() {
     estate_[kEstateLedger] = Descriptor(memfd_create("shoal-ledger", MFD_CLOEXEC));
     if (!estate_[kEstateJournal] || !estate_[kEstateLedger]) return Fail(ErrnoError(errno, "memfd_create"));
   }
+  LockByte(estate_[kEstateLedger], kWorkersByte, F_RDLCK);
   TRY_ASSIGN(ledger_, Ledger::Open(std::move(estate_[kEstateLedger])));
   client::ClientOptions options = engine_options_;
   TRY_ASSIGN(options.journal, client::Journal::Open(estate_[kEstateJournal].get()));
@@ -56,22 +59,41 @@ Status MountProcess::OpenEstate() {
 }
 
 void MountProcess::Bequeath() {
-  ledger_->WriteFacts({.mountpoint = options_.mountpoint,
-                       .subdir = options_.subdir,
-                       .device = device_,
-                       .cluster = engine_->cluster_uuid(),
-                       .init = fs_->wire().init,
-                       .shared = sharing_ != nullptr});
+  facts_ = {.mountpoint = options_.mountpoint,
+            .subdir = options_.subdir,
+            .device = device_,
+            .cluster = engine_->cluster_uuid(),
+            .init = fs_->wire().init,
+            .flags = KernelFlags(options_, geteuid() == 0),
+            .key = {},
+            .shared = sharing_ != nullptr};
+  SaveKey();
   const int estate[kEstateSize] = {session_->fd(), estate_[kEstateJournal].get(), ledger_->fd()};
   keeper_.Send(word::kServing, device_, estate);
 }
 
+void MountProcess::SaveKey() {
+  const std::string key = engine_->current_key()->ToText();
+  if (std::exchange(facts_.key, key) != key) ledger_->WriteFacts(facts_);
+  key_timer_ = loop_.RunAfter(kLookAtKey, [this] { SaveKey(); });
+}
+
 // ---- taking over ----
 
+// As for a running mount, the key file counts only if it has a key of the same owner.
+Status MountProcess::Learn(const Estate& estate) {
+  TRY_ASSIGN(facts_, ReadFacts(estate));
+  engine_options_.cluster = facts_.cluster;
+  ClusterKey& key = engine_options_.key;
+  TRY_ASSIGN(key, ClusterKey::Parse(facts_.key, "the mount's saved key"));
+  key.file = options_.key_file;
+  if (Result<ClusterKey> read = ClusterKey::Load(key.file); read && HasSameOwner(key, *read)) key = std::move(*read);
+  return {};
+}
+
 Task<Status> MountProcess::Check(const Estate& estate) {
-  CO_TRY_ASSIGN(const MountFacts facts, ReadFacts(estate));
+  CO_TRY(Learn(estate));
   CO_TRY(client::Journal::Check(estate[kEstateJournal].get()));
-  engine_options_.cluster = facts.cluster;
   co_return co_await ReachCluster(loop_, engine_options_);
 }
 
@@ -82,18 +104,17 @@ Task<void> MountProcess::AnswerCheck(Estate estate) {
 
 Task<Status> MountProcess::TakeOver() {
   while (estate_.empty()) co_await changed_.Wait();
-  CO_TRY_ASSIGN(const MountFacts facts, ReadFacts(estate_));
-  engine_options_.cluster = facts.cluster;
-  device_ = facts.device;
+  CO_TRY(Learn(estate_));
+  device_ = facts_.device;
   CO_TRY(OpenEstate());
   fs_ = std::make_unique<MountFs>(loop_, *engine_, *ledger_, options_, metrics_);
   CO_TRY_ASSIGN(inheritance_, co_await engine_->Succeed());
   started_ = true;
-  fs_->SetRoot(facts.shared ? kRootInode : engine_->root());
+  fs_->SetRoot(facts_.shared ? kRootInode : engine_->root());
   fs_->SetDevice(device_);
-  if (facts.shared) sharing_ = std::make_unique<Sharing>(loop_, SharingName(facts.cluster, options_));
+  if (facts_.shared) sharing_ = std::make_unique<Sharing>(loop_, SharingName(facts_.cluster, options_));
   CO_TRY(StartSession(std::move(estate_[kEstateFuse])));
-  CO_TRY(session_->RepeatInit(facts.init));
+  CO_TRY(session_->RepeatInit(facts_.init));
   CO_TRY(fs_->Inherit(inheritance_));
   inheritance_ = {};
   if (LEFT_OUT("mount:take-over")) co_return Fail(ErrorCode::kInternal, "a test has left out taking over");

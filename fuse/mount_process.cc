@@ -34,10 +34,9 @@ constexpr Duration kMountedCheck = 5ms;   // whether it has mounted what it was 
 constexpr Duration kLookAround = 10s;     // for mounts that have come or gone
 constexpr size_t kMaxNamed = 3;
 
-client::ClientOptions EngineOptions(const MountOptions& options, const ClusterKey& key) {
+client::ClientOptions EngineOptions(const MountOptions& options) {
   client::ClientOptions engine;
   engine.meta = options.meta;
-  engine.key = key;
   engine.name = "mount:" + options.mountpoint;
   engine.subdir = options.subdir;
   engine.timeout = options.timeout;
@@ -114,7 +113,12 @@ void LeaveTerminal() {
 }
 
 MountProcess::MountProcess(const MountOptions& options, Channel& keeper)
-    : options_(options), keeper_(keeper), loop_("mount"), changed_(loop_), tasks_(loop_) {}
+    : options_(options),
+      keeper_(keeper),
+      engine_options_(EngineOptions(options)),
+      loop_("mount"),
+      changed_(loop_),
+      tasks_(loop_) {}
 
 MountProcess::~MountProcess() {
   if (unmounter_.joinable()) unmounter_.join();
@@ -122,6 +126,7 @@ MountProcess::~MountProcess() {
 
 Status MountProcess::Mount(int parent) {
   parent_ = parent;
+  TRY_ASSIGN(engine_options_.key, ClusterKey::Load(options_.key_file));
   return Run();
 }
 
@@ -131,8 +136,6 @@ Status MountProcess::Succeed() {
 }
 
 Status MountProcess::Run() {
-  TRY_ASSIGN(const ClusterKey key, ClusterKey::Load(options_.key_file));
-  engine_options_ = EngineOptions(options_, key);
   TRY(WatchSignals());
   AllowDescriptors(kDescriptors);
   // Memory that this process needs to write out dirty pages must not wait for dirty pages to be written out.
@@ -315,6 +318,7 @@ void MountProcess::OnUsable() {
   if (!device_.empty()) ListenForUnmounts();
   if (succeeds_) {
     keeper_.Send(word::kServing, device_);
+    SaveKey();
     if (sharing_) LookAround();
   } else {
     fs_->SetDevice(device_);
@@ -409,6 +413,7 @@ Task<void> MountProcess::Finish() {
   control_timer_.reset();
   ended_ = true;
   http_timer_.reset();
+  key_timer_.reset();
   if (control_) control_->Release();
   if (result_) keeper_.Send(word::kEnding);
   if (session_) session_->Cut(device_);  // whoever still waits gets ENOTCONN

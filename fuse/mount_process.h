@@ -70,6 +70,8 @@ class MountProcess {
   void OnKeeper();
   Status OpenEstate();
   void Bequeath();
+  void SaveKey();
+  Status Learn(const Estate& estate);
   Task<Status> Check(const Estate& estate);
   Task<void> AnswerCheck(Estate estate);
   Task<Status> TakeOver();
@@ -82,6 +84,7 @@ class MountProcess {
   Descriptor signals_;
   client::ClientOptions engine_options_;  // but for the journal
   Estate estate_;
+  MountFacts facts_;
   std::unique_ptr<Ledger> ledger_;
   Metrics metrics_;
   EventLoop loop_;
@@ -97,7 +100,7 @@ class MountProcess {
   TaskGroup tasks_;
   HttpServer http_;
   std::vector<Descriptor> leaving_;  // of those who wait for this process to end
-  std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_;
+  std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_, key_timer_;
   std::thread unmounter_;
   std::string device_;                     // of the mount, "MAJOR:MINOR"
   std::string name_;                       // for the cluster's status pages

@@ -110,7 +110,11 @@ std::string Escape(std::string_view word) {
 }  // namespace
 
 std::string KernelOptions(const MountOptions& options, bool root) {
-  std::string words = "subtype=shoal,default_permissions,fsname=" + Escape(SourceText(options));
+  return "subtype=shoal,default_permissions,fsname=" + Escape(SourceText(options)) + KernelFlags(options, root);
+}
+
+std::string KernelFlags(const MountOptions& options, bool root) {
+  std::string words;
   if (options.allow_other.value_or(root)) words += ",allow_other";
   if (options.read_only) words += ",ro";
   if (options.noatime) words += ",noatime";

@@ -66,5 +66,7 @@ class FuseSession {
 
 // The words of -o for the kernel and fusermount3.
 std::string KernelOptions(const MountOptions& options, bool root);
+// Those of them that change what programs may do.
+std::string KernelFlags(const MountOptions& options, bool root);
 
 }  // namespace shoal::fuse

@@ -14,7 +14,7 @@ namespace {
 
 // Only it knows whether a worker that has ended has crashed.
 Status WaitForKeeper(Channel& keeper, Duration timeout) {
-  const Descriptor process(OpenProcess(keeper.peer()));
+  const Descriptor process(OpenProcess(keeper.peer().pid));
   const std::optional<Message> last = keeper.Receive(timeout);
   if (last) return last->word == word::kEnded ? DecodeStatus(last->text) : Status();
   if (keeper || (process && !PollFor(process.get(), timeout))) return Fail(ErrorCode::kTimeout);
@@ -29,6 +29,7 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   // A working directory in the mount would keep it busy. What was relative to it is absolute by now.
   if (chdir("/") != 0) return Fail(ErrnoError(errno, "/"));
   Channel keeper = Channel::Connect(KeeperAddress(mount.device));
+  if (keeper.peer().uid != 0 && keeper.peer().uid != mount.owner) keeper = Channel();
   MountWatch process(mount.device);
   AbortIfKilled(mount);
   std::optional<MountEntry> now = FindMount(mountpoint);
@@ -49,7 +50,7 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   const bool late = written.error().code == ErrorCode::kTimeout;
   return Fail(written.error().code,
               mountpoint + " is unmounted, but process " +
-                  std::to_string(process.pid() ? process.pid() : keeper.peer()) +
+                  std::to_string(process.pid() ? process.pid() : keeper.peer().pid) +
                   (late ? " is still writing data; see its log" : " has lost data: " + written.error().message));
 }
 

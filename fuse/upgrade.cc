@@ -18,6 +18,9 @@ Status UpgradeMount(const MountEntry& mount) {
                 "its version of Shoal can't hand a mount over: unmount it and mount it again, this one time");
   }
   if (!keeper) return Fail(ErrorCode::kNotFound, "its process is dead or runs in a container");
+  if (const ucred peer = keeper.peer(); peer.uid != 0 && peer.uid != mount.owner)
+    return Fail(ErrorCode::kNotPermitted,
+                "process " + std::to_string(peer.pid) + " of another user has its keeper's socket");
   const Descriptor program(open("/proc/self/exe", O_PATH | O_CLOEXEC));
   if (!program) return Fail(ErrnoError(errno, "/proc/self/exe"));
   const int descriptors[] = {program.get()};

@@ -1,5 +1,6 @@
 #include "fuse/keeper/channel.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <poll.h>
 #include <sys/stat.h>
@@ -38,6 +39,14 @@ bool Stands(const Descriptor& fuse) {
   return poll(&connection, 1, 0) == 0;
 }
 
+bool LockByte(const Descriptor& memory, off_t byte, short type) {
+  struct flock lock {};
+  lock.l_type = type;
+  lock.l_start = byte;
+  lock.l_len = 1;
+  return fcntl(memory.get(), F_SETLK, &lock) == 0;
+}
+
 std::string EncodeStatus(const Status& status) {
   if (status) return "0 ";
   const Error& error = status.error();
@@ -72,10 +81,11 @@ Result<Descriptor> Channel::Listen(const std::string& address) {
   return own;
 }
 
-pid_t Channel::peer() const {
-  ucred peer{};
+ucred Channel::peer() const {
+  ucred peer{.pid = 0, .uid = ~0u, .gid = ~0u};
   socklen_t size = sizeof peer;
-  return getsockopt(fd(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 ? peer.pid : 0;
+  getsockopt(fd(), SOL_SOCKET, SO_PEERCRED, &peer, &size);
+  return peer;
 }
 
 void Channel::Send(std::string_view word, std::string_view text, std::span<const int> descriptors) const {
@@ -114,7 +124,7 @@ Result<Message> Channel::Ask(std::string_view word, Duration timeout, std::span<
     TRY(DecodeStatus(answer->text));
   }
   if (answer || hung_up_) return Fail(ErrorCode::kUnavailable, "the mount has ended meanwhile");
-  return Fail(ErrorCode::kTimeout, fmt::format("the mount's keeper (process {}) does not answer", peer()));
+  return Fail(ErrorCode::kTimeout, fmt::format("the mount's keeper (process {}) does not answer", peer().pid));
 }
 
 void ExitWorker(const Channel& keeper, const Status& result) {

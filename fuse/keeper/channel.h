@@ -1,7 +1,7 @@
 // Channel: how a keeper talks with its worker, with commands and with other keepers.
 #pragma once
 
-#include <sys/types.h>
+#include <sys/socket.h>
 
 #include <optional>
 #include <span>
@@ -43,6 +43,9 @@ using Estate = std::vector<Descriptor>;
 std::vector<int> DescriptorsOf(const Estate& estate);
 // The file system behind a descriptor of /dev/fuse has not ended.
 bool Stands(const Descriptor& fuse);
+// Keeper and workers lock a byte of its last descriptor. Such locks are a process's own, and end with it.
+inline constexpr off_t kKeeperByte = 0, kWorkersByte = 1;
+bool LockByte(const Descriptor& memory, off_t byte, short type);
 
 // One packet: "WORD" or "WORD TEXT". A plain value.
 struct Message {
@@ -67,7 +70,7 @@ class Channel {
 
   explicit operator bool() const { return socket_ && !hung_up_; }
   int fd() const { return socket_.get(); }
-  pid_t peer() const;  // 0: unknown
+  ucred peer() const;  // pid 0: it can't be seen
 
   // Who is gone gets nothing, which the next Receive tells.
   void Send(std::string_view word, std::string_view text = {}, std::span<const int> descriptors = {}) const;

@@ -18,7 +18,6 @@
 namespace shoal::fuse {
 namespace {
 constexpr int kLookAtWorkerMs = 250;
-constexpr int kListenAgainMs = 10;  // the keeper before, of this device number, is about to let go of the name
 }  // namespace
 
 Status Keeper::Run(Inheritance inheritance) {
@@ -94,7 +93,9 @@ void Keeper::Wait() {
   for (int fd : {signals_.get(), by_device_.get(), by_path_.get(), worker_->channel().fd()})
     wanted.push_back({fd, POLLIN, 0});
   for (const Channel& peer : peers_) wanted.push_back({peer.fd(), POLLIN, 0});
-  poll(wanted.data(), wanted.size(), by_device_ || estate_.empty() ? kLookAtWorkerMs : kListenAgainMs);
+  // The keeper before, of this device number, may be about to let go of the name.
+  listen_again_ms_ = std::min(2 * listen_again_ms_, kLookAtWorkerMs);
+  poll(wanted.data(), wanted.size(), by_device_ ? kLookAtWorkerMs : listen_again_ms_);
 }
 
 void Keeper::Hear(const Message& message) {

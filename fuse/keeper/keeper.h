@@ -74,6 +74,7 @@ class Keeper {
   std::vector<pid_t> unreaped_;
   std::deque<SteadyTime> crashes_;
   std::string device_;
+  int listen_again_ms_ = 1;
   int stop_signal_ = 0;
   bool handed_over_ = false;
   std::optional<Status> result_;

@@ -19,6 +19,7 @@ constexpr size_t kMaxCrashes = 3;
 constexpr Duration kCrashesCountFor = 60s;
 constexpr Duration kLookWhileWaiting = 20ms;
 constexpr Duration kTakeOverTime = 10s;  // while programs wait
+constexpr Duration kOrphanTime = 500ms;
 constexpr int kFirstInherited = STDERR_FILENO + 1;
 
 Result<Estate> InheritedEstate(uint32_t count) {
@@ -34,6 +35,13 @@ Result<Estate> InheritedEstate(uint32_t count) {
     estate.emplace_back(fd);
   }
   return estate;
+}
+
+// A killed keeper loses its lock a moment before its worker is killed. One that stays longer is stuck in the kernel.
+void OutwaitOrphan(const Descriptor& memory) {
+  for (Duration waited = 0s; waited < kOrphanTime && !LockByte(memory, kWorkersByte, F_WRLCK); waited += 1ms)
+    std::this_thread::sleep_for(1ms);
+  LockByte(memory, kWorkersByte, F_UNLCK);
 }
 
 }  // namespace
@@ -52,11 +60,8 @@ Result<Inheritance> FindInheritance(const MountOptions& options) {
   return found;
 }
 
-// Such a lock is the process's own, and ends with it.
 Status Keeper::LockEstate(bool lock) {
-  struct flock all {};
-  all.l_type = lock ? F_WRLCK : F_UNLCK;
-  if (fcntl(estate_.back().get(), F_SETLK, &all) == 0) return {};
+  if (LockByte(estate_.back(), kKeeperByte, lock ? F_WRLCK : F_UNLCK)) return {};
   return Fail(ErrorCode::kBusy, "another process keeps the mount on " + options_.mountpoint);
 }
 
@@ -180,9 +185,15 @@ Status Keeper::Inherit(Inheritance inheritance) {
                 fmt::format("{} belongs to the mount of {} on {}: name that, or another socket", options_.socket,
                             facts.subdir.empty() ? "/" : facts.subdir, facts.mountpoint));
   }
+  if (facts.flags != KernelFlags(options_, geteuid() == 0)) {
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("{} was mounted with defaults{}: give the same flags, or unmount it first",
+                            facts.mountpoint, facts.flags));
+  }
   device_ = facts.device;
   if (!inheritance.keeper) {
     TRY(LockEstate(true));
+    OutwaitOrphan(estate_.back());
     Restart();
     if (!result_) return Announce();
     Finish();
@@ -211,12 +222,13 @@ void Keeper::Yield(Channel& successor) {
     verdict = successor.Receive();
   }
   if (taken()) {
-    LogInfo("{} is handed over to process {}", options_.mountpoint, successor.peer());
+    LogInfo("{} is handed over to process {}", options_.mountpoint, successor.peer().pid);
     handed_over_ = true;
     result_ = Status();
     return;
   }
-  LogWarning("process {} has failed to take {} over", successor.peer(), options_.mountpoint);
+  LogWarning("process {} has failed to take {} over", successor.peer().pid, options_.mountpoint);
+  OutwaitOrphan(estate_.back());
   Restart();
   if (const Status announced = Announce(); !announced) LogError("{}", announced.error().message);
 }

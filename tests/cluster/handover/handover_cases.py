@@ -12,8 +12,10 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import unittest
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 
 from handover_site import Site
 
@@ -140,6 +142,30 @@ class Handover(unittest.TestCase):
         self.assertEqual((os.pread(file, 1, 500_000), recall.wait(30)), (b"x", 0))
         await_that("the old worker ends", lambda: has_ended(worker))
 
+    def test_without_resending_a_large_write_under_way_fails(self) -> None:
+        here = self.mount("mount:resend")
+        file, other, worker = self.open(here / "file"), self.open(here / "other"), self.site.worker(here)
+        os.write(file, b"first")
+        self.assertEqual((self.there / "file").read_text(), "first")  # the next write must ask for the lease
+        with ThreadPoolExecutor(1) as pool, self.site.cluster.frozen("metaserver"):
+            call = pathlib.Path(f"/proc/self/task/{pool.submit(threading.get_native_id).result()}/syscall")
+            written = pool.submit(os.pwrite, file, bytes(0x20000), 0)
+            await_that("it waits", lambda: " 0x20000 " in call.read_text())
+            self.assertRaises(OSError, fcntl.ioctl, other, 0)  # requests are read in their order
+            self.site.crash(here, worker)
+        self.assertRaisesRegex(OSError, os.strerror(errno.EIO), written.result)
+        self.assertEqual(os.pread(file, 9, 0), b"first")
+
+    def test_the_key_in_use_stays(self) -> None:
+        key = pathlib.Path(shutil.copy(self.site.top / "cluster/cluster.key", self.site.top))
+        here = self.site.mount("", self.source, f"--key={key}")
+        file = self.open(here / "file")
+        key.write_text("5" * 64)
+        for _ in self.replacements(here):
+            os.write(file, b"x")
+            key.unlink(missing_ok=True)
+        self.assertEqual((self.there / "file").read_text(), "xx")
+
     def test_the_third_crash_ends_the_mount(self) -> None:
         here = self.mount()
         keeper = self.site.keeper(here)
@@ -212,6 +238,8 @@ class Handover(unittest.TestCase):
 
         write(1)
         self.assertNotEqual(self.supervise(here, leave_out="mount:take-over").wait(30), 0)
+        other = self.site.cluster.shoal("mount", "-f", f"--socket={here}.socket", "-oro", self.source, str(here))
+        self.assertIn("give the same flags", other.stdout)
         write(2)
         second = self.supervise(here, held)
         self.assertEqual(first.wait(30), 0)

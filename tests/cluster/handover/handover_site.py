@@ -28,10 +28,10 @@ class Site(contextlib.ExitStack):
         self.callback(subprocess.run, ["fusermount3", "-uzq", str(at)])
         return at
 
-    def mount(self, leave_out: str = "", source: str = "/") -> pathlib.Path:
+    def mount(self, leave_out: str = "", source: str = "/", *words: str) -> pathlib.Path:
         at = self.place()
         subprocess.run(
-            [self.shoal, "mount", source, at, "--pid-file", f"{at}.pid", "--log-file", f"{at}.log"],
+            [self.shoal, "mount", source, at, "--pid-file", f"{at}.pid", "--log-file", f"{at}.log", *words],
             env={**self.environment, "SHOAL_TEST_LEAVE_OUT": leave_out},
             check=True,
         )
