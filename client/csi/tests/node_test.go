@@ -174,6 +174,10 @@ func TestRenewedKeyReachesTheMount(t *testing.T) {
 	m.publish(pod)
 	refused(t, m.tryPublish(m.use(id)), codes.PermissionDenied, "revoked")
 	equal(t, contents(t, m.mounts()[0].KeyFile()) == renewed, true)
+
+	administer(t, "mv", "shoal:/"+m.name, "shoal:/"+unique("renamed"))
+	m.secrets["key"] = administer(t, "key", "client", m.name, "--renew")
+	m.publish(pod)
 }
 
 func TestClusterKeyIsRotated(t *testing.T) {

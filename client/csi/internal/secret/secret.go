@@ -62,7 +62,8 @@ var clusterSecret = regexp.MustCompile(`[[:xdigit:]]{64}`)
 // mount takes no other: see HasSameOwner in common/rpc/client_key.h.
 func (k Key) Renews(old Key) bool {
 	if k.field("identity") != "" || old.field("identity") != "" {
-		return k.field("client") == old.field("client") && k.field("rights") == old.field("rights")
+		same := func(name string) bool { return k.field(name) == old.field(name) }
+		return same("client") && (same("serial") || same("rights")) // the text of the rights changes if the root is renamed
 	}
 	return slices.ContainsFunc(clusterSecret.FindAllString(string(k), -1), func(one string) bool {
 		return strings.Contains(string(old), one)
