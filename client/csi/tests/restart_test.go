@@ -179,7 +179,6 @@ func TestDeadMountIsMadeAnew(t *testing.T) {
 	restarted, deleted := m.use(id), m.use(id)
 	m.publish(restarted)
 	m.publish(deleted)
-	m.filled("one") // takes the mount's leases, for which the new one would wait until the session ends
 	m.plugin.kill()
 	m.supervisor.kill()
 	equal(t, isDead(restarted.TargetPath), true)
