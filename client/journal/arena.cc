@@ -8,6 +8,8 @@
 
 #include <array>
 
+#include "common/base/log.h"
+
 namespace shoal::client {
 namespace {
 
@@ -47,10 +49,15 @@ Result<std::shared_ptr<Arena>> Arena::Open(int fd) {
   while (arena->segments_.size() < static_cast<size_t>(file.st_size) / kSegmentBytes) {
     TRY(arena->MapNext());
   }
-  if (arena->segments_.empty()) {
-    TRY(arena->Grow());
+  if (const Status grown = arena->segments_.empty() ? arena->Grow() : Status(); !grown) {
+    LogWarning("{}; until then the mount can neither be upgraded nor survive a crash", grown.error().message);
+    void* own = mmap(nullptr, kSegmentBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (own == MAP_FAILED) return Fail(grown.error());
+    arena->segments_.push_back(static_cast<uint8_t*>(own));
+    arena->fd_ = Descriptor();
+  } else if (pwrite(fd, &kSignature, sizeof kSignature, 0) < 0) {
+    return Fail(ErrnoError(errno, "writing the mount's journal"));
   }
-  if (pwrite(fd, &kSignature, sizeof kSignature, 0) < 0) return Fail(ErrnoError(errno, "writing the mount's journal"));
   arena->head_ = &reinterpret_cast<SegmentHead*>(arena->segments_.front())->journal;
   return arena;
 }

@@ -20,9 +20,9 @@ Task<Result<Inheritance>> Succession::Succeed() {
 // ---- reading the journal ----
 
 Status Succession::Load(Inheritance* inheritance) {
-  CHECK(core_.journal && core_.journal->HasSession());
+  CHECK(core_.journal);
   JournalHead& head = core_.journal->head();
-  if (head.missing != 0)
+  if (head.missing != 0 || !core_.journal->HasSession())
     return Fail(ErrorCode::kNotSupported, "the mount's journal had no room for all that was under way: mount again");
   StoreWord(head.generation, head.generation + 1);
   core_.next_seq = FirstNumberOf(head.generation);

@@ -251,6 +251,20 @@ class Handover(unittest.TestCase):
         third.terminate()
         self.assertEqual((tee.returncode, third.wait(30), (self.there / "file").read_text()), (0, 0, "1234"))
 
+    def test_a_limit_on_file_sizes_costs_only_the_upgrade(self) -> None:
+        limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+        for limit in (100 << 10, 32 << 20):
+            resource.setrlimit(resource.RLIMIT_FSIZE, (limit, limits[1]))
+            try:
+                here = self.mount()
+            finally:
+                resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+            self.assertEqual(self.site.cluster.shoal("mount", "--upgrade", str(here)).returncode, 1)
+            data = os.urandom(3 << 20)
+            (here / "file").write_bytes(data)
+            self.assertTrue((self.there / "file").read_bytes() == data)
+            self.assertIn("ulimit -f", here.with_suffix(".log").read_text())
+
     def test_wrong_usage(self) -> None:
         at = str(self.site.top)
         for words, said in [

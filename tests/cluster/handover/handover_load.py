@@ -109,13 +109,14 @@ def transact(load: Load, here: pathlib.Path, _: pathlib.Path) -> Iterator[None]:
     database.execute("CREATE TABLE IF NOT EXISTS rows (name BLOB PRIMARY KEY, filling BLOB)")
     committed = set()
     while load.running.value:
-        name = random.randbytes(16)
+        name, begin = random.randbytes(16), time.monotonic()
         try:
             database.execute("INSERT INTO rows VALUES (?, randomblob(3000))", [name])
             committed.add((name,))
         except sqlite3.OperationalError:
             assert load.crashing.value
-        time.sleep(random.random() / 10)  # SQLite polls for its locks, and would starve the other
+        # SQLite polls for its locks, and would starve the other: the slower the machine, the longer it needs.
+        time.sleep(random.random() * max(0.1, time.monotonic() - begin))
         yield
     assert database.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
     assert committed <= set(database.execute("SELECT name FROM rows"))
