@@ -11,7 +11,7 @@ from hypothesis import strategies
 
 import models
 from models import contents, names, rule
-from shoal._file import BUFFER
+from shoal._library import BUFFER
 
 ENDS = ("/", "//", "/.", "/..", "/a/b", "/../b", "/./a", "\0", "x" * 256)
 one_of = strategies.sampled_from
