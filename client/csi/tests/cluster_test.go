@@ -2,6 +2,7 @@
 package tests
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"log"
@@ -97,6 +98,26 @@ func administer(t testing.TB, arguments ...string) string {
 		t.Fatalf("shoal %v: %v: %s", arguments, err, &complaints)
 	}
 	return string(output)
+}
+
+// evictMounts ends the sessions of killed mounts. One with an open file would delay the next test's volumes by 30 s.
+func evictMounts(t testing.TB) {
+	eventually(t, "no mount has a session", func() bool {
+		var listed struct {
+			Clients []struct {
+				Name    string
+				Session string `json:"session_hex"`
+			}
+		}
+		must(t, json.Unmarshal([]byte(administer(t, "clients", "--json")), &listed))
+		for _, client := range listed.Clients {
+			if strings.HasPrefix(client.Name, "mount:") {
+				exec.Command("shoal", "evict", client.Session, "--config", config).Run() // it may just have ended
+				return false
+			}
+		}
+		return true
+	})
 }
 
 func freeze(t testing.TB, server string) (thaw func()) {

@@ -12,7 +12,6 @@ import (
 )
 
 // The conformance suite of Kubernetes, csi-sanity. It skips the cases of capabilities that the driver lacks.
-// It runs before the tests that kill mounts, whose sessions would delay its snapshots.
 func TestSanity(t *testing.T) {
 	m := newMachine(t)
 	config := sanity.NewTestConfig()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"shoal"
 	"shoal-csi/internal/controller"
@@ -73,7 +74,13 @@ func TestConcurrentCallsAgree(t *testing.T) {
 		var group sync.WaitGroup
 		failures := make([]error, 4)
 		for i := range failures {
-			group.Go(func() { failures[i] = call(int64(i)) })
+			group.Go(func() {
+				for start := time.Now(); time.Since(start) < patience; { // as the sidecars do
+					if failures[i] = call(int64(i)); status.Code(failures[i]) != codes.Aborted {
+						break
+					}
+				}
+			})
 		}
 		group.Wait()
 		must(t, errors.Join(failures...))

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"testing"
@@ -79,11 +80,13 @@ func (c *container) signalChildren(signal syscall.Signal) {
 
 // kill ends all its processes, as running out of memory does.
 func (c *container) kill() {
+	// A process leaves the namespace before its last thread has closed its files.
+	dying, lingers := c.processes(), func(pid int) bool { return unix.Kill(pid, 0) == nil }
 	c.command.Process.Kill()
 	c.signalChildren(unix.SIGSTOP)
 	eventually(c, "the container is empty", func() bool {
 		c.signalChildren(unix.SIGKILL)
-		return len(c.processes()) == 0 && c.hasEnded()
+		return len(c.processes()) == 0 && c.hasEnded() && !slices.ContainsFunc(dying, lingers)
 	})
 	c.mark.Close()
 }
@@ -125,6 +128,7 @@ type machine struct {
 func newMachine(t testing.TB) *machine {
 	top := filepath.Join(testDir, unique("node"))
 	m := &machine{tenant: newTenant(t), kubelet: top + "/kubelet", state: mounts.State(top + "/state")}
+	t.Cleanup(func() { evictMounts(t) })
 	must(t, os.Mkdir(top, 0o755))
 	must(t, unix.Mount("none", top, "tmpfs", 0, ""))
 	must(t, unix.Mount("", top, "", unix.MS_SHARED, ""))
@@ -164,6 +168,12 @@ func (m *machine) mounts() []mounts.Mount {
 	all, err := m.state.Mounts()
 	must(m, err)
 	return all
+}
+
+// awaitMounts allows for a removal that the plugin's periodic sweep has begun.
+func (m *machine) awaitMounts(count int) {
+	m.Helper()
+	eventually(m, fmt.Sprint("there are ", count, " mounts"), func() bool { return len(m.mounts()) == count })
 }
 
 // use is the kubelet's request for a new pod.

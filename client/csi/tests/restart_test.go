@@ -187,7 +187,7 @@ func TestDeadMountIsMadeAnew(t *testing.T) {
 	equal(t, contents(t, m.publish(m.use(id))+"/file"), "one")
 	equal(t, contents(t, m.publish(restarted)+"/file"), "one")
 	m.unpublish(deleted)
-	equal(t, len(m.mounts()), 1)
+	m.awaitMounts(1)
 	m.unpublish(restarted)
 }
 
