@@ -44,7 +44,7 @@ func TestPodsShareOneMount(t *testing.T) {
 		m.unpublish(pod)
 	}
 	m.supervisor.awaitExit(0)
-	equal(t, len(m.mounts()), 0)
+	m.awaitMounts(0)
 	equal(t, m.read("volumes/one/data/file")+m.read("volumes/two/data/last"), "changedwords")
 }
 
@@ -121,7 +121,7 @@ func TestFailedPublishingLeavesNothing(t *testing.T) {
 		t.Helper()
 		refused(t, m.tryPublish(request), code, words)
 		equal(t, exists(request.TargetPath), false)
-		eventually(t, "the mount is removed", func() bool { return len(m.mounts()) == 0 })
+		m.awaitMounts(0)
 	}
 	fails(m.use(id, "ro,entry_timeout=5"), codes.InvalidArgument, "entry_timeout")
 	fails(m.use(id, "threads=many"), codes.Unavailable, "needs a number")
@@ -134,8 +134,9 @@ func TestFailedPublishingLeavesNothing(t *testing.T) {
 
 	// A supervisor whose mounts do not propagate.
 	m.supervisor.kill()
-	startContainer(t, exec.Command("sh", "-c", `mount --make-rprivate / && exec shoal-csi supervisor --state-dir "$0"`,
-		string(m.state)))
+	startContainer(t, exec.Command("sh", "-c",
+		`mount --make-rprivate / && exec shoal-csi supervisor --state-dir "$0" --ready-file "$0/ready"`, string(m.state)))
+	eventually(t, "the supervisor is ready", func() bool { return exists(string(m.state) + "/ready") })
 	fails(m.use(id), codes.Unavailable, "Bidirectional")
 }
 
@@ -180,11 +181,23 @@ func TestRenewedKeyReachesTheMount(t *testing.T) {
 	m.publish(pod)
 }
 
+func TestKeysAreRenewedAfterMountOptionsWereEdited(t *testing.T) {
+	m := newMachine(t)
+	pod := m.use(m.filled("one").String())
+	m.publish(pod)
+	earlier := contents(t, m.mounts()[0].KeyFile())
+	pod.VolumeCapability = capability("ro", "flush_on_close")
+	administer(t, "key", "revoke", m.name)
+	m.secrets["key"] = m.newKey(m.name, "--manage")
+	m.publish(pod)
+	equal(t, contents(t, m.mounts()[0].KeyFile()) == earlier, false)
+}
+
 func TestClusterKeyIsRotated(t *testing.T) {
 	m := newMachine(t)
 	m.secrets["key"] = contents(t, testDir+"/cluster/cluster.key") + "meta = " + m.secrets["meta"] + "\n"
 	delete(m.secrets, "meta")
-	pod := m.use(m.create(m.claim("one", "")).String())
+	pod := m.use(m.create(m.claim(unique("volume"), "")).String())
 	m.publish(pod)
 	m.secrets["key"] += "next = " + strings.Repeat("5a", 32) + "\n"
 	m.publish(pod)

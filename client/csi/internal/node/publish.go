@@ -29,7 +29,7 @@ func (s *Server) NodePublishVolume(ctx context.Context, request *csi.NodePublish
 	if err != nil {
 		return nil, err
 	}
-	wanted := target{resolve(request.TargetPath), request.VolumeId, location.Data, access}
+	wanted := target{resolve(request.TargetPath), request.VolumeId, location.Data, access, request.Readonly}
 	release, err := s.occupy(wanted.Path)
 	if err != nil {
 		return nil, err
@@ -55,9 +55,9 @@ func (s *Server) NodePublishVolume(ctx context.Context, request *csi.NodePublish
 	return &csi.NodePublishVolumeResponse{}, err
 }
 
-// serves overlooks mount options: they can be edited while pods run, which must go on getting renewed keys.
+// serves overlooks mount options and access modes: they can be edited under running pods, which still need renewed keys.
 func (t target) serves(wanted target) bool {
-	return t.Volume == wanted.Volume && t.Data == wanted.Data && t.Access.ReadOnly() == wanted.Access.ReadOnly() &&
+	return t.Volume == wanted.Volume && t.Data == wanted.Data && t.ReadOnly == wanted.ReadOnly &&
 		t.Access.Group == wanted.Access.Group
 }
 

@@ -16,10 +16,11 @@ import (
 
 // target is a volume as one pod has it.
 type target struct {
-	Path   string        `json:"path"`
-	Volume string        `json:"volume"`
-	Data   string        `json:"data"`
-	Access volume.Access `json:"access"`
+	Path     string        `json:"path"`
+	Volume   string        `json:"volume"`
+	Data     string        `json:"data"`
+	Access   volume.Access `json:"access"`
+	ReadOnly bool          `json:"read_only"` // as the pod asks, which can't change while it runs
 }
 
 // targets has a file for each target. It is written before mounting, and counts only while the target is mounted.
