@@ -96,6 +96,13 @@ func (c *call) emptyHome(id volume.ID) error {
 	for _, entry := range entries {
 		err = errors.Join(err, c.files.RemoveAll(id.Home()+"/"+entry.Name()))
 	}
+	switch {
+	case errors.Is(err, syscall.EPERM):
+		return status.Errorf(codes.FailedPrecondition, "%v: if it is protected, run 'chattr -R -ia' on /%s in a mount", err, id.Data())
+	case errors.Is(err, syscall.ENOTEMPTY):
+		return status.Errorf(codes.FailedPrecondition,
+			"%v: stop what writes there, or remove the snapshots of its directories with 'shoal snapshot delete'", err)
+	}
 	return err
 }
 
