@@ -74,7 +74,7 @@ def snapshot_clone_and_restore() -> None:
 def undelete() -> None:
     path = f"/volumes/{volume_of('clone')}"
     delete("clone")
-    as_driver("undelete", f"shoal:{path}")
+    as_driver("undelete", f"shoal:{path}", "--since", "2h")
     example = (CSI / "examples/static.yaml").read_text().replace("volumeAttributes", "#")
     example = example.replace("volumeHandle: datasets", f"volumeHandle: volume:{path}").replace("datasets", "undeleted")
     run("kubectl", "create", "-f", "-", stdin=example)
@@ -151,11 +151,12 @@ def deletion() -> None:
 
 
 def reinstall_without_metadata() -> None:
-    """Plain manifests, and three empty disks: nobody founds, and the manual's restore works."""
+    """Plain manifests, three empty disks and a lost ConfigMap: nobody founds, and the manual's restore works."""
     before = identity()
     run("helm", "uninstall", "shoal", "-n", "shoal")
     until("all pods are gone", lambda: not any(map(pods, PODS)))
     kubectl("-n", "shoal", "delete", "pvc", *(f"data-{name}" for name in METASERVERS))
+    kubectl("-n", "shoal", "delete", "configmap", "shoal-founding")
     add_disks(3)
     run("kubectl", "apply", "-f", "-", stdin=run("helm", "template", *options(2)))
     until("the pods run", lambda: [one["status"]["phase"] for one in pods("metaserver")] == ["Running"] * 3)

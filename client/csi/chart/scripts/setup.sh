@@ -35,9 +35,10 @@ prepare() {
 	}' >request
 }
 
-echo allowed >state
+# The key is made after the ConfigMap. So a key alone means that the ConfigMap was lost, and that a file system may exist.
+if api GET "secrets/$release-cluster-key" 404; then echo "done"; else echo allowed; fi >state
 prepare founding data state
-api POST configmaps 409 && echo "This is the first installation."
+api POST configmaps 409 && echo "Creating a file system is $(<state)."
 
 shoal key create cluster.key >/dev/null
 echo "meta = $metaservers" >>cluster.key
