@@ -151,6 +151,8 @@ class AreaFaults(unittest.TestCase):
             (other / name).write_bytes(b"o" * BLOCK * BLOCKS)
         pool = self.pool(len(ways))
         writers = {name: pool.submit(overwrite, silent / name, ways[name], self.folder / name) for name in ways}
+        for name in ways:
+            self.addCleanup((self.folder / name).unlink, missing_ok=True)
         await_that("the writers work", lambda: all((self.folder / name).exists() for name in ways))
         with silence(relay):
             self.shoal("snapshot", "create", "shoal:/", "s")

@@ -47,6 +47,12 @@ def has_ended(pid: int) -> bool:
         return True
 
 
+def worker_of(keeper: int) -> int:
+    """The process that serves a mount. A mount of an older release serves itself."""
+    found = subprocess.run(["pgrep", "--newest", "--exact", "shoal", "--parent", str(keeper)], stdout=subprocess.PIPE)
+    return int(found.stdout or keeper)
+
+
 def etcd_of(metaserver: str) -> str:
     return metaserver.replace("metaserver", "etcd")
 
@@ -168,6 +174,8 @@ class Cluster:
     def frozen(self, server: str) -> Iterator[None]:
         """Meanwhile a copy of its directory is of one instant, as a snapshot is."""
         pid = self.pid(server)
+        if pid and server not in self.servers:
+            pid = worker_of(pid)
         if pid:
             os.kill(pid, signal.SIGSTOP)
             holds_within(5, lambda: state_of(pid) == "T")
