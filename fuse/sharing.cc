@@ -13,6 +13,7 @@
 #include "common/rpc/rpc.h"
 #include "fuse/control.h"
 #include "fuse/keeper/channel.h"
+#include "fuse/peer.h"
 
 namespace shoal::fuse {
 namespace {
@@ -100,7 +101,7 @@ void Sharing::Answer() {
   while (fuse_ >= 0) {
     const Descriptor asking(accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
     if (!asking) return;
-    if (IsTrusted(asking.get()) && SendDescriptor(asking.get(), "0", fuse_)) given_();
+    if (IsUnconfined(asking.get()) && SendDescriptor(asking.get(), "0", fuse_)) given_();
   }
 }
 

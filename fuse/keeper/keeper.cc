@@ -13,6 +13,7 @@
 #include "fuse/control.h"
 #include "fuse/mount_process.h"
 #include "fuse/mount_table.h"
+#include "fuse/peer.h"
 #include "fuse/watchdog.h"
 
 namespace shoal::fuse {
@@ -120,6 +121,8 @@ void Keeper::Accept() {
 void Keeper::Serve(Channel& peer) {
   std::optional<Message> message = peer.Receive();
   if (!message) return;
+  if (!CameByPath(peer.fd()) && !IsUnconfined(peer.fd()))
+    return peer.Answer(Fail(ErrorCode::kNotPermitted, "only its owner or root may do that, outside of a container"));
   if (const Status serving = CheckServing(); !serving) return peer.Answer(serving);
   const bool supervised = !options_.socket.empty();
   if (message->word == word::kHold && supervised) {

@@ -202,6 +202,16 @@ class Handover(unittest.TestCase):
         for place in (first, second):
             self.site.cluster.shoal("umount", str(place)).check_returncode()
 
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_the_root_of_a_container_is_refused(self) -> None:
+        here = self.site.place()
+        self.site.cluster.shoal("mount", self.source, str(here), "-onosharecache").check_returncode()
+        self.addCleanup(self.site.cluster.shoal, "umount", str(here))
+        for confined in (["setpriv", "--bounding-set=-sys_admin", "--inh-caps=-all"], ["unshare", "--map-root-user"]):
+            upgrade = [*confined, str(self.site.shoal), "mount", "--upgrade"]
+            done = subprocess.run([*upgrade, here], env=self.site.environment, capture_output=True, text=True)
+            self.assertIn("outside of a container", done.stdout + done.stderr)
+
     def supervise(self, at: pathlib.Path, held: Sequence[int] = (), leave_out: str = "") -> subprocess.Popen[bytes]:
         moves = " ".join(f"{3 + index}<&{file}" for index, file in enumerate(held))
         command = ["bash", "-c", f'exec "$0" "$@" {moves}', str(self.site.shoal), "mount", "-f", self.source, str(at)]
