@@ -1,5 +1,5 @@
 set(SHOAL_PROTOS
-  proto/areas.proto proto/clients.proto
+  proto/areas.proto proto/clients.proto proto/coding.proto proto/policy.proto
   proto/methods.proto proto/check.proto proto/meta.proto proto/chunk.proto proto/control.proto proto/record.proto
   proto/marks.proto
   proto/admin.proto proto/balance.proto proto/copies.proto proto/events.proto proto/keys.proto proto/lease.proto proto/mode.proto

@@ -83,6 +83,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::TOP: return kDuringHandIn;
     case pb::SET_MODE: return 0;
     case pb::LIST_LEASES: return 0;
+    case pb::POLICY: return 0;
     case pb::META_BACKUP_OPEN: return 0;
     case pb::META_BACKUP_READ: return 0;
     case pb::META_BACKUP_CLOSE: return 0;
@@ -114,6 +115,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::DROP_REPLICA: return kOrder;
     case pb::REPLICATE: return kOrder;
     case pb::SYNC_REPLICAS: return kOrder;
+    case pb::BUILD: return kOrder;
     case pb::SCRUB_REPLICA: return kOrder;
 
     case pb::RECALL_LEASES: return 0;

@@ -120,9 +120,11 @@ void Chunkservers::FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkReco
   out->set_lease(lease);
   if (!record.written() || record.has_blocks()) out->set_blocks(record.blocks());
   BootTime at = BootNow();
-  for (const pb::ReplicaRecord& replica : record.replicas()) {
+  if (IsCoded(record)) *out->mutable_coding() = record.coding();
+  for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
     if (Lags(replica)) continue;
-    pb::Replica* r = out->add_replicas();
+    pb::Replica* r = IsCoded(record) ? out->add_parts() : out->add_replicas();
+    r->set_part(replica.part());
     r->set_server(replica.server());
     r->set_instance(replica.instance());
     const ServerEntry* entry = registry_.Find(ServerId(replica.server()));

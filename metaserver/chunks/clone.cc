@@ -197,7 +197,7 @@ Status Cloner::SharePage(View& view, const Job& job, const NumberPage& page) {
 
 bool Cloner::NeedsNewVersion(const Job& job, const pb::ChunkRecord& record) const {
   if (record.references() > 0 || job.request.source_snapshot()) return false;
-  if (record.pending_version()) return true;
+  if (HasPendingRaise(record)) return true;
   if (record.lease() > job.fence) return false;
   // A write pass outlasts the close of the file.
   const bool has_pass = std::ranges::any_of(record.writers(), [this](uint64_t writer) {

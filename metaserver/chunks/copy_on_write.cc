@@ -6,9 +6,9 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/printable.h"
+#include "metaserver/chunks/copy_targets.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
-#include "metaserver/chunks/room.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/namespace/versions.h"
 #include "metaserver/namespace/viewers.h"
@@ -123,12 +123,14 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
     view.MutableInode(id)->set_change(inode->change() + 1);
     return records_.DropExtent(view, id, index);
   }
-  if (old->pending_version() || writers_.NeedsFence(*old)) {
+  if (HasPendingRaise(*old) || writers_.NeedsFence(*old)) {
     const RecoveryRequest request{.chunk = chunk, .version = old->version(), .for_write = false};
     return view.Require([this, request] { return recovery_.Recover(request); });
   }
   if (servers_.StartingUp()) return view.RetryAfter(20ms);
-  TRY_ASSIGN(const auto targets, ChooseServers(*old, CopiesOf(*inode, view.file_system().default_copies)));
+  const uint32_t copies = CopiesOf(*inode, view.file_system().default_copies);
+  const std::string& hot = view.file_system().policies.Of(inode->policy()).hot();
+  TRY_ASSIGN(const auto targets, ChooseCopyTargets(servers_, *old, copies, hot));
   TRY_ASSIGN(const ChunkId into, view.NewChunkId());
   auto* planned = view.Put<pb::ChunkRecord>(CopyingKey(into));
   // To a client that has written the old chunk this looks like a recovery, which has synced its writes, too.
@@ -145,32 +147,6 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
     job->copies.push_back(std::move(copy));
   }
   return {};
-}
-
-Result<std::vector<ServerId>> CopyOnWrite::ChooseServers(const pb::ChunkRecord& old, uint32_t copies) {
-  auto is_able = [&](ServerId server) {
-    const ServerEntry* entry = servers_.registry().Find(server);
-    return entry->copies_shared && entry->best_disk() >= HeldBytes(old);
-  };
-  std::vector<PlacementCandidate> all = servers_.Candidates();
-  std::erase_if(all, [&](const PlacementCandidate& c) { return !is_able(c.server); });
-  std::vector<PlacementCandidate> holders = all;
-  std::erase_if(holders, [&](const PlacementCandidate& c) { return !ReplicaOn(old, c.server); });
-  std::vector<ServerId> chosen = PlaceReplicas(holders, {}, copies, servers_.rng());
-  for (ServerId server : PlaceReplicas(all, chosen, copies - chosen.size(), servers_.rng())) chosen.push_back(server);
-  const uint32_t min_copies = servers_.MinCopies(copies);
-  if (chosen.size() >= min_copies) return chosen;
-  const std::vector<ServerId> others = PlaceNeeded(servers_, chosen, servers_.registry().all().size());
-  const size_t found = chosen.size() + others.size();
-  for (ServerId server : others) {
-    if (chosen.size() < min_copies && is_able(server)) chosen.push_back(server);
-  }
-  if (chosen.size() >= min_copies) return chosen;
-  if (found < min_copies) return Fail(WhyNoRoom(servers_, found, min_copies));
-  if (std::ranges::any_of(others, [&](ServerId s) { return !servers_.registry().Find(s)->copies_shared; }))
-    return Fail(ErrorCode::kNotEnoughServers, "too few live chunkservers can copy a shared chunk: upgrade the others");
-  return Fail(ErrorCode::kNoSpace,
-              "there is no room to copy a shared chunk: delete files or snapshots, or add a chunkserver");
 }
 
 Status CopyOnWrite::Switch(View& view, const Job& job) {
@@ -198,6 +174,7 @@ Status CopyOnWrite::Switch(View& view, const Job& job) {
   auto* record = view.Put<pb::ChunkRecord>(ChunkKey(first.into));
   record->set_version(first.into_version);
   record->set_copies(copies);
+  record->set_policy(inode->policy());
   record->set_written(true);
   record->set_inode(id.value);
   record->set_index(index);

@@ -50,7 +50,6 @@ class CopyOnWrite {
   Task<Status> CopyAndSwitch(Job* job);
   Task<void> MakeOne(ReplicaCopy* copy, Status* made);
   Status Plan(View& view, Job* job);
-  Result<std::vector<ServerId>> ChooseServers(const pb::ChunkRecord& old, uint32_t copies);
   Status Switch(View& view, const Job& job);
   // Orders the drop of the planned replicas but those that are `used`, and forgets the plan.
   Status Close(View& view, ChunkId chunk, const std::vector<pb::ReplicaRecord>& used);

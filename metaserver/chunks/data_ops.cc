@@ -63,14 +63,6 @@ Status CheckExpected(View& view, Leases& leases, InodeId id, uint64_t change, co
       "another client changed the file after this client lost its lease; this client's unwritten data is discarded");
 }
 
-Result<bool> MayBeSharedAndTorn(View& view, const ChunkWriters& writers, InodeId id, uint64_t index) {
-  if (!view.areas().shares_chunks()) return false;
-  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
-  if (!extent) return false;
-  TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
-  return chunk && chunk->written() && writers.MayBeTorn(*chunk);
-}
-
 }  // namespace
 
 void DataOps::Register() {
@@ -109,7 +101,7 @@ Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, 
 
 // Left over by a restart or a writer: it needs a recovery before it is read.
 bool DataOps::IsUnfinished(ChunkId chunk, const pb::ChunkRecord& record) const {
-  return (record.pending_version() && !recovery_.Running(chunk)) || writers_.NeedsFence(record);
+  return (HasPendingRaise(record) && !recovery_.Running(chunk)) || writers_.NeedsFence(record);
 }
 
 Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint64_t index,
@@ -135,6 +127,16 @@ Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint
   return FillFor(view, caller, id, chunk, index, *record, 0, extents->Add());
 }
 
+// A client that knows no parts finds a coded chunk without replicas, and then asks for that one alone.
+Status DataOps::ThawForOldClient(View& view, const pb::Caller& caller, InodeId id, uint64_t index) {
+  const Session* asker = sessions_.Find(SessionId(caller.session()));
+  if (!asker || asker->knows_parts) return {};
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+  if (!extent) return {};
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+  return record && IsCoded(*record) ? recovery_.NeedReplicas(view, ChunkId(extent->chunk()), *record) : Status();
+}
+
 Status DataOps::FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
                         const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const {
   servers_.FillExtent(chunk, index, record, lease, out);
@@ -142,9 +144,10 @@ Status DataOps::FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkI
   if (!asker) return {};
   if (lease) view.OnApplied([asker](TxnId) { ++asker->grants; });
   // A loopback address would lead another machine to itself.
-  for (int i = 0; asker->remote && i < out->replicas_size(); ++i) {
-    const ServerEntry* entry = servers_.registry().Find(ServerId(out->replicas(i).server()));
-    if (entry && entry->loopback) out->mutable_replicas(i)->clear_address();
+  auto& pieces = IsCoded(record) ? *out->mutable_parts() : *out->mutable_replicas();
+  for (int i = 0; asker->remote && i < pieces.size(); ++i) {
+    const ServerEntry* entry = servers_.registry().Find(ServerId(pieces[i].server()));
+    if (entry && entry->loopback) pieces[i].clear_address();
   }
   if (!asker->client_key) return {};
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
@@ -198,6 +201,9 @@ Status DataOps::GetExtents(View& view, const pb::GetExtentsRequest& request, pb:
   FillAttr(id, *inode, response.mutable_attr());
   if (inode->extents() == 0) return {};
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxExtents);
+  if (count == 1) {
+    TRY(ThawForOldClient(view, request.caller(), id, request.first_index()));
+  }
   for (uint32_t i = 0; i < count; i++) view.Want<pb::ExtentRecord>(ExtentKey(id, request.first_index() + i));
   for (uint32_t i = 0; i < count; i++) {
     TRY(AddExtent(view, request.caller(), id, request.first_index() + i, response.mutable_extents()));
@@ -248,6 +254,18 @@ Status DataOps::CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, 
   return Fail(ErrorCode::kNoSpace, "the quota is used up: see 'shoal quota show'");
 }
 
+// The commit will clear a torn end, and must not fail for want of a copy.
+Status DataOps::PrepareTornEnd(View& view, InodeId id, uint64_t index) {
+  if (!view.areas().shares_chunks() && !view.file_system().policies.has_codes()) return {};
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+  if (!extent) return {};
+  const ChunkId chunk(extent->chunk());
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  if (!record || !record->written() || !writers_.MayBeTorn(*record)) return {};
+  TRY(copy_on_write_.MakePrivate(view, id, index));
+  return recovery_.NeedReplicas(view, chunk, *record);
+}
+
 Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb::GrantWriteResponse& response) {
   InodeId id(request.inode());
   const pb::InodeRecord* inode = nullptr;
@@ -260,12 +278,8 @@ Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb:
   }
   for (uint32_t i = 0; i < count; i++) view.Want<pb::ExtentRecord>(ExtentKey(id, request.first_index() + i));
   TRY(CheckOldClientMayGrow(view, *inode, request.first_index() + count - 1));
-  // The commit will clear a torn end, and must not fail for want of a copy.
   if (const uint64_t last = inode->size() / kChunkSize; last < request.first_index() && !view.again()) {
-    TRY_ASSIGN(const bool torn, MayBeSharedAndTorn(view, writers_, id, last));
-    if (torn) {
-      TRY(copy_on_write_.MakePrivate(view, id, last));
-    }
+    TRY(PrepareTornEnd(view, id, last));
   }
   for (uint32_t i = 0; request.settled() && i < count; i++) {
     TRY(truncator_.ClearTorn(view, id, request.first_index() + i));
@@ -291,6 +305,7 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
     TRY(DetachOld(view, id, index, chunk, *record));
     return Allocate(view, caller, id, index, out);
   }
+  TRY(recovery_.NeedReplicas(view, chunk, *record));
   // Versions that are not of this history would be taken for newer than what is written now.
   bool broken = record->version() <= VersionFloor(life_) || record->pending_version() != 0 ||
                 recovery_.Running(chunk) || writers_.NeedsFence(*record);
@@ -311,10 +326,12 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
     changed->set_unsynced(true);
     if (!HasWriter(*changed, session)) changed->add_writers(session.value);
     changed->set_lease(std::max(changed->lease(), lease));  // see NeedsFence
+    changed->set_changed_ns(view.now_ns());
     view.OnApplied([this, id, index](TxnId) { unsynced_.Marked(id, index, false); });
     record = changed;
   }
   view.OnApplied([this, chunk](TxnId) { repairer_.MayChange(chunk); });
+  NoteChanged(view, chunk, *record);
   return FillFor(view, caller, id, chunk, index, *record, lease, out);
 }
 
@@ -340,13 +357,13 @@ void DataOps::LeaveOutUnreached(SessionId session, uint32_t copies, std::vector<
   if (static_cast<uint32_t>(left) >= servers_.MinCopies(copies)) std::erase_if(*candidates, cut_off);
 }
 
-Status DataOps::Place(View& view, uint32_t copies, std::vector<ServerId>* out) {
+Status DataOps::Place(View& view, uint32_t copies, uint32_t policy, std::vector<ServerId>* out) {
   if (view.again()) {
     TRY_ASSIGN(*out, view.PlacedThen());
     choice_ = Choice::Of({}, *out, copies);
     return out->empty() ? Status(Fail(ErrorCode::kNotEnoughServers)) : Status();
   }
-  std::vector<PlacementCandidate> candidates = servers_.Candidates();
+  std::vector<PlacementCandidate> candidates = servers_.Candidates(view.file_system().policies.Of(policy).hot());
   LeaveOutUnreached(view.session(), copies, &candidates);
   auto servers = chains_.Place(view.session(), candidates, copies, Now(), servers_.rng());
   if (servers.size() < copies && servers_.StartingUp()) return view.RetryAfter(kStartRetry);
@@ -376,12 +393,13 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   uint32_t copies = CopiesOf(*inode, default_copies_);
   std::vector<ServerId> servers;
-  TRY(Place(view, copies, &servers));
+  TRY(Place(view, copies, inode->policy(), &servers));
   TRY_ASSIGN(ChunkId chunk, view.NewChunkId());
   TRY_ASSIGN(uint64_t lease, view.NewLease());
   auto* record = view.Put<pb::ChunkRecord>(ChunkKey(chunk));
   record->set_version(1);
   record->set_copies(copies);
+  record->set_policy(inode->policy());
   record->set_unsynced(true);
   record->add_writers(caller.session());
   record->set_inode(id.value);
@@ -477,18 +495,17 @@ Status DataOps::ClearEndFor(View& view, const pb::CommitWriteRequest& request, c
 
 // What a client says of the chunks that it has written to. `size`: of the file, from now on.
 Status DataOps::NoteChunks(View& view, const pb::CommitWriteRequest& request, uint64_t size) {
-  auto is_news = [](const pb::WrittenChunk& told) { return told.torn() || told.has_blocks(); };
   for (const pb::WrittenChunk& told : request.chunks()) {
-    if (is_news(told)) view.Want<pb::ExtentRecord>(ExtentKey(InodeId(request.inode()), told.index()));
+    view.Want<pb::ExtentRecord>(ExtentKey(InodeId(request.inode()), told.index()));
   }
   for (const pb::WrittenChunk& told : request.chunks()) {
-    if (!is_news(told)) continue;
     TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(InodeId(request.inode()), told.index()));
     if (!extent || extent->chunk() != told.chunk()) continue;
     const ChunkId chunk(extent->chunk());
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
     const bool is_inside = record && record->written() && size >= (told.index() + 1) * kChunkSize;
     if (record && told.torn() && !is_inside) view.MutableChunk(chunk)->set_torn(true);
+    if (record) NoteChanged(view, chunk, *record);
     if (told.has_blocks()) {
       TRY(CountBlocks(view, chunk, std::min(told.blocks(), kBlocksOfChunk)));
     }
@@ -717,6 +734,7 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, request.index()));
     if (!extent) return Fail(ErrorCode::kNoReplica, "the file no longer has that chunk: fetch its extents");
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+    TRY(ThawForOldClient(view, request.caller(), id, request.index()));
     // A grant only in place of one that the session had: before it gives another, GRANT_WRITE finds out whether others
     // have changed the file since a lease was lost.
     const SessionId session(request.caller().session());

@@ -83,6 +83,7 @@ class DataOps {
   // One extent of a regular file, if it exists; waits for a recovery that is raising it.
   Status AddExtent(View& view, const pb::Caller& caller, InodeId id, uint64_t index,
                    google::protobuf::RepeatedPtrField<pb::Extent>* extents);
+  Status ThawForOldClient(View& view, const pb::Caller& caller, InodeId id, uint64_t index);
   // FillExtent, as the caller's client may use it.
   Status FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
                  const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const;
@@ -90,10 +91,11 @@ class DataOps {
   Task<Status> TryRecover(RecoveryRequest request);
   // The right to write one chunk for a session; allocates it when it isn't there.
   Status GrantIndex(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out);
+  Status PrepareTornEnd(View& view, InodeId id, uint64_t index);
   Status DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record);
   // Servers for a new chunk: at least as many as must have it.
   void LeaveOutUnreached(SessionId session, uint32_t copies, std::vector<PlacementCandidate>* candidates) const;
-  Status Place(View& view, uint32_t copies, std::vector<ServerId>* out);
+  Status Place(View& view, uint32_t copies, uint32_t policy, std::vector<ServerId>* out);
   int64_t CreatedNs(const View& view) const;
   Status Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out);
   Result<uint64_t> CommitChunks(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode,

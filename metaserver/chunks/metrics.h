@@ -14,6 +14,10 @@ struct ChunkMetrics {
         replicated_bytes(metrics.counter("shoal_metaserver_replicated_bytes_total", "Bytes copied for repair")),
         unshared_bytes(metrics.counter("shoal_metaserver_copy_on_write_bytes_total",
                                        "Bytes copied before a shared chunk was written")),
+        coded_chunks(metrics.counter("shoal_metaserver_codings_total", "Chunks that were coded or recoded")),
+        thawed_chunks(metrics.counter("shoal_metaserver_thaws_total", "Coded chunks that were turned into replicas")),
+        rebuilt_parts(metrics.counter("shoal_metaserver_rebuilt_parts_total", "Parts made anew for repair")),
+        built_bytes(metrics.counter("shoal_metaserver_built_bytes_total", "Bytes stored as parts, or made from parts")),
         dropped_replicas(
             metrics.counter("shoal_metaserver_dropped_replicas_total", "Replicas deleted by chunkservers")),
         unknown_replicas(
@@ -24,6 +28,10 @@ struct ChunkMetrics {
   Counter& replicated_chunks;
   Counter& replicated_bytes;
   Counter& unshared_bytes;
+  Counter& coded_chunks;
+  Counter& thawed_chunks;
+  Counter& rebuilt_parts;
+  Counter& built_bytes;
   Counter& dropped_replicas;
   Gauge& unknown_replicas;
 };

@@ -30,28 +30,43 @@ void ChunkRecords::PutWork(View& view, ChunkId chunk) {
 
 void ChunkRecords::SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record,
                                const std::vector<pb::ReplicaRecord>& replicas) {
-  for (const pb::ReplicaRecord& before : record->replicas()) {
-    bool stays = std::any_of(replicas.begin(), replicas.end(), [&](const pb::ReplicaRecord& r) {
+  Reindex(view, chunk, *record, replicas);
+  record->clear_coding();
+  record->clear_parts();
+  record->mutable_replicas()->Assign(replicas.begin(), replicas.end());
+}
+
+void ChunkRecords::SetParts(View& view, ChunkId chunk, pb::ChunkRecord* record, const pb::Coding& coding,
+                            std::vector<pb::ReplicaRecord> parts) {
+  std::ranges::sort(parts, {}, &pb::ReplicaRecord::part);
+  Reindex(view, chunk, *record, parts);
+  record->clear_replicas();
+  *record->mutable_coding() = coding;
+  record->mutable_parts()->Assign(parts.begin(), parts.end());
+}
+
+void ChunkRecords::Reindex(View& view, ChunkId chunk, const pb::ChunkRecord& record,
+                           const std::vector<pb::ReplicaRecord>& pieces) {
+  for (const pb::ReplicaRecord& before : PiecesOf(record)) {
+    bool stays = std::any_of(pieces.begin(), pieces.end(), [&](const pb::ReplicaRecord& r) {
       return r.server() == before.server() && r.instance() == before.instance();
     });
     if (stays) continue;
     view.Delete(ByServerKey(ServerId(before.server()), chunk));
-    PutDrop(view, chunk, before, record->version(), true);
-    view.OnApplied([this, chunk, server = before.server()](TxnId) {
+    PutDrop(view, chunk, before, record.version(), true);
+    view.OnApplied([this, chunk, server = before.server(), what = before.part() ? "part" : "copy"](TxnId) {
       journal_.Note({.kind = EventKind::kDropped,
-                     .text = fmt::format("chunk {:016x}: the copy on {} is no longer needed, and is deleted",
-                                         chunk.value, servers_.NameOf(server)),
+                     .text = fmt::format("chunk {:016x}: the {} on {} is no longer needed, and is deleted", chunk.value,
+                                         what, servers_.NameOf(server)),
                      .chunk = chunk,
                      .server = ServerId(server),
                      .cause = journal_.About(chunk)});
     });
   }
-  record->clear_replicas();
-  for (const pb::ReplicaRecord& r : replicas) {
-    *record->add_replicas() = r;
+  for (const pb::ReplicaRecord& r : pieces) {
     auto* by_server = view.Put<pb::ByServerRecord>(ByServerKey(ServerId(r.server()), chunk));
     by_server->set_instance(r.instance());
-    by_server->set_version(record->version());
+    by_server->set_version(record.version());
   }
 }
 
@@ -62,7 +77,7 @@ Status ChunkRecords::DropReference(View& view, ChunkId chunk) {
     view.MutableChunk(chunk)->set_references(record->references() - 1);
     return {};
   }
-  for (const pb::ReplicaRecord& replica : record->replicas()) {
+  for (const pb::ReplicaRecord& replica : PiecesOf(*record)) {
     view.Delete(ByServerKey(ServerId(replica.server()), chunk));
     PutDrop(view, chunk, replica, record->version());
   }
@@ -106,6 +121,11 @@ void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, con
   inode->set_written_chunks(inode->written_chunks() + 1);
   inode->set_counted_chunks(inode->counted_chunks() + record.has_blocks());
   inode->set_blocks(inode->blocks() + record.blocks());
+}
+
+void NoteChanged(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
+  const std::chrono::nanoseconds age(view.now_ns() - std::max(record.changed_ns(), record.created_ns()));
+  if (age >= std::chrono::minutes(1)) view.MutableChunk(chunk)->set_changed_ns(view.now_ns());
 }
 
 Status CountBlocks(View& view, ChunkId id, std::optional<uint32_t> blocks) {

@@ -35,6 +35,9 @@ class ChunkRecords {
   // Makes the list of replicas what `replicas` says: their by-server keys are written, those that go are to be dropped
   // by their servers. `record` is the mutable one; its version must be set before.
   void SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record, const std::vector<pb::ReplicaRecord>& replicas);
+  // The same for parts. Either call ends the other form.
+  void SetParts(View& view, ChunkId chunk, pb::ChunkRecord* record, const pb::Coding& coding,
+                std::vector<pb::ReplicaRecord> parts);
   // Notes that a chunk is short of copies, for the repairer.
   void PutWork(View& view, ChunkId chunk);
   // An order to drop one replica, to be carried out when it is durable. `was_member`: its chunk may miss it
@@ -46,6 +49,8 @@ class ChunkRecords {
   Status DropReference(View& view, ChunkId chunk);
 
  private:
+  void Reindex(View& view, ChunkId chunk, const pb::ChunkRecord& record, const std::vector<pb::ReplicaRecord>& pieces);
+
   Journal& journal_;
   const Chunkservers& servers_;
   KnownDamage& damage_;
@@ -58,6 +63,8 @@ void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, con
 // How many blocks of the chunk have data, as a server has told (nothing: that is not known), in its record and its
 // file's. One that is only allocated is not counted, and a shared one keeps its count.
 Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);
+// The chunk is written now. Its record is rewritten for that at most once a minute.
+void NoteChanged(View& view, ChunkId chunk, const pb::ChunkRecord& record);
 
 // How many copies the new chunks of a file get. `default_copies`: the root's.
 inline uint32_t CopiesOf(const pb::InodeRecord& inode, uint32_t default_copies) {

@@ -87,6 +87,10 @@ Task<Status> Recovery::Recover(RecoveryRequest request, bool* cramped) {
     auto it = running_.find(request.chunk);
     if (it == running_.end()) break;
     std::shared_ptr<Run> first = it->second;
+    if (first->conversion && !LEFT_OUT("convert:cancel")) {
+      first->conversion->cancelled = true;
+      background_.Changed();
+    }
     co_await first->done.Wait();
     if (!first->status && !request.bad && !request.extra) co_return first->status;
   }
@@ -98,6 +102,32 @@ Task<Status> Recovery::Recover(RecoveryRequest request, bool* cramped) {
   if (cramped) *cramped = run->cramped;
   run->done.WakeAll();
   co_return run->status;
+}
+
+Task<Status> Recovery::Convert(Conversion conversion) {
+  RecoveryRequest unfreeze{.chunk = conversion.chunk, .version = conversion.version, .for_write = false};
+  if (Running(conversion.chunk)) co_return Fail(ErrorCode::kBusy, "the chunk is being recovered");
+  auto run = std::make_shared<Run>(background_.loop());  // its status stays good: no waiter inherits an error
+  run->conversion = Converter::Control();
+  Converter::Control& control = *run->conversion;
+  running_[conversion.chunk] = run;
+  Status converted = co_await converter_.Convert(std::move(conversion), &control);
+  running_.erase(unfreeze.chunk);
+  run->done.WakeAll();
+  unfreeze.bad = control.outvoted;
+  if (!converted && control.frozen) {
+    if (control.cancelled && !unfreeze.bad) co_await background_.loop().Yield();  // the waiter's request goes first
+    (void)co_await Recover(unfreeze);                                             // else by the next reader or writer
+  }
+  co_return converted;
+}
+
+Status Recovery::NeedReplicas(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
+  const auto run = running_.find(chunk);
+  if (!IsCoded(record) && (run == running_.end() || !run->second->conversion)) return {};
+  if (view.again()) return Fail(ErrorCode::kStale, "the chunk has been coded since");
+  const RecoveryRequest request{.chunk = chunk, .version = record.version()};
+  return view.Require([this, request] { return Recover(request); });
 }
 
 Task<Status> Recovery::RunAll(RecoveryRequest request, std::shared_ptr<Run> run) {
@@ -127,6 +157,7 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
   plan.run = run;
   auto intent = [&](View& view) { return Intent(view, *request, &plan); };
   CO_TRY(co_await driver_.Execute(intent, CommitLevel::kDurable));
+  if (plan.thaw) co_return co_await converter_.Thaw(request->chunk);
   if (plan.done) co_return Status();
   FAULT_POINT("version-raise:intended");
 
@@ -198,6 +229,9 @@ Status Recovery::Withdraw(View& view, ChunkId chunk, const Plan& plan) {
 Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(request.chunk));
   if (!record) return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} no longer exists", request.chunk.value));
+  plan->thaw = IsCoded(*record) && request.for_write && record->version() <= request.version;
+  plan->done = IsCoded(*record);
+  if (plan->done) return {};
   const bool has_bad = request.bad && FindReplica(*record, request.bad) && record->version() <= request.version;
   // The repairer and the balancer may both have had one made.
   const pb::ReplicaRecord* there = request.extra ? ReplicaOn(*record, ServerId(request.extra_server)) : nullptr;

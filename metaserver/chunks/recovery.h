@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/proto/control.pb.h"
+#include "metaserver/chunks/converter.h"
 #include "metaserver/chunks/roll_call.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
@@ -55,6 +56,8 @@ RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 // block is good on none of them, the recovery goes on when no server is away that may have it and come back (the block
 // stays unreadable, KnownDamage::lost_blocks), else it fails and all replicas stay as they are.
 //
+// A coded chunk is thawed by a recovery for writing, and left alone by any other.
+//
 // One recovery per chunk at a time; who comes second waits for the first. Namespace thread; owner: ChunkService.
 // Errors: kNotFound (no such chunk), kNotEnoughServers, kUnavailable (no live replica), kNotReady (a member could not
 // be asked in time).
@@ -62,7 +65,7 @@ class Recovery {
  public:
   Recovery(Background& background, const MetaServerOptions& options, Driver& driver, meta::Commit& commit,
            Journal& journal, Sessions& sessions, const Life& life, Chunkservers& servers, KnownDamage& damage,
-           ChunkMetrics& counters, ChunkRecords& records)
+           ChunkMetrics& counters, ChunkRecords& records, Converter& converter)
       : background_(background),
         options_(options),
         driver_(driver),
@@ -73,9 +76,17 @@ class Recovery {
         servers_(servers),
         damage_(damage),
         counters_(counters),
-        records_(records) {}
+        records_(records),
+        converter_(converter) {}
   // `cramped`, with `no_space`: is set when full members had to stay.
   Task<Status> Recover(RecoveryRequest request, bool* cramped = nullptr);
+  // Changes a chunk's form (converter.h); any Recover of the chunk cancels that. After an error the old form counts.
+  // kBusy: the chunk may be written, is being recovered, or is not as the asker saw it. kCancelled: a Recover came.
+  // kNoData: it has less than kMinCodedBytes, though its record did not say so. kNotSupported: a replica is on an older
+  // server. kUnavailable, kCorrupt: it needs a repair first. kNoSpace; kNotReady: another try may succeed.
+  Task<Status> Convert(Conversion conversion);
+  // Part of an operation that can't do with parts: thaws the chunk, or cancels its coding.
+  Status NeedReplicas(View& view, ChunkId chunk, const pb::ChunkRecord& record);
   // Replicas are being raised just now: wait before reading them.
   bool Raising(ChunkId chunk) const;
   bool Running(ChunkId chunk) const { return running_.contains(chunk); }
@@ -90,6 +101,7 @@ class Recovery {
     WaitList done;
     bool raising = false;
     bool cramped = false;
+    std::optional<Converter::Control> conversion;
     Status status;
   };
   enum class Outcome { kNone, kFrozen, kDead, kBad, kStuck };
@@ -105,6 +117,7 @@ class Recovery {
   };
   struct Plan {
     bool done = false;
+    bool thaw = false;
     pb::ChunkRecord record;  // as the intent left it
     uint32_t new_version = 0;
     uint64_t lease = 0;
@@ -162,6 +175,7 @@ class Recovery {
   KnownDamage& damage_;
   ChunkMetrics& counters_;
   ChunkRecords& records_;
+  Converter& converter_;
 
   std::unordered_map<ChunkId, std::shared_ptr<Run>> running_;
   std::set<ChunkId> missing_blocks_;  // the last recovery found blocks of them that are good on no replica that is sure

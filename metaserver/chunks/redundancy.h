@@ -43,13 +43,14 @@ struct ReplicaFacts {
 //   ClusterHealth::RedundancyOf   up a copy.
 //
 // Other facts answer "what if", as for servers that are about to be stopped. Whatever the facts, a replica that lags
-// counts no more than one on a server that is gone. A plain value.
+// counts no more than one on a server that is gone. Of a coded chunk the parts are counted in place of replicas.
+// A plain value.
 class Redundancy {
  public:
   // `facts_of` gives the ReplicaFacts of a pb::ReplicaRecord.
   template <typename FactsOf>
   Redundancy(const pb::ChunkRecord& record, FactsOf facts_of) : Redundancy(record) {
-    for (const pb::ReplicaRecord& replica : record.replicas()) {
+    for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
       ReplicaFacts facts = facts_of(replica);
       if (Lags(replica)) {
         ++lagging_;
@@ -64,6 +65,7 @@ class Redundancy {
   }
 
   uint32_t wanted() const { return wanted_; }  // at least 1
+  uint32_t needed() const { return needed_; }  // to read: one replica, or k parts
   uint32_t recorded() const { return recorded_; }
   // Those of them that do not lag.
   uint32_t current() const { return recorded_ - lagging_; }
@@ -73,13 +75,15 @@ class Redundancy {
   uint32_t good() const { return AtLeast(Presence::kLive, Integrity::kGood); }
   // Replicas that serve, or are expected to again.
   uint32_t expected() const { return AtLeast(Presence::kDead, Integrity::kDamaged); }
-  // Replicas that may ever serve. Without any the chunk is lost.
+  // Replicas that may ever serve. With fewer than needed the chunk is lost.
   uint32_t remaining() const { return AtLeast(Presence::kGone, Integrity::kDamaged); }
+  // How many more servers may fail. Negative: the good ones are too few already.
+  int tolerance() const { return static_cast<int>(good()) - static_cast<int>(needed_); }
 
-  // A live server has it, though some blocks may be damaged there.
-  bool readable() const { return AtLeast(Presence::kLive, Integrity::kDamaged) > 0; }
+  // Live servers have it, though some blocks may be damaged there.
+  bool readable() const { return AtLeast(Presence::kLive, Integrity::kDamaged) >= needed_; }
   // A recovery has a replica to ask or to wait for.
-  bool recoverable() const { return AtLeast(Presence::kSuspect, Integrity::kDamaged) > 0 || can_catch_up_; }
+  bool recoverable() const { return AtLeast(Presence::kSuspect, Integrity::kDamaged) >= needed_ || can_catch_up_; }
   // The server of a replica that lags is back.
   bool can_catch_up() const { return can_catch_up_; }
   // The server of some replica is not live, and is expected back.
@@ -88,11 +92,12 @@ class Redundancy {
   // A write goes through all replicas, and needs `min_copies` of them.
   enum class Writable {
     kYes,
-    kAfterRecovery,  // replicas that lag, or whose servers are dead, have to be raised or left out first
+    kAfterRecovery,  // replicas that lag, or whose servers are dead, have to be raised or left out first; or
+                     // it has to be thawed
     kAfterRepair,    // there are too few replicas
   };
   Writable writable(uint32_t min_copies) const {
-    if (present() < current() || can_catch_up_) return Writable::kAfterRecovery;
+    if (needed_ > 1 || present() < current() || can_catch_up_) return Writable::kAfterRecovery;
     if (current() < min_copies) return Writable::kAfterRepair;
     return lagging_ > 0 ? Writable::kAfterRecovery : Writable::kYes;
   }
@@ -111,7 +116,9 @@ class Redundancy {
 
  private:
   explicit Redundancy(const pb::ChunkRecord& record)
-      : wanted_(std::max(1u, record.copies())), recorded_(static_cast<uint32_t>(record.replicas_size())) {}
+      : wanted_(IsCoded(record) ? record.coding().k() + record.coding().m() : std::max(1u, record.copies())),
+        needed_(std::max(1u, record.coding().k())),
+        recorded_(static_cast<uint32_t>(PiecesOf(record).size())) {}
 
   // Replicas that are no worse than this in either respect.
   uint32_t AtLeast(Presence presence, Integrity integrity) const {
@@ -124,7 +131,7 @@ class Redundancy {
   // Replicas of any integrity on servers that are no worse than this.
   uint32_t On(Presence presence) const { return AtLeast(presence, Integrity::kBad); }
 
-  uint32_t wanted_, recorded_;
+  uint32_t wanted_, needed_, recorded_;
   uint32_t lagging_ = 0;
   bool can_catch_up_ = false;
   std::array<std::array<uint32_t, 3>, 5> counts_{};  // by Presence and Integrity

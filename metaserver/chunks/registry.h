@@ -38,6 +38,7 @@ struct ServerEntry {
   // As recorded in the store.
   ServerId id;
   std::string uuid, name, address, host, rack;
+  std::string storage_class;  // empty: none
   ServerMarks marks;
   // As it said of itself last.
   std::string version;
@@ -45,6 +46,7 @@ struct ServerEntry {
   std::string domain;          // what must not fail at once with it: its machine, or `host` as an operator has set it
   bool loopback = false;       // its address is good on its own machine only
   bool copies_shared = false;  // as in RegisterRequest
+  bool knows_parts = false;
   uint64_t start_id = 0;
   int64_t restarted_ns = 0;  // wall clock: it came as another process than before; 0: not as far as is known
   std::vector<DiskState> disks;

@@ -19,6 +19,7 @@ constexpr Duration kCopyTimeout = 120s;  // beside what the rate takes
 }  // namespace
 
 bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
+  if (IsCoded(copy->record)) return copy->into && servers_.RedundancyOf(copy->record, damage_).readable();
   std::vector<const pb::ReplicaRecord*> live;
   for (const pb::ReplicaRecord& r : copy->record.replicas()) {
     if (servers_.IsLive(r.server()) && !Lags(r)) live.push_back(&r);
@@ -38,7 +39,21 @@ bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
   return true;
 }
 
+Task<Status> Copier::BuildFromParts(ReplicaCopy* copy) {
+  pb::ReplicaRecord replica;
+  replica.set_server(copy->target);
+  replica.set_instance(copy->instance.value);
+  BuildOrder order = builder_.OrderFor(copy->chunk, copy->record, replica);
+  order.request.set_chunk(copy->into.value);
+  order.request.set_version(copy->into_version);
+  CO_TRY_ASSIGN(const pb::BuildResponse built, co_await builder_.Build(&order));
+  copy->bytes = built.bytes();
+  counters_.unshared_bytes.Add(built.bytes());
+  co_return Status();
+}
+
 Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
+  if (copy->into && IsCoded(copy->record)) co_return co_await BuildFromParts(copy);
   const ServerEntry* source = servers_.registry().Find(ServerId(copy->source_server));
   if (!source) co_return Fail(ErrorCode::kUnavailable, "the source no longer exists");
   pb::ReplicateRequest request;

@@ -1,9 +1,9 @@
 // ReplicaCopy: a new replica of a chunk, made by REPLICATE. What the repairer and the balancer share.
 #pragma once
 
-#include <set>
 #include <vector>
 
+#include "metaserver/chunks/builder.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -18,7 +18,7 @@ struct KnownDamage;
 struct ReplicaCopy {
   ChunkId chunk;
   pb::ChunkRecord record;
-  ChunkId into{};  // not none: the copy is a replica of this other chunk
+  ChunkId into{};  // not none: the copy is a replica of this other chunk. Only then may `record` be coded
   uint32_t into_version = 0;
   uint32_t source_server = 0;
   InstanceId source;
@@ -34,13 +34,14 @@ struct ReplicaCopy {
 class Copier {
  public:
   Copier(Driver& driver, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
-         ChunkRecords& records, Recovery& recovery)
+         ChunkRecords& records, Recovery& recovery, Builder& builder)
       : driver_(driver),
         servers_(servers),
         damage_(damage),
         counters_(counters),
         records_(records),
-        recovery_(recovery) {}
+        recovery_(recovery),
+        builder_(builder) {}
 
   // Chooses among the replicas of `copy->record` that live, a good one if there is one; `preferred` (a server, or 0) if
   // it is as good as the others. False: none lives.
@@ -55,19 +56,20 @@ class Copier {
   Task<Status> TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplus, bool no_space = false);
 
   // Between these two the copy is in no record, and an inventory must not take it for an unknown one.
-  void Begin(const ReplicaCopy& copy) { in_flight_.insert(copy.instance); }
-  void End(const ReplicaCopy& copy) { in_flight_.erase(copy.instance); }
-  bool IsInFlight(InstanceId instance) const { return in_flight_.contains(instance); }
+  void Begin(const ReplicaCopy& copy) { builder_.Begin(copy.instance); }
+  void End(const ReplicaCopy& copy) { builder_.End(copy.instance); }
+  bool IsInFlight(InstanceId instance) const { return builder_.IsInFlight(instance); }
 
  private:
+  Task<Status> BuildFromParts(ReplicaCopy* copy);
+
   Driver& driver_;
   Chunkservers& servers_;
   const KnownDamage& damage_;
   ChunkMetrics& counters_;
   ChunkRecords& records_;
   Recovery& recovery_;
-
-  std::set<InstanceId> in_flight_;
+  Builder& builder_;
 };
 
 }  // namespace shoal::meta

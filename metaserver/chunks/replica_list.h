@@ -9,6 +9,28 @@
 
 namespace shoal::meta {
 
+inline bool IsCoded(const pb::ChunkRecord& record) { return record.has_coding(); }
+
+// Its parts if it is coded, else its replicas.
+inline const auto& PiecesOf(const pb::ChunkRecord& record) {
+  return IsCoded(record) ? record.parts() : record.replicas();
+}
+
+// A replica or a part. Null: the record does not have it.
+inline const pb::ReplicaRecord* FindPiece(const pb::ChunkRecord& record, InstanceId instance) {
+  const auto found = std::ranges::find(PiecesOf(record), instance.value, &pb::ReplicaRecord::instance);
+  return found == PiecesOf(record).end() ? nullptr : &*found;
+}
+
+// A server has at most one. Null: it has none.
+inline const pb::ReplicaRecord* PieceOn(const pb::ChunkRecord& record, ServerId server) {
+  const auto found = std::ranges::find(PiecesOf(record), server.value, &pb::ReplicaRecord::server);
+  return found == PiecesOf(record).end() ? nullptr : &*found;
+}
+
+// Its replicas may be frozen, or ahead of the record. That never happens to parts.
+inline bool HasPendingRaise(const pb::ChunkRecord& record) { return record.pending_version() && !IsCoded(record); }
+
 // Null: the record does not have it.
 inline const pb::ReplicaRecord* FindReplica(const pb::ChunkRecord& record, InstanceId instance) {
   const auto found = std::ranges::find(record.replicas(), instance.value, &pb::ReplicaRecord::instance);

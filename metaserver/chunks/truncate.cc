@@ -248,6 +248,7 @@ Status Truncator::Begin(View& view, Job* job, bool* nothing) {
       if (chunk && chunk->written() && (all || writers_.MayBeTorn(*chunk))) {
         TRY(CheckCanCut(ChunkId(extent->chunk()), *chunk));
         TRY(copy_on_write_.MakePrivate(view, job->id, size / kChunkSize));
+        TRY(recovery_.NeedReplicas(view, ChunkId(extent->chunk()), *chunk));  // the intent can't be taken back
         job->intent.set_chunk(extent->chunk());
         job->intent.set_index(size / kChunkSize);
         job->intent.set_cut(static_cast<uint32_t>(size % kChunkSize));
@@ -385,6 +386,7 @@ Status Truncator::Commit(View& view, const Job& job) {
     TRY_ASSIGN(chunk, view.GetChunk(job.cut));
   }
   if (chunk && job.cut_version == chunk->version()) {
+    NoteChanged(view, job.cut, *chunk);
     TRY(CountBlocks(view, job.cut, job.blocks));
     TRY_ASSIGN(chunk, view.GetChunk(job.cut));
   }

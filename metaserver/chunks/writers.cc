@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/ids.h"
@@ -35,7 +36,7 @@ bool ChunkWriters::MayBeTorn(const pb::ChunkRecord& record) const {
 
 bool ChunkWriters::IsQuiet(const pb::ChunkRecord& record) const {
   InodeId inode(record.inode());
-  if (record.pending_version() || NeedsFence(record)) return false;
+  if (HasPendingRaise(record) || NeedsFence(record)) return false;
   return record.references() > 0 || (!busy_.Contains(inode) && !MayBeGranted(record));
 }
 

@@ -45,6 +45,7 @@ enum class EventKind {
   // the cluster as a whole
   kRebalance,
   kCopiesSet,
+  kPolicySet,
   kAreaChanged,
   kSnapshot,
   kSnapshotFailed,
@@ -57,6 +58,9 @@ enum class EventKind {
   kChunkDamaged,
   kCopiesDiffer,
   kCopied,
+  kCoded,
+  kThawed,
+  kRebuilt,
   kMoved,
   kTrimmed,
   kDropped,

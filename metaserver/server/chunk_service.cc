@@ -1,7 +1,9 @@
 // ChunkService: puts the parts of the chunks' side together behind ChunkHooks.
 #include "metaserver/balance/balancer.h"
 #include "metaserver/chunks/bad_replicas.h"
+#include "metaserver/chunks/builder.h"
 #include "metaserver/chunks/clone.h"
+#include "metaserver/chunks/converter.h"
 #include "metaserver/chunks/copy_on_write.h"
 #include "metaserver/chunks/data_ops.h"
 #include "metaserver/chunks/drops.h"
@@ -47,10 +49,12 @@ struct ChunkParts final : ChunkRecords::Listener {
         counters(c.env.metrics),
         records(c.journal, servers, damage, *this),
         writers(c.sessions, c.ids, c.busy),
+        builder(c.driver, servers, counters, records),
+        converter(background, c.driver, c.journal, c.sessions, servers, damage, counters, records, writers, builder),
         recovery(background, c.env.options, c.driver, c.commit, c.journal, c.sessions, c.file_system.life, servers,
-                 damage, counters, records),
+                 damage, counters, records, converter),
         bad(background, c.journal, damage, recovery),
-        copier(c.driver, servers, damage, counters, records, recovery),
+        copier(c.driver, servers, damage, counters, records, recovery, builder),
         repairer(background, c.env.options, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters,
                  records, writers, recovery, copier),
         drops(background, c.env.options, c.driver, c.store, c.commit, c.file_system.life, servers, counters, bad,
@@ -88,6 +92,8 @@ struct ChunkParts final : ChunkRecords::Listener {
   Choices choices;
   ChunkRecords records;
   ChunkWriters writers;
+  Builder builder;
+  Converter converter;
   Recovery recovery;
   BadReplicas bad;
   Copier copier;

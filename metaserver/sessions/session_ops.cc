@@ -181,6 +181,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   session->takes_leases = request.leases();
   session->generation = request.generation();
   session->knows_areas = request.knows_areas();
+  session->knows_parts = request.knows_parts();
   session->answers_early = session->knows_areas || !file_system_.areas.restricts_old_clients();
   if (rights) {
     session->rights = std::make_shared<const pb::ClientRights>(*rights);

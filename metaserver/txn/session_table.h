@@ -71,6 +71,7 @@ struct Session {
   bool was_late = false;  // it resumed when others might have its leases: what it sent before may still arrive
   bool takes_leases = false;
   bool knows_areas = false;
+  bool knows_parts = false;
   bool answers_early = false;  // it was told that it may
   bool unbuffered = false;     // it knows that space is short, and has written out what it had
   bool paused = false;         // it gets no exclusive lease, as a snapshot is being taken

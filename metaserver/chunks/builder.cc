@@ -1,0 +1,61 @@
+#include "metaserver/chunks/builder.h"
+
+#include <algorithm>
+
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/metrics.h"
+#include "metaserver/chunks/records.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kBuildTimeout = 120s;  // beside what the rate takes
+
+}  // namespace
+
+pb::ReplicaRecord BuildOrder::piece(uint64_t digest) const {
+  pb::ReplicaRecord record;
+  record.set_server(server);
+  record.set_instance(request.instance());
+  record.set_part(request.part());
+  if (request.part()) record.set_digest(digest);
+  return record;
+}
+
+BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece) const {
+  BuildOrder order{.server = piece.server()};
+  pb::BuildRequest& request = order.request;
+  request.set_chunk(chunk.value);
+  request.set_version(record.version());
+  request.set_instance(piece.instance());
+  request.set_part(piece.part());
+  request.set_digest(piece.digest());
+  if (piece.part()) *request.mutable_coding() = record.coding();
+  servers_.FillExtent(chunk, 0, record, 0, request.mutable_source());
+  const Redundancy redundancy = servers_.RedundancyOf(record);
+  request.set_accept_lost(IsCoded(record) && redundancy.readable() && redundancy.good() == redundancy.remaining());
+  return order;
+}
+
+Task<Result<pb::BuildResponse>> Builder::Build(const BuildOrder* order) {
+  const uint64_t rate = order->request.max_bytes_per_second();
+  const Duration timeout = kBuildTimeout + std::chrono::seconds(rate ? kChunkSize / rate : 0);
+  Result<pb::BuildResponse> built =
+      co_await servers_.Call<pb::BuildResponse>(order->server, pb::BUILD, order->request, timeout);
+  if (built) counters_.built_bytes.Add(built->bytes());
+  co_return built;
+}
+
+Task<Status> Builder::Discard(const BuildOrder* order) {
+  const ChunkId chunk(order->request.chunk());
+  auto drop = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    if (record && FindPiece(*record, InstanceId(order->request.instance()))) return {};
+    records_.PutDrop(view, chunk, order->piece(), order->request.version());
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(drop));
+  co_return Status();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,51 @@
+// Builder: has a chunkserver make one part or replica, by BUILD.
+#pragma once
+
+#include <set>
+
+#include "common/proto/control.pb.h"
+#include "metaserver/txn/driver.h"
+
+namespace shoal::meta {
+
+class ChunkRecords;
+class Chunkservers;
+struct ChunkMetrics;
+
+// What is made, and where. A plain value.
+struct BuildOrder {
+  uint32_t server = 0;
+  pb::BuildRequest request;
+
+  // As a record has it once it is built.
+  pb::ReplicaRecord piece(uint64_t digest = 0) const;
+};
+
+// Coding, thawing, and the repair and moves of parts all go through it. Namespace thread; owner: ChunkService.
+class Builder {
+ public:
+  Builder(Driver& driver, Chunkservers& servers, ChunkMetrics& counters, ChunkRecords& records)
+      : driver_(driver), servers_(servers), counters_(counters), records_(records) {}
+
+  // An order to make `piece` from what `record` has now, under its version and, for a part, its coding. Blocks that the
+  // parts can't give are given up only if the server of each is live or was removed.
+  BuildOrder OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece) const;
+  // The piece is verified and synced when this returns, and in no record. Errors of the target, or kUnavailable.
+  Task<Result<pb::BuildResponse>> Build(const BuildOrder* order);
+  // Has the piece dropped, unless its chunk's record has it.
+  Task<Status> Discard(const BuildOrder* order);
+
+  // Between these two a piece is in no record, and an inventory must not take it for an unknown one.
+  void Begin(InstanceId instance) { in_flight_.insert(instance); }
+  void End(InstanceId instance) { in_flight_.erase(instance); }
+  bool IsInFlight(InstanceId instance) const { return in_flight_.contains(instance); }
+
+ private:
+  Driver& driver_;
+  Chunkservers& servers_;
+  ChunkMetrics& counters_;
+  ChunkRecords& records_;
+  std::set<InstanceId> in_flight_;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,62 @@
+// The second step of coding: nothing more is written, and the replicas must agree.
+#include <algorithm>
+
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/converter.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kTableTimeout = 5s;
+
+bool IsFitToCode(const pb::FreezeReplicaResponse& frozen, uint32_t version) {
+  return frozen.exists() && frozen.has_table() && frozen.version() == version && !frozen.in_doubt() &&
+         !frozen.damaged() && !frozen.failed();
+}
+
+}  // namespace
+
+Task<void> Converter::FreezeOne(const Job* job, const pb::ReplicaRecord* replica,
+                                Result<pb::FreezeReplicaResponse>* answer) {
+  pb::FreezeReplicaRequest request;
+  request.set_chunk(job->asked.chunk.value);
+  request.set_version(job->record.version());
+  request.set_instance(replica->instance());
+  request.set_lease(job->record.lease());
+  request.set_knows_failed(true);
+  request.set_for_coding(true);
+  *answer =
+      co_await servers_.Call<pb::FreezeReplicaResponse>(replica->server(), pb::FREEZE_REPLICA, request, kTableTimeout);
+}
+
+Task<Status> Converter::FreezeAll(Job* job, Control* control) {
+  const auto& replicas = job->record.replicas();
+  control->frozen = true;
+  std::vector<Result<pb::FreezeReplicaResponse>> answers(replicas.size());
+  TaskGroup group(background_.loop());
+  for (int i = 0; i < replicas.size(); ++i) group.Spawn(FreezeOne(job, &replicas[i], &answers[i]));
+  co_await group.Join();
+  if (control->cancelled) co_return Fail(ErrorCode::kCancelled, "the chunk is needed otherwise");
+
+  std::vector<uint64_t> digests;
+  for (int i = 0; i < replicas.size(); ++i) {
+    if (!answers[i] || !IsFitToCode(*answers[i], job->record.version())) {
+      co_return Fail(ErrorCode::kNotReady,
+                     fmt::format("the copy on {} needs a recovery first", servers_.NameOf(replicas[i].server())));
+    }
+    digests.push_back(answers[i]->table().table_digest());
+  }
+  auto votes = [&](uint64_t digest) { return std::ranges::count(digests, digest); };
+  const uint64_t common = std::ranges::max(digests, {}, votes);
+  for (int i = 0; i < replicas.size(); ++i) {
+    if (digests[i] == common) continue;
+    if (2 * votes(common) > replicas.size()) control->outvoted = InstanceId(replicas[i].instance());
+    co_return Fail(ErrorCode::kNotReady, "its copies differ");
+  }
+  job->coding = answers[0]->table();
+  if (uint64_t{job->coding.blocks()} * kBlockSize < kMinCodedBytes)
+    co_return Fail(ErrorCode::kNoData, "it is too small");
+  co_return Status();
+}
+
+}  // namespace shoal::meta
