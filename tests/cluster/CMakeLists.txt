@@ -109,6 +109,7 @@ if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the s
   # By itself: its machines' namespaces begin as copies of this one, and keep the mounts of other tests in use.
   set_tests_properties(hosts_test standby_hosts_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 endif()
+add_subdirectory(erasure)
 add_subdirectory(mount_posix)
 shoal_test(mount_test SOURCES mount_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900 SERIAL)
 add_dependencies(mount_test mount_posix_test mount.fuse.shoal)

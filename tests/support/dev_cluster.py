@@ -8,7 +8,7 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 
@@ -66,20 +66,13 @@ class Cluster:
         self.servers = self.etcds + self.metaservers + self.chunkservers
         self.mounts = 0
 
-    def create(self) -> None:
-        count = str(len(self.chunkservers))
+    def create(self, *flags: str, replicas: int = 0) -> None:
+        """By default every chunkserver has a replica of everything."""
         done = self.shoal(
-            "dev",
-            "start",
-            "--dir",
-            str(self.folder),
-            "--no-mount",
-            "--chunkservers",
-            count,
-            "--replicas",
-            count,
-            "--metaservers",
-            str(len(self.metaservers)),
+            *("dev", "start", "--dir", str(self.folder), "--no-mount", *flags),
+            f"--chunkservers={len(self.chunkservers)}",
+            f"--replicas={replicas or len(self.chunkservers)}",
+            f"--metaservers={len(self.metaservers)}",
         )
         assert done.returncode == 0, done.stdout
 
@@ -126,7 +119,7 @@ class Cluster:
             return pid if state_of(pid) != "Z" else 0
         return 0
 
-    def begin_start(self, server: str) -> subprocess.Popen[bytes]:
+    def begin_start(self, server: str, environment: Mapping[str, str] | None = None) -> subprocess.Popen[bytes]:
         """The process ends when the server is ready or has refused; what it says is in the server's log."""
         kind, log = server.partition("-")[0], self.folder / f"log/{server}.log"
         settings = [f"--config={self.folder}/etc/{server}.conf"]
@@ -138,7 +131,10 @@ class Cluster:
             ]
         with open(log, "ab") as output:
             return subprocess.Popen(
-                [self.programs / f"shoal-{kind}", "--daemon", *settings], stdout=output, stderr=output
+                [self.programs / f"shoal-{kind}", "--daemon", *settings],
+                stdout=output,
+                stderr=output,
+                env={**os.environ, **(environment or {})},
             )
 
     def try_start(self, server: str, *words: object) -> subprocess.CompletedProcess[str]:
@@ -152,9 +148,9 @@ class Cluster:
             timeout=120,
         )
 
-    def start(self, *servers: str, seconds: float = 15) -> None:
+    def start(self, *servers: str, seconds: float = 15, environment: Mapping[str, str] | None = None) -> None:
         """A server may refuse, or wait for something that never comes."""
-        starting = [self.begin_start(server) for server in servers]
+        starting = [self.begin_start(server, environment) for server in servers]
         holds_within(seconds, lambda: all(one.poll() is not None for one in starting))
 
     def stop(self, *servers: str, how: signal.Signals = signal.SIGTERM) -> None:
