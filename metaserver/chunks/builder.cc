@@ -33,7 +33,11 @@ BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const
   if (piece.part()) *request.mutable_coding() = record.coding();
   servers_.FillExtent(chunk, 0, record, 0, request.mutable_source());
   const Redundancy redundancy = servers_.RedundancyOf(record);
-  request.set_accept_lost(IsCoded(record) && redundancy.readable() && redundancy.good() == redundancy.remaining());
+  // After a restore any server may have a part that the record lacks.
+  const bool all_known = redundancy.recorded() == redundancy.wanted() ||
+                         servers_.registry().live_count(BootNow()) == servers_.registry().all().size();
+  request.set_accept_lost(IsCoded(record) && all_known && redundancy.readable() &&
+                          redundancy.good() == redundancy.remaining());
   return order;
 }
 

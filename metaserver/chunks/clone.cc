@@ -229,6 +229,13 @@ void Cloner::Share(View& view, const Job& job, uint64_t index, ChunkId chunk) {
     record->set_copies(copies);
     records_.PutWork(view, chunk);
   }
+  // The safer of the two policies counts.
+  const uint32_t policy = view.MutableInode(job.target)->policy();
+  const pb::PolicyRecord &had = view.file_system().policies.Of(record->policy()),
+                         &wanted = view.file_system().policies.Of(policy);
+  if (had.k() &&
+      ((had.less_safe() && !wanted.less_safe()) || (wanted.m() > had.m() && wanted.less_safe() == had.less_safe())))
+    record->set_policy(policy);
   PutWrittenExtent(view, job.target, index, chunk, *record);
   if (record->unsynced()) view.OnApplied([this, id = job.target, index](TxnId) { data_.NoteUnsynced(id, index); });
 }

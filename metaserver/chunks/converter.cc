@@ -22,6 +22,10 @@ Status CheckAsSeen(const Conversion& asked, const pb::ChunkRecord& record) {
   return Fail(ErrorCode::kBusy, "the chunk or its policy has changed");
 }
 
+bool HasSameParts(const pb::ChunkRecord& a, const pb::ChunkRecord& b) {
+  return std::ranges::equal(a.parts(), b.parts(), {}, &pb::ReplicaRecord::instance, &pb::ReplicaRecord::instance);
+}
+
 }  // namespace
 
 Task<Status> Converter::Convert(Conversion conversion, Control* control) {
@@ -67,6 +71,11 @@ Status Converter::CheckIdle(const View& view, const Conversion& asked, const pb:
   // A power cut may have erased the record of a grant, and after a restore servers may have newer data.
   if (!sessions_.AreAllBack() || !view.file_system().life.reconciled)
     return Fail(ErrorCode::kBusy, "clients and servers have not all reconnected yet");
+  auto is_late = [](const auto& server) { return !server.second.registered_here; };
+  if (record.version() <= VersionFloor(view.file_system().life) &&
+      std::ranges::any_of(servers_.registry().all(), is_late))
+    return Fail(ErrorCode::kUnavailable,
+                "a chunkserver that is down may have a version from after the restored backup");
   if (!record.written() || !writers_.IsQuiet(record)) return Fail(ErrorCode::kBusy, "the file is open for writing");
   if (damage_.lost_blocks.contains(asked.chunk)) return Fail(ErrorCode::kCorrupt, "some of its blocks are lost");
   if (IsCoded(record)) return {};
@@ -126,7 +135,8 @@ void Converter::StartBuilds(const std::shared_ptr<Job>& job) {
     request.set_max_bytes_per_second(asked.max_bytes_per_second);
     request.set_use_reserve(asked.use_reserve);
     request.set_background(!job->urgent);
-    request.set_accept_lost(request.accept_lost() && job->urgent);
+    // Only a repair finds that blocks are lost: it allows for disks that come back.
+    request.set_accept_lost(request.accept_lost() && job->urgent && damage_.lost_blocks.contains(asked.chunk));
     servers_.registry().Promise(ServerId(piece.order.server), HeldBytes(job->record) / std::max(1u, asked.shape.k));
     builder_.Begin(InstanceId(request.instance()));
     background_.Spawn(BuildOne(job, &piece));
@@ -138,7 +148,7 @@ Task<void> Converter::BuildOne(std::shared_ptr<Job> job, Piece* piece) {
   if (--job->building == 0) background_.Changed();
 }
 
-Status Converter::CheckBuilt(const Piece& piece) const {
+Status Converter::CheckBuilt(const Job& job, const Piece& piece) const {
   const std::string name = servers_.NameOf(piece.order.server);
   if (!piece.built) {
     const Error& error = piece.built.error();
@@ -146,8 +156,13 @@ Status Converter::CheckBuilt(const Piece& piece) const {
         error.code == ErrorCode::kNoSpace ? error.code : ErrorCode::kNotReady,
         fmt::format("chunk {:016x} could not be built on {}: {}", piece.order.request.chunk(), name, error.message));
   }
-  if (servers_.IsLive(piece.order.server) && !damage_.IsBad(InstanceId(piece.order.request.instance()))) return {};
-  return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} has failed meanwhile", name));
+  const Integrity expected = piece.built->lost_blocks().empty() ? Integrity::kGood : Integrity::kDamaged;
+  if (!servers_.IsLive(piece.order.server) ||
+      damage_.IntegrityOf(InstanceId(piece.order.request.instance())) > expected)
+    return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} has failed meanwhile", name));
+  if (!job.urgent && servers_.registry().Find(ServerId(piece.order.server))->marks.draining)
+    return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} is being drained", name));
+  return {};
 }
 
 Status Converter::Commit(View& view, const Job& job) {
@@ -163,7 +178,9 @@ Status Converter::Commit(View& view, const Job& job) {
   std::vector<pb::ReplicaRecord> pieces;
   Status failure = Fail(ErrorCode::kNotReady, "the chunk wants more copies by now");
   for (const Piece& piece : job.pieces) {
-    const Status built = CheckBuilt(piece);
+    const Status built = CheckBuilt(job, piece);
+    if (built && !piece.built->lost_blocks().empty() && !HasSameParts(*record, job.record))
+      return Fail(ErrorCode::kNotReady, "a part was replaced meanwhile, and may have the blocks that seemed lost");
     if (built) pieces.push_back(piece.order.piece(piece.built->digest()));
     if (!built) failure = built;
   }
@@ -193,6 +210,10 @@ void Converter::Note(const Job& job, const std::vector<pb::ReplicaRecord>& piece
   const Shape shape = job.asked.shape;
   std::string names;
   for (const pb::ReplicaRecord& piece : pieces) names += (names.empty() ? "" : ", ") + servers_.NameOf(piece.server());
+  for (const Piece& piece : job.pieces) {
+    if (piece.built && !piece.built->lost_blocks().empty())
+      damage_.AddLost(job.asked.chunk, {piece.built->lost_blocks().begin(), piece.built->lost_blocks().end()});
+  }
   (shape ? counters_.coded_chunks : counters_.thawed_chunks).Add();
   journal_.Note({.kind = shape ? EventKind::kCoded : EventKind::kThawed,
                  .text = fmt::format("chunk {:016x}: version {} is stored as {} on {}, {}", job.asked.chunk.value,
@@ -202,6 +223,9 @@ void Converter::Note(const Job& job, const std::vector<pb::ReplicaRecord>& piece
 }
 
 Task<void> Converter::DiscardUnused(std::shared_ptr<Job> job) {
+  for (const Piece& piece : job->pieces) {
+    if (job->building > 0) (void)co_await builder_.Discard(&piece.order);  // stops a slow build
+  }
   while (job->building > 0 && !background_.stopping()) co_await background_.WaitForChange();
   for (const Piece& piece : job->pieces) {
     (void)co_await builder_.Discard(&piece.order);  // else by its server's next inventory

@@ -23,7 +23,7 @@ struct KnownDamage;
 class Converter {
  public:
   Converter(Background& background, Driver& driver, Journal& journal, Sessions& sessions, Chunkservers& servers,
-            const KnownDamage& damage, ChunkMetrics& counters, ChunkRecords& records, const ChunkWriters& writers,
+            KnownDamage& damage, ChunkMetrics& counters, ChunkRecords& records, const ChunkWriters& writers,
             Builder& builder)
       : background_(background),
         driver_(driver),
@@ -68,7 +68,7 @@ class Converter {
   Status CheckIdle(const View& view, const Conversion& asked, const pb::ChunkRecord& record) const;
   void StartBuilds(const std::shared_ptr<Job>& job);
   Task<void> BuildOne(std::shared_ptr<Job> job, Piece* piece);
-  Status CheckBuilt(const Piece& piece) const;
+  Status CheckBuilt(const Job& job, const Piece& piece) const;
   Status Commit(View& view, const Job& job);
   void Note(const Job& job, const std::vector<pb::ReplicaRecord>& pieces);
   Task<void> DiscardUnused(std::shared_ptr<Job> job);
@@ -83,7 +83,7 @@ class Converter {
   Journal& journal_;
   Sessions& sessions_;
   Chunkservers& servers_;
-  const KnownDamage& damage_;
+  KnownDamage& damage_;
   ChunkMetrics& counters_;
   ChunkRecords& records_;
   const ChunkWriters& writers_;

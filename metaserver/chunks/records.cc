@@ -125,7 +125,8 @@ void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, con
 
 void NoteChanged(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
   const std::chrono::nanoseconds age(view.now_ns() - std::max(record.changed_ns(), record.created_ns()));
-  if (age >= std::chrono::minutes(1)) view.MutableChunk(chunk)->set_changed_ns(view.now_ns());
+  if (age >= std::chrono::minutes(1) || record.changed_ns() == kDeclaredCold)
+    view.MutableChunk(chunk)->set_changed_ns(view.now_ns());
 }
 
 Status CountBlocks(View& view, ChunkId id, std::optional<uint32_t> blocks) {

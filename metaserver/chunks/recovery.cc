@@ -26,7 +26,6 @@ constexpr int kAttempts = 5;                // each may find another source unre
 constexpr Duration kHopelessPause = 200ms;  // before "no replica is live" is answered: the asker tries again at once
 constexpr Duration kLately = 5s;
 constexpr size_t kMaxFailed = 10000;
-constexpr size_t kMaxLostRanges = 64;  // of one chunk
 
 // A server that is killed or loses its power with all others is back by then. Until then nobody is called lost for whom
 // only replicas in doubt would be left.
@@ -540,14 +539,7 @@ void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* 
 
 void Recovery::NoteLost(ChunkId chunk, const Plan& plan) {
   damage_.lost_blocks.erase(chunk);
-  if (plan.lost.empty() || damage_.lost_blocks.size() >= kMaxFailed) return;
-  LostBlocks& lost = damage_.lost_blocks[chunk];
-  lost = {.first = plan.lost.front(), .count = plan.lost.size()};
-  for (uint32_t block : plan.lost) {
-    if (lost.ranges.empty() || lost.ranges.back().second + 1 != block) lost.ranges.emplace_back(block, block);
-    lost.ranges.back().second = block;
-  }
-  if (lost.ranges.size() > kMaxLostRanges) lost.ranges = {};
+  if (!plan.lost.empty()) damage_.AddLost(chunk, {plan.lost.begin(), plan.lost.end()});
 }
 
 Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const Member* source) {
@@ -592,7 +584,8 @@ Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::v
   }
   if (servers.size() > std::max(1u, copies)) servers.clear();  // all are chosen anew
   size_t missing = copies > servers.size() ? copies - servers.size() : 0;
-  std::vector<PlacementCandidate> candidates = servers_.Candidates();
+  std::vector<PlacementCandidate> candidates =
+      servers_.Candidates(view.file_system().policies.Of(plan.record.policy()).hot());
   for (const Member& m : plan.members) {  // its next heartbeat will say so
     if (m.frozen.failed() || m.frozen.full())
       std::erase_if(candidates, [&](const PlacementCandidate& c) { return c.server.value == m.replica.server(); });

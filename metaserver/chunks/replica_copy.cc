@@ -44,6 +44,7 @@ Task<Status> Copier::BuildFromParts(ReplicaCopy* copy) {
   replica.set_server(copy->target);
   replica.set_instance(copy->instance.value);
   BuildOrder order = builder_.OrderFor(copy->chunk, copy->record, replica);
+  order.request.set_accept_lost(order.request.accept_lost() && damage_.lost_blocks.contains(copy->chunk));
   order.request.set_chunk(copy->into.value);
   order.request.set_version(copy->into_version);
   CO_TRY_ASSIGN(const pb::BuildResponse built, co_await builder_.Build(&order));
