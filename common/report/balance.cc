@@ -33,6 +33,10 @@ std::string FillBar(const pb::BalancedServer& server, double mean) {
   return "[" + bar + "]";
 }
 
+double MeanFor(const pb::BalancedServer& server, const pb::RebalanceResponse& status) {
+  return server.has_mean_fill() ? server.mean_fill() : status.mean_fill();
+}
+
 std::string Left(const pb::RebalanceResponse& status) {
   return status.has_eta() ? FormatDuration(std::chrono::seconds(status.eta_seconds())) + " left" : "";
 }
@@ -51,7 +55,9 @@ nlohmann::ordered_json BalanceJson(const pb::RebalanceResponse& status) {
                        {"in_left_bytes", s.in_left_bytes()},
                        {"out_left_bytes", s.out_left_bytes()},
                        {"replicas", s.replicas()},
-                       {"rate_share_percent", s.share()}});
+                       {"rate_share_percent", s.share()},
+                       {"class", s.storage_class()},
+                       {"mean_fill", MeanFor(s, status)}});
   }
   nlohmann::ordered_json json{
       {"state", status.state()},
@@ -72,6 +78,7 @@ nlohmann::ordered_json BalanceJson(const pb::RebalanceResponse& status) {
       {"bytes_per_second", status.bytes_per_second()},
       {"stuck_replicas", status.stuck()},
       {"stuck_reason", status.stuck_reason()},
+      {"parts_to_convert", status.to_convert()},
       {"misplaced_chunks", status.misplaced()},
       {"late", status.late()}};
   if (status.has_eta()) json["seconds_left"] = status.eta_seconds();
@@ -108,6 +115,9 @@ std::string BalanceText(const pb::RebalanceResponse& status) {
     text += fmt::format("{} on draining servers can't be moved: {}\n", Count(status.stuck(), "replica"),
                         status.stuck_reason());
   }
+  if (status.to_convert())
+    text += fmt::format("{} on draining servers can leave only with a narrower code, or as copies\n",
+                        Count(status.to_convert(), "part"));
   if (status.misplaced())
     text += fmt::format("{} could be spread better over racks and hosts, but no suitable server has room\n",
                         Count(status.misplaced(), "chunk"));
@@ -120,11 +130,13 @@ std::string BalanceText(const pb::RebalanceResponse& status) {
     double now = 100 * Fill(s.used_bytes(), s.capacity_bytes()),
            after = 100 * Fill(s.after_bytes(), s.capacity_bytes());
     std::string then = s.after_bytes() != s.used_bytes() ? fmt::format(" -> {:.1f} %", after) : "";
-    text += fmt::format("{:<{}} {} {:5.1f} %{}{}\n", s.name(), longest, FillBar(s, status.mean_fill()), now, then,
+    if (!s.storage_class().empty()) then += "  " + s.storage_class();
+    text += fmt::format("{:<{}} {} {:5.1f} %{}{}\n", s.name(), longest, FillBar(s, MeanFor(s, status)), now, then,
                         StateIn(s) == DrainState::kOk ? "" : "  " + s.state());
   }
-  return text + fmt::format("{:<{}}  # used, + to be added, - to be removed, | mean ({:.1f} %)\n", "", longest,
-                            100 * status.mean_fill());
+  const bool classes = std::ranges::any_of(status.servers(), &pb::BalancedServer::has_mean_fill);
+  return text + fmt::format("{:<{}}  # used, + to be added, - to be removed, | mean {}\n", "", longest,
+                            classes ? "of its class" : fmt::format("({:.1f} %)", 100 * status.mean_fill()));
 }
 
 }  // namespace shoal

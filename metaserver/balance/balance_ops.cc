@@ -85,6 +85,7 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
   response->set_left_chunks(plan.moves.size());
   response->set_least_bytes(plan.least_bytes);
   response->set_stuck(plan.stuck);
+  response->set_to_convert(plan.to_convert);
   response->set_misplaced(plan.misplaced);
   response->clear_has_eta();
   std::map<uint32_t, size_t> places;
@@ -117,8 +118,9 @@ bool Balancer::IsLate() const {
 void Balancer::FillState(const BalancePlan& glance, pb::RebalanceResponse* response) const {
   // What was written since the last plan counts with the next one.
   bool even = glance.spread_before <= threshold() || (settled_ && last_.spread_before <= threshold());
-  std::string fills = fmt::format("the servers are within {:.1f} points of the mean fill of {:.1f} %",
-                                  100 * glance.spread_before, 100 * glance.mean);
+  const std::string mean = glance.class_means.size() > 1 ? "their class" : fmt::format("{:.1f} %", 100 * glance.mean);
+  std::string fills =
+      fmt::format("the servers are within {:.1f} points of the mean fill of {}", 100 * glance.spread_before, mean);
   bool idle = mover_.idle() && !planning_;
   auto say = [&](BalancerState state, std::string reason) {
     response->set_state(WordOf(state));
@@ -133,6 +135,12 @@ void Balancer::FillState(const BalancePlan& glance, pb::RebalanceResponse* respo
     say(BalancerState::kPlanning, fills);
   } else if (!idle) {
     say(BalancerState::kMoving, IsDraining() ? "servers are being drained; " + fills : fills);
+  } else if (settled_ && AwaitsConversions()) {
+    say(BalancerState::kWaiting,
+        "too few machines stay for some coded chunks, so these get a narrower code or copies; see 'shoal policy show'");
+  } else if (IsDraining() && settled_ && last_.to_convert > 0) {
+    say(BalancerState::kStuck,
+        "coded chunks on draining servers need a narrower code or copies, but " + ConversionBlock());
   } else if (IsDraining() && settled_) {
     say(BalancerState::kStuck,
         fmt::format("{} replicas on draining servers can't be moved: {}", last_.stuck, StuckReason()));
@@ -145,6 +153,12 @@ void Balancer::FillState(const BalancePlan& glance, pb::RebalanceResponse* respo
   }
 }
 
+std::string Balancer::ConversionBlock() const {
+  return policies_.paused() ? "policies are paused; run 'shoal policy resume'" : blocked_;
+}
+
+bool Balancer::AwaitsConversions() const { return last_.to_convert > 0 && IsDraining() && ConversionBlock().empty(); }
+
 // Each copy needs a server of its own that has room.
 std::string Balancer::StuckReason() const {
   size_t open = 0, full = 0;
@@ -152,16 +166,22 @@ std::string Balancer::StuckReason() const {
     open += s.role == BalanceRole::kOpen;
     full += s.role == BalanceRole::kOpen && s.room == 0;
   }
-  return fmt::format("each copy needs a separate server, and there are only {} others{}; add servers, or free space",
-                     open, full ? fmt::format(", {} of them full", full) : "");
+  const char* parts =
+      policies_.has_codes() ? " (each part of a code an upgraded machine, in a rack that may take it)" : "";
+  return fmt::format("each copy needs a separate server{}, and there are only {} others{}; add servers, or free space",
+                     parts, open, full ? fmt::format(", {} of them full", full) : "");
 }
 
-void Balancer::FillServers(pb::RebalanceResponse* response) const {
+void Balancer::FillServers(const BalancePlan& glance, pb::RebalanceResponse* response) const {
+  const std::map<std::string, ClassIndex> classes = Classes();
   for (const auto& [id, entry] : servers_.registry().all()) {
     pb::BalancedServer* out = response->add_servers();
     SpaceSum space = entry.space();
     out->set_id(id.value);
     out->set_name(entry.name);
+    out->set_storage_class(entry.storage_class);
+    const auto own = classes.find(entry.storage_class);
+    if (classes.size() > 1 && own != classes.end()) out->set_mean_fill(glance.class_means[own->second]);
     out->set_state(WordOf(!servers_.IsLive(id.value) ? DrainState::kAway
                           : IsDrained(id)            ? DrainState::kDrained
                           : entry.marks.draining     ? DrainState::kDraining
@@ -189,7 +209,7 @@ void Balancer::FillServers(pb::RebalanceResponse* response) const {
 void Balancer::FillStatus(pb::RebalanceResponse* response) const {
   BalancePlan glance = Glance();
   FillState(glance, response);
-  FillServers(response);
+  FillServers(glance, response);
   response->set_limit(StateIn(*response) == BalancerState::kMoving ? mover_.Limit() : "");
   response->set_threshold(static_cast<uint32_t>(10000 * threshold() + 0.5));
   response->set_rate(Rate());
@@ -213,7 +233,8 @@ void Balancer::FillStatus(pb::RebalanceResponse* response) const {
   response->set_misplaced(last_.misplaced);
   response->set_finish_by_ns(settings_.finish_by_ns());
   response->set_late(IsLate());
-  response->set_settled(settled_);
+  response->set_to_convert(IsDraining() ? last_.to_convert : 0);
+  response->set_settled(settled_ && !AwaitsConversions());
 }
 
 }  // namespace shoal::meta

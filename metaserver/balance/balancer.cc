@@ -32,7 +32,7 @@ size_t Mix(size_t hash, size_t value) { return (hash ^ value) * 0x9e3779b97f4a7c
 
 Balancer::Balancer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store,
                    Commit& commit, Journal& journal, const Totals& totals, const uint32_t& default_copies,
-                   Chunkservers& servers, Repairer& repairer, Mover& mover)
+                   const PolicyTable& policies, Chunkservers& servers, Repairer& repairer, Mover& mover)
     : background_(background),
       options_(options),
       driver_(driver),
@@ -41,6 +41,7 @@ Balancer::Balancer(Background& background, const MetaServerOptions& options, Dri
       journal_(journal),
       totals_(totals),
       default_copies_(default_copies),
+      policies_(policies),
       servers_(servers),
       repairer_(repairer),
       mover_(mover),
@@ -68,9 +69,24 @@ uint64_t Balancer::Rate() const {
   return std::max(rate, mover_.RateFor(left));
 }
 
+uint64_t Balancer::PaceOf(ServerId server) const {
+  constexpr double kNoLimit = 1e15;
+  return static_cast<uint64_t>(std::clamp(static_cast<double>(Rate()) * mover_.ShareForOthers(server), 1.0, kNoLimit));
+}
+
+std::map<std::string, ClassIndex> Balancer::Classes() const {
+  std::map<std::string, ClassIndex> classes{{"", 0}};
+  size_t servers = 0;
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    if (++servers <= kMaxBalancedServers) classes.emplace(entry.storage_class, classes.size());
+  }
+  return classes;
+}
+
 // Racks and hosts are numbered in the order of their names.
 std::vector<BalanceServer> Balancer::Servers() const {
   std::map<std::string, uint16_t> racks, hosts;
+  const std::map<std::string, ClassIndex> classes = Classes();
   std::vector<BalanceServer> servers;
   BootTime now = BootNow();
   for (const auto& [id, entry] : servers_.registry().all()) {
@@ -79,6 +95,8 @@ std::vector<BalanceServer> Balancer::Servers() const {
     s.id = id;
     s.rack = racks.emplace(entry.rack, racks.size()).first->second;
     s.host = hosts.emplace(entry.Domain(), hosts.size()).first->second;
+    s.storage_class = classes.at(entry.storage_class);
+    s.knows_parts = entry.knows_parts;
     SpaceSum all = entry.space(), kept = entry.kept_space();
     bool live = servers_.registry().State(entry, now) == ServerState::kLive;
     s.capacity = kept.capacity;
@@ -129,12 +147,13 @@ std::string Balancer::Hindrance() const {
 }
 
 void Balancer::NoteChanges(SteadyTime now) {
-  size_t seen = 1;
+  size_t seen = Mix(1, policies_.paused());
   for (const BalanceServer& s : Servers()) {
     for (size_t value : {size_t{s.id.value}, size_t{s.rack}, size_t{s.host}, static_cast<size_t>(s.role)})
       seen = Mix(seen, value);
     const ServerEntry* entry = servers_.registry().Find(s.id);
     seen = Mix(seen, entry->disks.size() << 8 | entry->marks.draining_disks.size());
+    seen = Mix(Mix(seen, std::hash<std::string>()(entry->storage_class)), s.knows_parts);
   }
   if (seen == seen_) return;
   seen_ = seen;
@@ -150,9 +169,9 @@ void Balancer::NoteChanges(SteadyTime now) {
 bool Balancer::IsDue(SteadyTime now) const {
   // What was moved is dropped after a delay, and then counted by the next heartbeat.
   Duration counted = options_.drop_delay + 2 * options_.heartbeat_interval + kSettleTime;
-  if (now < not_before_ || now - mover_.last_end() < counted) return false;
+  if ((now < not_before_ && !look_soon_) || now - mover_.last_end() < counted) return false;
   if (changed_ != SteadyTime{}) return now - changed_ >= kSettleTime;
-  return asked_ || !settled_ || IsDraining() || Glance().spread_before > threshold();
+  return asked_ || look_soon_ || !settled_ || IsDraining() || Glance().spread_before > threshold();
 }
 
 void Balancer::Tick() {
@@ -162,6 +181,7 @@ void Balancer::Tick() {
   if (second) {
     glanced_ = now;
     NoteChanges(now);
+    mover_.Look(now);
     if (!finding_) {
       finding_ = true;
       background_.Spawn(FindDrained());
@@ -182,13 +202,15 @@ Task<Status> Balancer::MakePlan(BalanceInput* input, BalancePlan* plan) {
   input->servers = Servers();
   input->threshold = threshold();
   input->seed = servers_.rng()();
+  input->class_moves = !policies_.paused();
+  const Wishes wishes{policies_, servers_.Sites(), Classes(), WallClock()};
   auto chunks = static_cast<size_t>(std::max<int64_t>(0, totals_.chunks));
   input->chunks.Reserve(chunks, chunks * default_copies_);
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
   Status done;
   std::vector<ChunkId> surplus;
   std::function<void(leveldb::DB*)> job = [&](leveldb::DB* db) {
-    done = ReadChunkTable(db, stop_, input, &surplus);
+    done = ReadChunkTable(db, stop_, wishes, input, &surplus);
     if (done) *plan = PlanBalance(*input);
   };
   co_await thread_.Run(std::move(job));
@@ -199,9 +221,12 @@ Task<Status> Balancer::MakePlan(BalanceInput* input, BalancePlan* plan) {
 
 Task<void> Balancer::PlanAndMove() {
   const bool changed = std::exchange(changed_, {}) != SteadyTime{};
+  look_soon_ = false;
   BalanceInput input;
   BalancePlan plan;
   Status made = co_await MakePlan(&input, &plan);
+  // A conversion may have emptied a server just now, which must not be called stuck.
+  if (made && plan.moves.empty()) co_await FindDrained();
   planning_ = false;
   planned_ = std::chrono::steady_clock::now();
   std::vector<PlannedMove> moves = std::move(plan.moves);
@@ -209,7 +234,7 @@ Task<void> Balancer::PlanAndMove() {
   if (!made || moves.empty()) {
     // It is balanced, or as well as it can be: servers, room and the sizes of chunks allow no more.
     if (!made) LogWarning("planning the rebalancing failed: {}", ToString(made.error()));
-    bool in_vain = !made || plan.spread_before > threshold() || plan.stuck > 0;
+    bool in_vain = !made || plan.spread_before > threshold() || plan.stuck + plan.to_convert > 0;
     pause_ = in_vain ? std::clamp(pause_ * 2, kFirstPause, kLongestPause) : Duration{0};
     not_before_ = planned_ + pause_;
     if (!made) co_return;
@@ -249,6 +274,7 @@ Task<void> Balancer::EndRun() {
                        "rebalancing finished: {} replicas moved, the servers are within {:.1f} points of the mean fill",
                        mover_.moved_chunks() - moved_chunks_, 100 * last_.spread_before)});
   }
+  if (AwaitsConversions()) co_return;  // they, too, may go on outside the window
   asked_ = false;
   if (!settings_.finish_by_ns()) co_return;
   pb::BalanceRecord settings = settings_;

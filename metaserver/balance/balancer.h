@@ -1,4 +1,4 @@
-// Balancer: keeps all servers equally full, and empties those that operators drain.
+// Balancer: keeps the servers of each class equally full and chunks in their class, and empties draining servers.
 #pragma once
 
 #include <atomic>
@@ -31,8 +31,8 @@ class Repairer;
 class Balancer {
  public:
   Balancer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Commit& commit,
-           Journal& journal, const Totals& totals, const uint32_t& default_copies, Chunkservers& servers,
-           Repairer& repairer, Mover& mover);
+           Journal& journal, const Totals& totals, const uint32_t& default_copies, const PolicyTable& policies,
+           Chunkservers& servers, Repairer& repairer, Mover& mover);
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   void Register();
   // Loads the settings.
@@ -43,21 +43,35 @@ class Balancer {
   // All that was on it is elsewhere, and nothing new comes.
   bool IsDrained(ServerId server) const { return drained_.contains(server); }
 
+  // For the policies' sweep.
+  // Chunks are in the wrong class: a plan is made as soon as the present one is carried out.
+  void LookSoon() { look_soon_ = true; }
+  bool InWindow() const;
+  bool MayMoveNow() const { return !settings_.stopped() && InWindow(); }
+  // Bytes per second that conversions may write to the server now. Never 0.
+  uint64_t PaceOf(ServerId server) const;
+  // To be called at least once a second while they do.
+  void NoteBusy(ServerId server) { mover_.NoteBusy(server); }
+  // Why no coded chunk on a draining server can get another form, and what helps. Empty: some can, or soon will.
+  void NoteBlocked(std::string why) { blocked_ = std::move(why); }
+
  private:
   Task<Result<TxnId>> Rebalance(CallInfo info, const pb::RebalanceRequest& request, pb::RebalanceResponse& response);
   Task<Status> Change(const pb::RebalanceRequest* request);
   Task<Status> Preview(pb::RebalanceResponse* response);
   void FillStatus(pb::RebalanceResponse* response) const;
-  void FillServers(pb::RebalanceResponse* response) const;
+  void FillServers(const BalancePlan& glance, pb::RebalanceResponse* response) const;
   void FillState(const BalancePlan& glance, pb::RebalanceResponse* response) const;
   std::string StuckReason() const;
+  std::string ConversionBlock() const;
+  bool AwaitsConversions() const;
   bool IsLate() const;
 
+  std::map<std::string, ClassIndex> Classes() const;
   std::vector<BalanceServer> Servers() const;
   BalancePlan Glance() const;  // without chunks: the mean, and who is how far from it
   bool IsDraining() const;     // some server that is live has yet to be emptied
   std::string Hindrance() const;
-  bool InWindow() const;
   double threshold() const { return settings_.threshold() ? settings_.threshold() / 10000.0 : 0.02; }
   uint64_t Rate() const;
   void NoteChanges(SteadyTime now);
@@ -76,6 +90,7 @@ class Balancer {
   Journal& journal_;
   const Totals& totals_;
   const uint32_t& default_copies_;
+  const PolicyTable& policies_;
   Chunkservers& servers_;
   Repairer& repairer_;
   Mover& mover_;
@@ -88,6 +103,7 @@ class Balancer {
   bool finding_ = false;  // FindDrained is at work
   bool asked_ = false;    // an operator has said `start`: the window does not count until it is done
   bool settled_ = false;  // the last plan found nothing to do, and nothing has changed since
+  bool look_soon_ = false;
   bool run_ = false;      // something was moved since it was balanced last
   size_t seen_ = 0;       // a hash of what a plan depends on, but for bytes
   SteadyTime changed_{};  // when that changed; 0: a plan was made since
@@ -97,6 +113,7 @@ class Balancer {
   // The numbers of the mover when it was balanced last.
   uint64_t moved_bytes_ = 0, moved_chunks_ = 0, failed_ = 0;
   std::set<ServerId> drained_;
+  std::string blocked_;
 };
 
 }  // namespace shoal::meta

@@ -4,10 +4,12 @@
 
 #include "common/base/log.h"
 #include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/part_repair.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/replica_list.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/txn/background.h"
+#include "metaserver/txn/policy_table.h"
 
 namespace shoal::meta {
 namespace {
@@ -15,7 +17,7 @@ namespace {
 constexpr size_t kAtOnce = 64;
 constexpr size_t kOfOneServer = 16;
 constexpr size_t kWindow = 512;  // moves that are looked at for one that may begin
-constexpr Duration kLookInterval = 1s;
+constexpr Duration kBusyFor = 1s;
 constexpr Duration kLately = 30s;
 constexpr double kFirstSeconds = 2;  // of moving, before anything is said about the speed
 
@@ -51,15 +53,11 @@ void Mover::Leave(uint64_t bytes, ServerId from, ServerId to) {
 }
 
 void Mover::Tick(uint64_t rate) {
-  auto now = std::chrono::steady_clock::now();
   rate_ = rate;
-  if (now - last_look_ >= kLookInterval) Look(now);
   StartSome();
 }
 
-// Once a second: how clients fare, and how much was moved.
 void Mover::Look(SteadyTime now) {
-  last_look_ = now;
   bool moving = !running_.empty();
   ClientWork meta;
   for (pb::Method method : {pb::LOOKUP, pb::GET_ATTR, pb::OPEN, pb::CREATE, pb::GET_EXTENTS, pb::COMMIT_WRITE}) {
@@ -67,23 +65,32 @@ void Mover::Look(SteadyTime now) {
     meta.calls += latency.count();
     meta.ns += latency.sum_ns();
   }
-  meta_share_.Look(meta, moving);
+  bool converting = false;
   for (const auto& [id, entry] : servers_.registry().all()) {
     Flow& flow = flows_[id];
-    flow.share.Look({entry.client_calls, entry.client_wait_ns}, flow.moved || flow.running > 0);
+    const bool busy = now - flow.busy <= kBusyFor;
+    flow.share.Look({entry.client_calls, entry.client_wait_ns}, flow.moved || flow.running > 0 || busy);
     flow.moved = false;
+    converting |= busy;
   }
+  meta_share_.Look(meta, moving || converting);
   if (!moving && left_chunks_ == 0) samples_.clear();
   if (left_chunks_ > 0) samples_.emplace_back(now, moved_bytes_);
   while (!samples_.empty() && now - samples_.front().first > kLately) samples_.pop_front();
+}
+
+double Mover::ShareForOthers(ServerId server) const {
+  const Flow* flow = FlowOf(server);
+  if (!flow) return meta_share_.value();
+  return ShareOf(*flow) / (rate_ > 0 && flow->in_left > 0 ? 2 : 1);
 }
 
 void Mover::StartSome() {
   if (background_.stopping() || rate_ == 0) return;
   auto now = std::chrono::steady_clock::now();
   for (auto& [id, flow] : flows_) {
-    double rate = static_cast<double>(rate_) * std::min(flow.share.value(), meta_share_.value());
-    flow.in.Grow(now, rate);
+    double rate = static_cast<double>(rate_) * ShareOf(flow);
+    flow.in.Grow(now, now - flow.busy <= kBusyFor ? rate / 2 : rate);
     flow.out.Grow(now, rate);
   }
   slow_budget_ = slow_count_ = false;
@@ -97,7 +104,7 @@ void Mover::StartSome() {
     ServerId from = by_index_[move.from], to = by_index_[move.to];
     if (!passed.contains(move.chunk) && MayBegin(move.chunk, flows_[from], flows_[to])) {
       waiting_.erase(waiting_.begin() + static_cast<std::ptrdiff_t>(i));
-      Begin(move.chunk, move.bytes, from, to, InstanceId());
+      Begin(move, from, to, InstanceId());
     } else {
       passed.insert(move.chunk);
       ++i;
@@ -115,7 +122,7 @@ void Mover::StartLocal() {
            flow.out.open()) {
       auto [chunk, instance] = entry.leaving.back();
       entry.leaving.pop_back();
-      if (servers_.IsLive(id.value) && !running_.contains(chunk)) Begin(chunk, 0, id, id, instance);
+      if (servers_.IsLive(id.value) && !running_.contains(chunk)) Begin({.chunk = chunk}, id, id, instance);
     }
   }
 }
@@ -131,18 +138,20 @@ bool Mover::MayBegin(ChunkId chunk, Flow& from, Flow& to) {
   return false;
 }
 
-void Mover::Begin(ChunkId chunk, uint64_t bytes, ServerId from, ServerId to, InstanceId leaves) {
+void Mover::Begin(const PlannedMove& move, ServerId from, ServerId to, InstanceId leaves) {
   for (ServerId id : {from, to}) {
     ++flows_[id].running;
     flows_[id].moved = true;
   }
-  flows_[from].out.Spend(bytes);
-  flows_[to].in.Spend(bytes);
-  running_.insert(chunk);
-  servers_.registry().Promise(to, bytes);
+  flows_[from].out.Spend(move.bytes);
+  flows_[to].in.Spend(move.bytes);
+  running_.insert(move.chunk);
+  if (!move.part) servers_.registry().Promise(to, move.bytes);  // PartRepairer does so itself
   Job job;
-  job.chunk = chunk;
-  job.planned_bytes = bytes;
+  job.chunk = move.chunk;
+  job.part = move.part;
+  job.reason = move.reason;
+  job.planned_bytes = move.bytes;
   job.from = from.value;
   job.target = to.value;
   job.leaves = leaves;
@@ -176,19 +185,29 @@ Task<void> Mover::Run(Job job) {
   background_.Post([this] { StartSome(); });
 }
 
+bool Mover::IsObsolete(const Job& job, const pb::ChunkRecord& record, int64_t now_ns) const {
+  const pb::ReplicaRecord* piece = PieceOn(record, ServerId(job.from));
+  if (!piece || (job.leaves && job.leaves.value != piece->instance())) return true;
+  if (!IsCoded(record) && Redundancy::AsRecorded(record).missing() > 0) return true;
+  if (record.policy() && recovery_.Running(job.chunk)) return true;  // a move would cancel its conversion
+  if (job.local()) return false;
+  if (IsCoded(record) != job.part || PieceOn(record, ServerId(job.target))) return true;
+  const ServerEntry* target = servers_.registry().Find(ServerId(job.target));
+  return job.reason == MoveReason::kClass &&
+         (policies_.paused() || !target || target->storage_class != policies_.ClassOf(record, now_ns));
+}
+
 Status Mover::Plan(View& view, Job* job) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
-  const pb::ReplicaRecord* on_source = record ? ReplicaOn(*record, ServerId(job->from)) : nullptr;
-  const InstanceId here(on_source ? on_source->instance() : 0);
-  job->obsolete = !here || (job->leaves && job->leaves != here) || Redundancy::AsRecorded(*record).missing() > 0 ||
-                  (!job->local() && ReplicaOn(*record, ServerId(job->target)));
+  job->obsolete = !record || IsObsolete(*job, *record, view.now_ns());
   if (job->obsolete) return {};
-  job->leaves = here;
+  job->leaves = InstanceId(PieceOn(*record, ServerId(job->from))->instance());
   const ServerEntry* target = servers_.registry().Find(ServerId(job->target));
   if (!servers_.IsLive(job->target) || !target || (target->marks.draining && !job->local())) {
     return Fail(ErrorCode::kUnavailable, fmt::format("server {} accepts no more replicas", job->target));
   }
   job->record = *record;
+  if (IsCoded(*record)) return {};
   if (!copier_.ChooseSource(job->from, job)) return Fail(ErrorCode::kUnavailable, "no live replica");
   TRY_ASSIGN(job->instance, view.NewInstanceId());
   return {};
@@ -198,6 +217,7 @@ Task<Status> Mover::Carry(Job* job) {
   auto plan = [&](View& view) { return Plan(view, job); };
   CO_TRY(co_await driver_.Execute(plan));
   if (job->obsolete) co_return Status();
+  if (IsCoded(job->record)) co_return co_await CarryPart(job);
   // Nothing was written: there is nothing to copy, and a recovery finds it another place than a draining server. Or a
   // recovery was interrupted by a restart: it has to come to its end first, and the next plan moves the chunk.
   if (!job->record.written() || job->record.pending_version()) {
@@ -218,10 +238,23 @@ Task<Status> Mover::Carry(Job* job) {
   co_return discarded ? done : discarded;
 }
 
+Task<Status> Mover::CarryPart(Job* job) {
+  const PartMove move{job->chunk, job->leaves, ServerId(job->target), rate_};
+  const Result<uint64_t> moved = co_await parts_.Move(move);
+  job->obsolete = !moved && moved.error().code == ErrorCode::kNotFound;
+  if (job->obsolete) co_return Status();
+  if (!moved) co_return Fail(moved.error());
+  job->bytes = *moved;
+  NoteMoved(*job);
+  co_return Status();
+}
+
 void Mover::NoteMoved(const Job& job) {
+  const uint32_t part = FindPiece(job.record, job.leaves)->part();
   std::string to = job.local() ? "another of its disks" : servers_.NameOf(job.target);
   journal_.Note({.kind = EventKind::kMoved,
-                 .text = fmt::format("chunk {:016x} moved from {} to {} ({} bytes)", job.chunk.value,
+                 .text = fmt::format("{}chunk {:016x} moved from {} to {} ({} bytes)",
+                                     part ? fmt::format("part {} of ", part) : "", job.chunk.value,
                                      servers_.NameOf(job.from), to, job.bytes),
                  .chunk = job.chunk,
                  .server = ServerId(job.target),
@@ -243,7 +276,7 @@ double Mover::speed() const {
 double Mover::TimeLeft() const {
   double most = 0;
   for (const auto& [id, flow] : flows_) {
-    double rate = static_cast<double>(rate_) * std::min(flow.share.value(), meta_share_.value());
+    double rate = static_cast<double>(rate_) * ShareOf(flow);
     if (rate > 0) most = std::max(most, static_cast<double>(std::max(flow.in_left, flow.out_left)) / rate);
   }
   if (left_chunks_ == 0) return 0;

@@ -8,17 +8,20 @@
 
 #include "common/base/result.h"
 #include "metaserver/balance/levels.h"
+#include "metaserver/balance/spread.h"
 
 namespace shoal {
 
 void ChunkTable::Reserve(size_t chunks, size_t replicas) {
   ids_.reserve(chunks);
   bytes_.reserve(chunks);
+  wishes_.reserve(chunks);
   first_.reserve(chunks + 1);
   replicas_.reserve(replicas);
 }
 
-void ChunkTable::Add(ChunkId chunk, uint32_t bytes, std::span<const ServerIndex> replicas) {
+void ChunkTable::Add(ChunkId chunk, uint32_t bytes, std::span<const ServerIndex> replicas, ChunkWish wish) {
+  wishes_.push_back(wish);
   ids_.push_back(chunk.value);
   bytes_.push_back(bytes);
   replicas_.insert(replicas_.end(), replicas.begin(), replicas.end());
@@ -36,18 +39,19 @@ constexpr double kMaxLooks = 200e6;  // that find nothing, of one pass: a second
 constexpr int kMaxPasses = 24;
 constexpr uint32_t kNone = UINT32_MAX;
 
-// Over how many racks and hosts the replicas of a chunk are.
-struct Spread {
-  uint32_t racks = 0, hosts = 0;
-  bool AtLeast(const Spread& other) const { return racks >= other.racks && hosts >= other.hosts; }
-  auto operator<=>(const Spread&) const = default;
+// The servers of one class, which is levelled by itself.
+struct ClassLevels {
+  Levels levels;
+  std::vector<ServerIndex> takers;
+  double incoming = 0;  // bytes that the next step brings
 };
 
 class Planner {
  public:
-  explicit Planner(BalanceInput& input) : input_(input), servers_(input.servers), rng_(input.seed) {
+  explicit Planner(BalanceInput& input) : input_(input), servers_(input.servers), rng_(input.seed), classes_(1) {
     std::set<uint16_t> racks, hosts;
     for (const BalanceServer& s : servers_) {
+      if (s.storage_class >= classes_.size()) classes_.resize(s.storage_class + 1u);
       if (s.role != BalanceRole::kOpen || s.room == 0) continue;
       racks.insert(s.rack);
       hosts.insert(s.host);
@@ -58,15 +62,12 @@ class Planner {
   }
 
   BalancePlan Run() {
-    uint64_t leaving = BytesToDrain();
-    SetLevels(static_cast<double>(leaving), input_.threshold);
-    plan_.mean = levels_.mean;
-    plan_.spread_before = Farthest();
-    plan_.least_bytes =
-        leaving > 0 || plan_.spread_before > input_.threshold ? static_cast<uint64_t>(levels_.bytes) : 0;
-    if (leaving > 0 || HasDraining()) Drain(static_cast<double>(leaving));
+    if (HasDraining()) ExpectDrained();
+    NoteStart();
+    if (HasDraining()) Drain();
     Mend();
-    Balance();
+    if (classes_.size() > 1 && input_.class_moves) MoveToClasses();
+    for (size_t c = 0; c < classes_.size(); ++c) Balance(c);
     plan_.spread_after = Farthest();
     for (const BalanceServer& s : servers_) plan_.used_after.push_back(s.used);
     return std::move(plan_);
@@ -83,46 +84,75 @@ class Planner {
     return std::ranges::any_of(servers_, [](const BalanceServer& s) { return s.role == BalanceRole::kDraining; });
   }
 
-  uint64_t BytesToDrain() const {
-    if (!HasDraining()) return 0;
-    uint64_t sum = 0;
-    for (size_t i = 0; i < input_.chunks.size(); ++i) {
-      for (ServerIndex s : input_.chunks.replicas(i)) {
-        if (servers_[s].role == BalanceRole::kDraining) sum += input_.chunks.bytes(i);
-      }
-    }
-    return sum;
+  // Where a replica that leaves `from` should go.
+  ClassLevels& HomeOf(size_t i, ServerIndex from) {
+    const ClassIndex wanted = input_.chunks.wish(i).storage_class;
+    return classes_[wanted ? wanted : servers_[from].storage_class];
   }
 
-  void SetLevels(double incoming, double band) {
-    std::vector<Vessel> vessels;
+  void ExpectDrained() {
+    for (size_t i = 0; i < input_.chunks.size(); ++i) {
+      for (ServerIndex s : input_.chunks.replicas(i)) {
+        if (servers_[s].role == BalanceRole::kDraining) HomeOf(i, s).incoming += input_.chunks.bytes(i);
+      }
+    }
+  }
+  void ExpectNothing() {
+    for (ClassLevels& one : classes_) one.incoming = 0;
+  }
+
+  void NoteStart() {
+    SetLevels(input_.threshold);
+    plan_.spread_before = Farthest();
+    for (size_t c = 0; c < classes_.size(); ++c) {
+      plan_.class_means.push_back(classes_[c].levels.mean);
+      if (classes_[c].incoming > 0 || Farthest(c) > input_.threshold)
+        plan_.least_bytes += static_cast<uint64_t>(classes_[c].levels.bytes);
+    }
+    double capacity = 0, used = 0;
+    for (const BalanceServer& s : servers_) {
+      if (s.role != BalanceRole::kOpen) continue;
+      capacity += static_cast<double>(s.capacity);
+      used += static_cast<double>(s.capacity) * plan_.class_means[s.storage_class];
+    }
+    plan_.mean = capacity > 0 ? used / capacity : plan_.class_means[0];
+  }
+
+  void SetLevels(double band) {
+    std::vector<std::vector<Vessel>> vessels(classes_.size());
     for (const BalanceServer& s : servers_) {
       if (s.role != BalanceRole::kOpen) continue;
       auto used = static_cast<double>(s.used);
-      vessels.push_back({static_cast<double>(s.capacity), used, used + static_cast<double>(s.room)});
+      vessels[s.storage_class].push_back({static_cast<double>(s.capacity), used, used + static_cast<double>(s.room)});
     }
-    levels_ = FindLevels(vessels, incoming, band);
+    for (size_t c = 0; c < classes_.size(); ++c) {
+      classes_[c].levels = FindLevels(vessels[c], classes_[c].incoming, band);
+      classes_[c].takers.clear();
+    }
     takers_.clear();
     for (size_t i = 0; i < servers_.size(); ++i) {
-      above_[i] = static_cast<int64_t>(levels_.high * static_cast<double>(servers_[i].capacity));
-      below_[i] = static_cast<int64_t>(levels_.low * static_cast<double>(servers_[i].capacity));
-      if (servers_[i].role == BalanceRole::kOpen && servers_[i].room > 0)
-        takers_.push_back(static_cast<ServerIndex>(i));
+      ClassLevels& own = classes_[servers_[i].storage_class];
+      above_[i] = static_cast<int64_t>(own.levels.high * static_cast<double>(servers_[i].capacity));
+      below_[i] = static_cast<int64_t>(own.levels.low * static_cast<double>(servers_[i].capacity));
+      if (servers_[i].role != BalanceRole::kOpen || servers_[i].room == 0) continue;
+      takers_.push_back(static_cast<ServerIndex>(i));
+      own.takers.push_back(static_cast<ServerIndex>(i));
     }
   }
 
-  // How far the farthest open server is from the mean. Who is low for want of room is where it should be.
-  double Farthest() const {
+  // How far the farthest open server is from its mean. Who is low for want of room is where it should be.
+  double Farthest(size_t of_class = kNone) const {
     double farthest = 0;
     for (const BalanceServer& s : servers_) {
-      if (s.role == BalanceRole::kOpen && s.capacity > 0) farthest = std::max(farthest, std::abs(Distance(s)));
+      if (s.role == BalanceRole::kOpen && s.capacity > 0 && (of_class == kNone || s.storage_class == of_class))
+        farthest = std::max(farthest, std::abs(Distance(s)));
     }
     return farthest;
   }
   double Distance(const BalanceServer& s) const {
     double fill = static_cast<double>(s.used) / static_cast<double>(s.capacity);
     double could = static_cast<double>(s.used + s.room) / static_cast<double>(s.capacity);
-    return fill - std::min(levels_.mean, std::max(fill, could));
+    return fill - std::min(classes_[s.storage_class].levels.mean, std::max(fill, could));
   }
   bool Beyond(ServerIndex s) const { return std::abs(Distance(servers_[s])) > input_.threshold; }
 
@@ -141,28 +171,25 @@ class Planner {
     }
   }
 
-  // With the replica at place `leaves` on `comes` instead (kNone: as it is).
-  Spread SpreadOf(std::span<const ServerIndex> replicas, size_t leaves, uint32_t comes) const {
-    Spread spread;
-    auto at = [&](size_t i) -> const BalanceServer& {
-      return servers_[i == leaves && comes != kNone ? comes : replicas[i]];
-    };
-    for (size_t i = 0; i < replicas.size(); ++i) {
-      bool new_rack = true, new_host = true;
-      for (size_t j = 0; j < i; ++j) {
-        new_rack &= at(j).rack != at(i).rack;
-        new_host &= at(j).host != at(i).host;
-      }
-      spread.racks += new_rack;
-      spread.hosts += new_host;
-    }
-    return spread;
+  // Of chunk `i`, with the replica at place `leaves` on `comes` instead (kNone: as it is).
+  Spread SpreadOf(size_t i, size_t leaves = 0, uint32_t comes = kNone) const {
+    std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
+    return Spread::Of(replicas.size(), input_.chunks.wish(i).per_rack, [&](size_t r) -> const BalanceServer& {
+      return servers_[r == leaves && comes != kNone ? comes : replicas[r]];
+    });
   }
-  Spread BestFor(size_t replicas) const {
-    auto n = static_cast<uint32_t>(replicas);
+  Spread BestFor(size_t i) const {
+    auto n = static_cast<uint32_t>(input_.chunks.replicas(i).size());
+    if (input_.chunks.wish(i).coded) return {n, n};
     return {std::min(n, possible_.racks), std::min(n, possible_.hosts)};
   }
 
+  bool MayHold(ServerIndex t, size_t i, size_t r) const {
+    std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
+    if (std::ranges::find(replicas, t) != replicas.end()) return false;
+    auto shares_host = [&](ServerIndex s) { return s != replicas[r] && servers_[s].host == servers_[t].host; };
+    return !input_.chunks.wish(i).coded || (servers_[t].knows_parts && std::ranges::none_of(replicas, shares_host));
+  }
   bool CanTake(ServerIndex t, uint32_t bytes, Fit fit) const {
     const BalanceServer& s = servers_[t];
     if (s.room < bytes) return false;
@@ -179,17 +206,17 @@ class Planner {
 
   // The server for replica `r` of chunk `i` that leaves the best spread, at least `least`; the first one of the best
   // possible.
-  uint32_t FindTaker(size_t i, size_t r, Fit fit, Spread least, size_t tries) {
-    std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
-    Spread perfect = BestFor(replicas.size()), best;
+  uint32_t FindTaker(const std::vector<ServerIndex>& takers, size_t i, size_t r, Fit fit, Spread least,
+                     size_t tries = SIZE_MAX) {
+    Spread perfect = BestFor(i), best;
     uint32_t taker = kNone;
-    if (takers_.empty()) return taker;
-    size_t at = rng_() % takers_.size();
-    for (size_t n = std::min(tries, takers_.size()); n > 0; --n, at = at + 1 == takers_.size() ? 0 : at + 1) {
+    if (takers.empty()) return taker;
+    size_t at = rng_() % takers.size();
+    for (size_t n = std::min(tries, takers.size()); n > 0; --n, at = at + 1 == takers.size() ? 0 : at + 1) {
       ++looks_;
-      ServerIndex t = takers_[at];
-      if (!CanTake(t, input_.chunks.bytes(i), fit) || std::ranges::find(replicas, t) != replicas.end()) continue;
-      Spread spread = SpreadOf(replicas, r, t);
+      ServerIndex t = takers[at];
+      if (!CanTake(t, input_.chunks.bytes(i), fit) || !MayHold(t, i, r)) continue;
+      Spread spread = SpreadOf(i, r, t);
       if (!spread.AtLeast(least) || (taker != kNone && spread <= best)) continue;
       taker = t;
       best = spread;
@@ -201,7 +228,8 @@ class Planner {
   void Move(size_t i, size_t r, uint32_t to, MoveReason reason) {
     ServerIndex from = input_.chunks.replicas(i)[r];
     uint32_t bytes = input_.chunks.bytes(i);
-    plan_.moves.push_back({input_.chunks.id(i), bytes, from, static_cast<ServerIndex>(to), reason});
+    plan_.moves.push_back(
+        {input_.chunks.id(i), bytes, from, static_cast<ServerIndex>(to), reason, input_.chunks.wish(i).coded});
     plan_.bytes += bytes;
     input_.chunks.replicas(i)[r] = static_cast<ServerIndex>(to);
     servers_[from].used -= std::min<uint64_t>(servers_[from].used, bytes);
@@ -211,42 +239,57 @@ class Planner {
     looks_ = 0;
   }
 
-  void Drain(double leaving) {
-    SetLevels(leaving, kSettle * input_.threshold);
+  void Drain() {
+    SetLevels(kSettle * input_.threshold);
+    ExpectNothing();
     ForEachChunk([&](size_t i) {
       std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
+      const bool too_wide = input_.chunks.wish(i).coded && input_.chunks.wish(i).converts;
       for (size_t r = 0; r < replicas.size(); ++r) {
         if (servers_[replicas[r]].role != BalanceRole::kDraining) continue;
-        uint32_t to = FindTaker(i, r, Fit::kSand, BestFor(replicas.size()), takers_.size());
-        if (to == kNone) to = FindTaker(i, r, Fit::kRoom, Spread(), takers_.size());
-        if (to == kNone) {
+        // Moving some of its parts would be wasted.
+        const uint32_t to = too_wide && possible_.hosts < replicas.size() ? kNone : FindRefuge(i, r);
+        if (to != kNone) {
+          Move(i, r, to, MoveReason::kDrain);
+        } else if (too_wide) {
+          ++plan_.to_convert;
+        } else {
           ++plan_.stuck;
           plan_.stuck_bytes += input_.chunks.bytes(i);
-        } else {
-          Move(i, r, to, MoveReason::kDrain);
         }
       }
       return true;
     });
   }
+  // For a replica that has to leave. Another class is taken only for a better spread, or for want of room.
+  uint32_t FindRefuge(size_t i, size_t r) {
+    const std::vector<ServerIndex>& home = HomeOf(i, input_.chunks.replicas(i)[r]).takers;
+    uint32_t to = FindTaker(home, i, r, Fit::kSand, BestFor(i));
+    if (to != kNone) return to;
+    const Spread least = input_.chunks.wish(i).coded ? SpreadOf(i) : Spread();
+    to = FindTaker(home, i, r, Fit::kRoom, least);
+    const uint32_t any = home.size() < takers_.size() ? FindTaker(takers_, i, r, Fit::kRoom, least) : kNone;
+    return any != kNone && (to == kNone || SpreadOf(i, r, any) > SpreadOf(i, r, to)) ? any : to;
+  }
 
   // Chunks that could be on more racks or hosts.
   void Mend() {
-    SetLevels(0, kSettle * input_.threshold);
+    SetLevels(kSettle * input_.threshold);
     ForEachChunk([&](size_t i) {
       if (input_.chunks.bytes(i) == 0) return true;  // nothing is there yet
-      std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
-      Spread perfect = BestFor(replicas.size()), before = SpreadOf(replicas, 0, kNone);
+      const ClassIndex wanted = input_.chunks.wish(i).storage_class;
+      Spread perfect = BestFor(i), before = SpreadOf(i);
       for (bool better = true; better && !before.AtLeast(perfect);) {
-        better = static_cast<double>(looks_) < kMaxLooks && MendOne(i, before);
-        before = SpreadOf(replicas, 0, kNone);
+        better = static_cast<double>(looks_) < kMaxLooks &&
+                 ((wanted && MendOne(classes_[wanted].takers, i, before)) || MendOne(takers_, i, before));
+        before = SpreadOf(i);
       }
       plan_.misplaced += !before.AtLeast(perfect);
       return true;
     });
   }
   // One replica goes where the spread is better: to one that wants more if there is such, from the fullest that can.
-  bool MendOne(size_t i, Spread before) {
+  bool MendOne(const std::vector<ServerIndex>& takers, size_t i, Spread before) {
     std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
     for (Fit fit : {Fit::kSand, Fit::kRoom}) {
       size_t leaves = 0;
@@ -254,8 +297,8 @@ class Planner {
       Spread best = before;
       for (size_t r = 0; r < replicas.size(); ++r) {
         if (servers_[replicas[r]].role != BalanceRole::kOpen) continue;
-        uint32_t taker = FindTaker(i, r, fit, before, takers_.size());
-        Spread spread = taker == kNone ? before : SpreadOf(replicas, r, taker);
+        uint32_t taker = FindTaker(takers, i, r, fit, before);
+        Spread spread = taker == kNone ? before : SpreadOf(i, r, taker);
         bool fuller =
             to != kNone && spread == best && Distance(servers_[replicas[r]]) > Distance(servers_[replicas[leaves]]);
         if (spread <= best && !fuller) continue;
@@ -270,14 +313,49 @@ class Planner {
     return false;
   }
 
-  void Balance() {
+  bool IsInWrongClass(size_t i, ServerIndex s) const {
+    const ChunkWish wish = input_.chunks.wish(i);
+    return wish.storage_class && !wish.converts && input_.chunks.bytes(i) > 0 &&
+           servers_[s].role == BalanceRole::kOpen && servers_[s].storage_class != wish.storage_class;
+  }
+  void MoveToClasses() {
+    for (size_t i = 0; i < input_.chunks.size(); ++i) {
+      for (ServerIndex s : input_.chunks.replicas(i)) {
+        if (IsInWrongClass(i, s)) HomeOf(i, s).incoming += input_.chunks.bytes(i);
+      }
+    }
+    SetLevels(kSettle * input_.threshold);
+    ExpectNothing();
+    looks_ = 0;
+    ForEachChunk([&](size_t i) {
+      while (MoveOneToClass(i)) plan_.least_bytes += input_.chunks.bytes(i);
+      return static_cast<double>(looks_) < kMaxLooks;
+    });
+  }
+  // A move may make way for another replica, which could not go to that rack or host before.
+  bool MoveOneToClass(size_t i) {
+    std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
+    for (Fit fit : {Fit::kSand, Fit::kStone, Fit::kRoom}) {
+      for (size_t r = 0; r < replicas.size(); ++r) {
+        if (!IsInWrongClass(i, replicas[r])) continue;
+        const uint32_t to = FindTaker(HomeOf(i, replicas[r]).takers, i, r, fit, SpreadOf(i));
+        if (to == kNone) continue;
+        Move(i, r, to, MoveReason::kClass);
+        return true;
+      }
+    }
+    return false;
+  }
+
+  void Balance(size_t c) {
     Fit fit = Fit::kSand;
     for (int pass = 0; pass < kMaxPasses; ++pass) {
-      SetLevels(0, fit == Fit::kSand ? kSettle * input_.threshold : 0);
-      if (Farthest() <= input_.threshold) return;
-      std::erase_if(takers_, [&](ServerIndex t) { return below_[t] <= static_cast<int64_t>(servers_[t].used); });
+      SetLevels(fit == Fit::kSand ? kSettle * input_.threshold : 0);
+      if (Farthest(c) <= input_.threshold) return;
+      std::erase_if(classes_[c].takers,
+                    [&](ServerIndex t) { return below_[t] <= static_cast<int64_t>(servers_[t].used); });
       size_t before = plan_.moves.size();
-      MoveSome(fit);
+      MoveSome(c, fit);
       if (plan_.moves.size() > before) continue;
       if (fit == Fit::kStone) return;
       fit = Fit::kStone;
@@ -285,7 +363,7 @@ class Planner {
   }
 
   // At most one replica of each chunk. A server of which nothing can go anywhere is left alone after a while.
-  void MoveSome(Fit fit) {
+  void MoveSome(size_t c, Fit fit) {
     std::vector<double> in_vain(servers_.size());
     double patience = kMaxLooks / static_cast<double>(servers_.size() + 1);
     ForEachChunk([&](size_t i) {
@@ -293,6 +371,7 @@ class Planner {
       uint32_t bytes = input_.chunks.bytes(i);
       size_t leaves = replicas.size();
       for (size_t r = 0; bytes > 0 && r < replicas.size(); ++r) {
+        if (servers_[replicas[r]].storage_class != c) continue;
         if (!CanGive(replicas[r], bytes, fit) || in_vain[replicas[r]] > patience) continue;
         if (leaves == replicas.size() || Distance(servers_[replicas[r]]) > Distance(servers_[replicas[leaves]]))
           leaves = r;
@@ -300,7 +379,7 @@ class Planner {
       if (leaves == replicas.size()) return true;
       ServerIndex from = replicas[leaves];
       size_t looked = looks_;
-      uint32_t to = FindTaker(i, leaves, fit, SpreadOf(replicas, 0, kNone), kTries);
+      uint32_t to = FindTaker(classes_[c].takers, i, leaves, fit, SpreadOf(i), kTries);
       if (to != kNone && (fit == Fit::kSand || Beyond(from) || Beyond(static_cast<ServerIndex>(to)))) {
         Move(i, leaves, to, MoveReason::kFill);
         in_vain[from] = 0;
@@ -315,9 +394,9 @@ class Planner {
   std::vector<BalanceServer>& servers_;
   std::mt19937_64 rng_;
   BalancePlan plan_;
-  Levels levels_;
+  std::vector<ClassLevels> classes_;
   std::vector<int64_t> above_, below_;  // the levels as bytes, by server
-  std::vector<ServerIndex> takers_;
+  std::vector<ServerIndex> takers_;     // of all classes
   Spread possible_;
   size_t looks_ = 0;  // since the last move
 };

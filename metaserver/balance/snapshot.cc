@@ -7,6 +7,7 @@
 
 #include "common/base/limits.h"
 #include "common/proto/record.pb.h"
+#include "metaserver/chunks/part_repair.h"
 #include "metaserver/chunks/redundancy.h"
 #include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/slice.h"
@@ -23,9 +24,7 @@ constexpr uint64_t kBlocksPerPage = 511;
 constexpr size_t kLookAtStop = 4096;  // chunks between two looks
 constexpr size_t kMaxSurplus = 10'000;
 
-uint32_t BytesOnDisk(uint64_t file_size, uint64_t index) {
-  uint64_t begin = index * kChunkSize;
-  uint64_t data = file_size > begin ? std::min(file_size - begin, kChunkSize) : 0;
+uint32_t BytesOnDisk(uint64_t data) {
   uint64_t blocks = (data + kBlockSize - 1) / kBlockSize;
   return static_cast<uint32_t>(kHeadBytes + blocks * kBlockSize + blocks / kBlocksPerPage * kBlockSize);
 }
@@ -55,14 +54,17 @@ class Sizes {
   uint64_t inode_ = 0, size_ = 0;
 };
 
-uint32_t BytesOnDisk(const pb::ChunkRecord& chunk, Sizes& sizes) {
-  if (chunk.references() == 0) return BytesOnDisk(sizes.Of(chunk.inode()), chunk.index());
-  return BytesOnDisk(HeldBytes(chunk), 0);  // the file in which it began may be gone, or have another size
+// Of a replica or part.
+uint64_t PieceLength(const pb::ChunkRecord& chunk, Sizes& sizes) {
+  if (IsCoded(chunk)) return RoomOfPart(chunk);
+  if (chunk.references() > 0) return HeldBytes(chunk);  // the file in which it began may be gone, or have another size
+  const uint64_t file_size = sizes.Of(chunk.inode()), begin = chunk.index() * kChunkSize;
+  return file_size > begin ? std::min(file_size - begin, kChunkSize) : 0;
 }
 
 }  // namespace
 
-Status ReadChunkTable(leveldb::DB* db, const std::atomic<bool>& stop, BalanceInput* input,
+Status ReadChunkTable(leveldb::DB* db, const std::atomic<bool>& stop, const Wishes& wishes, BalanceInput* input,
                       std::vector<ChunkId>* surplus) {
   std::unordered_map<uint32_t, ServerIndex> places;
   for (size_t i = 0; i < input->servers.size(); ++i) places[input->servers[i].id.value] = static_cast<ServerIndex>(i);
@@ -83,12 +85,15 @@ Status ReadChunkTable(leveldb::DB* db, const std::atomic<bool>& stop, BalanceInp
     if (Redundancy::AsRecorded(record).surplus() > 0 && surplus->size() < kMaxSurplus)
       surplus->push_back(ChunkId(key.number(0)));
     on.clear();
-    for (const pb::ReplicaRecord& replica : record.replicas()) {
+    for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
       auto place = places.find(replica.server());
       if (place != places.end()) on.push_back(place->second);
     }
+    if (on.empty()) continue;
     // Without a byte written there is no replica that could be moved for the room it takes.
-    if (!on.empty()) input->chunks.Add(ChunkId(key.number(0)), record.written() ? BytesOnDisk(record, sizes) : 0, on);
+    const uint64_t length = record.written() ? PieceLength(record, sizes) : 0;
+    input->chunks.Add(ChunkId(key.number(0)), record.written() ? BytesOnDisk(length) : 0, on,
+                      wishes.Of(record, length));
   }
   if (!it->status().ok()) return Fail(ErrorCode::kIo, "reading the chunks: " + it->status().ToString());
   return {};

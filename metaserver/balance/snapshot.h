@@ -5,7 +5,7 @@
 #include <unordered_map>
 
 #include "common/base/result.h"
-#include "metaserver/balance/planner.h"
+#include "metaserver/balance/wishes.h"
 
 namespace leveldb {
 class DB;
@@ -13,10 +13,10 @@ class DB;
 
 namespace shoal::meta {
 
-// Fills `input->chunks` with all chunks as a snapshot has them: their replicas on the servers of `input`, and what one
-// takes on a disk, by the size of its file (holes count as data). `surplus`: some chunks with more copies than they
-// want. Blocks; kCancelled when `stop` is set.
-Status ReadChunkTable(leveldb::DB* db, const std::atomic<bool>& stop, BalanceInput* input,
+// Fills `input->chunks` with all chunks as a snapshot has them: their replicas or parts on the servers of `input`, and
+// what one takes on a disk, by the size of its file (holes count as data). `surplus`: some chunks with more copies than
+// they want. Blocks; kCancelled when `stop` is set.
+Status ReadChunkTable(leveldb::DB* db, const std::atomic<bool>& stop, const Wishes& wishes, BalanceInput* input,
                       std::vector<ChunkId>* surplus);
 
 }  // namespace shoal::meta

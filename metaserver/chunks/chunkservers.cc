@@ -48,8 +48,8 @@ Redundancy Chunkservers::RedundancyOf(const pb::ChunkRecord& record, const Known
   return {record, facts_of};
 }
 
-std::vector<PlacementCandidate> Chunkservers::Candidates() const {
-  std::vector<PlacementCandidate> candidates = registry_.Candidates(BootNow());
+std::vector<PlacementCandidate> Chunkservers::Candidates(std::string_view storage_class) const {
+  std::vector<PlacementCandidate> candidates = registry_.Candidates(BootNow(), storage_class);
   if (reach_.all_well()) return candidates;
   std::erase_if(candidates, [this](const PlacementCandidate& c) { return reach_.IsCutOff(c.server); });
   for (PlacementCandidate& c : candidates) {

@@ -46,8 +46,9 @@ class Chunkservers {
   std::shared_ptr<Connection> ConnectionOf(uint32_t server) const;
   // For people: its name, else its number.
   std::string NameOf(uint32_t server) const;
-  // Where new replicas may go.
-  std::vector<PlacementCandidate> Candidates() const;
+  // Where new replicas and parts may go. PlaceReplicas prefers those of `storage_class`; empty: any.
+  std::vector<PlacementCandidate> Candidates(std::string_view storage_class = {}) const;
+  PartSites Sites() const { return registry_.Sites(BootNow(), WallClock(), options_.narrow_after); }
   // Addresses that somebody was given and can't reach, as servers. Those at which there is no live one go into
   // `not_serving` (may be null).
   Reach::Told ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,

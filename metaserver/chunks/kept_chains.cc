@@ -29,9 +29,15 @@ std::vector<ServerId> KeptChains::Place(SessionId session, const std::vector<Pla
     const auto it = std::ranges::find(candidates, server, &PlacementCandidate::server);
     return it != candidates.end() && std::min(it->best_disk, it->free) > kPlacementReserve && it->apart.empty();
   };
+  std::vector<ServerId> of_other_class;
+  for (const PlacementCandidate& c : candidates) {
+    if (c.other_class) of_other_class.push_back(c.server);
+  }
+  const bool same_wish = kept.chain.size() == copies && kept.of_other_class == of_other_class;
   const bool fresh = kept.under_way > 0 && kept.uses < kUses && now - kept.chosen <= kTime;
-  if (!fresh || kept.chain.size() != copies || !std::ranges::all_of(kept.chain, is_fit)) {
+  if (!fresh || !same_wish || !std::ranges::all_of(kept.chain, is_fit)) {
     kept.chain = PlaceReplicas(candidates, {}, copies, rng);
+    kept.of_other_class = std::move(of_other_class);
     kept.chosen = now;
     kept.uses = 0;
   }

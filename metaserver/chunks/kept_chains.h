@@ -28,6 +28,7 @@ class KeptChains {
   struct Kept {
     SteadyTime wrote, chosen;
     std::vector<ServerId> chain;
+    std::vector<ServerId> of_other_class;  // the candidates that were, when it was chosen
     uint32_t uses = 0;
     uint32_t under_way = 0;  // chunks that are placed and not written
   };

@@ -54,34 +54,35 @@ std::vector<ServerId> Pick(const std::vector<PlacementCandidate>& all, const std
       open.push_back(&c);
     }
   }
+  auto rank = [&](const PlacementCandidate* c) { return std::pair(Crowding(*c, racks, hosts), c->other_class); };
   std::vector<ServerId> chosen;
   while (chosen.size() < count && !open.empty()) {
-    int best_class = 2;
-    for (const auto* c : open) best_class = std::min(best_class, Crowding(*c, racks, hosts));
-    std::vector<size_t> picks;
-    for (size_t i = 0; i < open.size(); i++) {
-      if (Crowding(*open[i], racks, hosts) == best_class) picks.push_back(i);
+    std::pair best(2, true);
+    for (const auto* c : open) best = std::min(best, rank(c));
+    std::vector<const PlacementCandidate*> picks;
+    for (const auto* c : open) {
+      if (rank(c) == best) picks.push_back(c);
     }
-    for (size_t i = 0; i < std::min(kChoices, picks.size()); i++) {  // the start of a random permutation
-      size_t other = i + rng() % (picks.size() - i);
-      std::swap(picks[i], picks[other]);
-    }
-    picks.resize(std::min(kChoices, picks.size()));
-    size_t best = picks[0];
-    for (size_t i : picks) {
-      if (IsBetter(*open[i], *open[best])) best = i;
-    }
-    const PlacementCandidate& taken = *open[best];
+    const PlacementCandidate& taken = *BestOfFew(std::move(picks), rng);
     chosen.push_back(taken.server);
     racks.insert(taken.rack);
     hosts.insert(taken.host);
-    open.erase(open.begin() + static_cast<std::ptrdiff_t>(best));
+    std::erase(open, &taken);
     if (!taken.apart.empty()) std::erase_if(open, [&](const auto* c) { return Contains(taken.apart, c->server); });
   }
   return chosen;
 }
 
 }  // namespace
+
+const PlacementCandidate* BestOfFew(std::vector<const PlacementCandidate*> among, std::mt19937_64& rng) {
+  const PlacementCandidate* best = nullptr;
+  for (size_t i = 0; i < std::min(kChoices, among.size()); i++) {  // the start of a random permutation
+    std::swap(among[i], among[i + rng() % (among.size() - i)]);
+    if (!best || IsBetter(*among[i], *best)) best = among[i];
+  }
+  return best;
+}
 
 std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
                                     size_t count, std::mt19937_64& rng) {
@@ -104,7 +105,7 @@ size_t PickSurplus(const std::vector<PlacementCandidate>& holders) {
       racks.insert(holders[i].rack);
       hosts.insert(holders[i].host);
     }
-    return std::tuple(racks.size(), hosts.size(), Fill(holders[left_out]));
+    return std::tuple(racks.size(), hosts.size(), holders[left_out].other_class, Fill(holders[left_out]));
   };
   size_t best = 0;
   for (size_t i = 1; i < holders.size(); i++) {

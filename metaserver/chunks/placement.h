@@ -42,6 +42,7 @@ struct PlacementCandidate {
   uint32_t load = 0;              // requests in work at its last report
   uint64_t latest = 0;            // which of all new replicas it got last, as a number that rises with each
   std::vector<ServerId> apart{};  // it can't work with these in one chain
+  bool other_class = false;       // than the chunk wants
 };
 
 // Below this a directory takes no new replicas: what is left belongs to the replicas that are there.
@@ -52,17 +53,21 @@ inline uint64_t RoomForNew(const DiskState& disk) {
   return disk.free > kPlacementReserve ? disk.free - kPlacementReserve : 0;
 }
 
+// The best of a few random ones by free share and load, and then the one that has got no new replica for longest. Small
+// differences count for nothing, or all that is created between two reports would go to the same servers. `among` is
+// not empty.
+const PlacementCandidate* BestOfFew(std::vector<const PlacementCandidate*> among, std::mt19937_64& rng);
+
 // Picks up to `count` servers for replicas of one chunk, none of them in `existing` (the servers that hold
 // one already, whose racks and hosts count). First comes the spread: a rack that has none, then a host that
-// has none. Among equals the best of a few random ones by free share and load, and then the one that has got no new
-// replica for longest. Small differences count for nothing, or all that is created between two reports would go to the
-// same servers. Servers without room are never picked, nor two that are apart. The answer is shorter than `count` when
-// there are not enough. Deterministic for one state of `rng`.
+// has none. Then comes the class, and then BestOfFew. Servers without room are never picked, nor two that are apart.
+// The answer is shorter than `count` when there are not enough. Deterministic for one state of `rng`.
 std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
                                     size_t count, std::mt19937_64& rng);
 
 // Which of the servers that hold a replica of one chunk should give theirs up when there are too many: the one without
-// which the others are in the most racks, then on the most hosts; among equals the fullest. `holders` is not empty.
+// which the others are in the most racks, then on the most hosts; among equals one of another class, then the fullest.
+// `holders` is not empty.
 size_t PickSurplus(const std::vector<PlacementCandidate>& holders);
 
 // One directory's part in the space of the cluster. A plain value.

@@ -59,6 +59,10 @@ SpaceSum ServerEntry::kept_space() const {
   }
   return pools.Sum();
 }
+bool ServerEntry::IsEmptied() const {
+  auto is_kept = [this](const DiskState& d) { return !d.failed && !marks.draining_disks.contains(d.path); };
+  return marks.draining || (!marks.draining_disks.empty() && !disks.empty() && std::ranges::none_of(disks, is_kept));
+}
 uint64_t ServerEntry::replicas() const {
   return SumOver(disks, [](const DiskState& d) { return d.replicas; });
 }
@@ -87,8 +91,10 @@ bool ServerRegistry::Register(ServerEntry entry, std::shared_ptr<Connection> con
   if (known != servers_.end()) {
     entry.marks = std::move(known->second.marks);
     entry.restarted_ns = known->second.restarted_ns;
+    entry.failed_since = known->second.failed_since;
   }
   if (!entry.marks.rack.empty()) entry.rack = entry.marks.rack;
+  if (!entry.marks.storage_class.empty()) entry.storage_class = entry.marks.storage_class;
   entry.connection = std::move(connection);
   entry.registered_here = true;
   entry.last_heartbeat = now;
@@ -111,6 +117,11 @@ bool ServerRegistry::Heartbeat(ServerId id, const Connection* connection, std::v
   entry->dead_since = {};
   entry->gone_handled = false;
   entry->disks = std::move(disks);
+  if (entry->disks.empty() || !std::ranges::all_of(entry->disks, &DiskState::failed)) {
+    entry->failed_since = {};
+  } else if (entry->failed_since == BootTime{0}) {
+    entry->failed_since = now;
+  }
   entry->load = load;
   entry->promised = 0;
   if (!was_live) Changed(id);
@@ -211,7 +222,7 @@ Duration ServerRegistry::DeadFor(const ServerEntry& entry, BootTime now) const {
   return entry.dead_since == BootTime{0} ? Duration{0} : now - entry.dead_since;
 }
 
-std::vector<PlacementCandidate> ServerRegistry::Candidates(BootTime now) const {
+std::vector<PlacementCandidate> ServerRegistry::Candidates(BootTime now, std::string_view storage_class) const {
   std::vector<PlacementCandidate> out;
   out.reserve(servers_.size());
   for (const auto& [id, e] : servers_) {
@@ -227,9 +238,21 @@ std::vector<PlacementCandidate> ServerRegistry::Candidates(BootTime now) const {
     c.best_disk = best > e.promised ? best - e.promised : 0;
     c.load = e.load;
     c.latest = e.latest;
+    c.other_class = !storage_class.empty() && e.storage_class != storage_class;
     out.push_back(std::move(c));
   }
   return out;
+}
+
+PartSites ServerRegistry::Sites(BootTime now, int64_t wall_ns, Duration patience) const {
+  std::vector<PartSite> sites;
+  sites.reserve(servers_.size());
+  for (const auto& [id, e] : servers_) {
+    const Duration useless = e.failed_since == BootTime{0} ? DeadFor(e, now) : now - e.failed_since;
+    const bool expected = useless <= patience || wall_ns < e.marks.maintenance_ns;
+    sites.push_back({id, e.rack, e.Domain(), e.storage_class, e.knows_parts, expected && !e.IsEmptied()});
+  }
+  return PartSites(sites);
 }
 
 void ServerRegistry::Promise(ServerId id, uint64_t bytes) {

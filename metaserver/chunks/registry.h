@@ -14,7 +14,7 @@
 #include "common/base/ids.h"
 #include "common/cluster/states.h"
 #include "common/rpc/rpc.h"
-#include "metaserver/chunks/placement.h"
+#include "metaserver/chunks/part_placement.h"
 
 namespace shoal {
 
@@ -31,6 +31,7 @@ struct ServerMarks {
   std::set<std::string> draining_disks;  // the same for some of its data directories
   int64_t maintenance_ns = 0;            // until then (wall clock) nothing is copied because it is away
   std::string rack;                      // counts instead of the rack that its configuration names
+  std::string storage_class;             // likewise
 };
 
 // What the registry knows of one server. Lives in the registry, on the namespace thread.
@@ -46,7 +47,7 @@ struct ServerEntry {
   std::string domain;          // what must not fail at once with it: its machine, or `host` as an operator has set it
   bool loopback = false;       // its address is good on its own machine only
   bool copies_shared = false;  // as in RegisterRequest
-  bool knows_parts = false;
+  bool knows_parts = false;    // likewise, and recorded: shapes must not change while it is away
   uint64_t start_id = 0;
   int64_t restarted_ns = 0;  // wall clock: it came as another process than before; 0: not as far as is known
   std::vector<DiskState> disks;
@@ -63,6 +64,7 @@ struct ServerEntry {
   bool ended = false;         // its process is known to be gone
   bool held = false;          // it gets no lease yet: it may still have replicas that were left out while it was away
   BootTime dead_since{0};     // 0: not dead
+  BootTime failed_since{0};   // all its directories have; 0: some work
   bool gone_handled = false;  // its chunks are being copied elsewhere
   bool want_inventory = true;
   bool inventory_open = false;  // begun and not yet ended: asked for again until it is
@@ -73,6 +75,7 @@ struct ServerEntry {
   const std::string& Domain() const { return domain.empty() ? host : domain; }
   SpaceSum space() const;
   SpaceSum kept_space() const;  // of those that are not being emptied
+  bool IsEmptied() const;       // it is being drained, or all its directories that work are
   uint64_t best_disk() const;
   uint64_t replicas() const;
   uint64_t suspects() const;  // of them: may be old copies; which ones is not known here
@@ -119,7 +122,9 @@ class ServerRegistry {
   // How long ago a dead server died, 0 for others.
   Duration DeadFor(const ServerEntry& entry, BootTime now) const;
 
-  std::vector<PlacementCandidate> Candidates(BootTime now) const;
+  std::vector<PlacementCandidate> Candidates(BootTime now, std::string_view storage_class = {}) const;
+  // `wall_ns`: the wall clock. A server counts for `patience` after it or its last disk died, and in maintenance.
+  PartSites Sites(BootTime now, int64_t wall_ns, Duration patience) const;
   // A new replica will be there.
   void Promise(ServerId id, uint64_t bytes);
   // The space of all live servers: what is free, or with `total` what there is.

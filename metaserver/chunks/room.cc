@@ -108,6 +108,20 @@ FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies) {
   return room;
 }
 
+FreeRoom RoomForCold(const Chunkservers& chunkservers, PartRules rules, uint32_t copies) {
+  const PartSites sites = chunkservers.Sites();
+  rules.shape = sites.Widest(rules);
+  auto usable = [&](bool total) {
+    std::vector<SpaceShare> shares = chunkservers.registry().Shares(total, BootNow());
+    if (rules.shape) return sites.CodedSpace(shares, rules);
+    std::erase_if(shares, [&](const SpaceShare& share) {
+      return !rules.storage_class.empty() && sites.Find(share.server)->storage_class != rules.storage_class;
+    });
+    return UsableSpace(shares, copies);
+  };
+  return {.capacity = usable(true), .bytes = usable(false)};
+}
+
 uint64_t BytesShortOfTenth(const Chunkservers& chunkservers, uint32_t copies) {
   size_t live = 0;
   for (const auto& [id, entry] : chunkservers.registry().all()) {
@@ -131,8 +145,10 @@ bool IsStarved(const ServerEntry* entry) {
   return entry && std::ranges::any_of(entry->disks, &DiskState::out_of_descriptors);
 }
 
-std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<ServerId>& existing, size_t count) {
-  std::vector<ServerId> chosen = PlaceReplicas(chunkservers.Candidates(), existing, count, chunkservers.rng());
+std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<ServerId>& existing, size_t count,
+                                  std::string_view storage_class) {
+  std::vector<ServerId> chosen =
+      PlaceReplicas(chunkservers.Candidates(storage_class), existing, count, chunkservers.rng());
   for (const ServerEntry* entry : LiveServers(chunkservers)) {
     const bool drained = entry->marks.draining || !entry->marks.draining_disks.empty();
     if (chosen.size() >= count || !drained || !HasRoomForNew(*entry) || chunkservers.reach().IsCutOff(entry->id))

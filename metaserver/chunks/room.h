@@ -2,14 +2,16 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 #include <vector>
 
 #include "common/base/ids.h"
 #include "common/base/result.h"
 
 namespace shoal {
+struct PartRules;
 struct ServerEntry;
-}
+}  // namespace shoal
 
 namespace shoal::meta {
 
@@ -31,6 +33,10 @@ struct FreeRoom {
 // With so many copies. A full server counts as little as a dead one, while min-copies others have room.
 FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies);
 
+// For cold data, on the live servers of its class: in the widest shape that fits, else as `copies` replicas.
+// `files` is not set.
+FreeRoom RoomForCold(const Chunkservers& chunkservers, PartRules rules, uint32_t copies);
+
 // See ChunkHooks::BytesShort. Space that others use on the same disks counts neither as free nor as used.
 uint64_t BytesShortOfTenth(const Chunkservers& chunkservers, uint32_t copies);
 
@@ -42,7 +48,8 @@ bool IsStarved(const ServerEntry* entry);
 
 // Up to `count` servers for new replicas beside `existing`. One that is being drained is among them only where no other
 // has room: it is emptied later, and a write that is refused now may be lost.
-std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<ServerId>& existing, size_t count);
+std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<ServerId>& existing, size_t count,
+                                  std::string_view storage_class = {});
 
 // Why a chunk can't be written, for which only `found` servers have room. kNotEnoughServers: writers are to wait, for
 // servers that are down, have failed or can't be used just now. Else kNoSpace.

@@ -1,6 +1,7 @@
 #include "metaserver/chunks/server_admin.h"
 
 #include "common/base/clock.h"
+#include "common/cluster/class_label.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/health.h"
 #include "metaserver/chunks/repair.h"
@@ -60,15 +61,32 @@ Status CheckMeant(const Chunkservers& servers, const ServerEntry& found, const p
           found.name, found.id.value, in_use ? "in use" : "newer", other->id.value));
 }
 
+std::string WhyPartsStay(const std::string& name, const std::string& word, uint64_t lost, uint64_t few) {
+  if (lost > 0) {
+    return fmt::format(
+        "chunkserver {} holds parts or copies of {} chunks that can't be read from the live servers: "
+        "start it again. To give them up, use --force",
+        name, lost);
+  }
+  return fmt::format(
+      "chunkserver {} holds parts or copies of {} chunks, which can be read without it. A part is rebuilt "
+      "only on a machine that has none of its chunk: if there is no such machine, add one, or narrow the "
+      "code with 'shoal drain {}'. To remove it at once, use --force",
+      name, few, word);
+}
+
 }  // namespace
 
-ServerMarks MarksOf(const pb::ServerRecord& record) {
+void TakeMarks(const pb::ServerRecord& record, ServerEntry* entry) {
   ServerMarks marks;
   marks.draining = record.draining();
   marks.draining_disks.insert(record.draining_disks().begin(), record.draining_disks().end());
   marks.maintenance_ns = record.maintenance_ns();
   marks.rack = record.rack_label();
-  return marks;
+  marks.storage_class = record.class_label();
+  entry->rack = marks.rack.empty() ? record.rack() : marks.rack;
+  entry->storage_class = marks.storage_class.empty() ? record.storage_class() : marks.storage_class;
+  entry->marks = std::move(marks);
 }
 
 Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name) {
@@ -91,6 +109,8 @@ void ServerAdmin::FillNotes(const ServerEntry& entry, pb::ServerNotes* out) cons
   out->set_name(entry.name);
   if (servers_.InMaintenance(entry)) out->set_maintenance_ns(entry.marks.maintenance_ns);
   out->set_rack_label(entry.marks.rack);
+  out->set_class_label(entry.marks.storage_class);
+  out->set_storage_class(entry.storage_class);
   out->set_draining(entry.marks.draining);
   for (const std::string& disk : entry.marks.draining_disks) out->add_draining_disks(disk);
 }
@@ -162,6 +182,15 @@ Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId
                        ? fmt::format("chunkserver {} is in the rack of its own configuration again", name)
                        : fmt::format("chunkserver {} is in rack '{}'", name, request->rack());
       break;
+    case pb::ChangeServerRequest::SET_CLASS: {
+      CO_TRY(CheckClassLabel(request->storage_class()));
+      edit = [request](pb::ServerRecord* record) { record->set_class_label(request->storage_class()); };
+      event.kind = EventKind::kServerChanged;
+      event.text = request->storage_class().empty()
+                       ? fmt::format("chunkserver {} is in the class of its own configuration again", name)
+                       : fmt::format("chunkserver {} is in class '{}'", name, request->storage_class());
+      break;
+    }
     case pb::ChangeServerRequest::DRAIN:
     case pb::ChangeServerRequest::UNDRAIN: {
       CO_TRY(CheckDisk(server, request->disk()));
@@ -192,10 +221,7 @@ Task<Status> ServerAdmin::Record(ServerId server, Edit edit) {
     return {};
   };
   CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
-  if (ServerEntry* entry = servers_.registry().Find(server)) {
-    entry->marks = MarksOf(now);
-    entry->rack = entry->marks.rack.empty() ? now.rack() : entry->marks.rack;
-  }
+  if (ServerEntry* entry = servers_.registry().Find(server)) TakeMarks(now, entry);
   co_return Status();
 }
 
@@ -217,20 +243,23 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(r.key.number(1))));
         if (!record) continue;
         here.replicas++;
+        here.parts += IsCoded(*record);
         if (!record->written()) continue;
         pb::ChunkRecord after = *record;  // those that lag catch up once this server can't return
         for (pb::ReplicaRecord& replica : *after.mutable_replicas()) replica.clear_lagging_version();
         const Redundancy redundancy = health.RedundancyOf(after);
         const uint32_t left = redundancy.good();  // of a dead server none counts
-        here.lost += left == 0;
-        here.doubted += left > 0 && health.MayAllBeOld(after);
+        const bool survives = left >= redundancy.needed();
+        here.lost += !survives;
+        here.doubted += survives && health.MayAllBeOld(after);
         here.needed += health.CopiesWithout(after, {}).lasting == 0;
-        here.few += left > 0 && left < redundancy.wanted();
+        here.few += survives && left < redundancy.wanted();
       }
       return {};
     };
     CO_TRY(co_await driver_.Execute(op));
     needs.replicas += here.replicas;
+    needs.parts += here.parts;
     needs.lost += here.lost;
     needs.doubted += here.doubted;
     needs.needed += here.needed;
@@ -242,7 +271,7 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
 
 Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerResponse* response) {
   const ServerEntry* entry = servers_.registry().Find(server);
-  const std::string name = entry->name, uuid = entry->uuid;
+  const std::string name = entry->name, uuid = entry->uuid, word = WordOfServer(servers_.registry(), *entry);
   const bool dead = servers_.IsDead(server.value);
   if (!dead && !servers_.ConnectionOf(server.value) && !entry->marks.draining) {
     co_return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} may still be in use, as its lease has not run out: "
@@ -250,9 +279,9 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
                                                  name));
   }
   if (!dead && !entry->marks.draining) {
-    co_return Fail(ErrorCode::kBusy,
-                   fmt::format("chunkserver {} is in use: drain it first (shoal drain {} --wait), or stop it", name,
-                               WordOfServer(servers_.registry(), *entry)));
+    co_return Fail(
+        ErrorCode::kBusy,
+        fmt::format("chunkserver {} is in use: drain it first (shoal drain {} --wait), or stop it", name, word));
   }
   // Its machine runs on with new disks, so waiting for it is no use.
   const ServerEntry* namesake = FindNamesake(servers_.registry(), *entry);
@@ -269,6 +298,7 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
                                name, needs.doubted + needs.lost));
   }
   if (needs.replicas > 0 && !force && !(superseded && needs.needed == 0)) {
+    if (needs.parts > 0) co_return Fail(ErrorCode::kBusy, WhyPartsStay(name, word, needs.lost, needs.few));
     co_return Fail(
         ErrorCode::kBusy,
         fmt::format(

@@ -13,8 +13,8 @@ class Journal;
 class Repairer;
 struct KnownDamage;
 
-// What of a record the registry keeps as marks.
-ServerMarks MarksOf(const pb::ServerRecord& record);
+// Sets the entry's marks, and the rack and class that follow from them.
+void TakeMarks(const pb::ServerRecord& record, ServerEntry* entry);
 // The server of that name or number; kNotFound says which there are.
 Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name);
 
@@ -40,6 +40,7 @@ class ServerAdmin {
   // What is counted on a server. A plain value.
   struct Needs {
     uint64_t replicas = 0, lost = 0, few = 0;
+    uint64_t parts = 0;    // among the replicas
     uint64_t doubted = 0;  // chunks whose other copies may all be old
     uint64_t needed = 0;   // chunks without another copy that is sure to be good and to stay
   };

@@ -2,6 +2,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/cluster/class_label.h"
 #include "common/os/host_name.h"
 #include "common/proto/marks.pb.h"
 #include "metaserver/chunks/bad_replicas.h"
@@ -128,8 +129,8 @@ Task<Status> ServerOps::Start() {
       entry.address = record.address();
       entry.host = record.host();
       entry.domain = DomainOf(record.machine(), record.host(), record.host_given());
-      entry.marks = MarksOf(record);
-      entry.rack = entry.marks.rack.empty() ? record.rack() : entry.marks.rack;
+      TakeMarks(record, &entry);
+      entry.knows_parts = record.knows_parts();
       entry.version = record.version();
       entry.start_id = record.start_id();
       servers_.registry().AddKnown(std::move(entry), BootNow());
@@ -189,6 +190,7 @@ Status ServerOps::CheckRegistration(const CallInfo& info, const pb::RegisterRequ
             "chunkserver {} on {} serves at {}, where no other machine can connect: let it listen on the network (listen = [::] in its configuration, or a key file made with 'shoal key create --meta')",
             request.name(), info.connection->peer_host(), request.address()));
   }
+  TRY(CheckClassLabel(request.storage_class()));
   return CheckName(request);
 }
 
@@ -264,6 +266,8 @@ Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* reques
     record->set_machine(request->machine());
     record->set_host_given(request->host_given());
     record->set_rack(request->rack());
+    record->set_storage_class(request->storage_class());
+    record->set_knows_parts(request->knows_parts());
     record->set_last_seen_ns(view.now_ns());
     record->set_version(request->version());
     record->set_start_id(request->start_id());
@@ -306,6 +310,8 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   entry.rack = request.rack();
   entry.version = request.version();
   entry.copies_shared = request.copies_shared();
+  entry.knows_parts = request.knows_parts();
+  entry.storage_class = request.storage_class();
   entry.machine = !request.machine().empty()     ? request.machine()
                   : IsOnThisMachine(*connection) ? MachineId()
                                                  : connection->peer_host();
@@ -353,6 +359,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   response.set_last_txn(commit_.submitted().value);
   response.set_durable_txn(commit_.durable().value);
   response.set_life(life_.id);
+  response.set_knows_parts(true);
   response.set_lease_ms(held ? 0 : Milliseconds(options_.server_lease));
   response.set_heartbeat_ms(Milliseconds(options_.heartbeat_interval));
   client_keys_.FillRules(response.mutable_pass_rules());
@@ -454,14 +461,16 @@ Task<Result<TxnId>> ServerOps::BadReplica(CallInfo info, const pb::ReportBadRepl
   }
   if (hand_in_.holding()) co_return Fail(ErrorCode::kOverloaded, "the metaserver is starting: report it again");
   ChunkId chunk(request.replica().chunk());
-  if (request.replica().in_doubt()) {
+  const uint32_t part = request.replica().part();
+  if (request.replica().in_doubt() && !part) {
     RecoverLater(request.replica());
     co_return TxnId();
   }
   counters_.bad_replicas.Add();
-  const bool damaged = request.replica().damaged();
+  const bool damaged = request.replica().damaged() || request.replica().in_doubt();  // no recovery compares parts
   journal_.Note({.kind = EventKind::kReplicaBad,
-                 .text = fmt::format("chunk {:016x}: the replica on {} is {}: {}", chunk.value, entry->name,
+                 .text = fmt::format("chunk {:016x}: {} on {} is {}: {}", chunk.value,
+                                     part ? fmt::format("part {}", part) : "the replica", entry->name,
                                      damaged ? "damaged" : "bad", request.why()),
                  .chunk = chunk,
                  .server = entry->id});

@@ -1,6 +1,7 @@
 // shoal servers: chunkservers and their disks.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <map>
 #include <nlohmann/json.hpp>
 
@@ -47,23 +48,31 @@ int RunServers(const Arguments& arguments) {
     for (const auto& one : told->servers()) notes[one.server()] = one;
   }
   nlohmann::ordered_json servers = nlohmann::ordered_json::array();
-  Table table({">id", "name", "state", "rack", "host", "fill", ">used", ">capacity", ">copies", ">load", ">heartbeat",
-               "version"});
+  const bool classes = std::ranges::any_of(answer->servers(), [](const auto& s) { return !s.storage_class().empty(); });
+  auto with_class = [classes](std::vector<std::string> cells, const std::string& label) {
+    if (classes) cells.insert(cells.begin() + 3, label.empty() ? "-" : label);
+    return cells;
+  };
+  Table table(with_class({">id", "name", "state", "rack", "host", "fill", ">used", ">capacity", ">copies", ">load",
+                          ">heartbeat", "version"},
+                         "class"));
   Table disks({"disk", "state", "fill", ">used", ">capacity", ">free"});
   for (const auto& server : answer->servers()) {
     const pb::ServerNotes& said = notes[server.id()];
     nlohmann::ordered_json object = ServerJson(server);
     object["draining"] = said.draining();
     object["rack_label"] = said.rack_label();
+    object["class_label"] = said.class_label();
     object["maintenance_until"] = nullptr;
     if (said.maintenance_ns()) object["maintenance_until"] = FormatTime(said.maintenance_ns());
     servers.push_back(std::move(object));
-    table.Row({fmt::format("{}", server.id()), server.name(), StateText(server, said),
-               server.rack().empty() ? "-" : server.rack(), server.host(),
-               Fill(server.used_bytes(), server.capacity_bytes()), FormatSize(server.used_bytes()),
-               FormatSize(server.capacity_bytes()), fmt::format("{}", server.replicas()),
-               fmt::format("{}", server.load()),
-               FormatDuration(std::chrono::milliseconds(server.last_heartbeat_ms())) + " ago", server.version()});
+    table.Row(with_class(
+        {fmt::format("{}", server.id()), server.name(), StateText(server, said),
+         server.rack().empty() ? "-" : server.rack(), server.host(), Fill(server.used_bytes(), server.capacity_bytes()),
+         FormatSize(server.used_bytes()), FormatSize(server.capacity_bytes()), fmt::format("{}", server.replicas()),
+         fmt::format("{}", server.load()),
+         FormatDuration(std::chrono::milliseconds(server.last_heartbeat_ms())) + " ago", server.version()},
+        server.storage_class()));
     for (const auto& disk : server.disks()) {
       disks.Row({server.name() + ":" + disk.path(),
                  disk.reason().empty() ? disk.state() : disk.state() + ": " + disk.reason(),

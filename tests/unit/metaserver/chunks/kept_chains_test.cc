@@ -33,6 +33,14 @@ class KeptChainsTest : public testing::Test {
   std::mt19937_64 rng{1};
 };
 
+TEST_F(KeptChainsTest, NotForAFileOfAnotherClass) {
+  chains.Wrote(kWriter, 4096, now);
+  const Chain first = Place();
+  for (PlacementCandidate& c : servers) c.other_class = std::ranges::count(first, c.server) > 0;
+  for (ServerId server : Place()) EXPECT_EQ(std::ranges::count(first, server), 0);
+  EXPECT_EQ(DifferentOf(10), 1u);
+}
+
 TEST_F(KeptChainsTest, OnlyForWhoHasJustWrittenASmallFile) {
   EXPECT_GT(DifferentOf(10), 5u);
   chains.Wrote(kWriter, 4096, now);

@@ -1,0 +1,36 @@
+// Spread: how well the replicas or parts of a chunk are kept apart. Pure.
+#pragma once
+
+#include <compare>
+
+#include "metaserver/balance/planner.h"
+
+namespace shoal {
+
+// More is safer. A plain value.
+struct Spread {
+  uint32_t racks = 0;  // each counts once for each piece in it, up to ChunkWish::per_rack
+  uint32_t hosts = 0;
+
+  // `at` gives the BalanceServer of each of `pieces`.
+  template <typename At>
+  static Spread Of(size_t pieces, uint32_t per_rack, At at) {
+    Spread spread;
+    for (size_t i = 0; i < pieces; ++i) {
+      uint32_t in_rack = 0;
+      bool new_host = true;
+      for (size_t j = 0; j < i; ++j) {
+        in_rack += at(j).rack == at(i).rack;
+        new_host &= at(j).host != at(i).host;
+      }
+      spread.racks += in_rack < per_rack;
+      spread.hosts += new_host;
+    }
+    return spread;
+  }
+
+  bool AtLeast(const Spread& other) const { return racks >= other.racks && hosts >= other.hosts; }
+  auto operator<=>(const Spread&) const = default;
+};
+
+}  // namespace shoal

@@ -1,0 +1,133 @@
+"""Coded files while a cluster grows, shrinks and fills up."""
+
+import errno
+import itertools
+import unittest
+
+from erasure_site import LONG, MIB, Site, content, holds_within, main, write
+
+
+def fill(site: Site, count: int, size: int = 2 * MIB) -> dict[str, bytes]:
+    files = {f"shoal:/{i}": content(size, i) for i in range(count)}
+    for path, data in files.items():
+        site.put(path, data)
+    return files
+
+
+def disk_bytes(site: Site) -> int:
+    return sum(file.stat().st_blocks * 512 for file in site.files_on_disks())
+
+
+class Growth(unittest.TestCase):
+    def check(self, site: Site, files: dict[str, bytes], shape: str) -> None:
+        """No command hurries the sweep."""
+        reached = holds_within(120, lambda: all(site.shapes(path) == [shape] for path in files))
+        self.assertTrue(reached, f"{shape}: {site.shoal('policy', 'show').stdout}")
+        for path, data in files.items():
+            self.assertTrue(site.read(path) == data, path)
+        site.run("fsck")
+
+    def test_it_grows_and_is_drained_back(self) -> None:
+        with Site(3, capacity="512MiB") as site:
+            files = fill(site, 12, 16 * MIB) if LONG else fill(site, 3)
+            site.add_server()
+            site.code("shoal:/")
+            self.check(site, files, "2+2")
+            for shape in "3+2", "4+2":
+                site.add_server()
+                self.check(site, files, shape)
+            while len(site.chunkservers) < (12 if LONG else 7):
+                site.add_server()
+            if LONG:
+                site.run("rebalance", "start", "--wait")
+                self.assertEqual(len({server for path in files for server in site.parts(path).values()}), 12)
+                site.await_nothing_left_over(*files)
+                cost = disk_bytes(site) / sum(map(len, files.values()))
+                print(f"4+2 takes {cost:.3f} times the data")
+                self.assertLessEqual(cost, 1.52)
+
+            for staying, shape in [(6, "4+2"), *([(5, "3+2"), (4, "2+2")] if LONG else []), (3, "")]:
+                for flags, server in itertools.product([[], ["--wait"]], site.chunkservers[:-staying]):
+                    site.run("drain", server, *flags)
+                self.check(site, files, shape)
+            for server in site.chunkservers[:-3]:
+                site.kill(server)
+                site.run("remove", server)
+            self.check(site, files, "")
+
+    def test_a_full_cluster_is_coded(self) -> None:
+        with Site(6, capacity="900MiB" if LONG else "32MiB") as site:
+            mount = site.new_mount()
+            sizes: list[int] = []
+            for size in [64 * MIB] * 26 + [2 * MIB] * 200 if LONG else [2 * MIB] * 200:
+                try:
+                    write(mount / str(len(sizes)), content(size, len(sizes)))
+                except OSError as error:
+                    self.assertEqual(error.errno, errno.ENOSPC)
+                    (mount / str(len(sizes))).unlink(missing_ok=True)
+                    break
+                sizes.append(size)
+            if LONG:
+                self.assertGreaterEqual(disk_bytes(site) / (6 * 900 * MIB), 0.98)
+            site.run("policy", "set", mount, "--code", "4+2", "--after", "0", "--recursive", "--wait", seconds=900)
+            for i, size in enumerate(sizes):
+                self.assertEqual(site.shapes(f"shoal:/{i}"), ["4+2"])
+                self.assertTrue(site.read(f"shoal:/{i}") == content(size, i))
+
+    def test_remove_counts_parts(self) -> None:
+        with Site(4) as site:
+            files = fill(site, 2)
+            site.code("shoal:/", "2+2")
+            site.run("policy", "pause")
+            first, second, third, _ = site.chunkservers
+
+            def refused(server: str, words: str) -> bool:
+                return holds_within(30, lambda: words in site.shoal("remove", server).stderr)
+
+            site.kill(first)
+            self.assertTrue(refused(first, "2 chunks, which can be read without it"))
+            site.kill(second, third)
+            self.assertTrue(refused(third, "2 chunks that can't be read"))
+            site.restart(second, third)
+            self.assertTrue(refused(first, "can be read without it"))
+            removed = site.ask("remove", first, "--force")
+            self.assertEqual((removed["chunks_lost"], removed["chunks_short"]), (0, 2))
+            site.run("policy", "resume")
+            self.check(site, files, "")
+
+    if LONG:
+
+        def test_a_drain_says_what_holds_it_up(self) -> None:
+            with Site(4, capacity="48MiB") as site:
+                files = fill(site, 8)
+                site.code("shoal:/", "2+2")
+                for i in range(8):  # more than three copies can hold
+                    site.await_nothing_left_over(*files)
+                    files[f"shoal:/more-{i}"] = content(4 * MIB, i)
+                    site.put(f"shoal:/more-{i}", files[f"shoal:/more-{i}"])
+                    site.apply("shoal:/")
+                for action, reason in ("pause", "shoal policy resume"), ("resume", "room"):
+                    site.run("policy", action)
+                    done = site.command(("drain", "chunkserver-1", "--wait"), 180)
+                    self.assertEqual(done.returncode, 1)
+                    self.assertIn(reason, done.stderr)
+                site.add_server()
+                site.run("drain", "chunkserver-1", "--wait")
+                self.check(site, files, "2+2")
+
+        def test_parts_leave_a_disk_and_a_crowded_rack(self) -> None:
+            with Site(3, capacity="512MiB") as site:
+                name = site.add_server("--disks", "2")
+                files = fill(site, 6)
+                site.code("shoal:/", "2+2")
+                disk = site.ask("servers")["servers"][3]["disks"][0]["path"]
+                site.run("drain", f"{name}:{disk}", "--wait")
+                self.assertRegex(site.run("events", "--kind", "moved"), "part . of .* another of its disks")
+                site.run("policy", "pause")
+                added = {site.add_server("--rack", "b") for _ in range(2)}
+                self.assertTrue(holds_within(60, lambda: all(added < set(site.parts(p).values()) for p in files)))
+                self.check(site, files, "2+2")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,41 @@
+// shoal class SERVER LABEL: to which class of storage a chunkserver belongs.
+#include <fmt/format.h>
+
+#include <nlohmann/json.hpp>
+
+#include "common/cluster/class_label.h"
+#include "tools/cli/server/change.h"
+
+namespace shoal::cli {
+
+int RunClass(const Arguments& arguments) {
+  Command command("class", "Sets the class of a chunkserver, such as ssd or hdd. Policies place data by class.");
+  ClientSettings settings;
+  std::string server, label;
+  bool reset = false;
+  settings.Declare(command.options());
+  command.options().Argument("SERVER", &server, "Name or number of the server", true);
+  command.options().Argument("LABEL", &label, "Name of the class; overrides the server's own configuration", false);
+  command.options().Flag("reset", &reset, "Use the class of the server's own configuration again");
+  command.options().Epilogue(
+      "Each class is rebalanced by itself. To use one: shoal policy set PATH --hot ssd --cold hdd");
+  if (auto exit = command.Parse(arguments)) return *exit;
+  if (label.empty() != reset) return command.Fail(Failure::Usage("give either the label of a class, or --reset"));
+  if (Status valid = CheckClassLabel(label); !valid) return command.Fail(Failure::Usage(valid.error().message));
+  pb::ChangeServerRequest request;
+  request.set_change(pb::ChangeServerRequest::SET_CLASS);
+  request.set_server(server);
+  request.set_storage_class(label);
+  return ChangeServer(command, settings, request, [&](const pb::ChangeServerResponse& done) {
+    const pb::ServerNotes& now = done.servers(0);
+    const std::string in = now.storage_class().empty() ? "no class" : fmt::format("class '{}'", now.storage_class());
+    return command.Answer(
+        {{"server", now.server()},
+         {"name", now.name()},
+         {"class", now.storage_class()},
+         {"class_label", now.class_label()}},
+        fmt::format("{} is in {}{}.\n", now.name(), in, reset ? ", as its own configuration says" : ""));
+  });
+}
+
+}  // namespace shoal::cli
