@@ -44,7 +44,7 @@ groups:
         expr: shoal_metaserver_data_lost == 1
         labels: {severity: critical}
         annotations:
-          summary: "No good copy is known of some chunks"
+          summary: "Some chunks have no good copy, or too few parts"
           description: "shoal fsck names the files; shoal why PATH says what happened"
 
       - alert: ShoalChunkserverAway
@@ -60,8 +60,32 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} chunks are short of copies, and do not get fewer"
+          summary: "{{ $value }} chunks are short of copies or parts, and do not get fewer"
           description: "There may be too few servers with room: shoal health; shoal servers"
+
+      - alert: ShoalPolicyStuck
+        expr: shoal_metaserver_policy_waiting_chunks{reason=~"failed|no_room|old_servers|too_few_machines"} > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} chunks can't follow their storage policy: {{ $labels.reason }}"
+          description: "shoal policy show says what to do"
+
+      - alert: ShoalPolicyPaused
+        expr: shoal_metaserver_policy_paused == 1
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "Storage policies have been paused for a day"
+          description: "Cold data keeps all its copies until: shoal policy resume"
+
+      - alert: ShoalOldClientsThaw
+        expr: shoal_metaserver_thawing_clients > 0 and increase(shoal_metaserver_thaws_total[1h]) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} old clients turn the coded chunks that they read into copies"
+          description: "Upgrade them; to list them: shoal health POLICY_OLD_CLIENTS"
 
       - alert: ShoalNearlyFull
         expr: shoal_metaserver_used_bytes > 0.9 * shoal_metaserver_capacity_bytes

@@ -16,6 +16,7 @@
 #include "common/report/areas.h"
 #include "common/report/balance.h"
 #include "common/report/event.h"
+#include "common/report/policy.h"
 #include "common/report/standbys.h"
 #include "common/report/values.h"
 
@@ -47,6 +48,7 @@ Json OverviewJson(const pb::TopResponse& top) {
   }
   for (const auto& count : overview.copies()) {
     copies.push_back({{"wanted", count.wanted()}, {"present", count.present()}, {"chunks", count.chunks()}});
+    if (count.coded()) copies.back()["coded"] = count.coded();
   }
   const pb::Progress& recovery = overview.recovery();
   const pb::RebalanceResponse& balance = overview.rebalance();
@@ -107,7 +109,8 @@ std::string CopiesText(const pb::Overview& overview) {
   std::map<uint32_t, std::map<uint32_t, uint64_t>> rows;
   std::set<uint32_t> columns;
   for (const auto& count : overview.copies()) {
-    rows[count.wanted()][count.present()] = count.chunks();
+    if (count.coded() >= count.chunks()) continue;
+    rows[count.wanted()][count.present()] = count.chunks() - count.coded();
     columns.insert({count.wanted(), count.present()});
   }
   if (rows.empty()) return "";
@@ -127,7 +130,12 @@ std::string CopiesText(const pb::Overview& overview) {
 std::string WaitingText(const pb::Overview& overview) {
   const uint64_t waiting = overview.recovery().waiting();
   if (waiting == 0) return "waiting for servers that are down\n";  // of a metaserver that does not count them
-  if (waiting > overview.status().chunks_unavailable() + overview.status().chunks_lost())
+  const bool readable = waiting > overview.status().chunks_unavailable() + overview.status().chunks_lost();
+  if (AreShortOfParts(overview)) {
+    return readable ? "waiting for another machine with free space, for the missing copies or parts\n"
+                    : fmt::format("waiting: {} can't be read now\n", Count(waiting, "chunk"));
+  }
+  if (readable)
     return fmt::format("waiting for another chunkserver with free space: {} short of copies\n",
                        Count(waiting, "chunk") + (waiting == 1 ? " is" : " are"));
   return fmt::format("waiting: {} no copy that can be read now\n",
@@ -146,8 +154,9 @@ std::string RecoveryText(const pb::Overview& overview) {
   const uint64_t all = recovery.done() + recovery.left();
   const double part = static_cast<double>(recovery.done()) / static_cast<double>(all);
   const auto seconds = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(recovery.left_ms()));
-  return fmt::format("{} {} of {} made, {}/s{}\n", Bar(part, 20), recovery.done(),
-                     all == 1 ? "1 missing copy" : fmt::format("{} missing copies", all),
+  std::string what = all == 1 ? "copy" : "copies";
+  if (!overview.parts().empty()) what += all == 1 ? " or part" : " or parts";
+  return fmt::format("{} {} of {} missing {} made, {}/s{}\n", Bar(part, 20), recovery.done(), all, what,
                      FormatSize(recovery.bytes_per_second()),
                      recovery.left_ms() ? ", " + FormatDuration(seconds) + " left" : "");
 }
@@ -168,15 +177,20 @@ std::string MetadataText(const pb::Overview& overview) {
 }
 
 std::string ServersText(const pb::ClusterStatusResponse& status) {
-  Table table({"server", "state", "fill", "", ">used", ">capacity", ">copies", ">load", "rack"});
+  const bool classes = std::ranges::any_of(status.servers(), [](const auto& s) { return !s.storage_class().empty(); });
+  std::vector<std::string> headings{"server", "state", "fill", "", ">used", ">capacity", ">copies", ">load", "rack"};
+  if (classes) headings.emplace_back("class");
+  Table table(headings);
   for (const auto& server : status.servers()) {
     const double fill = server.capacity_bytes()
                             ? static_cast<double>(server.used_bytes()) / static_cast<double>(server.capacity_bytes())
                             : 0;
-    table.Row({server.name(), server.state(), Bar(fill, 20),
-               FormatPercent(server.used_bytes(), server.capacity_bytes()), FormatSize(server.used_bytes()),
-               FormatSize(server.capacity_bytes()), std::to_string(server.replicas()), std::to_string(server.load()),
-               server.rack().empty() ? "-" : server.rack()});
+    std::vector<std::string> cells(
+        {server.name(), server.state(), Bar(fill, 20), FormatPercent(server.used_bytes(), server.capacity_bytes()),
+         FormatSize(server.used_bytes()), FormatSize(server.capacity_bytes()), std::to_string(server.replicas()),
+         std::to_string(server.load()), server.rack().empty() ? "-" : server.rack()});
+    if (classes) cells.push_back(server.storage_class().empty() ? "-" : server.storage_class());
+    table.Row(std::move(cells));
   }
   return table.empty() ? "  no chunkserver has registered yet\n" : table.Text("  ");
 }
@@ -287,6 +301,8 @@ Json StatusJson(const pb::TopResponse& top) {
   object["metadata"] = MetadataJson(top.overview());
   if (top.overview().has_standbys()) object["metaservers"] = StandbysJson(top.overview().standbys());
   if (top.overview().has_areas()) object["areas"] = AreasJson(top.overview().areas());
+  if (top.overview().has_policies()) object["policies"] = PoliciesJson(top.overview().policies());
+  object["parts"] = PartsJson(top.overview());
   return object;
 }
 
@@ -314,11 +330,12 @@ std::string StatusText(const pb::TopResponse& top) {
                         FormatMean(all.transfer_ns(), all.reads() + all.writes()));
   text += "recovery    " + RecoveryText(top.overview());
   if (top.overview().has_rebalance()) text += "balance     " + BalanceLine(top.overview().rebalance()) + "\n";
+  if (top.overview().has_policies()) text += PoliciesText(top.overview().policies());
   text += fmt::format("not synced  {} of metadata ({}), {} of file data in all copies\n",
                       Count(status.unsynced_operations(), "change"), FormatSize(status.unsynced_operation_bytes()),
                       FormatSize(status.unsynced_file_bytes()));
   if (top.overview().has_backups()) text += "metadata    " + MetadataText(top.overview());
-  text += CopiesText(top.overview());
+  text += CopiesText(top.overview()) + PartsText(top.overview());
   if (top.overview().has_standbys()) text += "\n" + StandbysText(top.overview().standbys());
   text += fmt::format("\nservers: {} of {} live\n", live, status.servers_size()) + ServersText(status);
   return text + AreasText(top.overview().areas()) + ClientsText(status);

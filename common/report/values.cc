@@ -40,6 +40,7 @@ nlohmann::ordered_json ServerJson(const pb::ServerStatus& server) {
           {"address", server.address()},
           {"host", server.host()},
           {"rack", server.rack()},
+          {"class", server.storage_class()},
           {"version", server.version()},
           {"capacity_bytes", server.capacity_bytes()},
           {"used_bytes", server.used_bytes()},

@@ -4,7 +4,8 @@
 
 namespace shoal::meta {
 
-ClusterHealth::ClusterHealth(const Chunkservers& servers, const KnownDamage& damage) {
+ClusterHealth::ClusterHealth(const Chunkservers& servers, const KnownDamage& damage, PolicyTable policies)
+    : policies_(std::move(policies)), sites_(servers.Sites()) {
   BootTime now = BootNow();
   for (const auto& [id, entry] : servers.registry().all()) {
     const Presence presence = servers.PresenceOf(id.value, now);
@@ -53,16 +54,32 @@ Redundancy ClusterHealth::RedundancyOf(const pb::ChunkRecord& record) const {
 ClusterHealth::Spread ClusterHealth::SpreadOf(const pb::ChunkRecord& record) const {
   std::set<std::string> racks, hosts;
   size_t good = 0;
-  for (const pb::ReplicaRecord& replica : record.replicas()) {
+  for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
     if (!FactsOf(replica).good() || Lags(replica)) continue;
     const Place& place = servers_.at(replica.server());
     ++good;
     racks.insert(place.rack);
     hosts.insert(place.host);
   }
-  good = std::min<size_t>(good, std::max(1u, record.copies()));
+  if (!IsCoded(record)) good = std::min<size_t>(good, std::max(1u, record.copies()));
   return {racks.size(), hosts.size(), std::min(good, racks_.size()), std::min(good, hosts_.size()),
           racks.size() == 1 && racks.begin()->empty()};
+}
+
+ClusterHealth::Crowding ClusterHealth::CrowdingOf(const pb::ChunkRecord& record) const {
+  std::vector<const Place*> places;
+  places.reserve(kMaxParts);
+  Crowding most;
+  for (const pb::ReplicaRecord& part : record.parts()) {
+    if (!FactsOf(part).good()) continue;
+    const Place* place = places.emplace_back(PlaceOf(part));
+    most.on_host = std::max(most.on_host, static_cast<int>(std::ranges::count(places, place->host, &Place::host)));
+    most.in_rack = std::max(most.in_rack, static_cast<int>(std::ranges::count(places, place->rack, &Place::rack)));
+  }
+  const pb::PolicyRecord& policy = policies_.Of(record.policy());
+  const PartRules rules{Shape::Of(record.coding()), policy.cold(), policy.less_safe()};
+  most.misplaced = most.on_host > 1 || most.in_rack > static_cast<int>(sites_.RackLimit(rules));
+  return most;
 }
 
 ClusterHealth::Copies ClusterHealth::CopiesWithout(const pb::ChunkRecord& record,
@@ -70,7 +87,9 @@ ClusterHealth::Copies ClusterHealth::CopiesWithout(const pb::ChunkRecord& record
   auto goes = [&](uint32_t server, const Place& place) {
     return stopped.contains(server) || (place.presence == Presence::kLive && place.in_maintenance);
   };
-  auto doubtful = [&](uint32_t server, const Place& place) { return goes(server, place) || place.suspects; };
+  auto doubtful = [&](uint32_t server, const Place& place) {
+    return goes(server, place) || (place.suspects && !IsCoded(record));
+  };
   auto fleeting = [&](uint32_t server, const Place& place) { return doubtful(server, place) || place.draining; };
   auto without = [&](auto is_left_out) {
     return Redundancy(record, [&](const pb::ReplicaRecord& replica) {
@@ -79,25 +98,39 @@ ClusterHealth::Copies ClusterHealth::CopiesWithout(const pb::ChunkRecord& record
                                                             : FactsOf(replica);
     });
   };
-  return {.left = without(doubtful).good(),
-          .lasting = without(fleeting).good(),
-          .taken = RedundancyOf(record).remaining() - without(goes).remaining()};
+  const Redundancy now = RedundancyOf(record);
+  return {.left = AsCopies(without(doubtful).good(), now.needed()),
+          .lasting = AsCopies(without(fleeting).good(), now.needed()),
+          .taken = now.remaining() - without(goes).remaining()};
 }
 
 bool ClusterHealth::MayAllBeOld(const pb::ChunkRecord& record) const {
+  if (IsCoded(record)) return false;
   return std::ranges::all_of(record.replicas(), [this](const pb::ReplicaRecord& replica) {
     return !FactsOf(replica).good() || PlaceOf(replica)->suspects;
   });
+}
+
+pb::Safety ClusterHealth::JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const {
+  const Crowding most = CrowdingOf(record);
+  const int spare = redundancy.tolerance();
+  if (redundancy.good() < redundancy.wanted()) {
+    if (most.on_host > spare) return pb::SHORT_SERVER;
+    return most.in_rack > spare && racks_.size() > 1 ? pb::SHORT_RACK : pb::SHORT;
+  }
+  if (most.misplaced) return pb::MISPLACED;
+  return most.in_rack > spare && !SpreadOf(record).unnamed ? pb::ONE_RACK : pb::SAFE;
 }
 
 pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) const {
   if (!record.written()) return pb::SAFE;
   if (lost_.contains(chunk)) return pb::LOST;
   const Redundancy redundancy = RedundancyOf(record);
-  const uint32_t live = redundancy.good();
+  const uint32_t live = AsCopies(redundancy.good(), redundancy.needed());
   // What is damaged in places is being made whole by the others; no block is known to be good nowhere.
   if (live == 0 && redundancy.readable()) return pb::SHORT_SERVER;
-  if (live == 0) return redundancy.remaining() > 0 ? pb::UNAVAILABLE : pb::LOST;
+  if (live == 0) return redundancy.remaining() >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
+  if (IsCoded(record)) return JudgeParts(record, redundancy);
   if (redundancy.remaining() > redundancy.present() && MayAllBeOld(record)) return pb::UNAVAILABLE;
   Spread spread = SpreadOf(record);
   if (live < redundancy.wanted())
@@ -115,7 +148,7 @@ std::vector<std::pair<uint32_t, uint32_t>> ClusterHealth::LostBlocksOf(ChunkId c
 void ClusterHealth::Fill(ChunkId chunk, const pb::ChunkRecord& record, uint64_t index, pb::ChunkHealth* out) const {
   out->set_index(index);
   out->set_safety(Judge(chunk, record));
-  for (const pb::ReplicaRecord& replica : record.replicas()) {
+  for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
     pb::ReplicaHealth* r = out->add_replicas();
     r->set_server(replica.server());
     r->set_instance(replica.instance());

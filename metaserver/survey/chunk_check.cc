@@ -21,7 +21,7 @@ constexpr Duration kRecoveryTime = 60s;  // a recovery that waits for servers ha
 
 bool SameReplicas(const pb::ChunkRecord& a, const pb::ChunkRecord& b) {
   return a.version() == b.version() &&
-         std::ranges::equal(a.replicas(), b.replicas(), {}, &pb::ReplicaRecord::instance, &pb::ReplicaRecord::instance);
+         std::ranges::equal(PiecesOf(a), PiecesOf(b), {}, &pb::ReplicaRecord::instance, &pb::ReplicaRecord::instance);
 }
 
 bool Found(const CheckOutcome& outcome, InstanceId instance) {
@@ -32,7 +32,7 @@ bool Found(const CheckOutcome& outcome, InstanceId instance) {
 
 ChunkChecker::ChunkChecker(Metrics& metrics, Background& background, Driver& driver, Journal& journal,
                            Chunkservers& servers, const KnownDamage& damage, const ChunkWriters& writers,
-                           Recovery& recovery, BadReplicas& bad)
+                           Recovery& recovery, BadReplicas& bad, Builder& builder)
     : background_(background),
       driver_(driver),
       journal_(journal),
@@ -41,6 +41,7 @@ ChunkChecker::ChunkChecker(Metrics& metrics, Background& background, Driver& dri
       writers_(writers),
       recovery_(recovery),
       bad_(bad),
+      builder_(builder),
       compared_(metrics.counter("shoal_metaserver_compared_chunks_total", "Chunks whose copies were compared")),
       differing_(metrics.counter("shoal_metaserver_differing_chunks_total",
                                  "Chunks whose copies matched their checksums, but differed from each other")) {}
@@ -58,7 +59,7 @@ Task<CheckOutcome> ChunkChecker::Check(ChunkId chunk, bool data) {
     Status looked = co_await LookAt(chunk, &first);
     if (!looked || first.gone) co_return outcome;
     if (!first.there) {
-      const auto& replicas = first.record.replicas();
+      const auto& replicas = PiecesOf(first.record);
       const bool none_left =
           std::ranges::all_of(replicas, [&](const auto& r) { return Found(outcome, InstanceId(r.instance())); });
       if (none_left && !outcome.findings.empty()) co_return outcome;  // what should a recovery end with
@@ -82,6 +83,12 @@ Task<CheckOutcome> ChunkChecker::Check(ChunkId chunk, bool data) {
     Judge(chunk, first.record.version(), copies, same && !unready, &outcome);
     if (!same || unready) continue;
     answered = true;
+    if (IsCoded(first.record)) {
+      co_await CompareParts(chunk, &copies, &outcome);
+      if (copies.size() < first.record.coding().k())
+        outcome.findings.push_back({.what = ScrubVerdict::kBad, .why = "too few parts are known to be good"});
+      co_return outcome;
+    }
     if (copies.empty() && outcome.findings.empty())
       outcome.findings.push_back({.what = ScrubVerdict::kBad, .why = "no copy is known to be good"});
     Digests now;
@@ -121,8 +128,8 @@ Task<Status> ChunkChecker::LookAt(ChunkId chunk, Look* look) {
     if (look->gone) return {};
     look->record = *record;
     const bool running = recovery_.Running(chunk);
-    look->there = record->pending_version() == 0 && !running;
-    look->unfinished = record->pending_version() != 0 && !running;
+    look->there = !HasPendingRaise(*record) && !running;
+    look->unfinished = HasPendingRaise(*record) && !running;
     look->quiet = look->there && writers_.IsQuiet(*record);
     return {};
   };
@@ -139,7 +146,7 @@ Task<Status> ChunkChecker::Recover(ChunkId chunk, uint32_t version) {
 }
 
 Task<void> ChunkChecker::AskAll(ChunkId chunk, const Look* look, bool table_only, std::vector<Copy>* copies) {
-  for (const pb::ReplicaRecord& replica : look->record.replicas()) {
+  for (const pb::ReplicaRecord& replica : PiecesOf(look->record)) {
     if (damage_.IsBad(InstanceId(replica.instance())) || Lags(replica)) continue;
     copies->push_back({replica, Fail(ErrorCode::kUnavailable, "its server is down")});
   }
@@ -167,6 +174,7 @@ void ChunkChecker::Judge(ChunkId chunk, uint32_t version, const std::vector<Copy
     if (copy.answer || Found(*outcome, instance)) continue;
     const Error& why = copy.answer.error();
     CheckFinding finding{copy.replica.server(), instance, ScrubVerdict::kUnreachable, ToString(why)};
+    finding.part = copy.replica.part();
     switch (why.code) {
       case ErrorCode::kCorrupt:
       case ErrorCode::kIo:
@@ -184,7 +192,8 @@ void ChunkChecker::Judge(ChunkId chunk, uint32_t version, const std::vector<Copy
         if (!same) continue;
     }
     journal_.Note({.kind = EventKind::kReplicaBad,
-                   .text = fmt::format("chunk {:016x}: the replica on {} is {}: {}", chunk.value,
+                   .text = fmt::format("chunk {:016x}: {} on {} is {}: {}", chunk.value,
+                                       finding.part ? fmt::format("part {}", finding.part) : "the replica",
                                        servers_.NameOf(copy.replica.server()), WordOf(finding.what), finding.why),
                    .chunk = chunk,
                    .server = ServerId(copy.replica.server())});

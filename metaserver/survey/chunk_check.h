@@ -12,10 +12,12 @@ namespace shoal::meta {
 
 class Background;
 class BadReplicas;
+class Builder;
 class ChunkWriters;
 class Chunkservers;
 class Journal;
 class Recovery;
+struct BuildOrder;
 struct KnownDamage;
 
 // What one copy, or a chunk as a whole (server 0), was found to be. A plain value.
@@ -25,11 +27,13 @@ struct CheckFinding {
   ScrubVerdict what = ScrubVerdict::kUnreachable;
   std::string why;
   bool repaired = false;
+  uint32_t part = 0;
 };
 
 // What came of it. A plain value.
 struct CheckOutcome {
   uint64_t replicas = 0;  // that answered, and are good by themselves
+  uint64_t parts = 0;     // that are good, and have their recorded digests
   uint64_t bytes = 0;     // read and verified
   std::vector<CheckFinding> findings;
 };
@@ -39,11 +43,12 @@ struct CheckOutcome {
 // and after; and only when a second look shows exactly the same. Then the greater number of copies counts: the others
 // are bad replicas. Where there is none, or a power cut may have set one back, a recovery levels them all with the one
 // that it chooses; that waits for copies whose servers are away, whose votes may decide. A recovery that a restart left
-// undone is ended first. Namespace thread; owner: ChunkService.
+// undone is ended first. A part is bad unless it has the digest in its record. Namespace thread; owner: ChunkService.
 class ChunkChecker {
  public:
   ChunkChecker(Metrics& metrics, Background& background, Driver& driver, Journal& journal, Chunkservers& servers,
-               const KnownDamage& damage, const ChunkWriters& writers, Recovery& recovery, BadReplicas& bad);
+               const KnownDamage& damage, const ChunkWriters& writers, Recovery& recovery, BadReplicas& bad,
+               Builder& builder);
   // `data`: the bytes are read and verified, too, not only the tables.
   Task<CheckOutcome> Check(ChunkId chunk, bool data);
 
@@ -72,6 +77,12 @@ class ChunkChecker {
   static bool Settled(const std::vector<Copy>& copies, bool quiet);
   Task<void> Repair(ChunkId chunk, uint32_t version, const std::vector<Copy>* copies, CheckOutcome* outcome);
 
+  // ---- chunk_check_parts.cc ----
+  Task<void> CompareParts(ChunkId chunk, const std::vector<Copy>* parts, CheckOutcome* outcome);
+  // Of a part that has none on record, as after a restore: builds a twin from the other parts, and records its digest.
+  Task<Result<uint64_t>> LearnDigest(ChunkId chunk, InstanceId instance);
+  Status OrderTwin(View& view, ChunkId chunk, InstanceId instance, BuildOrder* order) const;
+
   Background& background_;
   Driver& driver_;
   Journal& journal_;
@@ -80,6 +91,7 @@ class ChunkChecker {
   const ChunkWriters& writers_;
   Recovery& recovery_;
   BadReplicas& bad_;
+  Builder& builder_;
 
   Counter& compared_;
   Counter& differing_;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/proto/events.pb.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/db/slice.h"
@@ -32,8 +33,32 @@ std::optional<Duration> CopiesCount::age() const {
   return std::chrono::steady_clock::now() - *counted_;
 }
 
+void CopiesCount::Fill(pb::Overview* out) const {
+  std::map<std::pair<uint32_t, uint32_t>, pb::CopiesCount> as_copies;
+  for (const auto& [key, chunks] : matrix_) {
+    const auto [needed, wanted, present] = key;
+    pb::CopiesCount& copies = as_copies[{AsCopies(wanted, needed), AsCopies(present, needed)}];
+    copies.set_chunks(copies.chunks() + chunks);
+    if (needed == 1) continue;
+    copies.set_coded(copies.coded() + chunks);
+    pb::PartsCount* parts = out->add_parts();
+    parts->set_k(needed);
+    parts->set_m(wanted - needed);
+    parts->set_present(present);
+    parts->set_chunks(chunks);
+  }
+  for (auto& [key, copies] : as_copies) {
+    copies.set_wanted(key.first);
+    copies.set_present(key.second);
+    *out->add_copies() = std::move(copies);
+  }
+  out->set_crowded_chunks(crowded_);
+}
+
+uint64_t CopiesCount::made() const { return counters_.replicated_chunks.value() + counters_.rebuilt_parts.value(); }
+
 uint64_t CopiesCount::missing() const {
-  const uint64_t since = counters_.replicated_chunks.value() - made_;
+  const uint64_t since = made() - made_;
   return missing_ - std::min(missing_, since);
 }
 
@@ -62,7 +87,7 @@ Task<void> CopiesCount::Refresh() {
 
 void CopiesCount::CountSome(leveldb::DB* db, const ClusterHealth& health, Part* part) const {
   if (!part->snapshot) {
-    part->made = counters_.replicated_chunks.value();
+    part->made = made();
     part->snapshot = std::make_unique<HeldSnapshot>(db);
   }
   std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(part->snapshot->get(), false)));
@@ -80,10 +105,11 @@ void CopiesCount::CountSome(leveldb::DB* db, const ClusterHealth& health, Part* 
     }
     if (!record.ParseFromArray(it->value().data(), static_cast<int>(it->value().size())) || !record.written()) continue;
     const Redundancy redundancy = health.RedundancyOf(record);
-    const uint32_t live = redundancy.good(), missing = redundancy.missing();
-    part->matrix[{record.copies(), live}]++;
-    part->missing += live > 0 ? missing : 0;
-    part->waiting += live == 0 && missing > 0;
+    const uint32_t missing = redundancy.missing();
+    part->matrix[{redundancy.needed(), redundancy.wanted(), redundancy.good()}]++;
+    part->missing += redundancy.tolerance() >= 0 ? missing : 0;
+    part->waiting += redundancy.tolerance() < 0 && missing > 0;
+    part->crowded += IsCoded(record) && health.CrowdingOf(record).misplaced;
   }
   if (!it->status().ok()) part->status = Fail(ErrorCode::kIo, it->status().ToString());
 }
@@ -91,7 +117,7 @@ void CopiesCount::CountSome(leveldb::DB* db, const ClusterHealth& health, Part* 
 Task<void> CopiesCount::Run() {
   const SteadyTime start = std::chrono::steady_clock::now();
   auto part = std::make_shared<Part>();
-  auto health = std::make_shared<ClusterHealth>(servers_, damage_);
+  auto health = std::make_shared<ClusterHealth>(servers_, damage_, policies_);
   const size_t gone = GoneServers();
   std::set<ServerId> live = LiveServers(servers_);
   part->next = Key(KeyKind::kChunk);
@@ -106,6 +132,7 @@ Task<void> CopiesCount::Run() {
   matrix_ = std::move(part->matrix);
   missing_ = part->missing;
   waiting_ = part->waiting;
+  crowded_ = part->crowded;
   made_ = part->made;
   gone_ = gone;
   live_ = std::move(live);

@@ -1,6 +1,7 @@
-// CopiesCount: how many copies all chunks have, against how many they should.
+// CopiesCount: how many copies or parts all chunks have, against how many they should.
 #pragma once
 
+#include <array>
 #include <map>
 #include <memory>
 #include <set>
@@ -10,6 +11,10 @@
 #include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/walk_thread.h"
 #include "metaserver/txn/driver.h"
+
+namespace shoal::pb {
+class Overview;
+}
 
 namespace shoal::meta {
 
@@ -25,14 +30,20 @@ std::set<ServerId> LiveServers(const Chunkservers& servers);
 // ChunkService; namespace thread.
 class CopiesCount {
  public:
-  using Matrix = std::map<std::pair<uint32_t, uint32_t>, uint64_t>;  // (wanted, present): chunks
-
-  CopiesCount(Background& background, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
-              WalkThread& thread)
-      : background_(background), servers_(servers), damage_(damage), counters_(counters), thread_(thread) {}
+  CopiesCount(Background& background, Chunkservers& servers, const KnownDamage& damage, const PolicyTable& policies,
+              ChunkMetrics& counters, WalkThread& thread)
+      : background_(background),
+        servers_(servers),
+        damage_(damage),
+        policies_(policies),
+        counters_(counters),
+        thread_(thread) {}
   // Begins another count when it is time, and waits for it unless that takes long.
   Task<void> Refresh();
-  const Matrix& matrix() const { return matrix_; }
+  // Its `copies`, `parts` and `crowded_chunks`.
+  void Fill(pb::Overview* out) const;
+  // Copies and parts that repairs have made since the start. Any thread.
+  uint64_t made() const;
   // How long ago; nothing: never.
   std::optional<Duration> age() const;
   // Copies that have to be made, and can be: those made since the count are left out. Too few while another count is
@@ -43,12 +54,13 @@ class CopiesCount {
   uint64_t waiting() const { return waiting_; }
 
  private:
+  using Matrix = std::map<std::array<uint32_t, 3>, uint64_t>;  // (needed, wanted, present): chunks
   // One count, and how far it is.
   struct Part {
     std::unique_ptr<HeldSnapshot> snapshot;
     Key next;
     Matrix matrix;
-    uint64_t missing = 0, waiting = 0;
+    uint64_t missing = 0, waiting = 0, crowded = 0;
     uint64_t made = 0;  // copies, when the snapshot was taken
     Status status;
   };
@@ -60,13 +72,14 @@ class CopiesCount {
   Background& background_;
   Chunkservers& servers_;
   const KnownDamage& damage_;
+  const PolicyTable& policies_;
   ChunkMetrics& counters_;
   WalkThread& thread_;
 
   Matrix matrix_;
-  uint64_t missing_ = 0, waiting_ = 0, made_ = 0;  // as in Part
-  size_t gone_ = 0;                                // servers that did not count
-  std::set<ServerId> live_;                        // those in reach
+  uint64_t missing_ = 0, waiting_ = 0, crowded_ = 0, made_ = 0;  // as in Part
+  size_t gone_ = 0;                                              // servers that did not count
+  std::set<ServerId> live_;                                      // those in reach
   bool running_ = false;
   std::optional<SteadyTime> counted_;
   Duration took_{};

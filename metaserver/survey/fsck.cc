@@ -11,7 +11,8 @@ constexpr int kMaxRanges = 100;  // of one file
 
 }  // namespace
 
-FsckVisitor::FsckVisitor(const Chunkservers& servers, const KnownDamage& damage) : servers_(servers), damage_(damage) {
+FsckVisitor::FsckVisitor(const Chunkservers& servers, const KnownDamage& damage, const PolicyTable& policies)
+    : servers_(servers), damage_(damage), policies_(policies) {
   for (int i = 0; i <= pb::LOST; i++) {
     totals_.add_files_by_safety(0);
     totals_.add_chunks_by_safety(0);
@@ -19,7 +20,7 @@ FsckVisitor::FsckVisitor(const Chunkservers& servers, const KnownDamage& damage)
 }
 
 Status FsckVisitor::BeginPage(const pb::FsckRequest&, pb::FsckResponse* response) {
-  health_ = std::make_unique<ClusterHealth>(servers_, damage_);
+  health_ = std::make_unique<ClusterHealth>(servers_, damage_, policies_);
   response_ = response;
   bytes_ = 0;
   return {};

@@ -11,7 +11,7 @@ namespace shoal::meta {
 // thread that steps.
 class FsckVisitor final : public WalkVisitor {
  public:
-  FsckVisitor(const Chunkservers& servers, const KnownDamage& damage);
+  FsckVisitor(const Chunkservers& servers, const KnownDamage& damage, const PolicyTable& policies);
   Status BeginPage(const pb::FsckRequest& request, pb::FsckResponse* response);
   void EndPage(const FileWalk& walk, pb::FsckResponse* response);
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) override;
@@ -27,6 +27,7 @@ class FsckVisitor final : public WalkVisitor {
 
   const Chunkservers& servers_;
   const KnownDamage& damage_;
+  const PolicyTable& policies_;
   std::unique_ptr<const ClusterHealth> health_;
   pb::FsckResponse* response_ = nullptr;
   size_t bytes_ = 0;

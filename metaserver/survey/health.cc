@@ -14,6 +14,7 @@
 #include "common/daemon/config.h"
 #include "common/proto/check.pb.h"
 #include "common/report/areas.h"
+#include "common/report/policy.h"
 #include "common/report/standbys.h"
 #include "metaserver/chunks/server_word.h"
 #include "metaserver/standby/version.h"
@@ -32,10 +33,10 @@ constexpr HealthCode kCodes[] = {
      "Parts of the metaserver's database can't be read. Operations that need them fail with \"Input/output error\", and the file system becomes read-only when the database merges those parts.",
      "stop the metaserver, then run: shoal meta repair BACKUP --dir DIR"},
     {"CHUNKS_LOST", pb::ERROR,
-     "Some chunks have no good copy left. Reading those parts of files fails with \"Input/output error\".",
-     "bring back every disk and server that had a copy; list the files with 'shoal fsck', and put other copies in their place"},
+     "Some chunks have no good copy left, or too few parts. Reading those ranges of files fails with \"Input/output error\".",
+     "bring back every disk and server that had a copy or a part; list the files with 'shoal fsck', and put other copies in their place"},
     {"CHUNKS_UNAVAILABLE", pb::ERROR,
-     "The only good copies of some chunks are on servers that are down. They are available again when those servers return.",
+     "The only good copies of some chunks, or too many of their parts, are on servers that are down. They are available again when those servers return.",
      "start the chunkservers that are down; to list them: shoal servers"},
     {"OLD_COPY_WAITS", pb::ERROR,
      "Some replicas may be old, and the servers with the other copies are down. Reads of those chunks wait until one of these servers returns, or all are removed.",
@@ -67,8 +68,14 @@ constexpr HealthCode kCodes[] = {
      "A chunkserver is down. Files are served from other copies. If it does not return within the grace period (--grace of shoal-metaserver), its chunks are copied elsewhere.",
      "start it again; if it is gone for good: shoal remove SERVER"},
     {"CHUNKS_SHORT", pb::WARNING,
-     "Some chunks have fewer copies than wanted. They are repaired as soon as enough chunkservers with free space are running.",
+     "Some chunks have fewer copies or parts than wanted. They are repaired as soon as enough chunkservers with free space are running. Each part of a chunk needs its own machine.",
      "add a chunkserver, or free some space"},
+    {"PARTS_CROWDED", pb::WARNING,
+     "Some coded chunks have two parts on one machine, or more in one rack than they can spare, so they survive fewer failures than their code promises. Rebalancing moves such parts; where no place is left, the chunks get a narrower code if one fits.",
+     "check the servers' racks and hosts, keep rebalancing and policies running, or add machines; to list the chunks: shoal placement check"},
+    {"POLICY_STUCK", pb::WARNING,
+     "Some chunks can't be stored as their policy says. They stay as they are, and may take more space than planned.",
+     "remove the cause that is named, or change the policy; for details: shoal policy show"},
     {"DISK_FULL", pb::WARNING,
      "A data directory takes no more data. What is written goes on without it, and has fewer copies than wanted unless other chunkservers have room.",
      "make room there, or add a disk or a chunkserver before the others are full, too"},
@@ -120,6 +127,14 @@ constexpr HealthCode kCodes[] = {
     {"QUOTA_OLD_CLIENTS", pb::INFO,
      "Clients of a version without quotas can exceed a size limit by the chunks that they are writing.",
      "upgrade those clients, and mount again"},
+    {"POLICY_PAUSED", pb::INFO, "An operator paused storage policies. Repairs and writes go on.",
+     "shoal policy resume"},
+    {"POLICY_OLD_CLIENTS", pb::INFO,
+     "Clients of a version without erasure coding turn each coded chunk that they read back into copies. Without room for those, the read fails. They also buffer no writes, so small writes are slow.",
+     "upgrade those clients, and mount again"},
+    {"POLICY_OLD_SERVERS", pb::INFO,
+     "Chunkservers of a version without erasure coding get no parts, and chunks with a copy on them are not coded.",
+     "upgrade those chunkservers"},
     {"STANDBY_BEHIND", pb::INFO,
      "A standby metaserver is copying the metadata or catching up, and can't take over yet.",
      "shoal meta standby status"},
@@ -354,6 +369,10 @@ void CheckPaths(const pb::ClusterStatusResponse& status, Checks& checks) {
 // What gives short chunks their copies.
 std::string NextForShort(const pb::Overview& overview) {
   if (overview.recovery().left() > 0) return "wait: the copies are being made; to see how far: shoal status --watch";
+  if (AreShortOfParts(overview)) {
+    return StartAgain(overview.status(), "add a machine, or free some space") +
+           "; a missing part is rebuilt only on a machine that has no other part of its chunk";
+  }
   if (overview.awaited().empty()) return StartAgain(overview.status());
   const auto seconds = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(overview.repair_in_ms()));
   return fmt::format("{}; otherwise the copies are made elsewhere{}", StartAgain(overview.status(), "wait"),
@@ -393,23 +412,60 @@ void CheckAreaHealth(const pb::AreasOverview& areas, Checks& checks) {
 
 void CheckChunks(const pb::Overview& overview, Checks& checks) {
   const pb::ClusterStatusResponse& status = overview.status();
+  const bool unreadable_parts =
+      std::ranges::any_of(overview.parts(), [](const auto& n) { return n.present() < n.k(); });
   if (status.chunks_lost()) {
     checks.Add("CHUNKS_LOST",
-               fmt::format("{} of {} lost, with no good copy left{}", Count(status.chunks_lost(), "chunk"),
-                           Count(status.files_lost(), "file"), SomeNames(status, pb::LOST)),
+               fmt::format("{} of {} lost, with no good copy{} left{}", Count(status.chunks_lost(), "chunk"),
+                           Count(status.files_lost(), "file"), overview.parts().empty() ? "" : " or too few parts",
+                           SomeNames(status, pb::LOST)),
                NextForLost(overview.areas()));
   }
   if (status.chunks_unavailable()) {
     checks.Add("CHUNKS_UNAVAILABLE",
-               fmt::format("{} of {} unavailable, with good copies only on servers that are down{}",
+               fmt::format("{} of {} unavailable, with {} on servers that are down{}",
                            Count(status.chunks_unavailable(), "chunk"), Count(status.files_unavailable(), "file"),
+                           unreadable_parts ? "all good copies or too many parts" : "good copies only",
                            SomeNames(status, pb::UNAVAILABLE)),
                StartAgain(status));
   }
   if (status.chunks_short()) {
-    checks.Add("CHUNKS_SHORT", fmt::format("{} with fewer copies than wanted", Count(status.chunks_short(), "chunk")),
+    checks.Add("CHUNKS_SHORT",
+               fmt::format("{} with fewer copies{} than wanted", Count(status.chunks_short(), "chunk"),
+                           AreShortOfParts(overview) ? " or parts" : ""),
                NextForShort(overview));
   }
+}
+
+// The other reasons pass by themselves, or have checks of their own.
+bool NeedsOperator(const pb::PolicyWait& wait) {
+  return wait.reason() == pb::PolicyWait::NO_ROOM || wait.reason() == pb::PolicyWait::TOO_FEW_MACHINES;
+}
+
+void CheckPolicies(const pb::Overview& overview, Checks& checks) {
+  const pb::PolicyOverview& policies = overview.policies();
+  if (overview.crowded_chunks()) {
+    checks.Add("PARTS_CROWDED",
+               Count(overview.crowded_chunks(), "chunk") + " with too many parts on one machine or in one rack");
+  }
+  for (const pb::PolicyWait& wait : policies.waits()) {
+    if (!NeedsOperator(wait)) continue;
+    checks.Add("POLICY_STUCK",
+               fmt::format("{} can't follow the policy: {}", Count(wait.chunks(), "chunk"), wait.text()), wait.next());
+  }
+  if (policies.paused()) checks.Add("POLICY_PAUSED", "policies are paused: nothing is coded, or moved between classes");
+  if (const uint64_t all = overview.thawing_client_count()) {
+    const uint64_t more = all - static_cast<uint64_t>(overview.thawing_clients_size());
+    checks.Add("POLICY_OLD_CLIENTS", Printable(fmt::format("coded chunks become copies when read by {}{}",
+                                                           fmt::join(overview.thawing_clients(), ", "),
+                                                           more ? fmt::format(" and {} more", more) : "")));
+  }
+  std::vector<std::string> old;
+  for (const auto& server : overview.status().servers()) {
+    if (StateIn(server) == ServerState::kLive && !server.knows_parts()) old.push_back(server.name());
+  }
+  if (!old.empty() && policies.coded_chunks() + policies.left_chunks() > 0)
+    checks.Add("POLICY_OLD_SERVERS", fmt::format("{} can't store parts", fmt::join(old, ", ")));
 }
 
 void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceResponse& balance, Checks& checks) {
@@ -524,6 +580,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
   CheckServers(status, checks);
   CheckPaths(status, checks);
   CheckChunks(overview, checks);
+  CheckPolicies(overview, checks);
   CheckBalance(status, overview.rebalance(), checks);
   CheckAreaHealth(overview.areas(), checks);
   return checks.Take();

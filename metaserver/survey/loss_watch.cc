@@ -23,7 +23,7 @@ constexpr Duration kLookEvery = 5s, kFindEvery = 60s;
 
 void LossWatch::Tick() {
   auto now = std::chrono::steady_clock::now();
-  size_t bad = damage_.bad.size();
+  size_t bad = damage_.bad.size() + damage_.lost_blocks.size();
   bool changed = bad != bad_before_;
   if (!looking_ && (changed || (bad > 0 && now >= next_look_))) {
     bad_before_ = bad;
@@ -38,6 +38,7 @@ std::set<uint64_t> LossWatch::BadChunks() const {
   for (const auto& [instance, copy] : damage_.bad) {
     if (chunks.size() < kMaxLost) chunks.insert(copy.chunk.value);
   }
+  for (const auto& [chunk, blocks] : damage_.lost_blocks) chunks.insert(chunk.value);
   return chunks;
 }
 
@@ -58,8 +59,9 @@ void LossWatch::SetHealth(const Found& found) {
   std::string name = found.files_lost.empty() ? "" : NameOf(*found.files_lost.begin());
   health_ = Fail(
       ErrorCode::kCorrupt,
-      fmt::format("{} chunks of {} files are lost, as they have no good copy{}; to list the files, run 'shoal fsck'",
-                  found.chunks_lost, found.files_lost.size(), name.empty() ? "" : " (/" + name + ")"));
+      fmt::format("{} chunks of {} files are lost, as they have no good copy{}{}; to list the files, run 'shoal fsck'",
+                  found.chunks_lost, found.files_lost.size(), found.coded_lost ? " or too few parts" : "",
+                  name.empty() ? "" : " (/" + name + ")"));
   if (before) journal_.Note({.kind = EventKind::kFilesLost, .text = health_.error().message});
 }
 
@@ -106,6 +108,7 @@ Status LossWatch::JudgeSome(View& view, const ClusterHealth& health, const std::
     if (!IsTrouble(safety)) continue;
     Judged& one = judged->emplace_back();
     one.safety = safety;
+    one.coded = IsCoded(*record);
     if (safety < pb::UNAVAILABLE) continue;
     if (record->references() > 0) {
       one.shared = ChunkId(chunks[i]);
@@ -135,6 +138,8 @@ Task<Result<LossWatch::Found>> LossWatch::JudgeAll(std::set<uint64_t> chunks) {
       found.chunks_short += IsShort(j.safety);
       found.chunks_unavailable += j.safety == pb::UNAVAILABLE;
       found.chunks_lost += j.safety == pb::LOST;
+      found.coded_unavailable += j.coded && j.safety == pb::UNAVAILABLE;
+      found.coded_lost += j.coded && j.safety == pb::LOST;
       if (j.safety == pb::UNAVAILABLE) found.files_unavailable.insert(j.users.begin(), j.users.end());
       if (j.safety == pb::LOST) found.files_lost.insert(j.users.begin(), j.users.end());
     }

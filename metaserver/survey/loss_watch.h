@@ -27,6 +27,7 @@ class LossWatch {
   // A few of the files, lost ones first. A plain value.
   struct Found {
     uint64_t chunks_short = 0, chunks_unavailable = 0, chunks_lost = 0;
+    uint64_t coded_unavailable = 0, coded_lost = 0;     // of these
     std::set<ChunkUser> files_unavailable, files_lost;  // bounded
   };
   LossWatch(Background& background, Driver& driver, Store& store, Journal& journal, Chunkservers& servers,
@@ -49,6 +50,7 @@ class LossWatch {
   // Of one chunk. A plain value.
   struct Judged {
     pb::Safety safety = pb::SAFE;
+    bool coded = false;
     // If it can't be read: its file, or its number if it is shared.
     std::vector<ChunkUser> users;
     ChunkId shared;

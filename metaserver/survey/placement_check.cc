@@ -11,7 +11,7 @@ constexpr size_t kPlacementNameBytes = 256 << 10;  // of names
 }  // namespace
 
 Status PlacementVisitor::BeginPage(const pb::CheckPlacementRequest&, pb::CheckPlacementResponse* response) {
-  health_ = std::make_unique<ClusterHealth>(servers_, damage_);
+  health_ = std::make_unique<ClusterHealth>(servers_, damage_, policies_);
   response_ = response;
   bytes_ = 0;
   return {};
@@ -33,7 +33,8 @@ void PlacementVisitor::Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecor
   if (!record.written() || !IsFirstVisit(chunk, record)) return;
   chunks_++;
   ClusterHealth::Spread spread = health_->SpreadOf(record);
-  if (spread.good()) return;
+  const auto most = IsCoded(record) ? health_->CrowdingOf(record) : ClusterHealth::Crowding();
+  if (IsCoded(record) ? !most.misplaced : spread.good()) return;
   found_++;
   bytes_ += path_.size();
   pb::PlacedChunk* found = response_->add_found();
@@ -41,11 +42,15 @@ void PlacementVisitor::Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecor
   found->set_inode(inode_.value);
   found->set_index(index);
   found->set_chunk(chunk.value);
-  for (ServerId server : HoldersOf(record)) found->add_servers(server.value);
+  for (const pb::ReplicaRecord& piece : PiecesOf(record)) found->add_servers(piece.server());
   found->set_racks(static_cast<uint32_t>(spread.racks));
   found->set_racks_possible(static_cast<uint32_t>(spread.racks_possible));
   found->set_hosts(static_cast<uint32_t>(spread.hosts));
   found->set_hosts_possible(static_cast<uint32_t>(spread.hosts_possible));
+  found->set_k(record.coding().k());
+  found->set_m(record.coding().m());
+  found->set_most_in_rack(static_cast<uint32_t>(most.in_rack));
+  found->set_most_on_host(static_cast<uint32_t>(most.on_host));
 }
 
 bool PlacementVisitor::Full() const {

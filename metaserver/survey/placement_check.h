@@ -10,7 +10,8 @@ namespace shoal::meta {
 // By the same judgement as FSCK's "misplaced", of chunks that are short of copies, too. On the thread that steps.
 class PlacementVisitor final : public WalkVisitor {
  public:
-  PlacementVisitor(const Chunkservers& servers, const KnownDamage& damage) : servers_(servers), damage_(damage) {}
+  PlacementVisitor(const Chunkservers& servers, const KnownDamage& damage, const PolicyTable& policies)
+      : servers_(servers), damage_(damage), policies_(policies) {}
   Status BeginPage(const pb::CheckPlacementRequest& request, pb::CheckPlacementResponse* response);
   void EndPage(const FileWalk& walk, pb::CheckPlacementResponse* response);
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) override;
@@ -21,6 +22,7 @@ class PlacementVisitor final : public WalkVisitor {
  private:
   const Chunkservers& servers_;
   const KnownDamage& damage_;
+  const PolicyTable& policies_;
   std::unique_ptr<const ClusterHealth> health_;
   pb::CheckPlacementResponse* response_ = nullptr;
   size_t bytes_ = 0;

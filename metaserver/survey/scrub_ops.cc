@@ -61,7 +61,7 @@ struct ScrubOps::Run : WalkRun {
   using WalkRun::WalkRun;
   Collector collector;
   size_t in_work = 0;
-  uint64_t chunks = 0, replicas = 0, bytes = 0;
+  uint64_t chunks = 0, replicas = 0, parts = 0, bytes = 0;
   std::deque<pb::ScrubFinding> fresh;  // not answered yet
   std::vector<Kept> kept;
 };
@@ -136,6 +136,7 @@ Task<Status> ScrubOps::Page(std::shared_ptr<Run> run, pb::ScrubResponse* respons
   response->set_files(run->collector.files);
   response->set_chunks(run->chunks);
   response->set_replicas(run->replicas);
+  response->set_parts(run->parts);
   response->set_bytes(run->bytes);
   co_return Status();
 }
@@ -145,6 +146,7 @@ Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
   run->in_work--;
   run->chunks++;
   run->replicas += outcome.replicas;
+  run->parts += outcome.parts;
   run->bytes += outcome.bytes;
   for (const CheckFinding& found : outcome.findings) {
     pb::ScrubFinding finding;
@@ -154,6 +156,7 @@ Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
     finding.set_chunk(item.chunk.value);
     finding.set_server(found.server);
     if (const ServerEntry* entry = servers_.registry().Find(ServerId(found.server))) finding.set_name(entry->name);
+    finding.set_part(found.part);
     finding.set_what(WordOf(found.what));
     finding.set_why(found.why);
     finding.set_repaired(found.repaired);
@@ -170,8 +173,9 @@ Task<Status> ScrubOps::Repairs(Run* run, pb::ScrubResponse* response) {
     if (!kept.finding.repaired() && kept.instance) {
       auto op = [&](View& view) -> Status {
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(kept.chunk));
-        const bool unchecked = VerdictIn(kept.finding) == ScrubVerdict::kUnreachable;
-        const bool there = (unchecked || damage_.IsBad(kept.instance)) && record && FindReplica(*record, kept.instance);
+        const bool unchecked = VerdictIn(kept.finding) == ScrubVerdict::kUnreachable ||
+                               VerdictIn(kept.finding) == ScrubVerdict::kNotCompared;
+        const bool there = (unchecked || damage_.IsBad(kept.instance)) && record && FindPiece(*record, kept.instance);
         kept.finding.set_repaired(!there && (!record || health.Judge(kept.chunk, *record) < pb::SHORT));
         return {};
       };

@@ -11,6 +11,7 @@
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/room.h"
 #include "metaserver/chunks/sync_failure.h"
@@ -48,6 +49,8 @@ void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) cons
   out->set_address(entry.address);
   out->set_host(entry.host);
   out->set_rack(entry.rack);
+  out->set_storage_class(entry.storage_class);
+  out->set_knows_parts(entry.knows_parts);
   const ServerState state = servers_.registry().State(entry, now);
   out->set_state(
       WordOf(state != ServerState::kLive && servers_.InMaintenance(entry) ? ServerState::kMaintenance : state));
@@ -230,11 +233,12 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
     CO_TRY_ASSIGN(LossWatch::Found found, co_await losses_.Look());
     bool back =
         std::ranges::any_of(servers, [&](const auto& s) { return !s.second.done && !servers_.IsDead(s.first.value); });
-    if (!back && found.chunks_unavailable == 0) co_return Status();
+    const uint64_t unsure = found.chunks_unavailable - found.coded_unavailable;  // parts are always synced
+    if (!back && unsure == 0) co_return Status();
     if (std::chrono::steady_clock::now() >= deadline || background_.stopping()) {
-      co_return Fail(ErrorCode::kUnavailable,
-                     fmt::format("{} chunks are only on chunkservers that are down, and may have unsynced data there",
-                                 found.chunks_unavailable));
+      co_return Fail(
+          ErrorCode::kUnavailable,
+          fmt::format("{} chunks are only on chunkservers that are down, and may have unsynced data there", unsure));
     }
     co_await background_.loop().Sleep(kLookAgain);
   }
@@ -276,6 +280,21 @@ static void FillOpeners(const Sessions& sessions, InodeId inode, pb::StatPathRes
   response->set_opener_count(count);
 }
 
+void StatusOps::FillPolicy(const PolicyTable& policies, const pb::InodeRecord& inode,
+                           pb::StatPathResponse* response) const {
+  const pb::PolicyRecord& policy = policies.Of(policies.NumberOf(inode));
+  response->set_policy(policy.SerializeAsString());
+  if (policy.k() == 0 && policy.cold().empty()) return;
+  const PartRules rules{{policy.k(), policy.m()}, policy.cold(), policy.less_safe()};
+  const Shape shape = servers_.Sites().Widest(rules);
+  const FreeRoom room = RoomForCold(servers_, rules, CopiesOf(inode, default_copies_));
+  pb::ColdSpace* cold = response->mutable_cold();
+  cold->set_k(shape.k);
+  cold->set_m(shape.m);
+  cold->set_capacity_bytes(room.capacity);
+  cold->set_free_bytes(room.bytes);
+}
+
 Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::StatPathResponse& response) {
   InodeId id(request.inode());
   if (!id) {
@@ -284,11 +303,15 @@ Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::S
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", id.value));
   FillAttr(id, *inode, response.mutable_attr());
-  if (request.first_index() == 0) FillOpeners(sessions_, id, &response);
+  const PolicyTable& policies = view.file_system().policies;
+  if (request.first_index() == 0) {
+    FillOpeners(sessions_, id, &response);
+    FillPolicy(policies, *inode, &response);
+  }
   if (!S_ISREG(inode->mode()) || inode->extents() == 0) return {};
   uint64_t chunks = (inode->size() + kChunkSize - 1) / kChunkSize;
   uint32_t max = std::clamp<uint32_t>(request.max_chunks() ? request.max_chunks() : 64, 1, 1024);
-  ClusterHealth health(servers_, damage_);
+  ClusterHealth health(servers_, damage_, policies);
   uint64_t index = request.first_index();
   for (uint64_t i = index; i < std::min<uint64_t>(chunks, index + max); i++) {
     view.Want<pb::ExtentRecord>(ExtentKey(id, i));

@@ -55,6 +55,7 @@ class StatusOps {
   };
   Task<void> SyncServer(ServerId server, SteadyTime deadline, ServerSync* sync);
   void FillServer(const ServerEntry& entry, pb::ServerStatus* out) const;
+  void FillPolicy(const PolicyTable& policies, const pb::InodeRecord& inode, pb::StatPathResponse* response) const;
   void FillBrokenPaths(pb::ClusterStatusResponse* out) const;
 
   Background& background_;

@@ -47,10 +47,13 @@ void StopVisitor::BeginFile(const std::string& path, InodeId inode, const pb::In
 void StopVisitor::Chunk(uint64_t, ChunkId, const pb::ChunkRecord& record) {
   if (!record.written()) return;
   ClusterHealth::Copies copies = health_->CopiesWithout(record, stopped_);
-  bool worse = copies.taken > 0 && (copies.left == 0 || (copies.lasting <= 1 && record.copies() > 1));
+  const bool redundant = IsCoded(record) || record.copies() > 1;
+  bool worse = copies.taken > 0 && (copies.left == 0 || (copies.lasting <= 1 && redundant));
   if (!worse) return;
   uint32_t left = std::min(copies.left, 1u);
-  file_.set_copies_left(worse_ ? std::min(file_.copies_left(), left) : left);
+  if (worse_ && left >= file_.copies_left()) return;
+  file_.set_copies_left(left);
+  file_.set_coded(IsCoded(record));
   worse_ = true;
 }
 

@@ -15,6 +15,7 @@
 #include "metaserver/sessions/mode.h"
 #include "metaserver/survey/area_watch.h"
 #include "metaserver/survey/health.h"
+#include "metaserver/survey/policy_watch.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/primacy.h"
 
@@ -30,7 +31,7 @@ TopOps::TopOps(Metrics& metrics, Background& background, const MetaServerOptions
                Commit& commit, meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy, Backups& backups,
                MetadataScrubber& scrubber, const Totals& totals, const Life& life, const Stranger& stranger,
                SteadyTime started, Chunkservers& servers, ChunkMetrics& counters, Repairer& repairer, LossWatch& losses,
-               CopiesCount& copies, AreaWatch& areas)
+               CopiesCount& copies, AreaWatch& areas, PolicyWatch& policies)
     : background_(background),
       options_(options),
       driver_(driver),
@@ -51,11 +52,12 @@ TopOps::TopOps(Metrics& metrics, Background& background, const MetaServerOptions
       losses_(losses),
       copies_(copies),
       areas_(areas),
+      policies_(policies),
       live_(metrics.gauge("shoal_metaserver_servers", "Chunkservers by state", "state=\"live\"")),
       suspect_(metrics.gauge("shoal_metaserver_servers", "", "state=\"suspect\"")),
       dead_(metrics.gauge("shoal_metaserver_servers", "", "state=\"dead\"")),
       repair_(metrics.gauge("shoal_metaserver_repair_chunks", "Chunks queued for repair")),
-      lost_(metrics.gauge("shoal_metaserver_data_lost", "1 while some chunks have no good copy")),
+      lost_(metrics.gauge("shoal_metaserver_data_lost", "1 while some chunks have no good copy, or too few parts")),
       writable_(metrics.gauge("shoal_metaserver_writable", "0 while the metadata can't be written")),
       capacity_(metrics.gauge("shoal_metaserver_capacity_bytes", "Space of all live chunkservers")),
       used_(metrics.gauge("shoal_metaserver_used_bytes", "Used space of all live chunkservers")),
@@ -79,13 +81,12 @@ void TopOps::SetGauges() {
   inodes_.Set(totals_.inodes);
   file_bytes_.Set(totals_.file_bytes);
   chunks_.Set(totals_.chunks);
+  policies_.SetGauges();
 }
 
 void TopOps::Register() { driver_.OnTask(pb::TOP, this, &TopOps::Top); }
 
-RepairProgress::Made TopOps::Made() const {
-  return {counters_.replicated_chunks.value(), counters_.replicated_bytes.value()};
-}
+RepairProgress::Made TopOps::Made() const { return {copies_.made(), counters_.replicated_bytes.value()}; }
 
 void TopOps::Tick() {
   const SteadyTime now = std::chrono::steady_clock::now();
@@ -136,12 +137,8 @@ Task<Status> TopOps::FillState(pb::Overview* out) {
 Task<Status> TopOps::FillOverview(pb::Overview* out) {
   co_await areas_.Fill(out);
   CO_TRY(co_await FillState(out));
-  for (const auto& [copies, chunks] : copies_.matrix()) {
-    pb::CopiesCount* count = out->add_copies();
-    count->set_wanted(copies.first);
-    count->set_present(copies.second);
-    count->set_chunks(chunks);
-  }
+  copies_.Fill(out);
+  policies_.Fill(out);
   out->set_copies_age_ms(copies_.age() ? static_cast<uint64_t>(*copies_.age() / 1ms) : UINT64_MAX);
   FillRecovery(out->mutable_recovery());
   for (const auto& [id, entry] : servers_.registry().all()) {

@@ -18,6 +18,7 @@ class Chunkservers;
 class HandIn;
 class MetadataScrubber;
 class Mode;
+class PolicyWatch;
 class Primacy;
 class Repairer;
 class Top;
@@ -29,7 +30,8 @@ class TopOps {
   TopOps(Metrics& metrics, Background& background, const MetaServerOptions& options, Driver& driver, Commit& commit,
          meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy, Backups& backups, MetadataScrubber& scrubber,
          const Totals& totals, const Life& life, const Stranger& stranger, SteadyTime started, Chunkservers& servers,
-         ChunkMetrics& counters, Repairer& repairer, LossWatch& losses, CopiesCount& copies, AreaWatch& areas);
+         ChunkMetrics& counters, Repairer& repairer, LossWatch& losses, CopiesCount& copies, AreaWatch& areas,
+         PolicyWatch& policies);
   void Register();
   // Called often: measures how fast copies are made again.
   void Tick();
@@ -66,6 +68,7 @@ class TopOps {
   LossWatch& losses_;
   CopiesCount& copies_;
   AreaWatch& areas_;
+  PolicyWatch& policies_;
 
   RepairProgress repair_progress_;
   SteadyTime gauges_set_{};

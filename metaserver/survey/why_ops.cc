@@ -4,6 +4,8 @@
 #include <map>
 
 #include "common/base/limits.h"
+#include "common/daemon/config.h"
+#include "common/report/policy.h"
 #include "metaserver/chunks/choices.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
@@ -12,6 +14,8 @@
 #include "metaserver/chunks/server_admin.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/path.h"
+#include "metaserver/namespace/versions.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 namespace {
@@ -32,6 +36,34 @@ const char* NameOf(pb::Safety safety) {
     case pb::UNAVAILABLE: return "unavailable until one of its servers is back";
     default: return "lost";
   }
+}
+
+const char* NameOfCoded(pb::Safety safety) {
+  switch (safety) {
+    case pb::ONE_RACK: return "safe, but not from the loss of a rack";
+    case pb::MISPLACED: return "all parts exist, but too many share a rack or a host";
+    case pb::SHORT:
+    case pb::SHORT_RACK: return "short of parts";
+    case pb::SHORT_SERVER: return "short of parts, and one more failure can lose it";
+    case pb::UNAVAILABLE: return "unavailable until enough of its servers are back";
+    default: return NameOf(safety);
+  }
+}
+
+// Why it does not have its policy's code. Empty: it has.
+std::string WhyNotAsPolicy(const PolicyTable& policies, const PartSites& sites, const pb::ChunkRecord& record) {
+  const pb::PolicyRecord& policy = policies.Of(record.policy());
+  const Shape wanted{policy.k(), policy.m()}, now = Shape::Of(record.coding());
+  if (!record.written() || now == wanted) return {};
+  if (record.policy() == 0) return "has no policy, as after a restore, and keeps its code";
+  if (!now && HeldBytes(record) < kMinCodedBytes) return "is too small to be coded";
+  if (!now && !policies.IsCold(record, WallClock()))
+    return fmt::format("is still hot: it is coded {} after its last write",
+                       FormatDuration(Duration(policy.after_ns())));
+  if (sites.Widest({wanted, policy.cold(), policy.less_safe()}) == now)
+    return fmt::format("can't be coded {}: too few machines or racks can take its parts", wanted.ToString());
+  if (policies.paused()) return "is not converted, as policies are paused: shoal policy resume";
+  return "is not converted yet; to see what it waits for: shoal policy show PATH";
 }
 
 }  // namespace
@@ -86,6 +118,7 @@ Status WhyOps::OfServer(const std::string& server, pb::WhyResponse* response) co
 
 Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse* response,
                       std::set<uint64_t>* chunks) const {
+  const PolicyTable& policies = view.file_system().policies;
   if (request.chunk()) {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(request.chunk())));
     chunks->insert(request.chunk());
@@ -93,7 +126,7 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
                               ? fmt::format("chunk {:016x}: {}part {} of inode {:#x}", request.chunk(),
                                             record->references() ? "began as " : "", record->index(), record->inode())
                               : fmt::format("chunk {:016x} does not exist (any more)", request.chunk()));
-    if (record) AddChunk(ChunkId(request.chunk()), *record, response);
+    if (record) AddChunk(policies, ChunkId(request.chunk()), *record, response);
     return {};
   }
   InodeId id(request.inode());
@@ -104,6 +137,8 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {:#x}", id.value));
   response->set_subject(fmt::format("inode {:#x}: {} chunks, {} copies wanted", id.value, inode->extents(),
                                     CopiesOf(*inode, default_copies_)));
+  if (const uint32_t policy = policies.NumberOf(*inode))
+    response->add_now("policy: " + PolicyText(policies.Of(policy)));
   const uint64_t end = inode->extents() ? std::min(kWhyChunks, (inode->size() + kChunkSize - 1) / kChunkSize) : 0;
   for (uint64_t i = 0; i < end; ++i) view.Want<pb::ExtentRecord>(ExtentKey(id, i));
   for (uint64_t i = 0; i < end; ++i) {
@@ -112,14 +147,15 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
     if (!record) continue;
     chunks->insert(extent->chunk());
-    if (chunks->size() <= kMaxShown) AddChunk(ChunkId(extent->chunk()), *record, response);
+    if (chunks->size() <= kMaxShown) AddChunk(policies, ChunkId(extent->chunk()), *record, response);
   }
   if (inode->extents() > chunks->size())
     response->add_now(fmt::format("only the first {} chunks were checked", chunks->size()));
   return {};
 }
 
-void WhyOps::AddChunk(ChunkId chunk, const pb::ChunkRecord& record, pb::WhyResponse* response) const {
+void WhyOps::AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::ChunkRecord& record,
+                      pb::WhyResponse* response) const {
   pb::Event* placed = response->add_events();
   const EventKindInfo& info = InfoOf(EventKind::kPlaced);
   placed->set_kind(info.name.data(), info.name.size());
@@ -129,15 +165,21 @@ void WhyOps::AddChunk(ChunkId chunk, const pb::ChunkRecord& record, pb::WhyRespo
   placed->set_text(fmt::format("chunk {:016x}: {}", chunk.value,
                                choice ? choice->Text(servers_) : "placed (the reasons are no longer recorded)"));
   std::string where;
-  ClusterHealth health(servers_, damage_);
-  for (const pb::ReplicaRecord& replica : record.replicas()) {
+  ClusterHealth health(servers_, damage_, policies);
+  for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
     const ReplicaCondition state = health.StateOf(replica);
-    where += fmt::format("{}{}{}", where.empty() ? "" : ", ", servers_.NameOf(replica.server()),
+    where += fmt::format("{}{}{}{}", where.empty() ? "" : ", ", servers_.NameOf(replica.server()),
+                         replica.part() ? fmt::format(" [{}]", replica.part()) : "",
                          state == ReplicaCondition::kLive ? "" : fmt::format(" ({})", WordOf(state)));
   }
-  response->add_now(fmt::format("chunk {:016x}: version {} on {}; {} wanted: {}", chunk.value, record.version(), where,
-                                record.copies(),
-                                record.written() ? NameOf(health.Judge(chunk, record)) : "not written yet"));
+  const pb::Safety safety = health.Judge(chunk, record);
+  const std::string how =
+      IsCoded(record)
+          ? fmt::format("coded {}: {}", Shape::Of(record.coding()).ToString(), NameOfCoded(safety))
+          : fmt::format("{} wanted: {}", record.copies(), record.written() ? NameOf(safety) : "not written yet");
+  response->add_now(fmt::format("chunk {:016x}: version {} on {}; {}", chunk.value, record.version(), where, how));
+  if (const std::string why = WhyNotAsPolicy(policies, servers_.Sites(), record); !why.empty())
+    response->add_now(fmt::format("chunk {:016x} {}", chunk.value, why));
   if (record.references() > 0) {
     response->add_now(fmt::format("chunk {:016x} is shared, so writers get a copy; uses in files and snapshots: {}",
                                   chunk.value, record.references()));

@@ -11,6 +11,7 @@ namespace shoal::meta {
 class Choices;
 class Chunkservers;
 class Journal;
+class PolicyTable;
 struct KnownDamage;
 
 // Puts the story together from the journal, the choices of places, and the records. Namespace thread; owner:
@@ -32,7 +33,8 @@ class WhyOps {
   Status OfServer(const std::string& server, pb::WhyResponse* response) const;
   Status OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse* response, std::set<uint64_t>* chunks) const;
   // Where it was placed, and how it is.
-  void AddChunk(ChunkId chunk, const pb::ChunkRecord& record, pb::WhyResponse* response) const;
+  void AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::ChunkRecord& record,
+                pb::WhyResponse* response) const;
   void AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const;
 
   Driver& driver_;

@@ -166,6 +166,7 @@ function showServers(status) {
   $('#servers ul').replaceChildren(...status.servers.map(server => {
     const fill = server.used_bytes / Math.max(1, server.capacity_bytes);
     const name = make('span', {}, server.name);
+    if (server.class) name.append(' ', make('small', {class: 'soft'}, server.class));
     if (server.state !== 'live') name.append(make('span', {class: 'tag ' + (server.state === 'dead' ? 'error' : 'warning')}, server.state));
     const bar = make('div', {class: 'bar', role: 'img', 'aria-label': percent(fill) + ' full'}, make('b', {style: `width: ${fill * 100}%`}));
     if (live > 1) bar.append(make('u', {style: `left: ${mean * 100}%`}));
@@ -224,16 +225,41 @@ function metadata({backups, scrub}) {
 }
 
 function showCopies(status) {
-  const wanted = [...new Set(status.copies.map(c => c.wanted))].sort((a, b) => a - b);
-  const present = [...new Set(status.copies.flatMap(c => [c.wanted, c.present]))].sort((a, b) => a - b);
-  const head = make('tr', {}, make('th', {scope: 'col'}, wanted.length ? 'wanted' : 'no chunks yet'),
+  const copies = status.copies.map(c => ({...c, chunks: c.chunks - (c.coded ?? 0)})).filter(c => c.chunks);
+  const wanted = [...new Set(copies.map(c => c.wanted))].sort((a, b) => a - b);
+  const present = [...new Set(copies.flatMap(c => [c.wanted, c.present]))].sort((a, b) => a - b);
+  const head = make('tr', {}, make('th', {scope: 'col'}, wanted.length ? 'wanted' : status.parts.length ? 'all chunks are coded' : 'no chunks yet'),
                     ...present.map(n => make('th', {scope: 'col'}, `${n} present`)));
   $('#copies table').replaceChildren(head, ...wanted.map(w => make('tr', {}, make('th', {scope: 'row'}, String(w)), ...present.map(p => {
-    const found = status.copies.find(c => c.wanted === w && c.present === p);
+    const found = copies.find(c => c.wanted === w && c.present === p);
     return make('td', found && p < w ? {class: p ? 'warning' : 'error'} : {}, found ? number(found.chunks) : '');
   }))));
   chunksShort = status.chunks_short;
   $('#work').replaceChildren(...work('Recovery', status.recovery), ...(status.rebalance ? work('Rebalancing', status.rebalance) : []), metadata(status.metadata));
+}
+
+function policyWork(policies) {
+  return [
+    policies.paused && 'paused',
+    policies.marking && 'files are getting a new policy',
+    !policies.counted_time && 'not counted yet',
+    policies.left_chunks && `${bytes(policies.left_bytes)} to convert or move`,
+    policies.left_seconds !== null && `${span(policies.left_seconds)} left`,
+  ].filter(Boolean).join(', ') || 'reached';
+}
+
+function showPolicies({policies, parts}) {
+  $('#policies').hidden = !policies && !parts.length;
+  fillTable($('#policies table'), parts.length ? ['code', 'parts present', 'to spare', 'chunks'] : ['nothing is coded'], parts.map(row => {
+    const spare = row.present - row.needed;
+    const mark = row.present < row.wanted ? {class: 'tag ' + (spare < 0 ? 'error' : 'warning')} : {};
+    return [row.code, number(row.present), make('span', mark, spare < 0 ? 'too few' : number(spare)), number(row.chunks)];
+  }));
+  if (!policies) return;
+  const line = (title, text) => make('p', {}, `${title}: `, make('span', {class: 'soft'}, text));
+  $('#policies small').textContent = policies.counted_time ? `${bytes(policies.coded_bytes)} coded, ${bytes(policies.saved_bytes)} saved` : '';
+  $('#policies div').replaceChildren(line('Policies', policyWork(policies)),
+                                     ...policies.waits.map(wait => line(`${count(wait.chunks, 'chunk')} waiting`, wait.text)));
 }
 
 let chunksShort = 0;
@@ -274,6 +300,7 @@ async function refresh() {
     showMetaservers(status);
     showServers(status);
     showCopies(status);
+    showPolicies(status);
     showAreas(status);
     showDisks(status);
     showClients(status);

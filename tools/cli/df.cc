@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/limits.h"
+#include "common/erasure/shape.h"
 #include "common/report/values.h"
 #include "tools/cli/areas/area_list.h"
 #include "tools/cli/replicas/run.h"
@@ -54,6 +55,21 @@ void AddQuotas(const std::vector<QuotaRow>& quotas, uint64_t free, Table& table,
   for (const QuotaRow& quota : quotas) answer["quotas"].push_back(quota.Json());
 }
 
+// What fits once it is cold, by the target's policy. Only holders of the cluster key learn that.
+void AddColdSpace(Cluster& cluster, const Target& target, std::string& text, nlohmann::ordered_json& answer) {
+  const client::Cred cred = Cluster::Self();
+  const auto found = cluster.Run(cluster.engine().StatPath(cred, target.path, target.inode, 0, 1));
+  if (!found || !found->has_cold()) return;
+  const pb::ColdSpace& cold = found->cold();
+  const Shape shape{cold.k(), cold.m()};
+  answer["cold"] = {{"code", shape ? nlohmann::ordered_json(shape.ToString()) : nlohmann::ordered_json()},
+                    {"capacity_bytes", cold.capacity_bytes()},
+                    {"free_bytes", cold.free_bytes()}};
+  text +=
+      fmt::format("For cold data, stored as {}, the size is {} with {} free.\n", shape ? shape.ToString() : "copies",
+                  FormatSize(cold.capacity_bytes()), FormatSize(cold.free_bytes()));
+}
+
 void AddKeptData(const AreaList& areas, std::string& text, nlohmann::ordered_json& answer) {
   uint64_t names = 0, trash_bytes = 0, snapshots = 0, snapshot_bytes = 0;
   for (const pb::AreaInfo& area : areas) {
@@ -83,7 +99,7 @@ int RunDf(const Arguments& arguments) {
   settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount", false);
   command.options().Epilogue(
-      "It also shows the quotas over PATH, and what trash and snapshots hold in the whole cluster.");
+      "It also shows the quotas over PATH, the space for cold data under its policy, and what trash and snapshots hold in the whole cluster.");
   if (auto exit = command.Parse(arguments)) return *exit;
   std::optional<Target> target;
   if (!path.empty()) {
@@ -117,6 +133,7 @@ int RunDf(const Arguments& arguments) {
   if (target) AddQuotas(quotas, fs->free_bytes, table, answer);
   std::string text = table.Text();
   if (settings.LoadClusterKey()) {
+    AddColdSpace(**cluster, target.value_or(Target()), text, answer);
     const Result<AreaList> areas = ListAreas(**cluster, InodeId(), false);
     if (!areas) return command.Fail(areas.error(), "shoal status");
     AddKeptData(*areas, text, answer);

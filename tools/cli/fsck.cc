@@ -160,7 +160,8 @@ std::string ToText(const Target& target, const pb::FsckResponse& last, const Fin
 }  // namespace
 
 int RunFsck(const Arguments& arguments) {
-  Command command("fsck", "Checks that every file under PATH has all its copies, spread over servers and racks.");
+  Command command("fsck",
+                  "Checks that every file under PATH has all its copies or parts, spread over servers and racks.");
   ClientSettings settings;
   std::string path;
   uint32_t limit = 20;

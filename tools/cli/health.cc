@@ -27,6 +27,17 @@ nlohmann::ordered_json CodeJson(const meta::HealthCode& code) {
       {"code", code.code}, {"severity", SeverityName(code.severity)}, {"meaning", code.meaning}, {"next", code.next}};
 }
 
+// With those that only a newer metaserver knows, which point into `overview`.
+std::vector<meta::HealthCode> CodesFor(const pb::Overview& overview) {
+  std::vector<meta::HealthCode> codes(meta::HealthCodes().begin(), meta::HealthCodes().end());
+  for (const pb::HealthCheck& check : overview.checks()) {
+    if (std::ranges::count(codes, std::string_view(check.code()), &meta::HealthCode::code) > 0) continue;
+    codes.push_back(
+        {check.code(), check.severity(), "The metaserver is newer than this program.", "upgrade this program"});
+  }
+  return codes;
+}
+
 // No trouble, so it is no check. Of backups that were made with `shoal meta backup` the metaserver knows nothing.
 std::optional<pb::HealthCheck> BackupNote(const pb::Overview& overview) {
   const pb::BackupState& backups = overview.backups();
@@ -72,7 +83,7 @@ int RunHealth(const Arguments& arguments) {
   nlohmann::ordered_json checks = nlohmann::ordered_json::array();
   std::string text;
   bool trouble = false;
-  for (const auto& code : meta::HealthCodes()) {
+  for (const auto& code : CodesFor(top->overview())) {
     nlohmann::ordered_json one = CodeJson(code), found = nlohmann::ordered_json::array();
     std::string lines, next;
     for (const auto& check : top->overview().checks()) {

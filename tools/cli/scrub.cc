@@ -124,6 +124,7 @@ class Scrub {
                    {"chunk", f.chunk()},
                    {"server", f.server()},
                    {"server_name", f.name()},
+                   {"part", f.part()},
                    {"what", f.what()},
                    {"why", f.why()},
                    {"repaired", f.repaired()}});
@@ -138,6 +139,7 @@ class Scrub {
                    {"files", last_.files()},
                    {"chunks", last_.chunks()},
                    {"replicas_good", last_.replicas()},
+                   {"parts_good", last_.parts()},
                    {"bytes", last_.bytes()},
                    {"took_seconds", Seconds()},
                    {"problems", Problems()},
@@ -147,14 +149,16 @@ class Scrub {
   }
 
   std::string Text() const {
+    std::string verified = last_.replicas() == 1 ? "1 copy" : fmt::format("{} copies", last_.replicas());
+    if (last_.parts()) verified = (last_.replicas() ? verified + " and " : "") + shoal::Count(last_.parts(), "part");
     std::string text = fmt::format(
         "{}: {}, {}, {} verified, {} read in {} ({}/s)\n", Printable(target_.shown),
-        shoal::Count(last_.files(), "file"), shoal::Count(last_.chunks(), "chunk"),
-        last_.replicas() == 1 ? "1 copy" : fmt::format("{} copies", last_.replicas()), FormatSize(last_.bytes()),
+        shoal::Count(last_.files(), "file"), shoal::Count(last_.chunks(), "chunk"), verified, FormatSize(last_.bytes()),
         FormatDuration(std::chrono::milliseconds(static_cast<int64_t>(Seconds() * 1000))), FormatSize(Rate()));
     for (const auto& f : findings_) {
       text += fmt::format(
-          "  {:<13}{} at {}{}: {}{}\n", f.what(), Printable(Below(target_, f.path())), f.index() * kChunkSize,
+          "  {:<13}{} at {}{}{}: {}{}\n", f.what(), Printable(Below(target_, f.path())), f.index() * kChunkSize,
+          f.part() ? fmt::format(", part {}", f.part()) : "",
           f.server() ? " on " + (f.name().empty() ? fmt::format("server {}", f.server()) : f.name()) : "", f.why(),
           !IsProblem(f)  ? ""
           : f.repaired() ? " -- repaired"
@@ -184,7 +188,7 @@ class Scrub {
 int RunScrub(const Arguments& arguments) {
   Command command(
       "scrub",
-      "Reads all copies of the files under PATH, verifies their checksums, compares them with each other, and repairs damage.");
+      "Reads all copies and parts of the files under PATH, verifies their checksums, compares them with each other or with their records, and repairs damage.");
   ClientSettings settings;
   std::string path;
   Duration wait = 60s;

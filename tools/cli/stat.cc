@@ -1,13 +1,18 @@
 // shoal stat PATH: attributes, chunks, and where their copies are.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/sysmacros.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "common/base/limits.h"
 #include "common/cluster/states.h"
+#include "common/erasure/shape.h"
 #include "common/proto/check.pb.h"
 #include "common/proto/meta.pb.h"
+#include "common/proto/record.pb.h"
+#include "common/report/policy.h"
 #include "common/report/values.h"
 #include "tools/cli/cluster.h"
 
@@ -26,6 +31,7 @@ Result<pb::StatPathResponse> Ask(Cluster& cluster, const Target& target) {
         cred, target.is_inode ? "" : target.path, target.is_inode ? target.inode : InodeId{}, first, kChunksAtOnce));
     if (!part) return Fail(part.error());
     *all.mutable_attr() = part->attr();
+    if (first == 0) all.set_policy(part->policy());
     if (part->has_opener_count()) all.set_opener_count(part->opener_count());
     all.mutable_openers()->MergeFrom(part->openers());
     all.mutable_extents()->MergeFrom(part->extents());
@@ -45,23 +51,55 @@ std::string StateOf(const pb::Replica& replica, const pb::ChunkHealth& health) {
 
 std::string StateOf(const pb::Extent& extent, const pb::ChunkHealth& health) {
   if (!extent.written()) return "allocated";
-  return health.replicas().empty() ? "written" : SafetyName(health.safety());
+  return health.replicas().empty() && !extent.has_coding() ? "written" : SafetyName(health.safety());
+}
+
+nlohmann::ordered_json PiecesJson(const google::protobuf::RepeatedPtrField<pb::Replica>& pieces,
+                                  const pb::ChunkHealth& health) {
+  nlohmann::ordered_json all = nlohmann::ordered_json::array();
+  for (const auto& replica : pieces) {
+    all.push_back({{"server", replica.server()},
+                   {"name", replica.name()},
+                   {"address", replica.address()},
+                   {"live", replica.live()},
+                   {"state", StateOf(replica, health)},
+                   {"instance", replica.instance()}});
+    if (replica.part()) all.back()["part"] = replica.part();
+  }
+  return all;
 }
 
 nlohmann::ordered_json ChunkJson(const pb::Extent& extent, const pb::ChunkHealth& health) {
-  nlohmann::ordered_json replicas = nlohmann::ordered_json::array();
-  for (const auto& replica : extent.replicas()) {
-    replicas.push_back({{"server", replica.server()},
-                        {"name", replica.name()},
-                        {"address", replica.address()},
-                        {"live", replica.live()},
-                        {"state", StateOf(replica, health)},
-                        {"instance", replica.instance()}});
-  }
+  nlohmann::ordered_json code;
+  if (extent.has_coding()) code = Shape::Of(extent.coding()).ToString();
   return {{"index", extent.index()},          {"offset_bytes", extent.index() * kChunkSize},
           {"chunk", extent.chunk()},          {"chunk_hex", fmt::format("{:016x}", extent.chunk())},
           {"version", extent.version()},      {"written", extent.written()},
-          {"state", StateOf(extent, health)}, {"replicas", std::move(replicas)}};
+          {"state", StateOf(extent, health)}, {"replicas", PiecesJson(extent.replicas(), health)},
+          {"code", std::move(code)},          {"parts", PiecesJson(extent.parts(), health)}};
+}
+
+std::string PieceText(const pb::Replica& piece, const pb::ChunkHealth& health) {
+  const std::string state = StateOf(piece, health);
+  return (piece.name().empty() ? fmt::format("server {}", piece.server()) : piece.name()) +
+         (FromWord<ReplicaCondition>(state) == ReplicaCondition::kLive ? "" : " (" + state + ")");
+}
+
+std::string PiecesText(const pb::Extent& extent, const pb::ChunkHealth& health) {
+  const Shape shape = Shape::Of(extent.coding());
+  std::vector<std::string> pieces;
+  for (const auto& replica : extent.replicas()) pieces.push_back(PieceText(replica, health));
+  for (uint32_t number = 1; number <= shape.parts(); ++number) {
+    const auto part = std::ranges::find(extent.parts(), number, &pb::Replica::part);
+    pieces.push_back(part == extent.parts().end() ? "(missing)" : PieceText(*part, health));
+  }
+  return fmt::format("{}{}", shape ? shape.ToString() + ": " : "", fmt::join(pieces, ", "));
+}
+
+std::optional<pb::PolicyRecord> PolicyInStat(const pb::StatPathResponse& stat) {
+  pb::PolicyRecord policy;
+  if (stat.policy().empty() || !policy.ParseFromString(stat.policy())) return std::nullopt;
+  return policy;
 }
 
 const pb::ChunkHealth& HealthOf(const pb::StatPathResponse& stat, int i) {
@@ -92,6 +130,7 @@ nlohmann::ordered_json ToJson(const Target& target, const pb::StatPathResponse& 
   const pb::Attr& a = stat.attr();
   nlohmann::ordered_json chunks = nlohmann::ordered_json::array(), object;
   for (int i = 0; i < stat.extents_size(); ++i) chunks.push_back(ChunkJson(stat.extents(i), HealthOf(stat, i)));
+  const auto policy = PolicyInStat(stat);
   PutName(object, "path", target.shown);
   object.update({{"inode", a.inode()},
                  {"type", FileTypeName(a.mode())},
@@ -107,6 +146,7 @@ nlohmann::ordered_json ToJson(const Target& target, const pb::StatPathResponse& 
                  {"born", FormatTime(a.btime_ns())},
                  {"change_counter", a.change()},
                  {"copies", a.copies()},
+                 {"policy", policy ? PolicyJson(*policy) : nlohmann::ordered_json()},
                  {"chunk_size_bytes", kChunkSize},
                  {"chunks", std::move(chunks)},
                  {"open_by", OpenersJson(stat)}});
@@ -119,22 +159,19 @@ std::string ToText(const Target& target, const pb::StatPathResponse& stat) {
   text +=
       fmt::format("  size {} ({} bytes), {} allocated, {} wanted\n", FormatSize(a.size()), a.size(),
                   FormatSize(a.allocated_bytes()), a.copies() == 1 ? "1 copy" : fmt::format("{} copies", a.copies()));
+  if (const auto policy = PolicyInStat(stat)) text += "  policy: " + PolicyText(*policy) + "\n";
   text += fmt::format("  mode {:04o}, owner {}:{}, {}\n", a.mode() & 07777, a.uid(), a.gid(), Count(a.nlink(), "link"));
   text += fmt::format("  modified {}\n", FormatTime(a.mtime_ns()));
   text += OpenersText(stat);
   if (stat.extents().empty()) return text;
-  Table table({">index", "chunk", ">version", "state", "copies (first is the head of the chain)"});
+  const bool coded = std::ranges::any_of(stat.extents(), &pb::Extent::has_coding);
+  Table table({">index", "chunk", ">version", "state",
+               coded ? "copies, or parts in order (parity last)" : "copies (first is the head of the chain)"});
   for (int i = 0; i < stat.extents_size(); ++i) {
     const pb::Extent& extent = stat.extents(i);
-    std::string where;
-    for (const auto& replica : extent.replicas()) {
-      std::string state = StateOf(replica, HealthOf(stat, i));
-      where += fmt::format("{}{}{}", where.empty() ? "" : ", ",
-                           replica.name().empty() ? fmt::format("server {}", replica.server()) : replica.name(),
-                           FromWord<ReplicaCondition>(state) == ReplicaCondition::kLive ? "" : " (" + state + ")");
-    }
     table.Row({fmt::format("{}", extent.index()), fmt::format("{:016x}", extent.chunk()),
-               fmt::format("{}", extent.version()), StateOf(extent, HealthOf(stat, i)), where});
+               fmt::format("{}", extent.version()), StateOf(extent, HealthOf(stat, i)),
+               PiecesText(extent, HealthOf(stat, i))});
   }
   return text + "\n" + table.Text("  ");
 }
@@ -142,7 +179,9 @@ std::string ToText(const Target& target, const pb::StatPathResponse& stat) {
 }  // namespace
 
 int RunStat(const Arguments& arguments) {
-  Command command("stat", "Shows a file's attributes, who has it open, its chunks, and where their copies are.");
+  Command command(
+      "stat",
+      "Shows a file's attributes and policy, who has it open, its chunks, and where their copies or parts are.");
   ClientSettings settings;
   std::string path;
   settings.Declare(command.options());

@@ -4,15 +4,30 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/limits.h"
+#include "common/erasure/shape.h"
 #include "common/proto/servers.pb.h"
 #include "common/report/values.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
+namespace {
+
+std::string SpreadText(const pb::PlacedChunk& chunk) {
+  if (const Shape shape{chunk.k(), chunk.m()}) {
+    return chunk.most_on_host() > 1
+               ? fmt::format("{} with {} parts on one host", shape.ToString(), chunk.most_on_host())
+               : fmt::format("{} with {} parts in one rack", shape.ToString(), chunk.most_in_rack());
+  }
+  return fmt::format("in {} of {}, on {} of {}", chunk.racks(), Count(chunk.racks_possible(), "rack"), chunk.hosts(),
+                     Count(chunk.hosts_possible(), "host"));
+}
+
+}  // namespace
 
 int RunPlacementCheck(const Arguments& arguments) {
-  Command command("placement check", "Lists the chunks whose copies could be spread better over racks and hosts.");
+  Command command("placement check",
+                  "Lists the chunks whose copies or parts could be spread better over racks and hosts.");
   ClientSettings settings;
   std::string path;
   uint32_t limit = 20;
@@ -46,10 +61,13 @@ int RunPlacementCheck(const Arguments& arguments) {
                       {"racks_possible", chunk.racks_possible()},
                       {"hosts", chunk.hosts()},
                       {"hosts_possible", chunk.hosts_possible()}});
+          if (const Shape shape{chunk.k(), chunk.m()}) {
+            one.update({{"code", shape.ToString()},
+                        {"most_in_rack", chunk.most_in_rack()},
+                        {"most_on_host", chunk.most_on_host()}});
+          }
           found.push_back(std::move(one));
-          list += fmt::format("  {} at {}: in {} of {}, on {} of {}\n", Printable(name), chunk.index() * kChunkSize,
-                              chunk.racks(), Count(chunk.racks_possible(), "rack"), chunk.hosts(),
-                              Count(chunk.hosts_possible(), "host"));
+          list += fmt::format("  {} at {}: {}\n", Printable(name), chunk.index() * kChunkSize, SpreadText(chunk));
         }
         progress.Show(fmt::format("{} checked, {} found", Count(part.chunks(), "chunk"), part.chunks_found()));
       });

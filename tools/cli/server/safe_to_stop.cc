@@ -17,9 +17,11 @@ namespace {
 // The files that would be worse off, the unreadable ones first; those beyond the limit are only counted.
 struct Found {
   std::vector<pb::StoppedFile> unreadable, one_copy;
+  bool no_spare_part = false;  // of those with one copy, some are coded
   void Add(const pb::SafeToStopResponse& part, size_t limit) {
     for (const auto& file : part.found()) {
       auto& list = file.copies_left() == 0 ? unreadable : one_copy;
+      no_spare_part |= file.coded() && file.copies_left() > 0;
       if (list.size() < limit) list.push_back(file);
     }
   }
@@ -36,7 +38,7 @@ nlohmann::ordered_json ToJson(const pb::SafeToStopResponse& last, const Found& f
   found.Each([&](const pb::StoppedFile& file) {
     nlohmann::ordered_json one;
     PutName(one, "path", "/" + file.path());
-    one.update({{"inode", file.inode()}, {"copies_left", file.copies_left()}});
+    one.update({{"inode", file.inode()}, {"copies_left", file.copies_left()}, {"coded", file.coded()}});
     files.push_back(std::move(one));
   });
   return {{"safe", safe},
@@ -52,8 +54,9 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
   std::string text = safe ? "Yes" : "No";
   if (last.files_unreadable()) text += fmt::format(": {} would be unreadable", Count(last.files_unreadable(), "file"));
   if (last.files_one_copy()) {
-    text += fmt::format("{} {} one copy left", last.files_unreadable() ? ", and" : ":",
-                        Count(last.files_one_copy(), "file") + " would have");
+    text += fmt::format("{} {} one copy left{}", last.files_unreadable() ? ", and" : ":",
+                        Count(last.files_one_copy(), "file") + " would have",
+                        found.no_spare_part ? ", or no part to spare" : "");
   }
   if (!last.files_unreadable() && !last.files_one_copy())
     text += fmt::format(": {} checked, all stay safe", Count(last.files(), "file"));
@@ -65,7 +68,8 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
                         Count(last.servers_left(), "live chunkserver"), last.servers_needed());
   }
   found.Each([&](const pb::StoppedFile& file) {
-    text += fmt::format("  {:<12} /{}\n", file.copies_left() ? "one copy" : "unreadable", Printable(file.path()));
+    const char* last_one = file.coded() ? "no spare" : "one copy";
+    text += fmt::format("  {:<12} /{}\n", file.copies_left() ? last_one : "unreadable", Printable(file.path()));
   });
   if (found.unreadable.size() + found.one_copy.size() < last.files_unreadable() + last.files_one_copy())
     text += "  ... (to list more: --list N)\n";
@@ -108,7 +112,7 @@ int RunSafeToStop(const Arguments& arguments) {
   bool one_copy = false;
   settings.Declare(command.options());
   command.options().Arguments("SERVER", &servers, "Names or numbers of chunkservers, and names of metaservers", true);
-  command.options().Flag("one-copy", &one_copy, "Accept files that would have only one copy left");
+  command.options().Flag("one-copy", &one_copy, "Accept files that would have only one copy left, or no part to spare");
   command.options().Number("list", &limit, "List at most N files of each kind");
   command.options().Epilogue(
       "Copies on servers that are down or in maintenance do not count.\nExit status: 0 safe, 1 not safe: files would be unreadable or have one copy left, writes would wait, or no metaserver would serve.");

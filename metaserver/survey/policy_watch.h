@@ -1,0 +1,35 @@
+// PolicyWatch: storage policies in the overview and in the metrics.
+#pragma once
+
+#include <vector>
+
+#include "common/base/metrics.h"
+
+namespace shoal::pb {
+class Overview;
+}
+
+namespace shoal::meta {
+
+class PolicySweeper;
+class PolicyTable;
+class Sessions;
+
+// Namespace thread; owner: ChunkService.
+class PolicyWatch {
+ public:
+  PolicyWatch(Metrics& metrics, const Sessions& sessions, const PolicyTable& policies, const PolicySweeper& sweeper);
+  // Adds nothing if no policy was ever set.
+  void Fill(pb::Overview* out) const;
+  void SetGauges();
+
+ private:
+  const Sessions& sessions_;
+  const PolicyTable& policies_;
+  const PolicySweeper& sweeper_;
+
+  Gauge &coded_chunks_, &coded_bytes_, &saved_bytes_, &left_bytes_, &paused_, &thawing_clients_;
+  std::vector<Gauge*> waiting_;  // by pb::PolicyWait::Reason
+};
+
+}  // namespace shoal::meta
