@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/erasure/shape.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/room.h"
@@ -15,8 +16,17 @@
 namespace shoal::meta {
 namespace {
 
-constexpr uint32_t kMaxCopies = 16;
 constexpr size_t kMaxListed = 100;
+
+Status CheckCodeKeepsUp(const pb::PolicyRecord& policy, uint32_t copies) {
+  if (!policy.k() || policy.less_safe() || copies <= policy.m() + 1) return {};
+  return Fail(
+      ErrorCode::kInvalidArgument,
+      fmt::format(
+          "its code {}+{} is only as safe as {} copies: change both with 'shoal policy set PATH --copies {} --code {}'",
+          policy.k(), policy.m(), policy.m() + 1, copies,
+          copies - 1 > kMaxParityParts ? "none" : Shape{policy.k(), copies - 1}.ToString()));
+}
 
 }  // namespace
 
@@ -89,11 +99,13 @@ Task<Status> CopiesSetter::ListRuns(pb::SetCopiesResponse* response) {
   options.end = options.start.PrefixEnd();
   options.max_records = kMaxListed;
   CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
-  for (const ScannedRecord& record : found.records) (void)response->add_runs()->ParseFromString(record.value);
+  for (const ScannedRecord& record : found.records) {
+    pb::CopiesRun run;
+    if (run.ParseFromString(record.value) && run.copies()) *response->add_runs() = std::move(run);
+  }
   co_return Status();
 }
 
-// Sets the number of the path itself, and begins a run for what follows from that.
 Status CopiesSetter::Set(View& view, const pb::SetCopiesRequest& request, pb::SetCopiesResponse* response) {
   InodeId id(request.inode());
   if (!id) {
@@ -112,36 +124,56 @@ Status CopiesSetter::Set(View& view, const pb::SetCopiesRequest& request, pb::Se
   response->set_own(inode->copies() != 0);
   response->set_copies_before(CopiesOf(*inode, default_copies_));
   response->set_copies(request.copies() ? request.copies() : response->copies_before());
+  const PolicyTable& policies = view.file_system().policies;
+  const pb::PolicyRecord& policy = policies.Of(policies.NumberOf(*inode));
+  if (policy.k()) response->set_code(Shape{policy.k(), policy.m()}.ToString());
   if (!request.copies()) return {};
+  if (!request.has_caller()) {  // programs know no policies: their files get the copies, and no code
+    TRY(CheckCodeKeepsUp(policy, request.copies()));
+  }
   response->set_own(true);
-  view.LeaveCaches();
   view.OnApplied([this, id, request, before = response->copies_before()](TxnId) {
     journal_.Note({.kind = EventKind::kCopiesSet,
                    .text = fmt::format("{}: the number of copies was set to {}{}, from {}", request.name(),
                                        request.copies(), request.recursive() ? " for everything below" : "", before),
                    .inode = id});
   });
-  view.MutableInode(id)->set_copies(request.copies());
-  if (id == kRootInode) {
-    view.OnApplied([this, copies = request.copies()](TxnId) { default_copies_ = copies; });
+  pb::CopiesRun order;
+  order.set_inode(id.value);
+  order.set_name(request.name());
+  order.set_copies(request.copies());
+  TRY_ASSIGN(const pb::CopiesRun* run, Begin(view, order, request.recursive()));
+  if (run) *response->add_runs() = *run;
+  return {};
+}
+
+Result<const pb::CopiesRun*> CopiesSetter::Begin(View& view, const pb::CopiesRun& order, bool recursive) {
+  const InodeId id(order.inode());
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  const bool directory = S_ISDIR(inode->mode());
+  view.LeaveCaches();
+  TRY(MarkTop(view, order, id));
+  if (order.copies()) view.MutableInode(id)->set_copies(order.copies());
+  if (order.copies() && id == kRootInode) {
+    view.OnApplied([this, copies = order.copies()](TxnId) { default_copies_ = copies; });
   }
-  if (directory && !request.recursive()) return {};
+  const bool may_be_overwritten = order.has_policy() && marking();
+  if (directory && !recursive && !may_be_overwritten) return nullptr;
   TRY_ASSIGN(uint64_t number, view.NewOrder());
   auto* run = view.Put<pb::CopiesRun>(CopiesKey(number));
+  *run = order;
+  if (directory && !recursive) run->clear_copies();
   run->set_id(number);
-  run->set_name(request.name());
-  run->set_inode(id.value);
-  run->set_copies(request.copies());
   run->set_since_ns(view.now_ns());
   run->set_files(!directory);
   run->set_directories(directory);
-  view.Put<pb::CopiesLeft>(CopiesLeftKey(number, directory ? CopiesStep::kDirectory : CopiesStep::kFile, id.value));
-  *response->add_runs() = *run;
+  const CopiesStep step = directory && recursive ? CopiesStep::kDirectory : CopiesStep::kFile;
+  view.Put<pb::CopiesLeft>(CopiesLeftKey(number, step, id.value));
   view.OnApplied([this, number](TxnId) {
     runs_[number];
     unmarked_.insert(number);
   });
-  return {};
+  return run;
 }
 
 }  // namespace shoal::meta

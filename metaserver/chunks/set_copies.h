@@ -1,4 +1,4 @@
-// CopiesSetter: SET_COPIES, and what follows from it in the background.
+// CopiesSetter: SET_COPIES, and what follows from it, or from a new policy, in the background.
 #pragma once
 
 #include <deque>
@@ -16,11 +16,13 @@ class Chunkservers;
 class Journal;
 class Repairer;
 
-// Each run goes through what lies below its path in small batches and marks it: inodes and chunks get the new number,
-// and chunks that have not as many copies are listed. Runs are marked one after the other, so that the last word
-// counts. Listed chunks are handed to the Repairer a few at a time, those of several runs in turns. All that is in the
-// store: a restart goes on. What is moved into a directory that was gone through keeps its number. Namespace thread;
-// owner: ChunkService.
+inline constexpr uint32_t kMaxCopies = 16;
+
+// Each run goes through what lies below its path in small batches and marks it: inodes and chunks get the new number or
+// policy, and chunks that have not as many copies are listed. Runs are marked one after the other, so that the last
+// word counts. Listed chunks are handed to the Repairer a few at a time, those of several runs in turns. All that is in
+// the store: a restart goes on. What is moved into a directory that was gone through keeps what it has. Namespace
+// thread; owner: ChunkService.
 class CopiesSetter {
  public:
   CopiesSetter(Background& background, Driver& driver, Store& store, Journal& journal, uint32_t& default_copies,
@@ -37,6 +39,13 @@ class CopiesSetter {
   Task<Status> Start();
   // Called often: goes on with the work.
   void Tick();
+
+  // Part of an operation that has read the inode, a file or directory. `order` has its number and name, and any of
+  // `copies`, `policy` and `apply`. Changes the inode, and begins a run for what follows from that. Null: nothing does.
+  Result<const pb::CopiesRun*> Begin(View& view, const pb::CopiesRun& order, bool recursive);
+  bool marking() const { return !unmarked_.empty(); }
+  uint64_t marked_runs() const { return marked_runs_; }  // since the start
+  const std::string& waits_for() const { return waits_for_; }
 
  private:
   // A run between two looks at it. A plain value.
@@ -63,8 +72,10 @@ class CopiesSetter {
   Task<Status> MarkSome(uint64_t run);
   Task<Status> MarkEntries(uint64_t run, InodeId directory, uint64_t next);
   Task<Status> MarkExtents(uint64_t run, InodeId file, uint64_t next);
+  Status MarkTop(View& view, const pb::CopiesRun& run, InodeId id);
   Status MarkInode(View& view, pb::CopiesRun* run, InodeId id);
   Status MarkChunk(View& view, pb::CopiesRun* run, const pb::InodeRecord& inode, uint64_t index, ChunkId chunk);
+  Status MarkCopies(View& view, pb::CopiesRun* run, const pb::InodeRecord& inode, uint64_t index, ChunkId chunk);
   // An operation on the run's record; nothing happens if there is none any more.
   Task<Status> Change(uint64_t run, Step step);
 
@@ -84,6 +95,7 @@ class CopiesSetter {
 
   std::map<uint64_t, Run> runs_;
   std::set<uint64_t> unmarked_;
+  uint64_t marked_runs_ = 0;
   Key mark_next_;  // of the first of them: where to look for what is left; empty: from its beginning
   bool marking_ = false, fitting_ = false;
   SteadyTime mark_again_{};

@@ -102,6 +102,7 @@ Task<Status> CopiesSetter::End(uint64_t id) {
     pb::CopiesRun last = *run;
     view.Delete(CopiesKey(id));
     view.OnApplied([this, ended = std::move(last)](TxnId) {
+      if (!ended.copies()) return;
       journal_.Note({.kind = EventKind::kCopiesSet,
                      .text = fmt::format("{}: all files now have {} copies ({} files, {} chunks changed)", ended.name(),
                                          ended.copies(), ended.files(), ended.chunks()),

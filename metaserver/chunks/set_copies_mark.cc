@@ -1,4 +1,4 @@
-// CopiesSetter: giving the new number to everything below the path of a run.
+// CopiesSetter: giving the new number or policy to everything below the path of a run.
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -16,6 +16,10 @@ namespace {
 
 constexpr size_t kMarkBatch = 64;  // entries or extents
 constexpr Duration kMarkPause = 5s;
+
+uint32_t PolicyOfFiles(const View& view, const pb::CopiesRun& run) {
+  return IsNone(view.file_system().policies.Of(run.policy())) ? 0 : run.policy();
+}
 
 }  // namespace
 
@@ -55,7 +59,7 @@ Task<Status> CopiesSetter::MarkSome(uint64_t id) {
     if (!all) co_return Status();  // directories may have been found that stand before
     Step end = [this, id](View& view, pb::CopiesRun* run) -> Status {
       run->set_marked(true);
-      view.OnApplied([this, id](TxnId) { unmarked_.erase(id); });
+      view.OnApplied([this, id](TxnId) { marked_runs_ += unmarked_.erase(id); });
       return {};
     };
     co_return co_await Change(id, std::move(end));
@@ -87,6 +91,7 @@ Task<Status> CopiesSetter::MarkEntries(uint64_t id, InodeId directory, uint64_t 
     }
   }
   Step step = [&](View& view, pb::CopiesRun* run) -> Status {
+    TRY(MarkTop(view, *run, directory));
     for (InodeId inode : inodes) view.Want<pb::InodeRecord>(InodeKey(inode));
     for (InodeId inode : inodes) view.Want<pb::ExtentRecord>(ExtentKey(inode, 0));
     for (InodeId inode : inodes) {
@@ -109,14 +114,31 @@ Task<Status> CopiesSetter::MarkEntries(uint64_t id, InodeId directory, uint64_t 
   co_return co_await Change(id, std::move(step));
 }
 
+// Once when the run is ordered, and again in its turn: an earlier run may have come by in between.
+Status CopiesSetter::MarkTop(View& view, const pb::CopiesRun& run, InodeId id) {
+  if (id.value != run.inode() || !run.has_policy()) return {};
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return {};
+  const uint32_t policy = S_ISDIR(inode->mode()) ? run.policy() : PolicyOfFiles(view, run);
+  if (inode->policy() != policy) view.MutableInode(id)->set_policy(policy);
+  return {};
+}
+
 // A file with more than one chunk is gone through by itself, as a directory is.
 Status CopiesSetter::MarkInode(View& view, pb::CopiesRun* run, InodeId id) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return {};
   const bool directory = S_ISDIR(inode->mode());
   // Below the root everything follows the root again.
-  uint32_t copies = directory && run->inode() == kRootInode.value ? 0 : run->copies();
-  if (inode->copies() != copies) view.MutableInode(id)->set_copies(copies);
+  const bool follows = directory && run->inode() == kRootInode.value;
+  uint32_t copies = inode->copies(), policy = inode->policy();
+  if (run->copies()) copies = follows ? 0 : run->copies();
+  if (run->has_policy()) policy = follows ? 0 : directory ? run->policy() : PolicyOfFiles(view, *run);
+  if (inode->copies() != copies || inode->policy() != policy) {
+    pb::InodeRecord* changed = view.MutableInode(id);
+    changed->set_copies(copies);
+    changed->set_policy(policy);
+  }
   if (directory) {
     run->set_directories(run->directories() + 1);
     view.Put<pb::CopiesLeft>(CopiesLeftKey(run->id(), CopiesStep::kDirectory, id.value));
@@ -149,6 +171,7 @@ Task<Status> CopiesSetter::MarkExtents(uint64_t id, InodeId file, uint64_t next)
     } else {
       view.Put<pb::CopiesLeft>(left)->set_next(found.next.number(1));
     }
+    TRY(MarkTop(view, *run, file));
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(file));
     if (!inode) return {};
     for (auto [index, chunk] : chunks) {
@@ -163,19 +186,34 @@ Task<Status> CopiesSetter::MarkExtents(uint64_t id, InodeId file, uint64_t next)
   co_return co_await Change(id, std::move(step));
 }
 
+// A shared chunk follows the file that was marked last. The sweep sees to it that it gets no less safe.
 Status CopiesSetter::MarkChunk(View& view, pb::CopiesRun* run, const pb::InodeRecord& inode, uint64_t index,
                                ChunkId chunk) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  if (!record) return {};
+  const bool applies = run->apply() && inode.policy();
+  const bool cools = applies && record->changed_ns() != kDeclaredCold;
+  uint32_t policy = applies ? inode.policy() : record->policy();
+  if (run->has_policy()) policy = IsCoded(*record) ? run->policy() : PolicyOfFiles(view, *run);
+  if (policy != record->policy()) view.MutableChunk(chunk)->set_policy(policy);
+  if (cools) view.MutableChunk(chunk)->set_changed_ns(kDeclaredCold);
+  return run->copies() ? MarkCopies(view, run, inode, index, chunk) : Status();
+}
+
+Status CopiesSetter::MarkCopies(View& view, pb::CopiesRun* run, const pb::InodeRecord& inode, uint64_t index,
+                                ChunkId chunk) {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
   if (!record || record->copies() == run->copies()) return {};
-  if (run->copies() < record->copies() && view.areas().shares_chunks()) {  // others that have it keep their copies
-    const InodeId owner(record->inode());
-    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(owner, record->index()));
-    if (!extent || record->references() > 0) return {};
-    TRY_ASSIGN(const bool kept, IsKeptBySnapshot(view, owner, *extent));
-    if (kept) return {};
+  if (run->copies() < record->copies()) {  // others that have it keep their copies
+    TRY_ASSIGN(const bool shared, HasOtherOwners(view, *record));
+    if (shared) return {};
   }
   pb::ChunkRecord* changed = view.MutableChunk(chunk);
   changed->set_copies(run->copies());
+  if (IsCoded(*changed)) {
+    run->set_coded_chunks(run->coded_chunks() + 1);
+    return {};
+  }
   const Redundancy redundancy = Redundancy::AsRecorded(*changed);
   Key key = CopiesLeftKey(run->id(), CopiesStep::kChunk, chunk.value);
   TRY_ASSIGN(const pb::CopiesLeft* listed, view.Get<pb::CopiesLeft>(key));

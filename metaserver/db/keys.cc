@@ -14,6 +14,8 @@ const char* KindName(KeyKind kind) {
     case KeyKind::kMode: return "mode record";
     case KeyKind::kBalance: return "settings of rebalancing";
     case KeyKind::kClientKey: return "client key";
+    case KeyKind::kPolicy: return "storage policy";
+    case KeyKind::kPolicyPause: return "pause of storage policies";
     case KeyKind::kInode: return "inode";
     case KeyKind::kDentry: return "directory entries";
     case KeyKind::kXattrs: return "xattrs of inode";

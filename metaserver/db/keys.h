@@ -27,6 +27,8 @@ enum class KeyKind : uint8_t {
   kMode = 0x05,             // -> ModeRecord
   kBalance = 0x06,          // -> BalanceRecord
   kClientKey = 0x07,        // serial number -> ClientKeyRecord (keys.proto)
+  kPolicy = 0x08,           // number -> PolicyRecord
+  kPolicyPause = 0x09,      // -> PolicyPause
   kInode = 0x10,            // inode -> InodeRecord
   kDentry = 0x11,           // parent, hash << 8 -> DentryBucket
   kXattrs = 0x12,           // inode -> XattrsRecord
@@ -150,6 +152,8 @@ inline Key IdRangesKey() { return Key(KeyKind::kIdRanges); }
 inline Key ModeKey() { return Key(KeyKind::kMode); }
 inline Key BalanceKey() { return Key(KeyKind::kBalance); }
 inline Key ClientKeyKey(uint32_t serial) { return Key(KeyKind::kClientKey, serial); }
+inline Key PolicyKey(uint32_t number) { return Key(KeyKind::kPolicy, number); }
+inline Key PolicyPauseKey() { return Key(KeyKind::kPolicyPause); }
 inline Key InodeKey(InodeId inode) { return Key(KeyKind::kInode, inode.value); }
 // `bucket` = hash << 8 (see dentry.h).
 inline Key DentryKey(InodeId parent, uint64_t bucket) { return Key(KeyKind::kDentry, parent.value, bucket); }

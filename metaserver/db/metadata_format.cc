@@ -18,8 +18,8 @@ static_assert(MetadataFormat::kNewest == kWithStandbysAndFeatures);
 }  // namespace
 
 std::map<std::string, uint32_t>& KnownFeatures() {
-  static std::map<std::string, uint32_t> known{
-      {kTrashFeature, 2}, {kQuotasFeature, 2}, {kClonesFeature, 2}, {kSnapshotsFeature, 2}, {kKeyRootsFeature, 2}};
+  static std::map<std::string, uint32_t> known{{kTrashFeature, 2},     {kQuotasFeature, 2},   {kClonesFeature, 2},
+                                               {kSnapshotsFeature, 2}, {kKeyRootsFeature, 2}, {kPoliciesFeature, 2}};
   return known;
 }
 

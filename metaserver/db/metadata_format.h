@@ -20,7 +20,8 @@ namespace shoal::meta {
 // never change. Only tests add to it, while no metaserver runs.
 std::map<std::string, uint32_t>& KnownFeatures();
 inline constexpr const char *kTrashFeature = "trash", *kQuotasFeature = "quotas", *kClonesFeature = "clones",
-                            *kSnapshotsFeature = "snapshots", *kKeyRootsFeature = "key-roots";
+                            *kSnapshotsFeature = "snapshots", *kKeyRootsFeature = "key-roots",
+                            *kPoliciesFeature = "policies";
 
 // The part of the cluster record that keeps the wrong programs away. Its number is for those that know no features by
 // name: they take 1 and 2 only.

@@ -33,4 +33,15 @@ Result<T> ParseScanned(const ScannedRecord& scanned) {
   return Fail(ErrorCode::kCorrupt, scanned.key.ToString() + " can't be parsed; run 'shoal meta check'");
 }
 
+// Gives all records of a kind to `table->Follow`.
+template <typename T, typename Table>
+Task<Status> LoadKind(Store& store, KeyKind kind, Table* table) {
+  auto follow = [table](const ScannedRecord& scanned) -> Status {
+    TRY_ASSIGN(const T record, ParseScanned<T>(scanned));
+    table->Follow(scanned.key, &record);
+    return {};
+  };
+  co_return co_await ScanAll(store, kind, follow);
+}
+
 }  // namespace shoal::meta

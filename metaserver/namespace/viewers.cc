@@ -88,4 +88,13 @@ Result<bool> IsKeptBySnapshot(View& view, InodeId file, const pb::ExtentRecord& 
   return viewers.HolderOf(view.areas(), extent.since()) != 0;
 }
 
+Result<bool> HasOtherOwners(View& view, const pb::ChunkRecord& chunk) {
+  if (!view.areas().shares_chunks()) return false;
+  if (chunk.references() > 0) return true;
+  const InodeId owner(chunk.inode());
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(owner, chunk.index()));
+  if (!extent) return true;
+  return IsKeptBySnapshot(view, owner, *extent);
+}
+
 }  // namespace shoal::meta

@@ -43,5 +43,7 @@ class Viewers {
 Result<bool> IsSealed(View& view, InodeId file, const pb::ExtentRecord& extent, const pb::ChunkRecord& chunk);
 // Whether the extent becomes a past record when it is changed.
 Result<bool> IsKeptBySnapshot(View& view, InodeId file, const pb::ExtentRecord& extent);
+// Whether a clone or a snapshot may rely on the chunk, so that no file's owner may make it less safe.
+Result<bool> HasOtherOwners(View& view, const pb::ChunkRecord& chunk);
 
 }  // namespace shoal::meta

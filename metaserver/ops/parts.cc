@@ -127,6 +127,8 @@ Result<NewInode> MakeInode(View& view, InodeId parent_id, const pb::InodeRecord&
   inode->set_btime_ns(view.now_ns());
   inode->set_change(initial.change);
   inode->set_copies(initial.copies);
+  if (S_ISREG(mode)) inode->set_policy(view.file_system().policies.NumberOf(parent));
+  if (S_ISDIR(mode) && !directory.is_root) inode->set_policy(parent.policy());
   inode->set_size(initial.size);
   return NewInode{id, inode};
 }

@@ -25,7 +25,7 @@ FileSystem FileSystemOf(const Database& database, const MetaServerOptions& optio
           .started = std::chrono::steady_clock::now()};
 }
 
-// Reads the root directory and the areas, before anything is changed.
+// Reads the root directory, the policies and the areas, before anything is changed.
 class RootReader final : public Component {
  public:
   RootReader(Driver& driver, Store& store, FileSystem& file_system)
@@ -35,9 +35,11 @@ class RootReader final : public Component {
       TRY_ASSIGN(const pb::InodeRecord* root, view.GetInode(kRootInode));
       if (!root) return Fail(ErrorCode::kCorrupt, "the metadata has no root directory; restore a backup");
       file_system_.default_copies = root->copies();
+      file_system_.policies.Follow(InodeKey(kRootInode), root);
       return {};
     };
     CO_TRY(co_await driver_.Execute(read));
+    CO_TRY(co_await file_system_.policies.Load(store_));
     co_return co_await file_system_.areas.Load(store_);
   }
 

@@ -39,6 +39,7 @@ void Applier::Follow(const RecordChange& change) {
   AddToTotals(kind, change.before, -1, &file_system_.totals);
   AddToTotals(kind, change.record.get(), 1, &file_system_.totals);
   file_system_.areas.Follow(change.key, change.record.get());
+  file_system_.policies.Follow(change.key, change.record.get());
   for (const auto& [watched, watcher] : watchers_) {
     if (watched == kind) watcher->Changed(change);
   }

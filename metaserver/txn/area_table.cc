@@ -4,19 +4,6 @@
 #include "metaserver/db/scans.h"
 
 namespace shoal::meta {
-namespace {
-
-template <typename T>
-Task<Status> LoadKind(Store& store, KeyKind kind, AreaTable* table) {
-  auto follow = [table](const ScannedRecord& scanned) -> Status {
-    TRY_ASSIGN(const T record, ParseScanned<T>(scanned));
-    table->Follow(scanned.key, &record);
-    return {};
-  };
-  co_return co_await ScanAll(store, kind, follow);
-}
-
-}  // namespace
 
 Task<Status> AreaTable::Load(Store& store) {
   CO_TRY(co_await LoadKind<pb::ClusterRecord>(store, KeyKind::kCluster, this));

@@ -13,6 +13,7 @@ void ClearInAttr(pb::Attr* attr) {
 void ClearInExtents(google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
   for (pb::Extent& extent : *extents) {
     extent.clear_blocks();
+    extent.clear_parts();  // repairs and moves replace them under the same version
     extent.clear_pass();
     extent.clear_write_pass();
     for (pb::Replica& replica : *extent.mutable_replicas()) {

@@ -8,6 +8,7 @@
 #include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "metaserver/txn/area_table.h"
+#include "metaserver/txn/policy_table.h"
 
 namespace shoal::meta {
 
@@ -48,6 +49,7 @@ struct FileSystem {
   uint32_t default_copies = 0;  // the root's
   SteadyTime started{};         // when this metaserver began to serve it
   AreaTable areas{};
+  PolicyTable policies{};
 };
 
 }  // namespace shoal::meta

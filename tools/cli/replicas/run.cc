@@ -31,6 +31,7 @@ nlohmann::ordered_json RunJson(const pb::CopiesRun& run) {
                  {"chunks_left", run.chunks_left()},
                  {"copy_bytes", run.bytes()},
                  {"copy_bytes_left", run.bytes_left()}});
+  if (run.coded_chunks()) object["coded_chunks"] = run.coded_chunks();
   return object;
 }
 

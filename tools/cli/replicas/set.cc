@@ -97,6 +97,7 @@ std::string ToText(const Target& target, const pb::SetCopiesResponse& set, bool 
   } else {
     text += ".\n";
   }
+  if (!set.code().empty()) text += fmt::format("Cold chunks are coded {} instead, by its policy.\n", set.code());
   if (set.servers() < set.copies()) {
     text += fmt::format("Only {} registered; the other copies are made when more join.\n",
                         Count(set.servers(), "chunkserver"));
@@ -156,6 +157,8 @@ int RunReplicasSet(const Arguments& arguments) {
     command.PrintEvent("done", object);
     return kExitDone;
   }
+  if (const uint64_t coded = waiting.run().coded_chunks())
+    text += fmt::format("{} had parts instead of copies: see 'shoal policy show'.\n", Count(coded, "coded chunk"));
   return command.Answer(
       std::move(object),
       text + fmt::format("{}; {} changed in {}.\n", Count(waiting.run().files(), "file"),

@@ -32,6 +32,8 @@ int RunReplicasShow(const Arguments& arguments) {
                                  !answer->directory() ? ""
                                  : answer->own()      ? " for new files in it"
                                                       : " for new files in it, the default of the file system");
+  if (!answer->code().empty())
+    text += fmt::format("Cold chunks are coded {} instead, by its policy.\n", answer->code());
   if (!answer->runs().empty()) text += "\nIn progress:\n";
   for (const pb::CopiesRun& run : answer->runs()) {
     runs.push_back(RunJson(run));

@@ -1,0 +1,76 @@
+#include "metaserver/policy/fleet.h"
+
+#include <algorithm>
+
+#include "metaserver/chunks/chunkservers.h"
+
+namespace shoal::meta {
+
+uint64_t SpareRoom(const PlacementCandidate& server) {
+  const auto beyond = [](uint64_t free, uint64_t kept) { return free - std::min(free, kept); };
+  return std::min(beyond(server.free, server.capacity / 50), beyond(server.best_disk, kPlacementReserve));
+}
+
+Fleet::Fleet(const std::vector<Server>& servers) {
+  std::vector<PartSite> sites, upgraded, present;
+  std::string facts;
+  for (const Server& server : servers) {
+    const PartSite& site = server.site;
+    sites.push_back(site);
+    upgraded.emplace_back(site).knows_parts = true;
+    present.emplace_back(site).knows_parts &= server.takes;
+    if (server.live) live_.insert(site.server);
+    facts += fmt::format("{} {} {} {} {} {} {} {}\n", site.server.value, site.rack, site.host, site.storage_class,
+                         site.knows_parts, site.counts, server.live, server.takes);
+    if (!site.counts) continue;
+    for (const std::string& label : std::set{std::string(), site.storage_class}) {
+      Class& group = classes_[label];
+      group.servers.push_back(server);
+      group.machines.insert(site.host);
+      group.racks.insert(site.rack);
+    }
+  }
+  sites_ = PartSites(sites);
+  upgraded_ = PartSites(upgraded);
+  present_ = PartSites(present);
+  digest_ = std::hash<std::string>()(facts);
+}
+
+Fleet Fleet::Of(const Chunkservers& servers) {
+  std::map<ServerId, uint64_t> rooms;
+  for (const PlacementCandidate& candidate : servers.Candidates()) {
+    if (candidate.capacity > 0) rooms[candidate.server] = SpareRoom(candidate);
+  }
+  const PartSites sites = servers.Sites();
+  std::vector<Server> all;
+  for (const auto& [id, entry] : servers.registry().all()) {
+    const bool takes = rooms.contains(id);
+    all.push_back({*sites.Find(id), servers.IsLive(id.value), takes, takes ? rooms[id] : 0});
+  }
+  return Fleet(all);
+}
+
+const Fleet::Class& Fleet::ClassNamed(std::string_view label) const {
+  static const Class kEmpty;
+  const auto found = classes_.find(label);
+  return found == classes_.end() ? kEmpty : found->second;
+}
+
+std::vector<std::string> Fleet::Labels() const {
+  std::vector<std::string> labels;
+  for (const auto& [label, group] : classes_) {
+    if (!label.empty()) labels.push_back(label);
+  }
+  return labels;
+}
+
+uint32_t Fleet::CopiesOutside(const std::string& label, uint32_t copies) const {
+  const Class &all = ClassNamed(""), &group = ClassNamed(label);
+  const auto lacking = [copies](const auto& of_all, const auto& of_group) {
+    return static_cast<uint32_t>(std::min<size_t>(copies, of_all.size()) - std::min<size_t>(copies, of_group.size()));
+  };
+  return std::max(
+      {lacking(all.racks, group.racks), lacking(all.machines, group.machines), lacking(all.servers, group.servers)});
+}
+
+}  // namespace shoal::meta

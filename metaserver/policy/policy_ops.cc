@@ -1,0 +1,161 @@
+#include "metaserver/policy/policy_ops.h"
+
+#include <sys/stat.h>
+
+#include "common/report/policy.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/set_copies.h"
+#include "metaserver/db/metadata_format.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/namespace/path.h"
+#include "metaserver/policy/change.h"
+#include "metaserver/policy/sweeper.h"
+#include "metaserver/txn/features.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kMostPolicies = 4096;
+constexpr size_t kMostNameBytes = 4096;
+
+Status DescribePath(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response) {
+  InodeId id(request.inode());
+  if (!id) {
+    TRY_ASSIGN(id, ResolvePath(view, request.path()));
+  }
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return Fail(ErrorCode::kNotFound, "it no longer exists");
+  if (!S_ISDIR(inode->mode()) && !S_ISREG(inode->mode()))
+    return Fail(ErrorCode::kInvalidArgument, "it is neither a file nor a directory, so it has no policy");
+  const PolicyTable& policies = view.file_system().policies;
+  response->set_inode(id.value);
+  response->set_directory(S_ISDIR(inode->mode()));
+  response->set_own(!response->directory() || inode->policy() != 0 || id == kRootInode);
+  *response->mutable_policy() = *response->mutable_policy_before() = policies.Of(policies.NumberOf(*inode));
+  response->set_copies(CopiesOf(*inode, view.file_system().default_copies));
+  response->set_copies_before(response->copies());
+  return {};
+}
+
+void DescribeRun(const pb::CopiesRun* run, pb::PolicyResponse* response) {
+  if (!run) return;
+  response->set_run(run->id());
+  response->set_marked(run->marked());
+  response->set_files(run->files());
+  response->set_chunks_left(run->chunks_left());
+}
+
+Result<uint32_t> FindOrAddPolicy(View& view, const pb::PolicyRecord& policy) {
+  const auto& all = view.file_system().policies.all();
+  for (const auto& [number, known] : all) {
+    if (IsSamePolicy(known, policy)) return number;
+  }
+  if (all.size() >= kMostPolicies) {
+    return Fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format("{} different policies have been set, which is the limit: use one of them again", all.size()));
+  }
+  const uint32_t number = all.empty() ? 1 : all.rbegin()->first + 1;
+  *view.Put<pb::PolicyRecord>(PolicyKey(number)) = policy;
+  return number;
+}
+
+}  // namespace
+
+Task<Result<TxnId>> PolicyOps::Answer(CallInfo, const pb::PolicyRequest& request, pb::PolicyResponse& response) {
+  bool rehearsed = false;
+  auto op = [&](View& view) -> Status {
+    response.Clear();
+    TRY(Act(view, request, &response));
+    rehearsed = request.dry_run();  // an error drops the changes, so a dry run meets every refusal
+    return rehearsed ? Fail(ErrorCode::kCancelled) : Status();
+  };
+  const CommitLevel level = request.action() == pb::PolicyRequest::SHOW ? CommitLevel::kLogged : CommitLevel::kDurable;
+  const Result<TxnId> done = co_await driver_.Execute(op, level);
+  if (!done && !rehearsed) co_return done;
+  if (rehearsed) response.clear_run();
+  if (request.recount()) co_await sweeper_.Recount();
+  const pb::PolicyRecord& policy = response.policy();
+  response.set_k(servers_.Sites().Widest({{policy.k(), policy.m()}, policy.cold(), policy.less_safe()}).k);
+  response.set_waits_for(setter_.waits_for());
+  sweeper_.Fill(response.mutable_overview());
+  co_return done.value_or(TxnId());
+}
+
+Status PolicyOps::Act(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response) {
+  TRY(DescribePath(view, request, response));
+  switch (request.action()) {
+    case pb::PolicyRequest::SHOW: {
+      TRY_ASSIGN(const pb::CopiesRun* run, view.Get<pb::CopiesRun>(CopiesKey(request.run())));
+      DescribeRun(run, response);
+      return {};
+    }
+    case pb::PolicyRequest::SET: return Set(view, request, response);
+    case pb::PolicyRequest::APPLY: return Apply(view, request, response);
+    case pb::PolicyRequest::PAUSE: return Pause(view, true);
+    case pb::PolicyRequest::RESUME: return Pause(view, false);
+    default: return Fail(ErrorCode::kNotSupported, "the metaserver is too old for this: upgrade it");
+  }
+}
+
+Status PolicyOps::Set(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response) {
+  const pb::PolicyChange& change = request.change();
+  TRY_ASSIGN(const pb::PolicyRecord policy, ChangePolicy(response->policy_before(), change));
+  *response->mutable_policy() = policy;
+  if (change.copies()) response->set_copies(change.copies());
+  TRY(CheckPolicyFits(Fleet::Of(servers_), policy, response->copies()));
+  pb::CopiesRun order;
+  order.set_copies(change.copies());
+  // With --copies alone, on a path without a policy, the way back to an older version stays open.
+  if (!change.copies() || change.has_k() || change.has_hot() || change.has_cold() || !IsNone(policy)) {
+    TRY(UseFeature(view, kPoliciesFeature, primacy_));
+    TRY_ASSIGN(const uint32_t number, FindOrAddPolicy(view, policy));
+    order.set_policy(number);
+    response->set_own(true);
+  }
+  Note(view, InodeId(response->inode()),
+       fmt::format("{}: the policy was set{}: {}, with {} copies; before: {}, with {}", request.name(),
+                   request.recursive() ? " for everything below" : "", PolicyText(policy), response->copies(),
+                   PolicyText(response->policy_before()), response->copies_before()));
+  return Mark(view, request, std::move(order), response);
+}
+
+Status PolicyOps::Apply(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response) {
+  if (!view.file_system().policies.in_use())
+    return Fail(ErrorCode::kInvalidArgument, "it has no policy: give it one with 'shoal policy set'");
+  Note(view, InodeId(response->inode()), request.name() + ": its policies were applied, whatever the age of its files");
+  pb::CopiesRun order;
+  order.set_apply(true);
+  return Mark(view, request, std::move(order), response);
+}
+
+Status PolicyOps::Mark(View& view, const pb::PolicyRequest& request, pb::CopiesRun order,
+                       pb::PolicyResponse* response) {
+  order.set_inode(response->inode());
+  order.set_name(request.name().substr(0, kMostNameBytes));
+  TRY_ASSIGN(const pb::CopiesRun* run, setter_.Begin(view, order, request.recursive() || order.apply()));
+  DescribeRun(run, response);
+  return {};
+}
+
+Status PolicyOps::Pause(View& view, bool paused) {
+  if (paused == view.file_system().policies.paused()) return {};
+  if (paused) {
+    TRY(UseFeature(view, kPoliciesFeature, primacy_));
+    view.Put<pb::PolicyPause>(PolicyPauseKey());
+  } else {
+    view.Delete(PolicyPauseKey());
+    view.OnApplied([this](TxnId) { sweeper_.StartOver(); });
+  }
+  Note(view, InodeId(), paused ? "policies were paused" : "policies were resumed");
+  return {};
+}
+
+void PolicyOps::Note(View& view, InodeId inode, std::string text) {
+  view.OnApplied([this, inode, told = std::move(text)](TxnId) {
+    journal_.Note({.kind = EventKind::kPolicySet, .text = told, .inode = inode});
+  });
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,153 @@
+#include "metaserver/policy/sweeper.h"
+
+#include <sys/resource.h>
+
+#include <algorithm>
+
+#include "common/base/log.h"
+#include "common/os/system_calls.h"
+#include "metaserver/balance/balancer.h"
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/set_copies.h"
+#include "metaserver/db/commit.h"
+#include "metaserver/sessions/mode.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kMostDue = 32768;
+constexpr Duration kFleetLife = 1s, kRecountPatience = 2s, kRemindBalancer = 300s, kMovesStalled = 900s;
+// The least rest after a sweep, in times its length: before one that is needed, and before one that is only useful.
+constexpr int kRestIfNeeded = 2, kRestIfUseful = 50;
+constexpr int kSweepNice = 10;
+
+}  // namespace
+
+void PolicySweeper::StartOver() {
+  asked_ = anew_ = true;
+  runner_.ForgetSetbacks();
+}
+
+void PolicySweeper::Hurry() {
+  const SteadyTime now = std::chrono::steady_clock::now();
+  if (!runner_.idle() || now - hurried_ < 1s) return;
+  hurried_ = now;
+  asked_ = true;
+  runner_.Hurry();
+}
+
+Task<void> PolicySweeper::Recount() {
+  const SteadyTime until = std::chrono::steady_clock::now() + kRecountPatience;
+  const uint64_t enough = sweeps_ + 1 + sweeping_;
+  asked_ = true;
+  while (policies_.in_use() && sweeps_ < enough && !background_.stopping() && std::chrono::steady_clock::now() < until)
+    co_await background_.WaitForChange();
+}
+
+void PolicySweeper::LookAtServers() {
+  looked_ = std::chrono::steady_clock::now();
+  Fleet fleet = Fleet::Of(servers_);
+  if (fleet.digest() != runner_.fleet().digest()) StartOver();
+  runner_.UseFleet(std::move(fleet));
+}
+
+// Only a sweep sees that the balancer has moved chunks, or that there is room again.
+bool PolicySweeper::IsWorthALook(SteadyTime now) const {
+  if (policies_.paused() || now - ended_ < kRestIfUseful * (ended_ - began_)) return false;
+  const PolicyTally& tally = runner_.backlog().tally;
+  if (tally.to_move() > 0 || tally.WaitsFor(pb::PolicyWait::NO_ROOM)) return true;
+  const auto has_come_due = [&](const auto& one) { return one.second.again > began_ && one.second.again <= now; };
+  return runner_.idle() && std::ranges::any_of(runner_.setbacks(), has_come_due);
+}
+
+void PolicySweeper::Tick() {
+  if (policies_.has_codes()) mode_.SetHasCodes();
+  if (!policies_.in_use() || servers_.StartingUp()) return;
+  const SteadyTime now = std::chrono::steady_clock::now();
+  if (std::exchange(marked_runs_, setter_.marked_runs()) != setter_.marked_runs()) StartOver();
+  if (now - looked_ >= kFleetLife) {
+    LookAtServers();
+    asked_ |= !sweeping_ && error_.empty() && IsWorthALook(now);
+  }
+  runner_.Tick();
+  balancer_.NoteBlocked(anew_ ? "" : runner_.backlog().tally.WhyDrainsWait());
+  if (sweeping_ || now - ended_ < kRestIfNeeded * (ended_ - began_)) return;
+  const PolicyBacklog& backlog = runner_.backlog();
+  const bool has_more = error_.empty() && runner_.idle() && backlog.progressed && backlog.tally.to_convert() > 0;
+  if (!asked_ && !has_more && now - began_ < options_.policy_every) return;
+  sweeping_ = true;
+  background_.Spawn(Sweep());
+}
+
+PolicyContext PolicySweeper::Context() const {
+  return {policies_, Fleet::Of(servers_), runner_.setbacks(), WallClock()};
+}
+
+Task<Result<PolicyBacklog>> PolicySweeper::Read() {
+  if (!thread_) {
+    thread_ = std::make_unique<WalkThread>(background_.loop());
+    thread_->UseDatabase(db_);
+  }
+  CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
+  const PolicyContext context = Context();
+  Result<PolicyBacklog> found;
+  std::function<void(leveldb::DB*)> sweep = [&](leveldb::DB* db) {
+    ::setpriority(PRIO_PROCESS, static_cast<id_t>(ThreadId()), kSweepNice);
+    found = SweepChunks(db, context, kMostDue, stop_);
+  };
+  co_await thread_->Run(std::move(sweep));
+  co_return found;
+}
+
+void PolicySweeper::NoteMoves(int64_t moves, bool anew) {
+  const int64_t before = runner_.backlog().tally.to_move();
+  if (moves == 0 || anew || moves != before || runner_.Outlook().moves) moved_ = ended_;
+  if (moves == 0 || (!anew && moves <= before && ended_ - told_ < kRemindBalancer)) return;
+  told_ = ended_;
+  balancer_.LookSoon();
+}
+
+Task<void> PolicySweeper::Sweep() {
+  LookAtServers();
+  asked_ = false;
+  const bool anew = std::exchange(anew_, false);
+  const uint64_t runs = marked_runs_;
+  began_ = std::chrono::steady_clock::now();
+  Result<PolicyBacklog> found = co_await Read();
+  ended_ = std::chrono::steady_clock::now();
+  error_ = found ? "" : "the chunks could not be compared with their policies: " + ToString(found.error());
+  if (found) {
+    NoteMoves(found->tally.to_move(), anew);
+    runner_.Take(std::move(*found));
+  } else if (!background_.stopping()) {
+    LogWarning("{}", error_);
+  }
+  sweeping_ = false;
+  counted_runs_ = runs;
+  ++sweeps_;
+  background_.Changed();
+}
+
+void PolicySweeper::Fill(pb::PolicyOverview* out) const {
+  if (!policies_.in_use()) return;
+  Fill(runner_.backlog().tally, error_.empty() ? runner_.backlog().counted_ns : 0, out);
+  out->set_marking(setter_.marking() || counted_runs_ != setter_.marked_runs());
+}
+
+void PolicySweeper::Fill(const PolicyTally& tally, int64_t counted_ns, pb::PolicyOverview* out) const {
+  PolicyOutlook outlook = runner_.Outlook();
+  if (!outlook.moves && !anew_ && ended_ - moved_ > kMovesStalled)
+    outlook.moves =
+        Standstill{pb::PolicyWait::BALANCER, "rebalancing has moved none for 15 minutes", "shoal rebalance status"};
+  if (!error_.empty()) {
+    outlook.conversions = Standstill{pb::PolicyWait::FAILED, "the last attempt failed", "shoal meta check"};
+    outlook.last_error = error_;
+  }
+  tally.Fill(outlook, out);
+  out->set_in_use(policies_.in_use());
+  out->set_paused(policies_.paused());
+  out->set_marking(setter_.marking());
+  out->set_counted_ns(counted_ns);
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,80 @@
+// PolicySweeper: decides when the chunks are compared with their policies.
+#pragma once
+
+#include <atomic>
+
+#include "metaserver/db/walk_thread.h"
+#include "metaserver/policy/runner.h"
+
+namespace shoal::meta {
+
+class CopiesSetter;
+class Mode;
+
+// Sweeps every `policy_every`, when files have been marked or servers have changed, and when the runner needs more
+// work. A sweep runs on a thread of its own, and rests in proportion to the time that it took. Conversions go to the
+// runner, and moves between classes to the balancer. Does nothing until the first policy is set.
+// Namespace thread; owner: ChunkService.
+class PolicySweeper {
+ public:
+  PolicySweeper(Background& background, const MetaServerOptions& options, Commit& commit, Mode& mode,
+                const PolicyTable& policies, const Chunkservers& servers, const CopiesSetter& setter,
+                Balancer& balancer, PolicyRunner& runner)
+      : background_(background),
+        options_(options),
+        commit_(commit),
+        mode_(mode),
+        policies_(policies),
+        servers_(servers),
+        setter_(setter),
+        balancer_(balancer),
+        runner_(runner) {}
+  void UseDatabase(leveldb::DB* db) { db_ = db; }
+  void Tick();  // ten times a second
+  // Ends the thread's work soon.
+  void Stop() { stop_ = true; }
+
+  // What is wanted or possible has changed.
+  void StartOver();
+  // Somebody waits for chunks that are left.
+  void Hurry();
+  // Returns when the counts are newer than this call, or after two seconds.
+  Task<void> Recount();
+
+  // Of the cluster: the last sweep's counts, and the conversions since. Cheap.
+  void Fill(pb::PolicyOverview* out) const;
+  // The same for chunks that the caller has judged, by a Context.
+  void Fill(const PolicyTally& tally, int64_t counted_ns, pb::PolicyOverview* out) const;
+  PolicyContext Context() const;
+
+ private:
+  void LookAtServers();
+  bool IsWorthALook(SteadyTime now) const;
+  void NoteMoves(int64_t moves, bool anew);
+  Task<void> Sweep();
+  Task<Result<PolicyBacklog>> Read();
+
+  Background& background_;
+  const MetaServerOptions& options_;
+  Commit& commit_;
+  Mode& mode_;
+  const PolicyTable& policies_;
+  const Chunkservers& servers_;
+  const CopiesSetter& setter_;
+  Balancer& balancer_;
+  PolicyRunner& runner_;
+
+  leveldb::DB* db_ = nullptr;
+  std::unique_ptr<WalkThread> thread_;  // from the first sweep on
+  std::atomic<bool> stop_{false};
+  bool sweeping_ = false, asked_ = true;
+  bool anew_ = true;                             // the balancer has not been told since StartOver
+  uint64_t marked_runs_ = 0, counted_runs_ = 0;  // of the setter: at the last tick, and before the last sweep
+  uint64_t sweeps_ = 0;
+  SteadyTime began_{}, ended_{};  // the last sweep
+  SteadyTime told_{}, moved_{};   // the balancer: when it was last asked for moves, and last seen to make some
+  SteadyTime looked_{}, hurried_{};
+  std::string error_;  // of the last sweep
+};
+
+}  // namespace shoal::meta

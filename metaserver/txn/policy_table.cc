@@ -1,0 +1,60 @@
+#include "metaserver/txn/policy_table.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "metaserver/db/metadata_format.h"
+#include "metaserver/db/scans.h"
+
+namespace shoal::meta {
+
+bool IsSamePolicy(const pb::PolicyRecord& a, const pb::PolicyRecord& b) {
+  return a.k() == b.k() && a.m() == b.m() && a.after_ns() == b.after_ns() && a.hot() == b.hot() &&
+         a.cold() == b.cold() && a.less_safe() == b.less_safe();
+}
+
+Task<Status> PolicyTable::Load(Store& store) {
+  CO_TRY(co_await LoadKind<pb::ClusterRecord>(store, KeyKind::kCluster, this));
+  CO_TRY(co_await LoadKind<pb::PolicyRecord>(store, KeyKind::kPolicy, this));
+  co_return co_await LoadKind<pb::PolicyPause>(store, KeyKind::kPolicyPause, this);
+}
+
+void PolicyTable::Follow(const Key& key, const Message* record) {
+  if (key.kind() == KeyKind::kPolicyPause) paused_ = record != nullptr;
+  if (!record) return;
+  if (key.kind() == KeyKind::kCluster)
+    in_use_ = std::ranges::count(static_cast<const pb::ClusterRecord*>(record)->features(), kPoliciesFeature) > 0;
+  if (key.kind() == KeyKind::kInode && key.number(0) == kRootInode.value)
+    of_root_ = static_cast<const pb::InodeRecord*>(record)->policy();
+  if (key.kind() != KeyKind::kPolicy) return;
+  const auto& policy = *static_cast<const pb::PolicyRecord*>(record);
+  records_.emplace(static_cast<uint32_t>(key.number(0)), policy);
+  has_codes_ |= policy.k() != 0;
+  has_classes_ |= !policy.hot().empty() || !policy.cold().empty();
+}
+
+const pb::PolicyRecord& PolicyTable::Of(uint32_t number) const {
+  const auto found = records_.find(number);
+  return found == records_.end() ? pb::PolicyRecord::default_instance() : found->second;
+}
+
+uint32_t PolicyTable::NumberOf(const pb::InodeRecord& inode) const {
+  const uint32_t number = inode.policy() == 0 && S_ISDIR(inode.mode()) ? of_root_ : inode.policy();
+  return number == 0 || IsNone(Of(number)) ? 0 : number;
+}
+
+bool PolicyTable::IsCold(const pb::ChunkRecord& chunk, int64_t now_ns) const {
+  if (chunk.has_coding()) return true;
+  if (chunk.policy() == 0) return false;
+  const int64_t changed = chunk.changed_ns() ? chunk.changed_ns() : chunk.created_ns();
+  const int64_t after = Of(chunk.policy()).after_ns();
+  return changed == kDeclaredCold || after == 0 || changed <= now_ns - after;
+}
+
+const std::string& PolicyTable::ClassOf(const pb::ChunkRecord& chunk, int64_t now_ns) const {
+  const pb::PolicyRecord& policy = Of(chunk.policy());
+  return IsCold(chunk, now_ns) ? policy.cold() : policy.hot();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,1 @@
+shoal_test(metaserver_policy_test SOURCES policy_test.cc LIBS shoal_metaserver)

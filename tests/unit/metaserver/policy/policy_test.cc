@@ -1,0 +1,244 @@
+// The pure parts of storage policies: what is refused, what each chunk needs, and where that is built.
+#include <gtest/gtest.h>
+
+#include "common/base/limits.h"
+#include "metaserver/policy/change.h"
+#include "metaserver/policy/tally.h"
+#include "metaserver/policy/targets.h"
+#include "metaserver/txn/fields.h"
+
+namespace shoal::meta {
+namespace {
+
+class PolicyTest : public testing::Test {
+ protected:
+  PolicyTest() {
+    Machines(6);
+    Want(4, 2);
+    Stored({});
+  }
+  void Machines(uint32_t count, uint32_t racks = 1) {
+    servers_.clear();
+    for (uint32_t i = 1; i <= count; ++i)
+      servers_.push_back({{ServerId(i), std::to_string(i % racks), std::to_string(i)}});
+  }
+  void Want(uint32_t k, uint32_t m) {
+    policy_.set_k(k);
+    policy_.set_m(m);
+  }
+  // On the first servers.
+  void Stored(Shape shape) {
+    chunk_.Clear();
+    chunk_.set_written(true);
+    chunk_.set_copies(3);
+    chunk_.set_policy(1);
+    if (shape) chunk_.mutable_coding()->set_k(shape.k);
+    if (shape) chunk_.mutable_coding()->set_m(shape.m);
+    for (uint32_t i = 1; i <= (shape ? shape.parts() : 3); ++i)
+      (shape ? chunk_.add_parts() : chunk_.add_replicas())->set_server(i);
+  }
+  Verdict Judged() const { return JudgeChunk(Fleet(servers_), policy_, chunk_, facts_); }
+  std::string Next() const {
+    const Verdict verdict = Judged();
+    if (verdict.state == Verdict::kWait) return pb::PolicyWait::Reason_Name(verdict.reason);
+    if (verdict.state == Verdict::kConvert) return verdict.next ? verdict.next.ToString() : "copies";
+    return verdict.state == Verdict::kMove ? "moves" : "stays";
+  }
+  testing::AssertionResult IsRefused(const std::string& words) const {
+    const Status fits = CheckPolicyFits(Fleet(servers_), policy_, 3);
+    if (!fits && fits.error().message.contains(words)) return testing::AssertionSuccess();
+    return testing::AssertionFailure() << (fits ? "accepted" : fits.error().message);
+  }
+  // Servers up to `full` have no room.
+  ConversionTargets Targets(uint32_t full, const std::set<ServerId>& busy = {}) {
+    std::vector<PlacementCandidate> candidates;
+    for (const Fleet::Server& one : servers_) {
+      const uint64_t free = one.site.server.value <= full ? 0 : 1 << 30;
+      candidates.push_back({one.site.server, one.site.rack, one.site.host, 1 << 30, free, free});
+    }
+    return ChooseConversionTargets(Fleet(servers_), candidates, busy, "", chunk_, Judged(), rng_);
+  }
+
+  std::vector<Fleet::Server> servers_;
+  pb::PolicyRecord policy_;
+  pb::ChunkRecord chunk_;
+  ChunkFacts facts_{.bytes = kChunkSize, .cold = true};
+  std::mt19937_64 rng_;
+};
+
+TEST_F(PolicyTest, TheCodeWidensWithTheMachines) {
+  uint32_t machines = 3;
+  for (const char* next : {"TOO_FEW_MACHINES", "2+2", "3+2", "4+2", "stays"}) {
+    Machines(machines++);
+    EXPECT_EQ(Next(), next);
+    Stored(Judged().next);
+  }
+}
+
+TEST_F(PolicyTest, HotAndSmallChunksStayCopies) {
+  facts_.bytes = kMinCodedBytes - 1;
+  EXPECT_EQ(Judged().state, Verdict::kSmall);
+  facts_ = {.bytes = kChunkSize};
+  EXPECT_EQ(Judged().state, Verdict::kHot);
+  EXPECT_EQ(DataBytes(chunk_, 100), 100u) << "its writer did not tell its blocks";
+}
+
+TEST_F(PolicyTest, AMachineThatIsAwayChangesNoShapeUntilItStopsCounting) {
+  servers_[5].live = servers_[5].takes = false;
+  EXPECT_EQ(Next(), "SERVERS_AWAY");
+  Stored({4, 2});
+  EXPECT_EQ(Next(), "stays");
+  size_t left = 6;
+  for (const char* next : {"3+2", "2+2", "copies"}) {
+    servers_[--left].site.counts = false;
+    EXPECT_EQ(Next(), next);
+    EXPECT_TRUE(Judged().urgent);
+  }
+  servers_[0].room = 0;
+  EXPECT_EQ(Next(), "NO_ROOM");
+}
+
+TEST_F(PolicyTest, NeitherALabelNorARestoreThaws) {
+  Stored({4, 2});
+  servers_[0].site.rack = "the first to be labelled";
+  EXPECT_EQ(Next(), "TOO_FEW_MACHINES");
+  Machines(6);
+  Want(0, 0);
+  EXPECT_EQ(Next(), "copies");
+  chunk_.set_policy(0);
+  EXPECT_EQ(Next(), "stays");
+}
+
+TEST_F(PolicyTest, PartsThatTurnOutToShareMachinesAreThawed) {
+  Stored({4, 2});
+  for (size_t i = 3; i < 6; ++i) servers_[i].site.host = servers_[i - 3].site.host;
+  EXPECT_EQ(Next(), "copies");
+}
+
+TEST_F(PolicyTest, AReplayDoesNotDependOnWhichPartsAreLive) {
+  pb::OpenResponse first, again;
+  first.add_extents()->add_parts()->set_live(true);
+  again.add_extents()->add_parts();
+  ClearIncidental(&first);
+  ClearIncidental(&again);
+  EXPECT_EQ(first.SerializeAsString(), again.SerializeAsString());
+}
+
+TEST_F(PolicyTest, MoreCopiesThanTheCodeIsWorthWin) {
+  chunk_.set_copies(4);
+  EXPECT_EQ(Next(), "LESS_SAFE");
+  Stored({4, 2});
+  chunk_.set_copies(4);
+  EXPECT_EQ(Next(), "copies");
+}
+
+TEST_F(PolicyTest, SharedChunksGetNoLessSafe) {
+  Machines(6, 2);
+  policy_.set_less_safe(true);
+  EXPECT_EQ(Next(), "4+2");
+  facts_.shared = true;
+  EXPECT_EQ(Next(), "2+2") << "it must still survive a rack's loss";
+  Machines(6);
+  Want(4, 1);
+  EXPECT_EQ(Next(), "LESS_SAFE");
+  Stored({3, 3});
+  Want(0, 0);
+  EXPECT_EQ(Next(), "LESS_SAFE");
+  servers_[0].site.counts = false;
+  EXPECT_EQ(Next(), "2+3");
+}
+
+// Whatever the policy and the cluster, one conversion is enough.
+TEST_F(PolicyTest, NoChunkIsConvertedBackAndForth) {
+  const auto below = [&](size_t bound) { return static_cast<uint32_t>(rng_() % bound); };
+  const auto any_shape = [&] { return below(4) ? Shape{kDataWidths[below(5)], 1 + below(3)} : Shape(); };
+  for (int round = 0; round < 1000; ++round) {
+    Machines(12, 1 + below(4));
+    for (uint32_t i = below(16); i > 0; --i) servers_[below(12)].site.counts = false;
+    const Shape wanted = any_shape();
+    Want(wanted.k, wanted.m);
+    policy_.set_less_safe(wanted && below(2));
+    facts_.shared = below(2);
+    const uint32_t copies = 1 + below(4);
+    Stored(any_shape());
+    chunk_.set_copies(copies);
+    const Verdict verdict = Judged();
+    if (verdict.state != Verdict::kConvert) continue;
+    const std::vector<ServerId> targets = Targets(0).servers;
+    ASSERT_FALSE(targets.empty()) << round;
+    Stored(verdict.next);
+    chunk_.set_copies(copies);
+    auto* pieces = verdict.next ? chunk_.mutable_parts() : chunk_.mutable_replicas();
+    pieces->Clear();
+    for (ServerId server : targets) pieces->Add()->set_server(server.value);
+    ASSERT_NE(Judged().state, Verdict::kConvert)
+        << verdict.shape.ToString() << " to " << verdict.next.ToString() << " to " << Next();
+  }
+}
+
+TEST_F(PolicyTest, CopiesMoveAsFarAsTheirClassCanHoldThem) {
+  Want(0, 0);
+  policy_.set_cold("hdd");
+  EXPECT_TRUE(IsRefused("shoal class SERVER hdd"));
+  servers_[0].site.storage_class = servers_[1].site.storage_class = "hdd";
+  EXPECT_TRUE(IsRefused("--copies 2"));
+  EXPECT_EQ(Next(), "TOO_FEW_MACHINES");
+  servers_[5].site.storage_class = "hdd";
+  EXPECT_EQ(Next(), "moves");
+  servers_[5].room = 0;
+  EXPECT_EQ(Next(), "NO_ROOM");
+}
+
+TEST_F(PolicyTest, RefusalsSayWhatWouldWork) {
+  Machines(3);
+  EXPECT_TRUE(IsRefused("add 1 machine, or use --code 2+1 --less-safe"));
+  Machines(6);
+  servers_[0].site.rack = "other";
+  EXPECT_TRUE(IsRefused("more racks"));
+  Machines(4);
+  servers_[3].site.knows_parts = false;
+  EXPECT_TRUE(IsRefused("upgrade"));
+  EXPECT_EQ(Next(), "OLD_SERVERS");
+  Machines(6);
+  Want(4, 1);
+  EXPECT_TRUE(IsRefused("use --code 4+2"));
+}
+
+TEST_F(PolicyTest, LessSafeIsNotCarriedOverToAnotherCode) {
+  policy_.set_less_safe(true);
+  pb::PolicyChange change;
+  change.set_after_ns(5);
+  EXPECT_TRUE(ChangePolicy(policy_, change)->less_safe());
+  change.set_k(2);
+  change.set_m(1);
+  EXPECT_FALSE(ChangePolicy(policy_, change)->less_safe());
+}
+
+TEST_F(PolicyTest, OnlyWhatFreesSpaceUsesTheReserve) {
+  EXPECT_FALSE(Targets(0, {ServerId(1)}).use_reserve);
+  EXPECT_TRUE(Targets(6).use_reserve);
+  EXPECT_EQ(Targets(6).servers.size(), 6u);
+  Stored({4, 2});
+  Want(2, 2);
+  EXPECT_TRUE(Targets(3).servers.empty());
+  Want(0, 0);
+  EXPECT_TRUE(Targets(4).servers.empty());
+}
+
+TEST_F(PolicyTest, TimeIsLeftOnlyForWhatDoesNotWait) {
+  PolicyTally tally;
+  tally.Add(Judged());
+  PolicyOutlook outlook;
+  outlook.convert_speed = 1 << 20;
+  pb::PolicyOverview running, paused;
+  tally.Fill(outlook, &running);
+  EXPECT_EQ(running.seconds_left(), 3 * 64 / 6u);
+  outlook.conversions = Standstill{pb::PolicyWait::PAUSED, "", ""};
+  tally.Fill(outlook, &paused);
+  EXPECT_FALSE(paused.has_seconds_left());
+  EXPECT_EQ(paused.left_chunks(), 1u);
+  EXPECT_EQ(paused.waits_size(), 1);
+}
+
+}  // namespace
+}  // namespace shoal::meta

@@ -1,0 +1,21 @@
+// shoal policy apply PATH: treats all chunks as cold now.
+#include "tools/cli/policy/policy_command.h"
+
+namespace shoal::cli {
+
+int RunPolicyApply(const Arguments& arguments) {
+  PolicyCommand policy("apply", "Codes and moves all files below PATH by their policies now, whatever their age.");
+  policy.DeclarePath(true);
+  policy.DeclareDryRunAndWait();
+  policy.command().options().Epilogue(
+      "Each chunk counts as cold until it is written again. Files without a policy stay as they are.");
+  if (auto exit = policy.Parse(arguments)) return *exit;
+  if (auto exit = policy.Connect()) return *exit;
+  pb::PolicyRequest request;
+  request.set_action(pb::PolicyRequest::APPLY);
+  const auto applied = policy.Ask(request);
+  if (!applied) return policy.Fail(applied.error());
+  return policy.Finish(policy.Describe(*applied), *applied, {});
+}
+
+}  // namespace shoal::cli
