@@ -83,6 +83,7 @@ endif()
 find_package(OpenSSL 3 REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
+pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
 find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)
 

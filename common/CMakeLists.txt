@@ -32,16 +32,17 @@ add_custom_target(shoal_proto_headers DEPENDS ${proto_headers})
 add_library(shoal_common STATIC
   base/buffer.cc base/checksum.cc base/clock.cc base/event_loop.cc base/fault_point.cc base/held_file.cc base/ini.cc
   base/log.cc base/loop_pool.cc base/metrics.cc base/printable.cc base/result.cc base/saved_text.cc base/secrets.cc base/uuid.cc
+  erasure/codec.cc erasure/row_solver.cc erasure/stripe.cc erasure/stripe_reader.cc erasure/stripe_table.cc
   os/descriptors.cc os/durable_mark.cc os/file_error.cc os/files.cc os/host_name.cc os/processors.cc
   os/system_calls.cc os/uncached.cc
   rpc/address.cc rpc/auth.cc rpc/channel.cc rpc/client_key.cc rpc/cluster_key.cc rpc/connect.cc rpc/connection.cc
   rpc/connection_handshake.cc rpc/frame.cc rpc/methods.cc rpc/pass.cc rpc/ping.cc rpc/plain_networks.cc rpc/server.cc
   rpc/tls_handshake.cc rpc/tls_stream.cc rpc/wire.cc rpc/wire_read.cc rpc/wire_tls.cc
-  cluster/contact.cc cluster/inventory.cc cluster/metaservers.cc cluster/states.cc cluster/unreached.cc)
+  cluster/class_label.cc cluster/contact.cc cluster/inventory.cc cluster/metaservers.cc cluster/states.cc cluster/unreached.cc)
 add_dependencies(shoal_common shoal_proto_headers)
 target_link_libraries(shoal_common
   PUBLIC shoal_proto fmt::fmt Threads::Threads
-  PRIVATE spdlog::spdlog OpenSSL::SSL PkgConfig::XXHASH)
+  PRIVATE spdlog::spdlog OpenSSL::SSL PkgConfig::ISAL PkgConfig::XXHASH)
 # asio 1.22 chooses its allocator by what was included before it: one choice for all sources.
 target_compile_definitions(shoal_common PUBLIC ASIO_STANDALONE ASIO_DISABLE_STD_ALIGNED_ALLOC)
 set_target_properties(shoal_common PROPERTIES POSITION_INDEPENDENT_CODE ON)

@@ -14,6 +14,7 @@ dependencies:
   - cli11
   - fmt
   - gtest
+  - isa-l
   - leveldb
   - libfuse3
   - libmicrohttpd

@@ -1,6 +1,7 @@
 shoal_test(task_test SOURCES task_test.cc LIBS shoal_common)
 shoal_test(base_test SOURCES base_test.cc contact_test.cc methods_test.cc printable_test.cc processors_test.cc states_test.cc
   LIBS shoal_common PkgConfig::XXHASH)
+shoal_test(stripe_test SOURCES erasure/stripe_test.cc erasure/stripe_reader_test.cc LIBS shoal_common)
 shoal_test(metaservers_test SOURCES metaservers_test.cc LIBS shoal_common)
 shoal_test(rpc_test SOURCES rpc_test.cc LIBS shoal_common)
 add_test(NAME rpc_test_encrypted COMMAND ${CMAKE_BINARY_DIR}/bin/tests/rpc_test)  # the same over encrypted connections
