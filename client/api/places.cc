@@ -5,6 +5,7 @@
 
 #include "client/api/shared.h"
 #include "common/base/limits.h"
+#include "common/erasure/stripe.h"
 #include "common/proto/copies.pb.h"
 #include "common/proto/meta.pb.h"
 
@@ -23,6 +24,21 @@ constexpr uint32_t kExtentsAtOnce = 64;
 constexpr Duration kServersStay = 10s;  // their names and racks hardly ever change
 
 std::string FirstAddress(const std::string& addresses) { return addresses.substr(0, addresses.find(',')); }
+
+// The replicas, or the data parts that have some of the range.
+std::vector<pb::Replica> HoldersOf(const pb::Extent& extent, const FileLocation& range) {
+  std::vector<pb::Replica> holders(extent.replicas().begin(), extent.replicas().end());
+  if (!extent.has_coding()) return holders;
+  const Result<Stripe> stripe = Stripe::Of(extent.coding());
+  if (!stripe) return holders;
+  const auto first = static_cast<uint32_t>(range.offset % kChunkSize / kBlockSize);
+  const auto last = static_cast<uint32_t>((range.offset + range.size - 1) % kChunkSize / kBlockSize);
+  for (const PartRange& piece : stripe->RangesOf(first, last + 1 - first)) {
+    const auto part = std::ranges::find(extent.parts(), piece.part, &pb::Replica::part);
+    if (part != extent.parts().end()) holders.push_back(*part);
+  }
+  return holders;
+}
 
 Task<Status> LearnServers(Link* link, const pb::Replica* wanted) {
   const auto now = std::chrono::steady_clock::now();
@@ -63,7 +79,8 @@ Task<Result<std::vector<FileLocation>>> LocatePath(Shared* shared, std::string p
       at = stop;
       const auto extent = std::ranges::find(found->extents(), index, &pb::Extent::index);
       if (extent == found->extents().end() || !extent->written()) continue;
-      for (const pb::Replica& replica : extent->replicas()) {
+      const std::vector<pb::Replica> holders = HoldersOf(*extent, location);
+      for (const pb::Replica& replica : holders) {
         if (!replica.live()) continue;
         CO_TRY(co_await LearnServers(shared->link.get(), &replica));
         location.servers.push_back(shared->link->servers[replica.server()]);

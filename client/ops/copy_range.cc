@@ -206,10 +206,10 @@ Task<Result<uint64_t>> RangeCopy::CopyOnServers(uint64_t begin, uint64_t length)
   const uint64_t index = from / kChunkSize, to_index = to / kChunkSize;
   length = std::min({length / kBlockSize * kBlockSize, kChunkSize - from % kChunkSize, kChunkSize - to % kChunkSize});
   Result<LocationPtr> found = co_await parts_.locator.Find(source_, index);
-  if (!found || !(*found)->chunk || !(*found)->written) co_return 0;
+  if (!found || !(*found)->chunk || !(*found)->written || (*found)->coded) co_return 0;
   Result<std::vector<uint64_t>> table = co_await parts_.reader.ReadTable(source_, index, *found);
   LocationPtr location = source_->locations.Find(index);
-  if (!table || !location || table->size() < kChunkSize / kBlockSize) co_return 0;
+  if (!table || !location || location->coded || table->size() < kChunkSize / kBlockSize) co_return 0;
   CO_TRY(co_await AcquireTarget(begin, length));
   const uint64_t errors = target_->errors.count();
   std::vector<WriteOpPtr> ops;

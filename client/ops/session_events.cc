@@ -69,6 +69,8 @@ void EngineImpl::HearMode(Request request) {
   if (Status parsed = request.Parse(notice); !parsed) return request.AnswerError(parsed.error());
   if (notice.has_spacious()) core.space.Hear(notice.spacious());
   core.shares_chunks |= notice.shares_chunks();
+  // What was gathered without a grant gets one before its chunk is coded.
+  const bool first_code = notice.has_codes() && !std::exchange(core.has_codes, true);
   if (notice.read_only()) {
     Status refusal = Fail(ErrorCode::kReadOnly, "the file system is read-only: " + notice.reason());
     if (core.may_write || core.may_write.error().message != refusal.error().message)
@@ -78,7 +80,8 @@ void EngineImpl::HearMode(Request request) {
   }
   if (!core.may_write && key_allows_) LogWarning("the file system is writable again");
   core.may_write = key_allows_;
-  if (notice.has_spacious() && !notice.spacious()) return core.tasks.Spawn(WriteOut(std::move(request)));
+  if (first_code || (notice.has_spacious() && !notice.spacious()))
+    return core.tasks.Spawn(WriteOut(std::move(request)));
   request.Answer(pb::ModeNoticeAnswer());
 }
 

@@ -19,9 +19,10 @@ QuotaCredit::Amount GrowthBy(const Handle& handle, uint64_t offset, size_t bytes
 
 }  // namespace
 
-// The first write to a shared chunk takes up to a whole chunk of space, which nobody has promised.
+// The first write to a shared or coded chunk takes up to a whole chunk of space, which nobody has promised.
 bool WriteAdmission::MayNeedCopy(const InodeState& state, uint64_t index) const {
-  if (!core_.shares_chunks || index * kChunkSize >= state.attr.size) return false;
+  const bool may_be_coded = core_.has_codes && state.attr.size >= kMinCodedBytes;
+  if (!(core_.shares_chunks || may_be_coded) || index * kChunkSize >= state.attr.size) return false;
   const LocationPtr location = state.locations.Find(index);
   return !location || (location->written && location->lease == 0);
 }

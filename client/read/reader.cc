@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "client/read/race.h"
 #include "client/session/patience.h"
 #include "common/base/checksum.h"
 #include "common/base/limits.h"
@@ -44,14 +45,16 @@ bool SaidToBeBad(ErrorCode code) {
 }
 bool BadReplica(ErrorCode code) { return SaidToBeBad(code) || code == ErrorCode::kChecksumMismatch; }
 
-// Up to the first block that does not match its checksum. Blocks that were never written become zeros.
-Result<uint32_t> CountGoodBytes(Reply& reply, uint32_t length) {
+// Up to the first block that does not match its checksum, and `expected` if there are any. Blocks that were never
+// written become zeros.
+Result<uint32_t> CountGoodBytes(Reply& reply, uint32_t length, std::span<const uint64_t> expected) {
   pb::ReadChunkResponse response;
   TRY(ParseReply(reply, response));
   if (reply.payload.size() != length || static_cast<size_t>(response.checksums_size()) != length / kBlockSize)
     return Fail(ErrorCode::kBadMessage, "the answer to a read has the wrong length");
   uint32_t good = 0;
   for (const uint64_t sum : response.checksums()) {
+    if (!expected.empty() && sum != expected[good / kBlockSize]) break;
     uint8_t* block = reply.payload.mutable_data() + good;
     if (sum == 0) std::memset(block, 0, kBlockSize);
     else if (BlockChecksum(block, kBlockSize) != sum) break;
@@ -61,33 +64,6 @@ Result<uint32_t> CountGoodBytes(Reply& reply, uint32_t length) {
 }
 
 }  // namespace
-
-// One replica's turn in a race.
-struct Reader::Turn {
-  size_t which;
-  SteadyTime moved;                          // when something came last that is its answer, or came before that
-  std::shared_ptr<Connection> connection{};  // null: not yet
-  uint64_t received = 0, due = 0;            // bytes there, when looked at last, and with its answer
-  bool over = false;
-};
-
-// One piece of a chunk, tried at one or more replicas until one has given it.
-struct Reader::Race {
-  Race(EventLoop& loop, StatePtr s, uint64_t i, LocationPtr l, uint32_t b, uint32_t n)
-      : state(std::move(s)), index(i), location(std::move(l)), begin(b), length(n), changed(loop) {}
-  StatePtr state;
-  uint64_t index;
-  LocationPtr location;
-  uint32_t begin;  // multiples of the block size
-  uint32_t length;
-  WaitList changed;
-  std::vector<std::shared_ptr<Turn>> turns;
-  size_t running = 0;
-  Buffer bytes;  // of the winner
-  bool won = false;
-  bool abandoned = false;
-  std::vector<std::pair<size_t, Error>> failures;
-};
 
 // The pieces of one read that are under way.
 struct Reader::Pieces {
@@ -157,7 +133,7 @@ Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t
   }
   SteadyTime deadline = Core::Now() + core_.options.timeout;
   Duration pause = 10ms;
-  LocationPtr location = state->locations.Find(index);
+  LocationPtr location = locator_.Known(*state, index);
   if (!location) {
     Result<LocationPtr> found = co_await locator_.Find(state, index);
     if (!found) co_return Fail(std::move(found).error());
@@ -169,17 +145,19 @@ Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t
       payload.push_back(Zeros().Slice(0, end - begin));
       co_return payload;
     }
-    uint32_t first = RoundDown(begin);
-    Result<Buffer> bytes = co_await RunRace(state, index, location, first, RoundUp(stop) - first);
+    Result<Payload> bytes;
+    if (location->coded) bytes = co_await ReadCoded(state, index, location, begin, stop);
+    else bytes = co_await ReadReplicated(state, index, location, begin, stop);
     if (bytes) {
-      core_.bytes_read.Add(stop - begin);
-      payload.push_back(bytes->Slice(begin - first, stop - begin));
-      if (stop < end) payload.push_back(Zeros().Slice(0, end - stop));
-      co_return payload;
+      const size_t got = PayloadSize(*bytes);
+      core_.bytes_read.Add(got);
+      if (got < end - begin) bytes->push_back(Zeros().Slice(0, end - begin - got));
+      co_return bytes;
     }
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     const ErrorCode code = bytes.error().code;
-    const bool final = (code == ErrorCode::kCorrupt && round + 1 >= kCorruptRounds) ||
+    const bool final = (location->coded && !location->coded->stripe) ||
+                       (code == ErrorCode::kCorrupt && round + 1 >= kCorruptRounds) ||
                        (code == ErrorCode::kAccessDenied && round > 0);  // the place was known from before an open
     if (final || Core::Now() >= deadline) co_return Fail(std::move(bytes).error());
     if (round > 0) {
@@ -193,6 +171,25 @@ Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t
 }
 
 // ---- replicas ----
+
+Task<Result<Payload>> Reader::ReadReplicated(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
+                                             uint32_t end) {
+  const uint32_t first = RoundDown(begin);
+  CO_TRY_ASSIGN(const Buffer blocks, co_await RunRace(state, index, location, first, RoundUp(end) - first));
+  co_return Payload(1, blocks.Slice(begin - first, end - begin));
+}
+
+bool Reader::IsSecondChoice(ChunkId chunk, const ReplicaPlace& place) const {
+  if (place.address.empty() || core_.servers.Avoided(place.address)) return true;
+  const auto bad = bad_until_.find({chunk, place.instance});
+  return bad != bad_until_.end() && bad->second > Core::Now();
+}
+
+void Reader::NoteBad(ChunkId chunk, const ReplicaPlace& place) {
+  const auto now = Core::Now();
+  if (bad_until_.size() > 1000) std::erase_if(bad_until_, [now](const auto& e) { return e.second < now; });
+  bad_until_[{chunk, place.instance}] = now + kBadReplica;
+}
 
 uint64_t Reader::Awaited(const std::string& address) const {
   uint64_t bytes = 0;
@@ -210,12 +207,7 @@ std::vector<size_t> Reader::Order(const Location& location, uint32_t begin, bool
   size_t start = n ? (location.chunk.value * 7 + core_.rotation + begin / (16u << 20)) % n : 0;
   for (int pass = 0; pass < 2; ++pass) {
     for (size_t i = 0; i < n; ++i) {
-      const ReplicaPlace& place = location.replicas[(start + i) % n];
-      bool second = place.address.empty() || core_.servers.Avoided(place.address);
-      if (!bad_until_.empty() && !second) {
-        auto bad = bad_until_.find({location.chunk, place.instance});
-        second = bad != bad_until_.end() && bad->second > Core::Now();
-      }
+      const bool second = IsSecondChoice(location.chunk, location.replicas[(start + i) % n]);
       if (second == (pass == 1)) order.push_back((start + i) % n);
     }
     // A small file comes from whom this client awaits least, as its other files keep the links unevenly busy.
@@ -240,24 +232,32 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
         core_.hedged_reads.Add();
         core_.servers.Avoid(location->replicas[order[started - 1]].address, core_.options.avoid_server);
       }
-      ++race->running;
-      race->turns.push_back(std::make_shared<Turn>(Turn{order[started], Core::Now()}));
-      core_.tasks.Spawn(TryOne(race, race->turns.back()));
+      StartTurn(race, order[started]);
       continue;
     }
     if (race->running == 0) break;
     const Duration next = started < order.size() ? core_.options.hedge_after - idle : core_.options.hedge_after;
-    timer = core_.loop.RunAfter(std::max<Duration>(next, 1ms), [race] { race->changed.WakeAll(); });
+    timer = WakeAfter(race, next);
     co_await race->changed.Wait();
   }
   race->abandoned = true;
   if (!order.empty() && !location->replicas[order[0]].address.empty())
     core_.session.waits().Note(pb::READ_CHUNK, location->replicas[order[0]].address, began);
   if (race->won) co_return std::move(race->bytes);
-  bool damaged = std::ranges::any_of(race->failures, [](const auto& f) { return BadReplica(f.second.code); });
+  bool damaged = std::ranges::any_of(race->failures, [](const auto& f) { return PartSource::IsDamage(f.second.code); });
   if (!damaged || length <= kBlockSize) co_return Fail(WhyLost(*race));
   Result<Buffer> halves = co_await ReadHalves(state, index, location, begin, length);
   co_return halves;
+}
+
+void Reader::StartTurn(const std::shared_ptr<Race>& race, size_t which) {
+  ++race->running;
+  race->turns.push_back(std::make_shared<Turn>(Turn{which, Core::Now()}));
+  core_.tasks.Spawn(TryOne(race, race->turns.back()));
+}
+
+std::unique_ptr<EventLoop::Timer> Reader::WakeAfter(const std::shared_ptr<Race>& race, Duration delay) {
+  return core_.loop.RunAfter(std::max<Duration>(delay, 1ms), [race] { race->changed.WakeAll(); });
 }
 
 // How long nothing has come for the turn that is best off; those for which that is too long are over.
@@ -277,7 +277,7 @@ Duration Reader::GiveUpIdle(Race& race) {
     turn->over = true;
     --race.running;
     core_.failed_reads.Add();
-    const std::string& address = race.location->replicas[turn->which].address;
+    const std::string& address = race.place(turn->which).address;
     LogInfo("chunk {:016x} could not be read from {}: no answer in time", race.location->chunk.value, address);
     core_.servers.Avoid(address, core_.options.avoid_server);
     race.failures.emplace_back(turn->which, Error{ErrorCode::kTimeout, "no answer from " + address + " in time"});
@@ -315,7 +315,8 @@ Task<Result<Reply>> Reader::Ask(std::shared_ptr<Race> race, std::shared_ptr<Turn
   pb::ReadChunkRequest request;
   request.set_chunk(race->location->chunk.value);
   request.set_version(race->location->version.value);
-  request.set_instance(race->location->replicas[turn->which].instance.value);
+  request.set_instance(race->place(turn->which).instance.value);
+  request.set_part(race->place(turn->which).part);
   request.set_offset(race->begin);
   request.set_length(race->length);
   request.set_pass(race->location->pass);
@@ -334,7 +335,7 @@ Task<Result<Reply>> Reader::Ask(std::shared_ptr<Race> race, std::shared_ptr<Turn
 
 Task<void> Reader::TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn) {
   const size_t which = turn->which;
-  const ReplicaPlace& place = race->location->replicas[which];
+  const ReplicaPlace& place = race->place(which);
   Result<Buffer> bytes = Fail(ErrorCode::kUnavailable);
   const size_t lane = core_.servers.LaneFor(place.address, race->location->chunk, race->length);
   std::shared_ptr<Connection> connection = core_.servers.Live(place.address, lane);
@@ -368,11 +369,7 @@ Task<void> Reader::TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn
     if (code == ErrorCode::kUnavailable || code == ErrorCode::kTimeout) {
       core_.servers.Avoid(place.address, core_.options.avoid_server);
     }
-    if (BadReplica(code)) {
-      auto now = Core::Now();
-      if (bad_until_.size() > 1000) std::erase_if(bad_until_, [now](const auto& e) { return e.second < now; });
-      bad_until_[{race->location->chunk, place.instance}] = now + kBadReplica;
-    }
+    if (BadReplica(code)) NoteBad(race->location->chunk, place);
     if (SaidToBeBad(code)) {
       core_.tasks.Spawn(ReportBad(race->state, race->index, race->location, place.server, code));
     }
@@ -381,9 +378,14 @@ Task<void> Reader::TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn
   race->changed.WakeAll();
 }
 
-Task<Result<Buffer>> Reader::Check(const Race* race, size_t which, Reply reply,
-                                   std::shared_ptr<Connection> connection) {
-  auto check = [&reply, length = race->length] { return CountGoodBytes(reply, length); };
+Task<Result<Buffer>> Reader::Check(Race* race, size_t which, Reply reply, std::shared_ptr<Connection> connection) {
+  if (race->is_input) {
+    pb::ReadChunkResponse response;
+    CO_TRY(ParseReply(reply, response));
+    race->checksums.assign(response.checksums().begin(), response.checksums().end());
+    co_return std::move(reply.payload);
+  }
+  auto check = [&reply, race] { return CountGoodBytes(reply, race->length, race->checksums); };
   Result<uint32_t> good;
   if (core_.workers.Suits(race->length)) {
     good = co_await core_.workers.Run(&check);
@@ -395,17 +397,19 @@ Task<Result<Buffer>> Reader::Check(const Race* race, size_t which, Reply reply,
   core_.checksum_mismatches.Add();
   const uint32_t at = race->begin + *good;
   LogWarning("chunk {:016x} from {}: the block at {} does not match its checksum", race->location->chunk.value,
-             race->location->replicas[which].address, at);
-  core_.tasks.Spawn(Verify(connection, race->location, race->begin, race->length));
+             race->place(which).address, at);
+  core_.tasks.Spawn(Verify(connection, race->location, &race->place(which), race->begin, race->length));
   co_return Fail(ErrorCode::kChecksumMismatch, "the block at " + std::to_string(at) + " does not match its checksum");
 }
 
 // The server reads its copy again, and reports it if it is bad.
-Task<void> Reader::Verify(std::shared_ptr<Connection> connection, LocationPtr location, uint32_t offset,
-                          uint32_t length) {
+Task<void> Reader::Verify(std::shared_ptr<Connection> connection, LocationPtr location, const ReplicaPlace* place,
+                          uint32_t offset, uint32_t length) {
   pb::VerifyChunkRequest request;
   request.set_chunk(location->chunk.value);
   request.set_version(location->version.value);
+  if (place->part) request.set_instance(place->instance.value);
+  request.set_part(place->part);
   request.set_offset(offset);
   request.set_length(length);
   request.set_pass(location->pass);
@@ -417,13 +421,39 @@ Task<void> Reader::Verify(std::shared_ptr<Connection> connection, LocationPtr lo
           response.good() ? "good" : "bad");
 }
 
-Task<void> Reader::ReportBad(StatePtr state, uint64_t index, LocationPtr location, ServerId server, ErrorCode reason) {
+bool Reader::MayReport(ChunkId chunk) {
   auto now = Core::Now();
   if (reported_.size() > 1000) std::erase_if(reported_, [now](auto& e) { return now - e.second > kReportInterval; });
-  SteadyTime& last = reported_[location->chunk];
-  if (last != SteadyTime{} && now - last < kReportInterval) co_return;
+  SteadyTime& last = reported_[chunk];
+  if (last != SteadyTime{} && now - last < kReportInterval) return false;
   last = now;
+  return true;
+}
+
+Task<void> Reader::ReportBad(StatePtr state, uint64_t index, LocationPtr location, ServerId server, ErrorCode reason) {
+  if (!MayReport(location->chunk)) co_return;
   Result<LocationPtr> ignored = co_await locator_.Report(state, index, location, server, reason, false);
+}
+
+Task<Result<std::vector<uint64_t>>> Reader::AskForTable(LocationPtr location, const ReplicaPlace* place) {
+  Result<std::shared_ptr<Connection>> connection = co_await core_.servers.Connect(place->address, kReadConnectTry);
+  if (!connection) co_return Fail(ErrorCode::kUnavailable, connection.error().message, connection.error().reason);
+  pb::ReadTableRequest request;
+  request.set_chunk(location->chunk.value);
+  request.set_version(location->version.value);
+  if (place->part) request.set_instance(place->instance.value);
+  request.set_part(place->part);
+  request.set_pass(location->pass);
+  PendingReply pending = (*connection)->Call(pb::READ_TABLE, request, Payload(), kLongestRead);
+  CO_TRY_ASSIGN(Reply reply, co_await AwaitPatiently(core_.loop, *connection, pending, core_.options.read_try,
+                                                     CountsFrom::kLastByte));
+  pb::ReadTableResponse response;
+  CO_TRY(ParseReply(reply, response));
+  if (reply.payload.size() != response.blocks() * sizeof(uint64_t))
+    co_return Fail(ErrorCode::kBadMessage, "a checksum table has the wrong length");
+  std::vector<uint64_t> table(response.blocks());
+  if (!table.empty()) std::memcpy(table.data(), reply.payload.data(), reply.payload.size());
+  co_return table;
 }
 
 Task<Result<std::vector<uint64_t>>> Reader::ReadTable(StatePtr state, uint64_t index, LocationPtr location) {
@@ -432,25 +462,16 @@ Task<Result<std::vector<uint64_t>>> Reader::ReadTable(StatePtr state, uint64_t i
   for (int round = 0; round < 2 || (last.code == ErrorCode::kNotReady && Core::Now() < deadline && !core_.stopping);
        ++round) {
     if (round > 1) co_await core_.loop.Sleep(100ms);  // a recovery is about to end that
+    if (location->coded) {
+      Result<std::vector<uint64_t>> table = co_await ReadCodedTable(state, index, location);
+      if (table) co_return table;
+      last = table.error();
+    }
     std::vector<size_t> order = Order(*location, 0, false);
     for (size_t which : order) {
-      Result<std::shared_ptr<Connection>> connection =
-          co_await core_.servers.Connect(location->replicas[which].address, kReadConnectTry);
-      if (!connection) continue;
-      pb::ReadTableRequest request;
-      request.set_chunk(location->chunk.value);
-      request.set_version(location->version.value);
-      request.set_pass(location->pass);
-      PendingReply pending = (*connection)->Call(pb::READ_TABLE, request, Payload(), kLongestRead);
-      Result<Reply> reply =
-          co_await AwaitPatiently(core_.loop, *connection, pending, core_.options.read_try, CountsFrom::kLastByte);
-      pb::ReadTableResponse response;
-      if (reply && ParseReply(*reply, response) && reply->payload.size() == response.blocks() * sizeof(uint64_t)) {
-        std::vector<uint64_t> table(response.blocks());
-        if (!table.empty()) std::memcpy(table.data(), reply->payload.data(), reply->payload.size());
-        co_return table;
-      }
-      if (!reply) last = reply.error();
+      Result<std::vector<uint64_t>> table = co_await AskForTable(location, &location->replicas[which]);
+      if (table) co_return table;
+      if (table.error().code != ErrorCode::kUnavailable) last = table.error();
     }
     Result<LocationPtr> again = co_await locator_.Refetch(state, index);
     if (!again || !(*again)->chunk) break;

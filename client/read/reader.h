@@ -1,9 +1,11 @@
-// Reader: bytes of files from the replicas of their chunks.
+// Reader: bytes of files from the replicas or parts of their chunks.
 #pragma once
 
 #include <map>
 #include <unordered_map>
 
+#include "client/read/hedge_budget.h"
+#include "client/read/table_cache.h"
 #include "client/state/core.h"
 #include "client/state/locator.h"
 #include "client/write/writer.h"
@@ -16,8 +18,10 @@ namespace shoal::client {
 // is checked against the checksum that came with it; where no replica has all of a piece right, its halves are read,
 // down to single blocks. A hole is only what the metadata or the checksum table says is one.
 //
+// A piece of a coded chunk comes from its part likewise. A StripeReader takes the place of the other replicas.
+//
 // Owner: EngineImpl; lives on its loop. Errors: kTimeout when no replica gave the bytes for options.timeout, kCorrupt
-// when all have answered and none had right bytes.
+// when all have answered and none had right bytes, kNotSupported for a code of a later version.
 class Reader {
  public:
   Reader(Core& core, Locator& locator, Writer& writer) : core_(core), locator_(locator), writer_(writer) {}
@@ -26,26 +30,45 @@ class Reader {
   Task<Result<Payload>> Read(StatePtr state, uint64_t offset, size_t length);
   // [begin, end) of a chunk, whatever the size of the file says; at most kMaxIo with its whole blocks.
   Task<Result<Payload>> ReadPiece(StatePtr state, uint64_t index, uint32_t begin, uint32_t end);
-  // The checksums of all blocks of a chunk (0: a hole), from any replica.
+  // The checksums of all blocks of a chunk (0: a hole), from any replica or from the parts.
   Task<Result<std::vector<uint64_t>>> ReadTable(StatePtr state, uint64_t index, LocationPtr location);
 
  private:
   struct Race;
   struct Turn;
   struct Pieces;
+  class Parts;
   Task<void> ReadOneOf(StatePtr state, uint64_t index, uint32_t begin, uint32_t end, Pieces* pieces, size_t which);
+  Task<Result<Payload>> ReadReplicated(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
+                                       uint32_t end);
   Task<Result<Buffer>> RunRace(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin, uint32_t length);
   Task<Result<Buffer>> ReadHalves(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
                                   uint32_t length);
+  void StartTurn(const std::shared_ptr<Race>& race, size_t which);
+  std::unique_ptr<EventLoop::Timer> WakeAfter(const std::shared_ptr<Race>& race, Duration delay);
   Task<void> TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn);
   Task<Result<Reply>> Ask(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn, std::shared_ptr<Connection> from);
   Duration GiveUpIdle(Race& race);
-  Task<void> Verify(std::shared_ptr<Connection> connection, LocationPtr location, uint32_t offset, uint32_t length);
+  // For both, `place` is in `location`.
+  Task<Result<std::vector<uint64_t>>> AskForTable(LocationPtr location, const ReplicaPlace* place);
+  Task<void> Verify(std::shared_ptr<Connection> connection, LocationPtr location, const ReplicaPlace* place,
+                    uint32_t offset, uint32_t length);
+  bool MayReport(ChunkId chunk);
   Task<void> ReportBad(StatePtr state, uint64_t index, LocationPtr location, ServerId server, ErrorCode reason);
+  void NoteBad(ChunkId chunk, const ReplicaPlace& place);
+  bool IsSecondChoice(ChunkId chunk, const ReplicaPlace& place) const;
   std::vector<size_t> Order(const Location& location, uint32_t begin, bool is_small) const;
   uint64_t Awaited(const std::string& address) const;
   static Error WhyLost(const Race& race);
-  Task<Result<Buffer>> Check(const Race* race, size_t which, Reply reply, std::shared_ptr<Connection> connection);
+  Task<Result<Buffer>> Check(Race* race, size_t which, Reply reply, std::shared_ptr<Connection> connection);
+
+  // reader_coded.cc
+  Task<Result<Payload>> ReadCoded(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin, uint32_t end);
+  Task<Result<Buffer>> ReadPart(StatePtr state, uint64_t index, LocationPtr location, PartRange range);
+  bool ShallDecode(const Race& race, const ReplicaPlace& place, Duration idle);
+  Task<void> Decode(std::shared_ptr<Race> race, PartRange range);
+  Task<Result<std::vector<uint64_t>>> ReadCodedTable(StatePtr state, uint64_t index, LocationPtr location);
+  StripeReader StripeReaderFor(StatePtr state, uint64_t index, const LocationPtr& location, uint32_t tried);
 
   Core& core_;
   Locator& locator_;
@@ -54,6 +77,8 @@ class Reader {
   // Replicas that gave wrong bytes or none, until when they are nobody's first choice.
   std::map<std::pair<ChunkId, InstanceId>, SteadyTime> bad_until_;
   std::unordered_map<ChunkId, SteadyTime> reported_;  // when a chunk was last reported for a read
+  TableCache tables_{core_.loop};
+  HedgeBudget hedges_;
 };
 
 }  // namespace shoal::client

@@ -183,6 +183,7 @@ pb::OpenSessionRequest Session::OpenRequest() {
   request.set_knows_standbys(true);
   request.set_knows_areas(true);
   request.set_knows_roots(true);
+  request.set_knows_parts(true);
   return request;
 }
 

@@ -9,16 +9,24 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/erasure/stripe.h"
 
 namespace shoal::client {
 
-// Where one replica is. A plain value.
+// Where one replica or part is. A plain value.
 struct ReplicaPlace {
   ServerId server;
   InstanceId instance;
   std::string address;  // empty: the server is not known to live
   bool live = false;
   std::string proof;  // of that address, for a client with a key of its own
+  uint32_t part = 0;
+};
+
+// Where the parts of a coded chunk are. A plain value.
+struct CodedPlaces {
+  Result<Stripe> stripe;            // an error: this client can't read it
+  std::vector<ReplicaPlace> parts;  // all of them, from part 1 on; a missing one has no server
 };
 
 // What the metaserver said of one chunk of a file. Immutable once shared.
@@ -29,6 +37,8 @@ struct Location {
   uint64_t lease = 0;                  // of our write grant; 0: none
   std::optional<uint32_t> blocks = 0;  // that have data, as the metaserver counts them; nothing: it does not know
   std::vector<ReplicaPlace> replicas;
+  std::shared_ptr<const CodedPlaces> coded;  // not null: it has neither replicas nor a grant
+  bool unleased = false;                     // it came while this client had no lease, so no recall ends it
   // That chunkservers want to see of a client with a key of its own.
   std::string pass, write_pass;
 };

@@ -36,6 +36,8 @@ Core::Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener)
           m.counter("shoal_client_checksum_mismatches_total", "Received blocks that did not match their checksums")),
       hedged_reads(
           m.counter("shoal_client_hedged_reads_total", "Reads sent to a second replica because the first was slow")),
+      degraded_reads(m.counter("shoal_client_degraded_reads_total",
+                               "Reads of coded chunks that needed other parts than their own")),
       failed_reads(m.counter("shoal_client_failed_read_tries_total", "Failed attempts to read from a replica")),
       write_recoveries(
           m.counter("shoal_client_write_recoveries_total", "Chunks reported to the metaserver after a failed write")),
@@ -201,6 +203,12 @@ void ApplyAttr(InodeState& state, const Attr& attr, bool own) {
   if (attr.change > state.attr.change + (own ? 1 : 0) || attr.size < state.attr.size) {
     // Somebody else may have changed the file: what is where is asked again.
     state.locations.ForgetUngranted();
+  }
+  if (attr.size > state.attr.size && state.attr.size >= kMinCodedBytes && state.attr.size % kChunkSize != 0) {
+    // After a restore, what lay behind the old end is cleared without a change. If that took a thaw, the parts keep it.
+    const uint64_t last = state.attr.size / kChunkSize;
+    const LocationPtr known = state.locations.Find(last);
+    if (known && known->written && known->lease == 0) state.locations.Forget(last);
   }
   if (own) state.lease.OwnChange(attr.change);
   state.attr = attr;

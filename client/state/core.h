@@ -46,6 +46,7 @@ struct Core {
   QuotaCredit credit{session, leases};
   WriteGate gate{loop};
   bool shares_chunks = false;  // the cluster has used clones or snapshots
+  bool has_codes = false;      // it may code any chunk of which nobody has a grant
   // Files that are not open, and whose data could not be written out after they were closed: who opens them to write
   // hears of it, or who gives them another's name.
   struct Unheard {
@@ -67,6 +68,7 @@ struct Core {
   Counter& bytes_written;
   Counter& checksum_mismatches;
   Counter& hedged_reads;
+  Counter& degraded_reads;
   Counter& failed_reads;
   Counter& write_recoveries;
   Counter& write_errors;

@@ -9,6 +9,24 @@ namespace shoal::client {
 namespace {
 constexpr uint32_t kFetchCount = 16;  // chunks asked for at once
 constexpr uint32_t kMaxFetch = 64;    // the metaserver's limit
+
+ReplicaPlace PlaceOf(const pb::Replica& told) {
+  return {ServerId(told.server()), InstanceId(told.instance()), told.address(), told.live(), told.proof(), told.part()};
+}
+
+std::shared_ptr<const CodedPlaces> CodedPlacesOf(const pb::Extent& extent) {
+  auto coded = std::make_shared<CodedPlaces>(CodedPlaces{Stripe::Of(extent.coding()), {}});
+  if (!coded->stripe) {
+    LogWarning("chunk {:016x} can't be read: {}", extent.chunk(), coded->stripe.error().message);
+    return coded;
+  }
+  coded->parts.resize(coded->stripe->shape().parts());
+  for (const pb::Replica& told : extent.parts()) {
+    if (coded->stripe->HasPart(told.part())) coded->parts[told.part() - 1] = PlaceOf(told);
+  }
+  return coded;
+}
+
 }  // namespace
 
 LocationPtr Locator::Put(InodeState& state, const pb::Extent& extent) {
@@ -25,19 +43,26 @@ LocationPtr Locator::Put(InodeState& state, const pb::Extent& extent) {
   location->pass = extent.pass();
   location->write_pass = extent.write_pass();
   location->blocks = extent.has_blocks() ? std::optional(extent.blocks()) : std::nullopt;
-  for (const pb::Replica& replica : extent.replicas()) {
-    location->replicas.push_back({ServerId(replica.server()), InstanceId(replica.instance()), replica.address(),
-                                  replica.live(), replica.proof()});
-  }
+  for (const pb::Replica& replica : extent.replicas()) location->replicas.push_back(PlaceOf(replica));
+  if (extent.has_coding()) location->coded = CodedPlacesOf(extent);
+  location->unleased = !extent.lease() && core_.leases.ModeOf(state.inode) == LeaseMode::kNone &&
+                       !state.lease.IsRecalled() && !core_.IsVirtual(state.inode);
   if (state.uncommitted.HasFirst(extent.index(), location->chunk)) location->written = true;
   return state.locations.Put(extent.index(), std::move(location));
 }
 
+// A chunk's old form stays readable for a while, and a writer that dies after fdatasync has raised no change counter.
+LocationPtr Locator::Known(const InodeState& state, uint64_t index) const {
+  LocationPtr known = state.locations.Find(index);
+  if (!known || !known->unleased || known->lease != 0 || !(core_.has_codes || known->coded)) return known;
+  return nullptr;
+}
+
 Task<Result<LocationPtr>> Locator::Find(StatePtr state, uint64_t index) {
-  LocationPtr cached = state->locations.Find(index);
+  LocationPtr cached = Known(*state, index);
   if (!cached && state->opens.HasReports()) {  // the answer to the open tells
     CO_TRY(co_await core_.OpensReported(state, Core::Now() + core_.options.timeout));
-    cached = state->locations.Find(index);
+    cached = Known(*state, index);
   }
   if (cached) co_return cached;
   CO_TRY(co_await Fetch(state, index, state->size() <= kChunkSize ? 1 : kFetchCount));
@@ -54,7 +79,7 @@ Task<Result<LocationPtr>> Locator::Refetch(StatePtr state, uint64_t index) {
 }
 
 Task<Status> Locator::Prefetch(StatePtr state, uint64_t first, uint64_t count) {
-  while (count > 0 && state->locations.Find(first)) {
+  while (count > 0 && Known(*state, first)) {
     ++first;
     --count;
   }

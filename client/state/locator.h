@@ -11,6 +11,8 @@ class Locator {
  public:
   explicit Locator(Core& core) : core_(core) {}
 
+  // Null: it is not known, or can't be relied on.
+  LocationPtr Known(const InodeState& state, uint64_t index) const;
   // As it is known, or asked for.
   Task<Result<LocationPtr>> Find(StatePtr state, uint64_t index);
   // Asks anew.

@@ -131,6 +131,7 @@ Task<Status> Fsync::SyncLate(StatePtr state) {
 Task<Result<LocationPtr>> Fsync::SyncReplicas(StatePtr state, uint64_t index, LocationPtr location) {
   SteadyTime deadline = Core::Now() + core_.options.timeout;
   for (;;) {
+    if (location->coded) co_return location;  // parts are synced before they count
     std::vector<Status> results(location->replicas.size());
     size_t left = results.size();
     WaitList done(core_.loop);
@@ -151,7 +152,8 @@ Task<Result<LocationPtr>> Fsync::SyncReplicas(StatePtr state, uint64_t index, Lo
         continue;
       }
     }
-    bool old = error.code == ErrorCode::kVersionMismatch;
+    // It may have been coded since, and a report would thaw it.
+    bool old = error.code == ErrorCode::kVersionMismatch || (core_.has_codes && location->lease == 0);
     if (old) again = co_await locator_.Refetch(state, index);
     // Not our place that is old: the replica.
     bool report = !old || (again && (*again)->chunk == location->chunk && (*again)->version == location->version);

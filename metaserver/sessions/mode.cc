@@ -54,6 +54,7 @@ Task<Status> Mode::Start() {
   auto read = [this](View& view) -> Status {
     TRY_ASSIGN(const pb::ModeRecord* kept, view.Get<pb::ModeRecord>(ModeKey()));
     if (kept) record_ = *kept;
+    has_codes_ = view.file_system().policies.has_codes();
     return {};
   };
   CO_TRY(co_await driver_.Execute(read));
@@ -157,9 +158,13 @@ void Mode::SetSharesChunks() {
   if (!std::exchange(shares_chunks_, true)) Changed();
 }
 
+void Mode::SetHasCodes() {
+  if (!std::exchange(has_codes_, true)) Changed();
+}
+
 bool Mode::IsSpaciousFor(SessionId id) const {
-  const Session* session = quota_near_ ? sessions_.Find(id) : nullptr;
-  return spacious_ && (!session || session->knows_areas);
+  const Session* session = quota_near_ || has_codes_ ? sessions_.Find(id) : nullptr;
+  return spacious_ && (!session || (has_codes_ ? session->knows_parts : session->knows_areas));
 }
 
 void Mode::Changed() {
@@ -186,6 +191,7 @@ Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
   if (read_only()) notice.set_reason(Why());
   notice.set_spacious(IsSpaciousFor(id) && !KeyEndsSoon(*connection, WallClock()));
   notice.set_shares_chunks(shares_chunks_);
+  notice.set_has_codes(has_codes_);
   if (Session* session = sessions_.Find(id); session && notice.spacious()) session->unbuffered = false;
   const uint64_t change = change_;
   PendingReply pending = connection->Call(pb::SET_MODE, notice, Payload(), kWriteOutTime);

@@ -65,6 +65,8 @@ class Mode final : public Component {
   // Clients that know no quotas then buffer nothing, so that their writes can be refused.
   void SetQuotaNear(bool near);
   void SetSharesChunks();
+  // Clients that know no parts then buffer nothing: any of their writes may need room for a whole thaw.
+  void SetHasCodes();
   // What a look at the metadata's disk has found.
   void SpaceIs(const FileSystemSpace& space);
 
@@ -86,7 +88,7 @@ class Mode final : public Component {
   Sessions& sessions_;
   ReaderPool& pool_;
   pb::ModeRecord record_;
-  bool spacious_ = false, quota_near_ = false, shares_chunks_ = false;
+  bool spacious_ = false, quota_near_ = false, shares_chunks_ = false, has_codes_ = false;
   bool disk_full_ = false;
   std::string disk_reason_;
   int64_t disk_since_ns_ = 0;

@@ -1,5 +1,6 @@
 shoal_test(client_gather_test SOURCES gather_test.cc LIBS shoal_client)
 shoal_test(client_inode_state_test SOURCES inode_state_test.cc LIBS shoal_client)
+shoal_test(client_coded_test SOURCES coded_test.cc LIBS shoal_client)
 shoal_test(client_loss_test SOURCES loss_test.cc LIBS shoal_client)
 shoal_test(client_leases_test SOURCES leases_test.cc snapshot_numbers_test.cc LIBS shoal_client)
 shoal_test(client_unstable_writes_test SOURCES unstable_writes_test.cc LIBS shoal_client)

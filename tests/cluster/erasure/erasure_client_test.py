@@ -1,0 +1,124 @@
+"""Coded files as programs see them through mounts."""
+
+import os
+import pathlib
+import random
+import signal
+import unittest
+
+from erasure_site import CHUNK, MIB, SEED, Site, await_that, content, main, worker_of, write
+
+DATA = content(3 * MIB + 12345)
+
+
+def edges(path: pathlib.Path) -> list[int]:
+    """Where data begins and ends, in a file that ends with data."""
+    found = [0]
+    with open(path, "rb") as file:
+        while found[-1] < path.stat().st_size:
+            found.append(os.lseek(file.fileno(), found[-1], os.SEEK_DATA))
+            found.append(os.lseek(file.fileno(), found[-1], os.SEEK_HOLE))
+    return found
+
+
+def uncached(path: pathlib.Path, offset: int = 0, size: int = len(DATA)) -> bytes:
+    """Past the kernel's pages, by the locations that the mount knows."""
+    with open(path, "rb") as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        return os.pread(file.fileno(), size, offset)
+
+
+class CodedFiles(unittest.TestCase):
+    site: Site
+    mounts: list[pathlib.Path]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.site = cls.enterClassContext(Site(6))
+        cls.mounts = [cls.site.new_mount(), cls.site.new_mount()]
+
+    def setUp(self) -> None:
+        self.name = self.id().rpartition(".")[2]
+        self.path = f"shoal:/{self.name}"
+        self.here, self.there = (mount / self.name for mount in self.mounts)
+        self.here.write_bytes(DATA)
+
+    def code(self) -> None:
+        self.site.code(self.path)
+        self.assertEqual(set(self.site.shapes(self.path)), {"4+2"})
+
+    def test_holes_stay_holes_in_reads_seeks_and_copies(self) -> None:
+        write(self.here, b"island", 20 * MIB)
+        write(self.here, DATA, CHUNK + 8192)
+        wanted, layout = self.here.read_bytes(), edges(self.here)
+        self.code()
+        self.assertEqual(edges(self.there), layout)
+        dice = random.Random(SEED)
+        for edge in layout * 3:
+            at, size = max(0, edge - dice.randrange(MIB)), dice.randrange(2 * MIB)
+            self.assertTrue(uncached(self.there, at, size) == wanted[at : at + size], (at, size))
+        copy = self.there.with_name("copy")
+        with open(self.there, "rb") as source, open(copy, "wb") as target:
+            while os.copy_file_range(source.fileno(), target.fileno(), 2 * CHUNK):
+                pass
+        self.assertTrue(copy.read_bytes() == wanted)
+        self.assertEqual(edges(copy), layout)
+        self.assertEqual(self.site.shapes(self.path), ["4+2"] * 2)
+
+    def test_no_mount_reads_an_old_form(self) -> None:
+        wanted = bytearray(DATA)
+        for turn in range(4):
+            self.code()
+            if turn % 2:  # both learn of the parts; otherwise they still know the replicas
+                os.chmod(self.here, 0o600)
+                os.chmod(self.there, 0o644)
+            self.assertTrue(uncached(self.here) == uncached(self.there) == wanted)
+            if turn < 2:
+                write(self.here, b"changed", turn * MIB)
+                wanted[turn * MIB : turn * MIB + 7] = b"changed"
+            else:
+                cut = len(DATA) - turn * 5000
+                os.truncate(self.here, cut)
+                os.truncate(self.here, len(DATA))
+                wanted[cut:] = bytes(len(DATA) - cut)
+            self.assertTrue(uncached(self.here) == uncached(self.there) == wanted)
+
+    def test_a_late_fsync_thaws_nothing(self) -> None:
+        self.code()
+        chunk = f"{self.site.chunks(self.path)[0]['chunk']:016x}"
+        await_that("the replicas are gone", lambda: all(file.stem != chunk for file in self.site.left_over(self.path)))
+        write(self.here, b"")
+        write(self.there, b"")
+        self.assertEqual(self.site.shapes(self.path), ["4+2"])
+        self.assertTrue(uncached(self.here) == DATA)
+
+    def test_a_client_key_decodes_and_has_the_damage_repaired(self) -> None:
+        self.code()
+        key = self.site.top / "reader.key"
+        key.touch(0o600)
+        key.write_text(self.site.run("key", "client", "reader", "--read-only"))
+        mount = self.site.new_mount(f"--key={key}")
+        for part in range(1, 7):
+            self.site.damage(self.path, part, block=part // 2)
+        self.assertTrue((mount / self.name).read_bytes() == DATA)
+        await_that("part 1 is repaired", lambda: DATA[:4096] in self.site.part_file(self.path, 1).read_bytes())
+
+    def test_two_servers_hang(self) -> None:
+        self.code()
+        servers = self.site.parts(self.path)
+        self.assertTrue(uncached(self.there) == DATA)
+        with self.site.frozen(servers[1]), self.site.frozen(servers[5]):
+            self.assertTrue(uncached(self.there) == DATA)
+        self.site.await_well()
+
+    def test_the_successor_of_a_crashed_mount_reads_and_thaws(self) -> None:
+        self.code()
+        with open(self.there, "r+b", buffering=0) as file:
+            os.kill(worker_of(self.site.pid(self.there.parent.name)), signal.SIGKILL)
+            self.assertTrue(file.read() == DATA)
+            file.write(b"more")
+        self.assertTrue(self.here.read_bytes() == DATA + b"more")
+
+
+if __name__ == "__main__":
+    main()
