@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "chunkserver/server/server.h"
+#include "common/cluster/class_label.h"
 #include "common/cluster/contact.h"
 #include "common/daemon/capacity.h"
 #include "common/daemon/server_main.h"
@@ -37,6 +38,8 @@ void Declare(Options& options, Settings& settings) {
       "Name of the machine that it runs on, as a failure domain (default: servers that run on one kernel are on "
       "one machine, under its host name)");
   options.Text("rack", &settings.server.rack, "Rack that it is in, as a failure domain");
+  options.Text("class", &settings.server.storage_class,
+               "Its kind of storage, such as ssd or hdd, for the --hot and --cold of 'shoal policy set'");
   options.Size("capacity", &settings.capacity,
                "Bytes that Shoal may use in each data directory (default: the size of its file system)");
   options.Size("reserved", &settings.server.reserved_bytes, "Bytes to leave free on each file system");
@@ -87,6 +90,8 @@ Status Check(Settings& settings) {
   }
   if (settings.server.metaservers.empty())
     return Fail(ErrorCode::kInvalidArgument, "--meta HOST:PORT is missing: give the address of the metaserver");
+  if (Status valid = CheckClassLabel(settings.server.storage_class); !valid)
+    return Fail(valid.error().code, "--class: " + valid.error().message);
   settings.MakeAbsolute();
   TRY_ASSIGN(settings.server.listen, ParseAddressOption("--listen", settings.listen, kChunkPort));
   for (const std::string& text : settings.advertise) {

@@ -52,6 +52,7 @@ void Disk::StopThreads() {
 
 Status Disk::Prepare(const DirectoryIdentity& identity) {
   identity_ = identity;
+  allows_parts_ = identity.parts;
   TRY(MakeDirectory(files_, path() + "/chunks"));
   TRY(MakeDirectory(files_, path() + "/tmp"));
   TRY_ASSIGN(auto present, files_.List(path() + "/chunks"));
@@ -162,9 +163,20 @@ Status Disk::AllowPacks() {
   return WriteIdentity(files_, path(), identity_);  // with the name that was made here
 }
 
+Status Disk::AllowParts() {
+  std::lock_guard lock(identity_mutex_);
+  if (allows_parts_) return {};
+  identity_.parts = true;
+  TRY(OfDisk(WriteIdentity(files_, path(), identity_)));
+  TRY(OfDisk(history_.SetIdentity(identity_)));
+  allows_parts_ = true;
+  return {};
+}
+
 Status Disk::SetIdentity(DirectoryIdentity identity) {
   std::lock_guard lock(identity_mutex_);
   TRY_ASSIGN(identity.packs, files_.Exists(path() + "/" + kPacksName));
+  identity.parts = identity_.parts;
   TRY(history_.SetIdentity(identity));  // first: where the two differ, the start believes this copy
   identity_ = identity;
   return WriteIdentity(files_, path(), identity);

@@ -29,6 +29,13 @@
 
 namespace shoal {
 
+// How much of a disk's reserve new data may take.
+enum class UseReserve {
+  kNone,
+  kHalf,  // copies, and forwarded writes, which others have applied already
+  kMost,  // coding, which frees more than it takes; the largest part is more than half of the default reserve
+};
+
 // A data directory that is open and locked:
 //   DIR/identity, DIR/lock, DIR/run, DIR/intent, DIR/chunks/XX/<chunk>.<instance>, DIR/packs/ (small replicas),
 //   DIR/tmp/ (copies that are not finished), DIR/history, DIR/suspects
@@ -70,6 +77,9 @@ class Disk {
   Packs& packs() { return packs_; }
   // Makes their directory, and raises the format. Durable when it returns.
   Status AllowPacks();
+  // Raises the format, if that was not done: older programs would report parts as bad. Durable when it returns.
+  Status AllowParts();
+  bool allows_parts() const { return allows_parts_; }
   // Durable when it returns; the format stays.
   Status SetIdentity(DirectoryIdentity identity);
 
@@ -86,8 +96,8 @@ class Disk {
   // Finishes what is queued and ends the threads; nothing may be queued after that.
   void StopThreads();
 
-  // Whether `bytes` more fit: half of the reserve is for forwarded writes, which others have applied already.
-  Status CheckSpace(uint64_t bytes, bool forwarded) const;
+  // Whether `bytes` more fit.
+  Status CheckSpace(uint64_t bytes, UseReserve use) const;
   Status CheckInodes() const;                          // whether a replica can get a file
   Status CheckInodeFor(const Replica& replica) const;  // the same, if it is packed: it may outgrow its place
   void TookInode() { free_inodes_.fetch_sub(1); }
@@ -146,7 +156,7 @@ class Disk {
 
  private:
   uint64_t FreeOfCapacity() const;
-  uint64_t KeptBack(bool forwarded) const;  // of that, for writes under way
+  uint64_t KeptBack(UseReserve use) const;  // of that, for writes under way
   void TryOpening();
   void Reconsider(const FileSystemSpace& space);
   void ReportShortage(pb::DiskReport* report) const;
@@ -168,6 +178,7 @@ class Disk {
   std::mutex sweeping_;
   std::mutex identity_mutex_;  // held while that file is replaced; guards identity_
   DirectoryIdentity identity_;
+  std::atomic<bool> allows_parts_{false};
 
   std::atomic<int64_t> used_{0};
   std::atomic<int64_t> replicas_{0};

@@ -36,17 +36,14 @@ uint64_t Disk::FreeOfCapacity() const {
   return std::min(free, directory_.capacity > used ? directory_.capacity - used : 0);
 }
 
-uint64_t Disk::KeptBack(bool forwarded) const {
-  uint64_t keep = forwarded ? reserved_bytes_ / 2 : reserved_bytes_;
-  if (directory_.capacity != 0) {
-    // Of a capacity, a sixteenth is the most that is kept back.
-    keep = std::min(keep, directory_.capacity / (forwarded ? 32 : 16));
-  }
-  return keep;
+uint64_t Disk::KeptBack(UseReserve use) const {
+  // Of a capacity, a sixteenth is the most that is kept back.
+  const uint64_t reserve = directory_.capacity ? std::min(reserved_bytes_, directory_.capacity / 16) : reserved_bytes_;
+  return use == UseReserve::kNone ? reserve : use == UseReserve::kHalf ? reserve / 2 : reserve / 16;
 }
 
-Status Disk::CheckSpace(uint64_t bytes, bool forwarded) const {
-  if (FreeOfCapacity() >= KeptBack(forwarded) + bytes) return {};
+Status Disk::CheckSpace(uint64_t bytes, UseReserve use) const {
+  if (FreeOfCapacity() >= KeptBack(use) + bytes) return {};
   return Fail(ErrorCode::kNoSpace, fmt::format("the data directory {} is full", path()));
 }
 
@@ -70,7 +67,7 @@ void Disk::TryOpening() {
 
 // After a write that found no room. Where the file system says that there is some, a quota may have refused it.
 void Disk::Reconsider(const FileSystemSpace& space) {
-  const bool explained = space.free_bytes < std::max(kProbeBytes, KeptBack(false)) || free_inodes_ <= 0;
+  const bool explained = space.free_bytes < std::max(kProbeBytes, KeptBack(UseReserve::kNone)) || free_inodes_ <= 0;
   const Status probed = explained ? Status() : OfDisk(ProbeForRoom(files_, path() + "/tmp/probe"));
   if (probed) {
     refusing_ = false;
@@ -101,7 +98,7 @@ void Disk::RefreshSpace() {
 
 uint64_t Disk::Available() const {
   if (failed() || starved_) return 0;
-  const uint64_t free = FreeOfCapacity(), kept = KeptBack(false);
+  const uint64_t free = FreeOfCapacity(), kept = KeptBack(UseReserve::kNone);
   const uint64_t bytes = free > kept ? free - kept : 0;
   const auto files = static_cast<uint64_t>(std::max<int64_t>(0, free_inodes_.load()));
   return files > bytes / kChunkSize ? bytes : files * kChunkSize;

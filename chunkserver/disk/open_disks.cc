@@ -111,6 +111,7 @@ Status PrepareDisk(Disk& disk, const Candidate& c, const DirectoryIdentity& comm
   const bool same = c.identity && c.identity->cluster_uuid == common.cluster_uuid;
   DirectoryIdentity own = same ? *c.identity : common;
   own.packs = c.identity && c.identity->packs;
+  own.parts = c.identity && c.identity->parts;
   Status ready = same && c.repair.empty() ? Status() : WriteIdentity(disk.files(), disk.path(), own);
   if (ready) ready = disk.Prepare(own);
   if (!ready) {

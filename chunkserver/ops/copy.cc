@@ -53,9 +53,10 @@ Error SourceError(Error error) {
 
 }  // namespace
 
-Task<Result<Typed<pb::ReadTableResponse>>> OwnSource::ReadTable(ChunkVersion version) const {
+Task<Result<Typed<pb::ReadTableResponse>>> OwnSource::ReadTable(const pb::ReadTableRequest& request) const {
+  const Service::Content content{ChunkVersion{request.version()}, request.part()};
   Typed<pb::ReadTableResponse> reply;
-  CO_TRY_ASSIGN(const std::vector<uint64_t> table, co_await service->ReadTableOf(replica, version, reply.message));
+  CO_TRY_ASSIGN(const std::vector<uint64_t> table, co_await service->ReadTableOf(replica, content, reply.message));
   reply.message.set_blocks(static_cast<uint32_t>(table.size()));
   reply.payload = Buffer::Allocate(table.size() * sizeof(uint64_t));
   std::memcpy(reply.payload.mutable_data(), table.data(), reply.payload.size());
@@ -63,8 +64,10 @@ Task<Result<Typed<pb::ReadTableResponse>>> OwnSource::ReadTable(ChunkVersion ver
 }
 
 Task<Result<Typed<pb::ReadChunkResponse>>> OwnSource::ReadChunk(const pb::ReadChunkRequest& request) const {
-  CO_TRY_ASSIGN(ReadBlocks blocks, co_await service->ReadBlocksOf(replica, ChunkVersion{request.version()},
-                                                                  request.offset(), request.length(), true, true));
+  const Service::Content content{ChunkVersion{request.version()}, request.part()};
+  const auto priority = request.background() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
+  CO_TRY_ASSIGN(ReadBlocks blocks, co_await service->ReadBlocksOf(replica, content, request.offset(), request.length(),
+                                                                  true, true, priority));
   Typed<pb::ReadChunkResponse> reply;
   reply.message.mutable_checksums()->Assign(blocks.checksums.begin(), blocks.checksums.end());
   reply.payload = std::move(blocks.data);
@@ -78,7 +81,7 @@ Task<Result<SourceTable>> FetchTable(CopySource source) {
   request.set_instance(source.instance.value);
   auto read = source.connection ? CallTyped<pb::ReadTableResponse>(source.connection, pb::READ_TABLE, request,
                                                                    Payload(), kCopyTimeout)
-                                : source.own.ReadTable(source.version);
+                                : source.own.ReadTable(request);
   auto reply = co_await read;
   if (!reply) co_return Fail(SourceError(std::move(reply).error()));
   if (reply->message.blocks() != kBlocksPerChunk || reply->payload.size() != kBlocksPerChunk * sizeof(uint64_t)) {
@@ -320,7 +323,7 @@ Task<Status> Copying::Apply(WriteOperation write) {
   }
   OnQueue apply(loop_, target_->disk.work().For(target_->chunk, priority_), [&]() -> Status {
     if (new_bytes > 0) {
-      TRY(target_->disk.CheckSpace(new_bytes, true));
+      TRY(target_->disk.CheckSpace(new_bytes, UseReserve::kHalf));
     }
     std::unique_lock io(target_->io);
     TRY_ASSIGN(WriteEffect effect, file_->Apply(write, target_->disk.intent(), &target_->disk.direct_io()));

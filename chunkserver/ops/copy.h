@@ -23,7 +23,7 @@ struct OwnSource {
   Service* service = nullptr;
   std::shared_ptr<Replica> replica;
 
-  Task<Result<Typed<pb::ReadTableResponse>>> ReadTable(ChunkVersion version) const;
+  Task<Result<Typed<pb::ReadTableResponse>>> ReadTable(const pb::ReadTableRequest& request) const;
   Task<Result<Typed<pb::ReadChunkResponse>>> ReadChunk(const pb::ReadChunkRequest& request) const;
 };
 

@@ -1,27 +1,31 @@
-// FREEZE_REPLICA: the first step of a recovery. Nothing is written from here to SET_VERSION.
+// FREEZE_REPLICA: the first step of a recovery, or of coding. Nothing is written from here to SET_VERSION.
 #include <fmt/format.h>
 
 #include "chunkserver/ops/service.h"
-#include "common/base/checksum.h"
 #include "common/base/fault_point.h"
+#include "common/erasure/stripe.h"
 
 namespace shoal {
 namespace {
 
 // On a disk thread. Whatever is wrong with the table SET_VERSION finds again.
-Result<uint64_t> DigestOfTable(Replica& replica, ReplicaFile& file) {
+Result<std::vector<uint64_t>> FrozenTable(Replica& replica, ReplicaFile& file) {
   std::shared_lock io(replica.io);
-  TRY_ASSIGN(const std::vector<uint64_t> table, file.ReadTable());
-  return Checksum(table.data(), table.size() * sizeof(uint64_t));
+  return file.ReadTable();
+}
+
+void DescribeForCoding(std::span<const uint64_t> table, pb::Coding* coding) {
+  coding->set_blocks(static_cast<uint32_t>(TrimTable(table).size()));
+  coding->set_table_digest(TableDigest(table));
 }
 
 // For the largest write; `replica` is null where that would make it.
 Status CheckRoomToWrite(ReplicaStore& store, const Replica* replica) {
   if (!replica) {
-    TRY(store.ChooseDisk(kMaxIo, false));
+    TRY(store.ChooseDisk(kMaxIo, UseReserve::kNone));
     return {};
   }
-  TRY(replica->disk.CheckSpace(kMaxIo, false));
+  TRY(replica->disk.CheckSpace(kMaxIo, UseReserve::kNone));
   return replica->disk.CheckInodeFor(*replica);
 }
 
@@ -49,6 +53,9 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   if (!replica) co_return response;
   Status loaded = co_await EnsureLoaded(replica);
   if (!loaded) co_return Fail(std::move(loaded).error());
+  CO_TRY(replica->CheckWhole());
+  // Coding is going to drop all replicas, and then an old grant must not make them anew.
+  if (message.for_coding()) node_.create_floor.Raise(chunk, message.lease());
   WriteJobs refused;
   {
     std::lock_guard lock(replica->mutex);
@@ -78,12 +85,16 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
     co_return response;
   }
   // The file knows whether it is in doubt, and may have been closed meanwhile.
-  Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, ChunkVersion{});
+  Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, Content());
   if (!file) co_return Fail(std::move(file).error());
-  if (!KnowsOrder(*replica)) {  // else the number of its last write says what it has
-    OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] { return DigestOfTable(*replica, **file); });
-    const Result<uint64_t> digest = co_await read;
-    if (digest) response.set_table_digest(*digest);
+  const bool known = KnowsOrder(*replica);  // then the number of its last write says what it has
+  if (!known || message.for_coding()) {
+    OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] { return FrozenTable(*replica, **file); });
+    const Result<std::vector<uint64_t>> table = co_await read;
+    if (table && !known) response.set_table_digest(DigestOfEntries(*table));
+    if (table && message.for_coding()) DescribeForCoding(*table, response.mutable_table());
+    // A recovery of replicas that have the same writes would not look at it.
+    if (!table && message.for_coding() && IsBadReplica(table.error().code)) node_.store->Judge(replica, table.error());
   }
   OnQueue look(loop_, replica->disk.work().For(replica->chunk),
                [&] { return node_.store->LastNoted(*replica, **file); });

@@ -68,6 +68,7 @@ struct Node {
   std::atomic<int64_t> requests{0};    // in work
   std::atomic<int64_t> head_bytes{0};  // of writes in work that this server heads
   std::atomic<uint64_t> last_order{0};
+  std::atomic<uint32_t> server{0};             // its number, once it has registered
   Duration clean_after{}, write_back_after{};  // see ChunkServerOptions
 };
 

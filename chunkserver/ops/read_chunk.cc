@@ -5,25 +5,30 @@
 
 namespace shoal {
 
-// The open file, if the replica has that version (zero: any). kWouldBlock: not open.
-Result<std::shared_ptr<ReplicaFile>> Service::FileFor(Replica& replica, ChunkVersion version) {
+// The open file, if it holds that. kWouldBlock: not open.
+Result<std::shared_ptr<ReplicaFile>> Service::FileFor(Replica& replica, Content content) {
   replica.touched.store(true, std::memory_order_relaxed);
   std::lock_guard lock(replica.mutex);
   if (replica.dropped || !replica.exists) return Fail(ErrorCode::kNoReplica, "this server has no replica of the chunk");
   if (!replica.file) return Fail(ErrorCode::kWouldBlock);
-  if (version && replica.version != version) {
+  if (content.version && replica.version != content.version) {
     return Fail(ErrorCode::kVersionMismatch,
-                fmt::format("the replica has version {}, not {}", replica.version.value, version.value));
+                fmt::format("the replica has version {}, not {}", replica.version.value, content.version.value));
+  }
+  if (replica.part != content.part) {
+    auto name = [](uint32_t part) { return part ? fmt::format("part {}", part) : "a whole replica"; };
+    return Fail(ErrorCode::kNoReplica,
+                fmt::format("this server has {} of the chunk, not {}", name(replica.part), name(content.part)));
   }
   return replica.file;
 }
 
-Task<Result<std::shared_ptr<ReplicaFile>>> Service::OpenFor(std::shared_ptr<Replica> replica, ChunkVersion version) {
-  Result<std::shared_ptr<ReplicaFile>> file = FileFor(*replica, version);
+Task<Result<std::shared_ptr<ReplicaFile>>> Service::OpenFor(std::shared_ptr<Replica> replica, Content content) {
+  Result<std::shared_ptr<ReplicaFile>> file = FileFor(*replica, content);
   for (int attempt = 0; !file && file.error().code == ErrorCode::kWouldBlock && attempt < 8; ++attempt) {
     Status loaded = co_await EnsureLoaded(replica);
     if (!loaded) co_return Fail(std::move(loaded).error());
-    file = FileFor(*replica, version);
+    file = FileFor(*replica, content);
   }
   if (!file && file.error().code == ErrorCode::kWouldBlock) {
     co_return Fail(ErrorCode::kOverloaded, "the limit of open files is reached");
@@ -37,10 +42,10 @@ static bool IsInDoubt(Replica& replica, const ReplicaFile& file, uint32_t offset
   return replica.all_in_doubt;
 }
 
-Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica, ChunkVersion version, uint32_t offset,
+Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica, Content content, uint32_t offset,
                                                uint32_t length, bool verify, bool certain,
                                                DiskQueue::Priority priority) {
-  Result<std::shared_ptr<ReplicaFile>> opened = co_await OpenFor(replica, version);
+  Result<std::shared_ptr<ReplicaFile>> opened = co_await OpenFor(replica, content);
   if (!opened) co_return Fail(std::move(opened).error());
   std::shared_ptr<ReplicaFile> file = std::move(*opened);
   verify |= file->in_doubt();
@@ -117,10 +122,10 @@ Task<void> Service::ReadChunk(Request request) {
   // Clients verify themselves; what another chunkserver is going to keep is verified before it leaves. It knows what it
   // may take from a replica that is in doubt (Copying), clients do not.
   bool verify = request.connection()->peer_role() == pb::ROLE_CHUNKSERVER;
-  ChunkVersion version{message.version()};
+  const Content content{ChunkVersion{message.version()}, message.part()};
   const auto priority = message.background() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
   Result<ReadBlocks> blocks =
-      co_await ReadBlocksOf(replica, version, message.offset(), message.length(), verify, !verify, priority);
+      co_await ReadBlocksOf(replica, content, message.offset(), message.length(), verify, !verify, priority);
   ok = node_.lease.Check(node_.metrics);
   if (!blocks || !ok) {
     request.AnswerError(blocks ? ok.error() : blocks.error());

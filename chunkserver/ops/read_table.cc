@@ -5,9 +5,9 @@
 
 namespace shoal {
 
-Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica> replica, ChunkVersion version,
+Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica> replica, Content content,
                                                          pb::ReadTableResponse& response) {
-  Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, version);
+  Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, content);
   if (!file) co_return Fail(file.error());
   if ((*file)->in_doubt()) {
     Error why{ErrorCode::kNotReady, "the replica may be outdated until a recovery"};
@@ -53,7 +53,8 @@ Task<void> Service::ReadTable(Request request) {
     co_return;
   }
   pb::ReadTableResponse response;
-  Result<std::vector<uint64_t>> table = co_await ReadTableOf(replica, ChunkVersion{message.version()}, response);
+  const Content content{ChunkVersion{message.version()}, message.part()};
+  Result<std::vector<uint64_t>> table = co_await ReadTableOf(replica, content, response);
   if (!table) {
     request.AnswerError(table.error());
     co_return;

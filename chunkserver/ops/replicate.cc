@@ -1,8 +1,8 @@
 // REPLICATE: makes a new replica as a copy of another server's, or of a shared chunk's.
 #include <fmt/format.h>
 
-#include "chunkserver/disk/disk_error.h"
 #include "chunkserver/ops/copy.h"
+#include "chunkserver/ops/new_copy.h"
 #include "chunkserver/ops/service.h"
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
@@ -12,61 +12,9 @@ namespace {
 
 constexpr int kRounds = 3;  // a source that is written meanwhile is compared again
 
-// On a disk thread: an empty replica in the disk's directory for copies.
-Result<std::shared_ptr<ReplicaFile>> MakeTemporary(Disk& disk, const ReplicaHeader& header) {
-  std::string path = disk.TemporaryPath(header.chunk, header.instance);
-  if (Status gone = disk.files().Unlink(path); !gone && gone.error().code != ErrorCode::kNotFound)
-    return Fail(DiskError(gone.error()));
-  TRY_ASSIGN(auto file, OfDisk(disk.files().Open(path, Files::Mode::kCreate)));
-  TRY_ASSIGN(auto formatted, ReplicaFile::Format(std::move(file), header, disk.run()));
-  disk.AddUsed(ReplicaFile::kFormatBytes);
-  return std::shared_ptr<ReplicaFile>(std::move(formatted));
-}
-
 // Repairs and moves may fall behind the chunk's writers. For the copies of a recovery, those writers wait.
 DiskQueue::Priority PriorityOf(const pb::ReplicateRequest& message) {
   return message.take_behind() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
-}
-
-// On a disk thread: a small copy goes into a pack, durably. False: it needs a file of its own.
-Result<bool> PackCopy(ReplicaStore& store, Replica& copy) {
-  TRY_ASSIGN(const std::vector<uint64_t> table, copy.file->ReadTable());
-  auto blocks = static_cast<uint32_t>(table.size());
-  while (blocks > 0 && table[blocks - 1] == 0) --blocks;
-  if (!store.IsSmall(blocks)) return false;
-  Disk& disk = copy.disk;
-  TRY_ASSIGN(const bool packed, OfDisk(disk.packs().Import({copy.chunk, copy.instance}, copy.file->file(), blocks)));
-  if (!packed) return false;
-  (void)disk.files().Unlink(disk.TemporaryPath(copy.chunk, copy.instance));  // else by the next start
-  disk.AddUsed(int64_t{kSlotBytes} - int64_t{ReplicaFile::kFormatBytes});
-  return true;
-}
-
-// On a disk thread: synced, then under its name, then the name synced.
-Status Publish(ReplicaStore& store, const std::shared_ptr<Replica>& copy) {
-  Disk& disk = copy->disk;
-  TRY_ASSIGN(const bool packed, PackCopy(store, *copy));
-  if (!packed) {
-    const std::string path = disk.ReplicaPath(copy->chunk, copy->instance);
-    TRY(copy->file->Sync(0));
-    TRY(OfDisk(disk.files().Rename(disk.TemporaryPath(copy->chunk, copy->instance), path)));
-    TRY(OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(copy->chunk))));
-  }
-  // Opened again under the name, as it would be by anybody else.
-  TRY_ASSIGN(auto file, OfDisk(disk.OpenReplica(copy->chunk, copy->instance, true)));
-  TRY_ASSIGN(auto loaded, ReplicaFile::Load(std::move(file), copy->chunk, copy->instance, store.cluster(), disk.run()));
-  if (!packed) {  // the rename alone would make it look as if somebody else had put it there (History::WasReplaced)
-    Page header;
-    loaded->header().Encode(header);
-    (void)loaded->file().Write(0, header);
-  }
-  {
-    std::lock_guard lock(copy->mutex);
-    copy->file = nullptr;
-    copy->exists = true;
-    copy->name_synced = true;
-  }
-  return store.Add(copy, std::move(loaded));
 }
 
 }  // namespace
@@ -132,58 +80,30 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   co_return Status();
 }
 
-// The file of a copy that failed, and its space.
-Task<void> Service::Discard(std::shared_ptr<Replica> copy) {
-  Disk& disk = copy->disk;
-  OnQueue clean(loop_, disk.work().For(copy->chunk), [&]() -> Status {
-    if (copy->file) {
-      if (auto bytes = copy->file->file().AllocatedBytes()) disk.AddUsed(-static_cast<int64_t>(*bytes));
-    }
-    return disk.files().Unlink(disk.TemporaryPath(copy->chunk, copy->instance));
-  });
-  Status cleaned = co_await clean;
-  if (!cleaned && cleaned.error().code != ErrorCode::kNotFound) LogWarning("{}", cleaned.error().message);
-}
-
 Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest& message) {
   ChunkId chunk{message.chunk()};
   InstanceId instance{message.instance()};
   ChunkVersion version{message.version()};
   if (!chunk || !instance || !version)
     co_return Fail(ErrorCode::kInvalidArgument, "the request must name a chunk, version and instance");
-  Result<Disk*> disk = node_.store->ChooseDisk(0, true);
+  Result<Disk*> disk = node_.store->ChooseDisk(0, UseReserve::kHalf);
   if (!disk) co_return Fail(std::move(disk).error());
   auto [making, fresh] = copying_.emplace(std::pair(chunk, instance), false);
   if (!fresh) co_return Fail(ErrorCode::kNotReady, "the copy is already being made");
 
-  auto copy = std::make_shared<Replica>(chunk, instance, **disk);
-  copy->exists = false;  // until it is published
-  ReplicaHeader header{chunk, instance, version, node_.store->cluster()};
-  OnQueue make(loop_, (*disk)->work().For(chunk, PriorityOf(message)), [&] { return MakeTemporary(**disk, header); });
-  Result<std::shared_ptr<ReplicaFile>> file = co_await make;
-  Status ok;
+  const ReplicaHeader header{chunk, instance, version, node_.store->cluster()};
+  const Result<std::shared_ptr<Replica>> copy = co_await BeginCopy(loop_, **disk, header, PriorityOf(message));
+  Status ok = copy ? Status() : Fail(copy.error());
   pb::ReplicateResponse done;
-  if (file) {
-    copy->version = version;
-    copy->file = *file;
-    ok = co_await FillCopy(message, copy, &done);
-  } else {
-    ok = Fail(file.error());
-    (*disk)->Note(ok.error());
-  }
+  if (ok) ok = co_await FillCopy(message, *copy, &done);
   if (ok && making->second) ok = Fail(ErrorCode::kCancelled, "the copy is no longer needed");
   if (ok) {
     FAULT_POINT("copy:filled");
-    ReplicaStore& store = *node_.store;
-    OnQueue publish(loop_, (*disk)->syncs(), [&] { return Publish(store, copy); });
-    ok = co_await publish;
-    if (!ok) (*disk)->Note(ok.error());
+    ok = co_await PublishCopy(loop_, *node_.store, *copy);
   }
+  if (copy && !ok) co_await DiscardCopy(loop_, *copy);
   copying_.erase(making);
-  if (!ok) {
-    co_await Discard(copy);
-    co_return Fail(std::move(ok).error());
-  }
+  CO_TRY(std::move(ok));
   FAULT_POINT("copy:published");
   LogInfo("copied chunk {:016x} version {} from {}: {} bytes", chunk.value, version.value, message.source(),
           done.bytes());
@@ -197,6 +117,7 @@ Task<Result<pb::ReplicateResponse>> Service::Replicate(const pb::ReplicateReques
     // Sent again after it was done: what is there may be in use already, and is left as it is.
     Status loaded = co_await EnsureLoaded(replica);
     if (!loaded) co_return Fail(std::move(loaded).error());
+    CO_TRY(replica->CheckWhole());
     std::lock_guard lock(replica->mutex);
     if (replica->bad) co_return Fail(*replica->bad);
     response.set_behind(!replica->order.known());

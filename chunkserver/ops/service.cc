@@ -82,6 +82,7 @@ void Service::Register(Dispatcher& dispatcher, std::vector<Service*> services) {
   on(pb::READ_TABLE, &Service::ReadTable);
   on(pb::SYNC_REPLICAS, &Service::SyncReplicas);
   on(pb::SCRUB_REPLICA, &Service::ScrubReplica);
+  on(pb::BUILD, &Service::Build);
   on_order(pb::FREEZE_REPLICA, &Service::FreezeReplica);
   on_order(pb::SET_VERSION, &Service::SetVersion);
   on_order(pb::DROP_REPLICA, &Service::DropReplica);

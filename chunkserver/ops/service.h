@@ -13,12 +13,15 @@
 #include "chunkserver/ops/completion.h"
 #include "chunkserver/ops/node.h"
 #include "common/base/event_loop.h"
+#include "common/base/function_ref.h"
 #include "common/proto/check.pb.h"
 #include "common/proto/chunk.pb.h"
 #include "common/proto/control.pb.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal {
+
+struct BuildPool;
 
 // Connections to other chunkservers, one for each address and lane, made when first needed. A lane is the number of
 // chain members that come after the receiver: requests of one lane only ever wait for those of the next lower one, so
@@ -60,6 +63,11 @@ class Service {
   EventLoop& loop() { return loop_; }
 
  private:
+  // What a request expects a file to hold.
+  struct Content {
+    ChunkVersion version{};  // zero: any
+    uint32_t part = 0;
+  };
   // The answer to an order, kept for a repetition of it.
   struct OrderState {
     bool done = false;
@@ -78,6 +86,7 @@ class Service {
   Task<void> ReadTable(Request request);
   Task<void> SyncReplicas(Request request);
   Task<void> ScrubReplica(Request request);
+  Task<void> Build(Request request);
 
   template <typename Message, typename Response>
   Task<void> Order(Request request, Task<Result<Response>> (Service::*work)(const Message&));
@@ -105,10 +114,10 @@ class Service {
   struct LocalWrite;
   Status AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOperation& operation, bool sync);
   Task<Status> FinishLocal(LocalWrite& local, SteadyTime deadline, bool sync);
-  Result<std::shared_ptr<ReplicaFile>> FileFor(Replica& replica, ChunkVersion version);
-  Task<Result<std::shared_ptr<ReplicaFile>>> OpenFor(std::shared_ptr<Replica> replica, ChunkVersion version);
+  Result<std::shared_ptr<ReplicaFile>> FileFor(Replica& replica, Content content);
+  Task<Result<std::shared_ptr<ReplicaFile>>> OpenFor(std::shared_ptr<Replica> replica, Content content);
   // `verify`: what does not match its checksum is an error. `certain`: so is what may be old.
-  Task<Result<ReadBlocks>> ReadBlocksOf(std::shared_ptr<Replica> replica, ChunkVersion version, uint32_t offset,
+  Task<Result<ReadBlocks>> ReadBlocksOf(std::shared_ptr<Replica> replica, Content content, uint32_t offset,
                                         uint32_t length, bool verify, bool certain,
                                         DiskQueue::Priority priority = DiskQueue::Priority::kClient);
   Task<Status> ScrubAll(std::shared_ptr<Replica> replica, const pb::ScrubReplicaRequest& message,
@@ -128,11 +137,13 @@ class Service {
   Task<Result<pb::ReplicateResponse>> MakeCopy(const pb::ReplicateRequest& message);
   friend struct OwnSource;
   // Fills in all of the response but `blocks`.
-  Task<Result<std::vector<uint64_t>>> ReadTableOf(std::shared_ptr<Replica> replica, ChunkVersion version,
+  Task<Result<std::vector<uint64_t>>> ReadTableOf(std::shared_ptr<Replica> replica, Content content,
                                                   pb::ReadTableResponse& response);
   Task<Status> FillCopy(const pb::ReplicateRequest& message, std::shared_ptr<Replica> copy,
                         pb::ReplicateResponse* done);
-  Task<void> Discard(std::shared_ptr<Replica> copy);
+  Task<Result<pb::BuildResponse>> BuildFor(const Request& request);
+  Task<Result<pb::BuildResponse>> BuildNew(const pb::BuildRequest& message, FunctionRef<Status()> wanted);
+  Task<Result<pb::BuildResponse>> BuiltBefore(std::shared_ptr<Replica> replica, const pb::BuildRequest& message);
 
   EventLoop& loop_;
   Node& node_;
@@ -142,6 +153,7 @@ class Service {
   std::set<std::string> trying_;  // TryUnreached
   std::map<OrderKey, std::shared_ptr<OrderState>> orders_;
   std::map<std::pair<ChunkId, InstanceId>, bool> copying_;  // replicas being made; true: not wanted any more
+  std::shared_ptr<BuildPool> build_pool_;                   // from the first BUILD on
 };
 
 // Runs the writes of the replica's order that are ready; on a thread of its disk. `applying` is set before this is

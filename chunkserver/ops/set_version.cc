@@ -172,7 +172,7 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
 
 Task<Status> Service::RaiseVersion(std::shared_ptr<Replica> replica, const pb::SetVersionRequest& message,
                                    pb::SetVersionResponse* response) {
-  Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, ChunkVersion{});
+  Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, Content());
   if (!file) co_return Fail(std::move(file).error());
   bool damaged, whole = false;
   {
@@ -201,6 +201,7 @@ Task<Result<pb::SetVersionResponse>> Service::SetVersion(const pb::SetVersionReq
   if (replica) {
     Status loaded = co_await EnsureLoaded(replica);
     if (!loaded) co_return Fail(std::move(loaded).error());
+    CO_TRY(replica->CheckWhole());
     std::lock_guard lock(replica->mutex);
     exists = replica->exists;
   }

@@ -53,6 +53,8 @@ Task<void> Service::SyncChunk(Request request) {
     } else if (one.version() != 0 && replica->version.value != one.version()) {
       ok = Fail(ErrorCode::kVersionMismatch, fmt::format("the replica of chunk {:016x} has version {}, not {}",
                                                          one.chunk(), replica->version.value, one.version()));
+    } else {
+      ok = replica->CheckWhole();
     }
     replicas.push_back(std::move(replica));
   }

@@ -27,6 +27,10 @@ WriteOperation OperationOf(const pb::WriteChunkRequest& message, const Buffer& p
   return op;
 }
 
+UseReserve ReserveFor(const pb::WriteChunkRequest& message) {
+  return message.number() == 0 ? UseReserve::kNone : UseReserve::kHalf;
+}
+
 Status CheckKind(const pb::WriteChunkRequest& message) {
   if (pb::WriteKind_IsValid(message.kind())) return {};
   return Fail(ErrorCode::kNotSupported, fmt::format("unknown kind of write {}", static_cast<int>(message.kind())));
@@ -167,7 +171,7 @@ Status Service::CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& mes
     return Fail(ErrorCode::kOverloaded, "too many writes are waiting");
   }
   // Zeros and truncations give space back.
-  return message.kind() == pb::WRITE_DATA ? disk.CheckSpace(bytes, !head) : Status();
+  return message.kind() == pb::WRITE_DATA ? disk.CheckSpace(bytes, ReserveFor(message)) : Status();
 }
 
 Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& message, size_t bytes) {
@@ -178,7 +182,7 @@ Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& 
     return Fail(ErrorCode::kNoReplica, fmt::format("this server has no replica of chunk {:016x}", chunk.value));
   Disk* disk = replica ? &replica->disk : nullptr;
   if (!disk) {
-    TRY_ASSIGN(disk, node_.store->ChooseDisk(bytes, message.number() != 0));
+    TRY_ASSIGN(disk, node_.store->ChooseDisk(bytes, ReserveFor(message)));
   }
   TRY(CheckCanWrite(*disk, message, bytes));
   if (replica && message.kind() == pb::WRITE_DATA) {
@@ -199,6 +203,7 @@ Status Service::AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOp
     return Fail(ErrorCode::kVersionMismatch,
                 fmt::format("the replica has version {}, not {}", replica.version.value, ticket.version.value));
   }
+  TRY(replica.CheckWhole());
   if (replica.suspect()) return Fail(ErrorCode::kChainFailed, "the replica may be an old copy, and needs a recovery");
   // Leases carry the incarnation in their top 16 bits from the first restore on. Session 0 is the metaserver.
   uint32_t incarnation = node_.control.incarnation.load();

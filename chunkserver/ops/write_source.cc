@@ -12,8 +12,8 @@ constexpr Duration kConnectTimeout = 300ms, kSourceTimeout = 1s;
 
 Task<Result<Buffer>> Service::FetchSource(pb::WriteSource source, uint32_t length) {
   if (std::shared_ptr<Replica> here = node_.store->Find(ChunkId{source.chunk()}, InstanceId{source.instance()})) {
-    Result<ReadBlocks> blocks =
-        co_await ReadBlocksOf(here, ChunkVersion{source.version()}, source.offset(), length, true, true);
+    const Content whole{ChunkVersion{source.version()}};
+    Result<ReadBlocks> blocks = co_await ReadBlocksOf(here, whole, source.offset(), length, true, true);
     if (!blocks) co_return Fail(std::move(blocks).error());
     co_return std::move(blocks->data);
   }

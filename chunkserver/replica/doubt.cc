@@ -158,6 +158,11 @@ Status ReplicaFile::Lose(const std::vector<BlockChange>& blocks) {
   return {};
 }
 
+bool ReplicaFile::has_lost() const {
+  std::lock_guard lock(state_mutex_);
+  return !state_.lost.empty();
+}
+
 // ---- what tells it from an older copy ----
 
 bool ReplicaFile::IsAnnounced(const WriteOperation& write) const {

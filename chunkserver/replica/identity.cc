@@ -9,12 +9,13 @@ namespace shoal {
 namespace {
 
 constexpr char kIdentityTitle[] = "shoal data directory";
-constexpr int kDirectoryFormat = 2;
+constexpr int kDirectoryFormat = 3;
 
 }  // namespace
 
 std::string DirectoryIdentity::Encode() const {
-  std::string text = fmt::format("{}\nformat {}\nserver {}\ncluster {}\n", kIdentityTitle, packs ? 2 : 1, server_uuid,
+  const int format = parts ? 3 : packs ? 2 : 1;
+  std::string text = fmt::format("{}\nformat {}\nserver {}\ncluster {}\n", kIdentityTitle, format, server_uuid,
                                  cluster_uuid.empty() ? "-" : cluster_uuid);
   if (life != 0) text += fmt::format("incarnation {} {:x}\n", incarnation, life);
   return text;
@@ -37,6 +38,7 @@ Result<DirectoryIdentity> DirectoryIdentity::Decode(const std::string& text) {
   }
   if (!good || format < 1) return Fail(ErrorCode::kCorrupt, "it is not a valid identity file");
   identity.packs = format >= 2;
+  identity.parts = format >= 3;
   if (identity.cluster_uuid == "-") identity.cluster_uuid.clear();
   std::string word;
   if (!(in >> word) || word != "incarnation") return identity;

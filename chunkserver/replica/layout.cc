@@ -18,6 +18,7 @@ constexpr char kHeaderMagic[] = "SHOALREP";
 constexpr char kStateMagic[] = "SHOALSTA";
 constexpr size_t kSumAt = 504;
 constexpr size_t kUuidBytes = 40;
+constexpr size_t kHeaderLabelAt = 88, kStateLabelAt = kSumAt - sizeof(PartLabel);
 
 uint64_t PageSum(const Page& page) {
   uint64_t sum = Checksum(page.data(), kSumAt);
@@ -74,7 +75,7 @@ void ReplicaHeader::Encode(Page& page) const {
   page.fill(0);
   Writer out{page.data()};
   out.Bytes(kHeaderMagic, 8);
-  out.Number(kReplicaFormat);
+  out.Number(part ? kPartFormat : kReplicaFormat);
   out.Number(uint32_t{kBlockSize});
   out.Number(uint64_t{kChunkSize});
   out.Number(chunk.value);
@@ -82,6 +83,7 @@ void ReplicaHeader::Encode(Page& page) const {
   out.Number(version.value);
   out.Number(uint32_t{0});
   out.Bytes(cluster_uuid.data(), std::min(cluster_uuid.size(), kUuidBytes - 1));
+  Writer{page.data() + kHeaderLabelAt}.Number(part);
   SealPage(page);
 }
 
@@ -89,9 +91,10 @@ Result<ReplicaHeader> ReplicaHeader::Decode(const Page& page) {
   TRY(CheckPage(page, kHeaderMagic, "header page"));
   Reader in{page.data() + 8};
   auto format = in.Number<uint32_t>();
-  if (format != kReplicaFormat) {
-    return Fail(ErrorCode::kNotSupported,
-                fmt::format("the replica has format {}, but this version supports {}", format, kReplicaFormat));
+  if (format != kReplicaFormat && format != kPartFormat) {
+    return Fail(
+        ErrorCode::kNotSupported,
+        fmt::format("the replica has format {}, but this version supports formats up to {}", format, kPartFormat));
   }
   auto block = in.Number<uint32_t>();
   auto size = in.Number<uint64_t>();
@@ -107,6 +110,9 @@ Result<ReplicaHeader> ReplicaHeader::Decode(const Page& page) {
   char uuid[kUuidBytes];
   in.Bytes(uuid, sizeof uuid);
   header.cluster_uuid.assign(uuid, strnlen(uuid, sizeof uuid));
+  header.part = in.Number<PartLabel>();
+  if (static_cast<bool>(header.part) != (format == kPartFormat))
+    return Fail(ErrorCode::kCorrupt, "the header's format does not fit its part number");
   return header;
 }
 
@@ -144,6 +150,7 @@ void ReplicaState::Encode(Page& page) const {
     out.Number(static_cast<uint16_t>(*std::prev(end) - *first + 1));
     first = end;
   }
+  Writer{page.data() + kStateLabelAt}.Number(part);
   SealPage(page);
 }
 
@@ -167,6 +174,7 @@ Result<ReplicaState> ReplicaState::Decode(const Page& page) {
     if (count == 0) break;
     for (uint32_t block = first; block < std::min(first + count, kBlocksPerChunk); ++block) state.lost.insert(block);
   }
+  state.part = Reader{page.data() + kStateLabelAt}.Number<PartLabel>();
   return state;
 }
 
@@ -207,6 +215,8 @@ bool TablePage::Foreign(const TablePlace& place) const {
   const uint64_t sum = Checksum(entries.data(), sizeof entries);
   return (checksum & ~kPlaceBits) == (sum & ~kPlaceBits) && !Valid(place) && !Nearly(place);
 }
+
+uint64_t DigestOfEntries(std::span<const uint64_t> table) { return Checksum(table.data(), table.size_bytes()); }
 
 std::string ReplicaFileName(ChunkId chunk, InstanceId instance) {
   return fmt::format("{:016x}.{:016x}", chunk.value, instance.value);

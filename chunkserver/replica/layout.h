@@ -10,6 +10,7 @@
 #include <bitset>
 #include <cstdint>
 #include <set>
+#include <span>
 #include <string>
 
 #include "common/base/ids.h"
@@ -18,7 +19,7 @@
 
 namespace shoal {
 
-inline constexpr uint32_t kReplicaFormat = 1;
+inline constexpr uint32_t kReplicaFormat = 1, kPartFormat = 2;
 inline constexpr uint64_t kStateOffset = 4096;
 inline constexpr uint64_t kTableOffset = 3 * 4096;
 inline constexpr uint32_t kEntriesPerPage = 511;
@@ -41,15 +42,28 @@ using RegionSet = std::bitset<kRegions>;
 using Page = std::array<uint8_t, 4096>;
 bool IsBlank(const Page& page);  // zeros
 
+// Which part of a coded chunk a file holds, and the fields of its pb::Coding. False: a whole replica. A plain value,
+// written as it stands in memory.
+struct PartLabel {
+  uint8_t number = 0, matrix = 0, k = 0, m = 0;
+  uint32_t blocks = 0;
+  uint64_t table_digest = 0;
+
+  explicit operator bool() const { return number != 0; }
+  bool operator==(const PartLabel&) const = default;
+};
+static_assert(sizeof(PartLabel) == 16);
+
 // The header page: magic "SHOALREP" | u32 format | u32 block size | u64 chunk size | u64 chunk | u64 instance |
-// u32 version | u32 0 | 40 bytes cluster uuid (text, padded with zeros) | ... | at 504 the XXH3-64 of the page without
-// these 8 bytes. All that ever changes lies in the first 512 bytes: a torn write leaves the old page or the new one.
-// A plain value; errors (kCorrupt) say what is wrong.
+// u32 version | u32 0 | 40 bytes cluster uuid (text, padded with zeros) | PartLabel | ... | at 504 the XXH3-64 of the
+// page without these 8 bytes. All that ever changes lies in the first 512 bytes: a torn write leaves the old page or
+// the new one. A plain value; errors (kCorrupt) say what is wrong.
 struct ReplicaHeader {
   ChunkId chunk;
   InstanceId instance;
   ChunkVersion version;
   std::string cluster_uuid;
+  PartLabel part{};
 
   void Encode(Page& page) const;
   static Result<ReplicaHeader> Decode(const Page& page);
@@ -68,9 +82,8 @@ struct Run {
 // A state page: magic "SHOALSTA" | u64 sequence | u32 version | u32 0 | u64 synced through (write number) | u64 table
 // pages (bit i: page i was written and synced, so zeros in its place are a loss) | 32 bytes write-intent bitmap (bit i:
 // region i of 256 KiB may be another after a power cut; durable before the first write to the region) | u64 and u64:
-// Run | 100 x (u16 first block, u16 count): lost blocks; a count of 0 ends them | ... | at 504 the checksum as in the
-// header.
-// A plain value.
+// Run | 100 x (u16 first block, u16 count): lost blocks; a count of 0 ends them | PartLabel | at 504 the checksum as in
+// the header. A plain value.
 struct ReplicaState {
   uint64_t sequence = 0;
   ChunkVersion version;
@@ -82,6 +95,7 @@ struct ReplicaState {
   // nothing right that they hold. Where they lie in too many places, the last place reaches up to the last of them.
   std::set<uint32_t> lost;
   static constexpr size_t kLostRuns = 100;
+  PartLabel part{};  // as in the header, so that a damaged one can be mended
 
   void Encode(Page& page) const;
   static Result<ReplicaState> Decode(const Page& page);
@@ -111,6 +125,8 @@ struct TablePage {
 };
 static_assert(sizeof(TablePage) == 4096);
 inline constexpr uint64_t kUnreadable = ~uint64_t{0};  // an entry that no block matches
+// Of all kBlocksPerChunk entries of a file: equal for equal files.
+uint64_t DigestOfEntries(std::span<const uint64_t> table);
 
 inline constexpr uint32_t TablePageOf(uint32_t block) { return block / kEntriesPerPage; }
 inline constexpr uint32_t TableSlotOf(uint32_t block) { return block % kEntriesPerPage; }

@@ -33,6 +33,12 @@ class Replica {
   Disk& disk;
   std::pair<ChunkId, InstanceId> name() const { return {chunk, instance}; }
   bool suspect() const;  // it may be an old copy (Suspects)
+  // Not 0: it is this part of a coded chunk. Known once its header was read.
+  std::atomic<uint32_t> part{0};
+  Status CheckWhole() const {
+    if (part == 0) return {};
+    return Fail(ErrorCode::kNotPermitted, "it is a part of a coded chunk, which never changes");
+  }
 
   std::mutex sync;       // held by a sync or a version raise of the file (disk threads)
   std::shared_mutex io;  // exclusive: a write to the file; shared: reads (try only, on a loop)

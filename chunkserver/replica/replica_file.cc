@@ -42,6 +42,7 @@ Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Format(std::unique_ptr<DiskFil
   ReplicaState state{.sequence = 1, .version = header.version, .synced_through = 0, .table_pages = 1};
   state.dirty_regions.set();
   state.run = run;
+  state.part = header.part;
   std::array<Page, 4> pages{};
   header.Encode(pages[0]);
   state.Encode(pages[1]);
@@ -70,7 +71,8 @@ Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Load(std::unique_ptr<DiskFile>
   bool state_damaged = (first || second) && (!first || (!second && !(IsBlank(pages[2]) && first->MayBeAlone())));
   if (damaged) {
     // All that it says is known from elsewhere.
-    ReplicaHeader expected{chunk, instance, (use_second ? *second : *first).version, cluster_uuid};
+    const ReplicaState& state = use_second ? *second : *first;
+    ReplicaHeader expected{chunk, instance, state.version, cluster_uuid, state.part};
     if (expected.IsProvenBy(pages[0])) decoded = expected;
   }
   TRY_ASSIGN(ReplicaHeader header, std::move(decoded));
@@ -92,7 +94,9 @@ Status ReplicaFile::CheckHeader(Wait wait) {
   Page page;
   TRY(ReadPage(0, page, wait, "header"));
   TRY_ASSIGN(ReplicaHeader now, ReplicaHeader::Decode(page));
-  if (now.chunk == header_.chunk && now.instance == header_.instance && now.version == header_.version) return {};
+  if (now.chunk == header_.chunk && now.instance == header_.instance && now.version == header_.version &&
+      now.part == header_.part)
+    return {};
   return Fail(ErrorCode::kCorrupt, "the header belongs to another replica");
 }
 
@@ -446,6 +450,15 @@ Status ReplicaFile::SetVersion(ChunkVersion version) {
     TRY(WriteState());
   }
   return Sync(0);
+}
+
+Status ReplicaFile::SyncClean() {
+  Synced(0);
+  std::lock_guard lock(state_mutex_);
+  state_.dirty_regions.reset();
+  TRY(WriteState());
+  TRY(WriteState());  // the older page counts when the newer one is damaged
+  return file_->SyncData();
 }
 
 Status ReplicaFile::Sync(uint64_t through) {

@@ -71,6 +71,8 @@ struct ReadBlocks {
 //
 // Damage: what does not match its checksum, or can't be read from the disk, is an error until it is written anew. Mend
 // brings back pages of the header, the state and the table of which it can be proven what they were.
+//
+// A part of a coded chunk is written once, before it has its name. So it is never in doubt.
 class ReplicaFile {
  public:
   // `header` is what the page must say, each time it is read again.
@@ -81,7 +83,7 @@ class ReplicaFile {
         written_(state.dirty_regions),
         run_(run),
         rebooted_(state.run.boot != run.boot),
-        in_doubt_(state.dirty_regions.any() && state.run.server != run.server),
+        in_doubt_(!header_.part && state.dirty_regions.any() && state.run.server != run.server),
         known_pages_(state.table_pages) {}
 
   // Writes header, state and an empty table into a file that was just created. `run`: Disk::run.
@@ -167,9 +169,12 @@ class ReplicaFile {
   // These blocks are lost: they get the checksums of what they should hold, and are unreadable where they hold anything
   // else. A write.
   Status Lose(const std::vector<BlockChange>& blocks);
+  bool has_lost() const;
 
   // Makes all that was applied durable, then the version in the header page; the file is not in doubt from then on.
   Status SetVersion(ChunkVersion version);
+  // For a new file that has not got its name yet: makes it durable, and without dirty regions in either state page.
+  Status SyncClean();
   // Makes all that was applied before durable; may run beside reads and writes, but not beside another Sync or
   // SetVersion (Replica::sync). `through` is kept as the synced-through number.
   Status Sync(uint64_t through);

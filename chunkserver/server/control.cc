@@ -20,7 +20,7 @@ constexpr size_t kLeaving = 256;  // replicas for other disks that a heartbeat n
 constexpr Duration kConnectTimeout = 3s;
 constexpr Duration kHeartbeatTimeout = 3s;  // of a heartbeat: the lease is 5 s
 constexpr Duration kRegisterTimeout = 10s;
-constexpr int kInventoryPart = 100'000;  // replicas, which fit into one message
+constexpr int kInventoryPart = 100'000;  // replicas, which fit into one message; a part counts as two
 constexpr Duration kInventoryTimeout = 30s;
 constexpr Duration kRetry = 200ms;
 constexpr Duration kTakeOverRetry = 20ms;  // a standby may serve any moment, and then waits for this server
@@ -169,6 +169,8 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   if (!here.empty()) request.set_seen_from(Address{here, connection->local_port()}.ToString());
   request.set_machine(self_.machine);
   request.set_copies_shared(true);
+  request.set_knows_parts(true);
+  request.set_storage_class(self_.storage_class);
   request.set_host(self_.host);
   request.set_host_given(self_.host_given);
   request.set_rack(self_.rack);
@@ -192,7 +194,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   CO_TRY(co_await Join(&response));
   durable_of_primary_ = connection->peer_has_standbys();
   KeepDurable(*node_.store, self_, durable_txn_, durable_of_primary_);
-  server_ = response.server();
+  node_.server = server_ = response.server();
   registered_ = connection;
   told_.clear();
   if (response.heartbeat_ms() != 0) heartbeat_ = std::chrono::milliseconds(response.heartbeat_ms());
@@ -215,6 +217,14 @@ Status Control::CheckMetaserver(const pb::RegisterResponse& response, const std:
   }
   if (self_.cluster_uuid.empty() && response.cluster_uuid().empty()) {
     return Fail(ErrorCode::kBadMessage, "the metaserver did not name its cluster");
+  }
+  for (const auto& disk : node_.store->disks()) {
+    if (response.knows_parts() || !disk->allows_parts()) continue;
+    return Fail(
+        ErrorCode::kNotSupported,
+        fmt::format(
+            "{} is used for erasure-coded data, which metaserver {} is too old to know, and might delete: upgrade the metaserver",
+            disk->path(), peer));
   }
   if (response.incarnation() < self_.incarnation) {
     return Fail(
@@ -425,8 +435,10 @@ Task<Status> Control::SendBucket(std::shared_ptr<Connection> connection, uint32_
   auto next = reports.begin();
   do {
     request.clear_replicas();
-    while (next != reports.end() && request.replicas_size() < kInventoryPart)
-      *request.add_replicas() = std::move(*next++);
+    for (int weight = 0; next != reports.end() && weight < kInventoryPart; ++next) {
+      weight += next->has_coding() ? 2 : 1;
+      *request.add_replicas() = std::move(*next);
+    }
     request.set_more(next != reports.end());
     Payload nothing;
     auto reply = co_await CallTyped<pb::InventoryBucketResponse>(connection, pb::INVENTORY_BUCKET, request,

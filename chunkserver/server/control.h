@@ -35,6 +35,7 @@ struct Registration {
   std::string host;
   bool host_given = false;  // by an operator
   std::string rack;
+  std::string storage_class;
   std::string version;    // of the program
   uint64_t start_id = 0;  // of this process
   // Of the metadata: the highest incarnation that was seen before, and its id (0: never restored).

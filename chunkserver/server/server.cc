@@ -150,6 +150,7 @@ Status ChunkServer::Impl::Start() {
   self.host_given = !options_.host.empty();
   self.host = self.host_given ? options_.host : HostName();
   self.rack = options_.rack;
+  self.storage_class = options_.storage_class;
   self.version = options_.version;
   self.start_id = (uint64_t{random()} << 32 | random()) | 1;
   self.incarnation = identity_.incarnation;

@@ -24,10 +24,11 @@ struct ChunkServerOptions {
   std::vector<Address> advertise;           // see AdvertisedAddress
   std::vector<Address> metaservers;         // tried in turn
   ClusterKey key;
-  std::string name;     // empty: the host name
-  std::string host;     // failure domain; empty: the machine, under the host name
-  std::string rack;     // failure domain; may be empty
-  std::string version;  // of the program, for who lists the servers
+  std::string name;           // empty: the host name
+  std::string host;           // failure domain; empty: the machine, under the host name
+  std::string rack;           // failure domain; may be empty
+  std::string version;        // of the program, for who lists the servers
+  std::string storage_class;  // which policies name; may be empty
   int network_loops = 1;
   uint64_t reserved_bytes = 64ull << 20;    // of each file system: left free
   uint64_t pack_bytes = 64 << 10;           // new replicas of up to so many bytes share files; at most that

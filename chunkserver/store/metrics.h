@@ -28,6 +28,8 @@ struct ChunkMetrics {
         payload_mismatches(
             m.counter("shoal_chunkserver_payload_mismatches_total", "Writes that were damaged in transit")),
         copied_bytes(m.counter("shoal_chunkserver_copied_bytes_total", "Bytes copied from other chunkservers")),
+        built_bytes(m.counter("shoal_chunkserver_built_bytes_total",
+                              "Bytes stored by coding and thawing chunks, and by rebuilding and moving parts")),
         sourced_bytes(m.counter("shoal_chunkserver_sourced_bytes_total",
                                 "Bytes written by copying from replicas of other chunks")),
         scrubbed_bytes(m.counter("shoal_chunkserver_scrubbed_bytes_total", "Bytes read and verified by scrubbing")),
@@ -54,6 +56,7 @@ struct ChunkMetrics {
   Counter& bad_replicas;
   Counter& payload_mismatches;
   Counter& copied_bytes;
+  Counter& built_bytes;
   Counter& sourced_bytes;
   Counter& scrubbed_bytes;
   Counter& scrubbed_replicas;

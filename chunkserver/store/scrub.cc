@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "common/base/checksum.h"
 #include "common/base/log.h"
 
 namespace shoal {
@@ -95,7 +94,7 @@ Result<ScrubbedTable> ScrubTable(ReplicaStore& store, const std::shared_ptr<Repl
   }
   if (!good) return Judge(store, replica, std::move(good).error(), in_places);
   result.entries.resize(kBlocksPerChunk);
-  result.digest = Checksum(result.entries.data(), result.entries.size() * sizeof(uint64_t));
+  result.digest = DigestOfEntries(result.entries);
   return result;
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "chunkserver/replica/part_label.h"
 #include "common/base/log.h"
 #include "common/cluster/inventory.h"
 
@@ -15,7 +16,8 @@ constexpr size_t kHeadersAtOnce = 64;  // read in one go, before others get thei
 constexpr Duration kHeaderRetry = 100ms;
 
 std::string Describe(const Replica& replica) {
-  return fmt::format("chunk {:016x} instance {:x} in {}", replica.chunk.value, replica.instance.value,
+  const std::string part = replica.part ? fmt::format(" part {}", replica.part.load()) : "";
+  return fmt::format("chunk {:016x}{} instance {:x} in {}", replica.chunk.value, part, replica.instance.value,
                      replica.disk.path());
 }
 
@@ -126,6 +128,10 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
     auto loaded = ReplicaFile::Load(std::move(*file), chunk, instance, cluster(), disk.run());
     if (loaded) version = (*loaded)->header().version;
     if (loaded) sequence = (*loaded)->sequence();
+    if (loaded && (*loaded)->header().part) {
+      NotePart(chunk, instance, (*loaded)->header().part);
+      if (!disk.failed()) (void)disk.AllowParts();  // its identity file may be a copy of another directory's
+    }
     in_doubt = loaded && readable && (*loaded)->in_doubt();
     if (!loaded && readable) readable = Fail(loaded.error());
     if (loaded && (*loaded)->header_damaged())
@@ -155,6 +161,16 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
   return {};
 }
 
+void ReplicaStore::NotePart(ChunkId chunk, InstanceId instance, const PartLabel& part) {
+  Shard& shard = ShardOf(chunk);
+  std::lock_guard lock(shard.mutex);
+  Entry* entry = FindEntry(shard, chunk, instance);
+  if (!entry) return;
+  entry->part = part;
+  if (entry->replica) entry->replica->part = part.number;
+  disks_[entry->disk]->history().suspects().Remove({chunk, instance});
+}
+
 // A file that was put in the place of another one, while this process knew of that, is another time's or another
 // replica's.
 bool ReplicaStore::IsItsFile(ChunkId chunk, InstanceId instance, DiskFile& file) {
@@ -180,7 +196,7 @@ ReplicaStore::Entry* ReplicaStore::FindEntry(Shard& shard, ChunkId chunk, Instan
   Entry* best = nullptr;
   for (auto it = begin; it != end; ++it) {
     if (it->second.instance == instance) return &it->second;
-    if (!instance && (!best || best->instance < it->second.instance)) best = &it->second;
+    if (!instance && !it->second.part && (!best || best->instance < it->second.instance)) best = &it->second;
   }
   return best;
 }
@@ -192,17 +208,28 @@ std::shared_ptr<Replica> ReplicaStore::Find(ChunkId chunk, InstanceId instance) 
   return entry ? TouchedReplica(chunk, *entry) : nullptr;
 }
 
+std::vector<std::shared_ptr<Replica>> ReplicaStore::FindAll(const Disk& disk, ChunkId chunk) {
+  std::vector<std::shared_ptr<Replica>> found;
+  Shard& shard = ShardOf(chunk);
+  std::lock_guard lock(shard.mutex);
+  for (auto [it, end] = shard.entries.equal_range(chunk.value); it != end; ++it) {
+    if (disks_[it->second.disk].get() == &disk) found.push_back(TouchedReplica(chunk, it->second));
+  }
+  return found;
+}
+
 // What an earlier process wrote to a replica of the scan, and its name, may not be durable.
 std::shared_ptr<Replica> ReplicaStore::TouchedReplica(ChunkId chunk, Entry& entry) {
   if (!entry.replica) {
     entry.replica = std::make_shared<Replica>(chunk, entry.instance, *disks_[entry.disk]);
+    entry.replica->part = entry.part.number;
     entry.replica->changes = 1;
     entry.replica->name_synced = false;
   }
   return entry.replica;
 }
 
-Result<Disk*> ReplicaStore::ChooseDisk(uint64_t bytes, bool forwarded) {
+Result<Disk*> ReplicaStore::ChooseDisk(uint64_t bytes, UseReserve use) {
   Disk* best = nullptr;
   auto better = [](const Disk& a, const Disk& b) {  // the emptiest for its size
     return a.draining() != b.draining() ? b.draining() : a.FreeShare() > b.FreeShare();
@@ -210,7 +237,7 @@ Result<Disk*> ReplicaStore::ChooseDisk(uint64_t bytes, bool forwarded) {
   Error why{ErrorCode::kIo, "all data directories of this server have failed"};
   for (const auto& disk : disks_) {
     if (disk->failed()) continue;
-    Status room = disk->CheckSpace(ReplicaFile::kFormatBytes + bytes, forwarded);
+    Status room = disk->CheckSpace(ReplicaFile::kFormatBytes + bytes, use);
     if (room) room = disk->CheckInodes();
     if (!room) why = room.error();
     if (room && (!best || better(*disk, *best))) best = disk.get();
@@ -239,6 +266,8 @@ Result<std::shared_ptr<Replica>> ReplicaStore::FindOrCreate(ChunkId chunk, Insta
 }
 
 Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<ReplicaFile> file) {
+  const PartLabel part = file->header().part;
+  replica->part = part.number;
   {
     std::lock_guard lock(replica->mutex);
     replica->version = file->header().version;
@@ -253,8 +282,12 @@ Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<Repli
     }
     uint32_t index = 0;
     while (disks_[index].get() != &replica->disk) ++index;
-    shard.entries.emplace(replica->chunk.value, Entry{replica->instance, replica->version, index, false, replica,
-                                                      replica->file->file().Number()});
+    shard.entries.emplace(replica->chunk.value, Entry{.instance = replica->instance,
+                                                      .version = replica->version,
+                                                      .disk = index,
+                                                      .replica = replica,
+                                                      .file = replica->file->file().Number(),
+                                                      .part = part});
   }
   replica->disk.AddReplicas(1);
   Opened(replica);
@@ -375,6 +408,7 @@ bool ReplicaStore::Report(const std::shared_ptr<Replica>& replica, const Error& 
   report.set_instance(replica->instance.value);
   report.set_bad(true);
   report.set_damaged(damaged);
+  report.set_part(replica->part);
   {
     std::lock_guard lock(replica->mutex);
     if (replica->bad || replica->dropped || (damaged && replica->damaged)) return false;
@@ -401,6 +435,7 @@ bool ReplicaStore::Mend(const std::shared_ptr<Replica>& replica, ReplicaFile& fi
 }
 
 void ReplicaStore::ReportDoubt(const std::shared_ptr<Replica>& replica, const Error& why) {
+  if (replica->part) return;
   pb::ReplicaReport report;
   report.set_chunk(replica->chunk.value);
   report.set_instance(replica->instance.value);
@@ -470,6 +505,8 @@ std::vector<pb::ReplicaReport> ReplicaStore::Bucket(uint32_t bucket) const {
     report.set_version(entry.version.value);
     report.set_instance(entry.instance.value);
     report.set_bad(entry.bad || disks_[entry.disk]->failed());
+    report.set_part(entry.part.number);
+    if (entry.part) *report.mutable_coding() = CodingOf(entry.part);
   }
   return reports;
 }

@@ -44,12 +44,12 @@ class ReplicaStore {
   void SetCluster(const std::string& uuid);
   std::string cluster() const;
 
-  // Instance zero: whichever is there. Null: none.
+  // Instance zero: whichever is there, and is not known to be a part. Null: none.
   std::shared_ptr<Replica> Find(ChunkId chunk, InstanceId instance);
   // The replica, or a new one on that disk, whose file its first write will make.
   Result<std::shared_ptr<Replica>> FindOrCreate(ChunkId chunk, InstanceId instance, ChunkVersion version, Disk& disk);
   // Where a new replica with that many bytes would go. kNoSpace when no disk has room, kIo when all have failed.
-  Result<Disk*> ChooseDisk(uint64_t bytes, bool forwarded);
+  Result<Disk*> ChooseDisk(uint64_t bytes, UseReserve use);
   // Which disks operators want empty.
   void SetDraining(const std::vector<std::string>& paths);
   // Some replicas that should lie on another disk, where ChooseDisk puts the next copy: those on draining disks, else a
@@ -115,6 +115,7 @@ class ReplicaStore {
 
   // Replicas that may be old copies (Suspects). kNotReady, told to the sink: this is one, also by what `file` has seen.
   Status CheckTrusted(const std::shared_ptr<Replica>& replica, const ReplicaFile& file);
+  // A part has no older state, so it is never one.
   // The rest on a disk thread. All that are on that disk now become suspects: their number.
   size_t SuspectAll(Disk& disk);
   // The last process may have written to the chunk after the state in which the directory is.
@@ -157,6 +158,7 @@ class ReplicaStore {
     uint64_t file = 0;                 // DiskFile::Number, once it was opened
     uint32_t sequence = 0;             // of its state, when the file was last closed
     bool counted = true;               // what it takes is in the disk's used bytes
+    PartLabel part{};
   };
   // The chunks of one inventory bucket.
   struct Shard {
@@ -177,6 +179,8 @@ class ReplicaStore {
   Status SyncMany(Disk& disk, const std::vector<std::shared_ptr<Replica>>& dirty);
   bool AllTrusted(const Disk& disk) const;
   Status Sweep(Disk& disk, const std::vector<std::shared_ptr<Replica>>& dirty);
+  void NotePart(ChunkId chunk, InstanceId instance, const PartLabel& part);
+  std::vector<std::shared_ptr<Replica>> FindAll(const Disk& disk, ChunkId chunk);
   void ScanDisk(uint32_t index);
   void Suspect(const Replica& replica);
   void CheckLastWrite(const Replica& replica, ReplicaFile& file);

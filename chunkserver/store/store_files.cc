@@ -55,6 +55,10 @@ Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
     return Fail(std::move(why));
   }
   replica->disk.NoteReadable();
+  if (const PartLabel& part = (*loaded)->header().part) {
+    replica->part = part.number;
+    NotePart(replica->chunk, replica->instance, part);
+  }
   if (Status complete = (*loaded)->Complete(); !complete) return complete;
   CheckLastWrite(*replica, **loaded);
   // Somebody has written an older copy over the closed file. Or its newer state page is damaged.

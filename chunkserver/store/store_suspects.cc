@@ -5,7 +5,7 @@
 
 namespace shoal {
 
-bool Replica::suspect() const { return disk.history().suspects().Has(name()); }
+bool Replica::suspect() const { return part == 0 && disk.history().suspects().Has(name()); }
 
 size_t ReplicaStore::SuspectAll(Disk& disk) {
   size_t count = 0;
@@ -13,7 +13,7 @@ size_t ReplicaStore::SuspectAll(Disk& disk) {
     std::vector<Suspects::Name> names;
     std::lock_guard lock(shard.mutex);  // until they are added: one that is erased meanwhile would stay for ever
     for (const auto& [chunk, entry] : shard.entries) {
-      if (disks_[entry.disk].get() == &disk) names.emplace_back(ChunkId{chunk}, entry.instance);
+      if (disks_[entry.disk].get() == &disk && !entry.part) names.emplace_back(ChunkId{chunk}, entry.instance);
     }
     disk.history().suspects().Add(names);
     count += names.size();
@@ -23,12 +23,13 @@ size_t ReplicaStore::SuspectAll(Disk& disk) {
 
 // After an ordinary kill or power cut such a replica is in doubt anyway, or the write never reached it.
 void ReplicaStore::DoubtTouched(Disk& disk, ChunkId chunk) {
-  const std::shared_ptr<Replica> replica = Find(chunk, InstanceId());
-  if (!replica || &replica->disk != &disk) return;
-  (void)Load(replica);
-  std::lock_guard lock(replica->mutex);
-  replica->all_in_doubt = replica->file && replica->file->in_doubt();
-  if (!replica->all_in_doubt) disk.history().suspects().Add({replica->name()});
+  for (const std::shared_ptr<Replica>& replica : FindAll(disk, chunk)) {
+    (void)Load(replica);
+    if (replica->part) continue;
+    std::lock_guard lock(replica->mutex);
+    replica->all_in_doubt = replica->file && replica->file->in_doubt();
+    if (!replica->all_in_doubt) disk.history().suspects().Add({replica->name()});
+  }
 }
 
 // A state with a higher sequence is of a later write, whose note a power cut has taken. In a file that is in doubt the
@@ -48,6 +49,7 @@ uint32_t ReplicaStore::ExchangeSequence(const Replica& replica, uint32_t sequenc
 }
 
 void ReplicaStore::Suspect(const Replica& replica) {
+  if (replica.part) return;
   History& history = replica.disk.history();
   const bool told = replica.suspect();
   history.suspects().Add({replica.name()});
@@ -66,6 +68,11 @@ uint64_t ReplicaStore::LastNoted(Replica& replica, ReplicaFile& file) {
 }
 
 Status ReplicaStore::CheckTrusted(const std::shared_ptr<Replica>& replica, const ReplicaFile& file) {
+  if (file.overwritten() && replica->part) {
+    Error why{ErrorCode::kCorrupt, "somebody else has changed the part's checksum table"};
+    MarkBad(replica, why);
+    return Fail(std::move(why));
+  }
   if (file.overwritten()) Suspect(*replica);
   if (!replica->suspect()) return {};
   Error why{ErrorCode::kNotReady, "the replica may be an old copy, until it has been compared with the others"};

@@ -5,6 +5,7 @@
 // checksums that fit.
 #include "chunkserver/server/server.h"
 #include "common/base/checksum.h"
+#include "common/erasure/stripe.h"
 #include "common/proto/chunk.pb.h"
 #include "common/proto/control.pb.h"
 #include "tests/fuzz/messages.h"
@@ -25,7 +26,7 @@ constexpr uint32_t kMaxData = 256 << 10;  // bytes of a write that is made to fi
 constexpr pb::Method kMethods[] = {pb::WRITE_CHUNK, pb::READ_CHUNK,     pb::SYNC_CHUNK,    pb::VERIFY_CHUNK,
                                    pb::READ_TABLE,  pb::FREEZE_REPLICA, pb::SET_VERSION,   pb::DROP_REPLICA,
                                    pb::REPLICATE,   pb::SYNC_REPLICAS,  pb::SCRUB_REPLICA, pb::WRITE_CHUNK,
-                                   pb::PING};
+                                   pb::PING,        pb::BUILD};
 
 // One chunkserver that is registered with a metaserver that grants everything.
 struct Server {
@@ -83,6 +84,12 @@ std::string MakeFit(pb::WriteChunkRequest& write) {
   return payload;
 }
 
+// Sources are this server's own files, or are down.
+void ForgetAddresses(pb::Extent& source) {
+  for (pb::Replica& replica : *source.mutable_replicas()) replica.clear_address();
+  for (pb::Replica& part : *source.mutable_parts()) part.clear_address();
+}
+
 std::string Call(Input& input, fuzz::MessageMaker& maker, uint64_t id) {
   pb::Method method = kMethods[input.Byte() % std::size(kMethods)];
   uint8_t how = input.Byte();
@@ -95,6 +102,7 @@ std::string Call(Input& input, fuzz::MessageMaker& maker, uint64_t id) {
   } else {
     maker.Fill(input, *request);
   }
+  if (auto* build = dynamic_cast<pb::BuildRequest*>(request.get())) ForgetAddresses(*build->mutable_source());
   if (how & 2) {
     payload = input.TakeSized();
   } else if (auto* write = dynamic_cast<pb::WriteChunkRequest*>(request.get())) {
@@ -105,6 +113,46 @@ std::string Call(Input& input, fuzz::MessageMaker& maker, uint64_t id) {
 
 std::string Seed(uint8_t method, const Message& request) {
   return fuzz::Raw(method) + "\1\x64" + fuzz::Sized(request.SerializeAsString());
+}
+
+// One input after the other: writes a chunk, codes it, rebuilds each part, and thaws it.
+void AddBuildSeeds(pb::WriteChunkRequest write, std::vector<std::string>* seeds) {
+  auto add = [&](size_t method, const Message& request) {
+    seeds->push_back(fuzz::Raw(uint8_t{pb::ROLE_METASERVER}) + Seed(static_cast<uint8_t>(method), request));
+  };
+  constexpr size_t kBuild = std::size(kMethods) - 1;
+  write.set_chunk(9);
+  write.mutable_segments(0)->set_offset(0);
+  write.mutable_segments(0)->set_length(5 * kBlockSize);
+  MakeFit(write);
+  add(0, write);
+  pb::BuildRequest build;
+  build.set_chunk(9);
+  build.set_version(1);
+  pb::Coding& coding = *build.mutable_coding();
+  coding.set_matrix(kCauchyMatrix);
+  coding.set_k(2);
+  coding.set_m(1);
+  coding.set_blocks(5);
+  coding.set_table_digest(TableDigest({write.checksums().data(), 5}));
+  pb::Extent& source = *build.mutable_source();
+  source.set_chunk(9);
+  source.set_version(1);
+  source.add_replicas()->set_instance(write.instance());
+  for (uint32_t part = 1; part <= 3; ++part) {
+    build.set_part(part);
+    build.set_instance(10 + part);
+    add(kBuild, build);
+    pb::Replica& built = *source.add_parts();
+    built.set_part(part);
+    built.set_instance(build.instance());
+  }
+  *source.mutable_coding() = coding;
+  for (uint32_t part = 0; part <= 3; ++part) {
+    build.set_part(part);
+    build.set_instance(20 + part);
+    add(kBuild, build);
+  }
 }
 
 }  // namespace
@@ -144,6 +192,7 @@ std::vector<std::string> fuzz::Seeds() {
       }
     }
   }
+  AddBuildSeeds(write, &seeds);
   return seeds;
 }
 

@@ -2,7 +2,8 @@
 // is written to it afterwards is read back.
 //
 // An input is a list of edits of a well-made file, then a write. Edits may be sealed (the page's checksum made right):
-// then the numbers on the page are looked at, and only the file's own rules can hold.
+// then the numbers on the page are looked at, and only the file's own rules can hold. For an input of odd length
+// the file is a part of a coded chunk.
 #include <algorithm>
 
 #include "chunkserver/replica/replica_file.h"
@@ -42,15 +43,16 @@ struct Fixture {
   std::string content = std::string(kLength, '\0');
   std::unique_ptr<WriteIntent> intent;
 
-  Fixture() {
+  explicit Fixture(const PartLabel& part) {
     auto file = ReplicaFile::Format(*files.Open(kPath, Files::Mode::kCreate),
-                                    {kChunk, kInstance, ChunkVersion{1}, kCluster}, Run{files.BootId(), 1});
+                                    {kChunk, kInstance, ChunkVersion{1}, kCluster, part}, Run{files.BootId(), 1});
     intent = *WriteIntent::Open(files, "/intent");
     CHECK(file && intent);
     Put(**file, 0, std::string(3 * kBlockSize, 'a'));
     Put(**file, 510 * kBlockSize + 7, std::string(kBlockSize, 'b'));  // both sides of a page of the table
     CHECK((*file)->Sync(2));
     Put(**file, 5000, "not synced");
+    if (part) CHECK((*file)->SyncClean());
   }
   void Put(ReplicaFile& file, uint32_t offset, std::string_view bytes) {
     CHECK(file.Apply(Data(offset, bytes), *intent));
@@ -130,7 +132,7 @@ std::vector<std::string> fuzz::Seeds() {
   std::vector<std::string> seeds{Raw(uint8_t{0}) + write};
   for (uint8_t page : {0, 1, 2, 3, 4, 36, 37, 39}) {
     for (uint8_t sealed : {0, 1}) {
-      for (uint16_t at : {8, 40, 504, 4088})
+      for (uint16_t at : {8, 40, 88, 488, 504, 4088})
         seeds.push_back(edit(page, sealed, at, "\1\2\3\4\5\6\7") + Raw(uint8_t{0}) + write);
     }
   }
@@ -140,7 +142,8 @@ std::vector<std::string> fuzz::Seeds() {
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Input input(data, size);
-  Fixture fixture;
+  const PartLabel part = size % 2 ? PartLabel{1, 1, 2, 1, 1088, 7} : PartLabel();
+  Fixture fixture(part);
   auto raw = fixture.files.Open(kPath, Files::Mode::kReadWrite);
   CHECK(raw);
   bool faithful = true;
@@ -160,6 +163,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
                                 Run{fixture.files.BootId(), 1});
   if (!file) return 0;
   CHECK((*file)->header().chunk == kChunk && (*file)->header().instance == kInstance);
+  if (faithful) CHECK((*file)->header().part == part);
   for (auto wait : {ReplicaFile::Wait::kNo, ReplicaFile::Wait::kYes}) {
     for (uint32_t offset : kParts) {
       auto read = (*file)->Read(offset, kPart, wait, true);

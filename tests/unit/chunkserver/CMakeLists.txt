@@ -1,5 +1,5 @@
 # The chunkserver, in process, on a file system in memory.
-add_library(shoal_chunkserver_test STATIC cluster.cc)
+add_library(shoal_chunkserver_test STATIC cluster.cc power_cut.cc)
 target_link_libraries(shoal_chunkserver_test PUBLIC shoal_chunkserver shoal_test_support GTest::gtest)
 shoal_compile_quickly(shoal_chunkserver_test)
 
@@ -16,5 +16,7 @@ shoal_test(chunkserver_chain SOURCES chain_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_recovery SOURCES recovery_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_heal SOURCES heal_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_packs SOURCES packs_test.cc LIBS shoal_chunkserver_test)
-shoal_test(chunkserver_power_cut SOURCES power_cut_test.cc power_cut.cc power_cut_check.cc
+shoal_test(chunkserver_parts SOURCES build_test.cc parts_test.cc wrong_sources_test.cc coded.cc
+  LIBS shoal_chunkserver_test)
+shoal_test(chunkserver_power_cut SOURCES power_cut_test.cc power_cut_check.cc
   power_cut_workload.cc LIBS shoal_chunkserver_test TIMEOUT 900)

@@ -46,6 +46,7 @@ class FakeMeta {
   std::atomic<uint64_t> heartbeat_ms{20};
   std::atomic<uint64_t> create_floor{0};
   std::atomic<uint64_t> last_txn{0}, durable_txn{0};
+  std::atomic<bool> knows_parts{true};
   std::atomic<bool> want_inventory{false};
   std::atomic<bool> refuse_heartbeats{false};
   std::atomic<int> refuse_reports{0};  // so many reports of bad replicas are not taken

@@ -654,7 +654,7 @@ TEST_F(StoreTest, ADropBeforeItsHeaderWasReadGivesNothingBack) {
 TEST_F(StoreTest, ADiskThatIsFullTakesNothingNew) {
   files_.capacity = 0;
   store_->disks()[0]->RefreshSpace();
-  auto refused = store_->ChooseDisk(0, false);
+  auto refused = store_->ChooseDisk(0, UseReserve::kNone);
   ASSERT_FALSE(refused.has_value());
   EXPECT_EQ(refused.error().code, ErrorCode::kNoSpace);
   EXPECT_EQ(store_->disks()[0]->Report().free_bytes(), 0u);

@@ -61,13 +61,13 @@ TEST(Layout, EveryFlippedBitOfTheHeaderIsNoticed) {
 TEST(Layout, ANewerFormatIsRefusedByName) {
   Page page;
   Example().Encode(page);
-  page[8] = 2;
+  page[8] = 3;
   uint64_t sum = Checksum(page.data() + 512, 4096 - 512, Checksum(page.data(), 504));
   std::memcpy(page.data() + 504, &sum, 8);
   auto refused = ReplicaHeader::Decode(page);
   ASSERT_FALSE(refused.has_value());
   EXPECT_EQ(refused.error().code, ErrorCode::kNotSupported);
-  EXPECT_NE(refused.error().message.find("format 2"), std::string::npos);
+  EXPECT_NE(refused.error().message.find("format 3"), std::string::npos);
 }
 
 TEST(Layout, StateByteByByte) {

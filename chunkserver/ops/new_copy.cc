@@ -1,0 +1,103 @@
+#include "chunkserver/ops/new_copy.h"
+
+#include "chunkserver/disk/disk_error.h"
+#include "common/base/log.h"
+
+namespace shoal {
+namespace {
+
+// On a disk thread: an empty replica in the disk's directory for copies.
+Result<std::shared_ptr<ReplicaFile>> MakeTemporary(Disk& disk, const ReplicaHeader& header) {
+  if (header.part) {
+    TRY(disk.AllowParts());
+  }
+  std::string path = disk.TemporaryPath(header.chunk, header.instance);
+  if (Status gone = disk.files().Unlink(path); !gone && gone.error().code != ErrorCode::kNotFound)
+    return Fail(DiskError(gone.error()));
+  TRY_ASSIGN(auto file, OfDisk(disk.files().Open(path, Files::Mode::kCreate)));
+  TRY_ASSIGN(auto formatted, ReplicaFile::Format(std::move(file), header, disk.run()));
+  disk.AddUsed(ReplicaFile::kFormatBytes);
+  return std::shared_ptr<ReplicaFile>(std::move(formatted));
+}
+
+// On a disk thread: a small copy goes into a pack, durably. False: it needs a file of its own.
+Result<bool> PackCopy(ReplicaStore& store, Replica& copy) {
+  if (copy.part) return false;  // a slot has no room for its label
+  TRY_ASSIGN(const std::vector<uint64_t> table, copy.file->ReadTable());
+  auto blocks = static_cast<uint32_t>(table.size());
+  while (blocks > 0 && table[blocks - 1] == 0) --blocks;
+  if (!store.IsSmall(blocks)) return false;
+  Disk& disk = copy.disk;
+  TRY_ASSIGN(const bool packed, OfDisk(disk.packs().Import({copy.chunk, copy.instance}, copy.file->file(), blocks)));
+  if (!packed) return false;
+  (void)disk.files().Unlink(disk.TemporaryPath(copy.chunk, copy.instance));  // else by the next start
+  disk.AddUsed(int64_t{kSlotBytes} - int64_t{ReplicaFile::kFormatBytes});
+  return true;
+}
+
+// On a disk thread: synced, then under its name, then the name synced.
+Status Publish(ReplicaStore& store, const std::shared_ptr<Replica>& copy) {
+  Disk& disk = copy->disk;
+  TRY_ASSIGN(const bool packed, PackCopy(store, *copy));
+  if (!packed) {
+    const std::string path = disk.ReplicaPath(copy->chunk, copy->instance);
+    TRY(copy->part ? copy->file->SyncClean() : copy->file->Sync(0));
+    TRY(OfDisk(disk.files().Rename(disk.TemporaryPath(copy->chunk, copy->instance), path)));
+    TRY(OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(copy->chunk))));
+  }
+  // Opened again under the name, as it would be by anybody else.
+  TRY_ASSIGN(auto file, OfDisk(disk.OpenReplica(copy->chunk, copy->instance, true)));
+  TRY_ASSIGN(auto loaded, ReplicaFile::Load(std::move(file), copy->chunk, copy->instance, store.cluster(), disk.run()));
+  if (!packed) {  // the rename alone would make it look as if somebody else had put it there (History::WasReplaced)
+    Page header;
+    loaded->header().Encode(header);
+    (void)loaded->file().Write(0, header);
+  }
+  {
+    std::lock_guard lock(copy->mutex);
+    copy->file = nullptr;
+    copy->exists = true;
+    copy->name_synced = true;
+  }
+  return store.Add(copy, std::move(loaded));
+}
+
+}  // namespace
+
+Task<Result<std::shared_ptr<Replica>>> BeginCopy(EventLoop& loop, Disk& disk, ReplicaHeader header,
+                                                 DiskQueue::Priority priority) {
+  auto copy = std::make_shared<Replica>(header.chunk, header.instance, disk);
+  copy->exists = false;  // until it is published
+  copy->version = header.version;
+  copy->part = header.part.number;
+  OnQueue make(loop, disk.work().For(header.chunk, priority), [&] { return MakeTemporary(disk, header); });
+  Result<std::shared_ptr<ReplicaFile>> file = co_await make;
+  if (!file) {
+    disk.Note(file.error());
+    co_await DiscardCopy(loop, copy);
+    co_return Fail(std::move(file).error());
+  }
+  copy->file = std::move(*file);
+  co_return copy;
+}
+
+Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> copy) {
+  OnQueue publish(loop, copy->disk.syncs(), [&] { return Publish(store, copy); });
+  Status published = co_await publish;
+  if (!published) copy->disk.Note(published.error());
+  co_return published;
+}
+
+Task<void> DiscardCopy(EventLoop& loop, std::shared_ptr<Replica> copy) {
+  Disk& disk = copy->disk;
+  OnQueue clean(loop, disk.work().For(copy->chunk), [&]() -> Status {
+    if (copy->file) {
+      if (auto bytes = copy->file->file().AllocatedBytes()) disk.AddUsed(-static_cast<int64_t>(*bytes));
+    }
+    return disk.files().Unlink(disk.TemporaryPath(copy->chunk, copy->instance));
+  });
+  Status cleaned = co_await clean;
+  if (!cleaned && cleaned.error().code != ErrorCode::kNotFound) LogWarning("{}", cleaned.error().message);
+}
+
+}  // namespace shoal
