@@ -154,7 +154,14 @@ void Balancer::FillState(const BalancePlan& glance, pb::RebalanceResponse* respo
 }
 
 std::string Balancer::ConversionBlock() const {
-  return policies_.paused() ? "policies are paused; run 'shoal policy resume'" : blocked_;
+  if (policies_.paused()) return "policies are paused; run 'shoal policy resume'";
+  // The room of what was just converted comes back when it is dropped and reported. The sweep's pauses double.
+  const Duration freed = 2 * (options_.drop_delay + 2 * options_.heartbeat_interval + 1s);
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    const Mover::Flow* flow = mover_.FlowOf(id);
+    if (flow && std::chrono::steady_clock::now() - flow->busy < freed) return "";
+  }
+  return blocked_;
 }
 
 bool Balancer::AwaitsConversions() const { return last_.to_convert > 0 && IsDraining() && ConversionBlock().empty(); }

@@ -21,8 +21,8 @@ class Classes(unittest.TestCase):
             for wrong in [], ["a b"], ["none"], ["x" * 33], ["\x1b[2J"], ["ssd", "--reset"]:
                 done = site.shoal("class", name, *wrong)
                 self.assertEqual(done.returncode, 2, wrong)
-                self.assertNotIn("\x1b", done.stderr)
-            self.assertIn("there is no chunkserver 'other'", site.shoal("class", "other", "ssd").stderr)
+                self.assertNotIn("\x1b", done.stdout)
+            self.assertIn("there is no chunkserver 'other'", site.shoal("class", "other", "ssd").stdout)
             self.assertNotIn("class", site.run("servers"))
 
             self.assertEqual(site.run("class", name, "ssd"), f"{name} is in class 'ssd'.\n")

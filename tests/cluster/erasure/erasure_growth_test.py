@@ -2,6 +2,7 @@
 
 import errno
 import itertools
+import os
 import unittest
 
 from erasure_site import LONG, MIB, Site, content, holds_within, main, write
@@ -56,10 +57,10 @@ class Growth(unittest.TestCase):
             self.check(site, files, "")
 
     def test_a_full_cluster_is_coded(self) -> None:
-        with Site(6, capacity="900MiB" if LONG else "32MiB") as site:
+        with Site(6, capacity="512MiB" if LONG else "96MiB") as site:
             mount = site.new_mount()
             sizes: list[int] = []
-            for size in [64 * MIB] * 26 + [2 * MIB] * 200 if LONG else [2 * MIB] * 200:
+            for size in [64 * MIB] * (12 if LONG else 0) + [8 * MIB] * 100:
                 try:
                     write(mount / str(len(sizes)), content(size, len(sizes)))
                 except OSError as error:
@@ -67,8 +68,7 @@ class Growth(unittest.TestCase):
                     (mount / str(len(sizes))).unlink(missing_ok=True)
                     break
                 sizes.append(size)
-            if LONG:
-                self.assertGreaterEqual(disk_bytes(site) / (6 * 900 * MIB), 0.98)
+            self.assertTrue(holds_within(30, lambda: os.statvfs(mount).f_bavail <= 0.02 * os.statvfs(mount).f_blocks))
             site.run("policy", "set", mount, "--code", "4+2", "--after", "0", "--recursive", "--wait", seconds=900)
             for i, size in enumerate(sizes):
                 self.assertEqual(site.shapes(f"shoal:/{i}"), ["4+2"])
@@ -82,7 +82,7 @@ class Growth(unittest.TestCase):
             first, second, third, _ = site.chunkservers
 
             def refused(server: str, words: str) -> bool:
-                return holds_within(30, lambda: words in site.shoal("remove", server).stderr)
+                return holds_within(30, lambda: words in site.shoal("remove", server).stdout)
 
             site.kill(first)
             self.assertTrue(refused(first, "2 chunks, which can be read without it"))
@@ -98,14 +98,14 @@ class Growth(unittest.TestCase):
     if LONG:
 
         def test_a_drain_says_what_holds_it_up(self) -> None:
-            with Site(4, capacity="48MiB") as site:
-                files = fill(site, 8)
+            with Site(4, capacity="96MiB") as site:
+                files = fill(site, 6, 8 * MIB)
                 site.code("shoal:/", "2+2")
-                for i in range(8):  # more than three copies can hold
-                    site.await_nothing_left_over(*files)
-                    files[f"shoal:/more-{i}"] = content(4 * MIB, i)
+                site.await_nothing_left_over(*files)
+                for i in range(4):  # more than three copies can hold
+                    files[f"shoal:/more-{i}"] = content(8 * MIB, i)
                     site.put(f"shoal:/more-{i}", files[f"shoal:/more-{i}"])
-                    site.apply("shoal:/")
+                site.apply("shoal:/")
                 for action, reason in ("pause", "shoal policy resume"), ("resume", "room"):
                     site.run("policy", action)
                     done = site.command(("drain", "chunkserver-1", "--wait"), 180)
@@ -114,6 +114,25 @@ class Growth(unittest.TestCase):
                 site.add_server()
                 site.run("drain", "chunkserver-1", "--wait")
                 self.check(site, files, "2+2")
+
+        def test_a_drain_waits_for_the_room_that_it_frees(self) -> None:
+            with Site(4, capacity="96MiB") as site:
+                files = fill(site, 8, 8 * MIB)
+                site.code("shoal:/", "2+2")
+                site.await_nothing_left_over(*files)
+                site.run("drain", "chunkserver-1", "--wait")
+                self.check(site, files, "")
+
+        def test_a_dead_server_counts_until_it_is_drained(self) -> None:
+            with Site(5) as site:
+                files = fill(site, 2)
+                site.code("shoal:/")
+                site.kill("chunkserver-1")
+                site.restart(*site.metaservers)
+                self.assertFalse(holds_within(25, lambda: site.shapes("shoal:/0") != ["3+2"]))
+                site.run("drain", "chunkserver-1")
+                self.check(site, files, "2+2")
+                site.run("remove", "chunkserver-1")
 
         def test_parts_leave_a_disk_and_a_crowded_rack(self) -> None:
             with Site(3, capacity="512MiB") as site:
