@@ -45,7 +45,7 @@ std::string LeftLine(const pb::PolicyOverview& all) {
     words.push_back(BytesInChunks(all.left_bytes(), all.left_chunks()) + " to convert or move");
   if (all.has_seconds_left())
     words.push_back(FormatDuration(std::chrono::seconds(std::max<uint64_t>(1, all.seconds_left()))) + " left");
-  return words.empty() ? "reached" : fmt::format("{}", fmt::join(words, ", "));
+  return words.empty() ? "nothing to convert or move" : fmt::format("{}", fmt::join(words, ", "));
 }
 
 }  // namespace

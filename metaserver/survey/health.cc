@@ -369,14 +369,15 @@ void CheckPaths(const pb::ClusterStatusResponse& status, Checks& checks) {
 // What gives short chunks their copies.
 std::string NextForShort(const pb::Overview& overview) {
   if (overview.recovery().left() > 0) return "wait: the copies are being made; to see how far: shoal status --watch";
-  if (AreShortOfParts(overview)) {
-    return StartAgain(overview.status(), "add a machine, or free some space") +
-           "; a missing part is rebuilt only on a machine that has no other part of its chunk";
+  const bool parts = AreShortOfParts(overview);
+  if (overview.awaited().empty()) {
+    if (!parts) return StartAgain(overview.status());
+    return StartAgain(overview.status(), "free some space") + ", or add a machine";
   }
-  if (overview.awaited().empty()) return StartAgain(overview.status());
   const auto seconds = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(overview.repair_in_ms()));
-  return fmt::format("{}; otherwise the copies are made elsewhere{}", StartAgain(overview.status(), "wait"),
-                     seconds.count() > 0 ? " in " + FormatDuration(seconds) : "");
+  return fmt::format("{}; otherwise the copies are made elsewhere{}{}", StartAgain(overview.status(), "wait"),
+                     seconds.count() > 0 ? " in " + FormatDuration(seconds) : "",
+                     parts ? ", and the parts too, if there is a spare machine" : "");
 }
 
 std::string NextForLost(const pb::AreasOverview& areas) {
@@ -437,7 +438,7 @@ void CheckChunks(const pb::Overview& overview, Checks& checks) {
   }
 }
 
-// The other reasons pass by themselves, or have checks of their own.
+// The other reasons are intended, are tried again, or have checks of their own.
 bool NeedsOperator(const pb::PolicyWait& wait) {
   return wait.reason() == pb::PolicyWait::NO_ROOM || wait.reason() == pb::PolicyWait::TOO_FEW_MACHINES;
 }

@@ -245,7 +245,7 @@ function policyWork(policies) {
     !policies.counted_time && 'not counted yet',
     policies.left_chunks && `${bytes(policies.left_bytes)} to convert or move`,
     policies.left_seconds !== null && `${span(policies.left_seconds)} left`,
-  ].filter(Boolean).join(', ') || 'reached';
+  ].filter(Boolean).join(', ') || 'nothing to convert or move';
 }
 
 function showPolicies({policies, parts}) {

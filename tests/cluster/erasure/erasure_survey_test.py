@@ -7,6 +7,7 @@ from erasure_site import MIB, Site, await_that, content, main, write
 FILE = "shoal:/cold"
 DATA = content(2 * MIB)
 TABLE_OFFSET = 12 << 10
+SEAL_OWNER = slice(TABLE_OFFSET + 4088, TABLE_OFFSET + 4091)  # ties the first page of the table to its file
 
 
 def states(site: Site) -> list[str]:
@@ -25,8 +26,10 @@ def falsify(site: Site, part: int) -> None:
     """It gets the data and checksums of the part before it, so it looks good by itself."""
     server, file, other = site.parts(FILE)[part], site.part_file(FILE, part), site.part_file(FILE, part - 1)
     site.stop(server)
-    with open(other, "rb") as source:
-        write(file, source.read(MIB)[TABLE_OFFSET:], TABLE_OFFSET)
+    with open(other, "rb") as source, open(file, "rb") as own:
+        wrong = bytearray(source.read(MIB))
+        wrong[SEAL_OWNER] = own.read(MIB)[SEAL_OWNER]
+    write(file, bytes(wrong[TABLE_OFFSET:]), TABLE_OFFSET)
     site.configure(server, {"scrub-rate": "0"})
     site.restart(server)
     site.await_well()
@@ -44,6 +47,7 @@ class OneFile(unittest.TestCase):
         cls.site = cls.enterClassContext(Site(capacity="1G", settings={"grace": "1h", "policy-every": "500ms"}))
         cls.site.put(FILE, DATA)
         cls.site.code("shoal:/")
+        cls.site.run("policy", "pause")  # the shape stays, whatever the cases do to the servers
 
     def setUp(self) -> None:
         self.site.await_well()
@@ -93,12 +97,10 @@ class OneFile(unittest.TestCase):
 
     def test_crowded_parts(self) -> None:
         site = self.site
-        site.run("policy", "pause")
-        self.addCleanup(site.run, "policy", "resume")
         site.run("rack", "chunkserver-1", "other")
         self.assertEqual(states(site), ["misplaced"])
         self.assertIn("5 parts in one rack", site.shoal("placement", "check").stdout)
-        await_that("the warning", lambda: {"PARTS_CROWDED", "POLICY_PAUSED"} <= checks(site))
+        await_that("the warning", lambda: {"PARTS_CROWDED", "POLICY_PAUSED", "POLICY_STUCK"} <= checks(site))
         site.run("rack", "chunkserver-1", "--reset")
         for host, state in ((site.ask("servers")["servers"][1]["host"], "misplaced"), ("alone", "safe")):
             first = site.ask("servers")["servers"][0]["name"]
