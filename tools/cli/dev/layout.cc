@@ -124,6 +124,7 @@ Result<Layout> Layout::Load(const std::string& dir) {
         {}};
     for (const Json& server : json.at("chunkservers")) layout.chunkservers.push_back(ServerFrom(server));
     for (const Json& server : json.value("standbys", Json::array())) layout.standbys.push_back(ServerFrom(server));
+    if (json.contains("s3")) layout.gateway = ServerFrom(json["s3"]);
     return layout;
   } catch (const Json::exception& e) {
     return Fail(ErrorCode::kCorrupt, fmt::format("{} is damaged: {}", path, e.what()));
@@ -146,6 +147,7 @@ Status Layout::Save() const {
   PutName(json, "mount", mount);
   json.update({{"metaserver", ToJson(metaserver)}, {"chunkservers", std::move(list)}});
   for (const Server& server : standbys) json["standbys"].push_back(ToJson(server));
+  if (has_gateway()) json["s3"] = ToJson(gateway);
   TRY(WriteFile(dir + "/dev.json", json.dump(2) + "\n"));
   if (!fs::exists(KeyPath())) {
     TRY(MakeKey(dir, KeyPath()));
@@ -166,7 +168,7 @@ Status Layout::Save() const {
 
 Status Layout::ReplacePort(uint16_t port) {
   std::vector<uint16_t> taken;
-  for (const Server& server : Servers()) taken.insert(taken.end(), {server.port, server.http_port});
+  for (const Server& server : Daemons()) taken.insert(taken.end(), {server.port, server.http_port});
   TRY_ASSIGN(const uint16_t free, FreePort(taken));
   std::vector<std::string> files{ClientConfigPath()};
   for (const Server& server : Servers()) {
@@ -186,6 +188,7 @@ Status Layout::ReplacePort(uint16_t port) {
     for (uint16_t* its : {&server.port, &server.http_port}) *its = *its == port ? free : *its;
   };
   replace(metaserver);
+  replace(gateway);
   std::ranges::for_each(standbys, replace);
   std::ranges::for_each(chunkservers, replace);
   return Save();
@@ -199,6 +202,7 @@ ClientSettings Layout::Client() const {
 }
 
 std::vector<std::string> Layout::DataDirectories(const Server& server) const {
+  if (server == gateway) return {};
   std::string base = dir + "/" + server.name;
   if (server.disks == 1) return {base};
   std::vector<std::string> directories;
@@ -222,6 +226,12 @@ std::vector<Server> Layout::Servers() const {
     all.insert(all.begin(), etcds.begin(), etcds.end());
   }
   all.insert(all.end(), chunkservers.begin(), chunkservers.end());
+  return all;
+}
+
+std::vector<Server> Layout::Daemons() const {
+  std::vector<Server> all = Servers();
+  if (has_gateway()) all.push_back(gateway);
   return all;
 }
 

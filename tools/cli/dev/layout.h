@@ -36,6 +36,7 @@ struct Layout {
   std::vector<Server> chunkservers;
   std::vector<Server> standbys;  // the other metaservers, whichever of all is the primary
   bool is_new = false;           // made by this command: nobody knows its metaserver's address yet
+  Server gateway{};              // for S3; without a name: there is none
 
   // Reads DIR/dev.json; kNotFound if there is no cluster, kStale if it was not deleted to the end.
   static Result<Layout> Load(const std::string& dir);
@@ -58,7 +59,12 @@ struct Layout {
   static Server EtcdOf(const Server& metaserver);
   // All servers, in the order in which they are started.
   std::vector<Server> Servers() const;
+  // These and the gateway.
+  std::vector<Server> Daemons() const;
+  bool has_gateway() const { return !gateway.name.empty(); }
 };
+
+inline constexpr const char* kBuckets = "/buckets";
 
 // What DIR/dev.json is called from when `wipe` begins to delete things until the last of them is gone.
 inline std::string WipeMark(const std::string& dir) { return dir + "/dev.json.wiped"; }

@@ -134,6 +134,13 @@ Result<std::vector<std::string>> CommandOf(const Layout& layout, const Server& s
                                    "--pid-file", layout.PidPath(server.name)});
     return command;
   }
+  if (server == layout.gateway) {
+    command.insert(command.end(),
+                   {"--root", kBuckets, "--config", layout.ClientConfigPath(), "--listen", server.address(), "--http",
+                    fmt::format("127.0.0.1:{}", server.http_port), "--log-file", layout.LogPath(server.name),
+                    "--pid-file", layout.PidPath(server.name)});
+    return command;
+  }
   command.insert(command.end(), {"--config", layout.ConfigPath(server.name)});
   if (!Joins(layout, server)) return command;
   ClientSettings client = layout.Client();
@@ -148,10 +155,11 @@ Result<std::vector<std::string>> CommandOf(const Layout& layout, const Server& s
 // By its name: what the layout says of the server may change.
 Status StartServer(Layout& layout, const std::string& name) {
   for (int attempt = 1;; ++attempt) {
-    const std::vector<Server> servers = layout.Servers();
+    const std::vector<Server> servers = layout.Daemons();
     const Server& server = *std::ranges::find(servers, name, &Server::name);
     TRY_ASSIGN(const std::vector<std::string> command, CommandOf(layout, server));
-    Status status = RunToReady(command, 120s, name, layout.LogPath(name));
+    const Result<std::string> ran = RunToReady(command, 120s, name, layout.LogPath(name));
+    Status status = ran ? Status() : Fail(ran.error());
     if (status || attempt == 10) return status;
     const uint16_t taken = TakenPort(layout, server);
     if (!taken || (taken == server.port && server.kind() == "metaserver" && !layout.is_new)) return status;
@@ -185,8 +193,8 @@ std::string LastLines(const Layout& layout, const std::string& name, size_t line
   return at == text.npos ? text : text.substr(at == 0 ? 0 : at + 1);
 }
 
-Status RunToReady(const std::vector<std::string>& command, Duration timeout, const std::string& name,
-                  const std::string& log) {
+Result<std::string> RunToReady(const std::vector<std::string>& command, Duration timeout, const std::string& name,
+                               const std::string& log) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return Fail(ErrnoError(errno, "pipe"));
   auto pid = Spawn(command, ends[1]);
@@ -201,7 +209,7 @@ Status RunToReady(const std::vector<std::string>& command, Duration timeout, con
     kill(*pid, SIGTERM);
     return Fail(ErrorCode::kTimeout, fmt::format("{} did not start within {}", command[0], FormatDuration(timeout)));
   }
-  if (WIFEXITED(*ending.status) && WEXITSTATUS(*ending.status) == 0) return {};
+  if (WIFEXITED(*ending.status) && WEXITSTATUS(*ending.status) == 0) return ending.output;
   if (ending.output.empty()) ending.output = fmt::format("{} exited with status {}", command[0], *ending.status);
   return Fail(ErrorCode::kInternal, ending.output);
 }
@@ -250,6 +258,12 @@ Result<std::vector<std::string>> StartServers(Layout& layout) {
   return started;
 }
 
+Result<bool> StartGateway(Layout& layout) {
+  if (!layout.has_gateway() || Running(layout, layout.gateway.name)) return false;
+  TRY(StartServer(layout, layout.gateway.name));
+  return true;
+}
+
 Result<bool> StartMount(const Layout& layout) {
   if (layout.mount.empty()) return false;
   if (const std::optional<pid_t> pid = Running(layout, "mount")) {
@@ -258,9 +272,9 @@ Result<bool> StartMount(const Layout& layout) {
     // its pid file is for the new mount's.
     rename(layout.PidPath("mount").c_str(), layout.PidPath(kOldMount + std::to_string(*pid)).c_str());
   }
-  Status status = RunToReady({Program("shoal"), "mount", "--config", layout.ClientConfigPath(), "--pid-file",
-                              layout.PidPath("mount"), "--log-file", layout.LogPath("mount"), layout.mount},
-                             120s, "the mount", layout.LogPath("mount"));
+  const auto status = RunToReady({Program("shoal"), "mount", "--config", layout.ClientConfigPath(), "--pid-file",
+                                  layout.PidPath("mount"), "--log-file", layout.LogPath("mount"), layout.mount},
+                                 120s, "the mount", layout.LogPath("mount"));
   if (!status)
     return Fail(status.error().code, fmt::format("{} (log: {})", status.error().message, layout.LogPath("mount")));
   return true;

@@ -40,10 +40,11 @@ class Patience {
   uint64_t most_done_ = 0;
 };
 
-// Runs a program that goes into the background by itself, and waits until it says it is ready. The error is what it
-// printed. Settings in the environment are not passed on to it. `name` and `log` are what is said while it takes long.
-Status RunToReady(const std::vector<std::string>& command, Duration timeout, const std::string& name,
-                  const std::string& log);
+// Runs a program that goes into the background by itself, and waits until it says it is ready. Result and error are
+// what it printed. Settings in the environment are not passed on to it. `name` and `log` are what is said while it
+// takes long.
+Result<std::string> RunToReady(const std::vector<std::string>& command, Duration timeout, const std::string& name,
+                               const std::string& log);
 // The programs beside this one.
 std::string Program(const std::string& name);
 
@@ -68,6 +69,8 @@ bool IsMounted(const std::string& path);
 // another one; but not for the metaserver of an existing cluster, which mounts know by its address. With an error, some
 // may have been started.
 Result<std::vector<std::string>> StartServers(Layout& layout);
+// The same for the gateway, which needs a cluster that serves; true if it was started.
+Result<bool> StartGateway(Layout& layout);
 // With its number, the name of a process that still ran when its mount was gone here and a new one was made.
 inline const std::string kOldMount = "mount-";
 // Mounts if it is not; true if it did.

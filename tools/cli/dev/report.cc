@@ -43,7 +43,7 @@ std::string HttpOf(const Server& server) {
 
 nlohmann::ordered_json ReportJson(const Layout& layout) {
   nlohmann::ordered_json servers = nlohmann::ordered_json::array();
-  for (const Server& server : layout.Servers()) {
+  for (const Server& server : layout.Daemons()) {
     auto pid = Running(layout, server.name);
     servers.push_back({{"name", server.name},
                        {"state", WordOf(StateOfProcess(pid))},
@@ -66,7 +66,7 @@ nlohmann::ordered_json ReportJson(const Layout& layout) {
 
 std::string ReportText(const Layout& layout) {
   Table table({"part", "state", ">pid", "address", "metrics and status"});
-  for (const Server& server : layout.Servers()) {
+  for (const Server& server : layout.Daemons()) {
     auto pid = Running(layout, server.name);
     const std::string state =
         !pid && WasRemoved(layout, server)
@@ -84,7 +84,7 @@ std::string ReportText(const Layout& layout) {
 }
 
 bool AllRunning(const Layout& layout) {
-  for (const Server& server : layout.Servers()) {
+  for (const Server& server : layout.Daemons()) {
     if (StateOfProcess(Running(layout, server.name)) != ProcessState::kRunning && !WasRemoved(layout, server))
       return false;
   }

@@ -7,6 +7,7 @@
 #include "common/daemon/capacity.h"
 #include "common/daemon/server_main.h"
 #include "tools/cli/command.h"
+#include "tools/cli/dev/gateway.h"
 #include "tools/cli/dev/process.h"
 #include "tools/cli/dev/report.h"
 
@@ -23,6 +24,7 @@ struct Wanted {
   uint64_t capacity = 0;
   std::string mount;
   bool no_mount = false;
+  bool s3 = false;
 };
 
 // Where the flags contradict the cluster that is there, or "".
@@ -141,6 +143,8 @@ std::string NextSteps(const Layout& layout) {
                       Quoted(layout.ClientConfigPath()));
   text += "\nThen try:\n  shoal status\n";
   if (!layout.mount.empty()) text += fmt::format("  shoal stat {}/FILE\n", Quoted(layout.mount));
+  if (layout.chunkservers.size() >= 6 && layout.replicas <= 3)
+    text += "  shoal policy set shoal:/ --code 4+2 --after 0 --recursive --wait\n";
   return text + fmt::format("  shoal dev stop --dir {}\n", Quoted(layout.dir));
 }
 
@@ -169,6 +173,19 @@ Failure NotWritable(const Layout& layout, const Error& why) {
                 Quoted(layout.ClientConfigPath()), Quoted(layout.dir)));
 }
 
+int AnswerStarted(const Command& command, const Layout& layout, const std::vector<std::string>& started) {
+  nlohmann::ordered_json report = ReportJson(layout);
+  report["started"] = started;
+  std::string text = ReportText(layout) + NextSteps(layout);
+  if (layout.has_gateway()) {
+    const Result<S3Access> s3 = AccessToGateway(layout);
+    if (!s3) return command.Fail(s3.error());
+    report["s3"] = {{"endpoint", s3->endpoint}, {"access_key", s3->access_key}, {"secret_key", s3->secret_key}};
+    text += GatewayHints(layout, *s3);
+  }
+  return command.Answer(report, text);
+}
+
 int Start(const Command& command, const Wanted& wanted, const Options& options) {
   if (const auto usable = CheckDirectory(wanted.dir); !usable) return command.Fail(usable.error());
   std::error_code error;
@@ -178,19 +195,23 @@ int Start(const Command& command, const Wanted& wanted, const Options& options) 
   if (!lock) return command.Fail(lock.error());
   auto layout = FindOrMake(wanted, options);
   if (!layout) return command.Fail(layout.error());
+  if (wanted.s3 && !layout->has_gateway()) {
+    if (const Status added = AddGateway(*layout); !added) return command.Fail(added.error());
+  }
   auto started = StartServers(*layout);
   if (!started) return command.Fail(started.error(), "shoal dev status --dir " + Quoted(layout->dir));
-  if (wanted.no_mount) layout->mount.clear();  // this time; the saved layout keeps it
   Status ready = AwaitWritable(*layout, 120s);
   const bool runs = ready || ready.error().code == ErrorCode::kNoSpace || ready.error().code == ErrorCode::kReadOnly;
   if (!runs) return command.Fail(ready.error(), "shoal dev status --dir " + Quoted(layout->dir));
+  const Result<bool> serves_s3 = StartGateway(*layout);
+  if (wanted.no_mount) layout->mount.clear();  // this time; the saved layout keeps it
   auto mounted = StartMount(*layout);
   if (!mounted) return command.Fail(NotMounted(*layout, mounted.error()));
   if (*mounted) started->push_back("mount");
   if (!ready) return command.Fail(NotWritable(*layout, ready.error()));
-  nlohmann::ordered_json report = ReportJson(*layout);
-  report["started"] = *started;
-  return command.Answer(report, ReportText(*layout) + NextSteps(*layout));
+  if (!serves_s3) return command.Fail(serves_s3.error(), "the cluster runs without S3; see " + layout->LogPath("s3"));
+  if (*serves_s3) started->push_back("s3");
+  return AnswerStarted(command, *layout, *started);
 }
 
 }  // namespace
@@ -206,12 +227,15 @@ int RunDevStart(const Arguments& arguments) {
   options.Number(
       "metaservers", &wanted.metaservers,
       "Number of metaservers of a new cluster; with 3 one may fail. More than one need the package etcd-server", 1, 7);
-  options.Number("chunkservers", &wanted.chunkservers, "Number of chunkservers of a new cluster", 1, 64);
+  options.Number("chunkservers", &wanted.chunkservers,
+                 "Number of chunkservers of a new cluster. Each counts as a machine, so 6 allow the erasure code 4+2",
+                 1, 64);
   options.Number("replicas", &wanted.replicas, "Number of copies of each chunk in a new cluster", 1, 16);
   options.Size("capacity", &wanted.capacity,
                "Bytes that each chunkserver may use (default: the size of its file system)");
   options.Text("mount", &wanted.mount, "Mount point (default: DIR/mnt)", "DIR");
   options.Flag("no-mount", &wanted.no_mount, "Do not mount the file system");
+  options.Flag("s3", &wanted.s3, "Also run an S3 gateway from now on, and print its address and keys");
   options.Epilogue(
       "Returns when files can be written with all their copies. To restart a server that was killed, run the command again.");
   if (auto exit = command.Parse(arguments)) return *exit;
@@ -220,6 +244,9 @@ int RunDevStart(const Arguments& arguments) {
   if (Status enough = CheckCapacity(wanted.capacity); !enough) {
     return command.Fail(Failure::Usage("--capacity: " + enough.error().message, "shoal dev start --help"));
   }
+  if (const Status there = wanted.s3 ? dev::CheckGatewayInstalled() : Status(); !there)
+    return command.Fail(there.error(),
+                        "install the package shoal-s3, or in the source tree run: client/s3/build build");
   wanted.dir = AbsolutePath(wanted.dir);
   return dev::Start(command, wanted, options);
 }

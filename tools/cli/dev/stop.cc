@@ -38,7 +38,7 @@ Result<Stopped> StopAll(const Layout& layout, bool force) {
     TRY(EndServer(layout, name, 120s));  // it may have much to write out
     unlink(file.path().c_str());
   }
-  std::vector<Server> servers = layout.Servers();
+  std::vector<Server> servers = layout.Daemons();
   for (auto server = servers.rbegin(); server != servers.rend(); ++server) {
     TRY_ASSIGN(bool ran, EndServer(layout, server->name, 30s));
     if (ran) stopped.names.push_back(server->name);
