@@ -27,7 +27,7 @@ def shoal_files(build: Path) -> dict[str, Path]:
     files = {f"usr/bin/{name}": build / "bin" / name for name in names}
     for name, file in re.findall(r"(\S+) => (/\S+)", subprocess.check_output(["ldd", *files.values()], text=True)):
         files[f"usr/lib/{name}"] = Path(file)  # searched last
-    return files | {"usr/lib/libshoal.so.0": build / "client/libshoal.so.0"}
+    return files | {"usr/lib/libshoal.so.0": build / "client/libshoal.so.0", "usr/bin/shoal-s3": build / "bin/shoal-s3"}
 
 
 def write(archive: tarfile.TarFile, build: Path, scratch: Path) -> None:

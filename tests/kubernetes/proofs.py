@@ -150,6 +150,28 @@ def deletion() -> None:
     until("nothing is mounted", lambda: "fuse.shoal" not in Path("/proc/mounts").read_text())
 
 
+def s3() -> None:
+    """One gateway's object comes from the other, also after both were switched off."""
+    def start_gateways() -> list[str]:
+        run("helm", "upgrade", *options(2), "--set", "s3.enabled=true", "--wait", "--timeout", "5m")
+        return [one["status"]["podIP"] for one in pods("s3")]
+
+    def stop_gateways() -> None:
+        helm("upgrade", 2)
+        until("the gateways are gone", lambda: not pods("s3"))
+
+    first, second = start_gateways()
+    keys = json.loads(kubectl("-n", "shoal", "exec", "deploy/shoal-s3", "--", "shoal-s3", "user", "add", "ann", "--json"))
+    curl = ["curl", "-sSf", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3",
+            "--user", f"{keys['access_key']}:{keys['secret_key']}", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+    run(*curl, "-X", "PUT", f"http://{first}:7070/bucket")
+    run(*curl, "-X", "PUT", "--data", "text", f"http://{first}:7070/bucket/key")
+    expect(run(*curl, f"http://{second}:7070/bucket/key"), "text")
+    stop_gateways()
+    expect(run(*curl, f"http://{start_gateways()[0]}:7070/bucket/key"), "text")
+    stop_gateways()
+
+
 def reinstall_without_metadata() -> None:
     """Plain manifests, three empty disks and a lost ConfigMap: nobody founds, and the manual's restore works."""
     before = identity()
@@ -168,7 +190,7 @@ def reinstall_without_metadata() -> None:
 
 STEPS = [
     install, examples, quota_and_expansion, snapshot_clone_and_restore, undelete, start_writer, upgrade,
-    delete_driver_pods, kill_driver_pods, empty_disk, outdated_dns, check_writer, deletion, reinstall_without_metadata,
+    delete_driver_pods, kill_driver_pods, empty_disk, outdated_dns, check_writer, deletion, s3, reinstall_without_metadata,
 ]
 
 if __name__ == "__main__":

@@ -64,3 +64,14 @@ cluster:
     resources: {requests: {cpu: 100m, memory: 256Mi}}
     nodeSelector: {kubernetes.io/os: linux}
     tolerations: []
+
+# S3 gateways, behind the Service RELEASE-s3.
+s3:
+  enabled: false
+  replicas: 2
+  size: 1Ti  # of the claim RELEASE-s3, which has all buckets
+  claim: ""  # or an existing claim on Shoal, whose volume has the mount option nosymfollow
+  tlsSecret: ""  # of the type kubernetes.io/tls; empty: plain HTTP
+  resources: {requests: {cpu: 100m, memory: 256Mi}}
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: []

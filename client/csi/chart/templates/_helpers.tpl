@@ -55,6 +55,13 @@ securityContext:
 {{ .Values.driver.secret | default (printf "%s-driver-key" .Release.Name) | quote }}
 {{- end }}
 
+{{- define "shoal.secretParameters" -}}
+{{- range list "provisioner" "controller-expand" "node-publish" }}
+csi.storage.k8s.io/{{ . }}-secret-name: {{ include "shoal.driverSecret" $ }}
+csi.storage.k8s.io/{{ . }}-secret-namespace: {{ quote $.Release.Namespace }}
+{{- end }}
+{{- end }}
+
 {{/* Empty if they are off. */}}
 {{- define "shoal.snapshots" -}}
 {{- $wanted := toString .Values.driver.snapshots }}

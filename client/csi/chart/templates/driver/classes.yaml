@@ -23,10 +23,7 @@ allowVolumeExpansion: true
 reclaimPolicy: {{ $class.reclaimPolicy }}
 mountOptions: {{ toJson $class.mountOptions }}
 parameters:
-  {{- range list "provisioner" "controller-expand" "node-publish" }}
-  csi.storage.k8s.io/{{ . }}-secret-name: {{ include "shoal.driverSecret" $ }}
-  csi.storage.k8s.io/{{ . }}-secret-namespace: {{ quote $.Release.Namespace }}
-  {{- end }}
+  {{- include "shoal.secretParameters" . | trim | nindent 2 }}
   {{- with $class.parameters }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- if include "shoal.snapshots" . }}
 ---
