@@ -31,6 +31,7 @@ struct Verdict {
   uint64_t load = 0;       // the same for each server that can take part
 };
 
+// What its record alone does not tell of a chunk. A plain value.
 struct ChunkFacts {
   uint64_t bytes = 0;  // DataBytes
   bool cold = false;

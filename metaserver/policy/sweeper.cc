@@ -25,6 +25,7 @@ constexpr int kSweepNice = 10;
 
 void PolicySweeper::StartOver() {
   asked_ = anew_ = true;
+  looked_ = {};  // before the runner goes on
   runner_.ForgetSetbacks();
 }
 
@@ -45,10 +46,10 @@ Task<void> PolicySweeper::Recount() {
 }
 
 void PolicySweeper::LookAtServers() {
-  looked_ = std::chrono::steady_clock::now();
   Fleet fleet = Fleet::Of(servers_);
   if (fleet.digest() != runner_.fleet().digest()) StartOver();
   runner_.UseFleet(std::move(fleet));
+  looked_ = std::chrono::steady_clock::now();
 }
 
 // Only a sweep sees that the balancer has moved chunks, or that there is room again.

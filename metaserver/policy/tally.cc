@@ -15,7 +15,7 @@ constexpr Standstill kChunkWaits[] = {
     {pb::PolicyWait::NO_ROOM, "too few chunkservers have room", "delete files, or add disks or chunkservers"},
     {pb::PolicyWait::OLD_SERVERS, "some chunkservers are too old for coded chunks", "upgrade them: shoal servers"},
     {pb::PolicyWait::TOO_FEW_MACHINES, "the cluster or their class has too few machines or racks",
-     "add machines, or ask what fits: shoal policy set PATH --dry-run"},
+     "check the classes and racks in 'shoal servers'; then add machines, or change the policy"},
     {pb::PolicyWait::LESS_SAFE,
      "their policy would make them less safe, and they have more copies than it allows for, or snapshots or clones share them",
      "leave them so, or choose a policy that survives as many failures"},

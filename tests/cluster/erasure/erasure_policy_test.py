@@ -212,6 +212,19 @@ if LONG:
                 site.restart("metaserver")
                 await_that("it is coded", lambda: site.shapes("shoal:/a/b/c/file") == ["2+2"])
 
+        def test_resume_goes_by_the_present_machines(self) -> None:
+            with Site(5) as site:
+                site.put("shoal:/file", DATA)
+                site.code("shoal:/")
+                before = site.chunks("shoal:/file")[0]["version"]
+                site.run("policy", "pause")
+                site.shoal("drain", "chunkserver-1")
+                self.assertEqual(waits(site), ["paused"])
+                site.run("undrain", "chunkserver-1")
+                site.run("policy", "resume")
+                site.apply("shoal:/")
+                self.assertEqual(site.chunks("shoal:/file")[0]["version"], before)
+
         def test_a_hopeless_chunk_is_tried_ever_more_rarely(self) -> None:
             with Site(4, settings={"policy-every": "100ms"}) as site:
                 for name in "bad", "good":
