@@ -5,7 +5,7 @@ add_library(shoal_metaserver STATIC
   db/metadata_format.cc db/metadata_scrubber.cc db/put_record.cc db/quiet_thread.cc db/reader_pool.cc
   db/replace_state.cc db/scans.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
   txn/applier.cc txn/background.cc txn/busy_table.cc txn/driver.cc txn/features.cc txn/fields.cc txn/ids.cc
-  txn/area_table.cc txn/session_table.cc txn/turns.cc txn/view.cc
+  txn/area_table.cc txn/policy_table.cc txn/session_table.cc txn/turns.cc txn/view.cc
   events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
   events/top.cc
   namespace/acl.cc namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc
@@ -21,11 +21,12 @@ add_library(shoal_metaserver STATIC
   ops/unlink.cc ops/xattr.cc
   chunks/bad_replicas.cc chunks/choices.cc chunks/chunkservers.cc chunks/data_ops.cc chunks/drops.cc
   chunks/fallocate.cc chunks/health.cc chunks/inventory.cc chunks/kept_chains.cc chunks/make_room.cc
-  chunks/placement.cc chunks/reach.cc chunks/reconcile.cc chunks/records.cc chunks/recovery.cc chunks/registry.cc
+  chunks/part_placement.cc chunks/placement.cc chunks/reach.cc chunks/reconcile.cc chunks/records.cc chunks/recovery.cc chunks/registry.cc
   chunks/repair.cc chunks/replica_copy.cc chunks/roll_call.cc chunks/room.cc chunks/server_admin.cc
   chunks/server_marks.cc chunks/server_ops.cc chunks/server_watch.cc chunks/set_copies.cc chunks/set_copies_fit.cc
   chunks/set_copies_mark.cc chunks/surplus.cc chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc
   chunks/unsynced.cc chunks/writers.cc chunks/clone.cc chunks/copy_on_write.cc
+  chunks/adoption.cc chunks/damage.cc chunks/part_repair.cc chunks/part_repair_rebuild.cc
   chunks/builder.cc chunks/converter.cc chunks/converter_freeze.cc chunks/copy_targets.cc
   areas/area_ops.cc areas/changes.cc areas/credit.cc areas/first_count.cc areas/service.cc areas/snapshot_maker.cc
   areas/snapshot_ops.cc areas/snapshot_reaper.cc areas/snapshot_schedule.cc areas/trash_expiry.cc areas/trash_ops.cc
@@ -35,12 +36,14 @@ add_library(shoal_metaserver STATIC
   check/by_server.cc check/check.cc check/check_ops.cc check/chunks.cc check/copies.cc check/directories.cc
   check/extents.cc check/inodes.cc check/links.cc check/orders.cc check/records.cc check/run.cc check/sessions.cc
   check/totals.cc check/unlinked.cc check/xattrs.cc
-  check/areas.cc check/past_records.cc check/quotas.cc check/references.cc check/removed_names.cc
+  check/areas.cc check/past_records.cc check/policies.cc check/quotas.cc check/references.cc check/removed_names.cc
   check/snapshot_trees.cc
   survey/chunk_check.cc survey/copies_count.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
   survey/health.cc survey/loss_watch.cc survey/placement_check.cc survey/repair_progress.cc survey/scrub_ops.cc
   survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
+  survey/chunk_check_parts.cc survey/policy_watch.cc
   survey/area_gauges.cc survey/area_watch.cc survey/chunk_users.cc survey/held_walk.cc survey/past_paths.cc
+  survey/policy_check.cc
   server/chunk_service.cc server/component_list.cc server/core.cc server/founding.cc server/front.cc server/guard.cc
   server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc)
 # Not leveldb::leveldb: that target asks for the development files of snappy, too.
@@ -50,5 +53,6 @@ shoal_precompile(shoal_metaserver <metaserver/txn/driver.h> <common/base/log.h> 
 set_source_files_properties(db/compaction_gate.cc db/damage_watch.cc db/meta_env.cc PROPERTIES
   COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)
 add_subdirectory(balance)
+add_subdirectory(policy)
 add_subdirectory(standby)
 add_subdirectory(web)

@@ -53,7 +53,11 @@ void Declare(Options& options, Settings& settings) {
   options.Time("grace", &settings.server.rereplication_grace,
                "Grace period: chunks of a chunkserver that is down for longer are copied elsewhere");
   options.Rate("copy-rate", &settings.server.copy_rate,
-               "Maximum rate of each repair copy; up to four run at the same time (0: no limit)");
+               "Maximum rate of each repair copy; up to two per chunkserver run at the same time (0: no limit)");
+  options.Time("policy-every", &settings.server.policy_every,
+               "Time between two searches for chunks that are not stored as their policy says");
+  options.Time("narrow-after", &settings.server.narrow_after,
+               "Time for which a machine may be down before chunks are recoded for fewer machines");
   options.Time("keep-unknown", &settings.server.keep_unknown,
                "Time after which unknown replicas are deleted (0: never)");
   options.Text("backup", &settings.server.backup_dir,

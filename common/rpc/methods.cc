@@ -83,6 +83,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::TOP: return kDuringHandIn;
     case pb::SET_MODE: return 0;
     case pb::LIST_LEASES: return 0;
+    case pb::CHECK_POLICY: return 0;
     case pb::POLICY: return 0;
     case pb::META_BACKUP_OPEN: return 0;
     case pb::META_BACKUP_READ: return 0;

@@ -1,5 +1,6 @@
 // ChunkService: puts the parts of the chunks' side together behind ChunkHooks.
 #include "metaserver/balance/balancer.h"
+#include "metaserver/chunks/adoption.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/builder.h"
 #include "metaserver/chunks/clone.h"
@@ -10,6 +11,7 @@
 #include "metaserver/chunks/inventory.h"
 #include "metaserver/chunks/make_room.h"
 #include "metaserver/chunks/metrics.h"
+#include "metaserver/chunks/part_repair.h"
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
@@ -22,12 +24,16 @@
 #include "metaserver/chunks/truncate.h"
 #include "metaserver/chunks/unknown.h"
 #include "metaserver/chunks/writers.h"
+#include "metaserver/policy/policy_ops.h"
+#include "metaserver/policy/sweeper.h"
 #include "metaserver/server/parts.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/survey/area_watch.h"
 #include "metaserver/survey/fsck.h"
 #include "metaserver/survey/loss_watch.h"
 #include "metaserver/survey/placement_check.h"
+#include "metaserver/survey/policy_check.h"
+#include "metaserver/survey/policy_watch.h"
 #include "metaserver/survey/scrub_ops.h"
 #include "metaserver/survey/status_ops.h"
 #include "metaserver/survey/stop_check.h"
@@ -53,15 +59,17 @@ struct ChunkParts final : ChunkRecords::Listener {
         converter(background, c.driver, c.journal, c.sessions, servers, damage, counters, records, writers, builder),
         recovery(background, c.env.options, c.driver, c.commit, c.journal, c.sessions, c.file_system.life, servers,
                  damage, counters, records, converter),
-        bad(background, c.journal, damage, recovery),
+        bad(background, c.driver, c.journal, damage, records, builder, recovery),
+        part_repairer(background, c.driver, c.journal, servers, damage, counters, records, builder, recovery, bad),
         copier(c.driver, servers, damage, counters, records, recovery, builder),
         repairer(background, c.env.options, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters,
-                 records, writers, recovery, copier),
+                 records, writers, recovery, copier, part_repairer),
         drops(background, c.env.options, c.driver, c.store, c.commit, c.file_system.life, servers, counters, bad,
               repairer),
         reconciler(background, c.env.options, c.driver, c.file_system.life, c.file_system.started, servers, recovery,
                    drops),
         unknown(background, c.env.options, c.driver, c.store, c.file_system.life, servers, damage, records, reconciler),
+        adopter(c.primacy, servers, damage, records, unknown),
         room_maker(c.driver, servers, recovery, copier),
         copy_on_write(background, c.driver, c.store, c.file_system.life, servers, records, writers, recovery, copier),
         truncator(background, c.driver, c.store, c.busy, c.sessions, c.file_system.life, servers, records, writers,
@@ -74,12 +82,17 @@ struct ChunkParts final : ChunkRecords::Listener {
         server_ops(background, c.env.options, c.env.rpc, c.driver, c.store, c.commit, c.journal, c.top, c.hand_in,
                    c.client_keys, c.file_system.life, servers, counters, recovery, bad, repairer, drops),
         inventory(background, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters, records, bad,
-                  copier, reconciler, unknown),
+                  copier, reconciler, unknown, adopter),
         admin(background, c.driver, c.store, c.journal, c.client_keys, servers, damage, repairer),
         set_copies(background, c.driver, c.store, c.journal, c.file_system.default_copies, servers, repairer),
-        mover(background, c.driver, c.journal, servers, recovery, copier),
+        mover(background, c.driver, c.journal, c.file_system.policies, servers, recovery, copier, part_repairer),
         balancer(background, c.env.options, c.driver, c.store, c.commit, c.journal, c.file_system.totals,
-                 c.file_system.default_copies, servers, repairer, mover) {}
+                 c.file_system.default_copies, c.file_system.policies, servers, repairer, mover),
+        runner(background, c.env.options, c.driver, c.file_system, c.sessions, servers, writers, recovery, repairer,
+               balancer),
+        sweeper(background, c.env.options, c.commit, c.mode, c.file_system.policies, servers, set_copies, balancer,
+                runner),
+        policy_ops(c.driver, c.journal, c.primacy, servers, set_copies, sweeper) {}
 
   void DropOrdered(ServerId server) override { drops.Noted(server); }
   void RepairOrdered(ChunkId chunk) override { repairer.Add(chunk); }
@@ -96,11 +109,13 @@ struct ChunkParts final : ChunkRecords::Listener {
   Converter converter;
   Recovery recovery;
   BadReplicas bad;
+  PartRepairer part_repairer;
   Copier copier;
   Repairer repairer;
   DropSender drops;
   Reconciler reconciler;
   UnknownReplicas unknown;
+  Adopter adopter;
   RoomMaker room_maker;
   CopyOnWrite copy_on_write;
   Truncator truncator;
@@ -112,6 +127,9 @@ struct ChunkParts final : ChunkRecords::Listener {
   CopiesSetter set_copies;
   Mover mover;
   Balancer balancer;
+  PolicyRunner runner;
+  PolicySweeper sweeper;
+  PolicyOps policy_ops;
 };
 
 // What tells of the cluster and checks it. No part of ChunkParts knows of these.
@@ -121,22 +139,26 @@ class Surveys {
       : thread_(c.env.loop),
         losses_(chunks.background, c.driver, c.store, c.journal, chunks.servers, chunks.damage, chunks.repairer),
         checker_(c.env.metrics, chunks.background, c.driver, c.journal, chunks.servers, chunks.damage, chunks.writers,
-                 chunks.recovery, chunks.bad),
-        copies_(chunks.background, chunks.servers, chunks.damage, chunks.counters, thread_),
+                 chunks.recovery, chunks.bad, chunks.builder),
+        copies_(chunks.background, chunks.servers, chunks.damage, c.file_system.policies, chunks.counters, thread_),
         status_(chunks.background, c.env.rpc, c.driver, c.store, c.commit, c.sessions, c.file_system.totals,
                 c.file_system.default_copies, c.file_system.started, chunks.servers, chunks.damage, chunks.counters,
                 chunks.recovery, losses_),
         why_(c.driver, c.journal, c.file_system.default_copies, chunks.servers, chunks.damage, chunks.choices),
-        fsck_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers, chunks.damage),
+        fsck_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers, chunks.damage,
+              c.file_system.policies),
         stop_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers, chunks.damage,
                     c.file_system.default_copies),
         placement_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers,
-                         chunks.damage),
+                         chunks.damage, c.file_system.policies),
+        policy_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.sweeper),
         scrub_(chunks.background, c.driver, chunks.servers, chunks.damage, checker_, c.commit, thread_),
         areas_(c.env.metrics, chunks.background, c.driver, c.store, c.sessions, c.hand_in, c.file_system.areas),
+        policies_(c.env.metrics, c.sessions, c.file_system.policies, chunks.sweeper),
         top_(c.env.metrics, chunks.background, c.env.options, c.driver, c.commit, c.top, c.hand_in, c.mode, c.primacy,
              c.backups, c.scrubber, c.file_system.totals, c.file_system.life, c.file_system.stranger,
-             c.file_system.started, chunks.servers, chunks.counters, chunks.repairer, losses_, copies_, areas_) {}
+             c.file_system.started, chunks.servers, chunks.counters, chunks.repairer, losses_, copies_, areas_,
+             policies_) {}
 
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   Task<Status> SyncServers(SteadyTime deadline) { return status_.SyncServers(deadline); }
@@ -148,6 +170,7 @@ class Surveys {
     fsck_.Register(pb::FSCK);
     stop_check_.Register(pb::SAFE_TO_STOP);
     placement_check_.Register(pb::CHECK_PLACEMENT);
+    policy_check_.Register(pb::CHECK_POLICY);
     scrub_.Register();
     top_.Register();
   }
@@ -159,6 +182,7 @@ class Surveys {
     fsck_.Tick();
     stop_check_.Tick();
     placement_check_.Tick();
+    policy_check_.Tick();
     scrub_.Tick();
   }
 
@@ -172,8 +196,10 @@ class Surveys {
   FsckMethod fsck_;
   StopMethod stop_check_;
   PlacementMethod placement_check_;
+  PolicyMethod policy_check_;
   ScrubOps scrub_;
   AreaWatch areas_;
+  PolicyWatch policies_;
   TopOps top_;
 };
 
@@ -182,6 +208,7 @@ class ChunkService final : public ChunkHooks {
   explicit ChunkService(Parts& core)
       : hand_in_(core.hand_in), parts_(core, [this] { Tick(); }), surveys_(core, parts_) {
     parts_.balancer.UseDatabase(core.database.db());
+    parts_.sweeper.UseDatabase(core.database.db());
     surveys_.UseDatabase(core.database.db());
   }
 
@@ -194,6 +221,7 @@ class ChunkService final : public ChunkHooks {
     parts_.set_copies.Register();
     parts_.unknown.Register();
     parts_.balancer.Register();
+    parts_.policy_ops.Register();
     surveys_.Register();
   }
 
@@ -211,6 +239,7 @@ class ChunkService final : public ChunkHooks {
 
   void Interrupt() override {
     parts_.balancer.Stop();
+    parts_.sweeper.Stop();
     parts_.background.Interrupt();
   }
   Task<void> Stop() override { return parts_.background.Stop(); }
@@ -262,6 +291,7 @@ class ChunkService final : public ChunkHooks {
     parts_.unknown.Tick();
     parts_.reconciler.Tick();
     parts_.balancer.Tick();
+    parts_.sweeper.Tick();
   }
 
   const HandIn& hand_in_;

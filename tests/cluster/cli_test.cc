@@ -97,6 +97,7 @@ TEST_F(Cli, EveryAnswerHasItsSchema) {
         Case{{"stat", cluster_->Path("f")}, "shoal.stat/1", "chunks"},
         Case{{"stat", cluster_->Path("f")}, "shoal.stat/1", "open_by"}, Case{{"health"}, "shoal.health/1", "notes"},
         Case{{"clients"}, "shoal.clients/1", "clients"}, Case{{"locks"}, "shoal.locks/1", "locks"},
+        Case{{"policy", "show"}, "shoal.policy_show/1", "policies"},
         Case{{"locks", cluster_->Path("f")}, "shoal.locks/1", "waiting"},
         Case{{"sync", cluster_->mount()}, "shoal.sync/1", "took_seconds"},
         Case{{"sync"}, "shoal.sync/1", "took_seconds"}, Case{{"version"}, "shoal.version/1", "version"},
