@@ -1,6 +1,6 @@
 // Each fault point of the servers: the process is killed there while programs work, comes back, and nothing that was
 // acknowledged is missing, no program saw an error, fsck and meta check find nothing. tests/house compares this list
-// with the sources.
+// with the sources. The points of erasure coding need six machines, and are in erasure/erasure_kills_test.py.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/mount.h>

@@ -99,6 +99,8 @@ def fault_points(root):
     """Breaches between the FAULT_POINTs of the sources and the list of the test that passes them."""
     listed = os.path.join(root, "tests", "cluster", "kill_points_test.cc")
     tested = set(re.findall(r'\{"([a-z-]+:[a-z-]+)"', read(listed))) if os.path.exists(listed) else set()
+    coded = os.path.join(root, "tests", "cluster", "erasure", "erasure_kills_test.py")
+    tested |= set(re.findall(r'Point\("([a-z-]+:[a-z-]+)"', read(coded))) if os.path.exists(coded) else set()
     points = {}
     for path in files(root):
         name = os.path.relpath(path, root)
@@ -111,7 +113,7 @@ def fault_points(root):
             if point not in tested:
                 yield "%s: the fault point %s is not in tests/cluster/kill_points_test.cc" % (name, point)
     for point in sorted(tested - set(points)):
-        yield "tests/cluster/kill_points_test.cc names the fault point %s, which no source has" % point
+        yield "kill_points_test or erasure_kills_test names the fault point %s, which no source has" % point
 
 
 def unformatted(root):

@@ -72,7 +72,7 @@ class Cluster:
             *("dev", "start", "--dir", str(self.folder), "--no-mount", *flags),
             f"--chunkservers={len(self.chunkservers)}",
             f"--replicas={replicas or len(self.chunkservers)}",
-            f"--metaservers={len(self.metaservers)}",
+            *([f"--metaservers={len(self.metaservers)}"] if self.etcds else []),
         )
         assert done.returncode == 0, done.stdout
 

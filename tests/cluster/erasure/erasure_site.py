@@ -19,6 +19,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "support"))
 from dev_cluster import Cluster
 from dev_cluster import await_that as await_that
 from dev_cluster import holds_within as holds_within
+from dev_cluster import worker_of as worker_of
 
 MIB = 1 << 20
 CHUNK = 64 * MIB
@@ -148,8 +149,15 @@ class Site(Cluster, contextlib.ExitStack):
         line = [(programs or self.programs) / "shoal", "mount", at, *files, *flags]
         subprocess.run(list(map(str, line)), env=self.environment | environment, check=True)
         self.callback(self.kill, at.name)
-        self.callback(subprocess.run, ["fusermount3", "-uzq", at])
+        self.callback(subprocess.run, ["fusermount3", "-uzq", str(at)])
         return at
+
+    def await_sound(self) -> None:
+        """Every checker agrees."""
+        assert holds_within(120, lambda: self.shoal("fsck").returncode == 0), self.shoal("fsck").stdout
+        self.run("scrub")
+        self.run("meta", "check")
+        self.await_well()
 
     # ---- files ----
 
@@ -162,6 +170,12 @@ class Site(Cluster, contextlib.ExitStack):
         """By a new client."""
         line = [str(self.programs / "shoal"), "cat", path]
         return subprocess.run(line, stdout=subprocess.PIPE, env=self.environment, check=True, timeout=180).stdout
+
+    def can_read(self, path: str, seconds: float) -> bool:
+        """A reader waits for servers that may come back."""
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            return self.command(("cat", path), seconds).returncode == 0
+        return False
 
     def code(self, path: object, shape: str = "4+2", *flags: str, after: str = "1d") -> None:
         """Codes all below `path` now. What is written or thawed later stays replicas, until `after` or apply()."""

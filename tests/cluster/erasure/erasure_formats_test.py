@@ -1,0 +1,37 @@
+"""The frozen store with parts opens whole (../formats/README.md)."""
+
+import pathlib
+import shutil
+import subprocess
+import unittest
+
+from erasure_site import Site, main, write
+
+ARCHIVE = pathlib.Path(__file__).parents[1] / "formats/v4.tar.gz"
+DATA = b"".join(b"%07d\n" % block * 512 for block in range(280)) + bytes(20 * 4096) + b"after a hole"
+
+
+class Formats(unittest.TestCase):
+    def test_version_4_opens_whole(self) -> None:
+        with Site(4, capacity="96MiB") as site:
+            site.kill(*site.servers)
+            for server in site.servers:
+                shutil.rmtree(site.folder / server)
+            subprocess.run(["tar", "-xzf", ARCHIVE, "-C", site.folder], check=True)
+            site.start(*site.servers)
+            site.await_sound()
+            self.assertEqual(site.shapes("shoal:/cold/file"), ["2+2"])
+            self.assertTrue(site.read("shoal:/cold/file") == DATA)
+            site.put("shoal:/cold/new", DATA)
+            site.apply("shoal:/cold")
+            self.assertEqual(site.shapes("shoal:/cold/new"), ["2+2"])
+
+            parts = site.parts("shoal:/cold/file")
+            site.kill(parts[1], parts[2])  # only the stored parity is left
+            write(site.new_mount() / "cold/file", b"new")
+            self.assertTrue(site.read("shoal:/cold/file") == b"new" + DATA[3:])
+            self.assertTrue(site.read("shoal:/cold/.snapshots/one/file") == DATA)
+
+
+if __name__ == "__main__":
+    main()

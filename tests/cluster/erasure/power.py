@@ -1,0 +1,39 @@
+"""Power cuts for a Site."""
+
+import subprocess
+
+from erasure_site import Site, await_that
+
+
+class Power:
+    """Moves the servers' directories to lossyfs, until the site is closed."""
+
+    def __init__(self, site: Site) -> None:
+        self.site, self.lossyfs = site, site.programs / "tests/lossyfs"
+        site.stop(*site.servers)
+        for server in site.servers:
+            self.move(server)
+        site.callback(site.kill, *site.servers)
+        site.start(*site.servers)
+        site.await_well()
+
+    def move(self, server: str) -> None:
+        at, before = self.site.folder / server, self.site.top / server
+        at.rename(before)
+        at.mkdir()
+        process = self.site.enter_context(subprocess.Popen([self.lossyfs, at, f"{before}.socket"]))
+        self.site.callback(process.kill)
+        self.site.callback(subprocess.run, ["fusermount3", "-uzq", str(at)])
+        await_that("lossyfs is mounted", lambda: self.tell(server, "sync") and at.is_mount())
+        subprocess.run(["cp", "-aT", before, at], check=True)
+        assert self.tell(server, "sync")
+
+    def tell(self, server: str, *words: str) -> bool:
+        socket = self.site.top / f"{server}.socket"
+        return subprocess.run([self.lossyfs, "do", socket, *words], capture_output=True).returncode == 0
+
+    def cut(self, how: str, seed: int) -> None:
+        """All servers end. `how` says which unsynced writes stay: none, random or prefix."""
+        self.site.kill(*self.site.servers)
+        for number, server in enumerate(self.site.servers):
+            assert self.tell(server, "cut", how, str(seed + number))
