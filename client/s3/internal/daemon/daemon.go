@@ -1,0 +1,103 @@
+// Package daemon deals with whoever has started the gateway: a shell, systemd or `shoal dev`.
+package daemon
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+const childVariable = "SHOAL_S3_IS_DAEMON"
+
+// IsChild tells whether Detach has started this process.
+func IsChild() bool { return os.Getenv(childVariable) != "" }
+
+// ErrReported means that the child has failed, and has said why.
+var ErrReported = errors.New("the gateway did not start")
+
+// Detach runs this command again in the background, and waits until that calls Ready.
+func Detach() error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	child := exec.Command(self, os.Args[1:]...)
+	child.Env, child.Stderr = append(os.Environ(), childVariable+"=1"), os.Stderr
+	child.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	output, err := child.StdoutPipe()
+	if err == nil {
+		err = child.Start()
+	}
+	if err != nil {
+		return err
+	}
+	said, _ := io.ReadAll(output)
+	if os.Stdout.Write(said); !bytes.HasPrefix(said, []byte("ready")) {
+		child.Wait()
+		return ErrReported
+	}
+	return nil
+}
+
+// Ready announces that the gateway serves. Until then, errors go to the terminal rather than the log file.
+func Ready(address, logFile string) error {
+	if IsChild() {
+		logFile = cmp.Or(logFile, os.DevNull)
+		defer redirect(unix.Stdout, os.DevNull)
+	}
+	if err := OpenLog(logFile); err != nil {
+		return err
+	}
+	fmt.Println("ready: serving S3 at", address)
+	Notify("READY=1")
+	return nil
+}
+
+// OpenLog appends standard error to a file, if one is named. That catches versitygw's messages and panics, too.
+func OpenLog(name string) error {
+	if name == "" {
+		return nil
+	}
+	return redirect(unix.Stderr, name)
+}
+
+func redirect(descriptor int, name string) error {
+	file, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return unix.Dup3(int(file.Fd()), descriptor, 0)
+}
+
+// Notify is sd_notify(3).
+func Notify(state string) {
+	if address := os.Getenv("NOTIFY_SOCKET"); address != "" {
+		if socket, err := net.Dial("unixgram", address); err == nil {
+			defer socket.Close()
+			io.WriteString(socket, state)
+		}
+	}
+}
+
+// TakePidFile locks the file until the process exits.
+func TakePidFile(name string) error {
+	file, err := unix.Open(name, unix.O_RDWR|unix.O_CREAT|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o644)
+	if err == nil {
+		err = unix.Flock(file, unix.LOCK_EX|unix.LOCK_NB)
+	}
+	if err == unix.EWOULDBLOCK {
+		return fmt.Errorf("another process holds %s: stop it first", name)
+	} else if err != nil {
+		return fmt.Errorf("--pid-file %s: %w", name, err)
+	}
+	return os.WriteFile(name, fmt.Appendln(nil, os.Getpid()), 0o644)
+}

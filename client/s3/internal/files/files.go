@@ -1,0 +1,123 @@
+// Package files has the calls on a Shoal mount that package os lacks. Throughout the gateway, paths are relative to the
+// working directory, which is that of the buckets.
+package files
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Hidden names the gateway's own directories: one beside the buckets, and one in each bucket that has had uploads.
+const Hidden = ".shoal-s3"
+
+// FUSE calls can be interrupted by the signals of Go's scheduler.
+func call(op, name string, do func() error) error {
+	for {
+		if err := do(); err == nil {
+			return nil
+		} else if err != unix.EINTR {
+			return &fs.PathError{Op: op, Path: name, Err: err}
+		}
+	}
+}
+
+// Open is os.OpenFile, but does not wait if the name is a pipe's.
+func Open(name string, flags int) (*os.File, error) {
+	return os.OpenFile(name, flags|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0o666)
+}
+
+// Link gives an open file a name, which must be free.
+func Link(file *os.File, name string) error {
+	source := fmt.Sprintf("/proc/self/fd/%d", file.Fd())
+	return call("link", name, func() error {
+		return unix.Linkat(unix.AT_FDCWD, source, unix.AT_FDCWD, name, unix.AT_SYMLINK_FOLLOW)
+	})
+}
+
+// Rename takes the flags of renameat2.
+func Rename(from, to string, flags uint) error {
+	return call("rename", to, func() error { return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, flags) })
+}
+
+// Unlink never removes a directory, unlike os.Remove.
+func Unlink(name string) error {
+	return call("unlink", name, func() error { return unix.Unlink(name) })
+}
+
+// Rmdir never removes a file, unlike os.Remove.
+func Rmdir(name string) error { return call("rmdir", name, func() error { return unix.Rmdir(name) }) }
+
+// OpenLocked waits for an exclusive lock, which lasts until the file is closed.
+func OpenLocked(name string, flags int) (*os.File, error) {
+	file, err := Open(name, flags|os.O_RDWR)
+	if err != nil {
+		return nil, err
+	}
+	if err := call("lock", name, func() error { return unix.Flock(int(file.Fd()), unix.LOCK_EX) }); err != nil {
+		file.Close()
+		return nil, err
+	}
+	return file, nil
+}
+
+// IsMissing also holds for a path that leads through a file or a symbolic link, or that another mount has just removed.
+func IsMissing(err error) bool {
+	var errno unix.Errno
+	return errors.As(err, &errno) && slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE}, errno)
+}
+
+var root = sync.OnceValues(func() (*os.File, error) { return os.Open(".") })
+
+// SyncMetadata makes all earlier changes of names and attributes durable. The metaserver has one log, so the fsync of
+// any directory does that.
+func SyncMetadata() error {
+	dir, err := root()
+	if err != nil {
+		return err
+	}
+	if err = dir.Sync(); err != nil {
+		FailedSyncs.Add(1)
+	}
+	return err
+}
+
+// FailedSyncs counts the errors of SyncMetadata. A mount reports lost changes only once, and perhaps to another request.
+var FailedSyncs atomic.Int64
+
+// Stat returns what lstat or fstat said.
+func Stat(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }
+
+// MakePrivate makes a directory in Hidden, if it is missing.
+func MakePrivate(name string) error {
+	for _, dir := range []string{Hidden, name} {
+		err := os.Mkdir(dir, 0o700)
+		if err == nil {
+			err = GiveToOwnerOf(path.Dir(dir), func(uid, gid int) error { return os.Lchown(dir, uid, gid) })
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) {
+			return fmt.Errorf("the gateway's user must be able to write the directory of the buckets: %w", err)
+		}
+	}
+	return nil
+}
+
+// GiveToOwnerOf keeps what root makes in a directory usable by a gateway that runs as the directory's owner.
+func GiveToOwnerOf(dir string, chown func(uid, gid int) error) error {
+	info, err := os.Lstat(dir)
+	if err != nil || os.Geteuid() != 0 || Stat(info).Uid == 0 {
+		return err
+	}
+	if err := chown(int(Stat(info).Uid), -1); !errors.Is(err, fs.ErrPermission) { // a squashed root is that user already
+		return err
+	}
+	return nil
+}

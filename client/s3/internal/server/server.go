@@ -1,0 +1,96 @@
+// Package server puts versitygw's S3 API in front of package store.
+package server
+
+import (
+	"crypto/rand"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/gofiber/fiber/v3"
+	"github.com/versity/versitygw/s3api"
+	"github.com/versity/versitygw/s3api/middlewares"
+
+	"shoal-s3/internal/accounts"
+	"shoal-s3/internal/store"
+)
+
+const (
+	maxConnections = 16384
+	maxRequests    = 2048 // each can block a thread; further ones get SlowDown
+	drainTime      = time.Minute
+)
+
+// Options has absolute paths.
+type Options struct{ Listen, Region, TLSCert, TLSKey string }
+
+// Server serves the buckets in the working directory.
+type Server struct {
+	Failed chan error // if it stops serving
+
+	options Options
+	api     *s3api.S3ApiServer
+	app     atomic.Pointer[fiber.App] // known from the first request on
+	monitor *Monitor
+}
+
+// Start returns when the server listens.
+func Start(options Options, monitor *Monitor) (*Server, error) {
+	buckets, err := store.New()
+	if err != nil {
+		return nil, err
+	}
+	s := &Server{Failed: make(chan error, 1), options: options, monitor: monitor}
+	listening := make(chan struct{})
+	root := middlewares.RootUserConfig{Access: accounts.Nobody, Secret: rand.Text()}
+	s.api, err = s3api.New(buckets, root, options.Region, accounts.NewService(), nil, nil, nil, outcomes{},
+		s3api.WithQuiet(), s3api.WithKeepAlive(), s3api.WithConcurrencyLimiter(maxConnections, maxRequests),
+		s3api.WithMiddleware("/", s.handle), s3api.WithOnListen(func() { close(listening) }))
+	if err != nil {
+		return nil, err
+	}
+	if options.TLSCert != "" {
+		allocate(&s.api.CertStorage)
+	}
+	if err := s.LoadCertificate(); err != nil {
+		return nil, err
+	}
+	go func() { s.Failed <- s.api.ServeMultiPort([]string{options.Listen}) }()
+	select {
+	case err := <-s.Failed:
+		return nil, fmt.Errorf("%w: choose another address with --listen", err)
+	case <-listening:
+		return s, nil
+	}
+}
+
+// allocate is for a public field whose type has no public name.
+func allocate[T any](field **T) { *field = new(T) }
+
+// LoadCertificate keeps the previous one if it fails.
+func (s *Server) LoadCertificate() error {
+	if s.options.TLSCert == "" {
+		return nil
+	}
+	if err := s.api.CertStorage.SetCertificate(s.options.TLSCert, s.options.TLSKey); err != nil {
+		return fmt.Errorf("--tls-cert %s, --tls-key %s: %w", s.options.TLSCert, s.options.TLSKey, err)
+	}
+	return nil
+}
+
+// URL is the endpoint for clients.
+func (s *Server) URL() string {
+	if s.options.TLSCert != "" {
+		return "https://" + s.options.Listen
+	}
+	return "http://" + s.options.Listen
+}
+
+// Drain stops listening, and waits for the requests under way.
+func (s *Server) Drain() error {
+	s.monitor.draining.Store(true)
+	if app := s.app.Load(); app != nil {
+		return app.ShutdownWithTimeout(drainTime) // versitygw would wait only ten seconds
+	}
+	return s.api.ShutDown()
+}

@@ -1,0 +1,129 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/pkg/xattr"
+	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/s3err"
+	"github.com/versity/versitygw/s3response"
+)
+
+func (s *Store) CompleteMultipartUpload(ctx context.Context, in *s3.CompleteMultipartUploadInput) (out s3response.CompleteMultipartUploadResult, _ string, err error) {
+	defer translate(&err)
+	to, err := targetOf(ctx, *in.Bucket, *in.Key)
+	if err != nil {
+		return out, "", err
+	}
+	if in.MultipartUpload == nil || len(in.MultipartUpload.Parts) == 0 {
+		return out, "", s3err.GetAPIError(s3err.ErrMalformedXML)
+	}
+	etag, err := backend.ComputeMultipartETagFromPartETags(in.MultipartUpload.Parts)
+	if err != nil {
+		return out, "", err
+	}
+	u, r, err := findUpload(*in.Bucket, *in.Key, *in.UploadId)
+	if err == nil {
+		r.key, r.etag, r.upload = "", etag, *in.UploadId
+		err = u.orGone(s.complete(u, &r, in, to))
+	}
+	if err == nil {
+		u.discardSoon()
+	} else if done, _ := statObject(to.name); done != nil && done.upload == *in.UploadId && done.etag == etag {
+		r = done.record // the client has missed the first answer
+	} else {
+		return out, "", err
+	}
+	out.Bucket, out.Key, out.ETag = in.Bucket, in.Key, &etag
+	if r.checksum.value != "" {
+		r.checksum.copyTo(&out)
+		out.ChecksumType = &r.checksum.kind
+	}
+	return out, "", nil
+}
+
+// complete can be repeated after any failure, since one rename both ends the upload and makes the object.
+func (s *Store) complete(u upload, r *record, in *s3.CompleteMultipartUploadInput, to target) (err error) {
+	defer s.pruneAfter(&err, to)
+	j, err := u.openJoiner()
+	if err != nil {
+		return err
+	}
+	defer j.close()
+	parts, err := u.chosenParts(in)
+	if err != nil {
+		return err
+	}
+	if r.checksum.value, err = r.checksum.combine(parts); err != nil {
+		return err
+	}
+	if err := checkWhole(in, parts, r.checksum); err != nil {
+		return err
+	}
+	if err := j.joinExactly(parts); err != nil {
+		return err
+	}
+	var sizes []byte
+	for _, one := range parts {
+		sizes = binary.AppendUvarint(sizes, uint64(one.size()))
+	}
+	if err := xattr.FSet(j.file, partsAttr, sizes); err != nil {
+		return err
+	}
+	if _, err := r.seal(j.file); err != nil {
+		return err
+	}
+	return s.withKey(to.name, func() error {
+		if err := to.check(); err != nil {
+			return err
+		}
+		if err := to.renameFrom(u.whole()); err != nil {
+			return Translate(err) // it is about the key, not the upload
+		}
+		return nil
+	})
+}
+
+func (u upload) chosenParts(in *s3.CompleteMultipartUploadInput) ([]part, error) {
+	chosen := in.MultipartUpload.Parts
+	parts := make([]part, len(chosen))
+	return parts, inParallel(len(chosen), func(i int) error {
+		number, sum := *chosen[i].PartNumber, checksumIn(&chosen[i])
+		if i > 0 && number <= *chosen[i-1].PartNumber {
+			return s3err.GetAPIError(s3err.ErrInvalidPartOrder)
+		}
+		o, err := statObject(u.part(number))
+		if err != nil && err != errNoSuchKey {
+			return err
+		}
+		if err != nil || !o.matches(*chosen[i].ETag) || sum.value != "" && sum.value != o.checksum.value {
+			return s3err.GetInvalidPartErr(*in.UploadId, number, *chosen[i].ETag)
+		}
+		parts[i] = part{o, number}
+		return nil
+	})
+}
+
+func checkWhole(in *s3.CompleteMultipartUploadInput, parts []part, sum checksum) error {
+	var size int64
+	for i, one := range parts {
+		if size += one.size(); i < len(parts)-1 && one.size() < backend.MinPartSize {
+			return s3err.GetEntityTooSmallErr(one.size(), backend.MinPartSize)
+		}
+	}
+	if in.MpuObjectSize != nil && *in.MpuObjectSize != size {
+		return s3err.GetIncorrectMpObjectSizeErr(size, *in.MpuObjectSize)
+	}
+	if in.ChecksumType != "" && in.ChecksumType != sum.kind {
+		return s3err.GetChecksumTypeMismatchOnMpErr(cmp.Or(sum.kind, "null"))
+	}
+	withoutCount, _, _ := strings.Cut(sum.value, "-")
+	if given := checksumIn(in).value; sum.value != "" && given != "" && given != sum.value && given != withoutCount {
+		return s3err.GetChecksumBadDigestErr(sum.algorithm)
+	}
+	return nil
+}

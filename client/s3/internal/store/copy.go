@@ -1,0 +1,116 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/s3err"
+	"github.com/versity/versitygw/s3response"
+)
+
+const maxCopyBytes = 5 << 30
+
+var errSourceChanged = apiError(http.StatusConflict, "OperationAborted", "The source changed while it was copied. Try again.")
+
+// copySource is the headers x-amz-copy-source and its conditions.
+type copySource struct {
+	name, owner, ifMatch, ifNoneMatch *string
+	modifiedSince, unmodifiedSince    *time.Time
+}
+
+func (s *Store) openSource(ctx context.Context, from copySource) (*object, error) {
+	bucket, key, version, err := backend.ParseCopySource(*from.name)
+	if err != nil {
+		return nil, err
+	}
+	// versitygw has matched policies against the key with this suffix.
+	if decoded, _ := url.QueryUnescape(*from.name); strings.Contains(decoded, "?versionId=") {
+		return nil, s3err.GetInvalidArgumentErr(s3err.InvalidArgVersionId, version)
+	}
+	owner, err := s.ownerOf(ctx, bucket)
+	if err != nil {
+		return nil, err
+	}
+	if expected := aws.ToString(from.owner); expected != "" && expected != *owner.ID {
+		return nil, s3err.GetAPIError(s3err.ErrAccessDenied)
+	}
+	o, err := openKey(bucket, key, "")
+	if err == nil && o.checkRead(from.ifMatch, from.ifNoneMatch, from.modifiedSince, from.unmodifiedSince) != nil {
+		o.file.Close()
+		return nil, s3err.GetAPIError(s3err.ErrPreconditionFailed)
+	}
+	return o, err
+}
+
+func (s *Store) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (out s3response.CopyObjectOutput, err error) {
+	defer translate(&err)
+	to, err := targetOf(ctx, *in.Bucket, *in.Key)
+	if err != nil {
+		return out, err
+	}
+	from, err := s.openSource(ctx, copySource{in.CopySource, in.ExpectedSourceBucketOwner, in.CopySourceIfMatch,
+		in.CopySourceIfNoneMatch, in.CopySourceIfModifiedSince, in.CopySourceIfUnmodifiedSince})
+	if err != nil {
+		return out, err
+	}
+	defer from.file.Close()
+
+	r, ontoItself := from.record, from.file.Name() == to.name
+	r.redirect = aws.ToString(in.WebsiteRedirectLocation)
+	if in.MetadataDirective == types.MetadataDirectiveReplace {
+		r.metadata, r.headers = in.Metadata, newHeaders(in.ContentType, in.ContentEncoding, in.ContentDisposition,
+			in.ContentLanguage, in.CacheControl, in.Expires, in.WebsiteRedirectLocation)
+	} else if ontoItself {
+		return out, s3err.GetAPIError(s3err.ErrInvalidCopyDest)
+	}
+	if in.TaggingDirective == types.TaggingDirectiveReplace {
+		if r.tags, err = backend.ParseObjectTags(aws.ToString(in.Tagging)); err != nil {
+			return out, err
+		}
+	}
+
+	modified, algorithm := from.modified(), cmp.Or(in.ChecksumAlgorithm, from.checksum.algorithm)
+	if ontoItself && algorithm == from.checksum.algorithm {
+		err = s.withKey(to.name, func() error {
+			if err := cmp.Or(to.check(), from.file.Sync()); err != nil {
+				return err
+			}
+			return r.write(from.file)
+		})
+	} else {
+		modified, err = s.put(to, &r, func(file io.Writer) (content, error) { return from.copyRange(file, 0, from.size(), algorithm) })
+	}
+	if err != nil {
+		return out, err
+	}
+	out.CopyObjectResult = &s3response.CopyObjectResult{ETag: &r.etag, LastModified: &modified, ChecksumType: r.checksum.kind}
+	r.checksum.copyTo(out.CopyObjectResult)
+	return out, nil
+}
+
+// copyRange leaves the work to the chunkservers if the sums of the copy are known.
+func (o *object) copyRange(file io.Writer, offset, length int64, algorithm types.ChecksumAlgorithm) (copied content, err error) {
+	switch {
+	case length > maxCopyBytes:
+		return copied, s3err.GetCopySourceObjectTooLargeErr(maxCopyBytes)
+	case length == o.size() && o.stamp != "" && o.upload == "" && algorithm == o.checksum.algorithm:
+		copied = o.content
+		_, err = io.CopyN(file, o.file, length)
+	default:
+		from := source{body: io.NewSectionReader(o.file, offset, length), length: length, checksum: checksum{algorithm: algorithm}}
+		copied, err = from.copyTo(file)
+	}
+	after, statErr := o.file.Stat()
+	if statErr == nil && !after.IsDir() && stampOf(after) != stampOf(o.info) {
+		return copied, errSourceChanged
+	}
+	return copied, cmp.Or(err, statErr)
+}

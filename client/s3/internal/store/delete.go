@@ -1,0 +1,81 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"sync"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/pkg/xattr"
+	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/s3err"
+	"github.com/versity/versitygw/s3response"
+
+	"shoal-s3/internal/files"
+)
+
+func (s *Store) DeleteObject(_ context.Context, in *s3.DeleteObjectInput) (_ *s3.DeleteObjectOutput, err error) {
+	defer translate(&err)
+	dir, err := s.remove(*in.Bucket, types.ObjectIdentifier{
+		Key: in.Key, VersionId: in.VersionId, ETag: in.IfMatch, LastModifiedTime: in.IfMatchLastModifiedTime, Size: in.IfMatchSize,
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.prune(dir)
+	return &s3.DeleteObjectOutput{}, nil
+}
+
+func (s *Store) DeleteObjects(_ context.Context, in *s3.DeleteObjectsInput) (out s3response.DeleteResult, _ error) {
+	var mutex sync.Mutex
+	dirs := map[string]bool{}
+	inParallel(len(in.Delete.Objects), func(i int) error {
+		id := in.Delete.Objects[i]
+		dir, err := s.remove(*in.Bucket, id)
+		mutex.Lock()
+		defer mutex.Unlock()
+		if err != nil {
+			out.Error = append(out.Error, s3err.ObjectDeleteError(id.Key, id.VersionId, Translate(err)))
+		} else {
+			out.Deleted = append(out.Deleted, types.DeletedObject{Key: id.Key, VersionId: id.VersionId})
+			dirs[dir] = true
+		}
+		return nil
+	})
+	for dir := range dirs {
+		s.prune(dir)
+	}
+	return out, nil
+}
+
+// remove returns the directory to prune. A missing key is no error.
+func (s *Store) remove(bucket string, id types.ObjectIdentifier) (string, error) {
+	name, err := pathOf(bucket, aws.ToString(id.Key))
+	if err := cmp.Or(err, checkVersion(aws.ToString(id.VersionId))); err != nil {
+		return "", err
+	}
+	err = s.withKey(name, func() error {
+		o, err := statObject(name)
+		if err != nil {
+			return err
+		}
+		if id.ETag != nil && !o.matches(*id.ETag) {
+			return s3err.GetPreconditionFailedErr(s3err.ConditionIfMatch)
+		}
+		others := backend.ObjectDeletePreconditions{IfMatchLastModTime: id.LastModifiedTime, IfMatchSize: id.Size}
+		if err := backend.EvaluateObjectDeletePreconditions(o.etag, o.modified(), o.size(), others); err != nil {
+			return err
+		}
+		if o.info.IsDir() {
+			return xattr.LRemove(name, recordAttr)
+		}
+		return files.Unlink(name)
+	})
+	if err == errNoSuchKey || files.IsMissing(err) {
+		err = nil
+	}
+	return path.Dir(name), err
+}

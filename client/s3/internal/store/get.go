@@ -1,0 +1,137 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"mime"
+	"path"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/pkg/xattr"
+	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/s3err"
+	"github.com/versity/versitygw/s3response"
+)
+
+func (*Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.GetObjectOutput, err error) {
+	defer translate(&err)
+	o, err := openKey(*in.Bucket, *in.Key, aws.ToString(in.VersionId))
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			o.file.Close()
+		}
+	}()
+	if err := o.checkRead(in.IfMatch, in.IfNoneMatch, in.IfModifiedSince, in.IfUnmodifiedSince); err != nil {
+		request(ctx).Response.Header.Set("ETag", o.etag)
+		return nil, err
+	}
+	out := &s3.GetObjectOutput{
+		AcceptRanges: aws.String("bytes"), ETag: &o.etag, LastModified: aws.Time(o.modified()), Metadata: o.metadata,
+		ContentType:     aws.String(cmp.Or(o.contentType, mime.TypeByExtension(path.Ext(*in.Key)), "binary/octet-stream")),
+		ContentEncoding: &o.encoding, ContentDisposition: &o.disposition, ContentLanguage: &o.language,
+		CacheControl: &o.cacheControl, ExpiresString: &o.expires, WebsiteRedirectLocation: &o.redirect,
+		StorageClass: types.StorageClassStandard,
+	}
+	offset, length, partial, err := backend.ParseObjectRange(o.size(), aws.ToString(in.Range))
+	if in.PartNumber != nil {
+		offset, length, out.PartsCount, err = o.findPart(*in.PartNumber)
+		partial = length > 0
+	}
+	if err != nil {
+		return nil, err
+	}
+	if partial {
+		out.ContentRange = aws.String(fmt.Sprintf("bytes %d-%d/%d", offset, offset+length-1, o.size()))
+	}
+	if len(o.tags) > 0 {
+		out.TagCount = aws.Int32(int32(len(o.tags)))
+	}
+	if in.ChecksumMode == types.ChecksumModeEnabled && length == o.size() {
+		o.checksum.copyTo(out)
+		out.ChecksumType = o.checksum.kind
+	}
+	out.ContentLength = &length
+	out.Body = download{io.NewSectionReader(o.file, offset, length), o.file}
+	return out, nil
+}
+
+func (s *Store) HeadObject(ctx context.Context, in *s3.HeadObjectInput) (*s3.HeadObjectOutput, error) {
+	got, err := s.GetObject(ctx, &s3.GetObjectInput{
+		Bucket: in.Bucket, Key: in.Key, VersionId: in.VersionId, Range: in.Range, PartNumber: in.PartNumber,
+		IfMatch: in.IfMatch, IfNoneMatch: in.IfNoneMatch, IfModifiedSince: in.IfModifiedSince,
+		IfUnmodifiedSince: in.IfUnmodifiedSince, ChecksumMode: in.ChecksumMode,
+	})
+	if err != nil {
+		return nil, err
+	}
+	got.Body.Close()
+	out := &s3.HeadObjectOutput{
+		AcceptRanges: got.AcceptRanges, ETag: got.ETag, LastModified: got.LastModified, Metadata: got.Metadata,
+		ContentType: got.ContentType, ContentEncoding: got.ContentEncoding, ContentDisposition: got.ContentDisposition,
+		ContentLanguage: got.ContentLanguage, CacheControl: got.CacheControl, ExpiresString: got.ExpiresString,
+		WebsiteRedirectLocation: got.WebsiteRedirectLocation, StorageClass: got.StorageClass, PartsCount: got.PartsCount,
+		ContentRange: got.ContentRange, ContentLength: got.ContentLength, TagCount: got.TagCount, ChecksumType: got.ChecksumType,
+	}
+	checksumIn(got).copyTo(out)
+	return out, nil
+}
+
+func (*Store) GetObjectAttributes(_ context.Context, in *s3.GetObjectAttributesInput) (out s3response.GetObjectAttributesResponse, err error) {
+	defer translate(&err)
+	o, err := openKey(*in.Bucket, *in.Key, aws.ToString(in.VersionId))
+	if err != nil {
+		return out, err
+	}
+	defer o.file.Close()
+	out.ETag, out.ObjectSize, out.LastModified = backend.TrimEtag(&o.etag), aws.Int64(o.size()), aws.Time(o.modified())
+	out.StorageClass = types.StorageClassStandard
+	if o.checksum.value != "" {
+		out.Checksum = &types.Checksum{ChecksumType: o.checksum.kind}
+		o.checksum.copyTo(out.Checksum)
+	}
+	return out, nil
+}
+
+// findPart takes an object that no multipart upload made for one part, without a count.
+func (o *object) findPart(number int32) (offset, length int64, count *int32, err error) {
+	sizes := []int64{o.size()}
+	if o.upload != "" {
+		data, err := xattr.FGet(o.file, partsAttr)
+		if err != nil {
+			return 0, 0, nil, err
+		}
+		sizes = nil
+		for size, n := binary.Uvarint(data); n > 0; size, n = binary.Uvarint(data) {
+			sizes, data = append(sizes, int64(size)), data[n:]
+		}
+		count = aws.Int32(int32(len(sizes)))
+	}
+	if int(number) > len(sizes) {
+		return 0, 0, nil, s3err.GetInvalidPartNumberRangeErr(int32(len(sizes)), number)
+	}
+	for _, size := range sizes[:number-1] {
+		offset += size
+	}
+	return offset, sizes[number-1], count, nil
+}
+
+// download ends at the announced length, even if a mount appends to the file.
+type download struct {
+	*io.SectionReader
+	io.Closer
+}
+
+// WriteTo keeps fasthttp from copying in pieces of 4 KiB.
+func (d download) WriteTo(w io.Writer) (int64, error) {
+	space := buffers.Get().(*buffer)
+	defer buffers.Put(space)
+	return io.CopyBuffer(struct{ io.Writer }{w}, d.SectionReader, space[:])
+}

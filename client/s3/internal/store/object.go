@@ -1,0 +1,112 @@
+package store
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/pkg/xattr"
+	"github.com/versity/versitygw/backend"
+
+	"shoal-s3/internal/files"
+)
+
+// object is a regular file, or a directory that was put as "name/".
+type object struct {
+	record
+	info fs.FileInfo
+	file *os.File // only from openObject
+}
+
+func (o *object) size() int64 {
+	if o.info.IsDir() {
+		return 0
+	}
+	return o.info.Size()
+}
+
+// HTTP dates have whole seconds, and conditions must see the date that the client was told.
+func (o *object) modified() time.Time { return o.info.ModTime().Truncate(time.Second) }
+
+func canBeObject(name string, info fs.FileInfo) bool {
+	return info.Mode().IsRegular() || info.IsDir() && isDirKey(name)
+}
+
+// validate ends a lookup that has had this error so far.
+func (o *object) validate(name string, err error) (*object, error) {
+	switch {
+	case files.IsMissing(err):
+		return nil, errNoSuchKey
+	case err != nil:
+		return nil, err
+	case !canBeObject(name, o.info) || o.info.IsDir() && o.etag == "":
+		return nil, errNoSuchKey
+	case !o.info.IsDir() && o.stamp != stampOf(o.info):
+		o.content = derivedContent(o.info)
+	}
+	return o, nil
+}
+
+// openObject takes record and bytes from the same inode, even if the key is replaced meanwhile. The caller closes the file.
+func openObject(name string) (*object, error) {
+	var o object
+	var err error
+	if o.info, err = os.Lstat(name); err != nil || !canBeObject(name, o.info) { // opening a pipe or device has effects
+		return o.validate(name, err)
+	}
+	if o.file, err = files.Open(name, os.O_RDONLY); err == nil {
+		o.info, err = o.file.Stat()
+	}
+	if err == nil && canBeObject(name, o.info) {
+		o.record, err = decode(xattr.FGet(o.file, recordAttr))
+	}
+	found, err := o.validate(name, err)
+	if err != nil {
+		o.file.Close()
+	}
+	return found, err
+}
+
+// statObject is cheaper than openObject, and also describes files that the gateway can't read.
+func statObject(name string) (*object, error) {
+	var o object
+	var err error
+	if o.info, err = os.Lstat(name); err != nil || !canBeObject(name, o.info) {
+		return o.validate(name, err)
+	}
+	if o.record, err = decode(xattr.LGet(name, recordAttr)); errors.Is(err, fs.ErrPermission) {
+		err = nil
+	}
+	if files.IsMissing(err) || o.stamp != "" && o.stamp != stampOf(o.info) { // it may have been replaced between the calls
+		opened, err := openObject(name)
+		if err == nil {
+			opened.file.Close()
+		}
+		return opened, err
+	}
+	return o.validate(name, err)
+}
+
+func openKey(bucket, key, version string) (*object, error) {
+	if err := checkVersion(version); err != nil {
+		return nil, err
+	}
+	name, err := pathOf(bucket, key)
+	if err != nil {
+		return nil, errNoSuchKey
+	}
+	return openObject(name)
+}
+
+func (o *object) checkRead(ifMatch, ifNoneMatch *string, modifiedSince, unmodifiedSince *time.Time) error {
+	if unmodifiedSince != nil { // versitygw takes an equal date for a modification
+		unmodifiedSince = aws.Time(unmodifiedSince.Add(time.Nanosecond))
+	}
+	return backend.EvaluatePreconditions(o.etag, o.modified(), backend.PreConditions{
+		IfMatch: ifMatch, IfNoneMatch: ifNoneMatch, IfModSince: modifiedSince, IfUnmodeSince: unmodifiedSince,
+	})
+}
+
+func (o *object) matches(etag string) bool { return etag == "*" || backend.AreEtagsSame(etag, o.etag) }

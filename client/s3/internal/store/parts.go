@@ -1,0 +1,153 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/s3err"
+	"github.com/versity/versitygw/s3response"
+	"golang.org/x/sys/unix"
+
+	"shoal-s3/internal/files"
+)
+
+// A part's answer waits this long for the joining, so that it keeps pace with the upload. Clients give up after 30 to 60 s.
+const joinPatience = 5 * time.Second
+
+type part struct {
+	*object
+	number int32
+}
+
+func (*Store) UploadPart(_ context.Context, in *s3.UploadPartInput) (_ *s3.UploadPartOutput, err error) {
+	defer translate(&err)
+	u, r, err := findUpload(*in.Bucket, *in.Key, *in.UploadId)
+	if err != nil {
+		return nil, err
+	}
+	from := sourceOf(in, in.Body, in.ContentLength, r.checksum.algorithm)
+	if r.checksum.algorithm != "" && r.checksum.algorithm != from.checksum.algorithm {
+		return nil, s3err.GetChecksumTypeMismatchErr(r.checksum.algorithm, from.checksum.algorithm)
+	}
+	added, err := u.addPart(*in.PartNumber, from.copyTo)
+	if err != nil {
+		return nil, u.orGone(err)
+	}
+	out := &s3.UploadPartOutput{ETag: &added.etag}
+	added.checksum.copyTo(out)
+	return out, nil
+}
+
+func (s *Store) UploadPartCopy(ctx context.Context, in *s3.UploadPartCopyInput) (out s3response.CopyPartResult, err error) {
+	defer translate(&err)
+	u, r, err := findUpload(*in.Bucket, *in.Key, *in.UploadId)
+	if err != nil {
+		return out, err
+	}
+	from, err := s.openSource(ctx, copySource{in.CopySource, in.ExpectedSourceBucketOwner, in.CopySourceIfMatch,
+		in.CopySourceIfNoneMatch, in.CopySourceIfModifiedSince, in.CopySourceIfUnmodifiedSince})
+	if err != nil {
+		return out, err
+	}
+	defer from.file.Close()
+	offset, length, err := backend.ParseCopySourceRange(from.size(), aws.ToString(in.CopySourceRange))
+	if err != nil {
+		return out, err
+	}
+	added, err := u.addPart(*in.PartNumber, func(file io.Writer) (content, error) {
+		return from.copyRange(file, offset, min(length, from.size()-offset), r.checksum.algorithm)
+	})
+	out.ETag, out.LastModified = &added.etag, time.Now()
+	added.checksum.copyTo(&out)
+	return out, u.orGone(err)
+}
+
+func (u upload) addPart(number int32, produce func(io.Writer) (content, error)) (r record, err error) {
+	file, err := files.Open(string(u), os.O_RDWR|unix.O_TMPFILE)
+	if err != nil {
+		return r, err
+	}
+	defer file.Close()
+	if r.content, err = produce(file); err != nil {
+		return r, err
+	}
+	if _, err := r.seal(file); err != nil {
+		return r, err
+	}
+	if err = files.Link(file, u.part(number)); errors.Is(err, fs.ErrExist) {
+		err = u.replacePart(file, number)
+	}
+	if err != nil {
+		return r, err
+	}
+	waitAtMost(joinPatience, func() { u.joinReady() }) // completion repeats what fails here, and reports it
+	if _, err = os.Lstat(u.whole()); files.IsMissing(err) {
+		u.discardSoon()
+	}
+	return r, err
+}
+
+// A part changes only under the lock, and so never while it is being joined.
+func (u upload) replacePart(file *os.File, number int32) error {
+	whole, err := u.lock()
+	if err != nil {
+		return err
+	}
+	defer whole.Close()
+	spare := string(u) + "/spare-" + rand.Text()
+	if err := files.Link(file, spare); err != nil {
+		return err
+	}
+	err = files.Rename(spare, u.part(number), unix.RENAME_EXCHANGE)
+	return cmp.Or(err, discardFiles([]string{spare}))
+}
+
+func (*Store) ListParts(_ context.Context, in *s3.ListPartsInput) (out s3response.ListPartsResult, err error) {
+	defer translate(&err)
+	after, err := strconv.Atoi(cmp.Or(aws.ToString(in.PartNumberMarker), "0"))
+	if err != nil {
+		return out, s3err.GetInvalidArgMaxLimiter("part-number-marker", *in.PartNumberMarker)
+	}
+	u, r, err := findUpload(*in.Bucket, *in.Key, *in.UploadId)
+	if err != nil {
+		return out, err
+	}
+	out = s3response.ListPartsResult{
+		Bucket: *in.Bucket, Key: *in.Key, UploadID: *in.UploadId, PartNumberMarker: after, MaxParts: int(*in.MaxParts),
+		StorageClass: types.StorageClassStandard, ChecksumAlgorithm: r.checksum.algorithm, ChecksumType: r.checksum.kind,
+	}
+	entries, err := os.ReadDir(string(u))
+	if err != nil {
+		return out, u.orGone(err)
+	}
+	for _, entry := range entries {
+		if number, err := strconv.Atoi(entry.Name()); err == nil && number > after {
+			out.Parts = append(out.Parts, s3response.Part{PartNumber: number})
+		}
+	}
+	slices.SortFunc(out.Parts, func(a, b s3response.Part) int { return a.PartNumber - b.PartNumber })
+	if out.IsTruncated = out.MaxParts > 0 && len(out.Parts) > out.MaxParts; out.IsTruncated {
+		out.Parts, out.NextPartNumberMarker = out.Parts[:out.MaxParts], out.Parts[out.MaxParts-1].PartNumber
+	}
+	return out, inParallel(len(out.Parts), func(i int) error {
+		listed := &out.Parts[i]
+		o, err := statObject(u.part(int32(listed.PartNumber)))
+		if err == nil {
+			listed.ETag, listed.Size, listed.LastModified = o.etag, o.size(), o.modified()
+			o.checksum.copyTo(listed)
+		}
+		return err
+	})
+}

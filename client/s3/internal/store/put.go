@@ -1,0 +1,79 @@
+package store
+
+import (
+	"context"
+	"io"
+	"path"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/pkg/xattr"
+	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/s3err"
+	"github.com/versity/versitygw/s3response"
+)
+
+func (s *Store) PutObject(ctx context.Context, in s3response.PutObjectInput) (out s3response.PutObjectOutput, err error) {
+	defer translate(&err)
+	to, err := targetOf(ctx, *in.Bucket, *in.Key)
+	if err != nil {
+		return out, err
+	}
+	r := record{metadata: in.Metadata, headers: newHeaders(in.ContentType, in.ContentEncoding, in.ContentDisposition,
+		in.ContentLanguage, in.CacheControl, in.Expires, in.WebsiteRedirectLocation)}
+	if r.tags, err = backend.ParseObjectTags(aws.ToString(in.Tagging)); err != nil {
+		return out, err
+	}
+	from := sourceOf(&in, in.Body, in.ContentLength, in.ChecksumAlgorithm)
+	from.atMost = request(ctx).IsPost()
+	if _, err := s.put(to, &r, from.copyTo); err != nil {
+		return out, err
+	}
+	out.ETag, out.ChecksumType = r.etag, r.checksum.kind
+	r.checksum.copyTo(&out)
+	return out, nil
+}
+
+// put makes an object of what produce writes, and sets the record's content.
+func (s *Store) put(to target, r *record, produce func(io.Writer) (content, error)) (modified time.Time, err error) {
+	if err := to.check(); err != nil {
+		return modified, err
+	}
+	defer s.pruneAfter(&err, to)
+	if isDirKey(to.name) {
+		if r.content, err = produce(noData{}); err != nil {
+			return modified, err
+		}
+		return time.Now(), s.putDirectory(to, r)
+	}
+	file, err := to.createUnnamed()
+	if err != nil {
+		return modified, err
+	}
+	defer file.Close()
+	if r.content, err = produce(file); err != nil {
+		return modified, err
+	}
+	if modified, err = r.seal(file); err != nil {
+		return modified, err
+	}
+	return modified, s.publishUnnamed(file, to)
+}
+
+func (s *Store) putDirectory(to target, r *record) error {
+	return s.withKey(to.name, func() error {
+		if err := to.check(); err != nil {
+			return err
+		}
+		return to.inDirectory(path.Clean(to.name), func() error { return xattr.LSet(to.name, recordAttr, r.encode()) })
+	})
+}
+
+type noData struct{}
+
+func (noData) Write(data []byte) (int, error) {
+	if len(data) > 0 {
+		return 0, s3err.GetAPIError(s3err.ErrDirectoryObjectContainsData)
+	}
+	return 0, nil
+}

@@ -1,0 +1,129 @@
+// Package store is the gateway's back end. It leaves the settings of buckets to versitygw's posix back end, and handles
+// objects itself: docs/internals/s3.md says why.
+//
+// Its methods make data durable before they give it a name. Names and attributes are durable only after
+// files.SyncMetadata, which package server calls before it reports a success.
+package store
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pkg/xattr"
+	"github.com/valyala/fasthttp"
+	"github.com/versity/versitygw/auth"
+	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/backend/posix"
+	"github.com/versity/versitygw/s3api/utils"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"shoal-s3/internal/files"
+)
+
+const (
+	locksDir   = files.Hidden + "/locks"
+	transitDir = files.Hidden + "/transit" // names that files have for a moment, before they replace others
+	lockCount  = 64                        // all gateways must agree on it
+	workers    = 8                         // calls that one request has under way, to hide round trips
+)
+
+// Store serves the working directory. Safe for concurrent use, also by several processes.
+type Store struct {
+	*posix.Posix
+	keyLocks [lockCount]sync.Mutex
+	names    files.Cache[sortedNames]
+}
+
+// New prepares the working directory.
+func New() (*Store, error) {
+	if err := cmp.Or(files.MakePrivate(locksDir), files.MakePrivate(transitDir)); err != nil {
+		return nil, err
+	}
+	if err := CheckFormat(); err != nil {
+		return nil, err
+	}
+	for shard := range lockCount { // in advance, so that keys can be deleted when the root's quota is full
+		unix.Mknod(lockFile(shard), unix.S_IFREG|0o666, 0)
+	}
+	settings := &bucketSettings{cache: files.Cache[[]byte]{Limit: 16 << 20}}
+	// A private mount has no other absolute path.
+	stock, err := posix.New("/proc/self/cwd", settings, posix.PosixOpts{
+		ChownUID: os.Geteuid() == 0, ChownGID: os.Geteuid() == 0, ValidateBucketNames: true,
+	})
+	return &Store{Posix: stock, names: files.Cache[sortedNames]{Limit: 256 << 20}}, err
+}
+
+// CheckFormat refuses buckets whose records a later version has changed, and marks new ones.
+func CheckFormat() error {
+	const formatAttr, format = recordAttr + ".format", "1"
+	found, err := xattr.LGet(files.Hidden, formatAttr)
+	if errors.Is(err, xattr.ENOATTR) {
+		return xattr.LSet(files.Hidden, formatAttr, []byte(format))
+	} else if err == nil && string(found) != format {
+		return fmt.Errorf("the buckets have format %q, which this version does not know: upgrade shoal-s3", found)
+	}
+	return err
+}
+
+func lockFile(shard int) string { return fmt.Sprintf("%s/%02x", locksDir, shard) }
+
+// withKey runs change while no gateway replaces or removes the object at this path. Calls must not nest.
+func (s *Store) withKey(name string, change func() error) error {
+	shard := int(crc32.ChecksumIEEE([]byte(name)) % lockCount)
+	s.keyLocks[shard].Lock()
+	defer s.keyLocks[shard].Unlock()
+	lock, err := files.OpenLocked(lockFile(shard), os.O_CREATE)
+	if err != nil {
+		return fmt.Errorf("cannot lock %q: %v", name, err) // not wrapped: its errno says nothing about the object
+	}
+	defer lock.Close()
+	return change()
+}
+
+// request is for what versitygw does not pass on.
+func request(ctx context.Context) *fasthttp.RequestCtx { return ctx.(*fasthttp.RequestCtx) }
+
+func account(ctx context.Context) auth.Account {
+	found, _ := ctx.Value(string(utils.ContextKeyAccount)).(auth.Account)
+	return found
+}
+
+// inParallel calls do for 0 to count-1, and returns the first error.
+func inParallel(count int, do func(int) error) error {
+	var group errgroup.Group
+	var next atomic.Int64
+	for range min(workers, count) {
+		group.Go(func() error {
+			for i := int(next.Add(1)) - 1; i < count; i = int(next.Add(1)) - 1 {
+				if err := do(i); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+// waitAtMost lets work go on in the background if it takes longer.
+func waitAtMost(patience time.Duration, work func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		work()
+	}()
+	select {
+	case <-done:
+	case <-time.After(patience):
+	}
+}
+
+func optional(text string) *string { return backend.GetPtrFromString(text) }
