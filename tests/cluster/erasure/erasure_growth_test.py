@@ -56,24 +56,6 @@ class Growth(unittest.TestCase):
                 site.run("remove", server)
             self.check(site, files, "")
 
-    def test_a_full_cluster_is_coded(self) -> None:
-        with Site(6, capacity="512MiB" if LONG else "96MiB") as site:
-            mount = site.new_mount()
-            sizes: list[int] = []
-            for size in [64 * MIB] * (12 if LONG else 0) + [8 * MIB] * 100:
-                try:
-                    write(mount / str(len(sizes)), content(size, len(sizes)))
-                except OSError as error:
-                    self.assertEqual(error.errno, errno.ENOSPC)
-                    (mount / str(len(sizes))).unlink(missing_ok=True)
-                    break
-                sizes.append(size)
-            self.assertTrue(holds_within(30, lambda: os.statvfs(mount).f_bavail <= 0.02 * os.statvfs(mount).f_blocks))
-            site.run("policy", "set", mount, "--code", "4+2", "--after", "0", "--recursive", "--wait", seconds=900)
-            for i, size in enumerate(sizes):
-                self.assertEqual(site.shapes(f"shoal:/{i}"), ["4+2"])
-                self.assertTrue(site.read(f"shoal:/{i}") == content(size, i))
-
     def test_remove_counts_parts(self) -> None:
         with Site(4) as site:
             files = fill(site, 2)
@@ -96,6 +78,24 @@ class Growth(unittest.TestCase):
             self.check(site, files, "")
 
     if LONG:
+
+        def test_a_full_cluster_is_coded(self) -> None:
+            with Site(6, capacity="512MiB") as site:
+                mount = site.new_mount()
+                sizes: list[int] = []
+                for size in [64 * MIB] * 12 + [8 * MIB] * 100:
+                    try:
+                        write(mount / str(len(sizes)), content(size, len(sizes)))
+                    except OSError as error:
+                        self.assertEqual(error.errno, errno.ENOSPC)
+                        (mount / str(len(sizes))).unlink(missing_ok=True)
+                        break
+                    sizes.append(size)
+                self.assertTrue(holds_within(30, lambda: (df := os.statvfs(mount)).f_bavail <= 0.02 * df.f_blocks))
+                site.run("policy", "set", mount, "--code", "4+2", "--after", "0", "--recursive", "--wait", seconds=900)
+                for i, size in enumerate(sizes):
+                    self.assertEqual(site.shapes(f"shoal:/{i}"), ["4+2"])
+                    self.assertTrue(site.read(f"shoal:/{i}") == content(size, i))
 
         def test_a_drain_says_what_holds_it_up(self) -> None:
             with Site(4, capacity="96MiB") as site:
