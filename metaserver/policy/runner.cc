@@ -168,6 +168,7 @@ bool PolicyRunner::Start(Job& job) {
   uint64_t pace = UINT64_MAX;
   for (ServerId server : targets.servers) {
     ++lanes_[server].running;
+    balancer_.NoteBusy(server);
     lanes_[server].budget.Spend(verdict.traffic / targets.servers.size());
     pace = std::min(pace, balancer_.PaceOf(server));
   }
