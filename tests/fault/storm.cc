@@ -7,10 +7,12 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <fstream>
 #include <thread>
 
 #include "tests/cluster/standbys.h"
 #include "tests/fault/actors.h"
+#include "tests/fault/cold_actor.h"
 #include "tests/fault/disk_faults.h"
 #include "tests/fault/faults.h"
 #include "tests/fault/historian.h"
@@ -22,6 +24,7 @@ namespace {
 
 constexpr size_t kReaderFile = 80 << 20;
 constexpr int kServers = 5;
+constexpr int kServersWithCode = 7;  // one to spare for 4+2
 constexpr int kLongStorm = 600;      // seconds
 constexpr int kAttempts = 20;        // to hit work in flight with one kind of fault
 constexpr Milliseconds kLong(5000);  // a call that is worth a line
@@ -33,6 +36,7 @@ struct StormOptions {
   std::vector<std::string> faults;  // empty: all
   bool standbys = false;            // three metaservers, and StandbyFaults
   bool snapshots = false;           // with a Historian
+  bool code = false;                // chunks are erasure coded as soon as their files are closed
   // Not empty: a cluster runs already and is mounted there, and this command does the faults (CommandFaults).
   std::string mount, command;
 } options;
@@ -63,6 +67,7 @@ class Storm : public testing::Test {
  protected:
   void SetUp() override;
   void MakeActors();
+  void UseCode();
   void StrikeOnce(const std::string& kind);
   LongCall TakeLongestCall();  // since the last time
   void Rage();
@@ -92,13 +97,13 @@ void Storm::SetUp() {
   }
   if (options.standbys) {
     if (!HasEtcd()) GTEST_SKIP() << "needs the package etcd-server";
-    cluster_ = Cluster::Start({.metaservers = 3});
+    cluster_ = Cluster::Start({.chunkservers = options.code ? kServersWithCode : 3, .metaservers = 3});
     ASSERT_NE(cluster_, nullptr);
     faults_ = std::make_unique<StandbyFaults>(*cluster_, options.seed + 1, options.seconds >= kLongStorm);
     return MakeActors();
   }
   ClusterOptions shape;
-  shape.chunkservers = kServers;
+  shape.chunkservers = options.code ? kServersWithCode : kServers;
   struct Disks {
     explicit Disks(const std::string& dir)
         : small(dir + "/chunkserver-1", "400m"), failing(dir + "/" + ServerFaults::kOnFailingDisk) {}
@@ -144,6 +149,20 @@ void Storm::MakeActors() {
       c, "client-key-file", ++seed,
       [](const Cluster& cluster, const std::string& path) { return KeyFile(cluster, path, StormKey(cluster)); }));
   reader_ = std::make_unique<Reader>(c.Path("read"), kReaderFile);
+}
+
+void Storm::UseCode() {
+  for (const char* name : {"metaserver", "metaserver-2", "metaserver-3"}) {
+    if (cluster_->Pid(name) <= 0) continue;
+    std::ofstream(cluster_->dir() + "/etc/" + name + ".conf", std::ios::app) << "policy-every = 500ms\n";
+    cluster_->Kill(name);
+    cluster_->StartMissing();
+  }
+  actors_.push_back(std::make_unique<ColdActor>(*cluster_, "mount-cold", random_(), MountFile));
+  actors_.push_back(std::make_unique<ColdActor>(*cluster_, "api-cold", random_(), ApiFile));
+  const Outcome set = cluster_->Shoal({"policy", "set", "shoal:/", "--code=4+2", "--after=0", "--recursive", "--wait"},
+                                      Milliseconds(120000));
+  ASSERT_EQ(set.exit, 0) << set.Text();
 }
 
 void Storm::StrikeOnce(const std::string& kind) {
@@ -216,6 +235,9 @@ void Storm::Calm() {
 }
 
 TEST_F(Storm, NothingAcknowledgedIsLost) {
+  if (options.code) {
+    ASSERT_NO_FATAL_FAILURE(UseCode());
+  }
   for (const auto& actor : actors_) actor->Start();
   reader_->Start();
   if (options.snapshots) {
@@ -257,8 +279,8 @@ int main(int argc, char** argv) {
   testing::InitGoogleTest(&argc, argv);
   for (int i = 1; i < argc; ++i) {
     std::string flag = argv[i];
-    if (flag == "--snapshots") {
-      options.snapshots = true;
+    if (flag == "--snapshots" || flag == "--code") {
+      (flag == "--code" ? options.code : options.snapshots) = true;
       continue;
     }
     std::string value = i + 1 < argc ? argv[++i] : "";
@@ -281,7 +303,7 @@ int main(int argc, char** argv) {
       }
     } else {
       fprintf(stderr,
-              "storm [--seconds N] [--seed N] [--faults KIND,KIND...] [--snapshots] "
+              "storm [--seconds N] [--seed N] [--faults KIND,KIND...] [--snapshots] [--code] "
               "[--metaservers 3 | --mount DIR --by COMMAND]\nkinds:");
       for (const std::string& kind : shoal::test::AllKinds()) fprintf(stderr, " %s", kind.c_str());
       fprintf(stderr, "\n");
@@ -290,6 +312,8 @@ int main(int argc, char** argv) {
   }
   if (options.mount.empty() != options.command.empty())
     return fprintf(stderr, "storm: --mount and --by belong together\n"), 2;
+  if (options.code && !options.mount.empty())
+    return fprintf(stderr, "storm: --code needs a cluster of its own: leave out --mount\n"), 2;
   const std::vector<std::string> known = shoal::test::AllKinds();
   if (options.faults.empty()) options.faults = known;
   for (const std::string& kind : options.faults) {

@@ -4,6 +4,7 @@ import itertools
 from typing import NamedTuple
 
 WHOLE = "directory"
+PART = "part"  # of an erasure-coded chunk
 DATABASE = {
     "lock": "lock",
     "db-log": "db/*.log",
@@ -25,6 +26,7 @@ FILES = {
         "intent": "intent",
         "scrub": "scrub",
         "replica": "chunks/*/*",
+        PART: "chunks/*/*",
         "pack": "packs/*",
     },
     "lone": DATABASE,

@@ -8,7 +8,7 @@ import pathlib
 import random
 import subprocess
 
-from cells import FILES, WHOLE, Cell
+from cells import FILES, PART, WHOLE, Cell
 
 
 class NoSuchFile(Exception):
@@ -67,9 +67,16 @@ def harm_directory(fault: str, folder: pathlib.Path, source: pathlib.Path | None
             copy(source, folder)
 
 
-def files_in(folder: pathlib.Path, pattern: str) -> list[pathlib.Path]:
+def is_part(file: pathlib.Path) -> bool:
+    with contextlib.suppress(FileNotFoundError), open(file, "rb") as reader:
+        return reader.read(9) == b"SHOALREP\x02"
+    return False
+
+
+def files_in(folder: pathlib.Path, cell: Cell) -> list[pathlib.Path]:
+    pattern = FILES[cell.role][cell.target]
     found = (file for path in folder.glob(pattern) for file in (path.rglob("*") if path.is_dir() else [path]))
-    return sorted(file for file in found if file.is_file())
+    return sorted(file for file in found if file.is_file() and (cell.target != PART or is_part(file)))
 
 
 def used_places(file: pathlib.Path) -> list[int]:
@@ -119,7 +126,6 @@ def harm(cell: Cell, folder: pathlib.Path, source: pathlib.Path | None, chance: 
     if cell.target == WHOLE:
         harm_directory(cell.fault, folder, source)
         return folder
-    pattern = FILES[cell.role][cell.target]
     if source:
-        return replace_file(files_in(folder, pattern), files_in(source, pattern), chance)
-    return harm_file(cell.fault, files_in(folder, pattern), chance)
+        return replace_file(files_in(folder, cell), files_in(source, cell), chance)
+    return harm_file(cell.fault, files_in(folder, cell), chance)

@@ -22,18 +22,18 @@ import tempfile
 import time
 import traceback
 
-from cells import FILES, Cell, all_cells
+from cells import FILES, PART, Cell, all_cells
 from trial import OUTCOMES, Trial
 
 LIMIT = 400  # seconds for a cell
 FAILED = "FAILED"
 
 
-def inside(programs: pathlib.Path, cell: Cell, seed: int, snapshots: bool, folder: pathlib.Path) -> None:
+def inside(programs: pathlib.Path, cell: Cell, seed: int, snapshots: bool, code: bool, folder: pathlib.Path) -> None:
     """The last line of the output is the outcome."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8G", "matrix", folder], check=True)
-    trial = Trial(programs, folder, cell, seed, snapshots)
+    trial = Trial(programs, folder, cell, seed, snapshots, code)
     try:
         outcome = trial.run()
     except Exception:
@@ -47,8 +47,9 @@ def inside(programs: pathlib.Path, cell: Cell, seed: int, snapshots: bool, folde
     os._exit(0)  # the servers and mounts end with the namespace
 
 
-def outside(programs: pathlib.Path, cell: Cell, seed: int, share: float) -> str:
+def outside(programs: pathlib.Path, cell: Cell, seed: int, share: float, code_share: float) -> str:
     snapshots = random.Random(f"{seed} {cell} snapshots").random() < share
+    code = cell.target == PART or random.Random(f"{seed} {cell} code").random() < code_share
     begin = time.monotonic()
     with (
         tempfile.TemporaryDirectory(prefix="shoal-") as folder,
@@ -78,6 +79,7 @@ def outside(programs: pathlib.Path, cell: Cell, seed: int, share: float) -> str:
                 "--seed",
                 str(seed),
                 f"--snapshots={int(snapshots)}",
+                f"--code={int(code)}",
                 "--inside",
                 folder,
             ],
@@ -89,7 +91,7 @@ def outside(programs: pathlib.Path, cell: Cell, seed: int, share: float) -> str:
         text = output.read()
     outcome = text.splitlines()[-1] if ended and text else FAILED
     outcome = outcome if outcome in OUTCOMES else FAILED
-    name = f"{cell} with snapshots" if snapshots else cell
+    name = f"{cell}{' with snapshots' * snapshots}{', coded' * code}"
     print(f"{text if outcome == FAILED else ''}{name}: {outcome} ({time.monotonic() - begin:.0f} s)", flush=True)
     return outcome
 
@@ -110,6 +112,8 @@ def main() -> int:
     parser.add_argument("--sample", type=int, default=0)
     parser.add_argument("--snapshots", type=float, default=0.5, metavar="SHARE",
                         help="of the cells that use trash, quotas, clones and snapshots: 0 to 1")
+    parser.add_argument("--code", type=float, default=0.25, metavar="SHARE",
+                        help="of the cells that have erasure-coded files, besides those that harm a part: 0 to 1")
     parser.add_argument("--list", action="store_true")
     parser.add_argument("--jobs", type=int, default=2, help="cells at once; they mostly wait")
     parser.add_argument("--seed", type=int, default=os.environ.get("SHOAL_SEED", random.getrandbits(32)))
@@ -117,7 +121,8 @@ def main() -> int:
     options = parser.parse_intermixed_args()
     programs = options.programs.resolve()
     if options.inside:
-        inside(programs, Cell(*options.cells[0].split("/")), options.seed, options.snapshots > 0, options.inside)
+        cell = Cell(*options.cells[0].split("/"))
+        inside(programs, cell, options.seed, options.snapshots > 0, options.code > 0, options.inside)
     cells = chosen(options.cells, options.sample, options.seed)
     if not cells:
         parser.error("no cell has such a name; --list shows them")
@@ -130,7 +135,7 @@ def main() -> int:
     print(f"SHOAL_SEED={options.seed}", flush=True)
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
         outcomes = collections.Counter(
-            pool.map(lambda cell: outside(programs, cell, options.seed, options.snapshots), cells)
+            pool.map(lambda cell: outside(programs, cell, options.seed, options.snapshots, options.code), cells)
         )
     print(f"{len(cells)} cells:", ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common()))
     return 1 if outcomes[FAILED] else 0

@@ -9,6 +9,7 @@ import sys
 import time
 
 from cells import WHOLE, Cell
+from cold_files import MACHINES, ColdFiles
 from harm import NoSuchFile, copy, harm, put_on_own_disk
 from writer import Model, Writer
 
@@ -30,10 +31,14 @@ OUTCOMES = (HEALS, REPORTED, AT_NEXT_START, NO_FILE)
 
 
 class Trial:
-    def __init__(self, programs: pathlib.Path, folder: pathlib.Path, cell: Cell, seed: int, snapshots: bool) -> None:
+    def __init__(
+        self, programs: pathlib.Path, folder: pathlib.Path, cell: Cell, seed: int, snapshots: bool, code: bool
+    ) -> None:
         self.cell, self.folder, self.chance = cell, folder, random.Random(f"{seed} {cell}")
         self.alone = cell.role == "lone"
         self.shape = (1, 3) if cell.role == "chunkserver" else (1, 1) if self.alone else (3, 1)
+        if code:
+            self.shape = (self.shape[0], MACHINES)
         self.cluster = cluster = Cluster(programs, folder / "cluster", *self.shape)
         self.peers = {"chunkserver": cluster.chunkservers, "etcd": cluster.etcds}.get(cell.role, cluster.metaservers)
         self.victim = self.chance.choice(self.peers)
@@ -41,6 +46,7 @@ class Trial:
         self.data = cluster.folder / self.victim
         self.snapshots = snapshots
         self.historian: Historian | None = None
+        self.cold = ColdFiles(cluster, self.chance) if code else None
 
     def run(self) -> str:
         writer = self.prepare()
@@ -52,6 +58,8 @@ class Trial:
         writer.begin_stage()
         writer.wait()
         model = writer.end()
+        if self.cold and not self.alone:
+            self.cold.thaw_one(writer.mount)
         if self.cluster.shoal("sync", str(writer.mount)).returncode != 0:
             model.errors.append("shoal sync failed")
             model.files = {name: data for name, data in model.files.items() if name not in model.unsynced}
@@ -69,6 +77,8 @@ class Trial:
         writer = Writer(mount, self.chance.getrandbits(32))
         writer.begin_stage()
         writer.wait()
+        if self.cold:
+            self.cold.create()
         if self.snapshots:
             seed = self.chance.getrandbits(32)
             self.historian = Historian(cluster.programs / "shoal", cluster.folder / "shoal.conf", mount, seed)
@@ -97,6 +107,8 @@ class Trial:
             for size in (100, 300_000):
                 (self.folder / "sample").write_bytes(self.chance.randbytes(size))
                 other.shoal("cp", str(self.folder / "sample"), f"shoal:/{size}")
+            if self.cold:
+                ColdFiles(other, self.chance).create()
             other.stop(self.victim)
             other.start(self.victim)
             other.stop(*other.servers)
@@ -114,6 +126,9 @@ class Trial:
         writer.begin_stage()
         if self.historian:
             self.historian.round()
+        if self.cold:
+            self.cold.thaw_one(writer.mount)
+            self.cold.code()
         writer.wait()
         return source
 
@@ -136,7 +151,22 @@ class Trial:
     def check(self, model: Model, may_fail: bool = False) -> bool:
         mount = self.cluster.mount("2s" if may_fail else "60s")
         assert mount or may_fail, "can't mount"
-        return mount is not None and model.check(mount, may_fail) and self.check_history(mount, may_fail)
+        if not mount or not model.check(mount, may_fail):
+            return False
+        # Snapshots include the coded files, so they are checked when those are.
+        return bool(self.cold and model is not self.cold.model) or self.check_history(mount, may_fail)
+
+    def check_all(self, model: Model, may_fail: bool = False) -> bool:
+        readable = self.check(model, may_fail)
+        return (not self.cold or self.check(self.cold.model, may_fail)) and readable
+
+    def check_victim(self, model: Model, may_fail: bool = False) -> None:
+        """Stops the other chunkservers, so that readers have no choice."""
+        if self.cold:
+            self.cluster.stop(*self.others[1:])
+            self.check(self.cold.model, may_fail)
+        self.cluster.stop(*self.others)
+        self.check(model, may_fail)
 
     def check_history(self, mount: pathlib.Path, may_fail: bool) -> bool:
         """As Model.check, for snapshots and clones."""
@@ -169,12 +199,11 @@ class Trial:
 
     def judge(self, model: Model) -> str:
         cluster = self.cluster
-        readable = self.check(model, may_fail=self.alone)
+        readable = self.check_all(model, may_fail=self.alone)
         assert readable or not cluster.is_well(), "all is said to be well, but files can't be read"
         if self.cell.role == "chunkserver":
             if self.cell.fault in ("older", "snapshot", "other-server", "other-cluster") and cluster.pid(self.victim):
-                cluster.stop(*self.others)  # readers have no choice now
-                self.check(model, may_fail=True)
+                self.check_victim(model, may_fail=True)
                 cluster.start(*self.others)
             cluster.shoal("scrub", "--wait", "10s")
         outcome = HEALS if self.heals() else REPORTED
@@ -189,7 +218,7 @@ class Trial:
         if outcome == HEALS and cluster.is_well():
             self.prove(model)
         else:
-            self.check(model, may_fail=self.alone)
+            self.check_all(model, may_fail=self.alone)
         return outcome
 
     def prove(self, model: Model) -> None:
@@ -198,11 +227,11 @@ class Trial:
         if self.historian:
             self.historian.shoal("meta", "check")
         if self.cell.role == "chunkserver":
-            cluster.stop(*self.others)
-        elif not self.alone:
+            return self.check_victim(model)
+        if not self.alone:
             other = self.chance.choice(
                 [name for name in cluster.metaservers if self.victim not in (name, etcd_of(name))]
             )
             self.switch_to(other if self.cell.role == "etcd" else self.victim)
             cluster.stop(other, etcd_of(other), how=signal.SIGKILL)
-        self.check(model)
+        self.check_all(model)

@@ -1,0 +1,53 @@
+"""Erasure-coded files beside those of the writer."""
+
+import json
+import os
+import pathlib
+import random
+import sys
+
+from writer import Model
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
+from dev_cluster import Cluster, await_that  # noqa: E402
+
+CODE, MACHINES = "2+2", 4
+
+
+class ColdFiles:
+    """Every chunkserver has a part of each, and any two of them suffice."""
+
+    def __init__(self, cluster: Cluster, chance: random.Random) -> None:
+        self.cluster, self.chance, self.model = cluster, chance, Model()
+
+    def shoal(self, *words: str) -> str:
+        done = self.cluster.shoal(*words)
+        assert done.returncode == 0, f"{words}: {done.stdout}"
+        return done.stdout
+
+    def create(self) -> None:
+        self.shoal("mkdir", "shoal:/cold")
+        self.shoal("policy", "set", "shoal:/cold", "--code", CODE, "--after", "1d", "--copies", "3")
+        sample = self.cluster.folder.parent / "cold-sample"
+        for name in (f"cold/{number}" for number in range(4)):
+            self.model.files[name] = self.chance.randbytes(self.chance.randrange(1_100_000, 1_500_000))
+            sample.write_bytes(self.model.files[name])
+            self.shoal("cp", str(sample), f"shoal:/{name}")
+        self.code()
+
+    def code(self) -> None:
+        self.shoal("policy", "apply", "shoal:/cold", "--wait")
+        chunks = [json.loads(self.shoal("stat", f"shoal:/{name}", "--json"))["chunks"][0] for name in self.model.files]
+        assert all(chunk["code"] == CODE for chunk in chunks), chunks
+        patterns = [f"chunkserver-*/chunks/*/{chunk['chunk_hex']}.*" for chunk in chunks]
+        await_that(  # else the fault might hit a file that nobody needs
+            "the old forms are deleted",
+            lambda: all(len(list(self.cluster.folder.glob(pattern))) == MACHINES for pattern in patterns),
+        )
+
+    def thaw_one(self, mount: pathlib.Path) -> None:
+        name, data = self.chance.choice(list(self.model.files)), self.chance.randbytes(5000)
+        with open(mount / name, "r+b", buffering=0) as file:
+            file.write(data)
+            os.fsync(file)
+        self.model.files[name] = data + self.model.files[name][len(data) :]
