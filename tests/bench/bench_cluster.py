@@ -89,12 +89,12 @@ def set_line(file: Path, setting: str) -> None:
 
 
 @contextmanager
-def running(build: Build, folder: Path, *, single: bool = False, encrypted: bool = False,
+def running(build: Build, folder: Path, *, single: bool = False, servers: int = 3, encrypted: bool = False,
             disk: Path | None = None) -> Iterator[Cluster]:
     """A mounted cluster, stopped afterwards. `single`: one chunkserver and one copy, whose data are on `disk`."""
     cluster = Cluster(build, folder)
     try:
-        cluster.dev("start", *(["--chunkservers", 1, "--replicas", 1] if single else []))
+        cluster.dev("start", "--chunkservers", 1 if single else servers)
         if encrypted or disk or build.settings:
             cluster.dev("stop")
             if encrypted:

@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 import time
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -118,14 +119,35 @@ class SeaweedFS(Peer):
         listen = [f"-ip={ADDRESS}", f"-port={port}"] if port else []
         self.spawn(part, port, "weed", "-logdir=.", *words, *listen)
 
-    def start(self) -> None:
+    def start(self, servers: Sequence[int] = SERVERS) -> None:
         master = f"{ADDRESS}:9333"
         self.weed("master", 9333, "master", "-mdir=.", "-peers=none", "-telemetry=false", "-defaultReplication=002",
                   "-volumeSizeLimitMB=1024")
-        for i in SERVERS:
+        for i in servers:
             self.weed(f"volume{i}", 8080 + i, "volume", "-dir=.", "-max=40", f"-mserver={master}")
         self.weed("filer", 8888, "filer", f"-master={master}", "-defaultStoreDir=.",
                   f"-localSocket={self.folder}/filer.sock")
+        self.start_mount()
+        wait_for("a write to SeaweedFS", lambda: (self.mount / "ready").write_bytes(bytes(100_000)))
+
+    def start_mount(self) -> None:
         self.weed("mount", None, "mount", f"-filer={ADDRESS}:8888", f"-dir={self.mount}",
                   f"-cacheDir={self.folder}/mount", f"-localSocket={self.folder}/mount.sock")
-        wait_for("a write to SeaweedFS", lambda: (self.mount / "ready").write_bytes(bytes(100_000)))
+
+    def end(self, part: str) -> None:
+        self.processes[part].kill()
+        self.processes[part].wait()
+
+    def remount(self) -> None:
+        """With empty caches."""
+        unmount(self.mount)
+        self.end("mount")
+        shutil.rmtree(self.folder / "mount")
+        self.start_mount()
+
+    def shell(self, command: str) -> str:
+        done = subprocess.run([*self.inside, self.program("weed"), "shell", f"-master={ADDRESS}:9333"],
+                              input=f"lock\n{command}\nunlock\n", capture_output=True, text=True, timeout=900)
+        if done.returncode or "error:" in done.stderr:
+            raise Failed(f"weed shell: {command}: {done.stderr[-600:]}")
+        return done.stdout
