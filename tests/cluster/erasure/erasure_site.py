@@ -162,7 +162,7 @@ class Site(Cluster, contextlib.ExitStack):
     # ---- files ----
 
     def put(self, path: str, data: bytes) -> None:
-        """Without a mount, like read()."""
+        """Without a mount, like read(). It is not synced."""
         (self.top / "put").write_bytes(data)
         self.run("cp", self.top / "put", path)
 

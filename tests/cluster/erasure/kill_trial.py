@@ -38,7 +38,7 @@ class KillTrial:
     def new_file(self, coded: bool, mib: int = 1) -> str:
         name = f"file-{len(self.files)}"
         self.files[name] = self.chance.randbytes(mib * MIB + self.chance.randrange(100_000, 300_000))
-        self.site.put(f"shoal:/{name}", self.files[name])
+        write(self.mount / name, self.files[name])
         if coded:
             self.site.code(f"shoal:/{name}")
         return name
@@ -108,9 +108,9 @@ class KillTrial:
             if way == CODE:  # the attempt ends with a new version either way
                 first = min(version for chunk, version in self.forms if chunk == self.chunk(name)["chunk"])
                 holds_within(10, lambda: self.chunk(name)["version"] > first)
-            self.check_record(name, way)
+            self.check_record(name, point, way)
         site.start(*(server for server in site.servers if not site.pid(server)), seconds=60)
-        self.check_record(name, way)
+        self.check_record(name, point, way)
         assert process.wait(180) == 0 or way not in (WRITE, CUT, UNSHARE), "the client got an error"
         assert site.read(path) == self.files[name], "wrong bytes"
         if way == REBUILD:
@@ -119,11 +119,12 @@ class KillTrial:
         site.await_well()
         self.check_forms()
 
-    def check_record(self, name: str, way: str) -> None:
-        """A waiting client gets min-copies, as with any write; everything else keeps all."""
+    def check_record(self, name: str, point: Point, way: str) -> None:
+        """A waiting client gets min-copies, as with any write. A chunkserver that dies may lose its own replica."""
         chunk = self.chunk(name)
         pieces = chunk["parts"] if chunk.get("code") else chunk["replicas"]
-        wanted = 6 if chunk.get("code") else 2 if way in (WRITE, CUT, UNSHARE) else 3
+        may_lack_one = way in (WRITE, CUT, UNSHARE) or (way, point.role) == (CODE, "chunkserver")
+        wanted = 6 if chunk.get("code") else 3 - may_lack_one
         there = [piece for piece in pieces if way == REBUILD or self.site.file_of(chunk, piece).exists()]
         assert len(there) >= wanted, f"safety has dipped: {chunk}"
 
