@@ -41,7 +41,7 @@ func serve(ctx context.Context, o *options) error {
 	if err != nil {
 		return err
 	}
-	if err := mount.Check(); err != nil {
+	if err := mount.CheckLinks(); err != nil {
 		return fmt.Errorf("cannot serve %s: %w", o.Dir+o.Root, err)
 	}
 	gateway, err := server.Start(o.Options, &monitor)

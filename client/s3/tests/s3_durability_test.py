@@ -71,6 +71,8 @@ class LossySite(Site):
     def __init__(self) -> None:
         super().__init__()
         self.cluster.stop(*self.cluster.servers)
+        with open(self.cluster.folder / "etc/metaserver.conf", "a") as settings:
+            settings.write("session-timeout = 5s\n")  # after a cut, it waits that long for the dead mount
         for server in self.cluster.servers:
             self.move_to_lossy_disk(server)
         self.cluster.start(*self.cluster.servers)

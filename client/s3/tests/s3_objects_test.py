@@ -93,6 +93,19 @@ def test_a_browser_form(bucket: Bucket) -> None:
     form = bucket.generate_presigned_post(Key="f")
     assert urllib3.request("POST", form["url"], fields={**form["fields"], "file": ("f", b"x" * MIB)}).status == 204
     assert bucket.get("f") == b"x" * MIB
+    bucket.put("f", b"no form", ContentType="multipart/form-data; boundary=x")
+    assert bucket.get("f") == b"no form"
+
+
+def test_new_files_inherit_from_their_directory(bucket: Bucket, folder: Path) -> None:
+    (folder / "team").mkdir()
+    os.chown(folder / "team", 0, 4321)
+    (folder / "team").chmod(0o2775)
+    bucket.put("team/d/put")
+    upload = Upload(bucket, "team/d/uploaded")
+    upload.add(1, b"x")
+    upload.complete()
+    assert [(one.stat().st_gid, one.stat().st_mode & 0o777) for one in folder.glob("team/d/*")] == [(4321, 0o644)] * 2
 
 
 def test_links_and_special_files_are_no_objects(bucket: Bucket, folder: Path, tmp_path: Path) -> None:
@@ -189,6 +202,22 @@ def test_a_full_quota(shared: Shared, bucket: Bucket, other: Bucket, folder: Pat
     with refused("QuotaExceeded"):
         upload.add(2, bytes(5 * MIB))
     assert bucket.get("q/f") == b"fits"
+
+
+def test_replacing_within_a_tenants_root(shared: Shared, bucket: Bucket, folder: Path) -> None:
+    shared.site.shoal("key", "client", bucket.name, "--root", f"/buckets/{bucket.name}")
+    shared.site.shoal("quota", "set", folder, "--size", "2MiB")
+    for turn in range(4):
+        bucket.put("f", bytes([turn]) * MIB)
+    bucket.put("g", bytes(MIB))
+    with refused("QuotaExceeded"):
+        bucket.put("h", b"x")
+
+
+def test_a_copy_reads_only_buckets(bucket: Bucket) -> None:
+    for source in ".shoal-s3", ".snapshots/x", "../buckets/.shoal-s3", f"{bucket.name}/../.shoal-s3":
+        with refused("InvalidArgument"):
+            bucket.copy_object(Key="f", CopySource=f"{source}/users/admin")
 
 
 def test_what_is_not_supported(bucket: Bucket) -> None:

@@ -20,6 +20,8 @@ from s3_site import MIB, PROGRAMS, Bucket, Gateway, Site, Upload, connect, refus
 
 def test_wrong_commands(shared: Shared, tmp_path: Path) -> None:
     at = " ".join(shared.site.location)
+    (shared.mount.parent / "later/.shoal-s3").mkdir(parents=True)
+    os.setxattr(shared.mount.parent / "later/.shoal-s3", "user.shoal.s3.format", b"2")
     for words, status, said in [
         ("", 2, "--root or --dir"),
         ("--root buckets", 2, "such as /buckets"),
@@ -32,6 +34,8 @@ def test_wrong_commands(shared: Shared, tmp_path: Path) -> None:
         (f"user add admin {at}", 1, "exists"),
         (f"user remove x {at}", 1, "no account x"),
         (f"--dir {tmp_path}", 1, "not in a Shoal mount"),
+        (f"user add x --dir {tmp_path}", 1, "not in a Shoal mount"),
+        (f"{at} --root /later", 1, "upgrade shoal-s3"),
         (f"--dir {shared.mount}", 1, "nosymfollow"),
         (f"{at} --key {tmp_path}/absent", 1, "absent"),
         (f"{at} --tls-cert absent --tls-key absent", 1, "absent"),

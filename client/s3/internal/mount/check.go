@@ -2,20 +2,39 @@ package mount
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
+	"os"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
-// Check refuses a working directory in which the gateway could not keep its promises.
-func Check() error {
+// enterExisting insists on Shoal: elsewhere, syncing one directory says nothing about the others.
+func enterExisting(name string) error {
+	var info [9312]byte // MountInfo and kIoctlMountInfo of fuse/ioctl.h
+	const mountInfo, magic = 2<<30 | uintptr(len(info))<<16 | 'S'<<8 | 0xa1, 0x53686f6c
+	dir, err := os.OpenFile(name, unix.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	for errno := unix.EINTR; errno == unix.EINTR; {
+		_, _, errno = unix.Syscall(unix.SYS_IOCTL, dir.Fd(), mountInfo, uintptr(unsafe.Pointer(&info)))
+	}
+	if binary.NativeEndian.Uint32(info[:]) != magic {
+		return fmt.Errorf("%s is not in a Shoal mount: mount the cluster there, or use --root", name)
+	}
+	return dir.Chdir()
+}
+
+// CheckLinks refuses a working directory whose mount lacks nosymfollow.
+func CheckLinks() error {
 	const noSymfollow = 0x2000 // ST_NOSYMFOLLOW
 	var stat unix.Statfs_t
 	if err := statfs(&stat); err != nil {
 		return err
-	}
-	if stat.Type != unix.FUSE_SUPER_MAGIC {
-		return errors.New("it is not in a Shoal mount: mount the cluster there, or use --root")
 	}
 	if stat.Flags&noSymfollow == 0 {
 		return errors.New("its mount follows symbolic links, which could lead to any file of this machine: " +

@@ -27,7 +27,7 @@ type Location struct{ Dir, Root, Config, Meta, Key string }
 func Enter(ctx context.Context, at Location) (*Mount, error) {
 	m := &Mount{}
 	if at.Dir != "" {
-		return m, os.Chdir(at.Dir)
+		return m, enterExisting(at.Dir)
 	}
 	if said, err := at.shoal(ctx, "mkdir", "-p", "shoal:"+at.Root).CombinedOutput(); errors.Is(err, exec.ErrNotFound) {
 		return m, errors.New("the program shoal is neither beside this one nor in PATH: install shoal-client")

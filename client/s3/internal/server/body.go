@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	maxSilence = 2 * time.Minute // within a body
+	maxSilence = 2 * time.Minute // within a request
 	// Most clients look for an answer only when they have sent everything. If the connection closed before that, they
 	// would retry instead of reporting QuotaExceeded. Strangers get less patience.
 	maxDiscarded, maxDiscardedUnsigned = 5 << 30, 16 << 20
@@ -28,6 +28,7 @@ type body struct {
 
 func watchBody(c fiber.Ctx) *body {
 	b := &body{stream: c.Request().BodyStream(), connection: c.RequestCtx().Conn()}
+	b.connection.SetReadDeadline(time.Time{}) // that of the headers
 	if b.stream != nil {
 		utils.ContextKeyBodyReader.Set(c, b)
 	}

@@ -16,7 +16,6 @@ import (
 
 // handle surrounds every request.
 func (s *Server) handle(c fiber.Ctx) error {
-	s.app.Store(c.App())
 	defer s.monitor.begin(c)()
 	defer watchBody(c).finish(c)
 	if feature := unsupported(c); feature != "" {

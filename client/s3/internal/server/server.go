@@ -4,7 +4,7 @@ package server
 import (
 	"crypto/rand"
 	"fmt"
-	"sync/atomic"
+	"reflect"
 	"time"
 
 	"github.com/gofiber/fiber/v3"
@@ -17,7 +17,8 @@ import (
 
 const (
 	maxConnections = 16384
-	maxRequests    = 2048 // each can block a thread; further ones get SlowDown
+	maxRequests    = 2048             // each can block a thread; further ones get SlowDown
+	maxIdle        = 15 * time.Minute // longer than clients and load balancers keep a connection
 	drainTime      = time.Minute
 )
 
@@ -30,7 +31,7 @@ type Server struct {
 
 	options Options
 	api     *s3api.S3ApiServer
-	app     atomic.Pointer[fiber.App] // known from the first request on
+	app     *fiber.App
 	monitor *Monitor
 }
 
@@ -49,6 +50,9 @@ func Start(options Options, monitor *Monitor) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.app = appOf(s.api)
+	s.app.Server().ReadTimeout, s.app.Server().IdleTimeout = maxSilence, maxIdle
+	s.app.Server().DisablePreParseMultipartForm = true // or anybody's forms would be spooled to /tmp
 	if options.TLSCert != "" {
 		allocate(&s.api.CertStorage)
 	}
@@ -62,6 +66,12 @@ func Start(options Options, monitor *Monitor) (*Server, error) {
 	case <-listening:
 		return s, nil
 	}
+}
+
+// appOf reaches the HTTP server, for whose settings versitygw has no options.
+func appOf(api *s3api.S3ApiServer) *fiber.App {
+	field := reflect.ValueOf(api).Elem().FieldByName("app")
+	return reflect.NewAt(field.Type().Elem(), field.UnsafePointer()).Interface().(*fiber.App)
 }
 
 // allocate is for a public field whose type has no public name.
@@ -89,8 +99,5 @@ func (s *Server) URL() string {
 // Drain stops listening, and waits for the requests under way.
 func (s *Server) Drain() error {
 	s.monitor.draining.Store(true)
-	if app := s.app.Load(); app != nil {
-		return app.ShutdownWithTimeout(drainTime) // versitygw would wait only ten seconds
-	}
-	return s.api.ShutDown()
+	return s.app.ShutdownWithTimeout(drainTime) // versitygw would wait only ten seconds
 }
