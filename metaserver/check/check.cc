@@ -24,6 +24,7 @@ struct Invariant {
 constexpr Invariant kInvariants[] = {
     {"records", CheckRecords},
     {"areas", CheckAreas},
+    {"policies", CheckPolicies},
     {"directories", CheckDirectories},
     {"inodes", CheckInodes},
     {"links", CheckLinks},

@@ -1,9 +1,12 @@
-// Chunks: each is shared or belongs to one place of one file, and its replicas stand in the index by server.
+// Chunks: each is shared or belongs to one place of one file, and its replicas or parts stand in the index by server.
 #include <fmt/format.h>
 
 #include <set>
 
+#include "common/erasure/stripe.h"
 #include "metaserver/check/invariants.h"
+#include "metaserver/chunks/replica_list.h"
+#include "metaserver/db/metadata_format.h"
 
 namespace shoal::meta {
 namespace {
@@ -44,6 +47,31 @@ Status CheckReplica(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk,
   return {};
 }
 
+void CheckCoding(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk) {
+  auto problem = [&](std::string what) { run.Problem("parts", key, std::move(what), kNext); };
+  if (!IsCoded(chunk)) {
+    if (!chunk.parts().empty()) problem("it has parts, but no coding");
+    return;
+  }
+  run.NeedFeature(kPoliciesFeature, key);
+  if (!chunk.replicas().empty()) problem("it is coded, and has replicas as well");
+  if (!chunk.written()) problem("it is coded, but marked as never written");
+  if (!chunk.writers().empty()) problem("it is coded, but has writers");
+  const Result<Stripe> stripe = Stripe::Of(chunk.coding());
+  if (!stripe) return problem("its coding is not valid: " + stripe.error().message);
+  std::set<uint32_t> numbers;
+  for (const pb::ReplicaRecord& part : chunk.parts()) {
+    if (!stripe->HasPart(part.part())) {
+      problem(fmt::format("its code {} has no part {}", stripe->shape().ToString(), part.part()));
+    } else if (!numbers.insert(part.part()).second) {
+      problem(fmt::format("it has part {} twice", part.part()));
+    }
+  }
+  if (numbers.size() >= stripe->shape().k) return;
+  run.Problem("parts", key, fmt::format("it has {} parts, but needs {} to be read", numbers.size(), stripe->shape().k),
+              "start all chunkservers, and look for its parts with 'shoal meta unknown'; or restore a backup");
+}
+
 Status CheckChunk(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk) {
   if (!IdWasGiven(run, key.number(0), run.ids.chunk())) {
     run.Problem("ids", key, "its number was never allocated, and may be used again", kNext);
@@ -54,15 +82,19 @@ Status CheckChunk(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk) {
                 fmt::format("a recovery from version {} to {} has started", chunk.version(), chunk.pending_version()),
                 kNext);
   }
-  if (chunk.written() && chunk.replicas().empty()) {
+  CheckPolicyExists(run, key, chunk.policy());
+  CheckCoding(run, key, chunk);
+  if (chunk.written() && !IsCoded(chunk) && chunk.replicas().empty()) {
     run.Problem(
         "chunks", key, "it has data but no replica: these 64 MiB of its file are lost",
         "look for its replicas with 'shoal meta unknown', or restore a backup; delete the file only when you have saved the rest of it");
   }
   std::set<uint32_t> servers;
-  for (const pb::ReplicaRecord& replica : chunk.replicas()) {
+  for (const pb::ReplicaRecord& replica : PiecesOf(chunk)) {
     if (!servers.insert(replica.server()).second) {
-      run.Problem("chunks", key, fmt::format("two replicas are on server {}", replica.server()), kNext);
+      run.Problem("chunks", key,
+                  fmt::format("two {} are on server {}", IsCoded(chunk) ? "parts" : "replicas", replica.server()),
+                  kNext);
     }
     TRY(CheckReplica(run, key, chunk, replica));
   }

@@ -63,6 +63,7 @@ Status CheckInode(CheckRun& run, const Key& key, const pb::InodeRecord& inode) {
   }
   if (inode.is_area() && !run.areas.contains(id))
     run.Problem("areas", key, "the record of its trash, quota or snapshots is missing", kNext);
+  CheckPolicyExists(run, key, inode.policy());
   run.saw_trash |= inode.has_trash();
   if (inode.nlink() == 0) {
     TRY_ASSIGN(auto orphan, run.Get<pb::OrphanRecord>(OrphanKey(InodeId(id))));

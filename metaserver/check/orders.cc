@@ -1,6 +1,4 @@
 // No replica that a record has is ordered to be dropped, or kept aside as unknown.
-#include <algorithm>
-
 #include "metaserver/check/invariants.h"
 
 namespace shoal::meta {
@@ -9,7 +7,7 @@ namespace {
 // The replica named by server, chunk and instance is in its chunk's record.
 Result<bool> InRecord(CheckRun& run, const Key& key) {
   TRY_ASSIGN(auto chunk, run.Get<pb::ChunkRecord>(ChunkKey(ChunkId(key.number(1)))));
-  return chunk && std::ranges::any_of(chunk->replicas(), [&](const pb::ReplicaRecord& r) {
+  return chunk && HasPiece(*chunk, [&](const pb::ReplicaRecord& r) {
            return r.server() == key.number(0) && r.instance() == key.number(2);
          });
 }

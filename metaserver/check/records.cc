@@ -7,6 +7,7 @@
 #include "common/proto/copies.pb.h"
 #include "common/proto/keys.pb.h"
 #include "common/proto/mode.pb.h"
+#include "common/proto/policy.pb.h"
 #include "metaserver/check/invariants.h"
 #include "metaserver/db/verified.h"
 
@@ -28,6 +29,8 @@ const std::map<KeyKind, Form>& Forms() {
       {KeyKind::kMode, {0, &pb::ModeRecord::default_instance()}},
       {KeyKind::kBalance, {0, &pb::BalanceRecord::default_instance()}},
       {KeyKind::kClientKey, {1, &pb::ClientKeyRecord::default_instance()}},
+      {KeyKind::kPolicy, {1, &pb::PolicyRecord::default_instance()}},
+      {KeyKind::kPolicyPause, {0, &pb::PolicyPause::default_instance()}},
       {KeyKind::kInode, {1, &pb::InodeRecord::default_instance()}},
       {KeyKind::kDentry, {2, &pb::DentryBucket::default_instance()}},
       {KeyKind::kXattrs, {1, &pb::XattrsRecord::default_instance()}},

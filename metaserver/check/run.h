@@ -153,6 +153,7 @@ class CheckRun {
   std::map<uint64_t, pb::AreaRecord> areas;
   std::map<uint64_t, pb::SnapshotRecord> snapshots;
   uint64_t last_snapshot = 0;
+  std::set<uint64_t> policies;  // read by CheckPolicies
   // Counted on the way.
   bool saw_trash = false;  // in an inode
   int64_t inodes = 0, file_bytes = 0, chunks = 0;

@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "metaserver/chunks/builder.h"
 #include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/txn/background.h"
@@ -36,6 +38,22 @@ void BadReplicas::AddStale(ChunkId chunk, InstanceId instance, uint32_t version)
   if (auto it = damage_.bad.find(instance); it != damage_.bad.end()) it->second.stale = true;
 }
 
+void BadReplicas::AddIncurable(ChunkId chunk, InstanceId instance, Duration rest) {
+  const auto [it, fresh] = replicas_.emplace(instance, Replica{.version = UINT32_MAX});
+  if (fresh) due_.emplace(SteadyTime{}, instance);
+  it->second.rests_until = std::chrono::steady_clock::now() + rest;
+  damage_.bad.emplace(instance, BadCopy{.chunk = chunk, .damaged = true});
+}
+
+bool BadReplicas::Rests(InstanceId instance) const {
+  return damage_.IntegrityOf(instance) == Integrity::kDamaged &&
+         std::chrono::steady_clock::now() < replicas_.at(instance).rests_until;
+}
+
+void BadReplicas::Replaced(InstanceId instance) {
+  if (damage_.bad.erase(instance)) replicas_.at(instance).forgotten = true;
+}
+
 void BadReplicas::ForgetAbsent(ServerId server) {
   for (auto& [instance, replica] : replicas_) replica.forgotten |= replica.absent_on == server;
   std::erase_if(due_, [this](const auto& due) {
@@ -55,6 +73,10 @@ void BadReplicas::Tick() {
   while (running_ < kReportsAtOnce && !background_.stopping() && !due_.empty() && due_.begin()->first <= now) {
     InstanceId instance = due_.begin()->second;
     due_.erase(due_.begin());
+    if (replicas_[instance].forgotten) {
+      Forget(instance);
+      continue;
+    }
     running_++;
     background_.Spawn(Run(instance));
   }
@@ -67,23 +89,48 @@ void BadReplicas::ServersChanged() {
   }
 }
 
+// A recovery would succeed without doing anything for a coded chunk.
+Status BadReplicas::HandOverPart(View& view, ChunkId chunk, InstanceId instance, bool news, Place* place) {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  *place = Place::kAmongReplicas;
+  if (!record || !IsCoded(*record)) return {};
+  // A server reports only once, and may do so before the record has what it has built.
+  *place = FindPiece(*record, instance) || builder_.IsInFlight(instance) ? Place::kAmongParts : Place::kNowhere;
+  TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(chunk)));
+  if (FindPiece(*record, instance) && (news || !work)) records_.PutWork(view, chunk);
+  return {};
+}
+
+void BadReplicas::Postpone(InstanceId instance) {
+  Duration& pause = replicas_[instance].pause;
+  pause = std::clamp(pause * 2, kFirstReportPause, kLongestReportPause);
+  due_.emplace(std::chrono::steady_clock::now() + pause, instance);
+}
+
 Task<void> BadReplicas::Run(InstanceId instance) {
   Replica& replica = replicas_[instance];
   const BadCopy copy = damage_.bad.at(instance);
-  replica.again = false;
+  const bool news = std::exchange(replica.again, false);
   RecoveryRequest request;
   request.chunk = copy.chunk;
   request.bad = instance;
   request.version = replica.version;
   request.damaged = copy.damaged;
   request.for_write = false;
-  Status done = co_await recovery_.Recover(request);
+  Place place = Place::kNowhere;
+  auto hand_over = [&](View& view) { return HandOverPart(view, copy.chunk, instance, news, &place); };
+  const Result<TxnId> looked = co_await driver_.Execute(hand_over);
+  Status done;
+  if (!looked) done = Fail(looked.error());
+  if (looked && place == Place::kAmongReplicas) done = co_await recovery_.Recover(request);
   running_--;
   auto lost = damage_.lost_blocks.find(copy.chunk);
-  if (replica.forgotten) {
+  if (replica.forgotten || (done && place == Place::kNowhere)) {
     Forget(instance);
   } else if (done && replica.again) {  // there is more to it
     due_.emplace(SteadyTime{}, instance);
+  } else if (done && place == Place::kAmongParts) {
+    Postpone(instance);
   } else if (done && copy.damaged && lost != damage_.lost_blocks.end()) {
     journal_.Note(
         {.kind = EventKind::kChunkDamaged,
@@ -99,8 +146,7 @@ Task<void> BadReplicas::Run(InstanceId instance) {
     if (replica.pause == Duration{}) {
       LogError("chunk {:016x}: a bad replica could not be replaced yet: {}", copy.chunk.value, ToString(done.error()));
     }
-    replica.pause = std::clamp(replica.pause * 2, kFirstReportPause, kLongestReportPause);
-    due_.emplace(std::chrono::steady_clock::now() + replica.pause, instance);
+    Postpone(instance);
   }
   // The next one, off this stack.
   background_.Post([this] { Tick(); });

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -10,27 +11,28 @@
 
 namespace shoal::meta {
 
-// Blocks of a chunk that no replica has good, as its last recovery found. A plain value.
+// Blocks of a chunk that no replica has good, as its last recovery found, or that its parts can't give. A plain value.
 struct LostBlocks {
   uint32_t first = 0;
   size_t count = 0;
   std::vector<std::pair<uint32_t, uint32_t>> ranges;  // [first, last], ascending; none: too many to be kept
 };
 
-// A replica that is known to be bad. A plain value.
+// A replica or part that is known to be bad. A plain value.
 struct BadCopy {
   ChunkId chunk;
   bool damaged = false;  // in places only, as far as is known
   bool stale = false;    // its server has an older version
 };
 
-// Facts only: BadReplicas and Recovery note them, and act on them. In memory: a restart forgets them until they are
-// found again. Namespace thread; owner: ChunkService.
+// Facts only: BadReplicas, Recovery and PartRepairer note them, and act on them. In memory: a restart forgets them
+// until they are found again. Namespace thread; owner: ChunkService.
 struct KnownDamage {
   std::map<InstanceId, BadCopy> bad;          // until no record has them
   std::map<ChunkId, LostBlocks> lost_blocks;  // chunks damaged everywhere; bounded
   TxnId doubt_txn;                            // of the last recovery that had only replicas in doubt (SyncAllResponse)
 
+  void AddLost(ChunkId chunk, std::set<uint32_t> blocks);  // to those that are known
   bool IsBad(InstanceId instance) const { return bad.contains(instance); }
   Integrity IntegrityOf(InstanceId instance) const {
     const auto found = bad.find(instance);

@@ -83,7 +83,10 @@ Task<Result<DropSender::Missed>> DropSender::Existing(ServerId server, const Ord
     for (const Order& order : *orders) {
       TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(order.record.chunk())));
       if (!chunk) continue;
-      existing[order.record.chunk()] = servers_.RedundancyOf(*chunk).missing() > 0 && !ReplicaOn(*chunk, server);
+      const Redundancy redundancy = servers_.RedundancyOf(*chunk);
+      // One part can't stand in for what goes, as a replica on the same server does.
+      const bool undecodable = IsCoded(*chunk) && !redundancy.readable();
+      existing[order.record.chunk()] = undecodable || (redundancy.missing() > 0 && !PieceOn(*chunk, server));
     }
     return {};
   };

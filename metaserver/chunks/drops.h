@@ -23,8 +23,8 @@ struct ChunkMetrics;
 // once, and is released when it has answered them all.
 //
 // A replica that was left out of a chunk which then is short of copies is served no more at once, but its file is
-// deleted only when another copy is there in its place (or there is little room). Namespace thread; owner:
-// ChunkService.
+// deleted only when another copy is there in its place (or there is little room). The same holds for what a coded
+// chunk has left behind, while too few of its parts are live. Namespace thread; owner: ChunkService.
 class DropSender {
  public:
   DropSender(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Commit& commit,

@@ -1,6 +1,7 @@
 #include "metaserver/chunks/inventory.h"
 
 #include "common/base/log.h"
+#include "metaserver/chunks/adoption.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
@@ -86,34 +87,6 @@ bool Inventory::Kept(Verdict verdict) {
          verdict == Verdict::kOlder;
 }
 
-// After a restore the record is older than what the server has: the newer version is the record's from now on, whoever
-// has it is a replica, and a recovery makes them equal before anybody reads or writes. Only while nothing was written
-// under the record since the restore (which would have raised it): two histories are never mixed.
-Status Inventory::Adopt(View& view, ServerId server, const pb::ReplicaReport& replica) {
-  ChunkId chunk(replica.chunk());
-  auto* record = view.MutableChunk(chunk);
-  std::vector<pb::ReplicaRecord> replicas;
-  for (const pb::ReplicaRecord& r : record->replicas()) {
-    if (r.server() != server.value) replicas.emplace_back(r).clear_lagging_version();  // it may lack writes now
-    if (r.server() != server.value || r.instance() == replica.instance()) continue;
-    pb::ReplicaReport before;  // another one on the same server
-    before.set_chunk(replica.chunk());
-    before.set_instance(r.instance());
-    before.set_version(record->version());
-    TRY_ASSIGN(bool fresh, unknown_.Keep(view, server, before, KeptBecause::kOlder));
-    (void)fresh;
-  }
-  replicas.emplace_back();
-  replicas.back().set_server(server.value);
-  replicas.back().set_instance(replica.instance());
-  record->clear_replicas();  // none of them is dropped by this
-  record->set_version(replica.version());
-  record->set_pending_version(replica.version());
-  record->set_adopted(true);
-  records_.SetReplicas(view, chunk, record, replicas);
-  return unknown_.Forget(view, server, chunk, InstanceId(replica.instance()));
-}
-
 // What one reported replica is, compared with the record; a stale one is ordered to be dropped in the same batch.
 Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict) {
   ChunkId chunk(replica.chunk());
@@ -126,24 +99,31 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
   const bool before = IsOfBefore(life_, replica.instance());
   const uint32_t highest = std::max(record->version(), record->pending_version());
   const bool newer = replica.version() > highest && !replica.bad();
-  const bool untouched = record->version() <= VersionFloor(life_);  // since the restore
-  const pb::ReplicaRecord* member = FindReplica(*record, InstanceId(replica.instance()));
+  const pb::ReplicaRecord* member = FindPiece(*record, InstanceId(replica.instance()));
   if (member && member->server() != server.value) {  // its directory has become another server: it may be all there is
     return Keep(view, server, replica, KeptBecause::kMoved, Verdict::kUnknown, verdict);
   }
-  bool joins = !member && record->adopted() && replica.version() == record->version() && !replica.bad();
-  if (before && untouched && (newer || joins)) {
+  TRY_ASSIGN(const Adopter::Outcome offered, adopter_.Offer(view, server, replica, *record));
+  if (offered == Adopter::Outcome::kAdopted) {
     *verdict = Verdict::kAdopted;
-    return Adopt(view, server, replica);
+    return {};
   }
   if (member) {
     TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
     if (replica.bad() || replica.version() < ExpectedVersion(*record, *member)) *verdict = Verdict::kLost;
     if (newer) *verdict = Verdict::kAhead;
+    const bool other_version = IsCoded(*record) && replica.version() != record->version();  // no part is ever raised
+    if (other_version || replica.part() != member->part()) *verdict = Verdict::kLost;
     return {};
   }
-  if (newer) return Keep(view, server, replica, KeptBecause::kNewer, Verdict::kNewer, verdict);
+  // A part on a failed disk may count later.
+  const bool unjudged = before && replica.part() && replica.bad() && replica.version() > record->version();
+  if (newer || unjudged || offered == Adopter::Outcome::kTooFew)
+    return Keep(view, server, replica, KeptBecause::kNewer, Verdict::kNewer, verdict);
   if (before) return Keep(view, server, replica, KeptBecause::kOlder, Verdict::kOlder, verdict);
+  // What an interrupted coding has left can go only after a recovery, for which no client may ever ask.
+  if (replica.part() && HasPendingRaise(*record) && replica.version() == record->pending_version())
+    view.OnApplied([this, chunk](TxnId) { reconciler_.RecoverSoon(chunk); });
   if (!HasGoodReplica(servers_, damage_, *record))
     return Keep(view, server, replica, KeptBecause::kSpare, Verdict::kSpare, verdict);
   *verdict = Verdict::kStale;
@@ -188,7 +168,7 @@ Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRe
       unknown++;
     } else if (verdict == Verdict::kAdopted) {
       found_.adopted++;
-      reconciler_.Adopted(ChunkId(replica.chunk()));
+      reconciler_.RecoverSoon(ChunkId(replica.chunk()));
     } else if (verdict == Verdict::kAhead) {  // it refuses all readers until a recovery has raised the record
       bad_.Add(ChunkId(replica.chunk()), InstanceId(replica.instance()), replica.version() - 1, true);
     } else if (verdict == Verdict::kStale) {
@@ -232,11 +212,12 @@ Task<void> Inventory::CheckMissing(ServerId server, uint32_t bucket, std::set<ui
   }
 }
 
-Task<Status> Inventory::Verify(ServerId server, ChunkId chunk, InstanceId instance, uint32_t version) {
+Task<Status> Inventory::Verify(ServerId server, ChunkId chunk, InstanceId instance, uint32_t version, uint32_t part) {
   pb::VerifyChunkRequest request;
   request.set_chunk(chunk.value);
   request.set_version(version);
   request.set_instance(instance.value);
+  request.set_part(part);
   request.set_length(kBlockSize);
   CO_TRY_ASSIGN(pb::VerifyChunkResponse answer, co_await servers_.Call<pb::VerifyChunkResponse>(
                                                     server.value, pb::VERIFY_CHUNK, request, kVerifyTimeout));
@@ -246,21 +227,23 @@ Task<Status> Inventory::Verify(ServerId server, ChunkId chunk, InstanceId instan
 
 Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId instance, Doubt doubt) {
   bool suspicious = false, pending = false;
-  uint32_t version = 0;
+  uint32_t version = 0, part = 0;
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
     suspicious = false;
     if (!record) return {};
-    pending = record->pending_version() != 0;                       // a recovery may end without a word on this one
+    pending = HasPendingRaise(*record);                             // a recovery may end without a word on this one
     if (doubt == Doubt::kMissing && !record->written()) return {};  // its first write may still be to come
     version = record->version();
-    suspicious = FindReplica(*record, instance) != nullptr;
+    const pb::ReplicaRecord* piece = FindPiece(*record, instance);
+    suspicious = piece != nullptr;
+    if (piece) part = piece->part();
     return {};
   };
   Result<TxnId> looked = co_await driver_.Execute(op);
   if (!looked || !suspicious) co_return;
   Status fine = Fail(ErrorCode::kCorrupt, "its server reported it as bad");
-  if (doubt != Doubt::kBad) fine = co_await Verify(server, chunk, instance, version);
+  if (doubt != Doubt::kBad) fine = co_await Verify(server, chunk, instance, version, part);
   if (fine) co_return;
   const bool raised = pending && fine.error().code == ErrorCode::kVersionMismatch;  // by the recovery, maybe
   if (raised || !IsReplicaError(fine.error().code)) {
@@ -270,7 +253,7 @@ Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId insta
   }
   found_.lost++;
   journal_.Note({.kind = EventKind::kReplicaBad,
-                 .text = fmt::format("chunk {:016x}: the replica on {} is lost: {}", chunk.value,
+                 .text = fmt::format("chunk {:016x}: the {} on {} is lost: {}", chunk.value, part ? "part" : "replica",
                                      servers_.NameOf(server.value), ToString(fine.error())),
                  .chunk = chunk,
                  .server = server,

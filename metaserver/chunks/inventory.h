@@ -14,6 +14,7 @@
 
 namespace shoal::meta {
 
+class Adopter;
 class Background;
 class BadReplicas;
 class ChunkRecords;
@@ -26,15 +27,15 @@ struct KnownDamage;
 
 // Compares what a server has with what the records say, in a few messages: digests of 256 buckets, then the list of
 // each bucket that differs. Nothing is deleted because it is unknown, nor when its record names it at another server:
-// it is kept aside and listed (UnknownReplicas). After a restore newer versions become the records'. A replica that a
-// record replaced is dropped (by a durable order) if a good one is in reach; one that is missing, bad or old is lost if
-// its server says so when asked again, and the chunk is recovered without it. An inventory that was not carried on to
-// its end is asked for again. Namespace thread; owner: ChunkService.
+// it is kept aside and listed (UnknownReplicas). After a restore newer versions become the records' (Adopter). A
+// replica that a record replaced is dropped (by a durable order) if a good one is in reach; one that is missing, bad or
+// old is lost if its server says so when asked again, and the chunk is recovered without it. An inventory that was not
+// carried on to its end is asked for again. Parts are treated like replicas. Namespace thread; owner: ChunkService.
 class Inventory {
  public:
   Inventory(Background& background, Driver& driver, Store& store, Journal& journal, const Life& life,
             Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters, ChunkRecords& records,
-            BadReplicas& bad, Copier& copier, Reconciler& reconciler, UnknownReplicas& unknown)
+            BadReplicas& bad, Copier& copier, Reconciler& reconciler, UnknownReplicas& unknown, Adopter& adopter)
       : background_(background),
         driver_(driver),
         store_(store),
@@ -47,7 +48,8 @@ class Inventory {
         bad_(bad),
         copier_(copier),
         reconciler_(reconciler),
-        unknown_(unknown) {}
+        unknown_(unknown),
+        adopter_(adopter) {}
   void Register();
   // What the last inventories found (for tests and the status page).
   struct Found {
@@ -83,9 +85,8 @@ class Inventory {
   enum class Doubt { kBad, kOld, kMissing };
   // The replica seems to be lost: if its server says so (again), the chunk is recovered without it.
   Task<void> CheckLost(ServerId server, ChunkId chunk, InstanceId instance, Doubt doubt);
-  Task<Status> Verify(ServerId server, ChunkId chunk, InstanceId instance, uint32_t version);
+  Task<Status> Verify(ServerId server, ChunkId chunk, InstanceId instance, uint32_t version, uint32_t part);
   void EndBucket(ServerId server, uint32_t bucket);
-  Status Adopt(View& view, ServerId server, const pb::ReplicaReport& replica);
   Status Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict kept,
               Verdict* verdict);
 
@@ -102,6 +103,7 @@ class Inventory {
   Copier& copier_;
   Reconciler& reconciler_;
   UnknownReplicas& unknown_;
+  Adopter& adopter_;
 
   std::unordered_map<ServerId, Open> open_;
   Found found_;

@@ -50,7 +50,7 @@ Task<void> Reconciler::Recover(ChunkId chunk) {
   bool pending = false;
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    pending = record && record->pending_version() != 0;
+    pending = record && HasPendingRaise(*record);
     if (pending) request.version = record->version();
     return {};
   };

@@ -36,8 +36,9 @@ class Reconciler {
         drops_(drops) {}
   // Servers are registered, but serve nothing yet.
   bool Holding() const { return !life_.reconciled; }
-  // A chunk's record was given a newer version that servers have: it is recovered once they serve.
-  void Adopted(ChunkId chunk) { adopted_.insert(chunk); }
+  // A chunk's record was given a newer version that servers have, or has an interrupted conversion: its replicas are
+  // recovered once they serve.
+  void RecoverSoon(ChunkId chunk) { adopted_.insert(chunk); }
   // The server's inventory was compared to the end.
   void Told(ServerId server);
   // Called often: ends the hold when it is time.

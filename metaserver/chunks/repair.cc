@@ -7,6 +7,7 @@
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
+#include "metaserver/chunks/part_repair.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/replica_list.h"
@@ -18,7 +19,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kRepairsAtOnce = 4;
+constexpr size_t kFewestRepairsAtOnce = 4;
 constexpr Duration kFirstRepairPause = 5s, kLongestRepairPause = 60s;
 constexpr size_t kMaxWaiting = 10000;
 
@@ -36,13 +37,13 @@ void Repairer::ServersChanged() {
 
 size_t Repairer::queued() const {
   size_t n = fresh_.size();
-  for (const auto& [live, chunks] : waiting_) n += chunks.size();
+  for (const auto& [tolerance, chunks] : waiting_) n += chunks.size();
   return n;
 }
 
 std::vector<ChunkId> Repairer::Backlog(size_t max) const {
   std::vector<ChunkId> chunks(fresh_.begin(), fresh_.end());
-  for (const auto& [live, waiting] : waiting_) chunks.insert(chunks.end(), waiting.begin(), waiting.end());
+  for (const auto& [tolerance, waiting] : waiting_) chunks.insert(chunks.end(), waiting.begin(), waiting.end());
   for (const auto& [at, chunk] : parked_) chunks.push_back(chunk);
   for (const auto& [chunk, changed] : running_) chunks.push_back(chunk);
   if (chunks.size() > max) chunks.resize(max);
@@ -88,7 +89,8 @@ void Repairer::Tick() {
 void Repairer::StartSome() {
   // After a restore no server serves before all have told what they have.
   if (servers_.StartingUp() || !life_.reconciled || background_.stopping()) return;
-  while (running_.size() - fitting_ < kRepairsAtOnce && (!fresh_.empty() || !waiting_.empty())) {
+  const size_t at_once = std::max(kFewestRepairsAtOnce, kRepairsPerServer * servers_.registry().live_count(BootNow()));
+  while (running_.size() - fitting_ < at_once && (!fresh_.empty() || !waiting_.empty())) {
     bool fresh = !fresh_.empty();
     auto fewest = waiting_.begin();
     std::set<ChunkId>& from = fresh ? fresh_ : fewest->second;
@@ -104,15 +106,15 @@ void Repairer::StartSome() {
 }
 
 Task<void> Repairer::Sort(ChunkId chunk) {
-  size_t live = 0;
+  int tolerance = 0;
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    live = record ? servers_.RedundancyOf(*record).good() : 0;
+    tolerance = record ? servers_.RedundancyOf(*record, damage_).tolerance() : -1;
     return {};
   };
   Result<TxnId> looked = co_await driver_.Execute(op);
   if (looked) {
-    waiting_[live].insert(chunk);
+    waiting_[tolerance].insert(chunk);
   } else {
     Park(chunk);
   }
@@ -178,7 +180,9 @@ Task<Result<bool>> Repairer::Fit(ChunkId chunk) {
 Status Repairer::Plan(View& view, Job* job, bool urgent) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
   job->gone = !record;
-  if (!record) return {};
+  job->coded = record && IsCoded(*record);
+  if (!record || job->coded) return {};
+  const std::string& storage_class = view.file_system().policies.ClassOf(*record, view.now_ns());
   // Who may write at this moment may do so until the copy is complete, and be gone by then.
   if (!writers_.IsQuiet(*record)) MayChange(job->chunk);
   job->record = *record;
@@ -194,7 +198,7 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   if (job->catch_up) return {};
   // A writer waits only for as many as it needs, and has had the dead ones left out before.
   const bool enough = urgent ? redundancy.current() >= servers_.MinCopies(record->copies()) : redundancy.missing() == 0;
-  job->surplus = urgent ? Surplus() : FindSurplus(servers_, damage_, job->chunk, *record);
+  job->surplus = urgent ? Surplus() : FindSurplus(servers_, damage_, job->chunk, *record, storage_class);
   if (job->surplus.any && (job->surplus.can_go || enough)) return {};
   if (enough || !redundancy.readable()) {
     if (!enough) return Fail(ErrorCode::kUnavailable, "no live replica to copy from");
@@ -203,7 +207,8 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   }
   copier_.ChooseSource(0, job);
   job->max_bytes_per_second = options_.copy_rate;
-  auto target = urgent ? PlaceNeeded(servers_, have, 1) : PlaceReplicas(servers_.Candidates(), have, 1, servers_.rng());
+  auto target = urgent ? PlaceNeeded(servers_, have, 1, storage_class)
+                       : PlaceReplicas(servers_.Candidates(storage_class), have, 1, servers_.rng());
   job->target = target.empty() ? 0 : target[0].value;
   if (!job->target) return {};
   TRY_ASSIGN(job->instance, view.NewInstanceId());
@@ -221,6 +226,8 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
     }
     co_return End::kDone;
   }
+  if (job.coded && urgent) co_return End::kDone;  // the writer thaws it
+  if (job.coded) co_return co_await RepairParts(chunk);
   if (job.surplus.can_go) {
     CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(chunk, job.record.version(), job.surplus.instance));
     co_return trimmed ? End::kRetry : End::kNoTarget;
@@ -252,6 +259,14 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   FAULT_POINT("copy:taken-in");
   counters_.replicated_chunks.Add();
   co_return End::kRetry;  // looked at again: it may want yet another copy
+}
+
+Task<Result<Repairer::End>> Repairer::RepairParts(ChunkId chunk) {
+  CO_TRY_ASSIGN(const PartRepairer::Progress progress, co_await parts_.Rebuild(chunk, options_.copy_rate));
+  if (progress == PartRepairer::Progress::kSome) co_return End::kRetry;
+  if (progress == PartRepairer::Progress::kStalled) co_return End::kNoTarget;
+  CO_TRY(co_await Finish(chunk));
+  co_return End::kDone;
 }
 
 Task<Result<bool>> Repairer::TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance) {
@@ -335,7 +350,9 @@ Status Repairer::Add(View& view, const Job& job) {
 Task<Status> Repairer::Finish(ChunkId chunk) {
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(chunk)));
-    if (work) view.Delete(WorkKey(chunk));
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    // A thaw or a recovery may have asked for more meanwhile.
+    if (work && (!record || Redundancy::AsRecorded(*record).missing() == 0)) view.Delete(WorkKey(chunk));
     return {};
   };
   CO_TRY(co_await driver_.Execute(op));

@@ -19,6 +19,7 @@ class ChunkRecords;
 class ChunkWriters;
 class Chunkservers;
 class Journal;
+class PartRepairer;
 class Recovery;
 struct ChunkMetrics;
 struct KnownDamage;
@@ -26,15 +27,15 @@ struct KnownDamage;
 // A background worker over the recorded work (WorkRecord) and the chunks of servers that were away longer than the
 // grace: a new replica is copied from a live one (REPLICATE), and becomes part of the record by a compare-and-set on
 // the version when nobody may be writing, else by a recovery that levels it. What is more than wanted goes (surplus.h),
-// after everything else. Bounded: a few chunks at a time, each
-// copied at a bounded rate; fewest live copies first. What fails is tried again after a pause that doubles, and when
-// servers change. Replicas of servers that are away within the grace count as copies.
+// after everything else. Coded chunks go to the PartRepairer. Bounded: two chunks per live server, each copied at a
+// bounded rate; those first that survive the fewest further failures. What fails is tried again after a pause that
+// doubles, and when servers change. Replicas of servers that are away within the grace count as copies.
 // Namespace thread; owner: ChunkService.
 class Repairer {
  public:
   Repairer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Journal& journal,
            const Life& life, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
-           ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery, Copier& copier)
+           ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery, Copier& copier, PartRepairer& parts)
       : background_(background),
         options_(options),
         driver_(driver),
@@ -47,7 +48,8 @@ class Repairer {
         records_(records),
         writers_(writers),
         recovery_(recovery),
-        copier_(copier) {}
+        copier_(copier),
+        parts_(parts) {}
   // Reads the recorded work of before a restart, in the background.
   void Start();
   void Add(ChunkId chunk) { fresh_.insert(chunk); }
@@ -80,6 +82,7 @@ class Repairer {
   enum class End { kDone, kNoTarget, kRetry };
   struct Job : ReplicaCopy {
     bool gone = false;
+    bool coded = false;
     bool catch_up = false;
     size_t counted = 0;  // replicas on servers that are live, or within the grace
     uint64_t cause = 0;  // event that led to it
@@ -88,12 +91,13 @@ class Repairer {
   size_t queued() const;
   bool OthersWait() const;  // chunks that nobody works on yet
   void StartSome();
-  // Queues a fresh one by the number of its live copies.
+  // Queues a fresh one by the failures that it survives.
   Task<void> Sort(ChunkId chunk);
   Task<void> Run(ChunkId chunk);
   void Park(ChunkId chunk);
   void EndOf(ChunkId chunk);
   Task<Result<End>> Repair(ChunkId chunk, bool urgent);
+  Task<Result<End>> RepairParts(ChunkId chunk);
   Status Plan(View& view, Job* job, bool urgent);
   // Ends what is unfinished of the chunk, or places it anew where nobody has anything of it.
   Task<Status> Recover(const Job& job);
@@ -120,13 +124,14 @@ class Repairer {
   const ChunkWriters& writers_;
   Recovery& recovery_;
   Copier& copier_;
+  PartRepairer& parts_;
 
-  std::set<ChunkId> fresh_;                      // not looked at yet
-  std::map<size_t, std::set<ChunkId>> waiting_;  // by live copies; no set is empty
-  std::multimap<SteadyTime, ChunkId> parked_;    // no server to put a copy on, or failed: fresh again at that time
-  std::map<ChunkId, Duration> pauses_;           // the last one of those that were parked
-  std::map<ChunkId, bool> running_;              // the value: it may have been written since its copy began
-  size_t fitting_ = 0;                           // of those running: by Fit
+  std::set<ChunkId> fresh_;                    // not looked at yet
+  std::map<int, std::set<ChunkId>> waiting_;   // by Redundancy::tolerance; no set is empty
+  std::multimap<SteadyTime, ChunkId> parked_;  // no server to put a copy on, or failed: fresh again at that time
+  std::map<ChunkId, Duration> pauses_;         // the last one of those that were parked
+  std::map<ChunkId, bool> running_;            // the value: it may have been written since its copy began
+  size_t fitting_ = 0;                         // of those running: by Fit
 };
 
 }  // namespace shoal::meta

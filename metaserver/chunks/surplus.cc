@@ -5,13 +5,13 @@
 namespace shoal::meta {
 
 Surplus FindSurplus(const Chunkservers& servers, const KnownDamage& damage, ChunkId chunk,
-                    const pb::ChunkRecord& record) {
+                    const pb::ChunkRecord& record, std::string_view storage_class) {
   const Redundancy redundancy = servers.RedundancyOf(record, damage);
   Surplus surplus;
   surplus.any = redundancy.surplus() > 0;
   surplus.can_go = redundancy.trimmable() && !damage.lost_blocks.contains(chunk);
   if (!surplus.can_go || !redundancy.MayGo({Presence::kLive, Integrity::kGood})) return surplus;
-  std::vector<PlacementCandidate> placeable = servers.Candidates(), holders;
+  std::vector<PlacementCandidate> placeable = servers.Candidates(storage_class), holders;
   std::vector<InstanceId> instances;
   for (const pb::ReplicaRecord& r : record.replicas()) {
     InstanceId instance(r.instance());

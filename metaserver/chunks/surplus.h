@@ -15,6 +15,6 @@ struct Surplus {
 
 // One of a server that takes no new replicas goes first (it is being emptied), then see PickSurplus.
 Surplus FindSurplus(const Chunkservers& servers, const KnownDamage& damage, ChunkId chunk,
-                    const pb::ChunkRecord& record);
+                    const pb::ChunkRecord& record, std::string_view storage_class = {});
 
 }  // namespace shoal::meta

@@ -13,6 +13,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kInterval = std::chrono::minutes(10), kShortestInterval = 100ms;
+constexpr Duration kFirstSparePause = 2s;
 constexpr size_t kUnknownPage = 1000, kUnknownBatch = 256;
 
 const char* Describe(uint32_t why) {
@@ -31,14 +32,14 @@ bool IsSpare(const pb::UnknownRecord& record) { return record.why() == static_ca
 }  // namespace
 
 bool HasGoodReplica(const Chunkservers& servers, const KnownDamage& damage, const pb::ChunkRecord& record) {
-  if (record.pending_version()) return false;
+  if (HasPendingRaise(record)) return false;
   auto facts_of = [&](const pb::ReplicaRecord& r) {
     const ServerEntry* server = servers.registry().Find(ServerId(r.server()));
     const bool confirmed = server && !server->want_inventory && !server->inventory_open && server->suspects() == 0;
     return ReplicaFacts{confirmed && servers.IsLive(r.server()) ? Presence::kLive : Presence::kSuspect,
                         damage.IntegrityOf(InstanceId(r.instance()))};
   };
-  return Redundancy(record, facts_of).good() > 0;
+  return Redundancy(record, facts_of).tolerance() >= 0;
 }
 
 void UnknownReplicas::Register() { driver_.OnTask(pb::META_UNKNOWN, this, &UnknownReplicas::List); }
@@ -46,6 +47,7 @@ void UnknownReplicas::Register() { driver_.OnTask(pb::META_UNKNOWN, this, &Unkno
 Result<bool> UnknownReplicas::Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why) {
   Key key = UnknownKey(server, ChunkId(replica.chunk()), InstanceId(replica.instance()));
   TRY_ASSIGN(const pb::UnknownRecord* known, view.Get<pb::UnknownRecord>(key));
+  if (why == KeptBecause::kSpare) view.OnApplied([this](TxnId) { LookSoon(); });
   bool same = known && known->version() == replica.version() && known->why() == static_cast<uint32_t>(why);
   if (same) return false;
   int64_t since = known ? known->since_ns() : view.now_ns();
@@ -64,10 +66,18 @@ Status UnknownReplicas::Forget(View& view, ServerId server, ChunkId chunk, Insta
   return {};
 }
 
+// Most spare ones are left over from a crash, and wait only for the inventories of the other servers.
+void UnknownReplicas::LookSoon() {
+  pause_ = kFirstSparePause;
+  next_ = std::min(next_, std::chrono::steady_clock::now() + pause_);
+}
+
 void UnknownReplicas::Tick() {
   auto now = std::chrono::steady_clock::now();
   if (running_ || now < next_ || background_.stopping()) return;
-  next_ = now + std::clamp<Duration>(options_.keep_unknown / 10, kShortestInterval, kInterval);
+  const auto interval = std::clamp<Duration>(options_.keep_unknown / 10, kShortestInterval, kInterval);
+  pause_ = pause_ == Duration{} ? interval : std::min(pause_ * 2, interval);
+  next_ = now + pause_;
   running_ = true;
   background_.Spawn(Run());
 }
@@ -82,7 +92,7 @@ Status UnknownReplicas::Drop(View& view, const Key& key, int64_t before_ns, size
   TRY_ASSIGN(const pb::UnknownRecord* record, view.Get<pb::UnknownRecord>(key));
   TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(key.number(1))));
   if (!record || (record->since_ns() > before_ns && !IsSpare(*record))) return {};
-  bool in_use = chunk && FindReplica(*chunk, InstanceId(key.number(2)));
+  bool in_use = chunk && FindPiece(*chunk, InstanceId(key.number(2)));
   if (chunk && !in_use && !HasGoodReplica(servers_, damage_, *chunk)) return {};
   uint32_t version = record->version();
   view.Delete(key);

@@ -25,7 +25,7 @@ enum class KeptBecause : uint32_t {
 };
 
 // Whether a good replica of the record's version is in reach: its server is connected, and has told since it came that
-// it still has it. Without one, any other replica may be all there is of the chunk.
+// it still has it. Without one, any other replica may be all there is of the chunk. A coded chunk needs k such parts.
 bool HasGoodReplica(const Chunkservers& servers, const KnownDamage& damage, const pb::ChunkRecord& record);
 
 // One record (UnknownRecord) for each; the time that it is kept counts from when it was found first, over restarts.
@@ -57,6 +57,7 @@ class UnknownReplicas {
 
  private:
   Task<Result<TxnId>> List(CallInfo info, const pb::MetaUnknownRequest& request, pb::MetaUnknownResponse& response);
+  void LookSoon();
   Task<void> Run();
   Status Drop(View& view, const Key& key, int64_t before_ns, size_t* dropped);
 
@@ -71,6 +72,7 @@ class UnknownReplicas {
   Reconciler& reconciler_;
 
   SteadyTime next_{};
+  Duration pause_{};  // before it
   bool running_ = false;
 };
 

@@ -2,6 +2,7 @@
 #include "metaserver/check/check.h"
 
 #include "common/proto/copies.pb.h"
+#include "metaserver/db/metadata_format.h"
 #include "tests/unit/metaserver/state_fixture.h"
 
 namespace shoal::meta {
@@ -62,6 +63,61 @@ TEST_F(CheckTest, AGoodStateIsClean) {
   EXPECT_EQ(result.chunks, 2u);
   EXPECT_EQ(result.replicas, 2u);
   EXPECT_EQ(result.txn, 1000u);
+}
+
+// The chunk is coded as 2+1 by a policy, and lacks its last part.
+class CodedCheckTest : public CheckTest {
+ protected:
+  void SetUp() override {
+    CheckTest::SetUp();
+    SetFeatures({kPoliciesFeature});
+    pb::PolicyRecord policy;
+    policy.set_k(2);
+    policy.set_m(1);
+    Put(PolicyKey(1), policy);
+    Put(ServerKey(ServerId(2)), pb::ServerRecord());
+    Put(ByServerKey(ServerId(2), ChunkId(kChunk)), Get<pb::ByServerRecord>(ByServerKey(ServerId(1), ChunkId(kChunk))));
+    ChangeChunk([](pb::ChunkRecord& r) {
+      r.set_policy(1);
+      r.mutable_parts()->Swap(r.mutable_replicas());
+      *r.add_parts() = r.parts(0);
+      r.mutable_parts(1)->set_server(2);
+      for (int i = 0; i < r.parts_size(); ++i) r.mutable_parts(i)->set_part(i + 1);
+      r.mutable_coding()->set_matrix(1);
+      r.mutable_coding()->set_k(2);
+      r.mutable_coding()->set_m(1);
+      r.mutable_coding()->set_blocks(256);
+    });
+    good_ = Get<pb::ChunkRecord>(ChunkKey(ChunkId(kChunk)));
+  }
+  void SetFeatures(std::set<std::string> features) {
+    Change<pb::ClusterRecord>(ClusterKeyOf(), [&](auto& r) { MetadataFormat{.features = features}.WriteTo(&r); });
+  }
+  pb::ChunkRecord good_;
+};
+
+TEST_F(CodedCheckTest, RecordsThatNoConversionLeaves) {
+  ExpectFound({});
+  const std::function<void(pb::ChunkRecord&)> faults[] = {
+      [](auto& r) { *r.add_replicas() = r.parts(0); },    [](auto& r) { r.mutable_parts(1)->set_part(1); },
+      [](auto& r) { r.mutable_parts(1)->set_part(4); },   [](auto& r) { r.mutable_coding()->set_k(3); },
+      [](auto& r) { r.mutable_coding()->set_matrix(9); }, [](auto& r) { r.add_writers(1); },
+  };
+  for (const auto& fault : faults) {
+    ChangeChunk([&](pb::ChunkRecord& r) { fault(r = good_); });
+    ExpectFound({"parts"});
+  }
+}
+TEST_F(CodedCheckTest, APartThatIsUnindexedAndOrderedAway) {
+  const ServerId server(good_.parts(0).server());
+  Put(DropKey(server, ChunkId(kChunk), InstanceId(good_.parts(0).instance())), pb::DropRecord());
+  DeleteNow(ByServerKey(server, ChunkId(kChunk)));
+  ExpectMended({"by_server", "drops"});
+}
+TEST_F(CodedCheckTest, ThePolicyAndTheFeatureAreNeeded) {
+  DeleteNow(PolicyKey(1));
+  SetFeatures({});
+  ExpectFound({"features", "policies"});
 }
 
 TEST_F(CheckTest, NoState) {

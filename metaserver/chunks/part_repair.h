@@ -1,0 +1,104 @@
+// PartRepairer: replaces one part of a coded chunk by a new instance with the same bytes.
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "metaserver/chunks/builder.h"
+
+namespace shoal::meta {
+
+class Background;
+class BadReplicas;
+class Journal;
+class Recovery;
+struct KnownDamage;
+
+inline constexpr size_t kRepairsPerServer = 2;
+
+// A plain value.
+struct PartMove {
+  ChunkId chunk;
+  InstanceId instance;                // of the part that goes; its server may be dead
+  ServerId target;                    // may be its own server, to leave a disk
+  uint64_t max_bytes_per_second = 0;  // 0: no limit
+};
+
+// The new part is built first. One durable batch then puts it in the old one's place, if that is still there, the
+// version is unchanged, and the placement gets no worse. After an error the record is as before.
+// Namespace thread; owner: ChunkService.
+class PartRepairer {
+ public:
+  PartRepairer(Background& background, Driver& driver, Journal& journal, Chunkservers& servers, KnownDamage& damage,
+               ChunkMetrics& counters, ChunkRecords& records, Builder& builder, Recovery& recovery, BadReplicas& bad)
+      : background_(background),
+        driver_(driver),
+        journal_(journal),
+        servers_(servers),
+        damage_(damage),
+        counters_(counters),
+        records_(records),
+        builder_(builder),
+        recovery_(recovery),
+        bad_(bad) {}
+
+  // Returns the bytes stored. kNotFound: the chunk or the part has gone. kBusy: it is being converted, or the placement
+  // would get worse. kUnavailable: too few parts are live. Errors of the target.
+  Task<Result<uint64_t>> Move(PartMove move);
+
+  enum class Progress {
+    kWhole,    // nothing is to be done, or the chunk is not coded
+    kSome,     // call again
+    kStalled,  // no server can take a part, or blocks are lost
+  };
+  // Replaces one part that is missing, bad, damaged, or on a server that is gone. It cancels a conversion for that, and
+  // waits while the target has kRepairsPerServer. One call per chunk at a time. Errors as above.
+  Task<Result<Progress>> Rebuild(ChunkId chunk, uint64_t max_bytes_per_second);
+
+ private:
+  struct Job {
+    ChunkId chunk;
+    bool is_move = false;
+    pb::ReplicaRecord old;  // only the number, if the record has no such part
+    BuildOrder order;       // no server: nothing is built
+    uint64_t bytes = 0;     // of room
+    pb::BuildResponse built;
+  };
+
+  // part_repair.cc
+  Status PlanMove(View& view, const PartMove& move, Job* job);
+  Status CheckReadable(ChunkId chunk, const pb::ChunkRecord& record) const;
+  // The record's parts, with the new one in its place.
+  Result<std::vector<pb::ReplicaRecord>> PartsAfter(const View& view, const pb::ChunkRecord& record,
+                                                    const Job& job) const;
+  Status MakeOrder(View& view, const pb::ChunkRecord& record, ServerId target, Job* job);
+  Task<Status> Replace(Job* job);
+  Status Commit(View& view, const Job& job);
+  void NoteDamage(const Job& job, const std::vector<pb::ReplicaRecord>& parts);
+
+  // part_repair_rebuild.cc
+  std::vector<pb::ReplicaRecord> PartsInNeed(const pb::ChunkRecord& record) const;  // the useless ones first
+  std::optional<ServerId> ChooseTarget(const View& view, const pb::ChunkRecord& record, const pb::ReplicaRecord& old);
+  Status PlanRebuild(View& view, const std::set<uint32_t>& tried, Job* job, bool* whole);
+  void NoteRebuilt(const Job& job);
+  void NoteUndecodable(const Job& job, const Error& why);
+
+  Background& background_;
+  Driver& driver_;
+  Journal& journal_;
+  Chunkservers& servers_;
+  KnownDamage& damage_;
+  ChunkMetrics& counters_;
+  ChunkRecords& records_;
+  Builder& builder_;
+  Recovery& recovery_;
+  BadReplicas& bad_;
+
+  std::map<uint32_t, size_t> rebuilding_;  // by target
+  std::set<ChunkId> undecodable_;          // the last call found blocks that the parts can't give
+};
+
+// About what one part of a coded chunk takes.
+uint64_t RoomOfPart(const pb::ChunkRecord& record);
+
+}  // namespace shoal::meta

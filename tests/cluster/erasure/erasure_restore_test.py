@@ -1,0 +1,176 @@
+"""Backups from before and during coding, moving, thawing and widening restore whole.
+
+One history is played, with backups on the way. Each case restores one of them over the disks as the history left them.
+"""
+
+import pathlib
+import shutil
+import subprocess
+import unittest
+from collections.abc import Sequence
+
+from erasure_site import LONG, MIB, Site, await_that, content, holds_within, main, write
+
+SHAPES = {"coded": "4+2", "widened": "4+2", "thawed": "", "written": "", "recoded": "2+2", "interrupted": ""}
+
+
+def path(name: str) -> str:
+    return f"shoal:/{name}"
+
+
+class History:
+    def __init__(self, site: Site) -> None:
+        self.site = site
+        self.data = {name: content(2 * MIB + 999, name) for name in SHAPES}
+        for name, data in self.data.items():
+            site.put(path(name), data)
+        self.backup("before")
+        self.convert("coded", "4+2", "coding")
+        for name in ("widened", "thawed", "written", "recoded"):
+            site.code(path(name), "2+2")
+        self.backup("after")  # with the orders to drop the replicas
+        self.convert("widened", "4+2", "widening")
+        self.convert("thawed", "none", "thawing")
+        mount = site.new_mount()
+        for name in ("written", "recoded"):
+            write(mount / name, b"news")
+            self.data[name] = b"news" + self.data[name][4:]
+        site.run("umount", mount)
+        site.apply(path("recoded"))
+        self.move_parts()
+        self.holders = site.parts(path("coded"))
+        site.await_nothing_left_over(*map(path, SHAPES))
+        self.interrupt_coding()
+        (site.top / "saved").mkdir()
+        subprocess.run(["cp", "-a", *(site.folder / name for name in site.servers), site.top / "saved"], check=True)
+
+    def backup(self, name: str) -> None:
+        self.site.run("meta", "backup", self.site.top / f"{name}.backup")
+
+    def backup_during(self, name: str, *command: str) -> None:
+        """The pace keeps the work going for some seconds."""
+        site = self.site
+        if not LONG:
+            return
+        before = site.files_on_disks()
+        site.run("rebalance", "--rate", "256KiB/s")
+        site.run(*command)
+        await_that("a new file is begun", lambda: site.files_on_disks() - before)
+        self.backup(name)
+        site.run("rebalance", "--rate", "1GiB/s")
+
+    def convert(self, name: str, shape: str, backup: str) -> None:
+        self.backup_during(backup, "policy", "set", path(name), "--code", shape, "--after", "0")
+        self.site.code(path(name), shape)
+
+    def move_parts(self) -> None:
+        """More than m of them, each to the server that the last one has left."""
+        for number in (1, 2, 5):
+            server = self.site.parts(path("coded"))[number]
+            if number == 1:
+                self.backup_during("moving", "drain", server)
+            self.site.run("drain", server, "--wait")
+            self.site.run("undrain", server)
+
+    def interrupt_coding(self) -> None:
+        """Leaves the replicas, and one part less than k of a newer version."""
+        site = self.site
+        before = site.files_on_disks()
+        site.restart("metaserver", SHOAL_TEST_KILL_AT="convert:built")
+        site.await_well()
+        site.run("policy", "set", path("interrupted"), "--code", "4+2", "--after", "1d")
+        site.shoal("policy", "apply", path("interrupted"))
+        await_that("the metaserver is killed", lambda: not site.pid("metaserver"))
+        site.stop(*site.servers)
+        parts = sorted(site.files_on_disks() - before)
+        assert len(parts) == 6, parts
+        for part in parts[3:]:
+            part.unlink()
+
+
+class Restore(unittest.TestCase):
+    site: Site
+    history: History
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.site = cls.enterClassContext(Site(7))
+        cls.history = History(cls.site)
+
+    def restore(self, backup: str, late: Sequence[str] = (), **environment: str) -> set[pathlib.Path]:
+        """Returns what the disks had before."""
+        site = self.site
+        site.kill(*site.servers)
+        for name in site.servers:
+            shutil.rmtree(site.folder / name)
+            subprocess.run(["cp", "-a", site.top / "saved" / name, site.folder], check=True)
+        files = site.files_on_disks()
+        site.run("meta", "restore", site.top / f"{backup}.backup", "--to", site.folder / "metaserver", "--move-aside")
+        site.configure("metaserver", {"grace": "2s" if late else "10m"})
+        site.restart("metaserver", **environment)
+        site.run("policy", "pause")  # or the policies of the backup would undo the later shapes
+        site.restart(*(name for name in site.chunkservers if name not in late))
+        await_that("the servers have told", lambda: not site.ask("meta", "unknown")["waiting_for"])
+        return files
+
+    def check_whole(self) -> None:
+        site = self.site
+        site.await_well()
+        for name, shape in SHAPES.items():
+            self.assertTrue(site.read(path(name)) == self.history.data[name], name)
+            self.assertEqual(site.shapes(path(name)), [shape], name)
+        self.assertTrue(holds_within(60, lambda: site.ask("fsck")["safe"]), site.shoal("fsck").stdout)
+        site.run("scrub")
+        site.run("meta", "check")
+
+    def check_backup(self, backup: str) -> None:
+        site = self.site
+        site.run("meta", "check", site.top / f"{backup}.backup")
+        files = self.restore(backup)
+        self.check_whole()
+        self.assertEqual(site.parts(path("coded")), self.history.holders)
+        self.assertEqual(site.files_on_disks(), files, "nothing is deleted or made anew")
+
+    def test_a_backup_from_before_any_policy(self) -> None:
+        self.check_backup("before")
+        write(self.site.new_mount() / "coded", b"more", len(self.history.data["coded"]))
+        self.assertTrue(self.site.read(path("coded")) == self.history.data["coded"] + b"more")
+
+    def test_a_backup_with_parts_that_have_changed_since(self) -> None:
+        self.check_backup("after")
+        self.assertEqual(len(self.site.ask("meta", "unknown")["replicas"]), 3, "those of the interrupted coding")
+
+    if LONG:
+
+        def test_backups_from_the_middle_of_a_change(self) -> None:
+            for backup in ("coding", "widening", "thawing", "moving"):
+                with self.subTest(backup):
+                    self.check_backup(backup)
+
+        def test_late_servers_and_a_restart_in_between(self) -> None:
+            site = self.site
+            late = [self.history.holders[number] for number in (2, 4, 6)]
+            for backup in ("before", "coding", "after"):
+                with self.subTest(backup):
+                    self.restore(backup, late)
+                    await_that("fsck misses the file", lambda: site.shoal("fsck", path("coded")).returncode == 1)
+                    self.assertFalse(self.can_read("coded"))
+                    site.restart("metaserver")
+                    site.restart(late[0])
+                    await_that("k parts are enough", lambda: self.can_read("coded"))
+                    site.restart(*late[1:])
+                    self.check_whole()
+
+        def test_each_rule_of_adoption_is_needed(self) -> None:
+            for rule, name in (("k-parts", "interrupted"), ("newest", "widened"), ("moved", "coded")):
+                with self.subTest(rule):
+                    self.restore("after", SHOAL_TEST_LEAVE_OUT=f"adopt:{rule}")
+                    await_that("others can be read", lambda: self.can_read("thawed") or self.can_read("interrupted"))
+                    self.assertFalse(self.can_read(name))
+
+    def can_read(self, name: str) -> bool:
+        return self.site.can_read(path(name), 8)
+
+
+if __name__ == "__main__":
+    main()
