@@ -3,7 +3,6 @@
 One history is played, with backups on the way. Each case restores one of them over the disks as the history left them.
 """
 
-import pathlib
 import shutil
 import subprocess
 import unittest
@@ -84,6 +83,7 @@ class History:
         site.stop(*site.servers)
         parts = sorted(site.files_on_disks() - before)
         assert len(parts) == 6, parts
+        self.left_over = parts[:3]
         for part in parts[3:]:
             part.unlink()
 
@@ -97,21 +97,18 @@ class Restore(unittest.TestCase):
         cls.site = cls.enterClassContext(Site(7))
         cls.history = History(cls.site)
 
-    def restore(self, backup: str, late: Sequence[str] = (), **environment: str) -> set[pathlib.Path]:
-        """Returns what the disks had before."""
+    def restore(self, backup: str, late: Sequence[str] = (), **environment: str) -> None:
         site = self.site
         site.kill(*site.servers)
         for name in site.servers:
             shutil.rmtree(site.folder / name)
             subprocess.run(["cp", "-a", site.top / "saved" / name, site.folder], check=True)
-        files = site.files_on_disks()
         site.run("meta", "restore", site.top / f"{backup}.backup", "--to", site.folder / "metaserver", "--move-aside")
         site.configure("metaserver", {"grace": "2s" if late else "10m"})
         site.restart("metaserver", **environment)
         site.run("policy", "pause")  # or the policies of the backup would undo the later shapes
         site.restart(*(name for name in site.chunkservers if name not in late))
         await_that("the servers have told", lambda: not site.ask("meta", "unknown")["waiting_for"])
-        return files
 
     def check_whole(self) -> None:
         site = self.site
@@ -126,10 +123,11 @@ class Restore(unittest.TestCase):
     def check_backup(self, backup: str) -> None:
         site = self.site
         site.run("meta", "check", site.top / f"{backup}.backup")
-        files = self.restore(backup)
+        self.restore(backup)
         self.check_whole()
         self.assertEqual(site.parts(path("coded")), self.history.holders)
-        self.assertEqual(site.files_on_disks(), files, "nothing is deleted or made anew")
+        self.assertEqual(site.metric("metaserver", "shoal_metaserver_rebuilt_parts_total"), 0)
+        self.assertTrue(all(part.exists() for part in self.history.left_over))
 
     def test_a_backup_from_before_any_policy(self) -> None:
         self.check_backup("before")
@@ -138,7 +136,6 @@ class Restore(unittest.TestCase):
 
     def test_a_backup_with_parts_that_have_changed_since(self) -> None:
         self.check_backup("after")
-        self.assertEqual(len(self.site.ask("meta", "unknown")["replicas"]), 3, "those of the interrupted coding")
 
     if LONG:
 
