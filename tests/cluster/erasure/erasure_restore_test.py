@@ -52,11 +52,11 @@ class History:
         if not LONG:
             return
         before = site.files_on_disks()
-        site.run("rebalance", "--rate", "256KiB/s")
+        site.run("rebalance", "set", "--rate", "256KiB/s")
         site.run(*command)
         await_that("a new file is begun", lambda: site.files_on_disks() - before)
         self.backup(name)
-        site.run("rebalance", "--rate", "1GiB/s")
+        site.run("rebalance", "set", "--rate", "1GiB/s")
 
     def convert(self, name: str, shape: str, backup: str) -> None:
         self.backup_during(backup, "policy", "set", path(name), "--code", shape, "--after", "0")
