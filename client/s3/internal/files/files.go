@@ -9,8 +9,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -74,24 +72,6 @@ func IsMissing(err error) bool {
 	var errno unix.Errno
 	return errors.As(err, &errno) && slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE}, errno)
 }
-
-var root = sync.OnceValues(func() (*os.File, error) { return os.Open(".") })
-
-// SyncMetadata makes all earlier changes of names and attributes durable. The metaserver has one log, so the fsync of
-// any directory does that.
-func SyncMetadata() error {
-	dir, err := root()
-	if err != nil {
-		return err
-	}
-	if err = dir.Sync(); err != nil {
-		FailedSyncs.Add(1)
-	}
-	return err
-}
-
-// FailedSyncs counts the errors of SyncMetadata. A mount reports lost changes only once, and perhaps to another request.
-var FailedSyncs atomic.Int64
 
 // Stat returns what lstat or fstat said.
 func Stat(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }

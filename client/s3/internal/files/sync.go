@@ -1,0 +1,55 @@
+package files
+
+import (
+	"os"
+	"sync"
+	"sync/atomic"
+)
+
+var (
+	root          = sync.OnceValues(func() (*os.File, error) { return os.Open(".") })
+	metadataSyncs rounds
+)
+
+// FailedSyncs counts the errors of SyncMetadata. A mount reports lost changes only once, and perhaps to another request.
+// An error is counted before any later sync returns.
+var FailedSyncs atomic.Int64
+
+// SyncMetadata makes all earlier changes of names and attributes durable. The metaserver has one log, so the fsync of
+// any directory does that. The kernel runs those of one directory one by one, so callers that wait share the next.
+func SyncMetadata() error {
+	dir, err := root()
+	if err != nil {
+		return err
+	}
+	return metadataSyncs.join(func() error {
+		err := dir.Sync()
+		if err != nil {
+			FailedSyncs.Add(1)
+		}
+		return err
+	})
+}
+
+// rounds runs one call at a time, for all who have asked before it began.
+type rounds struct {
+	running, mutex sync.Mutex
+	next           func() error // under mutex
+}
+
+func (r *rounds) join(do func() error) error {
+	r.mutex.Lock()
+	if r.next == nil {
+		r.next = sync.OnceValue(func() error {
+			r.running.Lock()
+			defer r.running.Unlock()
+			r.mutex.Lock()
+			r.next = nil
+			r.mutex.Unlock()
+			return do()
+		})
+	}
+	round := r.next
+	r.mutex.Unlock()
+	return round()
+}
