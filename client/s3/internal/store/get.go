@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"mime"
+	"net/http"
 	"path"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -40,7 +41,11 @@ func (*Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.GetOb
 		CacheControl: &o.cacheControl, ExpiresString: &o.expires, WebsiteRedirectLocation: &o.redirect,
 		StorageClass: types.StorageClassStandard,
 	}
-	offset, length, partial, err := backend.ParseObjectRange(o.size(), aws.ToString(in.Range))
+	wanted := aws.ToString(in.Range)
+	if seen := string(request(ctx).Request.Header.Peek("If-Range")); seen != "" && !o.isStill(seen) {
+		wanted = "" // or a resumed download would join two objects
+	}
+	offset, length, partial, err := backend.ParseObjectRange(o.size(), wanted)
 	if in.PartNumber != nil {
 		offset, length, out.PartsCount, err = o.findPart(*in.PartNumber)
 		partial = length > 0
@@ -98,6 +103,14 @@ func (*Store) GetObjectAttributes(_ context.Context, in *s3.GetObjectAttributesI
 		o.checksum.copyTo(out.Checksum)
 	}
 	return out, nil
+}
+
+// isStill takes an ETag or a date.
+func (o *object) isStill(seen string) bool {
+	if date, err := http.ParseTime(seen); err == nil {
+		return date.Equal(o.modified())
+	}
+	return backend.AreEtagsSame(seen, o.etag)
 }
 
 // findPart takes an object that no multipart upload made for one part, without a count.
