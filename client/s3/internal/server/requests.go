@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"net/http"
-	"strings"
 
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/s3api/utils"
@@ -21,6 +20,7 @@ func (s *Server) handle(c fiber.Ctx) error {
 	if feature := unsupported(c); feature != "" {
 		return refuse(c, store.NotImplemented(feature))
 	}
+	c.Locals(fiberContext{}, c)
 	failedBefore := files.FailedSyncs.Load()
 	if err := c.Next(); err != nil {
 		return err
@@ -38,32 +38,4 @@ func refuse(c fiber.Ctx, err s3err.S3Error) error {
 	c.Response().Reset()
 	c.Response().Header.SetContentType(fiber.MIMEApplicationXML)
 	return c.Status(err.StatusCode()).Send(err.XMLBody(utils.EnsureRequestIDs(c)))
-}
-
-var unsupportedSettings = map[string]string{
-	"versioning": "versioning", "object-lock": "object lock", "retention": "object lock", "legal-hold": "object lock",
-	"website": "websites", "renameObject": "renaming objects",
-}
-
-// unsupported names a feature that the request wants, and that versitygw would ignore or pretend to have.
-func unsupported(c fiber.Ctx) string {
-	for header, value := range c.Request().Header.All() {
-		switch name := strings.ToLower(string(header)); {
-		case strings.HasPrefix(name, "x-amz-server-side-encryption"):
-			return "server-side encryption"
-		case strings.HasPrefix(name, "x-amz-object-lock-"),
-			name == "x-amz-bucket-object-lock-enabled" && strings.EqualFold(string(value), "true"):
-			return "object lock"
-		case name == "x-amz-write-offset-bytes":
-			return "appending to objects"
-		}
-	}
-	if c.Method() == http.MethodPut {
-		for name := range c.RequestCtx().QueryArgs().All() {
-			if feature := unsupportedSettings[string(name)]; feature != "" {
-				return feature
-			}
-		}
-	}
-	return ""
 }

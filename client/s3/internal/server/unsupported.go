@@ -1,0 +1,66 @@
+package server
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/gofiber/fiber/v3"
+)
+
+// A parameter without a value names an operation. versitygw ignores those that it does not know, and would replace or
+// delete the object itself. S3 keeps gaining operations, so this lists the ones that are safe.
+var knownChanges = map[string][]string{
+	"PUT bucket":    {"acl", "cors", "ownershipControls", "policy", "tagging"},
+	"DELETE bucket": {"cors", "ownershipControls", "policy", "tagging", "website"},
+	"PUT object":    {"acl", "partNumber", "tagging", "uploadId", "versionId"},
+	"DELETE object": {"tagging", "uploadId", "versionId"},
+}
+
+// Reads can't have such a list, because web pages add parameters of their own to get past caches.
+var unknownOperations = []string{
+	"abac", "annotation", "default-storage-class", "metadataConfiguration", "metadataTable", "part", "session", "torrent",
+}
+
+var unsupportedSettings = map[string]string{
+	"versioning": "versioning", "object-lock": "object lock", "retention": "object lock", "legal-hold": "object lock",
+	"website": "websites", "renameObject": "renaming objects", "encryption": "server-side encryption",
+}
+
+// unsupported names a feature that the request wants, and that versitygw would ignore or pretend to have.
+func unsupported(c fiber.Ctx) string {
+	for name, value := range c.Request().Header.All() {
+		if feature := unsupportedHeader(string(name), string(value)); feature != "" {
+			return feature
+		}
+	}
+	subject := "bucket"
+	if strings.Contains(strings.Trim(c.Path(), "/"), "/") {
+		subject = "object"
+	}
+	known, isChange := knownChanges[c.Method()+" "+subject]
+	for parameter, value := range c.RequestCtx().QueryArgs().All() {
+		switch name := string(parameter); {
+		case c.Method() == http.MethodPut && unsupportedSettings[name] != "":
+			return unsupportedSettings[name]
+		case len(value) > 0 || strings.HasPrefix(strings.ToLower(name), "x-"): // presigned URLs carry headers
+		case isChange && !slices.Contains(known, name), slices.Contains(unknownOperations, name):
+			return fmt.Sprintf("the operation %q on %ss", name, subject)
+		}
+	}
+	return ""
+}
+
+// unsupportedHeader also takes the fields of forms.
+func unsupportedHeader(name, value string) string {
+	switch name = strings.ToLower(name); {
+	case strings.HasPrefix(name, "x-amz-server-side-encryption"):
+		return "server-side encryption"
+	case strings.HasPrefix(name, "x-amz-object-lock-"), name == "x-amz-bucket-object-lock-enabled" && strings.EqualFold(value, "true"):
+		return "object lock"
+	case name == "x-amz-write-offset-bytes":
+		return "appending to objects"
+	}
+	return ""
+}
