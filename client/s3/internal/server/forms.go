@@ -16,7 +16,10 @@ import (
 type fiberContext struct{}
 
 // formChecker holds browsers' forms to the rules for a PUT. versitygw asks the policy only about the bucket, not the key.
-type formChecker struct{ *store.Store }
+type formChecker struct {
+	*store.Store
+	rights auth.IAMService
+}
 
 func (f formChecker) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3response.PutObjectOutput, error) {
 	if err := f.check(ctx.Value(fiberContext{}).(fiber.Ctx), *in.Bucket, *in.Key); err != nil {
@@ -38,7 +41,7 @@ func (f formChecker) check(c fiber.Ctx, bucket, key string) error {
 		return auth.VerifyPublicAccess(c, f, auth.PutObjectAction, auth.PermissionWrite, bucket, key)
 	}
 	return auth.VerifyAccess(c, f, auth.AccessOptions{
-		Acl: utils.ContextKeyParsedAcl.Get(c).(auth.ACL), AclPermission: auth.PermissionWrite,
+		Acl: utils.ContextKeyParsedAcl.Get(c).(auth.ACL), AclPermission: auth.PermissionWrite, Iam: f.rights,
 		Acc: utils.ContextKeyAccount.Get(c).(auth.Account), Bucket: bucket, Object: key, Actions: []auth.Action{auth.PutObjectAction},
 	})
 }

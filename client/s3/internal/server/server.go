@@ -44,7 +44,8 @@ func Start(options Options, monitor *Monitor) (*Server, error) {
 	s := &Server{Failed: make(chan error, 1), options: options, monitor: monitor}
 	listening := make(chan struct{})
 	root := middlewares.RootUserConfig{Access: accounts.Nobody, Secret: rand.Text()}
-	s.api, err = s3api.New(formChecker{buckets}, root, options.Region, accounts.NewService(), nil, nil, nil, outcomes{},
+	rights := ownerRights{accounts.NewService(), buckets}
+	s.api, err = s3api.New(formChecker{buckets, rights}, root, options.Region, rights, nil, nil, nil, outcomes{},
 		s3api.WithQuiet(), s3api.WithKeepAlive(), s3api.WithConcurrencyLimiter(maxConnections, maxRequests),
 		s3api.WithMiddleware("/", s.handle), s3api.WithOnListen(func() { close(listening) }))
 	if err != nil {

@@ -99,7 +99,8 @@ func (*Store) GetObjectLockConfiguration(_ context.Context, bucket string) ([]by
 	return nil, s3err.GetBucketErr(s3err.ErrObjectLockConfigurationNotFound, bucket)
 }
 
-func (s *Store) ownerOf(ctx context.Context, bucket string) (*types.Owner, error) {
+// OwnerOf gives an empty ID for a bucket that a mount has made.
+func (s *Store) OwnerOf(ctx context.Context, bucket string) (*types.Owner, error) {
 	data, err := s.GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: &bucket})
 	if err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func (s *Store) openSource(ctx context.Context, from copySource) (*object, error
 	if decoded, _ := url.QueryUnescape(*from.name); strings.Contains(decoded, "?versionId=") {
 		return nil, s3err.GetInvalidArgumentErr(s3err.InvalidArgVersionId, version)
 	}
-	owner, err := s.ownerOf(ctx, bucket)
+	owner, err := s.OwnerOf(ctx, bucket)
 	if err != nil {
 		return nil, err
 	}

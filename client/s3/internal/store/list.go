@@ -44,7 +44,7 @@ func (s *Store) list(ctx context.Context, q query, withOwner bool) (p page, err 
 	}
 	var owner *types.Owner
 	if withOwner {
-		if owner, err = s.ownerOf(ctx, q.bucket); err != nil {
+		if owner, err = s.OwnerOf(ctx, q.bucket); err != nil {
 			return p, err
 		}
 	}
