@@ -64,12 +64,13 @@ def expect_sums(top: pathlib.Path, wanted: Sums, whole: bool = False) -> None:
 
 
 class Historian:
-    """`may_lose`: all chunkservers may lose power, so that fsync is right to fail."""
+    """`may_lose`: all chunkservers may lose power, so that fsync is right to fail.
+    `uncloned`: a directory at the top, of which nothing is cloned."""
 
     def __init__(self, program: pathlib.Path, config: pathlib.Path, mount: pathlib.Path, seed: int, *,
-                 whole: bool = False, may_lose: bool = False) -> None:
+                 whole: bool = False, may_lose: bool = False, uncloned: str = "") -> None:
         self.program, self.config, self.mount, self.chance = program, config, mount, random.Random(seed)
-        self.whole, self.may_lose = whole, may_lose
+        self.whole, self.may_lose, self.uncloned = whole, may_lose, uncloned
         self.kept: dict[str, dict[str, Sums]] = {}  # by round: its snapshot and clones, by their paths
 
     def shoal(self, *words: str, unless: str = "") -> bool:
@@ -98,7 +99,8 @@ class Historian:
         seen = sums_of(self.mount / snapshot, self.whole)
         kept = {snapshot: seen}
         self.shoal("snapshot", "create", "shoal:/", "brief")
-        if files := sorted(path for path, what in seen.items() if what.startswith("-")):
+        regular = (path for path, what in seen.items() if what.startswith("-"))
+        if files := sorted(path for path in regular if not path.startswith(f"{self.uncloned}/")):
             file = self.chance.choice([path for path in files if "/" not in path] or files)
             if self.shoal("clone", f"shoal:/{file}", f"shoal:/{own}/live", unless="o such file"):
                 kept[f"{own}/live"] = sums_of(self.mount / own / "live", self.whole)

@@ -81,7 +81,9 @@ class Trial:
             self.cold.create()
         if self.snapshots:
             seed = self.chance.getrandbits(32)
-            self.historian = Historian(cluster.programs / "shoal", cluster.folder / "shoal.conf", mount, seed)
+            # Clones would want a copy on every server, which is more than the code is worth.
+            program, config = cluster.programs / "shoal", cluster.folder / "shoal.conf"
+            self.historian = Historian(program, config, mount, seed, uncloned="cold")
             self.historian.begin()
             self.historian.round()
         cluster.stop(self.victim)  # a new start also makes LevelDB write a table
