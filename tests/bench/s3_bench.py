@@ -2,7 +2,7 @@
 
   put_large, get_large   one object; for the mount, fio with fsync
   put_4k, get_4k         16 at a time
-  list                   all keys of one directory, 1,000 at a time
+  list                   all keys of one directory, 1,000 at a time; they are made through the mount
   complete               the last request of a multipart upload, whose 16 MiB parts were sent four at a time
 
 Both keep three copies. Shoal syncs them before it answers; SeaweedFS does not. --seaweedfs needs root.
@@ -59,6 +59,8 @@ class Gateway:
         (self.folder / "many").mkdir()
         for number in range(keys):
             os.close(os.open(self.folder / f"many/{number}", os.O_CREAT | os.O_WRONLY))
+            if self.name == "Shoal":  # files without the record of an object would be listed faster
+                os.setxattr(self.folder / f"many/{number}", "user.shoal.s3", b"type=text")
 
     def listing_rate(self, keys: int) -> float:
         begin, found, after = time.monotonic(), 0, ""
