@@ -42,7 +42,7 @@ class Gateway:
     def __init__(self, name: str, endpoint: str, user: str, mount: Path, inside: Sequence[str] = ()) -> None:
         self.name, self.url, self.folder = name, f"{endpoint}/bench", mount / "buckets/bench"
         self.command = [*inside, "curl", "--no-progress-meter", "--fail", "--fail-early", "--noproxy", "*", "--user", user,
-                        "--aws-sigv4", "aws:amz:us-east-1:s3", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-H", "Expect:"]
+                        "--aws-sigv4", "aws:amz:us-east-1:s3", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
 
     def curl(self, path: str, *words: object) -> str:
         """curl 7 signs a query as it stands, so its parameters must be sorted."""
