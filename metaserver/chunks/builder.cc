@@ -51,11 +51,14 @@ Task<Result<pb::BuildResponse>> Builder::Build(const BuildOrder* order) {
 }
 
 Task<Status> Builder::Discard(const BuildOrder* order) {
-  const ChunkId chunk(order->request.chunk());
+  return Discard(ChunkId(order->request.chunk()), order->piece(), order->request.version());
+}
+
+Task<Status> Builder::Discard(ChunkId chunk, pb::ReplicaRecord piece, uint32_t version) {
   auto drop = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    if (record && FindPiece(*record, InstanceId(order->request.instance()))) return {};
-    records_.PutDrop(view, chunk, order->piece(), order->request.version());
+    if (record && FindPiece(*record, InstanceId(piece.instance()))) return {};
+    records_.PutDrop(view, chunk, piece, version);
     return {};
   };
   CO_TRY(co_await driver_.Execute(drop));

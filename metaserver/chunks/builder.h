@@ -33,6 +33,7 @@ class Builder {
   // The piece is verified and synced when this returns, and in no record. Errors of the target, or kUnavailable.
   Task<Result<pb::BuildResponse>> Build(const BuildOrder* order);
   // Has the piece dropped, unless its chunk's record has it.
+  Task<Status> Discard(ChunkId chunk, pb::ReplicaRecord piece, uint32_t version);
   Task<Status> Discard(const BuildOrder* order);
 
   // Between these two a piece is in no record, and an inventory must not take it for an unknown one.

@@ -7,7 +7,6 @@
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
-#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/replica_list.h"
 
@@ -15,6 +14,13 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kCopyTimeout = 120s;  // beside what the rate takes
+
+pb::ReplicaRecord TargetOf(const ReplicaCopy& copy) {
+  pb::ReplicaRecord replica;
+  replica.set_server(copy.target);
+  replica.set_instance(copy.instance.value);
+  return replica;
+}
 
 }  // namespace
 
@@ -40,10 +46,7 @@ bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
 }
 
 Task<Status> Copier::BuildFromParts(ReplicaCopy* copy) {
-  pb::ReplicaRecord replica;
-  replica.set_server(copy->target);
-  replica.set_instance(copy->instance.value);
-  BuildOrder order = builder_.OrderFor(copy->chunk, copy->record, replica);
+  BuildOrder order = builder_.OrderFor(copy->chunk, copy->record, TargetOf(*copy));
   order.request.set_accept_lost(order.request.accept_lost() && damage_.lost_blocks.contains(copy->chunk));
   order.request.set_chunk(copy->into.value);
   order.request.set_version(copy->into_version);
@@ -95,17 +98,7 @@ Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
 }
 
 Task<Status> Copier::DiscardCopy(const ReplicaCopy* copy) {
-  auto drop = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy->chunk));
-    if (record && FindReplica(*record, copy->instance)) return {};
-    pb::ReplicaRecord replica;
-    replica.set_server(copy->target);
-    replica.set_instance(copy->instance.value);
-    records_.PutDrop(view, copy->chunk, replica, copy->record.version());
-    return {};
-  };
-  CO_TRY(co_await driver_.Execute(drop));
-  co_return Status();
+  return builder_.Discard(copy->chunk, TargetOf(*copy), copy->record.version());
 }
 
 Task<Status> Copier::TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplus, bool no_space) {

@@ -8,7 +8,6 @@
 
 namespace shoal::meta {
 
-class ChunkRecords;
 class Chunkservers;
 class Recovery;
 struct ChunkMetrics;
@@ -33,13 +32,12 @@ struct ReplicaCopy {
 // The steps of a copy. Namespace thread; owner: ChunkService.
 class Copier {
  public:
-  Copier(Driver& driver, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
-         ChunkRecords& records, Recovery& recovery, Builder& builder)
+  Copier(Driver& driver, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters, Recovery& recovery,
+         Builder& builder)
       : driver_(driver),
         servers_(servers),
         damage_(damage),
         counters_(counters),
-        records_(records),
         recovery_(recovery),
         builder_(builder) {}
 
@@ -67,7 +65,6 @@ class Copier {
   Chunkservers& servers_;
   const KnownDamage& damage_;
   ChunkMetrics& counters_;
-  ChunkRecords& records_;
   Recovery& recovery_;
   Builder& builder_;
 };

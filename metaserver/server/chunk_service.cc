@@ -61,7 +61,7 @@ struct ChunkParts final : ChunkRecords::Listener {
                  damage, counters, records, converter),
         bad(background, c.driver, c.journal, damage, records, builder, recovery),
         part_repairer(background, c.driver, c.journal, servers, damage, counters, records, builder, recovery, bad),
-        copier(c.driver, servers, damage, counters, records, recovery, builder),
+        copier(c.driver, servers, damage, counters, recovery, builder),
         repairer(background, c.env.options, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters,
                  records, writers, recovery, copier, part_repairer),
         drops(background, c.env.options, c.driver, c.store, c.commit, c.file_system.life, servers, counters, bad,
