@@ -27,7 +27,7 @@ from bench_cluster import Build, Cluster, builds_of, declare_builds, running, se
 from bench_parts import Failed, call, fio_jobs, in_turn, need_root, positive, scratch, wait_for
 from peer_clusters import SeaweedFS
 
-MIB, CHUNK_MIB, SERVERS = 1 << 20, 64, 6
+MIB, CHUNK_MIB, SERVERS, PASSES = 1 << 20, 64, 6, 4
 ROWS = {"space": "x", "seq_read": "MiB/s", "rand_read_4k": "io/s", "degraded_read": "MiB/s", "coding": "MiB/s",
         "rebuilding": "MiB/s", "first_write": "ms"}
 Figures = dict[str, float]  # by row
@@ -125,8 +125,10 @@ class Round:
     def compare_with_copies(self) -> None:
         fill(self.cluster.mount / "copies", self.mib)
         for row in ("seq_read", "rand_read_4k"):
-            rates = [self.read(row, name) for name in ("coded", "copies", "copies", "coded")]
-            self.coded[row], self.copies[row] = (rates[0] + rates[3]) / 2, (rates[1] + rates[2]) / 2
+            # Medians, since a single pass can be off by half.
+            turns = [{name: self.read(row, name) for name in in_turn(["coded", "copies"], i)} for i in range(PASSES)]
+            self.coded[row] = statistics.median(turn["coded"] for turn in turns)
+            self.copies[row] = statistics.median(turn["copies"] for turn in turns)
         forget(self.files())
         first, last = self.busy(["replicas", "set", 4, "shoal:/copies/file"], lambda: self.has("copies", 4, "replicas"))
         rate = self.mib / (last - first)
@@ -143,7 +145,7 @@ class Round:
         self.cluster.dev("add-chunkserver")
         os.kill(self.cluster.parts()[victim]["pid"], signal.SIGKILL)
         wait_for("the server's death", lambda: self.has("coded", SERVERS - 1, "parts"))
-        self.coded["degraded_read"] = statistics.mean(self.read("seq_read", "coded") for _ in range(2))
+        self.coded["degraded_read"] = statistics.median(self.read("seq_read", "coded") for _ in range(PASSES))
         forget(self.files())
         first, last = self.busy(["remove", victim, "--force"], lambda: self.has("coded", SERVERS, "parts"))
         self.coded["rebuilding"] = self.mib / 4 / (last - first)
