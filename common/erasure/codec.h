@@ -22,7 +22,8 @@ class Codec {
 
  private:
   static constexpr size_t kTableBytes = 32;  // that ec_init_tables makes of a coefficient
-  static constexpr size_t kAllTableBytes = kDataWidths.back() * kTableBytes;
+  static constexpr size_t kOverread = 240;   // ISA-L 2.32 loads a whole SVE vector for the last 16 bytes
+  static constexpr size_t kAllTableBytes = kDataWidths.back() * kTableBytes + kOverread;
   alignas(uint64_t) std::array<uint8_t, kAllTableBytes> tables_{};  // ISA-L writes them in words
   uint32_t k_;
 };
