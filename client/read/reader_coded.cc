@@ -80,8 +80,6 @@ StripeReader Reader::StripeReaderFor(StatePtr state, uint64_t index, const Locat
            .slot = tables_.SlotFor(location->chunk, stripe)}};
 }
 
-static Task<void> AwaitBuffer(Task<Result<Buffer>> task, Result<Buffer>* into) { *into = co_await task; }
-
 // Ends early where only holes follow.
 Task<Result<Payload>> Reader::ReadCoded(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
                                         uint32_t end) {
@@ -90,8 +88,7 @@ Task<Result<Payload>> Reader::ReadCoded(StatePtr state, uint64_t index, Location
   const std::vector<PartRange> ranges = stripe.RangesOf(first, (end - 1) / kBlockSize + 1 - first);
   std::vector<Result<Buffer>> results(ranges.size());
   TaskGroup others(core_.loop);
-  for (size_t i = 1; i < ranges.size(); ++i)
-    others.Spawn(AwaitBuffer(ReadPart(state, index, location, ranges[i]), &results[i]));
+  for (size_t i = 1; i < ranges.size(); ++i) others.Spawn(ReadPart(state, index, location, ranges[i]), &results[i]);
   if (!ranges.empty()) results[0] = co_await ReadPart(state, index, location, ranges[0]);
   co_await others.Join();
   Payload payload;

@@ -171,10 +171,19 @@ class TaskGroup {
   ~TaskGroup();
   // Starts the task at once, on the caller's stack, up to its first suspension.
   void Spawn(Task<void> task);
+  // The same, and stores its result. `into` must live until Join returns.
+  template <typename T>
+  void Spawn(Task<T> task, T* into) {
+    Spawn(StoreResult(std::move(task), into));
+  }
   Task<void> Join();
   size_t size() const { return running_; }
 
  private:
+  template <typename T>
+  static Task<void> StoreResult(Task<T> task, T* into) {
+    *into = co_await task;
+  }
   task_internal::Detached Drive(Task<void> task);
   EventLoop* loop_;
   size_t running_ = 0;

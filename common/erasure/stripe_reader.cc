@@ -189,8 +189,6 @@ Task<Result<StripeBlocks>> StripeReader::ReadRange(PartRange range) {
   co_return co_await read->Run();
 }
 
-static Task<void> AwaitBlocks(Task<Result<StripeBlocks>> task, Result<StripeBlocks>* into) { *into = co_await task; }
-
 Task<Result<StripeBlocks>> StripeReader::Read(uint32_t first, uint32_t count) {
   CHECK(count > 0 && count <= kMaxIo / kBlockSize);
   const std::vector<PartRange> ranges = stripe_.RangesOf(first, count);
@@ -198,7 +196,7 @@ Task<Result<StripeBlocks>> StripeReader::Read(uint32_t first, uint32_t count) {
 
   std::vector<Result<StripeBlocks>> pieces(ranges.size());
   TaskGroup reads(loop_);
-  for (size_t i = 0; i < ranges.size(); ++i) reads.Spawn(AwaitBlocks(ReadRange(ranges[i]), &pieces[i]));
+  for (size_t i = 0; i < ranges.size(); ++i) reads.Spawn(ReadRange(ranges[i]), &pieces[i]);
   co_await reads.Join();
   StripeBlocks all;
   all.data = Buffer::Zeros(size_t{count} * kBlockSize);
