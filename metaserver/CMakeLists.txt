@@ -20,13 +20,13 @@ add_library(shoal_metaserver STATIC
   ops/readdir.cc ops/register.cc ops/remove_tree.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc
   ops/unlink.cc ops/xattr.cc
   chunks/bad_replicas.cc chunks/choices.cc chunks/chunkservers.cc chunks/data_ops.cc chunks/drops.cc
-  chunks/fallocate.cc chunks/health.cc chunks/inventory.cc chunks/kept_chains.cc chunks/make_room.cc
+  chunks/fallocate.cc chunks/fsync.cc chunks/health.cc chunks/inventory.cc chunks/kept_chains.cc chunks/make_room.cc
   chunks/part_placement.cc chunks/placement.cc chunks/reach.cc chunks/reconcile.cc chunks/records.cc chunks/recovery.cc chunks/registry.cc
   chunks/repair.cc chunks/replica_copy.cc chunks/roll_call.cc chunks/room.cc chunks/server_admin.cc
   chunks/server_marks.cc chunks/server_ops.cc chunks/server_watch.cc chunks/set_copies.cc chunks/set_copies_fit.cc
   chunks/set_copies_mark.cc chunks/surplus.cc chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc
   chunks/unsynced.cc chunks/writers.cc chunks/clone.cc chunks/copy_on_write.cc
-  chunks/adoption.cc chunks/damage.cc chunks/part_repair.cc chunks/part_repair_rebuild.cc
+  chunks/adoption.cc chunks/allocate.cc chunks/damage.cc chunks/part_repair.cc chunks/part_repair_rebuild.cc
   chunks/builder.cc chunks/converter.cc chunks/converter_freeze.cc chunks/copy_targets.cc
   areas/area_ops.cc areas/changes.cc areas/credit.cc areas/first_count.cc areas/service.cc areas/snapshot_maker.cc
   areas/snapshot_ops.cc areas/snapshot_reaper.cc areas/snapshot_schedule.cc areas/trash_expiry.cc areas/trash_ops.cc

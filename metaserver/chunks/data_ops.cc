@@ -4,19 +4,16 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <functional>
 
 #include "common/base/clock.h"
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/copy_on_write.h"
-#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/make_room.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
-#include "metaserver/chunks/room.h"
 #include "metaserver/chunks/truncate.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/db/scans.h"
@@ -37,9 +34,6 @@ namespace {
 
 constexpr uint32_t kMaxExtents = 64;
 constexpr uint32_t kMaxGrants = 16;
-constexpr int kMaxRemaining = 1000;      // chunks that one answer to FSYNC names; the client asks again
-constexpr uint64_t kPromise = 16 << 10;  // bytes that a new chunk counts for until its server's next report
-constexpr Duration kStartRetry = 20ms;
 constexpr uint32_t kBlocksOfChunk = kChunkSize / kBlockSize;
 
 Status CheckRegular(InodeId id, const pb::InodeRecord* inode) {
@@ -345,105 +339,6 @@ Status DataOps::DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk,
   return {};
 }
 
-// Those to which the writer can't connect, if enough others are left.
-void DataOps::LeaveOutUnreached(SessionId session, uint32_t copies, std::vector<PlacementCandidate>* candidates) const {
-  const Session* asker = sessions_.Find(session);
-  if (!asker || (!asker->remote && servers_.reach().all_well())) return;
-  auto cut_off = [&](const PlacementCandidate& c) {
-    const ServerEntry* entry = servers_.registry().Find(c.server);
-    return entry && ((entry->loopback && asker->remote) || !servers_.reach().CanReach(session, c.server));
-  };
-  const auto left = std::ranges::count_if(*candidates, std::not_fn(cut_off));
-  if (static_cast<uint32_t>(left) >= servers_.MinCopies(copies)) std::erase_if(*candidates, cut_off);
-}
-
-Status DataOps::Place(View& view, uint32_t copies, uint32_t policy, std::vector<ServerId>* out) {
-  if (view.again()) {
-    TRY_ASSIGN(*out, view.PlacedThen());
-    choice_ = Choice::Of({}, *out, copies);
-    return out->empty() ? Status(Fail(ErrorCode::kNotEnoughServers)) : Status();
-  }
-  std::vector<PlacementCandidate> candidates = servers_.Candidates(view.file_system().policies.Of(policy).hot());
-  LeaveOutUnreached(view.session(), copies, &candidates);
-  auto servers = chains_.Place(view.session(), candidates, copies, Now(), servers_.rng());
-  if (servers.size() < copies && servers_.StartingUp()) return view.RetryAfter(kStartRetry);
-  uint32_t min_copies = servers_.MinCopies(copies);
-  if (servers.size() < min_copies) {
-    for (ServerId server : PlaceNeeded(servers_, servers, min_copies - servers.size())) servers.push_back(server);
-  }
-  if (servers.size() < min_copies) {
-    view.NotePlaced({});
-    return Fail(WhyNoRoom(servers_, servers.size(), min_copies));
-  }
-  view.NotePlaced(servers);
-  choice_ = Choice::Of(candidates, servers, copies);
-  *out = std::move(servers);
-  return {};
-}
-
-// When a chunk is made, by the clock here and not a client's: recoveries compare it with the starts of chunkservers.
-int64_t DataOps::CreatedNs(const View& view) const {
-  const int64_t now = WallClock();
-  if (!view.again()) return now;
-  const std::chrono::nanoseconds up = std::chrono::steady_clock::now() - started_;
-  return std::min(view.now_ns(), now - up.count());  // before this start
-}
-
-Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out) {
-  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  uint32_t copies = CopiesOf(*inode, default_copies_);
-  std::vector<ServerId> servers;
-  TRY(Place(view, copies, inode->policy(), &servers));
-  TRY_ASSIGN(ChunkId chunk, view.NewChunkId());
-  TRY_ASSIGN(uint64_t lease, view.NewLease());
-  auto* record = view.Put<pb::ChunkRecord>(ChunkKey(chunk));
-  record->set_version(1);
-  record->set_copies(copies);
-  record->set_policy(inode->policy());
-  record->set_unsynced(true);
-  record->add_writers(caller.session());
-  record->set_inode(id.value);
-  record->set_index(index);
-  record->set_created_ns(CreatedNs(view));
-  record->set_lease(lease);  // see NeedsFence
-  for (ServerId server : servers) {
-    TRY_ASSIGN(InstanceId instance, view.NewInstanceId());
-    auto* replica = record->add_replicas();
-    replica->set_server(server.value);
-    replica->set_instance(instance.value);
-    auto* by_server = view.Put<pb::ByServerRecord>(ByServerKey(server, chunk));
-    by_server->set_instance(instance.value);
-    by_server->set_version(1);
-  }
-  FAULT_POINT("allocate:placed");
-  if (servers.size() < copies) records_.PutWork(view, chunk);
-  view.Put<pb::ExtentRecord>(ExtentKey(id, index))->set_chunk(chunk.value);
-  auto* changed = view.MutableInode(id);
-  bool first = changed->extents() == 0;
-  changed->set_extents(changed->extents() + 1);
-  TRY(FillFor(view, caller, id, chunk, index, *record, lease, out));
-  choice_.chunk = chunk;
-  view.OnApplied([this, id, index, first, choice = choice_, servers = std::move(servers)](TxnId) {
-    FAULT_POINT("allocate:submitted");
-    unsynced_.Marked(id, index, first);
-    choices_.Note(choice);
-    for (ServerId server : servers) servers_.registry().Promise(server, kPromise);
-  });
-  return {};
-}
-
-Result<bool> DataOps::GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) {
-  if (view.caller().early() && !view.again() && servers_.StartingUp())
-    return false;  // its client's other requests would wait, too
-  pb::InodeRecord* made = view.MutableInode(id);
-  TRY(CheckOldClientMayGrow(view, *made, 0));
-  Status granted = Allocate(view, view.caller(), id, 0, extent);
-  if (granted) return true;
-  if (view.abandoned()) return Fail(granted.error());
-  extent->Clear();
-  return false;
-}
-
 // ---- commit ----
 
 // Returns how far the file reaches by this: bytes that were cut off or punched meanwhile do not make it longer.
@@ -539,131 +434,6 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   if (request.mtime_ns()) changed->set_mtime_ns(request.mtime_ns());
   if (request.kill_suid_sgid()) ClearSetIds(request.caller(), changed);
   FillAttr(id, *changed, response.mutable_attr());
-  return {};
-}
-
-// ---- fsync ----
-
-Task<Status> DataOps::LoadUnsynced(InodeId id) {
-  unsynced_.BeginLoad(id);
-  Key next(KeyKind::kExtent, id.value);
-  Key end = next.PrefixEnd();
-  Status status;
-  while (!next.empty() && status) {
-    Store::ScanOptions options;
-    options.start = next;
-    options.end = end;
-    options.max_records = 256;
-    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
-    if (!found) {
-      status = Fail(found.error());
-      break;
-    }
-    std::vector<uint64_t> marked;
-    auto op = [&](View& view) -> Status {
-      marked.clear();
-      pb::ExtentRecord extent;
-      for (const ScannedRecord& r : found->records) {
-        if (extent.ParseFromString(r.value)) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(extent.chunk())));
-      }
-      for (const ScannedRecord& r : found->records) {
-        if (!extent.ParseFromString(r.value)) continue;
-        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent.chunk())));
-        if (record && record->unsynced()) marked.push_back(r.key.number(1));
-      }
-      return {};
-    };
-    Result<TxnId> looked = co_await driver_.Execute(op);
-    if (!looked) status = Fail(looked.error());
-    for (uint64_t index : marked) unsynced_.Marked(id, index, false);
-    next = found->next;
-  }
-  unsynced_.EndLoad(id, status.has_value());
-  co_return status;
-}
-
-Task<Result<TxnId>> DataOps::Fsync(CallInfo, const pb::FsyncRequest& request, pb::FsyncResponse& response) {
-  InodeId id(request.inode());
-  for (int i = 0; i < 3 && !unsynced_.Find(id); i++) {
-    CO_TRY(co_await LoadUnsynced(id));
-  }
-  auto op = [&](View& view) {
-    response.Clear();
-    return CheckUnsynced(view, request, &response);
-  };
-  CO_TRY_ASSIGN(const TxnId checked, co_await driver_.Execute(op));
-  if (response.remaining_size() > 0) co_return checked;
-  // Everything that the caller can have seen of the file is in a batch up to this one.
-  FAULT_POINT("fsync:unmarked");
-  TxnId seen = commit_.submitted();
-  CO_TRY(co_await commit_.Wait(seen, CommitLevel::kDurable));
-  response.set_doubt_txn(damage_.doubt_txn.value);
-  FAULT_POINT("fsync:durable");
-  co_return seen;
-}
-
-Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::FsyncResponse* response) {
-  InodeId id(request.inode());
-  TRY(view.WaitWhileBusy(id));
-  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode) return Fail(ErrorCode::kStale, fmt::format("inode {} no longer exists", id.value));
-  const std::set<uint64_t>* marked = unsynced_.Find(id);
-  if (!marked) return Fail(ErrorCode::kNotReady, "the file's unsynced chunks are still being looked up: try again");
-  const pb::Caller& caller = request.caller();
-  // That others' writes are safe only who may write says with effect.
-  const bool believed =
-      !caller.read_only() && (!caller.squashed() || sessions_.CheckOpened(caller, id, *inode, kWrite).has_value());
-  SessionId self(caller.session());
-  // An older client takes each answer in when it has synced those before. By then the chunk may have been replaced.
-  const Session* asker = sessions_.Find(self);
-  const int max_remaining = view.areas().shares_chunks() && asker && !asker->knows_areas ? 1 : kMaxRemaining;
-  const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());
-  std::vector<uint64_t> indices(marked->begin(), marked->end());
-  for (uint64_t index : indices) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
-  for (uint64_t index : indices) {
-    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
-    ChunkId chunk(extent ? extent->chunk() : 0);
-    const pb::ChunkRecord* record = nullptr;
-    if (extent) {
-      TRY_ASSIGN(record, view.GetChunk(chunk));
-    }
-    if (!record || !record->unsynced()) {
-      view.OnApplied([this, id, index](TxnId) { unsynced_.Cleared(id, index); });
-      continue;
-    }
-    if (synced.contains(chunk.value)) {
-      if (believed) {
-        TRY(ClearWriters(view, request, index, chunk, *record));
-      }
-      continue;
-    }
-    if (!record->written()) continue;  // nobody has seen what may be there
-    bool others = std::any_of(record->writers().begin(), record->writers().end(),
-                              [&](uint64_t writer) { return writer != self.value; });
-    others |= record->references() > 0;  // the caller may have written it as part of another file
-    if (others && response->remaining_size() < max_remaining) {
-      TRY(AddExtent(view, caller, id, index, response->mutable_remaining()));
-    }
-  }
-  return {};
-}
-
-// All replicas of the chunk were synced by the caller: those who wrote it and can't be writing now need not be
-// remembered, unless something of theirs may still arrive.
-Status DataOps::ClearWriters(View& view, const pb::FsyncRequest& request, uint64_t index, ChunkId chunk,
-                             const pb::ChunkRecord& record) {
-  InodeId id(request.inode());
-  std::vector<uint64_t> left;
-  for (uint64_t writer : record.writers()) {
-    SessionId session(writer);
-    if ((record.references() == 0 && writers_.MayWrite(session, id)) || sessions_.Lapsed(session))
-      left.push_back(writer);
-  }
-  if (left.size() == static_cast<size_t>(record.writers_size())) return {};
-  auto* changed = view.MutableChunk(chunk);
-  changed->mutable_writers()->Assign(left.begin(), left.end());
-  changed->set_unsynced(!left.empty());
-  if (left.empty()) view.OnApplied([this, id, index](TxnId) { unsynced_.Cleared(id, index); });
   return {};
 }
 
