@@ -7,11 +7,10 @@
 #include "metaserver/chunks/records.h"
 
 namespace shoal::meta {
-namespace {
 
-constexpr Duration kBuildTimeout = 120s;  // beside what the rate takes
-
-}  // namespace
+Duration TransferTimeout(uint64_t bytes_per_second) {
+  return 120s + std::chrono::seconds(bytes_per_second ? kChunkSize / bytes_per_second : 0);
+}
 
 pb::ReplicaRecord BuildOrder::piece(uint64_t digest) const {
   pb::ReplicaRecord record;
@@ -22,7 +21,8 @@ pb::ReplicaRecord BuildOrder::piece(uint64_t digest) const {
   return record;
 }
 
-BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece) const {
+BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece,
+                             BlockLoss lost) const {
   BuildOrder order{.server = piece.server()};
   pb::BuildRequest& request = order.request;
   request.set_chunk(chunk.value);
@@ -32,18 +32,17 @@ BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const
   request.set_digest(piece.digest());
   if (piece.part()) *request.mutable_coding() = record.coding();
   servers_.FillExtent(chunk, 0, record, 0, request.mutable_source());
+  if (lost == BlockLoss::kRefuse || !IsCoded(record)) return order;
   const Redundancy redundancy = servers_.RedundancyOf(record);
   // After a restore any server may have a part that the record lacks.
   const bool all_known = redundancy.recorded() == redundancy.wanted() ||
                          servers_.registry().live_count(BootNow()) == servers_.registry().all().size();
-  request.set_accept_lost(IsCoded(record) && all_known && redundancy.readable() &&
-                          redundancy.good() == redundancy.remaining());
+  request.set_accept_lost(all_known && redundancy.readable() && redundancy.good() == redundancy.remaining());
   return order;
 }
 
 Task<Result<pb::BuildResponse>> Builder::Build(const BuildOrder* order) {
-  const uint64_t rate = order->request.max_bytes_per_second();
-  const Duration timeout = kBuildTimeout + std::chrono::seconds(rate ? kChunkSize / rate : 0);
+  const Duration timeout = TransferTimeout(order->request.max_bytes_per_second());
   Result<pb::BuildResponse> built =
       co_await servers_.Call<pb::BuildResponse>(order->server, pb::BUILD, order->request, timeout);
   if (built) counters_.built_bytes.Add(built->bytes());

@@ -21,15 +21,22 @@ struct BuildOrder {
   pb::ReplicaRecord piece(uint64_t digest = 0) const;
 };
 
+// Whether a build may give up blocks that the parts can't give.
+enum class BlockLoss { kRefuse, kAccept };
+
+// How long a server may take to copy or build a chunk at this rate; 0 is no limit.
+Duration TransferTimeout(uint64_t bytes_per_second);
+
 // Coding, thawing, and the repair and moves of parts all go through it. Namespace thread; owner: ChunkService.
 class Builder {
  public:
   Builder(Driver& driver, Chunkservers& servers, ChunkMetrics& counters, ChunkRecords& records)
       : driver_(driver), servers_(servers), counters_(counters), records_(records) {}
 
-  // An order to make `piece` from what `record` has now, under its version and, for a part, its coding. Blocks that the
-  // parts can't give are given up only if the server of each is live or was removed.
-  BuildOrder OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece) const;
+  // An order to make `piece` from what `record` has now, under its version and, for a part, its coding. kAccept counts
+  // only if the server of each part is live or was removed.
+  BuildOrder OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece,
+                      BlockLoss lost = BlockLoss::kRefuse) const;
   // The piece is verified and synced when this returns, and in no record. Errors of the target, or kUnavailable.
   Task<Result<pb::BuildResponse>> Build(const BuildOrder* order);
   // Has the piece dropped, unless its chunk's record has it.

@@ -63,6 +63,7 @@ Task<Status> Converter::Run(std::shared_ptr<Job> job, Control* control) {
   if (committed) FAULT_POINT("convert:committed");
   if (!background_.stopping()) background_.Spawn(DiscardUnused(job));  // else the next inventories do that
   CO_TRY(committed);
+  for (const pb::ReplicaRecord& replica : job->record.replicas()) co_await Retire(job.get(), &replica);
   co_return Status();
 }
 
@@ -103,6 +104,8 @@ Status Converter::Intent(View& view, Job* job) {
   } else {
     TRY(CheckIdle(view, asked, *record));
   }
+  // Only a repair finds that blocks are lost: it allows for disks that come back.
+  const BlockLoss lost = damage_.lost_blocks.contains(asked.chunk) ? BlockLoss::kAccept : BlockLoss::kRefuse;
   job->pieces.clear();
   for (ServerId target : asked.targets) {
     TRY_ASSIGN(const InstanceId instance, view.NewInstanceId());
@@ -110,7 +113,7 @@ Status Converter::Intent(View& view, Job* job) {
     piece.set_server(target.value);
     piece.set_instance(instance.value);
     if (asked.shape) piece.set_part(static_cast<uint32_t>(job->pieces.size() + 1));
-    job->pieces.emplace_back().order = builder_.OrderFor(asked.chunk, *record, piece);
+    job->pieces.emplace_back().order = builder_.OrderFor(asked.chunk, *record, piece, lost);
   }
   TRY_ASSIGN(const uint64_t lease, view.NewLease());
   job->version = std::max({record->version(), record->pending_version(), VersionFloor(view.file_system().life)}) + 1;
@@ -135,8 +138,6 @@ void Converter::StartBuilds(const std::shared_ptr<Job>& job) {
     request.set_max_bytes_per_second(asked.max_bytes_per_second);
     request.set_use_reserve(asked.use_reserve);
     request.set_background(!job->urgent);
-    // Only a repair finds that blocks are lost: it allows for disks that come back.
-    request.set_accept_lost(request.accept_lost() && job->urgent && damage_.lost_blocks.contains(asked.chunk));
     servers_.registry().Promise(ServerId(piece.order.server), HeldBytes(job->record) / std::max(1u, asked.shape.k));
     builder_.Begin(InstanceId(request.instance()));
     background_.Spawn(BuildOne(job, &piece));

@@ -38,9 +38,9 @@ class Converter {
 
   // What a conversion and its caller tell each other.
   struct Control {
-    bool cancelled = false;  // set by the caller, with Background::Changed: it then returns without waiting for builds
-    bool frozen = false;     // after an error: the replicas need a recovery
-    InstanceId outvoted;     // one of them that differs from the majority
+    bool cancelled = false;        // set by the caller, with Background::Changed: builds are then not waited for
+    std::vector<ServerId> frozen;  // after an error: the replicas on these servers need a recovery
+    InstanceId outvoted;           // a replica that differs from the majority
   };
   // See Recovery::Convert.
   Task<Status> Convert(Conversion conversion, Control* control);
@@ -76,7 +76,9 @@ class Converter {
   // ---- converter_freeze.cc ----
   // Finds the table on which all replicas agree.
   Task<Status> FreezeAll(Job* job, Control* control);
-  Task<void> FreezeOne(const Job* job, const pb::ReplicaRecord* replica, Result<pb::FreezeReplicaResponse>* answer);
+  Task<Result<pb::FreezeReplicaResponse>> FreezeOne(const Job* job, const pb::ReplicaRecord* replica);
+  // Returns when a replica that has left the record serves no more reads, which a thaw could make stale.
+  Task<void> Retire(const Job* job, const pb::ReplicaRecord* replica);
 
   Background& background_;
   Driver& driver_;

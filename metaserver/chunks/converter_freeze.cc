@@ -1,13 +1,15 @@
-// The second step of coding: nothing more is written, and the replicas must agree.
+// What coding asks of the replicas: first to take no more writes and to agree, and in the end to serve no more reads.
 #include <algorithm>
 
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/converter.h"
+#include "metaserver/chunks/replica_list.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kTableTimeout = 5s;
+constexpr Duration kTableTimeout = 5s, kRetireTimeout = 1s;
 
 bool IsFitToCode(const pb::FreezeReplicaResponse& frozen, uint32_t version) {
   return frozen.exists() && frozen.has_table() && frozen.version() == version && !frozen.in_doubt() &&
@@ -16,8 +18,7 @@ bool IsFitToCode(const pb::FreezeReplicaResponse& frozen, uint32_t version) {
 
 }  // namespace
 
-Task<void> Converter::FreezeOne(const Job* job, const pb::ReplicaRecord* replica,
-                                Result<pb::FreezeReplicaResponse>* answer) {
+Task<Result<pb::FreezeReplicaResponse>> Converter::FreezeOne(const Job* job, const pb::ReplicaRecord* replica) {
   pb::FreezeReplicaRequest request;
   request.set_chunk(job->asked.chunk.value);
   request.set_version(job->record.version());
@@ -25,16 +26,16 @@ Task<void> Converter::FreezeOne(const Job* job, const pb::ReplicaRecord* replica
   request.set_lease(job->record.lease());
   request.set_knows_failed(true);
   request.set_for_coding(true);
-  *answer =
-      co_await servers_.Call<pb::FreezeReplicaResponse>(replica->server(), pb::FREEZE_REPLICA, request, kTableTimeout);
+  co_return co_await servers_.Call<pb::FreezeReplicaResponse>(replica->server(), pb::FREEZE_REPLICA, request,
+                                                              kTableTimeout);
 }
 
 Task<Status> Converter::FreezeAll(Job* job, Control* control) {
   const auto& replicas = job->record.replicas();
-  control->frozen = true;
+  control->frozen = HoldersOf(job->record);
   std::vector<Result<pb::FreezeReplicaResponse>> answers(replicas.size());
   TaskGroup group(background_.loop());
-  for (int i = 0; i < replicas.size(); ++i) group.Spawn(FreezeOne(job, &replicas[i], &answers[i]));
+  for (int i = 0; i < replicas.size(); ++i) group.Spawn(FreezeOne(job, &replicas[i]), &answers[i]);
   co_await group.Join();
   if (control->cancelled) co_return Fail(ErrorCode::kCancelled, "the chunk is needed otherwise");
 
@@ -57,6 +58,20 @@ Task<Status> Converter::FreezeAll(Job* job, Control* control) {
   if (uint64_t{job->coding.blocks()} * kBlockSize < kMinCodedBytes)
     co_return Fail(ErrorCode::kNoData, "it is too small");
   co_return Status();
+}
+
+// A dead server gets no new lease until it has dropped the replica.
+Task<void> Converter::Retire(const Job* job, const pb::ReplicaRecord* replica) {
+  pb::DropReplicaRequest request;
+  request.set_chunk(job->asked.chunk.value);
+  request.set_instance(replica->instance());
+  request.set_keep_file(true);
+  while (!servers_.IsDead(replica->server()) && !background_.stopping()) {
+    const Result<pb::DropReplicaResponse> retired =
+        co_await servers_.Call<pb::DropReplicaResponse>(replica->server(), pb::DROP_REPLICA, request, kRetireTimeout);
+    if (retired || !IsRetryable(retired.error().code)) break;
+    co_await background_.WaitForChange();
+  }
 }
 
 }  // namespace shoal::meta

@@ -114,7 +114,9 @@ Task<Status> Recovery::Convert(Conversion conversion) {
   running_.erase(unfreeze.chunk);
   run->done.WakeAll();
   unfreeze.bad = control.outvoted;
-  if (!converted && control.frozen) {
+  // A recovery would leave out the replica of a server that is away. The next attempt recovers it when it is back.
+  const bool all_live = std::ranges::all_of(control.frozen, [this](ServerId s) { return servers_.IsLive(s.value); });
+  if (!converted && !control.frozen.empty() && (all_live || unfreeze.bad)) {
     if (control.cancelled && !unfreeze.bad) co_await background_.loop().Yield();  // the waiter's request goes first
     (void)co_await Recover(unfreeze);                                             // else by the next reader or writer
   }
@@ -130,6 +132,8 @@ Status Recovery::NeedReplicas(View& view, ChunkId chunk, const pb::ChunkRecord& 
 }
 
 Task<Status> Recovery::RunAll(RecoveryRequest request, std::shared_ptr<Run> run) {
+  // After a restore, an intent would keep the newer replicas of servers that have yet to report from being adopted.
+  while (!life_.reconciled && !background_.stopping()) co_await background_.WaitForChange();
   Status status;
   for (int i = 0; i < kAttempts; i++) {
     if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");

@@ -13,8 +13,6 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kCopyTimeout = 120s;  // beside what the rate takes
-
 pb::ReplicaRecord TargetOf(const ReplicaCopy& copy) {
   pb::ReplicaRecord replica;
   replica.set_server(copy.target);
@@ -46,8 +44,8 @@ bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
 }
 
 Task<Status> Copier::BuildFromParts(ReplicaCopy* copy) {
-  BuildOrder order = builder_.OrderFor(copy->chunk, copy->record, TargetOf(*copy));
-  order.request.set_accept_lost(order.request.accept_lost() && damage_.lost_blocks.contains(copy->chunk));
+  const BlockLoss lost = damage_.lost_blocks.contains(copy->chunk) ? BlockLoss::kAccept : BlockLoss::kRefuse;
+  BuildOrder order = builder_.OrderFor(copy->chunk, copy->record, TargetOf(*copy), lost);
   order.request.set_chunk(copy->into.value);
   order.request.set_version(copy->into_version);
   CO_TRY_ASSIGN(const pb::BuildResponse built, co_await builder_.Build(&order));
@@ -87,8 +85,7 @@ Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
     other->set_instance(r.instance());
     other->set_address(entry->address);
   }
-  const uint64_t rate = copy->max_bytes_per_second;
-  const Duration timeout = kCopyTimeout + std::chrono::seconds(rate ? kChunkSize / rate : 0);
+  const Duration timeout = TransferTimeout(copy->max_bytes_per_second);
   CO_TRY_ASSIGN(pb::ReplicateResponse copied,
                 co_await servers_.Call<pb::ReplicateResponse>(copy->target, pb::REPLICATE, request, timeout));
   copy->behind = copied.behind();

@@ -83,6 +83,15 @@ class CodedFiles(unittest.TestCase):
                 wanted[cut:] = bytes(len(DATA) - cut)
             self.assertTrue(uncached(self.here) == uncached(self.there) == wanted)
 
+    def test_replicas_serve_no_reads_once_the_chunk_is_coded(self) -> None:
+        """Their files stay for some seconds, in which a writer may thaw and change the chunk."""
+        self.site.run("policy", "set", self.path, "--code=4+2", "--after=1d", "--wait")
+        self.assertTrue(uncached(self.there) == DATA)
+        self.site.apply(self.path)
+        self.assertTrue(uncached(self.there) == DATA)
+        refusal = f"chunk {self.site.chunks(self.path)[0]['chunk_hex']} could not be read"
+        await_that("the replicas have refused", lambda: refusal in self.site.log(self.there.parent.name), 10)
+
     def test_a_late_fsync_thaws_nothing(self) -> None:
         self.code()
         chunk = f"{self.site.chunks(self.path)[0]['chunk']:016x}"

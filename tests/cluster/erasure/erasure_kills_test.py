@@ -36,6 +36,15 @@ def strike(trial: KillTrial, sample: int, role: str = "") -> None:
     trial.finish()
 
 
+def strike_moves(trial: KillTrial, role: str = "") -> None:
+    name = trial.new_file(coded=True)
+    points = [point for point in POINTS if REBUILD in point.ways and role in point.role]
+    for point in points if LONG else [trial.chance.choice(points)]:
+        print(point.name, "move", flush=True)
+        trial.move(point, name)
+    trial.finish()
+
+
 def write_after_a_crash(trial: KillTrial, leave_out: str) -> None:
     site = trial.site
     struck = trial.strike(Point("convert:built", "metaserver", ()), CODE, "metaserver", leave_out)
@@ -86,7 +95,20 @@ class Kills(unittest.TestCase):
         with Site(settings=SETTINGS) as site:
             strike(KillTrial(site, Power(site)), 1)
 
+    def test_power_cuts_during_moves(self) -> None:
+        with Site(7, settings=SETTINGS) as site:
+            strike_moves(KillTrial(site, Power(site)))
+
     if LONG:
+
+        def test_kills_during_moves(self) -> None:
+            with Site(7, settings=SETTINGS) as site:
+                strike_moves(KillTrial(site))
+
+        @unittest.skipUnless(shutil.which("etcd"), "needs the package etcd-server")
+        def test_standbys_take_over_moves(self) -> None:
+            with Site(7, 3, settings=SETTINGS) as site:
+                strike_moves(KillTrial(site), "metaserver")
 
         @unittest.skipUnless(shutil.which("etcd"), "needs the package etcd-server")
         def test_standbys_take_over(self) -> None:

@@ -9,11 +9,12 @@ import subprocess
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from erasure_site import MIB, SEED, Site, await_that, holds_within, write
+from erasure_site import MIB, SEED, Site, await_that, write
 from power import Power
 
-# What happens to the chunk. The last three are by a client that waits.
-CODE, RECODE, UNCODE, REBUILD, WRITE, CUT, UNSHARE = "code", "recode", "uncode", "rebuild", "write", "cut", "unshare"
+# What happens to the chunk: in the background, or for a client that waits.
+CODE, RECODE, UNCODE, REBUILD, MOVE = "code", "recode", "uncode", "rebuild", "move"
+WRITE, CUT, UNSHARE = "write", "cut", "unshare"
 SHAPES = {CODE: "4+2", RECODE: "3+3", REBUILD: "4+2"}  # in the end
 
 
@@ -84,6 +85,8 @@ class KillTrial:
     def strike(self, point: Point, way: str, victim: str, leave_out: str) -> tuple[str, subprocess.Popen[bytes]] | None:
         """None: the chunk was thawed on other servers."""
         name = self.new_file(coded=way != CODE)
+        if (way, point.role) == (CODE, "chunkserver"):  # all are targets, and these have a replica to lose
+            victim = self.chance.choice(self.chunk(name)["replicas"])["name"]
         self.arm(victim, point.name, leave_out)
         logged = len(self.site.log(victim))
         process = self.provoke(way, name, victim)
@@ -101,16 +104,17 @@ class KillTrial:
         attempts = (self.strike(point, way, self.chance.choice(victims), leave_out) for _ in range(30))
         name, process = next(filter(None, attempts))
         path = f"shoal:/{name}"
-        if self.power:
-            self.power.cut(self.chance.choice(["none", "none", "random", "prefix"]), self.chance.getrandbits(30))
+        self.cut_power()
         self.check_forms()
         if not self.power and (site.etcds or point.role == "chunkserver"):
-            if way == CODE:  # the attempt ends with a new version either way
-                first = min(version for chunk, version in self.forms if chunk == self.chunk(name)["chunk"])
-                holds_within(10, lambda: self.chunk(name)["version"] > first)
-            self.check_record(name, point, way)
+            if (way, point.role) == (CODE, "chunkserver"):
+                failed = f"{self.chunk(name)['chunk_hex']} could not be converted"
+                await_that("the attempt ends", lambda: failed in site.log("metaserver") or self.chunk(name).get("code"))
+                holders = [replica["name"] for replica in self.chunk(name)["replicas"]]
+                assert not holders or not all(map(site.pid, holders)), "the dead server's replica was given up"
+            self.check_record(name, way)
         site.start(*(server for server in site.servers if not site.pid(server)), seconds=60)
-        self.check_record(name, point, way)
+        self.check_record(name, way)
         assert process.wait(180) == 0 or way not in (WRITE, CUT, UNSHARE), "the client got an error"
         assert site.read(path) == self.files[name], "wrong bytes"
         if way == REBUILD:
@@ -119,11 +123,32 @@ class KillTrial:
         site.await_well()
         self.check_forms()
 
-    def check_record(self, name: str, point: Point, way: str) -> None:
-        """A waiting client gets min-copies, as with any write. A chunkserver that dies may lose its own replica."""
+    def move(self, point: Point, name: str) -> None:
+        """Drains the server of a part. That takes a seventh chunkserver, which is the target."""
+        site, path = self.site, f"shoal:/{name}"
+        holders = sorted(site.parts(path).values())
+        (spare,) = set(site.chunkservers) - set(holders)
+        source, victim = self.chance.choice(holders), spare if point.role == "chunkserver" else "metaserver"
+        self.arm(victim, point.name, "")
+        site.run("drain", source)
+        await_that(f"{victim} dies", lambda: not site.pid(victim))
+        self.cut_power()
+        site.start(*(server for server in site.servers if not site.pid(server)), seconds=60)
+        self.check_record(name, MOVE)
+        await_that("the move is taken up again", lambda: source not in site.parts(path).values(), 120)
+        site.await_nothing_left_over(path)
+        assert site.read(path) == self.files[name], "wrong bytes"
+        site.run("undrain", source)
+
+    def cut_power(self) -> None:
+        if self.power:
+            self.power.cut(self.chance.choice(["none", "none", "random", "prefix"]), self.chance.getrandbits(30))
+
+    def check_record(self, name: str, way: str) -> None:
+        """A waiting client gets min-copies, as with any write."""
         chunk = self.chunk(name)
         pieces = chunk["parts"] if chunk.get("code") else chunk["replicas"]
-        may_lack_one = way in (WRITE, CUT, UNSHARE) or (way, point.role) == (CODE, "chunkserver")
+        may_lack_one = way in (WRITE, CUT, UNSHARE)
         wanted = 6 if chunk.get("code") else 3 - may_lack_one
         there = [piece for piece in pieces if way == REBUILD or self.site.file_of(chunk, piece).exists()]
         assert len(there) >= wanted, f"safety has dipped: {chunk}"
