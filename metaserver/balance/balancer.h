@@ -48,6 +48,11 @@ class Balancer {
   void LookSoon() { look_soon_ = true; }
   bool InWindow() const;
   bool MayMoveNow() const { return !settings_.stopped() && InWindow(); }
+  bool MayConvertNow() const { return InWindow() || conversions_asked_; }
+  // To be called at every tick. An operator's `start` lasts for conversions until none is left.
+  void NoteConversions(bool left) {
+    conversions_asked_ = asked_ || (conversions_asked_ && left && !settings_.stopped());
+  }
   // Bytes per second that conversions may write to the server now. Never 0.
   uint64_t PaceOf(ServerId server) const;
   // To be called at least once a second while they do.
@@ -103,7 +108,7 @@ class Balancer {
   bool finding_ = false;  // FindDrained is at work
   bool asked_ = false;    // an operator has said `start`: the window does not count until it is done
   bool settled_ = false;  // the last plan found nothing to do, and nothing has changed since
-  bool look_soon_ = false;
+  bool look_soon_ = false, conversions_asked_ = false;
   bool run_ = false;      // something was moved since it was balanced last
   size_t seen_ = 0;       // a hash of what a plan depends on, but for bytes
   SteadyTime changed_{};  // when that changed; 0: a plan was made since

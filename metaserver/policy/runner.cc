@@ -48,8 +48,9 @@ std::optional<Standstill> PolicyRunner::Hindrance() const {
   if (file_system_.policies.paused()) return {{pb::PolicyWait::PAUSED, "policies are paused", "shoal policy resume"}};
   if (servers_.StartingUp() || !sessions_.AreAllBack() || !file_system_.life.reconciled)
     return {{pb::PolicyWait::SERVERS_AWAY, "not all servers and clients are back since the metaserver's start", ""}};
-  if (!balancer_.InWindow())
-    return {{pb::PolicyWait::BALANCER, "it is outside the hours of rebalancing", "shoal rebalance status"}};
+  if (!balancer_.MayConvertNow())
+    return {
+        {pb::PolicyWait::BALANCER, "it is outside the hours of rebalancing", "wait, or run: shoal rebalance start"}};
   if (repairer_.working()) return {{pb::PolicyWait::REPAIR, "repairs go first", ""}};
   return std::nullopt;
 }
@@ -60,7 +61,8 @@ PolicyOutlook PolicyRunner::Outlook() const {
   if (!outlook.conversions && overflow_ && idle() && !backlog_->progressed)
     outlook.conversions = StandstillOf(*overflow_);
   if (!outlook.moves && !balancer_.MayMoveNow())
-    outlook.moves = Standstill{pb::PolicyWait::BALANCER, "rebalancing is stopped", "shoal rebalance start"};
+    outlook.moves =
+        Standstill{pb::PolicyWait::BALANCER, "rebalancing is stopped, or outside its hours", "shoal rebalance start"};
   uint64_t pace = UINT64_MAX;
   for (const auto& [id, entry] : servers_.registry().all()) pace = std::min(pace, balancer_.PaceOf(id));
   outlook.convert_speed = outlook.move_speed = static_cast<double>(pace);

@@ -17,6 +17,7 @@ namespace {
 
 constexpr size_t kMostDue = 32768;
 constexpr Duration kFleetLife = 1s, kRecountPatience = 2s, kRemindBalancer = 300s, kMovesStalled = 900s;
+constexpr Duration kCountLife = 1s, kQuickSweep = 200ms;
 // The least rest after a sweep, in times its length: before one that is needed, and before one that is only useful.
 constexpr int kRestIfNeeded = 2, kRestIfUseful = 50;
 constexpr int kSweepNice = 10;
@@ -45,6 +46,15 @@ Task<void> PolicySweeper::Recount() {
     co_await background_.WaitForChange();
 }
 
+Task<void> PolicySweeper::Refresh() {
+  if (!policies_.in_use() || servers_.StartingUp() || sweeping_ || !error_.empty()) co_return;
+  LookAtServers();
+  const Duration took = ended_ - began_;
+  asked_ |= looked_ - ended_ >= std::max(kCountLife, kRestIfUseful * took);
+  if (!asked_ || took > kQuickSweep) co_return;
+  co_await Recount();
+}
+
 void PolicySweeper::LookAtServers() {
   Fleet fleet = Fleet::Of(servers_);
   if (fleet.digest() != runner_.fleet().digest()) StartOver();
@@ -70,6 +80,8 @@ void PolicySweeper::Tick() {
     LookAtServers();
     asked_ |= !sweeping_ && error_.empty() && IsWorthALook(now);
   }
+  const bool work_left = anew_ || setter_.marking() || runner_.backlog().tally.to_convert() > 0;
+  balancer_.NoteConversions(!policies_.paused() && (work_left || sweeping_));
   runner_.Tick();
   balancer_.NoteBlocked(anew_ ? "" : runner_.backlog().tally.WhyDrainsWait());
   if (sweeping_ || now - ended_ < kRestIfNeeded * (ended_ - began_)) return;

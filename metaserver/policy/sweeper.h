@@ -40,6 +40,8 @@ class PolicySweeper {
   void Hurry();
   // Returns when the counts are newer than this call, or after two seconds.
   Task<void> Recount();
+  // For those who ask often: counts again if that costs little, and waits for it only if it is quick.
+  Task<void> Refresh();
 
   // Of the cluster: the last sweep's counts, and the conversions since. Cheap.
   void Fill(pb::PolicyOverview* out) const;

@@ -146,6 +146,20 @@ constexpr HealthCode kCodes[] = {
      "upgrade the others; to see who runs what: shoal servers"},
 };
 
+// The errors and warnings of 0.1.0. This list never grows.
+constexpr std::string_view kTroublesKnownToAll[] = {"READ_ONLY",    "METADATA_DAMAGED",
+                                                    "CHUNKS_LOST",  "CHUNKS_UNAVAILABLE",
+                                                    "NO_SERVERS",   "FULL",
+                                                    "WRITES_WAIT",  "DISK_FAILED",
+                                                    "UNREACHABLE",  "FEW_SERVERS",
+                                                    "SERVER_AWAY",  "CHUNKS_SHORT",
+                                                    "DISK_FULL",    "NEARLY_FULL",
+                                                    "RESTORING",    "BACKUP_FAILED",
+                                                    "BACKUP_LATE",  "TAKE_OVER_WAITS",
+                                                    "NO_TAKE_OVER", "METASERVER_AWAY",
+                                                    "ETCD_NO_VOTE", "STANDBY_SHORT_OF_SPACE",
+                                                    "DRAIN_STUCK"};
+
 std::string Count(uint64_t n, std::string_view one) { return fmt::format("{} {}{}", n, one, n == 1 ? "" : "s"); }
 
 // ": /a, /b, ..." of the files concerned.
@@ -372,7 +386,9 @@ std::string NextForShort(const pb::Overview& overview) {
   const bool parts = AreShortOfParts(overview);
   if (overview.awaited().empty()) {
     if (!parts) return StartAgain(overview.status());
-    return StartAgain(overview.status(), "free some space") + ", or add a machine";
+    const std::string start = StartAgain(overview.status());
+    if (start.empty()) return "free some space, or add a machine";
+    return start + ", or add a machine; to narrow the code instead, run for each that is down: shoal drain SERVER";
   }
   const auto seconds = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(overview.repair_in_ms()));
   return fmt::format("{}; otherwise the copies are made elsewhere{}{}", StartAgain(overview.status(), "wait"),
@@ -585,6 +601,19 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
   CheckBalance(status, overview.rebalance(), checks);
   CheckAreaHealth(overview.areas(), checks);
   return checks.Take();
+}
+
+void AddCheckForOldCommands(pb::Overview* overview) {
+  const auto& checks = overview->checks();
+  const auto is_known = [](const auto& check) { return std::ranges::count(kTroublesKnownToAll, check.code()) > 0; };
+  if (checks.empty() || checks[0].severity() < pb::WARNING || std::ranges::any_of(checks, is_known)) return;
+  pb::HealthCheck check = checks[0];
+  check.set_text(
+      fmt::format("in fact {}, which this program may be too old to explain: {}", check.code(), check.text()));
+  check.set_code("FEW_SERVERS");
+  check.set_severity(pb::WARNING);
+  check.set_next("upgrade this program, or run 'shoal health' on the metaserver's machine");
+  *overview->add_checks() = std::move(check);
 }
 
 }  // namespace shoal::meta

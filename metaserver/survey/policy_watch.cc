@@ -16,7 +16,7 @@ constexpr int kThawingClientsListed = 20;
 }  // namespace
 
 PolicyWatch::PolicyWatch(Metrics& metrics, const Sessions& sessions, const PolicyTable& policies,
-                         const PolicySweeper& sweeper)
+                         PolicySweeper& sweeper)
     : sessions_(sessions),
       policies_(policies),
       sweeper_(sweeper),
@@ -32,6 +32,8 @@ PolicyWatch::PolicyWatch(Metrics& metrics, const Sessions& sessions, const Polic
                                       "Chunks that can't follow their policy now", Label("reason", WaitName(reason))));
   }
 }
+
+Task<void> PolicyWatch::Refresh() { return sweeper_.Refresh(); }
 
 void PolicyWatch::Fill(pb::Overview* out) const {
   if (!policies_.in_use()) return;

@@ -136,6 +136,7 @@ Task<Status> TopOps::FillState(pb::Overview* out) {
 
 Task<Status> TopOps::FillOverview(pb::Overview* out) {
   co_await areas_.Fill(out);
+  co_await policies_.Refresh();
   CO_TRY(co_await FillState(out));
   copies_.Fill(out);
   policies_.Fill(out);
@@ -180,6 +181,7 @@ Task<Result<TxnId>> TopOps::Top(CallInfo info, const pb::TopRequest& request, pb
   if (request.history()) top_.FillHistory(request.history_seconds(), &response);
   if (request.overview()) {
     CO_TRY(co_await FillOverview(response.mutable_overview()));
+    if (!request.any_code()) AddCheckForOldCommands(response.mutable_overview());
   }
   co_return TxnId();
 }

@@ -55,6 +55,7 @@ void AddKept(HttpServer& http, const std::string& path, std::function<HttpAnswer
 HttpAnswer StatusPage(const PageSource& source) {
   pb::TopRequest request;
   request.set_overview(true);
+  request.set_any_code(true);
   auto top = source.top(request);
   return top ? Answer("shoal.status/1", StatusJson(*top)) : Failed(top.error());
 }

@@ -16,6 +16,7 @@ namespace shoal::cli {
 Result<pb::TopResponse> AskOverview(MetaConnection& connection) {
   pb::TopRequest request;
   request.set_overview(true);
+  request.set_any_code(true);
   auto top = connection.Call<pb::TopResponse>(pb::TOP, request);
   if (top || top.error().code != ErrorCode::kUnknownMethod) return top;
   // A metaserver of the version before: it knows the rest.

@@ -91,6 +91,18 @@ class Clients(unittest.TestCase):
         self.expect(b"new" + DATA[3:])
         self.expect(DATA, "-clone")
 
+    def test_health_does_not_overlook_new_codes(self) -> None:
+        self.code()
+        self.site.run("policy", "pause")
+        self.addCleanup(self.site.run, "policy", "resume")
+        self.site.run("rack", "chunkserver-1", "other")
+        self.addCleanup(self.site.run, "rack", "chunkserver-1", "--reset")
+        self.assertTrue(holds_within(30, lambda: "PARTS_CROWDED" in self.site.shoal("health").stdout))
+        self.assertNotIn("FEW_SERVERS", self.site.shoal("status").stdout)
+        done = as_old(self.site).shoal("health")
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("PARTS_CROWDED", done.stdout)
+
     def test_commands(self) -> None:
         old = as_old(self.site)
         self.code()
