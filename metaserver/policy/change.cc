@@ -30,12 +30,14 @@ Status CheckClassHolds(const Fleet& fleet, const std::string& label, uint32_t co
   while (fleet.CopiesOutside(label, most) > 0) --most;
   const Fleet::Class& group = fleet.ClassNamed(label);
   const bool for_racks = group.racks.size() < std::min<size_t>(copies, fleet.sites().racks());
-  return Fail(
-      ErrorCode::kNotEnoughServers,
-      fmt::format(
-          "class {} has {}, too few to keep {} copies apart: label servers {} with 'shoal class SERVER {}', or use --copies {}",
-          label, for_racks ? Count(group.racks.size(), "rack") : Count(group.machines.size(), "machine"), copies,
-          for_racks ? "in other racks" : "on other machines", label, most));
+  const std::string has = for_racks ? Count(group.racks.size(), "rack") : Count(group.machines.size(), "machine");
+  const char* mend = for_racks ? "check the racks in 'shoal servers', or label servers in other racks"
+                               : "label servers on other machines";
+  const std::string fewer =
+      most > 1 ? fmt::format(", or use --copies {}, which survives {}", most, Count(most - 1, "failure")) : "";
+  return Fail(ErrorCode::kNotEnoughServers,
+              fmt::format("class {} has {}, too few to keep {} copies apart: {} with 'shoal class SERVER {}'{}", label,
+                          has, copies, mend, label, fewer));
 }
 
 // The flags for the safest code that fits the machines; empty if none does.
@@ -120,6 +122,9 @@ Result<pb::PolicyRecord> ChangePolicy(pb::PolicyRecord policy, const pb::PolicyC
   if (!IsNone(policy)) return policy;
   if (change.has_after_ns() && !change.has_k() && !change.has_hot() && !change.has_cold())
     return Fail(ErrorCode::kInvalidArgument, "nothing would happen after that time: add --code or --cold");
+  // With --recursive, this would take the policies of all that is below.
+  if (!change.copies() && !change.has_k() && !change.has_hot() && !change.has_cold())
+    return Fail(ErrorCode::kInvalidArgument, "it has no policy to pass on: say what to set, for example --code 4+2");
   return pb::PolicyRecord();
 }
 

@@ -104,7 +104,13 @@ Status PolicyOps::Set(View& view, const pb::PolicyRequest& request, pb::PolicyRe
   TRY_ASSIGN(const pb::PolicyRecord policy, ChangePolicy(response->policy_before(), change));
   *response->mutable_policy() = policy;
   if (change.copies()) response->set_copies(change.copies());
-  TRY(CheckPolicyFits(Fleet::Of(servers_), policy, response->copies()));
+  const Fleet fleet = Fleet::Of(servers_);
+  if (const size_t servers = fleet.ClassNamed("").servers.size(); change.copies() > servers) {
+    return Fail(ErrorCode::kNotEnoughServers,
+                fmt::format("each copy needs a chunkserver, and the cluster has {}: add {}, or ask for fewer copies",
+                            servers, change.copies() - servers));
+  }
+  TRY(CheckPolicyFits(fleet, policy, response->copies()));
   pb::CopiesRun order;
   order.set_copies(change.copies());
   // With --copies alone, on a path without a policy, the way back to an older version stays open.

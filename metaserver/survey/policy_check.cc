@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/chunks/set_copies.h"
 
 namespace shoal::meta {
@@ -42,7 +43,10 @@ Verdict PolicyVisitor::Forecast(pb::ChunkRecord record) {
   sums_.set_disk_bytes(sums_.disk_bytes() + DiskBytes(facts.bytes, verdict.shape, copies_before));
   sums_.set_disk_bytes_after(sums_.disk_bytes_after() + DiskBytes(facts.bytes, verdict.next, record.copies()));
   const auto machines = static_cast<uint32_t>(context_.fleet.ClassNamed("").machines.size());
-  const uint32_t before = FailuresSurvived(verdict.shape, std::min(machines, copies_before));
+  const auto live = static_cast<uint32_t>(std::ranges::count_if(
+      PiecesOf(record), [this](const auto& piece) { return context_.fleet.IsLive(ServerId(piece.server())); }));
+  const uint32_t spare = live - std::min(live, std::max(1u, verdict.shape.k));
+  const uint32_t before = std::min(spare, FailuresSurvived(verdict.shape, std::min(machines, copies_before)));
   const uint32_t after = FailuresSurvived(verdict.next, std::min(machines, record.copies()));
   sums_.set_survives(sums_.has_survives() ? std::min(sums_.survives(), before) : before);
   sums_.set_survives_after(sums_.has_survives_after() ? std::min(sums_.survives_after(), after) : after);

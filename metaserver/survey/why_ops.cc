@@ -139,6 +139,9 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
                                     CopiesOf(*inode, default_copies_)));
   if (const uint32_t policy = policies.NumberOf(*inode))
     response->add_now("policy: " + PolicyText(policies.Of(policy)));
+  else if (policies.in_use() && inode->extents() > 0)
+    response->add_now(
+        "policy: none; a file gets its directory's when it is created, or by 'shoal policy set --recursive'");
   const uint64_t end = inode->extents() ? std::min(kWhyChunks, (inode->size() + kChunkSize - 1) / kChunkSize) : 0;
   for (uint64_t i = 0; i < end; ++i) view.Want<pb::ExtentRecord>(ExtentKey(id, i));
   for (uint64_t i = 0; i < end; ++i) {

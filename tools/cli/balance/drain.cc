@@ -60,9 +60,10 @@ class Emptying {
     const auto now = std::chrono::steady_clock::now();
     const bool away = StateIn(s) == DrainState::kAway;
     if (!away) seen_ = now;
-    over = now - seen_ > kAway
-               ? "it is down, and its chunks are being repaired from other copies; remove it then with 'shoal remove'"
-               : "";
+    over =
+        now - seen_ > kAway
+            ? "it is down, and its chunks are being repaired or recoded from the other servers; remove it then with 'shoal remove'"
+            : "";
     if (disk_.empty()) {
       done = StateIn(s) == DrainState::kDrained;
       replicas = s.replicas();

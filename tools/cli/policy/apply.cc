@@ -15,7 +15,10 @@ int RunPolicyApply(const Arguments& arguments) {
   request.set_action(pb::PolicyRequest::APPLY);
   const auto applied = policy.Ask(request);
   if (!applied) return policy.Fail(applied.error());
-  return policy.Finish(policy.Describe(*applied), *applied, {});
+  PolicyReport report = policy.Describe(*applied);
+  if (applied->directory() || applied->policy().ByteSizeLong() == 0)
+    report.text += "Each file follows its own policy; one that has none stays as it is.\n";
+  return policy.Finish(std::move(report), *applied, {});
 }
 
 }  // namespace shoal::cli

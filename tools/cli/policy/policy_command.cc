@@ -101,7 +101,9 @@ Result<pb::PolicyResponse> PolicyCommand::Ask(pb::PolicyRequest request) {
     SettleInMount(path_);
     answer = metaserver_->Call<pb::PolicyResponse>(pb::POLICY, request);
   }
-  if (answer) target_.inode = InodeId(answer->inode());  // it may be renamed while the command waits
+  if (!answer) return answer;
+  target_.inode = InodeId(answer->inode());  // it may be renamed while the command waits
+  has_policy_ = answer->policy().ByteSizeLong() > 0;
   return answer;
 }
 
@@ -174,10 +176,13 @@ std::string StorageText(const pb::PolicyRecord& policy, uint32_t copies) {
   return Copies(copies) + ", " + (policy.ByteSizeLong() == 0 ? "no policy" : PolicyText(policy));
 }
 
-std::string OtherFilesText(const pb::CheckPolicyResponse& found) {
+std::string PolicyCommand::OtherFilesText(const pb::CheckPolicyResponse& found) const {
   if (found.other_files() == 0) return "";
-  return fmt::format("With another policy or none: {} of its {}. 'shoal policy set --recursive' changes that.\n",
-                     found.other_files(), Count(found.files(), "file"));
+  const std::string some = fmt::format("{} of its {}", found.other_files(), Count(found.files(), "file"));
+  if (!has_policy_) return fmt::format("With a policy of their own: {}.\n", some);
+  return fmt::format(
+      "With another policy or none: {}. To replace theirs with this one: shoal policy set {} --recursive\n", some,
+      QuotedPath());
 }
 
 }  // namespace shoal::cli

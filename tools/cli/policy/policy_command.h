@@ -16,8 +16,6 @@ struct PolicyReport {
 
 // "3 copies, after 1d coded 4+2".
 std::string StorageText(const pb::PolicyRecord& policy, uint32_t copies);
-// A line about the files that do not have the path's policy; empty if all do.
-std::string OtherFilesText(const pb::CheckPolicyResponse& found);
 
 // One run of such a command, about one path. On its stack.
 class PolicyCommand {
@@ -39,6 +37,8 @@ class PolicyCommand {
   int Fail(const Error& error);
   // The policy of the path, and what it means on this cluster.
   PolicyReport Describe(const pb::PolicyResponse& path) const;
+  // A line about the files that do not have the path's policy; empty if all do.
+  std::string OtherFilesText(const pb::CheckPolicyResponse& found) const;
   // Ends a command that has changed existing files: with a forecast, after the wait, or at once.
   int Finish(PolicyReport report, const pb::PolicyResponse& changed, pb::CheckPolicyRequest forecast);
   // Prints the last answer.
@@ -55,6 +55,7 @@ class PolicyCommand {
   std::string path_;
   bool needs_path_ = false, dry_run_ = false, wait_ = false;
   Target target_;
+  bool has_policy_ = false;  // the target, at the last Ask
   std::unique_ptr<MetaConnection> metaserver_;
 };
 

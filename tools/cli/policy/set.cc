@@ -1,6 +1,7 @@
 // shoal policy set PATH: how files are stored once they are cold.
 #include <fmt/format.h>
 
+#include <cctype>
 #include <charconv>
 
 #include "common/report/policy.h"
@@ -50,6 +51,9 @@ Result<pb::PolicyChange> ChangeOf(const PolicyFlags& flags, const Options& optio
   }
   if (options.Given("after")) {
     TRY_ASSIGN(const Duration after, ParseDuration(flags.after));
+    if (after > 0s && !std::isalpha(static_cast<unsigned char>(flags.after.back())))  // hardly meant as seconds
+      return Fail(ErrorCode::kInvalidArgument,
+                  fmt::format("--after {0} needs a unit: {0}d is days, {0}h hours", flags.after));
     change.set_after_ns(after.count());
   }
   change.set_copies(PositiveNumber(flags.copies));

@@ -27,7 +27,7 @@ int RunPolicyShow(const Arguments& arguments) {
     if (!found) return policy.Fail(found.error());
     overview = found->overview();
     report.object.update({{"files", found->files()}, {"other_files", found->other_files()}});
-    report.text += OtherFilesText(*found);
+    report.text += policy.OtherFilesText(*found);
   }
   report.object["policies"] = PoliciesJson(overview);
   if (overview.in_use())

@@ -1,12 +1,27 @@
 // shoal class SERVER LABEL: to which class of storage a chunkserver belongs.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "common/cluster/class_label.h"
 #include "tools/cli/server/change.h"
 
 namespace shoal::cli {
+namespace {
+
+// A mistyped label takes the server out of its class, and may narrow that class's code.
+std::string NoteOnNewClass(const std::vector<pb::ServerStatus>& servers, const pb::ServerNotes& labelled) {
+  std::set<std::string> others;
+  for (const pb::ServerStatus& server : servers) {
+    if (server.id() != labelled.server() && !server.storage_class().empty()) others.insert(server.storage_class());
+  }
+  if (labelled.storage_class().empty() || others.empty() || others.contains(labelled.storage_class())) return "";
+  return fmt::format("No other server has that class; the others have: {}.\n", fmt::join(others, ", "));
+}
+
+}  // namespace
 
 int RunClass(const Arguments& arguments) {
   Command command("class", "Sets the class of a chunkserver, such as ssd or hdd. Policies place data by class.");
@@ -34,7 +49,8 @@ int RunClass(const Arguments& arguments) {
          {"name", now.name()},
          {"class", now.storage_class()},
          {"class_label", now.class_label()}},
-        fmt::format("{} is in {}{}.\n", now.name(), in, reset ? ", as its own configuration says" : ""));
+        fmt::format("{} is in {}{}.\n", now.name(), in, reset ? ", as its own configuration says" : "") +
+            NoteOnNewClass(AllServers(command, settings), now));
   });
 }
 

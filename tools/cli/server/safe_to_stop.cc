@@ -1,5 +1,6 @@
 // shoal safe-to-stop SERVER...: what would become of the files?
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <nlohmann/json.hpp>
 
@@ -8,7 +9,7 @@
 #include "common/proto/standby.pb.h"
 #include "common/report/standbys.h"
 #include "common/report/values.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/server/change.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
@@ -74,6 +75,22 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
   if (found.unreadable.size() + found.one_copy.size() < last.files_unreadable() + last.files_one_copy())
     text += "  ... (to list more: --list N)\n";
   return text;
+}
+
+// A server is often called as its machine is, and the question often comes before a reboot.
+std::string NoteOnNeighbours(const std::vector<pb::ServerStatus>& servers, const std::vector<std::string>& names) {
+  const auto is_named = [&](const pb::ServerStatus& server) {
+    return std::ranges::count(names, server.name()) + std::ranges::count(names, std::to_string(server.id())) > 0;
+  };
+  std::set<std::string> hosts, others;
+  for (const pb::ServerStatus& server : servers) {
+    if (is_named(server)) hosts.insert(server.host());
+  }
+  for (const pb::ServerStatus& server : servers) {
+    if (!is_named(server) && hosts.contains(server.host())) others.insert(server.name());
+  }
+  if (others.empty()) return "";
+  return fmt::format("To ask about the whole machine, also name: {}\n", fmt::join(others, " "));
 }
 
 // Those of the names that are metaservers'. A plain value.
@@ -143,7 +160,8 @@ int RunSafeToStop(const Arguments& arguments) {
   if (!last) return command.Fail(last.error(), "shoal servers");
   bool safe = last->files_unreadable() == 0 && (one_copy || last->files_one_copy() == 0) &&
               last->servers_left() >= last->servers_needed();
-  return command.Answer(ToJson(*last, found, safe), ToText(*last, found, safe), safe ? kExitDone : kExitNo);
+  const std::string note = safe ? NoteOnNeighbours(AllServers(command, settings), servers) : "";
+  return command.Answer(ToJson(*last, found, safe), ToText(*last, found, safe) + note, safe ? kExitDone : kExitNo);
 }
 
 }  // namespace shoal::cli
