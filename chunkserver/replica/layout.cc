@@ -130,7 +130,7 @@ void ReplicaState::Encode(Page& page) const {
   out.Bytes(kStateMagic, 8);
   out.Number(sequence);
   out.Number(version.value);
-  out.Number(uint32_t{0});
+  out.Number(part_blocks);
   out.Number(synced_through);
   out.Number(table_pages);
   static_assert(kRegions % 8 == 0);
@@ -160,7 +160,7 @@ Result<ReplicaState> ReplicaState::Decode(const Page& page) {
   ReplicaState state;
   state.sequence = in.Number<uint64_t>();
   state.version = ChunkVersion{in.Number<uint32_t>()};
-  in.Number<uint32_t>();
+  state.part_blocks = in.Number<uint32_t>();
   state.synced_through = in.Number<uint64_t>();
   state.table_pages = in.Number<uint64_t>();
   for (uint32_t i = 0; i < kRegions; i += 8) {

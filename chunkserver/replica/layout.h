@@ -79,11 +79,11 @@ struct Run {
       0;  // of the server on this data directory: from a start to the next start without a clean stop before it
 };
 
-// A state page: magic "SHOALSTA" | u64 sequence | u32 version | u32 0 | u64 synced through (write number) | u64 table
-// pages (bit i: page i was written and synced, so zeros in its place are a loss) | 32 bytes write-intent bitmap (bit i:
-// region i of 256 KiB may be another after a power cut; durable before the first write to the region) | u64 and u64:
-// Run | 100 x (u16 first block, u16 count): lost blocks; a count of 0 ends them | PartLabel | at 504 the checksum as in
-// the header. A plain value.
+// A state page: magic "SHOALSTA" | u64 sequence | u32 version | u32 part blocks | u64 synced through (write number) |
+// u64 table pages (bit i: page i was written and synced, so zeros in its place are a loss) | 32 bytes write-intent
+// bitmap (bit i: region i of 256 KiB may be another after a power cut; durable before the first write to the region) |
+// u64 and u64: Run | 100 x (u16 first block, u16 count): lost blocks; a count of 0 ends them | PartLabel | at 504 the
+// checksum as in the header. A plain value.
 struct ReplicaState {
   uint64_t sequence = 0;
   ChunkVersion version;
@@ -95,7 +95,8 @@ struct ReplicaState {
   // nothing right that they hold. Where they lie in too many places, the last place reaches up to the last of them.
   std::set<uint32_t> lost;
   static constexpr size_t kLostRuns = 100;
-  PartLabel part{};  // as in the header, so that a damaged one can be mended
+  PartLabel part{};          // as in the header, so that a damaged one can be mended
+  uint32_t part_blocks = 0;  // of a finished part, without holes
 
   void Encode(Page& page) const;
   static Result<ReplicaState> Decode(const Page& page);

@@ -18,6 +18,10 @@ constexpr uint32_t kAnnouncedAhead = 16;
 
 std::span<uint8_t> BytesOf(TablePage& page) { return {reinterpret_cast<uint8_t*>(&page), sizeof page}; }
 
+uint32_t CountWritten(std::span<const uint64_t> entries) {
+  return static_cast<uint32_t>(std::ranges::count_if(entries, [](uint64_t entry) { return entry != 0; }));
+}
+
 }  // namespace
 
 Status ReplicaFile::ReadExactly(DiskFile& file, uint64_t offset, std::span<uint8_t> into, Wait wait, const char* what) {
@@ -85,7 +89,11 @@ Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Load(std::unique_ptr<DiskFile>
                                                       header.cluster_uuid, cluster_uuid));
   }
   if (!first && !second) return Fail(ErrorCode::kCorrupt, "neither state page is valid");
-  auto loaded = std::make_unique<ReplicaFile>(std::move(file), header, use_second ? *second : *first, run);
+  const ReplicaState& newest = use_second ? *second : *first;
+  if (newest.part != header.part) return Fail(ErrorCode::kCorrupt, "the state page belongs to another file");
+  if (header.part && newest.dirty_regions.any())
+    return Fail(ErrorCode::kCorrupt, "the part is unfinished: its disk has lost synced writes");
+  auto loaded = std::make_unique<ReplicaFile>(std::move(file), header, newest, run);
   loaded->header_damaged_ = damaged || state_damaged;
   return loaded;
 }
@@ -154,6 +162,9 @@ Result<ReadBlocks> ReplicaFile::Read(uint32_t offset, uint32_t length, Wait wait
     result.checksums.insert(result.checksums.end(), begin, begin + take);
     block += take;
   }
+  if (header_.part && CountWritten(result.checksums) < count) {
+    TRY(CheckHolesOfPart(wait));
+  }
   result.data = Buffer::Allocate(length);
   uint8_t* data = result.data.mutable_data();
   for (uint32_t i = 0; i < count;) {
@@ -177,6 +188,13 @@ Result<ReadBlocks> ReplicaFile::Read(uint32_t offset, uint32_t length, Wait wait
   return result;
 }
 
+// No checksum vouches for a hole, so the whole table is read once.
+Status ReplicaFile::CheckHolesOfPart(Wait wait) {
+  if (!blocks() && wait == Wait::kNo) return Fail(ErrorCode::kWouldBlock);
+  TRY(CountBlocks());
+  return {};
+}
+
 bool ReplicaFile::IsFirstColdRead(uint32_t offset, uint32_t length) {
   return !read_before_[RegionOf(offset / kBlockSize)].exchange(true) && !file_->IsCached(kDataOffset + offset, length);
 }
@@ -191,13 +209,15 @@ Result<std::vector<uint64_t>> ReplicaFile::ReadTable() {
     entries.insert(entries.end(), page.entries.begin(), page.entries.end());
   }
   entries.resize(kBlocksPerChunk);
+  if (header_.part && CountWritten(entries) < state_.part_blocks)
+    return Fail(ErrorCode::kCorrupt, "the part's checksum table lacks blocks: its disk has lost synced writes");
   return entries;
 }
 
 Result<uint32_t> ReplicaFile::CountBlocks() {
   if (std::optional<uint32_t> known = blocks()) return *known;
   TRY_ASSIGN(const std::vector<uint64_t> entries, ReadTable());
-  const auto count = static_cast<uint32_t>(std::ranges::count_if(entries, [](uint64_t entry) { return entry != 0; }));
+  const uint32_t count = CountWritten(entries);
   blocks_ = count;
   return count;
 }
@@ -453,8 +473,10 @@ Status ReplicaFile::SetVersion(ChunkVersion version) {
 }
 
 Status ReplicaFile::SyncClean() {
+  TRY_ASSIGN(const uint32_t count, CountBlocks());
   Synced(0);
   std::lock_guard lock(state_mutex_);
+  state_.part_blocks = count;
   state_.dirty_regions.reset();
   TRY(WriteState());
   TRY(WriteState());  // the older page counts when the newer one is damaged

@@ -72,7 +72,8 @@ struct ReadBlocks {
 // Damage: what does not match its checksum, or can't be read from the disk, is an error until it is written anew. Mend
 // brings back pages of the header, the state and the table of which it can be proven what they were.
 //
-// A part of a coded chunk is written once, before it has its name. So it is never in doubt.
+// A part of a coded chunk is written once, before it has its name. So it is never in doubt. If its disk has
+// lost some of those writes, the table has too many holes: reading any hole is kCorrupt then.
 class ReplicaFile {
  public:
   // `header` is what the page must say, each time it is read again.
@@ -173,7 +174,7 @@ class ReplicaFile {
 
   // Makes all that was applied durable, then the version in the header page; the file is not in doubt from then on.
   Status SetVersion(ChunkVersion version);
-  // For a new file that has not got its name yet: makes it durable, and without dirty regions in either state page.
+  // For a new part that has not got its name yet: makes it durable, and without dirty regions in either state page.
   Status SyncClean();
   // Makes all that was applied before durable; may run beside reads and writes, but not beside another Sync or
   // SetVersion (Replica::sync). `through` is kept as the synced-through number.
@@ -215,6 +216,7 @@ class ReplicaFile {
   std::unexpected<Error> Mismatch(uint32_t first_block, uint32_t end_block, std::string what) const;
   Status MendPage(uint32_t page, std::vector<uint32_t>& doubtful, std::vector<uint32_t>& unwritten);
   Status CheckHeader(Wait wait);
+  Status CheckHolesOfPart(Wait wait);
   TablePlace PlaceOf(uint32_t page) const { return {header_.chunk, header_.instance, page}; }
   Status ReadTablePage(uint32_t page, TablePage& into, Wait wait);
   Status ReadData(uint32_t offset, std::span<uint8_t> into, Wait wait, DirectIo* direct = nullptr);

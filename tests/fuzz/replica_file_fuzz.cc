@@ -174,6 +174,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   if (auto table = (*file)->ReadTable()) CHECK(table->size() == kBlocksPerChunk);
   (void)(*file)->Settle(changes);
-  CheckWrite(**file, *fixture.intent, input);
+  if (!(*file)->header().part) CheckWrite(**file, *fixture.intent, input);
   return 0;
 }

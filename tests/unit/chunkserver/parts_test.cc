@@ -83,6 +83,22 @@ TEST_F(PartTest, ADamagedHeaderOrStateLeavesItAPart) {
   ExpectServesNoOthers();
 }
 
+TEST_F(PartTest, LostWritesAreNoHoles) {
+  const auto open = [&] { return *files().Open(FileOf(102), Files::Mode::kReadWrite); };
+  const ReplicaHeader header = ReplicaFile::Load(open(), ChunkId{kChunk}, InstanceId{102}, "", {}).value()->header();
+  std::array<uint8_t, kTableOffset> finished{};
+  ASSERT_TRUE(open()->Read(0, finished));
+  for (const bool has_state : {false, true}) {
+    KillMember(2);
+    const size_t reports = meta_->bad_reports().size();
+    ASSERT_TRUE(ReplicaFile::Format(open(), header, {}));
+    ASSERT_TRUE(!has_state || open()->Write(0, finished));
+    Restart(2);
+    ASSERT_EQ(OutcomeOf(Call<pb::ReadChunkResponse>(2, pb::READ_CHUNK, ReadRequest(part_, 0, 1))), ErrorCode::kCorrupt);
+    EXPECT_TRUE(Eventually([&] { return meta_->bad_reports().size() > reports; }));
+  }
+}
+
 TEST_F(PartTest, IsNoSuspect) {
   StopMember(2);
   HistoryHeader history = ReadHistoryHeader(files(), "/data").value();
