@@ -22,8 +22,14 @@ void CreateFloor::RaiseAll(uint64_t lease) {
 void CreateFloor::Raise(ChunkId chunk, uint64_t lease) {
   std::lock_guard lock(mutex_);
   if (chunks_.size() >= kMaxChunks) {
-    for (const auto& [other, floor] : chunks_) all_ = std::max(all_, floor);
-    chunks_.clear();
+    // Coding fills this steadily, and the highest floor would refuse the grants that writers hold now.
+    std::vector<uint64_t> floors;
+    floors.reserve(chunks_.size());
+    for (const auto& [other, floor] : chunks_) floors.push_back(floor);
+    const auto median = floors.begin() + kMaxChunks / 2;
+    std::ranges::nth_element(floors, median);
+    all_ = std::max(all_, *median);
+    std::erase_if(chunks_, [this](const auto& own) { return own.second <= all_; });
   }
   uint64_t& floor = chunks_[chunk];
   floor = std::max(floor, lease);

@@ -40,7 +40,7 @@ class ServerLease {
 // none. Any thread.
 class CreateFloor {
  public:
-  static constexpr size_t kMaxChunks = 10000;  // with a floor of their own; then the highest becomes that of all
+  static constexpr size_t kMaxChunks = 10000;  // with a floor of their own; then the median becomes that of all
 
   void RaiseAll(uint64_t lease);
   void Raise(ChunkId chunk, uint64_t lease);

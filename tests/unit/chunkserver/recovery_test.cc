@@ -126,6 +126,14 @@ TEST(CreateFloor, ForgetsNoChunk) {
   }
 }
 
+TEST(CreateFloor, AllowsRecentGrantsWhileManyChunksAreCoded) {
+  CreateFloor floor;
+  for (uint64_t i = 1; i <= 3 * CreateFloor::kMaxChunks; ++i) {
+    floor.Raise(ChunkId{i}, i + CreateFloor::kMaxChunks / 4);
+    ASSERT_TRUE(floor.Allows(ChunkId{i + 1}, i)) << i;
+  }
+}
+
 TEST_F(RecoveryTest, ANewProcessMakesNoReplicaForOldGrants) {
   meta_->create_floor = 40;
   StopMember(0);
