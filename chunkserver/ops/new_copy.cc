@@ -82,7 +82,13 @@ Task<Result<std::shared_ptr<Replica>>> BeginCopy(EventLoop& loop, Disk& disk, Re
 }
 
 Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> copy) {
-  OnQueue publish(loop, copy->disk.syncs(), [&] { return Publish(store, copy); });
+  OnQueue publish(loop, copy->disk.syncs(), [&] {
+    Status done = Publish(store, copy);
+    // It may have its name already, and no inventory would list it until the next start.
+    if (!done && !store.Has(copy->disk, copy->chunk, copy->instance))
+      (void)copy->disk.files().Unlink(copy->disk.ReplicaPath(copy->chunk, copy->instance));
+    return done;
+  });
   Status published = co_await publish;
   if (!published) copy->disk.Note(published.error());
   co_return published;

@@ -151,6 +151,15 @@ TEST_F(BuildTest, OnlyCodingTakesTheReserve) {
   ExpectBuilds(2, request);
 }
 
+TEST_F(BuildTest, LeavesNothingIfItFailsAfterTheRename) {
+  Store({{0, 40}});
+  const pb::BuildRequest request = BuildRequest(replicas_, {2, 1}, 1);
+  members_[2].files->fails = [named = FileOf(request.instance())](const std::string& call, const std::string& path) {
+    return call.starts_with("open") && path == named ? EMFILE : 0;
+  };
+  ExpectRefused(2, request, ErrorCode::kOverloaded);
+}
+
 TEST_F(BuildTest, KeepsItsRate) {
   Store({{0, 40}});
   pb::BuildRequest request = BuildRequest(replicas_, {2, 1}, 1);
