@@ -6,6 +6,7 @@
 #include <map>
 
 #include "common/base/clock.h"
+#include "common/rpc/rpc.h"
 #include "metaserver/policy/tally.h"
 #include "metaserver/txn/policy_table.h"
 
