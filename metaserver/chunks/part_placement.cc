@@ -74,6 +74,11 @@ PartExcess PartSites::ExcessOf(std::span<const ServerId> holders, const PartRule
   return excess;
 }
 
+PartRules PartSites::RulesForMoves(std::span<const ServerId> holders, PartRules rules) const {
+  rules.less_safe = rules.less_safe && ExcessOf(holders, {rules.shape}).in_racks > 0;
+  return rules;
+}
+
 std::vector<const PlacementCandidate*> PartSites::Takers(const std::vector<PlacementCandidate>& candidates,
                                                          std::span<const ServerId> others,
                                                          std::string_view storage_class, uint32_t per_rack,

@@ -54,6 +54,8 @@ class PartSites {
   uint32_t RackLimit(const PartRules& rules) const;
   // `holders`: the servers of a chunk's parts. False: they keep the rules.
   PartExcess ExcessOf(std::span<const ServerId> holders, const PartRules& rules) const;
+  // No move lifts the rule for racks from parts that keep it. Only a conversion may, which knows who shares the chunk.
+  PartRules RulesForMoves(std::span<const ServerId> holders, PartRules rules) const;
 
   // The servers of parts 1 to k+m, among `candidates` of the class that have room for `part_bytes`; empty if there are
   // too few. Their order is random, since data parts get the reads. The caller promises the room.

@@ -37,7 +37,7 @@ class Judgement {
     const Shape now = verdict_.shape;
     const bool wants_code = code() && !IsCodeTooWeak();
     Shape next = wants_code ? fleet_.sites().Widest(RulesFor(code())) : Shape();
-    if (next == now) {
+    if (next == now && fleet_.sites().Fits(fleet_.sites().RulesForMoves(holders_, RulesFor(now)))) {
       const bool held_back =
           facts_.shared && fleet_.sites().Widest({code(), policy_.cold(), policy_.less_safe()}) != now;
       return held_back ? Wait(pb::PolicyWait::LESS_SAFE) : Stay(Verdict::kReached, policy_.cold());

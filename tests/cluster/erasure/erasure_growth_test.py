@@ -1,5 +1,6 @@
 """Coded files while a cluster grows, shrinks and fills up."""
 
+import collections
 import errno
 import itertools
 import os
@@ -78,6 +79,23 @@ class Growth(unittest.TestCase):
             self.check(site, files, "")
 
     if LONG:
+
+        def test_a_drain_under_less_safe_crowds_no_rack_with_what_a_snapshot_holds(self) -> None:
+            with Site(6) as site:
+                racks = dict(zip(site.chunkservers, "aaabbc", strict=True))
+                for server, rack in racks.items():
+                    site.run("rack", server, rack)
+                top = site.new_mount() / "top"
+                top.mkdir()
+                write(top / "held", content(MIB))
+                site.run("snapshot", "create", top, "kept")
+                write(top / "alone", content(MIB))
+                site.code(top, "3+2", "--less-safe")
+                site.run("drain", site.chunkservers[-1], "--wait")
+                for name, shape, most in ("held", "2+2", 2), ("alone", "3+2", 3):
+                    in_racks = collections.Counter(racks[server] for server in site.parts(top / name).values())
+                    self.assertEqual((site.shapes(top / name), max(in_racks.values())), ([shape], most), name)
+                    self.assertTrue(site.read(f"shoal:/top/{name}") == content(MIB))
 
         def test_a_full_cluster_is_coded(self) -> None:
             with Site(6, capacity="512MiB") as site:

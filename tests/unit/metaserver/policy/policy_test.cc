@@ -148,6 +148,17 @@ TEST_F(PolicyTest, SharedChunksGetNoLessSafe) {
   EXPECT_EQ(Next(), "2+3");
 }
 
+TEST_F(PolicyTest, OnlyAConversionLiftsTheRuleForRacks) {
+  Machines(7, 3);
+  policy_.set_less_safe(true);
+  Stored({4, 2});
+  EXPECT_EQ(Next(), "stays");
+  servers_[1].site.counts = false;
+  EXPECT_EQ(Next(), "4+2");
+  facts_.shared = true;
+  EXPECT_EQ(Next(), "3+2");
+}
+
 // Whatever the policy and the cluster, one conversion is enough.
 TEST_F(PolicyTest, NoChunkIsConvertedBackAndForth) {
   const auto below = [&](size_t bound) { return static_cast<uint32_t>(rng_() % bound); };
