@@ -50,7 +50,7 @@ bool BadReplicas::Rests(InstanceId instance) const {
          std::chrono::steady_clock::now() < replicas_.at(instance).rests_until;
 }
 
-void BadReplicas::Replaced(InstanceId instance) {
+void BadReplicas::Clear(InstanceId instance) {
   if (damage_.bad.erase(instance)) replicas_.at(instance).forgotten = true;
 }
 

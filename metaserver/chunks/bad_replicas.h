@@ -40,8 +40,8 @@ class BadReplicas {
   // A new part with lost blocks. It rests for that long, unless it turns bad: another would be no better.
   void AddIncurable(ChunkId chunk, InstanceId instance, Duration rest);
   bool Rests(InstanceId instance) const;
-  // A part has left its record.
-  void Replaced(InstanceId instance);
+  // A part has left its record, or has proved good.
+  void Clear(InstanceId instance);
   // The server was started again, perhaps with a disk that it lacked: its next inventory tells.
   void ForgetAbsent(ServerId server);
 

@@ -25,12 +25,20 @@ struct BadCopy {
   bool stale = false;    // its server has an older version
 };
 
+// Why the parts of a chunk did not give a rebuild what it needed, from the best to the worst.
+enum class Undecodable : uint8_t {
+  kUnreachable,
+  kCorrupt,
+  kHopeless,  // not even with lost blocks given up
+};
+
 // Facts only: BadReplicas, Recovery and PartRepairer note them, and act on them. In memory: a restart forgets them
 // until they are found again. Namespace thread; owner: ChunkService.
 struct KnownDamage {
-  std::map<InstanceId, BadCopy> bad;          // until no record has them
-  std::map<ChunkId, LostBlocks> lost_blocks;  // chunks damaged everywhere; bounded
-  TxnId doubt_txn;                            // of the last recovery that had only replicas in doubt (SyncAllResponse)
+  std::map<InstanceId, BadCopy> bad;           // until no record has them
+  std::map<ChunkId, LostBlocks> lost_blocks;   // chunks damaged everywhere; bounded
+  std::map<ChunkId, Undecodable> undecodable;  // at the last try
+  TxnId doubt_txn;                             // of the last recovery that had only replicas in doubt (SyncAllResponse)
 
   void AddLost(ChunkId chunk, std::set<uint32_t> blocks);  // to those that are known
   bool IsBad(InstanceId instance) const { return bad.contains(instance); }

@@ -83,7 +83,9 @@ Task<Result<DropSender::Missed>> DropSender::Existing(ServerId server, const Ord
     for (const Order& order : *orders) {
       TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(order.record.chunk())));
       if (!chunk) continue;
-      const Redundancy redundancy = servers_.RedundancyOf(*chunk);
+      // Unlike a bad replica, a bad part stays in its record.
+      const Redundancy redundancy =
+          IsCoded(*chunk) ? servers_.RedundancyOf(*chunk, damage_) : servers_.RedundancyOf(*chunk);
       // One part can't stand in for what goes, as a replica on the same server does.
       const bool undecodable = IsCoded(*chunk) && !redundancy.readable();
       existing[order.record.chunk()] = undecodable || (redundancy.missing() > 0 && !PieceOn(*chunk, server));

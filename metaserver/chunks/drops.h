@@ -15,6 +15,7 @@ class BadReplicas;
 class Chunkservers;
 class Repairer;
 struct ChunkMetrics;
+struct KnownDamage;
 
 // Sends DROP_REPLICA for every DropRecord of a live server, when the record is durable and older than the drop delay (a
 // tenth of it where there is little room);
@@ -24,11 +25,12 @@ struct ChunkMetrics;
 //
 // A replica that was left out of a chunk which then is short of copies is served no more at once, but its file is
 // deleted only when another copy is there in its place (or there is little room). The same holds for what a coded
-// chunk has left behind, while too few of its parts are live. Namespace thread; owner: ChunkService.
+// chunk has left behind, while too few of its parts can be read. Namespace thread; owner: ChunkService.
 class DropSender {
  public:
   DropSender(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Commit& commit,
-             const Life& life, Chunkservers& servers, ChunkMetrics& counters, BadReplicas& bad, Repairer& repairer)
+             const Life& life, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
+             BadReplicas& bad, Repairer& repairer)
       : background_(background),
         options_(options),
         driver_(driver),
@@ -36,6 +38,7 @@ class DropSender {
         commit_(commit),
         life_(life),
         servers_(servers),
+        damage_(damage),
         counters_(counters),
         bad_(bad),
         repairer_(repairer) {}
@@ -84,6 +87,7 @@ class DropSender {
   Commit& commit_;
   const Life& life_;
   Chunkservers& servers_;
+  const KnownDamage& damage_;
   ChunkMetrics& counters_;
   BadReplicas& bad_;
   Repairer& repairer_;

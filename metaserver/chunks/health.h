@@ -66,6 +66,7 @@ class ClusterHealth {
   const Place* PlaceOf(const pb::ReplicaRecord& replica) const;  // null: its server was removed
   ReplicaFacts FactsOf(const pb::ReplicaRecord& replica) const;
   pb::Safety JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const;
+  pb::Safety JudgeDamagedParts(ChunkId chunk, const pb::ChunkRecord& record) const;
 
   PolicyTable policies_;
   PartSites sites_;
@@ -73,6 +74,7 @@ class ClusterHealth {
   std::set<std::string> racks_, hosts_;  // of live servers that take new copies
   std::set<InstanceId> bad_, damaged_, stale_;
   std::map<ChunkId, std::vector<std::pair<uint32_t, uint32_t>>> lost_;
+  std::map<ChunkId, Undecodable> undecodable_;
 };
 
 // Whether somebody has to do something about it.

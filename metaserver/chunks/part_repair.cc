@@ -67,8 +67,8 @@ Result<std::vector<pb::ReplicaRecord>> PartRepairer::PartsAfter(const View& view
   if (replaced != job.old.instance()) return Fail(ErrorCode::kNotFound, "the part was replaced meanwhile");
 
   const pb::PolicyRecord& policy = view.file_system().policies.Of(record.policy());
-  const PartRules rules{Shape::Of(record.coding()), policy.cold(), policy.less_safe()};
   const PartSites sites = servers_.Sites();
+  const PartRules rules = sites.RulesForMoves(before, {Shape::Of(record.coding()), policy.cold(), policy.less_safe()});
   const PartExcess was = sites.ExcessOf(before, rules), is = sites.ExcessOf(after, rules);
   // A part in a crowded rack is better than none.
   const bool worse = job.is_move ? is > was : is.on_machines > was.on_machines;
@@ -77,12 +77,29 @@ Result<std::vector<pb::ReplicaRecord>> PartRepairer::PartsAfter(const View& view
                                             servers_.NameOf(job.order.server), job.chunk.value));
 }
 
+bool PartRepairer::WasFoundCorrupt(ChunkId chunk) const {
+  const auto found = damage_.undecodable.find(chunk);
+  return found != damage_.undecodable.end() && found->second >= Undecodable::kCorrupt;
+}
+
+// Not while a failed disk may come back with a part. Nor at the first try: such a disk may not be reported yet.
+bool PartRepairer::MayGiveUpBlocks(ChunkId chunk, const pb::ChunkRecord& record) const {
+  auto may_be_on_failed_disk = [this](const pb::ReplicaRecord& part) {
+    const ServerEntry* server = servers_.registry().Find(ServerId(part.server()));
+    return server && damage_.IntegrityOf(InstanceId(part.instance())) == Integrity::kBad &&
+           std::ranges::any_of(server->disks, &DiskState::failed);
+  };
+  if (damage_.lost_blocks.contains(chunk)) return true;
+  return WasFoundCorrupt(chunk) && std::ranges::none_of(record.parts(), may_be_on_failed_disk);
+}
+
 Status PartRepairer::MakeOrder(View& view, const pb::ChunkRecord& record, ServerId target, Job* job) {
   TRY_ASSIGN(const InstanceId instance, view.NewInstanceId());
   pb::ReplicaRecord piece = job->old;
   piece.set_server(target.value);
   piece.set_instance(instance.value);
-  job->order = builder_.OrderFor(job->chunk, record, piece);
+  const bool give_up = MayGiveUpBlocks(job->chunk, record);
+  job->order = builder_.OrderFor(job->chunk, record, piece, give_up ? BlockLoss::kAccept : BlockLoss::kRefuse);
   job->bytes = RoomOfPart(record);
   pb::BuildRequest& request = job->order.request;
   auto& sources = *request.mutable_source()->mutable_parts();
@@ -91,9 +108,6 @@ Status PartRepairer::MakeOrder(View& view, const pb::ChunkRecord& record, Server
   };
   sources.erase(std::remove_if(sources.begin(), sources.end(), is_useless), sources.end());
   request.set_background(true);
-  // Never at the first try: disks that have just failed together are not reported yet, and may come back.
-  const bool known = undecodable_.contains(job->chunk) || damage_.lost_blocks.contains(job->chunk);
-  request.set_accept_lost(request.accept_lost() && known);
   return {};
 }
 
@@ -143,7 +157,7 @@ Status PartRepairer::Commit(View& view, const Job& job) {
 }
 
 void PartRepairer::NoteDamage(const Job& job, const std::vector<pb::ReplicaRecord>& parts) {
-  bad_.Replaced(InstanceId(job.old.instance()));
+  bad_.Clear(InstanceId(job.old.instance()));
   const auto& lost = job.built.lost_blocks();
   if (lost.empty()) {
     auto is_bad = [this](const pb::ReplicaRecord& part) { return damage_.IsBad(InstanceId(part.instance())); };

@@ -3,6 +3,7 @@
 
 #include <map>
 #include <optional>
+#include <tuple>
 
 #include "metaserver/chunks/builder.h"
 
@@ -52,8 +53,16 @@ class PartRepairer {
     kStalled,  // no server can take a part, or blocks are lost
   };
   // Replaces one part that is missing, bad, damaged, or on a server that is gone. It cancels a conversion for that, and
-  // waits while the target has kRepairsPerServer. One call per chunk at a time. Errors as above.
+  // waits while the target has kRepairsPerServer, or a weaker chunk waits for it. One call per chunk at a time.
+  // Errors as above.
   Task<Result<Progress>> Rebuild(ChunkId chunk, uint64_t max_bytes_per_second);
+  // The chunk needs no more repairs.
+  void Forget(ChunkId chunk);
+
+  // Notes the parts that lack their recorded digests as bad; no server can report that. False: not all have answered.
+  Task<bool> FindWrong(ChunkId chunk, const pb::ChunkRecord* record);
+  // Lets bad parts count again that verify from end to end, as after the repair of a disk.
+  Task<void> FindRecovered(ChunkId chunk, const pb::ChunkRecord* record);
 
  private:
   struct Job {
@@ -62,8 +71,10 @@ class PartRepairer {
     pb::ReplicaRecord old;  // only the number, if the record has no such part
     BuildOrder order;       // no server: nothing is built
     uint64_t bytes = 0;     // of room
+    int tolerance = 0;      // of the chunk, when the rebuild was planned
     pb::BuildResponse built;
   };
+  using Turn = std::tuple<uint32_t, int, ChunkId>;  // target, tolerance
 
   // part_repair.cc
   Status PlanMove(View& view, const PartMove& move, Job* job);
@@ -71,6 +82,8 @@ class PartRepairer {
   // The record's parts, with the new one in its place.
   Result<std::vector<pb::ReplicaRecord>> PartsAfter(const View& view, const pb::ChunkRecord& record,
                                                     const Job& job) const;
+  bool WasFoundCorrupt(ChunkId chunk) const;
+  bool MayGiveUpBlocks(ChunkId chunk, const pb::ChunkRecord& record) const;
   Status MakeOrder(View& view, const pb::ChunkRecord& record, ServerId target, Job* job);
   Task<Status> Replace(Job* job);
   Status Commit(View& view, const Job& job);
@@ -80,8 +93,12 @@ class PartRepairer {
   std::vector<pb::ReplicaRecord> PartsInNeed(const pb::ChunkRecord& record) const;  // the useless ones first
   std::optional<ServerId> ChooseTarget(const View& view, const pb::ChunkRecord& record, const pb::ReplicaRecord& old);
   Status PlanRebuild(View& view, const std::set<uint32_t>& tried, Job* job, bool* whole);
+  bool MustWait(const Job& job);
   void NoteRebuilt(const Job& job);
   void NoteUndecodable(const Job& job, const Error& why);
+
+  // part_repair_recheck.cc
+  Task<Result<bool>> HasItsDigest(ChunkId chunk, uint32_t version, const pb::ReplicaRecord* part, bool table_only);
 
   Background& background_;
   Driver& driver_;
@@ -95,7 +112,7 @@ class PartRepairer {
   BadReplicas& bad_;
 
   std::map<uint32_t, size_t> rebuilding_;  // by target
-  std::set<ChunkId> undecodable_;          // the last call found blocks that the parts can't give
+  std::set<Turn> waiting_;
 };
 
 // About what one part of a coded chunk takes.

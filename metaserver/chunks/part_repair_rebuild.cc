@@ -1,5 +1,6 @@
 // Which part of a coded chunk is rebuilt next, and where.
 #include <algorithm>
+#include <climits>
 
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/chunkservers.h"
@@ -71,22 +72,32 @@ Status PartRepairer::PlanRebuild(View& view, const std::set<uint32_t>& tried, Jo
     if (rests || tried.contains(part.part())) continue;
     if (const std::optional<ServerId> target = ChooseTarget(view, *record, part)) {
       job->old = part;
+      job->tolerance = servers_.RedundancyOf(*record, damage_).tolerance();
       return MakeOrder(view, *record, *target, job);
     }
   }
   return {};
 }
 
+bool PartRepairer::MustWait(const Job& job) {
+  const uint32_t target = job.order.server;
+  const auto weakest = waiting_.lower_bound({target, INT_MIN, ChunkId()});
+  const bool yields = weakest != waiting_.end() && *weakest < Turn(target, job.tolerance, ChunkId());
+  return yields || rebuilding_[target] >= kRepairsPerServer;
+}
+
 Task<Result<PartRepairer::Progress>> PartRepairer::Rebuild(ChunkId chunk, uint64_t max_bytes_per_second) {
   std::set<uint32_t> tried;  // one that fails must not hold up the others
   Result<Progress> progress = Progress::kStalled;
-  bool undecodable = false;
+  std::optional<Undecodable> undecodable;
+  Turn turn;  // held while it is planned anew
   while (!background_.stopping()) {
     Job job;
     job.chunk = chunk;
     bool whole = false;
     auto plan = [&](View& view) { return PlanRebuild(view, tried, &job, &whole); };
     const Result<TxnId> planned = co_await driver_.Execute(plan);
+    waiting_.erase(turn);
     if (!planned) progress = Fail(planned.error());
     if (planned && whole) progress = Progress::kWhole;
     if (!planned || !job.order.server) break;
@@ -95,13 +106,13 @@ Task<Result<PartRepairer::Progress>> PartRepairer::Rebuild(ChunkId chunk, uint64
       (void)co_await recovery_.Recover(cancel);  // what it has left is planned anew
       continue;
     }
-    size_t& rebuilding = rebuilding_[job.order.server];
-    if (rebuilding >= kRepairsPerServer) {
+    if (MustWait(job)) {
+      turn = *waiting_.emplace(job.order.server, job.tolerance, chunk).first;
       co_await background_.WaitForChange();
       continue;
     }
     job.order.request.set_max_bytes_per_second(max_bytes_per_second);
-    ++rebuilding;
+    size_t& rebuilding = ++rebuilding_[job.order.server];
     const Status replaced = co_await Replace(&job);
     if (rebuilding-- == kRepairsPerServer) background_.Changed();
     if (replaced) {
@@ -111,13 +122,17 @@ Task<Result<PartRepairer::Progress>> PartRepairer::Rebuild(ChunkId chunk, uint64
     }
     tried.insert(job.old.part());
     progress = Fail(replaced.error());
-    if (replaced.error().code == ErrorCode::kCorrupt && !std::exchange(undecodable, true))
-      NoteUndecodable(job, replaced.error());
+    if (replaced.error().code == ErrorCode::kChainFailed && !undecodable) undecodable = Undecodable::kUnreachable;
+    if (replaced.error().code != ErrorCode::kCorrupt) continue;
+    if (undecodable < Undecodable::kCorrupt) NoteUndecodable(job, replaced.error());
+    undecodable = job.order.request.accept_lost() ? Undecodable::kHopeless : Undecodable::kCorrupt;
   }
-  undecodable_.erase(chunk);
-  if (undecodable && !progress) undecodable_.insert(chunk);
+  Forget(chunk);
+  if (undecodable && !progress) damage_.undecodable[chunk] = *undecodable;
   co_return progress;
 }
+
+void PartRepairer::Forget(ChunkId chunk) { damage_.undecodable.erase(chunk); }
 
 void PartRepairer::NoteRebuilt(const Job& job) {
   counters_.rebuilt_parts.Add();
@@ -135,7 +150,7 @@ void PartRepairer::NoteRebuilt(const Job& job) {
 }
 
 void PartRepairer::NoteUndecodable(const Job& job, const Error& why) {
-  if (undecodable_.contains(job.chunk)) return;
+  if (WasFoundCorrupt(job.chunk)) return;
   journal_.Note({.kind = EventKind::kRecoveryFailed,
                  .text = fmt::format("chunk {:016x}: part {} could not be rebuilt yet: {}", job.chunk.value,
                                      job.old.part(), why.message),

@@ -21,7 +21,7 @@ namespace {
 
 constexpr size_t kFewestRepairsAtOnce = 4;
 constexpr Duration kFirstRepairPause = 5s, kLongestRepairPause = 60s;
-constexpr size_t kMaxWaiting = 10000;
+constexpr size_t kMaxWaiting = 10000, kQueuedAtOnce = 256;
 
 }  // namespace
 
@@ -73,6 +73,7 @@ void Repairer::Tick() {
   }
   BootTime at = BootNow();
   for (auto& [id, entry] : servers_.registry().all()) {
+    if (servers_.InMaintenance(entry)) entry.gone_handled = false;  // its chunks leave the queue meanwhile
     if (GraceLeft(entry) != Duration{0} || servers_.registry().State(entry, at) != ServerState::kDead) continue;
     entry.gone_handled = true;
     journal_.Note({.kind = EventKind::kServerGivenUp,
@@ -181,11 +182,11 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
   job->gone = !record;
   job->coded = record && IsCoded(*record);
+  if (record) job->record = *record;
   if (!record || job->coded) return {};
   const std::string& storage_class = view.file_system().policies.ClassOf(*record, view.now_ns());
   // Who may write at this moment may do so until the copy is complete, and be gone by then.
   if (!writers_.IsQuiet(*record)) MayChange(job->chunk);
-  job->record = *record;
   job->target = 0;
   job->cause = journal_.About(job->chunk);
   const std::vector<ServerId> have = HoldersOf(*record);
@@ -227,7 +228,7 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
     co_return End::kDone;
   }
   if (job.coded && urgent) co_return End::kDone;  // the writer thaws it
-  if (job.coded) co_return co_await RepairParts(chunk);
+  if (job.coded) co_return co_await RepairParts(chunk, &job.record);
   if (job.surplus.can_go) {
     CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(chunk, job.record.version(), job.surplus.instance));
     co_return trimmed ? End::kRetry : End::kNoTarget;
@@ -261,10 +262,15 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   co_return End::kRetry;  // looked at again: it may want yet another copy
 }
 
-Task<Result<Repairer::End>> Repairer::RepairParts(ChunkId chunk) {
+Task<Result<Repairer::End>> Repairer::RepairParts(ChunkId chunk, const pb::ChunkRecord* record) {
+  if (inherited_.contains(chunk)) {
+    const bool all_answered = co_await parts_.FindWrong(chunk, record);
+    if (all_answered) inherited_.erase(chunk);
+  }
+  if (servers_.RedundancyOf(*record, damage_).tolerance() < 0) co_await parts_.FindRecovered(chunk, record);
   CO_TRY_ASSIGN(const PartRepairer::Progress progress, co_await parts_.Rebuild(chunk, options_.copy_rate));
   if (progress == PartRepairer::Progress::kSome) co_return End::kRetry;
-  if (progress == PartRepairer::Progress::kStalled) co_return End::kNoTarget;
+  if (progress == PartRepairer::Progress::kStalled || inherited_.contains(chunk)) co_return End::kNoTarget;
   CO_TRY(co_await Finish(chunk));
   co_return End::kDone;
 }
@@ -348,6 +354,8 @@ Status Repairer::Add(View& view, const Job& job) {
 
 // Nothing is left to do for the chunk: its record of work goes.
 Task<Status> Repairer::Finish(ChunkId chunk) {
+  inherited_.erase(chunk);
+  parts_.Forget(chunk);
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(chunk)));
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
@@ -371,32 +379,56 @@ Task<void> Repairer::LoadWork() {
       LogError("reading the queue of chunks to repair: {}", ToString(found.error()));
       co_return;
     }
-    for (const ScannedRecord& record : found->records) fresh_.insert(ChunkId(record.key.number(0)));
+    for (const ScannedRecord& record : found->records) {
+      fresh_.emplace(record.key.number(0));
+      inherited_.emplace(record.key.number(0));
+    }
     next = found->next;
   }
 }
 
-// Queues all chunks of a server that was away too long, a part at a time, until it comes back.
+// The queue orders only the chunks that fit into it. So those that lack more than this server enter it first.
 Task<void> Repairer::LeaveServer(ServerId server) {
-  Key next(KeyKind::kByServer, server.value);
-  Key end = next.PrefixEnd();
-  while (!next.empty() && !background_.stopping()) {
-    if (queued() > kMaxWaiting) {
+  auto is_down_too = [&](const auto& other) { return other.first != server && !servers_.IsLive(other.first.value); };
+  Status done;
+  if (!damage_.bad.empty() || std::ranges::any_of(servers_.registry().all(), is_down_too))
+    done = co_await QueueChunksOf(server, true);
+  if (!done) LogWarning("finding the weakest chunks of server {}: {}", server.value, ToString(done.error()));
+  done = co_await QueueChunksOf(server, false);
+  if (!done) LogError("reading the chunks of server {}: {}", server.value, ToString(done.error()));
+}
+
+// A page at a time, until the server comes back.
+Task<Status> Repairer::QueueChunksOf(ServerId server, bool weak_only) {
+  Store::ScanOptions options;
+  options.start = Key(KeyKind::kByServer, server.value);
+  options.end = options.start.PrefixEnd();
+  options.max_records = kQueuedAtOnce;
+  while (!options.start.empty() && !background_.stopping() && servers_.IsGone(server.value)) {
+    if (queued() > (weak_only ? 2 : 1) * kMaxWaiting) {
       co_await background_.WaitForChange();
       continue;
     }
-    if (!servers_.IsGone(server.value)) co_return;
-    Store::ScanOptions options;
-    options.start = next;
-    options.end = end;
-    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
-    if (!found) {
-      LogError("reading the chunks of server {}: {}", server.value, ToString(found.error()));
-      co_return;
+    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(options));
+    options.start = found.next;
+    std::set<ChunkId> chunks, weak;
+    for (const ScannedRecord& record : found.records) chunks.emplace(record.key.number(1));
+    auto find_weak = [&](View& view) -> Status {
+      for (ChunkId chunk : chunks) view.Want<pb::ChunkRecord>(ChunkKey(chunk));
+      for (ChunkId chunk : chunks) {
+        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+        if (!record) continue;
+        const Redundancy redundancy = servers_.RedundancyOf(*record, damage_);
+        if (redundancy.good() + 1 < redundancy.wanted()) weak.insert(chunk);
+      }
+      return {};
+    };
+    if (weak_only) {
+      CO_TRY(co_await driver_.Execute(find_weak));
     }
-    for (const ScannedRecord& record : found->records) fresh_.insert(ChunkId(record.key.number(1)));
-    next = found->next;
+    fresh_.merge(weak_only ? weak : chunks);
   }
+  co_return Status();
 }
 
 }  // namespace shoal::meta

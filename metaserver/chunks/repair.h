@@ -97,7 +97,7 @@ class Repairer {
   void Park(ChunkId chunk);
   void EndOf(ChunkId chunk);
   Task<Result<End>> Repair(ChunkId chunk, bool urgent);
-  Task<Result<End>> RepairParts(ChunkId chunk);
+  Task<Result<End>> RepairParts(ChunkId chunk, const pb::ChunkRecord* record);
   Status Plan(View& view, Job* job, bool urgent);
   // Ends what is unfinished of the chunk, or places it anew where nobody has anything of it.
   Task<Status> Recover(const Job& job);
@@ -110,6 +110,7 @@ class Repairer {
   Task<Status> Finish(ChunkId chunk);
   Task<void> LoadWork();
   Task<void> LeaveServer(ServerId server);
+  Task<Status> QueueChunksOf(ServerId server, bool weak_only);
 
   Background& background_;
   const MetaServerOptions& options_;
@@ -131,6 +132,7 @@ class Repairer {
   std::multimap<SteadyTime, ChunkId> parked_;  // no server to put a copy on, or failed: fresh again at that time
   std::map<ChunkId, Duration> pauses_;         // the last one of those that were parked
   std::map<ChunkId, bool> running_;            // the value: it may have been written since its copy began
+  std::set<ChunkId> inherited_;                // work from before the start, whose cause may be forgotten
   size_t fitting_ = 0;                         // of those running: by Fit
 };
 

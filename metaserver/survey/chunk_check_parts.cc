@@ -52,7 +52,6 @@ Status ChunkChecker::OrderTwin(View& view, ChunkId chunk, InstanceId instance, B
   pb::ChunkRecord others = *record;
   others.mutable_parts()->erase(std::ranges::find(others.parts(), instance.value, &pb::ReplicaRecord::instance));
   *order = builder_.OrderFor(chunk, others, twin);
-  order->request.set_accept_lost(false);
   order->request.set_background(true);
   return {};
 }

@@ -27,7 +27,7 @@ def falsify(site: Site, part: int) -> None:
     server, file, other = site.parts(FILE)[part], site.part_file(FILE, part), site.part_file(FILE, part - 1)
     site.stop(server)
     with open(other, "rb") as source, open(file, "rb") as own:
-        wrong = bytearray(source.read(MIB))
+        wrong = bytearray(source.read(2 * MIB))
         wrong[SEAL_OWNER] = own.read(MIB)[SEAL_OWNER]
     write(file, bytes(wrong[TABLE_OFFSET:]), TABLE_OFFSET)
     site.configure(server, {"scrub-rate": "0"})
