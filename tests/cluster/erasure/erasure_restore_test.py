@@ -169,5 +169,30 @@ class Restore(unittest.TestCase):
         return self.site.can_read(path(name), 8)
 
 
+class Order(unittest.TestCase):
+    def test_the_newest_replicas_count_although_they_are_reported_last(self) -> None:
+        with Site(6, settings={"grace": "10m"}) as site:
+            file, data = path("file"), content(2 * MIB)
+            site.put(file, data)
+            site.run("sync")
+            site.run("meta", "backup", site.top / "backup")
+            chunk = site.chunks(file)[0]
+            stale, *emptied = (replica["name"] for replica in chunk["replicas"])
+            site.stop(stale)
+            write(site.new_mount() / "file", b"news")
+            site.run("umount", site.top / "mount-1")
+            for server in emptied:
+                site.run("drain", server)
+            old = {site.file_of(chunk, replica) for replica in chunk["replicas"][1:]}
+            await_that("their replicas are deleted", lambda: not old & site.files_on_disks())
+            site.stop(*site.servers)
+            site.run("meta", "restore", site.top / "backup", "--to", site.folder / "metaserver", "--move-aside")
+            site.restart("metaserver", stale, *emptied)
+            await_that("these have told", lambda: len(site.ask("meta", "unknown")["waiting_for"]) == 3)
+            site.restart(*set(site.chunkservers) - {stale, *emptied})
+            site.await_well()
+            self.assertTrue(site.read(file) == b"news" + data[4:])
+
+
 if __name__ == "__main__":
     main()

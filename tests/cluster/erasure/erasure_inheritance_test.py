@@ -1,0 +1,65 @@
+"""Files inherit the same policies when their creation is replayed, and after a standby has taken over."""
+
+import pathlib
+import unittest
+
+from erasure_site import LONG, MIB, Site, await_that, content, main
+from power import Power
+
+DATA = content(MIB)
+SHAPES = {"follows": "2+2", "own": "3+1", "none": ""}
+
+
+def set_policies(site: Site, mount: pathlib.Path) -> None:
+    for name in SHAPES:
+        (mount / name).mkdir()
+    site.run("policy", "set", mount, "--code", "2+2", "--after", "1d")
+    site.run("policy", "set", mount / "own", "--code", "3+1", "--less-safe")
+    site.run("policy", "set", mount / "none", "--code", "none")
+
+
+def create(mount: pathlib.Path, folder: str) -> None:
+    for name in SHAPES:
+        (mount / name / folder).mkdir()
+        (mount / name / folder / "file").write_bytes(DATA)
+
+
+class Inheritance(unittest.TestCase):
+    def check(self, site: Site, mount: pathlib.Path) -> None:
+        create(mount, "after")
+        site.apply(mount)
+        for name, shape in SHAPES.items():
+            for path in f"shoal:/{name}/before/file", f"shoal:/{name}/after/file":
+                self.assertEqual(site.shapes(path), [shape], path)
+                self.assertTrue(site.read(path) == DATA, path)
+        site.run("meta", "check")
+
+    def test_replay(self) -> None:
+        with Site(4, settings={"sync-interval": "1h"}) as site:
+            power, mount = Power(site), site.new_mount()
+            set_policies(site, mount)
+            create(mount, "before")
+            site.kill("metaserver")
+            self.assertTrue(power.tell("metaserver", "cut", "none", "1"))
+            site.restart("metaserver")
+            self.check(site, mount)
+            self.assertGreater(site.metric("metaserver", "shoal_metaserver_handed_in_total"), 0)
+            self.assertEqual(site.metric("metaserver", "shoal_metaserver_handed_in_failed_total"), 0)
+
+    if LONG:
+
+        def test_take_over(self) -> None:
+            with Site(4, 3) as site:
+                site.await_well()
+                mount = site.new_mount()
+                set_policies(site, mount)
+                create(mount, "before")
+                (primary,) = (one["name"] for one in site.standbys()["members"] if one["state"] == "primary")
+                site.kill(primary)
+                await_that("a standby serves", lambda: site.shoal("fsck").returncode == 0)
+                self.assertFalse(all(map(site.pid, site.metaservers)))
+                self.check(site, mount)
+
+
+if __name__ == "__main__":
+    main()
