@@ -36,8 +36,8 @@ constexpr HealthCode kCodes[] = {
      "Some chunks have no good copy left, or too few parts. Reading those ranges of files fails with \"Input/output error\".",
      "bring back every disk and server that had a copy or a part; list the files with 'shoal fsck', and put other copies in their place"},
     {"CHUNKS_UNAVAILABLE", pb::ERROR,
-     "The only good copies of some chunks, or too many of their parts, are on servers that are down. They are available again when those servers return.",
-     "start the chunkservers that are down; to list them: shoal servers"},
+     "The only good copies of some chunks, or too many of their parts, are on servers that are down or on failed disks. They are available again when those return.",
+     "start the chunkservers that are down, and bring back failed disks; to list them: shoal servers"},
     {"OLD_COPY_WAITS", pb::ERROR,
      "Some replicas may be old, and the servers with the other copies are down. Reads of those chunks wait until one of these servers returns, or all are removed.",
      "start the chunkservers that are down"},
@@ -145,20 +145,6 @@ constexpr HealthCode kCodes[] = {
     {"VERSIONS_DIFFER", pb::INFO, "The servers run different versions. This is normal during an upgrade.",
      "upgrade the others; to see who runs what: shoal servers"},
 };
-
-// The errors and warnings of 0.1.0. This list never grows.
-constexpr std::string_view kTroublesKnownToAll[] = {"READ_ONLY",    "METADATA_DAMAGED",
-                                                    "CHUNKS_LOST",  "CHUNKS_UNAVAILABLE",
-                                                    "NO_SERVERS",   "FULL",
-                                                    "WRITES_WAIT",  "DISK_FAILED",
-                                                    "UNREACHABLE",  "FEW_SERVERS",
-                                                    "SERVER_AWAY",  "CHUNKS_SHORT",
-                                                    "DISK_FULL",    "NEARLY_FULL",
-                                                    "RESTORING",    "BACKUP_FAILED",
-                                                    "BACKUP_LATE",  "TAKE_OVER_WAITS",
-                                                    "NO_TAKE_OVER", "METASERVER_AWAY",
-                                                    "ETCD_NO_VOTE", "STANDBY_SHORT_OF_SPACE",
-                                                    "DRAIN_STUCK"};
 
 std::string Count(uint64_t n, std::string_view one) { return fmt::format("{} {}{}", n, one, n == 1 ? "" : "s"); }
 
@@ -440,9 +426,10 @@ void CheckChunks(const pb::Overview& overview, Checks& checks) {
   }
   if (status.chunks_unavailable()) {
     checks.Add("CHUNKS_UNAVAILABLE",
-               fmt::format("{} of {} unavailable, with {} on servers that are down{}",
-                           Count(status.chunks_unavailable(), "chunk"), Count(status.files_unavailable(), "file"),
-                           unreadable_parts ? "all good copies or too many parts" : "good copies only",
+               fmt::format("{} of {} unavailable, with {}{}", Count(status.chunks_unavailable(), "chunk"),
+                           Count(status.files_unavailable(), "file"),
+                           unreadable_parts ? "all good copies or too many parts damaged or out of reach"
+                                            : "good copies only on servers that are down",
                            SomeNames(status, pb::UNAVAILABLE)),
                StartAgain(status));
   }
@@ -601,19 +588,6 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
   CheckBalance(status, overview.rebalance(), checks);
   CheckAreaHealth(overview.areas(), checks);
   return checks.Take();
-}
-
-void AddCheckForOldCommands(pb::Overview* overview) {
-  const auto& checks = overview->checks();
-  const auto is_known = [](const auto& check) { return std::ranges::count(kTroublesKnownToAll, check.code()) > 0; };
-  if (checks.empty() || checks[0].severity() < pb::WARNING || std::ranges::any_of(checks, is_known)) return;
-  pb::HealthCheck check = checks[0];
-  check.set_text(
-      fmt::format("in fact {}, which this program may be too old to explain: {}", check.code(), check.text()));
-  check.set_code("FEW_SERVERS");
-  check.set_severity(pb::WARNING);
-  check.set_next("upgrade this program, or run 'shoal health' on the metaserver's machine");
-  *overview->add_checks() = std::move(check);
 }
 
 }  // namespace shoal::meta

@@ -35,6 +35,7 @@ class Damage(unittest.TestCase):
         site.shoal("scrub", "--wait=0s")
         await_state(site, "unavailable")
         self.assertIn("CHUNKS_UNAVAILABLE", checks(site))
+        self.assertIn("damaged or out of reach", site.shoal("health").stdout)
         site.restart(self.holders[3], self.holders[4])
         self.await_whole()
 
