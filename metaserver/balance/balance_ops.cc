@@ -189,10 +189,11 @@ void Balancer::FillServers(const BalancePlan& glance, pb::RebalanceResponse* res
     out->set_storage_class(entry.storage_class);
     const auto own = classes.find(entry.storage_class);
     if (classes.size() > 1 && own != classes.end()) out->set_mean_fill(glance.class_means[own->second]);
-    out->set_state(WordOf(IsDrained(id)                ? DrainState::kDrained
-                          : !servers_.IsLive(id.value) ? DrainState::kAway
-                          : entry.marks.draining       ? DrainState::kDraining
-                                                       : DrainState::kOk));
+    out->set_state(WordOf(!servers_.IsLive(id.value) ? DrainState::kAway
+                          : IsDrained(id)            ? DrainState::kDrained
+                          : entry.marks.draining     ? DrainState::kDraining
+                                                     : DrainState::kOk));
+    out->set_drained(IsDrained(id));
     out->set_capacity_bytes(entry.kept_space().capacity);
     out->set_used_bytes(space.used);
     out->set_replicas(entry.replicas());

@@ -99,6 +99,8 @@ class Machines(unittest.TestCase):
             forecast = site.ask("policy", "apply", "shoal:/", "--dry-run")["forecast"]
             site.run("drain", "chunkserver-1", "--wait")
             self.assertEqual(site.shapes("shoal:/file"), ["2+2"])
+            states = {server["name"]: server["state"] for server in site.ask("rebalance", "status")["servers"]}
+            self.assertEqual(states["chunkserver-1"], "away")
             site.run("remove", "chunkserver-1")
             self.assertIn("shoal drain", advice)
             self.assertEqual(forecast["failures_survived"], 1)

@@ -65,7 +65,7 @@ class Emptying {
             ? "it is down, and its chunks are being repaired or recoded from the other servers; remove it then with 'shoal remove'"
             : "";
     if (disk_.empty()) {
-      done = StateIn(s) == DrainState::kDrained;
+      done = s.drained() || StateIn(s) == DrainState::kDrained;
       replicas = s.replicas();
       if (StateIn(s) == DrainState::kOk) over = "it was put back into use";
       return;
