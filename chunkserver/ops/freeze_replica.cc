@@ -34,6 +34,41 @@ bool KnowsOrder(Replica& replica) {
   return replica.order.known();
 }
 
+Status RefuseWrites(Replica& replica, const pb::FreezeReplicaRequest& message) {
+  WriteJobs refused;
+  {
+    std::lock_guard lock(replica.mutex);
+    if (replica.bad) return Fail(*replica.bad);
+    if (replica.version.value < message.version()) {
+      return Fail(ErrorCode::kVersionMismatch,
+                  fmt::format("the replica has version {}, not {}", replica.version.value, message.version()));
+    }
+    replica.order.RaiseFence(message.lease());
+    refused = replica.order.Freeze();
+  }
+  for (const auto& job : refused) {
+    for (auto& waiter : job->waiters) waiter(Fail(ErrorCode::kNotReady, "the chunk is being recovered"));
+  }
+  return {};
+}
+
+// `noted`: its last write, as far as the disk tells.
+Status DescribeFrozen(Replica& replica, const ReplicaFile& file, uint64_t noted, pb::FreezeReplicaResponse& response) {
+  std::lock_guard lock(replica.mutex);
+  if (replica.bad) return Fail(*replica.bad);
+  response.set_exists(true);
+  response.set_version(replica.version.value);
+  response.set_applied(replica.order.known() ? replica.order.applied() : noted);
+  response.set_known(replica.order.known());
+  response.set_damaged(replica.damaged.has_value());
+  const std::optional<Suspects::Sign> sign = replica.disk.history().suspects().Find(replica.name());
+  response.set_suspect(sign.has_value());
+  response.set_in_doubt(file.in_doubt() || response.suspect());
+  // Of a suspect it says whether more than the times of its file speak against it.
+  response.set_rebooted(sign ? *sign == Suspects::Sign::kContent : file.rebooted());
+  return {};
+}
+
 }  // namespace
 
 Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeReplicaRequest& message) {
@@ -56,20 +91,7 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   CO_TRY(replica->CheckWhole());
   // Coding is going to drop all replicas, and then an old grant must not make them anew.
   if (message.for_coding()) node_.create_floor.Raise(chunk, message.lease());
-  WriteJobs refused;
-  {
-    std::lock_guard lock(replica->mutex);
-    if (replica->bad) co_return Fail(*replica->bad);
-    if (replica->version.value < message.version()) {
-      co_return Fail(ErrorCode::kVersionMismatch,
-                     fmt::format("the replica has version {}, not {}", replica->version.value, message.version()));
-    }
-    replica->order.RaiseFence(message.lease());
-    refused = replica->order.Freeze();
-  }
-  for (const auto& job : refused) {
-    for (auto& waiter : job->waiters) waiter(Fail(ErrorCode::kNotReady, "the chunk is being recovered"));
-  }
+  CO_TRY(RefuseWrites(*replica, message));
   co_await WaitIdle(replica);
   FAULT_POINT("version-raise:frozen");
   bool exists;
@@ -99,18 +121,7 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   OnQueue look(loop_, replica->disk.work().For(replica->chunk),
                [&] { return node_.store->LastNoted(*replica, **file); });
   const uint64_t noted = co_await look;
-  std::lock_guard lock(replica->mutex);
-  if (replica->bad) co_return Fail(*replica->bad);
-  response.set_exists(true);
-  response.set_version(replica->version.value);
-  response.set_applied(replica->order.known() ? replica->order.applied() : noted);
-  response.set_known(replica->order.known());
-  response.set_damaged(replica->damaged.has_value());
-  const std::optional<Suspects::Sign> sign = replica->disk.history().suspects().Find(replica->name());
-  response.set_suspect(sign.has_value());
-  response.set_in_doubt((*file)->in_doubt() || response.suspect());
-  // Of a suspect it says whether more than the times of its file speak against it.
-  response.set_rebooted(sign ? *sign == Suspects::Sign::kContent : (*file)->rebooted());
+  CO_TRY(DescribeFrozen(*replica, **file, noted, response));
   co_return response;
 }
 
