@@ -16,6 +16,7 @@ cd /tmp
 setpriv --reuid nobody --regid nogroup --clear-groups bash -ec '
 	/srv/shoal/bin/shoal dev start
 	cp -r /srv/shoal/{bin,docs} shoal-dev/mnt
+	/srv/shoal/bin/shoal policy set shoal-dev/mnt/bin --code 2+1 --less-safe --after 0 --recursive --wait
 	/srv/shoal/bin/shoal dev stop
 	/srv/shoal/bin/shoal dev start
 	diff -r /srv/shoal/bin shoal-dev/mnt/bin

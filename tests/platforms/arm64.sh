@@ -12,10 +12,10 @@ emulated() {
 	printf 'unshare --map-root-user --mount bash -ec %q' "$register; cd /srv/shoal; $(cat)" | in_system "$system" --net
 }
 
-# turn CLUSTER NAME: checks what earlier turns have written, and writes the same under NAME.
+# turn CLUSTER NAME: checks what earlier turns have written, and writes and codes the same under NAME.
 turn() {
 	export SHOAL_CONFIG=$1/shoal.conf
-	build/bin/shoal dev start --dir "$1" --metaservers 3 >/dev/null
+	build/bin/shoal dev start --dir "$1" --metaservers 3 --chunkservers 4 >/dev/null
 	sync -f "$1"  # qemu-user hides direct I/O, and without that a scrub needs clean pages
 	build/bin/shoal scrub shoal:/
 	if [ ! -d "$1/sample" ]; then
@@ -25,7 +25,12 @@ turn() {
 	cp -r "$1/sample" "$1/mnt/$2"
 	for written in "$1"/mnt/*; do diff -r "$1/sample" "$written"; done
 	find "$1/mnt/$2" -type f -exec sync {} +  # qemu-user does not pass on the ioctl of `shoal sync`
+	build/bin/shoal policy set "shoal:/$2" --code 2+2 --after 0 --recursive --wait
 	build/bin/shoal fsck
+	kill $(cat "$1"/run/chunkserver-[12].pid)  # so that the parity of every turn is decoded
+	for written in "$1"/mnt/*; do
+		build/bin/shoal cat "shoal:/${written##*/}/two chunks" | cmp - "$1/sample/two chunks"
+	done
 	build/bin/shoal dev stop --dir "$1"
 }
 native_turn() {
