@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
@@ -38,11 +39,15 @@ uint64_t DirectAlignment(int fd) {
   return of[1] == 0 ? 0 : std::max<uint64_t>({of[0], of[1], kBlock});
 }
 
+Descriptor Reopen(int fd, int flags) {
+  return Descriptor(open(("/proc/self/fd/" + std::to_string(fd)).c_str(), flags | O_CLOEXEC));
+}
+
 // A second descriptor of a file, since O_DIRECT would hold for all who use the first one. Empty: there is none for I/O
 // with that alignment.
 Descriptor OpenDirect(int fd, int access, uint64_t alignment = kBlock) {
   if (DirectAlignment(fd) != alignment) return Descriptor();
-  return Descriptor(open(("/proc/self/fd/" + std::to_string(fd)).c_str(), access | O_DIRECT | O_CLOEXEC));
+  return Reopen(fd, access | O_DIRECT);
 }
 
 bool IsAligned(const void* memory) { return reinterpret_cast<uintptr_t>(memory) % kBlock == 0; }
@@ -83,6 +88,24 @@ Result<size_t> ReadWholeUnits(int fd, const std::string& path, uint64_t offset, 
 bool HasDisk(int fd) {
   struct statfs fs;
   return fstatfs(fd, &fs) != 0 || fs.f_type != TMPFS_MAGIC;
+}
+
+// Without direct I/O. Pages that are being read can't be evicted, so a file's readers take turns, and none reads ahead.
+Result<size_t> ReadEvicted(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into) {
+  const Descriptor own = Reopen(fd, O_RDONLY);
+  if (own) {
+    flock(own.get(), LOCK_EX);  // until it is closed
+    posix_fadvise(own.get(), 0, 0, POSIX_FADV_RANDOM);
+  }
+  const uint64_t begin = offset / kLargestFolio * kLargestFolio;
+  const uint64_t end = (offset + into.size() + kLargestFolio - 1) / kLargestFolio * kLargestFolio;
+  posix_fadvise(fd, static_cast<off_t>(begin), static_cast<off_t>(end - begin), POSIX_FADV_DONTNEED);
+  if (HasDisk(fd) && Residence(fd, offset, into.size()) != Cached::kNone)
+    return Fail(ErrorCode::kOverloaded, path + " has not all been written to its disk yet");
+  const ssize_t n = ReadAll(own ? own.get() : fd, offset, into.data(), into.size());
+  const int error = errno;
+  if (n < 0) return Fail(FileError(error, "read " + path));
+  return static_cast<size_t>(n);
 }
 
 }  // namespace
@@ -133,15 +156,7 @@ Result<size_t> ReadDisk(int fd, const std::string& path, uint64_t offset, std::s
   Result<size_t> read = ReadDirect(fd, path, offset, into);
   if (!read && read.error().code == ErrorCode::kNotSupported) read = ReadWholeUnits(fd, path, offset, into);
   if (read || read.error().code != ErrorCode::kNotSupported) return read;
-  const uint64_t begin = offset / kLargestFolio * kLargestFolio;
-  const uint64_t end = (offset + into.size() + kLargestFolio - 1) / kLargestFolio * kLargestFolio;
-  posix_fadvise(fd, static_cast<off_t>(begin), static_cast<off_t>(end - begin), POSIX_FADV_DONTNEED);
-  if (HasDisk(fd) && Residence(fd, offset, into.size()) != Cached::kNone)
-    return Fail(ErrorCode::kOverloaded, path + " has not all been written to its disk yet");
-  const ssize_t n = ReadAll(fd, offset, into.data(), into.size());
-  const int error = errno;
-  if (n < 0) return Fail(FileError(error, "read " + path));
-  return static_cast<size_t>(n);
+  return ReadEvicted(fd, path, offset, into);
 }
 
 }  // namespace shoal

@@ -11,6 +11,7 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <thread>
 
 #include "common/os/files.h"
 #include "common/os/system_calls.h"
@@ -160,6 +161,23 @@ TEST_P(LoopDiskTest, WhatTheDiskHasIsReadAlthoughMemoryHasSomethingElse) {
   EXPECT_EQ(*read, piece.size());
   EXPECT_EQ(piece[0], 'b');
   EXPECT_EQ(piece[1], 'a');
+}
+
+// As when the replicas of one pack are scrubbed together.
+TEST_P(LoopDiskTest, ReadersOfTheDiskDoNotHinderEachOther) {
+  std::vector<uint8_t> whole(1 << 20);
+  auto file = Write(Path(0), std::string(whole.size(), 'a'));
+  ASSERT_TRUE(SyncAll(*file).has_value());
+  PlaceOf(Path(0));  // writes it back from the journal
+  ASSERT_TRUE(test::Eventually([&] { return file->ReadDisk(0, whole).has_value(); }));
+  auto read_pages = [&] {
+    std::vector<uint8_t> page(4096);
+    for (uint64_t i = 0; i < 200; ++i) {
+      const Result<size_t> read = file->ReadDisk(i % 8 * page.size(), page);
+      ASSERT_TRUE(read.has_value()) << read.error().message;
+    }
+  };
+  const std::jthread first(read_pages), second(read_pages), third(read_pages);
 }
 
 INSTANTIATE_TEST_SUITE_P(All, LoopDiskTest, testing::ValuesIn(kKinds),

@@ -27,7 +27,10 @@ turn() {
 	find "$1/mnt/$2" -type f -exec sync {} +  # qemu-user does not pass on the ioctl of `shoal sync`
 	build/bin/shoal policy set "shoal:/$2" --code 2+2 --after 0 --recursive --wait
 	build/bin/shoal fsck
-	kill $(cat "$1"/run/chunkserver-[12].pid)  # so that the parity of every turn is decoded
+	for pid in $(cat "$1"/run/chunkserver-[12].pid); do  # so that the parity of every turn is decoded
+		kill "$pid"
+		tail --pid "$pid" -f /dev/null
+	done
 	for written in "$1"/mnt/*; do
 		build/bin/shoal cat "shoal:/${written##*/}/two chunks" | cmp - "$1/sample/two chunks"
 	done
