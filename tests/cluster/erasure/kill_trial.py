@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import pathlib
 import random
+import re
 import struct
 import subprocess
 from collections.abc import Callable
@@ -115,13 +116,21 @@ class KillTrial:
             self.check_record(name, way)
         site.start(*(server for server in site.servers if not site.pid(server)), seconds=60)
         self.check_record(name, way)
-        assert process.wait(180) == 0 or way not in (WRITE, CUT, UNSHARE), "the client got an error"
+        if process.wait(180) != 0 and way in (WRITE, CUT, UNSHARE):
+            self.write_again(name, process)
         assert site.read(path) == self.files[name], "wrong bytes"
         if way == REBUILD:
             site.shoal("scrub", path)
         await_that("the work is taken up again", lambda: site.shapes(path) == [SHAPES.get(way, "")], 120)
         site.await_well()
         self.check_forms()
+
+    def write_again(self, name: str, failed: subprocess.Popen[bytes]) -> None:
+        """The one error that is allowed: the power failed between a write and its fsync."""
+        assert self.power, "the client got an error"
+        unsynced = re.compile(f"FSYNC failed.*/{name}: .*not synced yet")
+        await_that("the mount explains the error", lambda: unsynced.search(self.site.log(self.mount.name)), 10)
+        subprocess.run(failed.args, check=True, timeout=180)
 
     def move(self, point: Point, name: str) -> None:
         """Drains the server of a part. That takes a seventh chunkserver, which is the target."""
