@@ -1,5 +1,6 @@
 // A stored part: whom it serves, what is reported of it, and what power cuts leave of it.
 #include "chunkserver/replica/history_file.h"
+#include "chunkserver/replica/replica_file.h"
 #include "common/proto/check.pb.h"
 #include "tests/support/seed.h"
 #include "tests/unit/chunkserver/coded.h"
