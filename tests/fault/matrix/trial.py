@@ -149,6 +149,13 @@ class Trial:
             cluster.start(self.victim, seconds=1)
         if when == "all-stopped":
             cluster.start(*rest)
+            self.remove_if_awaited()
+
+    def remove_if_awaited(self) -> None:
+        """If it alone was raised as the others stopped, they wait for it or its removal (docs/internals/recovery.md)."""
+        cluster = self.cluster
+        if not cluster.pid(self.victim) and f" on {self.victim}, without " in cluster.log("metaserver"):
+            assert holds_within(30, lambda: cluster.shoal("remove", self.victim, "--force").returncode == 0)
 
     def check(self, model: Model, may_fail: bool = False) -> bool:
         mount = self.cluster.mount("2s" if may_fail else "60s")
