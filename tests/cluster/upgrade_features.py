@@ -25,6 +25,11 @@ def expect(done: subprocess.CompletedProcess[str], *refusals: str) -> str:
     return done.stdout
 
 
+def is_first_release(programs: pathlib.Path) -> bool:
+    """That one has no standbys, and refuses a data directory with packs."""
+    return b"meta standby" not in subprocess.run([programs / "shoal", "--help"], capture_output=True).stdout
+
+
 class Mixed:
     """One development cluster, as the programs of either version see it. It begins old, with one file."""
 
@@ -67,10 +72,12 @@ def old_chunkservers(mixed: Mixed) -> None:
     for command in SHARING:
         expect(new.shoal(*command.split()), "too old")
     expect(new.shoal("cp", "shoal:/file", "shoal:/copy"))
-    mixed.change(old, "metaserver", "chunkserver-1")
-    mixed.expect_file(old, "copy")
-    expect(old.shoal("meta", "check"))
-    print("  sharing waits for the chunkservers, and an unused cluster can be downgraded", flush=True)
+    print("  sharing waits for the chunkservers", flush=True)
+    if not is_first_release(old.programs):
+        mixed.change(old, "metaserver", "chunkserver-1")
+        mixed.expect_file(old, "copy")
+        expect(old.shoal("meta", "check"))
+        print("  an unused cluster can be downgraded", flush=True)
     mixed.change(new, "metaserver", "chunkserver-1", "chunkserver-2")
 
 
@@ -160,5 +167,6 @@ def run(folder: pathlib.Path, versions: dict[str, pathlib.Path], make_work: Call
     with Mixed(folder / "alone", versions, 1, 3) as mixed:
         old_chunkservers(mixed)
         old_mount(mixed, make_work)
-    with Mixed(folder / "standbys", versions, 3, 1) as mixed:
-        old_metaservers(mixed)
+    if not is_first_release(versions["old"]):
+        with Mixed(folder / "standbys", versions, 3, 1) as mixed:
+            old_metaservers(mixed)
