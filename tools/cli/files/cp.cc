@@ -6,7 +6,9 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <climits>
 #include <cstring>
+#include <filesystem>
 #include <random>
 
 #include "common/daemon/server_main.h"
@@ -43,6 +45,14 @@ std::string Describe(const std::vector<Named>& sources, const Named& target, Fil
   std::string text;
   for (const Named& source : sources) text += name(source) + '\0';
   return text + name(target);
+}
+
+// The copy may replace a symbolic link on the way to a local directory.
+Node WithoutLinks(Node directory) {
+  std::error_code error;
+  const std::filesystem::path real = std::filesystem::canonical(directory.path.Text(), error);
+  if (!error && real.native().size() + NAME_MAX < PATH_MAX) directory.path = TreePath(real.string());
+  return directory;
 }
 
 // To standard output, or to a device or pipe of this machine.
@@ -90,7 +100,7 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
   }
   const bool long_work = !from_input && TakesLong(sources, options);
   if (!long_work) what += this_run;  // nobody goes on with its parts
-  CopyMark mark(*target.tree, *to->directory, what);
+  CopyMark mark(*target.tree, target.tree == local ? WithoutLinks(*to->directory) : *to->directory, what);
   if (long_work) {
     // Without it everything can be copied all the same; if the directory can't be written to, the copies tell.
     (void)mark.Take([&] {
