@@ -7,8 +7,14 @@
 #include "metaserver/chunks/damage.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/survey/chunk_check.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
+namespace {
+
+constexpr Duration kLeasePatience = 1s;
+
+}  // namespace
 
 Task<void> ChunkChecker::CompareParts(ChunkId chunk, const std::vector<Copy>* parts, CheckOutcome* outcome) {
   bool differs = false;
@@ -63,7 +69,14 @@ Task<Result<uint64_t>> ChunkChecker::LearnDigest(ChunkId chunk, InstanceId insta
   CO_TRY(co_await driver_.Execute(plan, CommitLevel::kDurable));
   const InstanceId twin(order.request.instance());
   builder_.Begin(twin);
-  const Result<pb::BuildResponse> built = co_await builder_.Build(&order);
+  // A source that has just become live refuses reads until its next heartbeat brings a lease.
+  const SteadyTime patient_until = std::chrono::steady_clock::now() + kLeasePatience;
+  Result<pb::BuildResponse> built = co_await builder_.Build(&order);
+  while (!built && built.error().code == ErrorCode::kChainFailed && !background_.stopping() &&
+         std::chrono::steady_clock::now() < patient_until) {
+    co_await background_.WaitForChange();
+    built = co_await builder_.Build(&order);
+  }
   (void)co_await builder_.Discard(&order);  // else by its server's next inventory
   builder_.End(twin);
   if (!built) co_return Fail(built.error());
