@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/records.h"
 
@@ -33,6 +34,12 @@ BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const
   if (piece.part()) *request.mutable_coding() = record.coding();
   servers_.FillExtent(chunk, 0, record, 0, request.mutable_source());
   if (lost == BlockLoss::kRefuse || !IsCoded(record)) return order;
+  auto may_be_on_failed_disk = [this](const pb::ReplicaRecord& part) {
+    const ServerEntry* server = servers_.registry().Find(ServerId(part.server()));
+    return server && damage_.IntegrityOf(InstanceId(part.instance())) == Integrity::kBad &&
+           std::ranges::any_of(server->disks, &DiskState::failed);
+  };
+  if (std::ranges::any_of(record.parts(), may_be_on_failed_disk)) return order;
   const Redundancy redundancy = servers_.RedundancyOf(record);
   // After a restore any server may have a part that the record lacks.
   const bool all_known = redundancy.recorded() == redundancy.wanted() ||

@@ -11,6 +11,7 @@ namespace shoal::meta {
 class ChunkRecords;
 class Chunkservers;
 struct ChunkMetrics;
+struct KnownDamage;
 
 // What is made, and where. A plain value.
 struct BuildOrder {
@@ -30,11 +31,12 @@ Duration TransferTimeout(uint64_t bytes_per_second);
 // Coding, thawing, and the repair and moves of parts all go through it. Namespace thread; owner: ChunkService.
 class Builder {
  public:
-  Builder(Driver& driver, Chunkservers& servers, ChunkMetrics& counters, ChunkRecords& records)
-      : driver_(driver), servers_(servers), counters_(counters), records_(records) {}
+  Builder(Driver& driver, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
+          ChunkRecords& records)
+      : driver_(driver), servers_(servers), damage_(damage), counters_(counters), records_(records) {}
 
   // An order to make `piece` from what `record` has now, under its version and, for a part, its coding. kAccept counts
-  // only if the server of each part is live or was removed.
+  // only if the server of each part is live or was removed, and no failed disk may come back with a part.
   BuildOrder OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece,
                       BlockLoss lost = BlockLoss::kRefuse) const;
   // The piece is verified and synced when this returns, and in no record. Errors of the target, or kUnavailable.
@@ -51,6 +53,7 @@ class Builder {
  private:
   Driver& driver_;
   Chunkservers& servers_;
+  const KnownDamage& damage_;
   ChunkMetrics& counters_;
   ChunkRecords& records_;
   std::set<InstanceId> in_flight_;

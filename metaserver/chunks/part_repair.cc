@@ -82,23 +82,13 @@ bool PartRepairer::WasFoundCorrupt(ChunkId chunk) const {
   return found != damage_.undecodable.end() && found->second >= Undecodable::kCorrupt;
 }
 
-// Not while a failed disk may come back with a part. Nor at the first try: such a disk may not be reported yet.
-bool PartRepairer::MayGiveUpBlocks(ChunkId chunk, const pb::ChunkRecord& record) const {
-  auto may_be_on_failed_disk = [this](const pb::ReplicaRecord& part) {
-    const ServerEntry* server = servers_.registry().Find(ServerId(part.server()));
-    return server && damage_.IntegrityOf(InstanceId(part.instance())) == Integrity::kBad &&
-           std::ranges::any_of(server->disks, &DiskState::failed);
-  };
-  if (damage_.lost_blocks.contains(chunk)) return true;
-  return WasFoundCorrupt(chunk) && std::ranges::none_of(record.parts(), may_be_on_failed_disk);
-}
-
 Status PartRepairer::MakeOrder(View& view, const pb::ChunkRecord& record, ServerId target, Job* job) {
   TRY_ASSIGN(const InstanceId instance, view.NewInstanceId());
   pb::ReplicaRecord piece = job->old;
   piece.set_server(target.value);
   piece.set_instance(instance.value);
-  const bool give_up = MayGiveUpBlocks(job->chunk, record);
+  // Never at the first try: disks that have just failed together are not reported yet, and may come back.
+  const bool give_up = WasFoundCorrupt(job->chunk) || damage_.lost_blocks.contains(job->chunk);
   job->order = builder_.OrderFor(job->chunk, record, piece, give_up ? BlockLoss::kAccept : BlockLoss::kRefuse);
   job->bytes = RoomOfPart(record);
   pb::BuildRequest& request = job->order.request;

@@ -83,7 +83,6 @@ class PartRepairer {
   Result<std::vector<pb::ReplicaRecord>> PartsAfter(const View& view, const pb::ChunkRecord& record,
                                                     const Job& job) const;
   bool WasFoundCorrupt(ChunkId chunk) const;
-  bool MayGiveUpBlocks(ChunkId chunk, const pb::ChunkRecord& record) const;
   Status MakeOrder(View& view, const pb::ChunkRecord& record, ServerId target, Job* job);
   Task<Status> Replace(Job* job);
   Status Commit(View& view, const Job& job);

@@ -55,7 +55,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         counters(c.env.metrics),
         records(c.journal, servers, damage, *this),
         writers(c.sessions, c.ids, c.busy),
-        builder(c.driver, servers, counters, records),
+        builder(c.driver, servers, damage, counters, records),
         converter(background, c.driver, c.journal, c.sessions, servers, damage, counters, records, writers, builder),
         recovery(background, c.env.options, c.driver, c.commit, c.journal, c.sessions, c.file_system.life, servers,
                  damage, counters, records, converter),

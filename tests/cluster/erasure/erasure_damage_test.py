@@ -1,5 +1,6 @@
 """Several faults at once: what is known of bad parts stays true, and nothing is given up that may come back."""
 
+import os
 import unittest
 
 from erasure_site import DATA_OFFSET, LONG, MIB, Site, await_that, content, holds_within, main, write
@@ -72,13 +73,13 @@ class Damage(unittest.TestCase):
             await_state(self.site, "lost")
             self.assertIn("CHUNKS_LOST", checks(self.site))
 
-        def test_no_block_is_given_up_while_a_disk_may_return(self) -> None:
+        def damage_while_two_disks_are_away(self, state: str) -> None:
             site, servers = self.site, [self.holders[3], self.holders[4]]
             spares = self.stopped_spares(2)
             for server in servers:
                 (site.folder / server).rename(site.top / server)
             await_that("both disks have failed", lambda: site.shoal("health").stdout.count("is failed") >= 2)
-            await_state(site, "short_one_server")
+            await_state(site, state)
             site.damage(FILE, 1)
             site.shoal("scrub", "--wait=0s")
             site.restart(*spares)
@@ -87,7 +88,20 @@ class Damage(unittest.TestCase):
             for server in servers:
                 (site.top / server).rename(site.folder / server)
             site.restart(*servers)
+
+        def test_no_block_is_given_up_while_a_disk_may_return(self) -> None:
+            self.damage_while_two_disks_are_away("short_one_server")
             self.await_whole()
+
+        def test_no_further_block_is_given_up_while_a_disk_may_return(self) -> None:
+            site, last = self.site, MIB // 4096 - 1
+            for number in (2, 3, 4):
+                site.damage(FILE, number, block=last)
+            site.shoal("scrub", "--wait=0s")
+            await_that("it is given up", lambda: all(site.part_file(FILE, n) != self.files[n] for n in (2, 3, 4)))
+            self.damage_while_two_disks_are_away("lost")
+            with open(site.new_mount("--timeout=10s") / "cold", "rb") as file:
+                self.assertTrue(os.pread(file.fileno(), 4096, 0) == DATA[:4096])
 
         def test_a_replaced_part_is_kept_while_too_many_others_are_bad(self) -> None:
             site = self.site
