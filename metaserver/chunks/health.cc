@@ -123,14 +123,10 @@ pb::Safety ClusterHealth::JudgeParts(const pb::ChunkRecord& record, const Redund
 }
 
 // Reads depend on damaged parts. Unless none is to spare, only a rebuild can tell whether they complete each other.
-pb::Safety ClusterHealth::JudgeDamagedParts(ChunkId chunk, const pb::ChunkRecord& record) const {
+pb::Safety ClusterHealth::JudgeDamagedParts(ChunkId chunk, const Redundancy& redundancy) const {
   if (const auto found = undecodable_.find(chunk); found != undecodable_.end())
     return found->second == Undecodable::kHopeless ? pb::LOST : pb::UNAVAILABLE;
-  auto serves = [this](const pb::ReplicaRecord& part) {
-    const ReplicaFacts facts = FactsOf(part);
-    return facts.presence == Presence::kLive && facts.integrity != Integrity::kBad;
-  };
-  return std::ranges::count_if(record.parts(), serves) > record.coding().k() ? pb::SHORT_SERVER : pb::UNAVAILABLE;
+  return redundancy.serving() > redundancy.needed() ? pb::SHORT_SERVER : pb::UNAVAILABLE;
 }
 
 pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) const {
@@ -138,7 +134,7 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   if (lost_.contains(chunk)) return pb::LOST;
   const Redundancy redundancy = RedundancyOf(record);
   const uint32_t live = AsCopies(redundancy.good(), redundancy.needed());
-  if (live == 0 && redundancy.readable() && IsCoded(record)) return JudgeDamagedParts(chunk, record);
+  if (live == 0 && redundancy.readable() && IsCoded(record)) return JudgeDamagedParts(chunk, redundancy);
   // What is damaged in places is being made whole by the others; no block is known to be good nowhere.
   if (live == 0 && redundancy.readable()) return pb::SHORT_SERVER;
   if (live == 0) return redundancy.remaining() >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;

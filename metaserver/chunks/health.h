@@ -66,7 +66,7 @@ class ClusterHealth {
   const Place* PlaceOf(const pb::ReplicaRecord& replica) const;  // null: its server was removed
   ReplicaFacts FactsOf(const pb::ReplicaRecord& replica) const;
   pb::Safety JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const;
-  pb::Safety JudgeDamagedParts(ChunkId chunk, const pb::ChunkRecord& record) const;
+  pb::Safety JudgeDamagedParts(ChunkId chunk, const Redundancy& redundancy) const;
 
   PolicyTable policies_;
   PartSites sites_;

@@ -73,6 +73,8 @@ class Redundancy {
   uint32_t present() const { return On(Presence::kSuspect); }
   // Good replicas on live servers.
   uint32_t good() const { return AtLeast(Presence::kLive, Integrity::kGood); }
+  // Those, and the ones there that are damaged in places.
+  uint32_t serving() const { return AtLeast(Presence::kLive, Integrity::kDamaged); }
   // Replicas that serve, or are expected to again.
   uint32_t expected() const { return AtLeast(Presence::kDead, Integrity::kDamaged); }
   // Replicas that may ever serve. With fewer than needed the chunk is lost.
@@ -81,7 +83,7 @@ class Redundancy {
   int tolerance() const { return static_cast<int>(good()) - static_cast<int>(needed_); }
 
   // Live servers have it, though some blocks may be damaged there.
-  bool readable() const { return AtLeast(Presence::kLive, Integrity::kDamaged) >= needed_; }
+  bool readable() const { return serving() >= needed_; }
   // A recovery has a replica to ask or to wait for.
   bool recoverable() const { return AtLeast(Presence::kSuspect, Integrity::kDamaged) >= needed_ || can_catch_up_; }
   // The server of a replica that lags is back.

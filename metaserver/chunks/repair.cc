@@ -181,9 +181,9 @@ Task<Result<bool>> Repairer::Fit(ChunkId chunk) {
 Status Repairer::Plan(View& view, Job* job, bool urgent) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
   job->gone = !record;
-  job->coded = record && IsCoded(*record);
-  if (record) job->record = *record;
-  if (!record || job->coded) return {};
+  if (!record) return {};
+  job->record = *record;
+  if (IsCoded(*record)) return {};
   const std::string& storage_class = view.file_system().policies.ClassOf(*record, view.now_ns());
   // Who may write at this moment may do so until the copy is complete, and be gone by then.
   if (!writers_.IsQuiet(*record)) MayChange(job->chunk);
@@ -227,8 +227,8 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
     }
     co_return End::kDone;
   }
-  if (job.coded && urgent) co_return End::kDone;  // the writer thaws it
-  if (job.coded) co_return co_await RepairParts(chunk, &job.record);
+  if (IsCoded(job.record) && urgent) co_return End::kDone;  // the writer thaws it
+  if (IsCoded(job.record)) co_return co_await RepairParts(chunk, &job.record);
   if (job.surplus.can_go) {
     CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(chunk, job.record.version(), job.surplus.instance));
     co_return trimmed ? End::kRetry : End::kNoTarget;

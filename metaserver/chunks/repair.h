@@ -82,7 +82,6 @@ class Repairer {
   enum class End { kDone, kNoTarget, kRetry };
   struct Job : ReplicaCopy {
     bool gone = false;
-    bool coded = false;
     bool catch_up = false;
     size_t counted = 0;  // replicas on servers that are live, or within the grace
     uint64_t cause = 0;  // event that led to it
