@@ -70,7 +70,10 @@ class Repair(unittest.TestCase):
 
     def test_m_machines_go_and_one_is_free(self) -> None:
         site = self.site
-        gone = self.kill_holders(2, 5)
+        # The first to be found dead gets the free machine, and a reset connection delays that until the lease ends.
+        gone = self.kill_holders(2)
+        await_that("it is dead", lambda: any(one["state"] == "dead" for one in site.ask("servers")["servers"]))
+        self.kill_holders(5)
         self.await_rebuilt(2)
         self.assertEqual(site.parts(FILE), self.holders | {2: self.free})
         self.assertEqual(site.shoal("fsck").returncode, 4)
