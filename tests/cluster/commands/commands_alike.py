@@ -177,7 +177,9 @@ class Round:
         if verb == "cp" and any(os.path.islink(os.path.dirname(path)) for path in paths[:-1]):
             if len({os.path.basename(path) for path in paths[:-1]}) < len(paths) - 1:
                 return True  # cp(1) does not know a source again whose directory is named by a link
-        if verb == "tail" and "-c" in flags:
+            if any(os.path.realpath(os.path.dirname(path)) == os.path.realpath(paths[-1]) for path in paths[:-1]):
+                return True  # nor that it is its own target
+        if verb == "tail" and {"-c", "+1"} & set(flags):
             return any(os.path.isdir(path) for path in paths)
         if verb == "mv" and "-n" in flags:
             return any(path.endswith(("/", "/.", "/..")) for path in paths)
@@ -201,7 +203,7 @@ class Round:
             return True
         known = [f"{self.model[tree]}/{name}" for tree in "wx" for name in ["", *entries(self.model[tree])]]
         modes = {path: os.lstat(path).st_mode for path in known}
-        expected = self.place.run([verb, *(["--preserve=all"] if verb == "cp" else []), *words])
+        expected = self.place.run([verb, *(["--preserve=all", "-v"] if verb == "cp" else []), *words])
         command = [self.place.shoal, verb, *(self.real.get(tree, "") + word for tree, word in arguments)]
         got = self.place.run(command)
         if verb == "cp":
@@ -210,21 +212,31 @@ class Round:
             if b"will not create hard link" in expected.stderr or (b"into itself" in expected.stderr and "-n" in flags):
                 return False  # so it says of a directory that is among the sources twice
             self.settle_modes({path: mode for path, mode in modes.items() if stat.S_ISDIR(mode)}, len(paths) > 2)
-        wrong = self.differences(verb, flags, roots["w"], expected.stdout, got.stdout)
+        wrong = self.differences(verb, flags, roots["w"], b"" if verb == "cp" else expected.stdout, got.stdout)
         if got.returncode != expected.returncode or (got.returncode and not got.stderr):
             wrong.append(f"exit status {got.returncode}, not {expected.returncode}")
-        if wrong and not (verb == "cp" and self.incomparable(modes, paths)):
+        if wrong and not (verb == "cp" and (self.removed_a_link(expected.stdout) or self.order_matters(paths))):
             raise AssertionError("\n".join([ascii(command[1:]), *wrong, f"{got.stderr=}", f"{expected.stderr=}"]))
         return not wrong and os.path.isdir(self.model["w"])
 
+    def removed_a_link(self, said: bytes) -> bool:
+        """Whether `cp -av` has removed a symbolic link that shoal keeps. Where hard links are near it does, even one
+        that it has just made."""
+        return b"removed " in said and any(
+            os.path.islink(f"{self.real[tree]}/{name}") and not os.path.islink(f"{self.model[tree]}/{name}")
+            for tree in "mx" for name in entries(self.real[tree]))
+
     @staticmethod
-    def incomparable(before: dict[str, int], paths: list[str]) -> bool:
-        """Whether `cp -a` has replaced a symbolic link, as it does only where hard links are near; or has copied a
-        directory over one above it, where the order of names says what comes of it."""
-        if any(stat.S_ISLNK(mode) and stat.S_ISREG(os.lstat(path).st_mode) for path, mode in before.items()):
-            return True
-        copies = ((path, os.path.join(paths[-1], os.path.basename(path.rstrip("/")).replace("..", ".")))
-                  for path in paths[:-1] if os.path.isdir(path))
+    def order_matters(paths: list[str]) -> bool:
+        """Whether the order of a directory's names says what comes of `cp -r`: a file goes through a link to the place
+        of another, or the directory goes over one above it."""
+        copies = [(path, os.path.join(paths[-1], os.path.basename(path.rstrip("/")).replace("..", ".")))
+                  for path in paths[:-1] if os.path.isdir(path)]
+        for path, copy in copies:
+            places = [os.path.realpath(f"{copy}/{name}") for name in entries(path)
+                      if not os.path.islink(f"{path}/{name}")]
+            if len(set(places)) < len(places):
+                return True
         return any(os.path.realpath(path).startswith(os.path.realpath(copy) + "/") and
                    os.path.isdir(os.path.join(path, os.path.relpath(os.path.realpath(path), os.path.realpath(copy))))
                    for path, copy in copies)

@@ -27,6 +27,8 @@ CASES = {
                      "cat e/f d/f b/f", "=1 =1 1 1 2"),
     "through a link just created": ("mkdir a b d; ln -s g a/f; echo 1 >b/f; echo 2 >d/g; s cp -r $S/a/f $S/b/f $S/d;"
                                     "cat d/g", "=1 2"),
+    "the same to a file with two names": ("mkdir a b d; ln -s g a/f; echo 1 >b/f; echo 2 >d/g; ln d/g d/h;"
+                                          "s cp -r $S/a/f $S/b/f $S/d; readlink d/f; cat d/g", "=1 g 2"),
     "the way there is replaced": ("ln -s none f; ln -s . $L/f; s cp -r $S/f $L/f/; ls -A $L", "=0 f"),
     "named twice": ("mkdir d; echo 1 >f; s cp $S/f $S/./f $S/d; cat d/f", "=0 1"),
     "a first name is replaced": ("mkdir -p a/d b/d c/d t; echo 1 >a/d/f; ln a/d/f c/d/g; echo 2 >b/d/f;"
