@@ -11,12 +11,4 @@ int ChangeServer(const Command& command, const ClientSettings& settings, const p
   return answer(*changed);
 }
 
-std::vector<pb::ServerStatus> AllServers(const Command& command, const ClientSettings& settings) {
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return {};
-  const auto all = (*metaserver)->Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest());
-  if (!all) return {};
-  return {all->servers().begin(), all->servers().end()};
-}
-
 }  // namespace shoal::cli

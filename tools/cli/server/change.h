@@ -3,9 +3,7 @@
 
 #include <functional>
 #include <string>
-#include <vector>
 
-#include "common/proto/meta.pb.h"
 #include "common/proto/servers.pb.h"
 #include "tools/cli/meta/connection.h"
 
@@ -14,8 +12,5 @@ namespace shoal::cli {
 // Asks for the change and answers with what `answer` makes of it, or with the error. Gives the exit status.
 int ChangeServer(const Command& command, const ClientSettings& settings, const pb::ChangeServerRequest& request,
                  const std::function<int(const pb::ChangeServerResponse&)>& answer);
-
-// For remarks on an answer: empty if the metaserver can't be asked.
-std::vector<pb::ServerStatus> AllServers(const Command& command, const ClientSettings& settings);
 
 }  // namespace shoal::cli

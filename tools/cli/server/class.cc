@@ -6,15 +6,19 @@
 #include <set>
 
 #include "common/cluster/class_label.h"
-#include "tools/cli/server/change.h"
+#include "common/proto/meta.pb.h"
+#include "common/proto/servers.pb.h"
+#include "tools/cli/meta/connection.h"
 
 namespace shoal::cli {
 namespace {
 
 // A mistyped label takes the server out of its class, and may narrow that class's code.
-std::string NoteOnNewClass(const std::vector<pb::ServerStatus>& servers, const pb::ServerNotes& labelled) {
+std::string NoteOnNewClass(MetaConnection& metaserver, const pb::ServerNotes& labelled) {
+  const auto all = metaserver.Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest());
+  if (!all) return "";
   std::set<std::string> others;
-  for (const pb::ServerStatus& server : servers) {
+  for (const pb::ServerStatus& server : all->servers()) {
     if (server.id() != labelled.server() && !server.storage_class().empty()) others.insert(server.storage_class());
   }
   if (labelled.storage_class().empty() || others.empty() || others.contains(labelled.storage_class())) return "";
@@ -41,17 +45,19 @@ int RunClass(const Arguments& arguments) {
   request.set_change(pb::ChangeServerRequest::SET_CLASS);
   request.set_server(server);
   request.set_storage_class(label);
-  return ChangeServer(command, settings, request, [&](const pb::ChangeServerResponse& done) {
-    const pb::ServerNotes& now = done.servers(0);
-    const std::string in = now.storage_class().empty() ? "no class" : fmt::format("class '{}'", now.storage_class());
-    return command.Answer(
-        {{"server", now.server()},
-         {"name", now.name()},
-         {"class", now.storage_class()},
-         {"class_label", now.class_label()}},
-        fmt::format("{} is in {}{}.\n", now.name(), in, reset ? ", as its own configuration says" : "") +
-            NoteOnNewClass(AllServers(command, settings), now));
-  });
+  auto metaserver = MetaConnection::Connect(settings, command.verb());
+  if (!metaserver) return command.Fail(metaserver.error());
+  const auto changed = (*metaserver)->Call<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request);
+  if (!changed) return command.Fail(changed.error(), "shoal servers");
+  const pb::ServerNotes& now = changed->servers(0);
+  const std::string in = now.storage_class().empty() ? "no class" : fmt::format("class '{}'", now.storage_class());
+  return command.Answer(
+      {{"server", now.server()},
+       {"name", now.name()},
+       {"class", now.storage_class()},
+       {"class_label", now.class_label()}},
+      fmt::format("{} is in {}{}.\n{}", now.name(), in, reset ? ", as its own configuration says" : "",
+                  command.json() ? "" : NoteOnNewClass(**metaserver, now)));
 }
 
 }  // namespace shoal::cli

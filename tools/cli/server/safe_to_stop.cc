@@ -9,7 +9,7 @@
 #include "common/proto/standby.pb.h"
 #include "common/report/standbys.h"
 #include "common/report/values.h"
-#include "tools/cli/server/change.h"
+#include "tools/cli/meta/connection.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
@@ -78,15 +78,17 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
 }
 
 // A server is often called as its machine is, and the question often comes before a reboot.
-std::string NoteOnNeighbours(const std::vector<pb::ServerStatus>& servers, const std::vector<std::string>& names) {
+std::string NoteOnNeighbours(MetaConnection& metaserver, const std::vector<std::string>& names) {
+  const auto all = metaserver.Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest());
+  if (!all) return "";
   const auto is_named = [&](const pb::ServerStatus& server) {
     return std::ranges::count(names, server.name()) + std::ranges::count(names, std::to_string(server.id())) > 0;
   };
   std::set<std::string> hosts, others;
-  for (const pb::ServerStatus& server : servers) {
+  for (const pb::ServerStatus& server : all->servers()) {
     if (is_named(server)) hosts.insert(server.host());
   }
-  for (const pb::ServerStatus& server : servers) {
+  for (const pb::ServerStatus& server : all->servers()) {
     if (!is_named(server) && hosts.contains(server.host())) others.insert(server.name());
   }
   if (others.empty()) return "";
@@ -160,7 +162,7 @@ int RunSafeToStop(const Arguments& arguments) {
   if (!last) return command.Fail(last.error(), "shoal servers");
   bool safe = last->files_unreadable() == 0 && (one_copy || last->files_one_copy() == 0) &&
               last->servers_left() >= last->servers_needed();
-  const std::string note = safe ? NoteOnNeighbours(AllServers(command, settings), servers) : "";
+  const std::string note = safe && !command.json() ? NoteOnNeighbours(**metaserver, servers) : "";
   return command.Answer(ToJson(*last, found, safe), ToText(*last, found, safe) + note, safe ? kExitDone : kExitNo);
 }
 
