@@ -109,6 +109,13 @@ groups:
           summary: "A data directory of {{ $labels.instance }} has failed"
           description: "Replace it with an empty one and start the server again: shoal servers"
 
+      - alert: ShoalDiskHung
+        expr: shoal_chunkserver_disk_stalled_seconds > 30
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} does not answer"
+          description: "Read that machine's kernel log: shoal health DISK_HUNG"
+
       - alert: ShoalNotScrubbed
         expr: time() - (shoal_chunkserver_scrub_last_pass_timestamp_seconds > 0) > 30 * 86400
         for: 1h

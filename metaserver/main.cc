@@ -52,6 +52,9 @@ void Declare(Options& options, Settings& settings) {
                "Time after which a client that does not respond loses its locks and leases");
   options.Time("grace", &settings.server.rereplication_grace,
                "Grace period: chunks of a chunkserver that is down for longer are copied elsewhere");
+  options.Time(
+      "disk-timeout", &settings.server.disk_timeout,
+      "Time after which a chunkserver's disk counts as hung if it has not finished a read or write (0: never)");
   options.Rate("copy-rate", &settings.server.copy_rate,
                "Maximum rate of each repair copy; up to two per chunkserver run at the same time (0: no limit)");
   options.Time("policy-every", &settings.server.policy_every,

@@ -215,6 +215,8 @@ pb::DiskReport Disk::Report() const {
   report.set_fs_capacity_bytes(fs_capacity_);
   report.set_fs_free_bytes(fs_free_);
   report.set_failed(failed());
+  // Not of syncs(): a healthy disk may need minutes to sync its whole file system.
+  report.set_stalled_ms(static_cast<uint64_t>(work_->LongestRunning() / 1ms));
   report.set_replicas(static_cast<uint64_t>(std::max<int64_t>(0, replicas_.load())));
   report.set_suspects(failed() ? 0 : history_.suspects().waiting());
   std::lock_guard lock(mutex_);

@@ -37,6 +37,7 @@ class DiskQueue {
   }
   // As those of WorkQueue.
   void Finish() { threads_.Finish(); }
+  Duration LongestRunning() { return threads_.LongestRunning(); }
   bool overloaded() const { return size_ >= limit_ + depth_; }
 
   size_t depth() const { return depth_; }

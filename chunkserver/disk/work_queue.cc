@@ -2,6 +2,7 @@
 
 #include <pthread.h>
 
+#include <algorithm>
 #include <system_error>
 
 #include "common/base/log.h"
@@ -40,6 +41,14 @@ void WorkQueue::Add(DiskMeter::Time waiting_since, Callback work) {
 void WorkQueue::Wake() {
   std::unique_lock lock(mutex_);
   CallOne(lock);
+}
+
+Duration WorkQueue::LongestRunning() {
+  std::lock_guard lock(mutex_);
+  const SteadyTime now = Now();
+  SteadyTime oldest = now;
+  for (const Worker& worker : workers_) oldest = std::min(oldest, worker.running_since.value_or(now));
+  return now - oldest;
 }
 
 // mutex_ is held.
@@ -91,11 +100,13 @@ void WorkQueue::Run(Worker& self) {
     Queued next = std::move(queue_.front());
     queue_.pop_front();
     size_.fetch_sub(1);
+    self.running_since = Now();
     CallOne(lock);
     const DiskMeter::Time began = meter_ ? meter_->Begin() : next.since;
     std::exchange(next.work, nullptr)();
     if (meter_) meter_->End(next.since, began);
     lock.lock();
+    self.running_since.reset();
     ++searching_;
   }
 }

@@ -40,12 +40,15 @@ class WorkQueue {
   // depend on (a forwarded write) is pushed all the same; heads bound how much of it there is.
   bool overloaded() const { return size_.load(std::memory_order_relaxed) >= limit_; }
   size_t size() const { return size_.load(std::memory_order_relaxed); }
+  // How long the oldest of the running callbacks has run; 0 if none runs.
+  Duration LongestRunning();
 
  private:
   struct Worker {
     std::thread thread;
     std::condition_variable wake;
     bool called = false;
+    std::optional<SteadyTime> running_since;
   };
   struct Queued {
     Callback work;

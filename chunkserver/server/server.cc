@@ -250,6 +250,8 @@ void ChunkServer::Impl::AddGauges() {
     add("shoal_chunkserver_replicas", "Replicas", [](const pb::DiskReport& r) { return r.replicas(); });
     add("shoal_chunkserver_disk_failed", "1 if the disk has failed",
         [](const pb::DiskReport& r) { return r.failed(); });
+    add("shoal_chunkserver_disk_stalled_seconds", "How long the oldest read or write has been at the disk",
+        [](const pb::DiskReport& r) { return static_cast<double>(r.stalled_ms()) / 1000; });
     add("shoal_chunkserver_disk_depth", "Reads and writes that the disk gets at once, at most",
         [raw](const pb::DiskReport&) { return raw->work().depth(); });
     add("shoal_chunkserver_disk_requests", "Reads and writes that are at the disk or wait for it",

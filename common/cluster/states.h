@@ -57,10 +57,10 @@ constexpr auto WordsOf(ServerState) {
 }
 
 // Of a chunkserver's data directory.
-enum class DiskCondition { kOk, kFull, kFailed };
+enum class DiskCondition { kOk, kFull, kFailed, kHung };
 constexpr auto WordsOf(DiskCondition) {
   using enum DiskCondition;
-  return std::to_array<Named<DiskCondition>>({{kOk, "ok"}, {kFull, "full"}, {kFailed, "failed"}});
+  return std::to_array<Named<DiskCondition>>({{kOk, "ok"}, {kFull, "full"}, {kFailed, "failed"}, {kHung, "hung"}});
 }
 
 enum class ReplicaCondition {

@@ -27,6 +27,7 @@ struct DiskState {
   uint64_t replicas = 0;
   uint64_t suspects = 0;  // of them: may be old, and wait to be compared
   bool failed = false;
+  bool hung = false;  // a read or write has been at the disk for longer than `disk-timeout`
   std::string reason;
   std::optional<pb::ScrubProgress> scrub;  // not told by older versions
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <utility>
 
 namespace shoal {
 
@@ -116,6 +117,7 @@ bool ServerRegistry::Heartbeat(ServerId id, const Connection* connection, std::v
   entry->lease_end = now + lease_;
   entry->dead_since = {};
   entry->gone_handled = false;
+  entry->suspended = false;
   entry->disks = std::move(disks);
   if (entry->disks.empty() || !std::ranges::all_of(entry->disks, &DiskState::failed)) {
     entry->failed_since = {};
@@ -126,6 +128,13 @@ bool ServerRegistry::Heartbeat(ServerId id, const Connection* connection, std::v
   entry->promised = 0;
   if (!was_live) Changed(id);
   return true;
+}
+
+void ServerRegistry::Suspend(ServerId id, std::vector<DiskState> disks, BootTime now) {
+  ServerEntry& entry = servers_.at(id);
+  entry.last_heartbeat = now;
+  entry.disks = std::move(disks);
+  if (!std::exchange(entry.suspended, true)) Changed(id);
 }
 
 void ServerRegistry::Hold(ServerId id) {
@@ -199,7 +208,7 @@ BootTime ServerRegistry::DeadAt(const ServerEntry& entry) const { return entry.l
 ServerState ServerRegistry::State(const ServerEntry& entry, BootTime now) const {
   if (entry.ended || now >= DeadAt(entry)) return ServerState::kDead;
   bool serves = entry.connection && !entry.connection->closed() && now < entry.lease_end && !entry.held;
-  return serves ? ServerState::kLive : ServerState::kSuspect;
+  return serves && !entry.suspended ? ServerState::kLive : ServerState::kSuspect;
 }
 
 ServerState ServerRegistry::State(ServerId id, BootTime now) const {

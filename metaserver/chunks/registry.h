@@ -63,6 +63,7 @@ struct ServerEntry {
   BootTime lease_end{0};      // it may serve until then
   bool ended = false;         // its process is known to be gone
   bool held = false;          // it gets no lease yet: it may still have replicas that were left out while it was away
+  bool suspended = false;     // it gets no lease, as a disk hangs
   BootTime dead_since{0};     // 0: not dead
   BootTime failed_since{0};   // all its directories have; 0: some work
   bool gone_handled = false;  // its chunks are being copied elsewhere
@@ -94,6 +95,8 @@ class ServerRegistry {
   bool Register(ServerEntry entry, std::shared_ptr<Connection> connection, BootTime now);
   // A heartbeat that arrived at `now`. False: not registered on this connection, it has to register again.
   bool Heartbeat(ServerId id, const Connection* connection, std::vector<DiskState> disks, uint32_t load, BootTime now);
+  // In place of Heartbeat: its lease is not renewed, so it dies as a silent server does. The next Heartbeat ends that.
+  void Suspend(ServerId id, std::vector<DiskState> disks, BootTime now);
   // Held: connected, but without a lease, until it is released on the connection that it has now.
   void Hold(ServerId id);
   void Release(ServerId id, const Connection* connection);

@@ -7,6 +7,7 @@
 #include "common/proto/marks.pb.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/disk_reports.h"
 #include "metaserver/chunks/drops.h"
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/recovery.h"
@@ -27,48 +28,8 @@ constexpr size_t kMaxChunksInDoubt = 100000;
 constexpr Duration kConnectBack = 2s;       // how long a registration waits for that
 constexpr Duration kConnectBackAgain = 1s;  // the pause after a failure
 
-std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports) {
-  std::vector<DiskState> disks;
-  for (const pb::DiskReport& r : reports) {
-    DiskState d;
-    d.path = r.path();
-    d.capacity = r.capacity_bytes();
-    d.used = r.used_bytes();
-    d.free = r.free_bytes();
-    d.file_system = r.file_system();
-    d.fs_capacity = r.fs_capacity_bytes();
-    d.fs_free = r.fs_free_bytes();
-    if (r.has_free_inodes()) d.free_inodes = r.free_inodes();
-    d.out_of_descriptors = r.out_of_descriptors();
-    d.hidden_limit = r.hidden_limit();
-    d.replicas = r.replicas();
-    d.suspects = r.suspects();
-    d.failed = r.failed();
-    d.reason = r.reason();
-    if (r.has_scrub()) d.scrub = r.scrub();
-    disks.push_back(std::move(d));
-  }
-  return disks;
-}
-
 uint64_t Milliseconds(Duration d) {
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(d).count());
-}
-
-// Notes directories that fail or recover; true when the set of failed ones changed.
-bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<DiskState>& disks) {
-  bool changed = false;
-  for (const DiskState& now : disks) {
-    bool before = false;
-    for (const DiskState& d : entry.disks) before |= d.path == now.path && d.failed;
-    if (before == now.failed) continue;
-    changed = true;
-    journal.Note({.kind = now.failed ? EventKind::kDiskFailed : EventKind::kDiskBack,
-                  .text = now.failed ? fmt::format("{}:{} has failed: {}", entry.name, now.path, now.reason)
-                                     : fmt::format("{}:{} works again", entry.name, now.path),
-                  .server = entry.id});
-  }
-  return changed;
 }
 
 bool IsLoopbackAddress(const std::string& text) {
@@ -318,7 +279,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   entry.domain = DomainOf(request.machine(), request.host(), request.host_given());
   entry.loopback = IsLoopbackAddress(request.address());
   entry.start_id = request.start_id();
-  entry.disks = DisksOf(request.disks());
+  entry.disks = DisksOf(request.disks(), options_.disk_timeout);
   const bool held = has_orders || !life_.reconciled;
   entry.held = held;
   servers_.reach().Registered(*id, entry.machine, entry.loopback);
@@ -416,9 +377,14 @@ void ServerOps::NoteReach(ServerId server, const Status& connected) {
 Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatRequest& request,
                                          pb::HeartbeatResponse& response) {
   ServerId id(request.server());
-  std::vector<DiskState> disks = DisksOf(request.disks());
+  std::vector<DiskState> disks = DisksOf(request.disks(), options_.disk_timeout);
   ServerEntry* entry = servers_.registry().Find(id);
   if (entry && NoteDisks(journal_, *entry, disks)) entry->want_inventory = true;
+  if (entry && entry->connection == info.connection && MustSuspend(servers_, id, disks)) {
+    servers_.registry().Suspend(id, std::move(disks), BootNow());
+    client_keys_.FillRules(response.mutable_pass_rules());
+    co_return TxnId();  // without a lease
+  }
   if (entry && servers_.IsDead(id.value)) {  // it was left out of what was written meanwhile
     servers_.registry().Hold(id);
     drops_.Noted(id);

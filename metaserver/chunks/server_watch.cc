@@ -37,12 +37,13 @@ void ServerWatch::NoteDeath(ServerId id) {
   if (!entry || !servers_.IsDead(id.value)) {
     dead_.erase(id);
   } else if (dead_.insert(id).second) {
-    journal_.Note(
-        {.kind = EventKind::kServerDead,
-         .text = fmt::format("chunkserver {} ({}) is dead: {}", id.value, entry->name,
-                             entry->ended ? "its process has ended" : "it sent no heartbeat before its lease expired"),
-         .server = id,
-         .cause = entry->registered_here && !entry->connection ? journal_.About(id) : 0});
+    const char* why = entry->ended       ? "its process has ended"
+                      : entry->suspended ? "it gets no lease while one of its disks hangs"
+                                         : "it sent no heartbeat before its lease expired";
+    journal_.Note({.kind = EventKind::kServerDead,
+                   .text = fmt::format("chunkserver {} ({}) is dead: {}", id.value, entry->name, why),
+                   .server = id,
+                   .cause = entry->registered_here && !entry->connection ? journal_.About(id) : 0});
   }
 }
 void ServerWatch::LookAtRoom() {

@@ -37,6 +37,7 @@ struct MetaServerOptions {
   Duration drop_delay = 5s;             // between an unlink's durability and the order to drop replicas
   Duration keep_unknown = std::chrono::hours(30 * 24);  // replicas that no record knows; 0: for ever
   Duration policy_every = 600s;                         // between two sweeps (policy/sweeper.h)
+  Duration disk_timeout = std::chrono::seconds(30);     // a chunkserver's disk that takes longer hangs; 0: never
   Duration narrow_after = std::chrono::hours(24);       // a dead machine counts for the shapes of codes so long
   size_t cache_bytes = 384u << 20;
   uint64_t reserved_bytes = 512u << 20;  // less free space for data_dir than that: read-only (mode.h)

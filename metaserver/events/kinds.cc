@@ -44,6 +44,7 @@ constexpr EventKindInfo kKinds[] = {
     {kServerDrained, "drained", kInfo, false, "a drained server is empty"},
     {kMaintenance, "maintenance", kInfo, false, "maintenance of a server started or ended"},
     {kDiskFailed, "disk-failed", kError, false, "a data directory failed and is no longer used"},
+    {kDiskHung, "disk-hung", kError, false, "a disk has not finished a read or write in time"},
     {kDiskBack, "disk-back", kInfo, false, "a data directory works again"},
     {kDiskChanged, "disk-changed", kWarning, false,
      "a data directory is not as its chunkserver left it: it is empty, an older copy, or has files that were replaced"},

@@ -36,6 +36,7 @@ enum class EventKind {
   kServerDrained,
   kMaintenance,
   kDiskFailed,
+  kDiskHung,
   kDiskBack,
   kDiskChanged,
   // sessions

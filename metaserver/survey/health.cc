@@ -52,6 +52,9 @@ constexpr HealthCode kCodes[] = {
     {"DISK_FAILED", pb::ERROR,
      "A data directory has failed and is no longer used. Its chunks are repaired from other copies.",
      "mount or repair its file system, or replace the disk and make an empty data directory there; then restart the chunkserver"},
+    {"DISK_HUNG", pb::ERROR,
+     "A disk has not finished a read or write in time (--disk-timeout of shoal-metaserver). If the cluster can spare its chunkserver, that counts as down until the disk answers; otherwise writes may wait.",
+     "read that machine's kernel log; if the disk does not recover, reboot, and start the chunkserver without it"},
     {"OLD_COPY", pb::WARNING,
      "A data directory has gone back in time, or files in it were put back. Those replicas are not used until they have been compared with the other copies, which needs the servers of those.",
      "wait, and start the chunkservers that are down; to see what was found: shoal events"},
@@ -245,6 +248,9 @@ void CheckAway(const pb::ClusterStatusResponse& status, const pb::ServerStatus& 
   if (StateIn(server) == ServerState::kMaintenance) {
     is = "down for maintenance; its chunks are not copied elsewhere";
     next = fmt::format("start it again, or end its maintenance: shoal maintenance {} --end", word);
+  } else if (std::ranges::any_of(server.disks(), [](const auto& d) { return StateIn(d) == DiskCondition::kHung; })) {
+    is = "out of service, as a disk hangs";
+    next = "if it still runs, it returns as soon as the disk answers; otherwise start it again";
   } else if (StateIn(server) == ServerState::kSuspect) {
     is = "not responding";
     next = "if it does not return within seconds, restart it; if it is gone for good: shoal remove " + word;
@@ -295,6 +301,11 @@ void CheckCount(const pb::ClusterStatusResponse& status, uint32_t live, Checks& 
   }
 }
 
+std::string_view CodeFor(const pb::DiskStatus& troubled) {
+  if (StateIn(troubled) == DiskCondition::kHung) return "DISK_HUNG";
+  return StateIn(troubled) == DiskCondition::kFailed ? "DISK_FAILED" : "DISK_FULL";
+}
+
 void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
   const bool full = IsFull(status);
   const auto live = static_cast<uint32_t>(std::ranges::count_if(
@@ -315,9 +326,8 @@ void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
       if (StateIn(disk) == DiskCondition::kOk || disk.state().empty() ||
           (full && StateIn(disk) == DiskCondition::kFull && disk.reason().empty()))
         continue;
-      checks.Add(StateIn(disk) == DiskCondition::kFailed ? "DISK_FAILED" : "DISK_FULL",
-                 fmt::format("disk {}:{} is {}{}", server.name(), disk.path(), disk.state(),
-                             disk.reason().empty() ? "" : ": " + disk.reason()));
+      checks.Add(CodeFor(disk), fmt::format("disk {}:{} is {}{}", server.name(), disk.path(), disk.state(),
+                                            disk.reason().empty() ? "" : ": " + disk.reason()));
     }
   }
   CheckOldCopies(status, checks);

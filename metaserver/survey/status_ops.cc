@@ -70,6 +70,7 @@ void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) cons
     d->set_used_bytes(disk.used);
     d->set_free_bytes(disk.free);
     d->set_state(WordOf(disk.failed                      ? DiskCondition::kFailed
+                        : disk.hung                      ? DiskCondition::kHung
                         : disk.free <= kPlacementReserve ? DiskCondition::kFull
                                                          : DiskCondition::kOk));
     d->set_reason(disk.reason);

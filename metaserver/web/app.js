@@ -207,7 +207,7 @@ function showAreas({areas}) {
 function showDisks(status) {
   const disks = status.servers.flatMap(server => server.disks.map(disk => [`${server.name}:${disk.path}`, disk]));
   fillTable($('#disks table'), ['disk', 'state', 'full', 'of', 'verified'], disks.map(([name, disk]) => [
-    name, make('span', disk.state === 'ok' ? {} : {class: 'tag ' + (disk.state === 'failed' ? 'error' : 'warning')}, disk.state),
+    name, make('span', disk.state === 'ok' ? {} : {class: 'tag ' + (disk.state === 'full' ? 'warning' : 'error')}, disk.state),
     percent(disk.used_bytes / Math.max(1, disk.capacity_bytes)), bytes(disk.capacity_bytes), scrubbing(disk.scrub)]));
 }
 

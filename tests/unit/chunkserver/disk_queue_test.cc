@@ -46,6 +46,16 @@ class DiskQueueTest : public testing::Test {
   DiskQueue queue_{4, kDepth};
 };
 
+TEST_F(DiskQueueTest, TheOldestRequestCountsWhileOthersFinish) {
+  EXPECT_EQ(queue_.LongestRunning(), 0s);
+  Hold(queue_.For(ChunkId{1}));
+  ASSERT_TRUE(test::Eventually([&] { return queue_.LongestRunning() > 50ms; }));
+  ExpectBegun(1);
+  EXPECT_GT(queue_.LongestRunning(), 50ms);
+  Release();
+  EXPECT_TRUE(test::Eventually([&] { return queue_.LongestRunning() == 0s; }));
+}
+
 TEST_F(DiskQueueTest, ChunksFillTheDepthAndNoMore) {
   for (uint64_t chunk = 1; chunk <= kDepth + 4; ++chunk) {
     EXPECT_FALSE(queue_.overloaded());

@@ -22,7 +22,7 @@ std::string WordsThrough(State last) {
 
 TEST(States, HaveTheWordsThatScriptsKnow) {
   EXPECT_EQ(WordsThrough(ServerState::kMaintenance), "live suspect dead maintenance");
-  EXPECT_EQ(WordsThrough(DiskCondition::kFailed), "ok full failed");
+  EXPECT_EQ(WordsThrough(DiskCondition::kHung), "ok full failed hung");
   EXPECT_EQ(WordsThrough(ReplicaCondition::kDamaged), "live away gone bad stale damaged");
   EXPECT_EQ(WordsThrough(BalancerState::kStopped), "balanced uneven planning moving waiting stuck stopped");
   EXPECT_EQ(WordsThrough(DrainState::kAway), "ok draining drained away");

@@ -1,0 +1,66 @@
+#include "metaserver/chunks/disk_reports.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/events/journal.h"
+
+namespace shoal::meta {
+
+std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout) {
+  std::vector<DiskState> disks;
+  for (const pb::DiskReport& r : reports) {
+    DiskState d;
+    d.path = r.path();
+    d.capacity = r.capacity_bytes();
+    d.used = r.used_bytes();
+    d.free = r.free_bytes();
+    d.file_system = r.file_system();
+    d.fs_capacity = r.fs_capacity_bytes();
+    d.fs_free = r.fs_free_bytes();
+    if (r.has_free_inodes()) d.free_inodes = r.free_inodes();
+    d.out_of_descriptors = r.out_of_descriptors();
+    d.hidden_limit = r.hidden_limit();
+    d.replicas = r.replicas();
+    d.suspects = r.suspects();
+    d.failed = r.failed();
+    d.reason = r.reason();
+    d.hung = timeout > Duration{0} && std::cmp_greater(r.stalled_ms(), timeout / 1ms);
+    if (d.hung && !d.failed) d.reason = fmt::format("a read or write has waited for {} s", r.stalled_ms() / 1000);
+    if (r.has_scrub()) d.scrub = r.scrub();
+    disks.push_back(std::move(d));
+  }
+  return disks;
+}
+
+bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<DiskState>& disks) {
+  const DiskState unknown;
+  bool changed = false;
+  for (const DiskState& now : disks) {
+    const auto found = std::ranges::find(entry.disks, now.path, &DiskState::path);
+    const DiskState& before = found == entry.disks.end() ? unknown : *found;
+    auto note = [&](EventKind kind, const std::string& what) {
+      journal.Note({.kind = kind, .text = fmt::format("{}:{} {}", entry.name, now.path, what), .server = entry.id});
+    };
+    if (now.failed && !before.failed) note(EventKind::kDiskFailed, "has failed: " + now.reason);
+    if (now.hung && !before.hung) note(EventKind::kDiskHung, "hangs: " + now.reason);
+    if (!now.failed && !now.hung && (before.failed || before.hung)) note(EventKind::kDiskBack, "works again");
+    changed |= now.failed != before.failed;
+  }
+  return changed;
+}
+
+bool MustSuspend(const Chunkservers& servers, ServerId server, const std::vector<DiskState>& disks) {
+  if (std::ranges::none_of(disks, &DiskState::hung)) return false;
+  if (!servers.IsLive(server.value)) return true;
+  uint32_t others = 0;
+  for (const auto& [id, entry] : servers.registry().all()) {
+    if (id == server || servers.IsGone(id.value)) continue;
+    if (!servers.IsLive(id.value)) return false;
+    ++others;
+  }
+  return others >= servers.MinCopies(UINT32_MAX);
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,95 @@
+"""Disks that neither answer nor fail, as frozen file systems do, under coded, shared and plain chunks."""
+
+import concurrent.futures
+import contextlib
+import os
+import subprocess
+import unittest
+from collections.abc import Iterator
+
+from erasure_site import MIB, Site, await_that, content, main, write
+from erasure_survey_test import checks
+
+OLD, NEW = content(2 * MIB), content(MIB, "new")
+NAMES = ("plain", "clone", "coded")
+
+
+def run(*words: object) -> None:
+    subprocess.run(list(map(str, words)), check=True)
+
+
+@unittest.skipUnless(os.geteuid() == 0, "loop devices need root")
+class HungDisks(unittest.TestCase):
+    """Three machines, so that every write needs each."""
+
+    def setUp(self) -> None:
+        self.writers = self.enterContext(concurrent.futures.ThreadPoolExecutor(8))
+        self.site = site = self.enterContext(Site(3, settings={"disk-timeout": "5s", "grace": "10min"}))
+        self.victim = site.chunkservers[0]
+        site.stop(self.victim)
+        self.move_to_own_disk()
+        site.callback(site.kill, self.victim)
+        site.start(self.victim)
+        site.await_well()
+        self.mount = site.new_mount("--timeout=90s")
+        for name in ("plain", "original", "coded"):
+            write(self.mount / name, OLD)
+        site.run("clone", self.mount / "original", self.mount / "clone")
+        site.code(self.mount / "coded", "2+1", "--less-safe")
+
+    def move_to_own_disk(self) -> None:
+        at, before, image = self.site.folder / self.victim, self.site.top / "before", self.site.top / "image"
+        at.rename(before)
+        at.mkdir()
+        run("mkfs.ext4", "-q", "-J", "size=4", "-E", "lazy_itable_init,lazy_journal_init", image, "6G")
+        run("mount", "-o", "loop,noinit_itable", image, at)
+        self.site.callback(run, "umount", "--lazy", at)
+        run("cp", "-aT", before, at)
+
+    @contextlib.contextmanager
+    def hung(self) -> Iterator[None]:
+        run("fsfreeze", "--freeze", self.site.folder / self.victim)
+        try:
+            yield
+        finally:
+            run("fsfreeze", "--unfreeze", self.site.folder / self.victim)
+
+    def victim_is(self) -> tuple[str, str]:
+        server = next(one for one in self.site.ask("servers")["servers"] if one["name"] == self.victim)
+        return server["state"], server["disks"][0]["state"]
+
+    def assert_rewritten(self, *names: str) -> None:
+        for name in names:
+            self.assertTrue(self.site.read(f"shoal:/{name}") == NEW + OLD[MIB:], name)
+
+    def test_writes_go_on_without_the_server_until_its_disk_answers(self) -> None:
+        site = self.site
+        with self.hung():
+            for writer in [self.writers.submit(write, self.mount / name, NEW) for name in NAMES]:
+                writer.result(60)
+            self.assertEqual(self.victim_is(), ("dead", "hung"))
+            self.assertIn("DISK_HUNG", checks(site))
+            self.assertIn(self.victim, site.run("events", "--kind", "disk-hung"))
+            self.assertGreater(site.metric(self.victim, "shoal_chunkserver_disk_stalled_seconds"), 5)
+            self.assert_rewritten(*NAMES)
+        site.await_sound()
+        site.stop(*site.chunkservers[1:])
+        self.assert_rewritten(*NAMES)
+        self.assertTrue(site.read("shoal:/original") == OLD)
+
+    def test_the_server_stays_in_service_while_another_is_down(self) -> None:
+        site, other = self.site, self.site.chunkservers[1]
+        site.stop(other)
+        with self.hung():
+            writer = self.writers.submit(write, self.mount / "plain", NEW)
+            await_that("it is noticed", lambda: "DISK_HUNG" in checks(site))
+            self.assertEqual(self.victim_is(), ("live", "hung"))
+            self.assertTrue(site.read("shoal:/coded") == OLD)
+            site.start(other)
+            writer.result(80)
+        site.await_sound()
+        self.assert_rewritten("plain")
+
+
+if __name__ == "__main__":
+    main()
