@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "chunkserver/disk/device.h"
@@ -17,6 +18,7 @@ constexpr size_t kWorkLimit = 1024;  // requests waiting for one disk before new
 
 constexpr size_t kCleanedAtOnce = 1024;  // replicas, with each heartbeat
 constexpr size_t kUnreadableFiles = 4;   // in a row: the disk has failed
+constexpr Duration kLongSync = 5s;
 
 Status MakeDirectory(Files& files, const std::string& path) {
   Status made = files.CreateDirectory(path);
@@ -215,7 +217,6 @@ pb::DiskReport Disk::Report() const {
   report.set_fs_capacity_bytes(fs_capacity_);
   report.set_fs_free_bytes(fs_free_);
   report.set_failed(failed());
-  // Not of syncs(): a healthy disk may need minutes to sync its whole file system.
   report.set_stalled_ms(static_cast<uint64_t>(work_->LongestRunning() / 1ms));
   report.set_replicas(static_cast<uint64_t>(std::max<int64_t>(0, replicas_.load())));
   report.set_suspects(failed() ? 0 : history_.suspects().waiting());
@@ -223,6 +224,17 @@ pb::DiskReport Disk::Report() const {
   report.set_reason(reason_);
   ReportShortage(&report);
   return report;
+}
+
+void Disk::ProbeIfStalled() {
+  if (failed() || work_->size() > 0 || syncs_->LongestRunning() < kLongSync) return;
+  work_->For(ChunkId()).Push([this] {
+    alignas(kBlockSize) static constexpr std::array<uint8_t, kBlockSize> kBlock{1};
+    const std::string probe = path() + "/tmp/pulse";
+    if (const auto file = files_.Open(probe, Files::Mode::kCreate))
+      (void)(*file)->WriteDirect(0, kBlock);  // an error is an answer, too
+    (void)files_.Unlink(probe);               // else by the next start
+  });
 }
 
 double Disk::FreeShare() const {

@@ -115,6 +115,9 @@ class Disk {
   // Asks the file system, also whether it can still be written (blocks; on a disk thread).
   void RefreshSpace();
   pb::DiskReport Report() const;
+  // A healthy disk may need minutes to sync its file system, so Report times only work(). If that is idle beside a
+  // long sync, this gives it a small write, which tells a hung disk from a busy one.
+  void ProbeIfStalled();
   // What could still be placed here; 0 when failed or full.
   uint64_t Available() const;
   double FreeShare() const;  // of its capacity, 0 to 1

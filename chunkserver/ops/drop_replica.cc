@@ -9,13 +9,14 @@ namespace shoal {
 Task<Result<pb::DropReplicaResponse>> Service::DropReplica(const pb::DropReplicaRequest& message) {
   pb::DropReplicaResponse response;
   if (message.instance() == 0) co_return Fail(ErrorCode::kInvalidArgument, "the request does not name an instance");
-  if (auto making = copying_.find({ChunkId{message.chunk()}, InstanceId{message.instance()}});
-      making != copying_.end()) {
-    making->second = true;
+  const auto making = copying_.find({ChunkId{message.chunk()}, InstanceId{message.instance()}});
+  const bool unfinished = making != copying_.end();
+  if (unfinished) making->second = true;
+  if (unfinished && !message.keep_file())
     co_return Fail(ErrorCode::kNotReady, "the replica is still being created: try again");
-  }
   auto replica = node_.store->Find(ChunkId{message.chunk()}, InstanceId{message.instance()});
-  if (!replica && message.keep_file()) co_return Fail(ErrorCode::kNoReplica, "this server has no such replica");
+  if (!replica && !unfinished && message.keep_file())
+    co_return Fail(ErrorCode::kNoReplica, "this server has no such replica");
   if (!replica) co_return response;
   WriteJobs refused;
   {

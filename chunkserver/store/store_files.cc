@@ -287,6 +287,7 @@ Status ReplicaStore::SyncAll(Disk& disk) {
 
 void ReplicaStore::Upkeep(Duration write_back_after, Duration clean_after) {
   for (const auto& disk : disks_) {
+    disk->ProbeIfStalled();
     if (!disk->BeginUpkeep()) continue;
     disk->syncs().Push([this, disk = disk.get(), write_back_after, clean_after] {
       Watch(*disk);

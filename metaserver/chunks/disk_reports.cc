@@ -53,14 +53,11 @@ bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<Dis
 
 bool MustSuspend(const Chunkservers& servers, ServerId server, const std::vector<DiskState>& disks) {
   if (std::ranges::none_of(disks, &DiskState::hung)) return false;
-  if (!servers.IsLive(server.value)) return true;
-  uint32_t others = 0;
+  uint32_t live = 0, awaited = 0;
   for (const auto& [id, entry] : servers.registry().all()) {
-    if (id == server || servers.IsGone(id.value)) continue;
-    if (!servers.IsLive(id.value)) return false;
-    ++others;
+    if (id != server && !servers.IsGone(id.value)) ++(servers.IsLive(id.value) ? live : awaited);
   }
-  return others >= servers.MinCopies(UINT32_MAX);
+  return live >= servers.MinCopies(UINT32_MAX) && (awaited == 0 || servers.IsGone(server.value));
 }
 
 }  // namespace shoal::meta

@@ -18,8 +18,8 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
 bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<DiskState>& disks);
 
 // Whether a server with these disks is to get no lease. A hung disk blocks every write and recovery that involves it,
-// until its server is dead. That also takes the server's other disks away, so a live server is suspended only if no
-// other one is awaited, and enough are left for writes.
+// until its server is dead. That also takes the server's other disks away, so it is suspended only while enough are
+// left for writes and, until its grace period is over, no other one is awaited.
 bool MustSuspend(const Chunkservers& servers, ServerId server, const std::vector<DiskState>& disks);
 
 }  // namespace shoal::meta

@@ -115,9 +115,12 @@ Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass) {
   if (pass->held || std::ranges::any_of(*orders, [](const Order& order) { return order.record.was_member(); })) {
     CO_TRY_ASSIGN(existing, co_await Existing(server, orders));
   }
+  // A deletion on a hung disk is never answered, so the server would stay held.
+  const ServerEntry* entry = servers_.registry().Find(server);
+  const bool hangs = pass->held && entry && std::ranges::any_of(entry->disks, &DiskState::hung);
   const size_t later = std::erase_if(*orders, [&](Order& order) {
     auto chunk = existing.find(order.record.chunk());
-    order.keep_file = order.record.was_member() && chunk != existing.end() && chunk->second && !hurry;
+    order.keep_file = chunk != existing.end() && (hangs || (order.record.was_member() && chunk->second && !hurry));
     return !order.keep_file && (pass->held ? chunk == existing.end() : order.record.since_ns() > due);
   });
   pass->left |= later > 0;

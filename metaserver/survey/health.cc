@@ -53,8 +53,8 @@ constexpr HealthCode kCodes[] = {
      "A data directory has failed and is no longer used. Its chunks are repaired from other copies.",
      "mount or repair its file system, or replace the disk and make an empty data directory there; then restart the chunkserver"},
     {"DISK_HUNG", pb::ERROR,
-     "A disk has not finished a read or write in time (--disk-timeout of shoal-metaserver). If the cluster can spare its chunkserver, that counts as down until the disk answers; otherwise writes may wait.",
-     "read that machine's kernel log; if the disk does not recover, reboot, and start the chunkserver without it"},
+     "A disk has not finished a read or write in time (--disk-timeout of shoal-metaserver). While enough other chunkservers run, its chunkserver counts as down, with all its disks; otherwise writes may wait.",
+     "read that machine's kernel log; if the disk does not recover, take it out of the chunkserver's configuration, and reboot"},
     {"OLD_COPY", pb::WARNING,
      "A data directory has gone back in time, or files in it were put back. Those replicas are not used until they have been compared with the other copies, which needs the servers of those.",
      "wait, and start the chunkservers that are down; to see what was found: shoal events"},
@@ -201,12 +201,18 @@ bool IsSuperseded(const pb::ClusterStatusResponse& status, const pb::ServerStatu
          });
 }
 
+bool HasHungDisk(const pb::ServerStatus& server) {
+  return std::ranges::any_of(server.disks(), [](const auto& disk) { return StateIn(disk) == DiskCondition::kHung; });
+}
+
 // "start a, b again", of the servers that are down; else what to do if none is.
 std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view otherwise = {}) {
   constexpr size_t kShown = 5;
   std::vector<std::string> names;
   for (const auto& server : status.servers()) {
-    if (StateIn(server) != ServerState::kLive && !IsSuperseded(status, server)) names.push_back(server.name());
+    if (StateIn(server) == ServerState::kLive || IsSuperseded(status, server)) continue;
+    if (HasHungDisk(server)) otherwise = "see to the disk that hangs: shoal health DISK_HUNG";
+    else names.push_back(server.name());
   }
   if (names.empty()) return std::string(otherwise);
   const size_t more = names.size() - std::min(names.size(), kShown);
@@ -248,7 +254,7 @@ void CheckAway(const pb::ClusterStatusResponse& status, const pb::ServerStatus& 
   if (StateIn(server) == ServerState::kMaintenance) {
     is = "down for maintenance; its chunks are not copied elsewhere";
     next = fmt::format("start it again, or end its maintenance: shoal maintenance {} --end", word);
-  } else if (std::ranges::any_of(server.disks(), [](const auto& d) { return StateIn(d) == DiskCondition::kHung; })) {
+  } else if (HasHungDisk(server)) {
     is = "out of service, as a disk hangs";
     next = "if it still runs, it returns as soon as the disk answers; otherwise start it again";
   } else if (StateIn(server) == ServerState::kSuspect) {

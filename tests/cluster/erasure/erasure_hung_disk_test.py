@@ -56,7 +56,7 @@ class HungDisks(unittest.TestCase):
 
     def victim_is(self) -> tuple[str, str]:
         server = next(one for one in self.site.ask("servers")["servers"] if one["name"] == self.victim)
-        return server["state"], server["disks"][0]["state"]
+        return server["state"], " ".join(disk["state"] for disk in server["disks"])
 
     def assert_rewritten(self, *names: str) -> None:
         for name in names:
@@ -71,6 +71,7 @@ class HungDisks(unittest.TestCase):
             self.assertIn("DISK_HUNG", checks(site))
             self.assertIn(self.victim, site.run("events", "--kind", "disk-hung"))
             self.assertGreater(site.metric(self.victim, "shoal_chunkserver_disk_stalled_seconds"), 5)
+            self.assertNotIn(f"start {self.victim} again", site.shoal("health").stdout)
             self.assert_rewritten(*NAMES)
         site.await_sound()
         site.stop(*site.chunkservers[1:])
@@ -89,6 +90,27 @@ class HungDisks(unittest.TestCase):
             writer.result(80)
         site.await_sound()
         self.assert_rewritten("plain")
+
+    def test_the_server_is_taken_back_when_it_is_needed(self) -> None:
+        site, other = self.site, self.site.chunkservers[1]
+        with self.hung():
+            for writer in [self.writers.submit(write, self.mount / name, NEW) for name in ("plain", "clone")]:
+                writer.result(60)
+            site.kill(other)
+            for restarted in ([], ["metaserver"]):
+                site.restart(*restarted)
+                await_that("it serves", lambda: self.victim_is() == ("live", "hung"))
+                self.assertTrue(site.read("shoal:/coded") == OLD)
+                self.assert_rewritten("plain", "clone")
+        site.start(other)
+        site.await_sound()
+        site.await_nothing_left_over(*self.mount.iterdir())
+
+    def test_a_hang_is_noticed_without_a_write(self) -> None:
+        with self.hung():
+            (self.mount / "folder").mkdir()  # chunkservers keep a note of how far the metadata is
+            await_that("it is noticed", lambda: "DISK_HUNG" in checks(self.site))
+        self.site.await_sound()
 
 
 if __name__ == "__main__":
