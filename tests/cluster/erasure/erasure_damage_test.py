@@ -1,5 +1,6 @@
 """Several faults at once: what is known of bad parts stays true, and nothing is given up that may come back."""
 
+import contextlib
 import os
 import unittest
 
@@ -84,6 +85,8 @@ class Damage(unittest.TestCase):
             site.shoal("scrub", "--wait=0s")
             site.restart(*spares)
             holds_within(20, lambda: not set(servers) & set(site.parts(FILE).values()))
+            with contextlib.suppress(OSError):  # a thaw must fail unless it finds every block
+                write(site.new_mount("--timeout=5s") / "cold", DATA[8192:12288], 8192)
             site.stop(*servers)
             for server in servers:
                 (site.top / server).rename(site.folder / server)
