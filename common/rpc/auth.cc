@@ -5,6 +5,7 @@
 #include <openssl/hmac.h>
 #include <openssl/rand.h>
 
+#include "common/rpc/openssl_call.h"
 #include "common/rpc/tls_stream.h"
 
 namespace shoal {
@@ -19,6 +20,7 @@ std::string Hmac(const ClusterKey::Secret& key, const std::string& text) {
 }  // namespace
 
 std::array<uint8_t, 32> KeyedHash(std::span<const uint8_t> key, std::string_view text) {
+  const OpenSslCall call;
   std::array<uint8_t, 32> out;
   unsigned size = 0;
   const auto* in = reinterpret_cast<const unsigned char*>(text.data());
@@ -28,6 +30,7 @@ std::array<uint8_t, 32> KeyedHash(std::span<const uint8_t> key, std::string_view
 }
 
 std::string MakeNonce() {
+  const OpenSslCall call;
   std::string nonce(kNonceSize, '\0');
   CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(nonce.data()), static_cast<int>(nonce.size())) == 1);
   return nonce;
@@ -50,6 +53,7 @@ bool SameProof(const std::string& a, const std::string& b) {
 }  // namespace rpc_internal
 
 Status ClusterKey::CheckCrypto() {
+  const rpc_internal::OpenSslCall call;
   Secret random, hash;
   const std::unique_ptr<EVP_CIPHER, decltype(&EVP_CIPHER_free)> cipher(
       EVP_CIPHER_fetch(nullptr, "AES-256-GCM", nullptr), EVP_CIPHER_free);

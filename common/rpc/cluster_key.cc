@@ -20,6 +20,7 @@
 #include "common/os/files.h"
 #include "common/rpc/client_key.h"
 #include "common/rpc/hex.h"
+#include "common/rpc/openssl_call.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal {
@@ -131,6 +132,7 @@ Result<ClusterKey> ClusterKey::Load(const std::string& path) {
 }
 
 ClusterKey ClusterKey::Random() {
+  const rpc_internal::OpenSslCall call;
   ClusterKey key;
   CHECK(RAND_bytes(key.bytes.data(), static_cast<int>(key.bytes.size())) == 1);
   return key;

@@ -10,6 +10,7 @@
 
 #include "common/rpc/auth.h"
 #include "common/rpc/client_key.h"
+#include "common/rpc/openssl_call.h"
 
 namespace shoal::rpc_internal {
 namespace {
@@ -25,6 +26,7 @@ constexpr uint8_t kSuite[2] = {0x13, 0x01};  // TLS_AES_128_GCM_SHA256
 
 // Encrypts or decrypts; false: the tag is wrong.
 bool Cipher(const ClusterKey::Secret& key, bool encrypt, std::string_view in, char* out, uint8_t* tag) {
+  const OpenSslCall call;
   std::unique_ptr<EVP_CIPHER_CTX, decltype(&EVP_CIPHER_CTX_free)> cipher(EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free);
   const uint8_t iv[12] = {};  // each key is used once
   auto* to = reinterpret_cast<uint8_t*>(out);
@@ -77,6 +79,7 @@ ClusterKey::Secret PeerSecret(const ClusterKey::Secret& cluster, std::string_vie
 }
 
 std::string SealIdentity(const ClusterKey& key, std::string_view identity) {
+  const OpenSslCall call;
   std::string sealed(1 + kSealNonce + identity.size() + kSealTag, '\0');
   sealed[0] = kSealFormat;
   auto* nonce = reinterpret_cast<uint8_t*>(sealed.data() + 1);
@@ -184,6 +187,7 @@ std::string ReadAll(BIO* bio) {
 }  // namespace
 
 Status TlsHandshake::SetUp() {
+  const OpenSslCall call;
   // One for all connections; never freed, as other threads may use it until the end of the process.
   static const Result<SSL_CTX*>& context = *new Result<SSL_CTX*>(MakeTlsContext());
   if (!context) return Fail(context.error());
@@ -219,6 +223,7 @@ TlsHandshake::TlsHandshake(const ClusterKey& key, const pb::PeerIdentity* self)
 TlsHandshake::~TlsHandshake() { OPENSSL_cleanse(psk_.data(), psk_.size()); }
 
 Result<bool> TlsHandshake::Take(std::string_view received) {
+  const OpenSslCall call;
   if (!set_up_) return Fail(set_up_.error());
   if (!received.empty() && BIO_write(SSL_get_rbio(ssl_.get()), received.data(), static_cast<int>(received.size())) <= 0)
     return Unusable();

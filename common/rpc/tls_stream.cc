@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <array>
 
+#include "common/rpc/openssl_call.h"
+
 namespace shoal::rpc_internal {
 namespace {
 
@@ -22,9 +24,13 @@ void CopyRecord(const char* from, size_t size, char* to) {
 
 }  // namespace
 
-void FreeSsl::operator()(ssl_st* ssl) const { SSL_free(ssl); }
+void FreeSsl::operator()(ssl_st* ssl) const {
+  const OpenSslCall call;
+  SSL_free(ssl);
+}
 
 std::string TakeSslError() {
+  const OpenSslCall call;
   char text[256] = "the connection ended";
   if (const unsigned long error = ERR_peek_last_error()) ERR_error_string_n(error, text, sizeof text);
   ERR_clear_error();
@@ -73,6 +79,7 @@ TlsStream::TlsStream(Ssl ssl, std::string_view received, uint64_t records_per_ke
     : records_per_key_(records_per_key), in_(Buffer::CopyOf(received)), end_(received.size()), ssl_(std::move(ssl)) {}
 
 Result<std::unique_ptr<TlsStream>> TlsStream::Make(Ssl ssl, std::string_view received, uint64_t records_per_key) {
+  const OpenSslCall call;
   std::unique_ptr<TlsStream> stream(new TlsStream(std::move(ssl), received, records_per_key));
   BIO* bio = StreamBio::New();
   if (!bio) return Fail(ErrorCode::kOverloaded, "TLS: " + TakeSslError());
@@ -104,6 +111,7 @@ Status TlsStream::WriteRecord(std::span<const uint8_t> content) {
 }
 
 Status TlsStream::Write(std::span<const std::span<const uint8_t>> pieces) {
+  const OpenSslCall call;
   size_t left = 0;
   for (const auto& piece : pieces) left += piece.size();
   Reserve(left + (left / kRecordContent + 1) * kRecordOverhead);
@@ -126,6 +134,7 @@ Status TlsStream::Write(std::span<const std::span<const uint8_t>> pieces) {
 }
 
 void TlsStream::End() {
+  const OpenSslCall call;
   if (!failed_ && SSL_shutdown(ssl_.get()) < 0) ERR_clear_error();
 }
 
@@ -147,6 +156,7 @@ std::span<uint8_t> TlsStream::Room(bool much) {
 }
 
 Result<size_t> TlsStream::Read(uint8_t* to, size_t size) {
+  const OpenSslCall call;
   size_t done = 0;
   while (done < size && !ended_ && (begin_ < end_ || SSL_pending(ssl_.get()) > 0)) {
     if (ERR_peek_error() != 0) ERR_clear_error();  // SSL_get_error(3) looks into this thread's queue

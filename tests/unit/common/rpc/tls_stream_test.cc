@@ -1,8 +1,12 @@
 // The bytes of an encrypted connection: whole after every way of cutting them, and never taken when they were changed.
 #include <gtest/gtest.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <random>
+#include <thread>
 
+#include "common/rpc/auth.h"
 #include "common/rpc/tls_handshake.h"
 
 namespace shoal::rpc_internal {
@@ -50,6 +54,30 @@ Result<std::string> OpenAll(TlsStream& reader, std::string_view wire) {
     wire.remove_prefix(n);
   }
 }
+
+// The sanitizers have locks of their own that don't survive a fork.
+#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
+TEST(TlsStream, AChildConnectsWhateverOtherThreadsDidAtTheFork) {
+  const auto connect = [] { Ends(1).Seal({std::string(50'000, 'x')}); };
+  connect();
+  const auto repeat_on_new_threads = [](const std::stop_token& stop, void (*work)()) {
+    while (!stop.stop_requested()) std::thread(work).join();
+  };
+  const std::jthread connecting(repeat_on_new_threads, connect);
+  const std::jthread drawing(repeat_on_new_threads, [] { MakeNonce(); });
+  for (int i = 0; i < 300; ++i) {
+    const pid_t child = fork();
+    if (child == 0) {
+      alarm(30);
+      std::thread(connect).join();
+      _exit(HasFailure());
+    }
+    int status = -1;
+    ASSERT_EQ(waitpid(child, &status, 0), child);
+    ASSERT_EQ(status, 0) << "child " << i;
+  }
+}
+#endif
 
 TEST(TlsStream, PiecesOfAllSizesArrive) {
   Ends ends(3);  // new keys all the time
