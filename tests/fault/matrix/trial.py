@@ -1,6 +1,7 @@
 """One cell of the matrix on a new cluster. An AssertionError says which promise was broken."""
 
 import errno
+import json
 import pathlib
 import random
 import re
@@ -154,8 +155,17 @@ class Trial:
     def remove_if_awaited(self) -> None:
         """If it alone was raised as the others stopped, they wait for it or its removal (docs/internals/recovery.md)."""
         cluster = self.cluster
-        if not cluster.pid(self.victim) and f" on {self.victim}, without " in cluster.log("metaserver"):
-            assert holds_within(30, lambda: cluster.shoal("remove", self.victim, "--force").returncode == 0)
+        if f" on {self.victim}, without " not in cluster.log("metaserver"):
+            return
+
+        def known() -> dict[str, object]:  # with an empty directory it joins anew, under a higher number
+            servers = json.loads(cluster.shoal("servers", "--json").stdout)["servers"]
+            return dict(min((one for one in servers if one["name"] == self.victim), key=lambda one: one["id"]))
+
+        # It may still run, and be refused only once it reaches the metaserver.
+        if not holds_within(HEALS_WITHIN, lambda: known()["state"] == "live"):
+            removed = cluster.shoal("remove", str(known()["id"]), "--force")
+            assert removed.returncode == 0, removed.stdout
 
     def check(self, model: Model, may_fail: bool = False) -> bool:
         mount = self.cluster.mount("2s" if may_fail else "60s")
