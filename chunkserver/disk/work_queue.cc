@@ -45,8 +45,8 @@ void WorkQueue::Wake() {
 
 Duration WorkQueue::LongestRunning() {
   std::lock_guard lock(mutex_);
-  const SteadyTime now = Now();
-  SteadyTime oldest = now;
+  const DiskMeter::Time now = Now();
+  DiskMeter::Time oldest = now;
   for (const Worker& worker : workers_) oldest = std::min(oldest, worker.running_since.value_or(now));
   return now - oldest;
 }

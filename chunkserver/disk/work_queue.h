@@ -48,7 +48,7 @@ class WorkQueue {
     std::thread thread;
     std::condition_variable wake;
     bool called = false;
-    std::optional<SteadyTime> running_since;
+    std::optional<DiskMeter::Time> running_since;
   };
   struct Queued {
     Callback work;
