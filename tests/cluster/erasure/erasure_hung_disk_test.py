@@ -15,7 +15,7 @@ NAMES = ("plain", "clone", "coded")
 
 
 def run(*words: object) -> None:
-    subprocess.run(list(map(str, words)), check=True)
+    subprocess.run(list(map(str, words)), stdout=subprocess.DEVNULL, check=True)
 
 
 @unittest.skipUnless(os.geteuid() == 0, "loop devices need root")
@@ -58,6 +58,11 @@ class HungDisks(unittest.TestCase):
         server = next(one for one in self.site.ask("servers")["servers"] if one["name"] == self.victim)
         return server["state"], " ".join(disk["state"] for disk in server["disks"])
 
+    def rewrite(self, name: str) -> concurrent.futures.Future[subprocess.CompletedProcess[bytes]]:
+        """By another process: each child of this one would close the file, which may wait for the write."""
+        line = ["dd", f"of={self.mount / name}", "bs=1M", "iflag=fullblock", "conv=notrunc,fsync", "status=none"]
+        return self.writers.submit(lambda: subprocess.run(line, input=NEW, check=True))
+
     def assert_rewritten(self, *names: str) -> None:
         for name in names:
             self.assertTrue(self.site.read(f"shoal:/{name}") == NEW + OLD[MIB:], name)
@@ -65,9 +70,9 @@ class HungDisks(unittest.TestCase):
     def test_writes_go_on_without_the_server_until_its_disk_answers(self) -> None:
         site = self.site
         with self.hung():
-            for writer in [self.writers.submit(write, self.mount / name, NEW) for name in NAMES]:
+            for writer in [self.rewrite(name) for name in NAMES]:
                 writer.result(60)
-            self.assertEqual(self.victim_is(), ("dead", "hung"))
+            await_that("it is out of service", lambda: self.victim_is() == ("dead", "hung"))
             self.assertIn("DISK_HUNG", checks(site))
             self.assertIn(self.victim, site.run("events", "--kind", "disk-hung"))
             self.assertGreater(site.metric(self.victim, "shoal_chunkserver_disk_stalled_seconds"), 5)
@@ -82,7 +87,7 @@ class HungDisks(unittest.TestCase):
         site, other = self.site, self.site.chunkservers[1]
         site.stop(other)
         with self.hung():
-            writer = self.writers.submit(write, self.mount / "plain", NEW)
+            writer = self.rewrite("plain")
             await_that("it is noticed", lambda: "DISK_HUNG" in checks(site))
             self.assertEqual(self.victim_is(), ("live", "hung"))
             self.assertTrue(site.read("shoal:/coded") == OLD)
@@ -94,7 +99,7 @@ class HungDisks(unittest.TestCase):
     def test_the_server_is_taken_back_when_it_is_needed(self) -> None:
         site, other = self.site, self.site.chunkservers[1]
         with self.hung():
-            for writer in [self.writers.submit(write, self.mount / name, NEW) for name in ("plain", "clone")]:
+            for writer in [self.rewrite(name) for name in ("plain", "clone")]:
                 writer.result(60)
             site.kill(other)
             for restarted in ([], ["metaserver"]):
