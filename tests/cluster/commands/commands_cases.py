@@ -48,6 +48,7 @@ CASES = {
     "names like lists": ("echo 1 >f; cd $L; echo 2 >x; s cp $S/f '[x]'; s cp $S/f ++; cat x '[x]' ++", "=0 =0 2 1 1"),
     "slashes": ("mkdir d; touch f d/g; ln -s d l; s mv $S/f/ $S/g; s mv $S/l/ $S/g; s rm -rf $S/l/; s cp $S/f $S/n/;"
                 "s mkdir -p $S/p/./; s rm -f; ls . d", "=1 =1 =1 =1 =0 =0 .: d f l p d: g"),
+    "a loop with a slash": ("ln -s l l; s rm -f $S/l/; s rm $S/l/; s rm -f $S/l/f; ls", "=0 =1 =1 l"),
     "links onto themselves": ("echo 1 >f; ln -s f l; ln -s none n; ln -P n m; mkdir d; ln -s d ld;"
                               "s cp -a $S/l $S/n $S/.; s cp -a $S/n $S/m; s cp $S/f $S/l/; s rm -d $S/ld//; ls",
                               "=1 =0 =1 =1 d f l ld m n"),

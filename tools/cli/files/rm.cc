@@ -95,6 +95,7 @@ void Remover::Remove(const Named& path) {
                                        "or add * for what is in its directory",
                                        shown));
     }
+    if (node.error().code == ErrorCode::kTooManySymlinks) node = Fail(ErrorCode::kNotDirectory);  // as unlink(2) says
   }
   if (!node) {
     const bool absent = node.error().code == ErrorCode::kNotFound || node.error().code == ErrorCode::kNotDirectory;
