@@ -165,7 +165,7 @@ class BadDisks(unittest.TestCase):
         (self.mount / "two").mkdir()
         self.shoal("replicas", "set", 2, self.mount / "two")
         with self.assertRaises(OSError) as refused:
-            self.append_to_many("two/", 100, MIB)
+            self.append_to_many("two/", 2 * 90, MIB)  # between two heartbeats, even the reserves may fill
         self.assertEqual(refused.exception.errno, errno.ENOSPC)
         self.verify()
 
