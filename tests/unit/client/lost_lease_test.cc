@@ -150,6 +150,75 @@ TEST(LostLease, ACommitThatWaitsForASlotDuringTheLossIsCompared) {
   }
 }
 
+enum class OwnCall { kUnlink, kRenameOver, kRenameAway };
+
+void AnswerOwnCall(OwnCall own, Request& request, const pb::Attr& file) {
+  if (own == OwnCall::kUnlink) {
+    pb::UnlinkResponse response;
+    response.set_inode(file.inode());
+    *response.mutable_attr() = file;
+    return request.Answer(response);
+  }
+  pb::RenameResponse response;
+  response.mutable_directory()->set_inode(kRootInode.value);
+  response.set_inode(own == OwnCall::kRenameAway ? file.inode() : 999);
+  if (own == OwnCall::kRenameOver) {
+    response.set_replaced_inode(file.inode());
+    *response.mutable_replaced() = file;
+  }
+  request.Answer(response);
+}
+
+// The file has had so many `changes`, one of them by a call of this client. That is answered only after the leases were
+// lost and `method` was refused, as when its answer waits for a standby.
+bool IsWrittenDespite(OwnCall own, pb::Method method, uint64_t changes) {
+  FakeCluster c;
+  c.Start();
+  HandlePtr file = c.Create(O_RDWR);
+  const uint64_t inode = file->inode().value;
+  const pb::Method call = own == OwnCall::kUnlink ? pb::UNLINK : pb::RENAME;
+  std::unique_ptr<Request> held;
+  c.meta.SetHook(pb::OPEN_SESSION, ResumeWithoutLeases);
+  c.meta.SetHook(call, [&](Request& request) {
+    held = std::make_unique<Request>(std::move(request));
+    return true;
+  });
+  EXPECT_TRUE(c.Write(*file, 0, "a"));  // so that a rename looks its source up
+  if (own == OwnCall::kUnlink) (void)c.Run(c.engine->Flush(*file));
+  std::jthread calling([&] {
+    EXPECT_TRUE(own == OwnCall::kUnlink
+                    ? c.Run(c.engine->Unlink(c.cred, kRootInode, "f")).has_value()
+                    : c.Run(c.engine->Rename(c.cred, kRootInode, "f", kRootInode, "g", 0)).has_value());
+  });
+  EXPECT_TRUE(test::Eventually([&] { return c.meta.Count(call) == 1; }));
+  const auto refused_at = c.meta.Count(method) + (method == pb::GRANT_WRITE ? 3 : 2);  // one grant is overtaken
+  c.meta.SetHook(method, [&, first = true](Request& request) mutable {
+    if (!std::exchange(first, false)) return false;
+    c.meta.attrs[inode].set_change(c.meta.attrs[inode].change() + changes);
+    request.connection()->Close(Error{ErrorCode::kUnavailable, "as the test says"});
+    return true;
+  });
+  EXPECT_TRUE(c.Write(*file, kChunkSize, "b"));
+  auto flushed = c.Begin(c.engine->Flush(*file));
+  EXPECT_TRUE(test::Eventually([&] { return c.meta.Count(call) == 2 && c.meta.Count(method) >= refused_at; }));
+  EXPECT_TRUE(c.Run(c.engine->GetAttr(c.cred, kRootInode)));  // the refusal has arrived
+  c.server_loop.Sync([&] { AnswerOwnCall(own, *std::exchange(held, nullptr), c.meta.attrs[inode]); });
+  calling.join();
+  const bool written = flushed.get().has_value();
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
+  return written;
+}
+
+TEST(LostLease, AnUnansweredCallOfItsOwnIsNotTakenForAnothersChange) {
+  for (OwnCall own : {OwnCall::kUnlink, OwnCall::kRenameOver, OwnCall::kRenameAway}) {
+    for (pb::Method method : {pb::GRANT_WRITE, pb::COMMIT_WRITE}) {
+      SCOPED_TRACE(testing::Message() << static_cast<int>(own) << " " << pb::Method_Name(method));
+      EXPECT_TRUE(IsWrittenDespite(own, method, 1));
+      EXPECT_FALSE(IsWrittenDespite(own, method, 2));
+    }
+  }
+}
+
 // After a loss a commit is executed while a grant is on its way: both name the change that was known.
 TEST(LostLease, ACommitOfItsOwnIsNotTakenForAnothersChange) {
   FakeCluster c;
