@@ -16,6 +16,7 @@
 #include "metaserver/db/verified.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
+#include "tests/support/flip_bit.h"
 #include "tests/support/temp_dir.h"
 #include "tests/unit/metaserver/files_env.h"
 
@@ -131,11 +132,7 @@ TEST_F(DatabaseTest, TablesAreNotMapped) {
 
 TEST_F(DatabaseTest, AFlippedBitIsNoRecord) {
   const std::string table = Find(".ldb");
-  {
-    std::fstream file(table, std::ios::in | std::ios::out | std::ios::binary);
-    file.seekp(static_cast<std::streamoff>(fs::file_size(table) / 2));
-    file.put('?');
-  }
+  test::FlipBit(table, fs::file_size(table) / 2);
   auto database = Database::Open(options_);
   ASSERT_TRUE(database) << ToString(database.error());
   int damaged = 0;

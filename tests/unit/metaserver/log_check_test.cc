@@ -9,6 +9,7 @@
 
 #include "common/proto/record.pb.h"
 #include "metaserver/db/put_record.h"
+#include "tests/support/flip_bit.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {
@@ -48,11 +49,7 @@ class LogCheckTest : public ::testing::Test {
     }
     return "";
   }
-  void Damage(size_t offset, char with = '?') {
-    std::fstream file(LogPath(), std::ios::in | std::ios::out | std::ios::binary);
-    file.seekp(static_cast<std::streamoff>(offset));
-    file.put(with);
-  }
+  void Damage(size_t offset) { test::FlipBit(LogPath(), offset); }
   uint64_t LastTxn() {
     leveldb::DB* db = nullptr;
     auto status = OpenDb(&db);

@@ -4,6 +4,7 @@
 #include "common/proto/events.pb.h"
 #include "metaserver/db/metadata_scrubber.h"
 #include "tests/support/eventually.h"
+#include "tests/support/flip_bit.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {
@@ -26,14 +27,7 @@ class ScrubberTest : public ::testing::Test {
     }
     ASSERT_GT(stdfs::file_size(table), 20'000u);
   }
-  void Flip() {
-    std::fstream file(table, std::ios::in | std::ios::out | std::ios::binary);
-    const auto at = static_cast<std::streamoff>(stdfs::file_size(table) / 2);
-    file.seekg(at);
-    const char before = static_cast<char>(file.get());
-    file.seekp(at);
-    file.put(static_cast<char>(before ^ 1));
-  }
+  void Flip() { test::FlipBit(table, stdfs::file_size(table) / 2); }
   pb::MetadataScrub Look() {
     pb::MetadataScrub scrub;
     h.parts().scrubber.Fill(&scrub);

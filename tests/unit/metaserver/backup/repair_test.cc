@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 #include <leveldb/db.h>
 
-#include <fstream>
 #include <map>
 #include <random>
 
@@ -15,6 +14,7 @@
 #include "metaserver/db/state_db.h"
 #include "metaserver/db/table_reader.h"
 #include "tests/support/eventually.h"
+#include "tests/support/flip_bit.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {
@@ -84,11 +84,6 @@ class RepairTest : public ::testing::Test {
     std::ranges::sort(tables);
     return tables;
   }
-  static void Flip(const std::string& path, uint64_t at) {
-    std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
-    file.seekp(static_cast<std::streamoff>(at));
-    file.put('\xa5');
-  }
   Result<RepairResult> RunRepair() { return Repair({.backup = backup, .dir = h.options.data_dir}); }
 
   test::TempDir out;
@@ -119,7 +114,7 @@ TEST_F(RepairTest, OfDamagedAndMissingTablesNothingIsLost) {
     const std::vector<std::string> tables = Tables();
     ASSERT_FALSE(tables.empty());
     for (const std::string& table : tables) {
-      for (int i = 0; i < 3; ++i) Flip(table, random() % stdfs::file_size(table));
+      for (int i = 0; i < 3; ++i) test::FlipBit(table, random() % stdfs::file_size(table));
     }
     if (round % 3 == 0) stdfs::remove(tables[random() % tables.size()]);
     auto result = RunRepair();
@@ -134,7 +129,7 @@ TEST_F(RepairTest, OfDamagedAndMissingTablesNothingIsLost) {
 TEST_F(RepairTest, ClientsGoOnWithIt) {
   const uint64_t session = h.session();
   const std::string table = Tables().back();
-  Flip(table, stdfs::file_size(table) / 2);
+  test::FlipBit(table, stdfs::file_size(table) / 2);
   auto repaired = RunRepair();
   ASSERT_TRUE(repaired) << ToString(repaired.error());
   EXPECT_TRUE(stdfs::exists(repaired->moved_to));
@@ -150,7 +145,7 @@ TEST_F(RepairTest, ABackupThatIsTooOldChangesNothing) {
   h.Start();  // what was changed since the backup is in a table now
   h.Stop();
   const std::string table = Tables().back();
-  Flip(table, 100);
+  test::FlipBit(table, 100);
   auto refused = RunRepair();
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, ErrorCode::kStale) << ToString(refused.error());
@@ -164,13 +159,13 @@ TEST_F(RepairTest, ABackupThatIsTooOldChangesNothing) {
 // The tables of the repaired state have what was changed since, and must not look like those that the backup knew.
 TEST_F(RepairTest, ABackupOfBeforeARepairIsTooOldForTheNext) {
   std::string table = Tables().back();
-  Flip(table, stdfs::file_size(table) / 2);
+  test::FlipBit(table, stdfs::file_size(table) / 2);
   ASSERT_TRUE(RunRepair());
   h.Start();  // puts the log into a table
   h.Stop();
   ASSERT_FALSE(Tables().empty());
   table = Tables().front();
-  Flip(table, stdfs::file_size(table) / 2);
+  test::FlipBit(table, stdfs::file_size(table) / 2);
   auto refused = RunRepair();
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, ErrorCode::kStale) << ToString(refused.error());
@@ -216,7 +211,7 @@ TEST_F(RepairTest, ATableTellsWhichKeysADamagedBlockHad) {
       before = block.keys.last;
     }
     const TableReader::Block damaged = (*table)->blocks().front();
-    Flip(path, damaged.offset + damaged.size / 2);
+    test::FlipBit(path, damaged.offset + damaged.size / 2);
     table = TableReader::Open(RealFiles(), path);
     ASSERT_TRUE(table);
     EXPECT_FALSE((*table)->Check(damaged));
