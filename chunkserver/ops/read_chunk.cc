@@ -76,13 +76,16 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     co_return Fail(ErrorCode::kOverloaded, "too many requests are waiting for the disk");
   }
   OnQueue read(loop_, replica->disk.work().ToRead(replica->chunk, priority), [&] {
+    backlog_.WaitForRoom();
     std::shared_lock io(replica->io);
     Result<ReadBlocks> cold = file->Read(offset, length, ReplicaFile::Wait::kYes, verify, nullptr, direct);
     const uint32_t region = RegionOf(offset / kBlockSize);
     if (cold && length < kRegionBytes && replica->disk.misses().Repeats(replica->chunk, region)) file->Prefetch(region);
+    backlog_.Add(length);
     return cold;
   });
   Result<ReadBlocks> blocks = co_await read;
+  backlog_.Take(length);
   if (!blocks && (blocks.error().code == ErrorCode::kCorrupt || blocks.error().code == ErrorCode::kIo)) {
     node_.store->Judge(replica, blocks.error());
   }

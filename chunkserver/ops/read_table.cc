@@ -14,7 +14,9 @@ Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica
     node_.store->ReportDoubt(replica, why);
     co_return Fail(why);
   }
+  constexpr uint32_t kLargestTable = kChunkSize / kBlockSize * sizeof(uint64_t);
   OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] {
+    backlog_.WaitForRoom();
     std::shared_lock io(replica->io);  // the table and the write number belong together
     auto table = (*file)->ReadTable();
     if (!table && table.error().code == ErrorCode::kCorrupt) {
@@ -28,9 +30,11 @@ Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica
     response.set_applied(replica->order.applied());
     response.set_numbering(replica->order.numbering());
     response.set_known(replica->order.known());
+    backlog_.Add(kLargestTable);
     return table;
   });
   Result<std::vector<uint64_t>> table = co_await read;
+  backlog_.Take(kLargestTable);
   if (const Status ok = node_.store->CheckTrusted(replica, **file); !ok) co_return Fail(ok.error());
   if (const Status ok = node_.lease.Check(node_.metrics); table && !ok) table = Fail(ok.error());
   if (!table) {

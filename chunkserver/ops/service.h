@@ -12,6 +12,7 @@
 
 #include "chunkserver/ops/completion.h"
 #include "chunkserver/ops/node.h"
+#include "chunkserver/ops/read_backlog.h"
 #include "common/base/event_loop.h"
 #include "common/base/function_ref.h"
 #include "common/proto/check.pb.h"
@@ -148,6 +149,7 @@ class Service {
   EventLoop& loop_;
   Node& node_;
   Peers peers_;
+  ReadBacklog backlog_;
   TaskGroup tasks_;
   bool stopping_ = false;
   std::set<std::string> trying_;  // TryUnreached
