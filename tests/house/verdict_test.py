@@ -40,6 +40,10 @@ class Verdict(unittest.TestCase):
         self.assertEqual(status, 0)
         self.assertIn("too slow at first, and passed alone:\n   t\n", output)
 
+    def test_the_summary_repeats_the_cause(self) -> None:
+        self.assertIn("first:\n   t: S.C: Expected equality\n", self.judge(reports(WRONG) + "exit 1")[1])
+        self.assertIn("first:\n   t: last words\n", self.judge("echo last words; exit 1")[1])
+
     def test_what_stays_slow_fails(self) -> None:
         self.assertEqual(self.judge(reports(SLOW) + "exit 1")[0], 1)
 
