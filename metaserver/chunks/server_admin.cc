@@ -61,12 +61,18 @@ Status CheckMeant(const Chunkservers& servers, const ServerEntry& found, const p
           found.name, found.id.value, in_use ? "in use" : "newer", other->id.value));
 }
 
-std::string WhyPartsStay(const std::string& name, const std::string& word, uint64_t lost, uint64_t few) {
+const char* WayBack(const ServerEntry& dead) {
+  const bool hung = std::ranges::any_of(dead.disks, &DiskState::hung);
+  return hung ? "see to its disk that hangs (shoal health DISK_HUNG)" : "start it again";
+}
+
+std::string WhyPartsStay(const std::string& name, const std::string& word, const char* way_back, uint64_t lost,
+                         uint64_t few) {
   if (lost > 0) {
     return fmt::format(
         "chunkserver {} holds parts or copies of {} chunks that can't be read from the live servers: "
-        "start it again. To give them up, use --force",
-        name, lost);
+        "{}. To give them up, use --force",
+        name, lost, way_back);
   }
   return fmt::format(
       "chunkserver {} holds parts or copies of {} chunks, which can be read without it. A part is rebuilt "
@@ -286,6 +292,7 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
   // Its machine runs on with new disks, so waiting for it is no use.
   const ServerEntry* namesake = FindNamesake(servers_.registry(), *entry);
   const bool superseded = namesake && namesake->id > server && servers_.IsLive(namesake->id.value);
+  const char* const way_back = WayBack(*entry);
   CO_TRY_ASSIGN(Needs needs, co_await CountNeeds(server));
   if (needs.replicas > 0 && !dead) {
     co_return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} is not empty yet: {} copies are still to be moved",
@@ -294,11 +301,11 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
   if (needs.doubted > 0 && !force) {
     co_return Fail(ErrorCode::kBusy,
                    fmt::format("chunkserver {} may hold the only current copy of {} chunks, as their other copies are "
-                               "old or lost: start it again. To give up their latest writes, use --force",
-                               name, needs.doubted + needs.lost));
+                               "old or lost: {}. To give up their latest writes, use --force",
+                               name, needs.doubted + needs.lost, way_back));
   }
   if (needs.replicas > 0 && !force && !(superseded && needs.needed == 0)) {
-    if (needs.parts > 0) co_return Fail(ErrorCode::kBusy, WhyPartsStay(name, word, needs.lost, needs.few));
+    if (needs.parts > 0) co_return Fail(ErrorCode::kBusy, WhyPartsStay(name, word, way_back, needs.lost, needs.few));
     co_return Fail(
         ErrorCode::kBusy,
         fmt::format(

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import itertools
 import os
 import subprocess
 import unittest
@@ -110,6 +111,19 @@ class HungDisks(unittest.TestCase):
         site.start(other)
         site.await_sound()
         site.await_nothing_left_over(*self.mount.iterdir())
+
+    def test_remove_names_the_disk_as_the_way_to_keep_an_only_copy(self) -> None:
+        site, single = self.site, self.mount / "single"
+        single.mkdir()
+        site.run("replicas", "set", 1, single)
+        for number in itertools.count():
+            write(single / str(number), OLD)
+            if site.chunks(single / str(number))[0]["replicas"][0]["name"] == self.victim:
+                break
+        with self.hung():
+            self.rewrite("plain").result(60)
+            await_that("it is out of service", lambda: self.victim_is() == ("dead", "hung"))
+            self.assertIn("shoal health DISK_HUNG", site.shoal("remove", self.victim).stdout)
 
     def test_a_hang_is_noticed_without_a_write(self) -> None:
         with self.hung():
