@@ -50,9 +50,10 @@ struct Attr {
   int64_t mtime_ns = 0;
   int64_t ctime_ns = 0;
   int64_t btime_ns = 0;
-  uint64_t change = 0;     // raised by every change of the inode or its data
-  bool no_xattrs = false;  // it has no extended attribute
-  bool is_area = false;    // it has trash, a quota or snapshots of its own, or has had
+  uint64_t change = 0;          // raised by every change of the inode or its data
+  uint64_t foreign_change = 0;  // a file's `change` after the last one that this client did not make; 0: not known
+  bool no_xattrs = false;       // it has no extended attribute
+  bool is_area = false;         // it has trash, a quota or snapshots of its own, or has had
   // They may be cached: whoever changes them asks this client to forget them first.
   bool leased = false;
   bool operator==(const Attr&) const = default;

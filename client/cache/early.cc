@@ -32,6 +32,7 @@ Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mo
   attr.copies = initial.copies;
   attr.atime_ns = attr.mtime_ns = attr.ctime_ns = attr.btime_ns = now;
   attr.change = initial.change;
+  attr.foreign_change = directory.foreign_change ? initial.change : 0;  // an older metaserver keeps none
   attr.no_xattrs = attr.leased = true;
   return attr;
 }

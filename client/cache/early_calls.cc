@@ -16,8 +16,10 @@ void EarlyCalls::Compare(const std::vector<Attr>& foreseen, const pb::Attr& told
 // what is so is asked for.
 void EarlyCalls::CompareOne(const Attr& foreseen, Attr told) {
   told.leased = foreseen.leased;
+  if (!S_ISREG(told.mode)) told.foreign_change = foreseen.foreign_change;
   if (told == foreseen) return;
   told.change = foreseen.change;
+  told.foreign_change = foreseen.foreign_change;
   told.copies = foreseen.copies;
   told.atime_ns = foreseen.atime_ns;
   if (told == foreseen) return core_.leases.Changed(foreseen.inode);

@@ -199,7 +199,7 @@ void LeaseKeeper::LoseAll(bool certain) {
     ++state->data_epoch;
     // What was not yet written may go on only over what it was written for.
     const bool cached = caches_ && (held.contains(inode) || state->lease.IsRecalled());
-    state->lease.Lose(state->attr.change, !state->IsClean(), cached);
+    state->lease.Lose(state->attr, !state->IsClean(), cached);
   }
   if (!caches_) return;
   std::vector<Lost> lost;
@@ -228,7 +228,7 @@ void LeaseKeeper::Inherit(JournalEntry entry) {
 
 void LeaseKeeper::EndInheriting() {
   for (const Lost& one : inherited_lost_) {  // the predecessor may have died in the middle of LoseAll
-    if (const StatePtr state = core_.Find(one.inode)) state->lease.Lose(state->attr.change, false, true);
+    if (const StatePtr state = core_.Find(one.inode)) state->lease.Lose(state->attr, false, true);
   }
   DropAll(std::exchange(inherited_lost_, {}));
 }

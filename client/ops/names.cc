@@ -23,24 +23,6 @@ Task<void> WriteOutOwn(EngineImpl& engine, InodeId inode) {
   if (state && !state->IsClean()) co_await engine.writer.Flush(state);
 }
 
-Attr KnownAttr(const Core& core, InodeId inode) {
-  const StatePtr state = core.Find(inode);
-  return state ? state->attr : Attr();
-}
-
-// It has raised the change counters of both files, which must not look like another client's work if a lease is lost.
-// `source`: as it was known before the request.
-void CountOwnRename(Core& core, const pb::RenameResponse& response, Attr source) {
-  if (const StatePtr state = core.Find(InodeId(response.replaced_inode())); state && response.has_replaced())
-    ApplyAttr(*state, FromProto(response.replaced()), true);
-  const bool moved = response.has_directory() && source.inode.value == response.inode();  // not onto its own link
-  const StatePtr state = moved ? core.Find(source.inode) : nullptr;
-  if (!state || source.change == 0 || state->attr.change != source.change) return;
-  source = state->attr;
-  ++source.change;
-  ApplyAttr(*state, source, true);
-}
-
 // UNLINK or RMDIR.
 Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method method, InodeId parent,
                           std::string_view name, const Attr* unchanged = nullptr) {
@@ -327,7 +309,6 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
     co_return std::move(*early);
   }
   const NameChanges::Request change(impl_->names, parent, name), new_change(impl_->names, new_parent, new_name);
-  const Attr before = KnownAttr(impl_->core, source);
   Result<pb::RenameResponse> response =
       co_await impl_->core.session.Call<pb::RenameResponse>(pb::RENAME, request, cred, CallKind::kMutate);
   LeaseBook& leases = impl_->core.leases;
@@ -350,7 +331,6 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   }
   Renamed renamed{inode, FromProto(response->replaced())};
   renamed.replaced.inode = replaced;
-  CountOwnRename(impl_->core, *response, before);
   co_return renamed;
 }
 

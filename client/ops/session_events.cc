@@ -46,8 +46,7 @@ void EngineImpl::AmendOutdated(pb::Method method, google::protobuf::MessageLite&
   if (method != pb::COMMIT_WRITE) return;
   auto& commit = static_cast<pb::CommitWriteRequest&>(request);
   const StatePtr state = core.Find(InodeId(commit.inode()));
-  if (state && (commit.expected_change() == 0 || state->lease.IsDiscarding()))
-    commit.set_expected_change(state->lease.expected_change());
+  if (state && (commit.expected_change() == 0 || state->lease.IsDiscarding())) state->lease.SetExpected(commit);
 }
 
 // ---- requests of the metaserver ----

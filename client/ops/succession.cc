@@ -133,7 +133,7 @@ void Succession::Prepare(const StatePtr& state) {
   core_.to_write.insert(state);
   state->opens.Add();
   dirty_.push_back(state);
-  if (core_.leases.ModeOf(state->inode) == LeaseMode::kNone) state->lease.Lose(state->attr.change, true, false);
+  if (core_.leases.ModeOf(state->inode) == LeaseMode::kNone) state->lease.Lose(state->attr, true, false);
 }
 
 // ---- with the metaserver ----

@@ -75,7 +75,7 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
   const StatePtr& state = handle.state();
   if (how.mapped) {
     const bool exclusive = core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive;
-    TRY(state->lease.CheckMappedWrite(state->attr.change, exclusive));
+    TRY(state->lease.CheckMappedWrite(state->attr, exclusive));
   }
   opens_.GotData(*state);
   // The kernel says so of every write of an ordinary user. With nothing to clear, fdatasync needs no commit for it.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <random>
 
+#include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/cluster/contact.h"
 
@@ -97,7 +98,7 @@ void MetaLink::EndedOn(Connection& connection, const Error& why) {
 }
 
 void MetaLink::Abandon() {
-  client_uuid_ = RandomHex();
+  client_uuid_ = client_uuid_.substr(0, kAuthorBytes) + RandomHex().substr(kAuthorBytes);
   Ended();
 }
 

@@ -12,13 +12,6 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kMaxEarly = 128;  // early calls without an answer, near the metaserver
-constexpr Duration kChangesPatience = 5s;
-
-// They raise a file's change counter, and need not wait for its buffered writes.
-bool ChangesFile(pb::Method method) {
-  return method == pb::UNLINK || method == pb::RENAME || method == pb::LINK || method == pb::SET_ATTR ||
-         method == pb::SET_XATTR || method == pb::REMOVE_XATTR || method == pb::FALLOCATE;
-}
 
 // Of a method that kMayDiscard: whether this request discards data.
 bool Discards(pb::Method method, const google::protobuf::MessageLite& request) {
@@ -51,7 +44,6 @@ RequestSender::RequestSender(EventLoop& loop, const ClientOptions& options, Meta
       keep_alive_(keep_alive),
       slot_free_(loop),
       early_answered_(loop),
-      change_answered_(loop),
       reads_(loop, kMaxReads) {}
 
 void RequestSender::NewSession(uint32_t slots) {
@@ -73,18 +65,6 @@ void RequestSender::FillOpen(pb::OpenSessionRequest& request) {
 void RequestSender::Close() {
   slot_free_.WakeAll();
   early_answered_.WakeAll();
-}
-
-Task<void> RequestSender::ChangesAnswered() {
-  if (changes_.empty()) co_return;
-  const uint64_t last = last_change_;
-  bool late = false;
-  const auto timer = loop_.RunAfter(kChangesPatience, [this, &late] {
-    late = true;
-    change_answered_.WakeAll();
-  });
-  while (!changes_.empty() && *changes_.begin() <= last && !late) co_await change_answered_.Wait();
-  co_await loop_.Yield();  // the caller goes first
 }
 
 // ---- early calls ----
@@ -139,10 +119,7 @@ Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::Mes
   Slot slot = co_await TakeSlot(method, early);
   const bool opens = !early && HasTrait(method, kOpens);
   if (opens) opening_.push_back(&slot);
-  const uint64_t change = !early && ChangesFile(method) ? ++last_change_ : 0;
-  if (change) changes_.insert(change);
   Result<Reply> reply = co_await Attempts(method, request, caller, kind, &slot, try_time, losses, lock_losses);
-  if (changes_.erase(change) > 0) change_answered_.WakeAll();
   if (opens) std::erase(opening_, &slot);
   waits_.Note(method, {}, began);
   Finish(early, slot, reply);

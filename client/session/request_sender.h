@@ -1,8 +1,6 @@
 // RequestSender: sends a request to the metaserver until it has an answer.
 #pragma once
 
-#include <set>
-
 #include "client/base/options.h"
 #include "client/base/semaphore.h"
 #include "client/base/slow_waits.h"
@@ -39,9 +37,6 @@ class RequestSender {
   bool HasRoomForEarly() const;
   // Ends when all of them that were begun until now are answered.
   Task<void> EarlyAnswered();
-  // Ends when the callers of the requests under way that change a file's names or attributes have taken their answers.
-  // After some seconds at most, since those may wait for a recall that waits for this.
-  Task<void> ChangesAnswered();
 
   // A lock is lost: no kUnderLock request that was made until now is sent any more.
   void LoseLock() { ++lock_losses_; }
@@ -97,9 +92,6 @@ class RequestSender {
   WaitList slot_free_;
   EarlyQueue early_;
   WaitList early_answered_;
-  std::set<uint64_t> changes_;  // under way, numbered from 1
-  uint64_t last_change_ = 0;
-  WaitList change_answered_;
   Semaphore reads_;
   SlowWaits waits_;
   uint64_t lock_losses_ = 0;

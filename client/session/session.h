@@ -121,9 +121,7 @@ class Session {
   // ---- losses ----
   // The leases can't be counted on any more.
   void LoseLeases(bool certain = true) { link_.LoseLeases(certain); }
-  // See RequestSender. A write that was refused for a change may have met one of these.
-  Task<void> ChangesAnswered() { return requests_.ChangesAnswered(); }
-  // Some lock can't be counted on any more.
+  // Nor can some lock.
   void LoseLock() { requests_.LoseLock(); }
 
   SlowWaits& waits() { return requests_.waits(); }

@@ -193,6 +193,7 @@ Attr FromProto(const pb::Attr& from) {
   attr.ctime_ns = from.ctime_ns();
   attr.btime_ns = from.btime_ns();
   attr.change = from.change();
+  attr.foreign_change = from.foreign_change();
   attr.no_xattrs = from.no_xattrs();
   attr.is_area = from.is_area();
   return attr;

@@ -30,10 +30,16 @@ bool FileLease::AnswerRead(uint64_t epoch) {
   return true;
 }
 
-void FileLease::Lose(uint64_t change, bool unwritten, bool cached) {
+void FileLease::Lose(const Attr& file, bool unwritten, bool cached) {
   ++epoch_;
-  if (unwritten && expected_change_ == 0) expected_change_ = change;
-  if (cached && pages_change_ == 0) pages_change_ = change;
+  if (unwritten && expected_change_ == 0) {
+    expected_change_ = file.change;
+    expected_foreign_ = file.foreign_change;
+  }
+  if (cached && pages_change_ == 0) {
+    pages_change_ = file.change;
+    pages_foreign_ = file.foreign_change;
+  }
 }
 
 void FileLease::EndDrop() {
@@ -53,15 +59,18 @@ void FileLease::OwnChange(uint64_t change) {
   }
 }
 
-Status FileLease::CheckMappedWrite(uint64_t change, bool exclusive) {
+Status FileLease::CheckMappedWrite(const Attr& file, bool exclusive) {
   if (pages_change_ == 0) return {};
   if (pages_void_) return LockLost();
-  if (change != pages_change_) {
+  if (file.foreign_change && pages_foreign_ ? file.foreign_change != pages_foreign_ : file.change != pages_change_) {
     return Fail(
         ErrorCode::kStale,
         "another client changed the file after this client lost its lease: data written through mmap before that is discarded");
   }
-  if (!exclusive && expected_change_ == 0) expected_change_ = pages_change_.get();  // the metaserver compares
+  if (!exclusive && expected_change_ == 0) {  // the metaserver compares
+    expected_change_ = pages_change_.get();
+    expected_foreign_ = pages_foreign_;
+  }
   return {};
 }
 

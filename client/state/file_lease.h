@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/base/attr.h"
 #include "client/journal/journaled.h"
 #include "client/journal/records.h"
 #include "common/base/result.h"
@@ -16,7 +17,8 @@ namespace shoal::client {
 //  - A recall is under way until everything written under the lease is written out and the caches above are dropped.
 //    Reads and pages of mappings that were begun before go on under the old lease.
 //  - A lease may also be lost with the session, while there is data that was written under it. That data may reach the
-//    file only if nobody else has changed it since: the file's change counter says so.
+//    file only if nobody else has changed it since: the file's foreign change counter says so. Without one, as
+//    from an older metaserver, the change counter does, and this client has to count its own changes.
 //  - What was written under a lock that is lost must not reach the file at all. It is discarded by naming a change
 //    counter that no file has.
 //  - Writes wait here for the exclusive lease.
@@ -41,21 +43,26 @@ class FileLease {
   uint64_t reads_answered() const { return reads_answered_; }
 
   // ---- loss ----
-  // The file had this change counter. `unwritten`: there is data to write out. `cached`: a kernel may have pages that
+  // `file`: as it was known. `unwritten`: there is data to write out. `cached`: a kernel may have pages that
   // are written through a mapping, until they are dropped.
-  void Lose(uint64_t change, bool unwritten, bool cached);
+  void Lose(const Attr& file, bool unwritten, bool cached);
   void BeginDrop() { ++drops_; }
   void EndDrop();
   // What the next request that writes must name, so that the metaserver refuses it if others have changed the file; 0:
   // nothing.
   uint64_t expected_change() const { return IsDiscarding() ? UINT64_MAX : expected_change_.get(); }
+  // Puts that into a GrantWriteRequest or CommitWriteRequest.
+  template <typename Write>
+  void SetExpected(Write& write) const {
+    write.set_expected_change(expected_change());
+    write.set_expected_foreign_change(IsDiscarding() || expected_change_ == 0 ? 0 : expected_foreign_);
+  }
   // The metaserver has compared it, or nothing is left of what was written under a lost lease.
   void ForgetExpectedChange() { expected_change_ = 0; }
   // This client has changed the file itself, which now has this change counter.
   void OwnChange(uint64_t change);
-  // Whether a mapping's page may be written to a file with this change counter. `exclusive`: that lease is held, so the
-  // counter is right.
-  Status CheckMappedWrite(uint64_t change, bool exclusive);
+  // Whether a mapping's page may be written to this file. `exclusive`: that lease is held, so `file` is current.
+  Status CheckMappedWrite(const Attr& file, bool exclusive);
 
   // ---- loss of a lock, after Lose ----
   // Meanwhile nothing is read or written.
@@ -84,9 +91,10 @@ class FileLease {
   bool recalled_ = false;
   uint64_t epoch_ = 0;
   uint64_t reads_answered_ = 0;
-  Journaled<uint64_t> expected_change_;  // for data that is written out here; 0: none
-  Journaled<uint64_t> pages_change_;     // for pages that a kernel may still write; 0: none
-  int drops_ = 0;                        // of such pages, under way
+  Journaled<uint64_t> expected_change_;                // for data that is written out here; 0: none
+  Journaled<uint64_t> pages_change_;                   // for pages that a kernel may still write; 0: none
+  int drops_ = 0;                                      // of such pages, under way
+  uint64_t expected_foreign_ = 0, pages_foreign_ = 0;  // the foreign change counters beside those two
   Journaled<bool> pages_void_;
   Journaled<int> discards_;
   std::vector<Range> waiting_;

@@ -119,7 +119,7 @@ Task<Result<LocationPtr>> Locator::Grant(StatePtr state, uint64_t index) {
   request.set_inode(state->inode.value);
   request.set_first_index(index);
   request.set_count(1);
-  request.set_expected_change(state->lease.expected_change());
+  state->lease.SetExpected(request);
   request.set_settled(state->lease.expected_change() == 0 && !state->uncommitted.HasSent(index));
   const uint64_t losses = core_.session.losses(), epoch = core_.gate.grant_epoch();
   Result<pb::GrantWriteResponse> response =

@@ -63,18 +63,13 @@ Task<void> Writer::CommitOnce(StatePtr state) {
   pb::CommitWriteRequest request = RequestFor(*state, commit);
   Result<pb::CommitWriteResponse> response = Fail(ErrorCode::kSessionEnded);
   uint64_t since = 0, losses = 0;
-  for (bool again = true; again && !core_.stopping;) {
-    request.set_expected_change(state->lease.expected_change());
+  while (!response && response.error().code == ErrorCode::kSessionEnded &&
+         !core_.stopping) {  // in the next session, then
+    state->lease.SetExpected(request);
     losses = core_.session.losses();
     since = core_.leases.Now();
     response = co_await core_.session.Call<pb::CommitWriteResponse>(
         pb::COMMIT_WRITE, request, state->uncommitted.Committer(state->cred), CallKind::kMutate, &state->committed);
-    if (response) break;
-    again = response.error().code == ErrorCode::kSessionEnded;  // in the next session, then
-    if (response.error().code == ErrorCode::kStale && request.expected_change() != 0) {
-      co_await core_.session.ChangesAnswered();  // the change may have been this client's
-      again = state->lease.expected_change() > request.expected_change();
-    }
   }
   if (!response) state->errors.Add(response.error());  // before the journal forgets the size
   state->uncommitted.End(commit, state->writers.AllIdle());

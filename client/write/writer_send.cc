@@ -121,8 +121,7 @@ Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
   if (granted) co_return;
   const ErrorCode code = granted.error().code;
   if (code == ErrorCode::kStale && !of_record) {
-    // It may have been this client that has changed the file in between. A refusal can overtake that answer.
-    co_await core_.session.ChangesAnswered();
+    // It may have been a commit of this client that has changed the file in between.
     while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
     if (state->lease.expected_change() != expected) co_return;
   }

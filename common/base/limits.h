@@ -42,4 +42,7 @@ inline constexpr Duration kMountTimeout = 300s;  // how long a mount waits for a
 inline constexpr uint16_t kMetaPort = 7600;
 inline constexpr uint16_t kChunkPort = 7610;
 
+// So much of OpenSessionRequest.client_uuid never changes.
+inline constexpr size_t kAuthorBytes = 16;
+
 }  // namespace shoal

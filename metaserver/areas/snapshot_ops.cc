@@ -151,7 +151,7 @@ Status SnapshotOps::List(View& view, const pb::ListSnapshotsRequest& request, pb
     pb::SnapshotInfo* info = response.add_entries();
     info->set_number(number);
     *info->mutable_record() = *record;
-    FillAttr(id, *then, info->mutable_attr());
+    FillAttr(view, id, *then, info->mutable_attr());
   }
   // A power cut must not give a number that a client knows to another snapshot.
   if (maker_.IsWorking()) view.AnswerWhenDurable();

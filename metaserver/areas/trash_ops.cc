@@ -156,7 +156,7 @@ Status FillEntries(View& view, pb::ListTrashResponse& response, int first) {
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
     const Area* area = view.areas().Find(InodeId(entry->id().area()));
     if (!inode || !area) continue;  // it has expired meanwhile
-    FillAttr(id, *inode, entry->mutable_attr());
+    FillAttr(view, id, *inode, entry->mutable_attr());
     const int64_t keep = area->record.trash().keep_ns();
     entry->set_expires_ns(std::min(entry->id().removed_ns(), INT64_MAX - keep) + keep);
   }

@@ -35,7 +35,7 @@ Status Undelete(const Namespace& ns, View& view, const pb::UndeleteRequest& requ
 
   pb::InodeRecord* inode = view.MutableInode(id);
   if (inode->nlink() >= kMaxLinks) return Fail(ErrorCode::kTooManyLinks);
-  TouchChanged(inode, view.now_ns());
+  TouchChanged(view, inode);
   if (inode->nlink() == 0) {
     if (!inode->trash().dormant()) NoOrphan(view, id);
     inode->mutable_trash()->set_dormant(false);

@@ -189,9 +189,9 @@ Status Cloner::SharePage(View& view, const Job& job, const NumberPage& page) {
   pb::InodeRecord* target = view.MutableInode(job.target);
   const uint64_t end = request.index() * kChunkSize + std::min(page.next * kChunkSize, job.response.length());
   target->set_size(std::max(target->size(), end));
-  TouchModified(target, view.now_ns());
+  TouchModified(view, target);
   if (!IsCapable(request.caller(), CAP_FSETID)) ClearSetIds(request.caller(), target);
-  FillAttr(job.target, *target, job.response.mutable_attr());
+  FillAttr(view, job.target, *target, job.response.mutable_attr());
   return {};
 }
 

@@ -46,9 +46,11 @@ Status CheckRegular(InodeId id, const pb::InodeRecord* inode) {
 
 // Bytes that were written under a lease that was lost must not replace newer ones, nor any that come while they are
 // being written.
-Status CheckExpected(View& view, Leases& leases, InodeId id, uint64_t change, const pb::InodeRecord& inode) {
-  if (change == 0 || view.again()) return {};
-  if (change == inode.change()) {
+template <typename Write>
+Status CheckExpected(View& view, Leases& leases, InodeId id, const Write& write, const pb::InodeRecord& inode) {
+  if (write.expected_change() == 0 || view.again()) return {};
+  const uint64_t foreign = write.expected_foreign_change();
+  if (foreign ? foreign == ForeignChange(view, inode) : write.expected_change() == inode.change()) {
     view.OnApplied([&leases, session = view.session(), id](TxnId) { leases.Renew(session, id); });
     return {};
   }
@@ -192,7 +194,7 @@ Status DataOps::GetExtents(View& view, const pb::GetExtentsRequest& request, pb:
   InodeId id(request.inode());
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedOpened(view, request.caller(), id));
   TRY(leases_.Tell(view, view.session(), id));
-  FillAttr(id, *inode, response.mutable_attr());
+  FillAttr(view, id, *inode, response.mutable_attr());
   if (inode->extents() == 0) return {};
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxExtents);
   if (count == 1) {
@@ -264,7 +266,7 @@ Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb:
   InodeId id(request.inode());
   const pb::InodeRecord* inode = nullptr;
   TRY(CheckMayWrite(view, id, request.caller(), &inode));
-  TRY(CheckExpected(view, leases_, id, request.expected_change(), *inode));
+  TRY(CheckExpected(view, leases_, id, request, *inode));
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxGrants);
   constexpr uint64_t kMaxChunks = kMaxFileSize / kChunkSize;
   if (request.first_index() > kMaxChunks || request.first_index() + count > kMaxChunks) {
@@ -412,7 +414,7 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   InodeId id(request.inode());
   const pb::InodeRecord* inode = nullptr;
   TRY(CheckMayWrite(view, id, request.caller(), &inode));
-  TRY(CheckExpected(view, leases_, id, request.expected_change(), *inode));
+  TRY(CheckExpected(view, leases_, id, request, *inode));
   if (request.written_indices_size() != request.chunk_ids_size()) {
     return Fail(ErrorCode::kInvalidArgument, "the number of chunk ids must match the number of indices");
   }
@@ -429,11 +431,14 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   if (newly_written > 0)
     view.OnApplied(
         [this, session = view.session(), size = changed->size()](TxnId) { chains_.Wrote(session, size, Now()); });
-  // Both times are of the write, as its client has told them since, and not of this.
-  TouchModified(changed, request.mtime_ns() ? std::max(changed->ctime_ns(), request.mtime_ns()) : view.now_ns());
-  if (request.mtime_ns()) changed->set_mtime_ns(request.mtime_ns());
+  const int64_t ctime_ns = changed->ctime_ns();
+  TouchModified(view, changed);
+  if (request.mtime_ns()) {  // both times are of the write, as its client has told them since, and not of this
+    changed->set_ctime_ns(std::max(ctime_ns, request.mtime_ns()));
+    changed->set_mtime_ns(request.mtime_ns());
+  }
   if (request.kill_suid_sgid()) ClearSetIds(request.caller(), changed);
-  FillAttr(id, *changed, response.mutable_attr());
+  FillAttr(view, id, *changed, response.mutable_attr());
   return {};
 }
 

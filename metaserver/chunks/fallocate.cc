@@ -58,10 +58,10 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
     }
     auto* changed = view.MutableInode(id);
     if (!keep_size && end > changed->size()) changed->set_size(end);
-    TouchModified(changed, view.now_ns());
+    TouchModified(view, changed);
     if (!IsCapable(request.caller(), CAP_FSETID)) ClearSetIds(request.caller(), changed);
     response.Clear();
-    FillAttr(id, *changed, response.mutable_attr());
+    FillAttr(view, id, *changed, response.mutable_attr());
     return {};
   };
   // It is no remembered request, which the session could hand in after a power cut.

@@ -27,7 +27,13 @@ uint64_t AllocatedBytes(const pb::InodeRecord& inode) {
   return std::min(full, std::max(least, uncounted * kChunkSize + inode.blocks() * kBlockSize));
 }
 
-void FillAttr(InodeId id, const pb::InodeRecord& inode, pb::Attr* attr) {
+uint64_t ForeignChange(const View& view, const pb::InodeRecord& inode) {
+  const uint64_t author = view.author();
+  if (author == 0) return 0;
+  return inode.author() == author && inode.authored_to() == inode.change() ? inode.authored_from() : inode.change();
+}
+
+void FillAttr(const View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr) {
   attr->set_inode(id.value);
   attr->set_mode(inode.mode());
   attr->set_nlink(inode.nlink());
@@ -41,9 +47,25 @@ void FillAttr(InodeId id, const pb::InodeRecord& inode, pb::Attr* attr) {
   attr->set_ctime_ns(inode.ctime_ns());
   attr->set_btime_ns(inode.btime_ns());
   attr->set_change(inode.change());
+  attr->set_foreign_change(ForeignChange(view, inode));
   attr->set_copies(inode.copies());
   attr->set_is_area(inode.is_area());
   attr->set_no_xattrs(!inode.has_xattrs() && inode.access_acl().empty() && inode.default_acl().empty());
+}
+
+void TouchChanged(const View& view, pb::InodeRecord* inode) {
+  if (S_ISREG(inode->mode())) {
+    inode->set_authored_from(ForeignChange(view, *inode));
+    inode->set_authored_to(inode->change() + 1);
+    inode->set_author(view.author());
+  }
+  inode->set_ctime_ns(view.now_ns());
+  inode->set_change(inode->change() + 1);
+}
+
+void TouchModified(const View& view, pb::InodeRecord* inode) {
+  inode->set_mtime_ns(view.now_ns());
+  TouchChanged(view, inode);
 }
 
 bool ClearSetIds(const pb::Caller& caller, pb::InodeRecord* inode) {

@@ -14,17 +14,13 @@ inline bool IsGone(const pb::InodeRecord* inode) { return !inode || inode->trash
 Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id);
 
 uint64_t AllocatedBytes(const pb::InodeRecord& inode);
-void FillAttr(InodeId id, const pb::InodeRecord& inode, pb::Attr* attr);
+// Attr.foreign_change, for the view's actor.
+uint64_t ForeignChange(const View& view, const pb::InodeRecord& inode);
+void FillAttr(const View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr);
 
-// Each raises `change`, too.
-inline void TouchChanged(pb::InodeRecord* inode, int64_t now_ns) {  // ctime
-  inode->set_ctime_ns(now_ns);
-  inode->set_change(inode->change() + 1);
-}
-inline void TouchModified(pb::InodeRecord* inode, int64_t now_ns) {  // mtime and ctime
-  inode->set_mtime_ns(now_ns);
-  TouchChanged(inode, now_ns);
-}
+// Each raises `change`, too, in the name of the view's actor. Any other raise is foreign to all clients.
+void TouchChanged(const View& view, pb::InodeRecord* inode);   // ctime
+void TouchModified(const View& view, pb::InodeRecord* inode);  // mtime and ctime
 
 // What a change of the owner, and a write or truncation by one without CAP_FSETID, does to the mode: clears
 // set-user-id, and set-group-id where the group may execute or the bit is not left to the caller. Returns whether it

@@ -12,7 +12,7 @@ pb::InodeRecord LoseLink(View& view, InodeId id, InodeId directory, bool may_be_
   if (!S_ISDIR(inode->mode())) RemoveParent(inode, directory);
   // A directory's own "." counts, too.
   inode->set_nlink(S_ISDIR(inode->mode()) ? 0 : inode->nlink() - 1);
-  TouchChanged(inode, view.now_ns());
+  TouchChanged(view, inode);
   pb::InodeRecord left = *inode;
   if (left.nlink() > 0) return left;
   // Executed again, it may have been open, and written to, until it was closed: it is looked at when all is handed in.

@@ -32,7 +32,7 @@ Status SetAcl(View& view, InodeId id, const std::string& name, const std::string
   // No change, as on ext4; but an access ACL always sets the mode.
   const std::string& now = access ? inode->access_acl() : inode->default_acl();
   if (none ? now.empty() : !access && value == now) {
-    FillAttr(id, *inode, response.mutable_attr());
+    FillAttr(view, id, *inode, response.mutable_attr());
     return {};
   }
   pb::InodeRecord* changed = view.MutableInode(id);
@@ -44,8 +44,8 @@ Status SetAcl(View& view, InodeId id, const std::string& name, const std::string
     SetAccessAcl(value, changed);
     if (!MaySetGroupId(view.caller(), *changed)) changed->set_mode(changed->mode() & ~S_ISGID);
   }
-  TouchChanged(changed, view.now_ns());
-  FillAttr(id, *changed, response.mutable_attr());
+  TouchChanged(view, changed);
+  FillAttr(view, id, *changed, response.mutable_attr());
   return {};
 }
 

@@ -48,7 +48,7 @@ Status Link(const Namespace& ns, View& view, const pb::LinkRequest& request, pb:
   first ? changed->set_parent(parent.value) : AddParent(changed, parent);
   changed->clear_linkable();
   changed->set_nlink(changed->nlink() + 1);
-  TouchChanged(changed, view.now_ns());
+  TouchChanged(view, changed);
   TRY(CheckCounted(view, id, {}, parent));
   TRY(TellDirectory(ns, view, parent, response.mutable_directory()));
   return TellAttr(ns, view, id, *changed, response.mutable_attr());

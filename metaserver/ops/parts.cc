@@ -82,7 +82,7 @@ Status TellAttr(const Namespace& ns, View& view, InodeId id, const pb::InodeReco
     attr->set_quota(quotas.empty() ? 0 : quotas.front());
   }
   TRY_ASSIGN(LeaseMode mode, ns.leases.Tell(view, view.session(), id, want));
-  FillAttr(id, inode, attr);
+  FillAttr(view, id, inode, attr);
   attr->set_lease(static_cast<uint32_t>(mode));
   return {};
 }
@@ -136,7 +136,7 @@ Result<NewInode> MakeInode(View& view, InodeId parent_id, const pb::InodeRecord&
 pb::InodeRecord* TouchParent(View& view, InodeId parent, int entries) {
   pb::InodeRecord* directory = view.MutableInode(parent);
   directory->set_entries(directory->entries() + entries);
-  TouchModified(directory, view.now_ns());
+  TouchModified(view, directory);
   return directory;
 }
 
@@ -175,7 +175,7 @@ Status TruncateForOpen(const Namespace& ns, View& view, InodeId id) {
   TRY(DropCapability(view, id, *inode));
   pb::InodeRecord* changed = view.MutableInode(id);
   if (!IsCapable(view.caller(), CAP_FSETID)) ClearSetIds(view.caller(), changed);
-  TouchModified(changed, view.now_ns());
+  TouchModified(view, changed);
   return {};
 }
 

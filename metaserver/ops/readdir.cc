@@ -71,6 +71,7 @@ Status HearOthers(const Namespace& ns, View& view, SessionId session, const pb::
 
 Status FillAttrs(const Namespace& ns, View& view, const pb::Caller& caller, pb::ReadDirResponse& response) {
   const SessionId session(caller.session());
+  view.ActFor(&caller);
   for (const auto& entry : response.entries()) view.Want<pb::InodeRecord>(InodeKey(InodeId(entry.inode())));
   for (auto& entry : *response.mutable_entries()) {
     entry.clear_attr();  // of an attempt before
@@ -82,7 +83,7 @@ Status FillAttrs(const Namespace& ns, View& view, const pb::Caller& caller, pb::
     std::optional<LeaseMode> lease =
         view.snapshot() ? LeaseMode::kNone : ns.leases.TellNow(session, InodeId(entry.inode()));
     if (!lease) continue;
-    FillAttr(InodeId(entry.inode()), *inode, entry.mutable_attr());
+    FillAttr(view, InodeId(entry.inode()), *inode, entry.mutable_attr());
     entry.mutable_attr()->set_lease(static_cast<uint32_t>(*lease));
   }
   return {};

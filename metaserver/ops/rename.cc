@@ -96,7 +96,7 @@ Status CheckTargetEmpty(const Namespace& ns, View& view, const Move& move) {
 
 void Reparent(View& view, InodeId id, bool is_directory, InodeId from, InodeId to) {
   pb::InodeRecord* inode = view.MutableInode(id);
-  TouchChanged(inode, view.now_ns());
+  TouchChanged(view, inode);
   if (from == to) return;
   if (!is_directory) return MoveParent(inode, from, to);
   inode->set_parent(to.value);
@@ -145,7 +145,7 @@ Status Replace(const Namespace& ns, View& view, const Move& move, bool whiteout,
   if (move.target) {
     pb::InodeRecord left = LoseLink(view, move.target.inode, move.to, ns.sessions.MayBeOpen(move.target.inode));
     response->set_replaced_inode(move.target.inode.value);
-    FillAttr(move.target.inode, left, response->mutable_replaced());
+    FillAttr(view, move.target.inode, left, response->mutable_replaced());
   }
   return {};
 }
@@ -187,7 +187,7 @@ Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request,
     Exchange(view, move);
     TRY(CheckCounted(view, move.target.inode, move.to, move.from));
     response.set_replaced_inode(move.target.inode.value);
-    FillAttr(move.target.inode, *view.MutableInode(move.target.inode), response.mutable_replaced());
+    FillAttr(view, move.target.inode, *view.MutableInode(move.target.inode), response.mutable_replaced());
   } else {
     TRY(CheckTargetEmpty(ns, view, move));
     TRY(Replace(ns, view, move, (flags & kWhiteout) != 0, &response));

@@ -34,7 +34,7 @@ Status Rmdir(const Namespace& ns, View& view, const pb::UnlinkRequest& request, 
   changed->set_nlink(changed->nlink() - 1);
   pb::InodeRecord left = LoseLink(view, entry.inode, parent, ns.sessions.MayBeOpen(entry.inode));
   response.set_inode(entry.inode.value);
-  FillAttr(entry.inode, left, response.mutable_attr());
+  FillAttr(view, entry.inode, left, response.mutable_attr());
   return TellDirectory(ns, view, parent, response.mutable_directory());
 }
 

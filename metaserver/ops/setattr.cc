@@ -77,7 +77,7 @@ Status LazyAtime(const Namespace& ns, View& view, InodeId id, const Request& req
   view.LeaveCaches();
   if (request.atime_ns() > inode.atime_ns()) view.MutableInode(id)->set_atime_ns(request.atime_ns());
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
-  FillAttr(id, *now, response.mutable_attr());
+  FillAttr(view, id, *now, response.mutable_attr());
   return {};
 }
 
@@ -137,7 +137,7 @@ Status SetAttr(const Namespace& ns, View& view, const Request& request, pb::Attr
   pb::InodeRecord* changed = view.MutableInode(id);
   ApplyOwner(ns, view, request, changed);
   ApplyTimes(view.now_ns(), request, changed);
-  TouchChanged(changed, view.now_ns());
+  TouchChanged(view, changed);
   return TellAttr(ns, view, id, *changed, response.mutable_attr());
 }
 

@@ -35,7 +35,7 @@ Status Unlink(const Namespace& ns, View& view, const pb::UnlinkRequest& request,
   FAULT_POINT("delete:planned");
   view.OnApplied([](TxnId) { FAULT_POINT("delete:submitted"); });
   response.set_inode(entry.inode.value);
-  FillAttr(entry.inode, left, response.mutable_attr());
+  FillAttr(view, entry.inode, left, response.mutable_attr());
   return TellDirectory(ns, view, parent, response.mutable_directory());
 }
 

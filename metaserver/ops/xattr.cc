@@ -83,7 +83,7 @@ Status Put(View& view, const pb::InodeRecord& inode, const pb::SetXattrRequest& 
   if (place >= 0 && (request.flags() & kCreateOnly)) return Fail(ErrorCode::kExists);
   if (place < 0 && (request.flags() & kReplaceOnly)) return Fail(ErrorCode::kNoData);
   if (place >= 0 && xattrs->xattrs(place).value() == request.value()) {  // no change, as on ext4
-    FillAttr(id, inode, response.mutable_attr());
+    FillAttr(view, id, inode, response.mutable_attr());
     return {};
   }
   TRY(CheckRoom(xattrs, place, request.name(), request.value()));
@@ -93,8 +93,8 @@ Status Put(View& view, const pb::InodeRecord& inode, const pb::SetXattrRequest& 
   one->set_value(request.value());
   pb::InodeRecord* record = view.MutableInode(id);
   record->set_has_xattrs(true);
-  TouchChanged(record, view.now_ns());
-  FillAttr(id, *record, response.mutable_attr());
+  TouchChanged(view, record);
+  FillAttr(view, id, *record, response.mutable_attr());
   return {};
 }
 
@@ -109,8 +109,8 @@ Status Drop(View& view, InodeId id, const pb::InodeRecord& inode, std::string_vi
   } else {
     view.Mutable<pb::XattrsRecord>(XattrsKey(id))->mutable_xattrs()->DeleteSubrange(place, 1);
   }
-  TouchChanged(record, view.now_ns());
-  FillAttr(id, *record, response.mutable_attr());
+  TouchChanged(view, record);
+  FillAttr(view, id, *record, response.mutable_attr());
   return {};
 }
 
@@ -126,7 +126,7 @@ Status SetFlags(View& view, const pb::SetXattrRequest& request, pb::AttrResponse
     return Fail(ErrorCode::kNotPermitted, "only the superuser can change these flags");
   if (*flags) return Put(view, *inode, request, response);
   if (now) return Drop(view, id, *inode, request.name(), response);
-  FillAttr(id, *inode, response.mutable_attr());
+  FillAttr(view, id, *inode, response.mutable_attr());
   return {};
 }
 

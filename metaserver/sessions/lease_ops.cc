@@ -38,7 +38,8 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
       return view.RetryAfter(1ms);
     }
     TRY_ASSIGN(LeaseMode mode, crossed ? LeaseMode::kNone : Tell(view, session, id, want, true));
-    FillAttr(id, *inode, response.mutable_attr());
+    view.ActFor(&request.caller());
+    FillAttr(view, id, *inode, response.mutable_attr());
     response.mutable_attr()->set_lease(static_cast<uint32_t>(mode));
     for (int i = 0; i < std::min(request.alone_size(), kMaxAlone); ++i) {
       if (TakeAlone(session, InodeId(request.alone(i)))) response.add_alone(request.alone(i));

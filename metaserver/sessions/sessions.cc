@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/checksum.h"
 #include "common/base/clock.h"
 #include "common/base/fault_point.h"
 #include "common/base/limits.h"
@@ -120,6 +121,7 @@ Session* Sessions::Add(SessionId id, const pb::SessionRecord& record) {
   auto session = std::make_unique<Session>();
   session->id = id;
   session->client_uuid = record.client_uuid();
+  session->author = Checksum(record.client_uuid().substr(0, kAuthorBytes));
   session->name = record.name();
   session->host = record.host();
   session->opened_ns = record.opened_ns();

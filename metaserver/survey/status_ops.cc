@@ -303,7 +303,7 @@ Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::S
   }
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", id.value));
-  FillAttr(id, *inode, response.mutable_attr());
+  FillAttr(view, id, *inode, response.mutable_attr());
   const PolicyTable& policies = view.file_system().policies;
   if (request.first_index() == 0) {
     FillOpeners(sessions_, id, &response);

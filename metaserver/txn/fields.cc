@@ -6,6 +6,7 @@ namespace {
 void ClearInAttr(pb::Attr* attr) {
   attr->clear_lease();
   attr->clear_quota();
+  attr->clear_foreign_change();
   attr->clear_copies();
   attr->clear_allocated_bytes();
 }
@@ -66,6 +67,7 @@ void ClearIncidental(pb::RenameResponse* response) {
   response->clear_directory();
   response->clear_new_directory();
   response->mutable_replaced()->clear_allocated_bytes();
+  response->mutable_replaced()->clear_foreign_change();
 }
 
 void ClearIncidental(pb::GrantWriteResponse* response) {

@@ -55,6 +55,7 @@ class ReservedInodes {
 struct Session {
   SessionId id;
   std::string client_uuid;
+  uint64_t author = 0;  // a hash of its first kAuthorBytes, so the same in the client's next session
   std::string name;
   std::vector<std::string> former_names;  // by which chunkservers may still know it
   std::string host;

@@ -89,6 +89,11 @@ bool View::FindInSnapshot(const Key& key, const Message& prototype, bool fetch, 
   return *message != nullptr;
 }
 
+uint64_t View::author() const {
+  const Session* session = actor_ ? sources_.sessions.Find(SessionId(actor_->session())) : nullptr;
+  return session ? session->author : 0;
+}
+
 Status View::ReadAt(uint64_t snapshot) {
   if (snapshot) {
     TRY(areas().NeedSnapshot(snapshot));

@@ -67,6 +67,8 @@ class View {
   // Whose change this is: the caller's, or null for the metaserver's own work. It outlives this.
   const pb::Caller* actor() const { return actor_; }
   void ActFor(const pb::Caller* caller) { actor_ = caller; }
+  // The actor's client (Session::author); 0: none.
+  uint64_t author() const;
   const AreaTable& areas() const { return sources_.file_system.areas; }
   SessionId session() const { return SessionId(caller_->session()); }
   int64_t now_ns() const { return now_ns_; }

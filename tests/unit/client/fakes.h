@@ -183,7 +183,6 @@ class FakeMeta : public FakeServer {
     Serve<pb::SyncAllRequest>(pb::SYNC_ALL, [](Request r, auto) { r.Answer(pb::SyncAllResponse()); });
     Serve<pb::SetLockRequest>(pb::SET_LOCK, [](Request r, auto) { r.Answer(pb::SetLockResponse()); });
     Serve<pb::SetAttrRequest>(pb::SET_ATTR, [](Request r, auto) { r.Answer(pb::AttrResponse()); });
-    Serve<pb::UnlinkRequest>(pb::UNLINK, [](Request r, auto) { r.Answer(pb::UnlinkResponse()); });
     Serve<pb::MkdirRequest>(pb::MKDIR, [](Request r, auto) { r.Answer(pb::AttrResponse()); });
     Serve<pb::CreateRequest>(pb::CREATE, [this](Request r, pb::CreateRequest m) {
       uint64_t inode = next_inode++;

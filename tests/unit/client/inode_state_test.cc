@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "common/base/limits.h"
+#include "common/proto/meta.pb.h"
 
 namespace shoal::client {
 namespace {
@@ -29,6 +30,13 @@ TEST(OpensTest, AnOpenIsUnreportedThenOnItsWayThenKnown) {
   EXPECT_TRUE(opens.Remove());
 }
 
+Attr FileAt(uint64_t change, uint64_t foreign_change = 0) {
+  Attr file;
+  file.change = change;
+  file.foreign_change = foreign_change;
+  return file;
+}
+
 TEST(FileLeaseTest, ReadsOfARecalledLeaseAreAnsweredUntilItIsGivenUp) {
   FileLease lease;
   const uint64_t epoch = lease.epoch();
@@ -44,8 +52,8 @@ TEST(FileLeaseTest, ReadsOfARecalledLeaseAreAnsweredUntilItIsGivenUp) {
 
 TEST(FileLeaseTest, WhatWasWrittenUnderALostLeaseNamesTheFileItWasWrittenFor) {
   FileLease lease;
-  lease.Lose(7, true, false);
-  lease.Lose(9, true, false);
+  lease.Lose(FileAt(7), true, false);
+  lease.Lose(FileAt(9), true, false);
   EXPECT_EQ(lease.expected_change(), 7u);
   lease.OwnChange(8);
   EXPECT_EQ(lease.expected_change(), 8u);
@@ -57,18 +65,33 @@ TEST(FileLeaseTest, WhatWasWrittenUnderALostLeaseNamesTheFileItWasWrittenFor) {
 
 TEST(FileLeaseTest, PagesOfALostLeaseAreNotWrittenOverWhatOthersWrote) {
   FileLease lease;
-  EXPECT_TRUE(lease.CheckMappedWrite(5, true));
-  lease.Lose(7, false, true);
+  EXPECT_TRUE(lease.CheckMappedWrite(FileAt(5), true));
+  lease.Lose(FileAt(7), false, true);
   lease.BeginDrop();
-  const Status refused = lease.CheckMappedWrite(8, true);
+  const Status refused = lease.CheckMappedWrite(FileAt(8), true);
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, ErrorCode::kStale);
-  EXPECT_TRUE(lease.CheckMappedWrite(7, true));
+  EXPECT_TRUE(lease.CheckMappedWrite(FileAt(7), true));
   EXPECT_EQ(lease.expected_change(), 0u);
-  EXPECT_TRUE(lease.CheckMappedWrite(7, false));
+  EXPECT_TRUE(lease.CheckMappedWrite(FileAt(7), false));
   EXPECT_EQ(lease.expected_change(), 7u) << "without the lease the metaserver must compare";
   lease.EndDrop();
-  EXPECT_TRUE(lease.CheckMappedWrite(8, true)) << "the kernel has no such page any more";
+  EXPECT_TRUE(lease.CheckMappedWrite(FileAt(8), true)) << "the kernel has no such page any more";
+}
+
+TEST(FileLeaseTest, PagesOfALostLeaseOutliveOwnChangesOnly) {
+  FileLease lease;
+  lease.Lose(FileAt(7, 3), false, true);
+  EXPECT_FALSE(lease.CheckMappedWrite(FileAt(7, 7), true)) << "another client made the change that was predicted";
+  EXPECT_FALSE(lease.CheckMappedWrite(FileAt(9), true)) << "an older metaserver has taken over";
+  EXPECT_TRUE(lease.CheckMappedWrite(FileAt(9, 3), false));
+  pb::GrantWriteRequest grant;
+  lease.SetExpected(grant);
+  EXPECT_EQ(grant.expected_change(), 7u);
+  EXPECT_EQ(grant.expected_foreign_change(), 3u);
+  lease.BeginDiscard();
+  lease.SetExpected(grant);
+  EXPECT_EQ(grant.expected_foreign_change(), 0u);
 }
 
 TEST(UncommittedTest, ACommitTakesWhatIsAppliedAndLeavesWhatCameSince) {
