@@ -49,6 +49,7 @@ void EarlyCalls::Failed(pb::Method method, const Error& error, bool leases_lost,
 void EarlyCalls::Forget(const Attr& foreseen) {
   core_.early_surprises.Add();
   core_.leases.Forget(foreseen.inode);
+  if (const StatePtr state = core_.Find(foreseen.inode)) state->attr_in_doubt = true;
   leases_.DropCaches(foreseen.inode, S_ISDIR(foreseen.mode));
 }
 

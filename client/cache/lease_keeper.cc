@@ -196,6 +196,7 @@ void LeaseKeeper::LoseAll(bool certain) {
   for (auto& [inode, state] : core_.states) {
     state->locations.Clear();
     state->synced.clear();
+    state->attr_in_doubt = true;
     ++state->data_epoch;
     // What was not yet written may go on only over what it was written for.
     const bool cached = caches_ && (held.contains(inode) || state->lease.IsRecalled());

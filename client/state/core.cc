@@ -81,6 +81,16 @@ StatePtr Core::State(InodeId inode) {
   return state;
 }
 
+// An answer that is certainly newer replaces what is in doubt, even if its change counter is lower.
+static void ResolveDoubt(InodeState& state, const Attr& told) {
+  const bool changed_by_others = state.attr.foreign_change && told.foreign_change > state.attr.foreign_change;
+  if (!told.leased && !changed_by_others) return;
+  state.attr_in_doubt = false;
+  if (told.change > state.attr.change) return;
+  state.attr.change = 0;
+  ApplyAttr(state, told);
+}
+
 Attr Core::AttrOf(const pb::Attr& from, uint64_t since, bool own) {
   session.HearStamp(from.ctime_ns());
   Attr attr = FromProto(from);
@@ -95,6 +105,7 @@ Attr Core::AttrOf(const pb::Attr& from, uint64_t since, bool own) {
   attr.leased = attr.leased && leases.Learn(attr, since);
   if (attr.leased && from.has_quota()) leases.LearnQuota(attr.inode, from.quota(), since);
   if (own && !attr.leased) leases.Changed(attr.inode);
+  if (const StatePtr state = Find(attr.inode); state && state->attr_in_doubt) ResolveDoubt(*state, attr);
   return attr;
 }
 

@@ -45,6 +45,7 @@ struct InodeState {
   std::set<ChunkId> synced;
   uint64_t raises = 0;  // how often chunks with unstable writes were found to have another version
 
+  bool attr_in_doubt = false;      // `attr` may count changes that never happened, or were lost
   bool writes_blocked = false;     // a truncation, fallocate or append is under way: writes wait
   bool made_here = false;          // by Create, and neither written nor closed yet
   uint64_t data_epoch = 0;         // raised by every write and truncation: prefetched data is old

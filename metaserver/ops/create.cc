@@ -53,6 +53,7 @@ Status OpenExisting(const Namespace& ns, View& view, InodeId id, const pb::Inode
   }
   if (request.truncate() && S_ISREG(inode.mode())) {
     TRY(TruncateForOpen(ns, view, id));
+    view.MutableInode(id)->clear_author();  // its client did not know the file, and may still buffer older writes
   }
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
   TRY(TellAttr(ns, view, id, *now, response.mutable_attr(), LeaseOfOpen(*now, request.open_flags())));

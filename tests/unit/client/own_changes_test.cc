@@ -59,7 +59,7 @@ class OwnChanges : public testing::TestWithParam<bool> {
     }
     relay.Heal();
     calls.clear();
-    EXPECT_TRUE(writer.Run(engine.ListXattr(cred, inode)));
+    EXPECT_TRUE(writer.Run(engine.StatFs(cred)));
     EXPECT_EQ(writer.Run(engine.Fsync(*file, false)).has_value(), !GetParam());
     EXPECT_EQ(other.Read(*shared, 0, 5), GetParam() ? "other" : "later");
     other.Close(std::move(shared));
@@ -123,6 +123,38 @@ TEST_P(OwnChanges, APredictedRenameThatHasNotArrived) {
   relay.LoseRequests();
   ASSERT_TRUE(writer.Run(engine.Rename(cred, directory, "file", directory, "moved", 0)));
   WriteAndLoseSession();
+}
+
+// The first client's predicted counter is ahead of the real one.
+TEST_P(OwnChanges, AnAppendAfterPredictionsThatHaveNotArrived) {
+  ASSERT_TRUE(writer.Run(engine.GetAttr(cred, inode)));
+  relay.LoseRequests();
+  for (int i = 0; i < 3; ++i) ASSERT_TRUE(writer.Run(Chmod()));
+  relay.LoseAnswers();
+  admin.Evict(0);
+  HandlePtr shared = other.Open(inode);
+  if (GetParam()) other.Write(*shared, 5, "other");
+  EXPECT_TRUE(other.Run(other.engine().Flush(*shared)));
+  relay.Heal();
+  EXPECT_TRUE(writer.Run(engine.StatFs(cred)));
+  HandlePtr appending = writer.Open(inode, O_WRONLY | O_APPEND);
+  writer.Write(*appending, 0, "later");
+  writer.Close(std::move(appending));
+  EXPECT_EQ(other.Read(*shared, 0, 20), GetParam() ? "firstotherlater" : "firstlater");
+  other.Close(std::move(shared));
+}
+
+using OwnTruncation = OwnChanges;
+
+TEST_F(OwnTruncation, DiscardsWhatWasBufferedBefore) {
+  writer.Write(*file, 5, "later");
+  Unanswered(engine.Create(cred, directory, "file", 0644, O_WRONLY | O_TRUNC));
+  relay.LoseRequests();
+  admin.Evict(0);
+  relay.Heal();
+  calls.clear();
+  EXPECT_FALSE(writer.Run(engine.Fsync(*file, false)));
+  EXPECT_EQ(other.Run(other.engine().GetAttr(cred, inode))->size, 0u);
 }
 
 INSTANTIATE_TEST_SUITE_P(AnotherWrites, OwnChanges, testing::Bool());
