@@ -19,7 +19,7 @@ struct JournalHead {
   uint64_t missing = 0;      // records for which there was no room
   uint64_t lease_epoch = 0;  // raised when all leases are lost
   uint64_t durable_txn = 0;  // Unsynced::durable
-  // A successor could not repeat something, perhaps of a closed file: for the next FsyncDir, and SyncAll or Stop.
+  // Something could not be repeated, perhaps of a closed file: for the next FsyncDir, and SyncAll or Stop.
   uint64_t lost_names = 0, lost_changes = 0;
 };
 

@@ -71,6 +71,7 @@ class EngineImpl final : private SessionListener {
   void LocksLost(const pb::OpenSessionResponse& response) override;
   void Resumed() override;
   void LeasesLost(bool certain) override;
+  void ChangesLost(const std::set<InodeId>& inodes) override;
   void AmendOutdated(pb::Method method, google::protobuf::MessageLite& request) override;
   void HearRecall(Request request) override;
   void HearMode(Request request) override;

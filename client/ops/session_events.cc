@@ -42,6 +42,22 @@ void EngineImpl::LeasesLost(bool certain) {
   locks.CheckSession();
 }
 
+void EngineImpl::ChangesLost(const std::set<InodeId>& inodes) {
+  succession.NoteLoss();
+  for (const InodeId inode : inodes) {
+    const StatePtr state = core.State(inode);
+    const Error lost{ErrorCode::kIo, core.leases.NameOf(inode) +
+                                         ": the metaserver may have lost its latest changes, which were not synced: "
+                                         "write them again"};
+    LogError("{}", lost.message);
+    core.write_errors.Add();
+    state->errors.Add(lost);
+    state->writers.ForgetUnstable(0, UINT64_MAX);
+    leases.Discard(state);  // the counters have gone back, and no longer show the changes of others
+    core.DropIfUnused(state);
+  }
+}
+
 void EngineImpl::AmendOutdated(pb::Method method, google::protobuf::MessageLite& request) {
   if (method != pb::COMMIT_WRITE) return;
   auto& commit = static_cast<pb::CommitWriteRequest&>(request);

@@ -220,10 +220,15 @@ void Succession::Proceed() {
   }
 }
 
+void Succession::NoteLoss() {
+  StoreWord(head().lost_names, 1);
+  StoreWord(head().lost_changes, 1);
+}
+
 Status Succession::ReportLoss(uint64_t JournalHead::*word) {
-  if (!core_.journal || core_.journal->head().*word == 0) return {};
-  StoreWord(core_.journal->head().*word, 0);
-  return Fail(ErrorCode::kIo, "some changes could not be repeated after the mount's crash: see the log");
+  if (head().*word == 0) return {};
+  StoreWord(head().*word, 0);
+  return Fail(ErrorCode::kIo, "some changes could not be repeated after a crash or a power failure: see the log");
 }
 
 Task<void> Succession::FinishWriting(StatePtr state) {

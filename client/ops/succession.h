@@ -22,6 +22,8 @@ class Succession {
   void Proceed();
   // Others may have changed files while no process had the session. Does nothing after Proceed.
   void CameTooLate();
+  // Sets the words for ReportLoss. An engine without a journal has them, too.
+  void NoteLoss();
   // kIo, once, if that word says that something could not be repeated.
   Status ReportLoss(uint64_t JournalHead::*word);
 
@@ -31,6 +33,7 @@ class Succession {
   Task<Status> Freeze(Duration timeout);
 
  private:
+  JournalHead& head() { return core_.journal ? core_.journal->head() : own_head_; }
   Status Load(Inheritance* inheritance);
   Status LoadRecord(Journal::Inherited record, Inheritance* inheritance);
   void LoadFile(JournalEntry entry);
@@ -50,6 +53,7 @@ class Succession {
 
   EngineImpl& parts_;
   Core& core_;
+  JournalHead own_head_;
   std::vector<StatePtr> files_;  // pinned until Proceed
   std::vector<StatePtr> dirty_;  // each has an open of ours until it is written out
 };

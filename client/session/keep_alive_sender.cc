@@ -37,6 +37,12 @@ Task<void> KeepAliveSender::WaitForRoom() {
   }
 }
 
+void KeepAliveSender::BeginReplay(const pb::OpenSessionResponse& opened) {
+  if (!replay_) replay_ = Replay();
+  replay_->inodes.merge(unsynced_.ChangedAbove(opened.hand_in_above()));
+  replay_->end = opened.hand_in_below() - 1;
+}
+
 void KeepAliveSender::ConnectionClosed() {
   wake_.WakeAll();
   room_.WakeAll();
@@ -83,7 +89,7 @@ Task<void> KeepAliveSender::SendOne() {
   pb::KeepAliveRequest request;
   request.set_session(link_.session());
   releases_.FillKeepAlive(request, listener_);
-  request.set_sync(unsynced_.Many());
+  request.set_sync(unsynced_.Many() || replaying());
   request.set_inodes(inodes_.wanted());
   request.set_brief_trust(link_.liveness().brief_trust());
   request.set_name(context_.name);
@@ -107,14 +113,19 @@ void KeepAliveSender::Hear(const Reply& reply) {
   pb::KeepAliveResponse response;
   if (!ParseReply(reply, response)) return;
   inodes_.Hear(response.first_inode(), response.inodes());
-  unsynced_.Covered(TxnId(response.durable_txn()));
+  if (replay_ && response.durable_txn() >= replay_->end) EndReplay(response);
+  if (!replay_) unsynced_.Covered(TxnId(response.durable_txn()));
   clock_.Hear(response.now_ns(), BootNow());
   listener_.HearKeepAlive(response);
-  if (response.hand_in_failed() > hand_in_failed_) {
-    LogError("{} changes that the metaserver lost in a power failure could not be repeated exactly; the last one: {}",
-             response.hand_in_failed(), response.hand_in_error());
-  }
-  hand_in_failed_ = response.hand_in_failed();
+}
+
+void KeepAliveSender::EndReplay(const pb::KeepAliveResponse& response) {
+  const std::set<InodeId> inodes = std::exchange(replay_, {})->inodes;
+  if (response.hand_in_failed() == 0) return;
+  LogError("{} changes that the metaserver lost in a power failure could not be repeated exactly; the last one: {}",
+           response.hand_in_failed(), response.hand_in_error());
+  link_.LoseLeases(false);
+  listener_.ChangesLost(inodes);
 }
 
 }  // namespace shoal::client

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <memory>
+#include <optional>
+#include <set>
 
 #include "client/session/cluster_clock.h"
 #include "client/session/inode_reservation.h"
@@ -26,18 +28,29 @@ class KeepAliveSender {
   // Ends when Unsynced is not full, or there is no connection: then nothing is answered, so nothing more is kept.
   Task<void> WaitForRoom();
 
+  // Changes are about to be handed in. Whether that fails is told by later answers.
+  void BeginReplay(const pb::OpenSessionResponse& opened);
+  // Until then, and until the listener has heard of a failure.
+  bool replaying() const { return replay_.has_value(); }
+
   void ConnectionClosed();
-  void NewSession() { hand_in_failed_ = 0; }
+  void NewSession() { replay_.reset(); }
   // Both after the link's Close.
   void Close();
   Task<void> Join() { return tasks_.Join(); }
 
  private:
+  struct Replay {
+    std::set<InodeId> inodes;
+    uint64_t end = 0;  // it is over when this transaction is durable
+  };
+
   Task<void> Run();
   Duration Pause() const;
   void WakeAfter(Duration pause);
   Task<void> SendOne();
   void Hear(const Reply& reply);
+  void EndReplay(const pb::KeepAliveResponse& response);
 
   EventLoop& loop_;
   RpcContext& context_;
@@ -47,7 +60,7 @@ class KeepAliveSender {
   Unsynced& unsynced_;
   InodeReservation& inodes_;
   ClusterClock& clock_;
-  uint64_t hand_in_failed_ = 0;  // so many were told of
+  std::optional<Replay> replay_;
   WaitList wake_;
   WaitList room_;
   std::unique_ptr<EventLoop::Timer> timer_;  // during the pause

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <set>
 
 #include "client/base/attr.h"
 #include "common/proto/meta.pb.h"
@@ -26,6 +27,8 @@ class SessionListener {
   // The session was gone, and a new one stands in its place, or others may have changed what the leases were held on.
   // Not `certain`: the metaserver is only silent, and may still count them.
   virtual void LeasesLost(bool certain) = 0;
+  // After LeasesLost: a power cut of the metaserver may have taken answered changes of names and of these inodes.
+  virtual void ChangesLost(const std::set<InodeId>& inodes) = 0;
   // The leases were lost since this request was made, and it is sent (again): what it says of them is to be put right.
   virtual void AmendOutdated(pb::Method method, google::protobuf::MessageLite& request) = 0;
 

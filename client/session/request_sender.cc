@@ -188,6 +188,10 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
       releases_.MayCountTwice(InodeId(static_cast<const pb::OpenRequest&>(request).inode()));
     }
     if (reply && slot && HasTrait(method, kHandedIn)) Keep(method, request, *reply);
+    if (reply && keep_alive_.replaying() && (method == pb::FSYNC || method == pb::SYNC_ALL)) {
+      keep_alive_.SendSoon();
+      reply = Fail(ErrorCode::kNotReady, "the metaserver has not confirmed the changes that were repeated");
+    }
     if (reply || !IsSentAgain(reply.error().code)) co_return reply;
     if (reply.error().code == ErrorCode::kSessionEnded && !options_.open_session) co_return reply;
     ErrorCode code = reply.error().code;

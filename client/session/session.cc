@@ -160,6 +160,7 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
     Record(response);
     connection->OnClose([this](const Error&, bool) { keep_alive_.ConnectionClosed(); });
     if (resumed && response.hand_in_above() != 0) {
+      keep_alive_.BeginReplay(response);
       CO_TRY(co_await HandIn(connection, &response, &unsynced_));
     }
     if (resumed) listener_.Resumed();
@@ -213,13 +214,17 @@ void Session::UseSession(const pb::OpenSessionResponse& response, bool resumed) 
     if (response.lost_locks_size() > 0) listener_.LocksLost(response);
     return;
   }
-  unsynced_.Clear();  // of the session that has ended
   keep_alive_.NewSession();
   requests_.NewSession(response.slots());
   if (!first) {
     LogWarning("the metaserver closed this client's session: a new one is open, but file locks are lost");
     LoseLeases();
   }
+  if (response.hand_in_above() != 0) {
+    LogError("the metaserver may have lost that session's last changes in a power failure, and they can't be repeated");
+    listener_.ChangesLost(unsynced_.ChangedAbove(response.hand_in_above()));
+  }
+  unsynced_.Clear();  // of the session that has ended
 }
 
 // Every call fails so from now on.

@@ -9,6 +9,29 @@ constexpr size_t kOverhead = 96;  // of an entry beside its bytes, roughly
 
 size_t Cost(const pb::HandedIn& entry) { return kOverhead + entry.request().size() + entry.response().size(); }
 
+template <typename Request>
+InodeId NamedInode(const pb::HandedIn& done) {
+  Request request;
+  return InodeId(request.ParseFromString(done.request()) ? request.inode() : 0);
+}
+
+// None, if it has changed only names.
+InodeId ChangedInode(const pb::HandedIn& done) {
+  switch (done.method()) {
+    case pb::GRANT_WRITE: return NamedInode<pb::GrantWriteRequest>(done);
+    case pb::COMMIT_WRITE: return NamedInode<pb::CommitWriteRequest>(done);
+    case pb::OPEN: return NamedInode<pb::OpenRequest>(done);
+    case pb::SET_ATTR: return NamedInode<pb::SetAttrRequest>(done);
+    case pb::SET_XATTR: return NamedInode<pb::SetXattrRequest>(done);
+    case pb::REMOVE_XATTR: return NamedInode<pb::RemoveXattrRequest>(done);
+    case pb::CREATE: {
+      pb::OpenResponse response;
+      return InodeId(response.ParseFromString(done.response()) ? response.attr().inode() : 0);
+    }
+    default: return {};
+  }
+}
+
 }  // namespace
 
 void Unsynced::Keep(TxnId txn, pb::Method method, const google::protobuf::MessageLite& request,
@@ -73,6 +96,15 @@ bool Unsynced::Fill(uint64_t* above, uint64_t below, size_t max_bytes, pb::HandI
     *above = next->txn();
   }
   return false;
+}
+
+std::set<InodeId> Unsynced::ChangedAbove(uint64_t txn) const {
+  std::set<InodeId> inodes;
+  for (const Entry& entry : entries_) {
+    if (entry.txn() > txn) inodes.insert(ChangedInode(entry.done));
+  }
+  inodes.erase(InodeId());
+  return inodes;
 }
 
 void Unsynced::Renumber(uint64_t above, uint64_t below, TxnId txn) {

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -40,6 +41,8 @@ class Unsynced {
   // Adds those in (*above, below) to a message, up to about `max_bytes`, and moves *above to the last of them. False:
   // these were all.
   bool Fill(uint64_t* above, uint64_t below, size_t max_bytes, pb::HandInRequest* request) const;
+  // The inodes whose data or attributes were changed by those above this transaction.
+  std::set<InodeId> ChangedAbove(uint64_t txn) const;
   // Those in (above, below) have become part of this later transaction.
   void Renumber(uint64_t above, uint64_t below, TxnId txn);
 

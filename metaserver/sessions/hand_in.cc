@@ -106,15 +106,19 @@ void HandIn::Seen(uint64_t txn) {
   Check();
 }
 
+bool HandIn::FillMissing(uint64_t kept, pb::OpenSessionResponse& response) const {
+  // Its client has missed a whole run, and the gaps before that are not known for certain.
+  const bool long_ago = kept > 0 && kept + kTransactionStep / 2 < above_.value;
+  if (!long_ago && !Missing(kept)) return false;
+  response.set_hand_in_above(long_ago ? 1 : above_.value);
+  response.set_hand_in_below(commit_.first().value);
+  return true;
+}
+
 void HandIn::SessionResumed(const Session& session, const pb::OpenSessionRequest& request,
                             pb::OpenSessionResponse& response) {
   if (phase_ == Phase::kStopped) return;
-  if (Missing(request.kept_txn())) {
-    response.set_hand_in_above(above_.value);
-    response.set_hand_in_below(commit_.first().value);
-  } else {
-    waiting_.erase(session.id);
-  }
+  if (!FillMissing(request.kept_txn(), response)) waiting_.erase(session.id);
   Seen(std::max(request.seen_txn(), request.kept_txn()));
   Check();
 }

@@ -77,6 +77,8 @@ class HandIn final : public Component {
 
   // Somebody has heard of this transaction.
   void Seen(uint64_t txn);
+  // Whether the state may lack a client's last kept transaction. If so, sets hand_in_above and hand_in_below.
+  bool FillMissing(uint64_t kept, pb::OpenSessionResponse& response) const;
   // A session is back; the answer says what it must hand in, if anything.
   void SessionResumed(const Session& session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response);
 

@@ -208,6 +208,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
     driver_.Spawn(DropForeignClaims({driver_, hand_in_, sessions_, leases_, locks_}, session->id, request));
   mode_.SessionOpened(*session);
   if (resumed) hand_in_.SessionResumed(*session, request, response);
+  else hand_in_.FillMissing(request.kept_txn(), response);
   // Nobody could hand in what the predecessor did without hearing the answer. After a failure nothing changes anyway.
   if (succeeds && !hand_in_.holding()) (void)co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
   co_return txn;
