@@ -26,11 +26,12 @@ Task<Status> Engine::SyncAll(const Cred& cred) {
   uint64_t errors = impl_->core.write_errors.value();
   co_await impl_->writer.FlushAll();
   CO_TRY(co_await impl_->sync_all.Sync(cred));
+  CO_TRY(impl_->succession.ReportLoss(&JournalHead::lost_changes));
   if (impl_->core.write_errors.value() != errors) {
     co_return Fail(ErrorCode::kIo,
                    "some data could not be written: the next fsync or close of the files returns the error");
   }
-  co_return impl_->succession.ReportLoss(&JournalHead::lost_changes);
+  co_return Status{};
 }
 
 Task<Result<pb::ClusterStatusResponse>> Engine::ClusterStatus() {

@@ -81,6 +81,7 @@ void Succession::LoadFile(JournalEntry entry) {
                  .nlink = 1,
                  .size = record.size,
                  .change = record.change};
+  state->attr_in_doubt = true;
   state->cred.uid = static_cast<uint32_t>(record.uid);
   state->cred.gid = static_cast<uint32_t>(record.gid);
   state->Attach(core_.options.journal, std::move(entry));

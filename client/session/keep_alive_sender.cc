@@ -8,6 +8,7 @@
 namespace shoal::client {
 namespace {
 constexpr Duration kUnsyncedPause = 1s;  // between two questions what is durable
+constexpr Duration kReplayPause = 100ms;
 }  // namespace
 
 KeepAliveSender::KeepAliveSender(EventLoop& loop, RpcContext& context, MetaLink& link, SessionListener& listener,
@@ -55,6 +56,7 @@ void KeepAliveSender::Close() {
 
 Duration KeepAliveSender::Pause() const {
   if (inodes_.wanted()) return 1ms;
+  if (replay_) return kReplayPause;
   const bool idle = !releases_.HasUnsure() && !releases_.HasUnsent() && unsynced_.empty();
   const Duration longest = link_.liveness().KeepAlivePause();
   return idle ? longest : std::min(longest, kUnsyncedPause);
@@ -89,7 +91,7 @@ Task<void> KeepAliveSender::SendOne() {
   pb::KeepAliveRequest request;
   request.set_session(link_.session());
   releases_.FillKeepAlive(request, listener_);
-  request.set_sync(unsynced_.Many() || replaying());
+  request.set_sync(unsynced_.Many() || (replay_ && !refused_));
   request.set_inodes(inodes_.wanted());
   request.set_brief_trust(link_.liveness().brief_trust());
   request.set_name(context_.name);
@@ -98,6 +100,7 @@ Task<void> KeepAliveSender::SendOne() {
   listener_.FillKeepAlive(request);
   PendingReply pending = connection->Call(pb::KEEP_ALIVE, request, Payload(), 10s);
   Result<Reply> reply = co_await pending;
+  refused_ = !reply;
   if (reply) {
     link_.liveness().Heard(asked, BootNow());
     Hear(*reply);

@@ -61,6 +61,7 @@ class KeepAliveSender {
   InodeReservation& inodes_;
   ClusterClock& clock_;
   std::optional<Replay> replay_;
+  bool refused_ = false;  // the last one, perhaps because the metaserver can't sync
   WaitList wake_;
   WaitList room_;
   std::unique_ptr<EventLoop::Timer> timer_;  // during the pause

@@ -214,17 +214,17 @@ void Session::UseSession(const pb::OpenSessionResponse& response, bool resumed) 
     if (response.lost_locks_size() > 0) listener_.LocksLost(response);
     return;
   }
-  keep_alive_.NewSession();
   requests_.NewSession(response.slots());
   if (!first) {
     LogWarning("the metaserver closed this client's session: a new one is open, but file locks are lost");
     LoseLeases();
   }
-  if (response.hand_in_above() != 0) {
+  if (response.hand_in_above() != 0 || keep_alive_.replaying()) {
     LogError("the metaserver may have lost that session's last changes in a power failure, and they can't be repeated");
     listener_.ChangesLost(unsynced_.ChangedAbove(response.hand_in_above()));
   }
   unsynced_.Clear();  // of the session that has ended
+  keep_alive_.NewSession();
 }
 
 // Every call fails so from now on.

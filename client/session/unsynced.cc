@@ -15,15 +15,18 @@ InodeId NamedInode(const pb::HandedIn& done) {
   return InodeId(request.ParseFromString(done.request()) ? request.inode() : 0);
 }
 
-// None, if it has changed only names.
+// None, if it has changed only names, or a time of access.
 InodeId ChangedInode(const pb::HandedIn& done) {
   switch (done.method()) {
     case pb::GRANT_WRITE: return NamedInode<pb::GrantWriteRequest>(done);
     case pb::COMMIT_WRITE: return NamedInode<pb::CommitWriteRequest>(done);
     case pb::OPEN: return NamedInode<pb::OpenRequest>(done);
-    case pb::SET_ATTR: return NamedInode<pb::SetAttrRequest>(done);
     case pb::SET_XATTR: return NamedInode<pb::SetXattrRequest>(done);
     case pb::REMOVE_XATTR: return NamedInode<pb::RemoveXattrRequest>(done);
+    case pb::SET_ATTR: {
+      pb::SetAttrRequest request;
+      return InodeId(request.ParseFromString(done.request()) && !request.lazy_atime() ? request.inode() : 0);
+    }
     case pb::CREATE: {
       pb::OpenResponse response;
       return InodeId(response.ParseFromString(done.response()) ? response.attr().inode() : 0);

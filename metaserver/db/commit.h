@@ -14,9 +14,6 @@
 
 namespace shoal::meta {
 
-// Left out of the transaction numbers at each start, at least; over twice what a power cut can take.
-inline constexpr uint64_t kTransactionStep = 1 << 24;
-
 // How far a batch has come. kLogged: in the operating system (survives the death of the process). kDurable: on
 // the disk (survives power loss). With standbys: on each member in sync.
 enum class CommitLevel { kLogged, kDurable };

@@ -14,6 +14,8 @@
 namespace shoal::meta {
 namespace {
 
+// Left out of the transaction numbers at each start; more than a power cut can take.
+constexpr uint64_t kTransactionStep = 1 << 24;
 // At the start of an epoch: more than others may have given of whom a member that was forced to go on has not heard.
 constexpr uint64_t kEpochStep = 1ull << 34;
 

@@ -16,8 +16,11 @@ FileSystem FileSystemOf(const Database& database, const MetaServerOptions& optio
   const pb::LifeRecord& life = database.life();
   const pb::CommitRecord& last = database.last();
   return {.totals = {last.inodes(), last.file_bytes(), last.chunks()},
-          .life = {life.restored_incarnation(), life.restored_ns(), life.id(),
-                   life.restored_incarnation() == 0 || life.reconciled()},
+          .life = {life.restored_incarnation(),
+                   life.restored_ns(),
+                   life.id(),
+                   life.restored_incarnation() == 0 || life.reconciled(),
+                   {life.gaps().begin(), life.gaps().end()}},
           .hand_in_above = TxnId(last.hand_in_above() ? last.hand_in_above() : last.txn()),
           .created_ns = database.cluster().created_ns(),
           .hash_seed = database.cluster().hash_seed(),

@@ -21,6 +21,7 @@ namespace {
 // A request may wait for chunkservers: so long in all, then so long each.
 constexpr Duration kRedoTime = 5s;
 constexpr Duration kShortRedoTime = 100ms;
+constexpr int kMaxGaps = 256;
 
 }  // namespace
 
@@ -107,24 +108,35 @@ void HandIn::Seen(uint64_t txn) {
 }
 
 bool HandIn::FillMissing(uint64_t kept, pb::OpenSessionResponse& response) const {
-  // Its client has missed a whole run, and the gaps before that are not known for certain.
-  const bool long_ago = kept > 0 && kept + kTransactionStep / 2 < above_.value;
-  if (!long_ago && !Missing(kept)) return false;
-  response.set_hand_in_above(long_ago ? 1 : above_.value);
+  const auto& gaps = file_system_.life.gaps;
+  const auto earlier =
+      std::ranges::find_if(gaps, [kept](const auto& gap) { return gap.above() < kept && kept < gap.below(); });
+  if (earlier == gaps.end() && !Missing(kept)) return false;
+  response.set_hand_in_above(earlier == gaps.end() ? above_.value : earlier->above());
   response.set_hand_in_below(commit_.first().value);
   return true;
 }
 
-void HandIn::SessionResumed(const Session& session, const pb::OpenSessionRequest& request,
+void HandIn::SessionResumed(Session& session, const pb::OpenSessionRequest& request,
                             pb::OpenSessionResponse& response) {
   if (phase_ == Phase::kStopped) return;
-  if (!FillMissing(request.kept_txn(), response)) waiting_.erase(session.id);
+  if (session.hand_in_failed_txn > request.durable_txn()) {
+    // One side was restarted before the client heard of the failure. It asks again only after another replay.
+    if (session.hand_in_failed == 0) session.hand_in_error = "see 'shoal events --kind hand-in-failed'";
+    session.hand_in_failed = std::max<uint64_t>(session.hand_in_failed, 1);
+    response.set_hand_in_above(1);
+    response.set_hand_in_below(commit_.first().value);
+  } else if (!FillMissing(request.kept_txn(), response)) {
+    waiting_.erase(session.id);
+  }
   Seen(std::max(request.seen_txn(), request.kept_txn()));
   Check();
 }
 
 void HandIn::SessionGone(SessionId session) {
-  if (waiting_.erase(session)) Check();
+  if (!waiting_.erase(session)) return;
+  gave_up_ = true;
+  Check();
 }
 
 Task<Result<TxnId>> HandIn::Take(CallInfo, const pb::HandInRequest& request, pb::HandInResponse&) {
@@ -194,14 +206,35 @@ void HandIn::Check() {
     LogWarning("{} clients have not reconnected yet; changes that they repeat later are still accepted",
                waiting_.size());
   }
-  if (entries_.empty() && waiting_.empty()) return Over();
+  if (entries_.empty() && waiting_.empty() && !gave_up_) return Over();
   phase_ = Phase::kExecuting;
   driver_.Spawn(ExecuteAll());
 }
 
+// For clients that come back only after the next start.
+Task<void> HandIn::RecordGap() {
+  auto record = [this](View& view) -> Status {
+    TRY(view.Get<pb::LifeRecord>(LifeKey()));
+    auto& gaps = *view.Mutable<pb::LifeRecord>(LifeKey())->mutable_gaps();
+    if (gaps.size() >= kMaxGaps) {  // a gap that is too wide only causes false alarms
+      gaps[1].set_above(gaps[0].above());
+      gaps.erase(gaps.begin());
+    }
+    pb::LifeRecord::Gap* gap = gaps.Add();
+    gap->set_above(above_.value);
+    gap->set_below(commit_.first().value);
+    return {};
+  };
+  const Result<TxnId> done = co_await driver_.Execute(record, CommitLevel::kLogged);
+  if (!done && done.error().code != ErrorCode::kCancelled)
+    LogError("saving which transactions may be lost failed: {}", ToString(done.error()));
+}
+
 Task<void> HandIn::ExecuteAll() {
+  const bool all_back = waiting_.empty() && !gave_up_;
   Task<void> missing = sessions_.VoidLeases();
   co_await missing;
+  if (!all_back) co_await RecordGap();
   std::vector<Entry> entries = std::exchange(entries_, {});
   std::stable_sort(entries.begin(), entries.end(),
                    [](const Entry& a, const Entry& b) { return a.done.txn() < b.done.txn(); });
@@ -238,6 +271,11 @@ Task<TxnId> HandIn::ExecuteOne(SessionId session, const pb::HandedIn* done, Stea
   if (Session* found = sessions_.Find(session)) {
     ++found->hand_in_failed;
     found->hand_in_error = pb::Method_Name(static_cast<pb::Method>(done->method())) + ": " + ToString(error);
+    if (found->hand_in_failed == 1) {
+      found->hand_in_failed_txn = commit_.submitted().value;
+      std::vector<SessionId> ids{session};
+      co_await sessions_.KeepFlags(std::move(ids));
+    }
   }
   co_return commit_.submitted();
 }

@@ -80,7 +80,7 @@ class HandIn final : public Component {
   // Whether the state may lack a client's last kept transaction. If so, sets hand_in_above and hand_in_below.
   bool FillMissing(uint64_t kept, pb::OpenSessionResponse& response) const;
   // A session is back; the answer says what it must hand in, if anything.
-  void SessionResumed(const Session& session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response);
+  void SessionResumed(Session& session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response);
 
  private:
   enum class Phase { kWaiting, kExecuting, kOver, kStopped };
@@ -94,6 +94,7 @@ class HandIn final : public Component {
   // Goes on when nobody has to be waited for any more.
   void Check();
   Duration TrustLeft(SessionId id) const;
+  Task<void> RecordGap();
   Task<void> ExecuteAll();
   Task<TxnId> ExecuteOne(SessionId session, const pb::HandedIn* done, SteadyTime until);
   void Over();
@@ -111,6 +112,7 @@ class HandIn final : public Component {
   Phase phase_ = Phase::kWaiting;
   SteadyTime started_{};
   bool missing_ = false, took_over_ = false;
+  bool gave_up_ = false;                   // a session has ended while it was waited for
   std::unordered_set<SessionId> waiting_;  // sessions that are not back, or have more to hand in
   std::vector<Entry> entries_;
   std::vector<std::move_only_function<void()>> held_;

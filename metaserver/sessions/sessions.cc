@@ -128,6 +128,7 @@ Session* Sessions::Add(SessionId id, const pb::SessionRecord& record) {
   session->last_seen = Now();
   session->client_key = record.client_key();
   session->brief_trust = record.brief_trust();
+  session->hand_in_failed_txn = record.hand_in_failed_txn();
   return table_.Add(std::move(session));
 }
 
@@ -277,12 +278,13 @@ Task<void> Sessions::KeepFlags(std::vector<SessionId> ids) {
       auto* changed = view.Mutable<pb::SessionRecord>(SessionKey(id));
       changed->set_leases_void(session->leases_void);
       changed->set_brief_trust(session->brief_trust);
+      changed->set_hand_in_failed_txn(session->hand_in_failed_txn);
     }
     return {};
   };
   Result<TxnId> done = co_await driver_.Execute(run, CommitLevel::kDurable);
   if (!done && done.error().code != ErrorCode::kCancelled)
-    LogError("saving which leases are invalid failed: {}", ToString(done.error()));
+    LogError("saving the state of sessions failed: {}", ToString(done.error()));
 }
 
 // ---- the end of a session ----

@@ -7,6 +7,7 @@ void ClearInAttr(pb::Attr* attr) {
   attr->clear_lease();
   attr->clear_quota();
   attr->clear_foreign_change();
+  attr->clear_atime_ns();  // a reader may have died
   attr->clear_copies();
   attr->clear_allocated_bytes();
 }
@@ -66,8 +67,7 @@ void ClearIncidental(pb::RenameResponse* response) {
   response->clear_recipe();
   response->clear_directory();
   response->clear_new_directory();
-  response->mutable_replaced()->clear_allocated_bytes();
-  response->mutable_replaced()->clear_foreign_change();
+  ClearInAttr(response->mutable_replaced());
 }
 
 void ClearIncidental(pb::GrantWriteResponse* response) {

@@ -4,9 +4,11 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/base/clock.h"
 #include "common/base/ids.h"
+#include "common/proto/record.pb.h"
 #include "metaserver/txn/area_table.h"
 #include "metaserver/txn/policy_table.h"
 
@@ -25,6 +27,7 @@ struct Life {
   int64_t restored_ns = 0;
   uint64_t id = 0;
   bool reconciled = true;
+  std::vector<pb::LifeRecord::Gap> gaps{};  // of earlier starts
 };
 
 // Of a history that a restore has ended (an instance, a session).

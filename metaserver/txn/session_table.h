@@ -83,8 +83,9 @@ struct Session {
   std::vector<SlotState> slots;
   uint64_t early_done = 0;  // the last early request that was executed since the start (Turns)
   ReservedInodes inodes;
-  uint64_t hand_in_failed = 0;  // HandIn
-  std::string hand_in_error;    // of the last one
+  uint64_t hand_in_failed = 0;      // HandIn
+  uint64_t hand_in_failed_txn = 0;  // as in the record
+  std::string hand_in_error;        // of the last one
   // With a client key (common/rpc/client_key.h):
   uint32_t client_key = 0;                          // its serial number; 0: the cluster's key
   std::shared_ptr<const pb::ClientRights> rights;   // null before it is resumed

@@ -64,7 +64,12 @@ class InProcessCluster {
   // A power cut of the metaserver alone: between these two nothing that it does reaches the disk. (Without a sync: see
   // sync_interval.)
   void BeginLosing() {
-    std::filesystem::copy(MetaDir(), MetaDir() + ".synced", std::filesystem::copy_options::recursive);
+    std::error_code error;
+    do {  // it may delete a file meanwhile
+      std::filesystem::remove_all(MetaDir() + ".synced");
+      std::filesystem::copy(MetaDir(), MetaDir() + ".synced", std::filesystem::copy_options::recursive, error);
+    } while (error == std::errc::no_such_file_or_directory);
+    CHECK(!error);
   }
   void CutPowerOfMeta() {
     StopMeta();

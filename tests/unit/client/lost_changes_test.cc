@@ -76,9 +76,11 @@ TEST_F(LostChanges, AreReportedOnceIfTheSessionHasEnded) {
   writer.Close(std::move(untouched));
 }
 
-TEST_F(LostChanges, AreNotReportedAfterAMereRestart) {
+TEST_F(LostChanges, AreNotReportedAfterMereRestarts) {
   Store(writer, *file, 0, "kept");
   relay.LoseRequests();
+  Restart();
+  AwaitService();
   Restart();
   ReturnWithoutSession();
   EXPECT_TRUE(Fsync());
@@ -98,18 +100,7 @@ TEST_F(LostChanges, AreReplayedByAClientThatHasMissedAWholeRun) {
   EXPECT_EQ(Content(), "replayed");
 }
 
-TEST_F(LostChanges, AreNotReplayedTwiceByAClientThatHasMissedAWholeRun) {
-  Store(writer, *file, 0, "kept");
-  relay.LoseRequests();
-  Restart();
-  AwaitService();
-  Restart();
-  relay.Heal();
-  EXPECT_TRUE(Fsync());
-  EXPECT_EQ(Content(), "kept");
-}
-
-TEST_F(LostChanges, AreReportedIfTheirChunkWasAllocatedByAClientThatHasDied) {
+TEST_F(LostChanges, AreReportedIfTheyDependOnAClientThatHasDied) {
   test::Relay link(cluster.meta_address().port);
   test::Client dying(link.address());
   BeginLosing();

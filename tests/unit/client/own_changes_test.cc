@@ -1,5 +1,5 @@
 // After a lost session, buffered writes outlive their client's own changes of the file, and never another client's.
-#include <thread>
+#include <future>
 
 #include "common/proto/admin.pb.h"
 #include "tests/support/client.h"
@@ -34,12 +34,28 @@ class OwnChanges : public testing::TestWithParam<bool> {
     request.set_inode(inode.value);
     return admin.Ask<pb::StatPathResponse>(pb::STAT_PATH, request).attr().change();
   }
+  template <typename T>
+  void Begin(Task<T> call) {
+    calls.push_back(std::async(std::launch::async,
+                               [this, call = std::move(call)]() mutable { (void)writer.Run(std::move(call)); }));
+  }
+  void CutOff() {
+    ASSERT_TRUE(writer.Run(engine.GetAttr(cred, inode)));
+    ASSERT_TRUE(writer.Run(engine.StatFs(cred)));
+    relay.LoseRequests();
+  }
+  // A client predicts only shortly after an answer. If the machine stalls, the call stays unanswered instead.
+  template <typename T>
+  void Predicted(Task<T> call) {
+    Begin(std::move(call));
+    calls.back().wait_for(2s);
+  }
   // The metaserver executes the call, and the client never hears of it.
   template <typename T>
   void Unanswered(Task<T> call) {
     const uint64_t before = Counter();
     relay.LoseAnswers();
-    calls.emplace_back([this, call = std::move(call)]() mutable { (void)writer.Run(std::move(call)); });
+    Begin(std::move(call));
     EXPECT_TRUE(test::Eventually([&] { return Counter() > before; }));
   }
   // A file with extended attributes gets no asynchronous operations.
@@ -78,7 +94,7 @@ class OwnChanges : public testing::TestWithParam<bool> {
   }();
   InodeId directory, inode;
   HandlePtr file;
-  std::vector<std::jthread> calls;
+  std::vector<std::future<void>> calls;
 };
 
 TEST_P(OwnChanges, AnUnansweredRename) {
@@ -111,31 +127,29 @@ TEST_P(OwnChanges, AnUnansweredCommit) {
 
 // The other client's write gives the file just the change counter that the first one has predicted.
 TEST_P(OwnChanges, APredictedChmodThatHasNotArrived) {
-  ASSERT_TRUE(writer.Run(engine.GetAttr(cred, inode)));
-  relay.LoseRequests();
-  ASSERT_TRUE(writer.Run(Chmod()));
+  CutOff();
+  Predicted(Chmod());
   WriteAndLoseSession();
 }
 
 // The rename is executed after the other client's write, so the file's last change is the first client's.
 TEST_P(OwnChanges, APredictedRenameThatHasNotArrived) {
-  ASSERT_TRUE(writer.Run(engine.GetAttr(cred, inode)));
-  relay.LoseRequests();
-  ASSERT_TRUE(writer.Run(engine.Rename(cred, directory, "file", directory, "moved", 0)));
+  CutOff();
+  Predicted(engine.Rename(cred, directory, "file", directory, "moved", 0));
   WriteAndLoseSession();
 }
 
 // The first client's predicted counter is ahead of the real one.
 TEST_P(OwnChanges, AnAppendAfterPredictionsThatHaveNotArrived) {
-  ASSERT_TRUE(writer.Run(engine.GetAttr(cred, inode)));
-  relay.LoseRequests();
-  for (int i = 0; i < 3; ++i) ASSERT_TRUE(writer.Run(Chmod()));
+  CutOff();
+  for (int i = 0; i < 3; ++i) Predicted(Chmod());
   relay.LoseAnswers();
   admin.Evict(0);
   HandlePtr shared = other.Open(inode);
   if (GetParam()) other.Write(*shared, 5, "other");
   EXPECT_TRUE(other.Run(other.engine().Flush(*shared)));
   relay.Heal();
+  calls.clear();
   EXPECT_TRUE(writer.Run(engine.StatFs(cred)));
   HandlePtr appending = writer.Open(inode, O_WRONLY | O_APPEND);
   writer.Write(*appending, 0, "later");

@@ -5,6 +5,7 @@
 #include "common/rpc/client_key.h"
 #include "tests/support/raw_client.h"
 #include "tests/support/relay.h"
+#include "tests/unit/client/operator.h"
 #include "tests/unit/client/successors.h"
 
 namespace shoal::client {
@@ -181,6 +182,20 @@ TEST_F(NextEngine, HandsInWhatTheMetaserverLostAndReclaimsLeases) {
   EXPECT_TRUE(Sync(made));
   RivalWrites(inode, "new");
   EXPECT_TRUE(mount.HasDropped(inode));
+}
+
+TEST_F(NextEngine, DoesNotTrustASizeThatAPowerCutHasTaken) {
+  cluster.BeginLosing();
+  ASSERT_TRUE(mount.Write(file, 3, " and lost"));
+  ASSERT_TRUE(mount.Run(mount->Flush(mount[file])));
+  relay.LoseRequests();
+  cluster.CutPowerOfMeta();
+  Operator(cluster.meta_address()).Evict(0);
+  relay.Heal();
+  ASSERT_TRUE(mount.Run(mount->StatFs(root)));
+  Restart();
+  EXPECT_EQ(mount.Run(mount->GetAttr(root, inode)).value().size, 3u);
+  EXPECT_FALSE(Sync(file));
 }
 
 // It waits at the metaserver for a slow client's lease.

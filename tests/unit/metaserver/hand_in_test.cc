@@ -17,7 +17,7 @@ class HandInTest : public ::testing::Test {
  protected:
   struct Client {
     std::string uuid;
-    uint64_t sequence = 0;
+    uint64_t sequence = 0, durable = 0;
     std::vector<pb::HandedIn> kept;
     std::vector<uint64_t> open;
   };
@@ -68,6 +68,7 @@ class HandInTest : public ::testing::Test {
     request.set_session(session);
     request.set_client_uuid(client.uuid);
     request.set_seen_txn(seen);
+    request.set_durable_txn(client.durable);
     if (!client.kept.empty()) request.set_kept_txn(client.kept.back().txn());
     for (uint64_t inode : client.open) request.add_open_inodes(inode);
     return h.Call<pb::OpenSessionResponse>(pb::OPEN_SESSION, request);
@@ -170,6 +171,46 @@ TEST_F(HandInTest, SessionsAreMerged) {
   EXPECT_TRUE(h.parts().hand_in.holding());
   Back(first);
   EXPECT_EQ(Tree(), before);
+  EXPECT_EQ(Failed(), 0u);
+}
+
+TEST_F(HandInTest, AFailureOutlivesRestartsUntilItsClientHasHeardOfIt) {
+  As(StartWithTwo());
+  const uint64_t dir = fs.Mkdir(kRoot, "of-second")->inode();
+  As(first);
+  ASSERT_TRUE(fs.Create(dir, "below"));
+  h.options.hand_in_wait = h.options.hand_in_wait_missing = 20ms;
+  PowerCut();
+  Back(first);
+  ASSERT_TRUE(fs.Create(kRoot, "later"));
+  h.Restart();
+  Back(first);
+  RunOn(h.loop(), h.parts().hand_in.WaitUntilOver());
+  pb::KeepAliveRequest alive;
+  alive.set_session(first);
+  alive.set_sync(true);
+  const auto heard = h.Call<pb::KeepAliveResponse>(pb::KEEP_ALIVE, alive).value();
+  EXPECT_EQ(heard.hand_in_failed(), 1u);
+  clients[first].durable = heard.durable_txn();
+  h.Restart();
+  EXPECT_EQ(Resume(first)->hand_in_above(), 0u);
+  EXPECT_EQ((h.Call<pb::KeepAliveResponse>(pb::KEEP_ALIVE, alive)->hand_in_failed()), 0u);
+}
+
+TEST_F(HandInTest, ADeadReadersTimeOfAccessIsNotMissed) {
+  As(StartWithTwo());
+  pb::SetAttrRequest read;
+  read.set_inode(kRoot);
+  read.set_lazy_atime(true);
+  read.set_atime_ns(fs.Stat(kRoot)->atime_ns() + 5);
+  ASSERT_TRUE(fs.SetAttr(read));
+  As(first);
+  ASSERT_TRUE(fs.Chmod(kRoot, 0700));
+  h.options.hand_in_wait_missing = 20ms;
+  PowerCut();
+  Back(first);
+  RunOn(h.loop(), h.parts().hand_in.WaitUntilOver());
+  EXPECT_EQ(HandedIn(), 1u);
   EXPECT_EQ(Failed(), 0u);
 }
 
