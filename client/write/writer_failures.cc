@@ -34,7 +34,7 @@ Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr 
   const uint64_t epoch = state->lease.epoch();
   if (Duration pause = writer->failures.NextPause(); pause > Duration{0}) co_await core_.loop.Sleep(pause);
   const bool forgotten = state->lease.epoch() != epoch;  // the location, with the lease
-  if (core_.stopping || !location || !location->chunk || location->coded || forgotten) co_return Status{};
+  if (core_.stopping || !location || location->replicas.empty() || location->coded || forgotten) co_return Status{};
   switch (error.code) {
     case ErrorCode::kOverloaded:
       if (deadline != SteadyTime{} && Core::Now() - (deadline - core_.options.timeout) > kLongOverload) break;

@@ -74,8 +74,9 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       if (!reported) GiveUp(state, *writer, reported.error());
       continue;
     }
+    const bool granted = location && location->chunk && location->lease != 0 && !location->replicas.empty();
     // A grant is of a session: without one, nothing would fence the write.
-    if (!location || !location->chunk || location->lease == 0 || core_.session.id() == 0 || writer->unfenced) {
+    if (!granted || core_.session.id() == 0 || writer->unfenced) {
       co_await AskForGrant(state, writer);
       continue;
     }

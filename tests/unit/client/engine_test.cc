@@ -227,6 +227,24 @@ TEST(ClientData, WithoutPlentyOfSpaceAWriteHasTheAnswerOfTheChain) {
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
 
+TEST(ClientData, AGrantWithoutReplicasIsAskedForAgain) {
+  FakeCluster c;
+  c.Start();
+  HandlePtr file = c.Create(O_RDWR);
+  c.meta.SetHook(pb::GRANT_WRITE, [&, first = std::make_shared<bool>(true)](Request& request) {
+    if (!std::exchange(*first, false)) return false;
+    pb::GrantWriteResponse response;
+    *response.add_extents() = c.meta.GrantOf(file->inode().value, 1);
+    response.mutable_extents(0)->clear_replicas();
+    request.Answer(response);
+    return true;
+  });
+  ASSERT_TRUE(c.Write(*file, kChunkSize, "abc"));
+  EXPECT_TRUE(c.Run(c.engine->Fsync(*file, false)));
+  EXPECT_EQ(c.Read(*file, kChunkSize, 10), "abc");
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
+}
+
 TEST(ClientData, ARenameFailsWhenTheBytesCouldNotBeWritten) {
   FakeCluster c;
   c.Start();
