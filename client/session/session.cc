@@ -145,7 +145,7 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
                      "the metaserver is too old to let a mount go on after a crash: upgrade it, and mount again");
     }
     needs_fence_ = false;
-    const bool resumed = response.session() == id() && response.resumed();
+    const bool resumed = id() != 0 && response.session() == id() && response.resumed();
     // An older metaserver, which refuses what is under way in the other slots: that goes on in another session.
     if (resumed && response.slots() < requests_.slots() && response.hand_in_above() == 0) {
       link_.Abandon();
