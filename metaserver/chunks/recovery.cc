@@ -449,7 +449,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
                                                      source->replica.server(), ToString(source->error)));
   }
   missing_blocks_.erase(request->chunk);
-  if (source->frozen.suspect() && source->frozen.rebooted()) NoteOldSource(request->chunk, *source);
+  if (call.may_be_old) NoteOldSource(request->chunk, *source);
   TaskGroup group(background_.loop());
   for (Member& m : plan->members) {
     if (!m.left_out && &m != source) group.Spawn(RaiseOne(plan, request->chunk, &m, source));

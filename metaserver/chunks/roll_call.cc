@@ -23,6 +23,7 @@ class Roll {
     }
     const std::optional<size_t> source = FindSource();
     call_.source = source.value_or(0);
+    call_.may_be_old = source && members_[*source].suspect && !IsVouchedFor(members_[*source]);
     call_.verdict = source ? JudgeSource(members_[*source]) : JudgeEmpty();
     call_.doubtful = !source || members_[*source].in_doubt || members_[*source].suspect;
     for (size_t i = 0; i < members_.size(); ++i) {
@@ -103,7 +104,7 @@ class Roll {
   }
 
   Verdict JudgeSource(const MemberFacts& source) {
-    if (source.suspect && !IsVouchedFor(source) && Await(Answer::kGone)) return Verdict::kAwaitSynced;
+    if (call_.may_be_old && Await(Answer::kGone)) return Verdict::kAwaitSynced;
     if (source.in_doubt && Await(Answer::kJustDied)) return Verdict::kAwaitUnsynced;
     if (source.lagging && Await(Answer::kGone, true)) return Verdict::kAwaitCurrent;
     return Verdict::kRaise;

@@ -58,6 +58,7 @@ struct RollCall {
   size_t awaited = 0;
   std::vector<Role> roles;  // by member
   bool doubtful = false;    // acknowledged writes may be lost
+  bool may_be_old = false;  // synced ones too: the source is suspect, and no other replica vouches for it
 };
 
 // A write is acknowledged when all members have it. So every replica that is neither suspect nor in doubt has all of

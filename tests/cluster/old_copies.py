@@ -191,6 +191,20 @@ class OldCopies(unittest.TestCase):
                 self.assertEqual(cluster.run("remove", name, "--force").returncode, 0)
             cluster.wait_event("may have lost its latest writes")
 
+    def test_the_use_of_a_copy_that_only_its_times_accuse_is_reported(self) -> None:
+        with Site() as cluster:
+            victim, others = cluster.head()
+            cluster.save(cluster.folder / victim)
+            cluster.write()
+            cluster.stop_running(SERVERS)
+            cluster.put_replicas_back(cluster.folder / victim, COPY)
+            os.truncate(cluster.folder / victim / "history", 8192)  # without the notes of the last writes
+            cluster.start_in_turn([victim])
+            cluster.wait_live(1)
+            for name in others:
+                self.assertEqual(cluster.run("remove", name, "--force").returncode, 0)
+            cluster.wait_event("may have lost its latest writes")
+
     def test_a_snapshot_goes_back_together_with_the_metadata(self) -> None:
         with Site() as cluster:
             victim, others = cluster.head()

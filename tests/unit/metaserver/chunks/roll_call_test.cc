@@ -39,6 +39,7 @@ const char* WrongSource(const Members& all, const RollCall& call) {
     return IsFrozen(m) && m.suspect && m.in_doubt && !m.rebooted && m.digest && m.digest == source.digest;
   });
   const bool only_times = source.in_doubt && !source.rebooted && alike > 1;
+  if (call.may_be_old != (source.suspect && !only_times)) return "the use of a suspect replica is reported";
   if (source.suspect && !only_times && Any(all, MayReturn)) return "a suspect replica waits for all that may return";
   if (source.lagging && Any(all, [](const MemberFacts& m) { return MayReturn(m) && !m.lagging; }))
     return "one that lags waits for the current ones";
