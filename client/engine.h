@@ -310,6 +310,8 @@ class Engine {
   bool HoldsLocks(InodeId inode, uint64_t owner, bool flock) const;
 
   // ---- the whole ----
+  // Writes out all of this client's data, and commits the sizes. Errors stay with their files.
+  Task<void> FlushAll();
   // Writes out all of this client's data; then everything the cluster has acknowledged, to anyone, is made durable.
   Task<Status> SyncAll(const Cred& cred);
   Task<Result<pb::ClusterStatusResponse>> ClusterStatus();

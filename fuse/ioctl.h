@@ -34,5 +34,7 @@ inline constexpr unsigned long kIoctlMountInfo = _IOR('S', 0xa1, MountInfo);
 // Writes out all that this mount has gathered; then everything that the cluster has acknowledged to anyone is made
 // durable.
 inline constexpr unsigned long kIoctlSyncAll = _IO('S', 0xa2);
+// Only writes out, and waits at most ten seconds for it (ETIMEDOUT). Write errors are left for fsync and close.
+inline constexpr unsigned long kIoctlFlushAll = _IO('S', 0xa3);
 
 }  // namespace shoal::fuse

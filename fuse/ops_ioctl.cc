@@ -51,6 +51,13 @@ Op SyncAll(MountFs& fs, Call call) {
   else call.Fail(status.error());
 }
 
+Op FlushAll(MountFs& fs, Call call) {
+  call.Arm();
+  const auto timer = fs.loop().RunAfter(10s, [&call] { call.Error(ETIMEDOUT); });
+  co_await fs.engine().FlushAll();
+  call.Ioctl(nullptr, 0);
+}
+
 // The kernel knows two forms (its fs/fuse/ioctl.c): flags, and those of XFS with more beside them.
 Op GetFlags(MountFs& fs, Call call, InodeId inode, bool extended) {
   call.Arm();
@@ -95,6 +102,7 @@ void IoctlHandler(fuse_req_t req, fuse_ino_t node, unsigned command, void*, fuse
   Call call(fs, req);
   if (flags & FUSE_IOCTL_COMPAT) return void(call.Error(ENOTTY));
   if (command == static_cast<unsigned>(kIoctlSyncAll)) return void(SyncAll(fs, std::move(call)));
+  if (command == static_cast<unsigned>(kIoctlFlushAll)) return void(FlushAll(fs, std::move(call)));
   if (command == static_cast<unsigned>(kIoctlMountInfo) && out_size >= sizeof(MountInfo)) {
     auto info = std::make_unique<MountInfo>();
     FillInfo(fs, fs.InodeOf(node), *info);

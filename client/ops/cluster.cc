@@ -22,6 +22,8 @@ Task<Result<InodeId>> FindByPath(Engine& engine, const Cred& cred, std::string_v
 
 }  // namespace
 
+Task<void> Engine::FlushAll() { return impl_->writer.FlushAll(); }
+
 Task<Status> Engine::SyncAll(const Cred& cred) {
   uint64_t errors = impl_->core.write_errors.value();
   co_await impl_->writer.FlushAll();

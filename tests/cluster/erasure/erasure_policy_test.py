@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import subprocess
 import time
 import unittest
 from typing import Any
@@ -65,6 +66,16 @@ class SixMachines(unittest.TestCase):
             self.set(self.top, flags + " --recursive --wait")
             self.assertEqual(self.site.shapes(self.file), [shape])
         self.assertEqual(self.site.read(f"shoal:/{self.top.name}/file"), DATA)
+
+    def test_what_the_mount_still_buffers_counts(self) -> None:
+        write(self.file, DATA)
+        with open(self.top / "small", "wb", buffering=0) as small:
+            small.write(b"small")
+            # Else the command's process closes the file, which starts to write it out.
+            done = subprocess.run([self.site.programs / "shoal", "policy", "set", self.top, "--code", "4+2",
+                                   "--recursive", "--dry-run", "--json"], pass_fds=[small.fileno()],
+                                  capture_output=True, check=True)
+        self.assertEqual(json.loads(done.stdout)["forecast"]["policies"]["small_chunks"], 1)
 
     def test_a_write_ends_apply(self) -> None:
         self.site.code(self.file)

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <filesystem>
@@ -9,19 +10,20 @@
 #include "common/erasure/shape.h"
 #include "common/report/policy.h"
 #include "common/report/values.h"
+#include "fuse/ioctl.h"
 #include "tools/cli/replicas/run.h"
 
 namespace shoal::cli {
 namespace {
 
-// A mount may not have told the metaserver yet of what was just made in it.
-void SettleInMount(const std::string& path) {
+// Calls `ask` with a descriptor of `path`, if that is a file or a directory and can be read.
+void AskMount(const std::string& path, int (*ask)(int fd)) {
   std::error_code ignored;
   const auto status = std::filesystem::symlink_status(path, ignored);
   if (!is_regular_file(status) && !is_directory(status)) return;
   const int fd = open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW);
   if (fd < 0) return;
-  (void)fsync(fd);
+  (void)ask(fd);
   close(fd);
 }
 
@@ -88,6 +90,8 @@ std::optional<int> PolicyCommand::Connect() {
   auto metaserver = MetaConnection::Connect(settings_, command_.verb());
   if (!metaserver) return command_.Fail(metaserver.error());
   metaserver_ = std::move(*metaserver);
+  // close(2) does not wait, so the metaserver may not know yet what `cp` has just written.
+  if (target_.is_inode) AskMount(path_, [](int fd) { return ioctl(fd, fuse::kIoctlFlushAll, 0); });
   return std::nullopt;
 }
 
@@ -98,7 +102,7 @@ Result<pb::PolicyResponse> PolicyCommand::Ask(pb::PolicyRequest request) {
   request.set_dry_run(dry_run_);
   auto answer = metaserver_->Call<pb::PolicyResponse>(pb::POLICY, request);
   if (!answer && answer.error().code == ErrorCode::kNotFound && target_.is_inode) {
-    SettleInMount(path_);
+    AskMount(path_, fsync);  // it may not have told the metaserver of a new name yet
     answer = metaserver_->Call<pb::PolicyResponse>(pb::POLICY, request);
   }
   if (!answer) return answer;
