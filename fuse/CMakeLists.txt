@@ -3,7 +3,7 @@ add_library(shoal_fuse STATIC
   attach.cc call.cc convert.cc control.cc creds.cc descriptor.cc dir_packer.cc file_ends.cc kernel_caches.cc mount.cc mount_fs.cc
   mount_options.cc mount_process.cc mount_table.cc ops.cc ops_attr.cc ops_dirs.cc ops_files.cc ops_ioctl.cc ops_locks.cc ops_names.cc
   ops_ranges.cc remount.cc request_reader.cc session.cc peer.cc sharing.cc unmount.cc watchdog.cc working_dirs.cc
-  handles.cc ledger.cc mount_handover.cc unanswered.cc upgrade.cc
+  handles.cc kernel_caches_places.cc kernel_traits.cc ledger.cc mount_handover.cc unanswered.cc upgrade.cc
   keeper/channel.cc keeper/keeper.cc keeper/succession.cc keeper/worker.cc)
 target_link_libraries(shoal_fuse PUBLIC shoal_client shoal_common PRIVATE shoal_daemon PkgConfig::FUSE3)
 

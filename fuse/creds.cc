@@ -12,6 +12,7 @@
 #include <cstdio>
 #include <optional>
 #include <sstream>
+#include <thread>
 
 namespace shoal::fuse {
 namespace {
@@ -87,9 +88,7 @@ const client::Privileges& PrivilegesOf(const client::Cred& cred) {
 
 // The number of the system call that the thread waits in; nothing where we may not know.
 std::optional<long> CallOf(uint32_t thread) {
-  std::string text = "running";
-  // Its request may have come here before it has gone to sleep.
-  for (int tries = 0; text.starts_with("running") && tries < 100; ++tries) text = ReadProc(thread, "syscall");
+  const std::string text = ReadSystemCall(thread);
   if (text.empty()) return std::nullopt;
   long number = -1;
   std::from_chars(text.data(), text.data() + text.size(), number);
@@ -145,6 +144,16 @@ std::optional<uint64_t> RunTime(uint32_t thread) {
   uint64_t nanoseconds = 0;
   std::from_chars(times.data(), times.data() + times.size(), nanoseconds);
   return nanoseconds;
+}
+
+std::string ReadSystemCall(uint32_t thread) {
+  std::string text = ReadProc(thread, "syscall");
+  // Its request may have come here before it has gone to sleep, for which it may need this processor.
+  for (int tries = 0; text.starts_with("running") && tries < 100; ++tries) {
+    std::this_thread::sleep_for(std::chrono::microseconds(20 * tries));
+    text = ReadProc(thread, "syscall");
+  }
+  return text;
 }
 
 bool MayBeRenaming(uint32_t thread) {

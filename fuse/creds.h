@@ -66,6 +66,8 @@ uint32_t ProcessOf(uint32_t thread);
 // How many nanoseconds the thread has had a processor, if it wants one now; 0: the kernel doesn't count. Nothing: it
 // waits for something else, is gone, or can't be seen.
 std::optional<uint64_t> RunTime(uint32_t thread);
+// The system call that this thread waits in, with its arguments, as /proc prints it. Empty where we can't know.
+std::string ReadSystemCall(uint32_t thread);
 // Whether this thread waits in rename(2) or one of its kin. Also true where we can't know: it is another user's, or
 // lives in another pid namespace.
 bool MayBeRenaming(uint32_t thread);

@@ -17,9 +17,7 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr uint32_t kEpochMinor = 44;             // FUSE_NOTIFY_INC_EPOCH came with 7.44
-constexpr uint32_t kDropsOverwrittenMinor = 39;  // of Linux 6.6
-constexpr int kNotifyIncEpoch = 8;               // newer than the headers that Debian 12 compiles with
+constexpr int kNotifyIncEpoch = 8;  // newer than the headers that Debian 12 compiles with
 constexpr size_t kMaxThreads = 256;
 constexpr Duration kLocked = 5ms;    // pages that are not dropped by then are locked by a write that waits itself
 constexpr Duration kUnlocked = 1s;   // pages that nothing has locked for long are dropped by then
@@ -34,10 +32,6 @@ constexpr Duration kGivenUp = 10s;            // so long nobody waits for a proc
 const int64_t kPage = sysconf(_SC_PAGESIZE);  // up to 64 KiB on arm64
 
 constexpr Duration kGivenUpInexact = 200ms;  // the same where it is likelier that a crash has spoilt the count
-
-struct SavedPlace {
-  uint64_t node, parent;
-};
 
 // False: the kernel does not know the inode.
 bool Send(int fd, int code, const void* body, size_t size) {
@@ -86,16 +80,13 @@ KernelCaches::~KernelCaches() { Stop(); }
 void KernelCaches::Start(int fd, uint32_t kernel_minor) {
   fd_ = fd;
   const MountOptions& options = fs_.options();
-  names_ = kernel_minor >= kEpochMinor && (options.entry_timeout_seconds > 0 || options.negative_timeout_seconds > 0);
-  keeps_overwritten_ = kernel_minor < kDropsOverwrittenMinor;
+  kernel_ = TraitsOf(kernel_minor, KernelRelease());
+  names_ = kernel_.forgets_names && (options.entry_timeout_seconds > 0 || options.negative_timeout_seconds > 0);
 }
 
 void KernelCaches::Inherit() {
   cached_.Inherit();
-  for (Record& record : fs_.ledger().Inherit(RecordKind::kPlace)) {
-    const auto [node, parent] = record.body<SavedPlace>();
-    places_[node] = {parent, record.text<SavedPlace>(), std::move(record)};
-  }
+  InheritPlaces();
 }
 
 void KernelCaches::DoubtName(uint64_t directory, const std::string& name) {
@@ -320,76 +311,6 @@ std::unique_ptr<EventLoop::Timer> KernelCaches::WakeLater(bool* late) {
   });
 }
 
-// Whether the kernel can let a directory appear in another parent. It forgets one of which nothing is in use when the
-// old name is dropped. Else it needs two locks, and only tries to get them (__d_unalias() in Linux's fs/dcache.c): the
-// old parent's, and that of all renames between directories, which `thread` may hold itself.
-Task<bool> KernelCaches::CanMove(uint64_t directory, uint32_t thread) {
-  Call old;
-  old.node = places_[directory].parent;
-  old.name = places_[directory].name;
-  const CallPtr call = Begin(std::move(old));
-  bool late = false;
-  const auto timer = WakeLater(&late);
-  while (!call->done && !late && *alive_) co_await changed_.Wait();
-  if (call->done && !renames_.any() && !MayBeRenaming(thread)) co_return true;
-  while (places_.contains(directory) && !late && *alive_) co_await changed_.Wait();  // FORGET comes at once
-  co_return !places_.contains(directory);
-}
-
-Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string name, uint32_t thread) {
-  if (dead_.contains(fs_.NodeOf(directory))) fs_.nodes().Renumber(directory);
-  const uint64_t node = fs_.NodeOf(directory);
-  auto known = places_.find(node);
-  if (known != places_.end() && known->second.parent != parent && fd_ >= 0) {
-    // The kernel can't put a directory below what it takes for its own subdirectory (ELOOP).
-    const std::vector<uint64_t> line = LineOf(parent);
-    bool can_move = std::ranges::find(line, node) == line.end();
-    if (can_move) can_move = co_await CanMove(node, thread);  // g++ 12 would call it in any case behind a &&
-    if (!can_move && fs_.NodeOf(directory) == node) {
-      fs_.nodes().Renumber(directory);  // it has two places in the kernel until nothing is in use at the old one
-      if (!DropNames()) co_await ExpireNames(directory);
-      DropAttributes(directory);
-    }
-  }
-  Placed(directory, parent, name);
-}
-
-bool KernelCaches::PlacedNow(InodeId directory, uint64_t parent, const std::string& name) {
-  if (dead_.contains(fs_.NodeOf(directory))) return false;
-  const auto known = places_.find(fs_.NodeOf(directory));
-  if (known != places_.end()) return known->second.parent == parent;
-  Placed(directory, parent, name);
-  return true;
-}
-
-void KernelCaches::Placed(InodeId directory, uint64_t parent, std::string_view name) {
-  const uint64_t node = fs_.NodeOf(directory);
-  places_[node] = {parent, std::string(name), fs_.ledger().Put(RecordKind::kPlace, SavedPlace{node, parent}, name)};
-}
-
-void KernelCaches::Died(InodeId inode) {
-  if (places_.contains(fs_.NodeOf(inode))) dead_.insert(fs_.NodeOf(inode));
-}
-
-std::vector<uint64_t> KernelCaches::LineOf(uint64_t directory) const {
-  std::vector<uint64_t> line = {directory};
-  // The size: answers that did not reach the kernel can leave a circle.
-  for (auto at = places_.find(directory); at != places_.end() && line.size() <= places_.size();
-       at = places_.find(line.back())) {
-    line.push_back(at->second.parent);
-  }
-  return line;
-}
-
-std::string KernelCaches::NameOf(uint64_t directory) const {
-  const auto place = places_.find(directory);
-  return place == places_.end() ? std::string() : place->second.name;
-}
-
-void KernelCaches::Renamed(InodeId inode, uint64_t parent, std::string_view name) {
-  if (places_.contains(fs_.NodeOf(inode))) Placed(inode, parent, name);
-}
-
 KernelCaches::CallPtr KernelCaches::Begin(Call what) {
   auto call = std::make_shared<Call>(std::move(what));
   ++calls_;
@@ -428,13 +349,13 @@ void KernelCaches::Notify(Call& call) const {
     fuse_notify_inval_entry_out entry{node, static_cast<uint32_t>(name.size()), flags};
     std::string body(reinterpret_cast<const char*>(&entry), sizeof entry);
     body.append(name).push_back('\0');
-    Send(fd_, FUSE_NOTIFY_INVAL_ENTRY, body.data(), body.size());
+    return Send(fd_, FUSE_NOTIFY_INVAL_ENTRY, body.data(), body.size());
   };
   if (call.work) {
     call.work();
   } else if (!call.names.empty()) {
     for (uint64_t node : call.nodes) {
-      for (const std::string& name : call.names) send_name(node, name, kExpireOnly);
+      for (const std::string& name : call.names) call.known &= send_name(node, name, kExpireOnly);
     }
   } else if (call.size > 0) {
     SendSize(fd_, call.node, call.size);

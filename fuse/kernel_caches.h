@@ -18,6 +18,8 @@
 #include "common/base/under_way.h"
 #include "common/rpc/rpc.h"
 #include "fuse/cached_names.h"
+#include "fuse/kernel_traits.h"
+#include "fuse/path_walks.h"
 
 namespace shoal::fuse {
 
@@ -80,7 +82,7 @@ class KernelCaches : public client::Caches {
   bool HasPages(InodeId file) const override { return paged_.contains(file.value); }
   // Kernels before Linux 6.6 keep the pages that direct I/O, which goes past them, makes old. True: this is one, and
   // may have some of the file. Then DropOverwritten comes before the answer to the write.
-  bool KeepsOverwritten(InodeId file) const { return keeps_overwritten_ && HasPages(file); }
+  bool KeepsOverwritten(InodeId file) const { return kernel_.keeps_overwritten && HasPages(file); }
   // Drops the pages of that range, and waits until they are gone; what was stored into them is written out.
   Task<void> DropOverwritten(InodeId file, uint64_t offset, uint64_t length);
   // The same before the answer to a write(2) that the kernel has put into its pages at a wrong place.
@@ -132,7 +134,7 @@ class KernelCaches : public client::Caches {
     std::vector<uint64_t> nodes;
     uint64_t size = 0;           // not 0: of Extend
     std::function<void()> work;  // of OnThread
-    bool known = true;           // false: the kernel did not know the inode
+    bool known = true;           // false: the kernel did not know the inode, or one of `names`
     bool done = false;           // on the loop
   };
   using CallPtr = std::shared_ptr<Call>;
@@ -146,7 +148,11 @@ class KernelCaches : public client::Caches {
   Task<void> ExpireNames(InodeId directory);
   Task<void> Expire(InodeId directory, std::vector<std::string> names);
   Task<void> WaitForAnswered(InodeId directory);
+  void InheritPlaces();
+  enum class Move { kNone, kTry, kRefused };
+  Task<Move> PlanMove(uint64_t directory, uint64_t parent, uint32_t thread);
   Task<bool> CanMove(uint64_t directory, uint32_t thread);
+  Task<bool> HasArrived(uint64_t directory, Duration limit);
   bool BeginAroundWaiting(InodeId inode, std::vector<CallPtr>* calls, std::vector<CallPtr>* locked);
   void BeginAround(InodeId inode, const std::vector<int64_t>& pages, std::vector<CallPtr>* calls,
                    std::vector<CallPtr>* locked);
@@ -160,7 +166,7 @@ class KernelCaches : public client::Caches {
   MountFs& fs_;
   int fd_ = -1;
   bool names_ = false;
-  bool keeps_overwritten_ = false;
+  KernelTraits kernel_;
   SavedSet paged_;  // files, by number
   CachedNames cached_;
   std::unordered_set<InodeId> expiring_;  // directories
@@ -175,10 +181,12 @@ class KernelCaches : public client::Caches {
     uint64_t parent = 0;
     std::string name;
     Record record;
+    bool moving = false;  // the kernel was asked to move it here, and may have failed
   };
   std::unordered_map<uint64_t, Spot> places_;  // of directories, by number
   SavedSet dead_;                              // directories, by number
   UnderWay renames_;
+  PathWalks walks_;
   std::vector<CallPtr> doubts_;
   bool doubted_links_ = false;
   size_t calls_ = 0;  // that are not done

@@ -49,6 +49,7 @@ foreach(version 3 4)  # they stand for the next two releases
   add_dependencies(standby_test ${next})
 endforeach()
 shoal_test(snapshot_mount_test SOURCES snapshot_mount_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
+shoal_test(moved_directories_test SOURCES moved_directories_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
 shoal_test(coherence_test SOURCES coherence_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
 add_test(NAME file_costs_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/file_costs.py ${CMAKE_BINARY_DIR}/bin/shoal)
 shoal_test_limits(file_costs_test 120)

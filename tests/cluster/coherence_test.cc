@@ -233,22 +233,6 @@ TEST_P(Coherence, ZerosGoOverWhatTheOtherWrote) {
   close(there);
 }
 
-// The kernel can't take it from its old place during a rename.
-TEST_P(Coherence, ADirectoryThatTheOtherHasMovedCanBeMovedWhileItIsInUse) {
-  for (const char* name : {"from", "from/dir", "to", "end"}) ASSERT_EQ(mkdir(mounts_.a(name).c_str(), 0755), 0);
-  int in_use = open(mounts_.a("from/dir/file").c_str(), O_RDWR | O_CREAT, 0644);
-  for (int i = 0; i < 3; ++i) {
-    ASSERT_EQ(rename(mounts_.b("from/dir").c_str(), mounts_.b("to/dir").c_str()), 0);
-    ASSERT_EQ(rename(mounts_.a("to/dir").c_str(), mounts_.a("end/dir").c_str()), 0) << strerror(errno);
-    ASSERT_EQ(write(in_use, "x", 1), 1);
-    EXPECT_EQ(Stat(mounts_.a("end/dir/file")).st_size, i + 1);
-    ASSERT_EQ(rename(mounts_.b("end/dir").c_str(), mounts_.b("from/dir").c_str()), 0);
-  }
-  ASSERT_EQ(unlink(mounts_.a("from/dir/file").c_str()), 0);
-  ASSERT_EQ(rmdir(mounts_.a("from/dir").c_str()), 0) << strerror(errno);
-  close(in_use);
-}
-
 TEST_P(Coherence, AnOpenDirectoryIsLeftAsTheOtherHasLastChangedIt) {
   for (const auto& [here, there] : {std::pair(mounts_.a("d"), mounts_.b("d")), {mounts_.b("d"), mounts_.a("d")}}) {
     ASSERT_EQ(mkdir(here.c_str(), 0755), 0);
