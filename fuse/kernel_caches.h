@@ -80,8 +80,8 @@ class KernelCaches : public client::Caches {
   // The file is opened for more than direct I/O, or mapped.
   void MayHavePages(InodeId file) { paged_.insert(file.value); }
   bool HasPages(InodeId file) const override { return paged_.contains(file.value); }
-  // Kernels before Linux 6.6 keep the pages that direct I/O, which goes past them, makes old. True: this is one, and
-  // may have some of the file. Then DropOverwritten comes before the answer to the write.
+  // Kernels before Linux 7.2 may keep the pages that direct I/O, which goes past them, makes old. True: this is one,
+  // and may have some of the file. Then DropOverwritten comes before the answer to the write.
   bool KeepsOverwritten(InodeId file) const { return kernel_.keeps_overwritten && HasPages(file); }
   // Drops the pages of that range, and waits until they are gone; what was stored into them is written out.
   Task<void> DropOverwritten(InodeId file, uint64_t offset, uint64_t length);
@@ -106,8 +106,8 @@ class KernelCaches : public client::Caches {
   Task<void> Place(InodeId directory, uint64_t parent, std::string name, uint32_t thread);
   // The same without waiting; false: it must be looked up.
   bool PlacedNow(InodeId directory, uint64_t parent, const std::string& name);
-  // The kernel takes no directory along while the mark lives. Its owner is the request that renames.
-  UnderWay::Mark BeginRename() { return UnderWay::Mark(renames_); }
+  // Those between two directories. The kernel takes no directory along meanwhile.
+  UnderWay& renames() { return renames_; }
   // The kernel has made or moved it itself.
   void Placed(InodeId directory, uint64_t parent, std::string_view name);
   void Renamed(InodeId inode, uint64_t parent, std::string_view name);
@@ -117,6 +117,8 @@ class KernelCaches : public client::Caches {
   // A directory and its ancestors, as far as the kernel was told of them; and the name of one of them.
   std::vector<uint64_t> LineOf(uint64_t directory) const;
   std::string NameOf(uint64_t directory) const;
+  // The kernel has not used an answer with this number. If the name had another inode before, it now asks again.
+  void Declined(uint64_t node);
   void Forgotten(uint64_t node) {
     if (places_.erase(node)) changed_.WakeAll();
     paged_.erase(node);
@@ -150,9 +152,11 @@ class KernelCaches : public client::Caches {
   Task<void> WaitForAnswered(InodeId directory);
   void InheritPlaces();
   enum class Move { kNone, kTry, kRefused };
-  Task<Move> PlanMove(uint64_t directory, uint64_t parent, uint32_t thread);
+  Task<Move> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
   Task<bool> CanMove(uint64_t directory, uint32_t thread);
-  Task<bool> HasArrived(uint64_t directory, Duration limit);
+  Task<Move> CheckMove(uint64_t directory, uint32_t thread);
+  struct Spot;
+  CallPtr BeginProbe(const Spot& spot);
   bool BeginAroundWaiting(InodeId inode, std::vector<CallPtr>* calls, std::vector<CallPtr>* locked);
   void BeginAround(InodeId inode, const std::vector<int64_t>& pages, std::vector<CallPtr>* calls,
                    std::vector<CallPtr>* locked);
@@ -182,6 +186,7 @@ class KernelCaches : public client::Caches {
     std::string name;
     Record record;
     bool moving = false;  // the kernel was asked to move it here, and may have failed
+    CallPtr probe{};      // follows that attempt; null if the kernel has declined
   };
   std::unordered_map<uint64_t, Spot> places_;  // of directories, by number
   SavedSet dead_;                              // directories, by number

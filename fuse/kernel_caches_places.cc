@@ -7,8 +7,8 @@
 namespace shoal::fuse {
 namespace {
 
-// How long a probe may take before its lock counts as held. Only the longer wait leads to a new number.
-constexpr Duration kFirstProbe = 5ms, kLastProbe = 100ms;
+// How long a notification may take before its lock counts as held. Only the longer wait leads to a new number.
+constexpr Duration kShortWait = 5ms, kLongWait = 250ms;
 
 struct SavedPlace {
   uint64_t node, parent;
@@ -30,64 +30,81 @@ Task<bool> KernelCaches::CanMove(uint64_t directory, uint32_t thread) {
   Call old;
   old.node = places_[directory].parent;
   old.name = places_[directory].name;
-  const CallPtr call = Begin(std::move(old));
+  const std::vector<CallPtr> calls = {Begin(std::move(old))};
+  if (!renames_.any() && !MayBeRenaming(thread) && walks_.StateOf(thread) != PathWalks::State::kRefused) {
+    co_await WaitFor(calls, kLongWait);
+    if (AreDone(calls) && !renames_.any()) co_return true;
+  }
   bool late = false;
   const auto timer = WakeLater(&late);
-  while (!call->done && !late && *alive_) co_await changed_.Wait();
-  if (call->done && !renames_.any() && !MayBeRenaming(thread) && walks_.StateOf(thread) != PathWalks::State::kRefused)
-    co_return true;
   while (places_.contains(directory) && !late && *alive_) co_await changed_.Wait();  // FORGET comes at once
   co_return !places_.contains(directory);
 }
 
-// Called during a lookup. The kernel locks the parent to look up a name that it lacks, but not to check one that it
-// has. A notification waits for that lock, or fails for a missing name (fuse_reverse_inval_entry() in Linux's
-// fs/fuse/dir.c).
-Task<bool> KernelCaches::HasArrived(uint64_t directory, Duration limit) {
+// It waits for the parent's lock, and fails for a missing name (fuse_reverse_inval_entry() in Linux's fs/fuse/dir.c).
+KernelCaches::CallPtr KernelCaches::BeginProbe(const Spot& spot) {
   Call probe;
-  probe.nodes = {places_[directory].parent};
-  probe.names = {kernel_.expires_names ? places_[directory].name : "/"};  // an older kernel would drop the true name
-  const std::vector<CallPtr> calls = {Begin(std::move(probe))};
-  co_await WaitFor(calls, limit);
-  co_return AreDone(calls) && (calls.front()->known || !kernel_.expires_names);
+  probe.nodes = {spot.parent};
+  probe.names = {kernel_.expires_names ? spot.name : "/"};  // an older kernel would drop the true name
+  return Begin(std::move(probe));
 }
 
 // Any other thread can take the locks that a move needs, and the kernel reports no failure. It repeats the path walk
-// once, and only then gives ESTALE.
-Task<KernelCaches::Move> KernelCaches::PlanMove(uint64_t directory, uint64_t parent, uint32_t thread) {
+// once, and only then gives ESTALE. A walk locks the parent for a name that the kernel lacks, but not to check one that
+// it has. Calls like mkdir lock it in both cases; for them the probe that followed the move decides.
+Task<KernelCaches::Move> KernelCaches::CheckMove(uint64_t directory, uint32_t thread) {
+  const bool repeated = walks_.StateOf(thread) != PathWalks::State::kNew;
+  const std::vector<CallPtr> probes = {BeginProbe(places_[directory])};
+  co_await WaitFor(probes, repeated && places_[directory].probe ? kLongWait : kShortWait);
+  const auto spot = places_.find(directory);
+  if (spot == places_.end() || !spot->second.moving) co_return Move::kNone;
+  const CallPtr earlier = spot->second.probe;
+  if (!earlier) co_return walks_.StateOf(thread) == PathWalks::State::kRefused ? Move::kRefused : Move::kTry;
+  const auto found = [](const CallPtr& probe) { return probe->done && probe->known; };
+  if (kernel_.expires_names ? found(probes.front()) || found(earlier) : AreDone(probes)) co_return Move::kNone;
+  co_return repeated ? Move::kRefused : Move::kTry;
+}
+
+Task<KernelCaches::Move> KernelCaches::PlanMove(uint64_t directory, uint64_t parent, std::string name,
+                                                uint32_t thread) {
   const auto known = places_.find(directory);
   if (known == places_.end() || fd_ < 0) co_return Move::kNone;
-  if (known->second.parent != parent) {
-    // The kernel can't put a directory below what it takes for its own subdirectory (ELOOP).
-    if (std::ranges::count(LineOf(parent), directory) > 0) co_return Move::kRefused;
-    const bool can_move = co_await CanMove(directory, thread);
-    co_return can_move ? Move::kTry : Move::kRefused;
+  if (known->second.parent == parent) {
+    if (!known->second.moving) co_return Move::kNone;
+    if (known->second.name != name) co_return Move::kTry;
+    co_return co_await CheckMove(directory, thread);
   }
-  if (!known->second.moving) co_return Move::kNone;
-  const bool repeated = walks_.StateOf(thread) != PathWalks::State::kNew;
-  const bool arrived = co_await HasArrived(directory, repeated ? kLastProbe : kFirstProbe);
-  if (arrived) co_return Move::kNone;
-  co_return repeated ? Move::kRefused : Move::kTry;
+  // The kernel can't put a directory below what it takes for its own subdirectory (ELOOP).
+  if (std::ranges::count(LineOf(parent), directory) > 0) co_return Move::kRefused;
+  const bool can_move = co_await CanMove(directory, thread);
+  co_return can_move ? Move::kTry : Move::kRefused;
 }
 
 Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string name, uint32_t thread) {
   while (directory != fs_.root() && *alive_) {
     if (dead_.contains(fs_.NodeOf(directory))) fs_.nodes().Renumber(directory);
     const uint64_t node = fs_.NodeOf(directory);
-    Move move = co_await PlanMove(node, parent, thread);
+    Move move = co_await PlanMove(node, parent, name, thread);
     if (fs_.NodeOf(directory) != node) continue;  // the number that counts now has a place of its own
     if (!places_.contains(node)) move = Move::kNone;
+    if (move != Move::kNone) walks_.Meets(thread, node);
     if (move != Move::kRefused) {
       Placed(directory, parent, name);
-      places_[node].moving = move == Move::kTry;
-      if (move == Move::kTry) walks_.Note(thread, PathWalks::State::kTried);
+      Spot& spot = places_[node];
+      spot.moving = move == Move::kTry;
+      if (spot.moving) spot.probe = BeginProbe(spot);
       co_return;
     }
-    walks_.Note(thread, PathWalks::State::kRefused);
+    walks_.Refused(node);
+    Declined(node);
     fs_.nodes().Renumber(directory);  // it has two places in the kernel until nothing is in use at the old one
     if (!DropNames()) co_await ExpireNames(directory);
     DropAttributes(directory);
   }
+}
+
+void KernelCaches::Declined(uint64_t node) {
+  if (const auto spot = places_.find(node); spot != places_.end()) spot->second.probe.reset();
 }
 
 bool KernelCaches::PlacedNow(InodeId directory, uint64_t parent, const std::string& name) {

@@ -10,7 +10,7 @@ namespace shoal::fuse {
 struct KernelTraits {
   bool expires_names = false;      // it knows FUSE_EXPIRE_ONLY
   bool forgets_names = false;      // every cached name can be taken back
-  bool keeps_overwritten = false;  // direct I/O leaves outdated pages in the cache
+  bool keeps_overwritten = false;  // direct I/O can leave outdated pages in the cache
 };
 
 // `minor`: of the FUSE protocol. `release`: as `uname -r` prints it.

@@ -120,7 +120,8 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
   call.Arm();
   const InodeId parent = fs.InodeOf(node), new_parent = fs.InodeOf(new_node);
   const NameLease from(fs, parent), to(fs, new_parent);
-  const UnderWay::Mark renaming = fs.caches().BeginRename();
+  std::optional<UnderWay::Mark> renaming;
+  if (node != new_node) renaming.emplace(fs.caches().renames());
   auto renamed = co_await fs.engine().Rename(call.cred(), parent, name, new_parent, new_name, flags);
   fs.freshness().Changed(parent);
   fs.freshness().Changed(new_parent);
@@ -149,7 +150,7 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
 
 void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
   const InodeId inode = fs.InodeOf(node);
-  if (!fs.nodes().Forget(node, count)) return;
+  if (!fs.nodes().Forget(node, count)) return fs.caches().Declined(node);
   fs.caches().Forgotten(node);
   if (fs.nodes().Knows(inode)) return;
   fs.caches().Forgotten(inode);

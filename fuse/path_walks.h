@@ -23,13 +23,20 @@ class PathWalks {
   // Both are about the call that `thread` waits in.
   State StateOf(uint32_t thread) const {
     const auto walk = walks_.find(thread);
-    if (walk == walks_.end() || walk->second.IsOver() || walk->second.call != ReadSystemCall(thread))
-      return State::kNew;
-    return walk->second.state;
+    if (walk == walks_.end() || walk->second.IsOver()) return State::kNew;
+    const std::string call = ReadSystemCall(thread);
+    const bool unknown = call.starts_with("running") || walk->second.call.starts_with("running");
+    return unknown || call == walk->second.call ? walk->second.state : State::kNew;
   }
-  void Note(uint32_t thread, State state) {
+  void Meets(uint32_t thread, uint64_t directory) {
     std::erase_if(walks_, [](const auto& one) { return one.second.IsOver(); });
-    walks_[thread] = {ReadSystemCall(thread), state, std::chrono::steady_clock::now()};
+    walks_[thread] = {ReadSystemCall(thread), directory, State::kTried, std::chrono::steady_clock::now()};
+  }
+  // For all walks that have met it last.
+  void Refused(uint64_t directory) {
+    for (auto& [thread, walk] : walks_) {
+      if (walk.directory == directory) walk.state = State::kRefused;
+    }
   }
 
  private:
@@ -37,6 +44,7 @@ class PathWalks {
 
   struct Walk {
     std::string call;
+    uint64_t directory = 0;
     State state = State::kNew;
     std::chrono::steady_clock::time_point at;
     bool IsOver() const { return std::chrono::steady_clock::now() - at > kLongest; }

@@ -7,6 +7,7 @@
 #include <sys/syscall.h>
 
 #include <algorithm>
+#include <atomic>
 #include <unordered_set>
 
 #include "fuse/call.h"
@@ -23,7 +24,8 @@ constexpr uint32_t kSearchEntries = 1024, kSearchBytes = 512 << 10;  // of a pag
 void LookUpFrom(const std::string& directory, const std::string& path) {
   const Descriptor from(open(directory.c_str(), O_PATH | O_CLOEXEC));
   const open_how how{.flags = O_PATH | O_CLOEXEC, .mode = 0, .resolve = RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS};
-  const Descriptor found(static_cast<int>(syscall(__NR_openat2, from.get(), path.c_str(), &how, sizeof how)));
+  static std::atomic<long> serial;  // an unused argument, so that PathWalks can tell the calls apart
+  const Descriptor found(static_cast<int>(syscall(__NR_openat2, from.get(), path.c_str(), &how, sizeof how, ++serial)));
 }
 
 }  // namespace

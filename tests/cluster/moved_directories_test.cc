@@ -40,6 +40,17 @@ class MovedDirectories : public testing::TestWithParam<const char*> {
     close(in_use);
   }
 
+  // An open directory has its new path after ten equal system calls with that path.
+  void ExpectFollowed() {
+    for (const char* name : {"from/dir", "to"}) fs::create_directories(mounts_.b(name));
+    const int in_use = open(mounts_.b("from/dir").c_str(), O_RDONLY | O_DIRECTORY);
+    fs::rename(mounts_.a("from/dir"), mounts_.a("to/dir"));
+    const std::string moved = mounts_.b("to/dir");
+    for (int i = 0; i < 10; ++i) EXPECT_EQ(syscall(SYS_faccessat, AT_FDCWD, moved.c_str(), 0L, 0L, 0L, 0L), 0);
+    EXPECT_EQ(fs::read_symlink("/proc/self/fd/" + std::to_string(in_use)), moved);
+    close(in_use);
+  }
+
   TwoMounts mounts_;
 };
 INSTANTIATE_TEST_SUITE_P(, MovedDirectories, testing::Values("", "entry_timeout=0,negative_timeout=0"),
@@ -58,15 +69,21 @@ TEST_P(MovedDirectories, AreFoundWhileOtherThreadsRename) {
   }
 }
 
-// Equal calls look like the kernel's second attempt, which would leave the open directory behind as "(deleted)".
-TEST_P(MovedDirectories, KeepTheirUsersIfACallIsRepeated) {
-  for (const char* name : {"from/dir", "to"}) fs::create_directories(mounts_.b(name));
-  const int in_use = open(mounts_.b("from/dir").c_str(), O_RDONLY | O_DIRECTORY);
-  fs::rename(mounts_.a("from/dir"), mounts_.a("to/dir"));
-  const std::string moved = mounts_.b("to/dir");
-  for (int i = 0; i < 10; ++i) EXPECT_EQ(syscall(SYS_faccessat, AT_FDCWD, moved.c_str(), F_OK, 0, 0, 0), 0);
-  EXPECT_EQ(fs::read_symlink("/proc/self/fd/" + std::to_string(in_use)), moved);
-  close(in_use);
+// That looks like the kernel's second attempt, which would leave the open directory behind as "(deleted)".
+TEST_P(MovedDirectories, KeepTheirUsersIfACallIsRepeated) { ExpectFollowed(); }
+
+TEST_P(MovedDirectories, KeepTheirUsersIfTheyReplaceAnother) {
+  fs::create_directories(mounts_.b("to/dir"));
+  ExpectFollowed();
+}
+
+TEST_P(MovedDirectories, KeepTheirUsersWhileAFileIsSaved) {
+  fs::create_directories(mounts_.b("other/0"));
+  const std::jthread saver([this](const std::stop_token& stop) {
+    for (int i = 0; !stop.stop_requested(); ++i)
+      fs::rename(mounts_.b("other/" + std::to_string(i)), mounts_.b("other/" + std::to_string(i + 1)));
+  });
+  ExpectFollowed();
 }
 
 }  // namespace

@@ -1,9 +1,12 @@
 // Bytes: appending, holes, truncation, mmap, fallocate, SEEK_HOLE and SEEK_DATA, copy_file_range.
+#include <linux/aio_abi.h>
 #include <linux/falloc.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 
 #include <numeric>
+#include <thread>
 
 #include "tests/cluster/mount_posix/posix_fixture.h"
 
@@ -244,6 +247,35 @@ TEST_F(Data, AppendingGoesOverWhatIsCachedAndLosesNothingThatWasStored) {
   EXPECT_OK(msync(memory, 4096, MS_SYNC));
   EXPECT_EQ(Get("f"), "baaacccc");
   munmap(memory, 4096);
+}
+
+TEST_F(Data, AReaderBringsNoOldBytesBackDuringADirectWrite) {
+  alignas(4096) static char block[4096];
+  Put("f", std::string(sizeof block, '\0'));
+  File cached(P("f"), O_RDONLY), direct(P("f"), O_WRONLY | O_DIRECT);
+  const auto first_byte = [&] {
+    char byte = 0;
+    EXPECT_EQ(pread(cached, &byte, 1, 0), 1);
+    return byte;
+  };
+  const std::jthread reader([&](const std::stop_token& stop) {
+    while (!stop.stop_requested()) first_byte();
+  });
+  aio_context_t context = 0;
+  ASSERT_EQ(syscall(SYS_io_setup, 1, &context), 0);
+  iocb request{}, *requests = &request;
+  request.aio_lio_opcode = IOCB_CMD_PWRITE;
+  request.aio_fildes = static_cast<uint32_t>(static_cast<int>(direct));
+  request.aio_buf = reinterpret_cast<uintptr_t>(block);
+  request.aio_nbytes = sizeof block;
+  for (int i = 1; i <= 1000 && !HasFailure(); ++i) {
+    block[0] = static_cast<char>(i);
+    io_event event{};
+    ASSERT_EQ(syscall(SYS_io_submit, context, 1, &requests), 1);
+    EXPECT_EQ(syscall(SYS_io_getevents, context, 1, 1, &event, nullptr), 1);
+    EXPECT_EQ(first_byte(), block[0]) << i;
+  }
+  syscall(SYS_io_destroy, context);
 }
 
 TEST_F(Data, AppendingBeginsAndEndsWhileOpen) {
