@@ -97,6 +97,7 @@ fuse_entry_param ToEntry(const MountFs& fs, const client::Attr& attr, bool named
   entry.ino = fs.NodeOf(attr.inode);
   entry.generation = fs.nodes().GenerationOf(entry.ino);
   entry.attr = ToStat(attr);
+  if (const int64_t* read = fs.FindAtime(attr.inode)) entry.attr.st_atim = ToTimespec(std::max(attr.atime_ns, *read));
   entry.attr_timeout = AttrSeconds(fs, attr);
   if (named && fs.caches().names()) entry.entry_timeout = CacheSeconds(fs.options().entry_timeout_seconds);
   return entry;

@@ -14,6 +14,7 @@
 #include <map>
 
 #include "tests/cluster/cluster.h"
+#include "tests/cluster/two_mounts.h"
 #include "tests/support/eventually.h"
 
 namespace shoal::test {
@@ -71,12 +72,20 @@ class Mount : public testing::Test {
   std::unique_ptr<Cluster> cluster_;
 };
 
-TEST_F(Mount, BehavesAsPosixSays) {
+void ExpectPosix(const Cluster& cluster, const std::string& mount) {
   // Its tests as another user must be able to get there.
-  ASSERT_EQ(chmod((cluster_->dir() + "/..").c_str(), 0755), 0);
+  ASSERT_EQ(chmod((cluster.dir() + "/..").c_str(), 0755), 0);
   std::string program = std::string(SHOAL_TEST_BIN) + "/tests/mount_posix_test";
-  Outcome outcome = Shell("SHOAL_POSIX_DIR=" + cluster_->mount() + " " + program, Milliseconds(400000 * kSlowness));
+  Outcome outcome = Shell("SHOAL_POSIX_DIR=" + mount + " " + program, Milliseconds(400000 * kSlowness));
   EXPECT_EQ(outcome.exit, 0) << outcome.Text();
+}
+
+TEST_F(Mount, BehavesAsPosixSays) { ExpectPosix(*cluster_, cluster_->mount()); }
+
+// As on most kernels before Linux 7.2.
+TEST(MountWithoutCachedNames, BehavesAsPosixSays) {
+  TwoMounts mounts("entry_timeout=0,negative_timeout=0");
+  ExpectPosix(mounts.cluster(), mounts.second());
 }
 
 TEST_F(Mount, SigtermWritesOutAndLeavesNothing) {
