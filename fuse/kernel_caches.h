@@ -32,9 +32,9 @@ class MountFs;
 // use: an open file would be called "(deleted)", and an overlay on top of this mount would get ESTALE for ever. That
 // waits for the lock of the directory, which a creation holds that may itself wait for another mount. Then all names of
 // the mount are dropped at once, which waits for nothing (FUSE_NOTIFY_INC_EPOCH, protocol 7.44 of Linux 6.16), unless
-// that would unmount something. Older kernels are given no names to keep. Dropping pages waits for requests that have
-// them locked. So this has threads of its own, and the loop goes on answering. Owner: MountFs; on the loop. No errors:
-// what the kernel does not know it has not cached.
+// that would unmount something. Other kernels (KernelTraits) cache no names. Dropping pages waits for requests that
+// have them locked. So this has threads of its own, and the loop goes on answering. Owner: MountFs; on the loop. No
+// errors: what the kernel does not know it has not cached.
 class KernelCaches : public client::Caches {
  public:
   explicit KernelCaches(MountFs& fs);

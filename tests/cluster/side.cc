@@ -15,9 +15,22 @@
 #include <fstream>
 #include <set>
 
+#include "tests/support/linux_version.h"
 #include "tests/support/seed.h"
 
 namespace shoal::test {
+namespace {
+
+// Before Linux 6.13, a local file system gives all changes within one tick of the clock the same time.
+void OutwaitTick(int64_t changed_ns) {
+  static const bool coarse = !IsLinuxAtLeast(6, 13);
+  timespec now{};
+  while (coarse && clock_gettime(CLOCK_REALTIME_COARSE, &now) == 0 &&
+         now.tv_sec * 1'000'000'000 + now.tv_nsec == changed_ns)
+    usleep(500);
+}
+
+}  // namespace
 
 std::string InWords(ssize_t result) { return result < 0 ? strerror(errno) : std::to_string(result); }
 
@@ -79,6 +92,7 @@ std::string Side::Look(int directory, const char* name) {
     if (at->second.modified != now.modified) text += " modified";
     at->second = now;
   }
+  OutwaitTick(now.changed);
   return text;
 }
 
@@ -267,6 +281,7 @@ std::string Side::Seek(int fd, off_t offset, int whence) {
 std::string Side::Mapped(int fd, uint64_t number) {
   struct stat st {};
   if (fstat(fd, &st) != 0 || st.st_size == 0 || !S_ISREG(st.st_mode)) return "nothing to map";
+  if (!IsLinuxAtLeast(6, 6) && (fcntl(fd, F_GETFL) & O_APPEND)) return "not mapped";  // docs/reference/posix.md
   const auto size = static_cast<size_t>(st.st_size);
   auto* bytes = static_cast<char*>(mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0));
   if (bytes == MAP_FAILED) return std::string("map ") + strerror(errno);

@@ -13,6 +13,7 @@
 #include <set>
 
 #include "tests/cluster/mount_posix/posix_fixture.h"
+#include "tests/support/linux_version.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::posix_test {
@@ -271,6 +272,7 @@ TEST_F(Rights, ImmutableAndAppendOnlyFilesStayAsTheyAre) {
 }
 
 TEST_F(Rights, OnlyWritingTakesCapabilitiesAway) {
+  if (!test::IsLinuxAtLeast(6, 12)) GTEST_SKIP() << "this kernel may let anybody remove them, on any file system";
   const uint32_t net_raw[5] = {0x02000001, 1u << CAP_NET_RAW, 0, 0, 0};
   Put("f", "x");
   ASSERT_OK(chmod(P("f").c_str(), 0666));
