@@ -135,7 +135,8 @@ std::string Calls::OddNames(Random& random) {
       std::string text =
           fmt::format("rename with {} ", flags) + InWords(renameat2(AT_FDCWD, from, AT_FDCWD, to, flags));
       struct stat st {};  // docs/reference/posix.md: devices can't be opened
-      if (lstat(from, &st) == 0 && S_ISCHR(st.st_mode)) text += " whiteout " + InWords(unlink(from));
+      const std::string left = path.substr(0, path.find_last_not_of('/') + 1);
+      if (lstat(left.c_str(), &st) == 0 && S_ISCHR(st.st_mode)) text += " whiteout " + InWords(unlink(left.c_str()));
       return text;
     }
     case 5: return "link " + InWords(link(from, to));
