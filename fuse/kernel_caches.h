@@ -153,6 +153,7 @@ class KernelCaches : public client::Caches {
   void InheritPlaces();
   enum class Move { kNone, kTry, kRefused };
   Task<Move> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
+  bool HasAttemptLeft(uint32_t thread) const;
   Task<bool> CanMove(uint64_t directory, uint32_t thread);
   Task<Move> CheckMove(uint64_t directory, uint32_t thread);
   struct Spot;

@@ -23,6 +23,16 @@ void KernelCaches::InheritPlaces() {
   }
 }
 
+// A walk is repeated only once. So it may risk a move only if its last one, of any directory, is known to have worked.
+bool KernelCaches::HasAttemptLeft(uint32_t thread) const {
+  const PathWalks::State state = walks_.StateOf(thread);
+  if (state != PathWalks::State::kTried) return state == PathWalks::State::kNew;
+  const auto last = places_.find(walks_.LastMet(thread));
+  if (last == places_.end()) return false;
+  const CallPtr& probe = last->second.probe;
+  return !last->second.moving || (kernel_.expires_names && probe && probe->done && probe->known);
+}
+
 // Whether the kernel can let a directory appear in another parent. It forgets one of which nothing is in use when the
 // old name is dropped. Else it needs two locks, and only tries to get them (__d_unalias() in Linux's fs/dcache.c): the
 // old parent's, and that of all renames between directories, which `thread` may hold itself.
@@ -33,7 +43,7 @@ Task<bool> KernelCaches::CanMove(uint64_t directory, uint32_t thread) {
   const std::vector<CallPtr> calls = {Begin(std::move(old))};
   if (!renames_.any() && !MayBeRenaming(thread) && walks_.StateOf(thread) != PathWalks::State::kRefused) {
     co_await WaitFor(calls, kLongWait);
-    if (AreDone(calls) && !renames_.any()) co_return true;
+    if (AreDone(calls) && !renames_.any() && HasAttemptLeft(thread)) co_return true;
   }
   bool late = false;
   const auto timer = WakeLater(&late);
@@ -59,7 +69,10 @@ Task<KernelCaches::Move> KernelCaches::CheckMove(uint64_t directory, uint32_t th
   const auto spot = places_.find(directory);
   if (spot == places_.end() || !spot->second.moving) co_return Move::kNone;
   const CallPtr earlier = spot->second.probe;
-  if (!earlier) co_return walks_.StateOf(thread) == PathWalks::State::kRefused ? Move::kRefused : Move::kTry;
+  if (!earlier) {
+    const bool same_attempt = walks_.StateOf(thread) == PathWalks::State::kTried && walks_.LastMet(thread) == directory;
+    co_return same_attempt || HasAttemptLeft(thread) ? Move::kTry : Move::kRefused;
+  }
   const auto found = [](const CallPtr& probe) { return probe->done && probe->known; };
   if (kernel_.expires_names ? found(probes.front()) || found(earlier) : AreDone(probes)) co_return Move::kNone;
   co_return repeated ? Move::kRefused : Move::kTry;

@@ -32,6 +32,8 @@ class PathWalks {
     std::erase_if(walks_, [](const auto& one) { return one.second.IsOver(); });
     walks_[thread] = {ReadSystemCall(thread), directory, State::kTried, std::chrono::steady_clock::now()};
   }
+  // Only for a walk that is not new.
+  uint64_t LastMet(uint32_t thread) const { return walks_.at(thread).directory; }
   // For all walks that have met it last.
   void Refused(uint64_t directory) {
     for (auto& [thread, walk] : walks_) {
