@@ -10,6 +10,7 @@
 #include <cerrno>
 
 #include "common/base/fault_point.h"
+#include "common/os/system_calls.h"
 #include "fuse/convert.h"
 #include "fuse/mount_fs.h"
 #include "fuse/mount_table.h"
@@ -80,7 +81,7 @@ KernelCaches::~KernelCaches() { Stop(); }
 void KernelCaches::Start(int fd, uint32_t kernel_minor) {
   fd_ = fd;
   const MountOptions& options = fs_.options();
-  kernel_ = TraitsOf(kernel_minor, KernelRelease());
+  kernel_ = TraitsOf(kernel_minor, LinuxRelease());
   names_ = kernel_.forgets_names && (options.entry_timeout_seconds > 0 || options.negative_timeout_seconds > 0);
 }
 

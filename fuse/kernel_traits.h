@@ -15,6 +15,5 @@ struct KernelTraits {
 
 // `minor`: of the FUSE protocol. `release`: as `uname -r` prints it.
 KernelTraits TraitsOf(uint32_t minor, const std::string& release);
-std::string KernelRelease();
 
 }  // namespace shoal::fuse

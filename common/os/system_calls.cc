@@ -26,11 +26,15 @@ void CloseOneByOne(int first) {
 
 }  // namespace
 
-bool IsLinuxAtLeast(int major, int minor) {
+std::string LinuxRelease() {
   utsname kernel{};
   uname(&kernel);
+  return kernel.release;
+}
+
+bool IsLinuxAtLeast(int major, int minor, const std::string& release) {
   char* dot = nullptr;
-  const long first = std::strtol(kernel.release, &dot, 10);
+  const long first = std::strtol(release.c_str(), &dot, 10);
   const long second = *dot == '.' ? std::strtol(dot + 1, nullptr, 10) : 0;
   return std::pair(first, second) >= std::pair<long, long>(major, minor);
 }

@@ -3,10 +3,13 @@
 
 #include <sys/types.h>
 
+#include <string>
+
 namespace shoal {
 
-// Whether the running kernel has at least this version.
-bool IsLinuxAtLeast(int major, int minor);
+std::string LinuxRelease();  // as `uname -r` prints it
+// Whether that release, by default the running kernel's, has at least this version.
+bool IsLinuxAtLeast(int major, int minor, const std::string& release = LinuxRelease());
 
 pid_t ThreadId();
 

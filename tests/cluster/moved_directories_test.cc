@@ -34,9 +34,10 @@ class MovedDirectories : public testing::TestWithParam<const char*> {
         EXPECT_EQ(fs::file_size(here / "end/dir" / below), static_cast<uintmax_t>(i));
         fs::rename(there / "end/dir", there / "from/dir");
       }
-      EXPECT_TRUE(fs::remove(here / "from/dir" / below));
-      EXPECT_GT(fs::remove_all(here / "from/dir"), 0u);
     });
+    EXPECT_EQ(unlink((here / "from/dir" / below).c_str()), 0) << strerror(errno);
+    for (fs::path left = ("dir" / below).parent_path(); !left.empty(); left = left.parent_path())
+      EXPECT_EQ(rmdir((here / "from" / left).c_str()), 0) << strerror(errno);
     close(in_use);
   }
 

@@ -120,6 +120,14 @@ class Site(Cluster):
         for old in [*self.own.glob("saved/packs/*"), *self.own.glob("saved/chunks/*/*")]:
             subprocess.run([*how, old, path / old.relative_to(self.own / "saved")], check=True)
 
+    def stop_with_unnoted_old_replicas(self, victim: str) -> None:
+        """Only the times of their files show that the victim's replicas are old."""
+        self.save(self.folder / victim)
+        self.write()
+        self.stop_running(SERVERS)
+        self.put_replicas_back(self.folder / victim, COPY)
+        os.truncate(self.folder / victim / "history", 8192)  # as if other writes had taken the notes' places
+
     def check_nothing_old_is_read(self) -> None:
         readers = {name: subprocess.Popen([SHOAL, "cat", f"shoal:/{name}", "--config", self.folder / "shoal.conf"],
                                           stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) for name in SIZES}
@@ -194,11 +202,7 @@ class OldCopies(unittest.TestCase):
     def test_the_use_of_a_copy_that_only_its_times_accuse_is_reported(self) -> None:
         with Site() as cluster:
             victim, others = cluster.head()
-            cluster.save(cluster.folder / victim)
-            cluster.write()
-            cluster.stop_running(SERVERS)
-            cluster.put_replicas_back(cluster.folder / victim, COPY)
-            os.truncate(cluster.folder / victim / "history", 8192)  # without the notes of the last writes
+            cluster.stop_with_unnoted_old_replicas(victim)
             cluster.start_in_turn([victim])
             cluster.wait_live(1)
             for name in others:
@@ -258,11 +262,7 @@ class OldCopies(unittest.TestCase):
     def test_a_new_owner_hides_no_old_files(self) -> None:
         with Site() as cluster:
             victim, others = cluster.head()
-            cluster.save(cluster.folder / victim)
-            cluster.write()
-            cluster.stop_running(SERVERS)
-            cluster.put_replicas_back(cluster.folder / victim, COPY)
-            os.truncate(cluster.folder / victim / "history", 8192)  # as if other writes had taken the notes' places
+            cluster.stop_with_unnoted_old_replicas(victim)
             subprocess.run(["chmod", "-R", "g+r", cluster.folder / victim], check=True)
             cluster.start_in_turn([victim])
             cluster.check_nothing_old_is_read()

@@ -15,7 +15,7 @@
 #include <fstream>
 #include <set>
 
-#include "tests/support/linux_version.h"
+#include "common/os/system_calls.h"
 #include "tests/support/seed.h"
 
 namespace shoal::test {

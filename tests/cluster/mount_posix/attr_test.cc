@@ -5,8 +5,8 @@
 
 #include <set>
 
+#include "common/os/system_calls.h"
 #include "tests/cluster/mount_posix/posix_fixture.h"
-#include "tests/support/linux_version.h"
 
 namespace shoal::posix_test {
 namespace {
@@ -32,7 +32,7 @@ TEST_F(Attr, ChmodKeepsTypeAndSetsCtime) {
 }
 
 TEST_F(Attr, TheTimeOfBirthStays) {
-  if (OnShoal() && !test::IsLinuxAtLeast(6, 6)) GTEST_SKIP() << "this kernel does not ask FUSE for it";
+  if (OnShoal() && !IsLinuxAtLeast(6, 6)) GTEST_SKIP() << "this kernel does not ask FUSE for it";
   const time_t before = time(nullptr);
   Put("f", "x");
   struct statx first {

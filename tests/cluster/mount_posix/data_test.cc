@@ -8,8 +8,8 @@
 #include <numeric>
 #include <thread>
 
+#include "common/os/system_calls.h"
 #include "tests/cluster/mount_posix/posix_fixture.h"
-#include "tests/support/linux_version.h"
 
 namespace shoal::posix_test {
 namespace {
@@ -219,7 +219,7 @@ TEST_F(Data, MappingSeesWritesAndOutlivesTheDescriptor) {
 
 // What the kernel writes out of a mapping has its place, though it comes through a handle that appends.
 TEST_F(Data, MappingOfAnAppender) {
-  if (OnShoal() && !test::IsLinuxAtLeast(6, 6)) GTEST_SKIP() << "this kernel maps no handle with direct I/O";
+  if (OnShoal() && !IsLinuxAtLeast(6, 6)) GTEST_SKIP() << "this kernel maps no handle with direct I/O";
   Put("f", std::string(10000, 'a'));
   File appender(P("f"), O_RDWR | O_APPEND);
   auto* bytes = static_cast<char*>(mmap(nullptr, 10000, PROT_READ | PROT_WRITE, MAP_SHARED, appender, 0));

@@ -12,8 +12,8 @@
 #include <fstream>
 #include <set>
 
+#include "common/os/system_calls.h"
 #include "tests/cluster/mount_posix/posix_fixture.h"
-#include "tests/support/linux_version.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::posix_test {
@@ -272,7 +272,7 @@ TEST_F(Rights, ImmutableAndAppendOnlyFilesStayAsTheyAre) {
 }
 
 TEST_F(Rights, OnlyWritingTakesCapabilitiesAway) {
-  if (!test::IsLinuxAtLeast(6, 12)) GTEST_SKIP() << "this kernel may let anybody remove them, on any file system";
+  if (!IsLinuxAtLeast(6, 12)) GTEST_SKIP() << "this kernel may let anybody remove them, on any file system";
   const uint32_t net_raw[5] = {0x02000001, 1u << CAP_NET_RAW, 0, 0, 0};
   Put("f", "x");
   ASSERT_OK(chmod(P("f").c_str(), 0666));
