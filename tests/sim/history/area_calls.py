@@ -1,0 +1,102 @@
+"""The calls that use quotas, clones, snapshots and the mirror. Each raises OSError if Shoal does."""
+
+import contextlib
+import errno
+from collections.abc import Callable
+
+from history import verdict
+from history.file_calls import Busy, Turn
+from history.model import NAME, only
+
+CLONES, LIMITED, MIRRORED, MIRROR = "/clones", "/a", "/b", "/mirror"
+QUOTA = 1 << 30  # bytes, for LIMITED
+SNAPSHOTS_KEPT = 2
+
+
+def quota(turn: Turn) -> None:
+    """Nothing grows beyond the limit. `shoal meta check` verifies the counted usage in the end."""
+    turn.fs.set_quota(CLONES, max_files=1000 + turn.number)
+    with turn.fs.open(f"{LIMITED}/large-{turn.number}", "wb", buffering=0) as opened:
+        try:
+            opened.truncate(QUOTA + 1)
+        except OSError as error:
+            if error.errno == errno.EDQUOT:
+                return
+            raise
+    verdict.end("quota exceeded", f"a file in {LIMITED} has grown beyond {QUOTA} bytes")
+
+
+def clone(turn: Turn) -> None:
+    file, stem = turn.file, f"clone-{turn.number}"
+    with turn.claim(file):
+        file.shared = True
+        turn.fs.clone(file.path(), f"{CLONES}/{stem}.1")
+        made = file.copy(CLONES, file.values | {NAME: only(1)}, immutable=False)
+        made.stem = stem
+        turn.model.files.append(made)
+
+
+def _capture(turn: Turn, source: str, target: str, take: Callable[[], str]) -> str:
+    """`take` makes a snapshot of `target` that has the files of `source`, and returns its name."""
+    with contextlib.ExitStack() as stack:
+        seen = {file: stack.enter_context(file.observed()) for file in turn.model.files if file.directory == source}
+        try:
+            name = take()
+        finally:
+            for file in seen:
+                file.shared = True
+    files = [file.copy(f"{target}/.snapshots/{name}", values, immutable=True) for file, values in seen.items()]
+    turn.model.snapshots[target, name] = files
+    with turn.claim((target, name)):
+        for file in files:
+            turn.checker.read(turn.fs, file, file.cells[:64])  # what it shows now, it must show for ever
+    return name
+
+
+def _take(turn: Turn) -> tuple[str, str]:
+    top = turn.file.directory
+    return top, _capture(turn, top, top, lambda: turn.fs.create_snapshot(top, f"s{turn.number}").name)
+
+
+def _delete(turn: Turn, key: tuple[str, str]) -> None:
+    with turn.claim(key):
+        del turn.model.snapshots[key]
+        turn.fs.delete_snapshot(*key)
+
+
+def snapshot(turn: Turn) -> None:
+    _take(turn)
+    kept = [key for key in turn.model.snapshots if key[0] != MIRROR]
+    if len(kept) > SNAPSHOTS_KEPT:
+        _delete(turn, turn.chance.choice(kept))
+
+
+def brief_snapshot(turn: Turn) -> None:
+    _delete(turn, _take(turn))
+
+
+def revert(turn: Turn) -> None:
+    """Restores one file from a snapshot."""
+    choices = [
+        (key, past, file)
+        for key, files in turn.model.snapshots.items()
+        for past in files
+        for file in turn.model.files
+        if (file.directory, file.stem, file.values[NAME]) == (key[0], past.stem, past.values[NAME])
+    ]
+    if not choices:
+        raise Busy
+    key, past, file = turn.chance.choice(choices)
+    with turn.claim(key), turn.claim(file), file.changing(dict(past.values), deletes=True):
+        verdict.say(f"{file.path()} is restored from {key[1]}")
+        for other in turn.model.files:
+            other.shared |= other.directory == file.directory  # a restore takes a snapshot first
+        turn.fs.restore(file.path(), key[1])
+
+
+def mirror(turn: Turn) -> None:
+    if turn.model.restored:
+        raise Busy  # the mirror may have lost its snapshot, and then rightly refuses
+    with turn.claim(MIRROR):
+        turn.model.snapshots = {key: files for key, files in turn.model.snapshots.items() if key[0] != MIRROR}
+        _capture(turn, MIRRORED, MIRROR, lambda: turn.fs.mirror(MIRRORED, turn.fs, MIRROR).snapshot)

@@ -1,0 +1,103 @@
+"""Decides, from what is on the disks, which data the injected faults have destroyed.
+
+The disks are read just before and just after each fault that destroys something. A stamp is destroyed if the fault
+took its last right copy. What vanishes at any other time, Shoal has lost.
+
+A right copy is an undamaged block in a replica that has missed no write, or in a data part, or one that k parts give.
+"""
+
+import collections
+from collections.abc import Iterable
+
+from history.pieces import Piece
+from history.stamps import GARBAGE, decode_block
+
+Content = dict[int, frozenset[int]]  # the stamps in each block of a chunk
+NOTHING: frozenset[int] = frozenset()
+
+
+def by_chunk(pieces: Iterable[Piece]) -> dict[int, list[Piece]]:
+    chunks = collections.defaultdict(list)
+    for piece in pieces:
+        chunks[piece.chunk].append(piece)
+    return chunks
+
+
+def content_of(piece: Piece) -> Content:
+    if piece.part > piece.k:
+        return {}
+    first = (piece.part - 1) * piece.rows
+    return {first + block: decode_block(data) for block, data in piece.blocks.items()}
+
+
+def spare_machines(pieces: list[Piece]) -> int:
+    """How many more holders of these pieces of an unchanged chunk can fail, at most. Negative: it is unreadable."""
+    forms = collections.defaultdict(set)
+    for piece in pieces:
+        forms[piece.k or 1].add(piece.server)
+    return max((len(servers) - needed for needed, servers in forms.items()), default=-1)
+
+
+class Census:
+    def __init__(self) -> None:
+        self.destroyed: set[int] = set()  # stamps
+        self.flipped: set[bytes] = set()  # the damaged blocks, by which damaged parity is known
+        self._outdated: set[tuple[str, int, int]] = set()  # path, instance and version of replicas in old images
+        self._coded: dict[tuple[int, int], Content] = {}  # by chunk and version: what the data parts have held
+
+    def note_fault(self, before: list[Piece], after: list[Piece]) -> set[int]:
+        """Returns the stamps that it has destroyed."""
+        left, destroyed = by_chunk(after), set()
+        for chunk, pieces in by_chunk(before).items():
+            if pieces == left[chunk]:
+                continue
+            newest = self._newest(pieces)
+            destroyed |= self._right_stamps(pieces, newest) - self._right_stamps(left[chunk], newest)
+            for piece in left[chunk]:
+                if piece not in pieces and not self._is_current(piece, newest):
+                    self._outdated.add((piece.path, piece.instance, piece.version))
+        self.destroyed |= destroyed
+        return destroyed
+
+    def _newest(self, pieces: list[Piece]) -> list[Content]:
+        """The contents of the highest version. Its replicas differ while a write is under way."""
+        contents = collections.defaultdict(list)
+        for piece in pieces:
+            if piece.part:
+                known = self._coded.setdefault((piece.chunk, piece.version), {})
+                known |= {at: stamps for at, stamps in content_of(piece).items() if GARBAGE not in stamps}
+            elif (piece.path, piece.instance, piece.version) not in self._outdated:
+                contents[piece.version].append(content_of(piece))
+        for version, parts in _stripes(pieces).items():
+            if len({part.part for part in parts}) >= parts[0].k or not contents:  # fewer may be leftovers
+                contents[version].append(self._coded[parts[0].chunk, version])
+        return contents[max(contents)] if contents else []
+
+    def _is_current(self, piece: Piece, newest: list[Content]) -> bool:
+        own = self._coded.get((piece.chunk, piece.version), {}) if piece.part else content_of(piece)
+        return any(_agree(own, content) for content in newest)
+
+    def _right_stamps(self, pieces: list[Piece], newest: list[Content]) -> set[int]:
+        current = [piece for piece in pieces if self._is_current(piece, newest)]
+        blocks = [stamps for piece in current for stamps in content_of(piece).values() if GARBAGE not in stamps]
+        for version, parts in _stripes(current).items():
+            for at, stamps in self._coded.get((parts[0].chunk, version), {}).items():
+                good = {part.part for part in parts if part.blocks.get(at % part.rows) not in self.flipped}
+                if len(good) >= parts[0].k:
+                    blocks.append(stamps)
+        return set().union(*blocks)
+
+
+def _stripes(pieces: list[Piece]) -> dict[int, list[Piece]]:
+    """The parts of each version."""
+    stripes = collections.defaultdict(list)
+    for piece in pieces:
+        if piece.part:
+            stripes[piece.version].append(piece)
+    return stripes
+
+
+def _agree(one: Content, other: Content) -> bool:
+    """Whether they are equal but for damage."""
+    blocks = ((one.get(at, NOTHING), other.get(at, NOTHING)) for at in one.keys() | other.keys())
+    return one == other or all(first - {GARBAGE} == second - {GARBAGE} for first, second in blocks)

@@ -1,0 +1,139 @@
+"""Judges what clients read, by the model and by what the faults have destroyed."""
+
+import collections
+import contextlib
+from collections.abc import Iterator
+
+import shoal
+import world
+from history import stamps, verdict
+from history.census import Census
+from history.model import ABSENT, NAME, SIZE, File, Model, Values, only
+from history.promise import Promise
+from history.rack import Rack
+from history.stamps import CELL, CELLS_PER_BLOCK, CELLS_PER_CHUNK, GARBAGE, ZEROS
+
+LOG = "/log"  # the file to which all clients append
+
+
+class Checker:
+    def __init__(self, rack: Rack, model: Model, promise: Promise) -> None:
+        self.rack, self.model, self.promise = rack, model, promise
+        self.census = Census()
+        self._harmed_disks = 0
+
+    @contextlib.contextmanager
+    def harming(self, server: str) -> Iterator[None]:
+        """Surrounds a fault that destroys data on one disk. The block must not wait."""
+        with world.time_stopped():
+            elsewhere = self.rack.pieces(*(name for name in self.rack.chunkservers if name != server))
+            before = self.rack.pieces(server)
+            yield
+            destroyed = self.census.note_fault(elsewhere + before, elsewhere + self.rack.pieces(server))
+        self._harmed_disks += 1
+        if destroyed:
+            verdict.say(f"the fault took the last right copy of the stamps {stamps.runs(sorted(destroyed))}")
+
+    def may_have_lost_chunks(self) -> bool:
+        return bool(self.census.destroyed) or self.model.restored or "power-cut" in self.promise.struck
+
+    def read(self, fs: shoal.FileSystem, file: File, cells: list[int]) -> None:
+        """Checks the file's name and size, and these cells. Raises OSError if they can't be read."""
+        changes = file.changes
+        with file.observed() as allowed:
+            found = _read(fs, file, cells)
+        if found[NAME] == {ABSENT} and file.changes != changes and len(allowed[NAME]) > 1:
+            return  # a rename overtook the search
+        for register, values in found.items():
+            if not values <= allowed[register]:
+                self._judge_wrong(file, register, values - allowed[register], allowed[register])
+            elif file.immutable:
+                file.values[register] = values
+
+    def _judge_wrong(self, file: File, register: int, wrong: frozenset[int], allowed: frozenset[int]) -> None:
+        destroyed = self.census.destroyed
+        if register >= 0:
+            if "old-image" in self.promise.struck and file.stamps & destroyed and wrong <= file.stamps | {ZEROS}:
+                return verdict.known_gap("old data is served when no current copy is left")
+            if wrong == {GARBAGE} and allowed & destroyed and self.rack.unclean_stops:
+                return verdict.known_gap("damage in every copy is taken for a torn write")
+        what = {NAME: "name", SIZE: "size"}.get(register, "bytes")
+        where = f"{file.path()}, cell {register}," if register >= 0 else file.path()
+        verdict.end(f"wrong {what}", f"{where} has {sorted(wrong)} instead of one of {sorted(allowed)}")
+
+    def _excused_cells(self, file: File) -> set[int]:
+        """Those that may be unreadable for good."""
+        # Every acknowledged write is on two disks, and a file that nobody writes never needs to give up a copy.
+        survives = 2 if file in self.model.untouched else 1
+        destroyed = file.stamps & self.census.destroyed if self._harmed_disks > survives else set()
+        if destroyed:
+            destroyed.add(ZEROS)  # holes go with their chunk
+        blocks = {cell // CELLS_PER_BLOCK for cell in file.cells if file.values[cell] & destroyed}
+        excused = {cell for cell in file.cells if cell // CELLS_PER_BLOCK in blocks}
+        if "power-cut" in self.promise.struck:
+            synced = {cell // CELLS_PER_CHUNK for cell in file.cells if ZEROS not in file.values[cell]}
+            excused |= {cell for cell in file.cells if cell // CELLS_PER_CHUNK not in synced}
+        return excused
+
+    def read_everything(self, finding: str) -> list[str]:
+        """Reads with a new client. Returns the files that are unreadable in part, and may be."""
+        lost = []
+        fs = self.rack.connect("reader", timeout=40)
+        for file in self.model.all_files():
+            try:
+                self.read(fs, file, file.cells)
+            except OSError as error:
+                verdict.say(f"unreadable: {error}")
+                lost.append(file.path())
+                self._read_remains(fs, file, error, finding)
+        try:
+            self.read_log(fs)
+        except OSError as error:
+            excused = self.census.destroyed & self.model.records.keys() and self._harmed_disks > 1
+            verdict.expect(excused, finding, str(error))
+            lost.append(LOG)
+        with contextlib.suppress(OSError):
+            fs.close()
+        return lost
+
+    def _read_remains(self, fs: shoal.FileSystem, file: File, error: OSError, finding: str) -> None:
+        if file.forfeited:
+            return verdict.known_gap(file.forfeited)
+        excused = self._excused_cells(file)
+        verdict.expect(excused, finding, str(error))
+        rest = [cell for cell in file.cells if cell not in excused]
+        try:
+            self.read(fs, file, rest)
+        except OSError as again:
+            verdict.end(finding, f"in the cells {stamps.runs(rest)}: {again}")
+
+    def read_log(self, fs: shoal.FileSystem) -> None:
+        """Each append is there at most once, and a durable one is where its call said."""
+        with fs.open(LOG, "rb", buffering=0) as log:
+            data = log.readall()
+        if self.census.destroyed & self.model.records.keys():
+            return
+        found = {at: stamps.decode(data[at : at + CELL]) - {ZEROS} for at in range(0, len(data), CELL)}
+        for stamp, times in collections.Counter(stamp for cell in found.values() for stamp in cell).items():
+            verdict.expect(
+                stamp in self.model.records and times == 1, "wrong append", f"{stamp} is there {times} times"
+            )
+        for stamp, at in self.model.records.items():
+            if at is not None and data[at : at + CELL] != stamps.encode(stamp):
+                verdict.end("lost append", f"offset {at} has {found.get(at)} instead of {stamp}")
+
+
+def _read(fs: shoal.FileSystem, file: File, cells: list[int]) -> Values:
+    """Cells beyond the end count as zeros."""
+    for name in sorted(file.values[NAME] - {ABSENT}):
+        with contextlib.suppress(FileNotFoundError), fs.open(file.path(name), "rb", buffering=0) as opened:
+            size, odd = divmod(opened.size, CELL)
+            found = {NAME: only(name), SIZE: only(GARBAGE if odd else size)}
+            for run in stamps.runs(cells):
+                buffer = bytearray(len(run) * CELL)
+                length = opened.pread_into(buffer, run.start * CELL)
+                data = bytes(buffer[:length]).ljust(len(buffer), b"\0")
+                for index, cell in enumerate(run):
+                    found[cell] = frozenset(stamps.decode(data[index * CELL : (index + 1) * CELL]))
+            return found
+    return {NAME: only(ABSENT)}

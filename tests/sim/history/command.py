@@ -1,0 +1,120 @@
+"""Runs whole clusters through random faults in the deterministic simulator. See docs/internals/simulator.md."""
+
+import argparse
+import fnmatch
+import os
+import pathlib
+import shlex
+
+import launch
+from history import pairs
+from history.batch import Batch, describe_failure
+from history.draw import plan_of_seed
+from history.runner import Runner
+
+DEFAULT_PROGRAMS = launch.SOURCE / "build/bin"
+LONG_RUN = 1000  # seeds, which must reach every kind of fault
+
+
+def numbers(text: str) -> list[int]:
+    """Parses a list such as 1..5,9, or `none`."""
+    found: list[int] = []
+    for item in [] if text == "none" else text.split(","):
+        first, dots, last = item.partition("..")
+        if not (span := range(int(first), int(last if dots else first) + 1)):
+            raise ValueError(item)
+        found += span
+    return list(dict.fromkeys(found))
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="tools/sim", description=__doc__, epilog="Exit status: 0 no finding, 1 a finding, 2 wrong usage."
+    )
+    mode = parser.add_mutually_exclusive_group(required=True).add_argument
+    mode("--seed", type=int, metavar="N", help="run one history; print its merged log and, last, its hash")
+    mode("--seeds", type=numbers, metavar="A..B", help="run many histories; one in twenty runs twice")
+    mode("--pair", metavar="NAME", help="as --seed, for one pair of faults, such as kill/dead-disk/different/4+2")
+    mode(
+        "--pairs", nargs="?", const="*", metavar="PATTERN", help="run all pairs, or those that match, such as 'kill/*'"
+    )
+    mode("--matrix", nargs=argparse.REMAINDER, help="run the fault matrix, with the arguments that follow")
+    add = parser.add_argument
+    add("--bin", type=pathlib.Path, default=DEFAULT_PROGRAMS, metavar="DIR", help="the programs (default: build/bin)")
+    add("--jobs", type=int, default=len(os.sched_getaffinity(0)), metavar="N", help="default: one for each core")
+    add("--shrink", type=int, default=30, metavar="N", help="runs to spend on shrinking each failure (default: 30)")
+    add("--debug", action="store_true", help="servers log at debug level, which changes the history")
+    add = parser.add_argument_group("with --seed or --pair").add_argument
+    add("--faults", type=numbers, metavar="LIST", help="keep only these faults, such as 1,3 or none")
+    add("--calls", type=numbers, metavar="LIST", help="keep only these calls")
+    add("--stop-at", type=float, metavar="SECONDS", help="wait for gdb at this time of the log")
+    return parser
+
+
+def _run_one(options: argparse.Namespace, runner: Runner, command: str) -> int:
+    plan = pairs.plan_of_pair(options.pair) if options.pair else plan_of_seed(options.seed)
+    command += f" --pair {options.pair}" if options.pair else f" --seed {options.seed}"
+    kept = plan._replace(
+        faults=[one for one in plan.faults if options.faults is None or one.number in options.faults],
+        calls=[one for one in plan.calls if options.calls is None or one.number in options.calls],
+    )
+    outcome = runner.run(kept, None, options.stop_at)
+    print(outcome.run.log.rstrip("\n"), flush=True)
+    if outcome.finding and kept == plan:
+        print(describe_failure(runner, command, plan, outcome, options.shrink, None))
+    elif outcome.finding:
+        print(f"FAILED, {outcome.finding}: {outcome.detail}")
+    print(outcome.run.hash)
+    return 1 if outcome.finding else 0
+
+
+def _run_seeds(options: argparse.Namespace, runner: Runner, command: str) -> int:
+    batch = Batch(runner, lambda name: plan_of_seed(int(name)), f"{command} --seed", options.shrink)
+    batch.run([str(seed) for seed in options.seeds], options.jobs)
+    print(batch.summary())
+    if len(options.seeds) >= LONG_RUN and (unreached := batch.unreached_faults()):
+        print(f"FAILED: a run of this length must reach {', '.join(unreached)}")
+        return 1
+    return 1 if batch.failures() else 0
+
+
+def _run_pairs(options: argparse.Namespace, runner: Runner, command: str) -> int:
+    batch = Batch(runner, pairs.plan_of_pair, f"{command} --pair", options.shrink)
+    batch.run(fnmatch.filter(pairs.all_pairs(), options.pairs), options.jobs)
+    print(pairs.table(batch.passed), batch.summary(), sep="\n")
+    return 1 if batch.failures() else 0
+
+
+def _check(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
+    single = options.seed is not None or options.pair is not None
+    if not single and (options.faults, options.calls, options.stop_at) != (None, None, None):
+        parser.error("--faults, --calls and --stop-at need --seed or --pair")
+    if options.jobs < 1 or options.seeds == []:
+        parser.error("at least one job and one seed are needed")
+    unmatched = options.pairs is not None and not fnmatch.filter(pairs.all_pairs(), options.pairs)
+    if unmatched or options.pair not in (None, *pairs.all_pairs()):
+        parts = (", ".join(names) for names in (pairs.PAIRED, pairs.PLACEMENTS, pairs.FORMS))
+        parser.error(
+            "no such pair: it is KIND/KIND/PLACEMENT/FORM\nkinds: {}\nplacements: {}\nforms: {}".format(*parts)
+        )
+    for program in ("shoal", "shoal-metaserver", "shoal-chunkserver"):
+        if not (options.bin / program).exists():
+            parser.error(f"{options.bin / program} is missing: build it, or name a build with --bin")
+
+
+def main() -> int:
+    parser = _parser()
+    options = parser.parse_args()
+    _check(parser, options)
+    programs = options.bin.resolve()
+    try:
+        runner = Runner(programs, "debug" if options.debug else "info")
+    except FileNotFoundError as error:
+        parser.error(str(error))
+    if options.matrix is not None:
+        import sim_matrix
+
+        return sim_matrix.main(programs, options.matrix)
+    words = ["tools/sim"] + ["--bin", str(programs)] * (programs != DEFAULT_PROGRAMS) + ["--debug"] * options.debug
+    run = _run_seeds if options.seeds else _run_pairs if options.pairs else _run_one
+    return run(options, runner, shlex.join(words))

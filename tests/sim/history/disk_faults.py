@@ -1,0 +1,110 @@
+"""Faults of disks: those that pass, and those that destroy data."""
+
+import contextlib
+import errno
+import signal
+import subprocess
+from collections.abc import Callable
+
+from history import verdict
+from history.pieces import pieces_in
+from history.stamps import BLOCK
+from history.strike import Prepared, Strike
+from world import Calls
+
+
+def _suffer(strike: Strike, impose: Callable[[], None]) -> None:
+    disk = strike.disk
+    before = disk.faults_hit()
+    with strike.rack.condition(impose, disk.heal):
+        strike.wait()
+    strike.reached(disk.faults_hit() > before)
+
+
+def disk_errors(strike: Strike) -> None:
+    disk = strike.disk
+    calls, error = strike.chance.choice(
+        [
+            (Calls.READ, errno.EIO),
+            (Calls.WRITE, errno.EIO),
+            (Calls.SYNC, errno.EIO),
+            (Calls.OPEN | Calls.CREATE, errno.EMFILE),
+            (Calls.CHANGE | Calls.SYNC, errno.EROFS),
+        ]
+    )
+    one_in = strike.chance.choice([1, 1, 4])
+    verdict.say(f"one in {one_in} of {calls!r} fails with {errno.errorcode[error]}")
+    strike.rack.unclean_stops += 1
+    _suffer(strike, lambda: disk.fail(calls, error, one_in))
+
+
+def full_disk(strike: Strike) -> None:
+    _suffer(strike, strike.disk.fill)
+
+
+def hung_disk(strike: Strike) -> None:
+    _suffer(strike, strike.disk.hang)
+
+
+def disk_away(strike: Strike) -> None:
+    """The directory vanishes under the running server and returns. Then the server is restarted, as health advises."""
+    strike.reached()
+    with strike.rack.unplugged(strike.name):
+        strike.wait()
+    strike.rack.restart(strike.name)
+
+
+def unmounted(strike: Strike) -> None:
+    """The server starts without its disk."""
+    rack = strike.rack
+    strike.reached()
+    with contextlib.ExitStack() as away:
+        with rack.stopped(strike.name):
+            away.enter_context(rack.unplugged(strike.name))
+        strike.wait()
+        with rack.stopped(strike.name):
+            away.close()
+
+
+def dead_disk(strike: Strike) -> None:
+    """In the end the operator puts in an empty one."""
+    rack, disk = strike.rack, strike.disk
+    if disk in rack.dead_disks:
+        return
+    strike.reached()
+    with strike.checker.harming(strike.name):
+        rack.dead_disks.append(disk)
+        disk.fail(Calls.ALL)
+    strike.wait()
+    with rack.stopped(strike.name), rack.unplugged(strike.name):
+        rack.disks[strike.name] = rack.spare_disk(strike.name)
+
+
+def flipped_bytes(strike: Strike) -> None:
+    """Damages the first or second block of each replica and part, so that damage on several disks often coincides."""
+    block, byte = strike.chance.choice([0, 0, 0, 1]), strike.chance.randrange(BLOCK)
+    with strike.checker.harming(strike.name):
+        pieces = [piece for piece in pieces_in(strike.name, strike.disk.contents) if block in piece.blocks]
+        for piece in pieces:
+            data = bytearray(piece.blocks[block])
+            data[byte] ^= 0x40
+            strike.checker.census.flipped.add(bytes(data))
+            strike.disk.rot(piece.path, piece.offset + block * BLOCK + byte, bytes(data[byte : byte + 1]))
+    strike.reached(pieces)
+
+
+def old_image(strike: Strike) -> Prepared:
+    """The disk goes back to an image that was taken while the server ran."""
+    rack, original = strike.rack, strike.disk
+    image = rack.spare_disk(strike.name)
+    with rack.starting, rack.frozen(strike.name):
+        subprocess.run(["cp", "-aT", "--sparse=always", original.contents, image.contents], check=True)
+        image.sync()
+    yield
+    with rack.stopped(strike.name, how=strike.chance.choice([signal.SIGTERM, signal.SIGKILL])):
+        if strike.disk is original and original not in rack.dead_disks:
+            strike.reached()
+            rack.unclean_stops += 1
+            with rack.unplugged(strike.name), strike.checker.harming(strike.name):
+                rack.disks[strike.name] = image
+        strike.wait()

@@ -1,0 +1,139 @@
+"""Makes the plan of a seed. The shape, the faults and the calls have separate random streams."""
+
+import random
+from collections.abc import Iterator
+
+from history.fault_points import draw_point
+from history.kinds import BRIEF, KINDS, STORAGE_KINDS
+from history.plan import CHUNKSERVER, CLIENT, CLIENTS, METASERVER, Call, Fault, Plan, Shape
+
+FIRST_FAULT = 8  # seconds
+PLAIN_CALLS = {"write": 10, "read": 6}  # with their weights
+OTHER_CALLS = {
+    "append": 3,
+    "truncate": 2,
+    "rename": 1,
+    "replace": 1,
+    "trash": 1,
+    "quota": 1,
+    "clone": 1,
+    "snapshot": 2,
+    "brief-snapshot": 1,
+    "revert": 1,
+    "mirror": 1,
+}
+
+
+def draw_shape(chance: random.Random) -> Shape:
+    chunkservers, code = chance.choice(
+        [(3, ""), (3, ""), (4, ""), (5, ""), (5, ""), (4, "2+2"), (6, "4+2"), (7, "4+2")]
+    )
+    metaserver = {
+        "grace": chance.choice(["15s", "15s", "15s", "10m"]),
+        "copy-rate": chance.choice(["64MiB/s", "256KiB/s" if code else "16KiB/s"]),
+        "sync": chance.choice(["periodic", "periodic", "always"]),
+    }
+    chunkserver = {"pack-up-to": chance.choice(["64KiB", "64KiB", "0"]), "scrub-rate": chance.choice(["0", "8MiB/s"])}
+    environment = {"SHOAL_PROCESSORS": chance.choice("1224")}
+    if caps := chance.choice(["", "2", "3", "8"]):
+        environment["SHOAL_TEST_CAPS"] = caps
+    return Shape(
+        metaservers=chance.choice([1, 1, 1, 3]),
+        chunkservers=chunkservers,
+        code=code,
+        settings={METASERVER: metaserver, CHUNKSERVER: chunkserver},
+        environment=environment,
+        two_disks=chance.random() < 0.3,
+        tls=chance.random() < 0.1,
+        ext4=chance.random() < 0.7,
+        preemption=chance.choice([20, 200, 200, 1000]),
+        short_transfers=chance.choice([0, 0, 50]),
+    )
+
+
+def _fault(chance: random.Random, kind: str, role: str, targets: list[int], at: float) -> Fault:
+    lasts = KINDS[kind].lasts * chance.choice([1, 1, chance.random()])
+    prepared_at = round(chance.uniform(0, at - 4), 2)
+    return Fault(0, kind, role, targets, round(at, 2), round(lasts, 2), prepared_at, draw_point(chance, kind, role))
+
+
+def _any_fault(chance: random.Random, shape: Shape, at: float, masked: bool) -> Fault:
+    standbys = shape.metaservers > 1
+    choices = [
+        (name, role)
+        for name, kind in KINDS.items()
+        for role in kind.roles
+        if name != "restore" and (standbys or kind.group != "standbys") and (role in kind.masked or not masked)
+    ]
+    weights = {CHUNKSERVER: 3, METASERVER: 6 if standbys else 1, CLIENT: 2}
+    name, role = chance.choices(choices, [weights.get(role, 8) for _, role in choices])[0]
+    machines = {CHUNKSERVER: shape.chunkservers, METASERVER: shape.metaservers, CLIENT: CLIENTS}.get(role, 1)
+    targets = {min(chance.randrange(machines), chance.randrange(machines))}
+    if not masked and chance.random() < 0.25:
+        targets.add(chance.randrange(machines))
+    return _fault(chance, name, role, sorted(targets), at)
+
+
+def _one_at_a_time(chance: random.Random, shape: Shape) -> Iterator[Fault]:
+    """Stays within the promised redundancy."""
+    at: float = FIRST_FAULT
+    while at < 55:
+        fault = _any_fault(chance, shape, at, masked=True)
+        yield fault
+        at += fault.lasts + BRIEF
+
+
+def _soon_after(chance: random.Random, fault: Fault) -> float:
+    """Take-overs and recoveries follow the start of a fault, the end of a lease or of the grace period, and its end."""
+    return fault.at + chance.choice([0, 1.5, 5.5, 20, fault.lasts, fault.lasts]) + chance.expovariate(2)
+
+
+def _overlapping(chance: random.Random, shape: Shape) -> Iterator[Fault]:
+    at: float = FIRST_FAULT
+    for _ in range(chance.randint(2, 6)):
+        fault = _any_fault(chance, shape, at, masked=False)
+        yield fault
+        if (at := _soon_after(chance, fault)) > 60:
+            return
+
+
+def _on_all_holders(chance: random.Random, _: Shape) -> Iterator[Fault]:
+    """Strikes three holders of the focus file, which is one more than it is promised to survive."""
+    at: float = FIRST_FAULT
+    kinds = chance.sample(STORAGE_KINDS, 3)
+    for targets in chance.choice([[[0], [1, 2]], [[0, 1], [2]], [[0], [1], [2]]]):
+        fault = _fault(chance, chance.choice(kinds), CHUNKSERVER, targets, at)
+        yield fault
+        at = _soon_after(chance, fault)
+
+
+def draw_faults(chance: random.Random, shape: Shape) -> list[Fault]:
+    style = chance.choice([_one_at_a_time, _overlapping, _on_all_holders])
+    faults = list(style(chance, shape))
+    if style is not _one_at_a_time and shape.metaservers == 1 and chance.random() < 0.35:
+        faults.append(_fault(chance, "restore", METASERVER, [0], _soon_after(chance, faults[-1])))
+    return [fault._replace(number=number) for number, fault in enumerate(faults, 1)]
+
+
+def draw_calls(chance: random.Random, faults: list[Fault], weights: dict[str, int], quiet: bool) -> list[Call]:
+    """With `quiet`, files are only read from the first fault on, so that absent copies stay current."""
+    end = max(fault.at + fault.lasts for fault in faults) + 3
+    times = [chance.uniform(0, FIRST_FAULT - 2) for _ in range(10)]
+    times += [chance.uniform(FIRST_FAULT, end) for _ in range(int(end / (6 if quiet else 1.5)))]
+    times += [fault.at - chance.expovariate(500) for fault in faults for _ in range(2)]  # under way when it strikes
+    calls = []
+    for number, at in enumerate(sorted(times), 1):
+        kind = "read" if quiet and at > FIRST_FAULT - 2 else chance.choices(list(weights), list(weights.values()))[0]
+        file = 0 if chance.random() < 0.2 else chance.randrange(1000)
+        calls.append(Call(number, kind, chance.randrange(CLIENTS), file, round(at, 4)))
+    return calls
+
+
+def plan_of_seed(seed: int) -> Plan:
+    shape = draw_shape(random.Random(f"{seed} shape"))
+    faults = draw_faults(random.Random(f"{seed} faults"), shape)
+    chance = random.Random(f"{seed} calls")
+    # Each seed leaves some kinds out, since one kind can hide the bugs of another.
+    weights = PLAIN_CALLS | {kind: weight for kind, weight in OTHER_CALLS.items() if chance.random() < 0.6}
+    quiet = all(fault.kind in (*STORAGE_KINDS, "restore") for fault in faults) and chance.random() < 0.5
+    return Plan(seed, shape, faults, draw_calls(chance, faults, weights, quiet))

@@ -1,0 +1,130 @@
+"""After the faults: follows the advice of `shoal health`, and checks that the data is there and that Shoal says the truth."""
+
+import shutil
+import signal
+import time
+
+import world
+from dev_cluster import holds_within
+from history import verdict
+from history.checker import Checker
+from history.rack import Rack
+
+HEALS_WITHIN = 300  # seconds
+SIGNS_OF_LOSS = {"CHUNKS_LOST", "CHUNKS_UNAVAILABLE"}
+SURVIVED_FAILURES = 2  # by three copies, and by the codes that are drawn
+
+
+def _warnings(rack: Rack) -> dict[str, list[str]]:
+    health = rack.ask("health")
+    if "checks" not in health:
+        return {"no answer": [str(health)]}
+    return {check["code"]: check["found"] for check in health["checks"] if check["severity"] != "info"}
+
+
+def follow_advice(rack: Rack) -> dict[str, list[str]]:
+    """Returns the warnings that it has acted on."""
+    warnings = _warnings(rack)
+    verdict.say(f"health: {warnings or 'all is well'}")
+    if not warnings:
+        return warnings
+    if warnings.keys() & {"READ_ONLY", "METADATA_DAMAGED"}:
+        rack.restart(*rack.metaservers)
+    if "METADATA_SET_ASIDE" in warnings:
+        for path in rack.folder.glob("metaserver*/db.before-*"):
+            shutil.rmtree(path)
+    servers = rack.ask("servers").get("servers", [])
+    live = {server["name"] for server in servers if server["state"] == "live"}
+    for server in servers:
+        if server["state"] != "live" and server["name"] in live:  # it has joined anew, with an empty disk
+            if not rack.operate("remove", str(server["id"])):
+                rack.operate("remove", str(server["id"]), "--force")
+        elif server["draining"]:
+            rack.operate("undrain", str(server["id"]))
+        elif any(disk["state"] == "failed" for disk in server["disks"]):
+            rack.restart(server["name"])
+    return warnings
+
+
+def _settle(checker: Checker) -> bool:
+    """Waits until all is well, which gives True, or until only losses are reported."""
+    begin, pause, before = world.now(), 2.0, None
+    while warnings := follow_advice(checker.rack):
+        only_losses = warnings.keys() & SIGNS_OF_LOSS and warnings.keys() <= SIGNS_OF_LOSS | {"CHUNKS_SHORT"}
+        if only_losses and warnings == before and world.now() > begin + 20:
+            return False
+        verdict.expect(world.now() < begin + HEALS_WITHIN, "lasting warning", str(warnings))
+        time.sleep(pause)
+        pause, before = min(pause * 1.5, 30), warnings
+    return True
+
+
+def _expect_loss_reported(rack: Rack, lost: list[str], finding: str) -> None:
+    for command in ("health", "fsck"):
+        verdict.expect(not rack.operate(command), finding, f"shoal {command} finds nothing, but {lost} can't be read")
+
+
+def _restart_everything(rack: Rack) -> None:
+    servers = rack.chunkservers + rack.metaservers
+    with rack.held_down(*servers):
+        for server in servers:
+            rack.send(server, signal.SIGTERM)
+        ended = holds_within(60, lambda: not any(map(rack.pid, servers)))
+        verdict.expect(ended, "ignored SIGTERM", ", ".join(filter(rack.pid, servers)))
+    time.sleep(10)
+
+
+def _cut_all_power(rack: Rack) -> None:
+    servers = rack.chunkservers + rack.metaservers
+    verdict.expect(rack.operate("sync"), "failed sync", "although all is said to be well")
+    with rack.held_down(*servers), world.time_stopped():
+        for server in servers:
+            rack.machines[server].cut_power()
+            rack.machines[server].boot()
+
+
+def _prove_health(checker: Checker) -> None:
+    """All is said to be well, so the files must survive what is promised."""
+    rack, chance = checker.rack, world.stream("ending")
+    verdict.expect(holds_within(30, lambda: rack.operate("fsck")), "failed fsck", "although all is said to be well")
+    if chance.random() < 0.3:
+        chance.choice([_restart_everything, _cut_all_power])(rack)
+        victims = []
+    else:
+        victims = chance.sample(rack.chunkservers, SURVIVED_FAILURES)
+        if rack.etcds:
+            verdict.expect(holds_within(60, rack.is_whole), "lasting warning", "a standby stays behind")
+            victims.append(rack.standbys()["primary"])
+    verdict.say(f"reading everything again, without {victims}")
+    with rack.stopped(*victims, how=signal.SIGKILL):
+        lost = checker.read_everything("false health")
+        verdict.expect(not lost, "false health", f"without {victims}, {lost} can't be read")
+        _end(rack, "everything readable")
+
+
+def _end(rack: Rack, outcome: str) -> None:
+    for server in rack.servers:
+        rack.expect_no_crash(server)
+    verdict.count("outcomes", outcome)
+    verdict.end()
+
+
+def judge(checker: Checker) -> None:
+    """Ends the history."""
+    rack = checker.rack
+    well = _settle(checker)
+    if not rack.operate("scrub", "--wait", "10s"):  # finds latent damage
+        well = _settle(checker)
+    lost = checker.read_everything("lost data")
+    verdict.expect(rack.operate("meta", "check"), "inconsistent metadata", "see the output of shoal meta check")
+    if lost:
+        _expect_loss_reported(rack, lost, "unreported loss")
+        _restart_everything(rack)
+        if rack.is_well() or rack.operate("fsck"):
+            lost = checker.read_everything("lost data")
+            verdict.expect(not lost, "forgotten loss", f"after a restart nothing is reported, but {lost} can't be read")
+    elif well:
+        _prove_health(checker)
+    else:
+        verdict.expect(checker.may_have_lost_chunks(), "lasting warning", str(_warnings(rack)))
+    _end(rack, "destroyed data reported")

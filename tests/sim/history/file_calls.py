@@ -1,0 +1,138 @@
+"""The calls that read and change single files. Each raises OSError if Shoal does."""
+
+import contextlib
+import random
+import time
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import shoal
+from history import stamps, verdict
+from history.checker import LOG, Checker
+from history.model import ABSENT, NAME, SIZE, File, Model, Values, only
+from history.stamps import CELL, ZEROS
+
+
+class Busy(Exception):
+    """The call is left out, as another one uses what it needs."""
+
+
+class Turn(NamedTuple):
+    """What one call works with."""
+
+    fs: shoal.FileSystem
+    file: File
+    number: int
+    chance: random.Random
+    model: Model
+    checker: Checker
+    claims: set[object]
+
+    @contextlib.contextmanager
+    def claim(self, thing: object) -> Iterator[None]:
+        if thing in self.claims or (isinstance(thing, File) and not thing.has_one_name()):
+            raise Busy
+        self.claims.add(thing)
+        try:
+            yield
+        finally:
+            self.claims.remove(thing)
+
+
+def _stamped(model: Model, cells: list[int]) -> Values:
+    new = {cell: only(model.new_stamp()) for cell in cells}
+    verdict.say(f"the cells {stamps.runs(cells)} get the stamps from {min(new[cells[0]])} on")
+    return new
+
+
+def _put(opened: shoal.RawFile, cells: list[int], new: Values) -> None:
+    for run in stamps.runs(cells):
+        opened.seek(run.start * CELL)
+        opened.write(b"".join(stamps.encode(min(new[cell])) for cell in run))
+
+
+def _sync(fs: shoal.FileSystem, path: str) -> None:
+    with fs.open(path, "r+b", buffering=0) as opened:
+        opened.sync()
+
+
+def create(fs: shoal.FileSystem, model: Model, file: File, cells: list[int]) -> None:
+    new = _stamped(model, cells) | {SIZE: only(cells[-1] + 1)}
+    with file.changing(new), fs.open(file.path(), "xb", buffering=0) as opened:
+        _put(opened, cells, new)
+        opened.sync()
+
+
+def read(turn: Turn) -> None:
+    file = turn.chance.choice([turn.file, turn.file, *turn.model.untouched[-1:]])
+    first = turn.chance.randrange(max(1, len(file.cells) - 64))
+    turn.checker.read(turn.fs, file, file.cells[first : first + 64])
+
+
+def write(turn: Turn) -> None:
+    """Overwrites or extends. Some calls pause, so that faults meet open files with unsynced data."""
+    file, chance = turn.file, turn.chance
+    first = chance.randrange(len(file.cells))
+    cells = file.cells[first : first + chance.randint(1, 6)]
+    synced, pause = chance.random() < 0.8, chance.choice([0, 0, chance.uniform(0, 2)])
+    with turn.claim(file), turn.fs.open(file.path(), "r+b", buffering=0) as opened:
+        sizes = file.values[SIZE]
+        interim = _stamped(turn.model, cells[:1]) | {SIZE: frozenset(max(min(sizes), cell + 1) for cell in cells)}
+        new = _stamped(turn.model, cells) | {SIZE: frozenset(max(size, cells[-1] + 1) for size in sizes)}
+        durable = synced or turn.checker.promise.keeps_unsynced
+        with file.changing(new, durable=durable), file.changing(interim, durable=False):
+            _put(opened, cells[:1], interim)
+            time.sleep(pause)
+            _put(opened, cells, new)
+            if synced:
+                opened.sync()
+            else:
+                opened.flush()
+
+
+def append(turn: Turn) -> None:
+    stamp = turn.model.new_stamp()
+    turn.model.records[stamp] = None
+    with turn.fs.open(LOG, "ab", buffering=0) as log:
+        offset = log.append(stamps.encode(stamp))
+        log.sync()
+        turn.model.records[stamp] = offset
+
+
+def truncate(turn: Turn) -> None:
+    file = turn.file
+    size = turn.chance.choice(file.cells[-16:])
+    new = {SIZE: only(size)} | {cell: only(ZEROS) for cell in file.cells if cell >= size}
+    deletes = size <= file.cells[-1] // stamps.CELLS_PER_CHUNK * stamps.CELLS_PER_CHUNK
+    with turn.claim(file), turn.fs.open(file.path(), "r+b", buffering=0) as opened, file.changing(new, deletes=deletes):
+        verdict.say(f"the size becomes {size} cells")
+        opened.truncate(size * CELL)
+        opened.sync()
+
+
+def rename(turn: Turn) -> None:
+    file, old, name = turn.file, turn.file.path(), turn.number + 1
+    with turn.claim(file), file.changing({NAME: only(name)}):
+        turn.fs.rename(old, file.path(name))
+        _sync(turn.fs, file.path(name))
+
+
+def replace(turn: Turn) -> None:
+    """Renames a new file over the old one."""
+    file = turn.file
+    with turn.claim(file):
+        fresh = File(file.directory, f"new-{turn.number}", file.cells)
+        create(turn.fs, turn.model, fresh, file.cells)
+        with file.changing(fresh.values | {NAME: file.values[NAME]}, deletes=True):
+            turn.fs.rename(fresh.path(), file.path())
+            _sync(turn.fs, file.path())
+
+
+def trash(turn: Turn) -> None:
+    """Removes the file, and takes it out of the trash again."""
+    file, path = turn.file, turn.file.path()
+    with turn.claim(file), file.changing({NAME: file.values[NAME]}), file.changing({NAME: only(ABSENT)}, durable=False):
+        turn.fs.remove(path)
+        time.sleep(turn.chance.random())
+        turn.fs.undelete(path)
+        _sync(turn.fs, path)

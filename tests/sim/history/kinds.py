@@ -1,0 +1,53 @@
+"""The kinds of fault, and what Shoal promises under each. A function of the same name injects it."""
+
+from typing import NamedTuple
+
+from history.plan import CHUNKSERVER, CLIENT, EVERY_SERVER, METASERVER
+
+BRIEF, LONG = 10, 40  # seconds: within the shortest grace period that is drawn, and well beyond it
+SERVERS = (CHUNKSERVER, METASERVER)
+ANYBODY = (*SERVERS, CLIENT)
+
+
+class Kind(NamedTuple):
+    group: str
+    lasts: float  # in a pair; the random run also draws shorter times
+    roles: tuple[str, ...] = (CHUNKSERVER,)  # whom it can strike
+    masked: tuple[str, ...] = (CHUNKSERVER,)  # on one machine of these roles, it makes no call fail
+    disables: bool = False  # a chunkserver serves no reads meanwhile
+    reported: bool = False  # on a chunkserver, `shoal health` must notice it
+    loses_unsynced: bool = False
+
+
+KINDS = {
+    "kill": Kind("process", BRIEF, SERVERS, SERVERS, disables=True),
+    "outage": Kind("process", LONG, SERVERS, SERVERS, disables=True, reported=True),
+    "freeze": Kind("process", LONG, SERVERS, SERVERS, disables=True, reported=True),
+    "stalled-thread": Kind("process", BRIEF, SERVERS, SERVERS),
+    "slow-server": Kind("process", LONG, SERVERS),
+    "fault-point": Kind("process", LONG, SERVERS, SERVERS),
+    "power-cut": Kind("machine", BRIEF, (*SERVERS, EVERY_SERVER), disables=True, loses_unsynced=True),
+    "suspension": Kind("machine", BRIEF, SERVERS, SERVERS),
+    "wrong-clock": Kind("machine", LONG, SERVERS, SERVERS),
+    "partition": Kind("network", LONG, ANYBODY, SERVERS, disables=True, reported=True),
+    "cut-link": Kind("network", LONG, ANYBODY, ()),
+    "closed-port": Kind("network", LONG, SERVERS, disables=True, reported=True),
+    "small-mtu": Kind("network", LONG, ANYBODY),
+    "resets": Kind("network", BRIEF, ANYBODY, ANYBODY),
+    "disk-away": Kind("disk", BRIEF, loses_unsynced=True),
+    "unmounted": Kind("disk", LONG, reported=True),
+    "disk-errors": Kind("disk", BRIEF, SERVERS, loses_unsynced=True),
+    "full-disk": Kind("disk", LONG, SERVERS),
+    "hung-disk": Kind("disk", LONG, SERVERS),
+    "dead-disk": Kind("damage", LONG, reported=True, loses_unsynced=True),
+    "flipped-bytes": Kind("damage", 0),
+    "old-image": Kind("damage", 1, loses_unsynced=True),
+    "reboot": Kind("operator", BRIEF, SERVERS, SERVERS),
+    "drain": Kind("operator", BRIEF),
+    "restore": Kind("operator", 0, (METASERVER,), (), loses_unsynced=True),
+    "switch": Kind("standbys", 0, (METASERVER,), SERVERS),
+    "etcd-trouble": Kind("standbys", BRIEF, (METASERVER,), SERVERS),
+}
+
+# The faults that decide which copies exist. They are also aimed at all holders of a chunk together.
+STORAGE_KINDS = ("outage", "power-cut", "disk-away", "unmounted", "dead-disk", "flipped-bytes", "old-image")

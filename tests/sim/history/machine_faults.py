@@ -1,0 +1,165 @@
+"""Faults of processes, power, clocks and the network."""
+
+import signal
+import time
+
+import world
+from dev_cluster import etcd_of, holds_within
+from history import verdict
+from history.strike import Strike
+from sim_cluster import PORTS, kind_of
+
+LONGEST_DRIFT = 500  # parts per million: the most that NTP corrects
+
+
+def kill(strike: Strike) -> None:
+    strike.reached(strike.rack.pid(strike.name))
+    with strike.rack.stopped(strike.name, how=signal.SIGKILL):
+        strike.wait()
+
+
+def outage(strike: Strike) -> None:
+    strike.reached()
+    with strike.rack.stopped(strike.name):
+        strike.wait()
+
+
+def freeze(strike: Strike) -> None:
+    strike.reached(strike.rack.pid(strike.name))
+    with strike.rack.held_down(strike.name), strike.rack.frozen(strike.name):
+        strike.wait()
+
+
+def stalled_thread(strike: Strike) -> None:
+    if pid := strike.rack.pid(strike.name):
+        strike.reached()
+        world.stall_thread(pid, strike.chance.randrange(1000), strike.fault.lasts)
+        strike.wait()
+
+
+def slow_server(strike: Strike) -> None:
+    """Its processors, its disk or its network."""
+    machine, disk, delay = strike.machine, strike.disk, strike.chance.choice([0.05, 0.3, 1])
+
+    def delay_links(seconds: float) -> None:
+        for other in strike.others():
+            world.set_link(machine, other, delay=seconds)
+
+    slow_down = strike.chance.choice([machine.set_slowness, disk.set_delay, delay_links])
+    verdict.say(f"{slow_down.__name__}({delay})")
+    strike.reached()
+    with strike.rack.condition(lambda: slow_down(delay), lambda: slow_down(0)):
+        strike.wait()
+
+
+def fault_point(strike: Strike) -> None:
+    """Restarts the server so that it kills itself at a FAULT_POINT."""
+    rack, point = strike.rack, strike.fault.point
+    rack.next_environment[strike.name] = {"SHOAL_TEST_KILL_AT": point}
+    rack.restart(strike.name)
+    holds_within(strike.fault.lasts, lambda: not rack.pid(strike.name))
+    rack.next_environment.pop(strike.name, None)
+    rack.restart(strike.name)
+    if f"killed at the fault point {point}\n" in rack.log(strike.name):
+        strike.reached()
+        verdict.count("fault points", point)
+
+
+def power_cut(strike: Strike) -> None:
+    rack, name = strike.rack, strike.name
+    survival = strike.chance.choice([None, world.stream(f"power {strike.fault.number} {name}")])
+    strike.reached()
+    with rack.held_down(name):
+        with rack.starting:
+            rack.unpowered[name] += 1
+            if rack.unpowered[name] == 1:
+                strike.machine.cut_power(survival, strike.chance.choice([512, 4096]))
+        strike.wait()
+        rack.unpowered[name] -= 1
+        if not rack.unpowered[name]:
+            strike.machine.boot()
+
+
+def suspension(strike: Strike) -> None:
+    strike.reached()
+    with strike.rack.held_down(strike.name):
+        strike.machine.suspend(strike.fault.lasts)
+        strike.wait()
+
+
+def wrong_clock(strike: Strike) -> None:
+    jump = strike.chance.choice([-1, 1]) * strike.chance.choice([2, 90, 3600])
+    verdict.say(f"the clock jumps by {jump} s")
+    strike.reached()
+    strike.machine.set_drift(strike.chance.randint(-LONGEST_DRIFT, LONGEST_DRIFT))
+    strike.machine.jump_wall_clock(jump)
+    strike.wait()
+    strike.machine.jump_wall_clock(-jump)
+
+
+def partition(strike: Strike) -> None:
+    strike.reached()
+    others = [*strike.others(), world.control()]
+    with strike.rack.condition(lambda: world.partition([strike.machine], others), world.heal_network):
+        strike.wait()
+
+
+def cut_link(strike: Strike) -> None:
+    """Cuts one direction between the machine and one or two others."""
+    peers = strike.chance.sample(strike.others(), strike.chance.randint(1, 2))
+    links = [strike.chance.sample([strike.machine, peer], 2) for peer in peers]
+    verdict.say(", ".join(f"{source.name} can't send to {target.name}" for source, target in links))
+
+    def cut() -> None:
+        for source, target in links:
+            world.set_link(source, target, cut=True)
+
+    strike.reached()
+    with strike.rack.condition(cut, world.heal_network):
+        strike.wait()
+
+
+def closed_port(strike: Strike) -> None:
+    """A firewall closes it, under the running server or during a reboot."""
+    machine, port = strike.machine, PORTS[kind_of(strike.name)]
+    state = strike.chance.choice([world.Port.DROP, world.Port.DROP, world.Port.REFUSE])
+    strike.reached()
+    with strike.rack.condition(lambda: machine.set_port(port, state), world.heal_network):
+        if strike.chance.random() < 0.3:
+            strike.rack.restart(strike.name)
+        strike.wait()
+
+
+def small_mtu(strike: Strike) -> None:
+    inbound, outbound = strike.chance.choice([(1500, 1500), (1500, None), (None, 1500)])
+    verdict.say(f"the largest packets are {inbound} inbound and {outbound} outbound")
+
+    def limit() -> None:
+        for other in strike.others():
+            world.set_link(other, strike.machine, largest_packet=inbound)
+            world.set_link(strike.machine, other, largest_packet=outbound)
+
+    strike.reached()
+    with strike.rack.condition(limit, world.heal_network):
+        strike.wait()
+
+
+def resets(strike: Strike) -> None:
+    strike.reached()
+    end = world.now() + strike.fault.lasts
+    while world.now() < end:
+        strike.machine.reset_connections()
+        time.sleep(strike.chance.uniform(0, 3))
+
+
+def etcd_trouble(strike: Strike) -> None:
+    """The etcd beside a metaserver is down, or its answers are lost."""
+    member = strike.rack.etcd.members[etcd_of(strike.name)]
+
+    def lose_answers(lost: bool) -> None:
+        member.loses_answers = lost
+
+    strike.reached()
+    losing = strike.rack.condition(lambda: lose_answers(True), lambda: lose_answers(False))
+    with strike.chance.choice([losing, strike.rack.stopped(member.name)]):
+        strike.wait()

@@ -1,0 +1,55 @@
+"""What operators do to a cluster."""
+
+import world
+from history import verdict
+from history.census import by_chunk, spare_machines
+from history.model import Backup
+from history.strike import Prepared, Strike
+
+NOTICED_WITHIN = 10  # seconds, after which `safe-to-stop` must know that a server is of no use
+
+
+def reboot(strike: Strike) -> None:
+    """Stops the server if `shoal safe-to-stop` agrees, whose answer is compared with the disks."""
+    rack, promise, asked = strike.rack, strike.checker.promise, world.now()
+    before = rack.pieces()
+    if not rack.operate("safe-to-stop", strike.name):
+        return
+    useless = promise.disabled(since=asked - NOTICED_WITHIN) | {strike.name}
+    if not promise.struck & {"dead-disk", "old-image"}:  # which Shoal may not have noticed yet
+        for chunk, pieces in by_chunk(before + rack.pieces()).items():
+            newest = max(piece.version for piece in pieces)
+            holders = {piece.server for piece in pieces if piece.version == newest}
+            if chunk in strike.workload.untouched_chunks and strike.name in holders:
+                spare = spare_machines([piece for piece in pieces if piece.server not in useless])
+                verdict.expect(
+                    spare >= 1, "unsafe stop", f"without {sorted(useless)}, chunk {chunk:x} can spare {spare}"
+                )
+    strike.reached()
+    with rack.stopped(strike.name):
+        strike.wait()
+
+
+def drain(strike: Strike) -> None:
+    strike.reached(strike.rack.operate("drain", strike.name))
+    strike.wait()
+    strike.rack.operate("undrain", strike.name)
+
+
+def switch(strike: Strike) -> None:
+    others = [name for name in strike.rack.metaservers if name != strike.name]
+    strike.reached(strike.rack.operate("meta", "switch-to", strike.chance.choice(others)))
+
+
+def restore(strike: Strike) -> Prepared:
+    """Restores a lone metaserver from an earlier backup."""
+    rack, path = strike.rack, str(world.ROOT / f"backup-{strike.fault.number}")
+    backup = Backup(strike.checker.model)
+    made = rack.operate("meta", "backup", path)
+    yield
+    if made:
+        with strike.workload.disconnected(), rack.stopped(strike.name), rack.starting:
+            restored = rack.operate("meta", "restore", path, "--to", str(strike.disk.path), "--move-aside")
+            verdict.expect(restored, "failed restore", path)
+            backup.restore()
+            strike.reached()

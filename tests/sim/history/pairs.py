@@ -1,0 +1,61 @@
+"""Every pair of kinds of fault. A pair is named FIRST/SECOND/PLACEMENT/FORM."""
+
+import collections
+import itertools
+import random
+import zlib
+from collections.abc import Mapping
+
+from history.draw import FIRST_FAULT, OTHER_CALLS, PLAIN_CALLS, draw_calls
+from history.fault_points import draw_point
+from history.kinds import BRIEF, KINDS, STORAGE_KINDS
+from history.plan import CHUNKSERVER, METASERVER, Call, Fault, Plan, Shape
+
+PLACEMENTS = {"same": ([0], [0]), "different": ([0], [1]), "1+2": ([0], [1, 2]), "2+1": ([0, 1], [2])}
+BEYOND_THE_PROMISE = ("1+2", "2+1")
+FORMS = ("copies", "4+2")
+GAP = BRIEF + 2  # seconds: the second fault meets a long first one, or the repair after a brief one
+PAIRED = [name for name, kind in KINDS.items() if kind.group != "standbys"]
+
+
+def all_pairs() -> list[str]:
+    names = []
+    for first, second in itertools.product(PAIRED, repeat=2):
+        placements = ["different"] if "restore" in (first, second) else ["same", "different"]
+        if first in STORAGE_KINDS and second in STORAGE_KINDS:
+            placements += BEYOND_THE_PROMISE
+        names += [f"{first}/{second}/{placement}/{form}" for placement in placements for form in FORMS]
+    return names
+
+
+def plan_of_pair(name: str) -> Plan:
+    first, second, placement, form = name.split("/")
+    seed = zlib.crc32(name.encode())
+    code, quiet = "" if form == "copies" else form, placement in BEYOND_THE_PROMISE
+    settings = {
+        METASERVER: {"grace": "15s", "copy-rate": "256KiB/s" if code else "16KiB/s"},
+        CHUNKSERVER: {"scrub-rate": "0"},
+    }
+    shape = Shape(1, 7 if code else 5, code, settings, {"SHOAL_TEST_CAPS": "3"}, two_disks=quiet and not code)
+    faults = [
+        Fault(index + 1, kind, KINDS[kind].roles[0], targets, FIRST_FAULT + index * GAP, KINDS[kind].lasts, index + 1)
+        for index, (kind, targets) in enumerate(zip((first, second), PLACEMENTS[placement], strict=True))
+    ]
+    chance = random.Random(seed)
+    faults = [fault._replace(point=draw_point(chance, fault.kind, fault.role)) for fault in faults]
+    calls = draw_calls(chance, faults, PLAIN_CALLS if quiet else PLAIN_CALLS | OTHER_CALLS, quiet)
+    calls.append(Call(len(calls) + 1, "write", 0, 0, 3))  # so that images and backups are outdated
+    return Plan(seed, shape, faults, calls)
+
+
+def table(passed: Mapping[str, bool]) -> str:
+    """In Markdown: how many pairs have passed, by the groups of their first and second fault."""
+    cells = collections.defaultdict(list)
+    for name, good in passed.items():
+        first, second = (KINDS[kind].group for kind in name.split("/")[:2])
+        cells[first, second].append(good)
+    groups = list(dict.fromkeys(KINDS[kind].group for kind in PAIRED))
+    rows = [["first, then", *groups], ["---"] * (len(groups) + 1)]
+    for first in groups:
+        rows.append([first, *(f"{sum(cells[first, then])} of {len(cells[first, then])}" for then in groups)])
+    return "\n".join(f"| {' | '.join(row)} |" for row in rows)

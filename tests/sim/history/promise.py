@@ -1,0 +1,55 @@
+"""Follows the faults of a history, and says what Shoal promises at each moment."""
+
+from typing import NamedTuple
+
+from history.kinds import BRIEF, KINDS
+from history.plan import CHUNKSERVER, METASERVER, Fault, Plan
+
+NOTICED_WITHIN = 6  # seconds: the lease of a chunkserver
+
+
+class Active(NamedTuple):
+    fault: Fault
+    machines: list[str]
+    since: float
+
+
+class Promise:
+    def __init__(self, plan: Plan) -> None:
+        self.active: dict[int, Active] = {}  # by the number of the fault
+        self.struck: set[str] = set()  # the kinds of fault so far
+        self.impaired: set[str] = set()  # the machines that were struck since the cluster was last seen well
+        self.masks_faults = True  # calls must succeed: one machine at a time was struck, in ways that Shoal hides
+        self.keeps_unsynced = not any(
+            KINDS[fault.kind].loses_unsynced or fault.role != CHUNKSERVER for fault in plan.faults
+        )
+        self._standbys = plan.shape.metaservers > 1
+        self._latent: set[str] = set()  # machines with damage that may still be unnoticed
+        self._last_end = 0.0
+
+    def begin(self, fault: Fault, machines: list[str], now: float) -> None:
+        self.active[fault.number] = Active(fault, machines, now)
+        self.struck.add(fault.kind)
+        self.impaired.update(machines)
+        if fault.kind == "flipped-bytes":
+            self._latent.update(machines)
+        nobody_serves = fault.role == METASERVER and not self._standbys and fault.lasts > BRIEF
+        if len(self.impaired) > 1 or fault.role not in KINDS[fault.kind].masked or nobody_serves:
+            self.masks_faults = False
+
+    def end(self, fault: Fault, now: float) -> None:
+        del self.active[fault.number]
+        self._last_end = now
+
+    def may_be_renewed(self, now: float) -> bool:
+        """Whether the faults so far count no longer if the cluster says that it is well."""
+        return self.masks_faults and bool(self.impaired) and not self.active and now > self._last_end + NOTICED_WITHIN
+
+    def renew(self, now: float) -> None:
+        if self.may_be_renewed(now):
+            self.impaired = set(self._latent)
+
+    def disabled(self, since: float) -> set[str]:
+        """The machines that have served no reads from then on."""
+        faults = (one for one in self.active.values() if KINDS[one.fault.kind].disables and one.since <= since)
+        return {machine for one in faults for machine in one.machines}

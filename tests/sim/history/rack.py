@@ -1,0 +1,151 @@
+"""The cluster of a history, with the means to hold its servers and disks down. Faults may overlap in any way."""
+
+import collections
+import contextlib
+import json
+import pathlib
+import signal
+import threading
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import shoal
+import world
+from dev_cluster import holds_within
+from history import verdict
+from history.pieces import Piece, pieces_in
+from history.plan import CLIENTS, Shape
+from sim_cluster import SimCluster
+
+RESTART_AFTER = 3  # seconds, for a server that has exited by itself
+STOP_TIMEOUT = 10  # seconds until SIGKILL follows SIGTERM, which another fault may hold up
+ORDERLY_ENDS = (0, 1, 2, -signal.SIGKILL, -signal.SIGTERM)
+
+
+class Rack(SimCluster):
+    def __init__(self, programs: pathlib.Path, shape: Shape) -> None:
+        super().__init__(programs, world.ROOT / "rack", shape.metaservers, shape.chunkservers)
+        self.settings["metaserver"] |= {"disk-timeout": "5s", "policy-every": "10s"}
+        for kind, settings in shape.settings.items():
+            self.settings[kind] |= settings
+        self.two_disks, self.ext4 = shape.two_disks, shape.ext4
+        if shape.tls:
+            self.key_lines = []
+        self.clients = [f"client-{number}" for number in range(CLIENTS)]
+        self.machines |= {name: world.Machine(name) for name in self.clients}
+        self.dead_disks: list[world.Disk] = []
+        self.unclean_stops = 0  # of chunkservers or their disks
+        self.next_environment: dict[str, dict[str, str]] = {}  # by server, for one start
+        self.starting = threading.RLock()  # no server starts while it is held
+        self.unpowered: collections.Counter[str] = collections.Counter()  # these three count the faults that want it
+        self._held_down: collections.Counter[str] = collections.Counter()
+        self._unplugged: collections.Counter[str] = collections.Counter()
+        self._conditions: list[Callable[[], None]] = []
+
+    def connect(self, machine: str, timeout: int) -> shoal.FileSystem:
+        with world.Machine(machine).enter():
+            return shoal.FileSystem(config=self.config, name=machine, timeout=timeout)
+
+    def operate(self, *words: str) -> bool:
+        """Runs a command, logs it, and says whether it has succeeded."""
+        done = self.shoal(*words)
+        verdict.say(f"$ shoal {' '.join(words)}\n{done.stdout}exit status {done.returncode}")
+        verdict.expect(done.returncode >= 0, "crash", f"shoal {' '.join(words)}: {done.stdout}")
+        return done.returncode == 0
+
+    def ask(self, *words: str) -> dict[str, Any]:
+        """The JSON that a command prints, if any."""
+        done = self.shoal(*words, "--json")
+        verdict.expect(done.returncode >= 0, "crash", f"shoal {' '.join(words)}: {done.stdout}")
+        begin = done.stdout.find("{")
+        return dict(json.JSONDecoder().raw_decode(done.stdout, begin)[0]) if begin >= 0 else {}
+
+    def pieces(self, *servers: str) -> list[Piece]:
+        """What is on the disks of these or all chunkservers now, including disks that are away."""
+        found = []
+        with world.time_stopped():
+            for server in servers or self.chunkservers:
+                for disk in (self.disks[server], self.second_disks.get(server)):
+                    if disk and disk not in self.dead_disks:
+                        found += pieces_in(server, disk.contents)
+        return found
+
+    def supervise(self) -> None:
+        """Restarts servers for ever, as systemd does."""
+        while True:
+            time.sleep(RESTART_AFTER)
+            for server in self.servers:
+                self._revive(server)
+
+    def expect_no_crash(self, server: str) -> None:
+        if server in self.processes and not self.pid(server):
+            if (status := self.processes[server].wait()) not in ORDERLY_ENDS:
+                verdict.end("crash", f"{server} ended with status {status}:\n{self.log(server)[-600:]}")
+
+    def _revive(self, server: str) -> None:
+        with self.starting:
+            if not self._held_down[server] and not self.pid(server):
+                self.expect_no_crash(server)
+                self.unclean_stops += server in self.chunkservers and self.processes[server].returncode != 0
+                self.spawn(server, self.next_environment.pop(server, None))
+
+    @contextlib.contextmanager
+    def held_down(self, *servers: str) -> Iterator[None]:
+        """They are not restarted before the block ends."""
+        with self.starting:
+            self._held_down.update(servers)
+        yield
+        self._held_down.subtract(servers)
+        for server in servers:
+            self._revive(server)
+
+    @contextlib.contextmanager
+    def stopped(self, *servers: str, how: signal.Signals = signal.SIGTERM) -> Iterator[None]:
+        with self.held_down(*servers):
+            for server in servers:
+                self.send(server, how)
+            if not holds_within(STOP_TIMEOUT, lambda: not any(map(self.pid, servers))):
+                self.stop(*servers, how=signal.SIGKILL)
+            yield
+
+    def restart(self, *servers: str) -> None:
+        with self.stopped(*servers):
+            verdict.say(f"restarting {', '.join(servers)}")
+
+    @contextlib.contextmanager
+    def unplugged(self, server: str) -> Iterator[None]:
+        """What `disks[server]` is at the end of the block is mounted then."""
+        self._unplugged[server] += 1
+        self.unclean_stops += bool(self.pid(server))
+        if self.disks[server].attached:
+            self.disks[server].detach()
+        yield
+        self._unplugged[server] -= 1
+        if not self._unplugged[server]:
+            self.disks[server].attach()
+
+    def spare_disk(self, server: str) -> world.Disk:
+        """An empty one that can replace the server's."""
+        with world.time_stopped():
+            disk = world.Disk(self.machines[server], world.ROOT / "spare", ext4=self.ext4)
+            disk.detach()
+        disk.path = self.disks[server].path
+        return disk
+
+    @contextlib.contextmanager
+    def condition(self, impose: Callable[[], None], lift: Callable[[], None]) -> Iterator[None]:
+        """`lift` may end other conditions too, so those are imposed again."""
+        self._conditions.append(impose)
+        self._impose_all()
+        yield
+        self._conditions.remove(impose)
+        with world.time_stopped():
+            lift()
+            self._impose_all()
+
+    def _impose_all(self) -> None:
+        for impose in self._conditions:
+            impose()
+        for disk in self.dead_disks:
+            disk.fail(world.Calls.ALL)

@@ -1,0 +1,70 @@
+"""Runs plans in the simulator, and shrinks those that fail."""
+
+import dataclasses
+import json
+import pathlib
+from collections.abc import Callable
+from typing import TypeVar
+
+import launch
+from history.plan import Plan
+
+Item = TypeVar("Item")
+
+
+@dataclasses.dataclass(frozen=True)
+class Outcome:
+    run: launch.Run
+    finding: str  # empty: none
+    detail: str
+    counts: dict[str, int]
+
+
+class Runner:
+    def __init__(self, programs: pathlib.Path, log_level: str) -> None:
+        self._programs, self._simulator = programs, launch.find_library(programs)
+        self._environment = {
+            "SHOAL_LIBRARY": str(launch.find_client_library(programs)),
+            "SHOAL_METASERVER_LOG_LEVEL": log_level,
+            "SHOAL_CHUNKSERVER_LOG_LEVEL": log_level,
+        }
+
+    def _scenario(self, plan: Plan) -> launch.Scenario:
+        script, environment = launch.HERE / "run_history.py", self._environment | plan.shape.environment
+        return launch.Scenario(script, [str(self._programs)], plan.seed, self._simulator, environment, json.dumps(plan))
+
+    def run(self, plan: Plan, core: int | None, stop_at: float | None = None) -> Outcome:
+        run = launch.run(self._scenario(plan), core=core, stop_at=stop_at)
+        if run.problem or not run.report:
+            return Outcome(run, "no verdict", run.problem or f"exit status {run.status}\n{run.output[-1000:]}", {})
+        return Outcome(run, **json.loads(run.report))
+
+    def run_twice(self, plan: Plan, core: int | None) -> Outcome:
+        first, second = self.run(plan, core), self.run(plan, core)
+        if (first.run.hash, first.run.log) == (second.run.hash, second.run.log):
+            return first
+        difference = launch.first_difference(self._scenario(plan), core=core) or "two further runs were equal"
+        return dataclasses.replace(first, finding="not deterministic", detail=difference)
+
+
+def _fewest(items: list[Item], suffice: Callable[[list[Item]], bool]) -> list[Item]:
+    """Leaves out all items, then halves, quarters and so on."""
+    step = len(items)
+    while step:
+        for at in reversed(range(0, len(items), step)):
+            if suffice(rest := items[:at] + items[at + step :]):
+                items = rest
+        step = min(step, len(items)) // 2
+    return items
+
+
+def shrink(plan: Plan, fails: Callable[[Plan], bool], runs: int) -> Plan:
+    """A plan with fewer faults and calls that still fails, found in at most so many runs."""
+    budget = iter(range(runs))
+
+    def still_fails(smaller: Plan) -> bool:
+        return next(budget, None) is not None and fails(smaller)
+
+    faults = _fewest(plan.faults, lambda faults: still_fails(plan._replace(faults=faults)))
+    calls = _fewest(plan.calls, lambda calls: still_fails(plan._replace(faults=faults, calls=calls)))
+    return plan._replace(faults=faults, calls=calls)

@@ -1,0 +1,124 @@
+"""The clients of a history: they create the files, and make the calls of the plan."""
+
+import contextlib
+import functools
+import threading
+from collections.abc import Callable, Iterator
+
+import shoal
+import world
+from dev_cluster import holds_within
+from history import area_calls, file_calls, verdict
+from history.checker import Checker
+from history.file_calls import Busy, Turn
+from history.model import File
+from history.plan import Call, Plan
+from history.stamps import CELLS_PER_CHUNK
+
+TIMEOUT = 45  # seconds for which a client waits for servers
+LONGEST_WAIT = 30  # seconds for a read or write while faults are masked: twice what one bad server may cost
+CALLS_END_WITHIN = 600  # seconds
+PACKED = range(12)  # the cells of a file that fits a pack
+SPARSE = [*range(8), *range(28, 36), *range(124, 132)]  # across the limit of a pack, and that of a dirty region
+TWO_CHUNKS = [*range(4), *range(CELLS_PER_CHUNK, CELLS_PER_CHUNK + 4)]
+COLD = range(528)  # just large enough to be coded
+
+
+def _function(kind: str) -> Callable[[Turn], None]:
+    name = kind.replace("-", "_")
+    function: Callable[[Turn], None] = getattr(file_calls, name, None) or getattr(area_calls, name)
+    return function
+
+
+class Workload:
+    def __init__(self, plan: Plan, checker: Checker) -> None:
+        self.plan, self.checker, self.rack, self.model = plan, checker, checker.rack, checker.model
+        self.untouched_chunks: set[int] = set()
+        self._connections: dict[int, shoal.FileSystem] = {}
+        self._turns = [threading.Lock() for _ in self.rack.clients]
+        self._claims: set[object] = set()
+        self._pauses = 0
+        self._threads: list[threading.Thread] = []
+
+    def _connection(self, client: int) -> shoal.FileSystem:
+        if client not in self._connections:
+            self._connections[client] = self.rack.connect(self.rack.clients[client], TIMEOUT)
+        return self._connections[client]
+
+    def create_files(self) -> File:
+        """Returns the focus file, at whose holders the faults are aimed."""
+        fs, model, code = self._connection(0), self.model, self.plan.shape.code
+        for directory in ("/a", "/b", "/cold", "/untouched", area_calls.CLONES):
+            fs.mkdir(directory)
+        kinds = {call.kind for call in self.plan.calls}
+        if "trash" in kinds:
+            fs.set_trash("/")
+        if "quota" in kinds:
+            fs.set_quota(area_calls.LIMITED, max_bytes=area_calls.QUOTA)
+        model.files = [File("/a", "focus", range(48)), File("/a", "packed", PACKED), File("/a", "long", TWO_CHUNKS)]
+        model.files += [File("/b", "packed", PACKED), File("/b", "sparse", SPARSE)]
+        model.untouched = [File("/untouched", "packed", PACKED), File("/untouched", "sparse", SPARSE)]
+        if code:
+            assert self.rack.operate("policy", "set", "shoal:/", "--code", code, "--after", "10s")
+            model.files.append(File("/cold", "coded", COLD))
+            model.untouched.append(File("/untouched", "coded", COLD))
+        for file in model.all_files():
+            verdict.say(f"creating {file.path()}")
+            file_calls.create(fs, model, file, file.cells[:6] if file.directory == "/b" else file.cells)
+        file_calls.append(self._turn(Call(0, "append", 0, 0, 0)))
+        if code:
+            assert self.rack.operate("policy", "apply", "shoal:/", "--wait")
+        return model.untouched[-1] if code else model.files[0]
+
+    def start(self, origin: float) -> None:
+        for client in range(len(self._turns)):
+            self._threads.append(verdict.start_thread(functools.partial(self._run, client, origin)))
+
+    def _run(self, client: int, origin: float) -> None:
+        for call in sorted((call for call in self.plan.calls if call.client == client), key=lambda call: call.at):
+            verdict.sleep_until(origin + call.at)
+            with self._turns[client]:
+                if not self._pauses and world.now() < origin + call.at + TIMEOUT:
+                    self._make(call)
+
+    def _turn(self, call: Call) -> Turn:
+        fs, chance = self._connection(call.client), world.stream(f"call {call.number}")
+        file = self.model.files[call.file % len(self.model.files)]
+        return Turn(fs, file, call.number, chance, self.model, self.checker, self._claims)
+
+    def _make(self, call: Call) -> None:
+        begin = world.now()
+        try:
+            turn = self._turn(call)
+            verdict.say(f"{call}, with {turn.file.path()}")
+            _function(call.kind)(turn)
+        except Busy:
+            return
+        except OSError as error:
+            verdict.say(f"call {call.number} has failed: {error}")
+            verdict.count("calls", "failed")
+            verdict.expect(not self.checker.promise.masks_faults, "failed call", f"{call}: {error}")
+            return
+        took = world.now() - begin
+        verdict.say(f"call {call.number} is done")
+        verdict.count("calls", call.kind)
+        if call.kind in ("read", "write", "append") and self.checker.promise.masks_faults:
+            verdict.expect(took <= LONGEST_WAIT, "slow call", f"{call} took {took:.0f} s")
+
+    @contextlib.contextmanager
+    def disconnected(self) -> Iterator[None]:
+        """Lets the calls under way end, and leaves out those that are due meanwhile."""
+        self._pauses += 1
+        ended = holds_within(CALLS_END_WITHIN, lambda: not any(turn.locked() for turn in self._turns))
+        verdict.expect(ended, "endless call", f"a call has not returned for {CALLS_END_WITHIN} s")
+        while self._connections:
+            with contextlib.suppress(OSError):
+                self._connections.popitem()[1].close()
+        yield
+        self._pauses -= 1
+
+    def finish(self) -> None:
+        for thread in self._threads:
+            thread.join(CALLS_END_WITHIN)
+        with self.disconnected():
+            verdict.say("the clients have disconnected")

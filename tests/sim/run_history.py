@@ -1,0 +1,39 @@
+"""The scenario of tools/sim. Its argument is the folder of the programs, and its input a plan in JSON."""
+
+import gc
+import pathlib
+import sys
+import time
+
+import world
+from history import ending, plan, verdict
+from history.checker import Checker
+from history.injector import Injector
+from history.model import Model
+from history.promise import Promise
+from history.rack import Rack
+from history.workload import Workload
+
+
+def main() -> None:
+    planned = plan.parse(sys.stdin.read())
+    verdict.say(str(planned.shape))
+    world.set_preemption(planned.shape.preemption)
+    world.set_short_transfers(planned.shape.short_transfers)
+    rack = Rack(pathlib.Path(sys.argv[1]), planned.shape)
+    rack.create(replicas=3)
+    verdict.start_thread(rack.supervise)
+    checker = Checker(rack, Model(), Promise(planned))
+    workload = Workload(planned, checker)
+    injector = Injector(workload, workload.create_files())
+    origin = world.now()
+    workload.start(origin)
+    injector.run(planned.faults, origin)
+    time.sleep(3)  # for the servers that have just been started
+    workload.finish()
+    ending.judge(checker)
+
+
+if __name__ == "__main__":
+    gc.disable()  # a history is short
+    verdict.start_thread(main).join()  # on the main thread, the binding would wake ten times a second for signals
