@@ -98,5 +98,6 @@ foreach(folder fuzz cluster fault)
 endforeach()
 if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the same
   add_subdirectory(contracts)
+  add_subdirectory(sim)
 endif()
 add_subdirectory(bench EXCLUDE_FROM_ALL)  # built by name

@@ -12,10 +12,11 @@ import json
 import os
 import pathlib
 import random
-import shutil
 import stat
 import subprocess
 import time
+
+from mounted import drop_page_cache, fsync, remove_tree
 
 CHUNK = 64 << 20
 EDGE = 512 << 10
@@ -34,10 +35,11 @@ def checksum(path: pathlib.Path, size: int, whole: bool) -> str:
     if size > SMALL and not whole:
         starts = [at for at in starts if at % CHUNK in (0, EDGE, CHUNK - EDGE) or at + 2 * EDGE >= size]
     digest = hashlib.sha256()
-    with open(path, "rb") as file:
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    with path.open("rb") as file:
+        drop_page_cache(file)
         for at in starts:
-            digest.update(os.pread(file.fileno(), EDGE, at))
+            file.seek(at)
+            digest.update(file.read(EDGE))
     return digest.hexdigest()[:16]
 
 
@@ -126,11 +128,11 @@ class Historian:
         self.shoal("clone", f"shoal:/{source}", f"shoal:/{clone}")
         (self.mount / clone).chmod(0o600)
         try:
-            with open(self.mount / clone, "r+b", buffering=0) as file:
+            with (self.mount / clone).open("r+b", buffering=0) as file:
                 if self.chance.random() < 0.5:
                     file.truncate(self.chance.randrange(5000))
                 file.write(b"scribbled")
-                os.fsync(file.fileno())
+                fsync(file)
         except OSError as error:
             if not (self.may_lose and error.errno == errno.EIO):
                 raise
@@ -138,10 +140,7 @@ class Historian:
     def clone_and_undelete(self, source: str, clone: str) -> Sums:
         sums, path = sums_of(self.mount / source, self.whole), self.mount / clone
         self.shoal("clone", f"shoal:/{source}", f"shoal:/{clone}")
-        if path.is_dir():
-            shutil.rmtree(path)
-        else:
-            path.unlink()
+        remove_tree(path)
         self.shoal("undelete", f"shoal:/{clone}", "--since", "1h")  # a fault may split the run of removals
         expect_sums(path, sums, self.whole)
         return sums
@@ -154,7 +153,7 @@ class Historian:
     def forget(self, name: str) -> None:
         del self.kept[name]
         self.shoal("snapshot", "delete", "shoal:/", name)
-        shutil.rmtree(self.mount / HOME / name)
+        remove_tree(self.mount / HOME / name)
         self.shoal("trash", "empty", f"shoal:/{HOME}")
 
     def verify(self, mount: pathlib.Path) -> None:

@@ -1,7 +1,6 @@
 """Erasure-coded files beside those of the writer."""
 
 import json
-import os
 import pathlib
 import random
 import sys
@@ -10,6 +9,7 @@ from writer import Model
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
 from dev_cluster import Cluster, await_that  # noqa: E402
+from mounted import fsync  # noqa: E402
 
 CODE, MACHINES = "2+2", 4
 
@@ -39,7 +39,7 @@ class ColdFiles:
         self.shoal("policy", "apply", "shoal:/cold", "--wait")
         chunks = [json.loads(self.shoal("stat", f"shoal:/{name}", "--json"))["chunks"][0] for name in self.model.files]
         assert all(chunk["code"] == CODE for chunk in chunks), chunks
-        patterns = [f"chunkserver-*/chunks/*/{chunk['chunk_hex']}.*" for chunk in chunks]
+        patterns = [f"chunkserver-*/chunks/{chunk['chunk_hex'][-2:]}/{chunk['chunk_hex']}.*" for chunk in chunks]
         await_that(  # else the fault might hit a file that nobody needs
             "the old forms are deleted",
             lambda: all(len(list(self.cluster.folder.glob(pattern))) == MACHINES for pattern in patterns),
@@ -47,7 +47,7 @@ class ColdFiles:
 
     def thaw_one(self, mount: pathlib.Path) -> None:
         name, data = self.chance.choice(list(self.model.files)), self.chance.randbytes(5000)
-        with open(mount / name, "r+b", buffering=0) as file:
+        with (mount / name).open("r+b", buffering=0) as file:
             file.write(data)
-            os.fsync(file)
+            fsync(file)
         self.model.files[name] = data + self.model.files[name][len(data) :]

@@ -82,7 +82,7 @@ def files_in(folder: pathlib.Path, cell: Cell) -> list[pathlib.Path]:
 def used_places(file: pathlib.Path) -> list[int]:
     """Where it has bytes other than zero: most files of servers are sparse or preallocated."""
     with open(file, "rb") as reader:
-        return [at for at, byte in enumerate(reader.read(2 << 20)) if byte]
+        return list(itertools.compress(itertools.count(), reader.read(2 << 20)))
 
 
 def replace_file(files: list[pathlib.Path], sources: list[pathlib.Path], chance: random.Random) -> pathlib.Path:

@@ -47,9 +47,15 @@ def inside(programs: pathlib.Path, cell: Cell, seed: int, snapshots: bool, code:
     os._exit(0)  # the servers and mounts end with the namespace
 
 
-def outside(programs: pathlib.Path, cell: Cell, seed: int, share: float, code_share: float) -> str:
+def variant(cell: Cell, seed: int, share: float, code_share: float) -> tuple[bool, bool]:
+    """Whether the cell runs with snapshots, and with coded files."""
     snapshots = random.Random(f"{seed} {cell} snapshots").random() < share
     code = cell.target == PART or random.Random(f"{seed} {cell} code").random() < code_share
+    return snapshots, code
+
+
+def outside(programs: pathlib.Path, cell: Cell, seed: int, share: float, code_share: float) -> str:
+    snapshots, code = variant(cell, seed, share, code_share)
     begin = time.monotonic()
     with (
         tempfile.TemporaryDirectory(prefix="shoal-") as folder,
@@ -105,9 +111,7 @@ def chosen(patterns: list[str], sample: int, seed: int) -> list[Cell]:
     return [cell for some in by_role for cell in chance.sample(some, min(sample, len(some)))]
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("programs", type=pathlib.Path, help="the folder with shoal and the servers")
+def add_choices(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("cells", nargs="*", default=["*"], help="shell patterns")
     parser.add_argument("--sample", type=int, default=0)
     parser.add_argument("--snapshots", type=float, default=0.5, metavar="SHARE",
@@ -115,6 +119,12 @@ def main() -> int:
     parser.add_argument("--code", type=float, default=0.25, metavar="SHARE",
                         help="of the cells that have erasure-coded files, besides those that harm a part: 0 to 1")
     parser.add_argument("--list", action="store_true")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("programs", type=pathlib.Path, help="the folder with shoal and the servers")
+    add_choices(parser)
     parser.add_argument("--jobs", type=int, default=2, help="cells at once; they mostly wait")
     parser.add_argument("--seed", type=int, default=os.environ.get("SHOAL_SEED", random.getrandbits(32)))
     parser.add_argument("--inside", type=pathlib.Path, help=argparse.SUPPRESS)

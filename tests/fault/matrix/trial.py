@@ -40,7 +40,7 @@ class Trial:
         self.shape = (1, 3) if cell.role == "chunkserver" else (1, 1) if self.alone else (3, 1)
         if code:
             self.shape = (self.shape[0], MACHINES)
-        self.cluster = cluster = Cluster(programs, folder / "cluster", *self.shape)
+        self.cluster = cluster = self.new_cluster(programs, "cluster")
         self.peers = {"chunkserver": cluster.chunkservers, "etcd": cluster.etcds}.get(cell.role, cluster.metaservers)
         self.victim = self.chance.choice(self.peers)
         self.others = [server for server in self.peers if server != self.victim]
@@ -48,6 +48,23 @@ class Trial:
         self.snapshots = snapshots
         self.historian: Historian | None = None
         self.cold = ColdFiles(cluster, self.chance) if code else None
+
+    # The simulator overrides the next five (tests/sim/matrix_cell.py).
+
+    def new_cluster(self, programs: pathlib.Path, name: str) -> Cluster:
+        return Cluster(programs, self.folder / name, *self.shape)
+
+    def new_writer(self, mount: pathlib.Path) -> Writer:
+        return Writer(mount, self.chance.getrandbits(32))
+
+    def prepare_disk(self) -> None:
+        put_on_own_disk(self.data, self.folder / "disk", self.folder / "older")
+
+    def harm(self, source: pathlib.Path | None) -> pathlib.Path:
+        return harm(self.cell, self.data, source, self.chance)
+
+    def sync(self, mount: pathlib.Path) -> bool:
+        return self.cluster.shoal("sync", str(mount)).returncode == 0
 
     def run(self) -> str:
         writer = self.prepare()
@@ -61,7 +78,7 @@ class Trial:
         model = writer.end()
         if self.cold and not self.alone:
             self.cold.thaw_one(writer.mount)
-        if self.cluster.shoal("sync", str(writer.mount)).returncode != 0:
+        if not self.sync(writer.mount):
             model.errors.append("shoal sync failed")
             model.files = {name: data for name, data in model.files.items() if name not in model.unsynced}
         assert self.alone or not model.errors, f"one fault must cost nothing, but: {model.errors}"
@@ -75,7 +92,7 @@ class Trial:
         cluster.create()
         mount = cluster.mount("5s" if self.alone else "60s")
         assert mount, "can't mount"
-        writer = Writer(mount, self.chance.getrandbits(32))
+        writer = self.new_writer(mount)
         writer.begin_stage()
         writer.wait()
         if self.cold:
@@ -88,7 +105,7 @@ class Trial:
             self.historian.begin()
             self.historian.round()
         cluster.stop(self.victim)  # a new start also makes LevelDB write a table
-        put_on_own_disk(self.data, self.folder / "disk", self.folder / "older")
+        self.prepare_disk()
         cluster.start(self.victim)
         assert holds_within(60, cluster.is_whole), "not well before the fault"
         if self.cell.role in ("primary", "standby"):
@@ -105,7 +122,7 @@ class Trial:
         """The directory from which the fault takes what it puts there. The writer goes on after it was made."""
         source = None
         if self.cell.fault == "other-cluster":
-            other = Cluster(self.cluster.programs, self.folder / "other", *self.shape)
+            other = self.new_cluster(self.cluster.programs, "other")
             other.create()
             for size in (100, 300_000):
                 (self.folder / "sample").write_bytes(self.chance.randbytes(size))
@@ -138,34 +155,16 @@ class Trial:
     def strike(self, writer: Writer, source: pathlib.Path | None) -> None:
         cluster, when = self.cluster, self.cell.time
         rest = [server for server in cluster.servers if server != self.victim]
-        # Only the metaserver that stops last is in sync, and it needs its own etcd (docs/admin/standbys.md).
-        rest.sort(key=lambda name: etcd_of(name) == self.victim)
         writer.begin_stage()
         # One by one, so that each knows of those that went before it; the etcds note that, and go last.
         stopping = {"running": [], "stopped": [self.victim], "all-stopped": [*reversed(rest), self.victim]}[when]
         for server in sorted(stopping, key=lambda name: name in cluster.etcds):
             cluster.stop(server)
-        print("harmed:", harm(self.cell, self.data, source, self.chance), flush=True)
+        print("harmed:", self.harm(source), flush=True)
         if when != "running":
             cluster.start(self.victim, seconds=1)
         if when == "all-stopped":
             cluster.start(*rest)
-            self.remove_if_awaited()
-
-    def remove_if_awaited(self) -> None:
-        """If it alone was raised as the others stopped, they wait for it or its removal (docs/internals/recovery.md)."""
-        cluster = self.cluster
-        if f" on {self.victim}, without " not in cluster.log("metaserver"):
-            return
-
-        def known() -> dict[str, object]:  # with an empty directory it joins anew, under a higher number
-            servers = json.loads(cluster.shoal("servers", "--json").stdout)["servers"]
-            return dict(min((one for one in servers if one["name"] == self.victim), key=lambda one: one["id"]))
-
-        # It may still run, and be refused only once it reaches the metaserver.
-        if not holds_within(HEALS_WITHIN, lambda: known()["state"] == "live"):
-            removed = cluster.shoal("remove", str(known()["id"]), "--force")
-            assert removed.returncode == 0, removed.stdout
 
     def check(self, model: Model, may_fail: bool = False) -> bool:
         mount = self.cluster.mount("2s" if may_fail else "60s")

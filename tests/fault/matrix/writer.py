@@ -3,13 +3,14 @@
 import dataclasses
 import errno
 import multiprocessing
-import os
 import pathlib
 import random
 import sys
+from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
 from dev_cluster import holds_within  # noqa: E402
+from mounted import fsync  # noqa: E402
 
 BLOCK = 4096
 STEPS = 40  # of a stage
@@ -55,13 +56,15 @@ class Model:
 class Writer:
     """In a process of its own: one that has files open in the mount can't start a server, which would close them."""
 
-    def __init__(self, mount: pathlib.Path, seed: int) -> None:
+    def __init__(self, mount: pathlib.Path, seed: int, context: Any = None) -> None:
+        """`context`: multiprocessing.dummy puts it in a thread instead."""
         self.mount, self.chance, self.model = mount, random.Random(seed), Model()
-        context = multiprocessing.get_context("fork")
+        context = context or multiprocessing.get_context("fork")
         self.steps, self.allowed, self.ending = context.Value("L", 0), context.Semaphore(0), context.Event()
         self.given = 0
         self.told, self.tell = context.Pipe(False)
-        self.process = context.Process(target=self._work, daemon=True)
+        self.process = context.Process(target=self._work)
+        self.process.daemon = True
         self.process.start()
 
     def begin_stage(self) -> None:
@@ -104,12 +107,11 @@ class Writer:
         )
         new = old[:at] + data + old[at + len(data) :]
         try:
-            with open(self.mount / name, "xb" if creates else "r+b") as file:
+            with (self.mount / name).open("xb" if creates else "r+b") as file:
                 file.seek(at)
                 file.write(data)
-                file.flush()
                 if kind != "close":
-                    os.fsync(file.fileno())
+                    fsync(file)
         except OSError as error:
             model.errors.append(f"{kind} {name}: {error}")
             model.failed[name] = new

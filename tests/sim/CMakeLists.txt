@@ -1,0 +1,19 @@
+# The deterministic simulator: docs/internals/simulator.md.
+add_library(shoal-sim MODULE
+  preload/clocks.cc preload/control.cc preload/descriptors.cc preload/disk.cc preload/events.cc preload/file_io.cc
+  preload/file_names.cc preload/file_status.cc preload/host.cc preload/journal.cc preload/network.cc
+  preload/process_end.cc preload/process_start.cc preload/scheduler.cc preload/socket_io.cc preload/sockets.cc
+  preload/threads.cc preload/timers.cc preload/world.cc)
+target_include_directories(shoal-sim PRIVATE ${XXHASH_INCLUDE_DIRS})
+target_compile_options(shoal-sim PRIVATE -O2 -fvisibility=hidden -fno-exceptions)
+target_link_options(shoal-sim PRIVATE LINKER:-z,initfirst,-z,now,--as-needed)
+target_link_libraries(shoal-sim PRIVATE Threads::Threads ${CMAKE_DL_LIBS})
+shoal_unity(shoal-sim)
+
+if(CMAKE_CROSSCOMPILING)  # this machine's Python can't load the library
+  return()
+endif()
+
+add_test(NAME simulator_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/simulator_test.py ${CMAKE_BINARY_DIR}/bin)
+shoal_test_limits(simulator_test 600)
+set_tests_properties(simulator_test PROPERTIES LABELS cluster)

@@ -1,0 +1,50 @@
+"""Stands in for a mount, which the simulator lacks: a pathlib.Path whose calls go to a client of the Python binding."""
+
+import os
+import pathlib
+from collections.abc import Generator
+from typing import Any
+
+import shoal
+
+_clients: dict[str, shoal.FileSystem] = {}
+
+
+class ClientPath(pathlib.PosixPath):
+    """/client-N/PATH. Only these methods and those built on them work; the functions of `os` find no such file."""
+
+    @classmethod
+    def root_of(cls, client: shoal.FileSystem) -> "ClientPath":
+        name = f"client-{len(_clients)}"
+        _clients[name] = client
+        return cls("/", name)
+
+    @property
+    def client(self) -> shoal.FileSystem:
+        return _clients[self.parts[1]]
+
+    @property
+    def inside(self) -> str:
+        return "/" + "/".join(self.parts[2:])
+
+    def open(self, mode: str = "r", buffering: int = -1) -> Any:  # type: ignore[override]
+        return self.client.open(self.inside, mode, buffering)
+
+    def stat(self, *, follow_symlinks: bool = True) -> os.stat_result:
+        status: os.stat_result = self.client.stat(self.inside, follow_symlinks=follow_symlinks)
+        return status
+
+    def iterdir(self) -> Generator["ClientPath", None, None]:
+        return (self / name for name in self.client.listdir(self.inside))
+
+    def mkdir(self) -> None:  # type: ignore[override]
+        self.client.mkdir(self.inside)
+
+    def chmod(self, mode: int) -> None:  # type: ignore[override]
+        self.client.chmod(self.inside, mode)
+
+    def unlink(self) -> None:  # type: ignore[override]
+        self.client.remove(self.inside)
+
+    def rmdir(self) -> None:
+        self.client.rmdir(self.inside)

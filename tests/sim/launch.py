@@ -1,0 +1,142 @@
+"""Runs one scenario in the simulator, in private user, mount, process and network namespaces."""
+
+import compileall
+import dataclasses
+import functools
+import itertools
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping, Sequence
+
+HERE = pathlib.Path(__file__).resolve().parent
+SOURCE = HERE.parents[1]
+MODULES = (HERE, SOURCE / "tests/support", SOURCE / "tests/fault/matrix", SOURCE / "client/python")
+NAMESPACES = ("unshare", "--map-root-user", "--mount", "--pid", "--net", "--fork", "--kill-child")
+
+
+@dataclasses.dataclass(frozen=True)
+class Scenario:
+    """Everything that decides a history."""
+
+    script: pathlib.Path  # can import from MODULES and the standard library
+    arguments: Sequence[str]
+    seed: int
+    library: pathlib.Path  # libshoal-sim.so
+    environment: Mapping[str, str] = dataclasses.field(default_factory=dict)  # nothing else is inherited
+    stdin: str = ""
+    time_limit: float = 7200  # simulated seconds
+
+
+@dataclasses.dataclass(frozen=True)
+class Run:
+    """How a history ended. It ends with the scenario's process; all others are then killed."""
+
+    status: int  # the scenario's exit status; never 0 if there is a `problem`
+    problem: str  # why the simulator gave up: a deadlock, the time limit, the watchdog, a full table
+    output: str  # what the scenario printed
+    report: str  # see world.report()
+    log: str  # all logs, merged; each line is "SECONDS NAME TEXT"
+    hash: str  # of all scheduling, messages and writes
+    seconds: float  # simulated
+    processor_seconds: float
+    switches: int  # between threads
+
+
+def find_library(programs: pathlib.Path) -> pathlib.Path:
+    """$SHOAL_SIM_LIBRARY, or else the library of the build with these programs, or else that of this tree's build."""
+    if named := os.environ.get("SHOAL_SIM_LIBRARY"):
+        return pathlib.Path(named).resolve(strict=True)
+    for build in (programs.resolve().parent, SOURCE / "build", SOURCE / "build-dev"):
+        if (library := build / "tests/sim/libshoal-sim.so").exists():
+            return library
+    raise FileNotFoundError("libshoal-sim.so is missing: build the target shoal-sim, or set SHOAL_SIM_LIBRARY")
+
+
+def find_client_library(programs: pathlib.Path) -> pathlib.Path:
+    """The libshoal that was built or installed with these programs."""
+    for folder in ("client", "lib", "bin"):
+        if (library := programs.resolve().parent / folder / "libshoal.so.0").exists():
+            return library
+    raise FileNotFoundError(f"there is no libshoal.so.0 for {programs}: build the target libshoal")
+
+
+def run(
+    scenario: Scenario,
+    *,
+    core: int | None = None,
+    stop_at: float | None = None,
+    keep: pathlib.Path | None = None,
+    trace: pathlib.Path | None = None,
+    patience: float = 20,
+) -> Run:
+    """Any thread may call it. No option changes the history.
+
+    core: the processor to run on, as an index into the usable ones. Give each parallel run its own.
+    stop_at: at this simulated time, lists the processes for gdb and waits for Enter.
+    keep: a directory that receives a copy of world.ROOT at the end.
+    trace: a file that receives one line for each hashed event.
+    patience: the real seconds for which a thread may block in the kernel or compute, before the watchdog names it.
+    """
+    _compile_modules()
+    with tempfile.NamedTemporaryFile("w+", prefix="shoal-sim-") as exchange:
+        request = {
+            "command": [sys.executable, "-S", "-u", str(scenario.script.resolve()), *scenario.arguments],
+            "environment": _environment(scenario),
+            "stdin": scenario.stdin,
+            "seed": scenario.seed,
+            "time_limit": scenario.time_limit,
+            "core": core,
+            "stop_at": stop_at,
+            "keep": keep and str(keep.resolve()),
+            "trace": trace and str(trace.resolve()),
+            "patience": patience,
+        }
+        json.dump(request, exchange)
+        exchange.flush()
+        subprocess.run([*NAMESPACES, sys.executable, "-S", HERE / "supervisor.py", exchange.name], check=True)
+        return Run(**json.loads(pathlib.Path(exchange.name).read_text()))
+
+
+@functools.cache
+def _compile_modules() -> None:
+    """Saves each run the time, and gives the first run the same heap as later ones."""
+    for folder in MODULES:
+        compileall.compile_dir(folder, quiet=2)
+
+
+def _environment(scenario: Scenario) -> dict[str, str]:
+    return {
+        "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
+        "HOME": "/run/sim",
+        "TMPDIR": "/run/sim",
+        "TZ": "UTC0",
+        # These three save page faults and work at each program's start.
+        "GLIBC_TUNABLES": "glibc.malloc.arena_max=1:glibc.malloc.top_pad=16777216",
+        "GNUTLS_NO_IMPLICIT_INIT": "1",
+        "OPENSSL_CONF": "",
+        "PYTHONUTF8": "1",
+        "PYTHONHASHSEED": "0",
+        "PYTHONDONTWRITEBYTECODE": "1",
+        "PYTHONPATH": ":".join(map(str, MODULES)),
+        "SHOAL_PROCESSORS": "2",
+        "SHOAL_SEED": str(scenario.seed),
+        "LD_PRELOAD": str(scenario.library.resolve(strict=True)),
+        **scenario.environment,
+    }
+
+
+def first_difference(scenario: Scenario, *, core: int | None = None) -> str | None:
+    """Runs a scenario twice, and describes the first event in which the runs differ, if any."""
+    with tempfile.TemporaryDirectory(prefix="shoal-sim-") as folder:
+        traces = [pathlib.Path(folder, name) for name in ("first", "second")]
+        logs = [run(scenario, core=core, trace=trace).log.splitlines() for trace in traces]
+        with open(traces[0]) as first, open(traces[1]) as second:
+            for what, sides in (("event", (first, second)), ("log line", logs)):
+                for number, (one, other) in enumerate(itertools.zip_longest(*sides, fillvalue="the end"), 1):
+                    if one != other:
+                        return f"{what} {number} differs:\n  {one.strip()}\n  {other.strip()}"
+    return None

@@ -1,0 +1,193 @@
+"""Process 1 of a simulation's namespaces. Runs in real time: starts the scenario, watches it, and merges the logs.
+
+launch.py passes a file with its request, and finds the fields of a Run in it afterwards.
+"""
+
+import ctypes
+import json
+import mmap
+import os
+import resource
+import select
+import signal
+import struct
+import sys
+
+import mounts
+
+ROOT, PRIVATE = "/run/sim", "/run/simulator"
+ADDR_NO_RANDOMIZE = 0x40000
+NEVER = 1 << 62
+TICK = 0.25  # real seconds between the watchdog's checks
+
+
+class Header(ctypes.Structure):
+    """As in preload/world.h."""
+
+    _fields_ = [
+        *((name, ctypes.c_int64) for name in ("seed", "time_limit", "stop_at", "tracing")),
+        *((name, ctypes.c_int64) for name in ("now", "events", "switches", "running_pid", "running_tid", "stopped")),
+        *((name, ctypes.c_int64) for name in ("marks_offset", "marks_size", "trace_offset", "trace_size")),
+        ("hash", ctypes.c_uint64),
+        ("problem", ctypes.c_char * 512),
+    ]
+
+
+def read(path: str) -> bytes:
+    try:
+        with open(path, "rb") as file:
+            return file.read()
+    except OSError:
+        return b""
+
+
+def text(path: str) -> str:
+    return read(path).decode(errors="replace")
+
+
+def isolate(core: int | None) -> None:
+    """Hides what differs between hosts and runs. All threads share one core, which makes switches cheapest."""
+    mounts.proc()
+    for folder in ("/run", "/sys", "/dev/shm", "/etc/shoal", "/var/lib/shoal", "/var/lib/shoal-marks"):
+        if os.path.isdir(folder):
+            mounts.tmpfs(folder, 16 << 30)
+    os.mkdir(PRIVATE)
+    os.mkdir(ROOT)
+    mounts.tmpfs(ROOT, 64 << 30)
+    os.chdir(ROOT)
+    os.umask(0o022)
+    libc, cores = ctypes.CDLL(None), sorted(os.sched_getaffinity(0))
+    if libc.personality(ADDR_NO_RANDOMIZE) < 0:
+        sys.exit("the simulator can't turn off address space randomization")
+    os.sched_setaffinity(0, [libc.sched_getcpu() if core is None else cores[core % len(cores)]])
+    os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))  # a woken thread lets its waker go to sleep first
+    descriptors = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], 65536)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+
+
+def start(command: list[str], environment: dict[str, str], stdin: str) -> int:
+    with open(f"{PRIVATE}/stdin", "w") as file:
+        file.write(stdin)
+    files = [
+        (os.POSIX_SPAWN_OPEN, 0, file.name, os.O_RDONLY, 0),
+        (os.POSIX_SPAWN_OPEN, 1, "scenario.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644),
+        (os.POSIX_SPAWN_DUP2, 1, 2),
+    ]
+    inherited = (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP, signal.SIGTERM)
+    return os.posix_spawn(command[0], command, environment, file_actions=files, setsigdef=inherited, setpgroup=0)
+
+
+def others() -> list[int]:
+    return sorted(int(name) for name in os.listdir("/proc") if name.isdigit() and name != "1")
+
+
+def command_of(pid: int) -> str:
+    return text(f"/proc/{pid}/cmdline").replace("\0", " ").strip()
+
+
+def pause_for_debugger(header: Header, outer_proc: int) -> None:
+    """Lists the ids that the processes have outside: a debugger inside would use up ids, and change the history."""
+    print(f"Stopped at {header.now / 1e9:.6f}. Attach to a process, then press Enter.", file=sys.stderr)
+    for pid in filter(command_of, others()):
+        handle = os.pidfd_open(pid)
+        outer_pid = text(f"/proc/self/fd/{outer_proc}/self/fdinfo/{handle}").partition("Pid:")[2].split()[0]
+        os.close(handle)
+        print(f"gdb -p {outer_pid}  # {command_of(pid)}", file=sys.stderr)
+    sys.stdin.readline()
+    header.stopped = 0
+
+
+def watch(scenario: int, header: Header, patience: float, outer_proc: int) -> str:
+    """Returns when the scenario has ended, or names the thread that holds it up. Waiting for a core doesn't count."""
+    ended = os.pidfd_open(scenario)
+    events, stuck, used_before = -1, 0.0, 0.0
+    while not select.select([ended], [], [], TICK)[0]:
+        if header.stopped:
+            pause_for_debugger(header, outer_proc)
+            patience = NEVER
+        task = f"/proc/{header.running_pid or scenario}/task/{header.running_tid or scenario}"
+        fields = text(f"{task}/stat").rpartition(")")[2].split() or ["Z", *"0" * 12]
+        state, used = fields[0], (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        stuck = 0 if header.events != events else stuck + (used - used_before if state == "R" else TICK)
+        events, used_before = header.events, used
+        if stuck > patience:
+            call = text(f"{task}/syscall").partition(" ")[0]
+            what = {"R": "computes without end", "Z": "has died"}.get(state, f"is blocked in system call {call}")
+            name = text(f"{task}/comm").strip()
+            return f"watchdog: thread {header.running_tid} ({name}) {what}: {command_of(header.running_pid)}"
+    return ""
+
+
+def end_all(scenario: int) -> int:
+    """Returns the scenario's status. Orphans are reaped only now, since a history would notice the moment."""
+    for pid in others():
+        os.kill(pid, signal.SIGKILL)
+    status = os.waitstatus_to_exitcode(os.waitpid(scenario, 0)[1])
+    try:
+        while True:
+            os.wait()
+    except ChildProcessError:
+        return status
+
+
+def merge_logs(marks: bytes, end: int) -> str:
+    logs = {}
+    for folder, folders, names in os.walk(ROOT):
+        folders[:] = [name for name in folders if not os.path.ismount(f"{folder}/{name}")]
+        for name in names:
+            if name.endswith(".log") and not name[0].isdigit():  # LevelDB's are numbered
+                content = read(f"{folder}/{name}")
+                logs[os.lstat(f"{folder}/{name}").st_ino] = (name.removesuffix(".log"), content)
+    lines, merged = [], dict.fromkeys(logs, 0)
+    for time, inode, size in [*struct.iter_unpack("3q", marks), *((end, inode, NEVER) for inode in logs)]:
+        if inode in logs:
+            name, content = logs[inode]
+            begin = merged[inode]
+            merged[inode] = size if size == NEVER else content.rfind(b"\n", begin, size) + 1 or begin
+            for line in content[begin : merged[inode]].decode(errors="replace").splitlines():
+                lines.append(f"{time / 1e9:.6f} {name} {line}\n")
+    return "".join(lines)
+
+
+def main(exchange: str) -> None:
+    if os.getpid() != 1:
+        sys.exit("supervisor.py runs only in the namespaces that launch.py makes")
+    signal.signal(signal.SIGINT, lambda *_: os._exit(130))
+    request = json.loads(read(exchange))
+    answer = open(exchange, "w")  # before a mount can hide it
+    outer_proc = os.open("/proc", os.O_PATH)
+    isolate(request["core"])
+    world = os.open(f"{PRIVATE}/world", os.O_RDWR | os.O_CREAT)
+    os.ftruncate(world, mmap.PAGESIZE)
+    header = Header.from_buffer(mmap.mmap(world, mmap.PAGESIZE))
+    header.seed, header.tracing = request["seed"], bool(request["trace"])
+    header.time_limit = round(request["time_limit"] * 1e9)
+    header.stop_at = NEVER if request["stop_at"] is None else round(request["stop_at"] * 1e9)
+
+    scenario = start(request["command"], request["environment"], request["stdin"])
+    problem = watch(scenario, header, request["patience"], outer_proc) or header.problem.decode(errors="replace")
+    status = end_all(scenario)
+
+    if request["keep"]:
+        os.spawnlp(os.P_WAIT, "cp", "cp", "-aT", "--sparse=always", ROOT, request["keep"])
+    if request["trace"]:
+        with open(request["trace"], "wb") as trace:
+            trace.write(os.pread(world, header.trace_size, header.trace_offset))
+    run = {
+        "status": status,
+        "problem": problem,
+        "output": text("scenario.log"),
+        "report": text(f"{PRIVATE}/report"),
+        "log": merge_logs(os.pread(world, header.marks_size, header.marks_offset), header.now),
+        "hash": f"{header.hash:016x}",
+        "seconds": header.now / 1e9,
+        "processor_seconds": sum(os.times()[:4]),
+        "switches": header.switches,
+    }
+    with answer:
+        answer.write(json.dumps(run))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

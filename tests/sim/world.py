@@ -1,0 +1,314 @@
+"""The simulated world, as a scenario controls it: machines, the network, disks and processes.
+
+A scenario is a Python program that launch.run() starts. In it and in everything that it starts, one thread runs at a
+time, and time passes when all threads wait. subprocess, os.fork, threading, time, select, flock, pipes, TCP over IPv4,
+Unix stream sockets and libshoal work as usual. So do os.kill and Popen.send_signal: SIGKILL crashes a process, SIGTERM
+stops it, SIGSTOP freezes it and SIGCONT thaws it. A child inherits files and pipes, but no sockets.
+
+Keep all files below ROOT. The merged log has what the scenario prints, and what is appended (O_APPEND) to any file
+named *.log there that is on no Disk. Times are in seconds. The module can be imported outside a simulation.
+"""
+
+import contextlib
+import ctypes
+import enum
+import errno
+import functools
+import os
+import pathlib
+import random
+from collections.abc import Iterable, Iterator
+
+import mounts
+import power_cut
+
+ROOT = pathlib.Path("/run/sim")
+PRIVATE = pathlib.Path("/run/simulator")
+
+
+@functools.cache
+def _library() -> ctypes.PyDLL:
+    return ctypes.PyDLL(os.environ["LD_PRELOAD"])
+
+
+def _call(name: str, *arguments: int | bytes) -> int:
+    """Calls a function of preload/control.cc."""
+    function = getattr(_library(), f"sim_{name}")
+    function.restype = ctypes.c_int64
+    return int(function(*(ctypes.c_int64(one) if isinstance(one, int) else one for one in arguments)))
+
+
+def _ns(seconds: float) -> int:
+    return round(seconds * 1e9)
+
+
+def seed() -> int:
+    return int(os.environ["SHOAL_SEED"])
+
+
+def stream(name: str) -> random.Random:
+    """Random numbers that depend only on the seed and the name."""
+    return random.Random(f"{seed()} {name}")
+
+
+def now() -> float:
+    """The true time since the start, as in the merged log. No machine's clock affects it."""
+    return _call("now") / 1e9
+
+
+def report(text: str) -> None:
+    """Sets launch.Run.report. The last call counts."""
+    (PRIVATE / "report").write_text(text)
+
+
+def set_preemption(one_in: int) -> None:
+    """Lets another thread run at one in so many locks, sends and disk calls. 0: never. The default is 200."""
+    _call("set_preemption", one_in)
+
+
+def set_short_transfers(one_in: int) -> None:
+    """Cuts one in so many TCP sends and deliveries short. 0, the default: none."""
+    _call("set_short_transfers", one_in)
+
+
+def is_running(pid: int) -> bool:
+    """Also true of a frozen process."""
+    return bool(_call("is_running", pid))
+
+
+def stall_thread(pid: int, which: int, seconds: float) -> None:
+    """Keeps one thread of a process from running. `which` is taken modulo the number of its threads."""
+    _call("stall_thread", pid, which, _ns(seconds))
+
+
+class Port(enum.IntEnum):
+    """What happens to packets that other machines send to a port, also on established connections."""
+
+    OPEN = 0
+    DROP = 1
+    REFUSE = 2
+
+
+class Machine:
+    """A host name, an IPv4 address, a loopback interface, a boot id and clocks. There can be 63.
+
+    The scenario starts on a machine of its own, control(), which disk faults spare.
+    """
+
+    def __init__(self, name: str) -> None:
+        """The same name gives the same machine, in any process."""
+        self.name = name
+        self.number = _call("machine", name.encode())
+        self.address = f"10.0.0.{self.number + 1}"
+
+    @contextlib.contextmanager
+    def enter(self) -> Iterator[None]:
+        """Moves the calling thread here. The processes, threads and sockets that it creates meanwhile stay here.
+
+        Clocks belong to whole processes: the thread goes on reading those of the machine where its process started.
+        """
+        before = _call("enter", self.number)
+        try:
+            yield
+        finally:
+            _call("enter", before)
+
+    def cut_power(self, chance: random.Random | None = None, sector: int = 4096) -> None:
+        """Kills the machine's processes unknown to their peers. The machine is silent until boot().
+
+        Its disks lose everything that was not synced, or with `chance` any part of it, in units of `sector` bytes.
+        No time passes, so several machines can lose power at once.
+        """
+        with time_stopped():
+            _call("power_off", self.number)
+            for disk in _disks:
+                if disk.machine.number == self.number:
+                    disk.lose_unsynced(chance, sector)
+
+    def boot(self) -> None:
+        """After cut_power(): draws a new boot id and restarts the monotonic clocks. Old connections get resets."""
+        _call("boot", self.number)
+
+    def suspend(self, seconds: float) -> None:
+        """Returns at once. So long the machine is silent, and its threads and CLOCK_MONOTONIC stand still."""
+        _call("suspend", self.number, _ns(seconds))
+
+    def jump_wall_clock(self, seconds: float) -> None:
+        _call("jump_wall_clock", self.number, _ns(seconds))
+
+    def set_drift(self, parts_per_million: int) -> None:
+        """Makes all its clocks fast, or slow if negative."""
+        _call("set_drift", self.number, parts_per_million)
+
+    def set_slowness(self, seconds: float) -> None:
+        """Each thread that wakes up here waits up to so long for a processor. 0 ends that."""
+        _call("set_slowness", self.number, _ns(seconds))
+
+    def set_port(self, port: int, state: Port) -> None:
+        _call("set_port", self.number, port, state)
+
+    def reset_connections(self, peer: "Machine | None" = None) -> None:
+        """Resets its TCP connections to one or all other machines, at both ends."""
+        _call("reset_connections", self.number, peer.number if peer else -1)
+
+
+def control() -> Machine:
+    return Machine("control")
+
+
+def set_link(
+    source: Machine,
+    target: Machine,
+    *,
+    cut: bool | None = None,
+    delay: float | None = None,
+    largest_packet: int | None = None,
+    bytes_per_second: int | None = None,
+) -> None:
+    """Changes the named properties of one direction. False or 0 heals each.
+
+    With `largest_packet`, a connection passes small messages and is stuck from its first larger one.
+    """
+    values = (cut, None if delay is None else _ns(delay), largest_packet, bytes_per_second)
+    _call("set_link", source.number, target.number, *(-1 if one is None else one for one in values))
+
+
+def partition(side: Iterable[Machine], other_side: Iterable[Machine], cut: bool = True) -> None:
+    """Cuts or mends both directions between two groups."""
+    others = list(other_side)
+    for one in side:
+        for other in others:
+            set_link(one, other, cut=cut)
+            set_link(other, one, cut=cut)
+
+
+def heal_network() -> None:
+    """Undoes every set_link(), partition() and set_port()."""
+    _call("heal_network")
+
+
+def reaches(source: Machine, target: Machine, port: int = 0) -> bool:
+    """Whether both machines are up and a small packet would arrive."""
+    return bool(_call("reaches", source.number, target.number, port))
+
+
+@contextlib.contextmanager
+def time_stopped() -> Iterator[None]:
+    """No other thread runs meanwhile, unless the caller waits for something. Reading and writing files is no wait."""
+    _call("hold", 1)
+    try:
+        yield
+    finally:
+        _call("hold", -1)
+
+
+class Calls(enum.IntFlag):
+    """Kinds of calls to a disk, as DiskCall in preload/world.h."""
+
+    OPEN = 1  # also listing a directory
+    READ = 2
+    WRITE = 4  # also truncating and punching holes
+    GROW = 8  # a write that needs a new block
+    SYNC = 16
+    CREATE = 32
+    RENAME = 64  # also removing
+    OPEN_TO_WRITE = 128
+    STAT = 256
+    CHANGE = WRITE | CREATE | RENAME | OPEN_TO_WRITE
+    ALL = 511
+
+
+IGNORE = -1  # in place of an error number: a write or sync does nothing, and reports success
+_disks: list["Disk"] = []
+
+
+class Disk:
+    """An empty file system, mounted at `path`, which is created. There can be 127, all made by one process.
+
+    `contents` always shows its files, also while it is detached. The scenario's own changes can be lost in a power cut
+    like any others: call sync() after them.
+    """
+
+    def __init__(self, machine: Machine, path: pathlib.Path, size: int = 64 << 30, ext4: bool = True) -> None:
+        """With `ext4` it reports that type, so servers use syncfs; otherwise tmpfs."""
+        self.machine, self.path, self.attached = machine, path, False
+        self.contents = PRIVATE / f"disk-{len(_disks) + 1}"
+        self.contents.mkdir()
+        mounts.tmpfs(self.contents, size)
+        self.number = _call("add_disk", bytes(self.contents), ext4)
+        _disks.append(self)
+        self.attach()
+
+    def attach(self, machine: Machine | None = None, path: pathlib.Path | None = None) -> None:
+        """Mounts a detached disk, by default where it was."""
+        self.machine, self.path, self.attached = machine or self.machine, path or self.path, True
+        self.path.mkdir(parents=True, exist_ok=True)
+        mounts.bind(self.contents, self.path)
+        _call("move_disk", self.number, self.machine.number)
+
+    def detach(self) -> None:
+        """As `umount --lazy`: leaves an empty directory. Open files keep working unless fail() is called too."""
+        mounts.detach(self.path)
+        self.attached = False
+
+    def fail(self, calls: Calls, error: int = errno.EIO, one_in: int = 1, file: pathlib.Path | None = None) -> None:
+        """Makes one in so many of these calls fail, on the whole disk or one file. Replaces the previous failure.
+
+        As on Linux, what a failed sync did not write stays readable, and no later sync writes it.
+        """
+        _call("fail_disk", self.number, calls, error, one_in, bytes(file) if file else b"")
+
+    def fill(self) -> None:
+        """ENOSPC for new blocks, and statvfs reports none free. fail(Calls.CREATE, ENOSPC) does that for inodes."""
+        self.fail(Calls.GROW, errno.ENOSPC)
+
+    def make_read_only(self) -> None:
+        self.fail(Calls.CHANGE | Calls.SYNC, errno.EROFS)
+
+    def set_delay(self, seconds: float) -> None:
+        """Each read, write and sync takes between half of this and all of it."""
+        _call("delay_disk", self.number, _ns(seconds))
+
+    def hang(self, calls: Calls = Calls.ALL) -> None:
+        """These calls wait until heal()."""
+        _call("hang_disk", self.number, calls)
+
+    def heal(self) -> None:
+        """Ends failures, delays and hangs."""
+        self.fail(Calls(0))
+        self.set_delay(0)
+        self.hang(Calls(0))
+
+    def set_cache_hits(self, percent: int) -> None:
+        """The share of reads that find their bytes in the page cache. The default is 80."""
+        _call("set_cache_hits", self.number, percent)
+
+    def faults_hit(self) -> int:
+        """How many calls have failed, hung or been delayed."""
+        return _call("disk_faults_hit", self.number)
+
+    def rot(self, path: str | pathlib.Path, offset: int, data: bytes) -> None:
+        """Overwrites bytes as decay does: durably, and without changing the file's times."""
+        with self._rewriting(), open(path, "r+b", buffering=0) as file:
+            os.pwrite(file.fileno(), data, offset)
+
+    @contextlib.contextmanager
+    def _rewriting(self) -> Iterator[None]:
+        _call("set_rewriting", self.number, True)
+        try:
+            with control().enter():
+                yield
+        finally:
+            _call("set_rewriting", self.number, False)
+
+    def sync(self) -> None:
+        """Makes everything on it durable."""
+        _call("clear_journal", self.number)
+
+    def lose_unsynced(self, chance: random.Random | None = None, sector: int = 4096) -> None:
+        """What Machine.cut_power() does to each disk. No process may have its files open."""
+        journal = (ctypes.c_char * _call("journal_size", self.number)).from_address(_call("journal", self.number))
+        with self._rewriting():
+            for removed, recreated in power_cut.rewrite(self.contents, memoryview(journal), chance, sector).items():
+                _call("restore_inode", self.number, removed, recreated)
+        self.sync()
