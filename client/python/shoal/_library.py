@@ -323,12 +323,12 @@ class Handle(ctypes.c_void_p):
 
         def ended() -> None:
             handle = reference()
+            if errors:  # the traceback keeps the handle alive, but the library has freed what it points to
+                raise errors[0]
             if handle is not None:
                 handle._errors = None
                 if handle.process == os.getpid():
                     write_out(handle)
-            elif errors:
-                raise errors[0]
 
         return ended
 

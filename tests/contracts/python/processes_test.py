@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 import shoal
+from shoal._library import Handle
 
 WRITES = {  # none of them closes
     "text": "f = files.open(path, 'w'); f.write('bytes'); f.flush()",
@@ -108,6 +109,17 @@ def test_close_is_not_put_off_by_a_traceback(files: shoal.FileSystem, top: str) 
     with files.open(f"{top}/f", "rb", 0) as other:
         other.flock(fcntl.LOCK_EX | fcntl.LOCK_NB)
     assert caught.value.filename == f"{top}/f"
+
+
+def test_a_failed_close_raises_and_leaves_the_freed_file_alone() -> None:
+    def close(_: Handle) -> None:
+        raise TimeoutError
+
+    handle = Handle(1, close)
+    ended = handle.ending(lambda _: pytest.fail("the file was used after its close"))
+    del handle
+    with pytest.raises(TimeoutError):
+        ended()
 
 
 def test_close_writes_out_beside_a_call_of_another_thread(files: shoal.FileSystem, top: str) -> None:
