@@ -5,6 +5,7 @@ import multiprocessing.dummy
 import os
 import pathlib
 import sys
+import time
 import traceback
 from typing import cast
 
@@ -19,6 +20,12 @@ from writer import Writer
 
 
 class MatrixCluster(SimCluster):
+    def is_whole(self) -> bool:
+        """Callers poll this, and a command costs as much as two simulated seconds."""
+        if not (whole := super().is_whole()):
+            time.sleep(2)
+        return whole
+
     def mount(self, timeout: str) -> pathlib.Path | None:
         try:
             return ClientPath.root_of(shoal.FileSystem(config=self.config, timeout=int(timeout.removesuffix("s"))))

@@ -168,6 +168,8 @@ def main(exchange: str) -> None:
     scenario = start(request["command"], request["environment"], request["stdin"])
     problem = watch(scenario, header, request["patience"], outer_proc) or header.problem.decode(errors="replace")
     status = end_all(scenario)
+    if status < 0 and not problem:
+        problem = f"the scenario has died of {signal.Signals(-status).name}"
 
     if request["keep"]:
         os.spawnlp(os.P_WAIT, "cp", "cp", "-aT", "--sparse=always", ROOT, request["keep"])

@@ -1,7 +1,6 @@
 """One cell of the matrix on a new cluster. An AssertionError says which promise was broken."""
 
 import errno
-import json
 import pathlib
 import random
 import re
