@@ -66,8 +66,8 @@ def unmounted(strike: Strike) -> None:
             away.close()
 
 
-def dead_disk(strike: Strike) -> None:
-    """In the end the operator puts in an empty one."""
+def _replace_dead_disk(strike: Strike) -> None:
+    """Destroys the disk. When the fault has lasted, the operator puts in an empty one."""
     rack, disk = strike.rack, strike.disk
     if disk in rack.dead_disks:
         return
@@ -78,6 +78,12 @@ def dead_disk(strike: Strike) -> None:
     strike.wait()
     with rack.stopped(strike.name), rack.unplugged(strike.name):
         rack.disks[strike.name] = rack.spare_disk(strike.name)
+
+
+def dead_disk(strike: Strike) -> None:
+    """In half of the cases the server goes down with it, so that nobody reports the loss."""
+    with strike.rack.stopped(*strike.chance.choice([[], [strike.name]]), how=signal.SIGKILL):
+        _replace_dead_disk(strike)
 
 
 def flipped_bytes(strike: Strike) -> None:

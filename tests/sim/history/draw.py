@@ -15,6 +15,7 @@ OTHER_CALLS = {
     "rename": 1,
     "replace": 1,
     "trash": 1,
+    "lock": 3,
     "quota": 1,
     "clone": 1,
     "snapshot": 2,
@@ -54,7 +55,7 @@ def draw_shape(chance: random.Random) -> Shape:
 def _fault(chance: random.Random, kind: str, role: str, targets: list[int], at: float) -> Fault:
     lasts = KINDS[kind].lasts * chance.choice([1, 1, chance.random()])
     prepared_at = round(chance.uniform(0, at - 4), 2)
-    return Fault(0, kind, role, targets, round(at, 2), round(lasts, 2), prepared_at, draw_point(chance, kind, role))
+    return Fault(0, kind, role, targets, round(at, 2), round(lasts, 2), prepared_at)
 
 
 def _any_fault(chance: random.Random, shape: Shape, at: float, masked: bool) -> Fault:
@@ -65,13 +66,14 @@ def _any_fault(chance: random.Random, shape: Shape, at: float, masked: bool) -> 
         for role in kind.roles
         if name != "restore" and (standbys or kind.group != "standbys") and (role in kind.masked or not masked)
     ]
+    choices += [("fault-point", CHUNKSERVER)] * 2 + [("fault-point", METASERVER)] * 5  # there are many points
     weights = {CHUNKSERVER: 3, METASERVER: 6 if standbys else 1, CLIENT: 2}
     name, role = chance.choices(choices, [weights.get(role, 8) for _, role in choices])[0]
     machines = {CHUNKSERVER: shape.chunkservers, METASERVER: shape.metaservers, CLIENT: CLIENTS}.get(role, 1)
     targets = {min(chance.randrange(machines), chance.randrange(machines))}
     if not masked and chance.random() < 0.25:
         targets.add(chance.randrange(machines))
-    return _fault(chance, name, role, sorted(targets), at)
+    return _fault(chance, name, role, sorted(targets), at)._replace(point=draw_point(chance, name, role, shape))
 
 
 def _one_at_a_time(chance: random.Random, shape: Shape) -> Iterator[Fault]:
@@ -111,7 +113,9 @@ def draw_faults(chance: random.Random, shape: Shape) -> list[Fault]:
     style = chance.choice([_one_at_a_time, _overlapping, _on_all_holders])
     faults = list(style(chance, shape))
     if style is not _one_at_a_time and shape.metaservers == 1 and chance.random() < 0.35:
-        faults.append(_fault(chance, "restore", METASERVER, [0], _soon_after(chance, faults[-1])))
+        restore = _fault(chance, "restore", METASERVER, [0], _soon_after(chance, faults[-1]))
+        during_repair = min(FIRST_FAULT + 3, restore.at - 1)
+        faults.append(restore._replace(prepared_at=chance.choice([restore.prepared_at, during_repair])))
     return [fault._replace(number=number) for number, fault in enumerate(faults, 1)]
 
 

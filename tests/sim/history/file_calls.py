@@ -1,6 +1,7 @@
 """The calls that read and change single files. Each raises OSError if Shoal does."""
 
 import contextlib
+import fcntl
 import random
 import time
 from collections.abc import Iterator
@@ -97,6 +98,17 @@ def append(turn: Turn) -> None:
         offset = log.append(stamps.encode(stamp))
         log.sync()
         turn.model.records[stamp] = offset
+
+
+def lock(turn: Turn) -> None:
+    """No two clients have the lock, unless one may have lost it."""
+    with turn.fs.open(LOG, "rb", buffering=0) as log:
+        log.flock(fcntl.LOCK_EX)
+        try:
+            with turn.claim(LOG):
+                time.sleep(turn.chance.uniform(0, 2))
+        except Busy:
+            verdict.expect(not turn.checker.promise.masks_faults, "shared lock", f"call {turn.number} got a held lock")
 
 
 def truncate(turn: Turn) -> None:

@@ -11,10 +11,16 @@ from history.fault_points import draw_point
 from history.kinds import BRIEF, KINDS, STORAGE_KINDS
 from history.plan import CHUNKSERVER, METASERVER, Call, Fault, Plan, Shape
 
-PLACEMENTS = {"same": ([0], [0]), "different": ([0], [1]), "1+2": ([0], [1, 2]), "2+1": ([0, 1], [2])}
-BEYOND_THE_PROMISE = ("1+2", "2+1")
-FORMS = ("copies", "4+2")
 GAP = BRIEF + 2  # seconds: the second fault meets a long first one, or the repair after a brief one
+PLACEMENTS = {  # the targets of both faults, and the time between them
+    "same": ([0], [0], GAP),
+    "different": ([0], [1], GAP),
+    "1+2": ([0], [1, 2], GAP),
+    "2+1": ([0, 1], [2], GAP),
+    "together": ([0], [1, 2], 0),
+}
+BEYOND_THE_PROMISE = ("1+2", "2+1", "together")
+FORMS = ("copies", "4+2")
 PAIRED = [name for name, kind in KINDS.items() if kind.group != "standbys"]
 
 
@@ -36,13 +42,17 @@ def plan_of_pair(name: str) -> Plan:
         METASERVER: {"grace": "15s", "copy-rate": "256KiB/s" if code else "16KiB/s"},
         CHUNKSERVER: {"scrub-rate": "0"},
     }
-    shape = Shape(1, 7 if code else 5, code, settings, {"SHOAL_TEST_CAPS": "3"}, two_disks=quiet and not code)
+    # A repair onto spare machines would end before the second fault. Only an outage needs them to matter.
+    spares = 0 if quiet and "outage" not in (first, second) else 1 if code else 2
+    two_disks = "unmounted" in (first, second)  # without any disk a server just exits
+    shape = Shape(1, (6 if code else 3) + spares, code, settings, {"SHOAL_TEST_CAPS": "3"}, two_disks)
+    *machines, gap = PLACEMENTS[placement]
     faults = [
-        Fault(index + 1, kind, KINDS[kind].roles[0], targets, FIRST_FAULT + index * GAP, KINDS[kind].lasts, index + 1)
-        for index, (kind, targets) in enumerate(zip((first, second), PLACEMENTS[placement], strict=True))
+        Fault(index + 1, kind, KINDS[kind].roles[0], targets, FIRST_FAULT + index * gap, KINDS[kind].lasts, index + 1)
+        for index, (kind, targets) in enumerate(zip((first, second), machines, strict=True))
     ]
     chance = random.Random(seed)
-    faults = [fault._replace(point=draw_point(chance, fault.kind, fault.role)) for fault in faults]
+    faults = [fault._replace(point=draw_point(chance, fault.kind, fault.role, shape)) for fault in faults]
     calls = draw_calls(chance, faults, PLAIN_CALLS if quiet else PLAIN_CALLS | OTHER_CALLS, quiet)
     calls.append(Call(len(calls) + 1, "write", 0, 0, 3))  # so that images and backups are outdated
     return Plan(seed, shape, faults, calls)

@@ -33,7 +33,7 @@ class Promise:
         self.impaired.update(machines)
         if fault.kind == "flipped-bytes":
             self._latent.update(machines)
-        nobody_serves = fault.role == METASERVER and not self._standbys and fault.lasts > BRIEF
+        nobody_serves = fault.role == METASERVER and not self._standbys and fault.lasts > BRIEF and not fault.point
         if len(self.impaired) > 1 or fault.role not in KINDS[fault.kind].masked or nobody_serves:
             self.masks_faults = False
 

@@ -18,7 +18,7 @@ from history.pieces import Piece, pieces_in
 from history.plan import CLIENTS, Shape
 from sim_cluster import SimCluster
 
-RESTART_AFTER = 3  # seconds, for a server that has exited by itself
+RESTART_EVERY = 8  # seconds, for a server that has exited by itself
 STOP_TIMEOUT = 10  # seconds until SIGKILL follows SIGTERM, which another fault may hold up
 ORDERLY_ENDS = (0, 1, 2, -signal.SIGKILL, -signal.SIGTERM)
 
@@ -74,7 +74,7 @@ class Rack(SimCluster):
     def supervise(self) -> None:
         """Restarts servers for ever, as systemd does."""
         while True:
-            time.sleep(RESTART_AFTER)
+            time.sleep(RESTART_EVERY)
             for server in self.servers:
                 self._revive(server)
 
