@@ -3,14 +3,14 @@ add_library(shoal_client STATIC
   base/attr.cc base/slow_waits.cc
   journal/arena.cc journal/journal.cc
   session/cluster_clock.cc session/hand_in.cc session/keep_alive_sender.cc session/key_user.cc session/lock_users.cc
-  session/meta_link.cc session/open_parts.cc session/patience.cc session/release_sender.cc session/request_sender.cc
+  session/meta_link.cc session/open_parts.cc session/link_watch.cc session/patience.cc session/release_sender.cc session/request_sender.cc
   session/servers.cc session/session.cc session/session_journal.cc session/snapshot_numbers.cc session/unsynced.cc
   state/chunk_locations.cc state/chunk_writer.cc state/core.cc state/file_lease.cc state/gather.cc state/leases.cc
   state/locator.cc state/quota_credit.cc state/uncommitted.cc state/unstable_writes.cc state/write_log.cc
   write/closed_files.cc write/writer.cc write/writer_append.cc write/writer_commit.cc write/writer_failures.cc
   write/writer_send.cc
   read/read_ahead.cc read/reader.cc read/reader_coded.cc
-  sync/fsync.cc sync/loss_check.cc sync/sync_all.cc
+  sync/fsync.cc sync/loss_check.cc sync/recall_sync.cc sync/sync_all.cc
   cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/lease_keeper.cc cache/lock_table.cc
   cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/small_files.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc

@@ -188,6 +188,8 @@ Task<Status> EngineImpl::FindRoot(Engine& engine) {
 void EngineImpl::ArmTick() {
   tick_ = core.loop.RunAfter(kTick, [this] {
     writer.Tick();
+    recall_sync.Tick();
+    if (core.servers.links().Tick()) core.session.KeepAliveSoon();
     opens.ReportAllLate();
     locks.Tick();
     small_files.Tick();

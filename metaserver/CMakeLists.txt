@@ -16,18 +16,20 @@ add_library(shoal_metaserver STATIC
   sessions/lease_ops.cc sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc
   sessions/lock_table.cc sessions/mode.cc sessions/session_ops.cc sessions/sessions.cc sessions/succession.cc
   sessions/client_calls.cc sessions/confinement.cc sessions/foreign_claims.cc sessions/write_pause.cc
+  sessions/pause_scope.cc chunks/tree_chunks.cc chunks/tree_sync.cc
   ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc
   ops/readdir.cc ops/register.cc ops/remove_tree.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc
   ops/unlink.cc ops/xattr.cc
   chunks/bad_replicas.cc chunks/choices.cc chunks/chunkservers.cc chunks/data_ops.cc chunks/disk_reports.cc chunks/drops.cc
   chunks/fallocate.cc chunks/fsync.cc chunks/health.cc chunks/inventory.cc chunks/kept_chains.cc chunks/make_room.cc
+  chunks/impairment.cc chunks/probe_watch.cc
   chunks/part_placement.cc chunks/placement.cc chunks/reach.cc chunks/reconcile.cc chunks/records.cc chunks/recovery.cc chunks/registry.cc
   chunks/repair.cc chunks/replica_copy.cc chunks/roll_call.cc chunks/room.cc chunks/server_admin.cc
   chunks/server_marks.cc chunks/server_ops.cc chunks/server_watch.cc chunks/set_copies.cc chunks/set_copies_fit.cc
   chunks/set_copies_mark.cc chunks/surplus.cc chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc
   chunks/unsynced.cc chunks/writers.cc chunks/clone.cc chunks/copy_on_write.cc
   chunks/adoption.cc chunks/allocate.cc chunks/damage.cc chunks/part_repair.cc chunks/part_repair_rebuild.cc
-  chunks/part_repair_recheck.cc
+  chunks/part_repair_recheck.cc chunks/recall.cc chunks/recovery_commit.cc chunks/recovery_retired.cc chunks/retired.cc
   chunks/builder.cc chunks/converter.cc chunks/converter_freeze.cc chunks/copy_targets.cc
   areas/area_ops.cc areas/changes.cc areas/credit.cc areas/first_count.cc areas/service.cc areas/snapshot_maker.cc
   areas/snapshot_ops.cc areas/snapshot_reaper.cc areas/snapshot_schedule.cc areas/trash_expiry.cc areas/trash_ops.cc
@@ -44,7 +46,7 @@ add_library(shoal_metaserver STATIC
   survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
   survey/chunk_check_parts.cc survey/policy_watch.cc
   survey/area_gauges.cc survey/area_watch.cc survey/chunk_users.cc survey/held_walk.cc survey/past_paths.cc
-  survey/policy_check.cc
+  survey/policy_check.cc survey/loss_scan.cc
   server/chunk_service.cc server/component_list.cc server/core.cc server/founding.cc server/front.cc server/guard.cc
   server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc)
 # Not leveldb::leveldb: that target asks for the development files of snappy, too.

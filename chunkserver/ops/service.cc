@@ -11,6 +11,7 @@
 namespace shoal {
 
 Task<Result<std::shared_ptr<Connection>>> Peers::Get(std::string address, int lane, Duration timeout) {
+  if (left_out_.contains(address)) co_return Fail(ErrorCode::kUnavailable, "the chunkserver is left out");
   auto found = channels_.find({address, lane});
   if (found == channels_.end()) {
     auto parsed = Address::ParseAll(address, kChunkPort);
@@ -28,6 +29,13 @@ Task<Result<std::shared_ptr<Connection>>> Peers::Get(std::string address, int la
 std::shared_ptr<Connection> Peers::current(const std::string& address, int lane) {
   auto it = channels_.find({address, lane});
   return it == channels_.end() ? nullptr : it->second->current();
+}
+
+void Peers::SetLeftOut(std::set<std::string> addresses) {
+  left_out_ = std::move(addresses);
+  for (auto& [key, channel] : channels_) {
+    if (left_out_.contains(key.first)) channel->Disconnect({ErrorCode::kUnavailable, "the chunkserver is left out"});
+  }
 }
 
 void Peers::Close() {

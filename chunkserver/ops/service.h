@@ -36,12 +36,15 @@ class Peers {
   Task<Result<std::shared_ptr<Connection>>> Get(std::string address, int lane, Duration timeout);
   // The live connection or null.
   std::shared_ptr<Connection> current(const std::string& address, int lane);
+  // Calls to these servers fail at once, those under way included.
+  void SetLeftOut(std::set<std::string> addresses);
   void Close();
 
  private:
   EventLoop& loop_;
   RpcContext& context_;
   Unreached& unreached_;
+  std::set<std::string> left_out_;
   std::map<std::pair<std::string, int>, std::unique_ptr<Channel>> channels_;
 };
 
@@ -60,6 +63,8 @@ class Service {
   void ForgetOrders() { orders_.clear(); }
   // On the loop: tries to connect to the servers that could not be reached.
   void TryUnreached();
+  // On the loop: see Peers.
+  void SetLeftOut(std::set<std::string> addresses) { peers_.SetLeftOut(std::move(addresses)); }
 
   EventLoop& loop() { return loop_; }
 

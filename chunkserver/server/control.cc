@@ -7,6 +7,7 @@
 
 #include "chunkserver/server/advertised.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "common/cluster/contact.h"
 #include "common/os/durable_mark.h"
 #include "common/proto/check.pb.h"
@@ -16,18 +17,19 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kLeaving = 256;  // replicas for other disks that a heartbeat names
+const size_t kLeaving = TestCap<size_t>(256);  // replicas for other disks that a heartbeat names
 constexpr Duration kConnectTimeout = 3s;
 constexpr Duration kHeartbeatTimeout = 3s;  // of a heartbeat: the lease is 5 s
 constexpr Duration kRegisterTimeout = 10s;
-constexpr int kInventoryPart = 100'000;  // replicas, which fit into one message; a part counts as two
+const int kInventoryPart = TestCap(100'000);  // replicas, which fit into one message; a part counts as two
 constexpr Duration kInventoryTimeout = 30s;
 constexpr Duration kRetry = 200ms;
 constexpr Duration kTakeOverRetry = 20ms;  // a standby may serve any moment, and then waits for this server
 constexpr Duration kRefusedRetry = 1s;     // after an answer that was no
 constexpr Duration kHeldHeartbeat = 50ms;  // while the metaserver answers without a lease
-constexpr size_t kReportsAtOnce = 200;     // replicas that are bad, and that need a recovery, told after one heartbeat
-constexpr int kSilentHeartbeats = 8;       // unanswered, one after the other: the connection is given up
+const size_t kReportsAtOnce =
+    TestCap<size_t>(200);             // replicas that are bad, and that need a recovery, told after one heartbeat
+constexpr int kSilentHeartbeats = 8;  // unanswered, one after the other: the connection is given up
 
 // So that it knows an older copy of the metadata also after everything was stopped.
 void KeepDurable(ReplicaStore& store, const Registration& self, uint64_t txn, bool of_primary) {
@@ -53,6 +55,8 @@ uint64_t KeptDurable(ReplicaStore& store, Registration* self, bool* of_primary) 
   return txn;
 }
 
+auto KeyOfReport(const pb::ReplicaReport& r) { return std::tuple{r.chunk(), r.instance(), r.version(), r.damaged()}; }
+
 }  // namespace
 
 Control::Control(EventLoop& loop, Node& node, Registration self, const std::vector<Address>& metaservers,
@@ -64,6 +68,7 @@ Control::Control(EventLoop& loop, Node& node, Registration self, const std::vect
       marks_(loop, *node.store, self_.server_uuid, self_.name),
       tasks_(loop) {
   durable_txn_ = KeptDurable(*node.store, &self_, &durable_of_primary_);
+  for (const auto& disk : node.store->disks()) disk_probes_.emplace_back(*disk);
   if (!metaservers.empty()) metaservers_.emplace(loop, node.control, metaservers, &dispatcher);
 }
 
@@ -79,6 +84,7 @@ Task<void> Control::Stop() {
   marks_.Stop();
   if (metaservers_) co_await metaservers_->Stop();
   co_await tasks_.Join();
+  co_await prober_.Stop();
 }
 
 void Control::SetState(std::string state, bool problem) {
@@ -170,6 +176,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_machine(self_.machine);
   request.set_copies_shared(true);
   request.set_knows_parts(true);
+  request.set_probes(true);
   request.set_storage_class(self_.storage_class);
   request.set_host(self_.host);
   request.set_host_given(self_.host_given);
@@ -258,6 +265,7 @@ Task<Status> Control::Join(const pb::RegisterResponse* response) {
   if (newer) {  // numbers of another history
     durable_txn_ = 0;
     node_.control.txn = 0;
+    node_.store->EndSetAside();
   }
   durable_txn_ = std::max(durable_txn_, response->durable_txn());
   if (first || (newer && response->life() != 0)) {
@@ -338,6 +346,8 @@ Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* se
     leaving->set_instance(instance.value);
   }
   node_.unreached.Fill(request.mutable_unreachable());
+  AddProbes(&request);
+  request.set_lease_ended(!node_.lease.valid());
   node_.network.RefreshKey();
   node_.control.RefreshKey();
   for (uint64_t id : KeyIds(*node_.network.current_key())) request.add_keys(id);
@@ -362,20 +372,42 @@ Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* se
     KeepDurable(*node_.store, self_, durable_txn_, durable_of_primary_);
   }
   node_.unreached.Forget(reply->message.not_serving());
+  HearProbeOrders(reply->message);
   if (callbacks_.beat) callbacks_.beat();
   co_return Status();
+}
+
+void Control::AddProbes(pb::HeartbeatRequest* request) {
+  for (auto& [address, report] : prober_.Reports()) *request->add_probes() = std::move(report);
+  int disk = 0;
+  for (DiskProbe& probe : disk_probes_)
+    request->mutable_disks(disk++)->set_probe_ms(static_cast<uint64_t>(probe.Poll(probe_disks_) / 1ms));
+}
+
+void Control::HearProbeOrders(const pb::HeartbeatResponse& response) {
+  prober_.SetTargets(response.probe_targets());
+  probe_disks_ = response.probe_disks();
+  std::set<std::string> left_out(response.left_out().begin(), response.left_out().end());
+  if (left_out == left_out_) return;
+  left_out_ = std::move(left_out);
+  if (callbacks_.left_out) callbacks_.left_out(left_out_);
 }
 
 void Control::ReportSoon() {
   loop_.Post([this] { Wake(); });
 }
 
+bool Control::IsUnreported(const pb::ReplicaReport& replica) const {
+  return !replica.in_doubt() && !told_.contains(KeyOfReport(replica));
+}
+
 // One that the metaserver does not take is sent again with a later heartbeat, and keeps no other from being sent. The
 // next heartbeat waits for these: the rest comes after it.
 Task<Status> Control::SendBadReports(std::shared_ptr<Connection> connection) {
   Status all;
-  auto key = [](const pb::ReplicaReport& r) { return std::tuple{r.chunk(), r.instance(), r.version(), r.damaged()}; };
-  auto unreported = [&](const pb::ReplicaReport& r) { return !r.in_doubt() && !told_.contains(key(r)); };
+  if (const std::set<InstanceId> again = node_.store->TakeReportsToRepeat(); !again.empty())
+    std::erase_if(told_, [&](const auto& told) { return again.contains(InstanceId{std::get<1>(told)}); });
+  auto unreported = [this](const pb::ReplicaReport& r) { return IsUnreported(r); };
   ReplicaStore::BadReports reports = node_.store->NextBadReports(kReportsAtOnce, unreported);
   auto is_in_doubt = [](const pb::ReplicaReport& r) { return r.in_doubt(); };
   ReplicaStore::BadReports in_doubt = node_.store->NextBadReports(kReportsAtOnce, is_in_doubt);
@@ -390,11 +422,20 @@ Task<Status> Control::SendBadReports(std::shared_ptr<Connection> connection) {
     auto reply = co_await CallTyped<pb::ReportBadReplicaResponse>(connection, pb::REPORT_BAD_REPLICA, request,
                                                                   std::move(nothing), kHeartbeatTimeout);
     if (stopping_ || connection->closed()) break;
-    if (reply && replica.bad()) told_.insert(key(replica));  // what needs a recovery is told until there was one
+    if (reply && replica.bad())
+      told_.insert(KeyOfReport(replica));  // what needs a recovery is told until there was one
     if (!reply) all = Fail(std::move(reply).error());
     if (!all && all.error().code == ErrorCode::kTimeout) break;
   }
   co_return all;
+}
+
+Task<Status> Control::SendAllBadReports(std::shared_ptr<Connection> connection) {
+  auto unreported = [this](const pb::ReplicaReport& r) { return IsUnreported(r); };
+  while (!stopping_ && !connection->closed() && !node_.store->NextBadReports(1, unreported).empty()) {
+    CO_TRY(co_await SendBadReports(connection));
+  }
+  co_return Status();
 }
 
 Task<void> Control::ReportScrubbed(std::vector<uint64_t> chunks) {
@@ -410,6 +451,12 @@ Task<void> Control::ReportScrubbed(std::vector<uint64_t> chunks) {
 }
 
 Task<void> Control::SendInventory(std::shared_ptr<Connection> connection) {
+  // When the inventory ends, the metaserver takes every replica of which it has heard nothing else for good.
+  const Status reported = co_await SendAllBadReports(connection);
+  if (!reported) {
+    inventory_running_ = false;  // the next heartbeat asks again
+    co_return;
+  }
   pb::InventoryDigestRequest request;
   request.set_server(server_);
   for (uint32_t bucket = 0; bucket < ReplicaStore::kBuckets; ++bucket) {

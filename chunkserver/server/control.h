@@ -2,6 +2,7 @@
 #pragma once
 
 #include <atomic>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -13,9 +14,11 @@
 
 #include "chunkserver/ops/node.h"
 #include "chunkserver/replica/identity.h"
+#include "chunkserver/server/disk_probe.h"
 #include "chunkserver/store/marks.h"
 #include "common/base/event_loop.h"
 #include "common/cluster/metaservers.h"
+#include "common/cluster/prober.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::pb {
@@ -60,6 +63,8 @@ class Control {
     std::function<Task<Status>(DirectoryIdentity)> joined;
     std::function<void()> connected;  // at each new connection
     std::function<void()> beat;       // after each heartbeat that was answered
+    // When the addresses of the servers that are left out have changed.
+    std::function<void(const std::set<std::string>&)> left_out;
     // After each try to register. An error: every metaserver has refused for good, and no more is tried.
     std::function<void(const Status&)> tried;
     // With each heartbeat, which has a report of each disk: how far their scrubbing is.
@@ -86,7 +91,11 @@ class Control {
   Task<void> Serve(std::shared_ptr<Connection> connection);
   void Leave(Connection& connection, Error why);
   Task<Status> Heartbeat(std::shared_ptr<Connection> connection, bool* send_inventory);
+  bool IsUnreported(const pb::ReplicaReport& replica) const;
+  void AddProbes(pb::HeartbeatRequest* request);
+  void HearProbeOrders(const pb::HeartbeatResponse& response);
   Task<Status> SendBadReports(std::shared_ptr<Connection> connection);
+  Task<Status> SendAllBadReports(std::shared_ptr<Connection> connection);
   Task<void> SendInventory(std::shared_ptr<Connection> connection);
   Task<Status> SendBucket(std::shared_ptr<Connection> connection, uint32_t bucket);
   Task<void> Nap(Duration duration);
@@ -98,6 +107,10 @@ class Control {
   Registration self_;
   Duration heartbeat_;
   Marks marks_;
+  Prober prober_{loop_, node_.network};
+  std::deque<DiskProbe> disk_probes_;  // in the order of the disks
+  bool probe_disks_ = false;
+  std::set<std::string> left_out_;
   uint32_t server_ = 0;
   std::weak_ptr<Connection> registered_;    // the connection that it is registered on
   std::optional<Metaservers> metaservers_;  // none: a server of a test that has no metaserver

@@ -12,6 +12,7 @@
 #include "chunkserver/server/control.h"
 #include "chunkserver/server/scrubber.h"
 #include "common/base/log.h"
+#include "common/cluster/fill.h"
 #include "common/os/descriptors.h"
 #include "common/os/files.h"
 #include "common/os/host_name.h"
@@ -47,6 +48,7 @@ class ChunkServer::Impl {
   Status OpenStore();
   void AddScrubbing(pb::HeartbeatRequest* heartbeat) const;
   void NoteTry(const Status& status);
+  void SetLeftOut(const std::set<std::string>& addresses);
   Error Explain(const Error& refusal) const;
   void MakeLoops();
   Task<Status> Join(DirectoryIdentity identity);
@@ -121,7 +123,10 @@ void ChunkServer::Impl::MakeLoops() {
     pb::PingResponse response = PingResponseFor(request);
     if (response.has_load()) AddDisks(*node_.store, response.mutable_load());
     response.set_server_uuid(uuid);
-    request.Answer(response);
+    pb::PingRequest asked;
+    Payload echo;
+    if (!request.payload().empty() && request.Parse(asked) && asked.echo()) echo.push_back(request.payload());
+    request.Answer(response, std::move(echo));
   });
   for (auto& loop : loops_) loop->Start();
 }
@@ -169,12 +174,18 @@ Status ChunkServer::Impl::Start() {
     control_->Start({.joined = [this](DirectoryIdentity identity) { return Join(std::move(identity)); },
                      .connected = [orders] { orders->ForgetOrders(); },
                      .beat = [orders] { orders->TryUnreached(); },
+                     .left_out = [this](const std::set<std::string>& addresses) { SetLeftOut(addresses); },
                      .tried = [this](const Status& status) { NoteTry(status); },
                      .add_scrubbing = [this](pb::HeartbeatRequest* heartbeat) { AddScrubbing(heartbeat); }});
   });
   LogInfo("chunkserver {} is listening on {}", options_.name,
           Address{options_.listen.host, server_->port()}.ToString());
   return {};
+}
+
+void ChunkServer::Impl::SetLeftOut(const std::set<std::string>& addresses) {
+  for (const auto& service : services_)
+    service->loop().Post([one = service.get(), addresses] { one->SetLeftOut(addresses); });
 }
 
 void ChunkServer::Impl::AddScrubbing(pb::HeartbeatRequest* heartbeat) const {
@@ -245,6 +256,8 @@ void ChunkServer::Impl::AddGauges() {
           name, help, [raw, value] { return static_cast<double>(value(raw->Report())); }, label);
     };
     add("shoal_chunkserver_used_bytes", "Bytes of replicas", [](const pb::DiskReport& r) { return r.used_bytes(); });
+    add("shoal_chunkserver_filled_bytes", "The part of the capacity that is full",
+        [](const pb::DiskReport& r) { return DiskUsage::Of(r).filled(); });
     add("shoal_chunkserver_free_bytes", "Free space in bytes", [](const pb::DiskReport& r) { return r.free_bytes(); });
     add("shoal_chunkserver_capacity_bytes", "Capacity", [](const pb::DiskReport& r) { return r.capacity_bytes(); });
     add("shoal_chunkserver_replicas", "Replicas", [](const pb::DiskReport& r) { return r.replicas(); });

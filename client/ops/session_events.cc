@@ -133,7 +133,7 @@ void EngineImpl::FillKeepAlive(pb::KeepAliveRequest& request) {
 }
 
 void EngineImpl::HearKeepAlive(const pb::KeepAliveResponse& response) {
-  core.servers.unreached.Forget(response.not_serving());
+  core.servers.Hear(response.left_out(), response.not_serving());
   for (std::string& address : core.servers.unreached.addresses()) core.tasks.Spawn(TryUnreached(std::move(address)));
 }
 

@@ -53,7 +53,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   const InodeState& state = *handle.state();
   TRY(MayWrite(handle, how.mapped));
   if (state.writes_blocked || !core_.gate.admits() || !leases_.MayGather(state, how.mapped) ||
-      !writer_.HasRoom(data.size()))
+      !writer_.HasRoom(state, data.size()))
     return std::nullopt;
   const Attr* known = core_.leases.Find(state.inode);
   const bool size_known = !known || known->change <= state.attr.change;
@@ -226,7 +226,7 @@ Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, s
     co_await state->progress.Wait();
     co_return Status{};
   }
-  if (!writer_.HasRoom(bytes)) co_return co_await writer_.MakeRoom(bytes);
+  if (!writer_.HasRoom(*state, bytes)) co_return co_await writer_.MakeRoom(state, bytes);
   co_return co_await core_.Refresh(state);  // an append: where is the end?
 }
 

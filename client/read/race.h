@@ -35,6 +35,7 @@ struct Reader::Race {
   Buffer bytes;  // of the winner
   bool won = false;
   bool abandoned = false;
+  SteadyTime trial_began{};  // see SlowReads
   std::vector<std::pair<size_t, Error>> failures;
 
   // Of a part:

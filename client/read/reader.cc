@@ -227,7 +227,9 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
     const Duration idle = GiveUpIdle(*race);
     const size_t started = race->turns.size();
     const bool late = race->running > 0 && idle >= core_.options.hedge_after;
-    if (started < order.size() && (race->running == 0 || late)) {
+    if (started < order.size() &&
+        (race->running == 0 || late ||
+         (!IsSecondChoice(location->chunk, location->replicas[order[started]]) && ShallOvertake(*race, began)))) {
       if (late) {
         core_.hedged_reads.Add();
         core_.servers.Avoid(location->replicas[order[started - 1]].address, core_.options.avoid_server);
@@ -241,6 +243,7 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
     co_await race->changed.Wait();
   }
   race->abandoned = true;
+  EndTrial(*race);
   if (!order.empty() && !location->replicas[order[0]].address.empty())
     core_.session.waits().Note(pb::READ_CHUNK, location->replicas[order[0]].address, began);
   if (race->won) co_return std::move(race->bytes);
@@ -248,6 +251,22 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
   if (!damaged || length <= kBlockSize) co_return Fail(WhyLost(*race));
   Result<Buffer> halves = co_await ReadHalves(state, index, location, begin, length);
   co_return halves;
+}
+
+// Whether to ask elsewhere although bytes of the first answer are coming.
+bool Reader::ShallOvertake(Race& race, SteadyTime began) {
+  if (race.turns.size() != 1 || Core::Now() - began < SlowReads::kTrialAfter) return false;
+  if (core_.servers.Avoided(race.place(race.turns.front()->which).address)) return true;
+  if (!slow_reads_.BeginTrial(Core::Now())) return false;
+  race.trial_began = Core::Now();
+  return true;
+}
+
+void Reader::EndTrial(const Race& race) {
+  if (race.trial_began == SteadyTime{} || !race.won || race.turns.front()->over) return;
+  if (Core::Now() - race.trial_began >= SlowReads::kTrialAfter) return;  // the others are slow, too
+  slow_reads_.TrialWon();
+  core_.servers.Avoid(race.place(race.turns.front()->which).address, SlowReads::kResultLasts);
 }
 
 void Reader::StartTurn(const std::shared_ptr<Race>& race, size_t which) {
@@ -445,8 +464,9 @@ Task<Result<std::vector<uint64_t>>> Reader::AskForTable(LocationPtr location, co
   request.set_part(place->part);
   request.set_pass(location->pass);
   PendingReply pending = (*connection)->Call(pb::READ_TABLE, request, Payload(), kLongestRead);
+  const std::function<void()> on_late = [this, place] { core_.servers.links().NoteLate(place->address); };
   CO_TRY_ASSIGN(Reply reply, co_await AwaitPatiently(core_.loop, *connection, pending, core_.options.read_try,
-                                                     CountsFrom::kLastByte));
+                                                     CountsFrom::kLastByte, on_late));
   pb::ReadTableResponse response;
   CO_TRY(ParseReply(reply, response));
   if (reply.payload.size() != response.blocks() * sizeof(uint64_t))

@@ -5,6 +5,7 @@
 #include <unordered_map>
 
 #include "client/read/hedge_budget.h"
+#include "client/read/slow_reads.h"
 #include "client/read/table_cache.h"
 #include "client/state/core.h"
 #include "client/state/locator.h"
@@ -49,6 +50,8 @@ class Reader {
   Task<void> TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn);
   Task<Result<Reply>> Ask(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn, std::shared_ptr<Connection> from);
   Duration GiveUpIdle(Race& race);
+  bool ShallOvertake(Race& race, SteadyTime began);
+  void EndTrial(const Race& race);
   // For both, `place` is in `location`.
   Task<Result<std::vector<uint64_t>>> AskForTable(LocationPtr location, const ReplicaPlace* place);
   Task<void> Verify(std::shared_ptr<Connection> connection, LocationPtr location, const ReplicaPlace* place,
@@ -79,6 +82,7 @@ class Reader {
   std::unordered_map<ChunkId, SteadyTime> reported_;  // when a chunk was last reported for a read
   TableCache tables_{core_.loop};
   HedgeBudget hedges_;
+  SlowReads slow_reads_;
 };
 
 }  // namespace shoal::client

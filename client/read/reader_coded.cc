@@ -116,7 +116,7 @@ Task<Result<Buffer>> Reader::ReadPart(StatePtr state, uint64_t index, LocationPt
   if (!IsSecondChoice(location->chunk, place)) StartTurn(race, range.part - 1);
   for (bool tried_others = false; !race->won;) {
     const Duration idle = GiveUpIdle(*race), patience = core_.options.hedge_after;
-    if (!tried_others && ShallDecode(*race, place, idle)) {
+    if (!tried_others && (ShallDecode(*race, place, idle) || ShallOvertake(*race, began))) {
       tried_others = true;
       core_.tasks.Spawn(Decode(race, range));
       continue;
@@ -129,6 +129,7 @@ Task<Result<Buffer>> Reader::ReadPart(StatePtr state, uint64_t index, LocationPt
     co_await race->changed.Wait();
   }
   race->abandoned = true;
+  EndTrial(*race);
   if (!race->turns.empty()) core_.session.waits().Note(pb::READ_CHUNK, place.address, began);
   if (!race->won) {
     const Error& why = race->undecoded ? *race->undecoded : race->failures.front().second;

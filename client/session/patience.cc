@@ -6,17 +6,19 @@
 namespace shoal::client {
 namespace {
 
-constexpr Duration kLook = 200ms;
+constexpr Duration kLook = 200ms, kLate = 1s;
 
 // Looks at the connection now and then while somebody waits for the answer, and ends the wait.
 class Watcher {
  public:
-  Watcher(EventLoop& loop, Connection& connection, PendingReply pending, Duration patience, CountsFrom from)
+  Watcher(EventLoop& loop, Connection& connection, PendingReply pending, Duration patience, CountsFrom from,
+          std::function<void()> on_late)
       : loop_(loop),
         connection_(connection),
         pending_(std::move(pending)),
         patience_(patience),
         from_(from),
+        on_late_(std::move(on_late)),
         sent_(from == CountsFrom::kArrival ? connection.sent().queued : 0),
         last_(Arrived()),
         since_(std::chrono::steady_clock::now()) {
@@ -35,6 +37,7 @@ class Watcher {
   void Look() {
     const auto now = std::chrono::steady_clock::now();
     if (const uint64_t arrived = Arrived(); arrived != std::exchange(last_, arrived)) since_ = now;
+    if (on_late_ && now - began_ >= kLate) on_late_();
     const Duration left = patience_ - (now - since_);
     if (left > Duration{0}) return Arm(std::min(kLook, left));
     pending_.GiveUp(Error{ErrorCode::kTimeout, "no answer from " + connection_.peer() + " in time"});
@@ -45,17 +48,19 @@ class Watcher {
   PendingReply pending_;
   const Duration patience_;
   const CountsFrom from_;
+  const std::function<void()> on_late_;
   const uint64_t sent_;  // up to the request
   uint64_t last_;
   SteadyTime since_;
+  const SteadyTime began_ = since_;
   std::unique_ptr<EventLoop::Timer> timer_;
 };
 
 }  // namespace
 
 Task<Result<Reply>> AwaitPatiently(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
-                                   Duration patience, CountsFrom from) {
-  const Watcher watcher(loop, *connection, pending, patience, from);
+                                   Duration patience, CountsFrom from, std::function<void()> on_late) {
+  const Watcher watcher(loop, *connection, pending, patience, from, std::move(on_late));
   co_return co_await pending;
 }
 

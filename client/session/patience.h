@@ -1,6 +1,7 @@
 // How long the answer to a request is awaited: a slow connection is not a dead one.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "common/base/event_loop.h"
@@ -15,8 +16,9 @@ enum class CountsFrom {
 };
 
 // The answer to a request that was just sent on `connection`, with a long time-out. On `loop`, that of the connection.
+// `on_late` is called again and again once the answer has taken a second.
 // Errors: the call's; kTimeout when the patience is over.
 Task<Result<Reply>> AwaitPatiently(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
-                                   Duration patience, CountsFrom from);
+                                   Duration patience, CountsFrom from, std::function<void()> on_late);
 
 }  // namespace shoal::client

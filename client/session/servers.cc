@@ -15,6 +15,10 @@ std::shared_ptr<Connection> Servers::Live(const std::string& address, size_t lan
 Result<Channel*> Servers::ChannelTo(const std::string& address, size_t lane) {
   if (closed_) return Fail(ErrorCode::kCancelled, "the client is stopping");
   if (address.empty()) return Fail(ErrorCode::kUnavailable, "the chunkserver is down");
+  if (links_.IsLeftOut(address)) {
+    links_.NoteLate(address);  // it may be back
+    return Fail(ErrorCode::kUnavailable, "chunkserver " + address + " is left out: see 'shoal health'");
+  }
   auto& channels = servers_[address].channels;  // they stay where they are: entries are never erased
   if (!channels.contains(lane)) {
     TRY_ASSIGN(auto parsed, Address::ParseAll(address, kChunkPort));
@@ -44,7 +48,8 @@ Task<Result<std::shared_ptr<Connection>>> Servers::Connect(std::string address, 
   waits_.Note(pb::HELLO, address, began);
   Status outcome;
   if (!connection) outcome = Fail(connection.error());
-  if (!closed_) unreached.Note(address, outcome);
+  if (!connection && connection.error().reason == ErrorReason::kNoAnswer) links_.NoteLate(address);
+  if (!closed_ && !links_.IsBroken(address)) unreached.Note(address, outcome);
   co_return connection;
 }
 
@@ -52,10 +57,12 @@ void Servers::Avoid(const std::string& address, Duration how_long) {
   Server& server = servers_[address];
   auto now = std::chrono::steady_clock::now();
   if (server.avoid_until < now) LogInfo("avoiding chunkserver {} for a while", address);
-  server.avoid_until = now + how_long;
+  server.avoid_until = std::max<SteadyTime>(server.avoid_until, now + how_long);
+  links_.NoteLate(address);
 }
 
 bool Servers::Avoided(const std::string& address) const {
+  if (links_.IsBroken(address)) return true;
   auto it = servers_.find(address);
   return it != servers_.end() && it->second.avoid_until > std::chrono::steady_clock::now();
 }
@@ -74,6 +81,17 @@ void Servers::Renew() {
   }
 }
 
+void Servers::Hear(const Unreached::Addresses& left_out, const Unreached::Addresses& not_serving) {
+  unreached.Forget(not_serving);
+  links_.Hear(left_out, not_serving);
+  for (const std::string& address : left_out) {
+    const auto server = servers_.find(address);
+    if (server == servers_.end()) continue;
+    for (auto& [lane, channel] : server->second.channels)
+      channel.Disconnect({ErrorCode::kUnavailable, "the chunkserver is left out"});
+  }
+}
+
 void Servers::Close() {
   closed_ = true;
   for (auto& [address, server] : servers_) {
@@ -87,6 +105,7 @@ Task<void> Servers::Stop() {
     for (auto& [lane, channel] : server.channels) co_await channel.Stop();
   }
   co_await connecting_.Join();
+  co_await links_.Stop();
 }
 
 }  // namespace shoal::client

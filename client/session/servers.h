@@ -1,12 +1,14 @@
 // Servers: the client's connections to chunkservers.
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <string>
 #include <unordered_map>
 
 #include "client/base/slow_waits.h"
+#include "client/session/link_watch.h"
 #include "common/base/loop_pool.h"
 #include "common/cluster/unreached.h"
 #include "common/rpc/rpc.h"
@@ -28,7 +30,7 @@ class Servers {
 
   // The live connection or null.
   std::shared_ptr<Connection> Live(const std::string& address, size_t lane = 0);
-  // The live connection of lane 0, or a new one. An address that is empty fails at once.
+  // The live connection of lane 0, or a new one. An address that is empty or left out fails at once.
   Task<Result<std::shared_ptr<Connection>>> Connect(std::string address, Duration timeout);
   // For `how_long` this server is nobody's first choice.
   void Avoid(const std::string& address, Duration how_long);
@@ -37,6 +39,15 @@ class Servers {
   void Praise(const std::string& address);
   // Ends the connections that are there: who needs one makes a new one, with the key of now.
   void Renew();
+  // What the metaserver says of servers. Calls to those that are left out end.
+  void Hear(const Unreached::Addresses& left_out, const Unreached::Addresses& not_serving);
+  LinkWatch& links() { return links_; }
+  // Whether this client's link to that replica is broken, while another of them can take its writes.
+  template <typename Places>
+  bool ShallBypass(const std::string& address, const Places& replicas) const {
+    return links_.IsBroken(address) &&
+           std::ranges::any_of(replicas, [this](const auto& other) { return !links_.IsBroken(other.address); });
+  }
   void Close();
   // Close, and waits until no attempt to connect is under way.
   Task<void> Stop();
@@ -55,6 +66,7 @@ class Servers {
   LoopPool& workers_;
   SlowWaits& waits_;
   std::unordered_map<std::string, Server> servers_;
+  LinkWatch links_{loop_, context_, unreached};
   TaskGroup connecting_{loop_};
   bool closed_ = false;
 };

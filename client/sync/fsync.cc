@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "client/session/patience.h"
+
 namespace shoal::client {
 namespace {
 
@@ -57,6 +59,15 @@ Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
   co_return co_await Finish(state, data_only, errors);
 }
 
+Task<Status> Fsync::Stabilize(StatePtr state) {
+  CO_TRY(co_await SyncLate(state, false));
+  if (!state->writers.HasUnstable()) co_return Status{};
+  // A chunk has got a new version since it was written.
+  CO_TRY_ASSIGN(const pb::FsyncResponse answer, co_await Ask(state, true, {}));
+  if (answer.doubt_txn() == 0) co_return Status{};  // an older metaserver tells it only when no chunks remain
+  co_return co_await losses_.CheckFile(state, TxnId(answer.doubt_txn()), false);
+}
+
 Task<void> Fsync::CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed) {
   co_await writer_.Commit(state);
   committed->Set(state->committed);
@@ -106,7 +117,7 @@ Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
 }
 
 // Chunks whose last write went out without the flag.
-Task<Status> Fsync::SyncLate(StatePtr state) {
+Task<Status> Fsync::SyncLate(StatePtr state, bool tell) {
   std::vector<std::pair<ChunkWriterPtr, uint64_t>> unsynced;
   for (const auto& [index, chunk] : state->writers) {
     if (!chunk->disks.AllSynced()) unsynced.emplace_back(chunk, chunk->disks.applied());
@@ -122,7 +133,7 @@ Task<Status> Fsync::SyncLate(StatePtr state) {
     Result<LocationPtr> synced = co_await SyncReplicas(state, chunk->index, location);
     if (!synced) co_return Fail(std::move(synced).error());
     chunk->disks.Sync(applied, (*synced)->version);
-    if (chunk->disks.AllSynced()) state->synced.insert(location->chunk);
+    if (tell && chunk->disks.AllSynced()) state->synced.insert(location->chunk);
   }
   co_return Status{};
 }
@@ -174,7 +185,12 @@ Task<Result<LocationPtr>> Fsync::SyncReplicas(StatePtr state, uint64_t index, Lo
 Task<void> Fsync::SyncOneReplica(LocationPtr location, size_t which, std::vector<Status>* results, size_t* left,
                                  WaitList* done) {
   const ReplicaPlace& place = location->replicas[which];
-  Result<std::shared_ptr<Connection>> connection = co_await core_.servers.Connect(place.address, 2s);
+  Result<std::shared_ptr<Connection>> connection;
+  if (core_.servers.ShallBypass(place.address, location->replicas)) {
+    connection = Fail(ErrorCode::kUnavailable, "the link to " + place.address + " loses packets");
+  } else {
+    connection = co_await core_.servers.Connect(place.address, 2s);
+  }
   if (!connection) {
     (*results)[which] = Fail(std::move(connection).error());
   } else {
@@ -186,7 +202,9 @@ Task<void> Fsync::SyncOneReplica(LocationPtr location, size_t which, std::vector
     one->set_pass(location->pass);
     PendingReply pending = (*connection)->Call(pb::SYNC_CHUNK, request, Payload(), kSyncChunkTry);
     const SteadyTime began = Core::Now();
-    Result<Reply> reply = co_await pending;
+    const std::function<void()> on_late = [this, &place] { core_.servers.links().NoteLate(place.address); };
+    Result<Reply> reply =
+        co_await AwaitPatiently(core_.loop, *connection, pending, kSyncChunkTry, CountsFrom::kLastByte, on_late);
     core_.session.waits().Note(pb::SYNC_CHUNK, place.address, began);
     if (!reply) (*results)[which] = Fail(std::move(reply).error());
   }

@@ -9,6 +9,9 @@
 namespace shoal::client {
 namespace {
 
+constexpr Duration kStuckAfter = 2s;
+constexpr size_t kFilesInReserve = 16;
+
 // One for each part of a segment within one block. No such part lies in two pieces of the payload.
 std::vector<uint64_t> ChecksumsOf(const std::vector<std::pair<uint32_t, uint32_t>>& segments, const Payload& payload) {
   std::vector<uint64_t> sums;
@@ -126,13 +129,25 @@ bool Writer::HasUsedShare(const InodeState& state, uint64_t offset) const {
   return writer && writer->queue.size() > 1 && writer->bytes() >= memory / sending_;
 }
 
-Task<Status> Writer::MakeRoom(size_t bytes) {
-  while (!HasRoom(bytes)) {
+// A file whose servers are away can fill the whole memory. Meanwhile other files share half as much again.
+bool Writer::MayUseReserve(const InodeState& state, size_t bytes) const {
+  const size_t memory = core_.options.write_memory, reserve = memory / 2;
+  return any_stuck_ && core_.dirty_bytes + bytes <= memory + std::max(reserve, bytes) &&
+         state.writers.bytes() < reserve / kFilesInReserve;
+}
+
+bool Writer::IsStuck(const ChunkWriter& writer, SteadyTime now) const {
+  if (writer.queue.empty() || writer.queue.front()->deadline == SteadyTime{}) return false;
+  return now - (writer.queue.front()->deadline - core_.options.timeout) >= kStuckAfter;
+}
+
+Task<Status> Writer::MakeRoom(StatePtr file, size_t bytes) {
+  while (!HasRoom(*file, bytes)) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     // Everything goes: the memory is used up, whoever used it.
     std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
     for (const StatePtr& state : all) Push(state);
-    if (!HasRoom(bytes)) co_await core_.room.Wait();
+    if (!HasRoom(*file, bytes)) co_await core_.room.Wait();
   }
   co_return Status{};
 }
@@ -308,11 +323,13 @@ void Writer::AllowWrites(const StatePtr& state) {
 void Writer::Tick() {
   turns_.WakeAll();
   auto now = Core::Now();
+  bool stuck = false;
   std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
   for (const StatePtr& state : all) {
     std::vector<ChunkWriterPtr> old;
     for (const auto& [index, writer] : state->writers) {
       if (!writer->gather.empty() && now - writer->oldest >= core_.options.gather_age) old.push_back(writer);
+      stuck |= IsStuck(*writer, now);
     }
     for (const ChunkWriterPtr& writer : old) Cut(state, writer, true);
     const Uncommitted& uncommitted = state->uncommitted;
@@ -322,6 +339,7 @@ void Writer::Tick() {
       Rest(state);
     }
   }
+  if (!std::exchange(any_stuck_, stuck) && stuck) core_.room.WakeAll();
 }
 
 }  // namespace shoal::client

@@ -21,14 +21,15 @@ class Writer {
   Writer(Core& core, Locator& locator) : core_(core), locator_(locator), turns_(core.loop) {}
 
   // Whether `bytes` more may be gathered now (always true when nothing is dirty).
-  bool HasRoom(size_t bytes) const {
-    return core_.dirty_bytes == 0 || core_.dirty_bytes + bytes <= core_.options.write_memory;
+  bool HasRoom(const InodeState& state, size_t bytes) const {
+    return core_.dirty_bytes == 0 || core_.dirty_bytes + bytes <= core_.options.write_memory ||
+           MayUseReserve(state, bytes);
   }
   // Whether a write at `offset` must wait for the file's progress, since its chunk holds its share of the memory. A
   // replica takes one write at a time, so a disk's queue is only as deep as there are chunks with data.
   bool HasUsedShare(const InodeState& state, uint64_t offset) const;
   // Starts writing out, and waits until there is room.
-  Task<Status> MakeRoom(size_t bytes);
+  Task<Status> MakeRoom(StatePtr file, size_t bytes);
 
   // Takes the bytes (which may cross chunks). The caller has seen to room and to `writes_blocked`.
   void Add(const StatePtr& state, uint64_t offset, const Buffer& data);
@@ -77,6 +78,8 @@ class Writer {
   void Tick();
 
  private:
+  bool MayUseReserve(const InodeState& state, size_t bytes) const;
+  bool IsStuck(const ChunkWriter& writer, SteadyTime now) const;
   void Cut(const StatePtr& state, const ChunkWriterPtr& writer, bool all);
   void RecordAnew(InodeId inode, ChunkWriter& writer);
   WriteOpPtr MakeOp(WriteBatch batch);
@@ -130,6 +133,7 @@ class Writer {
   Locator& locator_;
   std::unordered_map<std::string, Duration> patience_;  // by address, where it is more than options.write_try
   size_t sending_ = 0;                                  // chunks
+  bool any_stuck_ = false;                              // of them, at the last tick
   size_t quiet_reports_ = 0;                            // under way, of chunks for which nobody waits
   WaitList turns_;                                      // woken when one has ended or somebody waits, and now and then
 };

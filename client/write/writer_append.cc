@@ -17,7 +17,7 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
   co_await Flush(state);
   CO_TRY(state->errors.Since(errors));
   const size_t size = PayloadSize(record);
-  CO_TRY(co_await MakeRoom(size));
+  CO_TRY(co_await MakeRoom(state, size));
   while (!core_.gate.admits()) co_await core_.gate.WaitForChange();
   const Attr* known = core_.leases.Find(state->inode);
   if (!known || known->change > state->attr.change) {

@@ -81,6 +81,11 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       continue;
     }
     const std::string& head = location->replicas.front().address;
+    if (core_.servers.ShallBypass(head, location->replicas)) {
+      writer->failures.AddUnsent({ErrorCode::kUnavailable, "the link to " + head + " loses packets"});
+      StartClock(*writer->queue.front());
+      continue;
+    }
     if (!writer->TakeLane(core_.servers.LaneFor(head, location->chunk, writer->queue.back()->bytes))) {
       co_await state->progress.Wait();
       continue;
@@ -192,7 +197,9 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   const SteadyTime began = Core::Now();
   // The server compares the time-out of a copy with its clock, since the same bytes may be written anew after that.
   PendingReply pending = connection->Call(pb::WRITE_CHUNK, request, op->payload, op->source ? patience : kLongestTry);
-  Result<Reply> reply = co_await AwaitPatiently(core_.loop, connection, pending, patience, CountsFrom::kArrival);
+  const std::function<void()> on_late = [this, &head] { core_.servers.links().NoteLate(head); };
+  Result<Reply> reply =
+      co_await AwaitPatiently(core_.loop, connection, pending, patience, CountsFrom::kArrival, on_late);
   core_.session.waits().Note(pb::WRITE_CHUNK, head, began);
   if (reply) NoteAnswer(head, Core::Now() - began);
   op->waited = !reply && reply.error().code == ErrorCode::kTimeout ? patience : Duration{0};

@@ -83,6 +83,7 @@ enum class ErrorReason : uint32_t {
   kNotPrimary = 8,  // a metaserver that does not serve now
   kSetByOperator = 9,
   kMetadataDiskFull = 10,
+  kLargePacketsLost = 11,  // small messages pass and large ones do not, as with a wrong MTU
 };
 
 // Why something failed: a code and a reason for programs, a line for people. A plain value.

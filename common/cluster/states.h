@@ -56,6 +56,25 @@ constexpr auto WordsOf(ServerState) {
       {{kLive, "live"}, {kSuspect, "suspect"}, {kDead, "dead"}, {kMaintenance, "maintenance"}});
 }
 
+// Why a chunkserver that sends heartbeats does not get its work done.
+enum class Impairment {
+  kNone,
+  kUnreachable,  // it does not answer at its address
+  kLargePacketsLost,
+  kNoOutbound,  // it answers, but can't reach other chunkservers
+  kSlowLink,
+  kSlowDisk,
+};
+constexpr auto WordsOf(Impairment) {
+  using enum Impairment;
+  return std::to_array<Named<Impairment>>({{kNone, ""},
+                                           {kUnreachable, "unreachable"},
+                                           {kLargePacketsLost, "large_packets_lost"},
+                                           {kNoOutbound, "no_outbound"},
+                                           {kSlowLink, "slow_link"},
+                                           {kSlowDisk, "slow_disk"}});
+}
+
 // Of a chunkserver's data directory.
 enum class DiskCondition { kOk, kFull, kFailed, kHung };
 constexpr auto WordsOf(DiskCondition) {

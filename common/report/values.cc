@@ -7,6 +7,7 @@
 #include <ctime>
 #include <nlohmann/json.hpp>
 
+#include "common/cluster/fill.h"
 #include "common/daemon/config.h"
 #include "common/proto/check.pb.h"
 #include "common/proto/meta.pb.h"
@@ -31,12 +32,14 @@ nlohmann::ordered_json ServerJson(const pb::ServerStatus& server) {
                      {"reason", disk.reason()},
                      {"capacity_bytes", disk.capacity_bytes()},
                      {"used_bytes", disk.used_bytes()},
+                     {"filled_bytes", FilledBytes(disk)},
                      {"free_bytes", disk.free_bytes()},
                      {"scrub", disk.has_scrub() ? ScrubJson(disk.scrub()) : nlohmann::ordered_json()}});
   }
   return {{"id", server.id()},
           {"name", server.name()},
           {"state", server.state()},
+          {"impairment", server.impairment()},
           {"address", server.address()},
           {"host", server.host()},
           {"rack", server.rack()},
@@ -44,6 +47,7 @@ nlohmann::ordered_json ServerJson(const pb::ServerStatus& server) {
           {"version", server.version()},
           {"capacity_bytes", server.capacity_bytes()},
           {"used_bytes", server.used_bytes()},
+          {"filled_bytes", FilledBytes(server)},
           {"free_bytes", server.free_bytes()},
           {"replicas", server.replicas()},
           {"load", server.load()},
@@ -88,7 +92,7 @@ Table ServerTable() {
 void AddServer(Table& table, const pb::ServerStatus& server) {
   table.Row({fmt::format("{}", server.id()), server.name(), server.state(), server.address(), server.host(),
              server.rack().empty() ? "-" : server.rack(), FormatSize(server.capacity_bytes()),
-             FormatSize(server.used_bytes()), FormatPercent(server.used_bytes(), server.capacity_bytes()),
+             FormatSize(server.used_bytes()), FormatPercent(FilledBytes(server), server.capacity_bytes()),
              fmt::format("{}", server.replicas()),
              FormatDuration(std::chrono::milliseconds(server.last_heartbeat_ms())) + " ago"});
 }

@@ -5,6 +5,17 @@
 #include "metaserver/chunks/damage.h"
 
 namespace shoal::meta {
+namespace {
+
+constexpr Duration kNeededFor = 10min, kObstructsFor = 8s;
+constexpr Duration kLongestProbeWait = 8s;
+constexpr size_t kMaxClaimedChains = 100'000;  // beyond that, a chunk may be recovered once more
+
+bool IsSlow(const ServerEntry& entry) {
+  return entry.impairment == Impairment::kSlowLink || entry.impairment == Impairment::kSlowDisk;
+}
+
+}  // namespace
 
 Chunkservers::Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started)
     : background_(background),
@@ -24,13 +35,78 @@ std::string Chunkservers::NameOf(uint32_t server) const {
   return entry && !entry->name.empty() ? entry->name : std::to_string(server);
 }
 
+bool Chunkservers::IsImpaired(uint32_t server) const {
+  const ServerEntry* entry = any_impaired_ ? registry_.Find(ServerId(server)) : nullptr;
+  return entry && entry->impairment != Impairment::kNone;
+}
+
+bool Chunkservers::IsDependable(uint32_t server) const {
+  if (!IsLive(server) || IsImpaired(server)) return false;
+  const ServerEntry& entry = *registry_.Find(ServerId(server));
+  return entry.confirmed && std::ranges::none_of(entry.disks, &DiskState::hung);
+}
+
+void Chunkservers::NeedHolders(const pb::ChunkRecord& record) {
+  for (const pb::ReplicaRecord& piece : PiecesOf(record)) {
+    ServerEntry* entry = registry_.Find(ServerId(piece.server()));
+    if (entry && entry->suspended) entry->needed_until = BootNow() + kNeededFor;
+  }
+}
+
+void Chunkservers::NeedSlowServers() {
+  for (auto& [id, entry] : registry_.all()) {
+    if (IsSlow(entry) && entry.suspended) entry.needed_until = BootNow() + kNeededFor;
+  }
+}
+
+bool Chunkservers::ClaimImpairedChain(ChunkId chunk, const pb::ChunkRecord& record) {
+  if (std::ranges::none_of(record.replicas(), [this](const auto& r) { return IsImpaired(r.server()); })) return false;
+  const auto others = std::ranges::count_if(
+      record.replicas(), [this](const auto& r) { return IsLive(r.server()) && !IsImpaired(r.server()) && !Lags(r); });
+  for (const pb::ReplicaRecord& r : record.replicas()) {
+    const bool unusable =
+        IsImpaired(r.server()) && IsLive(r.server()) && !IsSlow(*registry_.Find(ServerId(r.server())));
+    if (unusable && others > 0 && others < MinCopies(record.copies()))
+      registry_.Find(ServerId(r.server()))->obstructs_until = BootNow() + kObstructsFor;
+  }
+  if (claimed_chains_.size() >= kMaxClaimedChains) claimed_chains_.clear();
+  return claimed_chains_.insert(chunk).second;
+}
+
+void Chunkservers::SetAnyImpaired(bool any) {
+  any_impaired_ = any;
+  if (!any) claimed_chains_.clear();
+}
+
+Task<void> Chunkservers::AwaitProbes() {
+  auto undecided = [this](const auto& one) {
+    return !one.second.confirmed && IsLive(one.first.value) && !IsImpaired(one.first.value);
+  };
+  const BootTime end = BootNow() + kLongestProbeWait;
+  while (std::ranges::any_of(registry_.all(), undecided) && BootNow() < end && !background_.stopping())
+    co_await background_.WaitForChange();
+}
+
+void Chunkservers::FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const {
+  if (!any_impaired_) return;
+  for (const auto& [id, entry] : registry_.all()) {
+    if (entry.suspended && entry.connection) addresses->Add(std::string(entry.address));
+  }
+}
+
 bool Chunkservers::IsGone(uint32_t server) const { return PresenceOf(server, BootNow()) >= Presence::kGone; }
 
 Presence Chunkservers::PresenceOf(uint32_t server, BootTime now) const {
   const ServerEntry* entry = registry_.Find(ServerId(server));
   if (!entry) return Presence::kRemoved;
   const ServerState state = registry_.State(*entry, now);
-  if (state != ServerState::kDead) return state == ServerState::kLive ? Presence::kLive : Presence::kSuspect;
+  if (state == ServerState::kSuspect) return Presence::kSuspect;
+  if (state == ServerState::kLive) {
+    const bool unreadable =
+        !entry->confirmed && (entry->impairment == Impairment::kUnreachable ||
+                              entry->impairment == Impairment::kLargePacketsLost || reach_.IsCutOff(entry->id));
+    return unreadable ? Presence::kSuspect : Presence::kLive;
+  }
   const bool expected = InMaintenance(*entry) || registry_.DeadFor(*entry, now) < options_.rereplication_grace;
   return expected ? Presence::kDead : Presence::kGone;
 }

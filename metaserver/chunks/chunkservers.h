@@ -33,10 +33,29 @@ class Chunkservers {
 
   bool IsLive(uint32_t server) const { return registry_.IsLive(ServerId(server), BootNow()); }
   bool IsDead(uint32_t server) const { return registry_.State(ServerId(server), BootNow()) == ServerState::kDead; }
+  // It runs, but does not get its work done (impairment.h). It is live only while the cluster can't do without it.
+  bool IsImpaired(uint32_t server) const;
+  // Live, not impaired, and reached by others since it returned: an operator may rely on it.
+  bool IsDependable(uint32_t server) const;
+  // Somebody waits for this chunk, and the live servers can't give it: suspended holders get their leases back.
+  void NeedHolders(const pb::ChunkRecord& record);
+  // Some chunks are unavailable: likewise for all servers that are only slow.
+  void NeedSlowServers();
+  // Whether a recovery should try to leave an impaired holder out before the chunk is written. True once per chunk.
+  // A recovery keeps a live holder unless min-copies others stay. If fewer do, the holder is suspended for a moment.
+  bool ClaimImpairedChain(ChunkId chunk, const pb::ChunkRecord& record);
+  // Returns when each live server is confirmed or impaired, or after some seconds.
+  Task<void> AwaitProbes();
+  // Adds the addresses of the suspended servers.
+  void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const;
+  // False only if no server is impaired or suspended; ProbeWatch keeps it current.
+  bool any_impaired() const { return any_impaired_; }
+  void SetAnyImpaired(bool any);
   // It may be away for now: its chunks are not copied elsewhere.
   bool InMaintenance(const ServerEntry& entry) const { return WallClock() < entry.marks.maintenance_ns; }
   // Nobody counts on it any more: it was removed, or has been dead for longer than the grace.
   bool IsGone(uint32_t server) const;
+  // A live server from which nothing can be read is a suspect.
   Presence PresenceOf(uint32_t server, BootTime now) const;
   // As the servers are now; every replica is taken for good.
   Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
@@ -87,6 +106,8 @@ class Chunkservers {
   ServerRegistry registry_;
   Reach reach_;
   std::mt19937_64 rng_;
+  bool any_impaired_ = false;
+  std::set<ChunkId> claimed_chains_;
   // What ends a call to a server (first) before its time.
   std::list<std::pair<uint32_t, std::function<void()>>> calls_;
 };

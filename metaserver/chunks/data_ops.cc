@@ -14,6 +14,7 @@
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/truncate.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/db/scans.h"
@@ -109,6 +110,8 @@ Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint
   if (!record)
     return Fail(ErrorCode::kCorrupt,
                 fmt::format("inode {} names chunk {:016x}, which has no record", id.value, chunk.value));
+  if (servers_.any_impaired() && record->written() && servers_.RedundancyOf(*record, damage_).tolerance() < 0)
+    servers_.NeedHolders(*record);
   if (recovery_.Raising(chunk) && !view.again()) {
     return view.Require([this, chunk]() -> Task<Status> { return recovery_.WaitFor(chunk); });
   }
@@ -301,12 +304,14 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
     TRY(DetachOld(view, id, index, chunk, *record));
     return Allocate(view, caller, id, index, out);
   }
+  if (servers_.any_impaired() && servers_.RedundancyOf(*record, damage_).tolerance() < 0) servers_.NeedHolders(*record);
   TRY(recovery_.NeedReplicas(view, chunk, *record));
   // Versions that are not of this history would be taken for newer than what is written now.
   bool broken = record->version() <= VersionFloor(life_) || record->pending_version() != 0 ||
                 recovery_.Running(chunk) || writers_.NeedsFence(*record);
   const Redundancy::Writable writable = servers_.RedundancyOf(*record).writable(servers_.MinCopies(record->copies()));
   broken |= writable == Redundancy::Writable::kAfterRecovery;
+  broken = broken || (servers_.any_impaired() && servers_.ClaimImpairedChain(chunk, *record));
   if (broken && !view.again()) {
     RecoveryRequest request;
     request.chunk = chunk;
@@ -327,6 +332,7 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
     record = changed;
   }
   view.OnApplied([this, chunk](TxnId) { repairer_.MayChange(chunk); });
+  OutdateRetired(view, chunk, *record);
   NoteChanged(view, chunk, *record);
   return FillFor(view, caller, id, chunk, index, *record, lease, out);
 }

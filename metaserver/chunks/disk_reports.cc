@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/impairment.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/events/journal.h"
 
 namespace shoal::meta {
@@ -14,11 +16,12 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
     DiskState d;
     d.path = r.path();
     d.capacity = r.capacity_bytes();
-    d.used = r.used_bytes();
+    d.used = DiskUsage::Of(r).used();
     d.free = r.free_bytes();
     d.file_system = r.file_system();
     d.fs_capacity = r.fs_capacity_bytes();
     d.fs_free = r.fs_free_bytes();
+    d.fs_reserved = r.fs_reserved_bytes();
     if (r.has_free_inodes()) d.free_inodes = r.free_inodes();
     d.out_of_descriptors = r.out_of_descriptors();
     d.hidden_limit = r.hidden_limit();
@@ -26,6 +29,7 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
     d.suspects = r.suspects();
     d.failed = r.failed();
     d.reason = r.reason();
+    d.stalled = std::cmp_greater_equal(r.stalled_ms(), kStalledDisk / 1ms);
     d.hung = timeout > Duration{0} && std::cmp_greater(r.stalled_ms(), timeout / 1ms);
     if (d.hung && !d.failed) d.reason = fmt::format("a read or write has waited for {} s", r.stalled_ms() / 1000);
     if (r.has_scrub()) d.scrub = r.scrub();
@@ -52,12 +56,20 @@ bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<Dis
 }
 
 bool MustSuspend(const Chunkservers& servers, ServerId server, const std::vector<DiskState>& disks) {
-  if (std::ranges::none_of(disks, &DiskState::hung)) return false;
-  uint32_t live = 0, awaited = 0;
+  SuspensionFacts facts{.impaired = servers.IsImpaired(server.value)};
+  facts.disk_hangs =
+      std::ranges::any_of(disks, [&](const DiskState& d) { return d.hung || (facts.impaired && d.stalled); });
+  if (!facts.impaired && !facts.disk_hangs) return false;
+  uint32_t working = 0;
   for (const auto& [id, entry] : servers.registry().all()) {
-    if (id != server && !servers.IsGone(id.value)) ++(servers.IsLive(id.value) ? live : awaited);
+    if (id == server || servers.IsGone(id.value)) continue;
+    working += servers.IsLive(id.value) && !servers.IsImpaired(id.value) && TakesWrites(entry);
+    facts.other_awaited |= !servers.IsLive(id.value);
   }
-  return live >= servers.MinCopies(UINT32_MAX) && (awaited == 0 || servers.IsGone(server.value));
+  facts.enough_others = working >= servers.MinCopies(UINT32_MAX);
+  const ServerEntry& own = *servers.registry().Find(server);
+  facts.needed = BootNow() < own.needed_until && BootNow() >= own.obstructs_until;
+  return ShallSuspend(facts);
 }
 
 }  // namespace shoal::meta

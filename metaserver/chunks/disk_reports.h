@@ -17,9 +17,7 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
 // Notes directories that fail, hang or recover; true when the set of failed ones changed.
 bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<DiskState>& disks);
 
-// Whether a server with these disks is to get no lease. A hung disk blocks every write and recovery that involves it,
-// until its server is dead. That also takes the server's other disks away, so it is suspended only while enough are
-// left for writes and, until its grace period is over, no other one is awaited.
+// Whether a registered server with these disks is to get no lease: ShallSuspend, as the cluster is now.
 bool MustSuspend(const Chunkservers& servers, ServerId server, const std::vector<DiskState>& disks);
 
 }  // namespace shoal::meta

@@ -11,6 +11,7 @@ ClusterHealth::ClusterHealth(const Chunkservers& servers, const KnownDamage& dam
     const Presence presence = servers.PresenceOf(id.value, now);
     servers_[id.value] = Place{entry.rack,           entry.Domain(),      presence, servers.InMaintenance(entry),
                                entry.marks.draining, entry.suspects() > 0};
+    servers_[id.value].dependable = servers.IsDependable(id.value);
     if (presence != Presence::kLive || entry.marks.draining) continue;
     racks_.insert(entry.rack);
     hosts_.insert(entry.Domain());
@@ -88,7 +89,7 @@ ClusterHealth::Copies ClusterHealth::CopiesWithout(const pb::ChunkRecord& record
     return stopped.contains(server) || (place.presence == Presence::kLive && place.in_maintenance);
   };
   auto doubtful = [&](uint32_t server, const Place& place) {
-    return goes(server, place) || (place.suspects && !IsCoded(record));
+    return goes(server, place) || !place.dependable || (place.suspects && !IsCoded(record));
   };
   auto fleeting = [&](uint32_t server, const Place& place) { return doubtful(server, place) || place.draining; };
   auto without = [&](auto is_left_out) {
@@ -109,6 +110,14 @@ bool ClusterHealth::MayAllBeOld(const pb::ChunkRecord& record) const {
   return std::ranges::all_of(record.replicas(), [this](const pb::ReplicaRecord& replica) {
     return !FactsOf(replica).good() || PlaceOf(replica)->suspects;
   });
+}
+
+// Retired pieces that are current, and will be recalled when their servers return.
+uint32_t ClusterHealth::CountRecallable(const pb::ChunkRecord& record) const {
+  return static_cast<uint32_t>(std::ranges::count_if(record.retired(), [this](const pb::ReplicaRecord& retired) {
+    const Place* place = PlaceOf(retired);
+    return retired.digest() && place && place->presence != Presence::kLive;
+  }));
 }
 
 pb::Safety ClusterHealth::JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const {
@@ -137,9 +146,10 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   if (live == 0 && redundancy.readable() && IsCoded(record)) return JudgeDamagedParts(chunk, redundancy);
   // What is damaged in places is being made whole by the others; no block is known to be good nowhere.
   if (live == 0 && redundancy.readable()) return pb::SHORT_SERVER;
-  if (live == 0) return redundancy.remaining() >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
+  if (live == 0) return redundancy.remaining() + CountRecallable(record) >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
   if (IsCoded(record)) return JudgeParts(record, redundancy);
-  if (redundancy.remaining() > redundancy.present() && MayAllBeOld(record)) return pb::UNAVAILABLE;
+  const bool some_absent = redundancy.remaining() > redundancy.present() || redundancy.expected() < redundancy.present();
+  if (some_absent && MayAllBeOld(record)) return pb::UNAVAILABLE;
   Spread spread = SpreadOf(record);
   if (live < redundancy.wanted())
     return live == 1 ? pb::SHORT_SERVER : spread.racks == 1 && racks_.size() > 1 ? pb::SHORT_RACK : pb::SHORT;

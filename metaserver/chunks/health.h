@@ -61,10 +61,12 @@ class ClusterHealth {
     std::string rack, host;
     Presence presence = Presence::kLive;
     bool in_maintenance = false, draining = false;
-    bool suspects = false;  // some of its replicas may be old
+    bool suspects = false;   // some of its replicas may be old
+    bool dependable = true;  // see Chunkservers::IsDependable
   };
   const Place* PlaceOf(const pb::ReplicaRecord& replica) const;  // null: its server was removed
   ReplicaFacts FactsOf(const pb::ReplicaRecord& replica) const;
+  uint32_t CountRecallable(const pb::ChunkRecord& record) const;
   pb::Safety JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const;
   pb::Safety JudgeDamagedParts(ChunkId chunk, const Redundancy& redundancy) const;
 

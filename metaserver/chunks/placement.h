@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/cluster/fill.h"
 #include "common/proto/check.pb.h"
 
 namespace shoal {
@@ -21,15 +22,19 @@ struct DiskState {
   uint64_t file_system = 0;  // st_dev
   uint64_t fs_capacity = 0;  // of the file system below; 0: not told
   uint64_t fs_free = 0;
+  uint64_t fs_reserved = 0;
   std::optional<uint64_t> free_inodes;  // that replicas can still take; none: no limit is known
   bool out_of_descriptors = false;      // its server can't open files at present
   bool hidden_limit = false;            // it has lately refused writes although it had free space
   uint64_t replicas = 0;
   uint64_t suspects = 0;  // of them: may be old, and wait to be compared
   bool failed = false;
-  bool hung = false;  // a read or write has been at the disk for longer than `disk-timeout`
+  bool stalled = false;  // a request has been at the disk for several seconds
+  bool hung = false;     // a read or write has been at the disk for longer than `disk-timeout`
   std::string reason;
   std::optional<pb::ScrubProgress> scrub;  // not told by older versions
+
+  DiskUsage usage() const { return {capacity, used, fs_capacity, fs_free, fs_reserved}; }
 };
 
 // A server that new replicas may be put on. A plain value.

@@ -61,10 +61,17 @@ void Reach::Tried(ServerId server, const Status& connected, BootTime now) {
   broken.why = WhyUnreached::Of(connected.error());
 }
 
+bool Reach::SetProbed(std::map<ServerId, Servers> failing) {
+  const bool better = failing.size() < probed_.size();
+  probed_ = std::move(failing);
+  return better;
+}
+
 bool Reach::Apart(ServerId a, ServerId b) const {
   auto says = [this](ServerId from, ServerId to) {
-    auto known = by_server_.find(from);
-    return known != by_server_.end() && known->second.contains(to);
+    const auto known = by_server_.find(from), probed = probed_.find(from);
+    return (known != by_server_.end() && known->second.contains(to)) ||
+           (probed != probed_.end() && probed->second.contains(to));
   };
   if (says(a, b) || says(b, a)) return true;
   if (!mixed_) return false;

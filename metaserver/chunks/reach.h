@@ -34,8 +34,12 @@ class Reach {
   void Forget(SessionId session) { by_session_.erase(session); }
   // The metaserver has tried itself.
   void Tried(ServerId server, const Status& connected, BootTime now);
+  // All links on which the probes of chunkservers fail now, by who probes. True: fewer servers have such links.
+  bool SetProbed(std::map<ServerId, Servers> failing);
 
-  bool all_well() const { return by_server_.empty() && by_session_.empty() && by_metaserver_.empty() && !mixed_; }
+  bool all_well() const {
+    return probed_.empty() && by_server_.empty() && by_session_.empty() && by_metaserver_.empty() && !mixed_;
+  }
   bool Apart(ServerId a, ServerId b) const;
   bool CanReach(SessionId from, ServerId to) const;
   // The metaserver could not connect there, and gives it nothing new.
@@ -43,6 +47,7 @@ class Reach {
 
   const std::map<ServerId, Servers>& by_server() const { return by_server_; }
   const std::unordered_map<SessionId, Servers>& by_session() const { return by_session_; }
+  const std::map<ServerId, Servers>& probed() const { return probed_; }
   const Servers& by_metaserver() const { return by_metaserver_; }
   // Its address is a loopback one, and there are servers on other machines.
   bool IsHidden(ServerId server) const;
@@ -56,7 +61,7 @@ class Reach {
 
   std::map<ServerId, Place> places_;
   bool mixed_ = false;  // some are hidden
-  std::map<ServerId, Servers> by_server_;
+  std::map<ServerId, Servers> by_server_, probed_;
   std::unordered_map<SessionId, Servers> by_session_;
   Servers by_metaserver_;
 };

@@ -28,12 +28,17 @@ class Pools {
     if (disk.fs_capacity == 0) return;  // not told
     pool.capacity = disk.fs_capacity;
     pool.free = disk.fs_free;
+    pool.usage = disk.usage();
   }
   SpaceSum Sum() const {
     SpaceSum all;
     for (const auto& [file_system, pool] : pools_) {
-      all.capacity += std::min(pool.sum.capacity, pool.capacity);
-      all.used += pool.sum.used;
+      DiskUsage usage = pool.usage;
+      usage.capacity = std::min(pool.sum.capacity, pool.capacity);
+      usage.stored = pool.sum.used;
+      all.capacity += usage.capacity;
+      all.used += usage.used();
+      all.filled += usage.filled();
       all.free += std::min(pool.sum.free, pool.free);
     }
     return all;
@@ -43,6 +48,7 @@ class Pools {
   struct Pool {
     SpaceSum sum;                                       // of the directories
     uint64_t capacity = UINT64_MAX, free = UINT64_MAX;  // of the file system
+    DiskUsage usage;                                    // of one of the directories
   };
   std::map<std::pair<std::string, uint64_t>, Pool> pools_;
 };
@@ -135,6 +141,11 @@ void ServerRegistry::Suspend(ServerId id, std::vector<DiskState> disks, BootTime
   entry.last_heartbeat = now;
   entry.disks = std::move(disks);
   if (!std::exchange(entry.suspended, true)) Changed(id);
+}
+
+void ServerRegistry::EndLease(ServerId id, BootTime now) {
+  ServerEntry& entry = servers_.at(id);
+  entry.lease_end = std::min(entry.lease_end, now);
 }
 
 void ServerRegistry::Hold(ServerId id) {
@@ -235,7 +246,7 @@ std::vector<PlacementCandidate> ServerRegistry::Candidates(BootTime now, std::st
   std::vector<PlacementCandidate> out;
   out.reserve(servers_.size());
   for (const auto& [id, e] : servers_) {
-    if (State(e, now) != ServerState::kLive || e.marks.draining) continue;
+    if (State(e, now) != ServerState::kLive || e.marks.draining || e.impairment != Impairment::kNone) continue;
     PlacementCandidate c;
     c.server = id;
     c.rack = e.rack;

@@ -23,6 +23,7 @@ struct SpaceSum {
   uint64_t capacity = 0;
   uint64_t used = 0;
   uint64_t free = 0;
+  uint64_t filled = 0;  // as in DiskUsage
 };
 
 // What operators have said of a server, as recorded in the store. A plain value.
@@ -63,7 +64,7 @@ struct ServerEntry {
   BootTime lease_end{0};      // it may serve until then
   bool ended = false;         // its process is known to be gone
   bool held = false;          // it gets no lease yet: it may still have replicas that were left out while it was away
-  bool suspended = false;     // it gets no lease, as a disk hangs
+  bool suspended = false;     // it gets no lease, as it is impaired or a disk hangs
   BootTime dead_since{0};     // 0: not dead
   BootTime failed_since{0};   // all its directories have; 0: some work
   bool gone_handled = false;  // its chunks are being copied elsewhere
@@ -71,6 +72,12 @@ struct ServerEntry {
   bool inventory_open = false;  // begun and not yet ended: asked for again until it is
   uint64_t promised = 0;        // bytes placed there since its last report (an estimate)
   uint64_t latest = 0;          // see PlacementCandidate
+  // What follows from probes (ProbeWatch).
+  Impairment impairment = Impairment::kNone;
+  BootTime probation_end{0};    // not 0: the impairment has passed, and counts until then
+  bool confirmed = true;        // since it returned it has reported its replicas, and others reach it
+  BootTime needed_until{0};     // some chunk can't be used without it
+  BootTime obstructs_until{0};  // another can't be written before it is suspended, which comes first
 
   // Of the directories that work; a file system that some of them share counts once.
   const std::string& Domain() const { return domain.empty() ? host : domain; }
@@ -81,6 +88,9 @@ struct ServerEntry {
   uint64_t replicas() const;
   uint64_t suspects() const;  // of them: may be old copies; which ones is not known here
 };
+
+// A chunkserver reports its damaged replicas before its inventory, and the inventory shows the missing ones.
+inline bool HasReported(const ServerEntry& entry) { return !entry.want_inventory && !entry.inventory_open; }
 
 // The set of all chunkservers, rebuilt after a restart from the store (as suspects) and their registrations. Lives on
 // the namespace thread; time is handed in. Owner: Chunkservers. Nothing here is durable.
@@ -97,6 +107,8 @@ class ServerRegistry {
   bool Heartbeat(ServerId id, const Connection* connection, std::vector<DiskState> disks, uint32_t load, BootTime now);
   // In place of Heartbeat: its lease is not renewed, so it dies as a silent server does. The next Heartbeat ends that.
   void Suspend(ServerId id, std::vector<DiskState> disks, BootTime now);
+  // A suspended server says that it has stopped serving: the rest of its lease need not be awaited.
+  void EndLease(ServerId id, BootTime now);
   // Held: connected, but without a lease, until it is released on the connection that it has now.
   void Hold(ServerId id);
   void Release(ServerId id, const Connection* connection);

@@ -32,6 +32,7 @@ bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
   if (live.empty()) return false;
   for (size_t i = live.size() - 1; i > 0; i--) std::swap(live[i], live[servers_.rng()() % (i + 1)]);
   std::ranges::stable_partition(live, [&](const auto* r) { return r->server() == preferred; });
+  std::ranges::stable_partition(live, [&](const auto* r) { return !servers_.IsImpaired(r->server()); });
   std::ranges::stable_partition(live, [&](const auto* r) { return !damage_.IsBad(InstanceId(r->instance())); });
   if (copy->target && !servers_.reach().all_well()) {
     std::ranges::stable_partition(

@@ -151,7 +151,8 @@ std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<
       PlaceReplicas(chunkservers.Candidates(storage_class), existing, count, chunkservers.rng());
   for (const ServerEntry* entry : LiveServers(chunkservers)) {
     const bool drained = entry->marks.draining || !entry->marks.draining_disks.empty();
-    if (chosen.size() >= count || !drained || !HasRoomForNew(*entry) || chunkservers.reach().IsCutOff(entry->id))
+    const bool last_resort = drained || entry->impairment != Impairment::kNone;
+    if (chosen.size() >= count || !last_resort || !HasRoomForNew(*entry) || chunkservers.reach().IsCutOff(entry->id))
       continue;
     auto clashes = [&](ServerId other) { return other == entry->id || chunkservers.reach().Apart(entry->id, other); };
     if (std::ranges::none_of(existing, clashes) && std::ranges::none_of(chosen, clashes)) chosen.push_back(entry->id);
@@ -181,7 +182,18 @@ Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_cop
             fmt::format("{} chunkservers can take data just now, but writing needs {}: see 'shoal health'", found,
                         min_copies)};
   }
-  return {ErrorCode::kNoSpace, "the chunkservers are full: delete files, or add a chunkserver"};
+  return {ErrorCode::kNoSpace,
+          "the chunkservers are full: delete files and the snapshots or trash that keep them, or add a chunkserver"};
 }
+
+static bool HasDiskBelowAnEighth(const ServerEntry* entry, uint64_t bytes) {
+  return entry && std::ranges::any_of(entry->disks, [bytes](const DiskState& disk) {
+           return !disk.failed && RoomForNew(disk) < std::min(disk.capacity / 8, bytes);
+         });
+}
+
+bool IsShortOfRoom(const ServerEntry* entry) { return HasDiskBelowAnEighth(entry, UINT64_MAX); }
+
+bool IsNearlyFull(const ServerEntry* entry) { return HasDiskBelowAnEighth(entry, uint64_t{4} << 30); }
 
 }  // namespace shoal::meta

@@ -1,10 +1,12 @@
 #include "metaserver/chunks/server_admin.h"
 
 #include "common/base/clock.h"
+#include "common/base/test_cap.h"
 #include "common/cluster/class_label.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/health.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/server_word.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/client_keys.h"
@@ -13,7 +15,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kRemovedBatch = 256;
+const size_t kRemovedBatch = TestCap<size_t>(256);
 constexpr uint64_t kLongestMaintenance = 7 * 24 * 3600;
 
 // Of the whole server, or of one data directory; taking the server back takes all of it back.
@@ -63,6 +65,7 @@ Status CheckMeant(const Chunkservers& servers, const ServerEntry& found, const p
 
 const char* WayBack(const ServerEntry& dead) {
   const bool hung = std::ranges::any_of(dead.disks, &DiskState::hung);
+  if (!hung && dead.suspended && dead.connection) return "mend it (shoal health SERVER_IMPAIRED)";
   return hung ? "see to its disk that hangs (shoal health DISK_HUNG)" : "start it again";
 }
 
@@ -100,6 +103,7 @@ Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name) 
   std::string names;
   for (const auto& [id, entry] : servers.registry().all()) {
     if (names.size() < 200) names += (names.empty() ? "" : ", ") + entry.name;
+    else if (!names.ends_with(", ...")) names += ", ...";
   }
   return Fail(ErrorCode::kNotFound, fmt::format("there is no chunkserver '{}'; known are: {}", name, names));
 }
@@ -233,6 +237,7 @@ Task<Status> ServerAdmin::Record(ServerId server, Edit edit) {
 
 // Reads the chunks of the server's copies, some at a time.
 Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
+  co_await servers_.AwaitProbes();
   Needs needs;
   Store::ScanOptions options;
   options.start = Key(KeyKind::kByServer, server.value);
@@ -275,6 +280,33 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
   co_return needs;
 }
 
+// Chunks that can't be read whole, and of which the server has a retired piece.
+Task<Result<uint64_t>> ServerAdmin::CountNeededRetired(ServerId server) {
+  uint64_t needed = 0;
+  Store::ScanOptions options;
+  options.start = Key(KeyKind::kDrop, server.value);
+  options.end = options.start.PrefixEnd();
+  options.max_records = kRemovedBatch;
+  while (!options.start.empty()) {
+    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(options));
+    uint64_t here = 0;
+    auto op = [&](View& view) -> Status {
+      here = 0;
+      for (const ScannedRecord& r : found.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(r.key.number(1))));
+      for (const ScannedRecord& r : found.records) {
+        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(r.key.number(1))));
+        if (!record || !FindRetired(*record, InstanceId(r.key.number(2)))) continue;
+        here += !record->lost_blocks().empty() || !servers_.RedundancyOf(*record, damage_).recoverable();
+      }
+      return {};
+    };
+    CO_TRY(co_await driver_.Execute(op));
+    needed += here;
+    options.start = found.next;
+  }
+  co_return needed;
+}
+
 Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerResponse* response) {
   const ServerEntry* entry = servers_.registry().Find(server);
   const std::string name = entry->name, uuid = entry->uuid, word = WordOfServer(servers_.registry(), *entry);
@@ -311,6 +343,12 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
         fmt::format(
             "chunkserver {1} holds {0} copies: {2} chunks have no other copy and would be lost, {3} would be short of copies, which are being made on other servers. To remove it anyway, use --force",
             needs.replicas, name, needs.lost, needs.few));
+  }
+  CO_TRY_ASSIGN(const uint64_t retired, co_await CountNeededRetired(server));
+  if (retired > 0 && dead && !force) {
+    co_return Fail(ErrorCode::kBusy,
+                   fmt::format("chunkserver {} has former copies of {} chunks that are damaged or out of reach elsewhere: "
+                               "{}. To give them up, use --force", name, retired, way_back));
   }
   response->set_replicas(needs.replicas);
   response->set_chunks_lost(needs.lost);

@@ -2,6 +2,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "common/cluster/class_label.h"
 #include "common/os/host_name.h"
 #include "common/proto/marks.pb.h"
@@ -24,7 +25,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kRecoveredAtOnce = 4;  // of replicas in doubt; a write to such a chunk starts its recovery at once
-constexpr size_t kMaxChunksInDoubt = 100000;
+const size_t kMaxChunksInDoubt = TestCap<size_t>(100000);
 constexpr Duration kConnectBack = 2s;       // how long a registration waits for that
 constexpr Duration kConnectBackAgain = 1s;  // the pause after a failure
 
@@ -284,6 +285,10 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   entry.held = held;
   servers_.reach().Registered(*id, entry.machine, entry.loopback);
   bool restarted = servers_.registry().Register(std::move(entry), connection, BootNow());
+  probes_.Registered(*id, request, restarted);
+  const std::vector<DiskState>& disks = servers_.registry().Find(*id)->disks;
+  const bool suspended = MustSuspend(servers_, *id, disks);
+  if (suspended) servers_.registry().Suspend(*id, disks, BootNow());
   NoteReach(*id, reached);
   if (!reached) background_.Spawn(ConnectBackLater(*id, connection, request.address(), request.server_uuid()));
   if (restarted) servers_.registry().Find(*id)->restarted_ns = WallClock();
@@ -321,7 +326,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   response.set_durable_txn(commit_.durable().value);
   response.set_life(life_.id);
   response.set_knows_parts(true);
-  response.set_lease_ms(held ? 0 : Milliseconds(options_.server_lease));
+  response.set_lease_ms(held || suspended ? 0 : Milliseconds(options_.server_lease));
   response.set_heartbeat_ms(Milliseconds(options_.heartbeat_interval));
   client_keys_.FillRules(response.mutable_pass_rules());
   co_return TxnId();
@@ -380,8 +385,11 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
   std::vector<DiskState> disks = DisksOf(request.disks(), options_.disk_timeout);
   ServerEntry* entry = servers_.registry().Find(id);
   if (entry && NoteDisks(journal_, *entry, disks)) entry->want_inventory = true;
-  if (entry && entry->connection == info.connection && MustSuspend(servers_, id, disks)) {
+  const bool registered = entry && entry->connection == info.connection;
+  if (registered) probes_.Heartbeat(request, &response);
+  if (registered && MustSuspend(servers_, id, disks)) {
     servers_.registry().Suspend(id, std::move(disks), BootNow());
+    if (request.lease_ended()) servers_.registry().EndLease(id, BootNow());
     client_keys_.FillRules(response.mutable_pass_rules());
     co_return TxnId();  // without a lease
   }
@@ -407,7 +415,7 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
   for (const pb::LeavingReplica& r : request.leaving()) entry->leaving.emplace_back(r.chunk(), r.instance());
   response.set_lease_ms(entry->held ? 0 : Milliseconds(options_.server_lease));
   // What was handed in may have made the chunks of replicas that no record knows.
-  const bool ready = !hand_in_.holding();
+  const bool ready = !hand_in_.holding() && !probes_.LosesLargePackets(id);
   response.set_send_inventory(ready && (entry->want_inventory || entry->inventory_open));
   response.set_durable_txn(commit_.durable().value);
   if (!request.unreachable().empty() || !servers_.reach().all_well()) {
@@ -441,7 +449,8 @@ Task<Result<TxnId>> ServerOps::BadReplica(CallInfo info, const pb::ReportBadRepl
                  .chunk = chunk,
                  .server = entry->id});
   const InstanceId instance(request.replica().instance());
-  if (request.reason() == static_cast<uint32_t>(ErrorCode::kNoReplica)) {
+  const ErrorCode reason = ErrorFromWire(request.reason());
+  if (reason == ErrorCode::kNoReplica || (!damaged && (reason == ErrorCode::kIo || reason == ErrorCode::kReadOnly))) {
     bad_.AddAbsent(chunk, instance, ~0u, entry->id);
   } else {
     bad_.Add(chunk, instance, ~0u, damaged);

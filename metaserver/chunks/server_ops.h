@@ -7,6 +7,7 @@
 #include <string>
 
 #include "common/proto/control.pb.h"
+#include "metaserver/chunks/probe_watch.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
@@ -100,6 +101,7 @@ class ServerOps {
   BadReplicas& bad_;
   Repairer& repairer_;
   DropSender& drops_;
+  ProbeWatch probes_{background_, options_, rpc_, journal_, servers_, repairer_};
 
   std::set<std::string> registering_;
   // Chunks of which a replica is in doubt, in their order; servers report them again until they are recovered.

@@ -37,7 +37,9 @@ void ServerWatch::NoteDeath(ServerId id) {
   if (!entry || !servers_.IsDead(id.value)) {
     dead_.erase(id);
   } else if (dead_.insert(id).second) {
-    const char* why = entry->ended       ? "its process has ended"
+    const char* why = entry->ended ? "its process has ended"
+                      : entry->suspended && entry->impairment != Impairment::kNone
+                          ? "it gets no lease while it is impaired"
                       : entry->suspended ? "it gets no lease while one of its disks hangs"
                                          : "it sent no heartbeat before its lease expired";
     journal_.Note({.kind = EventKind::kServerDead,

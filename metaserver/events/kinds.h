@@ -17,6 +17,7 @@ enum class EventKind {
   kHandInFailed,
   kBackupFailed,
   kBackupMade,
+  kBackupWeakened,
   kMetadataDamaged,
   kOtherCluster,
   kFilesLost,
@@ -27,6 +28,8 @@ enum class EventKind {
   // chunkservers and their disks
   kServerUp,
   kServerSilent,
+  kServerImpaired,
+  kServerHealed,
   kServerDead,
   kServerGivenUp,
   kServerRefused,

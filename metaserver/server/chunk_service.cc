@@ -12,6 +12,7 @@
 #include "metaserver/chunks/make_room.h"
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/part_repair.h"
+#include "metaserver/chunks/recall.h"
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
@@ -21,6 +22,7 @@
 #include "metaserver/chunks/server_ops.h"
 #include "metaserver/chunks/server_watch.h"
 #include "metaserver/chunks/set_copies.h"
+#include "metaserver/chunks/tree_sync.h"
 #include "metaserver/chunks/truncate.h"
 #include "metaserver/chunks/unknown.h"
 #include "metaserver/chunks/writers.h"
@@ -63,15 +65,18 @@ struct ChunkParts final : ChunkRecords::Listener {
         part_repairer(background, c.driver, c.journal, servers, damage, counters, records, builder, recovery, bad),
         copier(c.driver, servers, damage, counters, recovery, builder),
         repairer(background, c.env.options, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters,
-                 records, writers, recovery, copier, part_repairer),
+                 records, writers, recovery, copier, part_repairer, bad),
+        recaller(background, c.driver, recovery, part_repairer, bad),
         drops(background, c.env.options, c.driver, c.store, c.commit, c.file_system.life, servers, damage, counters,
-              bad, repairer),
+              bad, repairer, recaller),
         reconciler(background, c.env.options, c.driver, c.file_system.life, c.file_system.started, servers, recovery,
                    drops),
-        unknown(background, c.env.options, c.driver, c.store, c.file_system.life, servers, damage, records, reconciler),
+        unknown(background, c.env.options, c.driver, c.store, c.journal, c.file_system.life, servers, damage, records,
+                reconciler),
         adopter(c.primacy, servers, damage, records, unknown),
         room_maker(c.driver, servers, recovery, copier),
-        copy_on_write(background, c.driver, c.store, c.file_system.life, servers, records, writers, recovery, copier),
+        copy_on_write(background, c.env.options, c.backups.begun_ns(), c.driver, c.store, c.file_system.life, servers,
+                      records, writers, recovery, copier),
         truncator(background, c.driver, c.store, c.busy, c.sessions, c.file_system.life, servers, records, writers,
                   recovery, repairer, copy_on_write),
         data(background, c.driver, c.store, c.commit, c.sessions, c.leases, c.client_keys, c.file_system.life,
@@ -79,6 +84,7 @@ struct ChunkParts final : ChunkRecords::Listener {
              repairer, room_maker, truncator, copy_on_write),
         cloner(background, c.driver, c.store, c.commit, c.busy, c.sessions, c.leases, c.primacy, records, writers,
                recovery, copy_on_write, truncator, data),
+        tree_sync(background, c.driver, c.store, servers, damage, recovery),
         server_ops(background, c.env.options, c.env.rpc, c.driver, c.store, c.commit, c.journal, c.top, c.hand_in,
                    c.client_keys, c.file_system.life, servers, counters, recovery, bad, repairer, drops),
         inventory(background, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters, records, bad,
@@ -96,6 +102,7 @@ struct ChunkParts final : ChunkRecords::Listener {
 
   void DropOrdered(ServerId server) override { drops.Noted(server); }
   void RepairOrdered(ChunkId chunk) override { repairer.Add(chunk); }
+  void RoomNeeded() override { unknown.LookSoon(); }
 
   Background background;
   Chunkservers servers;
@@ -112,6 +119,7 @@ struct ChunkParts final : ChunkRecords::Listener {
   PartRepairer part_repairer;
   Copier copier;
   Repairer repairer;
+  Recaller recaller;
   DropSender drops;
   Reconciler reconciler;
   UnknownReplicas unknown;
@@ -121,6 +129,7 @@ struct ChunkParts final : ChunkRecords::Listener {
   Truncator truncator;
   DataOps data;
   Cloner cloner;
+  TreeSync tree_sync;
   ServerOps server_ops;
   Inventory inventory;
   ServerAdmin admin;
@@ -161,7 +170,6 @@ class Surveys {
              policies_) {}
 
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
-  Task<Status> SyncServers(SteadyTime deadline) { return status_.SyncServers(deadline); }
   const Status& health() const { return losses_.health(); }
 
   void Register() {
@@ -261,11 +269,11 @@ class ChunkService final : public ChunkHooks {
   Status DropReference(View& view, ChunkId chunk) override { return parts_.records.DropReference(view, chunk); }
   Status CheckCanShare() const override { return parts_.copy_on_write.CheckCanShare(); }
   void HoldCuts(bool held) override { parts_.truncator.Hold(held); }
-  bool IsCutting() const override { return parts_.truncator.IsCutting(); }
-  Task<Result<TxnId>> SyncAll(SteadyTime deadline) override {
-    CO_TRY(co_await surveys_.SyncServers(deadline));
-    co_return parts_.damage.doubt_txn;
+  std::vector<InodeId> FilesBeingCut() const override { return parts_.truncator.FilesBeingCut(); }
+  Result<std::vector<uint64_t>> GrantedIndices(View& view, SessionId session, InodeId id) override {
+    return parts_.data.GrantedIndices(view, session, id);
   }
+  Task<Status> SyncTree(TreeToSync tree) override { return parts_.tree_sync.Sync(tree); }
   uint64_t BytesShort(uint32_t copies) const override {
     return BytesShortOfTenth(parts_.servers, std::max(copies, 1u));
   }
@@ -276,13 +284,16 @@ class ChunkService final : public ChunkHooks {
     if (told.empty() && servers.reach().all_well()) return;
     servers.reach().Say(session, servers.ServersAt(told, not_serving), BootNow());
   }
+  void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const override {
+    parts_.servers.FillLeftOut(addresses);
+  }
   void SessionEnded(SessionId session) override { parts_.servers.reach().Forget(session); }
 
  private:
   void Tick() {
     parts_.watch.Tick();
     if (parts_.background.stopping()) return;
-    parts_.drops.Tick();
+    parts_.drops.Tick(hand_in_.holding());
     if (hand_in_.holding()) return;  // what was handed in may say that a chunk is being written
     parts_.repairer.Tick();
     parts_.set_copies.Tick();

@@ -219,6 +219,7 @@ void SessionOps::CountTold(Session& session, const pb::OpenSessionRequest& reque
   for (uint64_t inode : request.open_inodes()) ++counts[InodeId(inode)];
   // Both what the client says and what is known here: an answer to OPEN may not have reached the client yet.
   for (const auto& [inode, count] : counts) {
+    session.claimed_opens = true;
     for (uint32_t have = session.opens[inode]; have < count; ++have) sessions_.AddOpen(session.id, inode);
   }
   // Now, and not when the request is repeated: another client may delete the file in between.
@@ -262,6 +263,7 @@ Task<Result<TxnId>> SessionOps::KeepAlive(CallInfo info, const pb::KeepAliveRequ
   response.set_hand_in_failed(session->hand_in_failed);
   response.set_hand_in_error(session->hand_in_error);
   chunks_.SessionSays(session->id, request.unreachable(), response.mutable_not_serving());
+  chunks_.FillLeftOut(response.mutable_left_out());
   response.set_now_ns(WallClock());
   co_return commit_.logged();
 }

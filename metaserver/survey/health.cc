@@ -9,11 +9,14 @@
 
 #include "common/base/clock.h"
 #include "common/base/printable.h"
+#include "common/cluster/certainty.h"
 #include "common/cluster/contact.h"
+#include "common/cluster/fill.h"
 #include "common/cluster/states.h"
 #include "common/daemon/config.h"
 #include "common/proto/check.pb.h"
 #include "common/report/areas.h"
+#include "common/report/impairment.h"
 #include "common/report/policy.h"
 #include "common/report/standbys.h"
 #include "metaserver/chunks/server_word.h"
@@ -39,7 +42,7 @@ constexpr HealthCode kCodes[] = {
      "The only good copies of some chunks, or too many of their parts, are on servers that are down or on failed disks. They are available again when those return.",
      "start the chunkservers that are down, and bring back failed disks; to list them: shoal servers"},
     {"OLD_COPY_WAITS", pb::ERROR,
-     "Some replicas may be old, and the servers with the other copies are down. Reads of those chunks wait until one of these servers returns, or all are removed.",
+     "Some replicas may be old, and the other copies are on servers that are down or disks that are missing. Reads of those chunks wait until one of these returns, or all are given up.",
      "start the chunkservers that are down"},
     {"NO_SERVERS", pb::ERROR, "No chunkserver is running: files can be neither read nor written.",
      "start a chunkserver; if one runs, its log says why it does not reach the metaserver"},
@@ -55,12 +58,18 @@ constexpr HealthCode kCodes[] = {
     {"DISK_HUNG", pb::ERROR,
      "A disk has not finished a read or write in time (--disk-timeout of shoal-metaserver). While enough other chunkservers run, its chunkserver counts as down, with all its disks; otherwise writes may wait.",
      "read that machine's kernel log; if the disk does not recover, take it out of the chunkserver's configuration, and reboot"},
+    {kNotKnownCode, pb::WARNING,
+     "Not all chunks have been examined yet, as after the start of a server. More may be short of copies, unavailable or lost than is shown.",
+     "wait, and ask again; if it lasts, read the chunkservers' logs"},
     {"OLD_COPY", pb::WARNING,
      "A data directory has gone back in time, or files in it were put back. Those replicas are not used until they have been compared with the other copies, which needs the servers of those.",
      "wait, and start the chunkservers that are down; to see what was found: shoal events"},
     {"OTHER_CLUSTER", pb::WARNING,
      "A server of another cluster has come with this cluster's key, and was refused. Either it has the wrong data directory, or this metaserver has, and serves another file system than the one that you expect.",
      "see that both have their own disks mounted, and delete nothing before you know which has your files"},
+    {"SERVER_IMPAIRED", pb::WARNING,
+     "A chunkserver runs, but several others find that it is unreachable, loses large packets or is far slower than the rest. It counts as down, unless the cluster can't do without it, and is taken back when it has worked for a while.",
+     "check that machine's firewall, MTU, network link and disks"},
     {"UNREACHABLE", pb::WARNING,
      "A chunkserver has its connection to the metaserver, but others can't connect to it. New chunks go elsewhere, and reads use other copies.",
      "open its port in the firewalls between them"},
@@ -212,6 +221,7 @@ std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view
   for (const auto& server : status.servers()) {
     if (StateIn(server) == ServerState::kLive || IsSuperseded(status, server)) continue;
     if (HasHungDisk(server)) otherwise = "see to the disk that hangs: shoal health DISK_HUNG";
+    else if (!server.impairment().empty()) otherwise = "mend the impaired chunkserver: shoal health SERVER_IMPAIRED";
     else names.push_back(server.name());
   }
   if (names.empty()) return std::string(otherwise);
@@ -238,6 +248,32 @@ bool IsFull(const pb::ClusterStatusResponse& status) {
   }
   const uint32_t needed = std::max(1u, status.min_copies());
   return live >= needed && live - full < needed;
+}
+
+std::string NextForImpaired(const pb::ServerStatus& server, Impairment impairment) {
+  const std::string port = server.address().substr(server.address().rfind(':') + 1);
+  switch (impairment) {
+    case Impairment::kUnreachable: return OpeningOf(port) + "; if the port is open, restart the chunkserver";
+    case Impairment::kLargePacketsLost:
+      return "give its network card the MTU of its switch and of the other machines (ip link)";
+    case Impairment::kNoOutbound: return "let its firewall pass outgoing connections to the other chunkservers";
+    case Impairment::kSlowDisk:
+      return "find the disk in the chunkserver's log ('slow request'), and read the kernel's log";
+    default: return "check the speed and the errors of its network link (ethtool, ip -s link), and the machine's load";
+  }
+}
+
+void CheckImpaired(const pb::ServerStatus& server, Impairment impairment, Checks& checks) {
+  const char* const state = StateIn(server) == ServerState::kLive ? "is used only where it is needed" : "is left out";
+  if (server.probation_ms() > 0) {
+    const auto left = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(server.probation_ms()));
+    return checks.Add("SERVER_IMPAIRED",
+                      fmt::format("{} ({}) has only just healed, and {}", server.name(), server.address(), state),
+                      fmt::format("wait {}, or restart it; to see what was wrong: shoal events", FormatDuration(left)));
+  }
+  checks.Add("SERVER_IMPAIRED",
+             fmt::format("{} ({}) {}, and {}", server.name(), server.address(), ImpairmentText(impairment), state),
+             fmt::format("on {}: {}", server.name(), NextForImpaired(server, impairment)));
 }
 
 // `last`: no other server runs.
@@ -275,6 +311,10 @@ void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
     } else if (down++ == 0) {
       remove = "shoal remove " + WordFor(status, server.id(), server.name()) + " --force";
     }
+  }
+  if (with_suspects > 0 && down == 0 && status.chunks_unavailable() > 0) {
+    checks.Add("OLD_COPY_WAITS", "files are unreadable: their copies in reach may be old, and the others are missing",
+               "mount the missing disks, and restart their chunkservers; only if those disks are gone for good, and their newer bytes are given up: replace them, then run shoal scrub --accept-old");
   }
   if (with_suspects == 0 || down == 0 || with_suspects + down < status.default_copies()) return;
   checks.Add("OLD_COPY_WAITS", "files may be unreadable: their live copies may be old, and the others are down",
@@ -317,9 +357,10 @@ void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
   const auto live = static_cast<uint32_t>(std::ranges::count_if(
       status.servers(), [](const auto& server) { return StateIn(server) == ServerState::kLive; }));
   bool other_version = false;
-  if (full) checks.Add("FULL", "the file system is full: writes fail");
   for (const auto& server : status.servers()) {
-    if (StateIn(server) == ServerState::kLive)
+    const Impairment impairment = FromWord<Impairment>(server.impairment()).value_or(Impairment::kNone);
+    if (impairment != Impairment::kNone && !HasHungDisk(server)) CheckImpaired(server, impairment, checks);
+    else if (StateIn(server) == ServerState::kLive)
       other_version |= !server.version().empty() && server.version() != status.version();
     else CheckAway(status, server, live == 0, checks);
     for (const auto& disk : server.disks()) {
@@ -339,9 +380,32 @@ void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
   CheckOldCopies(status, checks);
   CheckCount(status, live, checks);
   if (other_version) checks.Add("VERSIONS_DIFFER", "some servers do not run version " + status.version());
-  if (!full && status.capacity_bytes() && status.used_bytes() > status.capacity_bytes() / 100 * kNearlyFullPercent) {
-    checks.Add("NEARLY_FULL",
-               fmt::format("{} % of the cluster's space is used", status.used_bytes() * 100 / status.capacity_bytes()));
+}
+
+// Deleting a file frees nothing while a snapshot or the trash keeps it. Empty: the usual advice is right.
+std::string NextForSpace(const pb::AreasOverview& areas) {
+  std::string next;
+  if (areas.snapshots() > 0) {
+    next = fmt::format(
+        "delete snapshots, which keep deleted files and hold {} now ('shoal snapshot delete DIR NAME'; 'shoal status' shows where), ",
+        FormatSize(areas.snapshot_bytes()));
+  }
+  if (areas.trash_bytes() > 0)
+    next += fmt::format("empty the trash, which holds {} ('shoal trash empty DIR'), ", FormatSize(areas.trash_bytes()));
+  return next.empty() ? next : next + "remove files that nothing else keeps, or add a chunkserver";
+}
+
+void CheckFill(const pb::Overview& overview, Checks& checks) {
+  const pb::ClusterStatusResponse& status = overview.status();
+  const uint64_t capacity = status.capacity_bytes(), filled = FilledBytes(status);
+  std::string next = NextForSpace(overview.areas());
+  if (status.used_bytes() < filled / 2 && filled > capacity / 2)
+    next =
+        "most of the space is taken by files that are not Shoal's: move those off the chunkservers' disks, or add a chunkserver";
+  if (IsFull(status)) {
+    checks.Add("FULL", "the file system is full: writes fail", next);
+  } else if (capacity && filled > capacity / 100 * kNearlyFullPercent) {
+    checks.Add("NEARLY_FULL", fmt::format("{} % of the cluster's space is used", filled * 100 / capacity), next);
   }
 }
 
@@ -354,6 +418,8 @@ std::string WhatMends(const pb::BrokenPath& path) {
         "on {}: name the metaserver by an address that other machines can use (meta = in /etc/shoal/chunkserver.conf, or shoal key create --meta), and restart the chunkserver",
         path.to());
   }
+  if (static_cast<ErrorReason>(path.reason()) == ErrorReason::kLargePacketsLost)
+    return fmt::format("use the same MTU on {}, {} and the switches between them (ip link)", path.from(), path.to());
   if (!MayBeFirewall(static_cast<ErrorReason>(path.reason()))) {  // something is there, but not this server
     return fmt::format("on {}: set advertise = in /etc/shoal/chunkserver.conf to the address at which others find it",
                        path.to());
@@ -420,30 +486,38 @@ void CheckAreaHealth(const pb::AreasOverview& areas, Checks& checks) {
               FormatDuration(std::chrono::ceil<std::chrono::minutes>(Duration(area.full_in_ns())));
     checks.Add(reached ? "QUOTA_REACHED" : "QUOTA_NEAR", std::move(text));
   }
+  if (areas.failed_left_out())
+    checks.Add("SNAPSHOT_FAILED", fmt::format("and {} more; to list them: shoal events", areas.failed_left_out()));
+  if (areas.near_left_out())
+    checks.Add("QUOTA_NEAR", fmt::format("{} near or at the limit", Count(areas.near_left_out(), "more quota")));
   if (const Duration age(WallClock() - areas.purged_early_ns()); age < kPurgeShown) {
     checks.Add("TRASH_PURGED", fmt::format("files have left the trash early for lack of space, last {} ago",
                                            FormatDuration(std::chrono::ceil<std::chrono::seconds>(age))));
   }
   if (!areas.old_clients().empty())
     checks.Add("QUOTA_OLD_CLIENTS",
-               Printable(fmt::format("{} can exceed quotas", fmt::join(areas.old_clients(), ", "))));
+               Printable(fmt::format(
+                   "{}{} can exceed quotas", fmt::join(areas.old_clients(), ", "),
+                   areas.old_clients_left_out() ? fmt::format(" and {} more", areas.old_clients_left_out()) : "")));
 }
 
 void CheckChunks(const pb::Overview& overview, Checks& checks) {
   const pb::ClusterStatusResponse& status = overview.status();
   const bool unreadable_parts =
       std::ranges::any_of(overview.parts(), [](const auto& n) { return n.present() < n.k(); });
+  if (!status.not_known().empty()) checks.Add(kNotKnownCode, status.not_known());
+  const std::string at_least = status.more_files() ? "at least " : "";
   if (status.chunks_lost()) {
     checks.Add("CHUNKS_LOST",
                fmt::format("{} of {} lost, with no good copy{} left{}", Count(status.chunks_lost(), "chunk"),
-                           Count(status.files_lost(), "file"), overview.parts().empty() ? "" : " or too few parts",
-                           SomeNames(status, pb::LOST)),
+                           at_least + Count(status.files_lost(), "file"),
+                           overview.parts().empty() ? "" : " or too few parts", SomeNames(status, pb::LOST)),
                NextForLost(overview.areas()));
   }
   if (status.chunks_unavailable()) {
     checks.Add("CHUNKS_UNAVAILABLE",
                fmt::format("{} of {} unavailable, with {}{}", Count(status.chunks_unavailable(), "chunk"),
-                           Count(status.files_unavailable(), "file"),
+                           at_least + Count(status.files_unavailable(), "file"),
                            unreadable_parts ? "all good copies or too many parts damaged or out of reach"
                                             : "good copies only on servers that are down",
                            SomeNames(status, pb::UNAVAILABLE)),
@@ -597,6 +671,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
   if (!overview.other_cluster().empty()) checks.Add("OTHER_CLUSTER", overview.other_cluster());
   CheckMetadata(overview, checks);
   CheckStandbys(overview.standbys(), status.version(), checks);
+  CheckFill(overview, checks);
   CheckServers(status, checks);
   CheckPaths(status, checks);
   CheckChunks(overview, checks);

@@ -6,6 +6,7 @@
 #include <map>
 
 #include "common/base/limits.h"
+#include "common/base/test_cap.h"
 #include "common/daemon/version.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/chunkservers.h"
@@ -15,17 +16,20 @@
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/room.h"
 #include "metaserver/chunks/sync_failure.h"
+#include "metaserver/chunks/tree_sync.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/path.h"
 #include "metaserver/namespace/usage.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/survey/certainty.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kLookAgain = 200ms;  // when servers are dead that have what nobody else has
-constexpr Duration kBrokenFor = 3s;     // else it may be over before anybody has looked
+constexpr Duration kLookAgain = 200ms;      // when servers are dead that have what nobody else has
+constexpr Duration kImpairmentShown = 15s;  // after its last heartbeat; then it is simply down
+constexpr Duration kBrokenFor = 3s;         // else it may be over before anybody has looked
 
 uint64_t MillisecondsSince(BootTime then, BootTime now) {
   return then >= now ? 0
@@ -54,9 +58,14 @@ void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) cons
   const ServerState state = servers_.registry().State(entry, now);
   out->set_state(
       WordOf(state != ServerState::kLive && servers_.InMaintenance(entry) ? ServerState::kMaintenance : state));
+  if (!entry.ended && now - entry.last_heartbeat < kImpairmentShown) {
+    out->set_impairment(WordOf(entry.impairment));
+    if (entry.probation_end != BootTime{0}) out->set_probation_ms(1 + MillisecondsSince(now, entry.probation_end));
+  }
   SpaceSum space = entry.space();
   out->set_capacity_bytes(space.capacity);
   out->set_used_bytes(space.used);
+  out->set_filled_bytes(space.filled);
   out->set_free_bytes(space.free);
   out->set_replicas(entry.replicas());
   out->set_last_heartbeat_ms(MillisecondsSince(entry.last_heartbeat, now));
@@ -68,6 +77,7 @@ void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) cons
     d->set_path(disk.path);
     d->set_capacity_bytes(disk.capacity);
     d->set_used_bytes(disk.used);
+    d->set_filled_bytes(disk.usage().filled());
     d->set_free_bytes(disk.free);
     d->set_state(WordOf(disk.failed                      ? DiskCondition::kFailed
                         : disk.hung                      ? DiskCondition::kHung
@@ -85,7 +95,8 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
   auto add = [&](const std::string& from, const std::string& host, const Reach::Servers& servers) {
     for (const auto& [id, broken] : servers) {
       const ServerEntry* to = servers_.registry().Find(id);
-      if (!to || !servers_.registry().IsLive(id, now) || now - broken.since < kBrokenFor) continue;
+      if (!to || now - broken.since < kBrokenFor) continue;
+      if (!servers_.registry().IsLive(id, now) && to->impairment != Impairment::kUnreachable) continue;
       pb::BrokenPath* path = out->add_broken_paths();
       path->set_from(from);
       path->set_from_host(host.empty() && to->connection ? to->connection->local_host() : host);
@@ -96,9 +107,12 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
     }
   };
   add("the metaserver", "", servers_.reach().by_metaserver());
-  for (const auto& [id, servers] : servers_.reach().by_server()) {
+  std::map<ServerId, Reach::Servers> by_server = servers_.reach().probed();
+  for (const auto& [id, servers] : servers_.reach().by_server()) by_server[id].insert(servers.begin(), servers.end());
+  for (const auto& [id, servers] : by_server) {
     const ServerEntry* from = servers_.registry().Find(id);
-    if (from && from->connection) add(from->name, from->connection->peer_host(), servers);
+    if (from && from->connection && from->impairment == Impairment::kNone)
+      add(from->name, from->connection->peer_host(), servers);
   }
   for (const auto& [id, servers] : servers_.reach().by_session()) {
     const Session* from = sessions_.Find(id);
@@ -116,7 +130,10 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
 
 Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRequest&,
                                              pb::ClusterStatusResponse& response) {
+  Unexamined left = KnowledgeOf(servers_, damage_);  // the scan does not see what is reported while it runs
   CO_TRY_ASSIGN(LossWatch::Found found, co_await losses_.Look());
+  left.servers = std::max(left.servers, KnowledgeOf(servers_, damage_).servers);
+  left.chunks = !found.complete;
   response.set_cluster_uuid(rpc_.cluster_uuid);
   response.set_incarnation(rpc_.incarnation);
   response.set_txn(commit_.submitted().value);
@@ -137,8 +154,10 @@ Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRe
   response.set_chunks_short(found.chunks_short);
   response.set_chunks_unavailable(found.chunks_unavailable);
   response.set_chunks_lost(found.chunks_lost);
-  response.set_files_unavailable(found.files_unavailable.size());
-  response.set_files_lost(found.files_lost.size());
+  response.set_files_unavailable(found.files_unavailable.count);
+  response.set_files_lost(found.files_lost.count);
+  response.set_more_files(found.more_files);
+  response.set_not_known(WhyNotKnown(left));
   losses_.FillTroubled(found, &response);
   response.set_version(Version());
   response.set_replicas_bad_total(counters_.bad_replicas.value());
@@ -147,6 +166,7 @@ Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRe
   SpaceSum space = servers_.registry().Space(BootNow());
   response.set_capacity_bytes(space.capacity);
   response.set_used_bytes(space.used);
+  response.set_filled_bytes(space.filled);
   response.set_free_bytes(space.free);
   if (!servers_.reach().all_well()) FillBrokenPaths(&response);
   response.set_sessions(static_cast<uint32_t>(sessions_.all().size()));
@@ -231,11 +251,15 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
       dead |= !sync.done;
     }
     if (!dead) co_return Status();
-    CO_TRY_ASSIGN(LossWatch::Found found, co_await losses_.Look());
+    CO_TRY_ASSIGN(LossWatch::Found found, co_await losses_.LookUntil(deadline));
     bool back =
         std::ranges::any_of(servers, [&](const auto& s) { return !s.second.done && !servers_.IsDead(s.first.value); });
     const uint64_t unsure = found.chunks_unavailable - found.coded_unavailable;  // parts are always synced
-    if (!back && unsure == 0) co_return Status();
+    const Assessment assessment = Assess(unsure > 0, WhyNotKnown({.chunks = !found.complete}));
+    if (assessment == Assessment::kNotKnownYet)
+      co_return Fail(ErrorCode::kTimeout,
+                     "the chunks of the chunkservers that are down could not all be checked in time");
+    if (!back && assessment == Assessment::kWell) co_return Status();
     if (std::chrono::steady_clock::now() >= deadline || background_.stopping()) {
       co_return Fail(
           ErrorCode::kUnavailable,
@@ -245,9 +269,13 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
   }
 }
 
-Task<Result<TxnId>> StatusOps::SyncAll(CallInfo info, const pb::SyncAllRequest&, pb::SyncAllResponse& response) {
+Task<Result<TxnId>> StatusOps::SyncAll(CallInfo info, const pb::SyncAllRequest& request,
+                                       pb::SyncAllResponse& response) {
   TxnId seen = commit_.submitted();
-  Status synced = co_await SyncServers(info.deadline);
+  TreeSync tree_sync(background_, driver_, store_, servers_, damage_, recovery_);
+  Status synced;
+  if (request.inode()) synced = co_await tree_sync.Sync(TreeOf(request));
+  else synced = co_await SyncServers(info.deadline);
   CO_TRY(co_await commit_.Wait(seen, CommitLevel::kDurable));
   if (!synced) co_return Fail(synced.error());
   response.set_doubt_txn(damage_.doubt_txn.value);
@@ -267,7 +295,7 @@ Status StatusOps::StatFs(View& view, const pb::StatFsRequest& request, pb::StatF
 }
 
 static void FillOpeners(const Sessions& sessions, InodeId inode, pb::StatPathResponse* response) {
-  constexpr int kMaxOpeners = 1000;
+  static const uint64_t kMaxOpeners = TestCap<uint64_t>(1000);
   uint64_t count = 0;
   for (const auto& [id, session] : sessions.all()) {
     const auto open = session->opens.find(inode);

@@ -2,12 +2,13 @@
 
 #include <algorithm>
 
+#include "common/base/test_cap.h"
 #include "metaserver/chunks/server_admin.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr int kStopFiles = 500;               // named in one answer
+const int kStopFiles = TestCap(500);          // named in one answer
 constexpr size_t kStopNameBytes = 256 << 10;  // of names
 
 }  // namespace
@@ -20,7 +21,7 @@ Status StopVisitor::BeginPage(const pb::SafeToStopRequest& request, pb::SafeToSt
   }
   uint32_t left = 0;
   for (const auto& [id, entry] : servers_.registry().all()) {
-    left += servers_.IsLive(id.value) && !servers_.InMaintenance(entry) && !stopped_.contains(id.value);
+    left += servers_.IsDependable(id.value) && !servers_.InMaintenance(entry) && !stopped_.contains(id.value);
   }
   response->set_servers_left(left);
   response->set_servers_needed(servers_.MinCopies(default_copies_));

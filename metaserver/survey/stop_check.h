@@ -16,6 +16,8 @@ class StopVisitor final : public WalkVisitor {
  public:
   StopVisitor(Chunkservers& servers, const KnownDamage& damage, const uint32_t& default_copies)
       : servers_(servers), damage_(damage), default_copies_(default_copies) {}
+  // A server that has just returned counts only when others have reached it.
+  Task<void> Prepare() { return servers_.AwaitProbes(); }
   // kNotFound: no such server.
   Status BeginPage(const pb::SafeToStopRequest& request, pb::SafeToStopResponse* response);
   void EndPage(const FileWalk& walk, pb::SafeToStopResponse* response);

@@ -15,6 +15,7 @@ namespace shoal::meta {
 //   is of that moment. An error ends the call.
 //   void EndPage(const FileWalk& walk, Response* response), when the page is full, the walk is done, or it took long
 //   enough.
+//   Optionally Task<void> Prepare(), which is awaited before the first page.
 // Namespace thread; owner: ChunkService.
 template <typename Request, typename Response, typename Visitor>
 class WalkMethod {
@@ -60,6 +61,9 @@ class WalkMethod {
   }
 
   Task<Status> Page(Run* run, const Request* request, Response* response) {
+    if constexpr (requires { &Visitor::Prepare; }) {
+      if (run->page == 0) co_await run->visitor.Prepare();
+    }
     auto until = std::chrono::steady_clock::now() + kPageTime;
     CO_TRY(run->visitor.BeginPage(*request, response));
     do {

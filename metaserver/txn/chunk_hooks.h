@@ -8,6 +8,16 @@
 
 namespace shoal::meta {
 
+// Files whose data is to be made durable. A plain value.
+struct TreeToSync {
+  InodeId top;            // a file or a directory
+  uint64_t snapshot = 0;  // 0: the live tree
+  // With a snapshot: a loss of its data after `began` is an error, and the servers had all of it at `recorded`.
+  TxnId began, recorded;
+  InodeId root;         // where paths in errors begin; none: errors name inodes
+  SteadyTime deadline;  // for waiting; a search through a large tree goes on beyond it
+};
+
 // Implemented by metaserver/chunks/ (and by fakes in tests). Namespace thread. Functions with a View are parts of an
 // operation: they follow its rules (errors are returned at once, no effects but through the View).
 class ChunkHooks : public Component {
@@ -36,11 +46,13 @@ class ChunkHooks : public Component {
   virtual Status DropReference(View&, ChunkId) { return {}; }
   // An error says why no chunk may become shared now.
   virtual Status CheckCanShare() const { return {}; }
-  // While held, no truncation begins to cut a chunk. `IsCutting`: one is under way.
+  // While held, no truncation begins to cut a chunk. `FilesBeingCut`: where one is under way.
   virtual void HoldCuts(bool) {}
-  virtual bool IsCutting() const { return false; }
-  // As SYNC_ALL; gives its doubt_txn.
-  virtual Task<Result<TxnId>> SyncAll(SteadyTime) { co_return TxnId(); }
+  virtual std::vector<InodeId> FilesBeingCut() const { return {}; }
+  // The extents of an open file for which the session may hold a write grant.
+  virtual Result<std::vector<uint64_t>> GrantedIndices(View&, SessionId, InodeId) { return {}; }
+  // See TreeSync (metaserver/chunks/tree_sync.h).
+  virtual Task<Status> SyncTree(TreeToSync) { co_return Status(); }
   // How much file data with so many copies must go until a tenth of the space is free. 0 also while servers are
   // missing.
   virtual uint64_t BytesShort(uint32_t) const { return 0; }
@@ -51,6 +63,8 @@ class ChunkHooks : public Component {
   // All chunkservers to which a client can't connect now. Addresses at which there is none go into `not_serving`.
   virtual void SessionSays(SessionId, const google::protobuf::RepeatedPtrField<pb::Unreachable>&,
                            google::protobuf::RepeatedPtrField<std::string>*) {}
+  // Adds the addresses of chunkservers that run, but get no lease.
+  virtual void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>*) const {}
   // The session is gone: its grants are, too.
   virtual void SessionEnded(SessionId session) = 0;
 };

@@ -5,6 +5,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "common/cluster/fill.h"
 #include "common/cluster/states.h"
 #include "common/proto/meta.pb.h"
 #include "common/proto/servers.pb.h"
@@ -17,6 +18,7 @@ namespace {
 
 std::string StateText(const pb::ServerStatus& server, const pb::ServerNotes& notes) {
   std::string state = server.state();
+  if (!server.impairment().empty()) state += ", impaired";
   if (notes.draining()) state += ", draining";
   const bool said = StateIn(server) == ServerState::kMaintenance && !notes.draining();
   if (notes.maintenance_ns()) {
@@ -68,7 +70,7 @@ int RunServers(const Arguments& arguments) {
     servers.push_back(std::move(object));
     table.Row(with_class(
         {fmt::format("{}", server.id()), server.name(), StateText(server, said),
-         server.rack().empty() ? "-" : server.rack(), server.host(), Fill(server.used_bytes(), server.capacity_bytes()),
+         server.rack().empty() ? "-" : server.rack(), server.host(), Fill(FilledBytes(server), server.capacity_bytes()),
          FormatSize(server.used_bytes()), FormatSize(server.capacity_bytes()), fmt::format("{}", server.replicas()),
          fmt::format("{}", server.load()),
          FormatDuration(std::chrono::milliseconds(server.last_heartbeat_ms())) + " ago", server.version()},
@@ -76,7 +78,7 @@ int RunServers(const Arguments& arguments) {
     for (const auto& disk : server.disks()) {
       disks.Row({server.name() + ":" + disk.path(),
                  disk.reason().empty() ? disk.state() : disk.state() + ": " + disk.reason(),
-                 Fill(disk.used_bytes(), disk.capacity_bytes()), FormatSize(disk.used_bytes()),
+                 Fill(FilledBytes(disk), disk.capacity_bytes()), FormatSize(disk.used_bytes()),
                  FormatSize(disk.capacity_bytes()), FormatSize(disk.free_bytes())});
     }
   }

@@ -62,7 +62,7 @@ shoal_options* shoal_options_new(void);
  *   name          shown by `shoal status`
  *   root          paths begin at this directory
  *   timeout       seconds to wait for absent servers; default 300
- *   write_memory  bytes that are gathered at most; default 64 MiB
+ *   write_memory  bytes that are gathered at most (half as much again while a file is stuck); default 64 MiB
  *   read_ahead    bytes that are fetched ahead for each sequential reader; default 4 MiB, 0: none
  *   uid, gid      on whose behalf files are used; default: this process's effective ids and groups
  *   groups        supplementary groups: numbers and commas

@@ -1,0 +1,176 @@
+#include "common/cluster/prober.h"
+
+#include <algorithm>
+
+#include "common/base/clock.h"
+#include "common/cluster/unreached.h"
+
+namespace shoal {
+namespace {
+
+constexpr Duration kProbeInterval = 1s, kProbeTimeout = 2s;
+constexpr size_t kProbeBytes = 16 << 10;  // more than a jumbo frame
+constexpr size_t kBulkBytes = 256 << 10;
+constexpr size_t kProgressBytes = 2 << 10;  // more than one ordinary packet
+constexpr int kBulkRest = 8;                // times as long as a bulk probe took: the link may be needed for data
+
+uint32_t CeilMilliseconds(Duration time) {
+  return static_cast<uint32_t>(std::chrono::ceil<std::chrono::milliseconds>(time).count());
+}
+
+}  // namespace
+
+// The probes of one target. Owners: the Prober and the task that runs it.
+class Prober::Link {
+ public:
+  Link(EventLoop& loop, RpcContext& context, std::vector<Address> addresses)
+      : loop_(loop), channel_(loop, context, std::move(addresses)), wake_(loop) {}
+
+  static Task<void> Run(std::shared_ptr<Link> self) {
+    while (!self->closed_) {
+      const SteadyTime next = Now() + kProbeInterval;
+      co_await self->Probe();
+      co_await self->ProbeBulk();
+      if (self->closed_ || Now() >= next) continue;
+      const auto alarm = self->loop_.RunAfter(next - Now(), [link = self.get()] { link->wake_.WakeAll(); });
+      co_await self->wake_.Wait();
+    }
+    co_await self->channel_.Stop();
+  }
+
+  void Close() {
+    closed_ = true;
+    channel_.Close();
+    wake_.WakeAll();
+  }
+
+  void set_target(const pb::ProbeTarget& target) { target_ = target; }
+  bool has_report() const { return last_.began != SteadyTime{}; }
+
+  pb::ProbeReport Report() const {
+    pb::ProbeReport report;
+    report.set_server(target_.server());
+    report.set_failures(failures_);
+    if (failures_ > 0) {
+      report.mutable_failure()->set_why(why_.text);
+      report.mutable_failure()->set_reason(static_cast<uint32_t>(why_.reason));
+    }
+    report.set_age_ms(CeilMilliseconds(Now() - (failures_ >= kFailedProbes ? before_ : last_).began));
+    report.set_time_ms(CeilMilliseconds(std::min(last_.took, before_.took)));
+    report.set_bulk_ms(CeilMilliseconds(std::min(last_bulk_, bulk_before_)));
+    report.set_round_trip_ms(CeilMilliseconds(round_trip_));
+    return report;
+  }
+
+ private:
+  struct Sample {
+    SteadyTime began{};
+    Duration took{0};
+  };
+
+  Task<void> Probe() {
+    const SteadyTime began = Now();
+    const Result<Duration> took = co_await Exchange();
+    before_ = std::exchange(last_, Sample{began, took.value_or(kProbeTimeout)});
+    failures_ = took ? 0 : failures_ + 1;
+    if (took) co_return;
+    why_ = WhyUnreached::Of(took.error());
+    channel_.Disconnect(took.error());  // TCP's backoff would hide that the link has healed
+  }
+
+  // How long the small and the large message took together.
+  Task<Result<Duration>> Exchange() {
+    CO_TRY_ASSIGN(const std::shared_ptr<Connection> connection, co_await channel_.Get(kProbeTimeout));
+    const SteadyTime began = Now();
+    CO_TRY(co_await Echo(connection, 0));
+    round_trip_ = std::min<Duration>(round_trip_, Now() - began);
+    const uint64_t sent_before = connection->sent().queued, received_before = connection->received_bytes();
+    const Status echoed = co_await Echo(connection, kProbeBytes);
+    const Duration took = Now() - began;
+    if (echoed) co_return took;
+    if (echoed.error().code != ErrorCode::kTimeout) co_return Fail(echoed.error());
+    const Connection::Sent sent = connection->sent();
+    const bool sending = sent.acknowledged > sent_before + kProgressBytes && sent.acknowledged < sent.queued;
+    if (!sending && connection->received_bytes() <= received_before + kProgressBytes)
+      co_return Fail(ErrorCode::kTimeout, "large packets are lost", ErrorReason::kLargePacketsLost);
+    channel_.Disconnect(echoed.error());
+    co_return took;
+  }
+
+  Task<void> ProbeBulk() {
+    if (!target_.bulk()) last_bulk_ = bulk_before_ = Duration{0};
+    const std::shared_ptr<Connection> connection = channel_.current();
+    const SteadyTime began = Now();
+    if (!target_.bulk() || !connection || began < next_bulk_) co_return;
+    const Status echoed = co_await Echo(connection, kBulkBytes);
+    if (!echoed) channel_.Disconnect(echoed.error());
+    bulk_before_ = std::exchange(last_bulk_, Now() - began);
+    next_bulk_ = Now() + kBulkRest * std::min(last_bulk_, bulk_before_);
+  }
+
+  Task<Status> Echo(std::shared_ptr<Connection> connection, size_t bytes) {
+    pb::PingRequest request;
+    request.set_echo(true);
+    Payload payload;
+    if (bytes > 0) payload.push_back(Buffer::Zeros(bytes));
+    auto answer =
+        co_await CallTyped<pb::PingResponse>(connection, pb::PING, request, std::move(payload), kProbeTimeout);
+    if (!answer) {
+      if (answer.error().code == ErrorCode::kTimeout) answer.error().reason = ErrorReason::kNoAnswer;
+      co_return Fail(std::move(answer).error());
+    }
+    if (!target_.uuid().empty() && answer->message.server_uuid() != target_.uuid())
+      co_return Fail(ErrorCode::kNotPermitted, "another server answers there");
+    co_return Status();
+  }
+
+  EventLoop& loop_;
+  Channel channel_;
+  WaitList wake_;
+  pb::ProbeTarget target_;
+  bool closed_ = false;
+  Sample last_, before_;
+  uint32_t failures_ = 0;
+  WhyUnreached why_;
+  Duration round_trip_ = kProbeTimeout;
+  Duration last_bulk_{0}, bulk_before_{0};
+  SteadyTime next_bulk_{};
+};
+
+void Prober::Add(const pb::ProbeTarget& target) {
+  if (const auto known = links_.find(target.address()); known != links_.end()) return known->second->set_target(target);
+  Result<std::vector<Address>> addresses = Address::ParseAll(target.address(), kChunkPort);
+  if (stopped_ || !addresses) return;
+  const auto link = std::make_shared<Link>(loop_, context_, std::move(*addresses));
+  link->set_target(target);
+  links_.emplace(target.address(), link);
+  tasks_.Spawn(Link::Run(link));
+}
+
+void Prober::Remove(const std::string& address) {
+  if (const auto removed = links_.extract(address)) removed.mapped()->Close();
+}
+
+void Prober::SetTargets(const Targets& targets) {
+  for (auto next = links_.begin(); next != links_.end();) {
+    const std::string address = (next++)->first;
+    if (std::ranges::none_of(targets, [&](const auto& target) { return target.address() == address; })) Remove(address);
+  }
+  for (const pb::ProbeTarget& target : targets) Add(target);
+}
+
+std::map<std::string, pb::ProbeReport> Prober::Reports() const {
+  std::map<std::string, pb::ProbeReport> reports;
+  for (const auto& [address, link] : links_) {
+    if (link->has_report()) reports.emplace(address, link->Report());
+  }
+  return reports;
+}
+
+Task<void> Prober::Stop() {
+  stopped_ = true;
+  SetTargets(Targets());
+  co_await tasks_.Join();
+}
+
+}  // namespace shoal
