@@ -88,12 +88,12 @@ groups:
           description: "Upgrade them; to list them: shoal health POLICY_OLD_CLIENTS"
 
       - alert: ShoalNearlyFull
-        expr: shoal_metaserver_used_bytes > 0.9 * shoal_metaserver_capacity_bytes
+        expr: shoal_metaserver_filled_bytes > 0.9 * shoal_metaserver_capacity_bytes
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "More than 90 % of the space is in use"
-          description: "Add a chunkserver, or delete files: shoal df"
+          description: "Add a chunkserver, or delete files and the snapshots or trash that keep them: shoal df"
 
       - alert: ShoalDiskLies
         expr: increase(shoal_chunkserver_corrupt_blocks_total[1h]) > 0 or increase(shoal_metaserver_differing_chunks_total[1h]) > 0

@@ -216,6 +216,7 @@ pb::DiskReport Disk::Report() const {
   report.set_file_system(fs_id_);
   report.set_fs_capacity_bytes(fs_capacity_);
   report.set_fs_free_bytes(fs_free_);
+  report.set_fs_reserved_bytes(fs_reserved_);
   report.set_failed(failed());
   report.set_stalled_ms(static_cast<uint64_t>(work_->LongestRunning() / 1ms));
   report.set_replicas(static_cast<uint64_t>(std::max<int64_t>(0, replicas_.load())));
@@ -262,6 +263,17 @@ Error Disk::JudgeUnreadable(ChunkId chunk, InstanceId instance, Error why) {
   unreadable_.emplace(chunk, instance);
   if (unreadable_.size() < kUnreadableFiles) why.code = ErrorCode::kCorrupt;
   return why;
+}
+
+Status Disk::ProbeReads() {
+  for (const char* name : {kIdentityName, kHistoryName}) {
+    const auto file = files_.Open(path() + "/" + name, Files::Mode::kRead);
+    if (!file) return {};
+    alignas(kBlockSize) std::array<uint8_t, kBlockSize> block{};
+    const Result<size_t> read = (*file)->ReadDisk(0, block);
+    if (read || read.error().code != ErrorCode::kIo) return {};
+  }
+  return Fail(ErrorCode::kIo, "all reads fail");
 }
 
 void Disk::NoteReadable() {

@@ -38,7 +38,7 @@ enum class UseReserve {
 
 // A data directory that is open and locked:
 //   DIR/identity, DIR/lock, DIR/run, DIR/intent, DIR/chunks/XX/<chunk>.<instance>, DIR/packs/ (small replicas),
-//   DIR/tmp/ (copies that are not finished), DIR/history, DIR/suspects
+//   DIR/tmp/ (copies that are not finished), DIR/history, DIR/suspects, DIR/damaged
 // Owner: the ReplicaStore. Any thread unless said. A failure of the disk is kept (failed()), logged and reported by
 // heartbeats; nothing new is placed on it from then on, what it still can read is read.
 class Disk {
@@ -57,7 +57,11 @@ class Disk {
   const std::string& mount() const { return mount_; }  // where its file system is mounted
   // Its path leads to another directory than the one that was opened, or to none (blocks; on a disk thread).
   bool WasSwapped();
+  // kIo if none of the directory's own files can be read from the disk (blocks; on a disk thread).
+  Status ProbeReads();
   History& history() { return history_; }
+  // The replicas that were reported as damaged, so that the next process reports them, too.
+  Suspects& damaged() { return damaged_; }
   // The replicas whose last writes were completed by Scan.
   const std::set<History::Name>& settled() const { return settled_; }
   Run run() const { return run_; }
@@ -176,6 +180,7 @@ class Disk {
   Run run_;
   Packs packs_{*this};
   History history_{files_, directory_.path};
+  Suspects damaged_{kDamagedName};
   std::string mount_;
   std::set<History::Name> settled_;
   std::mutex sweeping_;
@@ -186,7 +191,7 @@ class Disk {
   std::atomic<int64_t> used_{0};
   std::atomic<int64_t> replicas_{0};
   std::atomic<uint64_t> fs_capacity_{0};
-  std::atomic<uint64_t> fs_free_{0};
+  std::atomic<uint64_t> fs_free_{0}, fs_reserved_{0};
   std::atomic<uint64_t> fs_id_{0};
   static constexpr uint64_t kCountedInodes = uint64_t{1} << 40;  // more are no limit
   static constexpr int64_t kUnlimitedInodes = INT64_MAX;

@@ -87,6 +87,7 @@ void Disk::RefreshSpace() {
   }
   fs_capacity_ = space->capacity_bytes;
   fs_free_ = space->free_bytes;
+  fs_reserved_ = space->reserved_bytes;
   fs_id_ = space->id;
   const bool limited = space->inodes > 0 && space->free_inodes < kCountedInodes;
   free_inodes_ = limited ? static_cast<int64_t>(space->free_inodes - std::min(space->free_inodes, kReservedInodes))

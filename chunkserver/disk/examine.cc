@@ -15,8 +15,8 @@ namespace {
 
 Status RequireEmpty(const std::string& path, const std::vector<std::string>& names) {
   static const std::set<std::string> harmless = {
-      "lock", "intent",   "lost+found", "identity.new", "run",          "run.new",   "chunks",
-      "tmp",  kPacksName, kHistoryName, kSuspectsName,  kConfirmedName, kDurableFile};
+      "lock", "intent",   "lost+found", "identity.new", "run",          "run.new",    "chunks",
+      "tmp",  kPacksName, kHistoryName, kSuspectsName,  kConfirmedName, kDurableFile, kDamagedName};
   for (const std::string& name : names) {
     if (harmless.contains(name)) continue;
     return Fail(

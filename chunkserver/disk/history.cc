@@ -187,6 +187,7 @@ void History::Tell(std::string finding) {
   LogWarning("{}", finding);
   std::lock_guard lock(mutex_);
   if (findings_.size() < kMaxFindings) findings_.push_back(std::move(finding));
+  else findings_.back() = path() + ": more was found; see the log of the chunkserver";
   if (on_news_) on_news_();
 }
 

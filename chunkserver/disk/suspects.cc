@@ -65,7 +65,7 @@ void Suspects::WantAll() {
 }
 
 Status Suspects::Load(Files& files, const std::string& directory, const std::vector<Name>& present) {
-  const std::string path = directory + "/" + kSuspectsName;
+  const std::string path = directory + "/" + file_name_;
   TRY_ASSIGN(const std::string bytes, ReadSmallFile(files, path, kLongestList));
   std::vector<uint64_t> numbers(bytes.size() / 8);
   if (bytes.size() % 24 != 8) return Fail(ErrorCode::kCorrupt, path + " is cut short");
@@ -98,7 +98,7 @@ Result<bool> Suspects::Save(Files& files, const std::string& directory, bool exa
   const size_t count = numbers.size() / 3;
   numbers.push_back(Checksum(numbers.data(), numbers.size() * 8));
   Status written =
-      ReplaceFile(files, directory, kSuspectsName, {reinterpret_cast<const char*>(numbers.data()), numbers.size() * 8});
+      ReplaceFile(files, directory, file_name_, {reinterpret_cast<const char*>(numbers.data()), numbers.size() * 8});
   std::lock_guard lock(mutex_);
   grown_ |= !written;
   TRY(std::move(written));

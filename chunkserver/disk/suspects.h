@@ -14,17 +14,22 @@
 
 namespace shoal {
 
-inline constexpr char kSuspectsName[] = "suspects";
+inline constexpr char kSuspectsName[] = "suspects", kDamagedName[] = "damaged";
 
 // A suspect is not read, written, synced or copied until a recovery has made it equal to the other copies. The list is
 // kept in DIR/suspects; a name too many there costs one recovery. Owner: the History. Any thread; Load and Save wait
 // for the disk, one at a time.
+//
+// The Disk has a second list of this form, DIR/damaged, whose replicas stay in use.
 class Suspects {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
 
   // kFileTimes: nothing else speaks against it, and chown changes them, too.
   enum class Sign { kFileTimes, kContent };
+
+  explicit Suspects(const char* file_name) : file_name_(file_name) {}
+  Suspects() = default;
 
   std::optional<Sign> Find(const Name& name) const;
   bool Has(const Name& name) const { return Find(name).has_value(); }
@@ -48,6 +53,7 @@ class Suspects {
   Result<bool> Save(Files& files, const std::string& directory, bool exact);
 
  private:
+  const char* file_name_ = kSuspectsName;
   std::atomic<size_t> size_{0};  // of both sets
   mutable std::mutex mutex_;     // guards what follows
   std::map<Name, Sign> waiting_, unwanted_;

@@ -1,6 +1,9 @@
 // SET_VERSION: the second step of a recovery. The replica is made equal to the source and takes the new version.
 #include <fmt/format.h>
 
+#include <algorithm>
+
+#include "chunkserver/ops/building.h"
 #include "chunkserver/ops/copy.h"
 #include "chunkserver/ops/service.h"
 #include "common/base/fault_point.h"
@@ -34,6 +37,7 @@ Status RaiseOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica,
   {
     std::lock_guard lock(replica->mutex);
     replica->version = version;
+    replica->set_aside = false;
     if (whole) replica->damaged.reset();
     replica->disk.history().suspects().Remove(replica->name());
     replica->synced_changes = replica->changes;
@@ -48,8 +52,28 @@ Status RaiseOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica,
   return {};
 }
 
+// A replica whose healed blocks still can't be read must leave the chain, or it fails the same write again.
+Task<Status> ReadBack(ReplicaStore& store, std::shared_ptr<Replica> replica, Copying* copying) {
+  CO_TRY_ASSIGN(const std::vector<uint32_t> damaged, co_await copying->FindDamaged());
+  if (damaged.empty()) co_return Status();
+  const Error why{ErrorCode::kCorrupt,
+                  fmt::format("{} blocks can't be read although they were written again", damaged.size())};
+  store.MarkBad(replica, why);
+  co_return Fail(why);
+}
+
 OtherReplicas OthersOf(const pb::SetVersionRequest& message) {
-  return {{message.others().begin(), message.others().end()}, message.sure_others()};
+  OtherReplicas others{{message.others().begin(), message.others().end()}, message.sure_others()};
+  others.replicas.insert(others.replicas.end(), message.retired().begin(), message.retired().end());
+  others.retired = static_cast<size_t>(message.retired_size());
+  return others;
+}
+
+// On a disk thread. 0: the table can't be read.
+uint64_t ReadDigest(Replica& replica, ReplicaFile& file) {
+  std::shared_lock io(replica.io);
+  const Result<std::vector<uint64_t>> table = file.ReadTable();
+  return table ? KnownDigestOf(*table) : 0;
 }
 
 }  // namespace
@@ -69,6 +93,7 @@ Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared
     co_return Fail(std::move(blocks).error());
   }
   if (blocks->empty() || !message.source().empty()) co_return false;
+  if (message.table_is_current()) co_return true;
   size_t found = blocks->size();
   Copying copying(loop_, node_, peers_, std::nullopt, OthersOf(message), replica, file, 0);
   CO_TRY(co_await copying.Heal(&*blocks, true));
@@ -128,7 +153,10 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
     }
     co_return level;
   }
-  *whole = verify_own && copying.still_damaged() == 0;
+  *whole = verify_own && copying.still_damaged() == 0 && std::ranges::count(table->entries, kUnreadable) == 0;
+  if (*whole && copying.bytes() > 0 && replica->disk.damaged().Has(replica->name())) {
+    CO_TRY(co_await ReadBack(*node_.store, replica, &copying));
+  }
   LogInfo("updated chunk {:016x} from {}: {} bytes copied", replica->chunk.value, message.source(), copying.bytes());
   co_return Status();
 }
@@ -140,7 +168,7 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
   {
     std::lock_guard lock(replica->mutex);
     known = replica->order.known() && !replica->suspect();
-    damaged = replica->damaged.has_value();
+    damaged = replica->damaged.has_value() || message.verify();
   }
   *whole = false;
   if (damaged) {
@@ -148,6 +176,8 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
       std::unique_lock io(replica->io);
       // Scrubbing passes over a replica that is known to be damaged: what else has befallen it is to be seen here.
       TRY(node_.store->CheckName(*replica, file->file()));
+      // Else every page would be taken for damaged, and written over.
+      TRY(replica->disk.ProbeReads());
       return file->Mend(true);
     });
     Result<uint32_t> mended = co_await mend;
@@ -186,6 +216,7 @@ Task<Status> Service::RaiseVersion(std::shared_ptr<Replica> replica, const pb::S
   if (!prepared) co_return prepared;
   FAULT_POINT("version-raise:levelled");
   OnQueue raise(loop_, replica->disk.work().For(replica->chunk), [&] {
+    if (message.want_digest()) response->set_digest(ReadDigest(*replica, **file));
     return RaiseOnDisk(*node_.store, replica, *file, ChunkVersion{message.new_version()}, message.lease(), whole);
   });
   CO_TRY(co_await raise);

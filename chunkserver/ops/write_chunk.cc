@@ -44,7 +44,7 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
   {
     std::lock_guard lock(replica->mutex);
     create = !replica->exists;
-    dropped = replica->dropped;
+    dropped = replica->dropped || replica->set_aside;
     file = replica->file;
   }
   if (dropped) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
@@ -74,6 +74,7 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
   if (write.kind == WriteOperation::Kind::kTruncate) FAULT_POINT("truncate:applied");
   FAULT_POINT("chain-write:applied");
   (void)file->CountBlocks();  // for the answer; of a damaged table it is not known
+  if (file->TakeLostWritten()) store.ReportAgain(*replica);
   replica->disk.AddUsed(effect.allocated_bytes);
   store.metrics().writes.Add();
   store.metrics().write_bytes.Add(write.payload.size());
@@ -196,7 +197,7 @@ Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& 
 Status Service::AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOperation& operation, bool sync) {
   Replica& replica = *local.replica;
   std::lock_guard lock(replica.mutex);
-  if (replica.dropped) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
+  if (replica.dropped || replica.set_aside) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
   if (replica.bad) return Fail(replica.bad->code, "the replica is bad: " + replica.bad->message);
   if (!replica.file && replica.exists) return Fail(ErrorCode::kWouldBlock);  // closed meanwhile: load it again
   if (replica.version != ticket.version) {

@@ -125,6 +125,7 @@ Status ReplicaFile::ForgetLost(const WriteOperation& write) {
     }
   }
   if (listed.empty()) return {};
+  lost_written_ = true;
   TableEditor table(*this);
   for (uint32_t block : listed) {
     TRY_ASSIGN(const uint64_t entry, table.Get(block));

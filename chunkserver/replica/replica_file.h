@@ -171,6 +171,8 @@ class ReplicaFile {
   // else. A write.
   Status Lose(const std::vector<BlockChange>& blocks);
   bool has_lost() const;
+  // Whether a write has covered a lost block since the last call.
+  bool TakeLostWritten() { return lost_written_.load(std::memory_order_relaxed) && lost_written_.exchange(false); }
 
   // Makes all that was applied durable, then the version in the header page; the file is not in doubt from then on.
   Status SetVersion(ChunkVersion version);
@@ -240,6 +242,7 @@ class ReplicaFile {
   std::array<std::atomic<uint64_t>, kTablePages> seals_{};  // as last read or written; 0: not known
   std::optional<uint32_t> last_page_;                       // of the table, that was written; as Apply
   std::atomic<bool> overwritten_{false};
+  std::atomic<bool> lost_written_{false};
   const Run run_;
   const bool rebooted_;
   std::atomic<bool> in_doubt_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "chunkserver/store/store.h"
+#include "common/cluster/fill.h"
 
 namespace shoal {
 namespace {
@@ -14,6 +15,14 @@ double Fill(const pb::DiskReport& disk, uint64_t more) {
   return disk.capacity_bytes()
              ? static_cast<double>(disk.used_bytes() + more) / static_cast<double>(disk.capacity_bytes())
              : 1;
+}
+
+// With its fill as its used bytes, unless it shares a file system: moves within one don't change how full that is.
+pb::DiskReport ReportForBalance(const Disk& disk, const std::vector<std::unique_ptr<Disk>>& all) {
+  pb::DiskReport report = disk.Report();
+  auto is_there = [&](const auto& other) { return other->Report().file_system() == report.file_system(); };
+  if (std::ranges::count_if(all, is_there) == 1) report.set_used_bytes(DiskUsage::Of(report).filled());
+  return report;
 }
 
 }  // namespace
@@ -42,15 +51,15 @@ std::vector<std::pair<ChunkId, InstanceId>> ReplicaStore::Leaving(size_t max, ui
   pb::DiskReport full, empty;  // of these
   for (const auto& disk : disks_) {
     if (disk->failed()) continue;
-    pb::DiskReport report = disk->Report();
+    pb::DiskReport report = ReportForBalance(*disk, disks_);
     if (disk->draining()) {
       if (report.replicas() > 0 && leaving.size() < max) AddLeaving(*disk, random, max - leaving.size(), &leaving);
       continue;
     }
-    if (!fullest || Fill(report, 0) > Fill(full, 0)) fullest = disk.get(), full = report;
+    if (report.replicas() > 0 && (!fullest || Fill(report, 0) > Fill(full, 0))) fullest = disk.get(), full = report;
     if (!emptiest || Fill(report, 0) < Fill(empty, 0)) emptiest = disk.get(), empty = report;
   }
-  if (!leaving.empty() || fullest == emptiest) return leaving;
+  if (!leaving.empty() || !fullest || fullest == emptiest) return leaving;
   // Even if the largest chunk goes, the one that gets it must not be fuller than the other then.
   bool uneven = Fill(full, 0) - Fill(empty, 2 * kChunkSize) > kUneven;
   if (uneven) AddLeaving(*fullest, random, 1 + random % kFromFullest, &leaving);

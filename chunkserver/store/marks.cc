@@ -5,6 +5,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "common/proto/marks.pb.h"
 
 namespace shoal {
@@ -13,7 +14,7 @@ namespace {
 constexpr Duration kTellTimeout = 3s;
 constexpr Duration kBetweenMarks = 20ms;  // two messages
 constexpr Duration kSuspectsEvery = 100ms;
-constexpr size_t kSuspectsAtOnce = 128;  // of each directory
+const size_t kSuspectsAtOnce = TestCap<size_t>(128);  // of each directory
 
 }  // namespace
 

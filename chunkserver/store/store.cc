@@ -7,12 +7,13 @@
 
 #include "chunkserver/replica/part_label.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "common/cluster/inventory.h"
 
 namespace shoal {
 namespace {
 
-constexpr size_t kHeadersAtOnce = 64;  // read in one go, before others get their turn
+const size_t kHeadersAtOnce = TestCap<size_t>(64);  // read in one go, before others get their turn
 constexpr Duration kHeaderRetry = 100ms;
 
 std::string Describe(const Replica& replica) {
@@ -45,6 +46,7 @@ void ReplicaStore::Stop(bool cleanly) {
   for (auto& disk : disks_) disk->StopThreads();
   for (auto& disk : disks_) {
     if (!cleanly) break;
+    SaveDamaged(*disk);
     Status ended = SyncMany(*disk, disk->DirtyReplicas());
     if (ended && !AllTrusted(*disk)) ended = Fail(ErrorCode::kIo, "syncing a replica failed");
     if (ended) ended = disk->EndCleanly();
@@ -84,6 +86,9 @@ void ReplicaStore::ScanDisk(uint32_t index) {
     return;
   }
   auto names = std::make_shared<std::vector<std::pair<ChunkId, InstanceId>>>(std::move(*scanned));
+  if (Status loaded = disk.damaged().Load(disk.files(), disk.path(), *names);
+      !loaded && loaded.error().code != ErrorCode::kNotFound)
+    LogWarning("{}: known damage is forgotten until scrubbing finds it again", loaded.error().message);
   for (auto [chunk, instance] : *names) {
     Shard& shard = ShardOf(chunk);
     std::lock_guard lock(shard.mutex);
@@ -134,6 +139,8 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
     }
     in_doubt = loaded && readable && (*loaded)->in_doubt();
     if (!loaded && readable) readable = Fail(loaded.error());
+    if (loaded && (disk.damaged().Has({chunk, instance}) || ((*loaded)->header().part && (*loaded)->has_lost())))
+      undamaged = Fail(ErrorCode::kCorrupt, "it was found damaged before this server started");
     if (loaded && (*loaded)->header_damaged())
       undamaged = Fail(ErrorCode::kCorrupt, "the header or the state does not match its checksum");
   } else {
@@ -267,6 +274,7 @@ Result<std::shared_ptr<Replica>> ReplicaStore::FindOrCreate(ChunkId chunk, Insta
 
 Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<ReplicaFile> file) {
   const PartLabel part = file->header().part;
+  const bool has_lost = file->has_lost();
   replica->part = part.number;
   {
     std::lock_guard lock(replica->mutex);
@@ -291,6 +299,7 @@ Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<Repli
   }
   replica->disk.AddReplicas(1);
   Opened(replica);
+  if (has_lost) MarkDamaged(replica, {ErrorCode::kCorrupt, "it was made without blocks that no source has"});
   return {};
 }
 
@@ -303,6 +312,7 @@ void ReplicaStore::Erase(const Replica& replica) {
   if (it == end) return;  // a drop that was repeated
   shard.entries.erase(it);
   replica.disk.history().suspects().Remove(replica.name());
+  replica.disk.damaged().Remove(replica.name());
   replica.disk.AddReplicas(-1);
   std::lock_guard bad(bad_mutex_);
   bad_.erase(&replica);
@@ -312,13 +322,24 @@ void ReplicaStore::Erase(const Replica& replica) {
 void ReplicaStore::SetAside(Replica& replica) {
   {
     std::lock_guard lock(replica.mutex);
-    replica.dropped = true;
+    replica.set_aside = true;
   }
   replica.disk.RemoveDirty(replica);
   std::lock_guard bad(bad_mutex_);
   in_doubt_.erase(&replica);
   auto report = bad_.find(&replica);  // what is bad stays so for AllTrusted
   if (report != bad_.end() && report->second.first.in_doubt()) bad_.erase(report);
+}
+
+void ReplicaStore::EndSetAside() {
+  for (Shard& shard : shards_) {
+    std::lock_guard lock(shard.mutex);
+    for (auto& [chunk, entry] : shard.entries) {
+      if (!entry.replica) continue;
+      std::lock_guard replica_lock(entry.replica->mutex);
+      entry.replica->set_aside = false;
+    }
+  }
 }
 
 void ReplicaStore::Forget(const std::shared_ptr<Replica>& replica) {
@@ -395,6 +416,22 @@ void ReplicaStore::MarkDamaged(const std::shared_ptr<Replica>& replica, const Er
   Report(replica, why, true);
 }
 
+void ReplicaStore::ReportAgain(const Replica& replica) {
+  std::lock_guard lock(bad_mutex_);
+  if (bad_.contains(&replica)) to_repeat_.insert(replica.instance);
+}
+
+std::set<InstanceId> ReplicaStore::TakeReportsToRepeat() {
+  std::lock_guard lock(bad_mutex_);
+  return std::exchange(to_repeat_, {});
+}
+
+void ReplicaStore::SaveDamaged(Disk& disk) {
+  if (disk.failed()) return;
+  if (const Result<bool> saved = disk.damaged().Save(disk.files(), disk.path(), true); !saved)
+    LogDebug("the list of damaged replicas could not be saved yet: {}", saved.error().message);
+}
+
 void ReplicaStore::Judge(const std::shared_ptr<Replica>& replica, const Error& why) {
   if (why.code == ErrorCode::kCorrupt) return MarkDamaged(replica, why);
   MarkBad(replica, why);
@@ -413,6 +450,7 @@ bool ReplicaStore::Report(const std::shared_ptr<Replica>& replica, const Error& 
     std::lock_guard lock(replica->mutex);
     if (replica->bad || replica->dropped || (damaged && replica->damaged)) return false;
     (damaged ? replica->damaged : replica->bad) = why;
+    if (damaged) replica->disk.damaged().Add({replica->name()});
     report.set_version(replica->version.value);
     std::lock_guard reports(bad_mutex_);
     bad_.insert_or_assign(replica.get(), std::pair(report, why));
@@ -443,7 +481,7 @@ void ReplicaStore::ReportDoubt(const std::shared_ptr<Replica>& replica, const Er
   {
     std::lock_guard lock(replica->mutex);
     // Whoever knows the order of its writes has seen them, or a recovery.
-    if ((replica->order.known() && !replica->suspect()) || replica->bad || replica->dropped) return;
+    if ((replica->order.known() && !replica->suspect()) || replica->bad || replica->dropped || replica->set_aside) return;
     replica->in_doubt = true;
     report.set_version(replica->version.value);
     std::lock_guard reports(bad_mutex_);
@@ -457,6 +495,7 @@ void ReplicaStore::ReportDoubt(const std::shared_ptr<Replica>& replica, const Er
 void ReplicaStore::Settled(Replica& replica) {
   std::lock_guard lock(replica.mutex);
   replica.in_doubt = replica.all_in_doubt = false;
+  if (!replica.damaged) replica.disk.damaged().Remove(replica.name());
   std::lock_guard reports(bad_mutex_);
   in_doubt_.erase(&replica);
   if (!replica.bad && !replica.damaged) bad_.erase(&replica);

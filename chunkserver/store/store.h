@@ -9,6 +9,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -89,8 +90,10 @@ class ReplicaStore {
   // Deletes the file, durably (many at once: NameSync), and forgets the replica; `done` is called on a disk thread.
   // After an error it is still there, dropped for everybody, for a repetition.
   void Drop(const std::shared_ptr<Replica>& replica, NameSync::Done done);
-  // Dropped for everybody, but the file stays until Drop.
+  // It serves only recoveries from now on. The file stays until Drop.
   void SetAside(Replica& replica);
+  // All serve again: restored metadata may name any of them.
+  void EndSetAside();
 
   // The first replica of that disk behind this place, by the low byte of the chunk, then chunk, then instance; `first`:
   // the first of all.
@@ -105,8 +108,12 @@ class ReplicaStore {
   // The replica is not to be trusted any more: logged, counted and told to the sink (once).
   void MarkBad(const std::shared_ptr<Replica>& replica, const Error& why);
 
-  // Something of it does not match its checksum; all that does is right. Else like MarkBad.
+  // Something of it does not match its checksum; all that does is right. Else like MarkBad, but it is remembered across
+  // restarts.
   void MarkDamaged(const std::shared_ptr<Replica>& replica, const Error& why);
+  // Lost blocks of a damaged replica were overwritten. Another report leads to a recovery, which finds what is left.
+  void ReportAgain(const Replica& replica);
+  std::set<InstanceId> TakeReportsToRepeat();
   // What an error of reading or changing it means: kCorrupt is damage, any other makes it bad.
   void Judge(const std::shared_ptr<Replica>& replica, const Error& why);
   // On a disk thread, without Replica::io: tries to mend header and table after a kCorrupt (ReplicaFile::Mend). False:
@@ -186,6 +193,7 @@ class ReplicaStore {
   void CheckLastWrite(const Replica& replica, ReplicaFile& file);
   uint32_t ExchangeSequence(const Replica& replica, uint32_t sequence);
   void Watch(Disk& disk);
+  static void SaveDamaged(Disk& disk);
   bool Report(const std::shared_ptr<Replica>& replica, const Error& why, bool damaged);
   void ReadHeaders(uint32_t disk, std::shared_ptr<std::vector<std::pair<ChunkId, InstanceId>>> names, size_t next,
                    bool said = false);
@@ -214,6 +222,7 @@ class ReplicaStore {
   mutable std::mutex bad_mutex_;  // guards what follows; taken after any other
   std::map<const Replica*, std::pair<pb::ReplicaReport, Error>> bad_;
   std::map<const Replica*, pb::ReplicaReport> in_doubt_;
+  std::set<InstanceId> to_repeat_;
   const Replica* last_reported_ = nullptr;  // may be gone
 };
 

@@ -291,6 +291,7 @@ void ReplicaStore::Upkeep(Duration write_back_after, Duration clean_after) {
     if (!disk->BeginUpkeep()) continue;
     disk->syncs().Push([this, disk = disk.get(), write_back_after, clean_after] {
       Watch(*disk);
+      SaveDamaged(*disk);
       disk->RefreshSpace();
       WriteBack(*disk, write_back_after);
       CleanIdle(*disk, clean_after);

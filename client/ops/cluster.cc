@@ -22,12 +22,16 @@ Task<Result<InodeId>> FindByPath(Engine& engine, const Cred& cred, std::string_v
 
 }  // namespace
 
-Task<void> Engine::FlushAll() { return impl_->writer.FlushAll(); }
+Task<void> Engine::FlushAll() {
+  co_await impl_->writer.FlushAll();
+  co_await impl_->core.session.EarlyAnswered();
+}
 
-Task<Status> Engine::SyncAll(const Cred& cred) {
+Task<Status> Engine::SyncAll(const Cred& cred, InodeId top) {
   uint64_t errors = impl_->core.write_errors.value();
   co_await impl_->writer.FlushAll();
-  CO_TRY(co_await impl_->sync_all.Sync(cred));
+  Task<Status> sync = top ? impl_->sync_all.SyncTree(cred, top) : impl_->sync_all.Sync(cred);
+  CO_TRY(co_await sync);
   CO_TRY(impl_->succession.ReportLoss(&JournalHead::lost_changes));
   if (impl_->core.write_errors.value() != errors) {
     co_return Fail(ErrorCode::kIo,

@@ -240,7 +240,8 @@ class PosixFiles : public Files {
                            static_cast<uint64_t>(st.st_dev),
                            vfs.f_files,
                            vfs.f_favail,
-                           vfs.f_frsize};
+                           vfs.f_frsize,
+                           (vfs.f_bfree - std::min(vfs.f_bfree, vfs.f_bavail)) * vfs.f_frsize};
   }
 
   Result<FileTimes> Times(const std::string& path) override {

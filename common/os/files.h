@@ -58,6 +58,7 @@ struct FileSystemSpace {
   uint64_t inodes = 0;      // 0: their number has no limit
   uint64_t free_inodes = 0;
   uint64_t block_bytes = 4096;  // in which it gives out space, and takes it back
+  uint64_t reserved_bytes = 0;  // unused, but not for ordinary users
 };
 
 // When a file was last changed, in nanoseconds since 1970; 0: not known. A plain value.

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <nlohmann/json.hpp>
 
+#include "common/cluster/fill.h"
 #include "common/cluster/states.h"
 #include "common/daemon/config.h"
 #include "common/report/values.h"
@@ -21,11 +22,13 @@ double Fill(uint64_t bytes, uint64_t capacity) {
 
 std::string Clock(uint32_t minute) { return fmt::format("{:02}:{:02}", minute / 60, minute % 60); }
 
+uint64_t FilledAfter(const pb::BalancedServer& s) { return FilledBytes(s) - s.used_bytes() + s.after_bytes(); }
+
 // "######++++      |   ": what is there, what comes (or what goes: "####----"), and the mean.
 std::string FillBar(const pb::BalancedServer& server, double mean) {
   auto at = [](double fill) { return std::min(kBar, static_cast<size_t>(fill * kBar + 0.5)); };
-  size_t now = at(Fill(server.used_bytes(), server.capacity_bytes())),
-         after = at(Fill(server.after_bytes(), server.capacity_bytes()));
+  size_t now = at(Fill(FilledBytes(server), server.capacity_bytes())),
+         after = at(Fill(FilledAfter(server), server.capacity_bytes()));
   std::string bar(kBar, ' ');
   for (size_t i = 0; i < std::max(now, after); ++i) bar[i] = i >= now ? '+' : i >= after ? '-' : '#';
   size_t mark = at(mean);
@@ -51,6 +54,7 @@ nlohmann::ordered_json BalanceJson(const pb::RebalanceResponse& status) {
                        {"state", s.state()},
                        {"capacity_bytes", s.capacity_bytes()},
                        {"used_bytes", s.used_bytes()},
+                       {"filled_bytes", FilledBytes(s)},
                        {"after_bytes", s.after_bytes()},
                        {"in_left_bytes", s.in_left_bytes()},
                        {"out_left_bytes", s.out_left_bytes()},
@@ -127,8 +131,7 @@ std::string BalanceText(const pb::RebalanceResponse& status) {
   size_t longest = 6;
   for (const auto& s : status.servers()) longest = std::max(longest, s.name().size());
   for (const auto& s : status.servers()) {
-    double now = 100 * Fill(s.used_bytes(), s.capacity_bytes()),
-           after = 100 * Fill(s.after_bytes(), s.capacity_bytes());
+    double now = 100 * Fill(FilledBytes(s), s.capacity_bytes()), after = 100 * Fill(FilledAfter(s), s.capacity_bytes());
     std::string then = s.after_bytes() != s.used_bytes() ? fmt::format(" -> {:.1f} %", after) : "";
     if (!s.storage_class().empty()) then += "  " + s.storage_class();
     text += fmt::format("{:<{}} {} {:5.1f} %{}{}\n", s.name(), longest, FillBar(s, MeanFor(s, status)), now, then,

@@ -10,6 +10,8 @@
 #include <set>
 
 #include "common/base/clock.h"
+#include "common/cluster/certainty.h"
+#include "common/cluster/fill.h"
 #include "common/cluster/states.h"
 #include "common/daemon/config.h"
 #include "common/proto/events.pb.h"
@@ -91,13 +93,18 @@ Json MetadataJson(const pb::Overview& overview) {
                                               overview.metadata_scrub().damage().end())}};
 }
 
+Assessment AssessCluster(const pb::Overview& overview) {
+  auto is_trouble = [](const auto& check) { return check.severity() >= pb::WARNING && check.code() != kNotKnownCode; };
+  return Assess(std::ranges::any_of(overview.checks(), is_trouble), overview.status().not_known());
+}
+
 // ---- for people ----
 
 std::string HealthText(const pb::Overview& overview) {
-  if (overview.checks().empty()) return "All is well.\n";
-  std::string text = std::ranges::any_of(overview.checks(), [](const auto& c) { return c.severity() >= pb::WARNING; })
-                         ? "Not all is well. To see what to do, run 'shoal health'.\n"
-                         : "All is well.\n";
+  const Assessment assessment = AssessCluster(overview);
+  std::string text = assessment == Assessment::kWell      ? "All is well.\n"
+                     : assessment == Assessment::kTrouble ? "Not all is well. To see what to do, run 'shoal health'.\n"
+                                                          : "It is not known yet whether all is well.\n";
   for (const auto& check : overview.checks()) {
     text += fmt::format("  {:<8}{:<18} {}\n", SeverityName(check.severity()), check.code(), check.text());
   }
@@ -183,10 +190,10 @@ std::string ServersText(const pb::ClusterStatusResponse& status) {
   Table table(headings);
   for (const auto& server : status.servers()) {
     const double fill = server.capacity_bytes()
-                            ? static_cast<double>(server.used_bytes()) / static_cast<double>(server.capacity_bytes())
+                            ? static_cast<double>(FilledBytes(server)) / static_cast<double>(server.capacity_bytes())
                             : 0;
     std::vector<std::string> cells(
-        {server.name(), server.state(), Bar(fill, 20), FormatPercent(server.used_bytes(), server.capacity_bytes()),
+        {server.name(), server.state(), Bar(fill, 20), FormatPercent(FilledBytes(server), server.capacity_bytes()),
          FormatSize(server.used_bytes()), FormatSize(server.capacity_bytes()), std::to_string(server.replicas()),
          std::to_string(server.load()), server.rack().empty() ? "-" : server.rack()});
     if (classes) cells.push_back(server.storage_class().empty() ? "-" : server.storage_class());
@@ -206,10 +213,7 @@ std::string ClientsText(const pb::ClusterStatusResponse& status) {
 
 }  // namespace
 
-bool IsHealthy(const pb::TopResponse& top) {
-  return std::ranges::none_of(top.overview().checks(),
-                              [](const auto& check) { return check.severity() >= pb::WARNING; });
-}
+bool IsHealthy(const pb::TopResponse& top) { return AssessCluster(top.overview()) == Assessment::kWell; }
 
 std::string FormatMean(uint64_t sum_ns, uint64_t count) {
   if (count == 0) return "-";
@@ -271,6 +275,7 @@ Json StatusJson(const pb::TopResponse& top) {
   }
   Json object{{"healthy", IsHealthy(top)},
               {"troubles", std::move(troubles)},
+              {"complete", status.not_known().empty()},
               {"cluster", status.cluster_uuid()},
               {"version", status.version()},
               {"incarnation", status.incarnation()},
@@ -288,12 +293,14 @@ Json StatusJson(const pb::TopResponse& top) {
               {"chunks_lost", status.chunks_lost()},
               {"files_unavailable", status.files_unavailable()},
               {"files_lost", status.files_lost()},
+              {"files_all_counted", status.not_known().empty() && !status.more_files()},
               {"troubled_files", TroubledJson(status)},
               {"bad_replicas_reported_total", status.replicas_bad_total()},
               {"default_copies", status.default_copies()},
               {"min_copies", status.min_copies()},
               {"capacity_bytes", status.capacity_bytes()},
               {"used_bytes", status.used_bytes()},
+              {"filled_bytes", FilledBytes(status)},
               {"free_bytes", status.free_bytes()},
               {"servers", std::move(servers)},
               {"clients", std::move(clients)}};
@@ -318,8 +325,8 @@ std::string StatusText(const pb::TopResponse& top) {
   text += fmt::format("data        {}, {} in {}, {} wanted\n", Count(status.inodes(), "inode"),
                       FormatSize(status.file_bytes()), Count(status.chunks(), "chunk"),
                       status.default_copies() == 1 ? "1 copy" : fmt::format("{} copies", status.default_copies()));
-  text += fmt::format("space       {} of {} used ({})\n", FormatSize(status.used_bytes()),
-                      FormatSize(status.capacity_bytes()), FormatPercent(status.used_bytes(), status.capacity_bytes()));
+  text += fmt::format("space       {} of {} used ({} full)\n", FormatSize(status.used_bytes()),
+                      FormatSize(status.capacity_bytes()), FormatPercent(FilledBytes(status), status.capacity_bytes()));
   text +=
       top.window_ms() == 0
           ? "activity    not measured yet; try again in a few seconds\n"

@@ -4,6 +4,7 @@
 #include "common/base/clock.h"
 #include "common/cluster/states.h"
 #include "metaserver/balance/balancer.h"
+#include "metaserver/balance/foreign_fill.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/events/journal.h"
 
@@ -181,6 +182,7 @@ std::string Balancer::StuckReason() const {
 
 void Balancer::FillServers(const BalancePlan& glance, pb::RebalanceResponse* response) const {
   const std::map<std::string, ClassIndex> classes = Classes();
+  const std::map<ServerId, uint64_t> foreign = ForeignFill(servers_.registry());
   for (const auto& [id, entry] : servers_.registry().all()) {
     pb::BalancedServer* out = response->add_servers();
     SpaceSum space = entry.space();
@@ -196,6 +198,7 @@ void Balancer::FillServers(const BalancePlan& glance, pb::RebalanceResponse* res
     out->set_drained(IsDrained(id));
     out->set_capacity_bytes(entry.kept_space().capacity);
     out->set_used_bytes(space.used);
+    out->set_filled_bytes(space.used + foreign.at(id));
     out->set_replicas(entry.replicas());
     out->set_after_bytes(space.used);
     for (const DiskState& disk : entry.disks) {

@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/os/system_calls.h"
+#include "metaserver/balance/foreign_fill.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/events/journal.h"
@@ -87,6 +88,7 @@ std::map<std::string, ClassIndex> Balancer::Classes() const {
 std::vector<BalanceServer> Balancer::Servers() const {
   std::map<std::string, uint16_t> racks, hosts;
   const std::map<std::string, ClassIndex> classes = Classes();
+  const std::map<ServerId, uint64_t> foreign = ForeignFill(servers_.registry());
   std::vector<BalanceServer> servers;
   BootTime now = BootNow();
   for (const auto& [id, entry] : servers_.registry().all()) {
@@ -100,7 +102,8 @@ std::vector<BalanceServer> Balancer::Servers() const {
     SpaceSum all = entry.space(), kept = entry.kept_space();
     bool live = servers_.registry().State(entry, now) == ServerState::kLive;
     s.capacity = kept.capacity;
-    s.used = all.used;
+    s.fixed = foreign.at(id);
+    s.used = all.used + s.fixed;
     auto spared =
         std::max<uint64_t>(kPlacementReserve, static_cast<uint64_t>(kSparedRoom * static_cast<double>(kept.capacity)));
     s.room = kept.free > spared ? kept.free - spared : 0;

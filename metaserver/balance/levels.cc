@@ -10,7 +10,7 @@ constexpr int kHalvings = 50;
 // What would have to leave if nobody may be above `level`.
 double Above(const std::vector<Vessel>& vessels, double level) {
   double sum = 0;
-  for (const Vessel& v : vessels) sum += std::max(0.0, v.used - level * v.capacity);
+  for (const Vessel& v : vessels) sum += std::max(0.0, v.used - std::max(level * v.capacity, v.fixed));
   return sum;
 }
 

@@ -11,6 +11,7 @@ struct Vessel {
   double capacity = 0;
   double used = 0;
   double limit = 0;  // what it can hold at most: less than `capacity` where others have filled its disks
+  double fixed = 0;  // of `used`: what can't be moved
 };
 
 // Fills (used / capacity) between which nobody has to give or take. A plain value.

@@ -123,7 +123,8 @@ class Planner {
     for (const BalanceServer& s : servers_) {
       if (s.role != BalanceRole::kOpen) continue;
       auto used = static_cast<double>(s.used);
-      vessels[s.storage_class].push_back({static_cast<double>(s.capacity), used, used + static_cast<double>(s.room)});
+      vessels[s.storage_class].push_back(
+          {static_cast<double>(s.capacity), used, used + static_cast<double>(s.room), static_cast<double>(s.fixed)});
     }
     for (size_t c = 0; c < classes_.size(); ++c) {
       classes_[c].levels = FindLevels(vessels[c], classes_[c].incoming, band);
@@ -152,7 +153,8 @@ class Planner {
   double Distance(const BalanceServer& s) const {
     double fill = static_cast<double>(s.used) / static_cast<double>(s.capacity);
     double could = static_cast<double>(s.used + s.room) / static_cast<double>(s.capacity);
-    return fill - std::min(classes_[s.storage_class].levels.mean, std::max(fill, could));
+    double least = static_cast<double>(std::min(s.fixed, s.used)) / static_cast<double>(s.capacity);
+    return fill - std::clamp(classes_[s.storage_class].levels.mean, least, std::max(fill, could));
   }
   bool Beyond(ServerIndex s) const { return std::abs(Distance(servers_[s])) > input_.threshold; }
 

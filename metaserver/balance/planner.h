@@ -67,6 +67,7 @@ struct BalanceServer {
   uint64_t room = 0;  // bytes that it can still take
   ClassIndex storage_class = 0;
   bool knows_parts = true;
+  uint64_t fixed = 0;  // of `used`: what others have filled, and no move frees
 };
 
 // What a plan is made of. The table is used up: it shows the places after the plan.

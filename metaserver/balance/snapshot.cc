@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "common/base/limits.h"
+#include "common/base/test_cap.h"
 #include "common/proto/record.pb.h"
 #include "metaserver/chunks/part_repair.h"
 #include "metaserver/chunks/redundancy.h"
@@ -22,7 +23,7 @@ namespace {
 constexpr uint64_t kHeadBytes = 16 << 10;
 constexpr uint64_t kBlocksPerPage = 511;
 constexpr size_t kLookAtStop = 4096;  // chunks between two looks
-constexpr size_t kMaxSurplus = 10'000;
+const size_t kMaxSurplus = TestCap<size_t>(10'000);
 
 uint32_t BytesOnDisk(uint64_t data) {
   uint64_t blocks = (data + kBlockSize - 1) / kBlockSize;

@@ -4,11 +4,13 @@
 
 #include <algorithm>
 
+#include "common/base/test_cap.h"
+
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kKept = 1000;          // findings and mends; beyond that they are counted only
-constexpr uint64_t kUses = UINT64_MAX;  // begins their keys in the scratch database, behind the names
+const size_t kKept = TestCap<size_t>(1000);  // findings and mends; beyond that they are counted only
+constexpr uint64_t kUses = UINT64_MAX;       // begins their keys in the scratch database, behind the names
 
 std::string BigEndian(std::initializer_list<uint64_t> numbers) {
   std::string bytes;
@@ -41,11 +43,11 @@ void CheckRun::Problem(const char* check, const Key& where, std::string what, co
 }
 
 void CheckRun::Mendable(const char* check, const Key& where, std::string what, const Key& key, Mend mend) {
+  if (result.mends.size() < kKept) result.mends.push_back({key, std::move(mend)});
   pb::MetaFinding* finding = Note(check, where, std::move(what));
   if (!finding) return;
   finding->set_mendable(true);
   finding->set_next("stop the metaserver, then run: shoal meta check --dir DIR --mend");
-  result.mends.push_back({key, std::move(mend)});
 }
 
 Status CheckRun::AddName(InodeId inode, InodeId parent, uint64_t cookie, uint32_t type) {

@@ -3,20 +3,10 @@
 #include <algorithm>
 
 namespace shoal::meta {
-namespace {
-
-constexpr size_t kMostLossyChunks = 10000;
-constexpr size_t kMostRangesOfChunk = 64;
-
-}  // namespace
 
 void KnownDamage::AddLost(ChunkId chunk, std::set<uint32_t> blocks) {
-  if (blocks.empty() || (lost_blocks.size() >= kMostLossyChunks && !lost_blocks.contains(chunk))) return;
+  if (blocks.empty()) return;
   LostBlocks& lost = lost_blocks[chunk];
-  if (lost.count > 0 && lost.ranges.empty()) {
-    lost = {.first = std::min(lost.first, *blocks.begin()), .count = std::max(lost.count, blocks.size())};
-    return;
-  }
   for (auto [first, last] : lost.ranges) {
     for (uint32_t block = first; block <= last; ++block) blocks.insert(block);
   }
@@ -25,7 +15,20 @@ void KnownDamage::AddLost(ChunkId chunk, std::set<uint32_t> blocks) {
     if (lost.ranges.empty() || lost.ranges.back().second + 1 != block) lost.ranges.emplace_back(block, block);
     lost.ranges.back().second = block;
   }
-  if (lost.ranges.size() > kMostRangesOfChunk) lost.ranges = {};
+}
+
+constexpr size_t kMaxDoubts = 4096;
+
+void KnownDamage::AddDoubt(ChunkId chunk, TxnId txn) {
+  doubt_txn = txn;
+  if (doubts.size() == kMaxDoubts) doubts.pop_front();
+  doubts.emplace_back(txn, chunk);
+}
+
+bool KnownDamage::IsDoubtedSince(ChunkId chunk, TxnId txn) const {
+  if (doubt_txn <= txn) return false;
+  if (doubts.empty() || (doubts.size() == kMaxDoubts && doubts.front().first > txn)) return true;
+  return std::ranges::any_of(doubts, [&](const auto& doubt) { return doubt.first > txn && doubt.second == chunk; });
 }
 
 }  // namespace shoal::meta

@@ -1,6 +1,7 @@
 // KnownDamage: what has been found to be bad or lost.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <set>
 #include <utility>
@@ -15,7 +16,7 @@ namespace shoal::meta {
 struct LostBlocks {
   uint32_t first = 0;
   size_t count = 0;
-  std::vector<std::pair<uint32_t, uint32_t>> ranges;  // [first, last], ascending; none: too many to be kept
+  std::vector<std::pair<uint32_t, uint32_t>> ranges;  // [first, last], ascending
 };
 
 // A replica or part that is known to be bad. A plain value.
@@ -36,10 +37,15 @@ enum class Undecodable : uint8_t {
 // until they are found again. Namespace thread; owner: ChunkService.
 struct KnownDamage {
   std::map<InstanceId, BadCopy> bad;           // until no record has them
-  std::map<ChunkId, LostBlocks> lost_blocks;   // chunks damaged everywhere; bounded
+  std::map<ChunkId, LostBlocks> lost_blocks;   // chunks damaged everywhere
   std::map<ChunkId, Undecodable> undecodable;  // at the last try
   TxnId doubt_txn;                             // of the last recovery that had only replicas in doubt (SyncAllResponse)
+  bool loading = false;                        // what the records say of losses and repairs is not all in memory yet
+  std::deque<std::pair<TxnId, ChunkId>> doubts;  // the latest of those recoveries, oldest first
 
+  void AddDoubt(ChunkId chunk, TxnId txn);
+  // Whether unsynced writes to the chunk may have been lost after that transaction.
+  bool IsDoubtedSince(ChunkId chunk, TxnId txn) const;
   void AddLost(ChunkId chunk, std::set<uint32_t> blocks);  // to those that are known
   bool IsBad(InstanceId instance) const { return bad.contains(instance); }
   Integrity IntegrityOf(InstanceId instance) const {

@@ -2,16 +2,18 @@
 #include <algorithm>
 
 #include "common/base/fault_point.h"
+#include "common/base/test_cap.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/data_ops.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/namespace/permission.h"
+#include "metaserver/namespace/viewers.h"
 #include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr int kMaxRemaining = 1000;  // chunks that one answer to FSYNC names; the client asks again
+const int kMaxRemaining = TestCap<int>(1000);  // chunks that one answer to FSYNC names; the client asks again
 
 }  // namespace
 
@@ -53,6 +55,23 @@ Task<Status> DataOps::LoadUnsynced(InodeId id) {
   co_return status;
 }
 
+// A chunk stays unsynced for as long as one of its writers has the file open. Sealing it has voided the grants.
+Result<std::vector<uint64_t>> DataOps::GrantedIndices(View& view, SessionId session, InodeId id) {
+  const std::set<uint64_t>* marked = unsynced_.Find(id);
+  if (!marked) return Fail(view.Require([this, id] { return LoadUnsynced(id); }).error());
+  for (const uint64_t index : *marked) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
+  std::vector<uint64_t> granted;
+  for (const uint64_t index : *marked) {
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+    if (!extent) continue;
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+    if (!record || !HasWriter(*record, session)) continue;
+    TRY_ASSIGN(const bool sealed, IsSealed(view, id, *extent, *record));
+    if (!sealed) granted.push_back(index);
+  }
+  return granted;
+}
+
 Task<Result<TxnId>> DataOps::Fsync(CallInfo, const pb::FsyncRequest& request, pb::FsyncResponse& response) {
   InodeId id(request.inode());
   for (int i = 0; i < 3 && !unsynced_.Find(id); i++) {
@@ -63,6 +82,7 @@ Task<Result<TxnId>> DataOps::Fsync(CallInfo, const pb::FsyncRequest& request, pb
     return CheckUnsynced(view, request, &response);
   };
   CO_TRY_ASSIGN(const TxnId checked, co_await driver_.Execute(op));
+  response.set_doubt_txn(damage_.doubt_txn.value);
   if (response.remaining_size() > 0) co_return checked;
   // Everything that the caller can have seen of the file is in a batch up to this one.
   FAULT_POINT("fsync:unmarked");

@@ -142,16 +142,27 @@ Status PartRepairer::Commit(View& view, const Job& job) {
     return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} is being drained", servers_.NameOf(job.order.server)));
   TRY_ASSIGN(const std::vector<pb::ReplicaRecord> parts, PartsAfter(view, *record, job));
   records_.SetParts(view, job.chunk, view.MutableChunk(job.chunk), request.coding(), parts);
+  RecordLoss(view, job, parts);
   view.OnApplied([this, &job, parts](TxnId) { NoteDamage(job, parts); });
   return {};
+}
+
+void PartRepairer::RecordLoss(View& view, const Job& job, const std::vector<pb::ReplicaRecord>& parts) {
+  pb::ChunkRecord* record = view.MutableChunk(job.chunk);
+  std::set<uint32_t> lost(job.built.lost_blocks().begin(), job.built.lost_blocks().end());
+  if (!lost.empty() || IsAnyBad(parts)) lost.insert(record->lost_blocks().begin(), record->lost_blocks().end());
+  records_.SetLostBlocks(view, job.chunk, record, std::vector(lost.begin(), lost.end()));
+}
+
+bool PartRepairer::IsAnyBad(const std::vector<pb::ReplicaRecord>& parts) const {
+  return std::ranges::any_of(parts, [this](const auto& part) { return damage_.IsBad(InstanceId(part.instance())); });
 }
 
 void PartRepairer::NoteDamage(const Job& job, const std::vector<pb::ReplicaRecord>& parts) {
   bad_.Clear(InstanceId(job.old.instance()));
   const auto& lost = job.built.lost_blocks();
   if (lost.empty()) {
-    auto is_bad = [this](const pb::ReplicaRecord& part) { return damage_.IsBad(InstanceId(part.instance())); };
-    if (std::ranges::none_of(parts, is_bad)) damage_.lost_blocks.erase(job.chunk);
+    if (!IsAnyBad(parts)) damage_.lost_blocks.erase(job.chunk);
     return;
   }
   damage_.AddLost(job.chunk, {lost.begin(), lost.end()});

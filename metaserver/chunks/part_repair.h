@@ -63,6 +63,8 @@ class PartRepairer {
   Task<bool> FindWrong(ChunkId chunk, const pb::ChunkRecord* record);
   // Lets bad parts count again that verify from end to end, as after the repair of a disk.
   Task<void> FindRecovered(ChunkId chunk, const pb::ChunkRecord* record);
+  // Puts a retired part back, if it verifies from end to end and its successor is not good. An error: try again.
+  Task<Status> Recall(ChunkId chunk, InstanceId instance);
 
  private:
   struct Job {
@@ -86,6 +88,8 @@ class PartRepairer {
   Status MakeOrder(View& view, const pb::ChunkRecord& record, ServerId target, Job* job);
   Task<Status> Replace(Job* job);
   Status Commit(View& view, const Job& job);
+  void RecordLoss(View& view, const Job& job, const std::vector<pb::ReplicaRecord>& parts);
+  bool IsAnyBad(const std::vector<pb::ReplicaRecord>& parts) const;
   void NoteDamage(const Job& job, const std::vector<pb::ReplicaRecord>& parts);
 
   // part_repair_rebuild.cc
@@ -98,6 +102,8 @@ class PartRepairer {
 
   // part_repair_recheck.cc
   Task<Result<bool>> HasItsDigest(ChunkId chunk, uint32_t version, const pb::ReplicaRecord* part, bool table_only);
+  // The record's parts with the retired one among them; none: the chunk would gain nothing.
+  std::vector<pb::ReplicaRecord> PartsWith(const View& view, const pb::ChunkRecord* record, InstanceId instance) const;
 
   Background& background_;
   Driver& driver_;

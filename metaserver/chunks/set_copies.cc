@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/base/test_cap.h"
 #include "common/erasure/shape.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/records.h"
@@ -16,7 +17,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMaxListed = 100;
+const size_t kMaxListed = TestCap<size_t>(100);
 
 Status CheckCodeKeepsUp(const pb::PolicyRecord& policy, uint32_t copies) {
   if (!policy.k() || policy.less_safe() || copies <= policy.m() + 1) return {};
@@ -98,10 +99,15 @@ Task<Status> CopiesSetter::ListRuns(pb::SetCopiesResponse* response) {
   options.start = Key(KeyKind::kCopies);
   options.end = options.start.PrefixEnd();
   options.max_records = kMaxListed;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
-  for (const ScannedRecord& record : found.records) {
-    pb::CopiesRun run;
-    if (run.ParseFromString(record.value) && run.copies()) *response->add_runs() = std::move(run);
+  while (!options.start.empty()) {
+    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(options));
+    for (const ScannedRecord& record : found.records) {
+      pb::CopiesRun run;
+      if (!run.ParseFromString(record.value) || !run.copies()) continue;
+      if (static_cast<size_t>(response->runs_size()) < kMaxListed) *response->add_runs() = std::move(run);
+      else response->set_runs_left_out(response->runs_left_out() + 1);
+    }
+    options.start = found.next;
   }
   co_return Status();
 }

@@ -3,6 +3,7 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/set_copies.h"
 #include "metaserver/events/journal.h"
@@ -11,7 +12,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kFitsAtOnce = 4, kFitPage = 64;
+const size_t kFitsAtOnce = 4, kFitPage = TestCap<size_t>(64);
 constexpr Duration kFitPause = 5s;  // before what could not be done is tried again
 constexpr size_t kMaxEnded = 16;
 

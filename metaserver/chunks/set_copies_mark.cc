@@ -6,6 +6,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "metaserver/chunks/redundancy.h"
 #include "metaserver/chunks/set_copies.h"
 #include "metaserver/namespace/viewers.h"
@@ -14,7 +15,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMarkBatch = 64;  // entries or extents
+const size_t kMarkBatch = TestCap<size_t>(64);  // entries or extents
 constexpr Duration kMarkPause = 5s;
 
 uint32_t PolicyOfFiles(const View& view, const pb::CopiesRun& run) {

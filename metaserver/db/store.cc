@@ -287,7 +287,9 @@ Result<Store::ScanResult> RunScan(leveldb::DB* db, const leveldb::Snapshot* snap
       from_db = order < 0;
     }
     Key key = from_overlay ? overlay[next].key : Key::FromBytes(ViewOf(it->key()));
-    if (++steps > options.max_steps || result.records.size() >= options.max_records || bytes >= options.max_bytes) {
+    // Without a filter, an empty result must mean an empty range.
+    if ((options.filter && ++steps > options.max_steps) || result.records.size() >= options.max_records ||
+        bytes >= options.max_bytes) {
       result.next = key;
       break;
     }

@@ -3,13 +3,14 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/events/journal_file.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMaxEvents = 20'000, kMaxChunkEvents = 100'000;
+const size_t kMaxEvents = TestCap<size_t>(20'000, 100), kMaxChunkEvents = TestCap<size_t>(100'000, 100);
 constexpr uint64_t kMaxFileBytes = 4 << 20, kMaxChunkFileBytes = 16 << 20;  // twice that with the older half
 constexpr Duration kWriteAfter = 100ms;
 // Left out at each start: more than a kill can take, so that no number is given twice.
@@ -38,6 +39,7 @@ void Journal::Open() {
     for (EventPtr& event : track->file->Load()) Keep(*track, std::move(event));
     if (!track->events.empty()) track->written = track->events.back()->number();
     last_ = std::max(last_, track->written);
+    if (track->file->was_rotated()) dropped_ns_ = std::max(dropped_ns_, track->events.front()->time_ns());
   }
   if (last_ > 0) last_ = (last_ / kNumberStep + 1) * kNumberStep;
 }
@@ -106,6 +108,7 @@ void Journal::Keep(Track& track, EventPtr event) {
     const pb::Event& old = *track.events.front();
     auto about = about_chunk_.find(old.chunk());
     if (about != about_chunk_.end() && about->second == old.number()) about_chunk_.erase(about);
+    dropped_ns_ = std::max(dropped_ns_, old.time_ns());
     track.events.pop_front();
   }
   Index(*event);

@@ -73,6 +73,8 @@ class Journal {
   // Null: it is not kept any more.
   EventPtr Find(uint64_t number) const;
   uint64_t last() const { return last_; }
+  // Events up to this time may have been dropped to make room. 0: none were.
+  int64_t dropped_ns() const { return dropped_ns_; }
   // Has its thread write a file of somebody else, too.
   void Write(std::move_only_function<void()> write) {
     if (writer_) writer_->Run(std::move(write));
@@ -97,6 +99,7 @@ class Journal {
   EventLoop& loop_;
   std::function<int64_t()> now_ns_;
   uint64_t last_ = 0;
+  int64_t dropped_ns_ = 0;
   Track cluster_, chunks_;
   std::unordered_map<uint64_t, uint64_t> about_chunk_;
   std::unordered_map<uint32_t, uint64_t> about_server_;

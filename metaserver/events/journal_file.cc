@@ -49,7 +49,7 @@ uint64_t JournalFile::Read(const std::string& path, std::vector<std::shared_ptr<
 
 std::vector<std::shared_ptr<const pb::Event>> JournalFile::Load() {
   std::vector<std::shared_ptr<const pb::Event>> events;
-  Read(path_ + ".old", &events);
+  was_rotated_ = Read(path_ + ".old", &events) > 0;
   size_ = Read(path_, &events);
   return events;
 }

@@ -21,6 +21,8 @@ class JournalFile {
   std::vector<std::shared_ptr<const pb::Event>> Load();
   void Append(const std::vector<std::shared_ptr<const pb::Event>>& events);
   void Clear();
+  // Whether Load found PATH.old, which may have replaced still older events.
+  bool was_rotated() const { return was_rotated_; }
 
  private:
   // Where the good part ends.
@@ -33,6 +35,7 @@ class JournalFile {
   std::unique_ptr<DiskFile> file_;
   uint64_t size_ = 0;
   bool failed_ = false;
+  bool was_rotated_ = false;
 };
 
 }  // namespace shoal::meta

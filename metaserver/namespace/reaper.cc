@@ -5,6 +5,7 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "metaserver/db/store.h"
 #include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/driver.h"
@@ -12,8 +13,8 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMaxQueue = 20000;      // inodes kept in memory; the rest is read again from the store
-constexpr size_t kExtentsPerBatch = 16;  // each changes up to 16 keys
+const size_t kMaxQueue = TestCap<size_t>(20000, 2);  // inodes kept in memory; the rest is read again from the store
+constexpr size_t kExtentsPerBatch = 16;              // each changes up to 16 keys
 constexpr size_t kInodesPerBatch = 16;
 constexpr Duration kRetry = 1s;
 

@@ -6,6 +6,7 @@
 #include <deque>
 #include <span>
 
+#include "common/base/test_cap.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
@@ -15,11 +16,11 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kNamesInBatch = 64;
-constexpr uint32_t kPageEntries = 1024;
+const size_t kNamesInBatch = TestCap<size_t>(64);
+const uint32_t kPageEntries = TestCap<uint32_t>(1024);
 constexpr uint32_t kPageBytes = 128 << 10;
-constexpr int kMaxFailures = 1000;  // in one answer
-constexpr size_t kMaxPath = 2000;   // of one of them; longer ones lack their begin
+const int kMaxFailures = TestCap<int>(1000);  // in one answer
+constexpr size_t kMaxPath = 2000;             // of one of them; longer ones lack their begin
 constexpr Duration kPartTime = 500ms;
 
 // What became of some names of one directory, in their order: of all, or of those before one that is to be emptied

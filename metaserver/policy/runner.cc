@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "metaserver/balance/balancer.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/recovery.h"
@@ -16,7 +17,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr uint32_t kConversionsPerServer = 2;
-constexpr size_t kMostSetbacks = 16384;
+const size_t kMostSetbacks = TestCap<size_t>(16384);
 constexpr Duration kFirstRetry = 500ms, kLongestRetry = std::chrono::hours(1);
 constexpr Duration kFirstRest = 50ms, kLongestRest = 10s;
 constexpr double kSecondsToMeasure = 5, kSecondsRemembered = 120;

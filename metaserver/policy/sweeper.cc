@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "common/os/system_calls.h"
 #include "metaserver/balance/balancer.h"
 #include "metaserver/chunks/chunkservers.h"
@@ -15,7 +16,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMostDue = 32768;
+const size_t kMostDue = TestCap<size_t>(32768);
 constexpr Duration kFleetLife = 1s, kRecountPatience = 2s, kRemindBalancer = 300s, kMovesStalled = 900s;
 constexpr Duration kCountLife = 1s, kQuickSweep = 200ms;
 // The least rest after a sweep, in times its length: before one that is needed, and before one that is only useful.

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/clock.h"
+#include "common/base/test_cap.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/sessions/leases.h"
@@ -18,7 +19,7 @@ namespace {
 
 constexpr size_t kListedBytes = 1 << 20;  // of the clients or the paths in one answer
 constexpr Duration kLookForEnd = 50ms;    // of an evicted session
-constexpr int kListedLocks = 10'000;
+const int kListedLocks = TestCap<int>(10'000);
 constexpr Duration kEvictNotice = 1s;  // in which a client that can be reached comes back, and drops what it has cached
 
 void Describe(const Session& session, pb::ListClientsResponse::Client* out) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/clock.h"
+#include "common/base/test_cap.h"
 #include "common/report/areas.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/quota_limits.h"
@@ -14,7 +15,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kPathsEvery = 60s;
-constexpr int kAreasListed = 20, kOldClientsListed = 20;
+const int kAreasListed = TestCap(20), kOldClientsListed = TestCap(20);
 constexpr int kRestPerWork = 200;  // with very many areas, the gauges are set less often than each second
 
 auto Urgency(const pb::AreaInfo& area) {
@@ -83,10 +84,16 @@ Task<void> AreaWatch::Fill(pb::Overview* out) {
                                   [](const pb::AreaInfo& area) { return area.record().quota().has_max_bytes(); });
   std::stable_sort(listed.pointer_begin(), listed.pointer_end(),
                    [](const pb::AreaInfo* a, const pb::AreaInfo* b) { return Urgency(*a) > Urgency(*b); });
-  if (listed.size() > kAreasListed) listed.DeleteSubrange(kAreasListed, listed.size() - kAreasListed);
+  for (; listed.size() > kAreasListed; listed.RemoveLast()) {
+    const pb::AreaInfo& last = listed[listed.size() - 1];
+    all.set_failed_left_out(all.failed_left_out() + !last.schedule_failure().empty());
+    all.set_near_left_out(all.near_left_out() + IsQuotaNear(last));
+  }
   for (const auto& [id, session] : sessions_.all()) {
-    if (limits && session->resumed && !session->knows_areas && all.old_clients_size() < kOldClientsListed)
+    if (!limits || !session->resumed || session->knows_areas) continue;
+    if (all.old_clients_size() < kOldClientsListed)
       all.add_old_clients(fmt::format("{} on {}", session->name, session->host));
+    else all.set_old_clients_left_out(all.old_clients_left_out() + 1);
   }
 }
 

@@ -2,13 +2,14 @@
 
 #include <fmt/format.h>
 
+#include "common/base/test_cap.h"
 #include "metaserver/db/store.h"
 #include "metaserver/namespace/viewers.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMostUsers = 10'000, kUsersAtOnce = 256;
+const size_t kUsersAtOnce = TestCap<size_t>(256);
 
 }  // namespace
 
@@ -30,13 +31,13 @@ Status AddUserOfExtent(View& view, InodeId file, uint64_t index, std::vector<Chu
   return {};
 }
 
-Task<Result<std::vector<ChunkUser>>> UsersOfShared(Driver& driver, Store& store, ChunkId chunk) {
+Task<Result<std::vector<ChunkUser>>> UsersOfShared(Driver& driver, Store& store, ChunkId chunk, size_t enough) {
   std::vector<ChunkUser> users;
   Store::ScanOptions options;
   options.start = Key(KeyKind::kBackref, chunk.value);
   options.end = options.start.PrefixEnd();
   options.max_records = kUsersAtOnce;
-  for (uint64_t live = 0; !options.start.empty() && users.size() < kMostUsers;) {
+  for (uint64_t live = 0; !options.start.empty() && users.size() < enough;) {
     CO_TRY_ASSIGN(const Store::ScanResult page, co_await store.Scan(options));
     live += page.records.size();
     const size_t before = users.size();

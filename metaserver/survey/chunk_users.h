@@ -23,8 +23,8 @@ struct ChunkUser {
 // Part of an operation: adds the file of a live extent, unless it is deleted for good.
 Status AddUserOfExtent(View& view, InodeId file, uint64_t index, std::vector<ChunkUser>* users);
 
-// The first 10,000 files of a shared chunk. All its past extents count as one, the file in which it began.
-// Namespace thread.
-Task<Result<std::vector<ChunkUser>>> UsersOfShared(Driver& driver, Store& store, ChunkId chunk);
+// The files of a shared chunk; the search ends when it has `enough`. All its past extents count as one, the file in
+// which it began. Namespace thread.
+Task<Result<std::vector<ChunkUser>>> UsersOfShared(Driver& driver, Store& store, ChunkId chunk, size_t enough);
 
 }  // namespace shoal::meta

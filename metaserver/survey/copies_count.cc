@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/base/test_cap.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
@@ -14,7 +15,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kRecordsAtOnce = 100'000;  // records: others use the thread as well
+const size_t kRecordsAtOnce = TestCap<size_t>(100'000);  // records: others use the thread as well
 constexpr Duration kLongestWait = 1s;
 constexpr Duration kQuick = 200ms;  // a count that took no longer is waited for
 
@@ -23,7 +24,7 @@ constexpr Duration kQuick = 200ms;  // a count that took no longer is waited for
 std::set<ServerId> LiveServers(const Chunkservers& servers) {
   std::set<ServerId> live;
   for (const auto& [id, entry] : servers.registry().all()) {
-    if (servers.registry().State(entry, BootNow()) == ServerState::kLive) live.insert(id);
+    if (servers.PresenceOf(id.value, BootNow()) == Presence::kLive) live.insert(id);
   }
   return live;
 }

@@ -2,14 +2,15 @@
 
 #include <algorithm>
 
+#include "common/base/test_cap.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr uint32_t kMaxAnswered = 20'000;      // of one answer
-constexpr size_t kMaxAnsweredBytes = 3 << 20;  // which must fit into a message
+const uint32_t kMaxAnswered = TestCap<uint32_t>(20'000, 50);  // of one answer
+constexpr size_t kMaxAnsweredBytes = 3 << 20;                 // which must fit into a message
 constexpr Duration kLongestEventWait = 60s;
 
 bool IsWanted(const pb::EventsRequest& request, const pb::Event& event) {
@@ -40,6 +41,7 @@ void EventsOps::Collect(const pb::EventsRequest& request, pb::EventsResponse* re
   if (cut) events.resize(count);
   const size_t first = events.size() - count;
   for (size_t i = first; i < events.size(); ++i) *response->add_events() = *events[i];
+  response->set_dropped_ns(journal_.dropped_ns());
   response->set_last(cut ? events.back()->number() : journal_.last());
 }
 

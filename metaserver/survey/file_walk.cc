@@ -8,6 +8,7 @@
 
 #include "common/base/limits.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/verified.h"
 #include "metaserver/survey/held_walk.h"
@@ -15,7 +16,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMaxSeen = 1'000'000;
+const size_t kMaxSeen = TestCap<size_t>(1'000'000);
 
 bool Within(const leveldb::Iterator& it, const Key& end) { return it.Valid() && ViewOf(it.key()) < end.view(); }
 
@@ -31,6 +32,10 @@ bool WalkVisitor::IsFirstVisit(ChunkId chunk, const pb::ChunkRecord& record) {
   if (record.references() <= 1) return true;
   return shared_.size() < kMaxSeen ? shared_.insert(chunk.value).second : !shared_.contains(chunk.value);
 }
+
+bool WalkVisitor::may_repeat() const { return shared_.size() >= kMaxSeen; }
+
+bool FileWalk::may_repeat() const { return seen_.size() >= kMaxSeen || held_may_repeat_; }
 
 FileWalk::FileWalk(leveldb::DB* db, InodeId start) : db_(db), snapshot_(db->GetSnapshot()), start_(start) {}
 
@@ -61,6 +66,7 @@ Status FileWalk::Step(WalkVisitor& visitor, size_t steps) {
       TRY(NextEntry(*entries, visitor));
     } else if (held_) {
       TRY_ASSIGN(const bool more, held_->Step(visitor));
+      held_may_repeat_ = held_->may_repeat();
       if (!more) held_.reset();
     } else {
       done_ = true;

@@ -42,6 +42,7 @@ class WalkVisitor {
  protected:
   // False if it was asked of this shared chunk before. It remembers a million.
   bool IsFirstVisit(ChunkId chunk, const pb::ChunkRecord& record);
+  bool may_repeat() const;  // it remembers no more
 
  private:
   std::unordered_set<uint64_t> shared_;
@@ -63,6 +64,7 @@ class FileWalk {
   bool done() const { return done_; }
   uint64_t directories() const { return directories_; }
   uint64_t others() const { return others_; }  // neither file nor directory
+  bool may_repeat() const;                     // it remembers no more inodes with several names
 
  private:
   // A directory that is being gone through.
@@ -81,7 +83,7 @@ class FileWalk {
   leveldb::DB* db_;
   const leveldb::Snapshot* snapshot_;
   InodeId start_;
-  bool started_ = false, done_ = false;
+  bool started_ = false, done_ = false, held_may_repeat_ = false;
   std::string path_;
   std::vector<Frame> frames_;
   InodeId file_;  // whose chunks come next; none: entries come next

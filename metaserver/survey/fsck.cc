@@ -2,12 +2,15 @@
 
 #include <algorithm>
 
+#include "common/base/test_cap.h"
+#include "metaserver/survey/certainty.h"
+
 namespace shoal::meta {
 namespace {
 
-constexpr int kFsckFiles = 200;  // named in one answer
+const int kFsckFiles = TestCap<int>(200);  // named in one answer
 constexpr size_t kFsckNameBytes = 256 << 10;
-constexpr int kMaxRanges = 100;  // of one file
+const int kMaxRanges = TestCap<int>(100);  // of one file
 
 }  // namespace
 
@@ -21,6 +24,7 @@ FsckVisitor::FsckVisitor(const Chunkservers& servers, const KnownDamage& damage,
 
 Status FsckVisitor::BeginPage(const pb::FsckRequest&, pb::FsckResponse* response) {
   health_ = std::make_unique<ClusterHealth>(servers_, damage_, policies_);
+  if (not_known_.empty()) not_known_ = WhyNotKnown(KnowledgeOf(servers_, damage_));
   response_ = response;
   bytes_ = 0;
   return {};
@@ -30,6 +34,8 @@ void FsckVisitor::EndPage(const FileWalk& walk, pb::FsckResponse* response) {
   totals_.set_directories(walk.directories());
   totals_.set_others(walk.others());
   *response->mutable_totals() = totals_;
+  response->set_not_known(not_known_);
+  response->set_repeats(walk.may_repeat() || may_repeat());
 }
 
 void FsckVisitor::BeginHeldFile(const std::string& label, InodeId inode, const pb::InodeRecord& record) {

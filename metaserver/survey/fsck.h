@@ -31,6 +31,7 @@ class FsckVisitor final : public WalkVisitor {
   std::unique_ptr<const ClusterHealth> health_;
   pb::FsckResponse* response_ = nullptr;
   size_t bytes_ = 0;
+  std::string not_known_;  // of any page
   pb::CheckTotals totals_;
   pb::CheckedFile file_;
 };

@@ -2,13 +2,14 @@
 
 #include <fmt/format.h>
 
+#include "common/base/test_cap.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/versioned.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMostLinked = 1'000'000;  // the others are met once for each name
+const size_t kMostLinked = TestCap<size_t>(1'000'000);  // the others are met once for each name
 
 template <typename T>
 Status LoadInto(AreaTable& areas, PastPaths& paths, KeyKind kind) {
@@ -176,5 +177,7 @@ Status HeldWalk::FindPath(const File& file, std::string* path) {
   *path = found.substr(1);
   return {};
 }
+
+bool HeldWalk::may_repeat() const { return linked_.size() >= kMostLinked; }
 
 }  // namespace shoal::meta

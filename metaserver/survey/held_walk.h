@@ -19,6 +19,7 @@ class HeldWalk {
   HeldWalk(leveldb::DB* db, const leveldb::Snapshot* state, InodeId start) : paths_(db, state), start_(start) {}
   // Looks at one record. False: that was all.
   Result<bool> Step(WalkVisitor& visitor);
+  bool may_repeat() const;  // as in FileWalk
 
  private:
   // The records that begin with a key.

@@ -7,46 +7,76 @@
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/survey/certainty.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMaxLost = 100000;   // looked at for one answer
-constexpr size_t kReadAtOnce = 256;   // read in one operation
-constexpr size_t kUsersPerScan = 10;  // what the search for the files of a shared chunk counts for in kMaxLost
-constexpr size_t kMaxNamed = 16;
+constexpr size_t kMaxNamed = Losses::kNamed;
 constexpr size_t kMaxDepth = 4096;  // of a path
 constexpr Duration kLookEvery = 5s, kFindEvery = 60s;
+constexpr Duration kReportWaits = 3s, kStopNoticed = 100ms;
+// The least rest after a scan, in times its length: before one that is needed, and before one that only repeats it.
+constexpr int kRestBeforeNeeded = 3, kRestBeforeRepeat = 20;
 
 }  // namespace
 
+LossWatch::Situation LossWatch::Present() const {
+  const ServerRegistry& registry = servers_.registry();
+  Situation now;
+  for (const auto& [id, entry] : registry.all()) {
+    if (servers_.PresenceOf(id.value, BootNow()) != Presence::kLive) now.absent[id] = entry.dead_since;
+  }
+  for (const auto& [uuid, id] : registry.removed()) now.absent[id] = {};
+  now.servers = registry.all().size();
+  now.removed = registry.removed().size();
+  now.damage = damage_.bad.size() + damage_.lost_blocks.size();
+  now.loading = damage_.loading;
+  return now;
+}
+
 void LossWatch::Tick() {
-  auto now = std::chrono::steady_clock::now();
-  size_t bad = damage_.bad.size() + damage_.lost_blocks.size();
-  bool changed = bad != bad_before_;
-  if (!looking_ && (changed || (bad > 0 && now >= next_look_))) {
-    bad_before_ = bad;
-    next_look_ = now + kLookEvery;
-    looking_ = true;
-    background_.Spawn(LookAtBad());
-  }
+  const Duration rested = Now() - last_.at;
+  if (scan_ || rested < kRestBeforeNeeded * last_.took) return;
+  const Situation now = Present();
+  const bool in_danger =
+      now.damage > 0 || !health_ || !last_.found || (repairer_.backlog() > 0 && !repairer_.working());
+  const bool repeat = in_danger && rested >= std::max(kLookEvery, kRestBeforeRepeat * last_.took);
+  if (last_.number == 0 || !now.HasLossesOf(last_.situation) || repeat) StartScan();
 }
 
-std::set<uint64_t> LossWatch::BadChunks() const {
-  std::set<uint64_t> chunks;
-  for (const auto& [instance, copy] : damage_.bad) {
-    if (chunks.size() < kMaxLost) chunks.insert(copy.chunk.value);
-  }
-  for (const auto& [chunk, blocks] : damage_.lost_blocks) chunks.insert(chunk.value);
-  return chunks;
+void LossWatch::StartScan() {
+  if (scan_ || background_.stopping()) return;
+  std::vector<ChunkId> listed = repairer_.Backlog(SIZE_MAX);
+  for (const auto& [instance, copy] : damage_.bad) listed.push_back(copy.chunk);
+  for (const auto& [chunk, blocks] : damage_.lost_blocks) listed.push_back(chunk);
+  Situation now = Present();
+  std::set<ServerId> absent;
+  for (const auto& [id, since] : now.absent) absent.insert(id);
+  scan_.emplace(driver_, store_, ClusterHealth(servers_, damage_), std::move(listed), std::move(absent));
+  ++scans_;
+  background_.Spawn(RunScan(std::move(now)));
 }
 
-Task<void> LossWatch::LookAtBad() {
-  std::set<uint64_t> chunks = BadChunks();
-  Result<Found> found = co_await JudgeAll(std::move(chunks));
-  looking_ = false;
-  if (found) SetHealth(*found);
+// It is given up when a server comes or goes: the next one finds something else.
+Task<void> LossWatch::RunScan(Situation situation) {
+  const SteadyTime began = Now();
+  Status status;
+  while (status && !scan_->done() && !background_.stopping() && situation.HasServersOf(Present())) {
+    status = co_await scan_->Step();
+    if (scan_->done()) break;
+    if (const Found so_far = scan_->found(); health_ && so_far.chunks_lost > 0) SetHealth(so_far);
+    co_await background_.loop().Yield();
+  }
+  if (!status || scan_->done()) {
+    last_ = {scans_, std::move(situation), scan_->found(), Now(), Now() - began};
+    if (status) SetHealth(*last_.found);
+    else last_.found = Fail(status.error());
+  }
+  if (scan_->found().chunks_unavailable > 0) servers_.NeedSlowServers();
+  scan_.reset();
+  scan_ended_.WakeAll();
 }
 
 void LossWatch::SetHealth(const Found& found) {
@@ -56,100 +86,51 @@ void LossWatch::SetHealth(const Found& found) {
     health_ = {};
     return;
   }
-  std::string name = found.files_lost.empty() ? "" : NameOf(*found.files_lost.begin());
-  health_ = Fail(
-      ErrorCode::kCorrupt,
-      fmt::format("{} chunks of {} files are lost, as they have no good copy{}{}; to list the files, run 'shoal fsck'",
-                  found.chunks_lost, found.files_lost.size(), found.coded_lost ? " or too few parts" : "",
-                  name.empty() ? "" : " (/" + name + ")"));
+  std::string name = NameOf(found.files_lost.first.front());
+  health_ =
+      Fail(ErrorCode::kCorrupt,
+           fmt::format(
+               "{}{} chunks of {} files are lost, as they have no good copy{}{}; to list the files, run 'shoal fsck'",
+               found.complete && !found.more_files ? "" : "at least ", found.chunks_lost, found.files_lost.count,
+               found.coded_lost ? " or too few parts" : "", name.empty() ? "" : " (/" + name + ")"));
   if (before) journal_.Note({.kind = EventKind::kFilesLost, .text = health_.error().message});
 }
 
+Task<Result<LossWatch::Found>> LossWatch::LookUntil(SteadyTime deadline) {
+  const uint64_t wanted = scans_ + 1;
+  while (last_.number < wanted) {
+    if (background_.stopping()) co_return Fail(ErrorCode::kUnavailable, "the metaserver is stopping");
+    StartScan();
+    if (!scan_) continue;
+    if (Now() >= deadline) co_return scan_->found();
+    auto timer = background_.loop().RunAfter(kStopNoticed, [this] { scan_ended_.WakeAll(); });
+    co_await scan_ended_.Wait();
+  }
+  co_return last_.found;
+}
+
 Task<Result<LossWatch::Found>> LossWatch::Look() {
-  std::set<uint64_t> chunks = BadChunks();
-  for (ChunkId chunk : repairer_.Backlog(kMaxLost)) chunks.insert(chunk.value);
-  CO_TRY(co_await AddAway(&chunks));
-  Result<Found> found = co_await JudgeAll(std::move(chunks));
-  if (found) SetHealth(*found);
+  auto last_applies = [this] { return last_.number > 0 && last_.found && last_.situation.HasServersOf(Present()); };
+  if (last_.took < kReportWaits || !last_applies()) {
+    Result<Found> fresh = co_await LookUntil(Now() + kReportWaits);
+    if (!fresh || fresh->complete || !last_applies()) co_return fresh;
+  }
+  Found found = *last_.found;
+  const bool rested = Now() - last_.at >= kRestBeforeNeeded * last_.took;
+  found.complete = !rested && last_.situation.HasLossesOf(Present());
+  if (rested) StartScan();
   co_return found;
 }
 
-Task<Status> LossWatch::AddAway(std::set<uint64_t>* chunks) {
-  std::vector<ServerId> away;
-  for (const auto& [id, entry] : servers_.registry().all()) {
-    if (servers_.registry().State(entry, BootNow()) != ServerState::kLive) away.push_back(id);
-  }
-  for (ServerId server : away) {
-    Key next(KeyKind::kByServer, server.value);
-    Key end = next.PrefixEnd();
-    while (!next.empty() && chunks->size() < kMaxLost) {
-      Store::ScanOptions options;
-      options.start = next;
-      options.end = end;
-      options.filter = [chunks](const Key& key, std::string_view) {
-        chunks->insert(key.number(1));
-        return false;
-      };
-      CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
-      next = found.next;
-    }
-  }
-  co_return Status();
-}
-
-Status LossWatch::JudgeSome(View& view, const ClusterHealth& health, const std::vector<uint64_t>& chunks, size_t at,
-                            std::vector<Judged>* judged) {
-  judged->clear();
-  size_t end = std::min(chunks.size(), at + kReadAtOnce);
-  for (size_t i = at; i < end; i++) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(chunks[i])));
-  for (size_t i = at; i < end; i++) {
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(chunks[i])));
-    pb::Safety safety = record ? health.Judge(ChunkId(chunks[i]), *record) : pb::SAFE;
-    if (!IsTrouble(safety)) continue;
-    Judged& one = judged->emplace_back();
-    one.safety = safety;
-    one.coded = IsCoded(*record);
-    if (safety < pb::UNAVAILABLE) continue;
-    if (record->references() > 0) {
-      one.shared = ChunkId(chunks[i]);
-    } else {
-      TRY(AddUserOfExtent(view, InodeId(record->inode()), record->index(), &one.users));
-    }
-  }
-  return {};
-}
-
-Task<Result<LossWatch::Found>> LossWatch::JudgeAll(std::set<uint64_t> chunks) {
-  ClusterHealth health(servers_, damage_);
-  std::vector<uint64_t> all(chunks.begin(), chunks.end());
-  Found found;
-  size_t users_read = 0;
-  for (size_t at = 0; at < all.size(); at += kReadAtOnce) {
-    std::vector<Judged> judged;
-    auto op = [&](View& view) { return JudgeSome(view, health, all, at, &judged); };
-    CO_TRY(co_await driver_.Execute(op));
-    for (Judged& j : judged) {
-      const bool counted_only = j.shared && users_read >= kMaxLost;
-      if (j.shared && !counted_only) {
-        CO_TRY_ASSIGN(j.users, co_await UsersOfShared(driver_, store_, j.shared));
-        users_read += kUsersPerScan + j.users.size();
-      }
-      if (j.safety >= pb::UNAVAILABLE && j.users.empty() && !counted_only) continue;  // deleted
-      found.chunks_short += IsShort(j.safety);
-      found.chunks_unavailable += j.safety == pb::UNAVAILABLE;
-      found.chunks_lost += j.safety == pb::LOST;
-      found.coded_unavailable += j.coded && j.safety == pb::UNAVAILABLE;
-      found.coded_lost += j.coded && j.safety == pb::LOST;
-      if (j.safety == pb::UNAVAILABLE) found.files_unavailable.insert(j.users.begin(), j.users.end());
-      if (j.safety == pb::LOST) found.files_lost.insert(j.users.begin(), j.users.end());
-    }
-  }
-  co_return found;
+Assessment LossWatch::AssessLoss() const {
+  Unexamined left = KnowledgeOf(servers_, damage_);
+  left.chunks = last_.number == 0 || !last_.found || !last_.situation.HasLossesOf(Present());
+  return Assess(!health_, WhyNotKnown(left));
 }
 
 void LossWatch::FillTroubled(const Found& found, pb::ClusterStatusResponse* out) {
-  auto add = [&](const std::set<ChunkUser>& users, pb::Safety safety) {
-    for (const ChunkUser& user : users) {
+  auto add = [&](const Losses::Files& users, pb::Safety safety) {
+    for (const ChunkUser& user : users.first) {
       if (out->troubled_size() >= static_cast<int>(kMaxNamed)) return;
       pb::TroubledFile* file = out->add_troubled();
       file->set_inode(user.inode);
@@ -242,7 +223,7 @@ Task<void> LossWatch::FindNames() {
     }
   }
   finding_ = false;
-  next_look_ = {};  // so that health() names it
+  if (last_.found && last_.found->chunks_lost > 0) SetHealth(*last_.found);  // so that it names the file
 }
 
 }  // namespace shoal::meta

@@ -2,34 +2,30 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "metaserver/chunks/health.h"
-#include "metaserver/survey/chunk_users.h"
+#include "common/cluster/certainty.h"
+#include "metaserver/survey/loss_scan.h"
+#include "metaserver/txn/background.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
-class Background;
 class Chunkservers;
 class Journal;
 class Repairer;
 struct KnownDamage;
 
-// Looks at the chunks that may be concerned: those with a copy on a server that is away, with one known to be bad, or
-// waiting for repair; all others have every copy. While bad copies are known it looks by itself, so that health() is of
-// the last seconds. The names of a few of the files are searched for in the background. In memory only.
-// Namespace thread; owner: ChunkService.
+// Scans the chunks that may be concerned: those with a copy on a server that is away or removed, with one known to be
+// bad, or waiting for repair; all others have every copy. One scan runs at a time, in the background. While something
+// may be lost it scans by itself, so that health() is recent. The names of a few of the files are searched for in the
+// background. In memory only. Namespace thread; owner: ChunkService.
 class LossWatch {
  public:
-  // A few of the files, lost ones first. A plain value.
-  struct Found {
-    uint64_t chunks_short = 0, chunks_unavailable = 0, chunks_lost = 0;
-    uint64_t coded_unavailable = 0, coded_lost = 0;     // of these
-    std::set<ChunkUser> files_unavailable, files_lost;  // bounded
-  };
+  using Found = Losses;
   LossWatch(Background& background, Driver& driver, Store& store, Journal& journal, Chunkservers& servers,
             const KnownDamage& damage, Repairer& repairer)
       : background_(background),
@@ -40,27 +36,36 @@ class LossWatch {
         damage_(damage),
         repairer_(repairer) {}
   void Tick();
-  // Looks now. The answer may be cut off at 100000 chunks.
+  // For reports: returns within seconds. Where scans take longer, it gives the last one, or what was found so far.
   Task<Result<Found>> Look();
+  // For decisions: complete only if a scan that began after the call has ended by `deadline`.
+  Task<Result<Found>> LookUntil(SteadyTime deadline);
+  Assessment AssessLoss() const;  // of health()
   void FillTroubled(const Found& found, pb::ClusterStatusResponse* out);
   // kCorrupt when something is lost.
   const Status& health() const { return health_; }
 
  private:
-  // Of one chunk. A plain value.
-  struct Judged {
-    pb::Safety safety = pb::SAFE;
-    bool coded = false;
-    // If it can't be read: its file, or its number if it is shared.
-    std::vector<ChunkUser> users;
-    ChunkId shared;
+  // What the result of a scan depends on. A plain value.
+  struct Situation {
+    std::map<ServerId, BootTime> absent;  // and since when each is dead
+    size_t servers = 0, removed = 0, damage = 0;
+    bool loading = false;
+    bool HasServersOf(const Situation& other) const { return absent == other.absent && servers == other.servers; }
+    bool HasLossesOf(const Situation& other) const {
+      return removed == other.removed && damage == other.damage && loading == other.loading;
+    }
   };
-  Task<Status> AddAway(std::set<uint64_t>* chunks);
-  Task<Result<Found>> JudgeAll(std::set<uint64_t> chunks);
-  Status JudgeSome(View& view, const ClusterHealth& health, const std::vector<uint64_t>& chunks, size_t at,
-                   std::vector<Judged>* judged);
-  Task<void> LookAtBad();
-  std::set<uint64_t> BadChunks() const;
+  struct Ended {
+    uint64_t number = 0;  // 0: none has
+    Situation situation;
+    Result<Found> found;
+    SteadyTime at{};
+    Duration took{};
+  };
+  Situation Present() const;
+  void StartScan();
+  Task<void> RunScan(Situation situation);
   void SetHealth(const Found& found);
   std::string NameOf(const ChunkUser& file);
   Task<void> FindNames();
@@ -77,9 +82,10 @@ class LossWatch {
   Repairer& repairer_;
 
   Status health_;
-  bool looking_ = false;
-  size_t bad_before_ = 0;
-  SteadyTime next_look_{};
+  std::optional<LossScan> scan_;  // under way
+  uint64_t scans_ = 0;            // begun
+  Ended last_;
+  WaitList scan_ended_{background_.loop()};
   std::map<uint64_t, std::string> names_;  // by inode; "": not found yet
   bool finding_ = false;
   bool new_names_ = false;  // some of names_ were never searched for

@@ -1,11 +1,12 @@
 #include "metaserver/survey/placement_check.h"
 
+#include "common/base/test_cap.h"
 #include "metaserver/chunks/replica_list.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr int kPlacementChunks = 500;              // named in one answer, but for the rest of a step
+const int kPlacementChunks = TestCap<int>(500);    // named in one answer, but for the rest of a step
 constexpr size_t kPlacementNameBytes = 256 << 10;  // of names
 
 }  // namespace

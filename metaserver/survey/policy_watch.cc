@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "common/base/test_cap.h"
 #include "common/proto/events.pb.h"
 #include "common/report/policy.h"
 #include "metaserver/policy/sweeper.h"
@@ -11,7 +12,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr int kThawingClientsListed = 20;
+const int kThawingClientsListed = TestCap<int>(20);
 
 }  // namespace
 

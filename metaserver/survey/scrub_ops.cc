@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/health.h"
@@ -13,10 +15,10 @@ namespace {
 
 constexpr Duration kPageTime = 1s;
 constexpr size_t kChunksAtOnce = 4;
-constexpr size_t kChunksAhead = 64;
-constexpr int kMaxFindings = 200;   // in one answer
-constexpr size_t kMaxKept = 10000;  // whose repair can be asked for
-constexpr size_t kMaxQueued = 10000;
+const size_t kChunksAhead = TestCap<size_t>(64);
+const int kMaxFindings = TestCap<int>(200);      // in one answer
+const size_t kMaxKept = TestCap<size_t>(10000);  // findings in full, for commands that do not know `flags_only`
+const size_t kMaxQueued = TestCap<size_t>(10000);
 constexpr size_t kComparesAtOnce = 2;
 
 }  // namespace
@@ -54,16 +56,20 @@ class ScrubOps::Collector final : public WalkVisitor {
 struct ScrubOps::Run : WalkRun {
   // A finding, and the chunk and copy that it is of.
   struct Kept {
-    pb::ScrubFinding finding;
     ChunkId chunk;
     InstanceId instance;
+    ScrubVerdict what;
+    bool repaired = false;
   };
   using WalkRun::WalkRun;
   Collector collector;
   size_t in_work = 0;
+  bool accept_old = false;
+  uint64_t accepted = 0;
   uint64_t chunks = 0, replicas = 0, parts = 0, bytes = 0;
   std::deque<pb::ScrubFinding> fresh;  // not answered yet
   std::vector<Kept> kept;
+  std::vector<pb::ScrubFinding> first;  // of `kept`
 };
 
 ScrubOps::ScrubOps(Background& background, Driver& driver, Chunkservers& servers, const KnownDamage& damage,
@@ -91,10 +97,11 @@ Task<Result<TxnId>> ScrubOps::Scrub(CallInfo, const pb::ScrubRequest& request, p
   auto run = std::static_pointer_cast<Run>(taken);
   Status done;
   if (request.repairs()) {
-    done = co_await Repairs(run.get(), &response);
+    done = co_await Repairs(run.get(), request.flags_only(), &response);
   } else {
     if (!WalkRuns::Again(*run, request.walk())) {
       pb::ScrubResponse page;
+      run->accept_old = request.accept_old();
       done = co_await Page(run, &page);
       if (done) {
         CHECK(page.SerializeToString(&run->answer));
@@ -123,7 +130,7 @@ Task<Status> ScrubOps::Page(std::shared_ptr<Run> run, pb::ScrubResponse* respons
       background_.Spawn(CheckOne(run, std::move(item)));
     }
     bool done = run->walk->done() && items.empty() && run->in_work == 0;
-    if (done || std::chrono::steady_clock::now() >= until || run->fresh.size() >= kMaxFindings) break;
+    if (done || std::chrono::steady_clock::now() >= until || std::ssize(run->fresh) >= kMaxFindings) break;
     if (run->in_work < kChunksAtOnce && !(run->walk->done() && items.empty())) continue;
     co_await background_.WaitForChange();
   }
@@ -138,11 +145,20 @@ Task<Status> ScrubOps::Page(std::shared_ptr<Run> run, pb::ScrubResponse* respons
   response->set_replicas(run->replicas);
   response->set_parts(run->parts);
   response->set_bytes(run->bytes);
+  if (run->accept_old) response->set_accepted(run->accepted);
   co_return Status();
 }
 
 Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
-  CheckOutcome outcome = co_await checker_.Check(item.chunk, true);
+  std::optional<CheckFinding> old;
+  if (run->accept_old) old = co_await checker_.AcceptOld(item.chunk);
+  CheckOutcome outcome;
+  if (old) {
+    run->accepted += old->repaired;
+    outcome.findings.push_back(std::move(*old));
+  } else {
+    outcome = co_await checker_.Check(item.chunk, true);
+  }
   run->in_work--;
   run->chunks++;
   run->replicas += outcome.replicas;
@@ -160,28 +176,35 @@ Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
     finding.set_what(WordOf(found.what));
     finding.set_why(found.why);
     finding.set_repaired(found.repaired);
-    if (run->kept.size() < kMaxKept) run->kept.push_back({finding, item.chunk, found.instance});
+    run->kept.push_back({item.chunk, found.instance, found.what, found.repaired});
+    if (run->first.size() < kMaxKept) run->first.push_back(finding);
     run->fresh.push_back(std::move(finding));
   }
   background_.Changed();
 }
 
 // A copy that was bad is in no record any more, and the chunk has all the copies that it wants.
-Task<Status> ScrubOps::Repairs(Run* run, pb::ScrubResponse* response) {
+Task<Status> ScrubOps::Repairs(Run* run, bool flags_only, pb::ScrubResponse* response) {
   ClusterHealth health(servers_, damage_);
-  for (Run::Kept& kept : run->kept) {
-    if (!kept.finding.repaired() && kept.instance) {
+  std::string& flags = *response->mutable_repaired();
+  for (size_t i = 0; i < run->kept.size(); ++i) {
+    Run::Kept kept = run->kept[i];
+    if (!kept.repaired && kept.instance) {
       auto op = [&](View& view) -> Status {
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(kept.chunk));
-        const bool unchecked = VerdictIn(kept.finding) == ScrubVerdict::kUnreachable ||
-                               VerdictIn(kept.finding) == ScrubVerdict::kNotCompared;
+        const bool unchecked = kept.what == ScrubVerdict::kUnreachable || kept.what == ScrubVerdict::kNotCompared;
         const bool there = (unchecked || damage_.IsBad(kept.instance)) && record && FindPiece(*record, kept.instance);
-        kept.finding.set_repaired(!there && (!record || health.Judge(kept.chunk, *record) < pb::SHORT));
+        kept.repaired = !there && (!record || health.Judge(kept.chunk, *record) < pb::SHORT);
         return {};
       };
       CO_TRY(co_await driver_.Execute(op));
     }
-    if (response->findings_size() < static_cast<int>(kMaxKept)) *response->add_findings() = kept.finding;
+    run->kept[i] = kept;
+    if (i % 8 == 0) flags.push_back(0);
+    if (kept.repaired) flags.back() = static_cast<char>(flags.back() | 1 << i % 8);
+    if (flags_only || i >= run->first.size()) continue;
+    run->first[i].set_repaired(kept.repaired);
+    *response->add_findings() = run->first[i];
   }
   response->set_run(run->id);
   response->set_done(true);
@@ -196,9 +219,17 @@ Task<Result<TxnId>> ScrubOps::Scrubbed(CallInfo info, const pb::ScrubbedRequest&
     co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
   }
   for (uint64_t id : request.chunks()) {
-    if (queue_.size() < kMaxQueued && queued_.insert(ChunkId(id)).second) queue_.push_back(ChunkId(id));
+    // The wait slows the chunkserver's scrubbing down to the pace of the comparisons.
+    while (queue_.size() >= kMaxQueued && Now() < info.deadline && !background_.stopping())
+      co_await background_.WaitForChange();
+    if (queue_.size() >= kMaxQueued) {
+      LogWarning("chunkserver {} scrubs faster than copies can be compared: some wait for the next pass",
+                 request.server());
+      break;
+    }
+    if (queued_.insert(ChunkId(id)).second) queue_.push_back(ChunkId(id));
+    StartSome();
   }
-  StartSome();
   co_return TxnId();
 }
 

@@ -14,6 +14,7 @@
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/mode.h"
 #include "metaserver/survey/area_watch.h"
+#include "metaserver/survey/certainty.h"
 #include "metaserver/survey/health.h"
 #include "metaserver/survey/policy_watch.h"
 #include "metaserver/txn/background.h"
@@ -63,7 +64,10 @@ TopOps::TopOps(Metrics& metrics, Background& background, const MetaServerOptions
       used_(metrics.gauge("shoal_metaserver_used_bytes", "Used space of all live chunkservers")),
       inodes_(metrics.gauge("shoal_metaserver_inodes", "Inodes: files, directories and others")),
       file_bytes_(metrics.gauge("shoal_metaserver_file_bytes", "Sum of the sizes of all files")),
-      chunks_(metrics.gauge("shoal_metaserver_chunks", "Chunks of all files")) {}
+      chunks_(metrics.gauge("shoal_metaserver_chunks", "Chunks of all files")),
+      filled_(metrics.gauge("shoal_metaserver_filled_bytes", "The part of the capacity that is full")),
+      loss_known_(
+          metrics.gauge("shoal_metaserver_data_lost_known", "0 while it is not known yet whether data is lost")) {}
 
 void TopOps::SetGauges() {
   int64_t servers[3] = {};
@@ -73,11 +77,14 @@ void TopOps::SetGauges() {
   suspect_.Set(servers[static_cast<int>(ServerState::kSuspect)]);
   dead_.Set(servers[static_cast<int>(ServerState::kDead)]);
   repair_.Set(static_cast<int64_t>(repairer_.backlog()));
-  lost_.Set(!losses_.health());
+  const Assessment loss = losses_.AssessLoss();
+  lost_.Set(loss == Assessment::kTrouble);
+  loss_known_.Set(loss != Assessment::kNotKnownYet);
   writable_.Set(commit_.health() && mode_.Health());
   const SpaceSum space = servers_.registry().Space(BootNow());
   capacity_.Set(static_cast<int64_t>(space.capacity));
   used_.Set(static_cast<int64_t>(space.used));
+  filled_.Set(static_cast<int64_t>(space.filled));
   inodes_.Set(totals_.inodes);
   file_bytes_.Set(totals_.file_bytes);
   chunks_.Set(totals_.chunks);
@@ -91,6 +98,7 @@ RepairProgress::Made TopOps::Made() const { return {copies_.made(), counters_.re
 void TopOps::Tick() {
   const SteadyTime now = std::chrono::steady_clock::now();
   repair_progress_.Tick(now, Made(), repairer_.working());
+  if (!AreReportsDue()) all_reported_ = now;
   if (now - gauges_set_ < 1s) return;
   gauges_set_ = now;
   SetGauges();
@@ -109,6 +117,12 @@ Task<Status> TopOps::Ask(pb::Method method, google::protobuf::MessageLite* answe
   co_return Status();
 }
 
+bool TopOps::AreReportsDue() const {
+  return std::ranges::any_of(servers_.registry().all(), [this](const auto& server) {
+    return servers_.IsLive(server.first.value) && !HasReported(server.second);
+  });
+}
+
 // After a start of the metaserver: those that run come back one after the other, and what only the missing ones have
 // would be called unavailable.
 Task<void> TopOps::WaitForServers() {
@@ -119,6 +133,10 @@ Task<void> TopOps::WaitForServers() {
          std::ranges::any_of(servers_.registry().all(), is_awaited)) {
     co_await background_.WaitForChange();
   }
+  // An inventory usually follows within a heartbeat, and an answer is more useful than "not known yet".
+  while (Now() - all_reported_ < kServersReturn && !background_.stopping() && !(primacy_ && hand_in_.holding()) &&
+         AreReportsDue())
+    co_await background_.WaitForChange();
 }
 
 Task<Status> TopOps::FillState(pb::Overview* out) {

@@ -43,6 +43,7 @@ class TopOps {
   Task<Status> FillOverview(pb::Overview* out);
   // What all parts of an overview say of chunks, copies and servers is of the same moment.
   Task<Status> FillState(pb::Overview* out);
+  bool AreReportsDue() const;
   Task<void> WaitForServers();
   void SetGauges();
   RepairProgress::Made Made() const;
@@ -73,6 +74,8 @@ class TopOps {
   RepairProgress repair_progress_;
   SteadyTime gauges_set_{};
   Gauge &live_, &suspect_, &dead_, &repair_, &lost_, &writable_, &capacity_, &used_, &inodes_, &file_bytes_, &chunks_;
+  Gauge &filled_, &loss_known_;
+  SteadyTime all_reported_ = started_;  // when no live chunkserver last owed its inventory
 };
 
 }  // namespace shoal::meta

@@ -1,5 +1,6 @@
 #include "metaserver/survey/walk_runs.h"
 
+#include "common/base/test_cap.h"
 #include "metaserver/namespace/path.h"
 
 namespace shoal::meta {
@@ -7,7 +8,7 @@ namespace {
 
 constexpr size_t kMaxRuns = 8;
 constexpr Duration kForgetAfter = 60s;
-constexpr size_t kStepRecords = 2000;  // others wait for the thread meanwhile
+const size_t kStepRecords = TestCap<size_t>(2000);  // others wait for the thread meanwhile
 
 }  // namespace
 

@@ -4,8 +4,10 @@
 #include <map>
 
 #include "common/base/limits.h"
+#include "common/base/test_cap.h"
 #include "common/daemon/config.h"
 #include "common/report/policy.h"
+#include "common/report/values.h"
 #include "metaserver/chunks/choices.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
@@ -20,9 +22,9 @@
 namespace shoal::meta {
 namespace {
 
-constexpr uint64_t kWhyChunks = 256;  // of a file
-constexpr uint64_t kMaxShown = 16;    // of those, whose present state is told
-constexpr size_t kMaxOfServer = 20;   // newest troubles of single chunks there
+const uint64_t kWhyChunks = TestCap<uint64_t>(256, 8);  // of a file
+const uint64_t kMaxShown = TestCap<uint64_t>(16);       // of those, whose present state is told
+const size_t kMaxOfServer = TestCap<size_t>(20);        // newest troubles of single chunks there
 
 const char* NameOf(pb::Safety safety) {
   switch (safety) {
@@ -94,7 +96,7 @@ Status WhyOps::OfServer(const std::string& server, pb::WhyResponse* response) co
   response->add_now(
       fmt::format("it is {}{}; {} copies, {} % full", WordOf(state),
                   state == ServerState::kSuspect ? ": it does not respond, but may still serve clients" : "",
-                  entry->replicas(), space.capacity ? space.used * 100 / space.capacity : 0));
+                  entry->replicas(), space.capacity ? space.filled * 100 / space.capacity : 0));
   // What is done to single chunks all the time is only counted.
   std::set<uint64_t> newest;
   std::map<std::string, uint64_t> counts;
@@ -102,8 +104,8 @@ Status WhyOps::OfServer(const std::string& server, pb::WhyResponse* response) co
   for (auto it = events.rbegin(); it != events.rend(); ++it) {
     const pb::Event& event = **it;
     if (event.server() != entry->id.value || !event.chunk()) continue;
-    if (event.severity() < pb::WARNING) counts[event.kind()]++;
     if (event.severity() >= pb::WARNING && newest.size() < kMaxOfServer) newest.insert(event.number());
+    else counts[event.kind()]++;
   }
   std::string chunks;
   for (const auto& [kind, count] : counts) chunks += fmt::format("{}{} {}", chunks.empty() ? "" : ", ", count, kind);
@@ -143,6 +145,8 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
     response->add_now(
         "policy: none; a file gets its directory's when it is created, or by 'shoal policy set --recursive'");
   const uint64_t end = inode->extents() ? std::min(kWhyChunks, (inode->size() + kChunkSize - 1) / kChunkSize) : 0;
+  const ClusterHealth health(servers_, damage_, policies);
+  uint64_t left_out = 0;
   for (uint64_t i = 0; i < end; ++i) view.Want<pb::ExtentRecord>(ExtentKey(id, i));
   for (uint64_t i = 0; i < end; ++i) {
     TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, i));
@@ -150,8 +154,11 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
     if (!record) continue;
     chunks->insert(extent->chunk());
-    if (chunks->size() <= kMaxShown) AddChunk(policies, ChunkId(extent->chunk()), *record, response);
+    if (chunks->size() <= kMaxShown || IsTrouble(health.Judge(ChunkId(extent->chunk()), *record)))
+      AddChunk(policies, ChunkId(extent->chunk()), *record, response);
+    else ++left_out;
   }
+  if (left_out > 0) response->add_now(fmt::format("{} more chunks are safe, and not listed", left_out));
   if (inode->extents() > chunks->size())
     response->add_now(fmt::format("only the first {} chunks were checked", chunks->size()));
   return {};
@@ -190,6 +197,8 @@ void WhyOps::AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::Chun
 }
 
 void WhyOps::AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const {
+  if (journal_.dropped_ns())
+    response->add_now("not all events up to " + FormatTime(journal_.dropped_ns()) + " are kept");
   std::set<uint64_t> added;
   for (const Journal::EventPtr& event : journal_.After(0)) {
     if (!about(*event)) continue;

@@ -137,7 +137,8 @@ function showHealth(status) {
   const worst = status.health.some(c => c.severity === 'error') ? 'error' : status.healthy ? 'good' : 'warning';
   const badge = $('#health');
   badge.className = worst;
-  badge.textContent = `${SIGNS[worst]} ${status.healthy ? 'All is well' : count(status.troubles.length, 'problem')}`;
+  const problems = !status.complete && status.troubles.length === 1 ? 'Not known yet' : count(status.troubles.length, 'problem');
+  badge.textContent = `${SIGNS[worst]} ${status.healthy ? 'All is well' : problems}`;
   document.title = (status.healthy ? '' : `(${status.troubles.length}) `) + 'Shoal';
   $('#troubles').hidden = !status.health.length;
   $('#troubles h2').textContent = status.healthy ? 'Notes' : 'Problems';
@@ -150,7 +151,7 @@ function showFigures(status) {
   const a = status.activity;
   const figures = [
     [bytes(status.file_bytes), `in ${count(status.inodes, 'file')}`],
-    [percent(status.used_bytes / Math.max(1, status.capacity_bytes)), `full: ${bytes(status.used_bytes)} of ${bytes(status.capacity_bytes)}`],
+    [percent(status.filled_bytes / Math.max(1, status.capacity_bytes)), `full; ${bytes(status.used_bytes)} stored on ${bytes(status.capacity_bytes)}`],
     [rate(a.operations_per_second) + '/s', 'metadata operations'],
     [bytes(a.read_bytes_per_second) + '/s', 'read'],
     [bytes(a.written_bytes_per_second) + '/s', 'written'],
@@ -160,11 +161,11 @@ function showFigures(status) {
 }
 
 function showServers(status) {
-  const mean = status.used_bytes / Math.max(1, status.capacity_bytes);
+  const mean = status.filled_bytes / Math.max(1, status.capacity_bytes);
   const live = status.servers.filter(s => s.state === 'live').length;
   $('#servers small').textContent = `${live} of ${status.servers.length} live` + (live > 1 ? '; the mark shows the mean fill' : '');
   $('#servers ul').replaceChildren(...status.servers.map(server => {
-    const fill = server.used_bytes / Math.max(1, server.capacity_bytes);
+    const fill = server.filled_bytes / Math.max(1, server.capacity_bytes);
     const name = make('span', {}, server.name);
     if (server.class) name.append(' ', make('small', {class: 'soft'}, server.class));
     if (server.state !== 'live') name.append(make('span', {class: 'tag ' + (server.state === 'dead' ? 'error' : 'warning')}, server.state));
@@ -208,7 +209,7 @@ function showDisks(status) {
   const disks = status.servers.flatMap(server => server.disks.map(disk => [`${server.name}:${disk.path}`, disk]));
   fillTable($('#disks table'), ['disk', 'state', 'full', 'of', 'verified'], disks.map(([name, disk]) => [
     name, make('span', disk.state === 'ok' ? {} : {class: 'tag ' + (disk.state === 'full' ? 'warning' : 'error')}, disk.state),
-    percent(disk.used_bytes / Math.max(1, disk.capacity_bytes)), bytes(disk.capacity_bytes), scrubbing(disk.scrub)]));
+    percent(disk.filled_bytes / Math.max(1, disk.capacity_bytes)), bytes(disk.capacity_bytes), scrubbing(disk.scrub)]));
 }
 
 function showClients(status) {

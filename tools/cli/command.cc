@@ -64,12 +64,18 @@ int Command::Answer(nlohmann::ordered_json object, const std::string& text, int 
   if (json_) {
     nlohmann::ordered_json answer{{"schema", SchemaOf(verb_)}};
     answer.update(object);
+    if (!warnings_.empty()) answer["warnings"] = warnings_;
     PrintJson(answer);
   } else {
     fmt::print("{}{}", PrintableLines(text), text.empty() || text.ends_with('\n') ? "" : "\n");
   }
   fflush(stdout);
   return exit;
+}
+
+void Command::Warn(std::string text) {
+  if (!json_) fmt::print(stderr, "shoal {}: {}\n", verb_, Printable(text));
+  warnings_.push_back(std::move(text));
 }
 
 void Command::PrintEvent(const char* event, const nlohmann::ordered_json& object) const {
@@ -81,6 +87,7 @@ void Command::PrintEvent(const char* event, const nlohmann::ordered_json& object
 void Command::PrintLine(const nlohmann::ordered_json& object) const {
   nlohmann::ordered_json line{{"schema", SchemaOf(verb_)}};
   line.update(object);
+  if (!warnings_.empty()) line["warnings"] = warnings_;
   fmt::print("{}\n", JsonText(line));
   fflush(stdout);
 }

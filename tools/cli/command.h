@@ -47,6 +47,8 @@ class Command {
 
   // The answer: `object` with its schema when --json was given, else `text`. Returns `exit`.
   int Answer(nlohmann::ordered_json object, const std::string& text, int exit = kExitDone) const;
+  // Says that the answer may be incomplete: at once on stderr, or with --json under "warnings" in the answer.
+  void Warn(std::string text);
   // One of several lines of --json: {"schema", "event": ..., ...}.
   void PrintEvent(const char* event, const nlohmann::ordered_json& object) const;
   // One of several lines without an event.
@@ -59,6 +61,7 @@ class Command {
   std::string verb_;
   bool json_ = false;
   Options options_;
+  std::vector<std::string> warnings_;
 };
 
 // A row of the table in main.cc: how a command is called and who runs it. A plain value.

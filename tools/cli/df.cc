@@ -7,6 +7,7 @@
 #include "common/erasure/shape.h"
 #include "common/report/values.h"
 #include "tools/cli/areas/area_list.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/replicas/run.h"
 
 namespace shoal::cli {
@@ -109,6 +110,7 @@ int RunDf(const Arguments& arguments) {
   }
   auto cluster = Cluster::Connect(settings, "df", true);
   if (!cluster) return command.Fail(cluster.error());
+  if (target) FlushMounts(command, settings, path);
   client::Cred cred = Cluster::Self();
   auto fs = (*cluster)->Run((*cluster)->engine().StatFs(cred));
   if (!fs) return command.Fail(fs.error(), "shoal status");

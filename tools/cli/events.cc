@@ -65,7 +65,8 @@ int Follow(const Command& command, const ClientSettings& settings, pb::EventsReq
     if (response) {
       PrintLines(command, request, *response);
       request.set_after(response->last());
-      request.set_since_ns(0);
+      request.set_max(0);
+      request.set_oldest(true);  // so that a burst is continued, not skipped
       request.set_wait_ms(kWait / 1ms);
       seen = std::chrono::steady_clock::now();
       continue;
@@ -78,6 +79,17 @@ int Follow(const Command& command, const ClientSettings& settings, pb::EventsReq
       }
       if (std::chrono::steady_clock::now() - seen > kAbsent) return command.Fail(again.error());
     }
+  }
+}
+
+// Page by page, if the request is for the oldest first.
+Result<pb::EventsResponse> AskEvents(MetaConnection& connection, pb::EventsRequest request) {
+  pb::EventsResponse all;
+  for (;;) {
+    TRY_ASSIGN(const auto page, connection.Call<pb::EventsResponse>(pb::EVENTS, request));
+    all.MergeFrom(page);
+    if (!request.oldest() || page.events().empty() || page.events().rbegin()->number() != page.last()) return all;
+    request.set_after(page.last());
   }
 }
 
@@ -125,8 +137,9 @@ int RunEvents(const Arguments& arguments) {
   const bool filtered = request.at_least() != pb::DETAIL || *to != 0;  // by this program, if need be
   const size_t most = since.empty() ? kLastEvents : SIZE_MAX;
   if (since.empty() && !filtered) request.set_max(kLastEvents);
+  request.set_oldest(!since.empty());
   if (follow) return Follow(command, settings, request, std::move(*connection));
-  auto response = (*connection)->Call<pb::EventsResponse>(pb::EVENTS, request);
+  auto response = AskEvents(**connection, request);
   if (!response) return command.Fail(response.error(), "shoal status");
   nlohmann::ordered_json events = nlohmann::ordered_json::array();
   Table table = EventTable();
@@ -134,6 +147,8 @@ int RunEvents(const Arguments& arguments) {
   for (const pb::Event& event : response->events()) {
     if (IsWanted(request, event)) wanted.push_back(&event);
   }
+  if (wanted.size() < most && response->dropped_ns() > *from)
+    command.Warn(fmt::format("not all events up to {} are kept", LocalTime(response->dropped_ns())));
   for (size_t i = wanted.size() - std::min(most, wanted.size()); i < wanted.size(); ++i) {
     events.push_back(EventJson(*wanted[i]));
     AddEvent(table, *wanted[i]);

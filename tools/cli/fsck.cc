@@ -2,14 +2,18 @@
 #include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
+#include <thread>
 
+#include "common/cluster/certainty.h"
 #include "common/report/values.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
 namespace {
 
-constexpr int kExitNotSafe = 4;  // nothing is lost, but copies are missing or misplaced
+constexpr int kExitNotSafe = 4;  // nothing is lost, but copies are missing or misplaced, or it is not known yet
+constexpr Duration kReportsArrive = 5s, kFsckAgain = 200ms;  // after the start of a server
 
 // How a state is called for people; several share a line.
 const char* Words(int safety) {
@@ -67,9 +71,14 @@ uint64_t HeldFiles(const pb::CheckTotals& totals) {
   return all - std::min(all, totals.files());
 }
 
-int ExitOf(const pb::CheckTotals& totals) {
+bool AreAllSafe(const pb::FsckResponse& last) {
+  return Assess(NotSafe(last.totals()) > 0, last.not_known()) == Assessment::kWell;
+}
+
+int ExitOf(const pb::FsckResponse& last) {
+  const pb::CheckTotals& totals = last.totals();
   if (Files(totals, pb::LOST) + Files(totals, pb::UNAVAILABLE) > 0) return kExitNo;
-  return NotSafe(totals) > 0 ? kExitNotSafe : kExitDone;
+  return AreAllSafe(last) ? kExitDone : kExitNotSafe;
 }
 
 nlohmann::ordered_json ByState(const google::protobuf::RepeatedField<uint64_t>& counts) {
@@ -98,7 +107,8 @@ nlohmann::ordered_json ToJson(const Target& target, const pb::FsckResponse& last
   nlohmann::ordered_json files = nlohmann::ordered_json::array(), object;
   findings.Each([&](const pb::CheckedFile& file) { files.push_back(FileJson(target, file)); });
   PutName(object, "path", target.shown);
-  object.update({{"safe", NotSafe(totals) == 0},
+  object.update({{"safe", AreAllSafe(last)},
+                 {"complete", last.not_known().empty()},
                  {"files", totals.files()},
                  {"held_files", HeldFiles(totals)},
                  {"directories", totals.directories()},
@@ -154,7 +164,8 @@ std::string ToText(const Target& target, const pb::FsckResponse& last, const Fin
         "A lost file in the trash or in snapshots is listed until you give it up: 'shoal trash empty DIR', or\n"
         "'shoal snapshot delete DIR NAME' for each snapshot that has it. Both delete all else that they hold, too.\n";
   }
-  return NotSafe(totals) == 0 ? text + "All files are safe.\n" : text;
+  if (!last.not_known().empty()) text += fmt::format("Not all is known yet: {}. Try again later.\n", last.not_known());
+  return AreAllSafe(last) ? text + "All files are safe.\n" : text;
 }
 
 }  // namespace
@@ -172,7 +183,7 @@ int RunFsck(const Arguments& arguments) {
       "List at most N lost files, and at most N others that are not safe; 0: all. With --json 1000, "
       "unless you say another number");
   command.options().Epilogue(
-      "It checks what the metaserver knows of the copies. To read and verify them, run 'shoal scrub'.\nExit status: 0 all files are safe, 1 some are lost or unavailable, 4 none is lost, but some are short of copies or misplaced.");
+      "It checks what the metaserver knows of the copies. To read and verify them, run 'shoal scrub'.\nExit status: 0 all files are safe, 1 some are lost or unavailable, 4 none is known to be lost, but some are short of copies or misplaced, or a chunkserver has yet to report its replicas.");
   if (auto exit = command.Parse(arguments)) return *exit;
   if (command.json() && !command.options().Given("list")) limit = 1000;
   auto target = ResolveTree(path, command.options(), settings);
@@ -180,21 +191,30 @@ int RunFsck(const Arguments& arguments) {
   auto cluster = Cluster::Connect(settings, "fsck", false);
   if (!cluster) return command.Fail(cluster.error());
   if (auto own = settings.LoadClusterKey(); !own) return command.Fail(own.error());
+  FlushMounts(command, settings, path);
   Findings findings(limit);
   ProgressLine progress(!command.json());
   bool all = !target->is_inode && target->path.empty();
-  auto last = WalkFsck(**cluster, *target, [&](const pb::FsckResponse& part) {
+  auto take = [&](const pb::FsckResponse& part) {
     findings.Add(part);
     uint64_t seen = part.totals().files() + part.totals().directories() + part.totals().others();
     progress.Show(
         fmt::format("{} checked{}", Count(seen, "inode"),
                     all ? fmt::format(" ({})", FormatPercent(std::min(seen, part.inodes()), part.inodes())) : ""));
-  });
+  };
+  const auto until = std::chrono::steady_clock::now() + kReportsArrive;
+  auto last = WalkFsck(**cluster, *target, take);
+  while (last && !last->not_known().empty() && std::chrono::steady_clock::now() < until) {
+    std::this_thread::sleep_for(kFsckAgain);
+    findings = Findings(limit);
+    last = WalkFsck(**cluster, *target, take);
+  }
   progress.Clear();
   if (!last)
     return command.Fail(Error{last.error().code, Printable(target->shown) + ": " + ToString(last.error())},
                         "shoal status");
-  return command.Answer(ToJson(*target, *last, findings), ToText(*target, *last, findings), ExitOf(last->totals()));
+  if (last->repeats()) command.Warn("there are very many hard links or shared chunks: some may be counted twice");
+  return command.Answer(ToJson(*target, *last, findings), ToText(*target, *last, findings), ExitOf(*last));
 }
 
 }  // namespace shoal::cli

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/cluster/certainty.h"
 #include "common/proto/events.pb.h"
 #include "common/report/event.h"
 #include "common/report/status.h"
@@ -89,6 +90,7 @@ int RunHealth(const Arguments& arguments) {
     for (const auto& check : top->overview().checks()) {
       if (check.code() != code.code) continue;
       found.push_back(check.text());
+      if (found.size() == 1 && !check.next().empty()) one["next"] = check.next();
       lines += "    - " + check.text() + "\n";
       const std::string line = "    next: " + check.next() + "\n";
       if (!check.next().empty() && next.find(line) == next.npos) next += line;
@@ -102,14 +104,22 @@ int RunHealth(const Arguments& arguments) {
     text += fmt::format("{}{} ({}){}\n{}    {}\n{}", text.empty() ? "" : "\n", code.code, SeverityName(code.severity),
                         here ? "" : ": does not apply now", lines, code.meaning, next);
   }
+  const std::string& not_known = top->overview().status().not_known();
+  if (wanted.starts_with("CHUNKS_") && Assess(trouble, not_known) == Assessment::kNotKnownYet) {
+    text = fmt::format("It is not known yet whether {} applies: {}.\n", wanted, not_known);
+    trouble = true;
+  }
   if (text.empty()) text = "All is well.\n";
   nlohmann::ordered_json notes = nlohmann::ordered_json::array();
   if (const auto note = BackupNote(top->overview()); note && wanted.empty()) {
     notes.push_back({{"code", note->code()}, {"text", note->text()}, {"next", note->next()}});
     text += fmt::format("\nNote: {}.\n    next: {}\n", Printable(note->text()), note->next());
   }
-  return command.Answer({{"healthy", !trouble}, {"checks", std::move(checks)}, {"notes", std::move(notes)}}, text,
-                        trouble ? kExitNo : kExitDone);
+  return command.Answer({{"healthy", !trouble},
+                         {"complete", not_known.empty()},
+                         {"checks", std::move(checks)},
+                         {"notes", std::move(notes)}},
+                        text, trouble ? kExitNo : kExitDone);
 }
 
 }  // namespace shoal::cli

@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "common/cluster/states.h"
 #include "common/report/values.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
@@ -34,12 +35,15 @@ class Scrub {
     return {};
   }
 
-  Status Read() {
+  Status Read(bool accept_old) {
     pb::ScrubRequest request;
+    request.set_accept_old(accept_old);
     *request.mutable_walk() = WalkOf(target_);
     do {
       auto part = cluster_.Run(cluster_.engine().Scrub(request));
       if (!part) return Fail(part.error());
+      if (accept_old && !part->has_accepted())
+        return Fail(ErrorCode::kNotSupported, "the metaserver is too old for --accept-old: upgrade it");
       last_ = *part;
       for (const auto& finding : part->findings()) findings_.push_back(finding);
       request.mutable_walk()->set_run(part->run());
@@ -58,9 +62,13 @@ class Scrub {
       request.mutable_walk()->set_run(last_.run());
       request.mutable_walk()->set_page(pages_);
       request.set_repairs(true);
+      request.set_flags_only(true);
       auto answer = cluster_.Run(cluster_.engine().Scrub(request));
       if (!answer) return Fail(answer.error());
-      // The first ones of what was found: beyond a bound nobody knows.
+      const std::string& flags = answer->repaired();
+      for (size_t i = 0; i < std::min(findings_.size(), flags.size() * 8); ++i)
+        findings_[i].set_repaired((static_cast<uint8_t>(flags[i / 8]) >> i % 8 & 1) != 0);
+      // An older metaserver repeats the first findings instead.
       for (int i = 0; i < answer->findings_size() && i < static_cast<int>(findings_.size()); ++i)
         findings_[i] = answer->findings(i);
       if (Repaired() == Problems() || std::chrono::steady_clock::now() >= until) break;
@@ -192,12 +200,14 @@ int RunScrub(const Arguments& arguments) {
   ClientSettings settings;
   std::string path;
   Duration wait = 60s;
-  bool progress = false;
+  bool progress = false, accept_old = false;
   settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount (default: everything)", false);
   command.options().Time("wait", &wait, "How long to wait for repairs to finish");
   command.options().Flag("progress", &progress,
                          "With --json: print one object per line for progress and findings, then the result");
+  command.options().Flag("accept-old", &accept_old,
+ "Where all current copies are gone for good, use an older one and give up the latest writes");
   command.options().Epilogue(
       "Chunkservers also scrub all their data in the background (--scrub-rate of shoal-chunkserver).\nExit status: 0 no damage found, 1 damage found (the output says whether it is repaired).");
   if (auto exit = command.Parse(arguments)) return *exit;
@@ -206,9 +216,10 @@ int RunScrub(const Arguments& arguments) {
   auto cluster = Cluster::Connect(settings, "scrub", false);
   if (!cluster) return command.Fail(cluster.error());
   if (auto own = settings.LoadClusterKey(); !own) return command.Fail(own.error());
+  FlushMounts(command, settings, path);
   Scrub scrub(command, **cluster, *target, progress);
   Status done = scrub.Count();
-  if (done) done = scrub.Read();
+  if (done) done = scrub.Read(accept_old);
   if (done) done = scrub.Wait(wait);
   if (!done)
     return command.Fail(Error{done.error().code, Printable(target->shown) + ": " + ToString(done.error())},

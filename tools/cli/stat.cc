@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/limits.h"
+#include "common/base/test_cap.h"
 #include "common/cluster/states.h"
 #include "common/erasure/shape.h"
 #include "common/proto/check.pb.h"
@@ -15,11 +16,12 @@
 #include "common/report/policy.h"
 #include "common/report/values.h"
 #include "tools/cli/cluster.h"
+#include "tools/cli/flush_mounts.h"
 
 namespace shoal::cli {
 namespace {
 
-constexpr uint32_t kChunksAtOnce = 64;
+const uint32_t kChunksAtOnce = TestCap<uint32_t>(64);
 
 // Everything that StatPath tells, over as many calls as it takes.
 Result<pb::StatPathResponse> Ask(Cluster& cluster, const Target& target) {
@@ -187,13 +189,14 @@ int RunStat(const Arguments& arguments) {
   settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount", true);
   command.options().Epilogue(
-      "Data that a mount still buffers, and files that it has just opened, may take a second to show.");
+      "Data that other machines still buffer, and files that were just opened, may take a second to show.");
   if (auto exit = command.Parse(arguments)) return *exit;
   auto target = ResolvePath(path, command.options(), settings);
   if (!target) return command.Fail(BadPath(target.error()));
   auto cluster = Cluster::Connect(settings, "stat", false);
   if (!cluster) return command.Fail(cluster.error());
   if (auto own = settings.LoadClusterKey(); !own) return command.Fail(own.error());
+  FlushMounts(command, settings, path);
   auto stat = Ask(**cluster, *target);
   if (!stat) {
     Error error = stat.error();

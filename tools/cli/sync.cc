@@ -11,6 +11,7 @@
 
 #include "fuse/ioctl.h"
 #include "tools/cli/cluster.h"
+#include "tools/cli/flush_mounts.h"
 
 namespace shoal::cli {
 namespace {
@@ -50,6 +51,7 @@ int RunSync(const Arguments& arguments) {
   } else {
     auto cluster = Cluster::Connect(settings, "sync", true);
     if (!cluster) return command.Fail(cluster.error());
+    FlushMounts(command, settings);
     client::Cred cred = Cluster::Self();
     Status status = (*cluster)->Run((*cluster)->engine().SyncAll(cred));
     if (!status) return command.Fail(status.error(), "shoal status");

@@ -8,6 +8,7 @@
 #include "common/proto/events.pb.h"
 #include "common/report/event.h"
 #include "common/report/values.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/meta/connection.h"
 
 namespace shoal::cli {
@@ -78,6 +79,7 @@ int RunWhy(const Arguments& arguments) {
   }
   auto connection = MetaConnection::Connect(settings, "why");
   if (!connection) return command.Fail(connection.error());
+  if (IsPath(what) || access(what.c_str(), F_OK) == 0) FlushMounts(command, settings, what);
   auto response = (*connection)->Call<pb::WhyResponse>(pb::WHY, request);
   if (!response && !request.server().empty() && access(what.c_str(), F_OK) == 0) {  // a file in this directory
     auto path = OfPath(what, command.options(), settings);

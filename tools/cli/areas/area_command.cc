@@ -13,6 +13,7 @@
 #include "common/report/values.h"
 #include "tools/cli/areas/typed.h"
 #include "tools/cli/files/interrupt.h"
+#include "tools/cli/flush_mounts.h"
 
 namespace shoal::cli {
 
@@ -119,6 +120,10 @@ std::optional<Failure> AreaCommand::Connect() {
   fs_ = std::move(*connected);
   if (fs_->cluster_uuid() != settings->known->uuid())
     return NoContact({ErrorCode::kWrongCluster, "the addresses lead to several clusters"}, *settings);
+  // These read counters and records directly. The others recall leases or pause writers, which flushes every mount.
+  const std::string& verb = command_.verb();
+  if (verb.starts_with("quota") || verb.starts_with("trash"))
+    FlushMounts(command_, settings_, paths_.empty() ? "" : paths_.front().text);
   WatchInterrupts();
   WatchCalls([this](const Progress& done) {
     ShowProgress(done);

@@ -169,7 +169,7 @@ Failure NotWritable(const Layout& layout, const Error& why) {
       why.code == ErrorCode::kReadOnly
           ? fmt::format("shoal mode --config {}", Quoted(layout.ClientConfigPath()))
           : fmt::format(
-                "see the free space with 'shoal df --config {}', then delete files, or add space: shoal dev add-chunkserver --dir {}",
+                "see the free space with 'shoal df --config {}', then delete files and the snapshots or trash that keep them, or add space: shoal dev add-chunkserver --dir {}",
                 Quoted(layout.ClientConfigPath()), Quoted(layout.dir)));
 }
 

@@ -124,6 +124,7 @@ struct Placement {
   uint64_t kept_aside = 0;
   uint64_t lost = 0, chunks_lost = 0, chunks_short = 0;
   std::vector<std::string> waiting_for;
+  std::string not_known;
 };
 
 Result<Placement> AskPlacement(MetaConnection& metaserver) {
@@ -138,6 +139,7 @@ Result<Placement> AskPlacement(MetaConnection& metaserver) {
   TRY_ASSIGN(auto status, metaserver.Call<pb::ClusterStatusResponse>(pb::CLUSTER_STATUS, pb::ClusterStatusRequest()));
   placement.chunks_lost = status.chunks_lost();
   placement.chunks_short = status.chunks_short();
+  placement.not_known = status.not_known();
   return placement;
 }
 
@@ -247,6 +249,7 @@ int RunMetaCheck(const Arguments& arguments) {
     result = CheckOnline(**metaserver);
     auto asked = result ? AskPlacement(**metaserver) : Result<Placement>(Fail(ErrorCode::kUnavailable));
     if (asked) placement = *asked;
+    if (asked && !asked->not_known.empty()) command.Warn("more chunks may be lost or short: " + asked->not_known);
   }
   if (!result) {
     const char* next = "look into the metaserver's log, or run: shoal status";

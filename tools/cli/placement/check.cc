@@ -7,6 +7,7 @@
 #include "common/erasure/shape.h"
 #include "common/proto/servers.pb.h"
 #include "common/report/values.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/walk.h"
 
@@ -41,6 +42,7 @@ int RunPlacementCheck(const Arguments& arguments) {
   if (!target) return command.Fail(BadPath(target.error()));
   auto metaserver = MetaConnection::Connect(settings, command.verb());
   if (!metaserver) return command.Fail(metaserver.error());
+  FlushMounts(command, settings, path);
   pb::CheckPlacementRequest request;
   *request.mutable_walk() = WalkOf(*target);
   nlohmann::ordered_json found = nlohmann::ordered_json::array();

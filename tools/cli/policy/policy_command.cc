@@ -10,7 +10,7 @@
 #include "common/erasure/shape.h"
 #include "common/report/policy.h"
 #include "common/report/values.h"
-#include "fuse/ioctl.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/replicas/run.h"
 
 namespace shoal::cli {
@@ -90,8 +90,7 @@ std::optional<int> PolicyCommand::Connect() {
   auto metaserver = MetaConnection::Connect(settings_, command_.verb());
   if (!metaserver) return command_.Fail(metaserver.error());
   metaserver_ = std::move(*metaserver);
-  // close(2) does not wait, so the metaserver may not know yet what `cp` has just written.
-  if (target_.is_inode) AskMount(path_, [](int fd) { return ioctl(fd, fuse::kIoctlFlushAll, 0); });
+  FlushMounts(command_, settings_, path_);
   return std::nullopt;
 }
 

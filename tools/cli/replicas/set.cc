@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "common/report/values.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/replicas/run.h"
 #include "tools/cli/walk.h"
@@ -131,6 +132,7 @@ int RunReplicasSet(const Arguments& arguments) {
   if (!target) return command.Fail(BadPath(target.error()));
   auto metaserver = MetaConnection::Connect(settings, command.verb());
   if (!metaserver) return command.Fail(metaserver.error());
+  FlushMounts(command, settings, path);
   pb::SetCopiesRequest request = CopiesRequestOf(*target);
   request.set_copies(copies);
   request.set_recursive(recursive);

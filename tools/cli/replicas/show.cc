@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/report/values.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/replicas/run.h"
 #include "tools/cli/walk.h"
 
@@ -22,6 +23,7 @@ int RunReplicasShow(const Arguments& arguments) {
   if (!target) return command.Fail(BadPath(target.error()));
   auto metaserver = MetaConnection::Connect(settings, command.verb());
   if (!metaserver) return command.Fail(metaserver.error());
+  FlushMounts(command, settings, path);
   auto answer = (*metaserver)->Call<pb::SetCopiesResponse>(pb::SET_COPIES, CopiesRequestOf(*target));
   if (!answer)
     return command.Fail(Error{answer.error().code, Printable(target->shown) + ": " + ToString(answer.error())});
@@ -39,12 +41,14 @@ int RunReplicasShow(const Arguments& arguments) {
     runs.push_back(RunJson(run));
     text += fmt::format("  {} to {}: {}\n", Printable(run.name()), Copies(run.copies()), RunText(run));
   }
+  if (answer->runs_left_out()) text += fmt::format("  and {} more\n", answer->runs_left_out());
   if (!answer->runs().empty() && !answer->waits_for().empty())
     text += fmt::format("Some chunks are waiting: {}.\n", answer->waits_for());
   object.update({{"copies", answer->copies()},
                  {"directory", answer->directory()},
                  {"own", answer->own()},
                  {"changes", std::move(runs)},
+                 {"changes_left_out", answer->runs_left_out()},
                  {"waits_for", answer->waits_for()}});
   return command.Answer(std::move(object), text);
 }

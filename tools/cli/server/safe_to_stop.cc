@@ -9,6 +9,7 @@
 #include "common/proto/standby.pb.h"
 #include "common/report/standbys.h"
 #include "common/report/values.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/walk.h"
 
@@ -138,6 +139,7 @@ int RunSafeToStop(const Arguments& arguments) {
   if (auto exit = command.Parse(arguments)) return *exit;
   auto metaserver = MetaConnection::Connect(settings, command.verb());
   if (!metaserver) return command.Fail(metaserver.error());
+  FlushMounts(command, settings);
   const StoppedMetaservers stopped = TakeMetaservers(**metaserver, &servers);
   if (!stopped.why_not.empty() || servers.empty()) {
     const bool safe = stopped.why_not.empty();

@@ -1,0 +1,120 @@
+"""Fill follows the file system, advice frees space, and commands see what a mount still buffers."""
+
+import contextlib
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "erasure"))
+from erasure_site import MIB, Site, await_that, content, main, write
+
+
+def move_to_disk(site: Site, server: str, *mount: str) -> pathlib.Path:
+    """Puts a new file system under the server's data directory."""
+    data, saved = site.folder / server, site.top / server
+    site.stop(server)
+    data.rename(saved)
+    data.mkdir()
+    subprocess.run(["mount", *mount, data], check=True)
+    site.callback(subprocess.run, ["umount", "--lazy", str(data)])
+    shutil.copytree(saved, data, dirs_exist_ok=True)
+    site.configure(server, {"reserved": "1M"})
+    site.restart(server)
+    return data
+
+
+def shows_fill_of(site: Site, disk: pathlib.Path) -> bool:
+    line = next(line for line in site.shoal("status").stdout.splitlines() if line.startswith("space"))
+    usage = shutil.disk_usage(disk)
+    return abs(float(line.partition("(")[2].partition("%")[0]) - 100 * usage.used / (usage.used + usage.free)) < 1
+
+
+@unittest.skipUnless(os.geteuid() == 0, "mounts need root")
+class Fill(unittest.TestCase):
+    def test_a_compressing_disk(self) -> None:
+        if "btrfs" not in pathlib.Path("/proc/filesystems").read_text():
+            self.skipTest("this kernel has no btrfs")
+        with Site(1) as site:
+            image = site.top / "image"
+            write(image, b"\0", 256 * MIB - 1)
+            subprocess.run(["mkfs.btrfs", "--quiet", "--mixed", image], check=True)
+            disk = move_to_disk(site, "chunkserver-1", "-o", "loop,compress-force=zstd:1", str(image))
+            mount = site.new_mount("-o", "sync")
+            with open(mount / "text", "wb", buffering=0) as file:
+                for _ in range(32 * 8):
+                    file.write(b"a" * (MIB // 8))  # larger writes may bypass the page cache, and with it compression
+            await_that("the fill is that of df", lambda: shows_fill_of(site, disk), 20)
+
+    def test_a_disk_that_others_fill(self) -> None:
+        with Site(1) as site:
+            disk = move_to_disk(site, "chunkserver-1", "-t", "tmpfs", "-o", "size=128m", "disk")
+            write(disk / "foreign", bytes(124 * MIB))
+            await_that("the fill is that of df", lambda: shows_fill_of(site, disk), 20)
+            self.assertIn("not Shoal's", site.shoal("health").stdout)
+
+    def test_balancing(self) -> None:
+        with Site(2) as site:
+            disks = [move_to_disk(site, one, "-t", "tmpfs", "-o", "size=256m", "disk") for one in site.chunkservers]
+            mount = site.new_mount()
+            site.run("replicas", "set", 1, mount)
+            for n in range(40):
+                write(mount / str(n), content(2 * MIB))
+            write(disks[0] / "foreign", bytes(48 * MIB))
+
+            def is_even() -> bool:
+                first, second = (shutil.disk_usage(disk).used for disk in disks)
+                return abs(first - second) < 14 * MIB
+
+            await_that("both disks are equally full", is_even)
+
+
+class Commands(unittest.TestCase):
+    def test_advice_when_snapshots_hold_the_space(self) -> None:
+        with Site(1, capacity="128M") as site:
+            mount = site.new_mount()
+            write(mount / "kept", content(80 * MIB))
+            site.run("snapshot", "create", mount, "before")
+            (mount / "kept").unlink()
+            with contextlib.suppress(OSError):
+                write(mount / "rest", content(28 * MIB))
+            await_that("it is full", lambda: site.shoal("health", "FULL").returncode == 1)
+            self.assertIn("shoal snapshot delete", site.shoal("health").stdout)
+            self.assertIn("shoal snapshot delete", site.ask("health", "FULL")["checks"][0]["next"])
+            site.run("snapshot", "delete", mount, "before")
+            site.await_well()
+
+    def test_buffered_data_is_seen(self) -> None:
+        with Site(3) as site, contextlib.ExitStack() as opened:
+            size = 200_000  # a small file is sent as soon as a child process closes its descriptor
+            mount = site.new_mount()
+            files: list[pathlib.Path] = []
+
+            def buffer_a_file() -> pathlib.Path:
+                files.append(mount / str(len(files)))
+                opened.enter_context(open(files[-1], "wb", buffering=0)).write(content(size))
+                return files[-1]
+
+            for path in [str(mount)], ["shoal:/"], []:
+                buffer_a_file()
+                self.assertEqual(site.ask("fsck", *path)["file_bytes"], size * len(files))
+                buffer_a_file()
+                self.assertEqual(site.ask("scrub", *path)["replicas_good"], 3 * len(files))
+                buffer_a_file()
+                self.assertEqual(site.ask("placement", "check", *path)["chunks"], len(files))
+            self.assertEqual(site.ask("stat", buffer_a_file())["size_bytes"], size)
+            self.assertIn("3 wanted: safe", site.run("why", buffer_a_file()))
+            site.run("replicas", "set", 2, buffer_a_file(), "--wait")
+            self.assertEqual(len(site.chunks(files[-1])[0]["replicas"]), 2)
+
+    def test_a_hung_mount_is_named(self) -> None:
+        with Site(1) as site:
+            mount = site.new_mount()
+            with site.frozen(mount.name):
+                self.assertIn(str(mount), site.ask("fsck")["warnings"][0])
+
+
+if __name__ == "__main__":
+    main()
