@@ -14,6 +14,18 @@ if(CMAKE_CROSSCOMPILING)  # this machine's Python can't load the library
   return()
 endif()
 
+add_test(NAME etcd_stand_in_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/etcd_stand_in_test.py)
+shoal_test_limits(etcd_stand_in_test 180)
+set_tests_properties(etcd_stand_in_test PROPERTIES LABELS cluster)
+
 add_test(NAME simulator_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/simulator_test.py ${CMAKE_BINARY_DIR}/bin)
 shoal_test_limits(simulator_test 600)
 set_tests_properties(simulator_test PROPERTIES LABELS cluster)
+
+add_test(NAME sim_history_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/history_test.py)
+shoal_test_limits(sim_history_test 60)
+
+# Fixed seeds, so that a commit fails only for what it has changed. New seeds are for longer runs.
+add_test(NAME sim_seeds_test COMMAND ${CMAKE_SOURCE_DIR}/tools/sim --bin ${CMAKE_BINARY_DIR}/bin --seeds 1..50 --jobs 1 --shrink 0)
+shoal_test_limits(sim_seeds_test 1200)
+set_tests_properties(sim_seeds_test PROPERTIES LABELS cluster)

@@ -112,7 +112,7 @@ class Unsynced:
             writes = self.writes.pop(file, [])
             covered = [write for write in writes if write.number < before]
             rest = writes[len(covered) :]
-            if failed:
+            if failed and covered:
                 self.dropped[file] += [page for write in covered for page in write.split(PAGE)]
                 rest = [write._replace(offset=0, size=0) for write in covered] + rest  # the size is still to be synced
             elif file in self.dropped:

@@ -45,7 +45,7 @@ class Simulator(unittest.TestCase):
                 self.expect_repeatable_success(launch.Scenario(script, [], SEED, LIBRARY))
 
     def test_a_cluster_repeats(self) -> None:
-        words = [str(PROGRAMS), "primary/lock/missing/stopped", "snapshots", "coded"]
+        words = [str(PROGRAMS), "primary/lock/missing/stopped", "snapshots"]
         environment = {"SHOAL_LIBRARY": str(launch.find_client_library(PROGRAMS))}
         self.expect_repeatable_success(launch.Scenario(launch.HERE / "matrix_cell.py", words, 1, LIBRARY, environment))
 

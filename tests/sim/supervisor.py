@@ -109,7 +109,7 @@ def watch(scenario: int, header: Header, patience: float, outer_proc: int) -> st
         task = f"/proc/{header.running_pid or scenario}/task/{header.running_tid or scenario}"
         fields = text(f"{task}/stat").rpartition(")")[2].split() or ["Z", *"0" * 12]
         state, used = fields[0], (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-        stuck = 0 if header.events != events else stuck + (used - used_before if state == "R" else TICK)
+        stuck = 0 if header.events != events else stuck + (used - used_before if state in "RD" else TICK)
         events, used_before = header.events, used
         if stuck > patience:
             call = text(f"{task}/syscall").partition(" ")[0]

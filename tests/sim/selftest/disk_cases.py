@@ -136,6 +136,13 @@ class Disks(unittest.TestCase):
         self.disk.lose_unsynced()
         self.assertEqual(self.file.read_bytes(), b"old".ljust(4096, b"\0") + b"n" * 4096)
 
+    def test_a_failed_sync_of_a_directory_saves_no_name(self) -> None:
+        self.file.unlink()
+        self.disk.fail(Calls.SYNC)
+        self.assertRaises(OSError, sync, self.root)
+        self.disk.lose_unsynced()
+        self.assertEqual(self.file.read_bytes(), b"old")
+
     def test_each_sector_keeps_one_of_its_versions(self) -> None:
         size = 512 * 200
         write(self.file, 0, b"1" * size)
