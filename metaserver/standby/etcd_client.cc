@@ -21,16 +21,16 @@ using nlohmann::json;
 
 constexpr size_t kMaxAnswer = 1 << 20;
 
+std::unexpected<Error> Unavailable(int error) {
+  return Fail(ErrorCode::kUnavailable, ErrnoError(error, "etcd can't be reached").message);
+}
+
 // One question; what etcd answered.
 class Exchange {
  public:
-  explicit Exchange(std::chrono::milliseconds limit) : end_(Now() + limit) {}
+  Exchange(Descriptor socket, std::chrono::milliseconds limit) : end_(Now() + limit), socket_(std::move(socket)) {}
 
-  Result<std::string> Run(const sockaddr_un& to, const std::string& method, const std::string& question) {
-    socket_ = Descriptor(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-    if (!socket_) return Fail(ErrnoError(errno, "socket"));
-    // A Unix socket connects at once or not at all (connect(2): EAGAIN, never EINPROGRESS).
-    if (connect(socket_.get(), reinterpret_cast<const sockaddr*>(&to), sizeof to) != 0) return Unavailable(errno);
+  Result<std::string> Run(const std::string& method, const std::string& question) {
     // HTTP/1.0: the answer comes in one piece, and ends with the connection.
     std::string out = "POST " + method + " HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: " +
                       std::to_string(question.size()) + "\r\n\r\n" + question;
@@ -56,9 +56,6 @@ class Exchange {
   }
 
  private:
-  static std::unexpected<Error> Unavailable(int error) {
-    return Fail(ErrorCode::kUnavailable, ErrnoError(error, "etcd can't be reached").message);
-  }
   // Only the status says so in every version: the body has "message", and in 3.4 "error" beside it.
   static std::unexpected<Error> Refusal(const std::string& status_line, const std::string& body) {
     const json told = json::parse(body, nullptr, false);
@@ -118,9 +115,20 @@ auto Understand(const Result<json>& answer, Read read) -> decltype(read(*answer)
 
 }  // namespace
 
-Result<json> EtcdClient::Ask(const std::string& method, const json& question) const {
+Result<Descriptor> EtcdClient::Connect() const {
+  if (dial_) return dial_(member_);
   TRY_ASSIGN(const auto at, directory_.AddressOf(EtcdDirectory::Socket::kClient, member_));
-  TRY_ASSIGN(const std::string text, Exchange(limit_).Run(at.address, "/v3/" + method, question.dump()));
+  Descriptor fd(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  if (!fd) return Fail(ErrnoError(errno, "socket"));
+  // A Unix socket connects at once or not at all (connect(2): EAGAIN, never EINPROGRESS).
+  if (connect(fd.get(), reinterpret_cast<const sockaddr*>(&at.address), sizeof at.address) != 0)
+    return Unavailable(errno);
+  return fd;
+}
+
+Result<json> EtcdClient::Ask(const std::string& method, const json& question) const {
+  TRY_ASSIGN(Descriptor connected, Connect());
+  TRY_ASSIGN(const std::string text, Exchange(std::move(connected), limit_).Run("/v3/" + method, question.dump()));
   json answer = json::parse(text, nullptr, false);
   if (!answer.is_object()) return Fail(ErrorCode::kUnavailable, "etcd answered: " + text.substr(0, 100));
   return answer;

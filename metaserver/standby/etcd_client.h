@@ -3,6 +3,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <vector>
@@ -25,8 +26,11 @@ struct EtcdMember {
 // thread. kUnavailable, kTimeout: no answer, or a refusal; a change may be executed now or later.
 class EtcdClient {
  public:
-  EtcdClient(EtcdDirectory directory, Member member, std::chrono::milliseconds limit)
-      : directory_(std::move(directory)), member_(member), limit_(limit) {}
+  // Gives a connected, non-blocking socket to a member's etcd, in place of the one in the directory. Any thread.
+  using Dial = std::function<Result<Descriptor>(Member)>;
+
+  EtcdClient(EtcdDirectory directory, Member member, std::chrono::milliseconds limit, Dial dial = {})
+      : directory_(std::move(directory)), member_(member), limit_(limit), dial_(std::move(dial)) {}
 
   // The record of that epoch as it is now, as the majority of etcd has it. kNotFound: there is none.
   Result<Record> Read(uint64_t epoch) const;
@@ -44,11 +48,13 @@ class EtcdClient {
   Status Remove(uint64_t id) const;
 
  private:
+  Result<Descriptor> Connect() const;
   Result<nlohmann::json> Ask(const std::string& method, const nlohmann::json& question) const;
 
   EtcdDirectory directory_;
   Member member_;
   std::chrono::milliseconds limit_;
+  Dial dial_;
 };
 
 }  // namespace shoal::meta::standby

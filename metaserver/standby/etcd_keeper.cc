@@ -17,10 +17,12 @@ constexpr int kQuickTries = 50;
 
 }  // namespace
 
-EtcdKeeper::EtcdKeeper(EventLoop& loop, EtcdDirectory directory, Member self, std::function<void(const Record&)> learn)
+EtcdKeeper::EtcdKeeper(EventLoop& loop, EtcdDirectory directory, Member self, EtcdClient::Dial dial,
+                       std::function<void(const Record&)> learn)
     : loop_(loop),
       directory_(std::move(directory)),
       self_(self),
+      dial_(std::move(dial)),
       learn_(std::move(learn)),
       askers_(kAskers),
       tender_(1) {}
@@ -33,7 +35,7 @@ void EtcdKeeper::Stop() {
 
 Result<Record> EtcdKeeper::AskAnybody(const Record& record, bool swap) const {
   const auto ask = [&](Member member) {
-    const EtcdClient etcd(directory_, member, kAskTime);
+    const EtcdClient etcd(directory_, member, kAskTime, member == self_ ? nullptr : dial_);
     if (swap) return etcd.Swap(record);
     Result<Record> found = etcd.Read(EpochOf(record.term));
     return found ? RestoreRecord(etcd, record, std::move(*found)) : found;

@@ -8,7 +8,7 @@
 
 #include "common/base/event_loop.h"
 #include "metaserver/db/reader_pool.h"
-#include "metaserver/standby/etcd_directory.h"
+#include "metaserver/standby/etcd_client.h"
 #include "metaserver/standby/protocol.h"
 
 namespace shoal::meta::standby {
@@ -17,8 +17,10 @@ namespace shoal::meta::standby {
 // sees to it that this member's etcd has a vote. Owner: the node. On the loop, but for Stop.
 class EtcdKeeper {
  public:
-  // `learn` is called on the loop with each record that etcd has answered with.
-  EtcdKeeper(EventLoop& loop, EtcdDirectory directory, Member self, std::function<void(const Record&)> learn);
+  // `learn` is called on the loop with each record that etcd has answered with. `dial` leads to the other members'
+  // etcds, also when `directory` is missing, full or read-only.
+  EtcdKeeper(EventLoop& loop, EtcdDirectory directory, Member self, EtcdClient::Dial dial,
+             std::function<void(const Record&)> learn);
   // On a plain thread. What it has posted to the loop runs before the owner may destroy it there.
   void Stop();
 
@@ -41,6 +43,7 @@ class EtcdKeeper {
   EventLoop& loop_;
   const EtcdDirectory directory_;
   const Member self_;
+  const EtcdClient::Dial dial_;
   const std::function<void(const Record&)> learn_;
   std::string record_problem_ = "etcd was not asked yet", own_problem_;
   uint64_t epoch_ = 0;

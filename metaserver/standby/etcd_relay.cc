@@ -162,6 +162,19 @@ Task<void> EtcdRelay::Accept(std::shared_ptr<Gateway> gateway, EtcdDirectory::So
   }
 }
 
+Result<Descriptor> EtcdRelay::Dial(Member member) {
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends) != 0)
+    return Fail(ErrnoError(errno, "socketpair"));
+  loop_.Post([this, member, fd = Descriptor(ends[1])]() mutable {
+    const auto gateway = gateways_.find(member);
+    if (gateway == gateways_.end()) return;
+    if (const Result<PipePtr> pipe = PipeOf(std::move(fd)))
+      tasks_.Spawn(Forward(gateway->second, EtcdDirectory::Socket::kClient, *pipe));
+  });
+  return Descriptor(ends[0]);
+}
+
 Task<void> EtcdRelay::Forward(std::shared_ptr<Gateway> gateway, EtcdDirectory::Socket kind, PipePtr pipe) {
   Result<std::shared_ptr<Connection>> made = co_await gateway->channel.Get(kRelayConnectTime);
   if (!made) co_return;
@@ -209,6 +222,10 @@ Result<EtcdRelay::PipePtr> EtcdRelay::ConnectToEtcd(EtcdDirectory::Socket kind) 
   Descriptor fd(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (!fd || connect(fd.get(), reinterpret_cast<const sockaddr*>(&at.address), sizeof at.address) != 0)
     return StreamEnded();
+  return PipeOf(std::move(fd));
+}
+
+Result<EtcdRelay::PipePtr> EtcdRelay::PipeOf(Descriptor fd) {
   PipePtr pipe = NewPipe();
   asio::error_code error;
   pipe->socket.assign(Local(), fd.get(), error);

@@ -22,6 +22,9 @@ class EtcdRelay {
 
   // Listens for these, and no others; again where the sockets were deleted.
   void Update(const std::map<Member, Contact>& members);
+  // A connection to the client socket of another member's etcd that needs nothing in the directory. If that etcd can't
+  // be reached, the connection ends. Any thread; the loop must run once more before this is destroyed.
+  Result<Descriptor> Dial(Member member);
   // ETCD_STREAM.
   void Serve(Request request);
 
@@ -31,6 +34,7 @@ class EtcdRelay {
   using PipePtr = std::shared_ptr<Pipe>;
 
   PipePtr NewPipe();
+  Result<PipePtr> PipeOf(Descriptor fd);
   void Listen(const std::shared_ptr<Gateway>& gateway, EtcdDirectory::Socket kind);
   Task<void> Accept(std::shared_ptr<Gateway> gateway, EtcdDirectory::Socket kind);
   Task<void> Forward(std::shared_ptr<Gateway> gateway, EtcdDirectory::Socket kind, PipePtr pipe);
