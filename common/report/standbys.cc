@@ -62,6 +62,7 @@ std::string MemberText(const Member& member) {
     case Member::CATCHING_UP:
       if (!member.condition().damage().empty()) return "damaged: it copies the metadata anew";
       if (member.condition().gone_back()) return "older than it was: it lacks changes";
+      if (member.condition().verifying()) return "checking its metadata for damage";
       return fmt::format("catching up: {} behind", FormatSize(member.behind_bytes()));
     case Member::COPYING:
       return fmt::format("copying the metadata: {} so far", FormatSize(member.condition().copied_bytes()));
@@ -105,6 +106,7 @@ nlohmann::ordered_json StandbysJson(const pb::StandbyStatusResponse& status) {
                        {"protocol", one.condition().protocol()},
                        {"short_of_space", one.condition().short_of_space()},
                        {"damage", one.condition().damage()},
+                       {"verifying", one.condition().verifying()},
                        {"kept", one.condition().kept()},
                        {"etcd_votes", Votes(one)},
                        {"etcd_problem", one.condition().etcd_problem()}});

@@ -22,6 +22,7 @@ constexpr Duration kSettling = 100ms;  // after the start
 constexpr Duration kKeepPosition = 60s;
 constexpr Duration kLookAtFiles = 2s;
 constexpr int kLookPause = 200;          // times what a look took, if that is longer
+constexpr uint64_t kVerifyShare = 50;    // checks between passes use this fraction of the scrub rate
 constexpr uint64_t kAtOnce = 256 << 10;  // bytes between two rests
 
 }  // namespace
@@ -64,6 +65,25 @@ MetadataScrubber::MetadataScrubber(Database& database, const MetaServerOptions& 
 
 void MetadataScrubber::Start() {
   if (options_.scrub_rate > 0) thread_.Start([this] { Run(); });
+}
+
+void MetadataScrubber::StartForMember() {
+  first_check_ = options_.scrub_rate > 0;
+  Start();
+}
+
+bool MetadataScrubber::IsVerified() const { return !first_check_ && database_.damage().found().empty(); }
+
+bool MetadataScrubber::Verify() {
+  uint64_t bytes = 0;
+  for (const auto& [number, size] : Tables()) {
+    if (!Check(number, size)) return false;
+    bytes += size;
+  }
+  verify_at_ =
+      Now() + std::max<Duration>(kLookAtFiles, std::chrono::seconds(kVerifyShare * bytes / options_.scrub_rate));
+  first_check_ = false;
+  return true;
 }
 
 std::string MetadataScrubber::PathOf(uint64_t number) const { return fmt::format("{}/{:06}.ldb", dir_, number); }
@@ -130,6 +150,7 @@ void MetadataScrubber::Keep(bool now) {
 }
 
 void MetadataScrubber::Run() {
+  if (first_check_ && !Verify()) return;
   if (!thread_.Rest(kSettling)) return;
   Load();
   for (const auto& [number, size] : Tables()) {
@@ -145,6 +166,7 @@ void MetadataScrubber::Run() {
     const bool due = position_.pass_started_ns != 0 || position_.last_started_ns == 0 || since >= every || since < 0s;
     const bool searches = !database_.damage().found().empty() && !std::exchange(searched, true);
     if (!due && !searches) {
+      if (Now() >= verify_at_ && !Verify()) return;
       thread_.Rest(std::min<Duration>(every - since, kLookAtFiles / 4));
     } else if (!Pass()) {
       return Keep(true);
@@ -216,6 +238,7 @@ bool MetadataScrubber::Check(uint64_t number, uint64_t size) {
 
 bool MetadataScrubber::Pace(uint64_t bytes) {
   LookAtFiles();
+  if (first_check_) return !thread_.stopping();
   return thread_.Rest(std::chrono::nanoseconds(bytes * 1'000'000'000 / options_.scrub_rate));
 }
 

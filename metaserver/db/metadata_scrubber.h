@@ -1,6 +1,7 @@
 // MetadataScrubber: reads the metaserver's own database again, so that damage is found while there are backups.
 #pragma once
 
+#include <atomic>
 #include <map>
 #include <mutex>
 #include <set>
@@ -44,6 +45,11 @@ class MetadataScrubber {
  public:
   MetadataScrubber(Database& database, const MetaServerOptions& options, Metrics& metrics);
   void Start();
+  // For one of several metaservers. A standby reads nothing, and would find damage only when it takes over. So all
+  // tables are first checked at full speed, and then again between passes, the more often the smaller they are.
+  void StartForMember();
+  // That first check has ended, and no damage is known. Also true if scrubbing is turned off.
+  bool IsVerified() const;
   void Stop() { thread_.Stop(); }
   // With what reads have found. `next` stays empty where a repair is the way out.
   void Fill(pb::MetadataScrub* out) const;
@@ -54,6 +60,7 @@ class MetadataScrubber {
   void Keep(bool now);
   // False: it shall end.
   bool Pass();
+  bool Verify();
   bool Check(uint64_t number, uint64_t size);
   void SetDamage(uint64_t number, std::string what);
   bool Pace(uint64_t bytes);
@@ -72,6 +79,8 @@ class MetadataScrubber {
   Gauge& damaged_gauge_;
   MetadataScrubPosition position_;
   SteadyTime kept_{}, look_at_{};
+  SteadyTime verify_at_ = SteadyTime::max();
+  std::atomic<bool> first_check_{false};
   mutable std::mutex mutex_;  // guards the next four
   MetadataScrubPosition shown_;
   double part_ = 0;                         // of the pass under way

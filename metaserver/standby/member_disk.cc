@@ -245,7 +245,7 @@ void MemberDisk::UseDatabase() {
   database_->damage().Note(member_.damage());  // of an earlier process
   database_->damage().Listen([this](const std::string& what) { loop_.Post([this, what] { Damaged(what); }); });
   scrubber_ = std::make_unique<MetadataScrubber>(*database_, options_, metrics_);
-  scrubber_->Start();
+  scrubber_->StartForMember();
 }
 
 // It is kept in mind over a restart: nobody may read that part again for hours.

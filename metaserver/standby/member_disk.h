@@ -41,6 +41,7 @@ class MemberDisk {
   const pb::MemberFile& member() const { return member_; }
   Database* database() { return database_.get(); }  // these two: while it is usable
   MetadataScrubber& scrubber() { return *scrubber_; }
+  bool is_verifying() const { return usable_ && member_.damage().empty() && !scrubber_->IsVerified(); }
   // There is a database, and it takes what is committed. It may be damaged in parts.
   bool is_usable() const { return usable_; }
   void GiveUpDatabase(const Error& why);

@@ -57,7 +57,9 @@ Node::Node(EventLoop& loop, const MetaServerOptions& options, RpcContext& contex
                     Settle();
                   },
               .mistaken = [this](Member other) { Fatal(Misplaced(options_.data_dir, NameOf(self_), NameOf(other))); }}),
-      etcd_(loop, EtcdDirectory(options.etcd_dir), self_, [this](const Record& record) { Learn(record); }),
+      etcd_(
+          loop, EtcdDirectory(options.etcd_dir), self_, [this](Member other) { return relay_.Dial(other); },
+          [this](const Record& record) { Learn(record); }),
       relay_(loop, context, EtcdDirectory(options.etcd_dir), self_),
       copy_(loop, context, options),
       ticked_(loop),
@@ -143,12 +145,13 @@ void Node::Tick() {
   condition.set_etcd_problem(etcd_.own_problem());
   condition.set_short_of_space(disk_->short_of_space());
   condition.set_copied_bytes(copy_.copied_bytes());
+  condition.set_verifying(disk_->is_verifying());
   condition.set_kept(member().kept());
   condition.set_gone_back(protocol_->gone_back());
   if (protocol_->serves() || protocol_->followed() != 0) led_at_ = Now();
   peers_.RequireProtocol(disk_->least_protocol());
   peers_.Tick();
-  protocol_->SetReluctant(disk_->short_of_space());
+  protocol_->SetReluctant(disk_->short_of_space() || condition.verifying());
   protocol_->Tick(BootNow());
   Settle();
   if (!halted_) TendDamage();

@@ -104,6 +104,7 @@ class Node {
   Result<Member> Find(const std::string& name) const;
   pb::MemberStatus::State StateOf(Member member) const;
   Member Successor() const;
+  void HandOverTo(Member member);
   const std::string& NameOf(Member member) const;
 
   EventLoop& loop_;

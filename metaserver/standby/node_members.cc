@@ -51,8 +51,8 @@ pb::MemberStatus::State Node::StateOf(Member member) const {
   if (peers_.SilenceOf(member) > kAway || !peers_.Accepts(condition.protocol()) || condition.protocol() == 0)
     return pb::MemberStatus::AWAY;
   if (condition.copied_bytes() != 0) return pb::MemberStatus::COPYING;
-  return in_sync && condition.damage().empty() && !condition.gone_back() ? pb::MemberStatus::IN_SYNC
-                                                                         : pb::MemberStatus::CATCHING_UP;
+  const bool sound = condition.damage().empty() && !condition.gone_back() && !condition.verifying();
+  return in_sync && sound ? pb::MemberStatus::IN_SYNC : pb::MemberStatus::CATCHING_UP;
 }
 
 void Node::Fill(pb::StandbyStatusResponse* status) const {
@@ -109,9 +109,8 @@ void Node::NoteChanges(const Record& before) {
     if (!record_.members.contains(member)) {
       host_.note(EventKind::kStandbyChanged, fmt::format("standby {} was removed", contact.name));
     } else if (was != is) {
-      host_.note(
-          is ? EventKind::kStandbyChanged : EventKind::kStandbyLost,
-          fmt::format("standby {} is {}", contact.name, is ? "in sync, and can take over" : "no longer in sync"));
+      host_.note(is ? EventKind::kStandbyChanged : EventKind::kStandbyLost,
+                 fmt::format("standby {} is {}", contact.name, is ? "in sync" : "no longer in sync"));
     }
   }
   for (const auto& [member, contact] : record_.members) {
@@ -160,10 +159,15 @@ Status Node::ExpectRolesCanChange() const {
 
 // 0: none would do.
 Member Node::Successor() const {
+  Member unverified = 0;
   for (const Member member : record_.in_sync) {
-    if (StateOf(member) == pb::MemberStatus::IN_SYNC && !peers_.ConditionOf(member).short_of_space()) return member;
+    const pb::MemberCondition& condition = peers_.ConditionOf(member);
+    if (condition.short_of_space()) continue;
+    if (StateOf(member) == pb::MemberStatus::IN_SYNC) return member;
+    if (StateOf(member) == pb::MemberStatus::CATCHING_UP && condition.verifying() && !condition.gone_back())
+      unverified = member;
   }
-  return 0;
+  return unverified;
 }
 
 Status Node::SwitchTo(const std::string& name) {
@@ -171,6 +175,8 @@ Status Node::SwitchTo(const std::string& name) {
   TRY(ExpectPrimary());
   if (member == self_) return {};
   TRY(ExpectRolesCanChange());
+  if (StateOf(member) == pb::MemberStatus::CATCHING_UP && peers_.ConditionOf(member).verifying())
+    return Fail(ErrorCode::kBusy, name + " is still checking its metadata for damage: try again when it is in sync");
   if (StateOf(member) != pb::MemberStatus::IN_SYNC)
     return Fail(ErrorCode::kBusy, name + " is not in sync, so it can't take over");
   if (peers_.ConditionOf(member).short_of_space()) {
@@ -179,15 +185,21 @@ Status Node::SwitchTo(const std::string& name) {
                             "there, or name another standby",
                             name));
   }
-  host_.note(EventKind::kStandbyChanged, fmt::format("{} hands over to {}", NameOf(self_), name));
+  HandOverTo(member);
+  return {};
+}
+
+void Node::HandOverTo(Member member) {
+  host_.note(EventKind::kStandbyChanged, fmt::format("{} hands over to {}", NameOf(self_), NameOf(member)));
   protocol_->Resign(member, BootNow());
   Settle();
-  return {};
 }
 
 Task<void> Node::Leave() {
   if (halted_ || !etcd_.record_problem().empty() || IsOneOfLastTwo(record_, self_)) co_return;
-  const bool waited_for = protocol_->serves() ? SwitchTo(NameOf(Successor())).has_value() : protocol_->followed() != 0;
+  const Member successor = Serves() ? Successor() : 0;
+  const bool waited_for = protocol_->serves() ? successor != 0 : protocol_->followed() != 0;
+  if (successor != 0) HandOverTo(successor);
   protocol_->Leave(BootNow());
   Settle();
   // Until then etcd may need this member's vote.

@@ -91,6 +91,35 @@ def site_of(programs: pathlib.Path, metaservers: int) -> Iterator[Site]:
             site.stop(*site.servers, how=signal.SIGKILL)
 
 
+def the_last_to_stop_has_no_etcd(site: Site) -> None:
+    last = site.metaservers[2]
+    site.put("first", 10)
+    site.stop_in_turn(last)
+    site.stop(*site.etcds)
+    shutil.rmtree(site.folder / etcd_of(last))
+    site.start(*(name for name in site.etcds + site.metaservers if name != etcd_of(last)))
+    assert holds_within(WITHIN, lambda: site.standbys().get("primary")), "nobody serves"
+    site.expect_all_files()
+
+
+def a_standby_finds_damage_before_it_takes_over(site: Site) -> None:
+    victim = site.metaservers[1]
+    site.put("first", 100)
+    site.restart(victim)  # LevelDB writes a table
+    site.stop(victim)
+    site.flip_bits(victim)
+    site.start(victim)
+    site.expect_whole()
+    assert "is damaged" in site.log(victim), "it is said to be in sync, with a damaged table"
+    site.restart(victim)
+    logged = len(site.log(victim))
+    site.flip_bits(victim)
+    assert holds_within(WITHIN, lambda: "the metadata is copied" in site.log(victim)[logged:]), "the damage stays"
+    site.expect_whole()
+    site.expect(0, "", "meta", "switch-to", victim)
+    site.expect_all_files()
+
+
 def the_last_to_stop_comes_back_older(site: Site) -> None:
     last = site.metaservers[2]
     older = site.snapshot(last)
@@ -284,7 +313,7 @@ TESTS: list[Callable[[Site], None]] = [
     an_etcd_that_was_copied_with_its_sockets_is_replaced,
     a_primary_that_is_stranded_in_its_take_over_stops, a_primary_that_is_stranded_in_its_take_over_can_be_forced,
     a_learner_has_no_vote, alone_it_tells_of_damage, alone_it_misses_its_log, alone_it_comes_back_older,
-    alone_it_catches_up_in_numbers]
+    alone_it_catches_up_in_numbers, the_last_to_stop_has_no_etcd, a_standby_finds_damage_before_it_takes_over]
 
 
 def passes(programs: pathlib.Path, test: Callable[[Site], None]) -> bool:

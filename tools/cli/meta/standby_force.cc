@@ -63,6 +63,8 @@ std::optional<Failure> Objection(const MemberView& chosen, const std::vector<Mem
   if (known > has)
     return MayLack(name,
                    fmt::format("its log ends at transaction {}, but clients or chunkservers know of {}", has, known));
+  if (chosen.self().condition().verifying())
+    return Failure::Of({ErrorCode::kBusy, name + " is still checking its metadata for damage"}, "try again later");
   if (chosen.self().state() != pb::MemberStatus::IN_SYNC && chosen.self().state() != pb::MemberStatus::PRIMARY)
     return MayLack(name, "it was not in sync");
   if (known == 0) return MayLack(name, "no client or chunkserver has told it how far the last primary was");
