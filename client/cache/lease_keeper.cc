@@ -146,7 +146,8 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   if (drop && held.attr.inode) caches_->Exposed(held.attr);
   // Also of a file that nobody has open: who opens and reads it now has pages locked, for which dropping waits, so it
   // must not wait for a lease itself.
-  StatePtr state = drop && !held.directory ? core_.State(inode) : core_.Find(inode);
+  const bool needs_state = (drop && !held.directory) || (!keep_shared && core_.unsynced.contains(inode));
+  StatePtr state = needs_state ? core_.State(inode) : core_.Find(inode);
   if (!state) {
     co_await core_.session.EarlyAnswered();
     if (drop) co_await caches_->Drop(inode, held.directory);
@@ -162,6 +163,8 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   if (state->opens.HasReports()) (void)co_await core_.OpensReported(state);
   co_await FlushAndDrop(state, drop, held.directory);
   if (!keep_shared) {
+    const bool waited = co_await recall_sync_.BeforeGivingUp(state);
+    if (waited) co_await FlushAndDrop(state, drop, held.directory);
     state->locations.Clear();
     state->synced.clear();
     ++state->data_epoch;

@@ -9,6 +9,7 @@
 
 #include "client/cache/locks.h"
 #include "client/cache/open_files.h"
+#include "client/sync/recall_sync.h"
 #include "client/write/writer.h"
 
 namespace shoal::client {
@@ -20,8 +21,8 @@ namespace shoal::client {
 // Owner: EngineImpl; lives on its loop. Errors: the metaserver's, and kCancelled when the engine stops.
 class LeaseKeeper {
  public:
-  LeaseKeeper(Core& core, Writer& writer, OpenFiles& opens, Locks& locks)
-      : core_(core), writer_(writer), opens_(opens), locks_(locks), given_up_(core.loop) {}
+  LeaseKeeper(Core& core, Writer& writer, OpenFiles& opens, Locks& locks, RecallSync& recall_sync)
+      : core_(core), writer_(writer), opens_(opens), locks_(locks), recall_sync_(recall_sync), given_up_(core.loop) {}
 
   // Of a mount; null: nobody caches anything above. It outlives the engine's Stop.
   void UseCaches(Caches* caches) { caches_ = caches; }
@@ -76,6 +77,7 @@ class LeaseKeeper {
   Writer& writer_;
   OpenFiles& opens_;
   Locks& locks_;
+  RecallSync& recall_sync_;
   Caches* caches_ = nullptr;
   std::unordered_map<InodeId, LeaseMode> giving_up_;  // as they were held before
   WaitList given_up_;

@@ -47,7 +47,10 @@ class EngineImpl final : private SessionListener {
   Reader reader{core, locator, writer};
   OpenFiles opens{core, locator};
   Locks locks{core};
-  LeaseKeeper leases{core, writer, opens, locks};
+  LossCheck losses{core, locator, writer, reader};
+  Fsync fsync{core, locator, writer, losses};
+  RecallSync recall_sync{core, fsync};
+  LeaseKeeper leases{core, writer, opens, locks, recall_sync};
   SmallFiles small_files{core, reader, leases};
   NameChanges names{core};
   Ahead ahead{core};
@@ -55,8 +58,6 @@ class EngineImpl final : private SessionListener {
   EarlyOperations early{core, opens, leases, names};
   WriteAdmission admission{core, writer, opens, leases};
   WritePause pause{core, writer};
-  LossCheck losses{core, locator, writer, reader};
-  Fsync fsync{core, locator, writer, losses};
   SyncAll sync_all{core, losses};
   Succession succession{*this, core};
 

@@ -180,6 +180,9 @@ class ChunkWriters {
 
   bool AllIdle() const;
   bool AllSynced() const;
+  bool HasUnstable() const {
+    return std::ranges::any_of(writers_, [](const auto& entry) { return entry.second->disks.unstable() != nullptr; });
+  }
   size_t bytes() const;          // on their way
   uint64_t written_end() const;  // behind the last of them; 0: none
   // [begin, end) of the file was cut off or dropped.

@@ -18,6 +18,9 @@ class Fsync {
 
   // `data_only`: as fdatasync(2).
   Task<Status> Sync(StatePtr state, bool data_only);
+  // Syncs only the bytes that this client has sent, so that they need no later check. Nothing is reported to programs:
+  // after an error or a loss, the next Sync finds what it would have found anyway.
+  Task<Status> Stabilize(StatePtr state);
 
  private:
   // `durable`: gets the transaction up to which all is, if the answer names no chunks.
@@ -26,7 +29,8 @@ class Fsync {
   Task<Status> Finish(StatePtr state, bool data_only, uint64_t errors);
   Task<void> CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed);
   Task<void> AskBeside(StatePtr state, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer);
-  Task<Status> SyncLate(StatePtr state);
+  // `tell`: the next FSYNC names the chunks as synced.
+  Task<Status> SyncLate(StatePtr state, bool tell = true);
   Task<Result<LocationPtr>> SyncReplicas(StatePtr state, uint64_t index, LocationPtr location);
   Task<void> SyncOneReplica(LocationPtr location, size_t which, std::vector<Status>* results, size_t* left,
                             WaitList* done);

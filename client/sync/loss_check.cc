@@ -36,7 +36,7 @@ bool IsKept(const UnstableWrites::Piece& piece, std::span<const uint8_t> bytes) 
 
 }  // namespace
 
-Task<Status> LossCheck::CheckFile(StatePtr state, TxnId doubt_txn) {
+Task<Status> LossCheck::CheckFile(StatePtr state, TxnId doubt_txn, bool report) {
   std::vector<ChunkWriterPtr> chunks, old;
   for (const auto& [index, chunk] : state->writers) {
     const UnstableWrites* unstable = chunk->disks.unstable();
@@ -50,7 +50,7 @@ Task<Status> LossCheck::CheckFile(StatePtr state, TxnId doubt_txn) {
     state->writers.ForgetUnstable(state->size(), UINT64_MAX);
   }
   for (const auto& chunk : old) {
-    if (Status kept = co_await CheckChunk(state, chunk, doubt_txn); !kept) all = kept;
+    if (Status kept = co_await CheckChunk(state, chunk, doubt_txn, report); !kept) all = kept;
   }
   for (const auto& chunk : chunks) {
     const UnstableWrites* unstable = chunk->disks.unstable();
@@ -60,7 +60,7 @@ Task<Status> LossCheck::CheckFile(StatePtr state, TxnId doubt_txn) {
   co_return all;
 }
 
-Task<Status> LossCheck::CheckChunk(StatePtr state, ChunkWriterPtr chunk, TxnId doubt_txn) {
+Task<Status> LossCheck::CheckChunk(StatePtr state, ChunkWriterPtr chunk, TxnId doubt_txn, bool report) {
   for (int round = 0; round < kCompareRounds && chunk->disks.unstable(); ++round) {
     Result<LocationPtr> found = co_await locator_.Refetch(state, chunk->index);
     if (!found) co_return Fail(std::move(found).error());
@@ -79,6 +79,7 @@ Task<Status> LossCheck::CheckChunk(StatePtr state, ChunkWriterPtr chunk, TxnId d
       co_return Status{};
     }
     if (!*kept && same && chunk->IsIdle()) {
+      if (!report) co_return Fail(ErrorCode::kIo);
       Error lost{
           ErrorCode::kIo,
           fmt::format("{}: bytes between offsets {} and {} were not synced yet when all servers that had them "

@@ -20,10 +20,11 @@ class LossCheck {
       : core_(core), locator_(locator), writer_(writer), reader_(reader) {}
 
   // To be called when all of the file is synced: what is still there needs no further check.
-  Task<Status> CheckFile(StatePtr state, TxnId doubt_txn);
+  // Without `report`, a loss is left for the next check to find.
+  Task<Status> CheckFile(StatePtr state, TxnId doubt_txn, bool report = true);
 
  private:
-  Task<Status> CheckChunk(StatePtr state, ChunkWriterPtr chunk, TxnId doubt_txn);
+  Task<Status> CheckChunk(StatePtr state, ChunkWriterPtr chunk, TxnId doubt_txn, bool report);
   Task<Result<bool>> AreKept(StatePtr state, uint64_t index, const std::vector<UnstableWrites::Piece>* pieces);
 
   Core& core_;

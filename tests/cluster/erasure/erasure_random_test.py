@@ -92,16 +92,6 @@ class Changes:
         for root in (self.local, mount):
             (root / "clone").rename(root / target)
 
-    def change_in(self, mount: pathlib.Path, name: str, kind: str, at: int, data: bytes) -> None:
-        """After a crash, fsync takes unsynced bytes that the other mount has overwritten for lost, as durability.md
-        says. The comparison that follows would show a true loss."""
-        logged = len(self.site.log(mount.name))
-        try:
-            change(mount / name, kind, at, data, self.chance.random() < 0.3)
-        except OSError:
-            if not holds_within(5, lambda: "were not synced yet" in self.site.log(mount.name)[logged:]):
-                raise
-
     def step(self, number: int) -> None:
         chance = self.chance
         name, mount = chance.choice(list(BASES)), chance.choice(self.mounts)
@@ -117,7 +107,7 @@ class Changes:
             self.clone(name, mount)
         else:
             change(self.local / name, kind, at, data, False)
-            self.change_in(mount, name, kind, at, data)
+            change(mount / name, kind, at, data, chance.random() < 0.3)
         self.compare(chance.choice(self.mounts), name)
         if self.snapshots:
             self.compare(chance.choice(self.mounts), f".snapshots/{chance.choice(self.snapshots)}/{name}")

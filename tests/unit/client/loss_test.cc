@@ -62,6 +62,20 @@ class ClientLoss : public testing::Test {
   const std::string bytes = std::string(10'000, 'b');
 };
 
+TEST_F(ClientLoss, IsNotHiddenByARecall) {
+  Write(bytes);
+  ComeBackWith("");
+  c.Recall(inode);
+  ExpectLost(*file);
+}
+
+TEST_F(ClientLoss, IsNotWhatOthersWriteAfterARecall) {
+  Write(bytes);
+  c.Recall(inode);
+  ComeBackWith(std::string(bytes.size(), 'o'));
+  EXPECT_TRUE(c.Run(c.engine->Fsync(*file, false)));
+}
+
 Task<void> SyncInVain(FakeCluster* c) {
   const Status synced = co_await c->engine->SyncAll(c->cred);
   EXPECT_FALSE(synced);
