@@ -313,7 +313,8 @@ class Engine {
   // Writes out all of this client's data, and commits the sizes. Errors stay with their files.
   Task<void> FlushAll();
   // Writes out all of this client's data; then everything the cluster has acknowledged, to anyone, is made durable.
-  Task<Status> SyncAll(const Cred& cred);
+  // With `top`, only that file or the files below that directory need be, so servers that have none are not awaited.
+  Task<Status> SyncAll(const Cred& cred, InodeId top = {});
   Task<Result<pb::ClusterStatusResponse>> ClusterStatus();
   Task<Result<pb::ListServersResponse>> ListServers();
   // By path from the file system's root (not subdir), or, with an empty path, by inode.

@@ -122,7 +122,10 @@ Task<Status> ClonePath(Shared* shared, std::string from, std::string to, std::sh
   if (!IsLive(*shared, place.parent))
     co_return Fail(ErrorCode::kReadOnly, to + " is in a snapshot, which never changes");
   CO_TRY(co_await api_internal::CloneTree(shared, source, place.parent, place.name, work));
-  co_return co_await shared->engine->SyncAll(shared->cred);
+  // If somebody has renamed the clone already, everything is synced.
+  there = co_await shared->engine->Lookup(shared->cred, place.parent, place.name);
+  const InodeId top = there ? there->inode : InodeId();
+  co_return co_await shared->engine->SyncAll(shared->cred, top);
 }
 
 }  // namespace

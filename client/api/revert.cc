@@ -104,8 +104,10 @@ Task<Result<bool>> MakeRevertPlan(Shared& shared, RevertWork& work) {
   co_return !work.plan.Report([](const Change& change) { return change.kind == Change::Kind::kConflict; });
 }
 
-// Of the snapshot's area. If the tree has left that, or the caller does not own it, of the tree's own directory.
+// Of the snapshot's area. If the tree has left that, the caller does not own it, or something in it holds up the
+// snapshot, of the tree's own directory.
 Task<Status> TakeBackup(Shared& shared, RevertWork& work) {
+  constexpr Duration kWholeAreaTime = 3s;
   CO_TRY_ASSIGN(const pb::GetAreasResponse over, co_await AreasOver(shared, work.source.directory));
   InodeId area(work.source.snapshot.record().area());
   if (std::ranges::count(over.areas(), area.value, &pb::AreaInfo::inode) == 0) area = work.source.directory;
@@ -117,7 +119,8 @@ Task<Status> TakeBackup(Shared& shared, RevertWork& work) {
     // One of that name in another area would hide it, or be hidden.
     CO_TRY_ASSIGN(const auto namesakes, co_await SnapshotsOver(shared, work.source.directory, name));
     Result<pb::SnapshotInfo> taken = Fail(ErrorCode::kExists);
-    if (namesakes.empty()) taken = co_await TakeSnapshotOf(shared, area, name);
+    const bool wider = area != work.source.directory;
+    if (namesakes.empty()) taken = co_await TakeSnapshotOf(shared, area, name, wider ? kWholeAreaTime : Duration{});
     if (taken) {
       work.backup = std::move(*taken);
       co_return Status{};
@@ -125,7 +128,7 @@ Task<Status> TakeBackup(Shared& shared, RevertWork& work) {
     const ErrorCode code = taken.error().code;
     if (code == ErrorCode::kExists) {
       ++number;
-    } else if (code == ErrorCode::kNotPermitted && area != work.source.directory) {
+    } else if (wider && (code == ErrorCode::kNotPermitted || code == ErrorCode::kBusy)) {
       area = work.source.directory;
     } else {
       co_return FailAt("nothing was changed, because no snapshot could be taken first", taken.error());

@@ -139,7 +139,7 @@ Task<Status> PlanApplier::Tidy() {
     CO_TRY(co_await Each(levels_[depth], &PlanApplier::Finish));
   }
   CO_TRY(co_await Note(inodes_.SetFlags(), plan_.directories[0]));
-  co_return co_await engine_.SyncAll(shared_.cred);
+  co_return co_await engine_.SyncAll(shared_.cred, plan_.directories[0].live);
 }
 
 Task<Status> PlanApplier::Note(Task<Status> step, const Difference& about) {

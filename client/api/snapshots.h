@@ -10,7 +10,9 @@ namespace shoal::api_internal {
 // Those that contain the directory, the oldest first. With a name: that one, or none.
 Task<Result<std::vector<pb::SnapshotInfo>>> SnapshotsOver(Shared& shared, InodeId directory, std::string name = {});
 // Without a name, the metaserver makes one.
-Task<Result<pb::SnapshotInfo>> TakeSnapshotOf(Shared& shared, InodeId directory, std::string name);
+// `timeout`: for clients and chunkservers; 0: the metaserver's own.
+Task<Result<pb::SnapshotInfo>> TakeSnapshotOf(Shared& shared, InodeId directory, std::string name,
+                                              Duration timeout = {});
 Task<Status> DropSnapshot(Shared& shared, uint64_t number);
 // The directory in a snapshot that contains it; 0: as it is now.
 Task<Result<client::Attr>> DirectoryAsOf(Shared& shared, InodeId directory, uint64_t snapshot);

@@ -144,7 +144,9 @@ Task<Result<pb::ListSnapshotsResponse>> Engine::ListSnapshots(const Cred& cred,
 }
 
 Task<Result<pb::ListChangesResponse>> Engine::ListChanges(const Cred& cred, const pb::ListChangesRequest& request) {
-  return AskAreas<pb::ListChangesResponse>(impl_->core, pb::LIST_CHANGES, cred, request);
+  const bool flushes = !request.to() && !request.place().holder();  // other clients write out first
+  return AskAreas<pb::ListChangesResponse>(impl_->core, pb::LIST_CHANGES, cred, request,
+                                           flushes ? kLongCall : MetaLink::kTryTime);
 }
 
 Task<Result<pb::BlameResponse>> Engine::Blame(const Cred& cred, const pb::BlameRequest& request) {

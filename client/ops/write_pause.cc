@@ -19,6 +19,8 @@ void WritePause::Hear(Request request) {
   const bool hold = message.step() == pb::PauseWritesRequest::HOLD;
   core_.shares_chunks = true;
   Enter(hold ? WriteGate::Phase::kClosing : WriteGate::Phase::kDraining);
+  exempt_.clear();
+  for (const uint64_t inode : message.exempt()) exempt_.emplace(inode);
   limit_ =
       core_.loop.RunAfter(std::chrono::milliseconds(message.limit_ms()), [this] { Enter(WriteGate::Phase::kOpen); });
   core_.tasks.Spawn(WriteOut(std::move(request), hold));
@@ -31,14 +33,26 @@ void WritePause::Stop() {
 
 void WritePause::Enter(WriteGate::Phase phase) {
   if (!core_.gate.sends()) {
-    for (const auto& [inode, state] : core_.states) state->locations.DropGrants();
+    for (const auto& [inode, state] : core_.states) {
+      if (!exempt_.contains(inode)) state->locations.DropGrants();
+    }
   }
   ++steps_;
   core_.gate.Set(phase);
 }
 
+Task<void> WritePause::FlushIncluded() {
+  const std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
+  TaskGroup group(core_.loop);
+  for (const StatePtr& state : all) {
+    if (!exempt_.contains(state->inode)) group.Spawn(writer_.Flush(state));
+  }
+  co_await group.Join();
+}
+
 bool WritePause::IsAllCommitted() const {
-  return std::ranges::all_of(core_.to_write, [](const StatePtr& state) {
+  return std::ranges::all_of(core_.to_write, [this](const StatePtr& state) {
+    if (exempt_.contains(state->inode)) return true;
     return state->writers.AllIdle() && !state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay();
   });
 }
@@ -46,7 +60,7 @@ bool WritePause::IsAllCommitted() const {
 Task<void> WritePause::WriteOut(Request request, bool hold) {
   const uint64_t step = steps_;
   for (bool done = false; !done && step == steps_; done = !hold || IsAllCommitted()) {
-    co_await writer_.FlushAll();
+    co_await FlushIncluded();
     co_await core_.session.EarlyAnswered();
     co_await core_.loop.Yield();
   }

@@ -1,6 +1,7 @@
 #include "client/sync/sync_all.h"
 
 #include <algorithm>
+#include <set>
 
 #include "common/base/log.h"
 
@@ -55,6 +56,30 @@ Task<Status> SyncAll::Sync(Cred cred) {
       disks.ForgetUnstable();
   }
   co_return all;
+}
+
+Task<Status> SyncAll::SyncTree(Cred cred, InodeId top) {
+  constexpr Duration kTreeTry = 300s;  // the metaserver gives up first, and says why
+  pb::SyncAllRequest request;
+  request.set_inode(top.value);
+  const Result<pb::SyncAllResponse> response =
+      co_await core_.session.Call<pb::SyncAllResponse>(pb::SYNC_ALL, request, cred, CallKind::kMutate, kTreeTry);
+  CO_TRY(response);
+  const TxnId doubt_txn(response->doubt_txn());
+  std::set<InodeId> doubted;
+  const auto note = [&](InodeId inode, const UnstableWrites* unstable) {
+    if (unstable && unstable->since() < doubt_txn) doubted.insert(inode);
+  };
+  for (const auto& [inode, state] : core_.states) {
+    for (const auto& [index, chunk] : state->writers) note(inode, chunk->disks.unstable());
+  }
+  for (const auto& [inode, chunks] : core_.unsynced) {
+    for (const UnsyncedChunk& chunk : chunks) note(inode, chunk.unstable.get());
+  }
+  for (const InodeId inode : doubted) {
+    CO_TRY(co_await Check(inode, doubt_txn));
+  }
+  co_return Status{};
 }
 
 // Everything that was marked before `began` is on the disks, unless it was lost before: false, if that may be.

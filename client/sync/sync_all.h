@@ -12,6 +12,8 @@ class SyncAll {
   SyncAll(Core& core, LossCheck& losses) : core_(core), losses_(losses) {}
 
   Task<Status> Sync(Cred cred);
+  // Only the files at or below `top`. This client does not know which those are, so it forgets nothing.
+  Task<Status> SyncTree(Cred cred, InodeId top);
   // Begins it when there is too much to remember.
   void SyncIfMany();
 

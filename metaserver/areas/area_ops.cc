@@ -96,9 +96,9 @@ Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory) {
   return Fail(ErrorCode::kNotPermitted, "only the directory's owner or the superuser may do that");
 }
 
-Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory) {
+Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory, bool for_snapshot) {
   if (pb::AreaRecord* area = view.MutableArea(directory)) return area;
-  TRY(ns.leases.Change(view, SessionId(), directory));
+  TRY(for_snapshot ? ns.leases.ChangeForOwner(view, directory) : ns.leases.Change(view, SessionId(), directory));
   view.MutableInode(directory)->set_is_area(true);
   return view.Put<pb::AreaRecord>(AreaKey(directory));
 }

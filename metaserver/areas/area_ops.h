@@ -12,7 +12,8 @@ namespace shoal::meta {
 // caller's key is refused.
 Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory);
 // Part of an operation, after that: the directory's area, which is made if need be. Clients must hear of a new one.
-Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory);
+// `for_snapshot`: that matters only to a client that may remove the directory early, so readers are not awaited.
+Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory, bool for_snapshot = false);
 // Writes "PATH: what" into the journal.
 Task<void> NoteAtArea(const Namespace& ns, Journal& journal, EventKind kind, InodeId directory, std::string what);
 

@@ -13,6 +13,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kChangesInPage = 2048;
+constexpr Duration kFlushAllTime = 300ms;  // after that, only the clients that write in the directory are awaited
 
 // Of the directories met so far: whether each is below the one that was asked for.
 using Directories = std::unordered_map<InodeId, bool>;
@@ -80,7 +81,9 @@ Task<Result<TxnId>> ChangeOps::List(CallInfo, const pb::ListChangesRequest& requ
   if (request.to() && request.to() < request.from())
     co_return Fail(ErrorCode::kInvalidArgument, "the older snapshot comes first");
   if (!request.to() && !request.place().holder()) {
-    CO_TRY(co_await credit_.FlushClients());
+    Status flushed = co_await credit_.FlushClients(Now() + kFlushAllTime);
+    if (!flushed) flushed = co_await maker_.Flush(request.caller(), InodeId(request.inode()));
+    CO_TRY(flushed);
   }
   const uint64_t holder =
       request.place().holder() ? request.place().holder() : HolderBelow(request.to() ? request.to() : UINT64_MAX);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "metaserver/areas/credit.h"
+#include "metaserver/areas/snapshot_maker.h"
 #include "metaserver/ops/namespace.h"
 
 namespace shoal::meta {
@@ -10,8 +11,8 @@ namespace shoal::meta {
 // that of the changes, not of the tree. Owner: AreaService; namespace thread.
 class ChangeOps {
  public:
-  ChangeOps(const Namespace& ns, const AreaTable& areas, CreditLedger& credit)
-      : ns_(ns), areas_(areas), credit_(credit) {}
+  ChangeOps(const Namespace& ns, const AreaTable& areas, CreditLedger& credit, SnapshotMaker& maker)
+      : ns_(ns), areas_(areas), credit_(credit), maker_(maker) {}
   void Register();
 
  private:
@@ -22,6 +23,7 @@ class ChangeOps {
   const Namespace& ns_;
   const AreaTable& areas_;
   CreditLedger& credit_;
+  SnapshotMaker& maker_;
 };
 
 }  // namespace shoal::meta

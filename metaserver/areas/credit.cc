@@ -161,10 +161,10 @@ void CreditLedger::QuotaChanged(uint64_t quota) {
   }
 }
 
-Task<Status> CreditLedger::FlushClients() {
+Task<Status> CreditLedger::FlushClients(SteadyTime deadline) {
   std::vector<SessionId> ids;
   for (const auto& [id, session] : sessions_.all()) BeginRecall(ids.emplace_back(id), false);
-  return AwaitRecalls(std::move(ids));
+  return AwaitRecalls(std::move(ids), deadline);
 }
 
 Task<Status> CreditLedger::RecallHolders(uint64_t quota, Amount lacking) {
@@ -181,10 +181,11 @@ Task<Status> CreditLedger::RecallHolders(uint64_t quota, Amount lacking) {
   return AwaitRecalls(std::move(ids));
 }
 
-Task<Status> CreditLedger::AwaitRecalls(std::vector<SessionId> ids) {
+Task<Status> CreditLedger::AwaitRecalls(std::vector<SessionId> ids, SteadyTime deadline) {
   while (!background_.stopping()) {
     std::erase_if(ids, [this](SessionId id) { return !recalls_.contains(id); });
     if (ids.empty()) co_return Status();
+    if (Now() >= deadline) co_return Fail(ErrorCode::kTimeout, "some clients have not written out their data");
     co_await background_.WaitForChange();
   }
   co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");

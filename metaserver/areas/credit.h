@@ -25,8 +25,8 @@ class CreditLedger {
   void QuotaChanged(uint64_t quota);
   // Ends when the usage of the quota includes all that clients had buffered.
   Task<Status> RecallAll(uint64_t quota) { return RecallHolders(quota, {1, 1}); }
-  // Ends when all clients have written out what they had.
-  Task<Status> FlushClients();
+  // Ends when all clients have written out what they had; kTimeout at the deadline.
+  Task<Status> FlushClients(SteadyTime deadline);
 
  private:
   // A plain value.
@@ -47,7 +47,7 @@ class CreditLedger {
   // For what does not fit: waits for credit that may come back, or refuses.
   Status MakeRoom(View& view, uint64_t quota, Amount needed);
   Task<Status> RecallHolders(uint64_t quota, Amount lacking);
-  Task<Status> AwaitRecalls(std::vector<SessionId> ids);
+  Task<Status> AwaitRecalls(std::vector<SessionId> ids, SteadyTime deadline = SteadyTime::max());
   void BeginRecall(SessionId id, bool quotas_changed);
   Task<void> RunRecall(SessionId id);
   void Forget(SessionId id);

@@ -9,6 +9,7 @@
 #include "common/base/printable.h"
 #include "metaserver/areas/area_ops.h"
 #include "metaserver/db/metadata_format.h"
+#include "metaserver/events/paths.h"
 #include "metaserver/namespace/dentry.h"
 #include "metaserver/txn/features.h"
 
@@ -17,6 +18,18 @@ namespace {
 
 constexpr Duration kPauseTime = 120s, kSyncTime = 60s;
 constexpr size_t kSnapshotsInOnePause = 256;
+// For how long a pause that is held up may keep others waiting.
+constexpr Duration kShortTurn = 500ms, kLongTurn = 10s;
+constexpr Duration kStarving = 40s;  // by then the session of a silent client has ended
+
+// After kTimeout and kUnavailable, clients would repeat the request and never say why.
+Error ForClient(Error error, bool stopping) {
+  if (error.code == ErrorCode::kTimeout || error.code == ErrorCode::kUnavailable) error.code = ErrorCode::kBusy;
+  if (stopping) error.code = ErrorCode::kNotReady;
+  return error;
+}
+
+InodeId PathRootOf(const pb::Caller& caller) { return caller.root() ? InodeId(caller.root()) : kRootInode; }
 
 std::string NameOfTime(const Area& area, int64_t now_ns, bool scheduled) {
   const std::string stem =
@@ -65,59 +78,128 @@ Task<Result<uint64_t>> SnapshotMaker::Take(Order order) {
     TRY(Check(view, pending.order));
     TRY(ns_.chunks.CheckCanShare());
     TRY(UseFeature(view, kSnapshotsFeature, primacy_));
-    TRY(MakeArea(ns_, view, pending.order.directory));
+    TRY(MakeArea(ns_, view, pending.order.directory, true));
     return {};
   };
-  pending.number = Fail(ErrorCode::kNotReady, "the metaserver is stopping");
   const Result<TxnId> prepared = co_await ns_.driver.Execute(prepare);
-  if (!prepared) {
-    pending.number = Fail(prepared.error());
-  } else if (!background_.stopping()) {
-    waiting_.push_back(&pending);
-    if (!std::exchange(working_, true)) background_.Spawn(Work());
-    while (!pending.done) co_await background_.WaitForChange();
+  if (prepared) co_await AwaitPause(&pending);
+  else pending.number = Fail(prepared.error());
+  if (pending.number) {
+    const Status listed = co_await SyncAndList(&pending);
+    if (!listed) {
+      pending.number = Fail(ForClient(listed.error(), background_.stopping()));
+      may_have_abandoned_ = true;
+      (void)co_await DiscardUnlisted();
+    }
   }
   tokens_.erase(token);
   co_return std::move(pending.number);
 }
 
+Task<Status> SnapshotMaker::Flush(pb::Caller caller, InodeId directory) {
+  Pending pending{.order = {std::move(caller), directory}, .flush_only = true};
+  co_await AwaitPause(&pending);
+  CO_TRY(pending.number);
+  co_return Status();
+}
+
+Task<void> SnapshotMaker::AwaitPause(Pending* pending) {
+  pending->number = Fail(ErrorCode::kNotReady, "the metaserver is stopping");
+  if (background_.stopping()) co_return;
+  pending->queued = Now();
+  // The pause may ask for writes that a power cut of the chunkservers then takes, so doubt counts from before it.
+  pending->began = ns_.commit.submitted();
+  waiting_.push_back(pending);
+  if (!std::exchange(working_, true)) background_.Spawn(Work());
+  while (!pending->done) co_await background_.WaitForChange();
+  if (pending->number) co_return;
+  pending->number = Fail(ForClient(pending->number.error(), background_.stopping()));
+  if (!pending->blocked_file) co_return;
+  // Only who takes a snapshot is known to manage the directory.
+  const pb::Caller& caller = pending->order.caller;
+  const InodeId root = pending->flush_only && caller.squashed() ? InodeId() : PathRootOf(caller);
+  const std::string file = co_await DescribeFile(ns_.driver, ns_.store, pending->blocked_file, root);
+  pending->number.error().message.insert(0, file + ": ");
+}
+
 Task<void> SnapshotMaker::Work() {
   co_await background_.loop().Yield();  // for others that are due now
-  while (!waiting_.empty()) {
+  bool deferred_next = false;
+  while (!waiting_.empty() || !deferred_.empty()) {
+    const bool retries = waiting_.empty() || (deferred_next && !deferred_.empty());
     Batch batch;
     std::set<InodeId> directories;
-    std::erase_if(waiting_, [&](Pending* one) {
+    std::erase_if(retries ? deferred_ : waiting_, [&](Pending* one) {
       const bool joins = batch.size() < kSnapshotsInOnePause && directories.insert(one->order.directory).second;
       if (joins) batch.push_back(one);
       return joins;
     });
-    Status taken = co_await TakeBatch(&batch);
-    if (!taken) {
-      // Clients would repeat the request for these, and never say why.
-      ErrorCode& code = taken.error().code;
-      if (code == ErrorCode::kTimeout || code == ErrorCode::kUnavailable) code = ErrorCode::kBusy;
-      if (background_.stopping()) code = ErrorCode::kNotReady;
-      (void)co_await SetState(pb::SnapshotRecord::DELETING);
-    }
-    for (Pending* one : batch) {
-      if (!taken) one->number = Fail(taken.error());
-      one->done = true;
-    }
+    const bool ended = co_await RecordBatch(std::move(batch));
+    deferred_next = ended && !retries;
     background_.Changed();
   }
   working_ = false;
 }
 
-Task<Status> SnapshotMaker::TakeBatch(const Batch* batch) {
-  CO_TRY(co_await SetState(pb::SnapshotRecord::DELETING));
-  // The pause may ask for writes that a power cut of the chunkservers then takes, so doubt counts from before it.
-  const TxnId began = ns_.commit.submitted();
-  auto record = [&](View& view) { return Record(view, *batch); };
-  CO_TRY(co_await pause_.Run(record, Now() + kPauseTime));
+// A client that is only slow may need more than short turns, so each order gets one long turn in the end.
+Duration SnapshotMaker::TurnOf(const Batch& batch, size_t blocked) const {
+  const bool others_can_go = blocked < batch.size() || !waiting_.empty();
+  if (blocked == 0 || (!others_can_go && deferred_.empty())) return Duration::max();
+  const auto starves = [](const Pending* one) { return !one->had_long_turn && Now() - one->queued > kStarving; };
+  return others_can_go && std::ranges::none_of(batch, starves) ? kShortTurn : kLongTurn;
+}
+
+Task<bool> SnapshotMaker::RecordBatch(Batch batch) {
+  const SteadyTime began = Now();
+  std::set<InodeId> directories;
+  for (const Pending* one : batch) directories.insert(one->order.directory);
+  const auto is_late = [](const Pending* one) {
+    return Now() >= std::min(one->order.deadline, one->queued + kPauseTime);
+  };
+  WritePause::Blockers blockers;
+  auto gives_up = [&](const WritePause::Blockers& now) {
+    blockers = now;
+    const Duration waited = Now() - began;
+    // Not at once: the error is to name who is awaited.
+    return waited >= (std::ranges::any_of(batch, is_late) ? kShortTurn : TurnOf(batch, now.size()));
+  };
+  auto record = [&](View& view) { return Record(view, batch); };
+  const Result<TxnId> recorded = co_await pause_.Run(std::move(directories), record, gives_up);
+  const bool held_up = !recorded && recorded.error().code == ErrorCode::kTimeout && !background_.stopping();
+  for (Pending* one : batch) {
+    const auto blocker = held_up ? blockers.find(one->order.directory) : blockers.end();
+    one->had_long_turn |= Now() - began >= kLongTurn;
+    one->done = !held_up || is_late(one);
+    if (recorded) {
+      one->recorded = *recorded;
+    } else if (!one->done) {
+      (blocker == blockers.end() ? waiting_ : deferred_).push_back(one);
+    } else if (blocker == blockers.end()) {
+      one->number = Fail(recorded.error());
+    } else {
+      one->number = Fail(ErrorCode::kBusy, blocker->second.why);
+      one->blocked_file = blocker->second.file;
+    }
+  }
+  co_return !held_up;
+}
+
+Task<Status> SnapshotMaker::SyncAndList(const Pending* pending) {
   FAULT_POINT("snapshot:recorded");
-  CO_TRY_ASSIGN(const TxnId doubt, co_await ns_.chunks.SyncAll(Now() + kSyncTime));
-  if (doubt > began) co_return Fail(ErrorCode::kNotReady, "chunkservers may have lost writes meanwhile: try again");
-  CO_TRY(co_await SetState(pb::SnapshotRecord::READY));
+  const TreeToSync tree{.top = pending->order.directory,
+                        .snapshot = *pending->number,
+                        .began = pending->began,
+                        .recorded = pending->recorded,
+                        .root = PathRootOf(pending->order.caller),
+                        .deadline = std::min(pending->order.deadline, Now() + kSyncTime)};
+  const Status synced = co_await ns_.chunks.SyncTree(tree);
+  auto list = [&](View& view) {
+    if (synced) view.MutableSnapshot(tree.snapshot)->set_state(pb::SnapshotRecord::READY);
+    return synced;
+  };
+  const Result<TxnId> listed = co_await ns_.driver.Execute(list, CommitLevel::kDurable);
+  syncing_.erase(tree.snapshot);
+  CO_TRY(listed);
   FAULT_POINT("snapshot:listed");
   co_return Status();
 }
@@ -126,6 +208,10 @@ Status SnapshotMaker::Record(View& view, const Batch& batch) {
   uint64_t last = areas_.last_snapshot();
   for (const Pending* one : batch) view.Want<pb::InodeRecord>(InodeKey(one->order.directory));
   for (Pending* one : batch) {
+    if (one->flush_only) {
+      one->number = 0;
+      continue;
+    }
     const Order& order = one->order;
     const Area* area = areas_.Find(order.directory);
     Status possible = Check(view, order);
@@ -136,6 +222,7 @@ Status SnapshotMaker::Record(View& view, const Batch& batch) {
       continue;
     }
     one->number = ++last;
+    view.OnApplied([this, last](TxnId) { syncing_.insert(last); });
     view.MutableArea(order.directory)->set_newest_snapshot(last);
     view.Put<pb::SnapshotCounter>(SnapshotCounterKey())->set_last(last);
     auto* snapshot = view.Put<pb::SnapshotRecord>(SnapshotKey(last));
@@ -149,19 +236,17 @@ Status SnapshotMaker::Record(View& view, const Batch& batch) {
 }
 
 Task<Status> SnapshotMaker::DiscardUnlisted() {
-  if (working_) co_return Status();
-  co_return co_await SetState(pb::SnapshotRecord::DELETING);
-}
-
-// They are the newest: no batch begins before those of the last one are listed or discarded.
-Task<Status> SnapshotMaker::SetState(pb::SnapshotRecord::State state) {
-  auto set = [&](View& view) {
-    const auto& all = areas_.snapshots();
-    for (auto at = all.rbegin(); at != all.rend() && at->second.state() == pb::SnapshotRecord::SYNCING; ++at)
-      view.MutableSnapshot(at->first)->set_state(state);
+  if (!std::exchange(may_have_abandoned_, false)) co_return Status();
+  auto discard = [&](View& view) {
+    for (const auto& [number, record] : areas_.snapshots()) {
+      if (record.state() == pb::SnapshotRecord::SYNCING && !syncing_.contains(number))
+        view.MutableSnapshot(number)->set_state(pb::SnapshotRecord::DELETING);
+    }
     return Status();
   };
-  CO_TRY(co_await ns_.driver.Execute(set, CommitLevel::kDurable));
+  const Result<TxnId> discarded = co_await ns_.driver.Execute(discard, CommitLevel::kDurable);
+  may_have_abandoned_ |= !discarded;
+  CO_TRY(discarded);
   co_return Status();
 }
 

@@ -80,6 +80,7 @@ void SnapshotOps::Note(const pb::SnapshotRecord& snapshot, const std::string& wh
 Task<Result<TxnId>> SnapshotOps::Create(CallInfo, const pb::CreateSnapshotRequest& request,
                                         pb::CreateSnapshotResponse& response) {
   SnapshotMaker::Order order{request.caller(), InodeId(request.inode()), request.name(), request.token()};
+  if (request.timeout_ms()) order.deadline = Now() + std::chrono::milliseconds(request.timeout_ms());
   CO_TRY_ASSIGN(const uint64_t number, co_await maker_.Take(std::move(order)));
   CO_TRY_ASSIGN(const pb::SnapshotRecord* record, areas_.NeedSnapshot(number));
   response.mutable_snapshot()->set_number(number);

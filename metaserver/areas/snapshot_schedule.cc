@@ -18,9 +18,10 @@ Task<Status> SnapshotSchedules::Run() {
   for (const auto& [id, area] : areas_.all()) {
     if (!retry_at_.contains(id) && IsDue(area, WallClock())) due[id] = Duration(area.record.schedule().every_ns());
   }
-  TaskGroup group(background_.loop());
-  for (const auto& [id, every] : due) group.Spawn(TakeOne(id, every));
-  co_await group.Join();
+  for (const auto& [id, every] : due) {
+    retry_at_[id] = SteadyTime::max();
+    background_.Spawn(TakeOne(id, every));
+  }
   co_return Status();
 }
 
@@ -45,6 +46,7 @@ Task<void> SnapshotSchedules::TakeOne(InodeId directory, Duration every) {
   const Area* area = areas_.Find(directory);
   const bool news = failed && area && area->schedule_failure != why;
   areas_.NoteScheduleFailure(directory, why);
+  retry_at_.erase(directory);
   if (!taken)
     retry_at_[directory] = Now() + (taken.error().code == ErrorCode::kNotReady ? 1s : std::min(every, kAfterFailure));
   if (news) co_await NoteAtArea(ns_, journal_, EventKind::kSnapshotFailed, directory, "no snapshot was taken: " + why);

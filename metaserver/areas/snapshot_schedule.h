@@ -17,7 +17,7 @@ class SnapshotSchedules {
                     SnapshotMaker& maker)
       : background_(background), ns_(ns), areas_(areas), journal_(journal), maker_(maker) {}
 
-  // What is due now. One at a time.
+  // Begins those that are due, and waits for none of them.
   Task<Status> Run();
 
  private:
@@ -30,7 +30,7 @@ class SnapshotSchedules {
   AreaTable& areas_;
   Journal& journal_;
   SnapshotMaker& maker_;
-  std::map<InodeId, SteadyTime> retry_at_;
+  std::map<InodeId, SteadyTime> retry_at_;  // the greatest time: one is being taken
 };
 
 }  // namespace shoal::meta

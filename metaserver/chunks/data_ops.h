@@ -66,6 +66,9 @@ class DataOps {
   // The file has got a chunk that its next fsync must look at.
   void NoteUnsynced(InodeId id, uint64_t index) { unsynced_.Marked(id, index, false); }
 
+  // See ChunkHooks.
+  Result<std::vector<uint64_t>> GrantedIndices(View& view, SessionId session, InodeId id);
+
   // ---- the methods ----
   Status GetExtents(View& view, const pb::GetExtentsRequest& request, pb::GetExtentsResponse& response);
   Task<Result<TxnId>> FindExtent(CallInfo info, const pb::FindExtentRequest& request, pb::FindExtentResponse& response);

@@ -5,12 +5,14 @@
 #include "common/base/fault_point.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/replica_list.h"
+#include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/room.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/sessions.h"
@@ -25,7 +27,7 @@ constexpr Duration kAttemptTime = 25s;
 constexpr int kAttempts = 5;                // each may find another source unreadable
 constexpr Duration kHopelessPause = 200ms;  // before "no replica is live" is answered: the asker tries again at once
 constexpr Duration kLately = 5s;
-constexpr size_t kMaxFailed = 10000;
+const size_t kMaxFailed = TestCap<size_t>(10000, 8);
 
 // A server that is killed or loses its power with all others is back by then. Until then nobody is called lost for whom
 // only replicas in doubt would be left.
@@ -37,6 +39,7 @@ std::optional<Error> WhyLeftOut(RollCall::Role role) {
     case RollCall::Role::kMissing: return Error{ErrorCode::kNoReplica, "it is missing"};
     case RollCall::Role::kFailed: return Error{ErrorCode::kIo, "its disk has failed"};
     case RollCall::Role::kStarved: return Error{ErrorCode::kOverloaded, "its server can't open files"};
+    case RollCall::Role::kImpaired: return Error{ErrorCode::kUnavailable, "its server does not get its work done"};
     case RollCall::Role::kApart:
       return Error{ErrorCode::kUnavailable, "it and another member can't connect to each other"};
     default: return std::nullopt;
@@ -91,7 +94,8 @@ Task<Status> Recovery::Recover(RecoveryRequest request, bool* cramped) {
       background_.Changed();
     }
     co_await first->done.Wait();
-    if (!first->status && !request.bad && !request.extra) co_return first->status;
+    const bool brings_news = request.bad || request.extra || request.recall || request.accept_old;
+    if (!first->status && !brings_news) co_return first->status;
   }
   auto run = std::make_shared<Run>(background_.loop());
   running_[request.chunk] = run;
@@ -158,6 +162,7 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
   Plan plan;
   plan.deadline = std::chrono::steady_clock::now() + kAttemptTime;
   plan.run = run;
+  plan.accept_old = request->accept_old;
   auto intent = [&](View& view) { return Intent(view, *request, &plan); };
   CO_TRY(co_await driver_.Execute(intent, CommitLevel::kDurable));
   if (plan.thaw) co_return co_await converter_.Thaw(request->chunk);
@@ -165,6 +170,7 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
   FAULT_POINT("version-raise:intended");
 
   Status done = co_await Carry(&plan, request);
+  if (!done && done.error().code == ErrorCode::kUnavailable) servers_.NeedHolders(plan.record);
   if (!done && plan.untouched) {
     auto withdraw = [&](View& view) { return Withdraw(view, request->chunk, plan); };
     CO_TRY(co_await driver_.Execute(withdraw));
@@ -209,11 +215,13 @@ void Recovery::NoteOldSource(ChunkId chunk, const Member& source) const {
 Task<Status> Recovery::Carry(Plan* plan, const RecoveryRequest* request) {
   co_await FreezeAll(plan, request);
   FAULT_POINT("version-raise:all-frozen");
+  SiftRetired(plan);
   plan->run->raising = true;
   CO_TRY(co_await RaiseAll(plan, request));
   FAULT_POINT("version-raise:all-set");
   LeaveOutFull(*request, plan);
   LeaveOutSurplus(*request, plan);
+  LeaveOutRivals(plan);
   auto commit = [&](View& view) { return Commit(view, *request, *plan); };
   CO_TRY(co_await driver_.Execute(commit, CommitLevel::kDurable));
   FAULT_POINT("version-raise:committed");
@@ -226,6 +234,7 @@ Status Recovery::Withdraw(View& view, ChunkId chunk, const Plan& plan) {
   auto* changed = view.MutableChunk(chunk);
   changed->clear_pending_version();
   changed->set_lease(plan.lease_before);  // it has fenced nobody
+  if (pb::ReplicaRecord* outdated = MutableRetired(view, chunk, *changed, plan.outdated)) outdated->clear_digest();
   return {};
 }
 
@@ -243,7 +252,10 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
                 fmt::format("server {} already has a replica of chunk {:016x}", there->server(), request.chunk.value));
   }
   bool nothing_bad = request.bad && !has_bad;
-  if (!request.extra && !has_bad && (nothing_bad || record->version() > request.version) &&
+  std::vector<Member> retired = RetiredMembers(request, *record);
+  plan->done = request.recall && retired.empty() && record->lost_blocks().empty();
+  if (plan->done) return {};
+  if (!request.extra && !request.recall && !has_bad && (nothing_bad || record->version() > request.version) &&
       (nothing_bad || !record->pending_version())) {
     plan->done = true;
     return {};
@@ -256,7 +268,8 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
     const bool left_out = !request.damaged && r.instance() == request.bad.value;
     return ReplicaFacts{servers_.PresenceOf(r.server(), now), left_out ? Integrity::kBad : Integrity::kGood};
   };
-  if (!Redundancy(*record, facts_of).recoverable()) {
+  if (retired.empty() && !Redundancy(*record, facts_of).recoverable()) {
+    servers_.NeedHolders(*record);
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", request.chunk.value));
   }
   TRY_ASSIGN(plan->lease, view.NewLease());
@@ -271,6 +284,7 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
   plan->members.clear();
   plan->done = false;
   for (const pb::ReplicaRecord& r : changed->replicas()) plan->members.push_back({.replica = r});
+  plan->members.insert(plan->members.end(), retired.begin(), retired.end());
   return {};
 }
 
@@ -295,17 +309,29 @@ void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& froz
   servers_.reach().Say(ServerId(server), servers_.ServersAt(told, nullptr), BootNow());
 }
 
+// Its checksum table and its version say more than its server can know.
+void Recovery::JudgeAge(const pb::ChunkRecord& record, Member* member) {
+  pb::FreezeReplicaResponse& frozen = member->frozen;
+  const bool outdated =
+      frozen.exists() && (member->retired || frozen.version() < ExpectedVersion(record, member->replica));
+  if (!member->verified() && !outdated) return;
+  frozen.set_suspect(!member->verified());
+  frozen.set_in_doubt(frozen.suspect());
+  frozen.set_rebooted(frozen.suspect());
+}
+
 Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) {
   pb::FreezeReplicaRequest request;
   request.set_chunk(chunk.value);
-  request.set_version(ExpectedVersion(plan->record, member->replica));
+  request.set_version(member->retired || plan->accept_old ? 1 : ExpectedVersion(plan->record, member->replica));
+  request.set_want_digest(Lags(member->replica));
   request.set_instance(member->replica.instance());
   request.set_lease(plan->lease);
   request.set_order(plan->order);
   request.set_knows_failed(true);
   uint32_t server = member->replica.server();
   for (;;) {
-    if (servers_.IsDead(server)) {
+    if (member->retired ? !servers_.IsLive(server) : servers_.IsDead(server)) {
       member->outcome = Outcome::kDead;
       co_return;
     }
@@ -320,10 +346,11 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
         member->outcome = Outcome::kFrozen;
         member->frozen = std::move(*answer);
         HearFrozen(server, member->frozen);
+        JudgeAge(plan->record, member);
         co_return;
       }
       member->error = answer.error();
-      if (IsReplicaError(answer.error().code)) {
+      if (IsReplicaError(answer.error().code) || member->retired) {
         member->outcome = Outcome::kBad;
         co_return;
       }
@@ -344,6 +371,10 @@ MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
   MemberFacts facts{.starved = IsStarved(entry),
                     .restarted = entry && entry->restarted_ns > plan.record.created_ns(),
                     .lagging = Lags(member.replica),
+                    .verified = member.verified(),
+                    .fenced = plan.record.fenced(),
+                    .impaired = servers_.IsImpaired(server.value),
+                    .disk_down = entry && std::ranges::any_of(entry->disks, &DiskState::failed),
                     .exists = frozen.exists(),
                     .suspect = frozen.suspect(),
                     .in_doubt = frozen.in_doubt(),
@@ -377,11 +408,14 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   std::vector<MemberFacts> facts;
   facts.reserve(plan->members.size());
   for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
-  RollCall call = CallRoll(facts, plan->record.written(), servers_.MinCopies(plan->record.copies()));
+  RollCall call = CallRoll(facts, plan->record.written(), servers_.MinCopies(plan->record.copies()), plan->accept_old);
   auto wait = [&](std::string_view why) {
-    return Fail(ErrorCode::kUnavailable,
-                fmt::format("chunk {:016x}: {}; waiting for chunkserver {}, which is down", chunk.value, why,
-                            servers_.NameOf(plan->members[call.awaited].replica.server())));
+    const Member& awaited = plan->members[call.awaited];
+    return Fail(
+        ErrorCode::kUnavailable,
+        fmt::format("chunk {:016x}: {}; waiting for chunkserver {}, {}", chunk.value, why,
+                    servers_.NameOf(awaited.replica.server()),
+                    awaited.outcome == Outcome::kDead ? "which is down" : "whose copy is missing or unreadable"));
   };
   switch (call.verdict) {
     case Verdict::kStuck: {
@@ -417,7 +451,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   plan->doubtful = call.doubtful;
   if (call.verdict == RollCall::Verdict::kPlaceAnew) {
     // Doubt has every client read back all that it has not synced.
-    if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt();
+    if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt(request->chunk);
     co_return Status();  // by the commit
   }
   const bool away = std::ranges::any_of(plan->members, [this](const Member& m) {  // it may have more than is in reach
@@ -434,7 +468,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
     source = &plan->members[call.source];
   }
   ChooseTrust(request->chunk, *source, away, plan);
-  if (plan->doubtful) NoteDoubt();
+  if (plan->doubtful) NoteDoubt(request->chunk);
   co_await RaiseOne(plan, request->chunk, source, nullptr);
   if (!source->raised && source->frozen.damaged() && source->error.code == ErrorCode::kCorrupt) {
     plan->untouched = untouched;  // it refused before it changed anything
@@ -460,7 +494,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
 
 // Whatever was written to the chunk was sent when lower transactions were known. It is noted before the first replica
 // is raised: that one is not in doubt any more, to no sync that asks from then on, nor to the next attempt.
-void Recovery::NoteDoubt() { damage_.doubt_txn = TxnId(commit_.submitted().value + 1); }
+void Recovery::NoteDoubt(ChunkId chunk) { damage_.AddDoubt(chunk, TxnId(commit_.submitted().value + 1)); }
 
 // Those that could not be levelled and raised: the recovery is tried again, or goes on without them.
 Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const {
@@ -473,7 +507,7 @@ Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& sou
   }
   for (Member& m : plan->members) {
     if (m.left_out || m.raised) continue;
-    bool is_extra = request.extra && m.replica.instance() == request.extra.value;
+    bool is_extra = m.retired || (request.extra && m.replica.instance() == request.extra.value);
     // A full disk stays full while the writers wait: the source has everything.
     bool hopeless = IsReplicaError(m.error.code) || m.error.code == ErrorCode::kNoSpace;
     if (!is_extra && !hopeless && !servers_.IsDead(m.replica.server())) {
@@ -565,6 +599,10 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   }
   request.set_accept_lost(plan->accept_lost);
   FillOthers(*plan, *member, source, &request);
+  FillRetired(*plan, &request);
+  request.set_verify(!plan->record.lost_blocks().empty() || member->retired);
+  request.set_table_is_current(member->verified());
+  request.set_want_digest(!source);
   request.set_order(plan->order);
   request.set_lease(plan->lease);
   Result<pb::SetVersionResponse> done =
@@ -573,143 +611,9 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   if (!done) member->error = done.error();
   if (done && !source) {
     plan->lost.assign(done->lost_blocks().begin(), done->lost_blocks().end());
+    plan->digest = done->digest();
     if (done->has_blocks()) plan->blocks = done->blocks();
   }
-}
-
-// Replicas for a chunk that nobody has anything of: on the servers that are there, and on others where those are too
-// few; more than wanted they don't become. All get new instances: what a refused write may have left behind is not one
-// of them.
-Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas) {
-  std::vector<ServerId> servers, draining;
-  for (const auto& r : *replicas) {
-    const ServerEntry* entry = servers_.registry().Find(ServerId(r.server()));
-    (entry && entry->marks.draining ? draining : servers).push_back(ServerId(r.server()));
-  }
-  if (servers.size() > std::max(1u, copies)) servers.clear();  // all are chosen anew
-  size_t missing = copies > servers.size() ? copies - servers.size() : 0;
-  std::vector<PlacementCandidate> candidates =
-      servers_.Candidates(view.file_system().policies.Of(plan.record.policy()).hot());
-  for (const Member& m : plan.members) {  // its next heartbeat will say so
-    if (m.frozen.failed() || m.frozen.full())
-      std::erase_if(candidates, [&](const PlacementCandidate& c) { return c.server.value == m.replica.server(); });
-  }
-  auto more = PlaceReplicas(candidates, servers, missing, servers_.rng());
-  servers.insert(servers.end(), more.begin(), more.end());
-  for (; servers.size() < copies && !draining.empty(); draining.pop_back()) servers.push_back(draining.back());
-  if (servers.empty()) return Fail(WhyNoRoom(servers_, 0, servers_.MinCopies(copies)));
-  replicas->clear();
-  for (ServerId server : servers) {
-    TRY_ASSIGN(InstanceId instance, view.NewInstanceId());
-    replicas->emplace_back();
-    replicas->back().set_server(server.value);
-    replicas->back().set_instance(instance.value);
-  }
-  return {};
-}
-
-// What lapsed sessions wrote is on all disks now, and nothing more of theirs is taken. Whether there was any.
-bool Recovery::ForgetLapsed(pb::ChunkRecord* record) {
-  std::vector<uint64_t> left;
-  for (uint64_t writer : record->writers()) {
-    if (!sessions_.Lapsed(SessionId(writer))) left.push_back(writer);
-  }
-  const bool any = left.size() < static_cast<size_t>(record->writers_size());
-  record->mutable_writers()->Assign(left.begin(), left.end());
-  if (left.empty()) record->set_unsynced(false);
-  return any;
-}
-
-// As long as enough others have everything. Where nobody has anything, servers that are no members yet count, too.
-void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
-  if (!request.no_space) return;
-  const uint32_t min_copies = servers_.MinCopies(plan->record.copies());
-  std::vector<ServerId> members;
-  size_t with_room = 0, full = 0;
-  for (const Member& m : plan->members) {
-    members.emplace_back(m.replica.server());
-    if (!m.left_out) ++(m.frozen.full() ? full : with_room);
-  }
-  if (std::ranges::none_of(plan->members, &Member::raised))
-    with_room += PlaceReplicas(servers_.Candidates(), members, min_copies, servers_.rng()).size();
-  plan->run->cramped = full > 0 && with_room < min_copies;
-  if (with_room < min_copies) return;
-  for (Member& m : plan->members) {
-    if (m.left_out || !m.frozen.full()) continue;
-    m.left_out = true;
-    m.error = Error{ErrorCode::kNoSpace, "its disk is full"};
-  }
-}
-
-// It has the new version, too, of which no client will hear: nobody reads what it has while it waits to be dropped.
-void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const {
-  if (!request.surplus) return;
-  auto is_surplus = [&](const Member& m) { return m.replica.instance() == request.surplus.value; };
-  pb::ChunkRecord without = plan->record;
-  without.clear_replicas();
-  for (const Member& m : plan->members) {
-    if (m.left_out || is_surplus(m)) continue;
-    (*without.add_replicas() = m.replica).clear_lagging_version();
-  }
-  if (plan->lost.empty() && Redundancy::AsRecorded(without).missing() == 0) {
-    for (Member& m : plan->members) m.left_out |= is_surplus(m);
-    return;
-  }
-  // It stays. Then a copy for another disk of the same server (which has one replica of a chunk) has been made in vain.
-  bool stays = std::ranges::any_of(plan->members, [&](const Member& m) {
-    return is_surplus(m) && !m.left_out && m.replica.server() == request.extra_server;
-  });
-  for (Member& m : plan->members) m.left_out |= stays && m.replica.instance() == request.extra.value;
-}
-
-void Recovery::KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const {
-  if (replicas->size() >= servers_.MinCopies(plan.record.copies())) return;
-  for (const Member& m : plan.members) {
-    const uint32_t server = m.replica.server();
-    const bool replaced = std::ranges::count(*replicas, server, &pb::ReplicaRecord::server) > 0;
-    if (m.outcome != Outcome::kDead || replaced || !servers_.registry().Find(ServerId(server))) continue;
-    replicas->emplace_back(m.replica).set_lagging_version(ExpectedVersion(plan.record, m.replica));
-  }
-}
-
-Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& plan) {
-  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(request.chunk));
-  if (!record)
-    return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} was deleted meanwhile", request.chunk.value));
-  if (record->pending_version() != plan.new_version) {
-    return Fail(ErrorCode::kInternal, fmt::format("chunk {:016x}: another recovery is running", request.chunk.value));
-  }
-  std::vector<pb::ReplicaRecord> replicas;
-  for (const Member& m : plan.members) {
-    if (!m.left_out) replicas.emplace_back(m.replica).clear_lagging_version();
-  }
-  std::ranges::stable_partition(replicas, [&](const auto& r) { return r.server() != request.last.value; });
-  uint32_t copies = record->copies();
-  const bool empty = std::ranges::none_of(plan.members, &Member::raised);
-  if (empty) {
-    TRY(PlaceAnew(view, plan, copies, &replicas));
-  } else {
-    KeepLagging(plan, &replicas);
-  }
-  auto* changed = view.MutableChunk(request.chunk);
-  changed->set_version(plan.new_version);
-  changed->clear_pending_version();
-  changed->clear_adopted();
-  if (ForgetLapsed(changed)) {
-    // They may have written behind the end of the file, and not committed it.
-    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(changed->inode())));
-    const bool is_inside = changed->written() && inode && inode->size() >= (changed->index() + 1) * kChunkSize;
-    changed->set_torn(changed->torn() || !is_inside || view.areas().shares_chunks());  // others may end inside it
-  }
-  if (empty) changed->clear_torn();
-  if (plan.blocks) {
-    TRY(CountBlocks(view, request.chunk, plan.blocks));
-  }
-  records_.SetReplicas(view, request.chunk, changed, replicas);
-  // Who has a surplus given up looks again by itself.
-  const Redundancy after = Redundancy::AsRecorded(*changed);
-  if (after.missing() > 0 || (after.surplus() > 0 && !request.surplus)) records_.PutWork(view, request.chunk);
-  return {};
 }
 
 }  // namespace shoal::meta

@@ -8,6 +8,7 @@
 
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/converter.h"
+#include "metaserver/chunks/replica_list.h"
 #include "metaserver/chunks/roll_call.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
@@ -36,6 +37,8 @@ struct RecoveryRequest {
   bool no_space = false;     // members whose disks are full are left out, while min-copies stay
   ServerId last;             // becomes the end of the chain: the writer can't reach it as its head
   bool interrupted = false;  // its writer crashed, and had no answer to an uncommitted write: so it can miss none
+  InstanceId recall;         // a retired replica that rejoins if it is current
+  bool accept_old = false;   // outdated and retired replicas take part as suspect ones; see CallRoll
 };
 
 // Of a replica that its server reports as in doubt. Nothing happens when it was recovered since, or no
@@ -50,6 +53,9 @@ RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 //
 // Where fewer than min-copies are raised, members whose servers are dead stay in the record, and lag: else a fault of
 // the last disk would lose what they still have.
+//
+// Members that are left out are retired (retired.h). Retired replicas give blocks that have the expected checksums. One
+// that is recalled takes part like a member that lags, if its checksum table shows that it is current.
 //
 // Members that are damaged in places stay: they are levelled, with blocks of the source or of each other. One of them
 // is the source only where no member is whole; it is healed by the others first, those that are left out included. If a
@@ -111,13 +117,17 @@ class Recovery {
     pb::FreezeReplicaResponse frozen;
     bool raised = false;
     bool left_out = false;
+    bool retired = false;  // it is no member unless it is raised
     Error error;
+    // It has missed recoveries, but is equal to the replicas that they raised.
+    bool verified() const { return Lags(replica) && replica.digest() && frozen.digest() == replica.digest(); }
     // In doubt, but its system went on: it has what it had, unless its disk lost power alone.
     bool killed() const { return frozen.in_doubt() && !frozen.rebooted() && !frozen.suspect(); }
   };
   struct Plan {
     bool done = false;
     bool thaw = false;
+    bool accept_old = false;
     pb::ChunkRecord record;  // as the intent left it
     uint32_t new_version = 0;
     uint64_t lease = 0;
@@ -128,6 +138,8 @@ class Recovery {
     bool accept_lost = false;        // blocks that are good nowhere are given up: nobody is left to ask
     std::vector<uint32_t> lost;      // blocks that are good on no member
     std::optional<uint32_t> blocks;  // that have data in the source, if it told
+    uint64_t digest = 0;             // of the source's checksum table, if it told
+    InstanceId outdated;             // the recalled replica, if its table differs
     bool doubtful = false;           // what was not synced may be lost
     bool trusting = false;           // blocks that nobody else has are taken from replicas whose process was killed
     SteadyTime deadline;
@@ -142,9 +154,10 @@ class Recovery {
   void NoteEnd(ChunkId chunk, bool failed);
   Task<void> FreezeAll(Plan* plan, const RecoveryRequest* request);
   void HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& frozen) const;
+  static void JudgeAge(const pb::ChunkRecord& record, Member* member);
   Task<void> FreezeOne(const Plan* plan, ChunkId chunk, Member* member);
   Task<Status> RaiseAll(Plan* plan, const RecoveryRequest* request);
-  void NoteDoubt();
+  void NoteDoubt(ChunkId chunk);
   MemberFacts FactsOf(const Plan& plan, const Member& member) const;
   // Marks who is left out. An error: nothing can be raised now.
   Result<RollCall> ChooseMembers(ChunkId chunk, Plan* plan) const;
@@ -154,13 +167,22 @@ class Recovery {
   // Who else may have good blocks where this member or its source has none.
   void ChooseTrust(ChunkId chunk, const Member& source, bool away, Plan* plan) const;
   void FillOthers(const Plan& plan, const Member& member, const Member* source, pb::SetVersionRequest* request) const;
-  void LeaveOutFull(const RecoveryRequest& request, Plan* plan);
   void NoteRaise(ChunkId chunk, const Plan& plan) const;
   void NoteOldSource(ChunkId chunk, const Member& source) const;
-  void LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const;
   void NoteLost(ChunkId chunk, const Plan& plan);
+
+  // recovery_retired.cc
+  std::vector<Member> RetiredMembers(const RecoveryRequest& request, const pb::ChunkRecord& record) const;
+  static void SiftRetired(Plan* plan);
+  void FillRetired(const Plan& plan, pb::SetVersionRequest* request) const;
+  static void LeaveOutRivals(Plan* plan);
+
+  // recovery_commit.cc
+  void LeaveOutFull(const RecoveryRequest& request, Plan* plan);
+  void LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const;
   void KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const;
   Status Commit(View& view, const RecoveryRequest& request, const Plan& plan);
+  bool HasSilentWriter(const pb::ChunkRecord& record) const;
   bool ForgetLapsed(pb::ChunkRecord* record);
   Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);
 

@@ -53,7 +53,7 @@ class Truncator {
   Status ClearEnd(View& view, InodeId id);
   // See ChunkHooks::HoldCuts.
   void Hold(bool held) { held_ = held; }
-  bool IsCutting() const { return !intents_.empty(); }
+  std::vector<InodeId> FilesBeingCut() const { return {intents_.begin(), intents_.end()}; }
   // Resumes the jobs whose intents are stored. They are busy when this ends.
   Task<Status> Start();
   // Drops the extents [first, last] of an inode as far as they exist, in bounded batches.

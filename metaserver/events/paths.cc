@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "common/base/printable.h"
 #include "metaserver/db/store.h"
 #include "metaserver/txn/driver.h"
 
@@ -100,6 +101,16 @@ Task<Result<std::vector<std::string>>> PathsOfFiles(Driver& driver, Store& store
     if (at != top) path.clear();
   }
   co_return paths;
+}
+
+Task<std::string> DescribeFile(Driver& driver, Store& store, InodeId file, InodeId top) {
+  if (file == top) co_return "/";
+  if (top) {
+    std::vector<InodeId> files(1, file);
+    const Result<std::vector<std::string>> paths = co_await PathsOfFiles(driver, store, std::move(files), top);
+    if (paths && !paths->front().empty()) co_return Printable(paths->front());
+  }
+  co_return "inode " + std::to_string(file.value);
 }
 
 }  // namespace shoal::meta

@@ -20,5 +20,7 @@ Task<Result<std::string>> PathOfDirectory(Driver& driver, Store& store, InodeId 
 // their directories is looked through once.
 Task<Result<std::vector<std::string>>> PathsOfFiles(Driver& driver, Store& store, std::vector<InodeId> files,
                                                     InodeId top = kRootInode);
+// For a message: the printable path from `top`. The inode's number if it has no such path, or without a `top`.
+Task<std::string> DescribeFile(Driver& driver, Store& store, InodeId file, InodeId top);
 
 }  // namespace shoal::meta

@@ -102,7 +102,8 @@ Status KeepVersion(View& view, const Key& key, T* now) {
   if constexpr (std::is_same_v<T, pb::DentryBucket>) {
     if (now && view.actor()) FillEditor(view, now->mutable_editor());
   }
-  if (now) now->set_since(view.areas().last_snapshot() + 1);
+  // It is higher only in the batch that records a snapshot (PauseScope::KeepUnsealed).
+  if (now) now->set_since(std::max(now->since(), view.areas().last_snapshot() + 1));
   if (!before) return {};
   TRY(KeepPast(view, key, *before));
   return key.kind() == KeyKind::kDentry && !now && view.actor() ? NoteRemover(view, key) : Status();

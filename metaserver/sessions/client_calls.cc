@@ -12,8 +12,10 @@ constexpr Duration kAfterRefusal = 10ms;
 
 }  // namespace
 
-Task<Status> ClientCalls::WriteOut(SessionId id, pb::Method method, const Message* request, SteadyTime deadline) {
-  Outcome outcome;
+Task<Status> ClientCalls::WriteOut(SessionId id, pb::Method method, const Message* request, SteadyTime deadline,
+                                   Outcome* attempt) {
+  Outcome own;
+  Outcome& outcome = attempt ? *attempt : own;
   while (Session* session = sessions_.Find(id)) {
     if (session->rights && session->rights->read_only()) break;
     if (outcome && *outcome && **outcome) break;

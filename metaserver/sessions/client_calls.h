@@ -14,6 +14,9 @@ namespace shoal::meta {
 // AreaService; namespace thread. Errors: kTimeout, which names the client; kCancelled when the metaserver stops.
 class ClientCalls {
  public:
+  // Of one attempt; empty until it has ended.
+  using Outcome = std::shared_ptr<std::optional<Status>>;
+
   ClientCalls(Background& background, Driver& driver, Commit& commit, Sessions& sessions, Leases& leases,
               const AreaTable& areas)
       : background_(background),
@@ -24,14 +27,14 @@ class ClientCalls {
         areas_(areas) {}
 
   // A request that makes the client write out. One that knows no areas instead stops answering early, and gives up the
-  // leases of its open files. `request` lives until the end.
-  Task<Status> WriteOut(SessionId id, pb::Method method, const Message* request, SteadyTime deadline);
+  // leases of its open files. `request` lives until the end. `attempt`, if given, keeps the attempt that is under way
+  // at the deadline, so that the next call goes on waiting for it.
+  Task<Status> WriteOut(SessionId id, pb::Method method, const Message* request, SteadyTime deadline,
+                        Outcome* attempt = nullptr);
   // One attempt, whose answer nobody awaits.
   void Notify(const Session& session, pb::Method method, const Message& request);
 
  private:
-  using Outcome = std::shared_ptr<std::optional<Status>>;
-
   // Null: it can't be asked now.
   Outcome Begin(Session& session, pb::Method method, const Message& request);
   Task<void> Await(PendingReply pending, Outcome outcome);

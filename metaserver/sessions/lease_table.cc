@@ -59,6 +59,16 @@ size_t LeaseTable::CountOf(SessionId session) const {
   return it == counts_.end() ? 0 : it->second;
 }
 
+std::vector<InodeId> LeaseTable::ExclusiveOf(SessionId session) const {
+  std::vector<InodeId> found;
+  if (CountOf(session) == 0) return found;
+  for (const auto& [inode, holders] : inodes_) {
+    const auto held = std::ranges::find(holders, session, &LeaseHolder::session);
+    if (held != holders.end() && held->mode == LeaseMode::kExclusive) found.push_back(inode);
+  }
+  return found;
+}
+
 std::vector<InodeId> LeaseTable::Sample(size_t count) {
   std::vector<InodeId> found;
   const size_t buckets = inodes_.bucket_count();

@@ -30,6 +30,8 @@ class LeaseTable {
   size_t inodes() const { return inodes_.size(); }
   size_t CountOf(SessionId session) const;
   size_t sessions() const { return counts_.size(); }  // that hold any
+  // Looks through the whole table.
+  std::vector<InodeId> ExclusiveOf(SessionId session) const;
   // Some inodes with leases, other ones each time, as far as they can be found by looking at a few places.
   std::vector<InodeId> Sample(size_t count);
 

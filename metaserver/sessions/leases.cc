@@ -50,7 +50,24 @@ void Leases::Interrupt() {
 
 // Nobody can have an inode that is deleted.
 void Leases::Changed(const RecordChange& change) {
-  if (!change.record) table_.DropInode(InodeId(change.key.number(0)));
+  const InodeId id(change.key.number(0));
+  if (!change.record) return table_.DropInode(id);
+  if (watched_.empty() || !change.before) return;
+  const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
+  const auto& now = static_cast<const pb::InodeRecord&>(*change.record);
+  const bool stays = now.parent() == before.parent() && before.nlink() > 0 &&
+                     std::ranges::equal(now.other_parents(), before.other_parents());
+  if (stays || now.nlink() == 0) return;
+  std::erase_if(watched_, [&](SessionId session) { return S_ISDIR(now.mode()) || MayBuffer(session, id); });
+}
+
+std::vector<InodeId> Leases::WatchBuffered(SessionId session) {
+  watched_.insert(session);
+  std::vector<InodeId> ids = table_.ExclusiveOf(session);
+  for (const auto& [holder, id] : overdue_) {
+    if (holder == session) ids.push_back(id);
+  }
+  return ids;
 }
 
 bool Leases::Takes(SessionId id) const {
@@ -85,6 +102,7 @@ bool Leases::Closed(InodeId id, SessionId session) {
 
 void Leases::Grant(SessionId session, InodeId id, LeaseMode mode) {
   table_.Set(session, id, mode);
+  if (mode == LeaseMode::kExclusive) watched_.erase(session);
   if (const auto refused = refused_.find(id); refused != refused_.end() && refused->second == session)
     refused_.erase(refused);
   if (table_.inodes() > kMaxInodes) Shrink();
@@ -196,6 +214,7 @@ bool Leases::TakeAlone(SessionId session, InodeId id) {
   if (!alone || IsPaused(session) || asked_.contains({session, id}) || IsSharedLately(id) || Closed(id, session))
     return false;
   table_.Set(session, id, LeaseMode::kExclusive);
+  watched_.erase(session);
   return true;
 }
 
@@ -209,6 +228,19 @@ Status Leases::Change(View& view, SessionId session, const std::vector<InodeId>&
   }
   if (conflicts.empty()) return {};
   return NeedRecall(view, SessionId(), std::move(conflicts));  // it wants no lease
+}
+
+// While a lease is being recalled it can't become exclusive.
+Status Leases::ChangeForOwner(View& view, InodeId id) {
+  std::vector<Wanted> readers;
+  for (const LeaseHolder& holder : table_.Holders(id)) {
+    if (holder.mode == LeaseMode::kExclusive || overdue_.contains({holder.session, id}))
+      return Change(view, SessionId(), id);
+    readers.push_back({holder.session, id, LeaseMode::kNone});
+  }
+  view.LeaveCaches();
+  view.OnApplied([this, readers = std::move(readers)](TxnId) { AskFor(readers); });
+  return {};
 }
 
 Status Leases::Write(View& view, SessionId session, InodeId id) {
@@ -332,7 +364,10 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
     auto pause = env_.loop.Sleep(std::min<Duration>(kAskAgain, std::max<Duration>(left, 1ms)));
     co_await pause;  // it may come back, or end
   }
-  for (const Wanted& one : wanted) asked_.erase({id, one.inode});
+  for (const Wanted& one : wanted) {
+    asked_.erase({id, one.inode});
+    overdue_.erase({id, one.inode});
+  }
   changed_.WakeAll();
 }
 
@@ -341,6 +376,7 @@ void Leases::EndNamesTerm(SessionId session, const std::vector<Wanted>& wanted) 
   for (const Wanted& one : wanted) {
     if (!one.directory || one.leave != LeaseMode::kShared || !Holds(one)) continue;
     table_.Set(session, one.inode, LeaseMode::kShared);
+    overdue_.emplace(session, one.inode);
     ended = true;
   }
   if (ended) changed_.WakeAll();
@@ -367,6 +403,7 @@ bool Leases::Reclaim(SessionId session, const pb::OpenSessionRequest& request) {
 
 void Leases::Connected(SessionId session, Connection& connection) {
   left_.erase(session);
+  watched_.erase(session);
   changed_.WakeAll();
   connection.OnClose([this, alive = alive_, session, raw = &connection](const Error& why, bool) {
     if (!*alive || why.code == ErrorCode::kTimeout) return;  // silence says nothing

@@ -78,7 +78,9 @@ class Leases final : public Component, public RecordWatcher {
   Status Change(View& view, SessionId session, InodeId id) {
     return Alone(session) ? Status() : Change(view, session, std::vector<InodeId>{id});
   }
-  // The same for a write. Two may have stored into mappings of a file under shared leases, and each writes that out
+  // A change that matters only under the exclusive lease: shared ones are recalled, but not awaited.
+  Status ChangeForOwner(View& view, InodeId id);
+  // As Change, for a write. Two may have stored into mappings of a file under shared leases, and each writes that out
   // before it gives up its own: who comes second does not wait for the first.
   Status Write(View& view, SessionId session, InodeId id);
   // The session writes out what it gathered under a lease that it has lost, and nobody has changed the file since: it
@@ -89,6 +91,16 @@ class Leases final : public Component, public RecordWatcher {
     return table_.sessions() == 0 || (table_.sessions() == 1 && table_.CountOf(session) > 0);
   }
   size_t CountOf(SessionId session) const { return table_.CountOf(session); }
+
+  // ---- for snapshots ----
+  // Whether it may have changed the inode without telling yet, even if its lease is being recalled.
+  bool MayBuffer(SessionId session, InodeId id) {
+    return table_.Held(session, id) == LeaseMode::kExclusive || overdue_.contains({session, id});
+  }
+  // All such inodes. IsWatchValid is true from now until the session gets another, or one of them may have moved.
+  std::vector<InodeId> WatchBuffered(SessionId session);
+  bool IsWatchValid(SessionId session) const { return watched_.contains(session); }
+  void EndWatches() { watched_.clear(); }
 
   // ---- sessions ----
   // It is back after a restart of the metaserver: what it says that it holds counts, if nothing was changed yet.
@@ -142,7 +154,9 @@ class Leases final : public Component, public RecordWatcher {
   Sessions& sessions_;
   HandIn& hand_in_;
   LeaseTable table_;
-  std::set<std::pair<SessionId, InodeId>> asked_;         // recalls under way
+  std::set<std::pair<SessionId, InodeId>> asked_;    // recalls under way
+  std::set<std::pair<SessionId, InodeId>> overdue_;  // those of them that kNamesTerm has ended
+  std::set<SessionId> watched_;
   std::multiset<std::pair<SessionId, InodeId>> writing_;  // writes that wait for recalls
   std::unordered_map<InodeId, Closing> closed_;
   // Who asked in vain first, as others came before: two that ask all the time would keep it out for ever.

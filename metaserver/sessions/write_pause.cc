@@ -1,6 +1,7 @@
 #include "metaserver/sessions/write_pause.h"
 
 #include "common/base/log.h"
+#include "common/base/printable.h"
 
 namespace shoal::meta {
 namespace {
@@ -9,98 +10,187 @@ constexpr Duration kDrainLimit = 5s;  // so a silent client keeps the others fro
 constexpr Duration kHoldLimit = 1s;
 // Where writes take longer than that, later attempts hold longer.
 constexpr int kAttemptsAlike = 3;
+constexpr Duration kPromptAnswer = 150ms;
+constexpr size_t kMaxKeptGrants = 4096;  // each adds a record to the snapshot's batch
 
 }  // namespace
 
-WritePause::WritePause(Background& background, Driver& driver, Sessions& sessions, ChunkHooks& chunks,
+WritePause::WritePause(Background& background, Driver& driver, Sessions& sessions, Leases& leases, ChunkHooks& chunks,
                        ClientCalls& clients, Metrics& metrics)
     : background_(background),
       driver_(driver),
       sessions_(sessions),
+      leases_(leases),
       chunks_(chunks),
       clients_(clients),
       held_seconds_(
           metrics.histogram("shoal_metaserver_write_pause_seconds", "Time for which a snapshot held writers")) {}
 
-Task<Result<TxnId>> WritePause::Run(FunctionRef<Status(View&)> operation, SteadyTime deadline) {
+Task<Result<TxnId>> WritePause::Run(std::set<InodeId> directories, FunctionRef<Status(View&)> operation,
+                                    FunctionRef<bool(const Blockers&)> gives_up) {
+  Job job{PauseScope(background_, driver_, sessions_, leases_, chunks_, std::move(directories)), operation, gives_up};
   for (int attempt = 0;; ++attempt) {
     const Duration limit = kHoldLimit * (1 + attempt / kAttemptsAlike);
-    const Status drained = co_await AskAll(pb::PauseWritesRequest::DRAIN, kDrainLimit, deadline);
-    answered_.clear();
+    const Status drained = co_await AskAll(&job, pb::PauseWritesRequest::DRAIN, kDrainLimit, SteadyTime::max());
+    for (auto& [id, participant] : job.participants) participant.answered.reset();
     Result<TxnId> done;
     if (drained) {
       const SteadyTime began = Now();
-      done = co_await RunHeld(operation, limit);
+      done = co_await RunHeld(&job, limit);
       held_seconds_.Record(Now() - began);
     } else {
       done = Fail(drained.error());
     }
-    Resume();
+    Resume(&job);
+    if (done || done.error().code != ErrorCode::kTimeout) co_return done;
     // Writers get more of the time with each failure.
     const SteadyTime next = Now() + limit * attempt;
-    if (done || done.error().code != ErrorCode::kTimeout || next >= deadline) co_return done;
+    while (!IsGivenUp(&job) && Now() < next) co_await background_.WaitForChange();
+    if (job.given_up) co_return done;
     LogInfo("writers are paused again for a snapshot: {}", done.error().message);
-    while (Now() < next && !background_.stopping()) co_await background_.WaitForChange();
   }
 }
 
-Task<Result<TxnId>> WritePause::RunHeld(FunctionRef<Status(View&)> operation, Duration limit) {
-  const SteadyTime until = Now() + limit * 9 / 10;  // the clients count from later on
-  while (Now() < until) {
-    chunks_.HoldCuts(false);  // writing out may need one
-    CO_TRY(co_await AskAll(pb::PauseWritesRequest::HOLD, limit, until));
-    chunks_.HoldCuts(true);
-    while (chunks_.IsCutting() && Now() < until) co_await background_.loop().Sleep(1ms);
-    bool held = false;
-    auto run = [&](View& view) {
-      held = Now() < until && !chunks_.IsCutting() && AreAllHeld();
-      return held ? operation(view) : Status();
-    };
-    Result<TxnId> done = co_await driver_.Execute(run);
-    if (!done || held) co_return done;
-    co_await background_.loop().Yield();
+bool WritePause::IsGivenUp(Job* job) const {
+  Blockers all = job->cuts;
+  for (const auto& [id, participant] : job->participants) {
+    if (sessions_.Find(id)) all.insert(participant.blocks.begin(), participant.blocks.end());
   }
-  if (chunks_.IsCutting()) co_return Fail(ErrorCode::kTimeout, "a truncation does not end: see 'shoal health'");
+  job->given_up = job->given_up || background_.stopping() || job->gives_up(all);
+  return job->given_up;
+}
+
+Task<Result<TxnId>> WritePause::RunHeld(Job* job, Duration limit) {
+  const SteadyTime until = Now() + limit * 9 / 10;  // the clients count from later on
+  bool held = false;
+  auto run = [&](View& view) -> Status {
+    held = false;
+    if (Now() >= until) return {};
+    TRY_ASSIGN(held, RunIfHeld(view, job));
+    return {};
+  };
+  while (Now() < until && !job->given_up) {
+    chunks_.HoldCuts(false);  // writing out may need one
+    CO_TRY(co_await AskAll(job, pb::PauseWritesRequest::HOLD, limit, until));
+    chunks_.HoldCuts(true);
+    do {
+      Result<TxnId> done = co_await driver_.Execute(run);
+      if (!done || held) co_return done;
+      co_await background_.loop().Sleep(1ms);
+    } while (!job->cuts.empty() && Now() < until && !IsGivenUp(job));
+  }
+  if (!job->cuts.empty()) co_return Fail(ErrorCode::kTimeout, "a truncation does not end: see 'shoal health'");
   co_return Fail(ErrorCode::kTimeout, "the clients did not all pause in time: see 'shoal clients'");
 }
 
-Task<Status> WritePause::AskAll(pb::PauseWritesRequest::Step step, Duration limit, SteadyTime deadline) {
+Task<Status> WritePause::AskAll(Job* job, pb::PauseWritesRequest::Step step, Duration limit, SteadyTime deadline) {
   pb::PauseWritesRequest request;
   request.set_step(step);
   request.set_limit_ms(static_cast<uint32_t>(limit / 1ms));
   std::vector<SessionId> ids;
   for (const auto& [id, session] : sessions_.all()) {
-    if (!answered_.contains(id)) ids.push_back(id);
+    const Participant& participant = job->participants[id];
+    if (!participant.answered && !participant.skipped) ids.push_back(id);
     session->paused = step == pb::PauseWritesRequest::HOLD && !session->knows_areas;
   }
   Status all;
   TaskGroup group(background_.loop());
-  for (SessionId id : ids) group.Spawn(AskOne(id, &request, deadline, &all));
+  for (SessionId id : ids) group.Spawn(AskOne(job, id, request, deadline, &all));
   co_await group.Join();
   co_return all;
 }
 
-Task<void> WritePause::AskOne(SessionId id, const pb::PauseWritesRequest* request, SteadyTime deadline, Status* all) {
+Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest request, SteadyTime deadline,
+                              Status* all) {
+  Participant& participant = job->participants[id];
   const Session* session = sessions_.Find(id);
   const uint64_t before = session ? session->grants : 0;
-  Status done = co_await clients_.WriteOut(id, pb::PAUSE_WRITES, request, deadline);
-  session = sessions_.Find(id);
-  // An older client may keep a grant that it gets meanwhile, so it is asked until it has needed none.
-  if (done && session) answered_[id] = session->knows_areas ? session->grants : before;
-  if (!done) *all = std::move(done);
+  const SteadyTime began = Now();
+  SteadyTime examine_at = began;
+  ClientCalls::Outcome attempt;
+  while (!participant.skipped) {
+    request.clear_exempt();
+    for (const InodeId file : participant.exempt) request.add_exempt(file.value);
+    const SteadyTime until = std::min(deadline, Now() + kPromptAnswer);
+    Status done = co_await clients_.WriteOut(id, pb::PAUSE_WRITES, &request, until, &attempt);
+    if (done) {
+      session = sessions_.Find(id);
+      // An older client may keep a grant that it gets meanwhile, so it is asked until it has needed none.
+      if (session) participant.answered = session->knows_areas ? session->grants : before;
+      participant.blocks.clear();
+      break;
+    }
+    if (done.error().code != ErrorCode::kTimeout || Now() >= deadline || IsGivenUp(job)) {
+      *all = std::move(done);
+      break;
+    }
+    if (Now() < examine_at) continue;
+    co_await Examine(job, id, deadline, &attempt);
+    examine_at = Now() + (Now() - began) / 2;  // ever more rarely, since asking anew makes the client start again
+  }
 }
 
-// Those that have got a grant since are asked again.
-bool WritePause::AreAllHeld() {
-  std::erase_if(answered_, [this](const auto& answer) {
-    const Session* session = sessions_.Find(answer.first);
-    return !session || session->grants != answer.second;
-  });
-  return answered_.size() == sessions_.all().size();
+Task<void> WritePause::Examine(Job* job, SessionId id, SteadyTime deadline, ClientCalls::Outcome* attempt) {
+  const auto is_needed = [&] {
+    const bool answered = *attempt && (*attempt)->value_or(Fail(ErrorCode::kTimeout)).has_value();
+    return !answered && Now() < deadline && !job->given_up && !background_.stopping();
+  };
+  Result<PauseScope::Involvement> found = co_await job->scope.Examine(id, is_needed);
+  const Session* session = sessions_.Find(id);
+  if (!found || !session || !is_needed()) co_return;
+  Participant& participant = job->participants[id];
+  const std::string why =
+      fmt::format("the client {} on {} (session {}) did not write out its data in time: see 'shoal clients'",
+                  Printable(session->name), Printable(session->host), id.value);
+  participant.blocks.clear();
+  for (const auto& [directory, file] : found->inside) participant.blocks[directory] = {file, why};
+  if (!job->may_skip) co_return;
+  participant.skipped = found->inside.empty();
+  if (!session->knows_areas || std::ranges::includes(participant.exempt, found->outside)) co_return;
+  participant.exempt = std::move(found->outside);
+  attempt->reset();
 }
 
-void WritePause::Resume() {
-  answered_.clear();
+Result<bool> WritePause::RunIfHeld(View& view, Job* job) {
+  job->cuts.clear();
+  for (const InodeId file : chunks_.FilesBeingCut()) {
+    TRY_ASSIGN(const std::set<InodeId> above, job->scope.Containing(view, file));
+    for (const InodeId directory : above)
+      job->cuts[directory] = {file, "its truncation waits for a chunkserver: see 'shoal why' of the file"};
+  }
+  if (!job->cuts.empty()) return false;
+  bool all = true;
+  std::vector<Key> granted;
+  for (const auto& [id, session] : sessions_.all()) {
+    TRY_ASSIGN(const bool held, IsHeld(view, job, *session, &granted));
+    all = all && held;
+  }
+  if (granted.size() > kMaxKeptGrants) {
+    job->may_skip = false;
+    job->participants.clear();
+    return false;
+  }
+  if (!all) return false;
+  TRY(job->operation(view));
+  TRY(PauseScope::KeepUnsealed(view, granted));
+  return true;
+}
+
+// If not, it is marked to be asked again.
+Result<bool> WritePause::IsHeld(View& view, Job* job, const Session& session, std::vector<Key>* granted) {
+  Participant& participant = job->participants[session.id];
+  if (participant.skipped) {
+    TRY_ASSIGN(participant.skipped, job->scope.IsStillUninvolved(view, session, granted));
+    return participant.skipped;
+  }
+  TRY_ASSIGN(const bool outside, job->scope.AreStillOutside(view, session, participant.exempt, granted));
+  if (!outside) participant.exempt.clear();
+  if (!outside || participant.answered != session.grants) participant.answered.reset();
+  return participant.answered.has_value();
+}
+
+void WritePause::Resume(Job* job) {
+  for (auto& [id, participant] : job->participants) participant.answered.reset();
   chunks_.HoldCuts(false);
   for (const auto& [id, session] : sessions_.all()) {
     session->paused = false;

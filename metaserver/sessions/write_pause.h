@@ -1,11 +1,13 @@
 // WritePause: one instant over all clients, for a snapshot.
 #pragma once
 
-#include <unordered_map>
+#include <map>
+#include <set>
+#include <string>
 
 #include "common/proto/areas.pb.h"
 #include "metaserver/sessions/client_calls.h"
-#include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/sessions/pause_scope.h"
 
 namespace shoal::meta {
 
@@ -13,30 +15,62 @@ namespace shoal::meta {
 // that were under way, and void their grants. They resume by themselves after a time limit; if the operation has not
 // run by then, all of it is tried again.
 //
-// It covers all areas, because an open file may move from one to another. Owner: AreaService; namespace thread.
+// All clients are asked, which is cheaper than finding out who writes where. One that does not answer promptly is
+// examined (PauseScope). If it can't change the directories, it is skipped; else it is asked again, and told which
+// files it need not write out. Owner: AreaService; namespace thread.
 class WritePause {
  public:
-  WritePause(Background& background, Driver& driver, Sessions& sessions, ChunkHooks& chunks, ClientCalls& clients,
-             Metrics& metrics);
+  // What a directory waits for. A plain value.
+  struct Blocker {
+    InodeId file;  // none: not known
+    std::string why;
+  };
+  using Blockers = std::map<InodeId, Blocker>;  // by directory
 
-  // Runs the operation at an instant when the metadata has all that any program was told to be done, and nobody can
-  // change a chunk without a new grant. One at a time. Errors: the operation's; kTimeout.
-  Task<Result<TxnId>> Run(FunctionRef<Status(View&)> operation, SteadyTime deadline);
+  WritePause(Background& background, Driver& driver, Sessions& sessions, Leases& leases, ChunkHooks& chunks,
+             ClientCalls& clients, Metrics& metrics);
+
+  // Runs the operation at an instant when the metadata has all that any program was told to be done in the
+  // directories, and nobody can change a chunk there without a new grant. One at a time. While it waits, it asks
+  // `gives_up` several times a second. Errors: the operation's; kTimeout once `gives_up` has returned true.
+  Task<Result<TxnId>> Run(std::set<InodeId> directories, FunctionRef<Status(View&)> operation,
+                          FunctionRef<bool(const Blockers&)> gives_up);
 
  private:
-  Task<Result<TxnId>> RunHeld(FunctionRef<Status(View&)> operation, Duration limit);
+  struct Participant {
+    std::optional<uint64_t> answered;  // the present step, with Session::grants of then
+    bool skipped = false;
+    std::set<InodeId> exempt;  // as in its last request
+    Blockers blocks;
+  };
+  struct Job {
+    PauseScope scope;
+    FunctionRef<Status(View&)> operation;
+    FunctionRef<bool(const Blockers&)> gives_up;
+    std::map<SessionId, Participant> participants;
+    Blockers cuts;
+    bool may_skip = true;  // clients and files
+    bool given_up = false;
+  };
+
+  Task<Result<TxnId>> RunHeld(Job* job, Duration limit);
   // Those that have not answered this step yet.
-  Task<Status> AskAll(pb::PauseWritesRequest::Step step, Duration limit, SteadyTime deadline);
-  Task<void> AskOne(SessionId id, const pb::PauseWritesRequest* request, SteadyTime deadline, Status* all);
-  bool AreAllHeld();
-  void Resume();
+  Task<Status> AskAll(Job* job, pb::PauseWritesRequest::Step step, Duration limit, SteadyTime deadline);
+  Task<void> AskOne(Job* job, SessionId id, pb::PauseWritesRequest request, SteadyTime deadline, Status* all);
+  // Resets `attempt` if the client has to be asked anew.
+  Task<void> Examine(Job* job, SessionId id, SteadyTime deadline, ClientCalls::Outcome* attempt);
+  // False: some have to be asked again, or a truncation has to end.
+  Result<bool> RunIfHeld(View& view, Job* job);
+  Result<bool> IsHeld(View& view, Job* job, const Session& session, std::vector<Key>* granted);
+  bool IsGivenUp(Job* job) const;
+  void Resume(Job* job);
 
   Background& background_;
   Driver& driver_;
   Sessions& sessions_;
+  Leases& leases_;
   ChunkHooks& chunks_;
   ClientCalls& clients_;
-  std::unordered_map<SessionId, uint64_t> answered_;  // with Session::grants of then
   Histogram& held_seconds_;
 };
 

@@ -77,7 +77,7 @@ inline NamedInodes InodesOf(const pb::HandInRequest&) { return {}; }
 inline NamedInodes InodesOf(const pb::ReleaseRequest&) { return {}; }
 inline NamedInodes InodesOf(const pb::ReturnLocksRequest&) { return {}; }
 inline NamedInodes InodesOf(const pb::StatFsRequest&) { return {}; }
-inline NamedInodes InodesOf(const pb::SyncAllRequest&) { return {}; }
+inline NamedInodes InodesOf(const pb::SyncAllRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::DeleteSnapshotRequest&) { return {}; }
 inline NamedInodes InodesOf(const pb::RenameSnapshotRequest&) { return {}; }
 

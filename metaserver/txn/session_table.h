@@ -77,6 +77,7 @@ struct Session {
   bool unbuffered = false;     // it knows that space is short, and has written out what it had
   bool paused = false;         // it gets no exclusive lease, as a snapshot is being taken
   uint64_t grants = 0;         // given since the start
+  bool claimed_opens = false;  // it has reconnected with open files, so its grants and leases may not all be known
   bool leases_void = false;    // as its SessionRecord says
   bool brief_trust = false;    // the same
   std::unordered_map<InodeId, uint32_t> opens;

@@ -107,6 +107,8 @@ class View {
   // From now on inodes, entries, xattrs and extents are read as a snapshot has them, and nothing may be changed; 0:
   // live again. What was outside the snapshot's area may be missing. Errors: kStale.
   Status ReadAt(uint64_t snapshot);
+  // The same for a snapshot that is recorded, but not listed yet.
+  void ReadAtUnlisted(uint64_t snapshot) { snapshot_ = snapshot; }
   uint64_t snapshot() const { return snapshot_; }
 
   // The record if it can be had at once. Null also when it would take the disk, or is damaged. Never fails.

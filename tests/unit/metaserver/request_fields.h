@@ -25,7 +25,7 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"CloneRangeRequest", "source_snapshot source_index index length"},
     {"CommitWriteRequest", "end mtime_ns written_indices chunk_ids expected_change expected_foreign_change"},
     {"CreateRequest", "mode open_flags umask"},
-    {"CreateSnapshotRequest", "token"},
+    {"CreateSnapshotRequest", "token timeout_ms"},
     {"DeleteSnapshotRequest", "number"},
     {"EmptyTrashRequest", "before_ns"},
     {"FallocateRequest", "mode offset length"},
