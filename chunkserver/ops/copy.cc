@@ -278,7 +278,7 @@ Task<Status> Copying::Heal(std::vector<uint32_t>* blocks, bool all_sure) {
   CO_TRY(co_await ReadOwnTable(false));
   std::vector<uint32_t> left;
   for (uint32_t block : *blocks) {
-    size_t sure = all_sure ? others_.replicas.size() : others_.sure;
+    size_t sure = all_sure ? others_.replicas.size() - others_.retired : others_.sure;
     Status taken = co_await TakeFromOthers(block, own_[block], sure);
     if (!taken && taken.error().code != ErrorCode::kChainFailed) co_return taken;
     if (taken) co_await Throttle(kBlockSize);

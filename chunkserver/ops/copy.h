@@ -49,10 +49,11 @@ Task<Result<SourceTable>> FetchTable(CopySource source);
 class Peers;
 
 // The other replicas of a chunk, for blocks that are damaged where they should come from. The first `sure` of them have
-// every write that was acknowledged. A plain value.
+// every write that was acknowledged. The last `retired` may lack any write. A plain value.
 struct OtherReplicas {
   std::vector<pb::Replica> replicas;
   size_t sure = 0;
+  size_t retired = 0;
 };
 
 // One copying on a loop: makes the blocks of `file` (of `target`, which nobody writes meanwhile) equal to the source's,
@@ -80,7 +81,7 @@ class Copying {
   Task<Status> Level(const SourceTable& table, bool verify_own, const std::set<uint32_t>& lost);
   // The target's own blocks that do not match its table.
   Task<Result<std::vector<uint32_t>>> FindDamaged();
-  // Takes these from the others, as their entries say or else as a sure one has them; `all_sure`: as anybody has them.
+  // Takes these from the others, as their entries say or else as a sure one has them; `all_sure`: as any member has.
   // Those that nobody could give stay in `blocks`.
   Task<Status> Heal(std::vector<uint32_t>* blocks, bool all_sure);
   uint64_t bytes() const { return bytes_; }

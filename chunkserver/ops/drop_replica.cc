@@ -17,10 +17,15 @@ Task<Result<pb::DropReplicaResponse>> Service::DropReplica(const pb::DropReplica
   auto replica = node_.store->Find(ChunkId{message.chunk()}, InstanceId{message.instance()});
   if (!replica && !unfinished && message.keep_file())
     co_return Fail(ErrorCode::kNoReplica, "this server has no such replica");
+  response.set_absent(!replica);
   if (!replica) co_return response;
   WriteJobs refused;
   {
     std::lock_guard lock(replica->mutex);
+    response.set_usable(replica->exists && !replica->dropped && !replica->bad);
+    response.set_failed(replica->disk.failed());
+    // A recovery has taken it back since the order was given.
+    if (message.keep_file() && message.version() && replica->version.value > message.version()) co_return response;
     refused = replica->order.Freeze();
   }
   for (const auto& job : refused) {

@@ -1,6 +1,7 @@
 // FREEZE_REPLICA: the first step of a recovery, or of coding. Nothing is written from here to SET_VERSION.
 #include <fmt/format.h>
 
+#include "chunkserver/ops/building.h"
 #include "chunkserver/ops/service.h"
 #include "common/base/fault_point.h"
 #include "common/erasure/stripe.h"
@@ -110,10 +111,11 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, Content());
   if (!file) co_return Fail(std::move(file).error());
   const bool known = KnowsOrder(*replica);  // then the number of its last write says what it has
-  if (!known || message.for_coding()) {
+  if (!known || message.for_coding() || message.want_digest()) {
     OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] { return FrozenTable(*replica, **file); });
     const Result<std::vector<uint64_t>> table = co_await read;
     if (table && !known) response.set_table_digest(DigestOfEntries(*table));
+    if (table && message.want_digest()) response.set_digest(KnownDigestOf(*table));
     if (table && message.for_coding()) DescribeForCoding(*table, response.mutable_table());
     // A recovery of replicas that have the same writes would not look at it.
     if (!table && message.for_coding() && IsBadReplica(table.error().code)) node_.store->Judge(replica, table.error());

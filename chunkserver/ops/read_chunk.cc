@@ -9,7 +9,9 @@ namespace shoal {
 Result<std::shared_ptr<ReplicaFile>> Service::FileFor(Replica& replica, Content content) {
   replica.touched.store(true, std::memory_order_relaxed);
   std::lock_guard lock(replica.mutex);
-  if (replica.dropped || !replica.exists) return Fail(ErrorCode::kNoReplica, "this server has no replica of the chunk");
+  const bool hidden = replica.set_aside && content.version;  // only recoveries name no version
+  if (replica.dropped || hidden || !replica.exists)
+    return Fail(ErrorCode::kNoReplica, "this server has no replica of the chunk");
   if (!replica.file) return Fail(ErrorCode::kWouldBlock);
   if (content.version && replica.version != content.version) {
     return Fail(ErrorCode::kVersionMismatch,

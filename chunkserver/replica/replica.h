@@ -48,6 +48,7 @@ class Replica {
   ChunkVersion version;               // zero: the header was not read yet
   bool exists = true;                 // false: its first write will make the file
   bool dropped = false;
+  bool set_aside = false;    // it serves only recoveries, until one of them raises it
   std::optional<Error> bad;  // no longer to be trusted, and why
   // Not bad, but in places it does not match its checksums. The rest of it is right, and served; it takes part in
   // writes and recoveries, and the next SET_VERSION makes it whole from the others.

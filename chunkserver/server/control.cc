@@ -185,8 +185,8 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_start_id(self_.start_id);
   uint32_t incarnation = std::max(self_.incarnation, node_.control.incarnation.load());
   request.set_incarnation(incarnation);
-  request.set_txn(node_.control.txn.load());
   if (incarnation == self_.incarnation) {  // else it is new, and nothing more is known of it
+    request.set_txn(node_.control.txn.load());
     request.set_life(self_.life);
     request.set_durable_txn(durable_txn_);
   }

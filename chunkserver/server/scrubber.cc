@@ -170,7 +170,7 @@ Task<void> Scrubber::ScrubOne(Run* run, ChunkId chunk, InstanceId instance) {
   bool skip;
   {
     std::lock_guard lock(replica->mutex);
-    skip = replica->bad || replica->dropped || !replica->exists;
+    skip = replica->bad || replica->dropped || replica->set_aside || !replica->exists;
   }
   Status done;
   if (!skip) done = co_await ScrubData(run, replica);

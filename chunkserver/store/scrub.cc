@@ -17,6 +17,7 @@ Result<std::shared_ptr<ReplicaFile>> OpenFile(ReplicaStore& store, const std::sh
   for (int i = 0; i < kAttempts; ++i) {
     TRY(store.Load(replica));
     std::lock_guard lock(replica->mutex);
+    if (replica->set_aside) return Fail(ErrorCode::kNoReplica, "the replica is no longer in use");
     if (replica->bad) return Fail(*replica->bad);
     if (!replica->file) continue;
     if (!version || replica->version == version) return replica->file;

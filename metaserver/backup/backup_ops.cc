@@ -49,6 +49,16 @@ void BackupOps::GiveUpIdle(Duration idle) {
   });
 }
 
+// For CopyOnWrite. No backup waits for this: a metaserver that can't write deletes no chunk either.
+Task<void> BackupOps::RecordBackup() {
+  auto op = [](View& view) -> Status {
+    TRY_ASSIGN(const pb::LifeRecord* life, view.Get<pb::LifeRecord>(LifeKey()));
+    if (life) view.Mutable<pb::LifeRecord>(LifeKey())->set_manual_backup_ns(view.now_ns());
+    return {};
+  };
+  (void)co_await driver_.Execute(op, CommitLevel::kDurable);
+}
+
 Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, pb::MetaBackupOpenResponse& response) {
   OneShot<uint64_t> newest(env_.loop);
   pool_.Run([this, &newest] {
@@ -62,6 +72,7 @@ Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, 
   static thread_local std::mt19937_64 random{std::random_device{}()};
   uint64_t id = random() | 1;
   held_[id] = {db_->GetSnapshot(), std::chrono::steady_clock::now(), 0};
+  driver_.Spawn(RecordBackup());
   const std::string begin(1, '\0'), end(1, '\xff');
   leveldb::Range all(begin, end);
   uint64_t bytes = 0;

@@ -42,6 +42,7 @@ class BackupOps final : public Component {
                            pb::MetaBackupReadResponse& response);
   Task<Result<TxnId>> Close(CallInfo info, const pb::MetaBackupCloseRequest& request,
                             pb::MetaBackupCloseResponse& response);
+  Task<void> RecordBackup();
   void GiveUpIdle(Duration idle);
   void Arm();
 

@@ -85,7 +85,9 @@ Status Backups::MakeOne() {
     TRY(files_.Unlink(path));
   }
   BackupSource source{.time_ns = WallClock(), .newest_file = NewestFile(files_, log_.dir()), .automatic = true};
+  begun_ns_ = INT64_MAX;
   const HeldSnapshot snapshot(db_);
+  begun_ns_ = WallClock();
   SteadyTime begun = std::chrono::steady_clock::now();
   source.read = [&](const std::string& after) { return ReadBackupPiece(db_, snapshot.get(), after); };
   source.written = [&](uint64_t) -> Status {

@@ -1,6 +1,7 @@
 // Backups: the metaserver backs its metadata up by itself.
 #pragma once
 
+#include <atomic>
 #include <mutex>
 #include <string>
 #include <vector>
@@ -32,6 +33,8 @@ class Backups {
   void Start();
   void Stop() { thread_.Stop(); }
   void Fill(pb::BackupState* out) const;
+  // None of its backups, nor an earlier metaserver's, has anything newer than this; 0: it makes none.
+  const std::atomic<int64_t>& begun_ns() const { return begun_ns_; }
   // A message that tells to use a BACKUP, with the path of the newest in its place, if there is one.
   std::string NameIn(std::string message) const;
 
@@ -50,6 +53,7 @@ class Backups {
   Files& files_;
   const std::string dir_;
   const int64_t started_ns_;
+  std::atomic<int64_t> begun_ns_{dir_.empty() ? 0 : started_ns_};
   Gauge& newest_gauge_;
   Gauge& failed_gauge_;
   mutable std::mutex mutex_;  // guards the next four

@@ -5,6 +5,7 @@
 #include "common/base/fault_point.h"
 #include "common/erasure/stripe.h"
 #include "metaserver/chunks/records.h"
+#include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/unknown.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/txn/features.h"
@@ -43,12 +44,15 @@ Result<Adopter::Outcome> Adopter::Offer(View& view, ServerId server, const pb::R
   if (!IsOfBefore(life, report.instance()) || record.version() > VersionFloor(life) || report.bad())
     return Outcome::kRefused;
   if (IsCoded(record) && report.version() > record.version() && LEFT_OUT("adopt:newest")) return Outcome::kRefused;
+  // The backup knows why it left. A higher version shows that it has rejoined since.
+  const pb::ReplicaRecord* retired = FindRetired(record, InstanceId(report.instance()));
+  if (retired && report.version() <= retired->lagging_version()) return Outcome::kRefused;
   pb::ReplicaRecord piece;
   piece.set_server(server.value);
   piece.set_instance(report.instance());
   piece.set_part(report.part());
   if (!report.part()) {
-    if (!WantsReplica(view, report, record)) return Outcome::kRefused;
+    if (!WantsReplica(view, server, report, record)) return Outcome::kRefused;
     TRY(AdoptReplica(view, piece, report));
     return Outcome::kAdopted;
   }
@@ -66,10 +70,14 @@ Result<Adopter::Outcome> Adopter::Offer(View& view, ServerId server, const pb::R
   return Outcome::kAdopted;
 }
 
-bool Adopter::WantsReplica(const View& view, const pb::ReplicaReport& report, const pb::ChunkRecord& record) const {
+bool Adopter::WantsReplica(const View& view, ServerId server, const pb::ReplicaReport& report,
+                           const pb::ChunkRecord& record) const {
   if (report.version() > std::max(record.version(), record.pending_version())) return true;
   if (FindPiece(record, InstanceId(report.instance()))) return false;
-  if (report.version() <= record.version()) return record.adopted() && report.version() == record.version();
+  if (report.version() < record.version()) return false;
+  // A repair raises no version.
+  if (report.version() == record.version())
+    return record.adopted() || (record.written() && !IsCoded(record) && !ReplicaOn(record, server));
   // An intent stands in the way only where members may have reached its version.
   if (report.version() > VersionFloor(view.file_system().life)) return false;
   return IsCoded(record) ||
@@ -95,6 +103,7 @@ Status Adopter::AdoptReplica(View& view, const pb::ReplicaRecord& replica, const
     TRY(unknown_.Keep(view, server, before, KeptBecause::kOlder));
   }
   replicas.push_back(replica);
+  for (pb::ReplicaRecord& r : replicas) r.clear_digest();
   record->clear_replicas();  // none of them is dropped by this
   TakeVersion(view, report, record);
   records_.SetReplicas(view, chunk, record, replicas);

@@ -19,10 +19,10 @@ struct KnownDamage;
 // mixed. Nothing is deleted by this; what leaves a record is kept aside.
 //
 //  - The newest version that can be read counts, in either form. Whoever has a replica of it is a member, and a
-//  recovery
-//    makes them equal before anybody reads or writes.
+//    recovery makes them equal before anybody reads or writes.
 //  - Parts count from k different ones on: fewer may be left over from a conversion that failed.
-//  - Moves and repairs raise no version, so a part with the record's version and coding can replace one of its number.
+//  - Moves and repairs raise no version, so a replica with the record's version joins it, and a part with its version
+//    and coding can replace one of its number.
 //
 // Namespace thread; owner: ChunkService.
 class Adopter {
@@ -47,7 +47,8 @@ class Adopter {
     Parts parts;
   };
 
-  bool WantsReplica(const View& view, const pb::ReplicaReport& report, const pb::ChunkRecord& record) const;
+  bool WantsReplica(const View& view, ServerId server, const pb::ReplicaReport& report,
+                    const pb::ChunkRecord& record) const;
   Status AdoptReplica(View& view, const pb::ReplicaRecord& replica, const pb::ReplicaReport& report);
   Result<Outcome> OfferNewerPart(View& view, const pb::ReplicaRecord& part, const pb::ReplicaReport& report,
                                  const pb::ChunkRecord& record);

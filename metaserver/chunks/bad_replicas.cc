@@ -25,7 +25,19 @@ void BadReplicas::Add(ChunkId chunk, InstanceId instance, uint32_t version, bool
   damage_.bad.emplace(instance, BadCopy{.chunk = chunk, .damaged = damaged}).first->second.damaged &= damaged;
   it->second.again = true;
   it->second.forgotten = false;
+  Wake(instance);
   Tick();
+}
+
+// It has turned bad, or one of its lost blocks was overwritten.
+void BadReplicas::Wake(InstanceId instance) {
+  const std::optional<SteadyTime> until = std::exchange(replicas_.at(instance).sleeps_until, std::nullopt);
+  if (!until) return;
+  const auto [begin, end] = due_.equal_range(*until);
+  const auto asleep = std::find_if(begin, end, [instance](const auto& due) { return due.second == instance; });
+  if (asleep == end) return;
+  due_.erase(asleep);
+  due_.emplace(SteadyTime{}, instance);
 }
 
 void BadReplicas::AddAbsent(ChunkId chunk, InstanceId instance, uint32_t version, ServerId server) {
@@ -36,6 +48,14 @@ void BadReplicas::AddAbsent(ChunkId chunk, InstanceId instance, uint32_t version
 void BadReplicas::AddStale(ChunkId chunk, InstanceId instance, uint32_t version) {
   Add(chunk, instance, version);
   if (auto it = damage_.bad.find(instance); it != damage_.bad.end()) it->second.stale = true;
+}
+
+void BadReplicas::AddRecorded(ChunkId chunk, const pb::ChunkRecord& record) {
+  if (record.lost_blocks().empty() || damage_.lost_blocks.contains(chunk)) return;
+  damage_.AddLost(chunk, {record.lost_blocks().begin(), record.lost_blocks().end()});
+  for (const pb::ReplicaRecord& replica : record.replicas()) {
+    if (!Lags(replica)) AddIncurable(chunk, InstanceId(replica.instance()), {});
+  }
 }
 
 void BadReplicas::AddIncurable(ChunkId chunk, InstanceId instance, Duration rest) {
@@ -139,7 +159,7 @@ Task<void> BadReplicas::Run(InstanceId instance) {
              copy.chunk.value, lost->second.count, lost->second.first),
          .chunk = copy.chunk,
          .cause = journal_.About(copy.chunk)});
-    due_.emplace(std::chrono::steady_clock::now() + kLostPause, instance);
+    replica.sleeps_until = due_.emplace(std::chrono::steady_clock::now() + kLostPause, instance)->first;
   } else if (done || done.error().code == ErrorCode::kNotFound) {
     Forget(instance);
   } else {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 
 #include "metaserver/txn/driver.h"
 
@@ -37,6 +38,8 @@ class BadReplicas {
   void AddAbsent(ChunkId chunk, InstanceId instance, uint32_t version, ServerId server);
   // The same where it is of an older version than its record.
   void AddStale(ChunkId chunk, InstanceId instance, uint32_t version);
+  // The lost blocks of a record, where they are news: after a restart, or in a copy of the chunk.
+  void AddRecorded(ChunkId chunk, const pb::ChunkRecord& record);
   // A new part with lost blocks. It rests for that long, unless it turns bad: another would be no better.
   void AddIncurable(ChunkId chunk, InstanceId instance, Duration rest);
   bool Rests(InstanceId instance) const;
@@ -57,10 +60,12 @@ class BadReplicas {
     bool forgotten = false;  // while it was being worked on
     Duration pause{};        // after its last failure
     SteadyTime rests_until{};
+    std::optional<SteadyTime> sleeps_until{};  // its key in `due_`, while its lost blocks are all that is wrong
   };
   Task<void> Run(InstanceId instance);
   enum class Place { kNowhere, kAmongParts, kAmongReplicas };
   Status HandOverPart(View& view, ChunkId chunk, InstanceId instance, bool news, Place* place);
+  void Wake(InstanceId instance);
   void Postpone(InstanceId instance);
   void Forget(InstanceId instance);
 

@@ -203,6 +203,7 @@ Status Converter::Commit(View& view, const Job& job) {
     records_.SetReplicas(view, chunk, changed, pieces);
     if (pieces.size() != changed->copies()) records_.PutWork(view, chunk);
   }
+  changed->clear_retired();  // pieces of another form can't rejoin
   view.OnApplied([this, &job, pieces](TxnId) { Note(job, pieces); });
   return {};
 }

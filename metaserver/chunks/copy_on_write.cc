@@ -9,6 +9,7 @@
 #include "metaserver/chunks/copy_targets.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/namespace/versions.h"
 #include "metaserver/namespace/viewers.h"
@@ -47,8 +48,41 @@ Status CopyOnWrite::CheckCanShare() const {
               fmt::format("chunkserver {} is too old for clones and snapshots: upgrade it", Printable(old->name)));
 }
 
+int64_t CopyOnWrite::KeptAfter(int64_t begin_ns) const {
+  const int64_t keep = options_.keep_unknown.count();
+  return keep == 0 || keep > INT64_MAX - begin_ns ? INT64_MAX : begin_ns + keep;
+}
+
+Result<bool> CopyOnWrite::MustCopy(View& view, InodeId id, const pb::ExtentRecord& extent,
+                                   const pb::ChunkRecord& chunk) const {
+  TRY_ASSIGN(const bool sealed, IsSealed(view, id, extent, chunk));
+  if (sealed || !IsOfBefore(life_, extent.chunk())) return sealed;
+  if (!chunk.written() || view.again() || view.now_ns() >= KeptAfter(life_.restored_ns) || writers_.MayBeGranted(chunk))
+    return false;
+  return std::ranges::none_of(PiecesOf(chunk), [&](const pb::ReplicaRecord& piece) {
+    const ServerEntry* holder = servers_.registry().Find(ServerId(piece.server()));
+    if (!holder || !servers_.IsLive(piece.server())) return false;
+    const bool works = !std::ranges::all_of(holder->disks, &DiskState::failed);
+    return !holder->copies_shared || IsShortOfRoom(holder) || (works && holder->best_disk() < HeldBytes(chunk));
+  });
+}
+
+Result<int64_t> CopyOnWrite::NamedByBackupsUntil(View& view, ChunkId chunk, const pb::ChunkRecord& record) const {
+  TRY_ASSIGN(const pb::LifeRecord* life, view.Get<pb::LifeRecord>(LifeKey()));
+  int64_t until = record.keep_until_ns();
+  if (IsOfBefore(life_, chunk.value)) until = std::max(until, KeptAfter(life_.restored_ns));
+  if (life && life->manual_backup_ns() > record.created_ns())
+    until = std::max(until, KeptAfter(life->manual_backup_ns()));
+  if (scheduled_backup_ns_ > record.created_ns()) {
+    const int64_t every = std::max<int64_t>(options_.backup_every.count(), 1);
+    const int64_t rounds = std::min(int64_t{options_.backup_keep} + 1, (INT64_MAX - view.now_ns()) / every);
+    until = std::max(until, view.now_ns() + every * rounds);
+  }
+  return until;
+}
+
 Status CopyOnWrite::MakePrivate(View& view, InodeId id, uint64_t index) {
-  if (!view.areas().shares_chunks()) return {};
+  if (!view.areas().shares_chunks() && !IsOfBefore(life_, id.value)) return {};
   const Place place(id, index);
   auto copy = [this, place] { return Run(place); };
   if (running_.contains(place)) return view.Require(copy);  // the switch may not be durable yet
@@ -56,7 +90,7 @@ Status CopyOnWrite::MakePrivate(View& view, InodeId id, uint64_t index) {
   if (!extent) return {};
   TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
   if (!chunk) return {};
-  TRY_ASSIGN(const bool sealed, IsSealed(view, id, *extent, *chunk));
+  TRY_ASSIGN(const bool sealed, MustCopy(view, id, *extent, *chunk));
   if (!sealed) {
     // This renews `since`. Otherwise moving the open file into an area would seal the chunk under its writer.
     if (view.areas().IsOlderThanLast(extent->since())) view.Mutable<pb::ExtentRecord>(ExtentKey(id, index));
@@ -117,7 +151,7 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
   const ChunkId chunk(extent->chunk());
   TRY_ASSIGN(const pb::ChunkRecord* old, view.GetChunk(chunk));
   if (!old) return {};
-  TRY_ASSIGN(const bool sealed, IsSealed(view, id, *extent, *old));
+  TRY_ASSIGN(const bool sealed, MustCopy(view, id, *extent, *old));
   if (!sealed) return {};
   if (!old->written()) {  // a client that has only lost its session learns by the counter that its bytes are gone
     view.MutableInode(id)->set_change(inode->change() + 1);
@@ -127,7 +161,7 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
     const RecoveryRequest request{.chunk = chunk, .version = old->version(), .for_write = false};
     return view.Require([this, request] { return recovery_.Recover(request); });
   }
-  if (servers_.StartingUp()) return view.RetryAfter(20ms);
+  if (servers_.StartingUp() || !life_.reconciled) return view.RetryAfter(20ms);
   const uint32_t copies = CopiesOf(*inode, view.file_system().default_copies);
   const std::string& hot = view.file_system().policies.Of(inode->policy()).hot();
   TRY_ASSIGN(const auto targets, ChooseCopyTargets(servers_, *old, copies, hot));
@@ -183,6 +217,10 @@ Status CopyOnWrite::Switch(View& view, const Job& job) {
   if (old->has_blocks()) record->set_blocks(old->blocks());
   records_.SetReplicas(view, first.into, record, replicas);
   if (replicas.size() != copies) records_.PutWork(view, first.into);
+  records_.SetLostBlocks(view, first.into, record,
+                         {old->lost_blocks().data(), old->lost_blocks().data() + old->lost_blocks_size()});
+  TRY_ASSIGN(const int64_t until, NamedByBackupsUntil(view, first.chunk, *old));
+  if (until > view.now_ns()) view.MutableChunk(first.chunk)->set_keep_until_ns(until);
   TRY(records_.DropExtent(view, id, index));
   PutWrittenExtent(view, id, index, first.into, *record);
   return Close(view, first.into, replicas);

@@ -1,6 +1,7 @@
 // CopyOnWrite: gives a file its own copy of a chunk that a clone or snapshot has used.
 #pragma once
 
+#include <atomic>
 #include <set>
 #include <vector>
 
@@ -12,12 +13,20 @@ namespace shoal::meta {
 
 // The copy is a new chunk, made on the servers of the old one where they have room. It takes the old one's place in the
 // file, durably, before anybody may write it: a hand-in could not repeat it. Namespace thread; owner: ChunkService.
+//
+// Metadata backups name the old chunk, so its pieces are kept for as long as those backups. After a restore, all older
+// chunks are copied while there is room: a newer backup may have them in a snapshot.
+//
 // Errors: kNoSpace, kNotEnoughServers, kUnavailable; kNotReady after a failed copy, which is worth another try.
 class CopyOnWrite {
  public:
-  CopyOnWrite(Background& background, Driver& driver, Store& store, const Life& life, Chunkservers& servers,
-              ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery, Copier& copier)
+  // `scheduled_backup_ns`: see Backups::begun_ns.
+  CopyOnWrite(Background& background, const MetaServerOptions& options, const std::atomic<int64_t>& scheduled_backup_ns,
+              Driver& driver, Store& store, const Life& life, Chunkservers& servers, ChunkRecords& records,
+              const ChunkWriters& writers, Recovery& recovery, Copier& copier)
       : background_(background),
+        options_(options),
+        scheduled_backup_ns_(scheduled_backup_ns),
         driver_(driver),
         store_(store),
         life_(life),
@@ -45,6 +54,10 @@ class CopyOnWrite {
     std::vector<Status> made;
   };
 
+  int64_t KeptAfter(int64_t begin_ns) const;  // the end of keep-unknown
+  Result<bool> MustCopy(View& view, InodeId id, const pb::ExtentRecord& extent, const pb::ChunkRecord& chunk) const;
+  // Until when a metadata backup may name the chunk as its file's; 0: none does.
+  Result<int64_t> NamedByBackupsUntil(View& view, ChunkId chunk, const pb::ChunkRecord& record) const;
   Task<Status> Run(Place place);
   Task<Status> Copy(Job* job);
   Task<Status> CopyAndSwitch(Job* job);
@@ -55,6 +68,8 @@ class CopyOnWrite {
   Status Close(View& view, ChunkId chunk, const std::vector<pb::ReplicaRecord>& used);
 
   Background& background_;
+  const MetaServerOptions& options_;
+  const std::atomic<int64_t>& scheduled_backup_ns_;
   Driver& driver_;
   Store& store_;
   const Life& life_;

@@ -5,27 +5,32 @@
 #include "common/base/clock.h"
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/metrics.h"
+#include "metaserver/chunks/recall.h"
 #include "metaserver/chunks/repair.h"
 #include "metaserver/chunks/replica_list.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/room.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kDropBatch = 256;
+const size_t kDropBatch = TestCap<size_t>(256);
 constexpr Duration kTimeout = 10s;
 constexpr Duration kDropPause = 500ms;     // between two passes
 constexpr Duration kShortPause = 100ms;    // where somebody waits for the room
 constexpr Duration kPausePerKept = 100us;  // which are told every time
-constexpr uint64_t kLittleRoom = 4ull << 30;
+constexpr Duration kRecallPause = 2s;      // one that failed is tried again by the next pass
 
 }  // namespace
 
-void DropSender::Tick() {
+void DropSender::Tick(bool replaying) {
+  replaying_ = replaying;
   for (auto& [server, work] : pending_) {
     const ServerEntry* entry = servers_.registry().Find(server);
     const bool held = entry && entry->held;  // it waits for the orders
@@ -69,59 +74,52 @@ Task<void> DropSender::Work(ServerId server) {
   const bool again = !sent || pass.left;  // while it lives, or when it is back
   work.noted |= again;
   work.pause = Duration{0};
-  if (again && !release)
-    work.pause = std::max<Duration>(NearlyFull(server) ? kShortPause : kDropPause, pass.kept * kPausePerKept);
+  if (again && !release) {
+    const bool hurry = IsNearlyFull(servers_.registry().Find(server));
+    work.pause = std::max<Duration>(hurry ? kShortPause : kDropPause, pass.kept * kPausePerKept);
+    if (pass.recalled) work.pause = std::max(work.pause, kRecallPause);
+  }
   work.ended = Now();
   work.running = false;
 }
 
-Task<Result<DropSender::Missed>> DropSender::Existing(ServerId server, const Orders* orders) {
-  Missed existing;
-  auto op = [&](View& view) -> Status {
-    existing.clear();
-    for (const Order& order : *orders) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(order.record.chunk())));
-    for (const Order& order : *orders) {
-      TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(order.record.chunk())));
-      if (!chunk) continue;
-      // Unlike a bad replica, a bad part stays in its record.
-      const Redundancy redundancy =
-          IsCoded(*chunk) ? servers_.RedundancyOf(*chunk, damage_) : servers_.RedundancyOf(*chunk);
-      // One part can't stand in for what goes, as a replica on the same server does.
-      const bool undecodable = IsCoded(*chunk) && !redundancy.readable();
-      existing[order.record.chunk()] = undecodable || (redundancy.missing() > 0 && !PieceOn(*chunk, server));
+Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
+  for (const Order& order : *orders) view.Want<pb::ChunkRecord>(ChunkKey(order.chunk()));
+  for (auto order = orders->begin(); order != orders->end();) {
+    TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(order->chunk()));
+    const pb::ReplicaRecord* member = chunk ? PieceOn(*chunk, server) : nullptr;
+    if (member && member->instance() == order->record.instance()) {  // recalled since the scan
+      order = orders->erase(order);
+      continue;
     }
-    return {};
-  };
-  CO_TRY(co_await driver_.Execute(op));
-  co_return existing;
-}
-
-// Who deletes files there is waiting for the room, and so may a new copy.
-bool DropSender::NearlyFull(ServerId server) const {
-  const ServerEntry* entry = servers_.registry().Find(server);
-  if (!entry) return false;
-  auto nearly_full = [](const DiskState& disk) {
-    return !disk.failed && RoomForNew(disk) < std::min(disk.capacity / 8, kLittleRoom);
-  };
-  return std::ranges::any_of(entry->disks, nearly_full);
+    order->chunk_exists = chunk != nullptr;
+    if (chunk && order->record.was_member()) {
+      const pb::ReplicaRecord* retired = FindRetired(*chunk, order->instance());
+      order->retention = RetentionOf(servers_, damage_, life_, order->chunk(), *chunk, server, order->instance());
+      order->current_part = retired && retired->part() && IsCurrent(life_, *chunk, *retired);
+      order->urgent = !servers_.RedundancyOf(*chunk, damage_).recoverable();
+      if (!order->keep_file() && recaller_.Running(order->instance())) order->retention = Retention::kKeep;
+    }
+    ++order;
+  }
+  return {};
 }
 
 // A held server serves nothing that could be read until it is dropped; replicas of files that are gone can wait.
 Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass) {
-  const bool hurry = NearlyFull(server);
+  const bool hurry = IsNearlyFull(servers_.registry().Find(server));
   const Duration delay = options_.drop_delay;
   const int64_t due = WallClock() - (hurry ? delay / 10 : delay).count();
-  Missed existing;
   if (pass->held || std::ranges::any_of(*orders, [](const Order& order) { return order.record.was_member(); })) {
-    CO_TRY_ASSIGN(existing, co_await Existing(server, orders));
+    auto judge = [&](View& view) { return Judge(view, server, orders); };
+    CO_TRY(co_await driver_.Execute(judge));
   }
   // A deletion on a hung disk is never answered, so the server would stay held.
   const ServerEntry* entry = servers_.registry().Find(server);
   const bool hangs = pass->held && entry && std::ranges::any_of(entry->disks, &DiskState::hung);
   const size_t later = std::erase_if(*orders, [&](Order& order) {
-    auto chunk = existing.find(order.record.chunk());
-    order.keep_file = chunk != existing.end() && (hangs || (order.record.was_member() && chunk->second && !hurry));
-    return !order.keep_file && (pass->held ? chunk == existing.end() : order.record.since_ns() > due);
+    if (hangs && order.chunk_exists) order.retention = Retention::kKeep;
+    return !order.keep_file() && (pass->held ? !order.chunk_exists : order.record.since_ns() > due);
   });
   pass->left |= later > 0;
   co_return Status();
@@ -141,42 +139,89 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
     if (order.record.ParseFromString(scanned.value)) orders.push_back(std::move(order));
   }
   CO_TRY(co_await KeepDue(server, &orders, pass));
+  co_await Send(server, &orders, pass);
+  pass->next = found.next;
+  CO_TRY(co_await RecordAnswers(&orders));
+  co_await Recall(server, &orders, pass);
+  co_return Status();
+}
 
+Task<void> DropSender::Send(ServerId server, Orders* orders, Pass* pass) {
+  using Answer = Order::Answer;
   std::vector<PendingReply> calls;
-  for (const Order& order : orders) {
+  std::vector<Order*> sent;
+  for (Order& order : *orders) {
+    pass->kept += order.keep_file();
+    if (order.keep_file() && order.current_part) {
+      order.answer = Answer::kUsable;
+      pass->left = true;
+      continue;
+    }
     pb::DropReplicaRequest request;
     request.set_chunk(order.record.chunk());
     request.set_instance(order.record.instance());
     request.set_version(order.record.version());
-    request.set_keep_file(order.keep_file);
+    request.set_keep_file(order.keep_file());
     calls.push_back(pass->connection->Call(pb::DROP_REPLICA, request, Payload(), kTimeout));
+    sent.push_back(&order);
   }
-  std::vector<Key> done;
   for (size_t i = 0; i < calls.size(); i++) {
     Result<Reply> reply = co_await calls[i];
-    const bool gone = reply ? !orders[i].keep_file : reply.error().code == ErrorCode::kNoReplica;
-    if (gone) done.push_back(orders[i].key);
-    pass->left |= !gone;
-    pass->kept += orders[i].keep_file;
-    if (gone || reply) continue;
-    LogDebug("server {}: {} could not be deleted yet: {}", server.value, orders[i].key.ToString(),
-             ToString(reply.error()));
-    pass->unanswered |= IsRetryable(reply.error().code);  // what can't be dropped can't be read, most likely
+    Order& order = *sent[i];
+    pb::DropReplicaResponse response;
+    if (reply) (void)response.ParseFromArray(reply->message.data(), static_cast<int>(reply->message.size()));
+    if (reply && order.keep_file()) {
+      order.answer = response.usable() && (order.urgent || !response.failed()) ? Answer::kUsable : Answer::kUnusable;
+    } else if (reply || reply.error().code == ErrorCode::kNoReplica) {
+      order.answer = reply && !response.absent() ? Answer::kDeleted : Answer::kAbsent;
+    } else {
+      LogDebug("server {}: {} could not be deleted yet: {}", server.value, order.key.ToString(),
+               ToString(reply.error()));
+      pass->unanswered |= IsRetryable(reply.error().code);  // what can't be dropped can't be read, most likely
+    }
+    pass->left |= !order.done();
   }
-  if (!done.empty()) FAULT_POINT("delete:orders-carried-out");
-  pass->next = found.next;
-  co_return co_await Forget(&done);
 }
 
-Task<Status> DropSender::Forget(const std::vector<Key>* done) {
-  if (done->empty()) co_return Status();
+// A piece that is absent stays retired while it is current. If its disk returns, the inventory gives the order anew.
+Task<Status> DropSender::RecordAnswers(const Orders* orders) {
+  auto is_unfit = [](const Order& o) {
+    return o.retention == Retention::kRecall && o.answer == Order::Answer::kUnusable;
+  };
+  const auto done = static_cast<uint64_t>(std::ranges::count_if(*orders, &Order::done));
+  if (done == 0 && std::ranges::none_of(*orders, is_unfit)) co_return Status();
+  if (done > 0) FAULT_POINT("delete:orders-carried-out");
   auto op = [&](View& view) -> Status {
-    for (const Key& key : *done) view.Delete(key);
+    for (const Order& order : *orders) {
+      if (is_unfit(order)) {
+        TRY(MarkExamined(view, order.chunk(), order.instance()));
+      }
+      if (order.done()) view.Delete(order.key);
+      if (!order.done() || !order.chunk_exists) continue;
+      TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(order.chunk()));
+      const pb::ReplicaRecord* retired = chunk ? FindRetired(*chunk, order.instance()) : nullptr;
+      if (retired && (order.answer == Order::Answer::kDeleted || !IsCurrent(life_, *chunk, *retired)))
+        RemoveRetired(view.MutableChunk(order.chunk()), order.instance());
+    }
     return {};
   };
   CO_TRY(co_await driver_.Execute(op));
-  counters_.dropped_replicas.Add(done->size());
+  counters_.dropped_replicas.Add(done);
   co_return Status();
+}
+
+// A server that is held meanwhile must not wait for this: it is not live, and needs the next pass.
+Task<void> DropSender::Recall(ServerId server, const Orders* orders, Pass* pass) {
+  auto may_recall = [&] {
+    return !replaying_ && !servers_.StartingUp() && servers_.IsLive(server.value) && !background_.stopping();
+  };
+  for (const Order& order : *orders) {
+    if (order.retention != Retention::kRecall || order.answer != Order::Answer::kUsable) continue;
+    while (recaller_.busy() && may_recall()) co_await background_.WaitForChange();
+    if (!may_recall()) break;
+    recaller_.Start(order.chunk(), order.instance(), order.current_part);
+    pass->recalled = true;
+  }
 }
 
 }  // namespace shoal::meta

@@ -4,6 +4,7 @@
 #include <map>
 #include <vector>
 
+#include "metaserver/chunks/retention.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
@@ -13,6 +14,7 @@ namespace shoal::meta {
 class Background;
 class BadReplicas;
 class Chunkservers;
+class Recaller;
 class Repairer;
 struct ChunkMetrics;
 struct KnownDamage;
@@ -23,14 +25,13 @@ struct KnownDamage;
 // away gets its orders when it is back. One that is held gets those for replicas that were left out of their chunks at
 // once, and is released when it has answered them all.
 //
-// A replica that was left out of a chunk which then is short of copies is served no more at once, but its file is
-// deleted only when another copy is there in its place (or there is little room). The same holds for what a coded
-// chunk has left behind, while too few of its parts can be read. Namespace thread; owner: ChunkService.
+// A replica that was left out of its chunk serves no more clients, but DecideRetention says in each pass whether its
+// file is deleted, kept or recalled. Namespace thread; owner: ChunkService.
 class DropSender {
  public:
   DropSender(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Commit& commit,
              const Life& life, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
-             BadReplicas& bad, Repairer& repairer)
+             BadReplicas& bad, Repairer& repairer, Recaller& recaller)
       : background_(background),
         options_(options),
         driver_(driver),
@@ -41,13 +42,15 @@ class DropSender {
         damage_(damage),
         counters_(counters),
         bad_(bad),
-        repairer_(repairer) {}
+        repairer_(repairer),
+        recaller_(recaller) {}
   // There may be orders for this server: a record was written, or it registered.
   void Noted(ServerId server) { pending_[server].noted = true; }
   // Whether there are any.
   Task<Result<bool>> HasOrders(ServerId server);
-  // Called often: starts work on the servers that may have some.
-  void Tick();
+  // Called often: starts work on the servers that may have some. `replaying`: clients may still replay write grants,
+  // so nothing is recalled.
+  void Tick(bool replaying);
 
  private:
   struct PerServer {
@@ -59,7 +62,15 @@ class DropSender {
   struct Order {
     Key key;
     pb::DropRecord record;
-    bool keep_file = false;
+    bool chunk_exists = false;
+    Retention retention = Retention::kDelete;
+    bool current_part = false;  // its bytes are right, so it may go on serving
+    bool urgent = false;        // the chunk is out of reach: even a failed disk is worth a try
+    enum class Answer { kNone, kDeleted, kAbsent, kUsable, kUnusable } answer = Answer::kNone;
+    ChunkId chunk() const { return ChunkId(record.chunk()); }
+    InstanceId instance() const { return InstanceId(record.instance()); }
+    bool done() const { return answer == Answer::kDeleted || answer == Answer::kAbsent; }
+    bool keep_file() const { return retention != Retention::kDelete; }
   };
   using Orders = std::vector<Order>;
   // One pass over the orders of a server.
@@ -69,16 +80,16 @@ class DropSender {
     bool held = false;        // it was, at the begin
     bool left = false;        // some failed, were not due, or keep the file
     int64_t kept = 0;         // that keep the file
+    bool recalled = false;    // some recalls were begun
     bool unanswered = false;  // of some that were sent nothing is known
   };
-  // Of the chunks that there still are: whether a copy is missing in the place of the one that goes.
-  using Missed = std::map<uint64_t, bool>;
   Task<void> Work(ServerId server);
   Task<Status> SendSome(ServerId server, Pass* pass);  // a batch
   Task<Status> KeepDue(ServerId server, Orders* orders, Pass* pass);
-  bool NearlyFull(ServerId server) const;
-  Task<Result<Missed>> Existing(ServerId server, const Orders* orders);
-  Task<Status> Forget(const std::vector<Key>* done);
+  Status Judge(View& view, ServerId server, Orders* orders) const;
+  Task<void> Send(ServerId server, Orders* orders, Pass* pass);
+  Task<Status> RecordAnswers(const Orders* orders);
+  Task<void> Recall(ServerId server, const Orders* orders, Pass* pass);
 
   Background& background_;
   const MetaServerOptions& options_;
@@ -91,8 +102,10 @@ class DropSender {
   ChunkMetrics& counters_;
   BadReplicas& bad_;
   Repairer& repairer_;
+  Recaller& recaller_;
 
   std::map<ServerId, PerServer> pending_;
+  bool replaying_ = true;
 };
 
 }  // namespace shoal::meta

@@ -10,6 +10,7 @@
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/replica_copy.h"
 #include "metaserver/chunks/replica_list.h"
+#include "metaserver/chunks/retired.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/txn/background.h"
 
@@ -94,8 +95,15 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
   TRY_ASSIGN(const pb::DropRecord* drop,
              view.Get<pb::DropRecord>(DropKey(server, chunk, InstanceId(replica.instance()))));
   *verdict = Verdict::kFine;
-  if (drop || copier_.IsInFlight(InstanceId(replica.instance()))) return {};
-  if (!record) return Keep(view, server, replica, KeptBecause::kNoRecord, Verdict::kUnknown, verdict);
+  if (copier_.IsInFlight(InstanceId(replica.instance()))) return {};
+  const bool retired = record && FindRetired(*record, InstanceId(replica.instance()));
+  if (drop && !retired) return {};
+  if (!record) {
+    TRY_ASSIGN(const pb::UnknownRecord* kept,
+               view.Get<pb::UnknownRecord>(UnknownKey(server, chunk, InstanceId(replica.instance()))));
+    if (kept && kept->until_ns()) return {};
+    return Keep(view, server, replica, KeptBecause::kNoRecord, Verdict::kUnknown, verdict);
+  }
   const bool before = IsOfBefore(life_, replica.instance());
   const uint32_t highest = std::max(record->version(), record->pending_version());
   const bool newer = replica.version() > highest && !replica.bad();
@@ -116,23 +124,44 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
     if (other_version || replica.part() != member->part()) *verdict = Verdict::kLost;
     return {};
   }
+  if (!newer && !replica.bad()) NoteReturned(view, server, replica, *record);
+  if (drop) return {};
   // A part on a failed disk may count later.
   const bool unjudged = before && replica.part() && replica.bad() && replica.version() > record->version();
   if (newer || unjudged || offered == Adopter::Outcome::kTooFew)
     return Keep(view, server, replica, KeptBecause::kNewer, Verdict::kNewer, verdict);
-  if (before) return Keep(view, server, replica, KeptBecause::kOlder, Verdict::kOlder, verdict);
+  const Retention retention =
+      RetentionOf(servers_, damage_, life_, chunk, *record, server, InstanceId(replica.instance()));
+  const bool may_rejoin = retired && IsCurrent(life_, *record, *FindRetired(*record, InstanceId(replica.instance())));
+  if (before && !may_rejoin) return Keep(view, server, replica, KeptBecause::kOlder, Verdict::kOlder, verdict);
   // What an interrupted coding has left can go only after a recovery, for which no client may ever ask.
   if (replica.part() && HasPendingRaise(*record) && replica.version() == record->pending_version())
     view.OnApplied([this, chunk](TxnId) { reconciler_.RecoverSoon(chunk); });
-  if (!HasGoodReplica(servers_, damage_, *record))
+  if (retention != Retention::kDelete && !may_rejoin)
     return Keep(view, server, replica, KeptBecause::kSpare, Verdict::kSpare, verdict);
   *verdict = Verdict::kStale;
   pb::ReplicaRecord stale;
   stale.set_server(server.value);
   stale.set_instance(replica.instance());
   TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
-  records_.PutDrop(view, chunk, stale, replica.version());
+  records_.PutDrop(view, chunk, stale, replica.version(), true);  // which recalls it, if the chunk needs that
   return {};
+}
+
+// Whatever its age, a replica may have blocks that the chunk has lost.
+void Inventory::NoteReturned(View& view, ServerId server, const pb::ReplicaReport& replica,
+                             const pb::ChunkRecord& record) {
+  const ChunkId chunk(replica.chunk());
+  if (pb::ReplicaRecord* retired = MutableRetired(view, chunk, record, InstanceId(replica.instance()))) {
+    retired->set_server(server.value);
+    retired->set_absent(true);
+  } else if (!replica.part() && !IsCoded(record) && record.written()) {
+    pb::ReplicaRecord found;
+    found.set_server(server.value);
+    found.set_instance(replica.instance());
+    found.set_lagging_version(replica.version());
+    AddRetired(view.MutableChunk(chunk), std::move(found));
+  }
 }
 
 Status Inventory::Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict kept,
@@ -198,6 +227,7 @@ void Inventory::EndBucket(ServerId server, uint32_t bucket) {
   if (!open->second.differing.empty()) return;
   open_.erase(open);
   if (ServerEntry* entry = servers_.registry().Find(server)) entry->inventory_open = false;
+  if (!damage_.lost_blocks.empty()) bad_.ServersChanged();  // it may have brought them
   reconciler_.Told(server);
 }
 
@@ -247,7 +277,7 @@ Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId insta
   if (fine) co_return;
   const bool raised = pending && fine.error().code == ErrorCode::kVersionMismatch;  // by the recovery, maybe
   if (raised || !IsReplicaError(fine.error().code)) {
-    // Nobody knows yet whether it is there: until then its server's replicas don't count as good (HasGoodReplica).
+    // Nobody knows yet whether it is there: until then its server's replicas don't count as good (RetentionOf).
     if (ServerEntry* entry = servers_.registry().Find(server)) entry->want_inventory = true;
     co_return;
   }

@@ -28,7 +28,7 @@ struct KnownDamage;
 // Compares what a server has with what the records say, in a few messages: digests of 256 buckets, then the list of
 // each bucket that differs. Nothing is deleted because it is unknown, nor when its record names it at another server:
 // it is kept aside and listed (UnknownReplicas). After a restore newer versions become the records' (Adopter). A
-// replica that a record replaced is dropped (by a durable order) if a good one is in reach; one that is missing, bad or
+// replica that a record replaced is dropped (by a durable order) unless the chunk needs it; one that is missing, bad or
 // old is lost if its server says so when asked again, and the chunk is recovered without it. An inventory that was not
 // carried on to its end is asked for again. Parts are treated like replicas. Namespace thread; owner: ChunkService.
 class Inventory {
@@ -81,6 +81,8 @@ class Inventory {
   enum class Verdict { kFine, kUnknown, kNewer, kSpare, kStale, kLost, kOlder, kAdopted, kAhead };
   static bool Kept(Verdict verdict);
   Status Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict);
+  static void NoteReturned(View& view, ServerId server, const pb::ReplicaReport& replica,
+                           const pb::ChunkRecord& record);
   Task<void> CheckMissing(ServerId server, uint32_t bucket, std::set<uint64_t> have);
   enum class Doubt { kBad, kOld, kMissing };
   // The replica seems to be lost: if its server says so (again), the chunk is recovered without it.

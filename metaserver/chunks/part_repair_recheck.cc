@@ -1,9 +1,11 @@
-// Asks parts again where the list of bad ones, which is only in memory, may be out of date.
+// Asks parts again where the list of bad ones, which is only in memory, may be out of date; and retired ones.
 #include "common/proto/check.pb.h"
 #include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/part_repair.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/retired.h"
 
 namespace shoal::meta {
 namespace {
@@ -43,6 +45,48 @@ Task<void> PartRepairer::FindRecovered(ChunkId chunk, const pb::ChunkRecord* rec
     const Result<bool> right = co_await HasItsDigest(chunk, record->version(), &part, false);
     if (right && *right) bad_.Clear(InstanceId(part.instance()));
   }
+}
+
+std::vector<pb::ReplicaRecord> PartRepairer::PartsWith(const View& view, const pb::ChunkRecord* record,
+                                                       InstanceId instance) const {
+  const pb::ReplicaRecord* retired = record ? FindRetired(*record, instance) : nullptr;
+  if (!retired || !IsCurrent(view.file_system().life, *record, *retired)) return {};
+  std::vector<pb::ReplicaRecord> parts{*retired};
+  parts[0].clear_lagging_version();
+  parts[0].clear_absent();
+  for (const pb::ReplicaRecord& part : record->parts()) {
+    if (part.part() != retired->part() && part.server() != retired->server()) {
+      parts.push_back(part);
+    } else if (!servers_.IsDead(part.server()) && !damage_.IsBad(InstanceId(part.instance()))) {
+      return {};
+    }
+  }
+  return parts;
+}
+
+Task<Status> PartRepairer::Recall(ChunkId chunk, InstanceId instance) {
+  std::vector<pb::ReplicaRecord> parts;
+  uint32_t version = 0;
+  bool verified = false;
+  auto put_back = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    parts = PartsWith(view, record, instance);
+    if (parts.empty()) return {};
+    version = record->version();
+    if (!verified) return {};
+    const pb::Coding coding = record->coding();
+    records_.SetParts(view, chunk, view.MutableChunk(chunk), coding, parts);
+    records_.PutWork(view, chunk);
+    view.OnApplied([this, instance](TxnId) { bad_.Clear(instance); });
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(put_back));
+  if (parts.empty()) co_return Status();
+  const Result<bool> right = co_await HasItsDigest(chunk, version, parts.data(), false);
+  if (!right && !IsReplicaError(right.error().code)) co_return Fail(right.error());
+  verified = right && *right;
+  CO_TRY(co_await driver_.Execute(put_back, CommitLevel::kDurable));
+  co_return Status();
 }
 
 }  // namespace shoal::meta

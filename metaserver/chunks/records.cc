@@ -2,6 +2,9 @@
 
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/room.h"
+#include "metaserver/chunks/unknown.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/viewers.h"
 
@@ -30,7 +33,7 @@ void ChunkRecords::PutWork(View& view, ChunkId chunk) {
 
 void ChunkRecords::SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record,
                                const std::vector<pb::ReplicaRecord>& replicas) {
-  Reindex(view, chunk, *record, replicas);
+  Reindex(view, chunk, record, replicas);
   record->clear_coding();
   record->clear_parts();
   record->mutable_replicas()->Assign(replicas.begin(), replicas.end());
@@ -39,34 +42,54 @@ void ChunkRecords::SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* recor
 void ChunkRecords::SetParts(View& view, ChunkId chunk, pb::ChunkRecord* record, const pb::Coding& coding,
                             std::vector<pb::ReplicaRecord> parts) {
   std::ranges::sort(parts, {}, &pb::ReplicaRecord::part);
-  Reindex(view, chunk, *record, parts);
+  Reindex(view, chunk, record, parts);
   record->clear_replicas();
   *record->mutable_coding() = coding;
   record->mutable_parts()->Assign(parts.begin(), parts.end());
 }
 
-void ChunkRecords::Reindex(View& view, ChunkId chunk, const pb::ChunkRecord& record,
+void ChunkRecords::SetLostBlocks(View& view, ChunkId chunk, pb::ChunkRecord* record, std::span<const uint32_t> blocks) {
+  if (blocks.empty() != record->lost_blocks().empty()) PutWork(view, chunk);
+  record->mutable_lost_blocks()->Assign(blocks.begin(), blocks.end());
+}
+
+void ChunkRecords::Retire(View& view, ChunkId chunk, pb::ChunkRecord* record, pb::ReplicaRecord piece) {
+  const ServerId server(piece.server());
+  view.Delete(ByServerKey(server, chunk));
+  PutDrop(view, chunk, piece, record->version(), true);
+  view.OnApplied([this, chunk, server, what = piece.part() ? "part" : "copy"](TxnId) {
+    journal_.Note({.kind = EventKind::kDropped,
+                   .text = fmt::format(
+                       "chunk {:016x}: the {} on {} is no longer used, and is deleted once enough others are whole",
+                       chunk.value, what, servers_.NameOf(server.value)),
+                   .chunk = chunk,
+                   .server = server,
+                   .cause = journal_.About(chunk)});
+  });
+  piece.set_lagging_version(record->version());
+  piece.set_absent(servers_.IsDead(server.value));
+  if (record->written() && servers_.registry().Find(server)) AddRetired(record, std::move(piece));
+}
+
+void ChunkRecords::Reindex(View& view, ChunkId chunk, pb::ChunkRecord* record,
                            const std::vector<pb::ReplicaRecord>& pieces) {
-  for (const pb::ReplicaRecord& before : PiecesOf(record)) {
+  for (const pb::ReplicaRecord& r : pieces) {
+    const InstanceId instance(r.instance());
+    if (!FindRetired(*record, instance)) continue;
+    RemoveRetired(record, instance);
+    view.Delete(DropKey(ServerId(r.server()), chunk, instance));
+    view.Delete(UnknownKey(ServerId(r.server()), chunk, instance));
+  }
+  for (const pb::ReplicaRecord& before : PiecesOf(*record)) {
     bool stays = std::any_of(pieces.begin(), pieces.end(), [&](const pb::ReplicaRecord& r) {
       return r.server() == before.server() && r.instance() == before.instance();
     });
-    if (stays) continue;
-    view.Delete(ByServerKey(ServerId(before.server()), chunk));
-    PutDrop(view, chunk, before, record.version(), true);
-    view.OnApplied([this, chunk, server = before.server(), what = before.part() ? "part" : "copy"](TxnId) {
-      journal_.Note({.kind = EventKind::kDropped,
-                     .text = fmt::format("chunk {:016x}: the {} on {} is no longer needed, and is deleted", chunk.value,
-                                         what, servers_.NameOf(server)),
-                     .chunk = chunk,
-                     .server = ServerId(server),
-                     .cause = journal_.About(chunk)});
-    });
+    if (!stays) Retire(view, chunk, record, before);
   }
   for (const pb::ReplicaRecord& r : pieces) {
     auto* by_server = view.Put<pb::ByServerRecord>(ByServerKey(ServerId(r.server()), chunk));
     by_server->set_instance(r.instance());
-    by_server->set_version(record.version());
+    by_server->set_version(record->version());
   }
 }
 
@@ -79,7 +102,13 @@ Status ChunkRecords::DropReference(View& view, ChunkId chunk) {
   }
   for (const pb::ReplicaRecord& replica : PiecesOf(*record)) {
     view.Delete(ByServerKey(ServerId(replica.server()), chunk));
-    PutDrop(view, chunk, replica, record->version());
+    if (record->keep_until_ns() > view.now_ns()) {
+      KeepForBackups(view, chunk, *record, replica);
+      if (IsShortOfRoom(servers_.registry().Find(ServerId(replica.server()))))
+        view.OnApplied([this](TxnId) { listener_.RoomNeeded(); });
+    } else {
+      PutDrop(view, chunk, replica, record->version());
+    }
   }
   view.Delete(ChunkKey(chunk));
   view.OnApplied([this, chunk](TxnId) { damage_.lost_blocks.erase(chunk); });

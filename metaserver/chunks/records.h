@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <functional>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "metaserver/txn/file_system.h"
@@ -24,6 +25,7 @@ class ChunkRecords {
    public:
     virtual void DropOrdered(ServerId server) = 0;
     virtual void RepairOrdered(ChunkId chunk) = 0;
+    virtual void RoomNeeded() = 0;  // on a server that keeps pieces for backups
 
    protected:
     ~Listener() = default;
@@ -32,12 +34,15 @@ class ChunkRecords {
   ChunkRecords(Journal& journal, const Chunkservers& servers, KnownDamage& damage, Listener& listener)
       : journal_(journal), servers_(servers), damage_(damage), listener_(listener) {}
 
-  // Makes the list of replicas what `replicas` says: their by-server keys are written, those that go are to be dropped
-  // by their servers. `record` is the mutable one; its version must be set before.
+  // Makes the list of replicas what `replicas` says: their by-server keys are written, those that go are retired
+  // (retired.h). `record` is the mutable one; its version must be set before.
   void SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record, const std::vector<pb::ReplicaRecord>& replicas);
   // The same for parts. Either call ends the other form.
   void SetParts(View& view, ChunkId chunk, pb::ChunkRecord* record, const pb::Coding& coding,
                 std::vector<pb::ReplicaRecord> parts);
+  // Records which blocks are good nowhere. The chunk's record of work stays as long as there are any, so that a
+  // restart finds them.
+  void SetLostBlocks(View& view, ChunkId chunk, pb::ChunkRecord* record, std::span<const uint32_t> blocks);
   // Notes that a chunk is short of copies, for the repairer.
   void PutWork(View& view, ChunkId chunk);
   // An order to drop one replica, to be carried out when it is durable. `was_member`: its chunk may miss it
@@ -49,7 +54,8 @@ class ChunkRecords {
   Status DropReference(View& view, ChunkId chunk);
 
  private:
-  void Reindex(View& view, ChunkId chunk, const pb::ChunkRecord& record, const std::vector<pb::ReplicaRecord>& pieces);
+  void Retire(View& view, ChunkId chunk, pb::ChunkRecord* record, pb::ReplicaRecord piece);
+  void Reindex(View& view, ChunkId chunk, pb::ChunkRecord* record, const std::vector<pb::ReplicaRecord>& pieces);
 
   Journal& journal_;
   const Chunkservers& servers_;

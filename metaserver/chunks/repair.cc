@@ -4,6 +4,9 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
+#include "common/proto/check.pb.h"
+#include "metaserver/chunks/bad_replicas.h"
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
@@ -21,11 +24,14 @@ namespace {
 
 constexpr size_t kFewestRepairsAtOnce = 4;
 constexpr Duration kFirstRepairPause = 5s, kLongestRepairPause = 60s;
-constexpr size_t kMaxWaiting = 10000, kQueuedAtOnce = 256;
+const size_t kMaxWaiting = TestCap<size_t>(10000), kQueuedAtOnce = TestCap<size_t>(256);
 
 }  // namespace
 
-void Repairer::Start() { background_.Spawn(LoadWork()); }
+void Repairer::Start() {
+  damage_.loading = true;
+  background_.Spawn(LoadWork());
+}
 
 void Repairer::Leave(ServerId server) { background_.Spawn(LeaveServer(server)); }
 
@@ -111,6 +117,7 @@ Task<void> Repairer::Sort(ChunkId chunk) {
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
     tolerance = record ? servers_.RedundancyOf(*record, damage_).tolerance() : -1;
+    if (record && !recovery_.Running(chunk)) bad_.AddRecorded(chunk, *record);
     return {};
   };
   Result<TxnId> looked = co_await driver_.Execute(op);
@@ -230,6 +237,8 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   if (IsCoded(job.record) && urgent) co_return End::kDone;  // the writer thaws it
   if (IsCoded(job.record)) co_return co_await RepairParts(chunk, &job.record);
   if (job.surplus.can_go) {
+    const bool whole = co_await VerifyStaying(&job);
+    if (!whole) co_return End::kNoTarget;
     CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(chunk, job.record.version(), job.surplus.instance));
     co_return trimmed ? End::kRetry : End::kNoTarget;
   }
@@ -273,6 +282,25 @@ Task<Result<Repairer::End>> Repairer::RepairParts(ChunkId chunk, const pb::Chunk
   if (progress == PartRepairer::Progress::kStalled || inherited_.contains(chunk)) co_return End::kNoTarget;
   CO_TRY(co_await Finish(chunk));
   co_return End::kDone;
+}
+
+// Damage that nobody has read yet may be whole only in the replica that is to go. A server reports what it finds.
+Task<bool> Repairer::VerifyStaying(const Job* job) {
+  if (!job->record.written()) co_return true;
+  for (const pb::ReplicaRecord& replica : job->record.replicas()) {
+    if (replica.instance() == job->surplus.instance.value || Lags(replica) || !servers_.IsLive(replica.server()) ||
+        damage_.IsBad(InstanceId(replica.instance())))
+      continue;
+    pb::ScrubReplicaRequest request;
+    request.set_chunk(job->chunk.value);
+    request.set_version(HasPendingRaise(job->record) ? 0 : job->record.version());
+    request.set_instance(replica.instance());
+    const Result<pb::ScrubReplicaResponse> read = co_await servers_.Call<pb::ScrubReplicaResponse>(
+        replica.server(), pb::SCRUB_REPLICA, request, TransferTimeout(0));
+    // The recovery that trims finds out by itself what is wrong with a replica as a whole.
+    if (!read && (read.error().code == ErrorCode::kCorrupt || !IsReplicaError(read.error().code))) co_return false;
+  }
+  co_return true;
 }
 
 Task<Result<bool>> Repairer::TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance) {
@@ -360,7 +388,8 @@ Task<Status> Repairer::Finish(ChunkId chunk) {
     TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(chunk)));
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
     // A thaw or a recovery may have asked for more meanwhile.
-    if (work && (!record || Redundancy::AsRecorded(*record).missing() == 0)) view.Delete(WorkKey(chunk));
+    const bool done = !record || (Redundancy::AsRecorded(*record).missing() == 0 && record->lost_blocks().empty());
+    if (work && done) view.Delete(WorkKey(chunk));
     return {};
   };
   CO_TRY(co_await driver_.Execute(op));
@@ -383,8 +412,20 @@ Task<void> Repairer::LoadWork() {
       fresh_.emplace(record.key.number(0));
       inherited_.emplace(record.key.number(0));
     }
+    auto note_lost = [&](View& view) -> Status {
+      for (const ScannedRecord& work : found->records)
+        view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(work.key.number(0))));
+      for (const ScannedRecord& work : found->records) {
+        const ChunkId chunk(work.key.number(0));
+        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+        if (record) bad_.AddRecorded(chunk, *record);
+      }
+      return {};
+    };
+    (void)co_await driver_.Execute(note_lost);  // else by Sort
     next = found->next;
   }
+  damage_.loading = false;
 }
 
 // The queue orders only the chunks that fit into it. So those that lack more than this server enter it first.

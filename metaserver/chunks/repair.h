@@ -15,6 +15,7 @@
 namespace shoal::meta {
 
 class Background;
+class BadReplicas;
 class ChunkRecords;
 class ChunkWriters;
 class Chunkservers;
@@ -34,8 +35,8 @@ struct KnownDamage;
 class Repairer {
  public:
   Repairer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Journal& journal,
-           const Life& life, Chunkservers& servers, const KnownDamage& damage, ChunkMetrics& counters,
-           ChunkRecords& records, const ChunkWriters& writers, Recovery& recovery, Copier& copier, PartRepairer& parts)
+           const Life& life, Chunkservers& servers, KnownDamage& damage, ChunkMetrics& counters, ChunkRecords& records,
+           const ChunkWriters& writers, Recovery& recovery, Copier& copier, PartRepairer& parts, BadReplicas& bad)
       : background_(background),
         options_(options),
         driver_(driver),
@@ -49,7 +50,8 @@ class Repairer {
         writers_(writers),
         recovery_(recovery),
         copier_(copier),
-        parts_(parts) {}
+        parts_(parts),
+        bad_(bad) {}
   // Reads the recorded work of before a restart, in the background.
   void Start();
   void Add(ChunkId chunk) { fresh_.insert(chunk); }
@@ -103,6 +105,8 @@ class Repairer {
   // Has a recovery make all copies equal, and give up that one and those whose servers are away. It makes sure that
   // enough good ones stay; no client reads from or writes to the one that goes. False: all have stayed.
   Task<Result<bool>> TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance);
+  // Has all replicas read that are to stay. False: one is damaged, or has not answered.
+  Task<bool> VerifyStaying(const Job* job);
   void NoteCopied(const Job& job);
   Task<Status> TakeIn(const Job* job);
   Status Add(View& view, const Job& job);
@@ -118,13 +122,14 @@ class Repairer {
   Journal& journal_;
   const Life& life_;
   Chunkservers& servers_;
-  const KnownDamage& damage_;
+  KnownDamage& damage_;
   ChunkMetrics& counters_;
   ChunkRecords& records_;
   const ChunkWriters& writers_;
   Recovery& recovery_;
   Copier& copier_;
   PartRepairer& parts_;
+  BadReplicas& bad_;
 
   std::set<ChunkId> fresh_;                    // not looked at yet
   std::map<int, std::set<ChunkId>> waiting_;   // by Redundancy::tolerance; no set is empty

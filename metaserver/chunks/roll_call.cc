@@ -9,8 +9,8 @@ namespace {
 // One evaluation of CallRoll.
 class Roll {
  public:
-  Roll(std::span<const MemberFacts> members, bool written, uint32_t min_copies)
-      : members_(members), written_(written), min_copies_(min_copies) {}
+  Roll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old)
+      : members_(members), written_(written), min_copies_(min_copies), accept_old_(accept_old) {}
 
   RollCall Call() {
     const bool spare_starved = Count([this](const MemberFacts& m) { return IsSound(m); }) >= min_copies_;
@@ -23,9 +23,10 @@ class Roll {
     }
     const std::optional<size_t> source = FindSource();
     call_.source = source.value_or(0);
-    call_.may_be_old = source && members_[*source].suspect && !IsVouchedFor(members_[*source]);
+    call_.may_be_old = source && MayBeOld(members_[*source]);
     call_.verdict = source ? JudgeSource(members_[*source]) : JudgeEmpty();
-    call_.doubtful = !source || members_[*source].in_doubt || members_[*source].suspect;
+    call_.doubtful =
+        !source || members_[*source].in_doubt || members_[*source].suspect || HasMissedFence(members_[*source]);
     for (size_t i = 0; i < members_.size(); ++i) {
       if (Stays(i) && members_[i].failed && i != source) call_.roles[i] = Role::kFailed;
     }
@@ -48,13 +49,17 @@ class Roll {
   // It has every acknowledged write, and can take more.
   bool IsSound(const MemberFacts& m) const {
     const bool complete = m.exists ? !m.in_doubt && !m.damaged : !written_ && !m.restarted;
-    return m.answer == Answer::kFrozen && complete && !m.suspect && !m.failed && !m.starved;
+    return m.answer == Answer::kFrozen && complete && !m.suspect && !m.failed && !m.starved && !m.impaired;
   }
 
   Role RoleOf(const MemberFacts& m, bool spare_starved) const {
     if (m.answer == Answer::kBad) return Role::kBad;
     if (m.answer != Answer::kFrozen && m.answer != Answer::kStuck) return Role::kDead;
     if (m.answer == Answer::kFrozen && written_ && !m.exists) return Role::kMissing;
+    if (m.impaired && m.answer == Answer::kFrozen && spare_starved) {
+      const bool has_stand_in = Count([&](const MemberFacts& o) { return IsSound(o) && (o.exists || !m.exists); }) > 0;
+      if (has_stand_in) return Role::kImpaired;
+    }
     return m.starved && spare_starved ? Role::kStarved : Role::kStays;
   }
 
@@ -69,8 +74,8 @@ class Roll {
     for (size_t j = 0; j < members_.size(); ++j) reached += members_[j].answer != Answer::kFrozen || !AreApart(i, j);
     // Full ones that are needed might find no room for a write that they have refused, and be lost over it.
     const bool frugal = cramped && m.full && m.known;
-    return std::tuple(!m.suspect, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, m.known, agreeing,
-                      reached, frugal, frugal ? ~m.applied : m.applied);
+    return std::tuple(!m.suspect, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, !m.impaired, m.known,
+                      agreeing, reached, frugal, frugal ? ~m.applied : m.applied);
   }
 
   std::optional<size_t> FindSource() const {
@@ -103,10 +108,28 @@ class Roll {
                                       }) > 1;
   }
 
+  // The recovery that a lagging replica has missed has synced the writes that are in doubt there.
+  bool MayBeOld(const MemberFacts& m) const {
+    if (m.suspect) return !IsVouchedFor(m);
+    return m.lagging && m.in_doubt && m.rebooted;
+  }
+  static bool HasMissedFence(const MemberFacts& m) { return m.lagging && m.fenced && !m.verified; }
+
+  // Whether a live server can't show its replica. It is the awaited one then.
+  bool AwaitDisk() {
+    for (size_t i = 0; i < members_.size(); ++i) {
+      const bool absent = call_.roles[i] == Role::kBad || call_.roles[i] == Role::kMissing;
+      if (!absent || (accept_old_ && !members_[i].disk_down)) continue;
+      call_.awaited = i;
+      return true;
+    }
+    return false;
+  }
+
   Verdict JudgeSource(const MemberFacts& source) {
-    if (call_.may_be_old && Await(Answer::kGone)) return Verdict::kAwaitSynced;
+    if (call_.may_be_old && (Await(Answer::kGone) || AwaitDisk())) return Verdict::kAwaitSynced;
     if (source.in_doubt && Await(Answer::kJustDied)) return Verdict::kAwaitUnsynced;
-    if (source.lagging && Await(Answer::kGone, true)) return Verdict::kAwaitCurrent;
+    if (HasMissedFence(source) && Await(Answer::kAway, true)) return Verdict::kAwaitCurrent;
     return Verdict::kRaise;
   }
 
@@ -134,13 +157,14 @@ class Roll {
   const std::span<const MemberFacts> members_;
   const bool written_;
   const uint32_t min_copies_;
+  const bool accept_old_;
   RollCall call_;
 };
 
 }  // namespace
 
-RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies) {
-  return Roll(members, written, min_copies).Call();
+RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old) {
+  return Roll(members, written, min_copies, accept_old).Call();
 }
 
 }  // namespace shoal::meta

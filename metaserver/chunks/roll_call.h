@@ -23,8 +23,12 @@ struct MemberFacts {
   bool starved = false;    // its server can't open files
   bool restarted = false;  // its server was started since the chunk was made
   bool lagging = false;    // it has missed a recovery
+  bool verified = false;   // it lags, but its checksum table equals that of the replicas that were raised
+  bool fenced = false;     // it lags, and a recovery that it has missed has fenced a writer
+  bool impaired = false;   // its server does not get its work done
+  bool disk_down = false;  // one of its server's disks has failed, or is not mounted
   uint64_t apart = 0;      // bit i: it and member i can't connect to each other
-  // Of a frozen one: see FreezeReplicaResponse.
+  // Of a frozen one: see FreezeReplicaResponse. One that is verified is neither suspect nor in doubt.
   bool exists = true;
   bool suspect = false;
   bool in_doubt = false;
@@ -51,26 +55,29 @@ struct RollCall {
     kAwaitSynced,       // `awaited` may have synced writes that the others lack
     kAwaitCurrent,      // the others lag, and readers may have seen unacknowledged writes that only `awaited` has
   };
-  enum class Role { kStays, kDead, kBad, kMissing, kFailed, kStarved, kApart };
+  enum class Role { kStays, kDead, kBad, kMissing, kFailed, kStarved, kImpaired, kApart };
 
   Verdict verdict = Verdict::kNoReplica;
   size_t source = 0;
   size_t awaited = 0;
   std::vector<Role> roles;  // by member
   bool doubtful = false;    // acknowledged writes may be lost
-  bool may_be_old = false;  // synced ones too: the source is suspect, and no other replica vouches for it
+  bool may_be_old = false;  // synced ones too: nothing vouches for the source
 };
 
 // A write is acknowledged when all members have it. So every replica that is neither suspect nor in doubt has all of
 // them, and one of those is the source if there is one. One that is in doubt is the source only when no server has just
-// died, a suspect one only when every other is suspect too, or can't return. One that lags is the source only when no
-// current one can return. Among equals, replicas that agree with each other count more than the order of the chain.
+// died. One that may be old is the source only when all others have been compared with it, or their servers are
+// removed: a replica that is missing or unreadable may return with its disk, as one on a dead server may. One that lags
+// and is not verified may be old after a power cut. If readers may have seen writes that it lacks, it waits out the
+// grace period. Among equals, replicas that agree with each other count more than the order of the chain.
 //
 // A member is left out when it is dead, bad or missing, or when its disk has failed and another is as good. One that is
-// starved, or apart from the source, is left out only while `min_copies` others stay. A full one stays: it has the data
-// until enough others have been raised.
+// starved, impaired, or apart from the source, is left out only while `min_copies` others stay. A full one stays: it
+// has the data until enough others have been raised.
 //
 // `written`: the chunk's first write was committed.
-RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies);
+// `accept_old`: the operator gives up the replicas that servers with no failed disk can't show.
+RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old = false);
 
 }  // namespace shoal::meta

@@ -79,6 +79,7 @@ std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers) {
   std::vector<ServerId> counted;
   std::vector<uint64_t> rooms;
   for (const ServerEntry* entry : live) {
+    if (entry->impairment != Impairment::kNone) continue;
     auto is_apart = [&](ServerId other) { return chunkservers.reach().Apart(entry->id, other); };
     if (!chunkservers.reach().all_well() &&
         (chunkservers.reach().IsCutOff(entry->id) || std::ranges::any_of(counted, is_apart)))

@@ -50,6 +50,7 @@ class ServerAdmin {
   Task<Status> Record(ServerId server, Edit edit);
   Task<Status> Remove(ServerId server, bool force, pb::ChangeServerResponse* response);
   Task<Result<Needs>> CountNeeds(ServerId server);
+  Task<Result<uint64_t>> CountNeededRetired(ServerId server);
   Task<void> CleanUp(ServerId server);
   void FillNotes(const ServerEntry& entry, pb::ServerNotes* out) const;
 

@@ -10,6 +10,7 @@
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/repair.h"
+#include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/room.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/sessions/sessions.h"
@@ -295,6 +296,7 @@ Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* co
     if (found) {
       TRY_ASSIGN(lease, view.NewLease());
       record = *found;
+      OutdateRetired(view, chunk, *found);
     }
     return {};
   };

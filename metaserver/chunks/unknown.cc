@@ -4,9 +4,13 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "metaserver/chunks/reconcile.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/replica_list.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/room.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -14,7 +18,8 @@ namespace {
 
 constexpr Duration kInterval = std::chrono::minutes(10), kShortestInterval = 100ms;
 constexpr Duration kFirstSparePause = 2s;
-constexpr size_t kUnknownPage = 1000, kUnknownBatch = 256;
+constexpr Duration kRoomCheckInterval = 1s;
+const size_t kUnknownPage = TestCap<size_t>(1000), kUnknownBatch = TestCap<size_t>(256);
 
 const char* Describe(uint32_t why) {
   switch (static_cast<KeptBecause>(why)) {
@@ -23,6 +28,7 @@ const char* Describe(uint32_t why) {
     case KeptBecause::kOlder: return "older than the metadata, from before the restore";
     case KeptBecause::kSpare: return "was replaced, but no good replica is reachable";
     case KeptBecause::kMoved: return "the metadata has it on another server";
+    case KeptBecause::kForBackup: return "its file has changed, but a metadata backup may need it";
   }
   return "unknown";
 }
@@ -31,15 +37,12 @@ bool IsSpare(const pb::UnknownRecord& record) { return record.why() == static_ca
 
 }  // namespace
 
-bool HasGoodReplica(const Chunkservers& servers, const KnownDamage& damage, const pb::ChunkRecord& record) {
-  if (HasPendingRaise(record)) return false;
-  auto facts_of = [&](const pb::ReplicaRecord& r) {
-    const ServerEntry* server = servers.registry().Find(ServerId(r.server()));
-    const bool confirmed = server && !server->want_inventory && !server->inventory_open && server->suspects() == 0;
-    return ReplicaFacts{confirmed && servers.IsLive(r.server()) ? Presence::kLive : Presence::kSuspect,
-                        damage.IntegrityOf(InstanceId(r.instance()))};
-  };
-  return Redundancy(record, facts_of).tolerance() >= 0;
+void KeepForBackups(View& view, ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece) {
+  auto* kept = view.Put<pb::UnknownRecord>(UnknownKey(ServerId(piece.server()), chunk, InstanceId(piece.instance())));
+  kept->set_version(record.version());
+  kept->set_since_ns(view.now_ns());
+  kept->set_until_ns(record.keep_until_ns());
+  kept->set_why(static_cast<uint32_t>(KeptBecause::kForBackup));
 }
 
 void UnknownReplicas::Register() { driver_.OnTask(pb::META_UNKNOWN, this, &UnknownReplicas::List); }
@@ -72,10 +75,25 @@ void UnknownReplicas::LookSoon() {
   next_ = std::min(next_, std::chrono::steady_clock::now() + pause_);
 }
 
+std::set<uint64_t> UnknownReplicas::ServersShortOfRoom() const {
+  std::set<uint64_t> servers;
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    if (IsShortOfRoom(&entry)) servers.insert(id.value);
+  }
+  return servers;
+}
+
 void UnknownReplicas::Tick() {
   auto now = std::chrono::steady_clock::now();
+  if (now >= next_room_check_) {
+    next_room_check_ = now + kRoomCheckInterval;
+    const std::set<uint64_t> before = std::exchange(short_of_room_, ServersShortOfRoom());
+    if (!std::ranges::includes(before, short_of_room_)) next_ = now;
+  }
   if (running_ || now < next_ || background_.stopping()) return;
-  const auto interval = std::clamp<Duration>(options_.keep_unknown / 10, kShortestInterval, kInterval);
+  const auto interval = options_.keep_unknown == Duration{}
+                            ? kInterval
+                            : std::clamp<Duration>(options_.keep_unknown / 10, kShortestInterval, kInterval);
   pause_ = pause_ == Duration{} ? interval : std::min(pause_ * 2, interval);
   next_ = now + pause_;
   running_ = true;
@@ -88,50 +106,67 @@ Task<void> UnknownReplicas::Run() {
   running_ = false;
 }
 
-Status UnknownReplicas::Drop(View& view, const Key& key, int64_t before_ns, size_t* dropped) {
+bool UnknownReplicas::Expiry::IsDue(const Key& key, const pb::UnknownRecord& record) const {
+  if (record.until_ns()) return record.until_ns() <= now_ns || short_of_room.contains(key.number(0));
+  return keep != Duration{} && (record.since_ns() <= now_ns - keep.count() || IsSpare(record));
+}
+
+Status UnknownReplicas::Drop(View& view, const Key& key, const Expiry& expiry, Dropped* dropped) {
   TRY_ASSIGN(const pb::UnknownRecord* record, view.Get<pb::UnknownRecord>(key));
   TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(key.number(1))));
-  if (!record || (record->since_ns() > before_ns && !IsSpare(*record))) return {};
-  bool in_use = chunk && FindPiece(*chunk, InstanceId(key.number(2)));
-  if (chunk && !in_use && !HasGoodReplica(servers_, damage_, *chunk)) return {};
+  if (!record || !expiry.IsDue(key, *record)) return {};
+  const ServerId server(static_cast<uint32_t>(key.number(0)));
+  const InstanceId instance(key.number(2));
+  bool in_use = chunk && FindPiece(*chunk, instance);
+  if (chunk && !in_use &&
+      RetentionOf(servers_, damage_, life_, ChunkId(key.number(1)), *chunk, server, instance) != Retention::kDelete)
+    return {};
   uint32_t version = record->version();
+  const int64_t until_ns = record->until_ns();
   view.Delete(key);
   if (in_use) return {};
   pb::ReplicaRecord replica;
   replica.set_server(static_cast<uint32_t>(key.number(0)));
   replica.set_instance(key.number(2));
-  records_.PutDrop(view, ChunkId(key.number(1)), replica, version);
-  ++*dropped;
+  records_.PutDrop(view, ChunkId(key.number(1)), replica, version, chunk != nullptr);
+  dropped->unknown += until_ns == 0;
+  dropped->early += until_ns > expiry.now_ns;
   return {};
 }
 
 Task<Status> UnknownReplicas::DropExpired() {
-  if (options_.keep_unknown == Duration{}) co_return Status();
-  int64_t before = WallClock() - options_.keep_unknown.count();
+  const Expiry expiry{WallClock(), options_.keep_unknown, ServersShortOfRoom()};
   Store::ScanOptions options;
   options.start = Key(KeyKind::kUnknown);
   options.end = options.start.PrefixEnd();
   options.max_records = kUnknownBatch;
-  options.filter = [before](const Key&, std::string_view value) {
+  options.filter = [expiry](const Key& key, std::string_view value) {
     pb::UnknownRecord record;
-    return record.ParseFromArray(value.data(), static_cast<int>(value.size())) &&
-           (record.since_ns() <= before || IsSpare(record));
+    return record.ParseFromArray(value.data(), static_cast<int>(value.size())) && expiry.IsDue(key, record);
   };
   while (!options.start.empty() && !background_.stopping()) {
     CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(options));
-    size_t dropped = 0;
+    Dropped dropped;
     auto op = [&](View& view) -> Status {
-      dropped = 0;
+      dropped = {};
       for (const ScannedRecord& record : found.records)
         view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(record.key.number(1))));
       for (const ScannedRecord& record : found.records) {
-        TRY(Drop(view, record.key, before, &dropped));
+        TRY(Drop(view, record.key, expiry, &dropped));
       }
       return {};
     };
     CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
-    if (dropped) {
-      LogWarning("deleting {} unknown replicas: the time to keep them is over, or others took their place", dropped);
+    if (dropped.early) {
+      journal_.Note(
+          {.kind = EventKind::kBackupWeakened,
+           .text = fmt::format(
+               "{} replicas that only earlier metadata backups need are deleted, as their disks are nearly full: take a new backup",
+               dropped.early)});
+    }
+    if (dropped.unknown) {
+      LogWarning("deleting {} unknown replicas: the time to keep them is over, or others took their place",
+                 dropped.unknown);
     }
     options.start = found.next;
   }

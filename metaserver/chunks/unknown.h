@@ -1,6 +1,8 @@
 // UnknownReplicas: what servers have and no record knows is kept aside, listed, and dropped after a long time.
 #pragma once
 
+#include <set>
+
 #include "common/proto/admin.pb.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/chunkservers.h"
@@ -13,34 +15,35 @@ namespace shoal::meta {
 
 class Background;
 class ChunkRecords;
+class Journal;
 class Reconciler;
 
 // Why a replica is kept. On disk: never reuse a number.
 enum class KeptBecause : uint32_t {
-  kNoRecord = 1,  // no file has its chunk
-  kNewer = 2,     // its version is above the record's
-  kOlder = 3,     // below it, and from before a restore
-  kSpare = 4,     // another was in its place, but no good one is in reach
-  kMoved = 5,     // the record has it at another server
+  kNoRecord = 1,   // no file has its chunk
+  kNewer = 2,      // its version is above the record's
+  kOlder = 3,      // below it, and from before a restore
+  kSpare = 4,      // another was in its place, but no good one is in reach
+  kMoved = 5,      // the record has it at another server
+  kForBackup = 6,  // its file has a newer copy of the chunk, but a metadata backup may name this one
 };
 
-// Whether a good replica of the record's version is in reach: its server is connected, and has told since it came that
-// it still has it. Without one, any other replica may be all there is of the chunk. A coded chunk needs k such parts.
-bool HasGoodReplica(const Chunkservers& servers, const KnownDamage& damage, const pb::ChunkRecord& record);
+// Part of the operation that deletes the record: keeps the piece until its `keep_until_ns`, or until room is short.
+void KeepForBackups(View& view, ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece);
 
 // One record (UnknownRecord) for each; the time that it is kept counts from when it was found first, over restarts.
-// After keep_unknown it becomes an order to drop, unless its chunk has it by then, or has no good replica; a spare one
-// does so as soon as there is a good one. Registers META_UNKNOWN. Namespace
-// thread; owner: ChunkService.
+// After keep_unknown it becomes an order to drop, unless its chunk has it by then, or may need it (retention.h); a
+// spare one does so as soon as it is not needed. Registers META_UNKNOWN. Namespace thread; owner: ChunkService.
 class UnknownReplicas {
  public:
   UnknownReplicas(Background& background, const MetaServerOptions& options, Driver& driver, Store& store,
-                  const Life& life, Chunkservers& servers, const KnownDamage& damage, ChunkRecords& records,
-                  Reconciler& reconciler)
+                  Journal& journal, const Life& life, Chunkservers& servers, const KnownDamage& damage,
+                  ChunkRecords& records, Reconciler& reconciler)
       : background_(background),
         options_(options),
         driver_(driver),
         store_(store),
+        journal_(journal),
         life_(life),
         servers_(servers),
         damage_(damage),
@@ -52,19 +55,32 @@ class UnknownReplicas {
   Status Forget(View& view, ServerId server, ChunkId chunk, InstanceId instance);
   // Called often: looks for those whose time is over now and then.
   void Tick();
+  void LookSoon();
   // The same at once (for tests).
   Task<Status> DropExpired();
 
  private:
   Task<Result<TxnId>> List(CallInfo info, const pb::MetaUnknownRequest& request, pb::MetaUnknownResponse& response);
-  void LookSoon();
   Task<void> Run();
-  Status Drop(View& view, const Key& key, int64_t before_ns, size_t* dropped);
+  // What decides whether the time of a replica is over. A plain value, for any thread.
+  struct Expiry {
+    int64_t now_ns = 0;
+    Duration keep{};
+    std::set<uint64_t> short_of_room;  // servers
+    bool IsDue(const Key& key, const pb::UnknownRecord& record) const;
+  };
+  struct Dropped {
+    size_t unknown = 0;
+    size_t early = 0;  // of those for backups
+  };
+  std::set<uint64_t> ServersShortOfRoom() const;
+  Status Drop(View& view, const Key& key, const Expiry& expiry, Dropped* dropped);
 
   Background& background_;
   const MetaServerOptions& options_;
   Driver& driver_;
   Store& store_;
+  Journal& journal_;
   const Life& life_;
   Chunkservers& servers_;
   const KnownDamage& damage_;
@@ -74,6 +90,8 @@ class UnknownReplicas {
   SteadyTime next_{};
   Duration pause_{};  // before it
   bool running_ = false;
+  SteadyTime next_room_check_{};
+  std::set<uint64_t> short_of_room_;  // at the last one
 };
 
 }  // namespace shoal::meta

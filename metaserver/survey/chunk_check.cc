@@ -120,6 +120,28 @@ Task<CheckOutcome> ChunkChecker::Check(ChunkId chunk, bool data) {
   co_return outcome;
 }
 
+Task<std::optional<CheckFinding>> ChunkChecker::AcceptOld(ChunkId chunk) {
+  Look look;
+  const Status looked = co_await LookAt(chunk, &look);
+  if (!looked || look.gone || IsCoded(look.record)) co_return std::nullopt;
+  auto is_trusted = [this](const pb::ReplicaRecord& r) {
+    const ServerEntry* server = servers_.registry().Find(ServerId(r.server()));
+    return servers_.IsLive(r.server()) && !Lags(r) && server->suspects() == 0 &&
+           damage_.IntegrityOf(InstanceId(r.instance())) != Integrity::kBad;
+  };
+  if (std::ranges::any_of(look.record.replicas(), is_trusted)) co_return std::nullopt;
+  const Status unforced = co_await Recover(chunk, look.record.version());
+  if (unforced) co_return std::nullopt;
+  const RecoveryRequest request{
+      .chunk = chunk, .version = look.record.version(), .for_write = false, .accept_old = true};
+  const Status forced = co_await recovery_.Recover(request);
+  if (forced) bad_.ServersChanged();
+  CheckFinding finding{.what = ScrubVerdict::kStale, .repaired = forced.has_value()};
+  finding.why = forced ? "a copy that may lack the latest writes is used from now on"
+                       : "no old copy was accepted: " + forced.error().message;
+  co_return finding;
+}
+
 Task<Status> ChunkChecker::LookAt(ChunkId chunk, Look* look) {
   auto op = [&](View& view) -> Status {
     *look = {};
@@ -181,7 +203,11 @@ void ChunkChecker::Judge(ChunkId chunk, uint32_t version, const std::vector<Copy
       case ErrorCode::kNoReplica:
         finding.what = why.code == ErrorCode::kNoReplica ? ScrubVerdict::kMissing : ScrubVerdict::kBad;
         // As in a report: no raise makes it good. Whether more than places are bad, its server says in the recovery.
-        bad_.Add(chunk, instance, ~0u, why.code == ErrorCode::kCorrupt);
+        if (why.code == ErrorCode::kCorrupt) {
+          bad_.Add(chunk, instance, ~0u, true);
+        } else {
+          bad_.AddAbsent(chunk, instance, ~0u, ServerId(copy.replica.server()));
+        }
         break;
       case ErrorCode::kVersionMismatch:
         if (!same) continue;

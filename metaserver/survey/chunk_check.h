@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <vector>
 
 #include "common/cluster/states.h"
@@ -51,6 +52,8 @@ class ChunkChecker {
                Builder& builder);
   // `data`: the bytes are read and verified, too, not only the tables.
   Task<CheckOutcome> Check(ChunkId chunk, bool data);
+  // If the chunk has no copy that is known to be current, makes the newest of the others so. Nothing: there is no need.
+  Task<std::optional<CheckFinding>> AcceptOld(ChunkId chunk);
 
  private:
   // A copy and its answer.

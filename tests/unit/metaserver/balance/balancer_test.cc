@@ -34,6 +34,7 @@ class BalancerTest : public testing::Test {
     server.capacity = server.free = capacity;
     server.replica_bytes = kReplica;
     server.Connect();
+    server.SendInventory();
     return server;
   }
   void AddFiles(int count) {

@@ -99,6 +99,16 @@ TEST_F(LaggingTest, ServersThatStopInTurnUnderAWriterLoseNoReplica) {
   EXPECT_TRUE(Keeps(1) && Keeps(2));
 }
 
+TEST_F(LaggingTest, UnderALiveWriterTheyDoNotWaitForTheOneThatStoppedLast) {
+  Member(2).Die();
+  Member(1).Freeze();
+  ASSERT_FALSE(client_->Report(inode_, extent_, 0));
+  for (int i : {0, 1}) Member(i).Die();
+  Member(1).Thaw();
+  for (int i : {1, 2}) Return(i);
+  EXPECT_EQ(client_->Grant(inode_).value().replicas_size(), 2);
+}
+
 TEST_F(LaggingTest, AWriterGoesOnOnceAnotherServerHasACopy) {
   FakeServer& spare = cluster_.AddServer();
   cluster_.loop.Sync([&] { spare.fail[pb::REPLICATE].assign(100, ErrorCode::kIo); });

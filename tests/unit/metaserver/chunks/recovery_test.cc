@@ -13,7 +13,7 @@ namespace {
 class RecoveryTest : public testing::Test {
  protected:
   void SetUp() override {
-    for (int i = 0; i < 3; i++) cluster.AddServer();
+    for (int i = 0; i < 3; i++) cluster.AddServer().SendInventory();
     client = &cluster.AddClient();
     inode = client->Create("file");
     auto granted = client->Grant(inode);

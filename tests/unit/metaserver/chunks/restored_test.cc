@@ -161,6 +161,7 @@ TEST_F(RestoredTest, TheNewestVersionIsTakenInAndOlderOnesAreLeftOut) {
 }
 
 TEST_F(RestoredTest, AnOlderVersionOfBeforeIsKeptAndNotDropped) {
+  ASSERT_EQ(client->Report(inode, extent, 0).value().version(), 2u);
   FakeServer& spare = Spare();
   cluster.loop.Sync([&] { spare.replicas[chunk] = FakeReplica{uint64_t{1} << 48 | 5000, 1, 9, true, false}; });
   // A replica of a chunk that no record knows: of a file that was made since.

@@ -22,6 +22,11 @@ bool HasJustDied(const MemberFacts& m) { return m.answer == Answer::kJustDied; }
 bool MayReturn(const MemberFacts& m) {
   return HasJustDied(m) || m.answer == Answer::kAway || m.answer == Answer::kGone;
 }
+bool IsExpected(const MemberFacts& m) { return MayReturn(m) && m.answer != Answer::kGone; }
+bool IsAbsent(const MemberFacts& m, bool written) {
+  return m.answer == Answer::kBad || (written && IsFrozen(m) && !m.exists);
+}
+bool MissedAFence(const MemberFacts& m) { return m.lagging && m.fenced && !m.verified; }
 bool IsWhole(const MemberFacts& m) { return Has(m) && !m.suspect && !m.in_doubt && !m.damaged; }
 bool Any(const Members& all, bool (*is)(const MemberFacts&)) {
   for (const MemberFacts& m : all) {
@@ -31,24 +36,26 @@ bool Any(const Members& all, bool (*is)(const MemberFacts&)) {
 }
 
 // The first rule that the choice of the source breaks, or null.
-const char* WrongSource(const Members& all, const RollCall& call) {
+const char* WrongSource(const Members& all, bool written, const RollCall& call) {
   const MemberFacts& source = all[call.source];
   if (!Has(source) || call.roles[call.source] != Role::kStays) return "the source has a replica, and stays";
-  if (call.doubtful != (source.in_doubt || source.suspect)) return "a doubt is told";
+  if (call.doubtful != (source.in_doubt || source.suspect || MissedAFence(source))) return "a doubt is told";
   const auto alike = std::ranges::count_if(all, [&](const MemberFacts& m) {
     return IsFrozen(m) && m.suspect && m.in_doubt && !m.rebooted && m.digest && m.digest == source.digest;
   });
   const bool only_times = source.in_doubt && !source.rebooted && alike > 1;
-  if (call.may_be_old != (source.suspect && !only_times)) return "the use of a suspect replica is reported";
-  if (source.suspect && !only_times && Any(all, MayReturn)) return "a suspect replica waits for all that may return";
-  if (source.lagging && Any(all, [](const MemberFacts& m) { return MayReturn(m) && !m.lagging; }))
-    return "one that lags waits for the current ones";
+  const bool old = source.suspect ? !only_times : source.lagging && source.rebooted;
+  if (call.may_be_old != old) return "the use of a replica that may be old is reported";
+  if (old && std::ranges::any_of(all, [&](const MemberFacts& m) { return MayReturn(m) || IsAbsent(m, written); }))
+    return "one that may be old waits for all that may return, with a server or with a disk";
+  if (MissedAFence(source) && Any(all, [](const MemberFacts& m) { return IsExpected(m) && !m.lagging; }))
+    return "one that lags waits for what readers may have seen";
   if (source.in_doubt && Any(all, HasJustDied)) return "one in doubt waits for those that have just died";
   for (size_t i = 0; i < all.size(); ++i) {
     const MemberFacts& m = all[i];
     if (!Has(m)) continue;
     if (source.suspect && !m.suspect) return "a suspect replica overwrites no other";
-    if (call.roles[i] == Role::kStarved || m.suspect != source.suspect) continue;
+    if (call.roles[i] == Role::kStarved || call.roles[i] == Role::kImpaired || m.suspect != source.suspect) continue;
     if (m.version > source.version) return "what an interrupted recovery has raised counts";
     if (m.version < source.version) continue;
     if (source.in_doubt && !m.in_doubt) return "one in doubt overwrites none that is sure";
@@ -68,7 +75,7 @@ const char* WrongRoles(const Members& all, bool written, uint32_t min_copies, co
     if (call.roles[i] == Role::kStays) {
       if (!usable) return "only what is frozen and usable stays";
     } else if (usable || m.answer == Answer::kStuck) {
-      if (!m.starved && m.apart == 0) return "nobody is left out without a reason";
+      if (!m.starved && !m.impaired && m.apart == 0) return "nobody is left out without a reason";
       if (staying < min_copies) return "a live replica is left out only while min-copies stay";
     }
   }
@@ -81,7 +88,7 @@ const char* Wrong(const Members& all, bool written, uint32_t min_copies) {
   const MemberFacts& awaited = all[call.awaited];
   switch (call.verdict) {
     case Verdict::kRaise:
-      if (const char* wrong = WrongSource(all, call)) return wrong;
+      if (const char* wrong = WrongSource(all, written, call)) return wrong;
       return WrongRoles(all, written, min_copies, call);
     case Verdict::kPlaceAnew:
       if (written || !call.doubtful) return "what was committed is never begun anew, and a doubt is told";
@@ -98,10 +105,12 @@ const char* Wrong(const Members& all, bool written, uint32_t min_copies) {
     case Verdict::kAwaitUnsynced:
       return HasJustDied(awaited) && all[call.source].in_doubt ? nullptr : "only a doubt is waited out";
     case Verdict::kAwaitCurrent:
-      return MayReturn(awaited) && !awaited.lagging && all[call.source].lagging ? nullptr : "only a lag is waited out";
+      return IsExpected(awaited) && !awaited.lagging && MissedAFence(all[call.source]) ? nullptr
+                                                                                       : "only a lag is waited out";
     case Verdict::kAwaitSynced:
-      if (Any(all, [](const MemberFacts& m) { return Has(m) && !m.suspect; })) return "one that is not suspect is used";
-      return MayReturn(awaited) ? nullptr : "it waits for one that may return";
+      if (Any(all, [](const MemberFacts& m) { return Has(m) && !m.suspect && !(m.lagging && m.rebooted); }))
+        return "one that is not suspect is used";
+      return MayReturn(awaited) || IsAbsent(awaited, written) ? nullptr : "it waits for one that may return";
   }
   return "the verdict is known";
 }
@@ -152,6 +161,9 @@ const Trait kFull = [](MemberFacts& m) { m.full = true; };
 const Trait kStarved = [](MemberFacts& m) { m.starved = true; };
 const Trait kRaised = [](MemberFacts& m) { m.version = 2; };
 const Trait kLagging = [](MemberFacts& m) { m.lagging = true, m.version = 0; };
+const Trait kFenced = [](MemberFacts& m) { m.fenced = true; };
+const Trait kVerified = [](MemberFacts& m) { m.verified = true; };
+const Trait kImpaired = [](MemberFacts& m) { m.impaired = true; };
 const Trait kAhead = [](MemberFacts& m) { m.applied = 9; };
 
 TEST(RollCall, EveryLoneMember) {
@@ -169,6 +181,8 @@ TEST(RollCall, EveryChainOfThree) {
   CheckAll(Kinds({kSuspect, kRebooted, kDamaged, kRaised}), 3);
   CheckAll(Kinds({kMissing, kFailed, kFull, kStarved}), 3);
   CheckAll(Kinds({kMissing, kSuspect, kInDoubt, kLagging}), 3);
+  CheckAll(Kinds({kRebooted, kLagging, kFenced, kVerified}), 3);
+  CheckAll(Kinds({kMissing, kSuspect, kDamaged, kImpaired}), 3);
 }
 
 TEST(RollCall, EveryChainOfFour) { CheckAll(Kinds({kSuspect, kStarved}), 4); }
@@ -206,6 +220,16 @@ TEST(RollCall, TwoEqualOnesThatOnlyTheirTimesAccuseDoNotWaitForEver) {
   all[1].rebooted = false;
   all[1].digest = 8;
   EXPECT_EQ(CallRoll(all, true, 2).verdict, RollCall::Verdict::kAwaitSynced);
+}
+
+TEST(RollCall, AnOperatorGivesUpOnlyWhatNoServerOrDiskCanBringBack) {
+  Members all{{.suspect = true}, {.exists = false}};
+  EXPECT_EQ(CallRoll(all, true, 2).verdict, Verdict::kAwaitSynced);
+  EXPECT_EQ(CallRoll(all, true, 2, true).verdict, Verdict::kRaise);
+  all[1].disk_down = true;
+  EXPECT_EQ(CallRoll(all, true, 2, true).verdict, Verdict::kAwaitSynced);
+  all[1] = {.answer = Answer::kGone};
+  EXPECT_EQ(CallRoll(all, true, 2, true).verdict, Verdict::kAwaitSynced);
 }
 
 TEST(RollCall, SuspectOnesDoNotOutvoteAnother) {

@@ -484,9 +484,14 @@ TEST_F(ServiceTest, InventoryKeepsWhatMayBeTheLastCopy) {
     return {};
   }));
   EXPECT_FALSE(ordered);
-  // Until a good one is back.
+  // One good replica is not enough.
   back.SendInventory();
   EXPECT_EQ(found.SendInventory(), 1);
+  EXPECT_TRUE(IsKept(found, InstanceId(found.replicas[extent.chunk()].instance)));
+  for (int i : {0, 2}) {
+    cluster.server(extent.replicas(i).server()).Connect();
+    cluster.server(extent.replicas(i).server()).SendInventory();
+  }
   EXPECT_TRUE(cluster.Eventually([&] { return !found.replicas.contains(extent.chunk()); }));
 }
 
@@ -535,8 +540,10 @@ TEST_F(ServiceTest, WhatMayBeTheLastCopyOutlivesTheTimeToKeepIt) {
   found.SendInventory();
   EXPECT_TRUE(cluster.Eventually([&] { return !found.replicas.contains(123456); }));
   EXPECT_TRUE(found.replicas.contains(extent.chunk()));
-  back.Connect();
-  back.SendInventory();
+  for (const pb::Replica& replica : extent.replicas()) {
+    cluster.server(replica.server()).Connect();
+    cluster.server(replica.server()).SendInventory();
+  }
   EXPECT_TRUE(cluster.Eventually([&] { return !found.replicas.contains(extent.chunk()); }));
 }
 

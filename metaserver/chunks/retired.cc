@@ -1,0 +1,84 @@
+#include "metaserver/chunks/retired.h"
+
+#include <algorithm>
+
+#include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/room.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr int kMaxRetired = 32;  // of one chunk
+
+void ClearRetiredDigests(pb::ChunkRecord* record) {
+  for (pb::ReplicaRecord& retired : *record->mutable_retired()) retired.clear_digest();
+}
+
+}  // namespace
+
+const pb::ReplicaRecord* FindRetired(const pb::ChunkRecord& record, InstanceId instance) {
+  const auto found = std::ranges::find(record.retired(), instance.value, &pb::ReplicaRecord::instance);
+  return found == record.retired().end() ? nullptr : &*found;
+}
+
+void AddRetired(pb::ChunkRecord* record, pb::ReplicaRecord piece) {
+  if (!piece.part() && record->retired_changed_ns() != record->changed_ns()) {
+    ClearRetiredDigests(record);
+    record->set_retired_changed_ns(record->changed_ns());
+  }
+  if (record->retired_size() >= kMaxRetired) record->mutable_retired()->DeleteSubrange(0, 1);
+  *record->add_retired() = std::move(piece);
+}
+
+pb::ReplicaRecord* MutableRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record, InstanceId instance) {
+  if (!FindRetired(record, instance)) return nullptr;
+  return &*std::ranges::find(*view.MutableChunk(chunk)->mutable_retired(), instance.value,
+                             &pb::ReplicaRecord::instance);
+}
+
+void RemoveRetired(pb::ChunkRecord* record, InstanceId instance) {
+  auto& retired = *record->mutable_retired();
+  const auto found = std::ranges::find(retired, instance.value, &pb::ReplicaRecord::instance);
+  if (found != retired.end()) retired.erase(found);
+  if (retired.empty()) record->clear_retired_changed_ns();
+}
+
+bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::ReplicaRecord& retired) {
+  if (retired.digest() == 0 || IsCoded(record) != (retired.part() != 0)) return false;
+  if (IsCoded(record)) return retired.lagging_version() == record.version();
+  // A restored record knows nothing of the writes since its backup.
+  return retired.lagging_version() > VersionFloor(life) && record.retired_changed_ns() == record.changed_ns();
+}
+
+void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
+  if (std::ranges::any_of(record.retired(), &pb::ReplicaRecord::digest)) ClearRetiredDigests(view.MutableChunk(chunk));
+}
+
+Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, const Life& life, ChunkId chunk,
+                      const pb::ChunkRecord& record, ServerId server, InstanceId instance) {
+  auto confirmed = [&, now = BootNow()](const pb::ReplicaRecord& piece) {
+    const ServerEntry* holder = servers.registry().Find(ServerId(piece.server()));
+    const bool sure =
+        holder && HasReported(*holder) && (piece.part() || holder->suspects() == 0) && !HasPendingRaise(record);
+    return ReplicaFacts{sure ? servers.PresenceOf(piece.server(), now) : Presence::kSuspect,
+                        damage.IntegrityOf(InstanceId(piece.instance()))};
+  };
+  const Redundancy redundancy = servers.RedundancyOf(record, damage);
+  const pb::ReplicaRecord* retired = FindRetired(record, instance);
+  const pb::ReplicaRecord* successor = PieceOn(record, server);
+  const ServerEntry* own = servers.registry().Find(server);
+  return DecideRetention({.wanted = redundancy.wanted(),
+                          .needed = redundancy.needed(),
+                          .whole = Redundancy(record, confirmed).good(),
+                          .in_reach = redundancy.recoverable(),
+                          .missing = redundancy.missing() > 0,
+                          .lost_blocks = !record.lost_blocks().empty() || damage.lost_blocks.contains(chunk) ||
+                                         damage.undecodable.contains(chunk),
+                          .current = retired && IsCurrent(life, record, *retired),
+                          .unexamined = retired && retired->absent(),
+                          .replaced = successor && !Lags(*successor) && confirmed(*successor).good(),
+                          .needs_room = own && HasReported(*own) && IsNearlyFull(own)});
+}
+
+}  // namespace shoal::meta

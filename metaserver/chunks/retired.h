@@ -1,0 +1,28 @@
+// Retired pieces: a chunk's record lists the replicas and parts that have left it, until their files are deleted.
+#pragma once
+
+#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/chunks/retention.h"
+#include "metaserver/txn/view.h"
+
+namespace shoal::meta {
+
+// Null: the record does not list it.
+const pb::ReplicaRecord* FindRetired(const pb::ChunkRecord& record, InstanceId instance);
+// Lists a piece, whose `digest` is that of the chunk's present content or 0. The list is bounded: the oldest entry
+// goes.
+void AddRetired(pb::ChunkRecord* record, pb::ReplicaRecord piece);
+// Part of an operation that has read the record. Null: it does not list the piece.
+pb::ReplicaRecord* MutableRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record, InstanceId instance);
+void RemoveRetired(pb::ChunkRecord* record, InstanceId instance);
+
+// The chunk has not been written since the piece left. It is used only if its checksum table proves that, too.
+bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::ReplicaRecord& retired);
+// Part of every operation that lets the chunk be written: no retired replica is current from now on.
+void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record);
+
+// DecideRetention for a file of `server` that is none of the record's pieces, as the servers are now.
+Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, const Life& life, ChunkId chunk,
+                      const pb::ChunkRecord& record, ServerId server, InstanceId instance);
+
+}  // namespace shoal::meta
