@@ -22,7 +22,7 @@ Task<Result<std::shared_ptr<Connection>>> Peers::Get(std::string address, int la
   Result<std::shared_ptr<Connection>> connection = co_await channel.Get(timeout);
   Status outcome;
   if (!connection) outcome = Fail(connection.error());
-  unreached_.Note(address, outcome);
+  if (!left_out_.contains(address)) unreached_.Note(address, outcome);
   co_return connection;
 }
 

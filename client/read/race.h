@@ -1,6 +1,8 @@
 // The state of one piece that the Reader has under way.
 #pragma once
 
+#include <algorithm>
+
 #include "client/read/reader.h"
 
 namespace shoal::client {
@@ -22,6 +24,11 @@ struct Reader::Race {
       : Race(loop, std::move(s), i, std::move(l), range.first * kBlockSize, range.count * kBlockSize) {}
   const ReplicaPlace& place(size_t which) const {
     return location->coded ? location->coded->parts[which] : location->replicas[which];
+  }
+  bool LocationSeemsOld() const {
+    return std::ranges::any_of(failures, [](const auto& failure) {
+      return failure.second.code == ErrorCode::kNoReplica || failure.second.code == ErrorCode::kVersionMismatch;
+    });
   }
 
   StatePtr state;

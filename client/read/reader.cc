@@ -147,7 +147,7 @@ Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t
     }
     Result<Payload> bytes;
     if (location->coded) bytes = co_await ReadCoded(state, index, location, begin, stop);
-    else bytes = co_await ReadReplicated(state, index, location, begin, stop);
+    else bytes = co_await ReadReplicated(state, index, location, begin, stop, round == 0);
     if (bytes) {
       const size_t got = PayloadSize(*bytes);
       core_.bytes_read.Add(got);
@@ -173,9 +173,9 @@ Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t
 // ---- replicas ----
 
 Task<Result<Payload>> Reader::ReadReplicated(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
-                                             uint32_t end) {
+                                             uint32_t end, bool cached) {
   const uint32_t first = RoundDown(begin);
-  CO_TRY_ASSIGN(const Buffer blocks, co_await RunRace(state, index, location, first, RoundUp(end) - first));
+  CO_TRY_ASSIGN(const Buffer blocks, co_await RunRace(state, index, location, first, RoundUp(end) - first, cached));
   co_return Payload(1, blocks.Slice(begin - first, end - begin));
 }
 
@@ -218,7 +218,7 @@ std::vector<size_t> Reader::Order(const Location& location, uint32_t begin, bool
 }
 
 Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
-                                     uint32_t length) {
+                                     uint32_t length, bool cached) {
   auto race = std::make_shared<Race>(core_.loop, state, index, location, begin, length);
   std::vector<size_t> order = Order(*location, begin, state->size() <= kSmallFile);
   std::unique_ptr<EventLoop::Timer> timer;
@@ -237,7 +237,7 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
       StartTurn(race, order[started]);
       continue;
     }
-    if (race->running == 0) break;
+    if (race->running == 0 || (cached && late && race->LocationSeemsOld())) break;
     const Duration next = started < order.size() ? core_.options.hedge_after - idle : core_.options.hedge_after;
     timer = WakeAfter(race, next);
     co_await race->changed.Wait();
@@ -247,6 +247,7 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
   if (!order.empty() && !location->replicas[order[0]].address.empty())
     core_.session.waits().Note(pb::READ_CHUNK, location->replicas[order[0]].address, began);
   if (race->won) co_return std::move(race->bytes);
+  if (race->running > 0) co_return Fail(ErrorCode::kTimeout, "a replica is late, and the chunk may have moved");
   bool damaged = std::ranges::any_of(race->failures, [](const auto& f) { return PartSource::IsDamage(f.second.code); });
   if (!damaged || length <= kBlockSize) co_return Fail(WhyLost(*race));
   Result<Buffer> halves = co_await ReadHalves(state, index, location, begin, length);

@@ -40,9 +40,11 @@ class Reader {
   struct Pieces;
   class Parts;
   Task<void> ReadOneOf(StatePtr state, uint64_t index, uint32_t begin, uint32_t end, Pieces* pieces, size_t which);
+  // `cached`: the location may be outdated. If a replica says so, one that is late is not awaited.
   Task<Result<Payload>> ReadReplicated(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
-                                       uint32_t end);
-  Task<Result<Buffer>> RunRace(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin, uint32_t length);
+                                       uint32_t end, bool cached);
+  Task<Result<Buffer>> RunRace(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin, uint32_t length,
+                               bool cached = false);
   Task<Result<Buffer>> ReadHalves(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
                                   uint32_t length);
   void StartTurn(const std::shared_ptr<Race>& race, size_t which);

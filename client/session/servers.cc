@@ -49,7 +49,7 @@ Task<Result<std::shared_ptr<Connection>>> Servers::Connect(std::string address, 
   Status outcome;
   if (!connection) outcome = Fail(connection.error());
   if (!connection && connection.error().reason == ErrorReason::kNoAnswer) links_.NoteLate(address);
-  if (!closed_ && !links_.IsBroken(address)) unreached.Note(address, outcome);
+  if (!closed_ && !links_.IsBroken(address) && !links_.IsLeftOut(address)) unreached.Note(address, outcome);
   co_return connection;
 }
 

@@ -9,10 +9,11 @@ namespace shoal {
 namespace {
 
 constexpr Duration kProbeInterval = 1s, kProbeTimeout = 2s;
+constexpr Duration kLongestProbeInterval = 5s;
 constexpr size_t kProbeBytes = 16 << 10;  // more than a jumbo frame
 constexpr size_t kBulkBytes = 256 << 10;
 constexpr size_t kProgressBytes = 2 << 10;  // more than one ordinary packet
-constexpr int kBulkRest = 8;                // times as long as a bulk probe took: the link may be needed for data
+constexpr int kRestFactor = 8;              // times as long as a probe took: the link may be needed for data
 
 uint32_t CeilMilliseconds(Duration time) {
   return static_cast<uint32_t>(std::chrono::ceil<std::chrono::milliseconds>(time).count());
@@ -28,9 +29,10 @@ class Prober::Link {
 
   static Task<void> Run(std::shared_ptr<Link> self) {
     while (!self->closed_) {
-      const SteadyTime next = Now() + kProbeInterval;
+      const SteadyTime began = Now();
       co_await self->Probe();
       co_await self->ProbeBulk();
+      const SteadyTime next = began + self->Interval();
       if (self->closed_ || Now() >= next) continue;
       const auto alarm = self->loop_.RunAfter(next - Now(), [link = self.get()] { link->wake_.WakeAll(); });
       co_await self->wake_.Wait();
@@ -44,7 +46,11 @@ class Prober::Link {
     wake_.WakeAll();
   }
 
-  void set_target(const pb::ProbeTarget& target) { target_ = target; }
+  void set_target(const pb::ProbeTarget& target) {
+    if (target.bulk() && !target_.bulk()) wake_.WakeAll();
+    target_ = target;
+  }
+
   bool has_report() const { return last_.began != SteadyTime{}; }
 
   pb::ProbeReport Report() const {
@@ -68,6 +74,12 @@ class Prober::Link {
     Duration took{0};
   };
 
+  // Longer on a slow link, unless the metaserver is looking into it.
+  Duration Interval() const {
+    if (failures_ > 0 || target_.bulk()) return kProbeInterval;
+    return std::clamp(kRestFactor * std::min(last_.took, before_.took), kProbeInterval, kLongestProbeInterval);
+  }
+
   Task<void> Probe() {
     const SteadyTime began = Now();
     const Result<Duration> took = co_await Exchange();
@@ -75,7 +87,7 @@ class Prober::Link {
     failures_ = took ? 0 : failures_ + 1;
     if (took) co_return;
     why_ = WhyUnreached::Of(took.error());
-    channel_.Disconnect(took.error());  // TCP's backoff would hide that the link has healed
+    if (channel_.current()) channel_.Disconnect(took.error());  // TCP's backoff would hide that the link has healed
   }
 
   // How long the small and the large message took together.
@@ -105,7 +117,7 @@ class Prober::Link {
     const Status echoed = co_await Echo(connection, kBulkBytes);
     if (!echoed) channel_.Disconnect(echoed.error());
     bulk_before_ = std::exchange(last_bulk_, Now() - began);
-    next_bulk_ = Now() + kBulkRest * std::min(last_bulk_, bulk_before_);
+    next_bulk_ = Now() + kRestFactor * std::min(last_bulk_, bulk_before_);
   }
 
   Task<Status> Echo(std::shared_ptr<Connection> connection, size_t bytes) {

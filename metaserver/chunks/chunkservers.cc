@@ -130,7 +130,8 @@ std::vector<PlacementCandidate> Chunkservers::Candidates(std::string_view storag
   std::erase_if(candidates, [this](const PlacementCandidate& c) { return reach_.IsCutOff(c.server); });
   for (PlacementCandidate& c : candidates) {
     for (const auto& [id, entry] : registry_.all()) {
-      if (id != c.server && reach_.Apart(id, c.server)) c.apart.push_back(id);
+      // Nobody reaches an impaired holder, and a new copy is to take its place.
+      if (id != c.server && entry.impairment == Impairment::kNone && reach_.Apart(id, c.server)) c.apart.push_back(id);
     }
   }
   return candidates;

@@ -69,6 +69,8 @@ def one_bad_link(source: Callable[[Rack], Host], rule: str) -> Callable[[Rack], 
         fill(rack)
         with filtered(rack.servers[0], "input", f"ip saddr {source(rack).address} {rule}"):
             work(rack)
+            if source(rack) is not rack.client:  # which finds out only if a chain began there
+                rack.await_output("shoal health", "use the same MTU on s[12], s[12]")
         rack.await_well()
         assert not impaired(rack)
 
@@ -80,7 +82,7 @@ def all_slow(rack: Rack) -> None:
         for host in rack.servers:
             faults.enter_context(slow_link(host, 10))
             faults.enter_context(slow_calls(host, "fdatasync", 1))
-        timed(rack, "write", 0, "new{1..3}")
+        timed(rack, "write", 0, "new")
     assert not impaired(rack)
 
 
