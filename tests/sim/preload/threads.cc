@@ -62,7 +62,8 @@ void Lock(pthread_mutex_t* mutex) {
 
 void Unlock(pthread_mutex_t* mutex) {
   auto& state = mutex->__data;
-  if (state.__count == 0 || --state.__count > 0) return;
+  if (state.__count > 0) --state.__count;
+  if (state.__count > 0) return;
   if (state.__lock) WakeAll(PrivateKey(mutex));
   state.__owner = state.__lock = 0;
 }
