@@ -41,7 +41,8 @@ void Backups::Start() {
 }
 
 void Backups::SetKept(std::vector<FoundBackup> kept) {
-  newest_gauge_.Set(kept.empty() ? 0 : kept.back().header.time_ns / 1'000'000'000);
+  newest_ns_ = kept.empty() ? 0 : kept.back().header.time_ns;
+  newest_gauge_.Set(newest_ns_ / 1'000'000'000);
   std::lock_guard lock(mutex_);
   kept_ = std::move(kept);
 }

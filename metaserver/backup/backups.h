@@ -35,6 +35,8 @@ class Backups {
   void Fill(pb::BackupState* out) const;
   // None of its backups, nor an earlier metaserver's, has anything newer than this; 0: it makes none.
   const std::atomic<int64_t>& begun_ns() const { return begun_ns_; }
+  // The time of the newest complete one; INT64_MAX: it makes none.
+  const std::atomic<int64_t>& newest_ns() const { return newest_ns_; }
   // A message that tells to use a BACKUP, with the path of the newest in its place, if there is one.
   std::string NameIn(std::string message) const;
 
@@ -54,6 +56,7 @@ class Backups {
   const std::string dir_;
   const int64_t started_ns_;
   std::atomic<int64_t> begun_ns_{dir_.empty() ? 0 : started_ns_};
+  std::atomic<int64_t> newest_ns_{dir_.empty() ? INT64_MAX : 0};
   Gauge& newest_gauge_;
   Gauge& failed_gauge_;
   mutable std::mutex mutex_;  // guards the next four

@@ -46,7 +46,8 @@ Result<Adopter::Outcome> Adopter::Offer(View& view, ServerId server, const pb::R
   if (IsCoded(record) && report.version() > record.version() && LEFT_OUT("adopt:newest")) return Outcome::kRefused;
   // The backup knows why it left. A higher version shows that it has rejoined since.
   const pb::ReplicaRecord* retired = FindRetired(record, InstanceId(report.instance()));
-  if (retired && report.version() <= retired->lagging_version()) return Outcome::kRefused;
+  if (retired && report.version() <= (record.adopted() ? retired->lagging_version() + 1 : record.version()))
+    return Outcome::kRefused;
   pb::ReplicaRecord piece;
   piece.set_server(server.value);
   piece.set_instance(report.instance());

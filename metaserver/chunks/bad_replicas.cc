@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kReportsAtOnce = 8;
 constexpr Duration kFirstReportPause = 1s, kLongestReportPause = 60s;
-constexpr Duration kLostPause = 600s;  // of a block that is good nowhere: it may be overwritten
+constexpr Duration kFirstLostPause = 10s, kLostPause = 600s;  // of a block that is good nowhere: it may be overwritten
 
 }  // namespace
 
@@ -23,6 +23,7 @@ void BadReplicas::Add(ChunkId chunk, InstanceId instance, uint32_t version, bool
   auto [it, fresh] = replicas_.emplace(instance, Replica{.version = version});
   if (fresh) due_.emplace(SteadyTime{}, instance);
   damage_.bad.emplace(instance, BadCopy{.chunk = chunk, .damaged = damaged}).first->second.damaged &= damaged;
+  ++damage_.reports;
   it->second.again = true;
   it->second.forgotten = false;
   Wake(instance);
@@ -89,6 +90,9 @@ void BadReplicas::Forget(InstanceId instance) {
 }
 
 void BadReplicas::Tick() {
+  for (InstanceId instance : std::exchange(damage_.healed, {})) {
+    if (replicas_.contains(instance)) Wake(instance);
+  }
   auto now = std::chrono::steady_clock::now();
   while (running_ < kReportsAtOnce && !background_.stopping() && !due_.empty() && due_.begin()->first <= now) {
     InstanceId instance = due_.begin()->second;
@@ -136,9 +140,17 @@ Task<void> BadReplicas::Run(InstanceId instance) {
   request.bad = instance;
   request.version = replica.version;
   request.damaged = copy.damaged;
+  request.absent = replica.absent_on || copy.stale;
   request.for_write = false;
   Place place = Place::kNowhere;
-  auto hand_over = [&](View& view) { return HandOverPart(view, copy.chunk, instance, news, &place); };
+  bool has_donors = false;
+  auto hand_over = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy.chunk));
+    has_donors = record && !record->retired().empty();
+    // A recovery of a chunk with lost blocks reads all its replicas, so one serves for all.
+    if (record && copy.damaged && !record->lost_blocks().empty()) request.version = record->version();
+    return HandOverPart(view, copy.chunk, instance, news, &place);
+  };
   const Result<TxnId> looked = co_await driver_.Execute(hand_over);
   Status done;
   if (!looked) done = Fail(looked.error());
@@ -159,7 +171,9 @@ Task<void> BadReplicas::Run(InstanceId instance) {
              copy.chunk.value, lost->second.count, lost->second.first),
          .chunk = copy.chunk,
          .cause = journal_.About(copy.chunk)});
-    replica.sleeps_until = due_.emplace(std::chrono::steady_clock::now() + kLostPause, instance)->first;
+    // A server that has just brought a retired replica back may not have been in reach yet.
+    replica.pause = has_donors ? std::clamp(replica.pause * 8, kFirstLostPause, kLostPause) : kLostPause;
+    replica.sleeps_until = due_.emplace(std::chrono::steady_clock::now() + replica.pause, instance)->first;
   } else if (done || done.error().code == ErrorCode::kNotFound) {
     Forget(instance);
   } else {

@@ -40,8 +40,10 @@ struct KnownDamage {
   std::map<ChunkId, LostBlocks> lost_blocks;   // chunks damaged everywhere
   std::map<ChunkId, Undecodable> undecodable;  // at the last try
   TxnId doubt_txn;                             // of the last recovery that had only replicas in doubt (SyncAllResponse)
+  uint64_t reports = 0;                        // of bad replicas and parts, so far
   bool loading = false;                        // what the records say of losses and repairs is not all in memory yet
   std::deque<std::pair<TxnId, ChunkId>> doubts;  // the latest of those recoveries, oldest first
+  std::vector<InstanceId> healed;                // their chunks have no lost blocks any more; BadReplicas takes them
 
   void AddDoubt(ChunkId chunk, TxnId txn);
   // Whether unsynced writes to the chunk may have been lost after that transaction.

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "metaserver/chunks/builder.h"
+#include "metaserver/chunks/redundancy.h"
 
 namespace shoal::meta {
 
@@ -63,7 +64,7 @@ class PartRepairer {
   Task<bool> FindWrong(ChunkId chunk, const pb::ChunkRecord* record);
   // Lets bad parts count again that verify from end to end, as after the repair of a disk.
   Task<void> FindRecovered(ChunkId chunk, const pb::ChunkRecord* record);
-  // Puts a retired part back, if it verifies from end to end and its successor is not good. An error: try again.
+  // Puts a retired part back, if it has its digest and is better than its successor. An error: try again.
   Task<Status> Recall(ChunkId chunk, InstanceId instance);
 
  private:
@@ -103,7 +104,8 @@ class PartRepairer {
   // part_repair_recheck.cc
   Task<Result<bool>> HasItsDigest(ChunkId chunk, uint32_t version, const pb::ReplicaRecord* part, bool table_only);
   // The record's parts with the retired one among them; none: the chunk would gain nothing.
-  std::vector<pb::ReplicaRecord> PartsWith(const View& view, const pb::ChunkRecord* record, InstanceId instance) const;
+  std::vector<pb::ReplicaRecord> PartsWith(const View& view, const pb::ChunkRecord* record, InstanceId instance,
+                                           Integrity integrity) const;
 
   Background& background_;
   Driver& driver_;

@@ -48,7 +48,7 @@ Task<void> PartRepairer::FindRecovered(ChunkId chunk, const pb::ChunkRecord* rec
 }
 
 std::vector<pb::ReplicaRecord> PartRepairer::PartsWith(const View& view, const pb::ChunkRecord* record,
-                                                       InstanceId instance) const {
+                                                       InstanceId instance, Integrity integrity) const {
   const pb::ReplicaRecord* retired = record ? FindRetired(*record, instance) : nullptr;
   if (!retired || !IsCurrent(view.file_system().life, *record, *retired)) return {};
   std::vector<pb::ReplicaRecord> parts{*retired};
@@ -57,7 +57,7 @@ std::vector<pb::ReplicaRecord> PartRepairer::PartsWith(const View& view, const p
   for (const pb::ReplicaRecord& part : record->parts()) {
     if (part.part() != retired->part() && part.server() != retired->server()) {
       parts.push_back(part);
-    } else if (!servers_.IsDead(part.server()) && !damage_.IsBad(InstanceId(part.instance()))) {
+    } else if (!servers_.IsDead(part.server()) && damage_.IntegrityOf(InstanceId(part.instance())) <= integrity) {
       return {};
     }
   }
@@ -68,9 +68,10 @@ Task<Status> PartRepairer::Recall(ChunkId chunk, InstanceId instance) {
   std::vector<pb::ReplicaRecord> parts;
   uint32_t version = 0;
   bool verified = false;
+  Integrity integrity = Integrity::kGood;
   auto put_back = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    parts = PartsWith(view, record, instance);
+    parts = PartsWith(view, record, instance, integrity);
     if (parts.empty()) return {};
     version = record->version();
     if (!verified) return {};
@@ -82,10 +83,15 @@ Task<Status> PartRepairer::Recall(ChunkId chunk, InstanceId instance) {
   };
   CO_TRY(co_await driver_.Execute(put_back));
   if (parts.empty()) co_return Status();
-  const Result<bool> right = co_await HasItsDigest(chunk, version, parts.data(), false);
+  Result<bool> right = co_await HasItsDigest(chunk, version, parts.data(), false);
+  if (!right && right.error().code == ErrorCode::kCorrupt) {  // its other blocks still help
+    integrity = Integrity::kDamaged;
+    right = co_await HasItsDigest(chunk, version, parts.data(), true);
+  }
   if (!right && !IsReplicaError(right.error().code)) co_return Fail(right.error());
   verified = right && *right;
   CO_TRY(co_await driver_.Execute(put_back, CommitLevel::kDurable));
+  if (verified && !parts.empty() && integrity == Integrity::kDamaged) bad_.Add(chunk, instance, UINT32_MAX, true);
   co_return Status();
 }
 

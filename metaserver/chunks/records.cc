@@ -66,7 +66,7 @@ void ChunkRecords::Retire(View& view, ChunkId chunk, pb::ChunkRecord* record, pb
                    .server = server,
                    .cause = journal_.About(chunk)});
   });
-  piece.set_lagging_version(record->version());
+  piece.set_lagging_version(ExpectedVersion(*record, piece));
   piece.set_absent(servers_.IsDead(server.value));
   if (record->written() && servers_.registry().Find(server)) AddRetired(record, std::move(piece));
 }

@@ -171,7 +171,7 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
 
   Status done = co_await Carry(&plan, request);
   if (!done && done.error().code == ErrorCode::kUnavailable) servers_.NeedHolders(plan.record);
-  if (!done && plan.untouched) {
+  if (!done && (plan.untouched || plan.outdated)) {
     auto withdraw = [&](View& view) { return Withdraw(view, request->chunk, plan); };
     CO_TRY(co_await driver_.Execute(withdraw));
   }
@@ -232,9 +232,10 @@ Status Recovery::Withdraw(View& view, ChunkId chunk, const Plan& plan) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
   if (!record || record->pending_version() != plan.new_version) return {};
   auto* changed = view.MutableChunk(chunk);
+  if (pb::ReplicaRecord* outdated = MutableRetired(view, chunk, *changed, plan.outdated)) outdated->clear_digest();
+  if (!plan.untouched) return {};
   changed->clear_pending_version();
   changed->set_lease(plan.lease_before);  // it has fenced nobody
-  if (pb::ReplicaRecord* outdated = MutableRetired(view, chunk, *changed, plan.outdated)) outdated->clear_digest();
   return {};
 }
 
@@ -312,8 +313,8 @@ void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& froz
 // Its checksum table and its version say more than its server can know.
 void Recovery::JudgeAge(const pb::ChunkRecord& record, Member* member) {
   pb::FreezeReplicaResponse& frozen = member->frozen;
-  const bool outdated =
-      frozen.exists() && (member->retired || frozen.version() < ExpectedVersion(record, member->replica));
+  const bool unsure = member->retired && (!member->replica.digest() || frozen.in_doubt());
+  const bool outdated = frozen.exists() && (unsure || frozen.version() < ExpectedVersion(record, member->replica));
   if (!member->verified() && !outdated) return;
   frozen.set_suspect(!member->verified());
   frozen.set_in_doubt(frozen.suspect());
@@ -372,7 +373,7 @@ MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
                     .restarted = entry && entry->restarted_ns > plan.record.created_ns(),
                     .lagging = Lags(member.replica),
                     .verified = member.verified(),
-                    .fenced = plan.record.fenced(),
+                    .fenced = plan.record.fenced() || member.retired,
                     .impaired = servers_.IsImpaired(server.value),
                     .disk_down = entry && std::ranges::any_of(entry->disks, &DiskState::failed),
                     .exists = frozen.exists(),
@@ -576,7 +577,9 @@ void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* 
 }
 
 void Recovery::NoteLost(ChunkId chunk, const Plan& plan) {
-  damage_.lost_blocks.erase(chunk);
+  if (damage_.lost_blocks.erase(chunk) && plan.lost.empty()) {
+    for (const Member& m : plan.members) damage_.healed.emplace_back(m.replica.instance());
+  }
   if (!plan.lost.empty()) damage_.AddLost(chunk, {plan.lost.begin(), plan.lost.end()});
 }
 
@@ -611,7 +614,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   if (!done) member->error = done.error();
   if (done && !source) {
     plan->lost.assign(done->lost_blocks().begin(), done->lost_blocks().end());
-    plan->digest = done->digest();
+    plan->digest = done->digest() ? done->digest() : kUnknownDigest;
     if (done->has_blocks()) plan->blocks = done->blocks();
   }
 }

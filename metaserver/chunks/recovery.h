@@ -30,6 +30,7 @@ struct RecoveryRequest {
   uint32_t version = 0;       // what the asker saw: when the record has a higher one by now, all is done
   InstanceId bad;             // a replica to be left out (found bad while the record had at most `version`), or none
   bool damaged = false;       // `bad` is so in places only: it stays, and is healed
+  bool absent = false;        // `bad` is only out of reach: it may be right when its disk returns
   uint32_t extra_server = 0;  // a fresh copy to be taken in
   InstanceId extra;
   InstanceId surplus;        // a good replica that may go: it does if the others, all level, are as many as wanted
@@ -55,7 +56,7 @@ RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 // the last disk would lose what they still have.
 //
 // Members that are left out are retired (retired.h). Retired replicas give blocks that have the expected checksums. One
-// that is recalled takes part like a member that lags, if its checksum table shows that it is current.
+// that is recalled takes part like a member that lags, if it is verified or its server has no doubt of it.
 //
 // Members that are damaged in places stay: they are levelled, with blocks of the source or of each other. One of them
 // is the source only where no member is whole; it is healed by the others first, those that are left out included. If a
@@ -139,7 +140,7 @@ class Recovery {
     std::vector<uint32_t> lost;      // blocks that are good on no member
     std::optional<uint32_t> blocks;  // that have data in the source, if it told
     uint64_t digest = 0;             // of the source's checksum table, if it told
-    InstanceId outdated;             // the recalled replica, if its table differs
+    InstanceId outdated;             // the recalled replica, if it may be old
     bool doubtful = false;           // what was not synced may be lost
     bool trusting = false;           // blocks that nobody else has are taken from replicas whose process was killed
     SteadyTime deadline;

@@ -149,8 +149,12 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   if (plan.blocks) {
     TRY(CountBlocks(view, request.chunk, plan.blocks));
   }
-  if (plan.accept_old) OutdateRetired(view, request.chunk, *changed);
-  for (pb::ReplicaRecord& leaving : *changed->mutable_replicas()) leaving.set_digest(plan.digest);
+  if (plan.accept_old || plan.record.version() <= VersionFloor(life_)) OutdateRetired(view, request.chunk, *changed);
+  for (pb::ReplicaRecord& leaving : *changed->mutable_replicas()) {
+    const bool wrong = leaving.instance() == request.bad.value && !request.absent && !request.damaged;
+    leaving.set_digest(wrong ? 0 : plan.digest);
+    leaving.set_lagging_version(ExpectedVersion(plan.record, leaving));
+  }
   records_.SetReplicas(view, request.chunk, changed, replicas);
   records_.SetLostBlocks(view, request.chunk, changed, plan.lost);
   // Who has a surplus given up looks again by itself.

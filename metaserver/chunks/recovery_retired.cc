@@ -23,8 +23,8 @@ std::vector<Recovery::Member> Recovery::RetiredMembers(const RecoveryRequest& re
 // Nobody waits for a retired replica.
 void Recovery::SiftRetired(Plan* plan) {
   std::erase_if(plan->members, [plan](const Member& m) {
-    if (!m.retired || m.verified()) return false;
-    if (m.frozen.digest()) plan->outdated = InstanceId(m.replica.instance());
+    if (!m.retired || (m.frozen.exists() && !m.frozen.suspect())) return false;
+    if (m.frozen.exists()) plan->outdated = InstanceId(m.replica.instance());
     return !plan->accept_old || !m.frozen.exists();
   });
 }

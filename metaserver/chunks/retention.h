@@ -17,7 +17,7 @@ struct RetentionFacts {
   // Of the retired piece:
   bool current = false;     // the chunk has not been written since
   bool unexamined = false;  // it was out of reach, and no recall has been tried since
-  bool replaced = false;    // its server has a whole piece of the chunk
+  bool replaced = false;    // its server has a whole piece in its place
   bool needs_room = false;  // its server is nearly full
 };
 
@@ -35,7 +35,8 @@ inline Retention DecideRetention(const RetentionFacts& facts) {
   const bool saves_a_copy = facts.current && facts.missing && !facts.replaced;
   if (facts.unexamined && (facts.lost_blocks || saves_a_copy)) return Retention::kRecall;
   if (facts.lost_blocks || facts.whole < facts.needed) return Retention::kKeep;
-  return facts.replaced || facts.needs_room ? Retention::kDelete : Retention::kKeep;
+  const bool yields_room = facts.needs_room && (facts.missing || !facts.current);
+  return facts.replaced || yields_room ? Retention::kDelete : Retention::kKeep;
 }
 
 }  // namespace shoal::meta

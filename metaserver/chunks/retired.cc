@@ -48,11 +48,21 @@ bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::Replic
   if (retired.digest() == 0 || IsCoded(record) != (retired.part() != 0)) return false;
   if (IsCoded(record)) return retired.lagging_version() == record.version();
   // A restored record knows nothing of the writes since its backup.
-  return retired.lagging_version() > VersionFloor(life) && record.retired_changed_ns() == record.changed_ns();
+  return record.version() > VersionFloor(life) && record.retired_changed_ns() == record.changed_ns();
 }
 
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
   if (std::ranges::any_of(record.retired(), &pb::ReplicaRecord::digest)) ClearRetiredDigests(view.MutableChunk(chunk));
+}
+
+ServerId FindAbsentDonor(const Chunkservers& servers, const pb::ChunkRecord& record) {
+  if (record.lost_blocks().empty()) return {};
+  for (const pb::ReplicaRecord& retired : record.retired()) {
+    const ServerEntry* server = servers.registry().Find(ServerId(retired.server()));
+    if (server && (!servers.IsLive(retired.server()) || std::ranges::any_of(server->disks, &DiskState::failed)))
+      return server->id;
+  }
+  return {};
 }
 
 Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, const Life& life, ChunkId chunk,
@@ -67,6 +77,7 @@ Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, co
   const Redundancy redundancy = servers.RedundancyOf(record, damage);
   const pb::ReplicaRecord* retired = FindRetired(record, instance);
   const pb::ReplicaRecord* successor = PieceOn(record, server);
+  if (successor && successor->part() != (retired ? retired->part() : 0)) successor = nullptr;
   const ServerEntry* own = servers.registry().Find(server);
   return DecideRetention({.wanted = redundancy.wanted(),
                           .needed = redundancy.needed(),

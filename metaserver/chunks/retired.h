@@ -7,6 +7,9 @@
 
 namespace shoal::meta {
 
+// In place of the digest of a checksum table that could not be read. It equals no other.
+inline constexpr uint64_t kUnknownDigest = 1;
+
 // Null: the record does not list it.
 const pb::ReplicaRecord* FindRetired(const pb::ChunkRecord& record, InstanceId instance);
 // Lists a piece, whose `digest` is that of the chunk's present content or 0. The list is bounded: the oldest entry
@@ -16,10 +19,13 @@ void AddRetired(pb::ChunkRecord* record, pb::ReplicaRecord piece);
 pb::ReplicaRecord* MutableRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record, InstanceId instance);
 void RemoveRetired(pb::ChunkRecord* record, InstanceId instance);
 
-// The chunk has not been written since the piece left. It is used only if its checksum table proves that, too.
+// The chunk has not been written since the piece left.
 bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::ReplicaRecord& retired);
 // Part of every operation that lets the chunk be written: no retired replica is current from now on.
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record);
+
+// A server that may bring back lost blocks of the chunk when it or its disk returns, or none.
+ServerId FindAbsentDonor(const Chunkservers& servers, const pb::ChunkRecord& record);
 
 // DecideRetention for a file of `server` that is none of the record's pieces, as the servers are now.
 Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, const Life& life, ChunkId chunk,

@@ -107,7 +107,10 @@ Task<void> UnknownReplicas::Run() {
 }
 
 bool UnknownReplicas::Expiry::IsDue(const Key& key, const pb::UnknownRecord& record) const {
-  if (record.until_ns()) return record.until_ns() <= now_ns || short_of_room.contains(key.number(0));
+  // While backups fail, the last good one stays beyond its time.
+  if (record.until_ns())
+    return (record.until_ns() <= now_ns && record.since_ns() < newest_backup_ns) ||
+           short_of_room.contains(key.number(0));
   return keep != Duration{} && (record.since_ns() <= now_ns - keep.count() || IsSpare(record));
 }
 
@@ -135,7 +138,7 @@ Status UnknownReplicas::Drop(View& view, const Key& key, const Expiry& expiry, D
 }
 
 Task<Status> UnknownReplicas::DropExpired() {
-  const Expiry expiry{WallClock(), options_.keep_unknown, ServersShortOfRoom()};
+  const Expiry expiry{WallClock(), newest_backup_ns_, options_.keep_unknown, ServersShortOfRoom()};
   Store::ScanOptions options;
   options.start = Key(KeyKind::kUnknown);
   options.end = options.start.PrefixEnd();

@@ -1,6 +1,7 @@
 // UnknownReplicas: what servers have and no record knows is kept aside, listed, and dropped after a long time.
 #pragma once
 
+#include <atomic>
 #include <set>
 
 #include "common/proto/admin.pb.h"
@@ -36,11 +37,13 @@ void KeepForBackups(View& view, ChunkId chunk, const pb::ChunkRecord& record, co
 // spare one does so as soon as it is not needed. Registers META_UNKNOWN. Namespace thread; owner: ChunkService.
 class UnknownReplicas {
  public:
-  UnknownReplicas(Background& background, const MetaServerOptions& options, Driver& driver, Store& store,
-                  Journal& journal, const Life& life, Chunkservers& servers, const KnownDamage& damage,
-                  ChunkRecords& records, Reconciler& reconciler)
+  UnknownReplicas(Background& background, const MetaServerOptions& options,
+                  const std::atomic<int64_t>& newest_backup_ns, Driver& driver, Store& store, Journal& journal,
+                  const Life& life, Chunkservers& servers, const KnownDamage& damage, ChunkRecords& records,
+                  Reconciler& reconciler)
       : background_(background),
         options_(options),
+        newest_backup_ns_(newest_backup_ns),
         driver_(driver),
         store_(store),
         journal_(journal),
@@ -65,6 +68,7 @@ class UnknownReplicas {
   // What decides whether the time of a replica is over. A plain value, for any thread.
   struct Expiry {
     int64_t now_ns = 0;
+    int64_t newest_backup_ns = 0;
     Duration keep{};
     std::set<uint64_t> short_of_room;  // servers
     bool IsDue(const Key& key, const pb::UnknownRecord& record) const;
@@ -78,6 +82,7 @@ class UnknownReplicas {
 
   Background& background_;
   const MetaServerOptions& options_;
+  const std::atomic<int64_t>& newest_backup_ns_;  // see Backups::newest_ns
   Driver& driver_;
   Store& store_;
   Journal& journal_;

@@ -17,6 +17,7 @@ from dev_cluster import Cluster, await_that  # noqa: E402
 
 PROGRAMS = pathlib.Path(sys.argv[1]).absolute()
 BLOCK = 4096
+TABLE = 3 * BLOCK  # in a replica file
 
 
 class Site(Cluster):
@@ -96,15 +97,17 @@ class Site(Cluster):
         return list((self.folder / server).glob("chunks/*/*"))
 
     def flip(self, server: str, block: int) -> None:
+        with open(self.files(server)[0], "rb") as file:
+            offset = file.read(4 << 20).index(self.content[block * BLOCK :][:BLOCK])
+        self.damage(server, offset, bytes([self.content[block * BLOCK] ^ 1]))
+
+    def damage(self, server: str, offset: int, data: bytes) -> None:
         """As a disk does it: the file's modification time stays."""
-        self.stop(server)
         (path,) = self.files(server)
         before = path.stat()
         with open(path, "r+b") as file:
-            file.seek(file.read(4 << 20).index(self.content[block * BLOCK :][:BLOCK]))
-            file.write(bytes([self.content[block * BLOCK] ^ 1]))
+            os.pwrite(file.fileno(), data, offset)
         os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
-        self.start(server)
 
     def unplug(self, *servers: str) -> None:
         for server in servers:
@@ -156,6 +159,7 @@ class AbsentCopies(unittest.TestCase):
             *away, last = site.holders()
             site.stop(last, *away)
             site.flip(last, block=7)
+            site.start(last)
             site.await_replacements(away, 3)
             site.write(BLOCK)
             site.restart("metaserver")
@@ -165,6 +169,17 @@ class AbsentCopies(unittest.TestCase):
             await_that("all is well", site.is_well)
             await_that("three copies are left", lambda: sum(len(site.files(one)) for one in site.chunkservers) == 3)
             site.must("scrub")
+
+    def test_copies_that_return_heal_a_lost_page_of_checksums(self) -> None:
+        with Site(5, grace="2s") as site:
+            site.write(1 << 20)
+            *away, last = site.holders()
+            site.stop(last, *away)
+            site.damage(last, TABLE, os.urandom(BLOCK))
+            site.start(last)
+            site.await_replacements(away, 3)
+            site.start(*away)
+            site.await_content()
 
     def test_a_replaced_copy_is_recalled_and_its_server_is_not_removed(self) -> None:
         with Site(3, replicas=2, grace="2s") as site:

@@ -20,10 +20,11 @@ const char* WrongRetention(const RetentionFacts& f) {
     return f.unexamined || !f.in_reach ? nullptr : "a readable chunk tries a piece once";
   }
   if (decided == Retention::kKeep) {
-    const bool blocks_repair = f.needs_room && f.whole >= f.needed && !f.lost_blocks;
+    const bool blocks_repair = f.missing && f.needs_room && f.whole >= f.needed && !f.lost_blocks;
     return blocks_repair ? "a full server makes room for the repair" : nullptr;
   }
   if (f.whole < f.needed || f.lost_blocks) return "nothing goes while a block may depend on it";
+  if (f.current && !f.replaced && !f.missing) return "a right copy stays while others are only down";
   if (!f.replaced && !f.needs_room) return "with too few others, a piece goes only for its replacement";
   return f.current && f.unexamined && f.missing && !f.replaced ? "a right copy is not deleted to be made anew"
                                                                : nullptr;
