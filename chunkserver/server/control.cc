@@ -28,8 +28,9 @@ constexpr Duration kTakeOverRetry = 20ms;  // a standby may serve any moment, an
 constexpr Duration kRefusedRetry = 1s;     // after an answer that was no
 constexpr Duration kHeldHeartbeat = 50ms;  // while the metaserver answers without a lease
 const size_t kReportsAtOnce =
-    TestCap<size_t>(200);             // replicas that are bad, and that need a recovery, told after one heartbeat
-constexpr int kSilentHeartbeats = 8;  // unanswered, one after the other: the connection is given up
+    TestCap<size_t>(200);  // replicas that are bad, and that need a recovery, told after one heartbeat
+constexpr Duration kLeftOutHeartbeat = 250ms;  // that may last for days
+constexpr int kSilentHeartbeats = 8;           // unanswered, one after the other: the connection is given up
 
 // So that it knows an older copy of the metadata also after everything was stopped.
 void KeepDurable(ReplicaStore& store, const Registration& self, uint64_t txn, bool of_primary) {
@@ -301,7 +302,7 @@ Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
       Leave(*connection, Error{ErrorCode::kTimeout, "the metaserver does not answer heartbeats"});
       break;
     }
-    if (beat) {
+    if (beat && !reporting_all_) {
       Status sent = co_await SendBadReports(connection);
       if (!sent) LogWarning("a bad replica could not be reported yet: {}", sent.error().message);
     }
@@ -311,7 +312,8 @@ Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
     }
     if (!stopping_) node_.store->Upkeep(node_.write_back_after, node_.clean_after);
     Duration took = std::chrono::steady_clock::now() - begin;
-    Duration interval = beat && !node_.lease.valid() ? std::min(heartbeat_, kHeldHeartbeat) : heartbeat_;
+    const Duration without_lease = left_out_.empty() ? kHeldHeartbeat : kLeftOutHeartbeat;
+    Duration interval = beat && !node_.lease.valid() ? std::min(heartbeat_, without_lease) : heartbeat_;
     if (!stopping_ && !connection->closed() && took < interval) co_await Nap(interval - took);
   }
   if (!stopping_) SetState("the connection to the metaserver was lost", true);
@@ -452,7 +454,9 @@ Task<void> Control::ReportScrubbed(std::vector<uint64_t> chunks) {
 
 Task<void> Control::SendInventory(std::shared_ptr<Connection> connection) {
   // When the inventory ends, the metaserver takes every replica of which it has heard nothing else for good.
+  reporting_all_ = true;
   const Status reported = co_await SendAllBadReports(connection);
+  reporting_all_ = false;
   if (!reported) {
     inventory_running_ = false;  // the next heartbeat asks again
     co_return;

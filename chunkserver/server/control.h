@@ -125,6 +125,7 @@ class Control {
   std::atomic<bool> reached_ = false;
   // Bad replicas (chunk, instance, version, damaged) that the metaserver took since Register.
   std::set<std::tuple<uint64_t, uint64_t, uint32_t, bool>> told_;
+  bool reporting_all_ = false;  // SendAllBadReports runs, so heartbeats send no reports
 
   mutable std::mutex mutex_;  // guards what follows
   std::string state_ = "not registered yet";

@@ -57,8 +57,7 @@ bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<Dis
 
 bool MustSuspend(const Chunkservers& servers, ServerId server, const std::vector<DiskState>& disks) {
   SuspensionFacts facts{.impaired = servers.IsImpaired(server.value)};
-  facts.disk_hangs =
-      std::ranges::any_of(disks, [&](const DiskState& d) { return d.hung || (facts.impaired && d.stalled); });
+  facts.disk_hangs = std::ranges::any_of(disks, &DiskState::hung);
   if (!facts.impaired && !facts.disk_hangs) return false;
   uint32_t working = 0;
   for (const auto& [id, entry] : servers.registry().all()) {

@@ -32,13 +32,25 @@ LossWatch::Situation LossWatch::Present() const {
   now.servers = registry.all().size();
   now.removed = registry.removed().size();
   now.damage = damage_.bad.size() + damage_.lost_blocks.size();
+  now.reports = damage_.reports;
+  now.backlog = repairer_.backlog();
   now.loading = damage_.loading;
   return now;
 }
 
+bool LossWatch::MayHaveLosses() const {
+  return !health_ || !damage_.bad.empty() || !damage_.lost_blocks.empty() || repairer_.backlog() > 0 ||
+         !servers_.registry().removed().empty();
+}
+
+bool LossWatch::IsLastCurrent() const {
+  const Situation now = Present();
+  return last_.number > 0 && last_.found && last_.situation.HasServersOf(now) && last_.situation.HasLossesOf(now);
+}
+
 void LossWatch::Tick() {
   const Duration rested = Now() - last_.at;
-  if (scan_ || rested < kRestBeforeNeeded * last_.took) return;
+  if (scan_ || !MayHaveLosses() || rested < kRestBeforeNeeded * last_.took) return;
   const Situation now = Present();
   const bool in_danger =
       now.damage > 0 || !health_ || !last_.found || (repairer_.backlog() > 0 && !repairer_.working());
@@ -98,7 +110,12 @@ void LossWatch::SetHealth(const Found& found) {
 
 Task<Result<LossWatch::Found>> LossWatch::LookUntil(SteadyTime deadline) {
   const uint64_t wanted = scans_ + 1;
-  while (last_.number < wanted) {
+  // Without this, a scan that outlasts every deadline would fail every caller.
+  auto last_suffices = [this] {
+    return last_.took >= kReportWaits && IsLastCurrent() &&
+           last_.found->chunks_unavailable == last_.found->coded_unavailable;
+  };
+  while (last_.number < wanted && !last_suffices()) {
     if (background_.stopping()) co_return Fail(ErrorCode::kUnavailable, "the metaserver is stopping");
     StartScan();
     if (!scan_) continue;
@@ -117,14 +134,14 @@ Task<Result<LossWatch::Found>> LossWatch::Look() {
   }
   Found found = *last_.found;
   const bool rested = Now() - last_.at >= kRestBeforeNeeded * last_.took;
-  found.complete = !rested && last_.situation.HasLossesOf(Present());
+  found.complete = IsLastCurrent() && (found.chunks_short > 0 || repairer_.backlog() <= last_.situation.backlog);
   if (rested) StartScan();
   co_return found;
 }
 
 Assessment LossWatch::AssessLoss() const {
   Unexamined left = KnowledgeOf(servers_, damage_);
-  left.chunks = last_.number == 0 || !last_.found || !last_.situation.HasLossesOf(Present());
+  left.chunks = MayHaveLosses() && (last_.number == 0 || !last_.found || !last_.situation.HasLossesOf(Present()));
   return Assess(!health_, WhyNotKnown(left));
 }
 

@@ -38,7 +38,8 @@ class LossWatch {
   void Tick();
   // For reports: returns within seconds. Where scans take longer, it gives the last one, or what was found so far.
   Task<Result<Found>> Look();
-  // For decisions: complete only if a scan that began after the call has ended by `deadline`.
+  // For decisions: complete only if a scan that began after the call has ended by `deadline`, or a long one has found
+  // all replicated chunks in reach, and nothing has failed since.
   Task<Result<Found>> LookUntil(SteadyTime deadline);
   Assessment AssessLoss() const;  // of health()
   void FillTroubled(const Found& found, pb::ClusterStatusResponse* out);
@@ -49,11 +50,12 @@ class LossWatch {
   // What the result of a scan depends on. A plain value.
   struct Situation {
     std::map<ServerId, BootTime> absent;  // and since when each is dead
-    size_t servers = 0, removed = 0, damage = 0;
+    size_t servers = 0, removed = 0, damage = 0, backlog = 0;
+    uint64_t reports = 0;
     bool loading = false;
     bool HasServersOf(const Situation& other) const { return absent == other.absent && servers == other.servers; }
     bool HasLossesOf(const Situation& other) const {
-      return removed == other.removed && damage == other.damage && loading == other.loading;
+      return removed == other.removed && damage == other.damage && reports == other.reports && loading == other.loading;
     }
   };
   struct Ended {
@@ -64,6 +66,8 @@ class LossWatch {
     Duration took{};
   };
   Situation Present() const;
+  bool MayHaveLosses() const;  // servers that are only away lose nothing
+  bool IsLastCurrent() const;
   void StartScan();
   Task<void> RunScan(Situation situation);
   void SetHealth(const Found& found);

@@ -65,6 +65,7 @@ int Follow(const Command& command, const ClientSettings& settings, pb::EventsReq
     if (response) {
       PrintLines(command, request, *response);
       request.set_after(response->last());
+      request.set_since_ns(0);
       request.set_max(0);
       request.set_oldest(true);  // so that a burst is continued, not skipped
       request.set_wait_ms(kWait / 1ms);

@@ -15,6 +15,8 @@
 namespace shoal::cli {
 namespace {
 
+constexpr int kExitNotKnown = 4;
+
 std::string AllCodes() {
   std::string text = "Codes:\n";
   size_t width = 0;
@@ -67,7 +69,7 @@ int RunHealth(const Arguments& arguments) {
   command.options().Argument("CODE", &wanted, "Explain only this code of 'shoal status'", false);
   command.options().Epilogue(
       AllCodes() +
-      "\nExit status: 0 the cluster is healthy (or CODE does not apply), 1 something is wrong, 3 no metaserver answers.");
+      "\nExit status: 0 the cluster is healthy (or CODE does not apply), 1 something is wrong, 3 no metaserver answers, 4 it is not known yet whether CODE applies.");
   if (auto exit = command.Parse(arguments)) return *exit;
   std::ranges::transform(wanted, wanted.begin(), [](char c) { return c == '-' ? '_' : static_cast<char>(toupper(c)); });
   if (!wanted.empty() && !meta::FindHealthCode(wanted)) {
@@ -105,9 +107,10 @@ int RunHealth(const Arguments& arguments) {
                         here ? "" : ": does not apply now", lines, code.meaning, next);
   }
   const std::string& not_known = top->overview().status().not_known();
+  int exit = trouble ? kExitNo : kExitDone;
   if (wanted.starts_with("CHUNKS_") && Assess(trouble, not_known) == Assessment::kNotKnownYet) {
     text = fmt::format("It is not known yet whether {} applies: {}.\n", wanted, not_known);
-    trouble = true;
+    exit = kExitNotKnown;
   }
   if (text.empty()) text = "All is well.\n";
   nlohmann::ordered_json notes = nlohmann::ordered_json::array();
@@ -115,11 +118,11 @@ int RunHealth(const Arguments& arguments) {
     notes.push_back({{"code", note->code()}, {"text", note->text()}, {"next", note->next()}});
     text += fmt::format("\nNote: {}.\n    next: {}\n", Printable(note->text()), note->next());
   }
-  return command.Answer({{"healthy", !trouble},
+  return command.Answer({{"healthy", exit == kExitDone},
                          {"complete", not_known.empty()},
                          {"checks", std::move(checks)},
                          {"notes", std::move(notes)}},
-                        text, trouble ? kExitNo : kExitDone);
+                        text, exit);
 }
 
 }  // namespace shoal::cli

@@ -11,7 +11,6 @@
 
 #include "fuse/ioctl.h"
 #include "tools/cli/cluster.h"
-#include "tools/cli/flush_mounts.h"
 
 namespace shoal::cli {
 namespace {
@@ -51,7 +50,6 @@ int RunSync(const Arguments& arguments) {
   } else {
     auto cluster = Cluster::Connect(settings, "sync", true);
     if (!cluster) return command.Fail(cluster.error());
-    FlushMounts(command, settings);
     client::Cred cred = Cluster::Self();
     Status status = (*cluster)->Run((*cluster)->engine().SyncAll(cred));
     if (!status) return command.Fail(status.error(), "shoal status");

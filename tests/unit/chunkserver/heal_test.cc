@@ -213,6 +213,29 @@ TEST_F(HealTest, ASectorThatCannotBeReadIsTakenFromAnotherReplica) {
   for (uint32_t server : {1, 2, 3}) EXPECT_FALSE(meta_->last_heartbeat(server).disks(0).failed());
 }
 
+TEST_F(HealTest, ADiskThatFailsEveryReadIsGivenUpInsteadOfHealed) {
+  Fill(7);
+  members_[1].files->fails = [](const std::string& call, const std::string&) { return call == "read" ? EIO : 0; };
+  EXPECT_FALSE(Verify(1, 7));
+  for (size_t i : all_) Freeze(i, 7);
+  ASSERT_TRUE(Raise(0, 7, -1).has_value());
+  EXPECT_FALSE(Raise(1, 7, 0).has_value());
+  EXPECT_TRUE(Eventually([&] { return meta_->last_heartbeat(2).disks(0).failed(); }));
+}
+
+TEST_F(HealTest, ASectorThatStaysUnreadableIsNotCalledHealed) {
+  Fill(7);
+  members_[1].files->fails = [files = &*members_[1].files, bad = PathOf(1, 7)](const std::string& call,
+                                                                               const std::string& path) {
+    if (call == "read" && path == bad) files->MakeUnreadable(bad, kDataOffset);
+    return 0;
+  };
+  EXPECT_FALSE(Verify(1, 7));
+  for (size_t i : all_) Freeze(i, 7);
+  ASSERT_TRUE(Raise(0, 7, -1).has_value());
+  EXPECT_FALSE(Raise(1, 7, 0).has_value());
+}
+
 TEST_F(HealTest, ABlockThatIsGoodNowhere) {
   Fill(7);
   for (size_t i : all_) Damage(i, 7, 9);

@@ -83,7 +83,7 @@ TEST(Registry, AFileSystemThatDirectoriesShareCountsOnce) {
   reg.Register(one, std::make_shared<FakeConnection>(), kStart);
   reg.Register(two, std::make_shared<FakeConnection>(), kStart);
   EXPECT_EQ(reg.Space(kStart).capacity, 1000u << 20);
-  EXPECT_EQ(reg.Space(kStart).used, 1200u << 20);
+  EXPECT_EQ(reg.Space(kStart).used, 900u << 20) << "no more than the file system holds";
   EXPECT_EQ(reg.Space(kStart).free, 100u << 20);
   two.machine = "there";  // the same number of another machine's
   reg.Register(two, std::make_shared<FakeConnection>(), kStart);
