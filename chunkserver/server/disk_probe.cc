@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "common/base/clock.h"
 
@@ -10,21 +11,26 @@ namespace {
 
 constexpr Duration kDiskProbePause = 500ms;
 constexpr Duration kSlowRequest = 250ms;
+constexpr Duration kBusyRequestEvery = 30ms;
+constexpr Duration kBusyProbe = 900ms, kHungProbe = 5s;
 
 }  // namespace
 
 Duration DiskProbe::Poll(bool requested) {
   if (!running_ && Now() - polled_ >= kDiskProbePause) {
-    polled_ = Now();
-    running_ = (SeemsSlow() || requested) && !disk_.failed();
+    const Duration elapsed = Now() - polled_;
+    polled_ += elapsed;
+    running_ = (SeemsSlow(elapsed) || requested) && !disk_.failed();
     if (running_) thread_.Push([this] { Write(); });
     else last_ = Duration{0};
   }
-  return std::max(last_.load(), thread_.LongestRunning());
+  const Duration time = std::max(last_.load(), thread_.LongestRunning());
+  return busy_ && time < kHungProbe ? std::min(time, kBusyProbe) : time;
 }
 
-bool DiskProbe::SeemsSlow() {
+bool DiskProbe::SeemsSlow(Duration elapsed) {
   const DiskMeter::Totals before = std::exchange(seen_, disk_.meter().totals());
+  busy_ = std::cmp_greater(seen_.requests - before.requests, elapsed / kBusyRequestEvery);
   const Duration mean =
       (seen_.worked - before.worked) / std::max<int64_t>(1, static_cast<int64_t>(seen_.requests - before.requests));
   return std::max({mean, last_.load(), disk_.work().LongestRunning(), disk_.syncs().LongestRunning()}) >= kSlowRequest;

@@ -7,7 +7,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kNeededFor = 10min, kObstructsFor = 8s;
+constexpr Duration kNeededFor = 10min, kUnreachableNeededFor = 30s, kObstructsFor = 8s;
 constexpr Duration kLongestProbeWait = 8s;
 constexpr size_t kMaxClaimedChains = 100'000;  // beyond that, a chunk may be recovered once more
 
@@ -49,7 +49,8 @@ bool Chunkservers::IsDependable(uint32_t server) const {
 void Chunkservers::NeedHolders(const pb::ChunkRecord& record) {
   for (const pb::ReplicaRecord& piece : PiecesOf(record)) {
     ServerEntry* entry = registry_.Find(ServerId(piece.server()));
-    if (entry && entry->suspended) entry->needed_until = BootNow() + kNeededFor;
+    if (entry && entry->suspended)
+      entry->needed_until = BootNow() + (entry->confirmed || IsSlow(*entry) ? kNeededFor : kUnreachableNeededFor);
   }
 }
 
@@ -64,10 +65,11 @@ bool Chunkservers::ClaimImpairedChain(ChunkId chunk, const pb::ChunkRecord& reco
   const auto others = std::ranges::count_if(
       record.replicas(), [this](const auto& r) { return IsLive(r.server()) && !IsImpaired(r.server()) && !Lags(r); });
   for (const pb::ReplicaRecord& r : record.replicas()) {
-    const bool unusable =
-        IsImpaired(r.server()) && IsLive(r.server()) && !IsSlow(*registry_.Find(ServerId(r.server())));
-    if (unusable && others > 0 && others < MinCopies(record.copies()))
-      registry_.Find(ServerId(r.server()))->obstructs_until = BootNow() + kObstructsFor;
+    if (others == 0 || !IsImpaired(r.server()) || !IsLive(r.server())) continue;
+    ServerEntry& holder = *registry_.Find(ServerId(r.server()));
+    const bool kept = !IsSlow(holder) && others < MinCopies(record.copies());
+    if (kept || std::ranges::any_of(holder.disks, &DiskState::stalled))
+      holder.obstructs_until = BootNow() + kObstructsFor;
   }
   if (claimed_chains_.size() >= kMaxClaimedChains) claimed_chains_.clear();
   return claimed_chains_.insert(chunk).second;
@@ -128,10 +130,21 @@ std::vector<PlacementCandidate> Chunkservers::Candidates(std::string_view storag
   std::vector<PlacementCandidate> candidates = registry_.Candidates(BootNow(), storage_class);
   if (reach_.all_well()) return candidates;
   std::erase_if(candidates, [this](const PlacementCandidate& c) { return reach_.IsCutOff(c.server); });
+  // Links of impaired holders do not count: nobody reaches those, and a new copy is to take their place.
+  std::set<ServerId> ends;
+  for (const auto* links : {&reach_.by_server(), &reach_.probed()}) {
+    for (const auto& [from, broken] : *links) {
+      for (const auto& [to, why] : broken) {
+        if (!IsImpaired(from.value) && !IsImpaired(to.value)) ends.insert({from, to});
+      }
+    }
+  }
+  if (std::ranges::any_of(registry_.all(), [this](const auto& one) { return reach_.IsHidden(one.first); })) {
+    for (const auto& [id, entry] : registry_.all()) ends.insert(id);
+  }
   for (PlacementCandidate& c : candidates) {
-    for (const auto& [id, entry] : registry_.all()) {
-      // Nobody reaches an impaired holder, and a new copy is to take its place.
-      if (id != c.server && entry.impairment == Impairment::kNone && reach_.Apart(id, c.server)) c.apart.push_back(id);
+    for (const ServerId id : ends) {
+      if (id != c.server && !IsImpaired(id.value) && reach_.Apart(id, c.server)) c.apart.push_back(id);
     }
   }
   return candidates;

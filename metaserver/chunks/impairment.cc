@@ -114,13 +114,16 @@ class ServerJudge {
     const ServerFacts& own = servers_.at(server);
     const bool still_slow = own.before == Impairment::kSlowDisk && own.disk_time >= kHealedProbe;
     if (!own.disk_stays_slow && !still_slow) return false;
-    size_t others = 0, as_slow = 0;
+    size_t others = 0, as_slow = 0, left_out = 0;
     for (const auto& [id, other] : servers_) {
+      left_out += id != server && other.before == Impairment::kSlowDisk;
       if (id == server || other.before != Impairment::kNone) continue;
       ++others;
       as_slow += kSlowerDisk * other.disk_time > own.disk_time;
     }
-    return others > 0 && as_slow <= others / kServersPerBusyDisk;
+    // Several slow disks point to the load: a whole chain is busy, or the load has moved on to the next server.
+    const size_t busy = others / kServersPerBusyDisk;
+    return others > 0 && as_slow <= std::min<size_t>(busy, 1) && left_out <= std::max<size_t>(busy, 1);
   }
 
   const std::map<ServerId, ServerFacts>& servers_;
@@ -152,9 +155,10 @@ void Probation::Update(const ServerVerdict& verdict, BootTime now) {
     }
     impairment_ = verdict.impairment;
     end_ = {};
-  } else if (impairment_ == Impairment::kNone || !verdict.confirmed) {
-    end_ = {};
-  } else if (end_ == BootTime{0}) {
+    return;
+  }
+  if (impairment_ == Impairment::kNone || !verdict.confirmed) return;
+  if (end_ == BootTime{0}) {
     end_ = now + length_;
   } else if (now >= end_) {
     impairment_ = Impairment::kNone;

@@ -64,6 +64,8 @@ class Probation {
  public:
   // Takes in the verdict of this moment.
   void Update(const ServerVerdict& verdict, BootTime now);
+  // After a restart: the server is taken back as soon as it is confirmed.
+  void Waive() { length_ = end_ = {}; }
   Impairment impairment() const { return impairment_; }
   BootTime end() const { return end_; }  // 0 unless it works and is not yet taken back
 

@@ -35,7 +35,10 @@ ProbeWatch::ProbeWatch(Background& background, const MetaServerOptions& options,
       prober_(background.loop(), rpc) {}
 
 void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request, bool restarted) {
-  if (restarted) watched_.erase(server);
+  if (const auto known = watched_.find(server); restarted && known != watched_.end()) {
+    known->second.probation.Waive();
+    if (known->second.facts.before == Impairment::kSlowDisk) watched_.erase(known);
+  }
   if (request.machine().empty()) return;  // too old to say who it is when probed
   Watched& watched = watched_[server];
   watched.probes = request.probes();
@@ -81,7 +84,8 @@ void ProbeWatch::HearDisks(const pb::HeartbeatRequest& request, Watched* watched
 
 bool ProbeWatch::LosesLargePackets(ServerId server) const {
   return std::ranges::any_of(own_.reports, [server](const pb::ProbeReport& report) {
-    return report.server() == server.value && FailureIn(report) == Impairment::kLargePacketsLost;
+    return report.server() == server.value && report.failures() >= kFailedProbes &&
+           FailureIn(report) == Impairment::kLargePacketsLost;
   });
 }
 

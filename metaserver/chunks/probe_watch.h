@@ -25,7 +25,7 @@ class ProbeWatch {
   ProbeWatch(Background& background, const MetaServerOptions& options, RpcContext& rpc, Journal& journal,
              Chunkservers& servers, Repairer& repairer);
 
-  // After the registry has it. A new process starts without a verdict.
+  // After the registry has it. A new process inherits only a verdict on its network, without probation.
   void Registered(ServerId server, const pb::RegisterRequest& request, bool restarted);
   // Of a registered server: takes in its reports, and tells it what to probe.
   void Heartbeat(const pb::HeartbeatRequest& request, pb::HeartbeatResponse* response);

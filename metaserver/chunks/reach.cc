@@ -62,7 +62,10 @@ void Reach::Tried(ServerId server, const Status& connected, BootTime now) {
 }
 
 bool Reach::SetProbed(std::map<ServerId, Servers> failing) {
-  const bool better = failing.size() < probed_.size();
+  const bool better = std::ranges::any_of(probed_, [&](const auto& before) {
+    const auto now = failing.find(before.first);
+    return now == failing.end() || now->second.size() < before.second.size();
+  });
   probed_ = std::move(failing);
   return better;
 }

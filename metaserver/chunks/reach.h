@@ -34,7 +34,7 @@ class Reach {
   void Forget(SessionId session) { by_session_.erase(session); }
   // The metaserver has tried itself.
   void Tried(ServerId server, const Status& connected, BootTime now);
-  // All links on which the probes of chunkservers fail now, by who probes. True: fewer servers have such links.
+  // All links on which the probes of chunkservers fail now, by who probes. True: some server has fewer.
   bool SetProbed(std::map<ServerId, Servers> failing);
 
   bool all_well() const {
