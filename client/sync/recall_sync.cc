@@ -24,7 +24,8 @@ Task<bool> RecallSync::BeforeGivingUp(StatePtr state) {
       Begin(state);
       while (running_.contains(state->inode) && Core::Now() - now < kLongestRecallSync) co_await state->progress.Wait();
     }
-    credited_ = Core::Now();  // or a slow disk would make recalls look rare
+    if (running_.contains(state->inode)) credit_ = {};  // a server hangs, and the next recall would wait for it too
+    credited_ = Core::Now();                            // or a slow disk would make recalls look rare
   }
   if (state->writers.HasUnstable() && deferred_.size() < Core::kMaxUnsynced) deferred_.insert(state->inode);
   co_return waits;

@@ -164,7 +164,8 @@ Task<bool> SnapshotMaker::RecordBatch(Batch batch) {
     return waited >= (std::ranges::any_of(batch, is_late) ? kShortTurn : TurnOf(batch, now.size()));
   };
   auto record = [&](View& view) { return Record(view, batch); };
-  const Result<TxnId> recorded = co_await pause_.Run(std::move(directories), record, gives_up);
+  const bool hold = !std::ranges::all_of(batch, &Pending::flush_only);
+  const Result<TxnId> recorded = co_await pause_.Run(std::move(directories), hold, record, gives_up);
   const bool held_up = !recorded && recorded.error().code == ErrorCode::kTimeout && !background_.stopping();
   for (Pending* one : batch) {
     const auto blocker = held_up ? blockers.find(one->order.directory) : blockers.end();

@@ -35,7 +35,7 @@ class SnapshotMaker {
   // Gives its number when it is durable. kBusy: a client or chunkserver did not do its part in time; the message
   // names it and the file.
   Task<Result<uint64_t>> Take(Order order);
-  // Only the pause: afterwards the metadata has all that clients had buffered in the directory. Errors as of Take.
+  // Takes no snapshot: afterwards the metadata has all that clients had buffered in the directory. Errors as of Take.
   Task<Status> Flush(pb::Caller caller, InodeId directory);
   // Has those deleted that a failure or a restart has left unlisted.
   Task<Status> DiscardUnlisted();

@@ -58,15 +58,16 @@ void Leases::Changed(const RecordChange& change) {
   const bool stays = now.parent() == before.parent() && before.nlink() > 0 &&
                      std::ranges::equal(now.other_parents(), before.other_parents());
   if (stays || now.nlink() == 0) return;
-  std::erase_if(watched_, [&](SessionId session) { return S_ISDIR(now.mode()) || MayBuffer(session, id); });
+  std::erase_if(watched_,
+                [&](const auto& watch) { return watch.second && (S_ISDIR(now.mode()) || MayBuffer(watch.first, id)); });
 }
 
 std::vector<InodeId> Leases::WatchBuffered(SessionId session) {
-  watched_.insert(session);
   std::vector<InodeId> ids = table_.ExclusiveOf(session);
   for (const auto& [holder, id] : overdue_) {
     if (holder == session) ids.push_back(id);
   }
+  watched_[session] = !ids.empty();
   return ids;
 }
 

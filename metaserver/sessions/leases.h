@@ -154,9 +154,9 @@ class Leases final : public Component, public RecordWatcher {
   Sessions& sessions_;
   HandIn& hand_in_;
   LeaseTable table_;
-  std::set<std::pair<SessionId, InodeId>> asked_;    // recalls under way
-  std::set<std::pair<SessionId, InodeId>> overdue_;  // those of them that kNamesTerm has ended
-  std::set<SessionId> watched_;
+  std::set<std::pair<SessionId, InodeId>> asked_;         // recalls under way
+  std::set<std::pair<SessionId, InodeId>> overdue_;       // those of them that kNamesTerm has ended
+  std::map<SessionId, bool> watched_;                     // whether it may buffer anything at all
   std::multiset<std::pair<SessionId, InodeId>> writing_;  // writes that wait for recalls
   std::unordered_map<InodeId, Closing> closed_;
   // Who asked in vain first, as others came before: two that ask all the time would keep it out for ever.

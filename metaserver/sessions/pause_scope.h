@@ -34,6 +34,7 @@ class PauseScope {
         directories_(std::move(directories)) {}
   ~PauseScope() { leases_.EndWatches(); }
 
+  const std::set<InodeId>& directories() const { return directories_; }
   // Takes many operations, so the result has to be confirmed at the instant of the snapshot. kCancelled: `is_needed`
   // has returned false.
   Task<Result<Involvement>> Examine(SessionId id, FunctionRef<bool()> is_needed);

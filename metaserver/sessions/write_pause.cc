@@ -2,6 +2,7 @@
 
 #include "common/base/log.h"
 #include "common/base/printable.h"
+#include "common/base/test_cap.h"
 
 namespace shoal::meta {
 namespace {
@@ -11,7 +12,7 @@ constexpr Duration kHoldLimit = 1s;
 // Where writes take longer than that, later attempts hold longer.
 constexpr int kAttemptsAlike = 3;
 constexpr Duration kPromptAnswer = 150ms;
-constexpr size_t kMaxKeptGrants = 4096;  // each adds a record to the snapshot's batch
+const size_t kMaxKeptGrants = TestCap<size_t>(4096);  // each adds a record to the snapshot's batch
 
 }  // namespace
 
@@ -26,7 +27,7 @@ WritePause::WritePause(Background& background, Driver& driver, Sessions& session
       held_seconds_(
           metrics.histogram("shoal_metaserver_write_pause_seconds", "Time for which a snapshot held writers")) {}
 
-Task<Result<TxnId>> WritePause::Run(std::set<InodeId> directories, FunctionRef<Status(View&)> operation,
+Task<Result<TxnId>> WritePause::Run(std::set<InodeId> directories, bool hold, FunctionRef<Status(View&)> operation,
                                     FunctionRef<bool(const Blockers&)> gives_up) {
   Job job{PauseScope(background_, driver_, sessions_, leases_, chunks_, std::move(directories)), operation, gives_up};
   for (int attempt = 0;; ++attempt) {
@@ -34,7 +35,9 @@ Task<Result<TxnId>> WritePause::Run(std::set<InodeId> directories, FunctionRef<S
     const Status drained = co_await AskAll(&job, pb::PauseWritesRequest::DRAIN, kDrainLimit, SteadyTime::max());
     for (auto& [id, participant] : job.participants) participant.answered.reset();
     Result<TxnId> done;
-    if (drained) {
+    if (drained && !hold) {
+      done = co_await driver_.Execute(operation);
+    } else if (drained) {
       const SteadyTime began = Now();
       done = co_await RunHeld(&job, limit);
       held_seconds_.Record(Now() - began);
@@ -117,6 +120,7 @@ Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest req
       session = sessions_.Find(id);
       // An older client may keep a grant that it gets meanwhile, so it is asked until it has needed none.
       if (session) participant.answered = session->knows_areas ? session->grants : before;
+      if (session && session->was_late) caught_up_.insert(id);
       participant.blocks.clear();
       break;
     }
@@ -140,8 +144,12 @@ Task<void> WritePause::Examine(Job* job, SessionId id, SteadyTime deadline, Clie
   if (!found || !session || !is_needed()) co_return;
   Participant& participant = job->participants[id];
   const std::string why =
-      fmt::format("the client {} on {} (session {}) did not write out its data in time: see 'shoal clients'",
+      fmt::format("the client {} on {} (session {:x}) did not write out its data in time: see 'shoal clients'",
                   Printable(session->name), Printable(session->host), id.value);
+  // One that came back late may still have changes to send that it made under leases which nobody knows any more.
+  if (!job->may_skip || (session->was_late && !caught_up_.contains(id))) {
+    for (const InodeId directory : job->scope.directories()) found->inside.emplace(directory, InodeId());
+  }
   participant.blocks.clear();
   for (const auto& [directory, file] : found->inside) participant.blocks[directory] = {file, why};
   if (!job->may_skip) co_return;

@@ -33,7 +33,8 @@ class WritePause {
   // Runs the operation at an instant when the metadata has all that any program was told to be done in the
   // directories, and nobody can change a chunk there without a new grant. One at a time. While it waits, it asks
   // `gives_up` several times a second. Errors: the operation's; kTimeout once `gives_up` has returned true.
-  Task<Result<TxnId>> Run(std::set<InodeId> directories, FunctionRef<Status(View&)> operation,
+  // Without `hold`, the operation runs as soon as the clients have written out.
+  Task<Result<TxnId>> Run(std::set<InodeId> directories, bool hold, FunctionRef<Status(View&)> operation,
                           FunctionRef<bool(const Blockers&)> gives_up);
 
  private:
@@ -71,6 +72,7 @@ class WritePause {
   Leases& leases_;
   ChunkHooks& chunks_;
   ClientCalls& clients_;
+  std::set<SessionId> caught_up_;  // came back late after a restart, and have written out everything since
   Histogram& held_seconds_;
 };
 
