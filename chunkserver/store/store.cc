@@ -481,7 +481,8 @@ void ReplicaStore::ReportDoubt(const std::shared_ptr<Replica>& replica, const Er
   {
     std::lock_guard lock(replica->mutex);
     // Whoever knows the order of its writes has seen them, or a recovery.
-    if ((replica->order.known() && !replica->suspect()) || replica->bad || replica->dropped || replica->set_aside) return;
+    if ((replica->order.known() && !replica->suspect()) || replica->bad || replica->dropped || replica->set_aside)
+      return;
     replica->in_doubt = true;
     report.set_version(replica->version.value);
     std::lock_guard reports(bad_mutex_);

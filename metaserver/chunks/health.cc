@@ -146,9 +146,11 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   if (live == 0 && redundancy.readable() && IsCoded(record)) return JudgeDamagedParts(chunk, redundancy);
   // What is damaged in places is being made whole by the others; no block is known to be good nowhere.
   if (live == 0 && redundancy.readable()) return pb::SHORT_SERVER;
-  if (live == 0) return redundancy.remaining() + CountRecallable(record) >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
+  if (live == 0)
+    return redundancy.remaining() + CountRecallable(record) >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
   if (IsCoded(record)) return JudgeParts(record, redundancy);
-  const bool some_absent = redundancy.remaining() > redundancy.present() || redundancy.expected() < redundancy.present();
+  const bool some_absent =
+      redundancy.remaining() > redundancy.present() || redundancy.expected() < redundancy.present();
   if (some_absent && MayAllBeOld(record)) return pb::UNAVAILABLE;
   Spread spread = SpreadOf(record);
   if (live < redundancy.wanted())

@@ -346,9 +346,11 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
   }
   CO_TRY_ASSIGN(const uint64_t retired, co_await CountNeededRetired(server));
   if (retired > 0 && dead && !force) {
-    co_return Fail(ErrorCode::kBusy,
-                   fmt::format("chunkserver {} has former copies of {} chunks that are damaged or out of reach elsewhere: "
-                               "{}. To give them up, use --force", name, retired, way_back));
+    co_return Fail(
+        ErrorCode::kBusy,
+        fmt::format("chunkserver {} has former copies of {} chunks that are damaged or out of reach elsewhere: "
+                    "{}. To give them up, use --force",
+                    name, retired, way_back));
   }
   response->set_replicas(needs.replicas);
   response->set_chunks_lost(needs.lost);

@@ -313,8 +313,9 @@ void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
     }
   }
   if (with_suspects > 0 && down == 0 && status.chunks_unavailable() > 0) {
-    checks.Add("OLD_COPY_WAITS", "files are unreadable: their copies in reach may be old, and the others are missing",
-               "mount the missing disks, and restart their chunkservers; only if those disks are gone for good, and their newer bytes are given up: replace them, then run shoal scrub --accept-old");
+    checks.Add(
+        "OLD_COPY_WAITS", "files are unreadable: their copies in reach may be old, and the others are missing",
+        "mount the missing disks, and restart their chunkservers; only if those disks are gone for good, and their newer bytes are given up: replace them, then run shoal scrub --accept-old");
   }
   if (with_suspects == 0 || down == 0 || with_suspects + down < status.default_copies()) return;
   checks.Add("OLD_COPY_WAITS", "files may be unreadable: their live copies may be old, and the others are down",

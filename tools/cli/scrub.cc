@@ -207,7 +207,7 @@ int RunScrub(const Arguments& arguments) {
   command.options().Flag("progress", &progress,
                          "With --json: print one object per line for progress and findings, then the result");
   command.options().Flag("accept-old", &accept_old,
- "Where all current copies are gone for good, use an older one and give up the latest writes");
+                         "Where all current copies are gone for good, use an older one and give up the latest writes");
   command.options().Epilogue(
       "Chunkservers also scrub all their data in the background (--scrub-rate of shoal-chunkserver).\nExit status: 0 no damage found, 1 damage found (the output says whether it is repaired).");
   if (auto exit = command.Parse(arguments)) return *exit;
