@@ -409,7 +409,11 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   std::vector<MemberFacts> facts;
   facts.reserve(plan->members.size());
   for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
-  RollCall call = CallRoll(facts, plan->record.written(), servers_.MinCopies(plan->record.copies()), plan->accept_old);
+  uint32_t must_stay = servers_.MinCopies(plan->record.copies());
+  // Members that are apart can take no write together. A repair then makes the copies that the writer needs.
+  if (std::ranges::any_of(facts, &MemberFacts::apart))
+    must_stay -= static_cast<uint32_t>(PlaceNeeded(servers_, HoldersOf(plan->record), must_stay - 1).size());
+  RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old);
   auto wait = [&](std::string_view why) {
     const Member& awaited = plan->members[call.awaited];
     return Fail(

@@ -44,6 +44,15 @@ Task<Status> TreeSync::Sync(TreeToSync tree) {
     for (const FileChunk& chunk : page) group.Spawn(SyncInto(&job, chunk));
     co_await group.Join();
   }
+  // A walk of a live tree can miss what is renamed meanwhile, so servers that are only slow are awaited.
+  const auto is_syncing = [&](const auto& unsearched) {
+    const ServerEntry* entry = servers_.registry().Find(unsearched.first);
+    return entry && may_answer(entry->id) && HasReported(*entry) && !job.round->synced.contains(entry->id) &&
+           !job.round->failed.contains(entry->id);
+  };
+  while (!tree.snapshot && job.status && std::ranges::any_of(job.unsearched, is_syncing) && Now() < tree.deadline &&
+         !background_.stopping())
+    co_await background_.WaitForChange();
   co_return job.status;
 }
 

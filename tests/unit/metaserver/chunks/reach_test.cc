@@ -70,6 +70,23 @@ TEST_F(ReachTest, TwoThatAreApartLeaveTheChainAndComeIntoNoOther) {
   EXPECT_TRUE(test::Eventually([&] { return Write("later" + std::to_string(inode)).replicas_size() == 3; }));
 }
 
+TEST_F(ReachTest, OfTheOnlyTwoThatAreApartOneIsReplaced) {
+  FakeServer& spare = *cluster.servers[2];
+  spare.Die();
+  ASSERT_TRUE(test::Eventually([&] { return !WhyDead(spare.id).empty(); }));
+  const pb::Extent extent = Write("file");
+  ASSERT_TRUE(cluster.Execute([&](View& view) -> Status {
+    TRY(view.GetChunk(ChunkId(extent.chunk())));
+    view.MutableChunk(ChunkId(extent.chunk()))->set_copies(2);
+    return {};
+  }));
+  spare.Connect();
+  cluster.loop.Sync([&] { cluster.servers[0]->unreachable = {cluster.servers[1]->name + ":1"}; });
+  const pb::Extent fresh = client->Report(inode, extent, 0, true, ErrorCode::kChainFailed).value();
+  EXPECT_EQ(fresh.replicas_size(), 2);
+  EXPECT_TRUE(Servers(fresh).contains(spare.id));
+}
+
 TEST_F(ReachTest, AHeadThatItsWriterCantReachBecomesTheEnd) {
   const pb::Extent extent = Write("file");
   const uint32_t head = extent.replicas(0).server();
