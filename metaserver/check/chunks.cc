@@ -26,7 +26,9 @@ Status CheckReplica(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk,
   ++run.result.replicas;
   const ServerId server(replica.server());
   const ChunkId id(key.number(0));
-  if (!IdWasGiven(run, replica.instance(), run.ids.instance())) {
+  // A restore adopts replicas that were made after its backup. The numbers of their incarnation are not given again.
+  const bool earlier = IncarnationOfId(replica.instance()) < run.life.incarnation();
+  if (!IdWasGiven(run, replica.instance(), earlier ? UINT64_MAX : run.ids.instance())) {
     run.Problem(
         "ids", key,
         fmt::format("the number of its replica {:x} was never allocated, and may be used again", replica.instance()),

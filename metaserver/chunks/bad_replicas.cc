@@ -27,7 +27,7 @@ void BadReplicas::Add(ChunkId chunk, InstanceId instance, uint32_t version, bool
   it->second.again = true;
   it->second.forgotten = false;
   Wake(instance);
-  Tick();
+  background_.Post([this] { Tick(); });  // once the caller has said why
 }
 
 // It has turned bad, or one of its lost blocks was overwritten.

@@ -118,7 +118,9 @@ class Roll {
   // Whether a live server can't show its replica. It is the awaited one then.
   bool AwaitDisk() {
     for (size_t i = 0; i < members_.size(); ++i) {
-      const bool absent = call_.roles[i] == Role::kBad || call_.roles[i] == Role::kMissing;
+      // A directory that vanishes makes its replicas suspect, though they may be current.
+      const bool vanished = Stays(i) && i != call_.source && members_[i].failed && members_[i].suspect;
+      const bool absent = call_.roles[i] == Role::kBad || call_.roles[i] == Role::kMissing || vanished;
       if (!absent || (accept_old_ && !members_[i].disk_down)) continue;
       call_.awaited = i;
       return true;

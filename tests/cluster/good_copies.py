@@ -149,6 +149,7 @@ class AbsentCopies(unittest.TestCase):
                 if last_dies_first:
                     site.start(*away)
                 site.await_content()
+                site.await_replacements([last], 2)  # far sooner than by a copy
                 site.write(10)
                 site.await_content()
                 site.must("meta", "check")

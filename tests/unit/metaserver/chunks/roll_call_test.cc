@@ -110,6 +110,7 @@ const char* Wrong(const Members& all, bool written, uint32_t min_copies) {
     case Verdict::kAwaitSynced:
       if (Any(all, [](const MemberFacts& m) { return Has(m) && !m.suspect && !(m.lagging && m.rebooted); }))
         return "one that is not suspect is used";
+      if (awaited.failed && awaited.suspect && call.awaited != call.source) return nullptr;
       return MayReturn(awaited) || IsAbsent(awaited, written) ? nullptr : "it waits for one that may return";
   }
   return "the verdict is known";
@@ -220,6 +221,11 @@ TEST(RollCall, TwoEqualOnesThatOnlyTheirTimesAccuseDoNotWaitForEver) {
   all[1].rebooted = false;
   all[1].digest = 8;
   EXPECT_EQ(CallRoll(all, true, 2).verdict, RollCall::Verdict::kAwaitSynced);
+}
+
+TEST(RollCall, AnOldCopyWaitsForASuspectOnAFailedDisk) {
+  const Members all{{.suspect = true}, {.suspect = true, .failed = true}};
+  EXPECT_EQ(CallRoll(all, true, 2).verdict, Verdict::kAwaitSynced);
 }
 
 TEST(RollCall, AnOperatorGivesUpOnlyWhatNoServerOrDiskCanBringBack) {
