@@ -20,6 +20,7 @@ class Checker:
     def __init__(self, rack: Rack, model: Model, promise: Promise) -> None:
         self.rack, self.model, self.promise = rack, model, promise
         self.census = Census()
+        self.accepted_old = False  # the operator has run `shoal scrub --accept-old`
         self._harmed_disks = 0
 
     @contextlib.contextmanager
@@ -53,7 +54,8 @@ class Checker:
     def _judge_wrong(self, file: File, register: int, wrong: frozenset[int], allowed: frozenset[int]) -> None:
         destroyed = self.census.destroyed
         if register >= 0:
-            if "old-image" in self.promise.struck and file.stamps & destroyed and wrong <= file.stamps | {ZEROS}:
+            may_be_old = self.accepted_old or "old-image" in self.promise.struck
+            if may_be_old and file.stamps & destroyed and wrong <= file.stamps | {ZEROS}:
                 return verdict.known_gap("old data is served when no current copy is left")
             if wrong == {GARBAGE} and allowed & destroyed and self.rack.unclean_stops:
                 return verdict.known_gap("damage in every copy is taken for a torn write")

@@ -1,7 +1,6 @@
 """Runs whole clusters through random faults in the deterministic simulator. See docs/internals/simulator.md."""
 
 import argparse
-import fnmatch
 import os
 import pathlib
 import shlex
@@ -36,7 +35,11 @@ def _parser() -> argparse.ArgumentParser:
     mode("--seeds", type=numbers, metavar="A..B", help="run many histories; one in twenty runs twice")
     mode("--pair", metavar="NAME", help="as --seed, for one pair of faults, such as kill/dead-disk/different/4+2")
     mode(
-        "--pairs", nargs="?", const="*", metavar="PATTERN", help="run all pairs, or those that match, such as 'kill/*'"
+        "--pairs",
+        nargs="?",
+        const="*",
+        metavar="PATTERN,...",
+        help="run all pairs, or those that match, such as 'kill/*'",
     )
     mode("--matrix", nargs=argparse.REMAINDER, help="run the fault matrix, with the arguments that follow")
     add = parser.add_argument
@@ -80,7 +83,7 @@ def _run_seeds(options: argparse.Namespace, runner: Runner, command: str) -> int
 
 def _run_pairs(options: argparse.Namespace, runner: Runner, command: str) -> int:
     batch = Batch(runner, pairs.plan_of_pair, f"{command} --pair", options.shrink)
-    batch.run(fnmatch.filter(pairs.all_pairs(), options.pairs), options.jobs)
+    batch.run(pairs.matching(options.pairs), options.jobs)
     print(pairs.table(batch.passed), batch.summary(), sep="\n")
     return 1 if batch.failures() else 0
 
@@ -91,7 +94,7 @@ def _check(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None
         parser.error("--faults, --calls and --stop-at need --seed or --pair")
     if options.jobs < 1 or options.seeds == []:
         parser.error("at least one job and one seed are needed")
-    unmatched = options.pairs is not None and not fnmatch.filter(pairs.all_pairs(), options.pairs)
+    unmatched = options.pairs is not None and not pairs.matching(options.pairs)
     if unmatched or options.pair not in (None, *pairs.all_pairs()):
         parts = (", ".join(names) for names in (pairs.PAIRED, pairs.PLACEMENTS, pairs.FORMS))
         parser.error(

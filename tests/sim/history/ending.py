@@ -11,6 +11,7 @@ from history.checker import Checker
 from history.rack import Rack
 
 HEALS_WITHIN = 300  # seconds
+PATIENCE = 20  # seconds, before the operator gives anything up
 SIGNS_OF_LOSS = {"CHUNKS_LOST", "CHUNKS_UNAVAILABLE"}
 SURVIVED_FAILURES = 2  # by three copies, and by the codes that are drawn
 
@@ -51,8 +52,12 @@ def _settle(checker: Checker) -> bool:
     begin, pause, before = world.now(), 2.0, None
     while warnings := follow_advice(checker.rack):
         only_losses = warnings.keys() & SIGNS_OF_LOSS and warnings.keys() <= SIGNS_OF_LOSS | {"CHUNKS_SHORT"}
-        if only_losses and warnings == before and world.now() > begin + 20:
-            return False
+        if warnings == before and world.now() > begin + PATIENCE:
+            if only_losses:
+                return False
+            if "OLD_COPY_WAITS" in warnings:  # all disks are back or replaced
+                checker.accepted_old = True
+                checker.rack.operate("scrub", "--accept-old", "--wait", "10s")
         verdict.expect(world.now() < begin + HEALS_WITHIN, "lasting warning", str(warnings))
         time.sleep(pause)
         pause, before = min(pause * 1.5, 30), warnings

@@ -1,6 +1,7 @@
 """Every pair of kinds of fault. A pair is named FIRST/SECOND/PLACEMENT/FORM."""
 
 import collections
+import fnmatch
 import itertools
 import random
 import zlib
@@ -32,6 +33,12 @@ def all_pairs() -> list[str]:
             placements += BEYOND_THE_PROMISE
         names += [f"{first}/{second}/{placement}/{form}" for placement in placements for form in FORMS]
     return names
+
+
+def matching(patterns: str) -> list[str]:
+    """The patterns are separated by commas. Empty if one of them matches nothing."""
+    found = [fnmatch.filter(all_pairs(), pattern) for pattern in patterns.split(",")]
+    return list(dict.fromkeys(itertools.chain(*found))) if all(found) else []
 
 
 def plan_of_pair(name: str) -> Plan:
