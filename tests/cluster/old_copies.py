@@ -331,7 +331,9 @@ class Directories(unittest.TestCase):
     def test_the_only_copies_come_back_with_their_directory(self) -> None:
         with Site() as cluster:
             self.assertEqual(cluster.run("replicas", "set", "1", "shoal:/large-1").returncode, 0)
-            await_that("one copy is left", lambda: len(cluster.chunk("large-1")["replicas"]) == 1)
+            # A surplus copy that has left the record would be recalled for as long as its file exists.
+            files = f"chunkserver-*/chunks/*/{cluster.chunk('large-1')['chunk_hex']}.*"
+            await_that("one copy is left", lambda: len(list(cluster.folder.glob(files))) == 1)
             victim = cluster.chunk("large-1")["replicas"][0]["name"]
             cluster.add_disk(victim, cluster.own / "second")
             cluster.stop_running([victim])
