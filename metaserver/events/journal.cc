@@ -46,13 +46,14 @@ void Journal::Open() {
 
 void Journal::Stop() {
   if (!writer_) return;
-  loop_.Sync([this] {
+  std::unique_ptr<ReaderPool> writer;
+  loop_.Sync([&] {
     timer_.reset();
     noted_.WakeAll();
     Write();
+    writer = std::move(writer_);  // on the loop, so that no later event starts a timer
   });
-  writer_->Stop();
-  writer_.reset();
+  writer->Stop();
 }
 
 uint64_t Journal::Note(Event event) {

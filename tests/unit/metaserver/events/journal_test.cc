@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <future>
+#include <mutex>
 #include <set>
 
 #include "common/base/log.h"
@@ -50,6 +52,21 @@ class JournalTest : public ::testing::Test {
   int64_t now = 0;
   std::unique_ptr<Journal> journal;
 };
+
+TEST_F(JournalTest, AnEventDuringTheLastWriteStaysInMemory) {
+  std::once_flag once;
+  files.before = [&](const std::string&, const std::string&) {
+    std::call_once(once, [this] { Note({.kind = EventKind::kServerDead, .text = "late"}); });
+  };
+  Note({.kind = EventKind::kStopped, .text = "stopping"});
+  journal->Stop();
+  std::promise<void> write_was_due;
+  std::unique_ptr<EventLoop::Timer> timer;
+  loop.Sync([&] { timer = loop.RunAfter(200ms, [&] { write_was_due.set_value(); }); });
+  write_was_due.get_future().wait();
+  loop.Sync([&] { timer.reset(); });
+  EXPECT_EQ(Texts(), (Strings{"stopping", "late"}));
+}
 
 TEST_F(JournalTest, KeepsOrderAndCausesOverRestarts) {
   uint64_t dead = Note({.kind = EventKind::kServerDead, .text = "c is dead", .server = ServerId(3)});
