@@ -80,6 +80,7 @@ Status Suspects::Load(Files& files, const std::string& directory, const std::vec
     if (const auto found = listed.find(name); found != listed.end()) waiting_.insert(*found);
   }
   saved_ = listed.size();
+  loaded_ = true;
   size_ = waiting_.size() + unwanted_.size();
   return {};
 }

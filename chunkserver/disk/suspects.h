@@ -48,12 +48,14 @@ class Suspects {
 
   // Adds those of the file that are among `present`. kCorrupt: the file is damaged.
   Status Load(Files& files, const std::string& directory, const std::vector<Name>& present);
+  bool was_loaded() const { return loaded_; }
   // Durable when it returns. Nothing is written unless there are new ones, half of the file's are gone, or it is to be
   // `exact`. True: the file names some.
   Result<bool> Save(Files& files, const std::string& directory, bool exact);
 
  private:
   const char* file_name_ = kSuspectsName;
+  std::atomic<bool> loaded_{false};
   std::atomic<size_t> size_{0};  // of both sets
   mutable std::mutex mutex_;     // guards what follows
   std::map<Name, Sign> waiting_, unwanted_;

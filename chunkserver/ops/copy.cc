@@ -51,6 +51,9 @@ Error SourceError(Error error) {
   return error;
 }
 
+// Of an error of Copying::Fetch. A replica in doubt answers kNotReady for a block that does not match.
+bool SaysBlockIsBad(ErrorCode code) { return code == ErrorCode::kChainFailed || code == ErrorCode::kNotReady; }
+
 }  // namespace
 
 Task<Result<Typed<pb::ReadTableResponse>>> OwnSource::ReadTable(const pb::ReadTableRequest& request) const {
@@ -250,11 +253,16 @@ Task<Status> Copying::TakeFromOthers(uint32_t block, uint64_t wanted, size_t sur
                                    InstanceId{other.instance()}};
   }
   std::optional<WriteOperation> second;
+  unanswered_.clear();
   for (size_t i = 0; i < connected_.size(); ++i) {
-    if (!connected_[i] || connected_[i]->connection->closed()) continue;
-    CopySource from = *connected_[i];
     bool suspect = false;
-    Result<WriteOperation> got = co_await Fetch(from, block, 1, &suspect);
+    Result<WriteOperation> got = Fail(ErrorCode::kUnavailable, "it can't be reached");
+    if (connected_[i] && !connected_[i]->connection->closed()) {
+      CopySource from = *connected_[i];
+      got = co_await Fetch(from, block, 1, &suspect);
+    }
+    if (!got && !SaysBlockIsBad(got.error().code))
+      unanswered_ = others_.replicas[i].address() + ": " + got.error().message;
     if (!got) continue;
     bool exact = got->kind == WriteOperation::Kind::kData && got->checksums[0] == wanted;
     if (exact) co_return co_await Apply(std::move(*got));
@@ -281,6 +289,8 @@ Task<Status> Copying::Heal(std::vector<uint32_t>* blocks, bool all_sure) {
     size_t sure = all_sure ? others_.replicas.size() - others_.retired : others_.sure;
     Status taken = co_await TakeFromOthers(block, own_[block], sure);
     if (!taken && taken.error().code != ErrorCode::kChainFailed) co_return taken;
+    if (!taken && !unanswered_.empty())
+      co_return Fail(ErrorCode::kUnavailable, fmt::format("block {} may be good on {}", block, unanswered_));
     if (taken) co_await Throttle(kBlockSize);
     if (!taken) left.push_back(block);
   }

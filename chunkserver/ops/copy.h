@@ -82,7 +82,7 @@ class Copying {
   // The target's own blocks that do not match its table.
   Task<Result<std::vector<uint32_t>>> FindDamaged();
   // Takes these from the others, as their entries say or else as a sure one has them; `all_sure`: as any member has.
-  // Those that nobody could give stay in `blocks`.
+  // Those that nobody has stay in `blocks`. kUnavailable: a replica that may have one of them has not answered.
   Task<Status> Heal(std::vector<uint32_t>* blocks, bool all_sure);
   uint64_t bytes() const { return bytes_; }
   // Of the lost blocks, those that the target does not have (known after Level with verify_own).
@@ -108,6 +108,7 @@ class Copying {
   std::optional<CopySource> source_;
   OtherReplicas others_;
   std::vector<std::optional<CopySource>> connected_;  // to the others, once one was needed; none: not in reach
+  std::string unanswered_;                            // who could not be asked by the last TakeFromOthers, and why
   std::shared_ptr<Replica> target_;
   std::shared_ptr<ReplicaFile> file_;
   uint64_t max_bytes_per_second_;

@@ -97,6 +97,12 @@ Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared
   size_t found = blocks->size();
   Copying copying(loop_, node_, peers_, std::nullopt, OthersOf(message), replica, file, 0);
   CO_TRY(co_await copying.Heal(&*blocks, true));
+  if (!blocks->empty() && message.await_others() && !replica->suspect()) {
+    replica->disk.history().suspects().Add({replica->name()});
+    co_return Fail(
+        ErrorCode::kNotReady,
+        fmt::format("{} blocks are torn or damaged, and only absent replicas can tell which", blocks->size()));
+  }
   OnQueue accept(loop_, replica->disk.work().For(replica->chunk), [&] {
     std::unique_lock io(replica->io);
     return file->Accept(*blocks);

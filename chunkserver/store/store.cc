@@ -139,7 +139,9 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
     }
     in_doubt = loaded && readable && (*loaded)->in_doubt();
     if (!loaded && readable) readable = Fail(loaded.error());
-    if (loaded && (disk.damaged().Has({chunk, instance}) || ((*loaded)->header().part && (*loaded)->has_lost())))
+    // A replica may list a lost block that has been overwritten since. That counts only where no list says more.
+    const bool has_lost = loaded && (*loaded)->has_lost() && ((*loaded)->header().part || !disk.damaged().was_loaded());
+    if (has_lost || (loaded && disk.damaged().Has({chunk, instance})))
       undamaged = Fail(ErrorCode::kCorrupt, "it was found damaged before this server started");
     if (loaded && (*loaded)->header_damaged())
       undamaged = Fail(ErrorCode::kCorrupt, "the header or the state does not match its checksum");

@@ -311,6 +311,8 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
                 recovery_.Running(chunk) || writers_.NeedsFence(*record);
   const Redundancy::Writable writable = servers_.RedundancyOf(*record).writable(servers_.MinCopies(record->copies()));
   broken |= writable == Redundancy::Writable::kAfterRecovery;
+  // A grant that no replica can serve would only outdate the retired ones, which may be the last right copies.
+  broken |= !record->retired().empty() && !servers_.RedundancyOf(*record, damage_).recoverable();
   broken = broken || (servers_.any_impaired() && servers_.ClaimImpairedChain(chunk, *record));
   if (broken && !view.again()) {
     RecoveryRequest request;

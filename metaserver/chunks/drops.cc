@@ -85,6 +85,8 @@ Task<void> DropSender::Work(ServerId server) {
 
 Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
   for (const Order& order : *orders) view.Want<pb::ChunkRecord>(ChunkKey(order.chunk()));
+  const ServerEntry* entry = servers_.registry().Find(server);
+  const bool has_reported = entry && HasReported(*entry);
   for (auto order = orders->begin(); order != orders->end();) {
     TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(order->chunk()));
     const pb::ReplicaRecord* member = chunk ? PieceOn(*chunk, server) : nullptr;
@@ -98,7 +100,10 @@ Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
       order->retention = RetentionOf(servers_, damage_, life_, order->chunk(), *chunk, server, order->instance());
       order->current_part = retired && retired->part() && IsCurrent(life_, *chunk, *retired);
       order->urgent = !servers_.RedundancyOf(*chunk, damage_).recoverable();
-      if (!order->keep_file() && recaller_.Running(order->instance())) order->retention = Retention::kKeep;
+      // It may have rejoined since a restored backup was taken. Its server's inventory will tell.
+      const bool may_be_newer = !has_reported && IsOfBefore(life_, order->record.instance());
+      if (!order->keep_file() && (may_be_newer || recaller_.Running(order->instance())))
+        order->retention = Retention::kKeep;
     }
     ++order;
   }

@@ -97,7 +97,10 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
   *verdict = Verdict::kFine;
   if (copier_.IsInFlight(InstanceId(replica.instance()))) return {};
   const bool retired = record && FindRetired(*record, InstanceId(replica.instance()));
-  if (drop && !retired) return {};
+  if (drop && !retired) {  // older versions ordered the drop without listing the replica as retired
+    if (record && drop->was_member() && !replica.bad()) NoteReturned(view, server, replica, *record);
+    return {};
+  }
   if (!record) {
     TRY_ASSIGN(const pb::UnknownRecord* kept,
                view.Get<pb::UnknownRecord>(UnknownKey(server, chunk, InstanceId(replica.instance()))));

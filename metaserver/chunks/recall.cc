@@ -28,7 +28,7 @@ Task<void> Recaller::Run(ChunkId chunk, InstanceId instance, bool is_part) {
     (void)co_await driver_.Execute(mark);  // else it is tried again
   }
   running_.erase(instance);
-  if (recalled && running_.empty()) bad_.ServersChanged();  // some may be healed, or left out
+  if (recalled && !is_part && running_.empty()) bad_.ServersChanged();  // some may be healed, or left out
   background_.Changed();
 }
 

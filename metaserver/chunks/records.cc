@@ -158,6 +158,12 @@ void NoteChanged(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
     view.MutableChunk(chunk)->set_changed_ns(view.now_ns());
 }
 
+void DeclareCold(pb::ChunkRecord* record) {
+  if (!record->retired().empty() && record->retired_changed_ns() == record->changed_ns())
+    record->set_retired_changed_ns(kDeclaredCold);
+  record->set_changed_ns(kDeclaredCold);
+}
+
 Status CountBlocks(View& view, ChunkId id, std::optional<uint32_t> blocks) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(id));
   if (!record || !record->written() || record->references() > 0) return {};

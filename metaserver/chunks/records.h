@@ -71,6 +71,8 @@ void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, con
 Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);
 // The chunk is written now. Its record is rewritten for that at most once a minute.
 void NoteChanged(View& view, ChunkId chunk, const pb::ChunkRecord& record);
+// The chunk counts as cold from now on. That is no write, so its retired replicas stay current.
+void DeclareCold(pb::ChunkRecord* record);
 
 // How many copies the new chunks of a file get. `default_copies`: the root's.
 inline uint32_t CopiesOf(const pb::InodeRecord& inode, uint32_t default_copies) {

@@ -454,6 +454,7 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
 Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   CO_TRY_ASSIGN(const RollCall call, ChooseMembers(request->chunk, plan));
   plan->doubtful = call.doubtful;
+  plan->await_others = call.await_others;
   if (call.verdict == RollCall::Verdict::kPlaceAnew) {
     // Doubt has every client read back all that it has not synced.
     if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt(request->chunk);
@@ -605,6 +606,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
     request.mutable_lost_blocks()->Add(plan->lost.begin(), plan->lost.end());
   }
   request.set_accept_lost(plan->accept_lost);
+  request.set_await_others(plan->await_others);
   FillOthers(*plan, *member, source, &request);
   FillRetired(*plan, &request);
   request.set_verify(!plan->record.lost_blocks().empty() || member->retired);

@@ -142,6 +142,7 @@ class Recovery {
     uint64_t digest = 0;             // of the source's checksum table, if it told
     InstanceId outdated;             // the recalled replica, if it may be old
     bool doubtful = false;           // what was not synced may be lost
+    bool await_others = false;       // see RollCall
     bool trusting = false;           // blocks that nobody else has are taken from replicas whose process was killed
     SteadyTime deadline;
     Run* run = nullptr;

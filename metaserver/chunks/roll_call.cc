@@ -31,6 +31,7 @@ class Roll {
       if (Stays(i) && members_[i].failed && i != source) call_.roles[i] = Role::kFailed;
     }
     if (source) LeaveOutApart(*source);
+    call_.await_others = source && ShallAwaitOthers(members_[*source]);
     return call_;
   }
 
@@ -143,6 +144,13 @@ class Roll {
     if (all_suspect && Await(Answer::kGone)) return Verdict::kAwaitSynced;
     const bool forgotten = Count([&](const MemberFacts& m) { return is_empty(m) && m.restarted; }) > 0;
     return forgotten && Await(Answer::kJustDied) ? Verdict::kAwaitFirstWrites : Verdict::kPlaceAnew;
+  }
+
+  // Damage rarely strikes one block of two replicas, while a power cut often tears it on all. A kill tears nothing.
+  bool ShallAwaitOthers(const MemberFacts& source) const {
+    const size_t present = Count([](const MemberFacts& m) { return m.answer == Answer::kFrozen && m.exists; });
+    const size_t removed = Count([](const MemberFacts& m) { return m.answer == Answer::kRemoved; });
+    return written_ && !accept_old_ && present + removed < members_.size() && (present == 1 || !source.rebooted);
   }
 
   // With two in the chain that can't connect to each other no write would succeed.

@@ -63,6 +63,8 @@ struct RollCall {
   std::vector<Role> roles;  // by member
   bool doubtful = false;    // acknowledged writes may be lost
   bool may_be_old = false;  // synced ones too: nothing vouches for the source
+  // A block of the source that matches no checksum may as well be damaged as torn, and an absent member can tell.
+  bool await_others = false;
 };
 
 // A write is acknowledged when all members have it. So every replica that is neither suspect nor in doubt has all of

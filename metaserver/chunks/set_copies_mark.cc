@@ -197,7 +197,7 @@ Status CopiesSetter::MarkChunk(View& view, pb::CopiesRun* run, const pb::InodeRe
   uint32_t policy = applies ? inode.policy() : record->policy();
   if (run->has_policy()) policy = IsCoded(*record) ? run->policy() : PolicyOfFiles(view, *run);
   if (policy != record->policy()) view.MutableChunk(chunk)->set_policy(policy);
-  if (cools) view.MutableChunk(chunk)->set_changed_ns(kDeclaredCold);
+  if (cools) DeclareCold(view.MutableChunk(chunk));
   return run->copies() ? MarkCopies(view, run, inode, index, chunk) : Status();
 }
 

@@ -268,6 +268,32 @@ TEST_F(HealTest, ABlockThatIsGoodNowhere) {
   ExpectWhole(7);
 }
 
+TEST_F(HealTest, ALostBlockIsKnownWithoutTheListThatOlderVersionsLack) {
+  Fill(7);
+  for (size_t i : all_) Damage(i, 7, 9);
+  for (size_t i : all_) EXPECT_FALSE(Verify(i, 7));
+  Recover(7, true);
+  StopMember(0);
+  const std::string replica = PathOf(0, 7);
+  ASSERT_TRUE(members_[0].files->Unlink(replica.substr(0, replica.find("chunks/")) + kDamagedName));
+  Restart(0);
+  EXPECT_TRUE(Eventually([this] { return Freeze(0, 7); }));
+}
+
+TEST_F(HealTest, NoBlockIsGivenUpWhileAReplicaDoesNotAnswer) {
+  Fill(7);
+  for (size_t i : {0, 1}) Damage(i, 7, 9);
+  for (size_t i : {0, 1}) EXPECT_FALSE(Verify(i, 7));
+  for (size_t i : all_) Freeze(i, 7);
+  StopMember(2);
+  const auto refused = Raise(0, 7, -1, true);
+  ASSERT_FALSE(refused.has_value());
+  EXPECT_EQ(refused.error().code, ErrorCode::kUnavailable);
+  Restart(2);
+  Recover(7);
+  ExpectWhole(7);
+}
+
 TEST_F(HealTest, ABlockThatWasLostStaysSoWhenAllLosePowerWhileItsNeighbourIsWritten) {
   Fill(7);
   for (size_t i : all_) Damage(i, 7, 9);

@@ -50,6 +50,9 @@ const char* WrongSource(const Members& all, bool written, const RollCall& call) 
     return "one that may be old waits for all that may return, with a server or with a disk";
   if (MissedAFence(source) && Any(all, [](const MemberFacts& m) { return IsExpected(m) && !m.lagging; }))
     return "one that lags waits for what readers may have seen";
+  const bool is_alone = std::ranges::count_if(all, Has) == 1;
+  if (written && (is_alone || !source.rebooted) && Any(all, MayReturn) && !call.await_others)
+    return "no block is taken for torn on little evidence while a replica may return";
   if (source.in_doubt && Any(all, HasJustDied)) return "one in doubt waits for those that have just died";
   for (size_t i = 0; i < all.size(); ++i) {
     const MemberFacts& m = all[i];
