@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/clock.h"
+#include "common/cluster/prober.h"
 
 namespace shoal {
 namespace {
@@ -12,7 +13,7 @@ namespace {
 constexpr Duration kDiskProbePause = 500ms;
 constexpr Duration kSlowRequest = 250ms;
 constexpr Duration kBusyRequestEvery = 30ms;
-constexpr Duration kBusyProbe = 900ms, kHungProbe = 5s;
+constexpr Duration kHungProbe = 5s;
 
 }  // namespace
 

@@ -12,6 +12,8 @@ namespace shoal {
 
 // One failed probe may be a pause of either machine. So many in a row are a broken link.
 inline constexpr uint32_t kFailedProbes = 2;
+// The most that is reported of the probe of a disk that completes many requests, unless the probe hangs.
+inline constexpr Duration kBusyProbe = 900ms;
 
 // Once a second, on a connection of its own, each target gets a small message and then one that is larger than any
 // packet, and sends both back. A probe whose bytes move but do not arrive in time is slow; it has not failed. Lives on

@@ -117,9 +117,9 @@ class ServerJudge {
     size_t others = 0, as_slow = 0, left_out = 0;
     for (const auto& [id, other] : servers_) {
       left_out += id != server && other.before == Impairment::kSlowDisk;
-      if (id == server || other.before != Impairment::kNone) continue;
+      if (id == server || other.before != Impairment::kNone || !other.times_disks) continue;
       ++others;
-      as_slow += kSlowerDisk * other.disk_time > own.disk_time;
+      as_slow += other.disk_is_loaded || kSlowerDisk * other.disk_time > own.disk_time;
     }
     // Several slow disks point to the load: a whole chain is busy, or the load has moved on to the next server.
     const size_t busy = others / kServersPerBusyDisk;

@@ -28,6 +28,8 @@ struct ServerFacts {
   bool has_peers = false;                 // other chunkservers probe it
   Duration disk_time{0};                  // of its slowest disk: a probe, or the oldest running request
   bool disk_stays_slow = false;           // for several seconds
+  bool disk_is_loaded = false;            // a probe has taken long, and perhaps far longer than `disk_time` says
+  bool times_disks = true;                // older versions do not
 };
 
 // A plain value.

@@ -15,7 +15,9 @@ constexpr Duration kLateHeartbeat = 1s, kHeartbeatGap = 2s;  // beyond the inter
 constexpr Duration kProbedWhileSilent = 30s;
 constexpr Duration kSlowDiskFor = 5s;
 constexpr size_t kFixedTargets = 4, kMostTargets = 8;
-constexpr Duration kRotateTarget = 8s;  // long enough for two probes to fail
+constexpr Duration kRotateTarget = 8s;                 // long enough for two probes to fail
+constexpr size_t kMostSilentTargets = 16;              // to an overloaded metaserver all servers seem silent
+constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;  // its multiples scatter evenly
 
 Impairment FailureIn(const pb::ProbeReport& report) {
   if (report.failures() == 0) return Impairment::kNone;
@@ -41,7 +43,7 @@ void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request,
   }
   if (request.machine().empty()) return;  // too old to say who it is when probed
   Watched& watched = watched_[server];
-  watched.probes = request.probes();
+  watched.facts.times_disks = watched.probes = request.probes();
   watched.reports.clear();
   watched.heard = watched.steady_since = BootNow();
   ServerEntry& entry = *servers_.registry().Find(server);
@@ -78,6 +80,7 @@ void ProbeWatch::HearDisks(const pb::HeartbeatRequest& request, Watched* watched
   const BootTime now = watched->heard;
   watched->disk_slow_since = probe < kSlowProbe ? now : std::max(watched->disk_slow_since, watched->steady_since);
   watched->facts.disk_time = std::max(probe, stalled);
+  watched->facts.disk_is_loaded = probe >= kBusyProbe;
   watched->facts.disk_stays_slow =
       now - watched->disk_slow_since >= kSlowDiskFor || std::min(stalled, now - watched->steady_since) >= kStalledDisk;
 }
@@ -190,6 +193,8 @@ void ProbeWatch::AssignTargets(std::span<const LinkFacts> links) {
     watched.facts.has_peers = false;
     if (!servers_.registry().Find(id)->ended && now - watched.heard < kProbedWhileSilent) ring.push_back(id);
   }
+  // Servers with neighbouring ids often share a rack, and would vouch for each other behind its broken uplink.
+  std::ranges::sort(ring, {}, [](ServerId id) { return id.value * kGoldenRatio; });
   auto assign = [this](ServerId from, ServerId to) {
     Watched& observer = watched_.at(from);
     const ServerEntry &a = *servers_.registry().Find(from), &b = *servers_.registry().Find(to);
@@ -215,8 +220,10 @@ void ProbeWatch::AssignOwnTargets(std::span<const ServerId> ring, std::span<cons
   for (const LinkFacts& link : links)
     reached[link.to] += link.from != kMetaserverProbe && link.failure == Impairment::kNone;
   Prober::Targets targets;
+  size_t silent = 0;
   for (const ServerId server : ring) {
-    if (reached[server] < kFixedTargets) AddTarget(server, &targets);
+    if (IsSteady(server) ? reached[server] < kFixedTargets : ++silent <= kMostSilentTargets)
+      AddTarget(server, &targets);
   }
   prober_.SetTargets(targets);
 }

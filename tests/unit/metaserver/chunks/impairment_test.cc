@@ -99,6 +99,15 @@ TEST(JudgeServers, TheSlowestOfABusyClusterStays) {
   EXPECT_EQ(mesh.Of(1).impairment, Impairment::kNone);
 }
 
+TEST(JudgeServers, OnlyDisksThatAreKnownToBeFastShowThatOneIsSlow) {
+  for (const ServerFacts& others : {ServerFacts{.disk_time = 900ms, .disk_is_loaded = true}, {.times_disks = false}}) {
+    ProbedMesh mesh(5);
+    for (auto& [id, facts] : mesh.servers) facts = others;
+    mesh.servers[ServerId(1)] = {.disk_time = 5200ms, .disk_stays_slow = true};
+    EXPECT_EQ(mesh.Of(1).impairment, Impairment::kNone);
+  }
+}
+
 TEST(JudgeServers, MeasuresTheBandwidthOfALaggingServerButNotOfADistantOne) {
   for (const Duration round_trip : {1ms, 50ms}) {
     ProbedMesh mesh(4);
