@@ -18,6 +18,7 @@ Task<Result<std::vector<FileChunk>>> TreeChunks::Next() {
   if (inodes_.empty()) {
     first = scans_.back();
     scans_.pop_back();
+    has_read_directory_ |= first.kind() == KeyKind::kDentry;
     CO_TRY_ASSIGN(numbers, co_await ScanNumbers(store_, first, kTreePage, snapshot_ != 0));
     if (numbers.next != NumberPage::kEnd) scans_.emplace_back(first.kind(), first.number(0), numbers.next);
   }

@@ -23,6 +23,7 @@ class TreeChunks {
       : driver_(driver), store_(store), snapshot_(snapshot), inodes_{top} {}
 
   bool done() const { return inodes_.empty() && scans_.empty(); }
+  bool may_have_missed() const { return snapshot_ == 0 && has_read_directory_; }
   // Until `done`. A page may be empty.
   Task<Result<std::vector<FileChunk>>> Next();
 
@@ -42,6 +43,7 @@ class TreeChunks {
   const uint64_t snapshot_;
   std::vector<InodeId> inodes_;  // found, and not read yet
   std::vector<Key> scans_;       // the next entry of a directory, or the next extent of a file
+  bool has_read_directory_ = false;
 };
 
 }  // namespace shoal::meta

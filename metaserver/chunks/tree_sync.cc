@@ -50,9 +50,12 @@ Task<Status> TreeSync::Sync(TreeToSync tree) {
     return entry && may_answer(entry->id) && HasReported(*entry) && !job.round->synced.contains(entry->id) &&
            !job.round->failed.contains(entry->id);
   };
-  while (!tree.snapshot && job.status && std::ranges::any_of(job.unsearched, is_syncing) && Now() < tree.deadline &&
-         !background_.stopping())
-    co_await background_.WaitForChange();
+  while (chunks.may_have_missed() && job.status && std::ranges::any_of(job.unsearched, is_syncing) &&
+         Now() < tree.deadline && !background_.stopping()) {
+    const auto before = job.unsearched;
+    CO_TRY(co_await SearchServers(&job));
+    if (job.unsearched == before) co_await background_.WaitForChange();
+  }
   co_return job.status;
 }
 

@@ -44,8 +44,7 @@ Task<Result<PauseScope::Involvement>> PauseScope::Examine(SessionId id, Function
     CO_TRY(co_await driver_.Execute(examine));
     co_await background_.loop().Yield();
   }
-  // What a process that has exited has not told of its closed files is gone with it.
-  if (found.inside.size() == directories_.size() || leases_.HasExited(id)) co_return found;
+  if (found.inside.size() == directories_.size()) co_return found;
   const std::vector<InodeId> leased = leases_.WatchBuffered(id);
   for (size_t i = 0; i < leased.size() && found.inside.size() < directories_.size(); i += kLeasesInOneStep) {
     if (!is_needed()) co_return Fail(ErrorCode::kCancelled);
@@ -84,7 +83,7 @@ Status PauseScope::ExamineLeased(View& view, std::span<const InodeId> ids, Invol
 }
 
 Result<bool> PauseScope::IsStillUninvolved(View& view, const Session& session, std::vector<Key>* granted) const {
-  if (!leases_.IsWatchValid(session.id) && !leases_.HasExited(session.id)) return false;
+  if (!leases_.IsWatchValid(session.id)) return false;
   Involvement found;
   for (const auto& [file, count] : session.opens) {
     TRY(ExamineOpen(view, session, file, &found, granted));

@@ -155,6 +155,23 @@ def a_mount_is_dead(site: Site) -> None:
     site.expect_all_commands()
 
 
+def a_crashed_mount_holds_up_what_it_has_written(site: Site) -> None:
+    program = site.program_in("crashed")
+    site.expect("mkdir", "shoal:/good/deep")
+    program.run("f = open('other/file', 'ab', 0); f.write(b'more'); os.fsync(f); os.chdir('good/deep')")
+    site.expect("snapshot", "create", "shoal:/good", "early")  # a lease on /good would get the mount evicted
+    keeper = site.pid("crashed")
+    os.kill(keeper, signal.SIGSTOP)  # so that the next worker comes late
+    program.run("g = open('new', 'wb', 0); g.write(b'closed'); g.close()")
+    os.kill(worker_of(keeper), signal.SIGKILL)
+    waiting = site.begin("snapshot", "create", "shoal:/good", "late")
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        raise AssertionError(f"the snapshot has not waited, and ended with {waiting.wait(5)}")
+    os.kill(keeper, signal.SIGCONT)
+    assert waiting.wait(COMMAND_TIME) == 0
+    site.expect_text("/good/.snapshots/late/deep/new", "closed")
+
+
 def a_frozen_writer_holds_up_only_its_directory(site: Site) -> None:
     site.program_in("writer").run("f = open('other/file', 'ab', 0); f.write(b' buffered')")
     with site.frozen("writer"):
@@ -217,7 +234,7 @@ def overwritten_bytes_are_not_lost(site: Site) -> None:
 TESTS = [
     a_stopped_server_stops_only_its_own_files, a_server_reads_its_headers, a_reader_is_frozen, a_mount_is_dead,
     a_frozen_writer_holds_up_only_its_directory, a_skipped_writer_moves_in, another_file_of_the_mount_is_stuck,
-    overwritten_bytes_are_not_lost]
+    overwritten_bytes_are_not_lost, a_crashed_mount_holds_up_what_it_has_written]
 
 
 def passes(test: Callable[[Site], None]) -> bool:
