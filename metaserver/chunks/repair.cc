@@ -399,14 +399,17 @@ Task<Status> Repairer::Finish(ChunkId chunk) {
 Task<void> Repairer::LoadWork() {
   Key next(KeyKind::kWork);
   Key end = next.PrefixEnd();
+  bool has_failed = false;
   while (!next.empty() && !background_.stopping()) {
     Store::ScanOptions options;
     options.start = next;
     options.end = end;
     Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
     if (!found) {
-      LogError("reading the queue of chunks to repair: {}", ToString(found.error()));
-      co_return;
+      if (!std::exchange(has_failed, true))
+        LogError("reading the queue of chunks to repair: {}", ToString(found.error()));
+      co_await background_.loop().Sleep(1s);
+      continue;
     }
     for (const ScannedRecord& record : found->records) {
       fresh_.emplace(record.key.number(0));

@@ -20,7 +20,7 @@ constexpr Duration kWindow = 5s;
 constexpr Duration kKeepEvery = 300s;
 constexpr size_t kShown = 20;  // of each sort
 constexpr Duration kNamesFor = 60s;
-constexpr size_t kMaxClients = 1000;
+constexpr size_t kMaxStrangers = 1000;  // names of clients beyond those that have a session
 
 uint64_t Hash(uint64_t inode) { return (inode * 0x9e3779b97f4a7c15) >> 40; }
 
@@ -146,7 +146,8 @@ void Top::Count(const pb::HeartbeatRequest& heartbeat) {
   now_->all.Add(heartbeat.traffic());
   now_->servers[heartbeat.server()].Add(heartbeat.traffic());
   for (const pb::Traffic& client : heartbeat.busy_clients()) {
-    if (now_->clients.size() < kMaxClients) now_->clients[client.client()].Add(client);
+    if (now_->clients.size() < sessions_.all().size() + kMaxStrangers || now_->clients.contains(client.client()))
+      now_->clients[client.client()].Add(client);
   }
   for (const pb::Traffic& chunk : heartbeat.busy_chunks()) {
     now_->chunks.Count(chunk.chunk(), chunk.reads() + chunk.writes()).Add(chunk);

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/test_cap.h"
+#include "common/cluster/certainty.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
@@ -54,6 +55,8 @@ void CopiesCount::Fill(pb::Overview* out) const {
     *out->add_copies() = std::move(copies);
   }
   out->set_crowded_chunks(crowded_);
+  if (out->status().not_known().empty())  // only this count finds crowded parts
+    out->mutable_status()->set_not_known(WhyNotKnown({.chunks = !counted_ && policies_.has_codes()}));
 }
 
 uint64_t CopiesCount::made() const { return counters_.replicated_chunks.value() + counters_.rebuilt_parts.value(); }

@@ -31,7 +31,8 @@ LossWatch::Situation LossWatch::Present() const {
   for (const auto& [uuid, id] : registry.removed()) now.absent[id] = {};
   now.servers = registry.all().size();
   now.removed = registry.removed().size();
-  now.damage = damage_.bad.size() + damage_.lost_blocks.size();
+  now.lost = damage_.lost_blocks.size();
+  now.damage = damage_.bad.size() + now.lost;
   now.reports = damage_.reports;
   now.backlog = repairer_.backlog();
   now.loading = damage_.loading;
@@ -44,13 +45,17 @@ bool LossWatch::MayHaveLosses() const {
 }
 
 bool LossWatch::IsLastCurrent() const {
-  const Situation now = Present();
+  Situation now = Present();
+  // New damage shows in `reports`, and what has healed since takes no chunk out of reach.
+  if (last_.found && last_.found->chunks_lost == 0) now.damage = std::max(now.damage, last_.situation.damage);
   return last_.number > 0 && last_.found && last_.situation.HasServersOf(now) && last_.situation.HasLossesOf(now);
 }
 
 void LossWatch::Tick() {
   const Duration rested = Now() - last_.at;
-  if (scan_ || !MayHaveLosses() || rested < kRestBeforeNeeded * last_.took) return;
+  if (scan_ || rested < kRestBeforeNeeded * last_.took) return;
+  if (last_.took >= kReportWaits && rested >= kRestBeforeRepeat * last_.took) return StartScan();  // reports reuse it
+  if (!MayHaveLosses()) return;
   const Situation now = Present();
   const bool in_danger =
       now.damage > 0 || !health_ || !last_.found || (repairer_.backlog() > 0 && !repairer_.working());

@@ -50,12 +50,13 @@ class LossWatch {
   // What the result of a scan depends on. A plain value.
   struct Situation {
     std::map<ServerId, BootTime> absent;  // and since when each is dead
-    size_t servers = 0, removed = 0, damage = 0, backlog = 0;
+    size_t servers = 0, removed = 0, damage = 0, lost = 0, backlog = 0;
     uint64_t reports = 0;
     bool loading = false;
     bool HasServersOf(const Situation& other) const { return absent == other.absent && servers == other.servers; }
     bool HasLossesOf(const Situation& other) const {
-      return removed == other.removed && damage == other.damage && reports == other.reports && loading == other.loading;
+      return removed == other.removed && damage == other.damage && lost == other.lost && reports == other.reports &&
+             loading == other.loading;
     }
   };
   struct Ended {

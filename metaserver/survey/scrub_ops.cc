@@ -69,6 +69,7 @@ struct ScrubOps::Run : WalkRun {
   uint64_t chunks = 0, replicas = 0, parts = 0, bytes = 0;
   std::deque<pb::ScrubFinding> fresh;  // not answered yet
   std::vector<Kept> kept;
+  size_t checked = 0;                   // of `kept`, in this round of Repairs
   std::vector<pb::ScrubFinding> first;  // of `kept`
 };
 
@@ -185,10 +186,12 @@ Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
 
 // A copy that was bad is in no record any more, and the chunk has all the copies that it wants.
 Task<Status> ScrubOps::Repairs(Run* run, bool flags_only, pb::ScrubResponse* response) {
-  ClusterHealth health(servers_, damage_);
-  std::string& flags = *response->mutable_repaired();
-  for (size_t i = 0; i < run->kept.size(); ++i) {
-    Run::Kept kept = run->kept[i];
+  const ClusterHealth health(servers_, damage_);
+  const SteadyTime until = Now() + kPageTime;
+  // With very many findings, the next call goes on where this one has stopped.
+  if (run->checked >= run->kept.size()) run->checked = 0;
+  while (run->checked < run->kept.size() && Now() < until) {
+    Run::Kept kept = run->kept[run->checked];
     if (!kept.repaired && kept.instance) {
       auto op = [&](View& view) -> Status {
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(kept.chunk));
@@ -199,7 +202,11 @@ Task<Status> ScrubOps::Repairs(Run* run, bool flags_only, pb::ScrubResponse* res
       };
       CO_TRY(co_await driver_.Execute(op));
     }
-    run->kept[i] = kept;
+    run->kept[run->checked++] = kept;
+  }
+  std::string& flags = *response->mutable_repaired();
+  for (size_t i = 0; i < run->kept.size(); ++i) {
+    const Run::Kept& kept = run->kept[i];
     if (i % 8 == 0) flags.push_back(0);
     if (kept.repaired) flags.back() = static_cast<char>(flags.back() | 1 << i % 8);
     if (flags_only || i >= run->first.size()) continue;

@@ -354,6 +354,7 @@ Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::S
     health.Fill(ChunkId(extent->chunk()), *record, index, response.add_health());
   }
   response.set_more(index < chunks);
+  response.set_not_known(WhyNotKnown(KnowledgeOf(servers_, damage_)));
   return {};
 }
 

@@ -17,6 +17,7 @@
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/path.h"
 #include "metaserver/namespace/versions.h"
+#include "metaserver/survey/certainty.h"
 #include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
@@ -84,6 +85,8 @@ Task<Result<TxnId>> WhyOps::Why(CallInfo, const pb::WhyRequest& request, pb::Why
     return OfFile(view, request, &response, &chunks);
   };
   CO_TRY(co_await driver_.Execute(op));
+  if (const std::string why = WhyNotKnown(KnowledgeOf(servers_, damage_)); !why.empty() && !chunks.empty())
+    response.add_now("copies may be missing that are shown here: " + why);
   AddEvents([&](const pb::Event& event) { return event.chunk() && chunks.contains(event.chunk()); }, &response);
   co_return TxnId();
 }

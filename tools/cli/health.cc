@@ -108,7 +108,8 @@ int RunHealth(const Arguments& arguments) {
   }
   const std::string& not_known = top->overview().status().not_known();
   int exit = trouble ? kExitNo : kExitDone;
-  if (wanted.starts_with("CHUNKS_") && Assess(trouble, not_known) == Assessment::kNotKnownYet) {
+  const bool counts_chunks = wanted.starts_with("CHUNKS_") || wanted == "PARTS_CROWDED" || wanted == "OLD_COPY_WAITS";
+  if (counts_chunks && Assess(trouble, not_known) == Assessment::kNotKnownYet) {
     text = fmt::format("It is not known yet whether {} applies: {}.\n", wanted, not_known);
     exit = kExitNotKnown;
   }

@@ -34,6 +34,7 @@ Result<pb::StatPathResponse> Ask(Cluster& cluster, const Target& target) {
     if (!part) return Fail(part.error());
     *all.mutable_attr() = part->attr();
     if (first == 0) all.set_policy(part->policy());
+    if (all.not_known().empty()) all.set_not_known(part->not_known());
     if (part->has_opener_count()) all.set_opener_count(part->opener_count());
     all.mutable_openers()->MergeFrom(part->openers());
     all.mutable_extents()->MergeFrom(part->extents());
@@ -203,6 +204,7 @@ int RunStat(const Arguments& arguments) {
     error.message = path + ": " + ToString(error);
     return command.Fail(error.code == ErrorCode::kNotFound ? BadPath(error) : Failure::Of(error));
   }
+  if (!stat->not_known().empty()) command.Warn("copies may be missing that are shown here: " + stat->not_known());
   return command.Answer(ToJson(*target, *stat), ToText(*target, *stat));
 }
 
