@@ -20,7 +20,7 @@ bool IsLeftOut(const char* name);
 // True only when a test wants to see that it notices when this is missing.
 #define LEFT_OUT(name) (::shoal::internal::left_out && ::shoal::internal::IsLeftOut(name))
 
-// Costs a look at a pointer. Every point must stand in tests/cluster/kill_points_test.cc, which passes each of them.
+// Costs a look at a pointer. `tools/sim --points` must pass every point.
 #define FAULT_POINT(name)                                  \
   do {                                                     \
     if (::shoal::internal::armed_fault_point) [[unlikely]] \

@@ -37,8 +37,6 @@ shoal_test(failover_test SOURCES failover_test.cc LIBS shoal_cluster_test LABELS
 shoal_test(balance_test SOURCES balance_test.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 400)
 shoal_test(overload_test SOURCES overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 600 SERIAL)
 set(actors ${CMAKE_SOURCE_DIR}/tests/fault)
-shoal_test(kill_points_test SOURCES kill_points_test.cc ${actors}/actors.cc ${actors}/file_actor.cc ${actors}/names_actor.cc
-           LIBS shoal_cluster_test shoal_api LABELS cluster TIMEOUT 900)
 shoal_test(standby_test SOURCES standby_test.cc ${actors}/disk_faults.cc ${actors}/faults.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 900 SERIAL)
 foreach(version 3 4)  # they stand for the next two releases
   set(next metaserver-protocol-${version})

@@ -4,7 +4,7 @@
  - every *_test.cc and *_fuzz.cc stands in the CMakeLists.txt of its folder, and so does every other .cc;
  - the subfolders include each other only in the order that docs/internals/architecture.md gives;
  - no source file passes 1000 lines;
- - every fault point of the sources is passed by tests/cluster/kill_points_test.cc, and that names no other;
+ - no two fault points have the same name;
  - every class and struct declared at namespace scope in a header has a contract comment right above it;
  - no field of a message is a `string`: protobuf refuses what is not UTF-8, and names and paths need not be;
  - the docs link to pages and headings that exist, and name files that exist; the glossary's words are in theirs;
@@ -96,11 +96,6 @@ def undocumented(text):
 
 
 def fault_points(root):
-    """Breaches between the FAULT_POINTs of the sources and the list of the test that passes them."""
-    listed = os.path.join(root, "tests", "cluster", "kill_points_test.cc")
-    tested = set(re.findall(r'\{"([a-z-]+:[a-z-]+)"', read(listed))) if os.path.exists(listed) else set()
-    coded = os.path.join(root, "tests", "cluster", "erasure", "erasure_kills_test.py")
-    tested |= set(re.findall(r'Point\("([a-z-]+:[a-z-]+)"', read(coded))) if os.path.exists(coded) else set()
     points = {}
     for path in files(root):
         name = os.path.relpath(path, root)
@@ -110,10 +105,6 @@ def fault_points(root):
             if point in points:
                 yield "%s and %s both have the fault point %s: a name is one place" % (points[point], name, point)
             points[point] = name
-            if point not in tested:
-                yield "%s: the fault point %s is not in tests/cluster/kill_points_test.cc" % (name, point)
-    for point in sorted(tested - set(points)):
-        yield "kill_points_test or erasure_kills_test names the fault point %s, which no source has" % point
 
 
 def unformatted(root):

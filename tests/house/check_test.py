@@ -46,12 +46,10 @@ class CheckTest(unittest.TestCase):
         self.assertIn("A has no contract", found[0])
         self.assertIn("D has no contract", found[1])
 
-    def test_fault_point_without_a_test_is_found(self):
-        found = self.breaches(common__a_dot_h='FAULT_POINT("a:b");', tests__cluster__kill_points_test_dot_cc='{"a:c", x}',
-                              tests__cluster__CMakeLists_dot_txt="kill_points_test.cc")
-        self.assertEqual(2, len(found), found)
-        self.assertIn("a:b is not in", found[0])
-        self.assertIn("a:c, which no source has", found[1])
+    def test_two_fault_points_of_one_name_are_found(self):
+        found = self.breaches(common__a_dot_h='FAULT_POINT("a:b");', common__b_dot_h='FAULT_POINT("a:b");')
+        self.assertEqual(1, len(found), found)
+        self.assertIn("both have the fault point a:b", found[0])
 
     def test_dead_references_of_docs_are_found(self):
         page = ("[a](docs/a.md#a-heading) [b](docs/b.md) [c](docs/a.md#c) `common/a.h` `common/gone.h`\n"

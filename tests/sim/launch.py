@@ -129,14 +129,16 @@ def _environment(scenario: Scenario) -> dict[str, str]:
     }
 
 
-def first_difference(scenario: Scenario, *, core: int | None = None) -> str | None:
-    """Runs a scenario twice, and describes the first event in which the runs differ, if any."""
+def run_twice(scenario: Scenario, *, core: int | None = None) -> tuple[Run, str]:
+    """Returns the first run, and the first event in which the second differs, if any."""
     with tempfile.TemporaryDirectory(prefix="shoal-sim-") as folder:
         traces = [pathlib.Path(folder, name) for name in ("first", "second")]
-        logs = [run(scenario, core=core, trace=trace).log.splitlines() for trace in traces]
+        runs = [run(scenario, core=core, trace=trace) for trace in traces]
+        if (runs[0].hash, runs[0].log) == (runs[1].hash, runs[1].log):
+            return runs[0], ""
         with open(traces[0]) as first, open(traces[1]) as second:
-            for what, sides in (("event", (first, second)), ("log line", logs)):
+            for what, sides in (("event", (first, second)), ("log line", [one.log.splitlines() for one in runs])):
                 for number, (one, other) in enumerate(itertools.zip_longest(*sides, fillvalue="the end"), 1):
                     if one != other:
-                        return f"{what} {number} differs:\n  {one.strip()}\n  {other.strip()}"
-    return None
+                        return runs[0], f"{what} {number} differs:\n  {one.strip()}\n  {other.strip()}"
+    return runs[0], "the hashes differ"

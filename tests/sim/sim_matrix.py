@@ -26,10 +26,11 @@ def run_cell(programs: pathlib.Path, cell: Cell, options: argparse.Namespace, co
         launch.find_library(programs),
         {"SHOAL_LIBRARY": str(launch.find_client_library(programs))},
     )
-    run = launch.run(scenario, core=core, stop_at=options.stop_at)
-    problem = run.problem
-    if options.twice and launch.run(scenario, core=core).hash != run.hash:
-        problem = f"not deterministic: {launch.first_difference(scenario, core=core)}"
+    if options.twice:
+        run, difference = launch.run_twice(scenario, core=core)
+    else:
+        run, difference = launch.run(scenario, core=core, stop_at=options.stop_at), ""
+    problem = f"not deterministic: {difference}" if difference else run.problem
     outcome = FAILED if run.status or problem else run.report
     text = run.log if options.log else run.output if outcome == FAILED else ""
     if outcome == FAILED:

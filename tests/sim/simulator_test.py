@@ -33,7 +33,7 @@ class Simulator(unittest.TestCase):
         first, second = (launch.run(scenario, core=core) for core in (0, 1))
         self.assertEqual(first.status, 0, first.output + first.problem)
         if (first.hash, first.log) != (second.hash, second.log):
-            self.fail(f"two runs differ; in two more, {launch.first_difference(scenario)}")
+            self.fail(f"two runs differ; in two more, {launch.run_twice(scenario)[1]}")
 
     def test_kernel_cases_on_linux(self) -> None:
         done = subprocess.run([sys.executable, CASES / "kernel_cases.py"], capture_output=True, text=True)
@@ -65,7 +65,7 @@ class Simulator(unittest.TestCase):
 
     def test_a_leak_is_named(self) -> None:
         scenario = self.scenario("time.sleep(5); print(open('/proc/sys/kernel/random/uuid').read())")
-        self.assertRegex(str(launch.first_difference(scenario)), r"event \d+ differs:\n  5\.0.* control, .*: write 37 ")
+        self.assertRegex(launch.run_twice(scenario)[1], r"event \d+ differs:\n  5\.0.* control, .*: write 37 ")
 
     def test_logs_are_merged_by_time(self) -> None:
         source = "print('a'); time.sleep(1); subprocess.run('echo b >>x.log', shell=True); time.sleep(1); print('c')"

@@ -5,13 +5,13 @@
 # - it measures times or memory, or counts on short timeouts, as forced take-overs do; or
 # - it keeps a mount namespace for long. That begins as a copy of this one, and holds the mounts of other tests.
 
-# These begin first, so that no long test is left to run alone at the end. The first five load the machine most, and so
+# These begin first, so that no long test is left to run alone at the end. The first six load the machine most, and so
 # mostly meet each other.
 set(shoal_long_tests
-  kill_points_test storm_test linear_test power_cut_test balance_test
+  sim_points_test sim_seeds_test storm_test linear_test power_cut_test balance_test
   contracts_python contracts_java corruption_test real_input_test chunkserver_power_cut coherence_test bad_disks_test
   cli_test commands_alike_test see_test web_test client_locks_test applications_test
-  snapshot_storm_test snapshot_linear_test area_faults_test)
+  area_faults_test)
 
 # These need a fifth of a processor or less, their servers included. Those without processes come first, beside the storm: a
 # new cluster could be given the port of a server that the storm has killed.
@@ -22,7 +22,7 @@ set(shoal_waiting_tests
 
 # These run with the threads of a large machine, whatever this one has.
 set(shoal_threaded_tests
-  storm_test linear_test kill_points_test power_cut_test matrix_test coherence_test corruption_test standby_faults_test
+  storm_test linear_test power_cut_test matrix_test coherence_test corruption_test standby_faults_test
   real_input_test client_cluster_test client_api_test threads_test)
 
 function(shoal_schedule name)

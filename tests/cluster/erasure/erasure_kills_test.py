@@ -1,7 +1,4 @@
-"""Kills and power cuts at the fault points of coded chunks: a sample that follows SHOAL_SEED, or all with SHOAL_LONG.
-
-tests/house compares the list with the sources.
-"""
+"""Kills and power cuts at the fault points of coded chunks: a sample that follows SHOAL_SEED, or all with SHOAL_LONG."""
 
 import random
 import shutil

@@ -46,6 +46,7 @@ class Batch:
         self._shown = time.monotonic()
         self.counts: collections.Counter[str] = collections.Counter()
         self.passed: dict[str, bool] = {}
+        self.points: dict[str, list[str]] = {}  # the fault points at which each history had a server die
 
     def run(self, names: Sequence[str], jobs: int) -> None:
         for core in range(jobs):
@@ -54,6 +55,7 @@ class Batch:
         try:
             for name, (outcome, failure) in zip(names, pool.map(self._run_one, names), strict=True):
                 self.passed[name] = not failure
+                self.points[name] = [key.split("/")[1] for key in outcome.counts if key.startswith("fault points/")]
                 self.counts.update(outcome.counts)
                 self._simulated += outcome.run.seconds
                 self._processor += outcome.run.processor_seconds

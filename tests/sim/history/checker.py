@@ -55,7 +55,8 @@ class Checker:
         destroyed = self.census.destroyed
         if register >= 0:
             may_be_old = self.accepted_old or "old-image" in self.promise.struck
-            if may_be_old and file.stamps & destroyed and wrong <= file.stamps | {ZEROS}:
+            current_is_gone = file.stamps & destroyed or (file.forfeited and self.accepted_old)
+            if may_be_old and current_is_gone and wrong <= file.stamps | {ZEROS}:
                 return verdict.known_gap("old data is served when no current copy is left")
             if wrong == {GARBAGE} and allowed & destroyed and self.rack.unclean_stops:
                 return verdict.known_gap("damage in every copy is taken for a torn write")

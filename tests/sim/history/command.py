@@ -1,6 +1,8 @@
 """Runs whole clusters through random faults in the deterministic simulator. See docs/internals/simulator.md."""
 
 import argparse
+import fnmatch
+import itertools
 import os
 import pathlib
 import shlex
@@ -9,6 +11,7 @@ import launch
 from history import pairs
 from history.batch import Batch, describe_failure
 from history.draw import plan_of_seed
+from history.point_plans import all_points, plan_of_point
 from history.runner import Runner
 
 DEFAULT_PROGRAMS = launch.SOURCE / "build/bin"
@@ -26,6 +29,12 @@ def numbers(text: str) -> list[int]:
     return list(dict.fromkeys(found))
 
 
+def matching(names: list[str], patterns: str) -> list[str]:
+    """The patterns are separated by commas. Empty if one of them matches nothing."""
+    found = [fnmatch.filter(names, pattern) for pattern in patterns.split(",")]
+    return list(dict.fromkeys(itertools.chain(*found))) if all(found) else []
+
+
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="tools/sim", description=__doc__, epilog="Exit status: 0 no finding, 1 a finding, 2 wrong usage."
@@ -34,20 +43,16 @@ def _parser() -> argparse.ArgumentParser:
     mode("--seed", type=int, metavar="N", help="run one history; print its merged log and, last, its hash")
     mode("--seeds", type=numbers, metavar="A..B", help="run many histories; one in twenty runs twice")
     mode("--pair", metavar="NAME", help="as --seed, for one pair of faults, such as kill/dead-disk/different/4+2")
-    mode(
-        "--pairs",
-        nargs="?",
-        const="*",
-        metavar="PATTERN,...",
-        help="run all pairs, or those that match, such as 'kill/*'",
-    )
+    mode("--point", metavar="NAME", help="as --seed, for one fault point, such as copy:made/power-cut")
+    for flag, what in (("--pairs", "pairs, such as 'kill/*'"), ("--points", "fault points, such as '*/kill'")):
+        mode(flag, nargs="?", const="*", metavar="PATTERN,...", help=f"run all or the matching {what}")
     mode("--matrix", nargs=argparse.REMAINDER, help="run the fault matrix, with the arguments that follow")
     add = parser.add_argument
     add("--bin", type=pathlib.Path, default=DEFAULT_PROGRAMS, metavar="DIR", help="the programs (default: build/bin)")
     add("--jobs", type=int, default=len(os.sched_getaffinity(0)), metavar="N", help="default: one for each core")
     add("--shrink", type=int, default=30, metavar="N", help="runs to spend on shrinking each failure (default: 30)")
     add("--debug", action="store_true", help="servers log at debug level, which changes the history")
-    add = parser.add_argument_group("with --seed or --pair").add_argument
+    add = parser.add_argument_group("with --seed, --pair or --point").add_argument
     add("--faults", type=numbers, metavar="LIST", help="keep only these faults, such as 1,3 or none")
     add("--calls", type=numbers, metavar="LIST", help="keep only these calls")
     add("--stop-at", type=float, metavar="SECONDS", help="wait for gdb at this time of the log")
@@ -55,8 +60,12 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _run_one(options: argparse.Namespace, runner: Runner, command: str) -> int:
-    plan = pairs.plan_of_pair(options.pair) if options.pair else plan_of_seed(options.seed)
-    command += f" --pair {options.pair}" if options.pair else f" --seed {options.seed}"
+    if options.pair:
+        plan, command = pairs.plan_of_pair(options.pair), f"{command} --pair {options.pair}"
+    elif options.point:
+        plan, command = plan_of_point(options.point), f"{command} --point {options.point}"
+    else:
+        plan, command = plan_of_seed(options.seed), f"{command} --seed {options.seed}"
     kept = plan._replace(
         faults=[one for one in plan.faults if options.faults is None or one.number in options.faults],
         calls=[one for one in plan.calls if options.calls is None or one.number in options.calls],
@@ -83,23 +92,36 @@ def _run_seeds(options: argparse.Namespace, runner: Runner, command: str) -> int
 
 def _run_pairs(options: argparse.Namespace, runner: Runner, command: str) -> int:
     batch = Batch(runner, pairs.plan_of_pair, f"{command} --pair", options.shrink)
-    batch.run(pairs.matching(options.pairs), options.jobs)
+    batch.run(matching(pairs.all_pairs(), options.pairs), options.jobs)
     print(pairs.table(batch.passed), batch.summary(), sep="\n")
     return 1 if batch.failures() else 0
 
 
+def _run_points(options: argparse.Namespace, runner: Runner, command: str) -> int:
+    batch = Batch(runner, plan_of_point, f"{command} --point", options.shrink)
+    batch.run(matching(all_points(), options.points), options.jobs)
+    print(batch.summary())
+    if missed := [name for name, points in batch.points.items() if name.partition("/")[0] not in points]:
+        print(f"FAILED: these histories have not passed their points: {', '.join(missed)}")
+        print("See PROVOKED_BY in tests/sim/history/point_plans.py.")
+    return 1 if batch.failures() or missed else 0
+
+
 def _check(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
-    single = options.seed is not None or options.pair is not None
+    single = (options.seed, options.pair, options.point) != (None, None, None)
     if not single and (options.faults, options.calls, options.stop_at) != (None, None, None):
-        parser.error("--faults, --calls and --stop-at need --seed or --pair")
+        parser.error("--faults, --calls and --stop-at need --seed, --pair or --point")
     if options.jobs < 1 or options.seeds == []:
         parser.error("at least one job and one seed are needed")
-    unmatched = options.pairs is not None and not pairs.matching(options.pairs)
+    unmatched = options.pairs is not None and not matching(pairs.all_pairs(), options.pairs)
     if unmatched or options.pair not in (None, *pairs.all_pairs()):
         parts = (", ".join(names) for names in (pairs.PAIRED, pairs.PLACEMENTS, pairs.FORMS))
         parser.error(
             "no such pair: it is KIND/KIND/PLACEMENT/FORM\nkinds: {}\nplacements: {}\nforms: {}".format(*parts)
         )
+    unmatched = options.points is not None and not matching(all_points(), options.points)
+    if unmatched or options.point not in (None, *all_points()):
+        parser.error("no such history: it is POINT/kill or POINT/power-cut, with the name of a FAULT_POINT")
     for program in ("shoal", "shoal-metaserver", "shoal-chunkserver"):
         if not (options.bin / program).exists():
             parser.error(f"{options.bin / program} is missing: build it, or name a build with --bin")
@@ -119,5 +141,6 @@ def main() -> int:
 
         return sim_matrix.main(programs, options.matrix)
     words = ["tools/sim"] + ["--bin", str(programs)] * (programs != DEFAULT_PROGRAMS) + ["--debug"] * options.debug
-    run = _run_seeds if options.seeds else _run_pairs if options.pairs else _run_one
+    batches = ((options.seeds, _run_seeds), (options.pairs, _run_pairs), (options.points, _run_points))
+    run = next((function for chosen, function in batches if chosen), _run_one)
     return run(options, runner, shlex.join(words))

@@ -5,15 +5,17 @@ from collections.abc import Iterator
 
 from history.fault_points import draw_point
 from history.kinds import BRIEF, KINDS, STORAGE_KINDS
-from history.plan import CHUNKSERVER, CLIENT, CLIENTS, METASERVER, Call, Fault, Plan, Shape
+from history.plan import CHUNKSERVER, CLIENT, CLIENTS, METASERVER, OUTSIDER, Call, Fault, Plan, Shape
 
 FIRST_FAULT = 8  # seconds
 PLAIN_CALLS = {"write": 10, "read": 6}  # with their weights
 OTHER_CALLS = {
     "append": 3,
     "truncate": 2,
+    "punch": 1,
     "rename": 1,
     "replace": 1,
+    "scratch": 1,
     "trash": 1,
     "lock": 3,
     "quota": 1,
@@ -67,7 +69,7 @@ def _any_fault(chance: random.Random, shape: Shape, at: float, masked: bool) -> 
         if name != "restore" and (standbys or kind.group != "standbys") and (role in kind.masked or not masked)
     ]
     choices += [("fault-point", CHUNKSERVER)] * 2 + [("fault-point", METASERVER)] * 5  # there are many points
-    weights = {CHUNKSERVER: 3, METASERVER: 6 if standbys else 1, CLIENT: 2}
+    weights = {CHUNKSERVER: 3, METASERVER: 6 if standbys else 1, CLIENT: 2, OUTSIDER: 4}
     name, role = chance.choices(choices, [weights.get(role, 8) for _, role in choices])[0]
     machines = {CHUNKSERVER: shape.chunkservers, METASERVER: shape.metaservers, CLIENT: CLIENTS}.get(role, 1)
     targets = {min(chance.randrange(machines), chance.randrange(machines))}

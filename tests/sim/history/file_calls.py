@@ -1,7 +1,9 @@
 """The calls that read and change single files. Each raises OSError if Shoal does."""
 
 import contextlib
+import ctypes
 import fcntl
+import os
 import random
 import time
 from collections.abc import Iterator
@@ -12,6 +14,9 @@ from history import stamps, verdict
 from history.checker import LOG, Checker
 from history.model import ABSENT, NAME, SIZE, File, Model, Values, only
 from history.stamps import CELL, ZEROS
+
+SCRATCH = "/scratch"  # has no trash
+PUNCH_HOLE = 3  # FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
 
 
 class Busy(Exception):
@@ -40,7 +45,7 @@ class Turn(NamedTuple):
             self.claims.remove(thing)
 
 
-def _stamped(model: Model, cells: list[int]) -> Values:
+def stamped(model: Model, cells: list[int]) -> Values:
     new = {cell: only(model.new_stamp()) for cell in cells}
     verdict.say(f"the cells {stamps.runs(cells)} get the stamps from {min(new[cells[0]])} on")
     return new
@@ -58,7 +63,7 @@ def _sync(fs: shoal.FileSystem, path: str) -> None:
 
 
 def create(fs: shoal.FileSystem, model: Model, file: File, cells: list[int]) -> None:
-    new = _stamped(model, cells) | {SIZE: only(cells[-1] + 1)}
+    new = stamped(model, cells) | {SIZE: only(cells[-1] + 1)}
     with file.changing(new), fs.open(file.path(), "xb", buffering=0) as opened:
         _put(opened, cells, new)
         opened.sync()
@@ -78,8 +83,8 @@ def write(turn: Turn) -> None:
     synced, pause = chance.random() < 0.8, chance.choice([0, 0, chance.uniform(0, 2)])
     with turn.claim(file), turn.fs.open(file.path(), "r+b", buffering=0) as opened:
         sizes = file.values[SIZE]
-        interim = _stamped(turn.model, cells[:1]) | {SIZE: frozenset(max(min(sizes), cell + 1) for cell in cells)}
-        new = _stamped(turn.model, cells) | {SIZE: frozenset(max(size, cells[-1] + 1) for size in sizes)}
+        interim = stamped(turn.model, cells[:1]) | {SIZE: frozenset(max(min(sizes), cell + 1) for cell in cells)}
+        new = stamped(turn.model, cells) | {SIZE: frozenset(max(size, cells[-1] + 1) for size in sizes)}
         durable = synced or turn.checker.promise.keeps_unsynced
         with file.changing(new, durable=durable), file.changing(interim, durable=False):
             _put(opened, cells[:1], interim)
@@ -122,6 +127,25 @@ def truncate(turn: Turn) -> None:
         opened.sync()
 
 
+def _fallocate(handle: object, mode: int, offset: int, size: int) -> None:
+    """The Python binding lacks it."""
+    library = ctypes.CDLL(os.environ["SHOAL_LIBRARY"], use_errno=True)
+    library.shoal_fallocate.argtypes = [ctypes.c_void_p, ctypes.c_int, ctypes.c_int64, ctypes.c_int64]
+    if library.shoal_fallocate(handle, mode, offset, size) < 0:
+        raise OSError(ctypes.get_errno(), "fallocate has failed")
+
+
+def punch(turn: Turn) -> None:
+    file = turn.file
+    first = turn.chance.choice(file.cells)
+    hole = range(first, first + turn.chance.randint(1, 6))
+    new = {cell: only(ZEROS) for cell in file.cells if cell in hole}
+    with turn.claim(file), turn.fs.open(file.path(), "r+b", buffering=0) as opened, file.changing(new):
+        verdict.say(f"the cells {hole} become a hole")
+        opened._call(_fallocate, PUNCH_HOLE, first * CELL, len(hole) * CELL)
+        opened.sync()
+
+
 def rename(turn: Turn) -> None:
     file, old, name = turn.file, turn.file.path(), turn.number + 1
     with turn.claim(file), file.changing({NAME: only(name)}):
@@ -138,6 +162,21 @@ def replace(turn: Turn) -> None:
         with file.changing(fresh.values | {NAME: file.values[NAME]}, deletes=True):
             turn.fs.rename(fresh.path(), file.path())
             _sync(turn.fs, file.path())
+
+
+def scratch(turn: Turn) -> None:
+    """Makes a small file, lets it outgrow its pack and its chunk, and deletes it."""
+    spread = [chunk * stamps.CELLS_PER_CHUNK for chunk in range(1, 4)]
+    file = File(SCRATCH, f"scratch-{turn.number}", [*range(8), *spread])
+    create(turn.fs, turn.model, file, file.cells[:1])
+    new = stamped(turn.model, file.cells[1:]) | {SIZE: only(spread[-1] + 1)}
+    with file.changing(new), turn.fs.open(file.path(), "r+b", buffering=0) as opened:
+        _put(opened, file.cells[1:], new)
+        opened.sync()
+    try:
+        turn.checker.read(turn.fs, file, file.cells)
+    finally:
+        turn.fs.remove(file.path())
 
 
 def trash(turn: Turn) -> None:

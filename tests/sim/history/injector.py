@@ -5,11 +5,11 @@ import inspect
 from collections.abc import Callable
 
 import world
-from history import disk_faults, machine_faults, operator_faults, verdict
+from history import client_faults, disk_faults, machine_faults, operator_faults, verdict
 from history.census import content_of
 from history.model import File
 from history.pieces import Piece
-from history.plan import CHUNKSERVER, CLIENT, METASERVER, Fault
+from history.plan import CHUNKSERVER, CLIENT, METASERVER, OUTSIDER, Fault
 from history.strike import Prepared, Strike
 from history.workload import Workload
 
@@ -17,7 +17,7 @@ LOOK_AHEAD = 1  # seconds before a fault at which the cluster is asked for its s
 
 
 def _function(kind: str) -> Callable[[Strike], Prepared | None]:
-    functions = vars(machine_faults) | vars(disk_faults) | vars(operator_faults)
+    functions = vars(machine_faults) | vars(disk_faults) | vars(operator_faults) | vars(client_faults)
     function: Callable[[Strike], Prepared | None] = functions[kind.replace("-", "_")]
     return function
 
@@ -53,6 +53,8 @@ class Injector:
             names = sorted(rack.metaservers, key=lambda name: name != primary)
         elif fault.role in (CHUNKSERVER, CLIENT):
             names = self._chunkservers if fault.role == CHUNKSERVER else rack.clients
+        elif fault.role == OUTSIDER:
+            return [f"{OUTSIDER}-{fault.number}"]
         else:
             return rack.metaservers + rack.chunkservers
         return [names[index % len(names)] for index in fault.targets]

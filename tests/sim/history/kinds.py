@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from history.plan import CHUNKSERVER, CLIENT, EVERY_SERVER, METASERVER
+from history.plan import CHUNKSERVER, CLIENT, EVERY_SERVER, METASERVER, OUTSIDER
 
 BRIEF, LONG = 10, 40  # seconds: within the shortest grace period that is drawn, and well beyond it
 SERVERS = (CHUNKSERVER, METASERVER)
@@ -26,6 +26,7 @@ KINDS = {
     "stalled-thread": Kind("process", BRIEF, SERVERS, SERVERS),
     "slow-server": Kind("process", LONG, SERVERS),
     "fault-point": Kind("process", LONG, SERVERS, SERVERS),
+    "dead-client": Kind("process", BRIEF, (OUTSIDER,), (OUTSIDER,)),
     "power-cut": Kind("machine", BRIEF, (*SERVERS, EVERY_SERVER), disables=True, loses_unsynced=True),
     "suspension": Kind("machine", BRIEF, SERVERS, SERVERS),
     "wrong-clock": Kind("machine", LONG, SERVERS, SERVERS),
@@ -44,6 +45,8 @@ KINDS = {
     "old-image": Kind("damage", 1, loses_unsynced=True),
     "reboot": Kind("operator", BRIEF, SERVERS, SERVERS),
     "drain": Kind("operator", BRIEF),
+    "new-policy": Kind("operator", BRIEF, (OUTSIDER,), (OUTSIDER,)),
+    "new-key": Kind("operator", BRIEF, (OUTSIDER,), (OUTSIDER,)),
     "restore": Kind("operator", 0, (METASERVER,), (), loses_unsynced=True),
     "switch": Kind("standbys", 0, (METASERVER,), SERVERS),
     "etcd-trouble": Kind("standbys", BRIEF, (METASERVER,), SERVERS),

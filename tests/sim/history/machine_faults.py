@@ -1,11 +1,16 @@
 """Faults of processes, power, clocks and the network."""
 
+import contextlib
+import shutil
 import signal
 import time
+from collections.abc import Iterator
 
 import world
 from dev_cluster import etcd_of, holds_within
 from history import verdict
+from history.fault_points import PASSED_BY_NEW_MEMBERS, PASSED_IN_TAKE_OVERS
+from history.kinds import BRIEF, LONG
 from history.strike import Strike
 from sim_cluster import PORTS, kind_of
 
@@ -52,24 +57,38 @@ def slow_server(strike: Strike) -> None:
         strike.wait()
 
 
+@contextlib.contextmanager
+def _killed_at_point(strike: Strike) -> Iterator[bool]:
+    """Restarts the server so that it kills itself at the fault's point. Gives whether it has; it is down either way."""
+    rack, name = strike.rack, strike.name
+    point = strike.fault.point.partition("*")[0]
+    rack.next_environment[name] = {"SHOAL_TEST_KILL_AT": strike.fault.point}
+    with rack.stopped(name):
+        if point in PASSED_BY_NEW_MEMBERS:
+            shutil.rmtree(strike.disk.path / "db")
+    with rack.held_down(name):
+        if point in PASSED_IN_TAKE_OVERS:
+            holds_within(BRIEF, lambda: not rack.pid(name) or rack.operate("meta", "switch-to", name))
+        holds_within(LONG, lambda: not rack.pid(name))
+        rack.next_environment.pop(name, None)
+        died = f"killed at the fault point {point}\n" in rack.log(name)
+        if died:
+            verdict.count("fault points", point)
+        with rack.stopped(name):
+            yield died
+
+
 def fault_point(strike: Strike) -> None:
-    """Restarts the server so that it kills itself at a FAULT_POINT."""
-    rack, point = strike.rack, strike.fault.point
-    rack.next_environment[strike.name] = {"SHOAL_TEST_KILL_AT": point}
-    rack.restart(strike.name)
-    holds_within(strike.fault.lasts, lambda: not rack.pid(strike.name))
-    rack.next_environment.pop(strike.name, None)
-    rack.restart(strike.name)
-    if f"killed at the fault point {point}\n" in rack.log(strike.name):
-        strike.reached()
-        verdict.count("fault points", point)
+    with _killed_at_point(strike) as died:
+        strike.reached(died)
 
 
 def power_cut(strike: Strike) -> None:
+    """At once, or at a FAULT_POINT."""
     rack, name = strike.rack, strike.name
     survival = strike.chance.choice([None, world.stream(f"power {strike.fault.number} {name}")])
     strike.reached()
-    with rack.held_down(name):
+    with _killed_at_point(strike) if strike.fault.point else rack.held_down(name):
         with rack.starting:
             rack.unpowered[name] += 1
             if rack.unpowered[name] == 1:

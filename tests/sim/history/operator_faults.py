@@ -1,12 +1,16 @@
 """What operators do to a cluster."""
 
+import time
+
 import world
+from dev_cluster import holds_within
 from history import verdict
 from history.census import by_chunk, spare_machines
 from history.model import Backup
 from history.strike import Prepared, Strike
 
 NOTICED_WITHIN = 10  # seconds, after which `safe-to-stop` must know that a server is of no use
+PATIENCE = 900  # seconds for which a command is repeated: a new key waits for ten minutes for a server that is down
 
 
 def reboot(strike: Strike) -> None:
@@ -34,6 +38,28 @@ def drain(strike: Strike) -> None:
     strike.reached(strike.rack.operate("drain", strike.name))
     strike.wait()
     strike.rack.operate("undrain", strike.name)
+
+
+def _insist(strike: Strike, *words: str) -> None:
+    verdict.expect(holds_within(PATIENCE, lambda: strike.rack.operate(*words)), "failed command", " ".join(words))
+
+
+def new_policy(strike: Strike) -> None:
+    """Raises the number of copies, or turns parts into copies, and then goes back."""
+    code = strike.workload.plan.shape.code
+    change = ("policy", "set", "shoal:/", "--recursive", "--code" if code else "--copies")
+    strike.reached(strike.rack.operate(*change, "none" if code else "4"))
+    strike.wait()
+    _insist(strike, *change, code or "3")
+
+
+def new_key(strike: Strike) -> None:
+    """Rotates the cluster key. All machines share its file."""
+    with strike.rack.rotating_key:
+        for step in ("add", "use", "drop"):
+            _insist(strike, "key", step, f"--key={strike.rack.folder}/cluster.key")
+            time.sleep(strike.fault.lasts / 3)
+    strike.reached()
 
 
 def switch(strike: Strike) -> None:

@@ -1,7 +1,6 @@
 """Every pair of kinds of fault. A pair is named FIRST/SECOND/PLACEMENT/FORM."""
 
 import collections
-import fnmatch
 import itertools
 import random
 import zlib
@@ -28,17 +27,12 @@ PAIRED = [name for name, kind in KINDS.items() if kind.group != "standbys"]
 def all_pairs() -> list[str]:
     names = []
     for first, second in itertools.product(PAIRED, repeat=2):
-        placements = ["different"] if "restore" in (first, second) else ["same", "different"]
+        both_on_chunkservers = all(KINDS[kind].roles[0] == CHUNKSERVER for kind in (first, second))
+        placements = ["same", "different"] if both_on_chunkservers else ["different"]
         if first in STORAGE_KINDS and second in STORAGE_KINDS:
             placements += BEYOND_THE_PROMISE
         names += [f"{first}/{second}/{placement}/{form}" for placement in placements for form in FORMS]
     return names
-
-
-def matching(patterns: str) -> list[str]:
-    """The patterns are separated by commas. Empty if one of them matches nothing."""
-    found = [fnmatch.filter(all_pairs(), pattern) for pattern in patterns.split(",")]
-    return list(dict.fromkeys(itertools.chain(*found))) if all(found) else []
 
 
 def plan_of_pair(name: str) -> Plan:

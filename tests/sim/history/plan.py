@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 CHUNKSERVER, METASERVER, CLIENT = "chunkserver", "metaserver", "client"
 EVERY_SERVER = "every server"
+OUTSIDER = "outsider"  # the operator, or a client that only this fault has
 CLIENTS = 3
 
 

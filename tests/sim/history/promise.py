@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from history.kinds import BRIEF, KINDS
-from history.plan import CHUNKSERVER, METASERVER, Fault, Plan
+from history.plan import CHUNKSERVER, METASERVER, OUTSIDER, Fault, Plan
 
 NOTICED_WITHIN = 6  # seconds: the lease of a chunkserver
 
@@ -30,7 +30,7 @@ class Promise:
     def begin(self, fault: Fault, machines: list[str], now: float) -> None:
         self.active[fault.number] = Active(fault, machines, now)
         self.struck.add(fault.kind)
-        self.impaired.update(machines)
+        self.impaired.update(machines if fault.role != OUTSIDER else [])
         if fault.kind == "flipped-bytes":
             self._latent.update(machines)
         nobody_serves = fault.role == METASERVER and not self._standbys and fault.lasts > BRIEF and not fault.point

@@ -38,6 +38,7 @@ class Rack(SimCluster):
         self.unclean_stops = 0  # of chunkservers or their disks
         self.next_environment: dict[str, dict[str, str]] = {}  # by server, for one start
         self.starting = threading.RLock()  # no server starts while it is held
+        self.rotating_key = threading.Lock()
         self.unpowered: collections.Counter[str] = collections.Counter()  # these three count the faults that want it
         self._held_down: collections.Counter[str] = collections.Counter()
         self._unplugged: collections.Counter[str] = collections.Counter()

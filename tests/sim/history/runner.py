@@ -20,6 +20,12 @@ class Outcome:
     counts: dict[str, int]
 
 
+def _outcome_of(run: launch.Run) -> Outcome:
+    if run.problem or not run.report:
+        return Outcome(run, "no verdict", run.problem or f"exit status {run.status}\n{run.output[-1000:]}", {})
+    return Outcome(run, **json.loads(run.report))
+
+
 class Runner:
     def __init__(self, programs: pathlib.Path, log_level: str) -> None:
         self._programs, self._simulator = programs, launch.find_library(programs)
@@ -34,17 +40,11 @@ class Runner:
         return launch.Scenario(script, [str(self._programs)], plan.seed, self._simulator, environment, json.dumps(plan))
 
     def run(self, plan: Plan, core: int | None, stop_at: float | None = None) -> Outcome:
-        run = launch.run(self._scenario(plan), core=core, stop_at=stop_at)
-        if run.problem or not run.report:
-            return Outcome(run, "no verdict", run.problem or f"exit status {run.status}\n{run.output[-1000:]}", {})
-        return Outcome(run, **json.loads(run.report))
+        return _outcome_of(launch.run(self._scenario(plan), core=core, stop_at=stop_at))
 
     def run_twice(self, plan: Plan, core: int | None) -> Outcome:
-        first, second = self.run(plan, core), self.run(plan, core)
-        if (first.run.hash, first.run.log) == (second.run.hash, second.run.log):
-            return first
-        difference = launch.first_difference(self._scenario(plan), core=core) or "two further runs were equal"
-        return dataclasses.replace(first, finding="not deterministic", detail=difference)
+        run, difference = launch.run_twice(self._scenario(plan), core=core)
+        return Outcome(run, "not deterministic", difference, {}) if difference else _outcome_of(run)
 
 
 def _fewest(items: list[Item], suffice: Callable[[list[Item]], bool]) -> list[Item]:

@@ -36,7 +36,7 @@ class Workload:
         self.untouched_chunks: set[int] = set()
         self._connections: dict[int, shoal.FileSystem] = {}
         self._turns = [threading.Lock() for _ in self.rack.clients]
-        self._claims: set[object] = set()
+        self.claims: set[object] = set()  # what the calls under way are changing
         self._pauses = 0
         self._threads: list[threading.Thread] = []
 
@@ -48,11 +48,12 @@ class Workload:
     def create_files(self) -> File:
         """Returns the focus file, at whose holders the faults are aimed."""
         fs, model, code = self._connection(0), self.model, self.plan.shape.code
-        for directory in ("/a", "/b", "/cold", "/untouched", area_calls.CLONES):
+        for directory in ("/a", "/b", "/cold", "/untouched", area_calls.CLONES, file_calls.SCRATCH):
             fs.mkdir(directory)
         kinds = {call.kind for call in self.plan.calls}
         if "trash" in kinds:
             fs.set_trash("/")
+            fs.set_trash(file_calls.SCRATCH, False)
         if "quota" in kinds:
             fs.set_quota(area_calls.LIMITED, max_bytes=area_calls.QUOTA)
         model.files = [File("/a", "focus", range(48)), File("/a", "packed", PACKED), File("/a", "long", TWO_CHUNKS)]
@@ -84,7 +85,7 @@ class Workload:
     def _turn(self, call: Call) -> Turn:
         fs, chance = self._connection(call.client), world.stream(f"call {call.number}")
         file = self.model.files[call.file % len(self.model.files)]
-        return Turn(fs, file, call.number, chance, self.model, self.checker, self._claims)
+        return Turn(fs, file, call.number, chance, self.model, self.checker, self.claims)
 
     def _make(self, call: Call) -> None:
         begin = world.now()

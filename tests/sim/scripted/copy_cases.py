@@ -1,0 +1,96 @@
+"""While a right copy exists, it is neither deleted, overwritten nor ignored."""
+
+import contextlib
+import os
+import time
+
+import world
+from dev_cluster import await_that
+from stage import FILE, Stage, main
+
+
+def test_a_write_that_cannot_land_spares_the_last_copy() -> None:
+    stage = Stage(3, replicas=2, two_disks=True)
+    stage.write()
+    first = stage.holders()[0]
+    with stage.stopped(first):
+        others = stage.await_replacement(first)
+        with stage.stopped(*others):
+            for piece in stage.pieces(*others):
+                os.unlink(piece.path)
+        await_that("the loss is known", lambda: not stage.operate("health", "CHUNKS_UNAVAILABLE"))
+        with contextlib.suppress(OSError):
+            stage.write()
+    await_that("the copy is recalled", stage.is_readable)
+
+
+def test_applying_a_policy_is_no_write() -> None:
+    stage = Stage(3, replicas=2)
+    stage.must("policy", "set", "shoal:/", "--code", "2+1")
+    stage.must("policy", "pause")
+    stage.write()
+    first = stage.holders()[0]
+    stage.stop(first)
+    others = stage.await_replacement(first)
+    stage.must("policy", "apply", f"shoal:{FILE}")
+    time.sleep(2)
+    stage.stop(*others)
+    stage.start(first)
+    await_that("the copy is recalled", stage.is_readable)
+
+
+def test_a_restored_order_and_a_copy_that_has_rejoined_race() -> None:
+    stage, backup = Stage(4, replicas=2), str(world.ROOT / "backup")
+    stage.write()
+    first = stage.holders()[0]
+    stage.stop(first)
+    others = stage.await_replacement(first)
+    stage.must("meta", "backup", backup)
+    stage.stop(*others)
+    stage.start(first)
+    await_that("the copy is recalled, and copied", lambda: first in (now := stage.holders()) and not {*now} & {*others})
+    stage.write()
+    (second,) = set(stage.holders()) - {first}
+    stage.stop(first, second, "metaserver")
+    stage.must("meta", "restore", backup, "--to", str(stage.disks["metaserver"].path), "--move-aside")
+    stage.start("metaserver", *others)
+    time.sleep(60)
+    stage.start(first)
+    time.sleep(20)
+    await_that("the newest copy counts", stage.is_readable)
+
+
+def _damage_the_last_copy_in_a_power_cut() -> tuple[Stage, list[str]]:
+    """Returns the other holders, which are down."""
+    stage = Stage(3)
+    stage.write()
+    last, *others = stage.chunkservers
+    for server in stage.chunkservers:
+        stage.machines[server].cut_power()
+        stage.machines[server].boot()
+    (piece,) = stage.pieces(last)
+    stage.disks[last].rot(piece.path, piece.offset, bytes([piece.blocks[0][0] ^ 1]))
+    time.sleep(40)
+    stage.start(last)
+    assert not stage.is_readable()
+    assert not stage.operate("health", "OLD_COPY_WAITS")
+    return stage, others
+
+
+def test_damage_is_not_taken_for_a_torn_write_while_others_are_down() -> None:
+    stage, others = _damage_the_last_copy_in_a_power_cut()
+    stage.start(others[0])
+    await_that("the block is mended", stage.is_readable)
+
+
+def test_a_torn_write_is_accepted_when_the_others_are_removed() -> None:
+    stage, others = _damage_the_last_copy_in_a_power_cut()
+    for server in others:
+        stage.must("remove", server, "--force")
+    written = stage.contents[FILE]
+    stage.contents[FILE] = bytes([written[0] ^ 1]) + written[1:]
+    await_that("the block is accepted", stage.is_readable)
+
+
+if __name__ == "__main__":
+    main(globals())

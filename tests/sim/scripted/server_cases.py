@@ -1,0 +1,65 @@
+"""While enough servers work, calls succeed, and Shoal says what is true."""
+
+import itertools
+import time
+
+import world
+from dev_cluster import await_that
+from stage import FILE, Stage, main
+
+
+def test_a_rack_behind_a_wrong_mtu_is_left_out_and_stays_out() -> None:
+    stage = Stage(27)
+    names = [server["name"] for server in sorted(stage.ask("servers")["servers"], key=lambda server: server["id"])]
+    rack = set(names[9:18])
+    for inside, outside in itertools.product(rack, set(names) - rack):
+        world.set_link(stage.machines[inside], stage.machines[outside], largest_packet=1500)
+        world.set_link(stage.machines[outside], stage.machines[inside], largest_packet=1500)
+    time.sleep(15)
+    for _ in range(6):
+        assert {server["name"] for server in stage.ask("servers")["servers"] if server.get("impairment")} == rack
+        time.sleep(4)
+
+
+def test_a_clone_does_not_wait_for_the_disk_of_another_file() -> None:
+    stage = Stage(2, replicas=1, disk_timeout="0")
+    with stage.client() as fs:
+        files = [fs.open(f"/{number}", "xb", buffering=0) for number in range(8)]
+        for file in files:
+            file.write(b"unsynced")
+            file.flush()
+        slow = stage.holders("/0")[0]
+        source = next(file.name for file in files if stage.holders(file.name) != [slow])
+        stage.disks[slow].hang(world.Calls.SYNC)
+        began = world.now()
+        stage.must("clone", f"shoal:{source}", "shoal:/clone")
+        assert world.now() - began < 5
+        stage.disks[slow].heal()
+
+
+def test_a_long_count_is_renewed_unasked() -> None:
+    stage = Stage(4, grace="60s")
+    for number in range(60):
+        stage.write(f"{FILE}-{number}", 10)
+    stage.stop("chunkserver-1")
+    stage.machines["metaserver"].set_slowness(0.2)
+    await_that("the chunks are counted", lambda: (status := stage.ask("status"))["complete"] and status["chunks_short"])
+    stage.machines["metaserver"].set_slowness(0)
+    time.sleep(500)
+    assert stage.ask("status")["chunks_short"] == 0
+
+
+def test_stat_and_why_tell_of_servers_that_have_not_reported() -> None:
+    stage = Stage(3)
+    for number in range(50):
+        stage.write(f"/{number}")
+    stage.stop("chunkserver-1")
+    stage.disks["chunkserver-1"].set_delay(0.2)
+    stage.start("chunkserver-1")
+    time.sleep(2)
+    for command in ("stat", "why"):
+        assert "has not reported all its replicas" in stage.shoal(command, "shoal:/0").stdout
+
+
+if __name__ == "__main__":
+    main(globals())

@@ -1,0 +1,68 @@
+"""The cluster of a scripted case. Such a case keeps a finding, since a seed holds for one build only."""
+
+import contextlib
+import os
+import pathlib
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+import shoal
+from dev_cluster import await_that
+from history import verdict
+from history.plan import CHUNKSERVER, METASERVER, Shape
+from history.rack import Rack
+
+FILE = "/file"
+
+
+class Stage(Rack):
+    def __init__(self, chunkservers: int, replicas: int = 3, two_disks: bool = False, **metaserver: str) -> None:
+        """`metaserver`: its settings, with underscores for hyphens."""
+        settings = {name.replace("_", "-"): value for name, value in metaserver.items()}
+        shape = Shape(1, chunkservers, "", {METASERVER: settings, CHUNKSERVER: {"scrub-rate": "0"}}, {}, two_disks)
+        super().__init__(pathlib.Path(sys.argv[1]), shape)
+        self.create(replicas=replicas)
+        self.contents: dict[str, bytes] = {}  # of the last write that has succeeded
+
+    @contextlib.contextmanager
+    def client(self, timeout: int = 10) -> Iterator[shoal.FileSystem]:
+        fs = self.connect(self.clients[0], timeout)
+        try:
+            yield fs
+        finally:
+            with contextlib.suppress(OSError):
+                fs.close()
+
+    def write(self, path: str = FILE, size: int = 100_000) -> None:
+        data = os.urandom(size)
+        with self.client() as fs, fs.open(path, "r+b" if path in self.contents else "xb", buffering=0) as file:
+            file.write(data)
+            file.sync()
+        self.contents[path] = data
+
+    def is_readable(self, path: str = FILE) -> bool:
+        with contextlib.suppress(OSError), self.client() as fs, fs.open(path, "rb", buffering=0) as file:
+            assert file.readall() == self.contents[path], f"{path} has wrong bytes"
+            return True
+        return False
+
+    def must(self, *words: str) -> None:
+        assert self.operate(*words), words
+
+    def holders(self, path: str = FILE) -> list[str]:
+        chunk = self.ask("stat", f"shoal:{path}")["chunks"][0]
+        return [piece["name"] for piece in chunk.get("parts") or chunk["replicas"]]
+
+    def await_replacement(self, server: str) -> list[str]:
+        """Returns the new holders of FILE."""
+        wanted = len(self.holders())
+        await_that(f"{server} is replaced", lambda: len(now := self.holders()) == wanted and server not in now)
+        return self.holders()
+
+
+def main(names: Mapping[str, Any]) -> None:
+    """Runs the function `test_CASE` of a script, whose globals() these are."""
+    case: Callable[[], None] = names[f"test_{sys.argv[2]}"]
+    verdict.start_thread(case).join()
+    verdict.end()
