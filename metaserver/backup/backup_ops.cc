@@ -7,6 +7,7 @@
 
 #include "common/base/log.h"
 #include "metaserver/backup/write.h"
+#include "metaserver/db/backup_marks.h"
 #include "metaserver/db/manifest.h"
 #include "metaserver/db/meta_env.h"
 
@@ -19,8 +20,8 @@ constexpr Duration kIdle = 60s, kBackupTick = 5s;
 }  // namespace
 
 BackupOps::BackupOps(const Environment& env, Driver& driver, Commit& commit, leveldb::DB* db, const LogTracker& log,
-                     ReaderPool& pool)
-    : env_(env), driver_(driver), commit_(commit), db_(db), log_(log), pool_(pool) {}
+                     ReaderPool& pool, BackupMarks& marks)
+    : env_(env), driver_(driver), commit_(commit), db_(db), log_(log), pool_(pool), marks_(marks) {}
 
 BackupOps::~BackupOps() {
   for (auto& [id, held] : held_) db_->ReleaseSnapshot(held.snapshot);
@@ -49,6 +50,12 @@ void BackupOps::GiveUpIdle(Duration idle) {
   });
 }
 
+Task<uint64_t> BackupOps::OnPool(std::function<uint64_t()> read) {
+  OneShot<uint64_t> result(env_.loop);
+  pool_.Run([this, &read, &result] { env_.loop.Post([&result, number = read()] { result.Set(number); }); });
+  co_return co_await result;
+}
+
 // For CopyOnWrite. No backup waits for this: a metaserver that can't write deletes no chunk either.
 Task<void> BackupOps::RecordBackup() {
   auto op = [](View& view) -> Status {
@@ -60,18 +67,15 @@ Task<void> BackupOps::RecordBackup() {
 }
 
 Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, pb::MetaBackupOpenResponse& response) {
-  OneShot<uint64_t> newest(env_.loop);
-  pool_.Run([this, &newest] {
-    const uint64_t number = NewestFile(*env_.options.files.files, log_.dir());
-    env_.loop.Post([&newest, number] { newest.Set(number); });
-  });
-  response.set_newest_file(co_await newest);  // before the snapshot: that has all that is in these files
+  std::function<uint64_t()> newest = [this] { return NewestFile(*env_.options.files.files, log_.dir()); };
+  response.set_newest_file(co_await OnPool(newest));  // before the snapshot: that has all that is in these files
   if (held_.size() >= kMaxHeld) {
     co_return Fail(ErrorCode::kBusy, fmt::format("{} backups are already running: try again later", held_.size()));
   }
   static thread_local std::mt19937_64 random{std::random_device{}()};
   uint64_t id = random() | 1;
   held_[id] = {db_->GetSnapshot(), std::chrono::steady_clock::now(), 0};
+  marks_.manual = BackupMarks::kAll;
   driver_.Spawn(RecordBackup());
   const std::string begin(1, '\0'), end(1, '\xff');
   leveldb::Range all(begin, end);
@@ -80,6 +84,8 @@ Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, 
   response.set_id(id);
   response.set_estimated_bytes(bytes);
   LogInfo("a backup of the metadata as of transaction {} has started", commit_.logged().value);
+  std::function<uint64_t()> highest = [this] { return HighestChunk(db_); };
+  marks_.manual = co_await OnPool(highest);
   co_return TxnId();
 }
 

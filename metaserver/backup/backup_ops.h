@@ -18,6 +18,7 @@ class Snapshot;
 namespace shoal::meta {
 
 class LogTracker;
+struct BackupMarks;
 
 // Holds LevelDB snapshots for those who read them, a few at a time; one that nobody has read from for a minute is given
 // up. Reading is done on the pool's thread, in pieces of about a megabyte, each by its first key: a piece can be asked
@@ -25,7 +26,7 @@ class LogTracker;
 class BackupOps final : public Component {
  public:
   BackupOps(const Environment& env, Driver& driver, Commit& commit, leveldb::DB* db, const LogTracker& log,
-            ReaderPool& pool);
+            ReaderPool& pool, BackupMarks& marks);
   ~BackupOps() override;  // nothing is being read
   void Register() override;
   void Interrupt() override { timer_.reset(); }
@@ -42,6 +43,7 @@ class BackupOps final : public Component {
                            pb::MetaBackupReadResponse& response);
   Task<Result<TxnId>> Close(CallInfo info, const pb::MetaBackupCloseRequest& request,
                             pb::MetaBackupCloseResponse& response);
+  Task<uint64_t> OnPool(std::function<uint64_t()> read);
   Task<void> RecordBackup();
   void GiveUpIdle(Duration idle);
   void Arm();
@@ -52,6 +54,7 @@ class BackupOps final : public Component {
   leveldb::DB* db_;
   const LogTracker& log_;
   ReaderPool& pool_;
+  BackupMarks& marks_;
   std::map<uint64_t, Held> held_;
   std::unique_ptr<EventLoop::Timer> timer_;
 };

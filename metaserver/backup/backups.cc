@@ -37,6 +37,8 @@ Backups::Backups(const Environment& env, Journal& journal, leveldb::DB* db, cons
       failed_gauge_(env.metrics.gauge("shoal_metaserver_backup_failed", "1 if the last automatic backup failed")) {}
 
 void Backups::Start() {
+  marks_.manual = HighestChunk(db_);
+  marks_.scheduled = dir_.empty() ? 0 : marks_.manual.load();
   if (!dir_.empty()) thread_.Start([this] { Run(); });
 }
 
@@ -86,9 +88,9 @@ Status Backups::MakeOne() {
     TRY(files_.Unlink(path));
   }
   BackupSource source{.time_ns = WallClock(), .newest_file = NewestFile(files_, log_.dir()), .automatic = true};
-  begun_ns_ = INT64_MAX;
+  marks_.scheduled = BackupMarks::kAll;
   const HeldSnapshot snapshot(db_);
-  begun_ns_ = WallClock();
+  marks_.scheduled = HighestChunk(db_);
   SteadyTime begun = std::chrono::steady_clock::now();
   source.read = [&](const std::string& after) { return ReadBackupPiece(db_, snapshot.get(), after); };
   source.written = [&](uint64_t) -> Status {

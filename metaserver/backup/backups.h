@@ -8,6 +8,7 @@
 
 #include "common/base/metrics.h"
 #include "metaserver/backup/find.h"
+#include "metaserver/db/backup_marks.h"
 #include "metaserver/db/quiet_thread.h"
 #include "metaserver/txn/environment.h"
 
@@ -33,8 +34,7 @@ class Backups {
   void Start();
   void Stop() { thread_.Stop(); }
   void Fill(pb::BackupState* out) const;
-  // None of its backups, nor an earlier metaserver's, has anything newer than this; 0: it makes none.
-  const std::atomic<int64_t>& begun_ns() const { return begun_ns_; }
+  BackupMarks& marks() { return marks_; }
   // The time of the newest complete one; INT64_MAX: it makes none.
   const std::atomic<int64_t>& newest_ns() const { return newest_ns_; }
   // A message that tells to use a BACKUP, with the path of the newest in its place, if there is one.
@@ -55,7 +55,7 @@ class Backups {
   Files& files_;
   const std::string dir_;
   const int64_t started_ns_;
-  std::atomic<int64_t> begun_ns_{dir_.empty() ? 0 : started_ns_};
+  BackupMarks marks_;
   std::atomic<int64_t> newest_ns_{dir_.empty() ? INT64_MAX : 0};
   Gauge& newest_gauge_;
   Gauge& failed_gauge_;

@@ -4,7 +4,9 @@
 
 #include <map>
 
+#include "metaserver/db/backup_marks.h"
 #include "metaserver/db/metadata_format.h"
+#include "metaserver/db/slice.h"
 #include "metaserver/db/verified.h"
 
 namespace shoal::meta {
@@ -74,6 +76,16 @@ Result<pb::MetaBackupReadResponse> ReadBackupPiece(leveldb::DB* db, const leveld
   piece.set_end(!it->Valid());
   if (it->status().ok()) return piece;
   return Fail(ErrorCode::kCorrupt, "the metadata can't be read: " + it->status().ToString());
+}
+
+uint64_t HighestChunk(leveldb::DB* db) {
+  const Key chunks(KeyKind::kChunk), end = chunks.PrefixEnd();
+  const std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(nullptr, false)));
+  it->Seek(SliceOf(end));
+  if (it->Valid()) it->Prev();
+  else it->SeekToLast();
+  if (!it->status().ok()) return BackupMarks::kAll;
+  return it->Valid() && it->key().starts_with(SliceOf(chunks)) ? Key::FromBytes(ViewOf(it->key())).number(0) : 0;
 }
 
 }  // namespace shoal::meta

@@ -38,4 +38,7 @@ Result<WrittenBackup> WriteBackup(Files& files, const std::string& path, const B
 Result<pb::MetaBackupReadResponse> ReadBackupPiece(leveldb::DB* db, const leveldb::Snapshot* snapshot,
                                                    const std::string& after);
 
+// The highest id of a chunk's record; 0: there is none. BackupMarks::kAll after a read error. Blocks.
+uint64_t HighestChunk(leveldb::DB* db);
+
 }  // namespace shoal::meta

@@ -1,13 +1,13 @@
 // CopyOnWrite: gives a file its own copy of a chunk that a clone or snapshot has used.
 #pragma once
 
-#include <atomic>
 #include <set>
 #include <vector>
 
 #include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/replica_copy.h"
 #include "metaserver/chunks/writers.h"
+#include "metaserver/db/backup_marks.h"
 
 namespace shoal::meta {
 
@@ -20,13 +20,12 @@ namespace shoal::meta {
 // Errors: kNoSpace, kNotEnoughServers, kUnavailable; kNotReady after a failed copy, which is worth another try.
 class CopyOnWrite {
  public:
-  // `scheduled_backup_ns`: see Backups::begun_ns.
-  CopyOnWrite(Background& background, const MetaServerOptions& options, const std::atomic<int64_t>& scheduled_backup_ns,
-              Driver& driver, Store& store, const Life& life, Chunkservers& servers, ChunkRecords& records,
-              const ChunkWriters& writers, Recovery& recovery, Copier& copier)
+  CopyOnWrite(Background& background, const MetaServerOptions& options, const BackupMarks& marks, Driver& driver,
+              Store& store, const Life& life, Chunkservers& servers, ChunkRecords& records, const ChunkWriters& writers,
+              Recovery& recovery, Copier& copier)
       : background_(background),
         options_(options),
-        scheduled_backup_ns_(scheduled_backup_ns),
+        marks_(marks),
         driver_(driver),
         store_(store),
         life_(life),
@@ -69,7 +68,7 @@ class CopyOnWrite {
 
   Background& background_;
   const MetaServerOptions& options_;
-  const std::atomic<int64_t>& scheduled_backup_ns_;
+  const BackupMarks& marks_;
   Driver& driver_;
   Store& store_;
   const Life& life_;

@@ -75,7 +75,7 @@ struct ChunkParts final : ChunkRecords::Listener {
                 servers, damage, records, reconciler),
         adopter(c.primacy, servers, damage, records, unknown),
         room_maker(c.driver, servers, recovery, copier),
-        copy_on_write(background, c.env.options, c.backups.begun_ns(), c.driver, c.store, c.file_system.life, servers,
+        copy_on_write(background, c.env.options, c.backups.marks(), c.driver, c.store, c.file_system.life, servers,
                       records, writers, recovery, copier),
         truncator(background, c.driver, c.store, c.busy, c.sessions, c.file_system.life, servers, records, writers,
                   recovery, repairer, copy_on_write),

@@ -75,9 +75,9 @@ struct Parts : Foundation {
   Admission& admission;
   LockOps& locks;
   ClientOps& client_ops;
+  Backups& backups;
   BackupOps& backup_ops;
   CheckOps& check_ops;
-  Backups& backups;
   MetadataScrubber& scrubber;  // with standbys the member's
   ChunkHooks& chunks;
   Reaper& reaper;

@@ -60,6 +60,24 @@ def test_a_restored_order_and_a_copy_that_has_rejoined_race() -> None:
     await_that("the newest copy counts", stage.is_readable)
 
 
+def test_a_clock_that_was_set_back_does_not_spoil_a_backup() -> None:
+    stage, backup = Stage(3), str(world.ROOT / "backup")
+    stage.must("mkdir", "shoal:/d")
+    stage.write("/d/file")
+    saved = dict(stage.contents)
+    stage.machines["metaserver"].jump_wall_clock(-3600)
+    stage.must("snapshot", "create", "shoal:/d", "s")
+    stage.must("snapshot", "delete", "shoal:/d", "s")
+    stage.must("meta", "backup", backup)
+    stage.write("/d/file")
+    time.sleep(60)
+    stage.stop("metaserver")
+    stage.must("meta", "restore", backup, "--to", str(stage.disks["metaserver"].path), "--move-aside")
+    stage.start("metaserver")
+    stage.contents = saved
+    await_that("the file is as it was", lambda: stage.is_readable("/d/file"))
+
+
 def _damage_the_last_copy_in_a_power_cut() -> tuple[Stage, list[str]]:
     """Returns the other holders, which are down."""
     stage = Stage(3)
