@@ -290,8 +290,10 @@ TEST_F(HealTest, NoBlockIsGivenUpWhileAReplicaDoesNotAnswer) {
   ASSERT_FALSE(refused.has_value());
   EXPECT_EQ(refused.error().code, ErrorCode::kUnavailable);
   Restart(2);
-  Recover(7);
-  ExpectWhole(7);
+  // The failed connection is remembered for a moment, so the metaserver tries again.
+  ASSERT_TRUE(Eventually([this] { return Freeze(0, 7) && Raise(0, 7, -1, true).has_value(); }));
+  ++version_;
+  EXPECT_TRUE(Verify(0, 7));
 }
 
 TEST_F(HealTest, ABlockThatWasLostStaysSoWhenAllLosePowerWhileItsNeighbourIsWritten) {
