@@ -41,6 +41,12 @@ REPLACE(int, getentropy, char* into, size_t size) {
   return 0;
 }
 
+// OpenSSL's generator mixes in addresses on the heap, which in Python depend on the host's files.
+REPLACE(int, RAND_bytes, char* into, int size) {
+  replaced_getrandom(into, size, 0);
+  return 1;
+}
+
 REPLACE(uint32_t, arc4random) { return world->entropy.Next(); }
 
 // std::random_device's _M_init, _M_fini and _M_getval, which would ask the processor.
