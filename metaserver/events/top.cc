@@ -6,6 +6,7 @@
 #include <bit>
 
 #include "common/base/clock.h"
+#include "common/base/test_cap.h"
 #include "common/proto/control.pb.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/events/journal.h"
@@ -20,7 +21,7 @@ constexpr Duration kWindow = 5s;
 constexpr Duration kKeepEvery = 300s;
 constexpr size_t kShown = 20;  // of each sort
 constexpr Duration kNamesFor = 60s;
-constexpr size_t kMaxStrangers = 1000;  // names of clients beyond those that have a session
+const size_t kMaxStrangers = TestCap<size_t>(1000);  // names of clients beyond those that have a session
 
 uint64_t Hash(uint64_t inode) { return (inode * 0x9e3779b97f4a7c15) >> 40; }
 

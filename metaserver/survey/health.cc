@@ -383,6 +383,14 @@ void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
   if (other_version) checks.Add("VERSIONS_DIFFER", "some servers do not run version " + status.version());
 }
 
+// After a restore, the servers that run count as suspect until all have reported. Nothing is wrong with them.
+pb::ClusterStatusResponse WithHeldServersLive(pb::ClusterStatusResponse status) {
+  for (pb::ServerStatus& server : *status.mutable_servers()) {
+    if (StateIn(server) == ServerState::kSuspect) server.set_state(WordOf(ServerState::kLive));
+  }
+  return status;
+}
+
 // Deleting a file frees nothing while a snapshot or the trash keeps it. Empty: the usual advice is right.
 std::string NextForSpace(const pb::AreasOverview& areas) {
   std::string next;
@@ -668,14 +676,15 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
   if (!writable) checks.Add("READ_ONLY", writable.error().message, NextForReadOnly(writable.error().reason));
   if (restoring)
     checks.Add("RESTORING", "the metadata was restored: waiting for the chunkservers to report their chunks",
-               StartAgain(status));
+               StartAgain(WithHeldServersLive(status)));
   if (!overview.other_cluster().empty()) checks.Add("OTHER_CLUSTER", overview.other_cluster());
   CheckMetadata(overview, checks);
   CheckStandbys(overview.standbys(), status.version(), checks);
   CheckFill(overview, checks);
-  CheckServers(status, checks);
+  if (restoring) CheckServers(WithHeldServersLive(status), checks);
+  else CheckServers(status, checks);
   CheckPaths(status, checks);
-  CheckChunks(overview, checks);
+  if (!restoring) CheckChunks(overview, checks);
   CheckPolicies(overview, checks);
   CheckBalance(status, overview.rebalance(), checks);
   CheckAreaHealth(overview.areas(), checks);

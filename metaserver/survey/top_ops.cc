@@ -183,6 +183,7 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
       scrub.set_next(backups_.NameIn("stop the metaserver, then " + HowToRepair(db)));
     }
   }
+  if (!life_.reconciled) out->mutable_status()->set_not_known("the chunkservers are reporting after a restore");
   Status writable = commit_.health();
   if (!writable) writable = Fail(writable.error().code, backups_.NameIn(writable.error().message));
   if (writable) writable = mode_.Writable();

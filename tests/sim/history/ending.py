@@ -35,9 +35,10 @@ def follow_advice(rack: Rack) -> dict[str, list[str]]:
         for path in rack.folder.glob("metaserver*/db.before-*"):
             shutil.rmtree(path)
     servers = rack.ask("servers").get("servers", [])
-    live = {server["name"] for server in servers if server["state"] == "live"}
+    running = ("live", "suspect") if "RESTORING" in warnings else ("live",)
+    live = {server["name"] for server in servers if server["state"] in running}
     for server in servers:
-        if server["state"] != "live" and server["name"] in live:  # it has joined anew, with an empty disk
+        if server["state"] not in running and server["name"] in live:  # it has joined anew, with an empty disk
             if not rack.operate("remove", str(server["id"])):
                 rack.operate("remove", str(server["id"]), "--force")
         elif server["draining"]:

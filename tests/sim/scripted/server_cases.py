@@ -1,5 +1,6 @@
 """While enough servers work, calls succeed, and Shoal says what is true."""
 
+import contextlib
 import itertools
 import time
 
@@ -59,6 +60,50 @@ def test_stat_and_why_tell_of_servers_that_have_not_reported() -> None:
     time.sleep(2)
     for command in ("stat", "why"):
         assert "has not reported all its replicas" in stage.shoal(command, "shoal:/0").stdout
+
+
+def test_crowded_parts_are_not_ruled_out_before_they_are_counted() -> None:
+    stage = Stage(3, replicas=2)
+    stage.must("policy", "set", "shoal:/", "--code", "2+1")
+    for number in range(60):
+        stage.write(f"{FILE}-{number}", 10)
+    stage.restart("metaserver")
+    time.sleep(60)
+    stage.machines["metaserver"].set_slowness(0.05)
+    done = stage.shoal("health", "PARTS_CROWDED")
+    assert (done.returncode, "still being counted" in done.stdout) == (4, True), done.stdout
+    stage.machines["metaserver"].set_slowness(0)
+    await_that("they are counted", lambda: stage.operate("health", "PARTS_CROWDED"))
+
+
+def test_top_counts_the_bytes_of_every_client() -> None:
+    stage = Stage(1, replicas=1)
+    with contextlib.ExitStack() as opened:
+        clients = [opened.enter_context(stage.connect(f"writer-{number}", 10)) for number in range(5)]
+        files = [opened.enter_context(fs.open(f"/{number}", "xb", buffering=0)) for number, fs in enumerate(clients)]
+        for _ in range(12):
+            for file in files:
+                file.write(b"counted")
+                file.sync()
+            time.sleep(1)
+        listed = stage.ask("status")["clients"]
+        assert sum(client["activity"]["written_bytes_per_second"] > 0 for client in listed) == len(clients), listed
+
+
+def test_a_restore_blames_only_the_server_that_is_down() -> None:
+    stage, backup = Stage(4, grace="10m"), str(world.ROOT / "backup")
+    stage.write()
+    stage.must("meta", "backup", backup)
+    stage.stop("chunkserver-1", "metaserver")
+    stage.must("meta", "restore", backup, "--to", str(stage.disks["metaserver"].path), "--move-aside")
+    stage.start("metaserver")
+    time.sleep(10)
+    said = stage.shoal("health").stdout
+    assert {server for server in stage.chunkservers if server in said} == {"chunkserver-1"}, said
+    assert "NO_SERVERS" not in said, said
+    assert stage.shoal("health", "CHUNKS_LOST").returncode == 4
+    stage.must("remove", "chunkserver-1", "--force")
+    await_that("the restore ends", stage.is_readable)
 
 
 if __name__ == "__main__":
