@@ -57,9 +57,13 @@ void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
 
 ServerId FindAbsentDonor(const Chunkservers& servers, const pb::ChunkRecord& record) {
   if (record.lost_blocks().empty()) return {};
+  for (const pb::ReplicaRecord& member : record.replicas()) {
+    if (Lags(member) && servers.registry().Find(ServerId(member.server()))) return ServerId(member.server());
+  }
   for (const pb::ReplicaRecord& retired : record.retired()) {
     const ServerEntry* server = servers.registry().Find(ServerId(retired.server()));
-    if (server && (!servers.IsLive(retired.server()) || std::ranges::any_of(server->disks, &DiskState::failed)))
+    if (!server) continue;
+    if (retired.absent() || !servers.IsLive(retired.server()) || std::ranges::any_of(server->disks, &DiskState::failed))
       return server->id;
   }
   return {};

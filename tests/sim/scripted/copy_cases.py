@@ -78,6 +78,24 @@ def test_a_clock_that_was_set_back_does_not_spoil_a_backup() -> None:
     await_that("the file is as it was", lambda: stage.is_readable("/d/file"))
 
 
+def test_a_shared_chunk_is_not_copied_without_the_block_that_absent_servers_have() -> None:
+    stage = Stage(5, copy_rate="4KiB/s")
+    stage.write()
+    stage.must("clone", f"shoal:{FILE}", "shoal:/clone")
+    damaged, *others = stage.holders()
+    (piece,) = stage.pieces(damaged)
+    with stage.stopped(*others):
+        stage.disks[damaged].rot(piece.path, piece.offset, bytes([piece.blocks[0][0] ^ 1]))
+        assert not stage.is_readable()
+        await_that("the block is given up", lambda: "are damaged in every replica" in stage.log("metaserver"))
+        with contextlib.suppress(OSError), stage.client() as fs, fs.open(FILE, "r+b", buffering=0) as file:
+            file.seek(50_000)
+            file.write(stage.contents[FILE][50_000:])
+            file.sync()
+    await_that("the block is mended", stage.is_readable)
+    stage.write()
+
+
 def _damage_the_last_copy_in_a_power_cut() -> tuple[Stage, list[str]]:
     """Returns the other holders, which are down."""
     stage = Stage(3)
