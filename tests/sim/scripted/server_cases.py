@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import threading
 import time
 
 import world
@@ -25,17 +26,31 @@ def test_a_rack_behind_a_wrong_mtu_is_left_out_and_stays_out() -> None:
 def test_a_clone_does_not_wait_for_the_disk_of_another_file() -> None:
     stage = Stage(2, replicas=1, disk_timeout="0")
     with stage.client() as fs:
-        files = [fs.open(f"/{number}", "xb", buffering=0) for number in range(8)]
+        paths = [f"/{number}" for number in range(8)]
+        files = [fs.open(path, "xb", buffering=0) for path in paths]
         for file in files:
             file.write(b"unsynced")
             file.flush()
         slow = stage.holders("/0")[0]
-        source = next(file.name for file in files if stage.holders(file.name) != [slow])
+        source = next(path for path in paths if stage.holders(path) != [slow])
         stage.disks[slow].hang(world.Calls.SYNC)
         began = world.now()
         stage.must("clone", f"shoal:{source}", "shoal:/clone")
         assert world.now() - began < 5
         stage.disks[slow].heal()
+
+
+def test_a_mirror_waits_for_servers_as_a_read_does() -> None:
+    stage = Stage(3)
+    stage.must("mkdir", "shoal:/d")
+    stage.write("/d/file", 300_000)
+    sides = [stage.machines[stage.clients[0]]], [stage.machines[server] for server in stage.chunkservers]
+    world.partition(*sides)
+    threading.Timer(15, world.partition, (*sides, False)).start()
+    with stage.client(timeout=30) as fs:
+        fs.mirror("/d", fs, "/copy")
+    stage.contents["/copy/file"] = stage.contents["/d/file"]
+    assert stage.is_readable("/copy/file")
 
 
 def test_a_long_count_is_renewed_unasked() -> None:

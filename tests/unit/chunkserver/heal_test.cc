@@ -1,4 +1,5 @@
 // Replicas that are damaged in places: each block that is good somewhere is read, copied and healed.
+#include "chunkserver/disk/suspects.h"
 #include "chunkserver/replica/layout.h"
 #include "tests/unit/chunkserver/cluster.h"
 
