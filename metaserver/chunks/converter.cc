@@ -8,6 +8,7 @@
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/records.h"
+#include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/versions.h"
@@ -99,6 +100,7 @@ Status Converter::Intent(View& view, Job* job) {
   if (!servers_.RedundancyOf(*record, damage_).readable())
     return Fail(ErrorCode::kUnavailable, fmt::format("too few servers of chunk {:016x} are live", asked.chunk.value));
   if (job->urgent) {
+    TRY(CheckNoDonorIsAbsent(servers_, asked.chunk, *record));
     const std::string& hot = view.file_system().policies.Of(record->policy()).hot();
     TRY_ASSIGN(asked.targets, ChooseCopyTargets(servers_, *record, std::max(1u, record->copies()), hot));
   } else {

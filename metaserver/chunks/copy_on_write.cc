@@ -163,13 +163,7 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
     return view.Require([this, request] { return recovery_.Recover(request); });
   }
   if (servers_.StartingUp() || !life_.reconciled) return view.RetryAfter(20ms);
-  if (const ServerId donor = FindAbsentDonor(servers_, *old)) {  // it could not heal the copy
-    return Fail(
-        ErrorCode::kUnavailable,
-        fmt::format(
-            "shared chunk {:016x} has lost blocks that chunkserver {} may have: bring it back with its disks, or remove it",
-            chunk.value, servers_.NameOf(donor.value)));
-  }
+  TRY(CheckNoDonorIsAbsent(servers_, chunk, *old));
   const uint32_t copies = CopiesOf(*inode, view.file_system().default_copies);
   const std::string& hot = view.file_system().policies.Of(inode->policy()).hot();
   TRY_ASSIGN(const auto targets, ChooseCopyTargets(servers_, *old, copies, hot));

@@ -1,7 +1,10 @@
 #include "metaserver/chunks/retired.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
+#include "common/base/printable.h"
 #include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/room.h"
@@ -55,16 +58,24 @@ void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
   if (std::ranges::any_of(record.retired(), &pb::ReplicaRecord::digest)) ClearRetiredDigests(view.MutableChunk(chunk));
 }
 
-ServerId FindAbsentDonor(const Chunkservers& servers, const pb::ChunkRecord& record) {
+Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb::ChunkRecord& record) {
   if (record.lost_blocks().empty()) return {};
+  auto wait_for = [chunk](const ServerEntry& server) {
+    return Fail(
+        ErrorCode::kUnavailable,
+        fmt::format(
+            "chunk {:016x} has lost blocks that chunkserver {} may have: bring it back with its disks, or remove it",
+            chunk.value, Printable(server.name)));
+  };
   for (const pb::ReplicaRecord& member : record.replicas()) {
-    if (Lags(member) && servers.registry().Find(ServerId(member.server()))) return ServerId(member.server());
+    const ServerEntry* server = servers.registry().Find(ServerId(member.server()));
+    if (server && Lags(member)) return wait_for(*server);
   }
   for (const pb::ReplicaRecord& retired : record.retired()) {
     const ServerEntry* server = servers.registry().Find(ServerId(retired.server()));
     if (!server) continue;
     if (retired.absent() || !servers.IsLive(retired.server()) || std::ranges::any_of(server->disks, &DiskState::failed))
-      return server->id;
+      return wait_for(*server);
   }
   return {};
 }

@@ -24,8 +24,9 @@ bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::Replic
 // Part of every operation that lets the chunk be written: no retired replica is current from now on.
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record);
 
-// A server that may bring back lost blocks of the chunk when it or its disk returns, or none.
-ServerId FindAbsentDonor(const Chunkservers& servers, const pb::ChunkRecord& record);
+// kUnavailable while a server may still bring back lost blocks of the chunk. It could heal neither a copy on write nor
+// a thawed chunk.
+Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb::ChunkRecord& record);
 
 // DecideRetention for a file of `server` that is none of the record's pieces, as the servers are now.
 Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, const Life& life, ChunkId chunk,

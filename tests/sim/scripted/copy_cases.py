@@ -83,17 +83,36 @@ def test_a_shared_chunk_is_not_copied_without_the_block_that_absent_servers_have
     stage.write()
     stage.must("clone", f"shoal:{FILE}", "shoal:/clone")
     damaged, *others = stage.holders()
-    (piece,) = stage.pieces(damaged)
     with stage.stopped(*others):
-        stage.disks[damaged].rot(piece.path, piece.offset, bytes([piece.blocks[0][0] ^ 1]))
-        assert not stage.is_readable()
-        await_that("the block is given up", lambda: "are damaged in every replica" in stage.log("metaserver"))
-        with contextlib.suppress(OSError), stage.client() as fs, fs.open(FILE, "r+b", buffering=0) as file:
-            file.seek(50_000)
-            file.write(stage.contents[FILE][50_000:])
-            file.sync()
+        _lose_a_block_and_write_another(stage, [damaged])
     await_that("the block is mended", stage.is_readable)
     stage.write()
+
+
+def test_a_chunk_is_not_thawed_without_the_block_that_absent_servers_have() -> None:
+    stage = Stage(8)
+    stage.must("policy", "set", "shoal:/", "--code", "4+2")
+    stage.write(size=2 << 20)
+    stage.must("policy", "apply", f"shoal:{FILE}", "--wait")
+    time.sleep(60)
+    holders = stage.holders()
+    with stage.stopped(*holders[:2]):
+        for server in holders[:2]:
+            stage.await_replacement(server)
+        _lose_a_block_and_write_another(stage, stage.holders()[:3])
+    await_that("the block is mended", stage.is_readable)
+    stage.write(size=2 << 20)
+
+
+def _lose_a_block_and_write_another(stage: Stage, holders: list[str]) -> None:
+    for piece in stage.pieces(*holders):
+        stage.disks[piece.server].rot(piece.path, piece.offset, bytes([piece.blocks[0][0] ^ 1]))
+    assert not stage.is_readable()
+    await_that("the block is given up", lambda: "the rest is readable and writable" in stage.log("metaserver"))
+    with contextlib.suppress(OSError), stage.client() as fs, fs.open(FILE, "r+b", buffering=0) as file:
+        file.seek(50_000)
+        file.write(stage.contents[FILE][50_000:60_000])
+        file.sync()
 
 
 def _damage_the_last_copy_in_a_power_cut() -> tuple[Stage, list[str]]:
