@@ -83,7 +83,7 @@ def check_http(servers: list[Host], client: Host) -> None:
     await_that("m3 is back", lambda: m3.succeeds("python3 -c 'import socket; "
                                                  "socket.create_connection((\"127.0.0.1\", 7611))'"))
     assert "shoal_chunkserver_" in get(client, "http://m3:7611/metrics")[1]
-    assert get(client, "http://10.0.0.3:7611/healthz")[0] == 200
+    await_that("m3 serves", lambda: get(client, "http://10.0.0.3:7611/healthz")[0] == 200)
     status, body = get(client, "http://m3:7611/status")
     assert status == 403 and "only for the machine" in body, body
     assert get(m3, "http://127.0.0.1:7611/status")[0] == 200

@@ -221,7 +221,9 @@ TEST_F(HealTest, ADiskThatFailsEveryReadIsGivenUpInsteadOfHealed) {
   for (size_t i : all_) Freeze(i, 7);
   ASSERT_TRUE(Raise(0, 7, -1).has_value());
   EXPECT_FALSE(Raise(1, 7, 0).has_value());
-  EXPECT_TRUE(Eventually([&] { return meta_->last_heartbeat(2).disks(0).failed(); }));
+  // Servers are numbered in the order in which they register.
+  auto has_failed = [this](uint32_t server) { return meta_->last_heartbeat(server).disks(0).failed(); };
+  EXPECT_TRUE(Eventually([&] { return has_failed(1) + has_failed(2) + has_failed(3) == 1; }));
 }
 
 TEST_F(HealTest, ASectorThatStaysUnreadableIsNotCalledHealed) {
