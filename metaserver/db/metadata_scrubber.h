@@ -44,9 +44,10 @@ struct MetadataScrubPosition {
 class MetadataScrubber {
  public:
   MetadataScrubber(Database& database, const MetaServerOptions& options, Metrics& metrics);
+  // All tables are also checked after the start and between passes, the more often the smaller they are.
   void Start();
-  // For one of several metaservers. A standby reads nothing, and would find damage only when it takes over. So all
-  // tables are first checked at full speed, and then again between passes, the more often the smaller they are.
+  // For one of several metaservers. A standby reads nothing, and would find damage only when it takes over. So its
+  // first check is at full speed.
   void StartForMember();
   // That first check has ended, and no damage is known. Also true if scrubbing is turned off.
   bool IsVerified() const;
@@ -79,7 +80,7 @@ class MetadataScrubber {
   Gauge& damaged_gauge_;
   MetadataScrubPosition position_;
   SteadyTime kept_{}, look_at_{};
-  SteadyTime verify_at_ = SteadyTime::max();
+  SteadyTime verify_at_;
   std::atomic<bool> first_check_{false};
   mutable std::mutex mutex_;  // guards the next four
   MetadataScrubPosition shown_;
