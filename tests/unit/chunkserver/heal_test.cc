@@ -295,8 +295,12 @@ TEST_F(HealTest, NoBlockIsGivenUpWhileAReplicaDoesNotAnswer) {
   Restart(2);
   // The failed connection is remembered for a moment, so the metaserver tries again.
   ASSERT_TRUE(Eventually([this] { return Freeze(0, 7) && Raise(0, 7, -1, true).has_value(); }));
+  for (size_t i : {1, 2}) {
+    Freeze(i, 7);
+    ASSERT_TRUE(Raise(i, 7, 0).has_value()) << i;
+  }
   ++version_;
-  EXPECT_TRUE(Verify(0, 7));
+  ExpectWhole(7);
 }
 
 TEST_F(HealTest, ABlockThatWasLostStaysSoWhenAllLosePowerWhileItsNeighbourIsWritten) {
