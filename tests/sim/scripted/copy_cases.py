@@ -52,7 +52,7 @@ def test_a_restored_order_and_a_copy_that_has_rejoined_race() -> None:
     stage.write()
     (second,) = set(stage.holders()) - {first}
     stage.stop(first, second, "metaserver")
-    stage.must("meta", "restore", backup, "--to", str(stage.disks["metaserver"].path), "--move-aside")
+    stage.restore(backup)
     stage.start("metaserver", *others)
     time.sleep(60)
     stage.start(first)
@@ -72,7 +72,7 @@ def test_a_clock_that_was_set_back_does_not_spoil_a_backup() -> None:
     stage.write("/d/file")
     time.sleep(60)
     stage.stop("metaserver")
-    stage.must("meta", "restore", backup, "--to", str(stage.disks["metaserver"].path), "--move-aside")
+    stage.restore(backup)
     stage.start("metaserver")
     stage.contents = saved
     await_that("the file is as it was", lambda: stage.is_readable("/d/file"))

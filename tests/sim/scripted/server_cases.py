@@ -110,7 +110,7 @@ def test_a_restore_blames_only_the_server_that_is_down() -> None:
     stage.write()
     stage.must("meta", "backup", backup)
     stage.stop("chunkserver-1", "metaserver")
-    stage.must("meta", "restore", backup, "--to", str(stage.disks["metaserver"].path), "--move-aside")
+    stage.restore(backup)
     stage.start("metaserver")
     time.sleep(10)
     said = stage.shoal("health").stdout

@@ -50,6 +50,10 @@ class Stage(Rack):
     def must(self, *words: str) -> None:
         assert self.operate(*words), words
 
+    def restore(self, backup: str) -> None:
+        """The metaserver must be stopped."""
+        self.must("meta", "restore", backup, "--to", str(self.disks["metaserver"].path), "--move-aside")
+
     def holders(self, path: str = FILE) -> list[str]:
         chunk = self.ask("stat", f"shoal:{path}")["chunks"][0]
         return [piece["name"] for piece in chunk.get("parts") or chunk["replicas"]]
