@@ -9,7 +9,6 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kChecksumTableBytes = kChunkSize / kBlockSize * sizeof(uint64_t);
-constexpr Duration kAskForTableAgain = 250ms;
 
 // The last block is filled up with zeros.
 std::vector<uint64_t> SumBlocks(const Buffer& bytes) {
@@ -20,21 +19,6 @@ std::vector<uint64_t> SumBlocks(const Buffer& bytes) {
     sums.push_back(BlockChecksum(block.data(), block.size()));
   }
   return sums;
-}
-
-// Waits for servers as long as a read does.
-Task<Result<std::vector<uint64_t>>> AwaitTable(EngineImpl& engine, StatePtr state, uint64_t index,
-                                               LocationPtr location) {
-  const SteadyTime deadline = Core::Now() + engine.core.options.timeout;
-  for (;;) {
-    Result<std::vector<uint64_t>> table = co_await engine.reader.ReadTable(state, index, location);
-    const bool may_pass =
-        !table && (IsRetryable(table.error().code) || table.error().code == ErrorCode::kVersionMismatch);
-    if (!may_pass || engine.core.stopping || Core::Now() >= deadline) co_return table;
-    co_await engine.core.loop.Sleep(kAskForTableAgain);
-    CO_TRY_ASSIGN(location, co_await engine.locator.Find(state, index));
-    if (!location->chunk || !location->written) co_return std::vector<uint64_t>();
-  }
 }
 
 }  // namespace
@@ -55,7 +39,7 @@ Task<Result<std::vector<uint64_t>>> Engine::Checksums(Handle& handle, uint64_t i
     std::vector<uint64_t> sums = SumBlocks(Flatten(all));
     if (!std::ranges::count(sums, zeros)) co_return sums;
   }
-  CO_TRY_ASSIGN(std::vector<uint64_t> table, co_await AwaitTable(*impl_, state, index, location));
+  CO_TRY_ASSIGN(std::vector<uint64_t> table, co_await impl_->reader.ReadTable(state, index, location, true));
   table.resize(blocks);
   // The stored checksum also covers what a dead writer has left behind the end of the file.
   if (const uint32_t rest = length % kBlockSize; rest != 0 && table.back() != 0) {

@@ -477,12 +477,16 @@ Task<Result<std::vector<uint64_t>>> Reader::AskForTable(LocationPtr location, co
   co_return table;
 }
 
-Task<Result<std::vector<uint64_t>>> Reader::ReadTable(StatePtr state, uint64_t index, LocationPtr location) {
+Task<Result<std::vector<uint64_t>>> Reader::ReadTable(StatePtr state, uint64_t index, LocationPtr location,
+                                                      bool await_servers) {
   Error last{ErrorCode::kUnavailable, "no replica returned its checksum table"};
+  auto may_pass = [await_servers](ErrorCode code) {
+    return code == ErrorCode::kNotReady ||
+           (await_servers && (IsRetryable(code) || code == ErrorCode::kVersionMismatch));
+  };
   SteadyTime deadline = Core::Now() + core_.options.timeout;
-  for (int round = 0; round < 2 || (last.code == ErrorCode::kNotReady && Core::Now() < deadline && !core_.stopping);
-       ++round) {
-    if (round > 1) co_await core_.loop.Sleep(100ms);  // a recovery is about to end that
+  for (int round = 0; round < 2 || (may_pass(last.code) && Core::Now() < deadline && !core_.stopping); ++round) {
+    if (round > 1) co_await core_.loop.Sleep(100ms);
     if (location->coded) {
       Result<std::vector<uint64_t>> table = co_await ReadCodedTable(state, index, location);
       if (table) co_return table;

@@ -31,8 +31,10 @@ class Reader {
   Task<Result<Payload>> Read(StatePtr state, uint64_t offset, size_t length);
   // [begin, end) of a chunk, whatever the size of the file says; at most kMaxIo with its whole blocks.
   Task<Result<Payload>> ReadPiece(StatePtr state, uint64_t index, uint32_t begin, uint32_t end);
-  // The checksums of all blocks of a chunk (0: a hole), from any replica or from the parts.
-  Task<Result<std::vector<uint64_t>>> ReadTable(StatePtr state, uint64_t index, LocationPtr location);
+  // The checksums of all blocks of a chunk (0: a hole), from any replica or from the parts. It waits for a recovery,
+  // and with `await_servers` also for servers that are down, as a read does.
+  Task<Result<std::vector<uint64_t>>> ReadTable(StatePtr state, uint64_t index, LocationPtr location,
+                                                bool await_servers = false);
 
  private:
   struct Race;

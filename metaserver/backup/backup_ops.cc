@@ -50,9 +50,12 @@ void BackupOps::GiveUpIdle(Duration idle) {
   });
 }
 
-Task<uint64_t> BackupOps::OnPool(std::function<uint64_t()> read) {
-  OneShot<uint64_t> result(env_.loop);
-  pool_.Run([this, &read, &result] { env_.loop.Post([&result, number = read()] { result.Set(number); }); });
+template <typename T>
+Task<T> BackupOps::OnPool(std::function<T()> read) {
+  OneShot<T> result(env_.loop);
+  pool_.Run([this, &read, &result] {
+    env_.loop.Post([&result, value = std::make_shared<T>(read())] { result.Set(std::move(*value)); });
+  });
   co_return co_await result;
 }
 
@@ -100,12 +103,10 @@ Task<Result<TxnId>> BackupOps::Read(CallInfo, const pb::MetaBackupReadRequest& r
   Held& held = it->second;  // stays while it is being read
   ++held.reading;
   using Piece = Result<pb::MetaBackupReadResponse>;
-  OneShot<Piece> done(env_.loop);
-  pool_.Run([this, snapshot = held.snapshot, &request, &done] {
-    auto piece = std::make_shared<Piece>(ReadBackupPiece(db_, snapshot, request.after()));
-    env_.loop.Post([&done, piece] { done.Set(std::move(*piece)); });
-  });
-  Piece read = co_await done;
+  std::function<Piece()> next = [this, snapshot = held.snapshot, &request] {
+    return ReadBackupPiece(db_, snapshot, request.after());
+  };
+  Piece read = co_await OnPool(next);
   --held.reading;
   held.used = std::chrono::steady_clock::now();
   if (!read) co_return Fail(read.error());

@@ -43,7 +43,8 @@ class BackupOps final : public Component {
                            pb::MetaBackupReadResponse& response);
   Task<Result<TxnId>> Close(CallInfo info, const pb::MetaBackupCloseRequest& request,
                             pb::MetaBackupCloseResponse& response);
-  Task<uint64_t> OnPool(std::function<uint64_t()> read);
+  template <typename T>
+  Task<T> OnPool(std::function<T()> read);
   Task<void> RecordBackup();
   void GiveUpIdle(Duration idle);
   void Arm();
