@@ -10,6 +10,11 @@ target_link_options(shoal-sim PRIVATE LINKER:-z,initfirst,-z,now,--as-needed)
 target_link_libraries(shoal-sim PRIVATE Threads::Threads ${CMAKE_DL_LIBS})
 shoal_unity(shoal-sim)
 
+add_executable(mount-model mount_model.cc)
+set_target_properties(mount-model PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+target_link_libraries(mount-model PRIVATE shoal_api)
+add_dependencies(shoal-sim mount-model)
+
 if(CMAKE_CROSSCOMPILING)  # this machine's Python can't load the library
   return()
 endif()

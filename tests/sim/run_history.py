@@ -10,6 +10,7 @@ from history import ending, plan, verdict
 from history.checker import Checker
 from history.injector import Injector
 from history.model import Model
+from history.operator_faults import upgrade_all
 from history.promise import Promise
 from history.rack import Rack
 from history.workload import Workload
@@ -28,7 +29,10 @@ def main() -> None:
     injector = Injector(workload, workload.create_files())
     origin = world.now()
     workload.start(origin)
+    upgrading = verdict.start_thread(lambda: upgrade_all(rack)) if planned.shape.previous else None
     injector.run(planned.faults, origin)
+    if upgrading:
+        upgrading.join()
     time.sleep(3)  # for the servers that have just been started
     workload.finish()
     ending.judge(checker)

@@ -30,6 +30,7 @@ class SimCluster(Cluster):
         self.key_lines = ["plain = 10.0.0.0/24"]
         self.ext4 = True
         self.two_disks = False  # for each chunkserver
+        self.previous_programs: dict[str, pathlib.Path] = {}  # by server: the folder of another release
         self.second_disks: dict[str, world.Disk] = {}
         self.machines = {name: world.Machine(f"{name}.{folder.name}") for name in self.metaservers + self.chunkservers}
         self.disks: dict[str, world.Disk] = {}
@@ -127,9 +128,10 @@ class SimCluster(Cluster):
         if server in self.etcds:
             self.etcd.members[server].start()
         elif not self.pid(server):
+            programs = self.previous_programs.get(server, self.programs)
             with open(self.folder / f"log/{server}.log", "ab") as log, self.machines[server].enter():
                 self.processes[server] = subprocess.Popen(
-                    [self.programs / f"shoal-{kind_of(server)}", f"--config={self.folder}/etc/{server}.conf"],
+                    [programs / f"shoal-{kind_of(server)}", f"--config={self.folder}/etc/{server}.conf"],
                     stdout=log,
                     stderr=log,
                     env={**os.environ, **(environment or {})},

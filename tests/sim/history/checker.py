@@ -12,6 +12,7 @@ from history.model import ABSENT, NAME, SIZE, File, Model, Values, only
 from history.promise import Promise
 from history.rack import Rack
 from history.stamps import CELL, CELLS_PER_BLOCK, CELLS_PER_CHUNK, GARBAGE, ZEROS
+from mount_model import MountModel
 
 LOG = "/log"  # the file to which all clients append
 
@@ -38,7 +39,7 @@ class Checker:
     def may_have_lost_chunks(self) -> bool:
         return bool(self.census.destroyed) or self.model.restored or "power-cut" in self.promise.struck
 
-    def read(self, fs: shoal.FileSystem, file: File, cells: list[int]) -> None:
+    def read(self, fs: shoal.FileSystem | MountModel, file: File, cells: list[int]) -> None:
         """Checks the file's name and size, and these cells. Raises OSError if they can't be read."""
         changes = file.changes
         with file.observed() as allowed:
@@ -126,7 +127,7 @@ class Checker:
                 verdict.end("lost append", f"offset {at} has {found.get(at)} instead of {stamp}")
 
 
-def _read(fs: shoal.FileSystem, file: File, cells: list[int]) -> Values:
+def _read(fs: shoal.FileSystem | MountModel, file: File, cells: list[int]) -> Values:
     """Cells beyond the end count as zeros."""
     for name in sorted(file.values[NAME] - {ABSENT}):
         with contextlib.suppress(FileNotFoundError), fs.open(file.path(name), "rb", buffering=0) as opened:

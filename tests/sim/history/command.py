@@ -11,8 +11,10 @@ import launch
 from history import pairs
 from history.batch import Batch, describe_failure
 from history.draw import plan_of_seed
+from history.plan import Plan
 from history.point_plans import all_points, plan_of_point
 from history.runner import Runner
+from history.upgrade_plans import plan_of_upgrade
 
 DEFAULT_PROGRAMS = launch.SOURCE / "build/bin"
 LONG_RUN = 1000  # seeds, which must reach every kind of fault
@@ -49,6 +51,7 @@ def _parser() -> argparse.ArgumentParser:
     mode("--matrix", nargs=argparse.REMAINDER, help="run the fault matrix, with the arguments that follow")
     add = parser.add_argument
     add("--bin", type=pathlib.Path, default=DEFAULT_PROGRAMS, metavar="DIR", help="the programs (default: build/bin)")
+    add("--upgrade-from", type=pathlib.Path, metavar="DIR", help="seeds begin on these programs, and upgrade to --bin")
     add("--jobs", type=int, default=len(os.sched_getaffinity(0)), metavar="N", help="default: one for each core")
     add("--shrink", type=int, default=30, metavar="N", help="runs to spend on shrinking each failure (default: 30)")
     add("--debug", action="store_true", help="servers log at debug level, which changes the history")
@@ -59,13 +62,17 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
+def _plan_of(options: argparse.Namespace, seed: int) -> Plan:
+    return plan_of_upgrade(seed, options.upgrade_from.resolve()) if options.upgrade_from else plan_of_seed(seed)
+
+
 def _run_one(options: argparse.Namespace, runner: Runner, command: str) -> int:
     if options.pair:
         plan, command = pairs.plan_of_pair(options.pair), f"{command} --pair {options.pair}"
     elif options.point:
         plan, command = plan_of_point(options.point), f"{command} --point {options.point}"
     else:
-        plan, command = plan_of_seed(options.seed), f"{command} --seed {options.seed}"
+        plan, command = _plan_of(options, options.seed), f"{command} --seed {options.seed}"
     kept = plan._replace(
         faults=[one for one in plan.faults if options.faults is None or one.number in options.faults],
         calls=[one for one in plan.calls if options.calls is None or one.number in options.calls],
@@ -81,10 +88,10 @@ def _run_one(options: argparse.Namespace, runner: Runner, command: str) -> int:
 
 
 def _run_seeds(options: argparse.Namespace, runner: Runner, command: str) -> int:
-    batch = Batch(runner, lambda name: plan_of_seed(int(name)), f"{command} --seed", options.shrink)
+    batch = Batch(runner, lambda name: _plan_of(options, int(name)), f"{command} --seed", options.shrink)
     batch.run([str(seed) for seed in options.seeds], options.jobs)
     print(batch.summary())
-    if len(options.seeds) >= LONG_RUN and (unreached := batch.unreached_faults()):
+    if len(options.seeds) >= LONG_RUN and not options.upgrade_from and (unreached := batch.unreached_faults()):
         print(f"FAILED: a run of this length must reach {', '.join(unreached)}")
         return 1
     return 1 if batch.failures() else 0
@@ -122,9 +129,12 @@ def _check(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None
     unmatched = options.points is not None and not matching(all_points(), options.points)
     if unmatched or options.point not in (None, *all_points()):
         parser.error("no such history: it is POINT/kill or POINT/power-cut, with the name of a FAULT_POINT")
-    for program in ("shoal", "shoal-metaserver", "shoal-chunkserver"):
-        if not (options.bin / program).exists():
-            parser.error(f"{options.bin / program} is missing: build it, or name a build with --bin")
+    if options.upgrade_from and (options.seed, options.seeds) == (None, None):
+        parser.error("--upgrade-from needs --seed or --seeds")
+    for flag, folder in (("--bin", options.bin), ("--upgrade-from", options.upgrade_from)):
+        for program in ("shoal", "shoal-metaserver", "shoal-chunkserver"):
+            if folder and not (folder / program).exists():
+                parser.error(f"{folder / program} is missing: build it, or name a build with {flag}")
 
 
 def main() -> int:
@@ -134,6 +144,8 @@ def main() -> int:
     programs = options.bin.resolve()
     try:
         runner = Runner(programs, "debug" if options.debug else "info")
+        if options.upgrade_from:
+            launch.find_client_library(options.upgrade_from)
     except FileNotFoundError as error:
         parser.error(str(error))
     if options.matrix is not None:
@@ -141,6 +153,8 @@ def main() -> int:
 
         return sim_matrix.main(programs, options.matrix)
     words = ["tools/sim"] + ["--bin", str(programs)] * (programs != DEFAULT_PROGRAMS) + ["--debug"] * options.debug
+    if options.upgrade_from:
+        words += ["--upgrade-from", str(options.upgrade_from.resolve())]
     batches = ((options.seeds, _run_seeds), (options.pairs, _run_pairs), (options.points, _run_points))
     run = next((function for chosen, function in batches if chosen), _run_one)
     return run(options, runner, shlex.join(words))

@@ -3,14 +3,14 @@
 import contextlib
 import errno
 import signal
-import subprocess
 from collections.abc import Callable
 
+import world
 from history import verdict
 from history.pieces import pieces_in
 from history.stamps import BLOCK
 from history.strike import Prepared, Strike
-from world import Calls
+from world import IGNORE, Calls
 
 
 def _suffer(strike: Strike, impose: Callable[[], None]) -> None:
@@ -102,10 +102,7 @@ def flipped_bytes(strike: Strike) -> None:
 def old_image(strike: Strike) -> Prepared:
     """The disk goes back to an image that was taken while the server ran."""
     rack, original = strike.rack, strike.disk
-    image = rack.spare_disk(strike.name)
-    with rack.starting, rack.frozen(strike.name):
-        subprocess.run(["cp", "-aT", "--sparse=always", original.contents, image.contents], check=True)
-        image.sync()
+    image = rack.image_of(strike.name)
     yield
     with rack.stopped(strike.name, how=strike.chance.choice([signal.SIGTERM, signal.SIGKILL])):
         if strike.disk is original and original not in rack.dead_disks:
@@ -114,3 +111,15 @@ def old_image(strike: Strike) -> Prepared:
             with rack.unplugged(strike.name), strike.checker.harming(strike.name):
                 rack.disks[strike.name] = image
         strike.wait()
+
+
+def lost_writes(strike: Strike) -> None:
+    """The disk confirms syncs that it has not done. A power cut then takes all or some of those writes."""
+    rack, name, disk = strike.rack, strike.name, strike.disk
+    survival = strike.chance.choice([None, world.stream(f"lost {strike.fault.number} {name}")])
+    _suffer(strike, lambda: disk.fail(Calls.SYNC, IGNORE))
+    with rack.held_down(name), rack.starting:
+        if not rack.unpowered[name]:
+            with strike.checker.harming(name):
+                strike.machine.cut_power(survival)
+            strike.machine.boot()

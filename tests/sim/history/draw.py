@@ -51,6 +51,7 @@ def draw_shape(chance: random.Random) -> Shape:
         ext4=chance.random() < 0.7,
         preemption=chance.choice([20, 200, 200, 1000]),
         short_transfers=chance.choice([0, 0, 50]),
+        mount_model=chance.random() < 0.4,
     )
 
 

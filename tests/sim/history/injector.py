@@ -34,12 +34,11 @@ class Injector:
         self.workload, self.rack, self.promise = workload, workload.rack, workload.checker.promise
         rack, pieces = self.rack, self.rack.pieces()
         workload.untouched_chunks = {_pieces_of(file, pieces)[0].chunk for file in workload.model.untouched}
-        held = {piece.server: piece.path for piece in _pieces_of(focus, pieces)}
+        held = {piece.server: piece for piece in _pieces_of(focus, pieces)}
         shuffled = world.stream("holders").sample(rack.chunkservers, len(rack.chunkservers))
         self._chunkservers = sorted(shuffled, key=lambda name: name not in held)
-        for name, path in held.items():  # faults strike `disks`
-            if not path.startswith(f"{rack.disks[name].contents}/"):
-                rack.disks[name], rack.second_disks[name] = rack.second_disks[name], rack.disks[name]
+        for piece in held.values():
+            rack.prefer_disk_of(piece)
 
     def run(self, faults: list[Fault], origin: float) -> None:
         """Returns when all have passed."""

@@ -43,12 +43,14 @@ KINDS = {
     "dead-disk": Kind("damage", LONG, reported=True, loses_unsynced=True),
     "flipped-bytes": Kind("damage", 0),
     "old-image": Kind("damage", 1, loses_unsynced=True),
+    "lost-writes": Kind("damage", BRIEF, loses_unsynced=True),
     "reboot": Kind("operator", BRIEF, SERVERS, SERVERS),
     "drain": Kind("operator", BRIEF),
     "new-policy": Kind("operator", BRIEF, (OUTSIDER,), (OUTSIDER,)),
     "new-key": Kind("operator", BRIEF, (OUTSIDER,), (OUTSIDER,)),
     "restore": Kind("operator", 0, (METASERVER,), (), loses_unsynced=True),
     "switch": Kind("standbys", 0, (METASERVER,), SERVERS),
+    "force": Kind("standbys", BRIEF, (METASERVER,), (), loses_unsynced=True),
     "etcd-trouble": Kind("standbys", BRIEF, (METASERVER,), SERVERS),
 }
 

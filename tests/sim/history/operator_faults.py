@@ -1,15 +1,18 @@
 """What operators do to a cluster."""
 
+import signal
 import time
 
 import world
-from dev_cluster import holds_within
+from dev_cluster import etcd_of, holds_within
 from history import verdict
 from history.census import by_chunk, spare_machines
 from history.model import Backup
+from history.rack import Rack
 from history.strike import Prepared, Strike
 
 NOTICED_WITHIN = 10  # seconds, after which `safe-to-stop` must know that a server is of no use
+UPGRADE_TAKES = 40  # seconds, for all servers
 PATIENCE = 900  # seconds for which a command is repeated: a new key waits for ten minutes for a server that is down
 
 
@@ -67,6 +70,18 @@ def switch(strike: Strike) -> None:
     strike.reached(strike.rack.operate("meta", "switch-to", strike.chance.choice(others)))
 
 
+def force(strike: Strike) -> None:
+    """The other metaservers go. If `standby force` then makes this one the primary, empty ones take their places."""
+    rack = strike.rack
+    others = [name for name in rack.metaservers if name != strike.name]
+    with rack.stopped(*others, *map(etcd_of, others), how=signal.SIGKILL):
+        strike.wait()
+        if rack.operate("meta", "standby", "force", strike.name, "--others-are-gone"):
+            strike.reached()
+            for name in others:
+                rack.replace_metaserver(name, joining=strike.name)
+
+
 def restore(strike: Strike) -> Prepared:
     """Restores a lone metaserver from an earlier backup."""
     rack, path = strike.rack, str(world.ROOT / f"backup-{strike.fault.number}")
@@ -79,3 +94,15 @@ def restore(strike: Strike) -> Prepared:
             verdict.expect(restored, "failed restore", path)
             backup.restore()
             strike.reached()
+
+
+def upgrade_all(rack: Rack) -> None:
+    """In any order, except that the first metaserver, which began as the primary, comes after its standbys."""
+    order = world.stream("upgrade").sample(rack.metaservers + rack.chunkservers, len(rack.previous_programs))
+    metaservers = reversed(rack.metaservers)
+    for name in order:
+        server = next(metaservers) if name in rack.metaservers else name
+        time.sleep(UPGRADE_TAKES / len(order))
+        with rack.stopped(server):
+            verdict.say(f"upgrading {server}")
+            del rack.previous_programs[server]

@@ -20,6 +20,8 @@ class Shape(NamedTuple):
     ext4: bool = True
     preemption: int = 200
     short_transfers: int = 0
+    mount_model: bool = False  # the first client reads through it
+    previous: str = ""  # the folder of the programs on which the servers begin, if not on those under test
 
 
 class Fault(NamedTuple):

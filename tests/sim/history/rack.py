@@ -5,6 +5,7 @@ import contextlib
 import json
 import pathlib
 import signal
+import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -12,7 +13,7 @@ from typing import Any
 
 import shoal
 import world
-from dev_cluster import holds_within
+from dev_cluster import etcd_of, holds_within
 from history import verdict
 from history.pieces import Piece, pieces_in
 from history.plan import CLIENTS, Shape
@@ -30,6 +31,8 @@ class Rack(SimCluster):
         for kind, settings in shape.settings.items():
             self.settings[kind] |= settings
         self.two_disks, self.ext4 = shape.two_disks, shape.ext4
+        if shape.previous:
+            self.previous_programs = dict.fromkeys(self.metaservers + self.chunkservers, pathlib.Path(shape.previous))
         if shape.tls:
             self.key_lines = []
         self.clients = [f"client-{number}" for number in range(CLIENTS)]
@@ -71,6 +74,12 @@ class Rack(SimCluster):
                     if disk and disk not in self.dead_disks:
                         found += pieces_in(server, disk.contents)
         return found
+
+    def prefer_disk_of(self, piece: Piece) -> None:
+        """Makes it the server's entry in `disks`, which faults strike."""
+        name = piece.server
+        if not piece.path.startswith(f"{self.disks[name].contents}/"):
+            self.disks[name], self.second_disks[name] = self.second_disks[name], self.disks[name]
 
     def supervise(self) -> None:
         """Restarts servers for ever, as systemd does."""
@@ -133,6 +142,23 @@ class Rack(SimCluster):
             disk.detach()
         disk.path = self.disks[server].path
         return disk
+
+    def replace_metaserver(self, server: str, joining: str) -> None:
+        """Gives a stopped one an empty disk, and its etcd no data."""
+        with self.unplugged(server):
+            self.disks[server] = self.spare_disk(server)
+        (self.folder / etcd_of(server) / "etcd.json").unlink(missing_ok=True)
+        config = self.folder / f"etc/{server}.conf"
+        kept = [line for line in config.read_text().splitlines() if not line.startswith("join")]
+        config.write_text("\n".join([*kept, f"join = {self.address(joining)}", ""]))
+
+    def image_of(self, server: str) -> world.Disk:
+        """A spare disk with what the running server's has now."""
+        original, image = self.disks[server], self.spare_disk(server)
+        with self.starting, self.frozen(server):
+            subprocess.run(["cp", "-aT", "--sparse=always", original.contents, image.contents], check=True)
+            image.sync()
+        return image
 
     @contextlib.contextmanager
     def condition(self, impose: Callable[[], None], lift: Callable[[], None]) -> Iterator[None]:

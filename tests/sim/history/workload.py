@@ -14,6 +14,7 @@ from history.file_calls import Busy, Turn
 from history.model import File
 from history.plan import Call, Plan
 from history.stamps import CELLS_PER_CHUNK
+from mount_model import MountModel
 
 TIMEOUT = 45  # seconds for which a client waits for servers
 LONGEST_WAIT = 30  # seconds for a read or write while faults are masked: twice what one bad server may cost
@@ -35,6 +36,7 @@ class Workload:
         self.plan, self.checker, self.rack, self.model = plan, checker, checker.rack, checker.model
         self.untouched_chunks: set[int] = set()
         self._connections: dict[int, shoal.FileSystem] = {}
+        self._mount = MountModel(self.rack.machines[self.rack.clients[0]], self.rack.config)
         self._turns = [threading.Lock() for _ in self.rack.clients]
         self.claims: set[object] = set()  # what the calls under way are changing
         self._pauses = 0
@@ -93,6 +95,9 @@ class Workload:
             turn = self._turn(call)
             verdict.say(f"{call}, with {turn.file.path()}")
             _function(call.kind)(turn)
+            took = world.now() - begin
+            if call.client == 0 and self.plan.shape.mount_model:
+                self._read_through_caches()
         except Busy:
             return
         except OSError as error:
@@ -100,11 +105,16 @@ class Workload:
             verdict.count("calls", "failed")
             verdict.expect(not self.checker.promise.masks_faults, "failed call", f"{call}: {error}")
             return
-        took = world.now() - begin
         verdict.say(f"call {call.number} is done")
         verdict.count("calls", call.kind)
         if call.kind in ("read", "write", "append") and self.checker.promise.masks_faults:
             verdict.expect(took <= LONGEST_WAIT, "slow call", f"{call} took {took:.0f} s")
+
+    def _read_through_caches(self) -> None:
+        """Always the same cells, so that the model answers from its caches unless they were dropped."""
+        for file in list(self.model.files):
+            self.checker.read(self._mount, file, file.cells[:64])
+        verdict.count("calls", "cached read")
 
     @contextlib.contextmanager
     def disconnected(self) -> Iterator[None]:
@@ -112,6 +122,7 @@ class Workload:
         self._pauses += 1
         ended = holds_within(CALLS_END_WITHIN, lambda: not any(turn.locked() for turn in self._turns))
         verdict.expect(ended, "endless call", f"a call has not returned for {CALLS_END_WITHIN} s")
+        self._mount.close()
         while self._connections:
             with contextlib.suppress(OSError):
                 self._connections.popitem()[1].close()
