@@ -54,6 +54,10 @@ Op SyncAll(MountFs& fs, Call call) {
 Op FlushAll(MountFs& fs, Call call) {
   call.Arm();
   const auto timer = fs.loop().RunAfter(10s, [&call] { call.Error(ETIMEDOUT); });
+  // A stuck file must not hold up every command about other files for so long.
+  const auto stuck = fs.loop().RunAfter(2s, [&call, &fs, before = fs.engine().dirty_bytes()] {
+    if (before > 0 && fs.engine().dirty_bytes() == before) call.Error(ETIMEDOUT);
+  });
   co_await fs.engine().FlushAll();
   call.Ioctl(nullptr, 0);
 }

@@ -52,6 +52,8 @@ int RunSync(const Arguments& arguments) {
     if (!cluster) return command.Fail(cluster.error());
     client::Cred cred = Cluster::Self();
     Status status = (*cluster)->Run((*cluster)->engine().SyncAll(cred));
+    if (!status && status.error().code == ErrorCode::kTimeout)
+      status.error().message += "; a sync also waits for chunkservers that are down and have the only copy of a chunk";
     if (!status) return command.Fail(status.error(), "shoal status");
   }
   double seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - started).count();

@@ -6,6 +6,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "erasure"))
@@ -108,6 +109,18 @@ class Commands(unittest.TestCase):
             self.assertIn("3 wanted: safe", site.run("why", buffer_a_file()))
             site.run("replicas", "set", 2, buffer_a_file(), "--wait")
             self.assertEqual(len(site.chunks(files[-1])[0]["replicas"]), 2)
+
+    def test_a_stuck_file_hardly_delays_a_command(self) -> None:
+        with Site(1) as site:
+            mount = site.new_mount()
+            with open(mount / "stuck", "wb", buffering=0) as stuck:
+                stuck.write(content(200_000))
+                os.fsync(stuck.fileno())
+                with site.frozen("chunkserver-1"):
+                    stuck.write(content(200_000))
+                    began = time.monotonic()
+                    self.assertIn("could not be flushed", site.run("stat", mount))
+                    self.assertLess(time.monotonic() - began, 9)  # a flush that makes progress gets ten seconds
 
     def test_a_hung_mount_is_named(self) -> None:
         with Site(1) as site:
