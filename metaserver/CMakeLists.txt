@@ -29,7 +29,7 @@ add_library(shoal_metaserver STATIC
   chunks/set_copies_mark.cc chunks/surplus.cc chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc
   chunks/unsynced.cc chunks/writers.cc chunks/clone.cc chunks/copy_on_write.cc
   chunks/adoption.cc chunks/allocate.cc chunks/damage.cc chunks/part_repair.cc chunks/part_repair_rebuild.cc
-  chunks/part_repair_recheck.cc chunks/recall.cc chunks/recovery_commit.cc chunks/recovery_retired.cc chunks/retired.cc
+  chunks/part_repair_recheck.cc chunks/recall.cc chunks/recovery_commit.cc chunks/recovery_freeze.cc chunks/recovery_retired.cc chunks/retired.cc
   chunks/builder.cc chunks/converter.cc chunks/converter_freeze.cc chunks/copy_targets.cc
   areas/area_ops.cc areas/changes.cc areas/credit.cc areas/first_count.cc areas/service.cc areas/snapshot_maker.cc
   areas/snapshot_ops.cc areas/snapshot_reaper.cc areas/snapshot_schedule.cc areas/trash_expiry.cc areas/trash_ops.cc

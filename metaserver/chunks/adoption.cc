@@ -30,12 +30,6 @@ void TakeVersion(const View& view, const pb::ReplicaReport& report, pb::ChunkRec
   record->set_adopted(report.part() == 0);
 }
 
-Result<bool> IsKeptAs(View& view, ChunkId chunk, const pb::ReplicaRecord& part, KeptBecause why) {
-  const Key key = UnknownKey(ServerId(part.server()), chunk, InstanceId(part.instance()));
-  TRY_ASSIGN(const pb::UnknownRecord* kept, view.Get<pb::UnknownRecord>(key));
-  return kept && kept->why() == static_cast<uint32_t>(why);
-}
-
 }  // namespace
 
 Result<Adopter::Outcome> Adopter::Offer(View& view, ServerId server, const pb::ReplicaReport& report,
@@ -116,7 +110,8 @@ Result<Adopter::Outcome> Adopter::OfferNewerPart(View& view, const pb::ReplicaRe
   // Below the backup's intent it is left over, and the replicas may have been written since. Once a recovery has
   // replaced that intent, only the earlier verdict tells.
   if (!IsCoded(record) && report.version() < record.pending_version()) {
-    TRY_ASSIGN(const bool outdated, IsKeptAs(view, ChunkId(report.chunk()), part, KeptBecause::kOlder));
+    TRY_ASSIGN(const bool outdated, IsKeptAs(view, ServerId(part.server()), ChunkId(report.chunk()),
+                                             InstanceId(part.instance()), KeptBecause::kOlder));
     if (outdated || !HasIntentSinceRestore(view, record)) return Outcome::kRefused;
   }
   TRY_ASSIGN(Parts parts, FellowsOf(view, report));
@@ -136,7 +131,8 @@ Result<Adopter::Parts> Adopter::FellowsOf(View& view, const pb::ReplicaReport& r
   for (auto [it, end] = gathered_.equal_range(chunk); it != end; ++it) {
     if (it->second.version != report.version() || !IsSameCoding(it->second.coding, report.coding())) continue;
     for (const pb::ReplicaRecord& part : it->second.parts) {
-      TRY_ASSIGN(const bool kept, IsKeptAs(view, chunk, part, KeptBecause::kNewer));
+      TRY_ASSIGN(const bool kept,
+                 IsKeptAs(view, ServerId(part.server()), chunk, InstanceId(part.instance()), KeptBecause::kNewer));
       if (kept && servers_.registry().Find(ServerId(part.server()))) fellows.push_back(part);
     }
   }

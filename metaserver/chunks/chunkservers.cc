@@ -91,9 +91,15 @@ Task<void> Chunkservers::AwaitProbes() {
 
 void Chunkservers::FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const {
   if (!any_impaired_) return;
+  std::set<std::string_view> left_out;
   for (const auto& [id, entry] : registry_.all()) {
-    if (entry.suspended && entry.connection) addresses->Add(std::string(entry.address));
+    if (entry.suspended && entry.connection) left_out.insert(entry.address);
   }
+  // A copied configuration makes a server advertise the address of another, which works.
+  for (const auto& [id, entry] : registry_.all()) {
+    if (!entry.suspended && entry.connection) left_out.erase(entry.address);
+  }
+  for (const std::string_view address : left_out) addresses->Add(std::string(address));
 }
 
 bool Chunkservers::IsGone(uint32_t server) const { return PresenceOf(server, BootNow()) >= Presence::kGone; }

@@ -10,7 +10,8 @@
 
 namespace shoal::meta {
 
-std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout) {
+std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout,
+                               bool tells_reserve) {
   std::vector<DiskState> disks;
   for (const pb::DiskReport& r : reports) {
     DiskState d;
@@ -21,7 +22,9 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
     d.file_system = r.file_system();
     d.fs_capacity = r.fs_capacity_bytes();
     d.fs_free = r.fs_free_bytes();
-    d.fs_reserved = r.fs_reserved_bytes();
+    // Else root's share would count as filled, and the balancer would move chunks to servers that are upgraded.
+    d.fs_reserved = tells_reserve ? r.fs_reserved_bytes()
+                                  : DiskUsage::Of(r).fs_used() - std::min(DiskUsage::Of(r).fs_used(), d.used);
     if (r.has_free_inodes()) d.free_inodes = r.free_inodes();
     d.out_of_descriptors = r.out_of_descriptors();
     d.hidden_limit = r.hidden_limit();

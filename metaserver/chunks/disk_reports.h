@@ -11,8 +11,9 @@ namespace shoal::meta {
 class Chunkservers;
 class Journal;
 
-// `timeout`: see MetaServerOptions::disk_timeout.
-std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout);
+// `timeout`: see MetaServerOptions::disk_timeout. `tells_reserve`: see ServerEntry.
+std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout,
+                               bool tells_reserve);
 
 // Notes directories that fail, hang or recover; true when the set of failed ones changed.
 bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<DiskState>& disks);

@@ -15,6 +15,7 @@
 #include "metaserver/chunks/replica_list.h"
 #include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/room.h"
+#include "metaserver/chunks/unknown.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -97,7 +98,12 @@ Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
     order->chunk_exists = chunk != nullptr;
     if (chunk && order->record.was_member()) {
       const pb::ReplicaRecord* retired = FindRetired(*chunk, order->instance());
-      order->retention = RetentionOf(servers_, damage_, life_, order->chunk(), *chunk, server, order->instance());
+      bool newer = false;
+      if (IsOfBefore(life_, order->record.instance())) {
+        TRY_ASSIGN(newer, IsKeptAs(view, server, order->chunk(), order->instance(), KeptBecause::kNewer));
+      }
+      order->retention =
+          RetentionOf(servers_, damage_, life_, order->chunk(), *chunk, server, order->instance(), newer);
       order->current_part = retired && retired->part() && IsCurrent(life_, *chunk, *retired);
       order->urgent = !servers_.RedundancyOf(*chunk, damage_).recoverable();
       // It may have rejoined since a restored backup was taken. Its server's inventory will tell.

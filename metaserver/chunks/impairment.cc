@@ -11,6 +11,7 @@ constexpr int kSlowerLink = 20, kSlowerDisk = 4;  // times as slow as the others
 constexpr Duration kHealedProbe = 250ms;          // below kSlowProbe, as a server that is left out has no load
 constexpr Duration kLaggingProbe = 20ms;          // beyond what its distance explains
 constexpr int kRoundTripsOfProbe = 4;
+constexpr size_t kFastBesideTwoSlow = 3;
 constexpr size_t kServersPerBusyDisk = 10;  // in a large cluster some other disk is always busy
 
 constexpr Duration kFirstProbation = 5s, kLongestProbation = 5min, kRelapseWithin = 10min;
@@ -121,9 +122,9 @@ class ServerJudge {
       ++others;
       as_slow += other.disk_is_loaded || kSlowerDisk * other.disk_time > own.disk_time;
     }
-    // Several slow disks point to the load: a whole chain is busy, or the load has moved on to the next server.
-    const size_t busy = others / kServersPerBusyDisk;
-    return others > 0 && as_slow <= std::min<size_t>(busy, 1) && left_out <= std::max<size_t>(busy, 1);
+    // Three slow disks point to the load: a whole chain is busy, or the load has moved on to the next server.
+    const bool stands_out = as_slow == 0 ? others > 0 : as_slow == 1 && others > kFastBesideTwoSlow;
+    return stands_out && left_out <= std::max<size_t>(others / kServersPerBusyDisk, 1);
   }
 
   const std::map<ServerId, ServerFacts>& servers_;

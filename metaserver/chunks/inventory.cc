@@ -128,6 +128,12 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
     return {};
   }
   if (!newer && !replica.bad()) NoteReturned(view, server, replica, *record);
+  if (retired && record->version() > VersionFloor(life_) &&
+      IsNewerThanRestored(life_, *FindRetired(*record, InstanceId(replica.instance())), replica.version())) {
+    records_.PutDrop(view, chunk, *FindRetired(*record, InstanceId(replica.instance())), record->version(),
+                     true);  // which recalls it
+    return Keep(view, server, replica, KeptBecause::kNewer, Verdict::kNewer, verdict);
+  }
   if (drop) return {};
   // A part on a failed disk may count later.
   const bool unjudged = before && replica.part() && replica.bad() && replica.version() > record->version();

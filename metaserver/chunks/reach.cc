@@ -83,6 +83,11 @@ bool Reach::Apart(ServerId a, ServerId b) const {
          (first->second.loopback || second->second.loopback);
 }
 
+BootTime Reach::ReportedSince(ServerId from, ServerId to) const {
+  const auto known = by_server_.find(from);
+  return known != by_server_.end() && known->second.contains(to) ? known->second.at(to).since : BootTime{0};
+}
+
 bool Reach::CanReach(SessionId from, ServerId to) const {
   auto known = by_session_.find(from);
   return known == by_session_.end() || !known->second.contains(to);

@@ -41,6 +41,7 @@ class Reach {
     return probed_.empty() && by_server_.empty() && by_session_.empty() && by_metaserver_.empty() && !mixed_;
   }
   bool Apart(ServerId a, ServerId b) const;
+  BootTime ReportedSince(ServerId from, ServerId to) const;  // that it can't connect there; 0: it does not say so
   bool CanReach(SessionId from, ServerId to) const;
   // The metaserver could not connect there, and gives it nothing new.
   bool IsCutOff(ServerId server) const { return by_metaserver_.contains(server); }

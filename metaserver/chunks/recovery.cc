@@ -21,30 +21,12 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kFreezeTimeout = 1s;  // of one call; a server that does not answer dies by its lease
 constexpr Duration kRaiseTimeout = 60s;  // levelling may copy a whole chunk
 constexpr Duration kAttemptTime = 25s;
 constexpr int kAttempts = 5;                // each may find another source unreadable
 constexpr Duration kHopelessPause = 200ms;  // before "no replica is live" is answered: the asker tries again at once
 constexpr Duration kLately = 5s;
 const size_t kMaxFailed = TestCap<size_t>(10000, 8);
-
-// A server that is killed or loses its power with all others is back by then. Until then nobody is called lost for whom
-// only replicas in doubt would be left.
-constexpr Duration kComeBack = 30s;
-
-// Of a member that is left out although it has not answered with an error.
-std::optional<Error> WhyLeftOut(RollCall::Role role) {
-  switch (role) {
-    case RollCall::Role::kMissing: return Error{ErrorCode::kNoReplica, "it is missing"};
-    case RollCall::Role::kFailed: return Error{ErrorCode::kIo, "its disk has failed"};
-    case RollCall::Role::kStarved: return Error{ErrorCode::kOverloaded, "its server can't open files"};
-    case RollCall::Role::kImpaired: return Error{ErrorCode::kUnavailable, "its server does not get its work done"};
-    case RollCall::Role::kApart:
-      return Error{ErrorCode::kUnavailable, "it and another member can't connect to each other"};
-    default: return std::nullopt;
-  }
-}
 
 }  // namespace
 
@@ -202,12 +184,13 @@ void Recovery::NoteRaise(ChunkId chunk, const Plan& plan) const {
                  .cause = cause});
 }
 
-void Recovery::NoteOldSource(ChunkId chunk, const Member& source) const {
+void Recovery::NoteOldSource(ChunkId chunk, InodeId file, const Member& source) const {
   journal_.Note({.kind = EventKind::kDiskChanged,
                  .text = fmt::format("chunk {:016x} may have lost its latest writes: the copy on {} may be old, and "
-                                     "no better one is left",
-                                     chunk.value, servers_.NameOf(source.replica.server())),
+                                     "no better one is left; to name its file: find MOUNT -inum {}",
+                                     chunk.value, servers_.NameOf(source.replica.server()), file.value),
                  .chunk = chunk,
+                 .inode = file,
                  .server = ServerId(source.replica.server())});
 }
 
@@ -216,6 +199,7 @@ Task<Status> Recovery::Carry(Plan* plan, const RecoveryRequest* request) {
   co_await FreezeAll(plan, request);
   FAULT_POINT("version-raise:all-frozen");
   SiftRetired(plan);
+  co_await AwaitVerdicts(plan);
   plan->run->raising = true;
   CO_TRY(co_await RaiseAll(plan, request));
   FAULT_POINT("version-raise:all-set");
@@ -265,9 +249,10 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
     TRY(servers_.CheckEnoughToWrite(record->copies()));
   }
   // Only the replica that this recovery is to leave out counts as bad: others may yet answer well.
+  plan->bad = request.damaged ? InstanceId() : request.bad;
   auto facts_of = [&, now = BootNow()](const pb::ReplicaRecord& r) {
-    const bool left_out = !request.damaged && r.instance() == request.bad.value;
-    return ReplicaFacts{servers_.PresenceOf(r.server(), now), left_out ? Integrity::kBad : Integrity::kGood};
+    return ReplicaFacts{servers_.PresenceOf(r.server(), now),
+                        r.instance() == plan->bad.value ? Integrity::kBad : Integrity::kGood};
   };
   if (retired.empty() && !Redundancy(*record, facts_of).recoverable()) {
     servers_.NeedHolders(*record);
@@ -287,167 +272,6 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
   for (const pb::ReplicaRecord& r : changed->replicas()) plan->members.push_back({.replica = r});
   plan->members.insert(plan->members.end(), retired.begin(), retired.end());
   return {};
-}
-
-Task<void> Recovery::FreezeAll(Plan* plan, const RecoveryRequest* request) {
-  TaskGroup group(background_.loop());
-  for (Member& member : plan->members) {
-    if (request->bad && !request->damaged && member.replica.instance() == request->bad.value) {
-      member.outcome = Outcome::kBad;
-      member.error = Error{ErrorCode::kCorrupt, "reported by its server"};
-      continue;
-    }
-    group.Spawn(FreezeOne(plan, request->chunk, &member));
-  }
-  co_await group.Join();
-}
-
-// What it has found out since its last heartbeat.
-void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& frozen) const {
-  if (frozen.unreachable().empty()) return;
-  google::protobuf::RepeatedPtrField<pb::Unreachable> told;
-  for (const std::string& address : frozen.unreachable()) told.Add()->set_address(address);
-  servers_.reach().Say(ServerId(server), servers_.ServersAt(told, nullptr), BootNow());
-}
-
-// Its checksum table and its version say more than its server can know.
-void Recovery::JudgeAge(const pb::ChunkRecord& record, Member* member) {
-  pb::FreezeReplicaResponse& frozen = member->frozen;
-  const bool unsure = member->retired && (!member->replica.digest() || frozen.in_doubt());
-  const bool outdated = frozen.exists() && (unsure || frozen.version() < ExpectedVersion(record, member->replica));
-  if (!member->verified() && !outdated) return;
-  frozen.set_suspect(!member->verified());
-  frozen.set_in_doubt(frozen.suspect());
-  frozen.set_rebooted(frozen.suspect());
-}
-
-Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) {
-  pb::FreezeReplicaRequest request;
-  request.set_chunk(chunk.value);
-  request.set_version(member->retired || plan->accept_old ? 1 : ExpectedVersion(plan->record, member->replica));
-  request.set_want_digest(Lags(member->replica));
-  request.set_instance(member->replica.instance());
-  request.set_lease(plan->lease);
-  request.set_order(plan->order);
-  request.set_knows_failed(true);
-  uint32_t server = member->replica.server();
-  for (;;) {
-    if (member->retired ? !servers_.IsLive(server) : servers_.IsDead(server)) {
-      member->outcome = Outcome::kDead;
-      co_return;
-    }
-    if (background_.stopping() || std::chrono::steady_clock::now() > plan->deadline) {
-      member->outcome = Outcome::kStuck;
-      co_return;
-    }
-    if (servers_.IsLive(server)) {
-      Result<pb::FreezeReplicaResponse> answer =
-          co_await servers_.Call<pb::FreezeReplicaResponse>(server, pb::FREEZE_REPLICA, request, kFreezeTimeout);
-      if (answer) {
-        member->outcome = Outcome::kFrozen;
-        member->frozen = std::move(*answer);
-        HearFrozen(server, member->frozen);
-        JudgeAge(plan->record, member);
-        co_return;
-      }
-      member->error = answer.error();
-      if (IsReplicaError(answer.error().code) || member->retired) {
-        member->outcome = Outcome::kBad;
-        co_return;
-      }
-      if (answer.error().code == ErrorCode::kOverloaded && IsStarved(servers_.registry().Find(ServerId(server)))) {
-        member->outcome = Outcome::kStuck;
-        co_return;
-      }
-    }
-    co_await background_.WaitForChange();
-  }
-}
-
-MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
-  using Answer = MemberFacts::Answer;
-  const ServerId server(member.replica.server());
-  const ServerEntry* entry = servers_.registry().Find(server);
-  const pb::FreezeReplicaResponse& frozen = member.frozen;
-  MemberFacts facts{.starved = IsStarved(entry),
-                    .restarted = entry && entry->restarted_ns > plan.record.created_ns(),
-                    .lagging = Lags(member.replica),
-                    .verified = member.verified(),
-                    .fenced = plan.record.fenced() || member.retired,
-                    .impaired = servers_.IsImpaired(server.value),
-                    .disk_down = entry && std::ranges::any_of(entry->disks, &DiskState::failed),
-                    .exists = frozen.exists(),
-                    .suspect = frozen.suspect(),
-                    .in_doubt = frozen.in_doubt(),
-                    .rebooted = frozen.rebooted(),
-                    .damaged = frozen.damaged(),
-                    .known = frozen.known(),
-                    .failed = frozen.failed(),
-                    .full = frozen.full(),
-                    .version = frozen.version(),
-                    .applied = frozen.applied()};
-  if (frozen.has_table_digest()) facts.digest = frozen.table_digest();
-  for (size_t i = 0; !servers_.reach().all_well() && i < std::min<size_t>(plan.members.size(), 64); ++i) {
-    if (servers_.reach().Apart(server, ServerId(plan.members[i].replica.server()))) facts.apart |= uint64_t{1} << i;
-  }
-  if (member.outcome == Outcome::kBad) facts.answer = Answer::kBad;
-  if (member.outcome == Outcome::kStuck) facts.answer = Answer::kStuck;
-  if (member.outcome != Outcome::kDead) return facts;
-  const Duration back = std::min(kComeBack, options_.rereplication_grace);
-  if (!entry) {
-    facts.answer = Answer::kRemoved;
-  } else if (servers_.registry().DeadFor(*entry, BootNow()) < back) {
-    facts.answer = Answer::kJustDied;
-  } else {
-    facts.answer = servers_.IsGone(server.value) ? Answer::kGone : Answer::kAway;
-  }
-  return facts;
-}
-
-Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
-  using Verdict = RollCall::Verdict;
-  std::vector<MemberFacts> facts;
-  facts.reserve(plan->members.size());
-  for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
-  uint32_t must_stay = servers_.MinCopies(plan->record.copies());
-  // Members that are apart can take no write together. A repair then makes the copies that the writer needs.
-  if (std::ranges::any_of(facts, &MemberFacts::apart))
-    must_stay -= static_cast<uint32_t>(PlaceNeeded(servers_, HoldersOf(plan->record), must_stay - 1).size());
-  RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old);
-  auto wait = [&](std::string_view why) {
-    const Member& awaited = plan->members[call.awaited];
-    return Fail(
-        ErrorCode::kUnavailable,
-        fmt::format("chunk {:016x}: {}; waiting for chunkserver {}, {}", chunk.value, why,
-                    servers_.NameOf(awaited.replica.server()),
-                    awaited.outcome == Outcome::kDead ? "which is down" : "whose copy is missing or unreadable"));
-  };
-  switch (call.verdict) {
-    case Verdict::kStuck: {
-      const Member& stuck = plan->members[call.awaited];
-      plan->untouched = false;  // others may be frozen: only a raise ends that
-      return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} does not answer for chunk {:016x}: {}",
-                                                    stuck.replica.server(), chunk.value, ToString(stuck.error)));
-    }
-    case Verdict::kNoReplica:
-      return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
-    case Verdict::kAwaitFirstWrites: return wait("the live servers may have lost its first writes");
-    case Verdict::kAwaitUnsynced: return wait("the live replicas may lack writes");
-    case Verdict::kAwaitSynced: return wait("the live replicas are from older copies of their data directories");
-    case Verdict::kAwaitCurrent: return wait("the live replicas have missed a recovery");
-    case Verdict::kRaise:
-    case Verdict::kPlaceAnew: break;
-  }
-  for (size_t i = 0; i < plan->members.size(); ++i) {
-    Member& m = plan->members[i];
-    m.left_out = call.roles[i] != RollCall::Role::kStays;
-    if (std::optional<Error> why = WhyLeftOut(call.roles[i])) m.error = std::move(*why);
-    if (m.left_out && m.outcome != Outcome::kDead) {
-      LogWarning("chunk {:016x}: dropping the replica on server {}: {}", chunk.value, m.replica.server(),
-                 ToString(m.error));
-    }
-  }
-  return call;
 }
 
 // Decides who stays, and brings them to the new version.
@@ -473,6 +297,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
     plan->members.push_back(std::move(extra));
     source = &plan->members[call.source];
   }
+  if (source->frozen.version() <= VersionFloor(life_)) plan->restored_version = source->frozen.version();
   ChooseTrust(request->chunk, *source, away, plan);
   if (plan->doubtful) NoteDoubt(request->chunk);
   co_await RaiseOne(plan, request->chunk, source, nullptr);
@@ -489,7 +314,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
                                                      source->replica.server(), ToString(source->error)));
   }
   missing_blocks_.erase(request->chunk);
-  if (call.may_be_old) NoteOldSource(request->chunk, *source);
+  if (call.may_be_old) NoteOldSource(request->chunk, InodeId(plan->record.inode()), *source);
   TaskGroup group(background_.loop());
   for (Member& m : plan->members) {
     if (!m.left_out && &m != source) group.Spawn(RaiseOne(plan, request->chunk, &m, source));

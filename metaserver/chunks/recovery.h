@@ -119,6 +119,7 @@ class Recovery {
     bool raised = false;
     bool left_out = false;
     bool retired = false;  // it is no member unless it is raised
+    bool newer = false;    // see MemberFacts
     Error error;
     // It has missed recoveries, but is equal to the replicas that they raised.
     bool verified() const { return Lags(replica) && replica.digest() && frozen.digest() == replica.digest(); }
@@ -129,6 +130,7 @@ class Recovery {
     bool done = false;
     bool thaw = false;
     bool accept_old = false;
+    InstanceId bad;          // is left out without being asked
     pb::ChunkRecord record;  // as the intent left it
     uint32_t new_version = 0;
     uint64_t lease = 0;
@@ -140,6 +142,7 @@ class Recovery {
     std::vector<uint32_t> lost;      // blocks that are good on no member
     std::optional<uint32_t> blocks;  // that have data in the source, if it told
     uint64_t digest = 0;             // of the source's checksum table, if it told
+    uint32_t restored_version = 0;   // the source's, if it is from before a restore
     InstanceId outdated;             // the recalled replica, if it may be old
     bool doubtful = false;           // what was not synced may be lost
     bool await_others = false;       // see RollCall
@@ -154,15 +157,8 @@ class Recovery {
   Status Intent(View& view, const RecoveryRequest& request, Plan* plan);
   Status Withdraw(View& view, ChunkId chunk, const Plan& plan);
   void NoteEnd(ChunkId chunk, bool failed);
-  Task<void> FreezeAll(Plan* plan, const RecoveryRequest* request);
-  void HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& frozen) const;
-  static void JudgeAge(const pb::ChunkRecord& record, Member* member);
-  Task<void> FreezeOne(const Plan* plan, ChunkId chunk, Member* member);
   Task<Status> RaiseAll(Plan* plan, const RecoveryRequest* request);
   void NoteDoubt(ChunkId chunk);
-  MemberFacts FactsOf(const Plan& plan, const Member& member) const;
-  // Marks who is left out. An error: nothing can be raised now.
-  Result<RollCall> ChooseMembers(ChunkId chunk, Plan* plan) const;
   Status JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const;
   Task<void> RaiseOne(Plan* plan, ChunkId chunk, Member* member, const Member* source);
   Task<void> CopyTo(const Plan* plan, ChunkId chunk, Member* member, const Member* source);
@@ -170,8 +166,18 @@ class Recovery {
   void ChooseTrust(ChunkId chunk, const Member& source, bool away, Plan* plan) const;
   void FillOthers(const Plan& plan, const Member& member, const Member* source, pb::SetVersionRequest* request) const;
   void NoteRaise(ChunkId chunk, const Plan& plan) const;
-  void NoteOldSource(ChunkId chunk, const Member& source) const;
+  void NoteOldSource(ChunkId chunk, InodeId file, const Member& source) const;
   void NoteLost(ChunkId chunk, const Plan& plan);
+
+  // recovery_freeze.cc
+  Task<void> FreezeAll(Plan* plan, const RecoveryRequest* request);
+  void HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& frozen) const;
+  void JudgeAge(const pb::ChunkRecord& record, Member* member) const;
+  Task<void> FreezeOne(const Plan* plan, ChunkId chunk, Member* member);
+  Task<void> AwaitVerdicts(const Plan* plan);
+  MemberFacts FactsOf(const Plan& plan, const Member& member) const;
+  // Marks who is left out. An error: nothing can be raised now.
+  Result<RollCall> ChooseMembers(ChunkId chunk, Plan* plan) const;
 
   // recovery_retired.cc
   std::vector<Member> RetiredMembers(const RecoveryRequest& request, const pb::ChunkRecord& record) const;
@@ -182,6 +188,8 @@ class Recovery {
   // recovery_commit.cc
   void LeaveOutFull(const RecoveryRequest& request, Plan* plan);
   void LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const;
+  static void NoteMissed(const Plan& plan, pb::ReplicaRecord* absentee);
+  void ReviseRetired(const Plan& plan, pb::ChunkRecord* record) const;
   void KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const;
   Status Commit(View& view, const RecoveryRequest& request, const Plan& plan);
   bool HasSilentWriter(const pb::ChunkRecord& record) const;

@@ -102,14 +102,30 @@ void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const
   for (Member& m : plan->members) m.left_out |= stays && m.replica.instance() == request.extra.value;
 }
 
+// What a replica that was not raised has to show when it returns.
+void Recovery::NoteMissed(const Plan& plan, pb::ReplicaRecord* absentee) {
+  absentee->set_lagging_version(std::max(plan.restored_version, ExpectedVersion(plan.record, *absentee)));
+  absentee->set_digest(plan.digest);
+}
+
+// With another content, they are current no more. Those that a restore has missed may still be newer than it.
+void Recovery::ReviseRetired(const Plan& plan, pb::ChunkRecord* record) const {
+  const bool first_since_restore = plan.record.version() <= VersionFloor(life_);
+  if (!plan.accept_old && !first_since_restore && !plan.restored_version) return;
+  for (pb::ReplicaRecord& retired : *record->mutable_retired()) {
+    const bool missed = IsCurrent(life_, plan.record, retired) && retired.lagging_version() <= VersionFloor(life_);
+    if (missed && !plan.accept_old) NoteMissed(plan, &retired);
+    else retired.clear_digest();
+  }
+}
+
 void Recovery::KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const {
   if (replicas->size() >= servers_.MinCopies(plan.record.copies())) return;
   for (const Member& m : plan.members) {
     const uint32_t server = m.replica.server();
     const bool replaced = std::ranges::count(*replicas, server, &pb::ReplicaRecord::server) > 0;
     if (m.outcome != Outcome::kDead || m.retired || replaced || !servers_.registry().Find(ServerId(server))) continue;
-    replicas->emplace_back(m.replica).set_lagging_version(ExpectedVersion(plan.record, m.replica));
-    replicas->back().set_digest(plan.digest);
+    NoteMissed(plan, &replicas->emplace_back(m.replica));
   }
 }
 
@@ -149,11 +165,10 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   if (plan.blocks) {
     TRY(CountBlocks(view, request.chunk, plan.blocks));
   }
-  if (plan.accept_old || plan.record.version() <= VersionFloor(life_)) OutdateRetired(view, request.chunk, *changed);
+  ReviseRetired(plan, changed);
   for (pb::ReplicaRecord& leaving : *changed->mutable_replicas()) {
-    const bool wrong = leaving.instance() == request.bad.value && !request.absent && !request.damaged;
-    leaving.set_digest(wrong ? 0 : plan.digest);
-    leaving.set_lagging_version(ExpectedVersion(plan.record, leaving));
+    NoteMissed(plan, &leaving);
+    if (leaving.instance() == request.bad.value && !request.absent && !request.damaged) leaving.clear_digest();
   }
   records_.SetReplicas(view, request.chunk, changed, replicas);
   records_.SetLostBlocks(view, request.chunk, changed, plan.lost);

@@ -16,6 +16,7 @@ struct RetentionFacts {
   bool lost_blocks = false;  // some blocks are good in no piece
   // Of the retired piece:
   bool current = false;     // the chunk has not been written since
+  bool newer = false;       // it may have writes that a restore of the metadata has missed
   bool unexamined = false;  // it was out of reach, and no recall has been tried since
   bool replaced = false;    // its server has a whole piece in its place
   bool needs_room = false;  // its server is nearly full
@@ -30,6 +31,7 @@ enum class Retention : uint8_t {
 // The only judge of deletions from a chunk that still exists. A piece is deleted when as many others as wanted are
 // whole. With fewer, it yields only to its replacement or to the room for one, and only while every block can be read.
 inline Retention DecideRetention(const RetentionFacts& facts) {
+  if (facts.newer) return facts.current && facts.unexamined ? Retention::kRecall : Retention::kKeep;
   if (facts.whole >= facts.wanted && !facts.lost_blocks) return Retention::kDelete;
   if (facts.current && !facts.in_reach) return Retention::kRecall;
   const bool saves_a_copy = facts.current && facts.missing && !facts.replaced;

@@ -54,6 +54,10 @@ bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::Replic
   return record.version() > VersionFloor(life) && record.retired_changed_ns() == record.changed_ns();
 }
 
+bool IsNewerThanRestored(const Life& life, const pb::ReplicaRecord& absentee, uint32_t version) {
+  return !absentee.part() && Lags(absentee) && absentee.lagging_version() < version && version <= VersionFloor(life);
+}
+
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
   if (std::ranges::any_of(record.retired(), &pb::ReplicaRecord::digest)) ClearRetiredDigests(view.MutableChunk(chunk));
 }
@@ -81,7 +85,7 @@ Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb
 }
 
 Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, const Life& life, ChunkId chunk,
-                      const pb::ChunkRecord& record, ServerId server, InstanceId instance) {
+                      const pb::ChunkRecord& record, ServerId server, InstanceId instance, bool newer) {
   auto confirmed = [&, now = BootNow()](const pb::ReplicaRecord& piece) {
     const ServerEntry* holder = servers.registry().Find(ServerId(piece.server()));
     const bool sure =
@@ -102,6 +106,7 @@ Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, co
                           .lost_blocks = !record.lost_blocks().empty() || damage.lost_blocks.contains(chunk) ||
                                          damage.undecodable.contains(chunk),
                           .current = retired && IsCurrent(life, record, *retired),
+                          .newer = newer,
                           .unexamined = retired && retired->absent(),
                           .replaced = successor && !Lags(*successor) && confirmed(*successor).good(),
                           .needs_room = own && HasReported(*own) && IsNearlyFull(own)});

@@ -21,6 +21,9 @@ void RemoveRetired(pb::ChunkRecord* record, InstanceId instance);
 
 // The chunk has not been written since the piece left.
 bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::ReplicaRecord& retired);
+// Whether a retired or lagging replica, whose server has it at `version`, is newer than the one from which the chunk
+// went on after a restore. All versions since the restore are higher than either.
+bool IsNewerThanRestored(const Life& life, const pb::ReplicaRecord& absentee, uint32_t version);
 // Part of every operation that lets the chunk be written: no retired replica is current from now on.
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record);
 
@@ -30,6 +33,6 @@ Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb
 
 // DecideRetention for a file of `server` that is none of the record's pieces, as the servers are now.
 Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, const Life& life, ChunkId chunk,
-                      const pb::ChunkRecord& record, ServerId server, InstanceId instance);
+                      const pb::ChunkRecord& record, ServerId server, InstanceId instance, bool newer = false);
 
 }  // namespace shoal::meta

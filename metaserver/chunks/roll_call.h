@@ -24,6 +24,7 @@ struct MemberFacts {
   bool restarted = false;  // its server was started since the chunk was made
   bool lagging = false;    // it has missed a recovery
   bool verified = false;   // it lags, but its checksum table equals that of the replicas that were raised
+  bool newer = false;      // it has writes that the others lack despite their versions: see IsNewerThanRestored
   bool fenced = false;     // it lags, and a recovery that it has missed has fenced a writer
   bool impaired = false;   // its server does not get its work done
   bool disk_down = false;  // one of its server's disks has failed, or is not mounted

@@ -187,14 +187,21 @@ Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_cop
           "the chunkservers are full: delete files and the snapshots or trash that keep them, or add a chunkserver"};
 }
 
-static bool HasDiskBelowAnEighth(const ServerEntry* entry, uint64_t bytes) {
-  return entry && std::ranges::any_of(entry->disks, [bytes](const DiskState& disk) {
-           return !disk.failed && RoomForNew(disk) < std::min(disk.capacity / 8, bytes);
-         });
+bool IsShortOfRoom(const ServerEntry* entry) {
+  if (!entry) return false;
+  uint64_t room = 0, capacity = 0;
+  for (const DiskState& disk : entry->disks) {
+    if (disk.failed) continue;
+    room += RoomForNew(disk);
+    capacity += disk.capacity;
+  }
+  return room < capacity / 8;
 }
 
-bool IsShortOfRoom(const ServerEntry* entry) { return HasDiskBelowAnEighth(entry, UINT64_MAX); }
-
-bool IsNearlyFull(const ServerEntry* entry) { return HasDiskBelowAnEighth(entry, uint64_t{4} << 30); }
+bool IsNearlyFull(const ServerEntry* entry) {
+  return entry && std::ranges::any_of(entry->disks, [](const DiskState& disk) {
+           return !disk.failed && RoomForNew(disk) < std::min(disk.capacity / 8, uint64_t{4} << 30);
+         });
+}
 
 }  // namespace shoal::meta

@@ -55,7 +55,7 @@ std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<
 // servers that are down, have failed or can't be used just now. Else kNoSpace.
 Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_copies);
 
-// One of its disks has less than an eighth free: what is kept only for metadata backups goes. `entry` may be null.
+// Its disks together have less than an eighth free: what is kept only for metadata backups goes. `entry` may be null.
 bool IsShortOfRoom(const ServerEntry* entry);
 // ... and less than a few GiB: whoever deletes files there waits for the room, and so may a new copy.
 bool IsNearlyFull(const ServerEntry* entry);

@@ -369,6 +369,7 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
 
 // Orders that nobody will carry out, and notes of what it had; then the chunks that count on it.
 Task<void> ServerAdmin::CleanUp(ServerId server) {
+  uint64_t for_backups = 0;
   for (KeyKind kind : {KeyKind::kDrop, KeyKind::kUnknown}) {
     Store::ScanOptions options;
     options.start = Key(kind, server.value);
@@ -383,8 +384,20 @@ Task<void> ServerAdmin::CleanUp(ServerId server) {
       };
       Result<TxnId> done = co_await driver_.Execute(op);
       if (!done) co_return;
+      for (const ScannedRecord& record : found->records) {
+        pb::UnknownRecord kept;
+        for_backups += kind == KeyKind::kUnknown && kept.ParseFromString(record.value) && kept.until_ns() != 0;
+      }
       options.start = found->next;
     }
+  }
+  if (for_backups > 0) {
+    journal_.Note(
+        {.kind = EventKind::kBackupWeakened,
+         .text = fmt::format(
+             "the removed chunkserver {} held {} replicas that only earlier metadata backups need: take a new backup",
+             server.value, for_backups),
+         .server = server});
   }
   repairer_.Leave(server);
 }

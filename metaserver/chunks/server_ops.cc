@@ -280,7 +280,8 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   entry.domain = DomainOf(request.machine(), request.host(), request.host_given());
   entry.loopback = IsLoopbackAddress(request.address());
   entry.start_id = request.start_id();
-  entry.disks = DisksOf(request.disks(), options_.disk_timeout);
+  entry.tells_reserve = request.probes();  // both came in one release
+  entry.disks = DisksOf(request.disks(), options_.disk_timeout, entry.tells_reserve);
   const bool held = has_orders || !life_.reconciled;
   entry.held = held;
   servers_.reach().Registered(*id, entry.machine, entry.loopback);
@@ -382,8 +383,8 @@ void ServerOps::NoteReach(ServerId server, const Status& connected) {
 Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatRequest& request,
                                          pb::HeartbeatResponse& response) {
   ServerId id(request.server());
-  std::vector<DiskState> disks = DisksOf(request.disks(), options_.disk_timeout);
   ServerEntry* entry = servers_.registry().Find(id);
+  std::vector<DiskState> disks = DisksOf(request.disks(), options_.disk_timeout, entry && entry->tells_reserve);
   if (entry && NoteDisks(journal_, *entry, disks)) entry->want_inventory = true;
   const bool registered = entry && entry->connection == info.connection;
   if (registered) probes_.Heartbeat(request, &response);

@@ -45,6 +45,11 @@ void KeepForBackups(View& view, ChunkId chunk, const pb::ChunkRecord& record, co
   kept->set_why(static_cast<uint32_t>(KeptBecause::kForBackup));
 }
 
+Result<bool> IsKeptAs(View& view, ServerId server, ChunkId chunk, InstanceId instance, KeptBecause why) {
+  TRY_ASSIGN(const pb::UnknownRecord* kept, view.Get<pb::UnknownRecord>(UnknownKey(server, chunk, instance)));
+  return kept && kept->why() == static_cast<uint32_t>(why);
+}
+
 void UnknownReplicas::Register() { driver_.OnTask(pb::META_UNKNOWN, this, &UnknownReplicas::List); }
 
 Result<bool> UnknownReplicas::Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why) {

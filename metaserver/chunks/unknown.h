@@ -32,6 +32,9 @@ enum class KeptBecause : uint32_t {
 // Part of the operation that deletes the record: keeps the piece until its `keep_until_ns`, or until room is short.
 void KeepForBackups(View& view, ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece);
 
+// Part of an operation.
+Result<bool> IsKeptAs(View& view, ServerId server, ChunkId chunk, InstanceId instance, KeptBecause why);
+
 // One record (UnknownRecord) for each; the time that it is kept counts from when it was found first, over restarts.
 // After keep_unknown it becomes an order to drop, unless its chunk has it by then, or may need it (retention.h); a
 // spare one does so as soon as it is not needed. Registers META_UNKNOWN. Namespace thread; owner: ChunkService.

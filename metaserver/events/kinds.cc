@@ -24,7 +24,7 @@ constexpr EventKindInfo kKinds[] = {
     {kBackupFailed, "backup-failed", kWarning, false, "the metaserver could not write a backup of the metadata"},
     {kBackupMade, "backup-made", kInfo, false, "a backup of the metadata was written, after a failure or a start"},
     {kBackupWeakened, "backup-weakened", kWarning, true,
-     "chunks that only metadata backups need were deleted for room"},
+     "chunks that only metadata backups need were deleted for room, or left with a removed server"},
     {kMetadataDamaged, "metadata-damaged", kError, false, "a part of the metaserver's database can't be read"},
     {kOtherCluster, "other-cluster", kWarning, false, "a server of another cluster came with this cluster's key"},
     {kFilesLost, "files-lost", kError, false, "some chunks have no good copy left"},

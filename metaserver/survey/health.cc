@@ -27,6 +27,7 @@ namespace {
 
 constexpr uint64_t kNearlyFullPercent = 95;
 constexpr Duration kPurgeShown = 1h;
+constexpr std::string_view kMendImpaired = "mend the impaired chunkserver: shoal health SERVER_IMPAIRED";
 
 constexpr HealthCode kCodes[] = {
     {"READ_ONLY", pb::ERROR,
@@ -37,7 +38,7 @@ constexpr HealthCode kCodes[] = {
      "stop the metaserver, then run: shoal meta repair BACKUP --dir DIR"},
     {"CHUNKS_LOST", pb::ERROR,
      "Some chunks have no good copy left, or too few parts. Reading those ranges of files fails with \"Input/output error\".",
-     "bring back every disk and server that had a copy or a part; list the files with 'shoal fsck', and put other copies in their place"},
+     "bring back every disk and server that had a copy or a part, and restart a chunkserver whose files were missing; list the files with 'shoal fsck', and put other copies in their place"},
     {"CHUNKS_UNAVAILABLE", pb::ERROR,
      "The only good copies of some chunks, or too many of their parts, are on servers that are down or on failed disks. They are available again when those return.",
      "start the chunkservers that are down, and bring back failed disks; to list them: shoal servers"},
@@ -221,7 +222,7 @@ std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view
   for (const auto& server : status.servers()) {
     if (StateIn(server) == ServerState::kLive || IsSuperseded(status, server)) continue;
     if (HasHungDisk(server)) otherwise = "see to the disk that hangs: shoal health DISK_HUNG";
-    else if (!server.impairment().empty()) otherwise = "mend the impaired chunkserver: shoal health SERVER_IMPAIRED";
+    else if (!server.impairment().empty()) otherwise = kMendImpaired;
     else names.push_back(server.name());
   }
   if (names.empty()) return std::string(otherwise);
@@ -312,7 +313,7 @@ void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
       remove = "shoal remove " + WordFor(status, server.id(), server.name()) + " --force";
     }
   }
-  if (with_suspects > 0 && down == 0 && status.chunks_unavailable() > 0) {
+  if (with_suspects > 0 && down == 0 && status.chunks_unavailable() + status.chunks_lost() > 0) {
     checks.Add(
         "OLD_COPY_WAITS", "files are unreadable: their copies in reach may be old, and the others are missing",
         "mount the missing disks, and restart their chunkservers; only if those disks are gone for good, and their newer bytes are given up: replace them, then run shoal scrub --accept-old");
@@ -462,6 +463,9 @@ std::string NextForShort(const pb::Overview& overview) {
   if (overview.recovery().left() > 0) return "wait: the copies are being made; to see how far: shoal status --watch";
   const bool parts = AreShortOfParts(overview);
   if (overview.awaited().empty()) {
+    if (std::ranges::any_of(overview.status().servers(),
+                            [](const auto& server) { return !server.impairment().empty(); }))
+      return StartAgain(overview.status(), kMendImpaired);
     if (!parts) return StartAgain(overview.status());
     const std::string start = StartAgain(overview.status());
     if (start.empty()) return "free some space, or add a machine";

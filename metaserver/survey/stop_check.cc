@@ -50,6 +50,14 @@ void StopVisitor::Chunk(uint64_t, ChunkId, const pb::ChunkRecord& record) {
   ClusterHealth::Copies copies = health_->CopiesWithout(record, stopped_);
   const bool redundant = IsCoded(record) || record.copies() > 1;
   bool worse = copies.taken > 0 && (copies.left == 0 || (copies.lasting <= 1 && redundant));
+  // A former copy that has not been asked yet may have what the others have lost.
+  auto may_heal = [this](const pb::ReplicaRecord& retired) {
+    return stopped_.contains(retired.server()) && (retired.absent() || !servers_.IsLive(retired.server()));
+  };
+  if ((!record.lost_blocks().empty() || copies.left == 0) && std::ranges::any_of(record.retired(), may_heal)) {
+    worse = true;
+    copies.left = 0;
+  }
   if (!worse) return;
   uint32_t left = std::min(copies.left, 1u);
   if (worse_ && left >= file_.copies_left()) return;

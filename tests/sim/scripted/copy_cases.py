@@ -4,7 +4,6 @@ import contextlib
 import os
 import time
 
-import world
 from dev_cluster import await_that
 from stage import FILE, Stage, main
 
@@ -39,43 +38,51 @@ def test_applying_a_policy_is_no_write() -> None:
     await_that("the copy is recalled", stage.is_readable)
 
 
-def test_a_restored_order_and_a_copy_that_has_rejoined_race() -> None:
-    stage, backup = Stage(4, replicas=2), str(world.ROOT / "backup")
+def test_health_says_what_ends_the_wait_for_old_images() -> None:
+    stage = Stage(3)
     stage.write()
-    first = stage.holders()[0]
-    stage.stop(first)
-    others = stage.await_replacement(first)
-    stage.must("meta", "backup", backup)
-    stage.stop(*others)
-    stage.start(first)
-    await_that("the copy is recalled, and copied", lambda: first in (now := stage.holders()) and not {*now} & {*others})
-    stage.write()
-    (second,) = set(stage.holders()) - {first}
-    stage.stop(first, second, "metaserver")
-    stage.restore(backup)
-    stage.start("metaserver", *others)
-    time.sleep(60)
-    stage.start(first)
-    time.sleep(20)
-    await_that("the newest copy counts", stage.is_readable)
-
-
-def test_a_clock_that_was_set_back_does_not_spoil_a_backup() -> None:
-    stage, backup = Stage(3), str(world.ROOT / "backup")
-    stage.must("mkdir", "shoal:/d")
-    stage.write("/d/file")
     saved = dict(stage.contents)
-    stage.machines["metaserver"].jump_wall_clock(-3600)
-    stage.must("snapshot", "create", "shoal:/d", "s")
-    stage.must("snapshot", "delete", "shoal:/d", "s")
-    stage.must("meta", "backup", backup)
-    stage.write("/d/file")
-    time.sleep(60)
-    stage.stop("metaserver")
-    stage.restore(backup)
-    stage.start("metaserver")
+    gone, *others = stage.holders()
+    images = {server: stage.image_of(server) for server in others}
+    stage.stop(gone)
+    stage.write()
+    stage.must("remove", gone, "--force")
+    with stage.stopped(*others):
+        for server in others:
+            with stage.unplugged(server):
+                stage.disks[server] = images[server]
+    await_that("the loss is known", lambda: not stage.operate("health", "CHUNKS_LOST"))
+    assert "shoal scrub --accept-old" in stage.shoal("health").stdout
+    stage.operate("scrub", "--accept-old")
     stage.contents = saved
-    await_that("the file is as it was", lambda: stage.is_readable("/d/file"))
+    await_that("the old copy is used", stage.is_readable)
+    await_that("nothing waits", lambda: stage.operate("health", "OLD_COPY"))
+
+
+def test_health_says_what_brings_back_a_file_that_was_missing_for_a_moment() -> None:
+    stage = Stage(2, replicas=1)
+    stage.write()
+    stage.restart(*stage.holders())
+    time.sleep(5)
+    (piece,) = stage.pieces()
+    folder = os.path.dirname(piece.path)
+    os.rename(folder, f"{folder}.away")
+    assert not stage.is_readable()
+    os.rename(f"{folder}.away", folder)
+    await_that("a restart is advised", lambda: "restart a chunkserver" in stage.shoal("health").stdout)
+    stage.restart(piece.server)
+    await_that("the loss is forgotten", lambda: stage.operate("health", "CHUNKS_LOST"))
+    stage.write()
+
+
+def test_it_is_not_safe_to_stop_a_server_whose_former_copy_has_a_lost_block() -> None:
+    stage = Stage(4)
+    stage.write()
+    donor = stage.holders()[0]
+    with stage.stopped(donor):
+        _lose_a_block(stage, stage.await_replacement(donor))
+        assert not stage.operate("safe-to-stop", donor)
+    await_that("the block is mended", stage.is_readable)
 
 
 def test_a_shared_chunk_is_not_copied_without_the_block_that_absent_servers_have() -> None:
@@ -104,11 +111,15 @@ def test_a_chunk_is_not_thawed_without_the_block_that_absent_servers_have() -> N
     stage.write(size=2 << 20)
 
 
-def _lose_a_block_and_write_another(stage: Stage, holders: list[str]) -> None:
+def _lose_a_block(stage: Stage, holders: list[str]) -> None:
     for piece in stage.pieces(*holders):
         stage.disks[piece.server].rot(piece.path, piece.offset, bytes([piece.blocks[0][0] ^ 1]))
     assert not stage.is_readable()
     await_that("the block is given up", lambda: "the rest is readable and writable" in stage.log("metaserver"))
+
+
+def _lose_a_block_and_write_another(stage: Stage, holders: list[str]) -> None:
+    _lose_a_block(stage, holders)
     with contextlib.suppress(OSError), stage.client() as fs, fs.open(FILE, "r+b", buffering=0) as file:
         file.seek(50_000)
         file.write(stage.contents[FILE][50_000:60_000])

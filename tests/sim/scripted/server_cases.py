@@ -7,6 +7,7 @@ import time
 
 import world
 from dev_cluster import await_that
+from sim_cluster import PORTS
 from stage import FILE, Stage, main
 
 
@@ -21,6 +22,26 @@ def test_a_rack_behind_a_wrong_mtu_is_left_out_and_stays_out() -> None:
     for _ in range(6):
         assert {server["name"] for server in stage.ask("servers")["servers"] if server.get("impairment")} == rack
         time.sleep(4)
+
+
+def test_a_server_that_advertises_the_address_of_another_does_not_cut_it_off() -> None:
+    stage = Stage(5)
+    with stage.stopped("chunkserver-5"), open(stage.folder / "etc/chunkserver-5.conf", "a") as config:
+        config.write(f"advertise = {stage.address('chunkserver-1')}\n")
+        time.sleep(15)
+    time.sleep(20)
+    assert not stage.operate("health", "SERVER_IMPAIRED")
+    for number in range(8):
+        stage.write(f"/{number}")
+
+
+def test_a_first_holder_that_resets_connections_does_not_push_out_the_others() -> None:
+    stage = Stage(5)
+    stage.write()
+    first, *others = stage.holders()
+    stage.machines[first].set_port(PORTS["chunkserver"], world.Port.REFUSE)
+    stage.write()
+    assert first not in stage.holders() and {*others} <= {*stage.holders()}
 
 
 def test_a_clone_does_not_wait_for_the_disk_of_another_file() -> None:

@@ -99,6 +99,16 @@ TEST(JudgeServers, TheSlowestOfABusyClusterStays) {
   EXPECT_EQ(mesh.Of(1).impairment, Impairment::kNone);
 }
 
+TEST(JudgeServers, TwoSlowDisksStandOutBesideThreeFastOnes) {
+  for (uint32_t servers = 3; servers <= 8; ++servers) {
+    for (uint32_t slow = 2; slow <= 3; ++slow) {
+      ProbedMesh mesh(servers);
+      for (uint32_t id = 1; id <= slow; ++id) mesh.Break(ServerId(id), Impairment::kSlowDisk);
+      EXPECT_EQ(mesh.Of(1).impairment == Impairment::kSlowDisk, slow == 2 && servers >= 5) << slow << " of " << servers;
+    }
+  }
+}
+
 TEST(JudgeServers, OnlyDisksThatAreKnownToBeFastShowThatOneIsSlow) {
   for (const ServerFacts& others : {ServerFacts{.disk_time = 900ms, .disk_is_loaded = true}, {.times_disks = false}}) {
     ProbedMesh mesh(5);

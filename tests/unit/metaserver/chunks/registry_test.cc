@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "metaserver/chunks/disk_reports.h"
+
 namespace shoal {
 namespace {
 
@@ -180,6 +182,19 @@ TEST(Registry, PlacementSeesPromisesUntilTheNextReport) {
   disks[0].failed = true;
   reg.Heartbeat(kOne, conn.get(), disks, 0, kStart + 1s);
   EXPECT_EQ(reg.Candidates(kStart + 1s)[0].free, 0u);  // a failed directory has no room
+}
+
+TEST(DisksOf, TheReserveOfAnOlderServersFileSystemIsNotFilled) {
+  google::protobuf::RepeatedPtrField<pb::DiskReport> reports;
+  pb::DiskReport& empty = *reports.Add();
+  empty.set_capacity_bytes(100);
+  empty.set_fs_capacity_bytes(100);
+  empty.set_fs_free_bytes(95);
+  ServerEntry older, newer;
+  older.disks = meta::DisksOf(reports, 30s, false);
+  newer.disks = meta::DisksOf(reports, 30s, true);
+  EXPECT_EQ(older.space().filled, 0u);
+  EXPECT_EQ(newer.space().filled, 5u);
 }
 
 }  // namespace

@@ -11,6 +11,8 @@ namespace {
 // The first rule that the decision breaks, or null.
 const char* WrongRetention(const RetentionFacts& f) {
   const Retention decided = DecideRetention(f);
+  if (f.newer && decided == Retention::kDelete) return "writes that a restore has missed are kept";
+  if (f.newer) return (decided == Retention::kRecall) == (f.current && f.unexamined) ? nullptr : "and are tried once";
   const bool safe = f.whole >= f.wanted && !f.lost_blocks;
   if (safe) return decided == Retention::kDelete ? nullptr : "a chunk that is safe keeps nothing else";
   if (f.current && !f.in_reach && decided != Retention::kRecall) return "the last right copy is used";
@@ -31,9 +33,9 @@ const char* WrongRetention(const RetentionFacts& f) {
 }
 
 TEST(Retention, EverySmallCase) {
-  constexpr std::array kFlags{&RetentionFacts::in_reach,  &RetentionFacts::missing,    &RetentionFacts::lost_blocks,
-                              &RetentionFacts::current,   &RetentionFacts::unexamined, &RetentionFacts::replaced,
-                              &RetentionFacts::needs_room};
+  constexpr std::array kFlags{&RetentionFacts::in_reach,   &RetentionFacts::missing,    &RetentionFacts::lost_blocks,
+                              &RetentionFacts::current,    &RetentionFacts::unexamined, &RetentionFacts::replaced,
+                              &RetentionFacts::needs_room, &RetentionFacts::newer};
   for (const auto& [wanted, needed] : {std::pair(1u, 1u), {2u, 1u}, {3u, 1u}, {3u, 2u}, {6u, 4u}}) {
     for (uint32_t whole = 0; whole <= wanted + 1; ++whole) {
       for (unsigned bits = 0; bits < 1u << kFlags.size(); ++bits) {
