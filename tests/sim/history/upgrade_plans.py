@@ -4,21 +4,23 @@ import pathlib
 import random
 
 import launch
-from history.draw import plan_of_seed
-from history.plan import Plan
+from history.draw import FIRST_FAULT, OTHER_CALLS, PLAIN_CALLS, draw_calls, draw_shape
+from history.kinds import BRIEF, KINDS
+from history.plan import Fault, Plan
 
 # Every release masks these. Other faults would find the bugs that have been mended since.
-KINDS = ("kill", "outage", "freeze", "resets", "dead-client", "switch", "reboot", "drain", "new-policy", "new-key")
+MASKED = ("kill", "outage", "freeze", "resets", "dead-client", "reboot", "drain", "new-policy", "new-key")
 
 
 def plan_of_upgrade(seed: int, previous: pathlib.Path) -> Plan:
-    """The seed's plan with fewer faults. In half of the plans, the clients stay on the old library."""
-    plan, chance = plan_of_seed(seed), random.Random(f"{seed} upgrade")
-    library = {"SHOAL_LIBRARY": str(launch.find_client_library(previous))} if chance.random() < 0.5 else {}
-    shape = plan.shape._replace(previous=str(previous), environment=plan.shape.environment | library)
-    faults, free_from = [], 0.0
-    for fault in plan.faults:
-        if fault.kind in KINDS and len(fault.targets) == 1 and fault.at > free_from:
-            faults.append(fault)
-            free_from = fault.at + fault.lasts
-    return plan._replace(shape=shape, faults=faults)
+    """In half of the plans, the clients stay on the old library."""
+    chance = random.Random(f"{seed} upgrade")
+    shape = draw_shape(chance)._replace(previous=str(previous))
+    if chance.random() < 0.5:
+        shape.environment["SHOAL_LIBRARY"] = str(launch.find_client_library(previous))
+    faults = []
+    for number in (1, 2, 3):
+        kind = chance.choice(MASKED + ("switch",) * 3 * (shape.metaservers > 1))
+        at = FIRST_FAULT + (number - 1) * 2 * BRIEF + round(chance.uniform(0, 3), 2)
+        faults.append(Fault(number, kind, chance.choice(KINDS[kind].roles), [chance.randrange(3)], at, BRIEF / 2))
+    return Plan(seed, shape, faults, draw_calls(chance, faults, PLAIN_CALLS | OTHER_CALLS, quiet=False))
