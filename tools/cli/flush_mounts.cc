@@ -1,12 +1,16 @@
 #include "tools/cli/flush_mounts.h"
 
 #include <fcntl.h>
+#include <poll.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
-#include <future>
+#include <array>
+#include <csignal>
 #include <set>
-#include <thread>
 
+#include "common/base/clock.h"
 #include "fuse/ioctl.h"
 #include "fuse/mount_options.h"
 #include "fuse/mount_table.h"
@@ -39,37 +43,54 @@ std::vector<std::string> DirectoriesToFlush(const ClientSettings& settings, cons
   return directories;
 }
 
-// False: it may still buffer data for `cluster`.
-bool FlushMount(const std::string& directory, const std::string& cluster, std::promise<void> answered) {
-  const Descriptor opened(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+// In the child. It writes one byte to `progress` when the mount has answered, and another when it buffers nothing for
+// `cluster` any more.
+[[noreturn]] void FlushMount(const std::string& directory, const std::string& cluster, int progress) {
+  for (const int standard : {0, 1, 2}) close(standard);  // whoever reads the command's output must not wait for this
+  const int opened = open(directory.c_str(), O_RDONLY | O_DIRECTORY);
   fuse::MountInfo info{};
-  const bool ours = opened && ioctl(opened.get(), fuse::kIoctlMountInfo, &info) == 0 && info.cluster_uuid == cluster;
-  answered.set_value();
-  return !ours || ioctl(opened.get(), fuse::kIoctlFlushAll, 0) == 0;
+  const bool ours = opened >= 0 && ioctl(opened, fuse::kIoctlMountInfo, &info) == 0 && info.cluster_uuid == cluster;
+  const bool done = write(progress, "a", 1) == 1 && (!ours || ioctl(opened, fuse::kIoctlFlushAll, 0) == 0);
+  _exit(done && write(progress, "d", 1) == 1 ? 0 : 1);
+}
+
+// A process, as a thread that waits for a hung mount could keep the command from ending.
+struct MountFlush {
+  std::string directory;
+  pid_t child = -1;
+  Descriptor progress{-1};
+
+  bool Advances(SteadyTime deadline) const {
+    pollfd readable{progress.get(), POLLIN, 0};
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(std::max<Duration>(deadline - Now(), {}));
+    char byte = 0;
+    return child > 0 && poll(&readable, 1, static_cast<int>(left.count())) == 1 && read(progress.get(), &byte, 1) == 1;
+  }
+};
+
+MountFlush BeginFlush(const std::string& directory, const std::string& cluster) {
+  std::array<int, 2> ends{};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) return {directory};
+  const Descriptor written(ends[1]);
+  const pid_t child = fork();
+  if (child == 0) FlushMount(directory, cluster, written.get());
+  return {directory, child, Descriptor(ends[0])};
 }
 
 }  // namespace
 
 void FlushMounts(Command& command, const ClientSettings& settings, const std::string& path) {
-  struct Flush {
-    std::string directory;
-    std::future<void> answered;
-    std::future<bool> done;
-  };
-  std::vector<Flush> flushes;
-  for (const std::string& directory : DirectoriesToFlush(settings, path)) {
-    std::promise<void> answered;
-    std::packaged_task task(FlushMount);
-    flushes.push_back({directory, answered.get_future(), task.get_future()});
-    // A call to a hung mount can't be cancelled; it ends with the process.
-    std::thread(std::move(task), directory, settings.known->uuid(), std::move(answered)).detach();
-  }
-  const auto began = std::chrono::steady_clock::now();
-  for (Flush& flush : flushes) {
-    const bool done = flush.answered.wait_until(began + kMountAnswers) == std::future_status::ready &&
-                      flush.done.wait_until(began + kMountFlushes) == std::future_status::ready && flush.done.get();
-    if (!done)
-      command.Warn("the mount of " + flush.directory + " could not be flushed: its latest writes may be left out");
+  std::vector<MountFlush> flushes;
+  for (const std::string& directory : DirectoriesToFlush(settings, path))
+    flushes.push_back(BeginFlush(directory, settings.known->uuid()));
+  const SteadyTime began = Now();
+  for (const MountFlush& flush : flushes) {
+    if (flush.Advances(began + kMountAnswers) && flush.Advances(began + kMountFlushes)) {
+      waitpid(flush.child, nullptr, 0);
+      continue;
+    }
+    if (flush.child > 0) kill(flush.child, SIGKILL);
+    command.Warn("the mount of " + flush.directory + " could not be flushed: its latest writes may be left out");
   }
 }
 

@@ -119,7 +119,7 @@ class Commands(unittest.TestCase):
                 with site.frozen("chunkserver-1"):
                     stuck.write(content(200_000))
                     began = time.monotonic()
-                    self.assertIn("could not be flushed", site.run("stat", mount))
+                    self.assertIn("could not be flushed", site.ask("stat", mount)["warnings"][0])
                     self.assertLess(time.monotonic() - began, 9)  # a flush that makes progress gets ten seconds
 
     def test_a_hung_mount_is_named(self) -> None:
