@@ -75,8 +75,9 @@ class Roll {
     for (size_t j = 0; j < members_.size(); ++j) reached += members_[j].answer != Answer::kFrozen || !AreApart(i, j);
     // Full ones that are needed might find no room for a write that they have refused, and be lost over it.
     const bool frugal = cramped && m.full && m.known;
-    return std::tuple(!m.suspect, m.newer, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, !m.impaired,
-                      m.known, agreeing, reached, frugal, frugal ? ~m.applied : m.applied);
+    const uint64_t progress = m.suspect ? m.applied : 0;  // old images of one moment agree, which proves nothing
+    return std::tuple(!m.suspect, m.newer, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, progress,
+                      !m.impaired, m.known, agreeing, reached, frugal, frugal ? ~m.applied : m.applied);
   }
 
   std::optional<size_t> FindSource() const {

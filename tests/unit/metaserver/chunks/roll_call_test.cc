@@ -215,6 +215,18 @@ TEST(RollCall, OneDoesNotOverwriteTwoThatAgreeWhereverItStands) {
   }
 }
 
+TEST(RollCall, TwoOldImagesDoNotOutvoteALaterCopy) {
+  Members all(3, {.suspect = true, .in_doubt = true, .rebooted = true, .known = false, .applied = 1, .digest = 7});
+  all[2].applied = 2;
+  all[2].digest = 8;
+  EXPECT_EQ(CallRoll(all, true, 2, true).source, 2u);
+}
+
+TEST(RollCall, WritesThatARestoreHasMissedCountMoreThanAHigherVersion) {
+  const Members all{{.version = 65537}, {.version = 65537}, {.newer = true, .in_doubt = true, .version = 2}};
+  EXPECT_EQ(CallRoll(all, true, 2).source, 2u);
+}
+
 TEST(RollCall, TwoEqualOnesThatOnlyTheirTimesAccuseDoNotWaitForEver) {
   Members all(3, {.suspect = true, .in_doubt = true, .known = false, .digest = 7});
   all[2].answer = MemberFacts::Answer::kAway;
