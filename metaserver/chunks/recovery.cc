@@ -332,7 +332,8 @@ Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& sou
   for (const Member& m : plan->members) {
     // The source is to blame, not the one that tried to read it (which may have the last good copy). If it is bad, its
     // own server has seen that, and says so in the next attempt.
-    if (m.left_out || m.raised || m.error.code != ErrorCode::kChainFailed) continue;
+    const bool source_has_died = m.retired && !servers_.IsLive(source.replica.server());  // it gets no other try
+    if (m.left_out || m.raised || (m.error.code != ErrorCode::kChainFailed && !source_has_died)) continue;
     return Fail(ErrorCode::kNotReady, fmt::format("chunk {:016x}: server {} can't be used as the source: {}",
                                                   request.chunk.value, source.replica.server(), ToString(m.error)));
   }

@@ -2,8 +2,10 @@
 
 import contextlib
 import os
+import signal
 import time
 
+import world
 from dev_cluster import await_that
 from stage import FILE, Stage, main
 
@@ -21,6 +23,23 @@ def test_a_write_that_cannot_land_spares_the_last_copy() -> None:
         with contextlib.suppress(OSError):
             stage.write()
     await_that("the copy is recalled", stage.is_readable)
+
+
+def test_a_recall_outlives_its_source() -> None:
+    stage = Stage(3, copy_rate="1KiB/s")
+    stage.write(size=2 << 20)
+    returning, *others = stage.holders()
+    with stage.unplugged(returning):
+        await_that("it is retired", lambda: returning not in stage.holders())
+        stage.stop(returning)
+    version = stage.pieces(*others)[0].version
+    world.set_link(stage.machines["metaserver"], stage.machines[returning], delay=0.3)
+    stage.spawn(returning)
+    while not (raised := [piece.server for piece in stage.pieces(*others) if piece.version > version]):
+        time.sleep(0.002)
+    time.sleep(0.1)  # the other member has followed, but the order to the recalled one is still on its way
+    stage.stop(raised[0], how=signal.SIGKILL)
+    await_that("it rejoins, far sooner than by a copy", lambda: returning in stage.holders())
 
 
 def test_applying_a_policy_is_no_write() -> None:
