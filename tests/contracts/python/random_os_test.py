@@ -29,6 +29,10 @@ def facts(stat: os.stat_result) -> tuple[int, ...]:
 def either_fault(expected: BaseException, actual: BaseException) -> bool:
     """A name that is too long may be noticed before or after what is wrong with the other path."""
     numbers = [getattr(error, "errno", None) for error in (expected, actual)]
+    if numbers == [errno.ENOTEMPTY, errno.ENOTDIR]:
+        # rename("a/file", "a/") has both faults. Older kernels look at the slash first, and newer ones at the ancestor.
+        source, target = (getattr(expected, name) for name in ("filename", "filename2"))
+        return bool(target.endswith("/") and not os.path.isdir(source))
     return (errno.ENAMETOOLONG in numbers and None not in numbers) or models.same_error(expected, actual)
 
 
