@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <deque>
 #include <iterator>
 
 #include "chunkserver/server/advertised.h"
@@ -414,20 +415,23 @@ Task<Status> Control::SendBadReports(std::shared_ptr<Connection> connection) {
   auto is_in_doubt = [](const pb::ReplicaReport& r) { return r.in_doubt(); };
   ReplicaStore::BadReports in_doubt = node_.store->NextBadReports(kReportsAtOnce, is_in_doubt);
   std::ranges::move(in_doubt, std::back_inserter(reports));
+  std::deque<PendingReply> replies;  // all at once, as the next heartbeat waits for them
   for (const auto& [replica, why] : reports) {
     pb::ReportBadReplicaRequest request;
     request.set_server(server_);
     *request.mutable_replica() = replica;
     request.set_why(why.message);
     request.set_reason(static_cast<uint32_t>(why.code));
-    Payload nothing;
-    auto reply = co_await CallTyped<pb::ReportBadReplicaResponse>(connection, pb::REPORT_BAD_REPLICA, request,
-                                                                  std::move(nothing), kHeartbeatTimeout);
+    replies.push_back(connection->Call(pb::REPORT_BAD_REPLICA, request, Payload(), kHeartbeatTimeout));
+  }
+  for (size_t i = 0; i < reports.size(); ++i) {
+    const pb::ReplicaReport& replica = reports[i].first;
+    PendingReply& pending = replies[i];
+    Result<Reply> reply = co_await pending;
     if (stopping_ || connection->closed()) break;
     if (reply && replica.bad())
       told_.insert(KeyOfReport(replica));  // what needs a recovery is told until there was one
     if (!reply) all = Fail(std::move(reply).error());
-    if (!all && all.error().code == ErrorCode::kTimeout) break;
   }
   co_return all;
 }

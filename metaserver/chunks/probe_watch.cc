@@ -45,7 +45,7 @@ void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request,
   Watched& watched = watched_[server];
   watched.facts.times_disks = watched.probes = request.probes();
   watched.reports.clear();
-  watched.heard = watched.steady_since = BootNow();
+  watched.heard = watched.steady_since = watched.awake_since = BootNow();
   ServerEntry& entry = *servers_.registry().Find(server);
   entry.confirmed = false;
   entry.impairment = watched.probation.impairment();
@@ -57,7 +57,10 @@ void ProbeWatch::Heartbeat(const pb::HeartbeatRequest& request, pb::HeartbeatRes
   if (found == watched_.end()) return;
   Watched& watched = found->second;
   const BootTime now = BootNow();
-  if (now - std::exchange(watched.heard, now) > options_.heartbeat_interval + kHeartbeatGap) watched.steady_since = now;
+  const BootTime before = std::exchange(watched.heard, now);
+  if (now - before > options_.heartbeat_interval + kHeartbeatGap) {
+    if (std::exchange(watched.steady_since, now) != before) watched.awake_since = now;
+  }
   watched.reports.assign(request.probes().begin(), request.probes().end());
   HearDisks(request, &watched);
   for (const ServerId target : watched.targets) AddTarget(target, response->mutable_probe_targets());
@@ -119,7 +122,7 @@ void ProbeWatch::AddLinks(ServerId from, const Observer& observer, std::vector<L
     // Lost large packets can block heartbeats, and unlike silence they are no sign of a mere pause.
     const bool current =
         link.failure == Impairment::kLargePacketsLost ||
-        observer.heard - report.age_ms() * 1ms >= std::max(observer.steady_since, watched_.at(to).steady_since);
+        observer.heard - report.age_ms() * 1ms >= std::max(observer.awake_since, watched_.at(to).awake_since);
     const bool failed_once = report.failures() > 0 && report.failures() < kFailedProbes;
     if (!current || (failed_once && link.time < kSlowProbe)) continue;
     if (failed_once) link.failure = Impairment::kNone;  // after a slow probe: the link is congested

@@ -37,7 +37,9 @@ class ProbeWatch {
   struct Observer {
     std::vector<pb::ProbeReport> reports;
     BootTime heard{0};
-    BootTime steady_since{0};  // its heartbeats have had no gap since; earlier probes only show that gap
+    BootTime steady_since{0};  // its heartbeats have had no gap since
+    // Earlier probes only show a pause. Gaps that follow each other are no pauses, but a slow link.
+    BootTime awake_since{0};
   };
   struct Watched : Observer {
     bool probes = false;  // older versions do not

@@ -57,7 +57,7 @@ Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_cop
 
 // Its disks together have less than an eighth free: what is kept only for metadata backups goes. `entry` may be null.
 bool IsShortOfRoom(const ServerEntry* entry);
-// ... and less than a few GiB: whoever deletes files there waits for the room, and so may a new copy.
+// One of its disks has less than an eighth and 4 GiB free, so deletions and new copies may be waiting for room.
 bool IsNearlyFull(const ServerEntry* entry);
 
 }  // namespace shoal::meta

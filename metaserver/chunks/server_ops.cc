@@ -306,6 +306,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
     if (!*alive || background_.stopped()) return;
     const bool clean = ended && direct;
     const ServerEntry* entry = servers_.registry().Find(server);
+    if (entry && entry->connection && entry->connection.get() != raw) return;  // it has registered anew since
     if (entry && entry->connection.get() == raw) servers_.reach().Forget(server);
     journal_.Note(
         {.kind = EventKind::kServerSilent,

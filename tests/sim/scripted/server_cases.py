@@ -24,6 +24,27 @@ def test_a_rack_behind_a_wrong_mtu_is_left_out_and_stays_out() -> None:
         time.sleep(4)
 
 
+def test_a_slow_link_is_left_out_while_its_server_has_much_to_report() -> None:
+    stage, slow = Stage(5), "chunkserver-1"
+    with stage.client() as fs:
+        files = [fs.open(f"/{number}", "xb", buffering=0) for number in range(20)]
+        for file in files:
+            file.write(bytes(200_000))
+            file.close()
+        image = stage.image_of(slow)
+        for number in range(len(files)):
+            fs.remove(f"/{number}")
+    time.sleep(30)
+    with stage.stopped(slow), stage.unplugged(slow):
+        stage.disks[slow] = image  # no recovery settles the doubts about its replicas
+    time.sleep(2)
+    for name, other in stage.machines.items():
+        if name != slow:
+            world.set_link(stage.machines[slow], other, delay=1.6)
+    time.sleep(25)
+    assert [server["name"] for server in stage.ask("servers")["servers"] if server.get("impairment")] == [slow]
+
+
 def test_a_server_that_advertises_the_address_of_another_does_not_cut_it_off() -> None:
     stage = Stage(5)
     with stage.stopped("chunkserver-5"), open(stage.folder / "etc/chunkserver-5.conf", "a") as config:
