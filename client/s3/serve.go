@@ -87,7 +87,7 @@ func supervise(ctx context.Context, gateway *server.Server, monitor *server.Moni
 		case err := <-gateway.Failed:
 			return fmt.Errorf("stopped serving: %v", err)
 		case <-mountDied:
-			return errors.New("the mount has died: start the gateway again")
+			return errors.New("the mount has died, or the metadata was restored: start the gateway again, with --dir on a new mount")
 		case <-hangUp:
 			warn(daemon.OpenLog(logFile))
 		case <-time.After(time.Minute):

@@ -1,5 +1,6 @@
 """The command line, accounts, and the life of a gateway."""
 
+import contextlib
 import functools
 import json
 import os
@@ -175,6 +176,28 @@ def test_a_new_certificate_a_mount_crash_and_an_absent_cluster() -> None:
     await_that("it is not ready", lambda: gateway.page("/readyz")[0] == 503)
     assert gateway.page("/livez")[0] == 200
     gateway.stop()
+
+
+def test_a_restore_of_the_metadata_ends_the_gateway() -> None:
+    site = Site()
+    gateway = Gateway(site)
+    gateway.s3.create_bucket(Bucket="kept")
+    site.shoal("meta", "backup", site.folder / "backup")
+    site.cluster.stop("metaserver")
+    site.shoal("meta", "restore", site.folder / "backup", "--to", site.cluster.folder / "metaserver", "--move-aside")
+    site.cluster.start("metaserver")
+
+    def has_ended() -> bool:
+        with contextlib.suppress(botocore.exceptions.BotoCoreError):
+            try:
+                gateway.s3.list_buckets()
+            except botocore.exceptions.ClientError as error:
+                assert error.response["ResponseMetadata"]["HTTPStatusCode"] >= 500, error
+        return gateway.process.poll() is not None
+
+    await_that("the gateway ends, so that its supervisor restarts it", has_ended)
+    assert gateway.process.returncode == 1
+    assert [bucket["Name"] for bucket in Gateway(site).s3.list_buckets()["Buckets"]] == ["kept"]
 
 
 def test_a_daemon(shared: Shared, tmp_path: Path) -> None:

@@ -70,7 +70,19 @@ func OpenLocked(name string, flags int) (*os.File, error) {
 // IsMissing also holds for a path that leads through a file or a symbolic link, or that another mount has just removed.
 func IsMissing(err error) bool {
 	var errno unix.Errno
-	return errors.As(err, &errno) && slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE}, errno)
+	missing := []unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE}
+	return errors.As(err, &errno) && slices.Contains(missing, errno) && !IsMountStale(err)
+}
+
+// IsMountStale tells whether an error means that the whole mount is stale, as after a restore of the metadata.
+func IsMountStale(err error) bool {
+	if !errors.Is(err, unix.ESTALE) {
+		return false
+	}
+	for err = unix.EINTR; err == unix.EINTR; {
+		err = unix.Statfs(".", &unix.Statfs_t{})
+	}
+	return err == unix.ESTALE
 }
 
 // Stat returns what lstat or fstat said.

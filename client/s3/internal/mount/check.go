@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"shoal-s3/internal/files"
 )
 
 // enterExisting insists on Shoal: elsewhere, syncing one directory says nothing about the others.
@@ -53,7 +55,7 @@ func statfs(stat *unix.Statfs_t) error {
 
 // IsDead tells whether an error comes from a mount that will never work again.
 func IsDead(err error) bool {
-	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)
+	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED) || files.IsMountStale(err)
 }
 
 // HasClusterKey goes by `shoal key list`, which no client key may run.
