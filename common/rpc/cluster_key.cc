@@ -1,6 +1,7 @@
 // The cluster's key file: made, read, saved.
 #include <fcntl.h>
 #include <openssl/rand.h>
+#include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -72,8 +73,12 @@ Status ParseKeySetting(std::string_view line, ClusterKey& key) {
 Error KeyError(int error, const std::string& path) {
   Error why = ErrnoError(error, "cannot read the cluster key " + path);
   if (why.code == ErrorCode::kNotFound) why.message += " (to create one: shoal key create " + path + ")";
-  if (why.code == ErrorCode::kAccessDenied)
-    why.message += " (only its owner can read it; servers run as the user shoal: chown shoal: " + path + ")";
+  if (why.code != ErrorCode::kAccessDenied) return why;
+  if (const passwd* servers = getpwnam("shoal"); servers && servers->pw_uid == geteuid()) {
+    why.message += " (servers run as the user shoal, who must own it: chown shoal: " + path + ")";
+  } else {
+    why.message += " (only its owner can read it; ask the administrator for a client key: shoal key client NAME)";
+  }
   return why;
 }
 

@@ -114,7 +114,7 @@ std::expected<ClusterKey, Failure> ClientSettings::LoadKey() const {
   if (loaded) return *loaded;
   return std::unexpected(Failure::Unreachable(
       loaded.error(), loaded.error().code == ErrorCode::kAccessDenied
-                          ? "run it as root, or name a key file of your own: --key FILE"
+                          ? "run it as root, or install a client key: shoal key install < FILE"
                           : "name the cluster's key file: --key FILE, or key= in the file of --config"));
 }
 
