@@ -10,7 +10,7 @@ add_library(shoal_client STATIC
   write/closed_files.cc write/writer.cc write/writer_append.cc write/writer_commit.cc write/writer_failures.cc
   write/writer_send.cc
   read/read_ahead.cc read/reader.cc read/reader_coded.cc
-  sync/fsync.cc sync/loss_check.cc sync/recall_sync.cc sync/sync_all.cc
+  sync/fsync.cc sync/loss_check.cc sync/own_sync.cc sync/recall_sync.cc sync/sync_all.cc
   cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/lease_keeper.cc cache/lock_table.cc
   cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/small_files.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc

@@ -128,15 +128,22 @@ void EngineImpl::Interrupt() {
   core.room.WakeAll();
 }
 
+void EngineImpl::InterruptWhenStalled(Duration patience, SteadyTime since) {
+  stall_timer_ = core.loop.RunAfter(patience - (Core::Now() - since), [this, patience, since] {
+    if (core.progressed > since) InterruptWhenStalled(patience, core.progressed);
+    else Interrupt();
+  });
+}
+
 Task<Status> EngineImpl::Stop(Duration timeout) {
   if (core.inheriting) Abandon();
-  std::unique_ptr<EventLoop::Timer> alarm = core.loop.RunAfter(timeout, [this] { Interrupt(); });
+  InterruptWhenStalled(timeout, Core::Now());
   uint64_t errors = core.write_errors.value();
   if (core.options.open_session && !core.session.closed()) {
     co_await writer.FlushAll();
     co_await core.session.EarlyAnswered();
   }
-  alarm.reset();
+  stall_timer_.reset();
   tick_.reset();
   core.stopping = true;
   pause.Stop();

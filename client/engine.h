@@ -126,8 +126,8 @@ class Engine {
 
   // Connects, opens the session and finds the root; waits up to options.timeout.
   Task<Status> Start();
-  // Writes out everything (waiting up to `timeout`), closes the session and the connections. Operations under way or
-  // begun later fail with kCancelled. The status is the first failure of writing out.
+  // Writes out everything, unless the servers take nothing for `timeout`, and closes the session and the connections.
+  // Operations under way or begun later fail with kCancelled. The status is the first failure of writing out.
   Task<Status> Stop(Duration timeout = 30s);
 
   // ---- from one process to the next, with options.journal (docs/internals/succession.md) ----
@@ -315,6 +315,12 @@ class Engine {
   // Writes out all of this client's data; then everything the cluster has acknowledged, to anyone, is made durable.
   // With `top`, only that file or the files below that directory need be, so servers that have none are not awaited.
   Task<Status> SyncAll(const Cred& cred, InodeId top = {});
+  // Makes all changes of this client durable, and asks nobody if they are. Write errors stay with their files.
+  // kTimeout: the cluster has made no progress for `patience`; the work goes on.
+  Task<Status> SyncOwn(Duration patience);
+  // Whether SyncOwn, or FlushAll, may have something to do.
+  bool HasUnsynced() const;
+  bool HasUnwritten() const;
   Task<Result<pb::ClusterStatusResponse>> ClusterStatus();
   Task<Result<pb::ListServersResponse>> ListServers();
   // By path from the file system's root (not subdir), or, with an empty path, by inode.

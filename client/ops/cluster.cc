@@ -40,6 +40,17 @@ Task<Status> Engine::SyncAll(const Cred& cred, InodeId top) {
   co_return Status{};
 }
 
+Task<Status> Engine::SyncOwn(Duration patience) { return impl_->own_sync.Sync(root(), patience); }
+
+bool Engine::HasUnsynced() const {
+  const Core& core = impl_->core;
+  return HasUnwritten() || !core.unsynced.empty() || core.unstable > 0 || core.session.HasUnsynced();
+}
+
+bool Engine::HasUnwritten() const {
+  return std::ranges::any_of(impl_->core.to_write, [](const StatePtr& state) { return !state->IsClean(); });
+}
+
 Task<Result<pb::ClusterStatusResponse>> Engine::ClusterStatus() {
   pb::ClusterStatusRequest request;
   Result<pb::ClusterStatusResponse> response =

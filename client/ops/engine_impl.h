@@ -21,6 +21,7 @@
 #include "client/state/locator.h"
 #include "client/sync/fsync.h"
 #include "client/sync/loss_check.h"
+#include "client/sync/own_sync.h"
 #include "client/sync/sync_all.h"
 #include "client/write/closed_files.h"
 #include "client/write/writer.h"
@@ -59,12 +60,14 @@ class EngineImpl final : private SessionListener {
   WriteAdmission admission{core, writer, opens, leases};
   WritePause pause{core, writer};
   SyncAll sync_all{core, losses};
+  OwnSync own_sync{core, writer, fsync, sync_all};
   Succession succession{*this, core};
 
  private:
   Task<Status> FindRoot(Engine& engine);
   void ArmTick();
   void Interrupt();
+  void InterruptWhenStalled(Duration patience, SteadyTime since);
 
   // ---- SessionListener: session_events.cc ----
   void FillOpen(pb::OpenSessionRequest& request) override;
@@ -93,7 +96,7 @@ class EngineImpl final : private SessionListener {
   Status key_allows_;  // an error with a key that is read-only
   Engine::Renew renew_;
   std::vector<std::pair<Hear, Request>> postponed_;  // the metaserver's, until Proceed
-  std::unique_ptr<EventLoop::Timer> tick_;
+  std::unique_ptr<EventLoop::Timer> tick_, stall_timer_;
 };
 
 }  // namespace shoal::client

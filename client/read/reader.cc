@@ -499,6 +499,7 @@ Task<Result<std::vector<uint64_t>>> Reader::ReadTable(StatePtr state, uint64_t i
       if (table.error().code != ErrorCode::kUnavailable) last = table.error();
     }
     Result<LocationPtr> again = co_await locator_.Refetch(state, index);
+    if (again && !(*again)->chunk && await_servers) co_return std::vector<uint64_t>();  // a hole by now
     if (!again || !(*again)->chunk) break;
     location = *again;
   }

@@ -75,6 +75,7 @@ class Session {
     key_user_.Show(&response);
     numbers_.Show(view, &response);
     if (txn) *txn = reply->txn;
+    if (IsSynced(response)) synced_ = std::max(synced_, reply->txn);
     co_return response;
   }
   // The same; `txn` gets the transaction that the answer rests on.
@@ -115,6 +116,8 @@ class Session {
   void SendNow();
   // Ends when all that were begun until now are answered.
   Task<void> EarlyAnswered() { return requests_.EarlyAnswered(); }
+  // The metaserver may not have all answered changes on its disk.
+  bool HasUnsynced() const { return unsynced_.last() > synced_; }
   // A number for an inode that an early call makes; none: there is none at the moment.
   InodeId NextInode();
 
@@ -158,6 +161,10 @@ class Session {
     bool quotas = false;
   };
 
+  // Whether the answer says that its transaction is durable.
+  static bool IsSynced(const pb::FsyncResponse& response) { return response.remaining_size() == 0; }
+  static bool IsSynced(const pb::SyncAllResponse&) { return true; }
+  static bool IsSynced(const google::protobuf::MessageLite&) { return false; }
   // Whether it is refused to a caller whose credentials are others now; then it is to be sent once more.
   bool Renew(ErrorCode refusal, const Cred& cred, CallKind kind, pb::Caller* caller);
   Task<Status> OpenSession(std::shared_ptr<Connection> connection);
@@ -179,6 +186,7 @@ class Session {
   ClusterClock clock_;
   InodeReservation inodes_;
   Unsynced unsynced_;
+  TxnId synced_;  // `unsynced_` learns of it only with the next keep-alive
   MetaLink link_;
   ReleaseSender releases_;
   KeepAliveSender keep_alive_;

@@ -37,6 +37,7 @@ struct Core {
   std::unordered_set<StatePtr> to_write;  // inodes with data gathered, on its way, or to be committed
   std::atomic<size_t> dirty_bytes{0};     // gathered or on its way; metrics are read by other threads
   WaitList room;                          // woken when dirty_bytes has fallen
+  SteadyTime progressed{};                // when servers last took or synced written data
   uint64_t next_seq = 1;                  // of write operations: order and write id
   uint32_t rotation;                      // spreads clients over replicas
   bool stopping = false;

@@ -133,6 +133,7 @@ Task<Status> Fsync::SyncLate(StatePtr state, bool tell) {
     Result<LocationPtr> synced = co_await SyncReplicas(state, chunk->index, location);
     if (!synced) co_return Fail(std::move(synced).error());
     chunk->disks.Sync(applied, (*synced)->version);
+    core_.progressed = Core::Now();
     if (tell && chunk->disks.AllSynced()) state->synced.insert(location->chunk);
   }
   co_return Status{};

@@ -271,6 +271,7 @@ void Writer::Refused(ChunkWriter& writer, const WriteOpPtr& op, ChunkVersion ver
 // Those at the front that are done.
 void Writer::Retire(ChunkWriter& writer) {
   while (!writer.queue.empty() && writer.queue.front()->done) {
+    core_.progressed = Core::Now();
     Credit(writer.queue.front()->bytes);
     writer.queue.front()->log.Clear();
     writer.queue.pop_front();

@@ -1,0 +1,89 @@
+#include "client/sync/own_sync.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace shoal::client {
+namespace {
+
+constexpr size_t kFewFiles = 256, kFilesAtOnce = 32;
+constexpr Duration kLookAtProgress = 250ms;
+
+}  // namespace
+
+// A round that is under way may not cover the latest changes, so callers share the next one.
+Task<Status> OwnSync::Sync(InodeId root, Duration patience) {
+  if (!next_) next_ = std::make_shared<std::optional<Status>>();
+  const Outcome outcome = next_;
+  if (!std::exchange(running_, true)) core_.tasks.Spawn(RunRounds(root));
+  for (SteadyTime since = Core::Now(); !*outcome;) {
+    // SYNC_ALL shows no progress, and has a time limit of its own.
+    const bool answers = in_sync_all_ && core_.session.connected() && !core_.session.Silent();
+    since = answers ? Core::Now() : std::max(since, core_.progressed);
+    if (Core::Now() - since >= patience)
+      co_return Fail(ErrorCode::kTimeout, fmt::format("the cluster has stored nothing for {} s", patience / 1s));
+    const auto alarm = core_.loop.RunAfter(kLookAtProgress, [this] { ended_.WakeAll(); });
+    co_await ended_.Wait();
+  }
+  co_return **outcome;
+}
+
+Task<void> OwnSync::RunRounds(InodeId root) {
+  while (const Outcome outcome = std::exchange(next_, nullptr)) {
+    *outcome = co_await Round(root);
+    ended_.WakeAll();
+  }
+  running_ = false;
+}
+
+Task<Status> OwnSync::Round(InodeId root) {
+  if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+  co_await writer_.FlushAll();
+  co_await core_.session.EarlyAnswered();
+  const Cred cred;
+  Status result;
+  std::vector<InodeId> files = UnsyncedFiles(kFewFiles + 1);
+  if (files.size() > kFewFiles) {
+    in_sync_all_ = true;
+    result = co_await sync_all_.Sync(cred);
+    in_sync_all_ = false;
+    co_return result;
+  }
+  TaskGroup group(core_.loop);
+  for (size_t i = std::min(files.size(), kFilesAtOnce); i > 0; --i) group.Spawn(SyncFiles(&files, &result));
+  co_await group.Join();
+  if (!core_.session.HasUnsynced()) co_return result;
+  pb::FsyncRequest request;  // the metaserver has one log, so any directory will do
+  request.set_inode(root.value);
+  CO_TRY(co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate));
+  co_return result;
+}
+
+std::vector<InodeId> OwnSync::UnsyncedFiles(size_t limit) const {
+  std::vector<InodeId> files;
+  for (const auto& [inode, state] : core_.states) {
+    if (!state->writers.AllSynced() || state->writers.HasUnstable()) files.push_back(inode);
+  }
+  for (auto closed = core_.unsynced.begin(); closed != core_.unsynced.end() && files.size() < limit; ++closed)
+    files.push_back(closed->first);
+  return files;
+}
+
+Task<void> OwnSync::SyncFiles(std::vector<InodeId>* left, Status* result) {
+  while (!left->empty()) {
+    const StatePtr state = core_.State(left->back());
+    left->pop_back();
+    ++state->pins;
+    const Status synced = co_await fsync_.Stabilize(state);
+    const bool gone =
+        !synced && (synced.error().code == ErrorCode::kStale || synced.error().code == ErrorCode::kNotFound);
+    if (!synced && !gone) *result = synced;
+    if (state->opens.count() == 0) state->locations.DropGrants();  // reporting a replica brings one
+    --state->pins;
+    core_.DropIfUnused(state);
+    if (gone) core_.unsynced.erase(state->inode);
+  }
+}
+
+}  // namespace shoal::client

@@ -1,0 +1,39 @@
+// OwnSync: makes this client's own changes durable, as sync(2) does for a machine.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "client/sync/fsync.h"
+#include "client/sync/sync_all.h"
+
+namespace shoal::client {
+
+// It syncs a few files one by one, and many with SYNC_ALL. Write errors stay with their files, for fsync and close.
+// Owner: EngineImpl; lives on its loop.
+class OwnSync {
+ public:
+  OwnSync(Core& core, Writer& writer, Fsync& fsync, SyncAll& sync_all)
+      : core_(core), writer_(writer), fsync_(fsync), sync_all_(sync_all), ended_(core.loop) {}
+
+  // See Engine::SyncOwn.
+  Task<Status> Sync(InodeId root, Duration patience);
+
+ private:
+  using Outcome = std::shared_ptr<std::optional<Status>>;
+  Task<void> RunRounds(InodeId root);
+  Task<Status> Round(InodeId root);
+  std::vector<InodeId> UnsyncedFiles(size_t limit) const;
+  Task<void> SyncFiles(std::vector<InodeId>* left, Status* result);
+
+  Core& core_;
+  Writer& writer_;
+  Fsync& fsync_;
+  SyncAll& sync_all_;
+  Outcome next_;  // of the round that has not begun; null: nobody waits for one
+  bool running_ = false, in_sync_all_ = false;
+  WaitList ended_;
+};
+
+}  // namespace shoal::client
