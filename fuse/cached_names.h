@@ -7,10 +7,16 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "fuse/ledger.h"
 
 namespace shoal::fuse {
+
+// For how long a name is lent: at first, and when the kernel soon asks for it again. A plain value.
+struct NameTimeouts {
+  Duration first, again;
+};
 
 // The kernel believes a name for some seconds after it was told of it, and can be made to ask sooner only name by name.
 // So each one is kept here until then. Owner: KernelCaches. On the mount's loop. No errors.
@@ -22,29 +28,46 @@ class CachedNames {
   static constexpr size_t kMax = 1'000'000;  // of some 130 bytes each
 
   explicit CachedNames(Ledger& ledger) : ledger_(ledger) {}
-  void Inherit() {
+  // `until`: when they have timed out.
+  void Inherit(Time until) {
     for (Record& record : ledger_.Inherit(RecordKind::kName)) {
       std::string name = record.text<uint64_t>();
-      Names& names = names_[InodeId(record.body<uint64_t>())];
-      size_ += names.try_emplace(std::move(name), std::move(record)).second;
+      const InodeId directory(record.body<uint64_t>());
+      size_ += names_[directory].try_emplace(std::move(name), Name{std::move(record)}).second;
+      Prolong(directory, until);
     }
   }
 
-  // The kernel is about to be told of it. False: it must not cache it.
-  bool Add(InodeId directory, const std::string& name, Time now) {
-    if (size_ >= kMax) return false;
+  // The kernel is about to be told of it. Gives its timeout; 0: the kernel must not cache it.
+  Duration Add(InodeId directory, const std::string& name, Time now, NameTimeouts timeouts) {
+    if (size_ >= kMax) return {};
     if (!shared_until_.empty()) {
       auto shared = shared_until_.find(directory);
-      if (shared != shared_until_.end() && now < shared->second) return false;
+      if (shared != shared_until_.end() && now < shared->second) return {};
     }
-    Insert(directory, name);
-    return true;
+    Time& told = Put(directory, name).told;
+    const bool timed_out = told == Time() || now - told >= timeouts.first;
+    const Duration timeout = timed_out && told != Time() && now - told < kSoon ? timeouts.again : timeouts.first;
+    if (timed_out) told = now;
+    Prolong(directory, now + timeout);
+    return timeout;
   }
   // The kernel may have cached it already.
-  void Insert(InodeId directory, const std::string& name) {
-    const auto [at, is_new] = names_[directory].try_emplace(name);
-    if (is_new) at->second = ledger_.Put(RecordKind::kName, directory.value, name);
-    size_ += is_new;
+  void Insert(InodeId directory, const std::string& name) { Put(directory, name); }
+  // A name of the directory may be believed until then.
+  void Prolong(InodeId directory, Time until) {
+    if (until > Until(directory)) until_[directory] = until;
+  }
+  Time Until(InodeId directory) const {
+    const auto found = until_.find(directory);
+    return found == until_.end() ? Time() : found->second;
+  }
+  std::vector<InodeId> CachedBeyond(Time time) const {
+    std::vector<InodeId> directories;
+    for (const auto& [directory, until] : until_) {
+      if (until > time) directories.push_back(directory);
+    }
+    return directories;
   }
   // The kernel has forgotten it. Whether it may have cached it.
   bool Remove(InodeId directory, const std::string& name) {
@@ -67,6 +90,8 @@ class CachedNames {
     const bool cached = moved || (exchange && replaced);
     if (cached) Insert(to, new_name);
     if (cached && exchange) Insert(from, name);
+    if (cached) Prolong(to, Until(from));
+    if (cached && exchange) Prolong(from, Until(to));
     return {cached, replaced};
   }
   // Others change the directory: what is to expire. To be asked again, until there is nothing: then Expired is called.
@@ -78,15 +103,19 @@ class CachedNames {
     if (it == names_.end()) return {};
     std::vector<std::string> names;
     names.reserve(it->second.size());
-    for (const auto& [name, record] : it->second) names.push_back(name);
+    for (const auto& [name, kept] : it->second) names.push_back(name);
     size_ -= names.size();
     expiring_[directory].merge(it->second);
     names_.erase(it);
     return names;
   }
-  void Expired(InodeId directory) { expiring_.erase(directory); }
+  void Expired(InodeId directory) {
+    expiring_.erase(directory);
+    until_.erase(directory);
+  }
   // The kernel knows nothing of the directory any more.
   void Forget(InodeId directory) {
+    until_.erase(directory);
     auto it = names_.find(directory);
     if (it == names_.end()) return;
     size_ -= it->second.size();
@@ -95,18 +124,29 @@ class CachedNames {
   size_t size() const { return size_; }
 
  private:
+  struct Name {
+    Record record;
+    Time told{};
+  };
+  Name& Put(InodeId directory, const std::string& name) {
+    const auto [at, is_new] = names_[directory].try_emplace(name);
+    if (is_new) at->second.record = ledger_.Put(RecordKind::kName, directory.value, name);
+    size_ += is_new;
+    return at->second;
+  }
   bool IsExpiring(InodeId directory, const std::string& name) const {
     auto it = expiring_.find(directory);
     return it != expiring_.end() && it->second.contains(name);
   }
 
   static constexpr size_t kMaxShared = 10'000;  // then those are left out whose time is over
+  static constexpr auto kSoon = std::chrono::seconds(15);
 
-  using Names = std::unordered_map<std::string, Record>;
+  using Names = std::unordered_map<std::string, Name>;
 
   Ledger& ledger_;
   std::unordered_map<InodeId, Names> names_, expiring_;
-  std::unordered_map<InodeId, Time> shared_until_;
+  std::unordered_map<InodeId, Time> shared_until_, until_;
   size_t size_ = 0;
 };
 

@@ -100,14 +100,12 @@ bool Call::Fail(const shoal::Error& error) {
 NameLease::NameLease(MountFs& fs, InodeId parent) : fs_(fs), parent_(parent), since_(fs.engine().LeaseClock()) {}
 bool NameLease::Holds() const { return !fs_.nodes().Several(parent_) && fs_.engine().HeldSince(parent_, since_); }
 
-bool NameLease::MayBeCached(const std::string& name, uint32_t thread) const {
-  if (name == client::kSnapshotListName) return false;  // it comes and goes without a recall
-  if (thread == 0 || !Holds() || !fs_.caches().MayCache(parent_, name)) return false;
-  fs_.caches().Answered(thread, parent_);
-  return true;
+Duration NameLease::MayBeCached(const std::string& name, uint32_t thread) const {
+  if (name == client::kSnapshotListName) return {};  // it comes and goes without a recall
+  return Holds() ? fs_.caches().MayCache(parent_, name, thread, false) : Duration();
 }
 
-bool Call::Entry(const client::Attr& attr, bool named) {
+bool Call::Entry(const client::Attr& attr, Duration named) {
   fuse_req_t req = Take(0);
   if (!req) return false;
   fuse_entry_param entry = ToEntry(*fs_, attr, named);
@@ -118,12 +116,13 @@ bool Call::Entry(const client::Attr& attr, bool named) {
   return sent;
 }
 
-bool Call::NoEntry(bool named) {
-  if (!named || !fs_->caches().names() || fs_->options().negative_timeout_seconds <= 0) return Error(ENOENT);
+bool Call::NoEntry(Duration named) {
+  const double seconds = NameSeconds(named, fs_->options().negative_timeout_seconds);
+  if (seconds <= 0) return Error(ENOENT);
   fuse_req_t req = Take(0);
   if (!req) return false;
   fuse_entry_param entry{};
-  entry.entry_timeout = CacheSeconds(fs_->options().negative_timeout_seconds);
+  entry.entry_timeout = seconds;
   return Sent(fuse_reply_entry(req, &entry));
 }
 
@@ -145,7 +144,7 @@ bool Call::Open(fuse_file_info* info) {
   return req && Sent(fuse_reply_open(req, info));
 }
 
-bool Call::Create(const client::Attr& attr, bool named, fuse_file_info* info) {
+bool Call::Create(const client::Attr& attr, Duration named, fuse_file_info* info) {
   fuse_req_t req = Take(0);
   if (!req) return false;
   fuse_entry_param entry = ToEntry(*fs_, attr, named);

@@ -11,6 +11,7 @@
 
 #include "client/base/attr.h"
 #include "common/base/buffer.h"
+#include "common/base/event_loop.h"
 #include "common/base/result.h"
 #include "fuse/creds.h"
 #include "fuse/fuse_api.h"
@@ -45,12 +46,12 @@ class Call {
   bool Error(int error);
   bool Fail(const shoal::Error& error);
   bool Answer(const Status& status) { return status ? Ok() : Fail(status.error()); }
-  // `named`: the name may be cached (NameLease).
-  bool Entry(const client::Attr& attr, bool named);
-  bool NoEntry(bool named);             // the name does not exist
+  // `named`: for so long the name may be cached (NameLease).
+  bool Entry(const client::Attr& attr, Duration named);
+  bool NoEntry(Duration named);         // the name does not exist
   bool Attr(const client::Attr& attr);  // of GETATTR, SETATTR, STATX
   bool Open(fuse_file_info* info);
-  bool Create(const client::Attr& attr, bool named, fuse_file_info* info);
+  bool Create(const client::Attr& attr, Duration named, fuse_file_info* info);
   bool Written(size_t bytes);
   bool Data(const Payload& payload);
   // The same by a worker, a moment later. Not for a short read, by which the kernel learns where the file ends.
@@ -92,8 +93,8 @@ class NameLease {
  public:
   NameLease(MountFs& fs, InodeId parent);
   bool Holds() const;
-  // The same for `name`, of which `thread` is about to be told: then the kernel may cache it.
-  bool MayBeCached(const std::string& name, uint32_t thread) const;
+  // The same for `name`, of which `thread` is about to be told: for how long the kernel may cache it.
+  Duration MayBeCached(const std::string& name, uint32_t thread) const;
 
  private:
   MountFs& fs_;

@@ -18,6 +18,9 @@ namespace {
 
 std::string EndName(const std::string& device) { return "shoal/mount/" + device; }
 std::string WriteOutName(const std::string& device) { return "shoal/write-out/" + device; }
+std::string ClusterName(const std::string& device, const std::string& cluster) {
+  return "shoal/cluster/" + device + "/" + cluster;
+}
 
 Status ListenAt(const std::string& name, int* fd) {
   *fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -27,8 +30,8 @@ Status ListenAt(const std::string& name, int* fd) {
   return Fail(ErrnoError(errno, "the mount's control socket"));
 }
 
-int ConnectTo(const std::string& name) {
-  const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+int ConnectTo(const std::string& name, int type = SOCK_STREAM) {
+  const int fd = socket(AF_UNIX, type | SOCK_CLOEXEC, 0);
   sockaddr_un address;
   const socklen_t size = FillAbstractName(address, name);
   if (fd >= 0 && connect(fd, reinterpret_cast<sockaddr*>(&address), size) == 0) return fd;
@@ -79,9 +82,14 @@ ControlSocket::~ControlSocket() {
   }
 }
 
-Status ControlSocket::Listen(EventLoop& loop, const std::string& device, std::function<void(Descriptor)> write_out) {
+Status ControlSocket::Listen(EventLoop& loop, const std::string& device, const std::string& cluster,
+                             std::function<void(Descriptor)> write_out) {
   TRY(ListenAt(EndName(device), &fd_));
   TRY(ListenAt(WriteOutName(device), &writes_fd_));
+  cluster_ = Descriptor(socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  sockaddr_un address;
+  const socklen_t size = FillAbstractName(address, ClusterName(device, cluster));
+  static_cast<void>(!bind(cluster_.get(), reinterpret_cast<sockaddr*>(&address), size));
   write_out_ = std::move(write_out);
   loop.WatchReadable(fd_, [this] { Accept(); });
   loop.WatchReadable(writes_fd_, [this] { AcceptWriteOut(); });
@@ -94,6 +102,7 @@ void ControlSocket::TellLoss(const Error& loss) {
 
 void ControlSocket::Release() {
   if (!write_out_) return;
+  cluster_ = Descriptor();
   Accept();
   AcceptWriteOut();
   const Descriptor null(open("/dev/null", O_RDWR | O_CLOEXEC));
@@ -116,6 +125,10 @@ void ControlSocket::Accept() {
     }
     connections_.push_back(connection);
   }
+}
+
+bool ServesCluster(const std::string& device, const std::string& cluster) {
+  return static_cast<bool>(Descriptor(ConnectTo(ClusterName(device, cluster), SOCK_DGRAM)));
 }
 
 void TellLoss(int socket, const Error& loss) {

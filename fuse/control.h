@@ -32,7 +32,8 @@ class ControlSocket {
 
   // `write_out` is given the connection of each who waits for that, to be closed when it is done.
   // Fails while a process whose mount had the same device number still has the names.
-  Status Listen(EventLoop& loop, const std::string& device, std::function<void(Descriptor)> write_out);
+  Status Listen(EventLoop& loop, const std::string& device, const std::string& cluster,
+                std::function<void(Descriptor)> write_out);
   // What could not be written, to all who wait for the end of this process.
   void TellLoss(const Error& loss);
   // The file system has ended: the next one with its device number may have the names. Who is connected stays so.
@@ -42,9 +43,13 @@ class ControlSocket {
   void Accept();
   void AcceptWriteOut();
   int fd_ = -1, writes_fd_ = -1;
+  Descriptor cluster_;  // for ServesCluster
   std::vector<int> connections_;
   std::function<void(Descriptor)> write_out_;
 };
+
+// Whether the process of the mount on `device` says that it serves this cluster. It never waits.
+bool ServesCluster(const std::string& device, const std::string& cluster);
 
 // The same to one who waits until all is written.
 void TellLoss(int socket, const Error& loss);

@@ -92,14 +92,18 @@ double AttrSeconds(const MountFs& fs, const client::Attr& attr) {
   return cached ? CacheSeconds(fs.options().attr_timeout_seconds) : 0;
 }
 
-fuse_entry_param ToEntry(const MountFs& fs, const client::Attr& attr, bool named) {
+double NameSeconds(Duration named, double wanted) {
+  return std::min(std::chrono::duration<double>(named).count(), wanted);
+}
+
+fuse_entry_param ToEntry(const MountFs& fs, const client::Attr& attr, Duration named) {
   fuse_entry_param entry{};
   entry.ino = fs.NodeOf(attr.inode);
   entry.generation = fs.nodes().GenerationOf(entry.ino);
   entry.attr = ToStat(attr);
   if (const int64_t* read = fs.FindAtime(attr.inode)) entry.attr.st_atim = ToTimespec(std::max(attr.atime_ns, *read));
   entry.attr_timeout = AttrSeconds(fs, attr);
-  if (named && fs.caches().names()) entry.entry_timeout = CacheSeconds(fs.options().entry_timeout_seconds);
+  entry.entry_timeout = NameSeconds(named, fs.options().entry_timeout_seconds);
   return entry;
 }
 

@@ -6,6 +6,7 @@
 #include <sys/statvfs.h>
 
 #include "client/base/attr.h"
+#include "common/base/event_loop.h"
 #include "fuse/fuse_api.h"
 
 namespace shoal::fuse {
@@ -28,8 +29,9 @@ struct StatxAnswer {
   struct statx stat;
 };
 StatxAnswer ToStatx(const client::Attr& attr, double valid_seconds);
-// `named`: the name may be cached, too.
-fuse_entry_param ToEntry(const MountFs& fs, const client::Attr& attr, bool named);
+// `named`: for so long the name may be cached.
+fuse_entry_param ToEntry(const MountFs& fs, const client::Attr& attr, Duration named);
+double NameSeconds(Duration named, double wanted);
 // How long the kernel may cache what is under a lease: less than what is left of this client's session when it is told,
 // so that a mount that hangs does not show old things for longer than others wait for it.
 double CacheSeconds(double wanted);

@@ -27,14 +27,17 @@ struct MountInfo {
   // leave both 0.
   uint64_t snapshot;
   uint64_t origin_inode;
-  char reserved[1008];
+  // The roots in /proc/PID/mountinfo begin with so many components that are none of the cluster (fuse/attach.h).
+  uint32_t levels_above;
+  char reserved[1004];
 };
 
 inline constexpr unsigned long kIoctlMountInfo = _IOR('S', 0xa1, MountInfo);
 // Writes out all that this mount has gathered; then everything that the cluster has acknowledged to anyone is made
 // durable.
 inline constexpr unsigned long kIoctlSyncAll = _IO('S', 0xa2);
-// Only writes out, and waits at most ten seconds for it (ETIMEDOUT). Write errors are left for fsync and close.
+// Only writes out. ETIMEDOUT after ten seconds, or after two in which nothing was stored. Write errors are left for
+// fsync and close.
 inline constexpr unsigned long kIoctlFlushAll = _IO('S', 0xa3);
 
 }  // namespace shoal::fuse

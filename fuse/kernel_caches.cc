@@ -10,25 +10,18 @@
 #include <cerrno>
 
 #include "common/base/fault_point.h"
-#include "common/os/system_calls.h"
 #include "fuse/convert.h"
 #include "fuse/mount_fs.h"
-#include "fuse/mount_table.h"
 
 namespace shoal::fuse {
 namespace {
 
 constexpr int kNotifyIncEpoch = 8;  // newer than the headers that Debian 12 compiles with
 constexpr size_t kMaxThreads = 256;
-constexpr Duration kLocked = 5ms;    // pages that are not dropped by then are locked by a write that waits itself
-constexpr Duration kUnlocked = 1s;   // pages that nothing has locked for long are dropped by then
-constexpr Duration kTakenIn = 10ms;  // a listing's reader has run by then
+constexpr Duration kLocked = 5ms;   // pages that are not dropped by then are locked by a write that waits itself
+constexpr Duration kUnlocked = 1s;  // pages that nothing has locked for long are dropped by then
 constexpr Duration kAskAgain = 1ms;
-constexpr Duration kNamesLocked = 50ms;  // so long no creation takes that waits for nobody here
-constexpr size_t kNamesAtOnce = 1000;    // expire in a few milliseconds
-constexpr uint32_t kExpireOnly = 1;      // FUSE_EXPIRE_ONLY, protocol 7.38
-constexpr size_t kManyAnswered = 1000;
-constexpr uint64_t kTakenInNs = 100'000;      // of processor time, in which a thread takes an answer in
+constexpr uint32_t kExpireOnly = 1;           // FUSE_EXPIRE_ONLY, protocol 7.38
 constexpr Duration kGivenUp = 10s;            // so long nobody waits for a processor
 const int64_t kPage = sysconf(_SC_PAGESIZE);  // up to 64 KiB on arm64
 
@@ -72,21 +65,24 @@ KernelCaches::KernelCaches(MountFs& fs)
     : fs_(fs),
       paged_(fs.ledger(), RecordKind::kPaged),
       cached_(fs.ledger()),
+      answered_(fs.loop(), cached_),
       dead_(fs.ledger(), RecordKind::kDead),
       changed_(fs.loop()),
       alive_(std::make_shared<bool>(true)) {}
 
 KernelCaches::~KernelCaches() { Stop(); }
 
-void KernelCaches::Start(int fd, uint32_t kernel_minor) {
+void KernelCaches::Start(int fd, KernelTraits kernel) {
   fd_ = fd;
+  kernel_ = kernel;
   const MountOptions& options = fs_.options();
-  kernel_ = TraitsOf(kernel_minor, LinuxRelease());
-  names_ = kernel_.forgets_names && (options.entry_timeout_seconds > 0 || options.negative_timeout_seconds > 0);
+  const double seconds = CacheSeconds(std::max(options.entry_timeout_seconds, options.negative_timeout_seconds));
+  longest_name_ = std::chrono::ceil<Duration>(std::chrono::duration<double>(seconds));
+  names_ = seconds > 0;
 }
 
 void KernelCaches::Inherit() {
-  cached_.Inherit();
+  InheritNames();
   InheritPlaces();
 }
 
@@ -129,11 +125,6 @@ void KernelCaches::Stop() {
   threads_.clear();
 }
 
-void KernelCaches::Listed(InodeId directory) {
-  listed_ = directory;
-  listed_at_ = std::chrono::steady_clock::now();
-}
-
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (fd_ < 0 || LEFT_OUT("mount:drop")) co_return;
   const SteadyTime begin = std::chrono::steady_clock::now();
@@ -155,79 +146,6 @@ Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (directory && *alive_ && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
 }
 
-Task<void> KernelCaches::ExpireNames(InodeId directory) {
-  while (!expiring_.insert(directory).second && *alive_) co_await changed_.Wait();
-  while (*alive_) {
-    co_await WaitForAnswered(directory);
-    std::vector<std::string> names = cached_.Take(directory, std::chrono::steady_clock::now());
-    if (!names.empty()) co_await Expire(directory, std::move(names));
-    // Meanwhile a rename may have taken one along, or somebody removed one and not run since.
-    else if (std::ranges::none_of(answered_, [&](const auto& one) { return one.second.directory == directory; })) break;
-  }
-  cached_.Expired(directory);
-  expiring_.erase(directory);
-  changed_.WakeAll();
-}
-
-Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> names) {
-  while (!names.empty() && *alive_) {
-    const size_t count = std::min(names.size(), kNamesAtOnce);
-    Call call;
-    call.nodes = fs_.NodesOf(directory);
-    call.names.assign(std::make_move_iterator(names.end() - static_cast<ptrdiff_t>(count)),
-                      std::make_move_iterator(names.end()));
-    names.resize(names.size() - count);
-    const std::vector<CallPtr> calls = {Begin(std::move(call))};
-    co_await WaitFor(calls, kNamesLocked);
-    if (AreDone(calls)) continue;
-    // Names of a listing count as new when the kernel takes them in, not when it asked.
-    const Duration since = std::chrono::steady_clock::now() - listed_at_;
-    if (listed_ == directory && since < kTakenIn) co_await fs_.loop().Sleep(kTakenIn - since);
-    if (DropNames()) co_return;
-    DropAttributes(directory);  // a mount that is cut off then lets no path through it
-    co_await WaitFor(calls, NameTimeout());
-    if (!AreDone(calls)) co_return;  // all have timed out
-  }
-}
-
-void KernelCaches::Removed(InodeId directory, const std::string& name, uint32_t thread) {
-  if (thread == 0 || !cached_.Remove(directory, name)) return;  // 0: it can't be seen whether it has run
-  Answered(thread, directory);
-}
-
-bool KernelCaches::Moved(InodeId from, const std::string& name, InodeId to, const std::string& new_name, bool exchange,
-                         uint32_t thread) {
-  const CachedNames::Change change = cached_.Move(from, name, to, new_name, exchange || thread == 0);
-  if (thread != 0 && (change.moved || change.replaced)) Answered(thread, change.moved ? from : to);
-  return change.moved;
-}
-
-void KernelCaches::Answered(uint32_t thread, InodeId directory) {
-  const SteadyTime now = std::chrono::steady_clock::now();
-  if (answered_.size() >= kManyAnswered)
-    std::erase_if(answered_, [now](const auto& one) { return now - one.second.at > kGivenUp; });
-  answered_[thread] = {directory, now};
-}
-
-// When the kernel asks for a name that it knows, it takes the answer in without a lock (fuse_dentry_revalidate() in
-// Linux's fs/fuse/dir.c). Who has got one and not run since would cache then what expires now.
-Task<void> KernelCaches::WaitForAnswered(InodeId directory) {
-  std::vector<uint32_t> threads;
-  std::erase_if(answered_, [&](const auto& one) {
-    if (one.second.directory == directory) threads.push_back(one.first);
-    return one.second.directory == directory;
-  });
-  const SteadyTime begin = std::chrono::steady_clock::now();
-  for (uint32_t thread : threads) {
-    const std::optional<uint64_t> first = RunTime(thread);
-    for (std::optional<uint64_t> now = first; now && *now < *first + kTakenInNs; now = RunTime(thread)) {
-      const Duration since = std::chrono::steady_clock::now() - begin;
-      if (since > kGivenUp || (*now == 0 && since > kTakenIn)) break;
-      co_await fs_.loop().Sleep(kAskAgain);
-    }
-  }
-}
-
 bool KernelCaches::DropAttributes(InodeId directory) {
   bool dropped = true;
   for (uint64_t node : fs_.NodesOf(directory)) {
@@ -241,20 +159,7 @@ void KernelCaches::Exposed(const client::Attr& last) {
   if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
 }
 
-bool KernelCaches::DropNames() {
-  if (!names_) return true;
-  if (HasNestedMounts(fs_.device())) return false;
-  Send(fd_, kNotifyIncEpoch, nullptr, 0);
-  return true;
-}
-
-Duration KernelCaches::NameTimeout() const {
-  const MountOptions& options = fs_.options();
-  const double seconds = CacheSeconds(std::max(options.entry_timeout_seconds, options.negative_timeout_seconds));
-  return std::chrono::ceil<Duration>(std::chrono::duration<double>(seconds)) + kTakenIn;
-}
-
-Task<void> KernelCaches::OutwaitNames() { co_await fs_.loop().Sleep(NameTimeout()); }
+void KernelCaches::SendNewEpoch() const { Send(fd_, kNotifyIncEpoch, nullptr, 0); }
 
 Task<void> KernelCaches::OnThread(std::function<void()> work) {
   Call what;
@@ -384,6 +289,11 @@ Task<bool> KernelCaches::DropPages(InodeId inode) {
   }
   co_await WaitFor(locked, kLocked);
   co_return std::ranges::all_of(calls, &Call::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));
+}
+
+Task<void> KernelCaches::WaitFor(Duration limit) {
+  const auto timer = fs_.loop().RunAfter(limit, [this] { changed_.WakeAll(); });
+  co_await changed_.Wait();
 }
 
 Task<void> KernelCaches::WaitFor(const std::vector<CallPtr>& calls, Duration limit) {

@@ -17,6 +17,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/under_way.h"
 #include "common/rpc/rpc.h"
+#include "fuse/answered_threads.h"
 #include "fuse/cached_names.h"
 #include "fuse/kernel_traits.h"
 #include "fuse/path_walks.h"
@@ -29,19 +30,22 @@ class MountFs;
 // notifications on /dev/fuse drop them.
 //
 // Names expire: the kernel asks for them again, and keeps those that are still true. It must not drop one that is in
-// use: an open file would be called "(deleted)", and an overlay on top of this mount would get ESTALE for ever. That
+// use: an open file would be called "(deleted)", and an overlay on top of this mount would get ESTALE for ever. Expiry
 // waits for the lock of the directory, which a creation holds that may itself wait for another mount. Then all names of
-// the mount are dropped at once, which waits for nothing (FUSE_NOTIFY_INC_EPOCH, protocol 7.44 of Linux 6.16), unless
-// that would unmount something. Other kernels (KernelTraits) cache no names. Dropping pages waits for requests that
-// have them locked. So this has threads of its own, and the loop goes on answering. Owner: MountFs; on the loop. No
-// errors: what the kernel does not know it has not cached.
+// the mount are dropped at once, which waits for nothing, unless that would unmount something. Where either can't be
+// done (KernelTraits), names get short timeouts, which a recall waits out.
+//
+// Dropping pages waits for requests that have them locked. So this has threads of its own, and the loop goes on
+// answering. Owner: MountFs; on the loop. No errors: what the kernel does not know it has not cached.
 class KernelCaches : public client::Caches {
  public:
   explicit KernelCaches(MountFs& fs);
   ~KernelCaches() override;
   // The kernel and the mount have agreed.
-  void Start(int fd, uint32_t kernel_minor);
+  void Start(int fd, KernelTraits kernel);
   void Inherit();
+  // Tries expiry in a directory of the mount, given by its path. Until that has worked, names are waited out.
+  Task<void> ProbeExpiry(std::string directory, bool is_kernel_root);
   // A thread has yet to come back from there.
   bool WaitsForKernel() const { return calls_ > 0; }
   // A request is about to fail that a crashed worker may have done: the kernel is made to forget what that would have
@@ -52,18 +56,11 @@ class KernelCaches : public client::Caches {
   Task<void> SettleDoubts();
   // After the descriptor was cut: nothing waits any more.
   void Stop();
-  // Whether names may be cached: the kernel can be told to forget them.
-  bool names() const { return names_; }
-  // Whether the kernel may cache a name that it is about to be told of; it is dropped with the directory's lease.
-  bool MayCache(InodeId directory, const std::string& name) {
-    return names_ && cached_.Add(directory, name, std::chrono::steady_clock::now());
-  }
-  // `thread` gets the answer, and caches it when it runs.
-  void Answered(uint32_t thread, InodeId directory);
-  // It asks for something else: so it has.
-  void Heard(uint32_t thread) {
-    if (!answered_.empty()) answered_.erase(thread);
-  }
+  // For how long the kernel may cache a name of which `thread` is about to be told, perhaps in a listing; 0: not at
+  // all. It is taken back with the directory's lease.
+  Duration MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed);
+  // It asks for something else, so it has taken its last answer in.
+  void Heard(uint32_t thread) { answered_.Heard(thread); }
   // The kernel forgets the name when `thread`, which has removed it, is told so and runs.
   void Removed(InodeId directory, const std::string& name, uint32_t thread);
   // The same for a rename. Whether the kernel takes a cached name along.
@@ -92,11 +89,13 @@ class KernelCaches : public client::Caches {
   // The same, and waits for a moment. False: the kernel may not have it yet, as a write has locked the last page.
   Task<bool> ExtendNow(InodeId file, uint64_t size);
 
-  // All names, those in use, too: they are looked up again. False: not done, as something is mounted inside this mount,
-  // and the kernel would unmount it with the name that leads there.
+  // All names, those in use, too: they are looked up again. False: the kernel can't, or something is mounted inside
+  // this mount, and the kernel would unmount it with the name that leads there.
   bool DropNames();
-  // Returns when all names that the kernel has cached until now have timed out.
-  Task<void> OutwaitNames();
+  // Returns when the names that the kernel has cached in the directory until now have timed out.
+  Task<void> OutwaitNames(InodeId directory);
+  // Expires the names that were cached in reliance on DropNames.
+  Task<void> ShortenNames();
   // Runs what may wait for answers of the loop, and waits for it.
   Task<void> OnThread(std::function<void()> work);
 
@@ -128,6 +127,8 @@ class KernelCaches : public client::Caches {
   void Forgotten(InodeId inode) { cached_.Forget(inode); }
 
  private:
+  static constexpr Duration kNamesLocked = 50ms;  // so long no creation takes that waits for nobody here
+
   struct Call {
     uint64_t node = 0;
     int64_t offset = 0, length = 0;  // as FUSE_NOTIFY_INVAL_INODE: -1: no pages; length 0: to the end
@@ -149,7 +150,9 @@ class KernelCaches : public client::Caches {
   bool DropAttributes(InodeId directory);
   Task<void> ExpireNames(InodeId directory);
   Task<void> Expire(InodeId directory, std::vector<std::string> names);
-  Task<void> WaitForAnswered(InodeId directory);
+  Duration TimeLeft(InodeId directory) const;
+  void SendNewEpoch() const;
+  void InheritNames();
   void InheritPlaces();
   enum class Move { kNone, kTry, kRefused };
   Task<Move> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
@@ -161,7 +164,7 @@ class KernelCaches : public client::Caches {
   bool BeginAroundWaiting(InodeId inode, std::vector<CallPtr>* calls, std::vector<CallPtr>* locked);
   void BeginAround(InodeId inode, const std::vector<int64_t>& pages, std::vector<CallPtr>* calls,
                    std::vector<CallPtr>* locked);
-  Duration NameTimeout() const;
+  Task<void> WaitFor(Duration limit);  // or for any change
   Task<void> WaitFor(const std::vector<CallPtr>& calls, Duration limit);
   void Work();
   void Notify(Call& call) const;
@@ -170,17 +173,16 @@ class KernelCaches : public client::Caches {
 
   MountFs& fs_;
   int fd_ = -1;
-  bool names_ = false;
+  bool names_ = false;  // the options let it cache some
+  bool expiry_works_ = false;
+  Duration longest_name_{};
+  SteadyTime inherited_until_{};  // a predecessor may have lent names until then
   KernelTraits kernel_;
   SavedSet paged_;  // files, by number
   CachedNames cached_;
   std::unordered_set<InodeId> expiring_;  // directories
-  struct Answer {
-    InodeId directory;
-    SteadyTime at{};
-  };
-  std::unordered_map<uint32_t, Answer> answered_;  // by thread
-  InodeId listed_;                                 // the directory listed last, and when
+  AnsweredThreads answered_;
+  InodeId listed_;  // the directory listed last, and when
   SteadyTime listed_at_{};
   struct Spot {
     uint64_t parent = 0;

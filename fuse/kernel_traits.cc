@@ -1,23 +1,23 @@
 #include "fuse/kernel_traits.h"
 
-#include "common/os/system_calls.h"
+#include "common/base/fault_point.h"
 
 namespace shoal::fuse {
 namespace {
 
-constexpr uint32_t kExpireMinor = 38;  // Linux 6.2
-constexpr uint32_t kEpochMinor = 44;   // Linux 6.16: FUSE_NOTIFY_INC_EPOCH
+constexpr uint64_t kHasExpireOnly = 1ull << 35;  // newer than the headers of some Debian 12 systems
+constexpr uint32_t kEpochMinor = 44;             // Linux 6.16
+// Linux 6.6 drops them only before the write, so a reader can bring the old bytes back. 7.2 mends that, but speaks the
+// protocol of 6.18.
+constexpr uint32_t kDropsOverwrittenMinor = 46;
 
 }  // namespace
 
-KernelTraits TraitsOf(uint32_t minor, const std::string& release) {
-  // FUSE_NOTIFY_INVAL_ENTRY skips negative entries and does not wait for pending lookups: from Linux's commit
-  // c9ba789dad15 to the revert that begins with c12bbaf7c2d1.
-  const bool skips_names = IsLinuxAtLeast(6, 19, release) && !IsLinuxAtLeast(7, 2, release);
-  return {.expires_names = minor >= kExpireMinor,
-          .forgets_names = minor >= kEpochMinor && !skips_names,
-          // Linux 6.6 drops them only before the write, so a reader can bring the old bytes back.
-          .keeps_overwritten = !IsLinuxAtLeast(7, 2, release)};
+KernelTraits TraitsOf(uint32_t minor, uint64_t flags) {
+  const bool expires = (flags & kHasExpireOnly) != 0 && !LEFT_OUT("mount:expiry");
+  return {.expires_names = expires,
+          .forgets_names = expires && minor >= kEpochMinor && !LEFT_OUT("mount:epoch"),
+          .keeps_overwritten = minor < kDropsOverwrittenMinor};
 }
 
 }  // namespace shoal::fuse

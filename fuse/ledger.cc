@@ -17,8 +17,8 @@ namespace {
 
 constexpr size_t kSegmentBytes = 1 << 20;
 constexpr off_t kFirstTexts = 256, kSecondTexts = kSegmentBytes / 2;
-constexpr uint64_t kLedgerMagic = 0x72656764656c6853;  // "Shledger"
-constexpr uint32_t kLedgerVersion = 1;
+constexpr uint64_t kLedgerMagic = 0x72656764656c6853;              // "Shledger"
+constexpr uint32_t kLedgerVersion = 1, kLedgerVersionWithTop = 2;  // they differ in nothing else
 constexpr std::array kFactTexts = {&MountFacts::mountpoint, &MountFacts::subdir, &MountFacts::device,
                                    &MountFacts::cluster,    &MountFacts::init,   &MountFacts::flags,
                                    &MountFacts::key};
@@ -54,10 +54,11 @@ Result<MountFacts> ReadFacts(std::span<const Descriptor> estate) {
   const auto incomplete = [] { return Fail(ErrorCode::kNotSupported, "the mount's saved state is incomplete"); };
   LedgerHeader header;
   if (pread(memory, &header, sizeof header, 0) != sizeof header || header.magic != kLedgerMagic) return incomplete();
-  if (header.version != kLedgerVersion)
+  if (header.version != kLedgerVersion && header.version != kLedgerVersionWithTop)
     return Fail(ErrorCode::kNotSupported, "the mount's saved state is of a newer version of Shoal");
   MountFacts facts;
   facts.shared = header.shared != 0;
+  facts.has_top = header.version == kLedgerVersionWithTop;
   off_t offset = header.texts;
   for (size_t i = 0; i < kFactTexts.size(); ++i) {
     std::string& text = facts.*kFactTexts[i];
@@ -69,7 +70,8 @@ Result<MountFacts> ReadFacts(std::span<const Descriptor> estate) {
 }
 
 void Ledger::WriteFacts(const MountFacts& facts) {
-  LedgerHeader header{.magic = kLedgerMagic, .version = kLedgerVersion, .shared = facts.shared};
+  LedgerHeader header{
+      .magic = kLedgerMagic, .version = facts.has_top ? kLedgerVersionWithTop : kLedgerVersion, .shared = facts.shared};
   std::string bytes;
   for (size_t i = 0; i < kFactTexts.size(); ++i) {
     header.sizes[i] = (facts.*kFactTexts[i]).size();

@@ -38,10 +38,11 @@ enum class RecordKind : uint32_t {
 // All but the key are settled when a mount begins. A plain value.
 struct MountFacts {
   std::string mountpoint, subdir, device, cluster;
-  std::string init;     // the kernel's INIT request
-  std::string flags;    // KernelFlags
-  std::string key;      // the one in use, as in a key file
-  bool shared = false;  // by several mounts (sharing.h)
+  std::string init;      // the kernel's INIT request
+  std::string flags;     // KernelFlags
+  std::string key;       // the one in use, as in a key file
+  bool shared = false;   // by several mounts (sharing.h)
+  bool has_top = false;  // attach.h
 };
 
 // The places in an estate (keeper/channel.h).

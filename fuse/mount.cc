@@ -3,9 +3,11 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <linux/magic.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,6 +17,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <thread>
 
 #include "common/base/held_file.h"
 #include "common/base/log.h"
@@ -24,6 +27,7 @@
 #include "fuse/mount_process.h"
 #include "fuse/mount_table.h"
 #include "fuse/remount.h"
+#include "fuse/systemd/units.h"
 
 namespace shoal::fuse {
 namespace {
@@ -82,10 +86,23 @@ Result<MountOptions> Prepare(const MountOptions& given) {
   return options;
 }
 
+// The keeper of a mount that has just been unmounted may not have ended yet.
 Result<PidFile> TakePidFile(const std::string& path) {
   if (path.empty()) return PidFile();
-  return PidFile::Take(path);
+  for (Duration waited = 0s;; waited += 10ms) {
+    Result<PidFile> taken = PidFile::Take(path);
+    if (taken || taken.error().code != ErrorCode::kBusy || waited >= 2s) return taken;
+    std::this_thread::sleep_for(10ms);
+  }
 }
+
+bool IsAutomounted(const std::string& mountpoint) {
+  const Descriptor place(open(mountpoint.c_str(), O_PATH | O_CLOEXEC));
+  struct statfs fs {};
+  return fstatfs(place.get(), &fs) == 0 && fs.f_type == AUTOFS_SUPER_MAGIC;
+}
+
+bool LeavesCaller(MountCaller caller) { return caller == MountCaller::kMountUnit || caller == MountCaller::kOther; }
 
 // One that is opened again on SIGHUP.
 Status StartHeldLog(const std::string& path, const std::string& level) {
@@ -94,11 +111,15 @@ Status StartHeldLog(const std::string& path, const std::string& level) {
   return {};
 }
 
-// What the daemon tells the command, and with what the file system is still to be mounted (-1: it is).
-void Tell(int socket, const Status& status, int fuse = -1) { SendDescriptor(socket, EncodeStatus(status), fuse); }
+// What the daemon tells the command.
+void Tell(int socket, const Status& status) { SendDescriptor(socket, EncodeStatus(status), -1); }
+void Tell(int socket, const Attachment& attachment) {
+  SendDescriptor(socket, EncodeStatus({}) + static_cast<char>(attachment.place), attachment.descriptor.get());
+}
 
-[[noreturn]] void RunDaemon(const MountOptions& options, int socket) {
-  setsid();
+[[noreturn]] void RunDaemon(const MountOptions& options, MountCaller caller, int socket) {
+  // Until it is mounted, autofs lets only its daemon's process group at the directory.
+  if (!IsAutomounted(options.mountpoint)) setsid();
   CloseInherited();
   if (chdir("/") != 0) _exit(1);
   Status log = StartMountLog(options);
@@ -106,16 +127,17 @@ void Tell(int socket, const Status& status, int fuse = -1) { SendDescriptor(sock
     Tell(socket, log);
     _exit(1);
   }
+  if (LeavesCaller(caller)) MoveToScope(getpid(), options.mountpoint);
   bool usable = false;
   Status result;
   if (auto pid_file = TakePidFile(options.pid_file); !pid_file) {
     result = Fail(std::move(pid_file).error());
   } else {
-    auto on_usable = [&](int fuse) {
+    auto on_usable = [&](Attachment attachment) {
       usable = true;
       LeaveTerminal();
-      Tell(socket, {}, fuse);
-      if (fuse < 0) shutdown(socket, SHUT_RDWR);
+      Tell(socket, attachment);
+      if (!attachment.descriptor) shutdown(socket, SHUT_RDWR);
     };
     result = Keeper(options, on_usable, socket).Run(Inheritance());
   }
@@ -132,7 +154,7 @@ std::string AddressList(const MountOptions& options) {
 }
 
 // Waits for what the daemon tells, and gives what came with it.
-Result<Descriptor> WaitForDaemon(const MountOptions& options, int socket, pid_t child) {
+Result<Attachment> WaitForDaemon(const MountOptions& options, MountCaller caller, int socket, pid_t child) {
   std::string text;
   Descriptor fuse;
   bool hinted = false;
@@ -142,6 +164,7 @@ Result<Descriptor> WaitForDaemon(const MountOptions& options, int socket, pid_t 
     if (n < 0 && errno == EINTR) continue;
     if (n == 0) {
       hinted = true;
+      if (caller == MountCaller::kMountUnit && !IsAutomounted(options.mountpoint)) RetryMountUnit(options.mountpoint);
       auto seconds = std::chrono::duration_cast<std::chrono::seconds>(options.timeout).count();
       std::fprintf(stderr, "Waiting for the metaserver at %s (for up to %lld s; Ctrl-C cancels)\n",
                    AddressList(options).c_str(), static_cast<long long>(seconds));
@@ -157,7 +180,7 @@ Result<Descriptor> WaitForDaemon(const MountOptions& options, int socket, pid_t 
     if (got < 0 && errno == EINTR) continue;
     if (got <= 0) break;
     text.append(part, static_cast<size_t>(got));
-    if (text.starts_with("0 ")) return fuse;
+    if (text.starts_with("0 ")) return Attachment{std::move(fuse), static_cast<Place>(text.back())};
   }
   int status = 0;
   waitpid(child, &status, 0);
@@ -168,10 +191,12 @@ Result<Descriptor> WaitForDaemon(const MountOptions& options, int socket, pid_t 
   return Fail(DecodeStatus(text).error());
 }
 
-Status RunInForeground(const MountOptions& options, Inheritance inheritance) {
+Status RunInForeground(const MountOptions& options, MountCaller caller, Inheritance inheritance) {
   TRY(StartMountLog(options));
   TRY_ASSIGN(PidFile pid_file, TakePidFile(options.pid_file));
-  auto on_usable = [&options](int) {
+  if (LeavesCaller(caller)) MoveToScope(getpid(), options.mountpoint);
+  auto on_usable = [&options, caller](Attachment) {
+    if (LeavesCaller(caller)) ApplyOrder(options.mountpoint);
     if (!options.socket.empty()) std::puts("ready");
     std::fflush(stdout);
   };
@@ -179,7 +204,7 @@ Status RunInForeground(const MountOptions& options, Inheritance inheritance) {
 }
 
 // `again`: the daemon has found a file system, and this could not mount it.
-Status RunInBackground(const MountOptions& options, bool* again) {
+Status TryInBackground(const MountOptions& options, MountCaller caller, bool* again) {
   int sockets[2];
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0) return Fail(ErrnoError(errno, "socketpair"));
   std::fflush(nullptr);
@@ -187,16 +212,34 @@ Status RunInBackground(const MountOptions& options, bool* again) {
   if (child < 0) return Fail(ErrnoError(errno, "fork"));
   if (child == 0) {
     close(sockets[0]);
-    RunDaemon(options, sockets[1]);
+    RunDaemon(options, caller, sockets[1]);
   }
   close(sockets[1]);
   const Descriptor waiting(sockets[0]);  // the daemon goes by its end
-  Result<Descriptor> fuse = WaitForDaemon(options, waiting.get(), child);
-  if (!fuse) return Fail(std::move(fuse).error());
-  if (!*fuse) return {};
-  Status attached = Attach(std::move(*fuse), options);
+  TRY_ASSIGN(Attachment attachment, WaitForDaemon(options, caller, waiting.get(), child));
+  if (!attachment.descriptor) return {};
+  Status attached = Attach(std::move(attachment), options);
   *again = !attached;
   return attached;
+}
+
+Status RunInBackground(MountOptions options, MountCaller caller) {
+  if (caller == MountCaller::kSupervisor) options.why_not_shared = "a service supervises it";
+  // The unit's own time limit counts.
+  const bool endless = caller == MountCaller::kMountUnit && options.timeout == kMountTimeout;
+  for (int failures = 0;;) {
+    bool again = false;
+    const Status status = TryInBackground(options, caller, &again);
+    if (!status && !again && endless && status.error().code == ErrorCode::kTimeout) continue;
+    TRY(again ? Status() : status);
+    if (!again) break;
+    if (++failures < kTries) continue;
+    options.attach = false;  // the process mounts by itself, which works or says what is wrong
+    options.why_not_shared = "that has failed (" + status.error().message + ")";
+  }
+  if (LeavesCaller(caller)) ApplyOrder(options.mountpoint);
+  // libfuse doesn't know the word, and the kernel asks the mount while it changes that.
+  return options.nosymfollow ? Remount(options.mountpoint, "nosymfollow") : Status();
 }
 
 }  // namespace
@@ -212,25 +255,20 @@ Status StartMountLog(const MountOptions& options) {
 }
 
 Status RunMount(const MountOptions& given) {
-  TRY_ASSIGN(MountOptions options, Prepare(given));
+  TRY_ASSIGN(const MountOptions options, Prepare(given));
   TRY_ASSIGN(Inheritance inheritance, FindInheritance(options));
   if (inheritance.estate.empty()) {
     TRY(CheckMountpoint(options));
   }
-  TRY_ASSIGN(const ClusterKey key, ClusterKey::Load(options.key_file));
-  if (!key.identity.empty()) options.share = false;  // others may do other things
+  TRY(ClusterKey::Load(options.key_file));
   if (options.nosymfollow && (options.foreground || geteuid() != 0))
     return Fail(ErrorCode::kInvalidArgument, "mount option 'nosymfollow' takes root, and a mount in the background");
-  if (options.foreground) return RunInForeground(options, std::move(inheritance));
-  Status status;
-  for (int i = 1; i <= kTries + 1; ++i) {
-    options.share = options.share && i <= kTries;  // then with a process of its own, which works or says what is wrong
-    bool again = false;
-    status = RunInBackground(options, &again);
-    if (!again) break;
-  }
-  // libfuse doesn't know the word, and the kernel asks the mount while it changes that.
-  return status && options.nosymfollow ? Remount(options.mountpoint, "nosymfollow") : status;
+  const MountCaller caller = FindCaller(options);
+  if (caller == MountCaller::kOther) PrepareOrder(options.mountpoint);
+  Status status =
+      options.foreground ? RunInForeground(options, caller, std::move(inheritance)) : RunInBackground(options, caller);
+  if (caller == MountCaller::kOther && !FindMount(options.mountpoint)) ForgetOrder(options.mountpoint);
+  return status;
 }
 
 }  // namespace shoal::fuse

@@ -23,6 +23,18 @@ const Body* BodyOf(const Wire& wire) {
   return reinterpret_cast<const Body*>(wire.buffer.data() + sizeof(fuse_in_header));
 }
 
+// OPEN and IOCTL may, too.
+bool AlwaysChanges(uint32_t opcode) {
+  // clang-format off
+  switch (opcode) {
+    case FUSE_WRITE: case FUSE_FALLOCATE: case FUSE_COPY_FILE_RANGE: case FUSE_SETATTR: case FUSE_SETXATTR:
+    case FUSE_REMOVEXATTR: case FUSE_CREATE: case FUSE_MKNOD: case FUSE_MKDIR: case FUSE_SYMLINK: case FUSE_LINK:
+    case FUSE_UNLINK: case FUSE_RMDIR: case FUSE_RENAME: case FUSE_RENAME2: return true;
+    default: return false;
+  }
+  // clang-format on
+}
+
 }  // namespace
 
 const char* OpcodeName(uint32_t opcode) {
@@ -83,6 +95,8 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const 
       ends_(*this),
       removed_(ledger),
       working_dirs_(*this),
+      nested_(*this),
+      sync_hook_(loop, engine, options.mountpoint),
       scratch_(std::make_unique_for_overwrite<char[]>(kScratch)),
       unanswered_(ledger),
       lock_waits_(loop, engine),
@@ -135,6 +149,7 @@ Task<void> MountFs::SendAtimes() {
 }
 
 void MountFs::Finished(uint32_t opcode, Duration latency, int error) {
+  if (error == 0 && AlwaysChanges(opcode)) sync_hook_.Changed();
   if (opcode >= kOpcodes) opcode = 0;
   Histogram*& histogram = latency_[opcode];
   if (!histogram) {
@@ -197,6 +212,7 @@ Task<void> MountFs::ReleaseAll() {
   }
   ends_.Stop();
   working_dirs_.Stop();
+  nested_.Stop();
   atime_timer_.reset();
   co_await FlushAtimes();
 }
@@ -219,6 +235,8 @@ Task<void> MountFs::Drain() {
   co_await background_.Join();
   co_await ends_.Join();
   co_await working_dirs_.Join();
+  co_await nested_.Join();
+  co_await sync_hook_.Join();
 }
 
 }  // namespace shoal::fuse

@@ -14,6 +14,7 @@
 #include "client/engine.h"
 #include "common/base/event_loop.h"
 #include "common/base/metrics.h"
+#include "fuse/attach.h"
 #include "fuse/creds.h"
 #include "fuse/dir_packer.h"
 #include "fuse/file_ends.h"
@@ -22,8 +23,10 @@
 #include "fuse/ledger.h"
 #include "fuse/lock_waits.h"
 #include "fuse/mount_options.h"
+#include "fuse/nested_mounts.h"
 #include "fuse/nodes.h"
 #include "fuse/removed.h"
+#include "fuse/sync_hook.h"
 #include "fuse/unanswered.h"
 #include "fuse/working_dirs.h"
 
@@ -118,6 +121,8 @@ class MountFs {
   FileEnds& ends() { return ends_; }
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
+  NestedMounts& nested() { return nested_; }
+  SyncHook& sync_hook() { return sync_hook_; }
   // "MAJOR:MINOR" of the file system. Set once, before anything is recalled.
   const std::string& device() const { return device_; }
   void SetDevice(std::string device) { device_ = std::move(device); }
@@ -125,14 +130,19 @@ class MountFs {
   static constexpr size_t kScratch = 1 << 20;
 
   // Of what the kernel has mounted: the engine's, or that of the whole file system, of which mounts show parts.
-  void SetRoot(InodeId root) { root_ = root; }
-  InodeId root() const { return root_; }
-  // The kernel's number of an inode and back: the root of the mount is 1 there, whatever it is in the cluster.
-  uint64_t NodeOf(InodeId inode) const { return inode == root_ ? 1 : nodes_.NumberOf(inode); }
-  std::vector<uint64_t> NodesOf(InodeId inode) const {
-    return inode == root_ ? std::vector<uint64_t>{1} : nodes_.NumbersOf(inode);
+  void SetRoot(InodeId root, bool has_top) {
+    root_ = root;
+    root_node_ = has_top ? kTopNode : 1;
   }
-  InodeId InodeOf(uint64_t node) const { return node == 1 ? root_ : nodes_.InodeOf(node); }
+  InodeId root() const { return root_; }
+  bool has_top() const { return root_node_ == kTopNode; }  // attach.h
+  bool IsAboveTop(uint64_t node) const { return node == 1 && has_top(); }
+  // The kernel's number of an inode and back: that of the mount's root is fixed, whatever it is in the cluster.
+  uint64_t NodeOf(InodeId inode) const { return inode == root_ ? root_node_ : nodes_.NumberOf(inode); }
+  std::vector<uint64_t> NodesOf(InodeId inode) const {
+    return inode == root_ ? std::vector<uint64_t>{root_node_} : nodes_.NumbersOf(inode);
+  }
+  InodeId InodeOf(uint64_t node) const { return node == 1 || node == kTopNode ? root_ : nodes_.InodeOf(node); }
   // Neither a `.snapshots` nor below one.
   bool IsLive(InodeId inode) const { return engine_.OriginOf(inode).snapshot == 0; }
 
@@ -209,6 +219,7 @@ class MountFs {
   const MountOptions& options_;
   Metrics& metrics_;
   InodeId root_;
+  uint64_t root_node_ = 1;
   bool keeps_atimes_;
   std::string device_;
   Wire wire_;
@@ -220,6 +231,8 @@ class MountFs {
   FileEnds ends_;
   Removed removed_;
   WorkingDirs working_dirs_;
+  NestedMounts nested_;
+  SyncHook sync_hook_;
   std::unique_ptr<char[]> scratch_;
   Unanswered unanswered_;
   LockWaits lock_waits_;

@@ -66,7 +66,8 @@ void MountProcess::Bequeath() {
             .init = fs_->wire().init,
             .flags = KernelFlags(options_, geteuid() == 0),
             .key = {},
-            .shared = sharing_ != nullptr};
+            .shared = sharing_ != nullptr,
+            .has_top = fs_->has_top()};
   SaveKey();
   const int estate[kEstateSize] = {session_->fd(), estate_[kEstateJournal].get(), ledger_->fd()};
   keeper_.Send(word::kServing, device_, estate);
@@ -106,11 +107,12 @@ Task<Status> MountProcess::TakeOver() {
   while (estate_.empty()) co_await changed_.Wait();
   CO_TRY(Learn(estate_));
   device_ = facts_.device;
+  cluster_ = facts_.cluster;
   CO_TRY(OpenEstate());
   fs_ = std::make_unique<MountFs>(loop_, *engine_, *ledger_, options_, metrics_);
   CO_TRY_ASSIGN(inheritance_, co_await engine_->Succeed());
   started_ = true;
-  fs_->SetRoot(facts_.shared ? kRootInode : engine_->root());
+  fs_->SetRoot(facts_.shared ? kRootInode : engine_->root(), facts_.has_top);
   fs_->SetDevice(device_);
   if (facts_.shared) sharing_ = std::make_unique<Sharing>(loop_, SharingName(facts_.cluster, options_));
   CO_TRY(StartSession(std::move(estate_[kEstateFuse])));
@@ -129,6 +131,7 @@ Task<void> MountProcess::Retire() {
   if (std::exchange(retiring_, true)) co_return;
   const Status frozen = co_await Freeze();
   keeper_.Answer(frozen);
+  if (frozen) fs_->sync_hook().End();
   if (frozen) _exit(0);  // destructors would empty the ledger
   session_->Pause(false);
   fs_->lock_waits().Resume();

@@ -1,11 +1,16 @@
 // mount.fuse.shoal: what mount(8) runs for `mount -t fuse.shoal SOURCE DIR -o OPTIONS` and for lines of fstab:
 //   mount.fuse.shoal SOURCE DIR [-sfnv] [-N namespace] [-o OPTIONS] [-t type]
-// Hands all that means something over to `shoal mount`.
+// Hands all that means something over to `shoal mount`. By a link it is also what umount(8) runs, and calls `shoal
+// umount`:
+//   umount.fuse.shoal DIR [-nlfvr] [-N namespace] [-t type]
 #include <fcntl.h>
 #include <libgen.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <cerrno>
 #include <climits>
 #include <cstdio>
 #include <cstring>
@@ -60,9 +65,52 @@ bool IsMounted(const std::string& source, const std::string& dir) {
   return mounted;
 }
 
+std::vector<char*> Pointers(std::vector<std::string>& words) {
+  std::vector<char*> arguments;
+  for (std::string& word : words) arguments.push_back(word.data());
+  arguments.push_back(nullptr);
+  return arguments;
+}
+
+// Returns only if it fails.
+int RunShoal(std::vector<std::string> words) {
+  const std::vector<char*> arguments = Pointers(words);
+  for (const std::string& program : Candidates()) {
+    if (access(program.c_str(), X_OK) == 0) execv(program.c_str(), arguments.data());
+  }
+  execvp("shoal", arguments.data());
+  std::fprintf(stderr, "%s: cannot run `shoal`: %s; is it installed and in PATH?\n", program_invocation_short_name,
+               std::strerror(errno));
+  return 1;
+}
+
+int Unmount(std::vector<std::string> given) {
+  constexpr int kFailure = 32;  // as umount(8) exits
+  if (given.empty() || given[0].starts_with('-')) {
+    std::fprintf(stderr, "usage: umount.fuse.shoal DIR [-nlfvr]\n");
+    return 1;
+  }
+  // Who asks for these wants no waiting, or what only umount(8) does.
+  const auto is_special = [](const std::string& word) {
+    return word == "-l" || word == "-f" || word == "-r" || word == "-N";
+  };
+  if (std::ranges::any_of(given, is_special)) {
+    given.insert(given.begin(), {"umount", "--internal-only", "--no-canonicalize"});
+    execv("/bin/umount", Pointers(given).data());
+    std::perror("umount.fuse.shoal: /bin/umount");
+    return kFailure;
+  }
+  // The mount gives up by itself when the servers take nothing.
+  const pid_t child = fork();
+  if (child == 0) _exit(RunShoal({"shoal", "umount", "--timeout=1d", given[0]}));
+  int status = 0;
+  return waitpid(child, &status, 0) == child && status == 0 ? 0 : kFailure;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
+  if (std::string_view(program_invocation_short_name).starts_with("umount")) return Unmount({argv + 1, argv + argc});
   std::vector<std::string> words{"shoal", "mount"};
   std::vector<std::string> places;
   bool fake = false, remount = false;
@@ -100,14 +148,5 @@ int main(int argc, char** argv) {
     return 0;
   }
   words.insert(words.end(), places.begin(), places.end());
-  std::vector<char*> arguments;
-  for (std::string& word : words) arguments.push_back(word.data());
-  arguments.push_back(nullptr);
-  for (const std::string& program : Candidates()) {
-    if (access(program.c_str(), X_OK) == 0) execv(program.c_str(), arguments.data());
-  }
-  execvp("shoal", arguments.data());
-  std::fprintf(stderr, "mount.fuse.shoal: cannot run `shoal`: %s; is it installed and in PATH?\n",
-               std::strerror(errno));
-  return 1;
+  return RunShoal(std::move(words));
 }

@@ -21,14 +21,17 @@ constexpr std::string_view kPassedOver[] = {
     "lazytime", "nolazytime", "iversion", "noiversion", "nomand", "quiet", "symfollow", "nostrictatime"};
 constexpr std::string_view kPassedOverBegins[] = {"x-", "X-", "comment=", "context=", "subtype="};
 
-constexpr std::string_view kKnown[] = {
-    "ro",      "rw",        "allow_other", "noallow_other", "noatime",    "relatime",       "suid",
-    "nosuid",  "dev",       "nodev",       "noexec",        "exec",       "sync",           "async",
-    "dirsync", "remount",   "nosymfollow", "allow_suid",    "allow_dev",  "flush_on_close", "timeout",
-    "config",  "key",       "fsname",      "attr_timeout",  "read_ahead", "entry_timeout",  "negative_timeout",
-    "log",     "log_level", "pid_file",    "http",          "nofail",     "_netdev",        "defaults",
-    "noauto",  "user",      "nodiratime",  "strictatime",   "lazytime",   "sharecache",     "nosharecache",
-    "threads"};
+constexpr std::string_view kKnown[] = {"ro",           "rw",           "allow_other",   "noallow_other",
+                                       "noatime",      "relatime",     "suid",          "nosuid",
+                                       "dev",          "nodev",        "noexec",        "exec",
+                                       "sync",         "async",        "dirsync",       "remount",
+                                       "nosymfollow",  "allow_suid",   "allow_dev",     "flush_on_close",
+                                       "timeout",      "config",       "key",           "fsname",
+                                       "attr_timeout", "read_ahead",   "entry_timeout", "negative_timeout",
+                                       "log",          "log_level",    "pid_file",      "http",
+                                       "nofail",       "_netdev",      "defaults",      "noauto",
+                                       "user",         "nodiratime",   "strictatime",   "lazytime",
+                                       "sharecache",   "nosharecache", "threads",       "cache_root_acl"};
 
 // What is wrong with an unknown option, and what may have been meant.
 std::string Unknown(std::string_view word) {
@@ -74,6 +77,7 @@ bool ApplyFlag(std::string_view name, MountOptions& options) {
   else if (name == "sync") options.sync = true;
   else if (name == "dirsync") options.dirsync = true;
   else if (name == "flush_on_close") options.flush_on_close = true;
+  else if (name == "cache_root_acl") options.cache_root_acl = true;
   else if (name == "async") options.sync = false;
   else if (name == "sharecache") options.share = true;
   else if (name == "nosharecache") options.share = false;

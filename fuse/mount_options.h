@@ -33,6 +33,7 @@ struct MountOptions {
   std::string fsname;                // see SourceText
   bool sync = false;                 // every write(2) is on the disks of all replicas when it returns
   bool flush_on_close = false;       // close(2) waits until the chunkservers have what was written
+  bool cache_root_acl = false;       // the file system gets a top (attach.h)
   Duration timeout = kMountTimeout;  // how long an operation waits for an absent metaserver
   // How long the kernel may cache attributes, names and absent names that this mount holds a lease on; at most 15 s.
   double attr_timeout_seconds = 15;
@@ -49,6 +50,9 @@ struct MountOptions {
   std::string log_level = "info";
   // The process that serves the machine's other mounts of the cluster serves this one, too, if it can (sharing.h).
   bool share = true;
+  // Both are RunMount's. Not empty: sharing was wanted, and is ruled out.
+  std::string why_not_shared;
+  bool attach = true;  // the command mounts what the process has made, if it can (attach.h)
   // For supervisors (docs/internals/mount-handover.md).
   std::string socket;    // "": none
   uint32_t inherit = 0;  // so many descriptors, from 3 on

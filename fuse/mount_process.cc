@@ -19,7 +19,7 @@
 #include "common/os/descriptors.h"
 #include "common/os/system_calls.h"
 #include "common/proto/meta.pb.h"
-#include "fuse/attach.h"
+#include "fuse/loss_notes.h"
 #include "fuse/mount_table.h"
 
 namespace shoal::fuse {
@@ -27,7 +27,9 @@ namespace {
 
 constexpr Duration kTakeAwayTimeout = 30s;  // for the kernel to write out what was stored through mmap
 constexpr Duration kUsersTimeout = 1s;      // for users of a mount that was detached while it was busy
-constexpr Duration kWriteOutTimeout = 60s;  // for the engine
+// How long an unmount waits for a cluster that makes no progress: with writes that it lacks, and else.
+constexpr Duration kWriteOutTimeout = 60s, kLastSyncPatience = 10s;
+constexpr Duration kFirstMountTime = 2s;  // in which the command of a process that has just begun mounts
 constexpr Duration kNothingToWriteTimeout = 2s;
 constexpr Duration kParentCheck = 200ms;  // whether the command that started this still waits
 constexpr Duration kMountedCheck = 5ms;   // whether it has mounted what it was given
@@ -173,7 +175,7 @@ void MountProcess::CheckParent() {
 
 void MountProcess::GiveUp(int exit_status) {
   LogInfo("cancelled before {} was mounted", options_.mountpoint);
-  if (session_ && session_->mounted() && !sharing_) {
+  if (session_ && session_->mounted() && !whole_) {
     Status taken = TakeMountAway(options_.mountpoint, true);
     if (!taken) LogError("unmounting: {}", ToString(taken.error()));
   }
@@ -207,10 +209,11 @@ Task<void> MountProcess::Main() {
   } else {
     result_ = co_await Begin();
   }
+  if (result_ && !succeeds_) TellTerminal();
   if (result_ && parent_ >= 0) LeaveTerminal();
-  if (other_) {
+  if (other_.descriptor) {
     LogInfo("{} is served by the process of another mount of this cluster", options_.mountpoint);
-    keeper_.Send(word::kAttach, {}, std::array{other_.get()});
+    SendAttachment(std::exchange(other_.descriptor, Descriptor()).get(), other_.place);
     keeper_.Send(word::kServing);
   } else if (result_) {
     OnUsable();
@@ -222,6 +225,22 @@ Task<void> MountProcess::Main() {
   loop_.Stop();
 }
 
+void MountProcess::SendAttachment(int descriptor, Place place) {
+  keeper_.Send(word::kAttach, std::string(1, static_cast<char>(place)), std::array{descriptor});
+}
+
+void MountProcess::TellTerminal() {
+  std::vector<std::string> lines = ReadLossNotes(cluster_);
+  for (std::string& line : lines) line = "Warning: " + line;
+  if (options_.share && options_.socket.empty())
+    lines.push_back(WarningOfUnshared(cluster_, device_, options_.mountpoint, why_not_shared_));
+  for (const std::string& line : lines) {
+    if (line.empty()) continue;
+    LogWarning("{}", line);
+    if (!options_.foreground || !options_.log_file.empty()) std::fprintf(stderr, "%s\n", line.c_str());
+  }
+}
+
 // Asks the cluster who it is, without a session: that would make the other process forget things.
 Task<Status> MountProcess::FindOther() {
   Metrics metrics;
@@ -229,30 +248,38 @@ Task<Status> MountProcess::FindOther() {
   asking.open_session = false;
   client::Engine engine(loop_, std::move(asking), metrics);
   Status asked = co_await engine.Start();
-  std::string cluster;
   if (asked) {
     Result<pb::ClusterStatusResponse> status = co_await engine.ClusterStatus();
-    if (status) cluster = status->cluster_uuid();
+    if (status) cluster_ = status->cluster_uuid();
     else asked = Fail(std::move(status).error());
   }
   static_cast<void>(co_await engine.Stop(kNothingToWriteTimeout));
-  if (!asked || cluster.empty()) co_return asked;
-  sharing_ = std::make_unique<Sharing>(loop_, SharingName(cluster, options_));
+  if (!asked || cluster_.empty()) co_return asked;
+  sharing_ = std::make_unique<Sharing>(loop_, SharingName(cluster_, options_));
   Result<Descriptor> found = co_await sharing_->Find();
-  if (found) {
-    other_ = std::move(*found);
-    co_return Status();
-  }
+  if (found && *found) co_await Join(std::move(*found));
+  if (found) co_return Status();
   sharing_.reset();
-  const std::string why = options_.mountpoint + " gets a process of its own: " + found.error().message;
-  LogWarning("{}", why);
-  std::fprintf(stderr, "%s\n", why.c_str());
+  why_not_shared_ = found.error().message;
+  LogWarning("{} gets a process of its own: {}", options_.mountpoint, why_not_shared_);
   co_return Status();
 }
 
+Task<void> MountProcess::Join(Descriptor fuse) {
+  device_ = sharing_->facts().device;
+  other_.place = sharing_->facts().has_top ? Place::kBelowUsedTop : Place::kBelowRoot;
+  const bool copies = NeedsCopy(fuse.get(), options_);
+  for (Duration waited = 0s; copies && waited < kFirstMountTime && Stands(fuse); waited += kMountedCheck) {
+    other_.descriptor = CopyMountOf(device_);
+    if (other_.descriptor) co_return;
+    co_await loop_.Sleep(kMountedCheck);
+  }
+  other_.descriptor = std::move(fuse);
+}
+
 // Makes the file system, and leaves it to the command that waits to mount it. Empty: the kernel or the container
-// doesn't let this process do it so; it mounts by itself, as those do that share nothing.
-Descriptor MountProcess::MakeShared() {
+// doesn't let this process do it so; it mounts by itself, as an ordinary user's does.
+Descriptor MountProcess::MakeDetached() {
   Descriptor fuse(open("/dev/fuse", O_RDWR | O_CLOEXEC));
   Result<Descriptor> whole = MakeMount(fuse.get(), options_);
   Result<std::string> device = whole ? DeviceOf(*whole) : Fail(whole.error());
@@ -261,28 +288,37 @@ Descriptor MountProcess::MakeShared() {
     device_ = std::move(*device);
     return fuse;
   }
-  LogInfo("{} gets a process of its own: {}", options_.mountpoint, ToString(device.error()));
+  if (!sharing_) return Descriptor();
+  why_not_shared_ = ToString(device.error());
+  LogInfo("{} gets a process of its own: {}", options_.mountpoint, why_not_shared_);
   sharing_.reset();
   return Descriptor();
 }
 
 Task<Status> MountProcess::Begin() {
-  if (MayShare(options_)) {
+  why_not_shared_ = WhyNotShared(options_, !engine_options_.key.identity.empty());
+  if (why_not_shared_.empty()) {
     CO_TRY(co_await FindOther());
-    if (other_) co_return Status();
+    if (other_.descriptor) co_return Status();
   }
   CO_TRY(OpenEstate());
   CO_TRY(co_await engine_->Start());
   started_ = true;
+  cluster_ = engine_->cluster_uuid();
   Descriptor fuse;
-  if (sharing_) fuse = MakeShared();
+  const bool wants_top = options_.cache_root_acl && options_.attach && !options_.foreground && geteuid() == 0;
+  if (sharing_ || wants_top) fuse = MakeDetached();
   fs_ = std::make_unique<MountFs>(loop_, *engine_, *ledger_, options_, metrics_);
-  fs_->SetRoot(sharing_ ? kRootInode : engine_->root());
+  fs_->SetRoot(sharing_ ? kRootInode : engine_->root(), fuse && wants_top);
   CO_TRY(StartSession(std::move(fuse)));
   while (!ready_ && !ended_) co_await changed_.Wait();
   if (ended_) {
     co_return Fail(ErrorCode::kNotSupported, "the kernel and libfuse could not agree on a protocol: see the log");
   }
+  if (const auto mount = whole_ ? std::nullopt : FindMount(options_.mountpoint)) device_ = mount->device;
+  fs_->SetDevice(device_);
+  std::string root = whole_ ? "/proc/self/fd/" + std::to_string(whole_.get()) : options_.mountpoint;
+  co_await fs_->caches().ProbeExpiry(std::move(root), true);
   co_return Status();
 }
 
@@ -313,29 +349,34 @@ void MountProcess::OnUsable() {
   http_.Standard(
       metrics_, [] { return Status(); }, [this] { return "{\"mountpoint\": " + JsonQuote(options_.mountpoint) + "}"; });
   StartHttp();
-  auto mount = device_.empty() ? FindMount(options_.mountpoint) : std::nullopt;
-  if (mount) device_ = mount->device;
   if (!device_.empty()) ListenForUnmounts();
   if (succeeds_) {
     keeper_.Send(word::kServing, device_);
     SaveKey();
     if (sharing_) LookAround();
+    if (engine_->HasUnsynced()) fs_->sync_hook().Changed();
+    const std::vector<MountEntry> mounts = MountsOf(device_);
+    if (!mounts.empty()) tasks_.Spawn(fs_->caches().ProbeExpiry(mounts.front().mountpoint, false));
   } else {
-    fs_->SetDevice(device_);
     SetReadAhead();
-    LogInfo("cluster {} is mounted on {}", engine_->cluster_uuid(), options_.mountpoint);
-    if (sharing_) keeper_.Send(word::kAttach, {}, std::array{session_->fd()});
+    LogInfo("cluster {} is mounted on {}", cluster_, options_.mountpoint);
+    if (whole_) {
+      const bool copies = NeedsCopy(session_->fd(), options_);
+      const Place place = !fs_->has_top() ? Place::kBelowRoot : sharing_ ? Place::kBelowTop : Place::kTop;
+      SendAttachment(copies ? whole_.get() : session_->fd(), place);
+    }
     Bequeath();
   }
-  if (!sharing_) return;
   CheckParent();
-  sharing_->Offer(session_->fd(), [this] { look_timer_ = loop_.RunAfter(1s, [this] { LookAround(); }); });
+  if (!sharing_) return;
+  sharing_->Offer(session_->fd(), {device_, fs_->has_top()},
+                  [this] { look_timer_ = loop_.RunAfter(1s, [this] { LookAround(); }); });
 }
 
 void MountProcess::ListenForUnmounts() {
   control_ = std::make_unique<ControlSocket>();
-  Status listens =
-      control_->Listen(loop_, device_, [this](Descriptor asking) { tasks_.Spawn(WriteOut(std::move(asking))); });
+  Status listens = control_->Listen(loop_, device_, cluster_,
+                                    [this](Descriptor asking) { tasks_.Spawn(WriteOut(std::move(asking))); });
   if (!listens) control_timer_ = loop_.RunAfter(kMountedCheck, [this] { ListenForUnmounts(); });
 }
 
@@ -344,10 +385,10 @@ void MountProcess::LookAround() {
   look_timer_ = loop_.RunAfter(kLookAround, [this] { LookAround(); });
   const std::vector<MountEntry> mounts = MountsOf(device_);
   if (mounts.empty()) return;
-  std::string name = "mount:";
+  std::string name;
   for (size_t i = 0; i < std::min(mounts.size(), kMaxNamed); ++i) name += (i ? ", " : "") + mounts[i].mountpoint;
   if (mounts.size() > kMaxNamed) name += " and " + std::to_string(mounts.size() - kMaxNamed) + " more";
-  if (name != std::exchange(name_, name)) engine_->SetName(name);
+  if (name != std::exchange(places_, name)) engine_->SetName("mount:" + name);
   fs_->KeepAtimes(std::ranges::any_of(mounts, [](const MountEntry& mount) {
     return !mount.options.starts_with("ro") && mount.options.find("noatime") == std::string::npos;
   }));
@@ -361,14 +402,14 @@ Task<void> MountProcess::WriteOut(Descriptor asking) {
   }
   if (sharing_) LookAround();
   const Descriptor answered = std::move(asking);  // closed at the end
-  const client::Cred root;
   const Counter& losses = metrics_.counter("shoal_client_write_errors_total", "");
   const uint64_t before = losses.value();
-  Status written = co_await engine_->SyncAll(root);
-  if (written) co_return;
-  LogWarning("writing out: {}", ToString(written.error()));
-  // It also fails when a server can't sync, though every byte is there.
-  if (losses.value() != before) TellLoss(answered.get(), written.error());
+  const Status synced = co_await engine_->SyncOwn(engine_->HasUnwritten() ? kWriteOutTimeout : kLastSyncPatience);
+  if (!synced) {  // also when a server can't sync, though every byte is there
+    LogWarning("writing out: {}", ToString(synced.error()));
+    co_await engine_->FlushAll();
+  }
+  if (losses.value() != before) TellLoss(answered.get(), {ErrorCode::kIo, "some data could not be written"});
 }
 
 void MountProcess::SetReadAhead() {
@@ -407,6 +448,23 @@ Task<void> MountProcess::TakeAway() {
   while (!ended_ && !late && stop_ == signals) co_await changed_.Wait();
 }
 
+Task<Status> MountProcess::StopEngine() {
+  if (!started_) {
+    static_cast<void>(co_await engine_->Stop(kNothingToWriteTimeout));
+    co_return Status();
+  }
+  const std::string& places = places_.empty() ? options_.mountpoint : places_;
+  std::optional<LossNote> note;
+  if (engine_->HasUnwritten()) note.emplace(options_, places, cluster_);
+  const Status synced = co_await engine_->SyncOwn(note ? kWriteOutTimeout : kLastSyncPatience);
+  if (!synced) LogWarning("{} could not be synced: {}", places, ToString(synced.error()));
+  const bool stalled = !synced && synced.error().code == ErrorCode::kTimeout;
+  Status written = co_await engine_->Stop(stalled ? kNothingToWriteTimeout : kWriteOutTimeout);
+  if (!written && !note) note.emplace(options_, places, cluster_);
+  if (written && note) note->Withdraw();
+  co_return written;
+}
+
 Task<void> MountProcess::Finish() {
   if (sharing_) sharing_->End();
   look_timer_.reset();
@@ -420,10 +478,9 @@ Task<void> MountProcess::Finish() {
   if (unmounter_.joinable()) unmounter_.join();
   if (fs_) co_await fs_->ReleaseAll();
   if (engine_) {
-    Duration timeout = started_ ? kWriteOutTimeout : kNothingToWriteTimeout;
-    Status written = co_await engine_->Stop(timeout);
-    if (started_ && !written) {
-      LogError("{}: some data could not be written: {}", options_.mountpoint, ToString(written.error()));
+    const Status written = co_await StopEngine();
+    if (!written) {
+      AlertAdministrator(options_.mountpoint + ": some data could not be written: " + ToString(written.error()));
       if (control_) control_->TellLoss(written.error());
       for (const Descriptor& waiting : leaving_) TellLoss(waiting.get(), written.error());
       if (result_) result_ = written;

@@ -10,6 +10,7 @@
 #include "common/base/metrics.h"
 #include "common/base/result.h"
 #include "common/daemon/http.h"
+#include "fuse/attach.h"
 #include "fuse/control.h"
 #include "fuse/descriptor.h"
 #include "fuse/keeper/channel.h"
@@ -50,10 +51,14 @@ class MountProcess {
   Task<void> Main();
   Task<Status> FindOther();
   Task<Status> Begin();
-  Descriptor MakeShared();
+  Task<void> Join(Descriptor fuse);
+  Descriptor MakeDetached();
+  void SendAttachment(int descriptor, Place place);
+  void TellTerminal();
   Task<void> WaitForEnd();
   Task<void> TakeAway();
   Task<void> Finish();
+  Task<Status> StopEngine();
   Status WatchSignals();
   void OnSignals();
   void OnStop(int signal, int count);
@@ -95,15 +100,16 @@ class MountProcess {
   std::unique_ptr<FuseSession> session_;
   std::unique_ptr<ControlSocket> control_;
   std::unique_ptr<Sharing> sharing_;  // null: this process serves one mount
-  Descriptor other_;                  // of the process that serves this mount, too
-  Descriptor whole_;                  // keeps the file system until its first mount has a place
+  Attachment other_;                  // of the process that serves this mount, too
+  std::string cluster_, why_not_shared_;
+  Descriptor whole_;  // keeps the file system until its first mount has a place
   TaskGroup tasks_;
   HttpServer http_;
   std::vector<Descriptor> leaving_;  // of those who wait for this process to end
   std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_, key_timer_;
   std::thread unmounter_;
   std::string device_;                     // of the mount, "MAJOR:MINOR"
-  std::string name_;                       // for the cluster's status pages
+  std::string places_;                     // of the mounts that share this process, when it last looked
   bool started_ = false;                   // the engine
   bool ready_ = false;                     // mounted, the kernel has agreed
   bool ended_ = false;                     // unmounted

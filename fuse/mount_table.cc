@@ -130,7 +130,14 @@ std::vector<MountEntry> MountsOf(const std::string& device) {
 }
 
 // The file system's entry there goes with its last mount (generic_shutdown_super() in Linux's fs/super.c).
-bool IsMountedAnywhere(const std::string& device) { return access(("/sys/class/bdi/" + device).c_str(), F_OK) == 0; }
+FileSystemWatch::FileSystemWatch(const std::string& device)
+    : path_("/sys/class/bdi/" + device), entry_(open(path_.c_str(), O_PATH | O_CLOEXEC)) {}
+
+bool FileSystemWatch::IsMounted() const {
+  struct stat held {
+  }, now{};
+  return fstat(entry_.get(), &held) == 0 && stat(path_.c_str(), &now) == 0 && held.st_ino == now.st_ino;
+}
 
 std::vector<std::string> Processes() {
   std::vector<std::string> processes;
@@ -150,13 +157,16 @@ bool HasNestedMounts(const std::string& device) {
     std::error_code hidden;
     const std::filesystem::path space = std::filesystem::read_symlink(process + "/ns/mnt", hidden);
     if (hidden || !views.emplace(space, std::filesystem::read_symlink(process + "/root", hidden)).second) return false;
-    const std::vector<MountEntry> mounts = ParseMountInfo(ReadAll(process + "/mountinfo"));
-    std::set<std::string> own;
-    for (const MountEntry& mount : mounts) {
-      if (mount.device == device) own.insert(mount.id);
-    }
-    return std::ranges::any_of(mounts, [&own](const MountEntry& mount) { return own.contains(mount.parent_id); });
+    return HasNestedMounts(ParseMountInfo(ReadAll(process + "/mountinfo")), device);
   });
+}
+
+bool HasNestedMounts(const std::vector<MountEntry>& mounts, const std::string& device) {
+  std::set<std::string> own;
+  for (const MountEntry& mount : mounts) {
+    if (mount.device == device) own.insert(mount.id);
+  }
+  return std::ranges::any_of(mounts, [&own](const MountEntry& mount) { return own.contains(mount.parent_id); });
 }
 
 bool IsDeadMount(const std::string& path) {

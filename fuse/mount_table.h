@@ -35,12 +35,23 @@ Result<MountEntry> FindShoalMount(const std::string& path);
 // All mounts of one file system, in the order in which they were made.
 std::vector<MountEntry> MountsOf(const std::string& device);
 
-// Whether any mount namespace still has a mount of the file system. One that was made as a copy of this one (by
-// `ip netns exec`, for instance) may keep the mount when it is taken away here.
-bool IsMountedAnywhere(const std::string& device);
+// Whether any mount namespace still has a mount of a file system. One that was made as a copy of this one (by
+// `ip netns exec`, for instance) may keep the mount when it is taken away here. It is not deceived by a later file
+// system that gets the same device number.
+class FileSystemWatch {
+ public:
+  explicit FileSystemWatch(const std::string& device);
+  bool IsMounted() const;
+
+ private:
+  std::string path_;
+  Descriptor entry_;
+};
 
 // Whether something is mounted on a directory or file of the file system, in any mount namespace that can be seen.
 bool HasNestedMounts(const std::string& device);
+// The same in one table.
+bool HasNestedMounts(const std::vector<MountEntry>& mounts, const std::string& device);
 // "/proc/PID" of each process.
 std::vector<std::string> Processes();
 

@@ -25,6 +25,15 @@ Op Getattr(MountFs& fs, Call call, InodeId inode) {
   else call.Fail(attr.error());
 }
 
+client::Attr AttrAboveTop() {
+  client::Attr attr;
+  attr.inode = InodeId(kTopNode);
+  attr.mode = S_IFDIR | 0700;
+  attr.nlink = 1;
+  attr.leased = true;
+  return attr;
+}
+
 // When an asynchronous write that was to make a file longer has failed, the kernel truncates the file to the size of
 // which it heard last (fuse_direct_IO and fuse_do_truncate in Linux's fs/fuse/file.c): with the same request as
 // ftruncate(2), from the thread that wrote. That would cut off what others have appended since. The kernel doesn't look
@@ -121,6 +130,7 @@ Op Removexattr(MountFs& fs, Call call, InodeId inode, std::string name) {
 
 void GetattrHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info*) {
   MountFs& fs = FsOf(req);
+  if (fs.IsAboveTop(node)) return void(Call(fs, req).Attr(AttrAboveTop()));
   Getattr(fs, Call(fs, req), fs.InodeOf(node));
 }
 
@@ -140,7 +150,11 @@ void AccessHandler(fuse_req_t req, fuse_ino_t node, int mask) {
 
 void StatfsHandler(fuse_req_t req, fuse_ino_t node) {
   MountFs& fs = FsOf(req);
-  Statfs(fs, Call(fs, req), fs.InodeOf(node));
+  Call call(fs, req);
+  // If statfs(2) works, umount(8) takes the type for plain "fuse", and skips umount.fuse.shoal, which waits for the
+  // flush (lookup_umount_fs_by_statfs() in util-linux's libmount/src/context_umount.c).
+  if (ReadProcStatus(call.thread()).starts_with("Name:\tumount\n")) return void(call.Error(EOPNOTSUPP));
+  Statfs(fs, std::move(call), fs.InodeOf(node));
 }
 
 void GetxattrHandler(fuse_req_t req, fuse_ino_t node, const char* name, size_t size) {

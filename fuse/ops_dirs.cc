@@ -91,11 +91,11 @@ Task<Status> Fetch(MountFs& fs, CredPtr cred, DirHandle* dir, uint64_t cookie, b
 
 // What is told of an entry: all, or, when its attributes or its name may be old, only its number and type.
 fuse_entry_param PlusEntry(MountFs& fs, const DirHandle& dir, const FetchedPage& fetched, const client::DirEntry& entry,
-                           bool page_fresh) {
+                           bool page_fresh, uint32_t thread) {
   if (page_fresh && HasTrueAttr(fs, fetched, entry) && fs.ends().IsSettled(entry.inode, 0)) {
     if (!S_ISDIR(entry.attr.mode) || fs.caches().PlacedNow(entry.inode, dir.node, entry.name)) {
-      const bool named = !fs.nodes().Several(dir.inode) && fs.caches().MayCache(dir.inode, entry.name);
-      return ToEntry(fs, entry.attr, named);
+      const bool named = !fs.nodes().Several(dir.inode);
+      return ToEntry(fs, entry.attr, named ? fs.caches().MayCache(dir.inode, entry.name, thread, true) : Duration());
     }
   }
   fuse_entry_param bare{};
@@ -118,7 +118,8 @@ bool PackDots(const DirHandle& dir, uint64_t cookie, bool plus, DirPacker& packe
 }
 
 // Adds entries from `first` on, as far as there is room; gives the numbers that the answer tells.
-std::vector<uint64_t> PackPage(MountFs& fs, const DirHandle& dir, size_t first, bool plus, DirPacker& packer) {
+std::vector<uint64_t> PackPage(MountFs& fs, const DirHandle& dir, size_t first, bool plus, uint32_t thread,
+                               DirPacker& packer) {
   std::vector<uint64_t> told;
   const FetchedPage& fetched = *dir.fetched;
   bool fresh = fetched.with_attr && IsTrue(fs, dir.inode, fetched);
@@ -126,7 +127,7 @@ std::vector<uint64_t> PackPage(MountFs& fs, const DirHandle& dir, size_t first, 
   for (size_t i = first; i < fetched.page.entries.size(); ++i) {
     const client::DirEntry& entry = fetched.page.entries[i];
     if (plus) {
-      const fuse_entry_param all = PlusEntry(fs, dir, fetched, entry, fresh);
+      const fuse_entry_param all = PlusEntry(fs, dir, fetched, entry, fresh, thread);
       if (!packer.AddPlus(entry.name.c_str(), all, entry.cookie)) break;
       if (all.ino) told.push_back(all.ino);
     } else if (!packer.Add(entry.name.c_str(), entry.inode.value, entry.type, entry.cookie)) {
@@ -158,7 +159,7 @@ Op Readdir(MountFs& fs, Call call, DirHandle* dir, size_t size, uint64_t cookie,
   DirPacker packer(fs.scratch(), std::min(size, MountFs::kScratch));
   // No suspension from here to the answer: others use the scratch memory too.
   std::vector<uint64_t> told;
-  if (PackDots(*dir, cookie, plus, packer)) told = PackPage(fs, *dir, *first, plus, packer);
+  if (PackDots(*dir, cookie, plus, packer)) told = PackPage(fs, *dir, *first, plus, call.thread(), packer);
   for (uint64_t node : told) fs.nodes().Told(node);
   if (call.Bytes(fs.scratch(), packer.used())) co_return;
   for (uint64_t node : told) fs.nodes().Forget(node, 1);

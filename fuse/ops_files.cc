@@ -46,7 +46,8 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
   const bool named = (info.flags & O_TMPFILE) != O_TMPFILE;
   if (named) co_await fs.SyncNames(call.cred(), parent);
   if (!fs.ends().IsSettled(file->inode(), call.thread())) co_await fs.ends().Settle(&opened->attr);
-  if (!call.Create(opened->attr, named && lease.MayBeCached(name, call.thread()), &info)) fs.RemoveFile(file);
+  if (!call.Create(opened->attr, named ? lease.MayBeCached(name, call.thread()) : Duration(), &info))
+    fs.RemoveFile(file);
 }
 
 Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_suid_sgid) {
@@ -68,6 +69,7 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
       LogWarning("inode {}: clearing set-id bits after O_TRUNC failed: {}", inode.value, ToString(attr.error()));
   }
   SetCaching(fs, *file, info);
+  if (info.flags & O_TRUNC) fs.sync_hook().Changed();
   if (!call.Open(&info)) fs.RemoveFile(file);
 }
 

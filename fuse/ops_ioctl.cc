@@ -35,6 +35,7 @@ void FillInfo(MountFs& fs, InodeId inode, MountInfo& info) {
   info.snapshot = origin.snapshot;
   info.origin_inode = origin.inode.value;
   info.root_inode = fs.root().value;
+  info.levels_above = fs.has_top() ? 1 : 0;
   info.pid = static_cast<uint32_t>(getpid());
   info.protocol_minor = fs.wire().kernel_minor;
   Put(fs.engine().cluster_uuid(), info.cluster_uuid);
@@ -82,6 +83,7 @@ Op SetFlags(MountFs& fs, Call call, InodeId inode, uint32_t flags) {
   const std::string value = FlagsValue(flags);
   Status status = co_await fs.engine().SetXattr(call.cred(), inode, kFlagsXattr, value, 0);
   fs.freshness().Changed(inode);
+  fs.sync_hook().Changed();
   if (status) call.Ioctl(nullptr, 0);
   else call.Fail(status.error());
 }

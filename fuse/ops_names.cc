@@ -16,7 +16,7 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
     auto self = co_await fs.engine().GetAttr(call.cred(), parent);
     if (!self) call.Fail(self.error());
     else if (fs.NodeOf(parent) != node) call.Error(ESTALE);  // it has a new number since, and the kernel compares them
-    else call.Entry(*self, false);
+    else call.Entry(*self, {});
     co_return;
   }
   const NameLease lease(fs, parent);
@@ -142,7 +142,7 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
     sure = co_await Confirm(fs, call.cred_ptr(), new_parent, new_name, renamed->inode);
   if (cached && exchange && !from.Holds() && !fs.caches().IsExpiring(parent) && sure)
     sure = co_await Confirm(fs, call.cred_ptr(), parent, name, renamed->replaced.inode);
-  if (!sure && !fs.caches().DropNames()) co_await fs.caches().OutwaitNames();
+  if (!sure && !fs.caches().DropNames()) co_await fs.caches().OutwaitNames(new_parent);
   co_await fs.SyncNames(call.cred(), parent);
   if (new_parent != parent) co_await fs.SyncNames(call.cred(), new_parent);
   call.Ok();
@@ -163,7 +163,9 @@ void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
 
 void LookupHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
   MountFs& fs = FsOf(req);
-  Lookup(fs, Call(fs, req), parent, name);
+  if (!fs.IsAboveTop(parent)) Lookup(fs, Call(fs, req), parent, name);
+  else if (std::string_view(name) == kTopName) Lookup(fs, Call(fs, req), kTopNode, ".");
+  else Call(fs, req).Error(ENOENT);
 }
 
 void ForgetHandler(fuse_req_t req, fuse_ino_t node, uint64_t count) {

@@ -21,7 +21,7 @@ namespace shoal::fuse {
 namespace {
 
 constexpr int kRequestsAtOnce = 16;     // read in one round of the loop
-constexpr uint32_t kMinimumMinor = 36;  // Linux 6.1 speaks 7.37; INIT_EXT came with 7.36
+constexpr uint32_t kMinimumMinor = 32;  // Linux 5.10
 // Newer than the headers that Debian 12 compiles with.
 constexpr uint64_t kDirectIoAllowMmap = 1ull << 36, kHasResend = 1ull << 39, kUniqueResent = 1ull << 63;
 constexpr int kNotifyResend = 7;
@@ -143,7 +143,8 @@ void InitHandler(void* data, fuse_conn_info* connection) {
   connection->max_background = 128;
   connection->congestion_threshold = 96;
   if (connection->proto_minor < kMinimumMinor) {
-    LogWarning("the kernel supports FUSE 7.{}; Shoal needs Linux 6.1 (7.37) or newer", connection->proto_minor);
+    LogWarning("the kernel supports FUSE 7.{}; Shoal is tested with 7.32 (Linux 5.10) and later",
+               connection->proto_minor);
   }
 }
 
@@ -192,7 +193,7 @@ Status FuseSession::Mount(Callback on_ready, Callback on_end, Descriptor fuse) {
 void FuseSession::OnAgreed() {
   const Wire& wire = fs_.wire();
   ready_told_ = true;
-  fs_.caches().Start(fd_, wire.kernel_minor);
+  fs_.caches().Start(fd_, TraitsOf(wire.kernel_minor, wire.init_flags));
   if (!(wire.init_flags & kHasResend) || LEFT_OUT("mount:resend")) fs_.unanswered().Enable();
   if (!wire.resent) {
     LogInfo("FUSE protocol 7.{} (libfuse {}), agreed flags {:#x}", wire.kernel_minor, fuse_pkgversion(),

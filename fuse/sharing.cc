@@ -13,6 +13,7 @@
 #include "common/rpc/rpc.h"
 #include "fuse/control.h"
 #include "fuse/keeper/channel.h"
+#include "fuse/mount_table.h"
 #include "fuse/peer.h"
 
 namespace shoal::fuse {
@@ -23,8 +24,23 @@ constexpr Duration kTakeAgain = 200ms;
 
 }  // namespace
 
-bool MayShare(const MountOptions& options) {
-  return options.share && geteuid() == 0 && !options.foreground && options.pid_file.empty();
+std::string WhyNotShared(const MountOptions& options, bool has_client_key) {
+  if (geteuid() != 0) return "it is not root's";
+  if (has_client_key) return "it has a client key";
+  if (options.foreground || !options.pid_file.empty()) return "it has -f or a pid file";
+  return options.share ? options.why_not_shared : "it has nosharecache";
+}
+
+std::string WarningOfUnshared(const std::string& cluster, const std::string& device, const std::string& mountpoint,
+                              const std::string& why) {
+  for (const MountEntry& other : ReadMountTable()) {
+    if (!other.is_shoal() || other.device == device || !ServesCluster(other.device, cluster)) continue;
+    return fmt::format(
+        "{} shares no process with {}, as {}. Never copy or move a file from one to the same file in the other: that "
+        "destroys it.",
+        mountpoint, other.mountpoint, why.empty() ? "their keys, options or versions differ" : why);
+  }
+  return {};
 }
 
 std::string SharingName(const std::string& cluster, const MountOptions& options) {
@@ -77,9 +93,10 @@ Task<Descriptor> Sharing::Ask(SteadyTime end) {
   if (!asking || connect(asking.get(), reinterpret_cast<sockaddr*>(&address), size) != 0) co_return Descriptor();
   if (!IsTrusted(asking.get())) co_return Descriptor();
   while (std::chrono::steady_clock::now() < end) {
-    char byte;
+    char text[32];
     Descriptor fuse;
-    const ssize_t n = ReceiveDescriptor(asking.get(), &byte, 1, MSG_DONTWAIT, &fuse);
+    const ssize_t n = ReceiveDescriptor(asking.get(), text, sizeof text, MSG_DONTWAIT, &fuse);
+    if (n > 0) facts_ = {std::string(text + 1, text + n), text[0] == '1'};
     if (n > 0 && fuse && Stands(fuse)) co_return fuse;
     if (n >= 0 || (errno != EAGAIN && errno != EINTR)) break;
     co_await loop_.Sleep(kLookAgain);
@@ -87,12 +104,13 @@ Task<Descriptor> Sharing::Ask(SteadyTime end) {
   co_return Descriptor();
 }
 
-void Sharing::Offer(int fuse, std::function<void()> given) {
+void Sharing::Offer(int fuse, SharedFacts facts, std::function<void()> given) {
   if (listener_ < 0 && !Take()) {
-    again_ = loop_.RunAfter(kTakeAgain, [this, fuse, given] { Offer(fuse, given); });
+    again_ = loop_.RunAfter(kTakeAgain, [this, fuse, facts, given] { Offer(fuse, facts, given); });
     return;
   }
   fuse_ = fuse;
+  facts_ = std::move(facts);
   given_ = std::move(given);
   loop_.WatchReadable(listener_, [this] { Answer(); });
 }
@@ -101,7 +119,8 @@ void Sharing::Answer() {
   while (fuse_ >= 0) {
     const Descriptor asking(accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
     if (!asking) return;
-    if (IsUnconfined(asking.get()) && SendDescriptor(asking.get(), "0", fuse_)) given_();
+    if (IsUnconfined(asking.get()) && SendDescriptor(asking.get(), (facts_.has_top ? "1" : "0") + facts_.device, fuse_))
+      given_();
   }
 }
 

@@ -12,11 +12,20 @@
 
 namespace shoal::fuse {
 
-// Whether a process that serves other mounts may serve this one, too: it is root's, and asks for no process of its own.
-bool MayShare(const MountOptions& options);
+// Why a process that serves other mounts may not serve this one, too; empty: it may.
+std::string WhyNotShared(const MountOptions& options, bool has_client_key);
+// For the terminal, if another process serves a mount of the cluster here; else empty. `why`: as from WhyNotShared.
+std::string WarningOfUnshared(const std::string& cluster, const std::string& device, const std::string& mountpoint,
+                              const std::string& why);
 // The same for mounts that can have one process: of one cluster (its UUID), in one mount namespace, by one version of
 // this program, and with the same options, but for those that each mount has for itself (attach.h).
 std::string SharingName(const std::string& cluster, const MountOptions& options);
+
+// A plain value.
+struct SharedFacts {
+  std::string device;
+  bool has_top = false;  // attach.h
+};
 
 // A name that one process of the machine has at a time: an abstract Unix socket, which the kernel takes back when that
 // process ends, in whatever way. Who has it gives his descriptor of /dev/fuse to processes of the same user that ask
@@ -31,8 +40,10 @@ class Sharing {
   // What the process that has the name gives. An empty one: this process has it from now on, and who asks for it waits
   // for Offer. kTimeout: that process does not answer.
   Task<Result<Descriptor>> Find();
+  // What it has said of its file system.
+  const SharedFacts& facts() const { return facts_; }
   // `fuse` is for everybody who asks; `given` is called each time. Without Find, that begins when the name is free.
-  void Offer(int fuse, std::function<void()> given);
+  void Offer(int fuse, SharedFacts facts, std::function<void()> given);
   // Nobody finds this process any more.
   void End();
 
@@ -46,6 +57,7 @@ class Sharing {
   const Duration patience_;
   int listener_ = -1;
   int fuse_ = -1;
+  SharedFacts facts_;
   std::function<void()> given_;
   std::unique_ptr<EventLoop::Timer> again_;
 };

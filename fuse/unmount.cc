@@ -1,24 +1,52 @@
 // The body of `shoal umount`.
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <thread>
 
 #include "common/os/system_calls.h"
 #include "fuse/control.h"
 #include "fuse/keeper/channel.h"
 #include "fuse/mount.h"
 #include "fuse/mount_table.h"
+#include "fuse/systemd/units.h"
 
 namespace shoal::fuse {
 namespace {
 
-// Only it knows whether a worker that has ended has crashed.
+constexpr Duration kUsersAtShutdown = 30s;  // services that name no order are being stopped at the same time
+constexpr Duration kPassingHolders = 1s;    // such as the mount namespace of a command that is mounting
+
+// Only it knows whether a worker that has ended has crashed. It holds the pid file until it has ended.
 Status WaitForKeeper(Channel& keeper, Duration timeout) {
   const Descriptor process(OpenProcess(keeper.peer().pid));
   const std::optional<Message> last = keeper.Receive(timeout);
-  if (last) return last->word == word::kEnded ? DecodeStatus(last->text) : Status();
-  if (keeper || (process && !PollFor(process.get(), timeout))) return Fail(ErrorCode::kTimeout);
-  return {};
+  if ((!last && keeper) || (process && !PollFor(process.get(), timeout))) return Fail(ErrorCode::kTimeout);
+  return last && last->word == word::kEnded ? DecodeStatus(last->text) : Status();
+}
+
+Status TakeAwayPatiently(const MountEntry& mount) {
+  for (Duration waited = 0s;; waited += 100ms) {
+    const std::optional<MountEntry> now = FindMount(mount.mountpoint);
+    if (!now || now->device != mount.device) return {};
+    Status taken = TakeMountAway(mount.mountpoint, false);
+    if (taken || taken.error().code != ErrorCode::kBusy || waited >= kUsersAtShutdown || !IsSystemStopping())
+      return taken;
+    std::this_thread::sleep_for(100ms);
+  }
+}
+
+// `before`: the mounts of the file system before one was taken away. Its device number may be another's by now.
+bool StaysMounted(const FileSystemWatch& file_system, const std::vector<MountEntry>& before, const MountEntry& gone) {
+  for (const MountEntry& now : MountsOf(gone.device)) {
+    if (now.id != gone.id && std::ranges::count(before, now.id, &MountEntry::id) > 0) return true;
+  }
+  for (Duration waited = 0s; file_system.IsMounted(); waited += 5ms) {
+    if (waited >= kPassingHolders) return true;
+    std::this_thread::sleep_for(5ms);
+  }
+  return false;
 }
 
 }  // namespace
@@ -32,20 +60,25 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   if (keeper.peer().uid != 0 && keeper.peer().uid != mount.owner) keeper = Channel();
   MountWatch process(mount.device);
   AbortIfKilled(mount);
-  std::optional<MountEntry> now = FindMount(mountpoint);
-  Status taken;
-  if (now && now->device == mount.device) taken = TakeMountAway(mountpoint, false);
+  const FileSystemWatch file_system(mount.device);
+  const std::vector<MountEntry> before = MountsOf(mount.device);
+  Status taken = TakeAwayPatiently(mount);
   if (!taken && taken.error().code == ErrorCode::kBusy) {
     std::string users = Describe(UsersOfMount(mount));
     if (!options.force)
       return Fail(ErrorCode::kBusy, mountpoint + " is in use" + (users.empty() ? "" : " by " + users));
     TRY(TakeMountAway(mountpoint, true));
+    ForgetOrder(mountpoint);
     return {};  // its process lives until the last user is gone
   }
   if (!taken) return taken;
-  const bool serves_others = !MountsOf(mount.device).empty() || IsMountedAnywhere(mount.device);
+  ForgetOrder(mountpoint);
+  const bool serves_others = StaysMounted(file_system, before, mount);
   Status written = serves_others ? WaitForWriteOut(mount.device, options.timeout) : process.WaitForEnd(options.timeout);
-  if (written && keeper && !serves_others) written = WaitForKeeper(keeper, options.timeout);
+  if (keeper && !serves_others && (written || written.error().code != ErrorCode::kTimeout)) {
+    const Status ended = WaitForKeeper(keeper, options.timeout);
+    if (written) written = ended;
+  }
   if (written) return {};
   const bool late = written.error().code == ErrorCode::kTimeout;
   return Fail(written.error().code,

@@ -8,6 +8,7 @@
 #include "fuse/keeper/keeper.h"
 #include "fuse/mount.h"
 #include "fuse/mount_table.h"
+#include "fuse/systemd/units.h"
 
 namespace shoal::fuse {
 
@@ -25,6 +26,7 @@ Status UpgradeMount(const MountEntry& mount) {
   if (!program) return Fail(ErrnoError(errno, "/proc/self/exe"));
   const int descriptors[] = {program.get()};
   TRY(keeper.Ask(word::kUpgrade, kUpgradeTime, descriptors));
+  AdoptMounts(keeper.peer().pid, mount);
   return {};
 }
 

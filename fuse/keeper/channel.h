@@ -24,7 +24,7 @@ inline constexpr std::string_view kGo = "go";            // with the estate: no 
 inline constexpr std::string_view kRetire = "retire";    // it answers kOk and exits, or kFailed and goes on
 inline constexpr std::string_view kStop = "stop";        // the number of a signal that asks for unmounting
 // From a worker.
-inline constexpr std::string_view kAttach = "attach";    // with the descriptor that the command is to mount
+inline constexpr std::string_view kAttach = "attach";    // the Place and descriptor of an Attachment
 inline constexpr std::string_view kServing = "serving";  // the device; from the first worker, with the estate
 inline constexpr std::string_view kEnding = "ending";    // the file system is gone; the worker writes out
 inline constexpr std::string_view kEnded = "ended";      // EncodeStatus; the keeper passes it on

@@ -25,8 +25,7 @@ Status Keeper::Run(Inheritance inheritance) {
   HoldFile(options_.key_file);
   TRY(WatchSignals());
   TRY(inheritance.estate.empty() ? MountAnew() : Inherit(std::move(inheritance)));
-  on_usable_(to_attach_.get());
-  to_attach_ = Descriptor();
+  on_usable_(std::move(to_attach_));
   while (!result_) {
     Wait();
     OnSignals();

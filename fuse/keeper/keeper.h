@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 
+#include "fuse/attach.h"
 #include "fuse/keeper/channel.h"
 #include "fuse/keeper/worker.h"
 #include "fuse/mount_options.h"
@@ -27,9 +28,9 @@ Result<Inheritance> FindInheritance(const MountOptions& options);
 // It never touches the mounted file system, and has no threads, so that it can fork. Owner: RunMount.
 class Keeper {
  public:
-  // `on_usable` is called once, when the file system can be used. Its argument: -1, or the descriptor with which it is
-  // to be mounted (Attach). `command`: see MountProcess::Mount.
-  Keeper(const MountOptions& options, std::function<void(int)> on_usable, int command)
+  // `on_usable` is called once, when the file system can be used. Its argument: what is still to be mounted.
+  // `command`: see MountProcess::Mount.
+  Keeper(const MountOptions& options, std::function<void(Attachment)> on_usable, int command)
       : options_(options), on_usable_(std::move(on_usable)), command_(command) {}
 
   // Until the file system is unmounted, or another keeper has it. Errors: what stopped it from being mounted, from
@@ -63,12 +64,12 @@ class Keeper {
   Status LockEstate(bool lock);
 
   const MountOptions& options_;
-  std::function<void(int)> on_usable_;
+  std::function<void(Attachment)> on_usable_;
   int command_;
   Descriptor signals_, by_device_, by_path_;  // the last two listen
   std::list<Channel> peers_;
   Estate estate_;  // empty: the file system has ended
-  Descriptor to_attach_;
+  Attachment to_attach_;
   Descriptor program_;  // of the workers; none: this one
   std::unique_ptr<Worker> worker_;
   std::vector<pid_t> unreaped_;

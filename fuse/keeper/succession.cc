@@ -97,7 +97,7 @@ Result<Message> Keeper::Await(Worker& worker, std::string_view wanted, Duration 
     if (!message) continue;
     if (message->word == wanted) return std::move(*message);
     if (message->word == word::kAttach && !message->descriptors.empty())
-      to_attach_ = std::move(message->descriptors[0]);
+      to_attach_ = {std::move(message->descriptors[0]), static_cast<Place>(message->text[0])};
     if (message->word == word::kFailed || message->word == word::kEnded) {
       TRY(DecodeStatus(message->text));
     }

@@ -33,14 +33,13 @@ struct stat Stat(const std::string& path) {
   return st;
 }
 
-// With entry_timeout=0 the kernel caches no names, as one before Linux 6.16.
-class Coherence : public testing::TestWithParam<const char*> {
+class Coherence : public testing::TestWithParam<KernelMode> {
  protected:
   Coherence() : mounts_(GetParam()) {}
   TwoMounts mounts_;
 };
-INSTANTIATE_TEST_SUITE_P(, Coherence, testing::Values("", "entry_timeout=0,negative_timeout=0"),
-                         [](const auto& info) { return info.index == 0 ? "CachedNames" : "OlderKernel"; });
+INSTANTIATE_TEST_SUITE_P(, Coherence, testing::Values(kCachedNames, kNoEpoch, kNoExpiry),
+                         testing::PrintToStringParamName());
 
 TEST_P(Coherence, NamesAreSeenAtOnce) {
   for (int i = 0; i < 50; ++i) {

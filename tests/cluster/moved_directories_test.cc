@@ -16,7 +16,7 @@ namespace {
 namespace fs = std::filesystem;
 
 // The second mount, which has the options, uses the directories. The first one moves them.
-class MovedDirectories : public testing::TestWithParam<const char*> {
+class MovedDirectories : public testing::TestWithParam<KernelMode> {
  protected:
   MovedDirectories() : mounts_(GetParam()) {}
 
@@ -54,8 +54,8 @@ class MovedDirectories : public testing::TestWithParam<const char*> {
 
   TwoMounts mounts_;
 };
-INSTANTIATE_TEST_SUITE_P(, MovedDirectories, testing::Values("", "entry_timeout=0,negative_timeout=0"),
-                         [](const auto& info) { return info.index == 0 ? "CachedNames" : "OlderKernel"; });
+INSTANTIATE_TEST_SUITE_P(, MovedDirectories, testing::Values(kCachedNames, kNoEpoch, kNoExpiry),
+                         testing::PrintToStringParamName());
 
 // The kernel can't take one from its old place during a rename.
 TEST_P(MovedDirectories, CanBeMovedAgain) { MoveByTurns("top", "file", 3); }

@@ -128,9 +128,9 @@ TEST_F(SharedMounts, FromFstab) {
 }
 
 TEST_F(SharedMounts, AServerThatDoesNotSyncIsNoLossOfData) {
-  const std::string a = Mount("", "timeout=2s"), b = Mount("", "timeout=2s");
+  const std::string a = Mount("", "timeout=2s,flush_on_close"), b = Mount("", "timeout=2s,flush_on_close");
   ASSERT_EQ(ProcessOf(a), ProcessOf(b));
-  ASSERT_NE(WritePattern(b + "/f", 1000, 1), "");
+  std::ofstream(b + "/f") << "stored, and not synced";
   cluster_->Freeze("chunkserver-1");
   const Outcome unmounted = cluster_->Shoal({"umount", a});
   cluster_->Thaw("chunkserver-1");

@@ -8,10 +8,9 @@
 namespace shoal::test {
 namespace {
 
-// By what the second mount's kernel can be told to forget.
-class Turns : public ::testing::TestWithParam<std::string> {};
-INSTANTIATE_TEST_SUITE_P(, Turns, ::testing::Values("", "entry_timeout=0,negative_timeout=0"),
-                         [](const auto& info) { return info.param.empty() ? "CachedNames" : "OlderKernel"; });
+class Turns : public ::testing::TestWithParam<KernelMode> {};
+INSTANTIATE_TEST_SUITE_P(, Turns, testing::Values(kCachedNames, kNoEpoch, kNoExpiry, kNoNames),
+                         testing::PrintToStringParamName());
 
 TEST_P(Turns, TwoMountsAreLikeOneLocalDirectory) {
   umask(022);

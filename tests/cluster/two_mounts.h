@@ -4,12 +4,25 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
+#include <cstdlib>
 #include <memory>
 #include <string>
 
 #include "tests/cluster/cluster.h"
 
 namespace shoal::test {
+
+// What a kernel can be told to forget. Older ones are imitated by leaving a feature out.
+struct KernelMode {
+  const char* name;
+  const char* left_out;
+  const char* options;  // of the second mount
+  friend void PrintTo(const KernelMode& mode, std::ostream* out) { *out << mode.name; }
+};
+inline constexpr KernelMode kCachedNames{"CachedNames", "", ""};                            // Linux 6.16
+inline constexpr KernelMode kNoEpoch{"NoEpoch", "mount:epoch", ""};                         // 6.2
+inline constexpr KernelMode kNoExpiry{"NoExpiry", "mount:expiry", ""};                      // 5.14
+inline constexpr KernelMode kNoNames{"NoNames", "", "entry_timeout=0,negative_timeout=0"};  // as the CSI driver mounts
 
 // Two mounts on one machine, each with a process of its own, are two machines to each other. Owner: a test; one thread.
 class TwoMounts {
@@ -23,6 +36,7 @@ class TwoMounts {
                                        "nosharecache" + (options.empty() ? "" : "," + options)});
     EXPECT_EQ(mounted.exit, 0) << mounted.Text();
   }
+  explicit TwoMounts(const KernelMode& mode) : TwoMounts(LeaveOut(mode)) { unsetenv("SHOAL_TEST_LEAVE_OUT"); }
   ~TwoMounts() {
     if (!cluster_) return;
     Outcome gone = cluster_->Shoal({"umount", second_});
@@ -34,6 +48,11 @@ class TwoMounts {
   const std::string& second() const { return second_; }
 
  private:
+  static std::string LeaveOut(const KernelMode& mode) {
+    setenv("SHOAL_TEST_LEAVE_OUT", mode.left_out, 1);
+    return mode.options;
+  }
+
   std::unique_ptr<Cluster> cluster_;
   std::string second_;
 };

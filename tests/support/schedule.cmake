@@ -18,7 +18,7 @@ set(shoal_long_tests
 set(shoal_waiting_tests
   metaserver_balance_balancer_test metaserver_chunks_service_test client_engine_test rpc_client_key_test
   metaserver_chunks_copies_test old_copies_test one_cluster_test client_keys_test refusals_test
-  good_copies_test)
+  good_copies_test sync_and_unmount_test)
 
 # These run with the threads of a large machine, whatever this one has.
 set(shoal_threaded_tests

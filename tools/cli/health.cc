@@ -83,6 +83,7 @@ int RunHealth(const Arguments& arguments) {
   if (!connection) return command.Fail(connection.error());
   auto top = AskOverview(**connection);
   if (!top) return command.Fail(NoAnswer(top.error(), settings));
+  WarnOfLosses(command, *top);
   nlohmann::ordered_json checks = nlohmann::ordered_json::array();
   std::string text;
   bool trouble = false;

@@ -68,6 +68,7 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
       "  dirsync                Every change to a directory waits for the metaserver's disk\n"
       "  flush_on_close         close waits until the chunkservers have the data\n"
       "  nosharecache           Do not share a process with other mounts\n"
+      "  cache_root_acl         Save other users a request for each absolute path; for root, without -f\n"
       "  timeout=TIME           As --timeout; likewise config=FILE, key=FILE and pid_file=FILE\n"
       "  log=FILE               As --log-file; likewise log_level=LEVEL\n"
       "  http=HOST:PORT         Serve /metrics and /healthz at this address\n"

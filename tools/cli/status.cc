@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "common/proto/events.pb.h"
+#include "fuse/loss_notes.h"
 #include "metaserver/survey/health.h"
 #include "tools/cli/meta/connection.h"
 
@@ -27,6 +28,10 @@ Result<pb::TopResponse> AskOverview(MetaConnection& connection) {
   *overview.mutable_status() = std::move(status);
   for (pb::HealthCheck& check : meta::CheckHealth(overview, {}, false)) *overview.add_checks() = std::move(check);
   return answer;
+}
+
+void WarnOfLosses(Command& command, const pb::TopResponse& top) {
+  for (std::string& note : fuse::ReadLossNotes(top.overview().status().cluster_uuid())) command.Warn(std::move(note));
 }
 
 namespace {
@@ -77,6 +82,7 @@ int RunStatus(const Arguments& arguments) {
     const auto asked = std::chrono::steady_clock::now();
     const Seen top = Look(settings, connection);
     if (!top && first) return command.Fail(top.error());
+    if (first) WarnOfLosses(command, *top);
     if (!watch) return command.Answer(StatusJson(*top), StatusText(*top), IsHealthy(*top) ? kExitDone : kExitNo);
     PrintAgain(command, top, every);
     // Looking must not become the metaserver's main work.

@@ -13,7 +13,8 @@ add_custom_command(OUTPUT ${told}/stamp
 add_custom_target(manuals ALL DEPENDS ${told}/stamp)
 
 install(DIRECTORY ${told}/gz/man1 DESTINATION ${CMAKE_INSTALL_MANDIR} COMPONENT client)
-install(FILES ${told}/gz/man8/mount.fuse.shoal.8.gz DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT client)
+install(FILES ${told}/gz/man8/mount.fuse.shoal.8.gz ${told}/gz/man8/umount.fuse.shoal.8.gz
+  DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT client)
 install(FILES ${told}/etc/client.conf DESTINATION /etc/shoal COMPONENT client)
 install(FILES completion/shoal.bash DESTINATION share/bash-completion/completions RENAME shoal COMPONENT client)
 install(FILES completion/shoal.zsh DESTINATION share/zsh/vendor-completions RENAME _shoal COMPONENT client)

@@ -31,6 +31,10 @@ file(READ ${OUT}/man1/shoal-mount.1 page)
 string(REPLACE "\"SHOAL\\-MOUNT\" 1" "\"MOUNT.FUSE.SHOAL\" 8" page "${page}")
 string(REPLACE "\nshoal\\-mount \\- " "\nmount.fuse.shoal, shoal\\-mount \\- " page "${page}")
 file(WRITE ${OUT}/man8/mount.fuse.shoal.8 "${page}")
+file(READ ${OUT}/man1/shoal-umount.1 page)
+string(REPLACE "\"SHOAL\\-UMOUNT\" 1" "\"UMOUNT.FUSE.SHOAL\" 8" page "${page}")
+string(REPLACE "\nshoal\\-umount \\- " "\numount.fuse.shoal, shoal\\-umount \\- " page "${page}")
+file(WRITE ${OUT}/man8/umount.fuse.shoal.8 "${page}")
 
 # As they are installed.
 file(COPY ${OUT}/man1 ${OUT}/man8 DESTINATION ${OUT}/gz)

@@ -9,12 +9,32 @@ namespace {
 
 constexpr InodeId kOne{10}, kOther{20};
 const CachedNames::Time kStart{std::chrono::hours(1)};
+constexpr NameTimeouts kTimeouts{100ms, 1s};
+
+bool Add(CachedNames& names, InodeId directory, const std::string& name, CachedNames::Time now) {
+  return names.Add(directory, name, now, kTimeouts) > 0s;
+}
+
+TEST(CachedNames, AreLentForLongerWhenTheKernelSoonAsksAgain) {
+  Ledger ledger(NewMemory());
+  CachedNames names(ledger);
+  EXPECT_EQ(names.Add(kOne, "a", kStart, kTimeouts), 100ms);
+  EXPECT_EQ(names.Add(kOne, "a", kStart + 1ms, kTimeouts), 100ms) << "as for a creation after its look-up";
+  EXPECT_EQ(names.Until(kOne), kStart + 101ms);
+  EXPECT_EQ(names.Add(kOne, "a", kStart + 200ms, kTimeouts), 1s);
+  EXPECT_EQ(names.Add(kOne, "b", kStart + 300ms, kTimeouts), 100ms);
+  EXPECT_EQ(names.Until(kOne), kStart + 1200ms);
+  names.Move(kOne, "a", kOther, "a", false);
+  EXPECT_EQ(names.Until(kOther), kStart + 1200ms);
+  EXPECT_EQ(names.Add(kOne, "b", kStart + 1h, kTimeouts), 100ms);
+  EXPECT_EQ(names.CachedBeyond(kStart + 1min), std::vector{kOne});
+}
 
 TEST(CachedNames, AreTakenWithTheirDirectory) {
   Ledger ledger(NewMemory());
   CachedNames names(ledger);
-  for (const char* name : {"a", "b", "a"}) EXPECT_TRUE(names.Add(kOne, name, kStart));
-  EXPECT_TRUE(names.Add(kOther, "c", kStart));
+  for (const char* name : {"a", "b", "a"}) EXPECT_TRUE(Add(names, kOne, name, kStart));
+  EXPECT_TRUE(Add(names, kOther, "c", kStart));
   EXPECT_EQ(names.size(), 3u);
   EXPECT_TRUE(names.Remove(kOne, "b"));
   EXPECT_FALSE(names.Remove(kOne, "b"));
@@ -29,23 +49,23 @@ TEST(CachedNames, AreNotKeptForAWhileWhereOthersAreAtWork) {
   Ledger ledger(NewMemory());
   CachedNames names(ledger);
   names.Take(kOne, kStart);
-  EXPECT_FALSE(names.Add(kOne, "a", kStart + CachedNames::kShared / 2));
-  EXPECT_TRUE(names.Add(kOther, "a", kStart));
-  EXPECT_TRUE(names.Add(kOne, "a", kStart + CachedNames::kShared));
+  EXPECT_FALSE(Add(names, kOne, "a", kStart + CachedNames::kShared / 2));
+  EXPECT_TRUE(Add(names, kOther, "a", kStart));
+  EXPECT_TRUE(Add(names, kOne, "a", kStart + CachedNames::kShared));
 }
 
 TEST(CachedNames, GoWithARename) {
   Ledger ledger(NewMemory());
   CachedNames names(ledger);
-  names.Add(kOne, "a", kStart);
+  Add(names, kOne, "a", kStart);
   EXPECT_TRUE(names.Move(kOne, "a", kOther, "b", false).moved);
   EXPECT_FALSE(names.Remove(kOne, "a"));
   EXPECT_FALSE(names.Move(kOne, "new", kOther, "b", false).moved)
       << "what had the name is gone, and the new one is not cached";
   EXPECT_EQ(names.size(), 0u);
-  names.Add(kOther, "b", kStart);
+  Add(names, kOther, "b", kStart);
   EXPECT_TRUE(names.Move(kOne, "new", kOther, "b", false).replaced);
-  names.Add(kOther, "b", kStart);
+  Add(names, kOther, "b", kStart);
   EXPECT_TRUE(names.Move(kOne, "a", kOther, "b", true).moved);
   EXPECT_TRUE(names.Remove(kOne, "a"));
   EXPECT_TRUE(names.Remove(kOther, "b"));
@@ -55,7 +75,7 @@ TEST(CachedNames, GoWithARename) {
 TEST(CachedNames, GoWithARenameWhileTheyExpire) {
   Ledger ledger(NewMemory());
   CachedNames names(ledger);
-  names.Add(kOne, "a", kStart);
+  Add(names, kOne, "a", kStart);
   EXPECT_EQ(names.Take(kOne, kStart), std::vector<std::string>{"a"});
   EXPECT_TRUE(names.Move(kOne, "a", kOne, "b", false).moved);
   EXPECT_EQ(names.Take(kOne, kStart), std::vector<std::string>{"b"});

@@ -13,6 +13,7 @@
 
 #include "fuse/control.h"
 #include "fuse/mount.h"
+#include "fuse/systemd/units.h"
 #include "tests/support/eventually.h"
 #include "tests/support/temp_dir.h"
 
@@ -197,6 +198,13 @@ TEST(MountWatch, KnowsAProcessThatWasKilledAndDoesNotEnd) {
   EXPECT_FALSE(watch.killed());
   close(ready[0]);
   close(ready[1]);
+}
+
+// The names are those that `systemd-escape --path --suffix=mount` prints.
+TEST(MountUnit, IsNamedAsSystemdNamesIt) {
+  EXPECT_EQ(MountUnitOf("/"), "-.mount");
+  EXPECT_EQ(MountUnitOf("/mnt/shoal"), "mnt-shoal.mount");
+  EXPECT_EQ(MountUnitOf("/.a/b-c d/.e:f_\u00e4\\"), R"(\x2ea-b\x2dc\x20d-.e:f_\xc3\xa4\x5c.mount)");
 }
 
 }  // namespace

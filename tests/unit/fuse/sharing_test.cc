@@ -31,11 +31,13 @@ TEST_F(SharingTest, OneHasTheNameAndTheOthersGetItsDescriptor) {
   Result<Descriptor> got;
   std::thread asking([&] { got = Find(second); });  // the first is not ready yet
   int given = 0;
-  loop_.Sync([&] { first.Offer(ends[0], [&] { ++given; }); });
+  loop_.Sync([&] { first.Offer(ends[0], {"0:51", true}, [&] { ++given; }); });
   asking.join();
   ASSERT_TRUE(got) << got.error().message;
   ASSERT_TRUE(*got);
   EXPECT_EQ(given, 1);
+  EXPECT_EQ(second.facts().device, "0:51");
+  EXPECT_TRUE(second.facts().has_top);
   char byte = 0;
   EXPECT_EQ(write(ends[1], "x", 1), 1);
   EXPECT_EQ(read(got->get(), &byte, 1), 1);
@@ -74,15 +76,16 @@ TEST(SharingName, IsTheSameForWhatOneProcessCanServe) {
 
 TEST(SharingName, WhoAsksForAProcessOfHisOwnGetsOne) {
   MountOptions options;
-  EXPECT_EQ(MayShare(options), geteuid() == 0);
+  EXPECT_EQ(WhyNotShared(options, false).empty(), geteuid() == 0);
+  EXPECT_NE(WhyNotShared(options, true), "");
   options.share = false;
-  EXPECT_FALSE(MayShare(options));
+  EXPECT_NE(WhyNotShared(options, false), "");
   options = {};
   options.foreground = true;
-  EXPECT_FALSE(MayShare(options));
+  EXPECT_NE(WhyNotShared(options, false), "");
   options = {};
   options.pid_file = "/run/mount.pid";
-  EXPECT_FALSE(MayShare(options));
+  EXPECT_NE(WhyNotShared(options, false), "");
 }
 
 }  // namespace

@@ -54,7 +54,8 @@ Result<Location> UnderMount(const std::string& text, const MountedPath& local, c
   location.typed = text.starts_with('-') ? "./" + text : text;
   location.names_cluster = true;
   location.mountpoint = local.mountpoint;
-  location.mounted = TidyPath(info->subdir + local.mounted);
+  const size_t below_top = info->levels_above ? std::min(local.mounted.find('/', 1), local.mounted.size()) : 0;
+  location.mounted = TidyPath(info->subdir + local.mounted.substr(below_top));
   location.path = JoinPath(location.mounted, PathBelow(local.mountpoint, local.path).value_or(""));
   location.witness = JoinPath(location.mounted, PathBelow(local.mountpoint, witness).value_or(""));
   if (FindSnapshotsPart(location.mounted) == std::string::npos) location.witness_inode = st.st_ino;

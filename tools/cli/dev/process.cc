@@ -272,9 +272,10 @@ Result<bool> StartMount(const Layout& layout) {
     // its pid file is for the new mount's.
     rename(layout.PidPath("mount").c_str(), layout.PidPath(kOldMount + std::to_string(*pid)).c_str());
   }
-  const auto status = RunToReady({Program("shoal"), "mount", "--config", layout.ClientConfigPath(), "--pid-file",
-                                  layout.PidPath("mount"), "--log-file", layout.LogPath("mount"), layout.mount},
-                                 120s, "the mount", layout.LogPath("mount"));
+  const auto status =
+      RunToReady({Program("shoal"), "mount", "--config", layout.ClientConfigPath(), "-ocache_root_acl", "--pid-file",
+                  layout.PidPath("mount"), "--log-file", layout.LogPath("mount"), layout.mount},
+                 120s, "the mount", layout.LogPath("mount"));
   if (!status)
     return Fail(status.error().code, fmt::format("{} (log: {})", status.error().message, layout.LogPath("mount")));
   return true;

@@ -49,5 +49,7 @@ class MetaConnection {
 
 // What TOP tells with its overview, as far as the metaserver's version knows it (status.cc).
 Result<pb::TopResponse> AskOverview(MetaConnection& connection);
+// Of this machine's mounts that have ended without storing all their writes (status.cc).
+void WarnOfLosses(Command& command, const pb::TopResponse& top);
 
 }  // namespace shoal::cli

@@ -1,0 +1,67 @@
+#include "fuse/answered_threads.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "fuse/creds.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr uint64_t kRunNs = 100'000;      // of processor time, in which a thread takes an answer in
+constexpr Duration kStarved = 10s;        // so long nobody waits for a processor
+constexpr Duration kRunUncounted = 10ms;  // where the kernel counts no processor time
+constexpr Duration kSweepEvery = 20ms;
+
+}  // namespace
+
+void AnsweredThreads::Add(uint32_t thread, InodeId directory, Duration timeout) {
+  Answer& answer = answers_[thread];
+  answer = {directory, std::max(answer.timeout, timeout), std::chrono::steady_clock::now(), std::nullopt};
+  if (!sweep_) sweep_ = loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
+}
+
+bool AnsweredThreads::AnyIn(InodeId directory) const {
+  return std::ranges::any_of(answers_, [directory](const auto& one) { return one.second.directory == directory; });
+}
+
+bool AnsweredThreads::HasRun(uint32_t thread, Answer& answer) {
+  const std::optional<uint64_t> now = RunTime(thread);
+  if (!now) return true;
+  if (!answer.run_time) answer.run_time = now;
+  const Duration since = std::chrono::steady_clock::now() - answer.at;
+  return *now >= *answer.run_time + kRunNs || since > (*now == 0 ? kRunUncounted : kStarved);
+}
+
+void AnsweredThreads::Settle(uint32_t thread) {
+  const auto found = answers_.find(thread);
+  if (found == answers_.end()) return;
+  names_.Prolong(found->second.directory, std::chrono::steady_clock::now() + found->second.timeout);
+  answers_.erase(found);
+}
+
+template <typename Which>
+void AnsweredThreads::SettleThoseThatRan(Which which) {
+  std::vector<uint32_t> ran;
+  for (auto& [thread, answer] : answers_) {
+    if (which(answer) && HasRun(thread, answer)) ran.push_back(thread);
+  }
+  for (const uint32_t thread : ran) Settle(thread);
+}
+
+// Without it, an answer's timeout would count from the next recall, however much later that comes.
+void AnsweredThreads::Sweep() {
+  const SteadyTime before = std::chrono::steady_clock::now() - kSweepEvery;
+  SettleThoseThatRan([before](const Answer& answer) { return answer.at <= before; });
+  sweep_ = answers_.empty() ? nullptr : loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
+}
+
+Task<void> AnsweredThreads::Await(InodeId directory) {
+  for (;;) {
+    SettleThoseThatRan([directory](const Answer& answer) { return answer.directory == directory; });
+    if (!AnyIn(directory)) co_return;
+    co_await loop_.Sleep(1ms);
+  }
+}
+
+}  // namespace shoal::fuse

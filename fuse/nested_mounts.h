@@ -1,0 +1,42 @@
+// NestedMounts: whether something is mounted inside this mount.
+#pragma once
+
+#include "common/base/event_loop.h"
+#include "common/os/descriptor.h"
+
+namespace shoal::fuse {
+
+class MountFs;
+
+// Dropping all names at once would unmount it, so KernelCaches must do without that. A mount in this mount namespace is
+// noticed at once, and one in another within ten seconds of use. Owner: MountFs; on the loop. No errors.
+class NestedMounts {
+ public:
+  explicit NestedMounts(MountFs& fs);
+
+  void Watch();  // once the device is known
+  bool any() const { return here_ || anywhere_; }
+  // A name is being cached.
+  void LookIfDue(SteadyTime now);
+  // Looks in all namespaces, and blocks meanwhile.
+  bool LookNow();
+  void Stop() {
+    stopped_ = true;
+    watching_ = false;
+  }
+  Task<void> Join() { return tasks_.Join(); }  // after Stop
+
+ private:
+  void Look();
+  Task<void> Run();
+
+  MountFs& fs_;
+  Descriptor table_, changes_;  // /proc/self/mountinfo, and an epoll of it
+  bool here_ = false, anywhere_ = false;
+  bool shortened_ = false;  // no name is cached for long
+  bool watching_ = false, stopped_ = false, running_ = false, asked_ = false, asked_anywhere_ = false;
+  SteadyTime due_{};
+  TaskGroup tasks_;
+};
+
+}  // namespace shoal::fuse

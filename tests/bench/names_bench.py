@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+"""What two mounts that change one directory pay for cached names, with each kind of kernel: names_bench.py PROGRAMS
+
+Older kernels are imitated by leaving features out. The times are medians, and the longest, in milliseconds.
+"""
+
+import concurrent.futures
+import os
+import pathlib
+import statistics
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from dev_cluster import Cluster  # noqa: E402
+
+MODES = {"expire, or are dropped": "", "expire": "mount:epoch", "time out": "mount:expiry"}
+ROUNDS = 15
+
+
+def timed_mkdir(path: pathlib.Path) -> float:
+    begin = time.monotonic()
+    path.mkdir()
+    return (time.monotonic() - begin) * 1000
+
+
+def use(directory: pathlib.Path, seconds: float) -> None:
+    end = time.monotonic() + seconds
+    while (directory / "used").exists() and time.monotonic() < end:
+        pass
+
+
+def after_one_use(a: pathlib.Path, b: pathlib.Path) -> float:
+    use(a, 0)
+    return timed_mkdir(b / "new")
+
+
+def in_constant_use(a: pathlib.Path, b: pathlib.Path) -> float:
+    use(a, 0.15)
+    return timed_mkdir(b / "new")
+
+
+def at_the_same_moment(a: pathlib.Path, b: pathlib.Path) -> float:
+    for directory in (b, a):
+        use(directory, 0)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        return max(pool.map(timed_mkdir, (a / "a", b / "b")))
+
+
+def by_turns(a: pathlib.Path, b: pathlib.Path) -> float:
+    return statistics.median(timed_mkdir((a, b)[number % 2] / str(number)) for number in range(20))
+
+
+def measure(a: pathlib.Path, b: pathlib.Path, case: Callable[[pathlib.Path, pathlib.Path], float]) -> str:
+    times = []
+    for _ in range(ROUNDS):
+        name = pathlib.Path(tempfile.mkdtemp(dir=b)).name
+        (b / name / "used").touch()
+        times.append(case(a / name, b / name))
+    return f"{statistics.median(times):.1f} ({max(times):.0f})"
+
+
+def main(programs: pathlib.Path) -> None:
+    cases = (after_one_use, in_constant_use, at_the_same_moment, by_turns)
+    print("| names |", " | ".join(case.__name__.replace("_", " ") for case in cases), "|")
+    with tempfile.TemporaryDirectory() as folder:
+        cluster = Cluster(programs, pathlib.Path(folder, "cluster"), 1, 1)
+        cluster.create()
+        try:
+            for mode, left_out in MODES.items():
+                os.environ["SHOAL_TEST_LEAVE_OUT"] = left_out
+                a, b = cluster.mount("1m"), cluster.mount("1m")
+                assert a and b
+                print("|", mode, "|", " | ".join(measure(a, b, case) for case in cases), "|")
+                for mount in (a, b):
+                    cluster.shoal("umount", str(mount))
+        finally:
+            cluster.stop(*cluster.servers)
+
+
+if __name__ == "__main__":
+    main(pathlib.Path(sys.argv[1]).resolve())
