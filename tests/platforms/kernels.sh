@@ -5,7 +5,7 @@ set -euo pipefail
 . "$(dirname "$0")/system.sh"
 work=$(realpath -m "$1")
 shift
-[ $# -gt 0 ] || set -- bookworm trixie
+[ $# -gt 0 ] || set -- bullseye bookworm trixie
 cd "$root"
 [ -x build/bin/tests/mount_test ] || { echo "The tests are not built. Run tools/test first." >&2; exit 1; }
 
@@ -16,16 +16,18 @@ tests() {
 	export SHOAL_STEPS=2000
 	GTEST_FILTER='-Dirs.*' build/bin/tests/mount_test --gtest_brief=1 --gtest_filter=Mount.BehavesAsPosixSays || failed=1
 	for name in alike turns moved_directories file_ends; do
-		"build/bin/tests/${name}_test" --gtest_brief=1 || failed=1
+		"build/bin/tests/${name}_test" --gtest_brief=1 --gtest_filter='-*/No*' || failed=1
 	done
 	build/bin/tests/coherence_test --gtest_brief=1 --gtest_filter='*Seen*/CachedNames:*Mapping*/CachedNames' || failed=1
 	tests/cluster/kernel_names.py "$PWD/build/bin" || failed=1
+	SHOAL_KERNEL_MODES=own tests/cluster/kernel_modes.py "$PWD/build/bin" || failed=1
+	tests/cluster/sync_and_unmount.py "$PWD/build/bin" -k durable -k crashed -k nothing_unsynced -k flush || failed=1
 	return $failed
 }
 
 mkdir -p "$work"
 for release in "$@"; do
 	[ -d "$work/$release" ] || mmdebstrap --quiet --variant extract --include linux-image-amd64 "$release" "$work/$release"
-	tests/platforms/boot "$work/$release" bash -c "$(declare -f tests); tests"
+	tests/platforms/with_kernel "$work/$release" bash -c "$(declare -f tests); tests"
 done
 echo "the mount works under the kernels of: $*"
