@@ -153,9 +153,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   co_await core.session.Stop();
   co_await core.servers.Stop();
   co_await core.tasks.Join();
-  const bool unheard = !core.unheard_errors.empty() || std::ranges::any_of(core.states, [](const auto& entry) {
-    return entry.second->errors.unheard() != nullptr;
-  });
+  const bool unheard = core.HasUnheardErrors();
   core.to_write.clear();
   core.states.clear();
   if (unheard || core.write_errors.value() != errors)

@@ -17,12 +17,18 @@ constexpr Duration kSweepEvery = 20ms;
 
 void AnsweredThreads::Add(uint32_t thread, InodeId directory, Duration timeout) {
   Answer& answer = answers_[thread];
-  answer = {directory, std::max(answer.timeout, timeout), std::chrono::steady_clock::now(), std::nullopt};
+  answer = {directory, {}, std::max(answer.timeout, timeout), std::chrono::steady_clock::now(), std::nullopt};
   if (!sweep_) sweep_ = loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
 }
 
+void AnsweredThreads::Follow(InodeId from, InodeId to) {
+  for (auto& [thread, answer] : answers_) {
+    if (answer.IsIn(from) && !answer.IsIn(to)) answer.moved_to.push_back(to);
+  }
+}
+
 bool AnsweredThreads::AnyIn(InodeId directory) const {
-  return std::ranges::any_of(answers_, [directory](const auto& one) { return one.second.directory == directory; });
+  return std::ranges::any_of(answers_, [directory](const auto& one) { return one.second.IsIn(directory); });
 }
 
 bool AnsweredThreads::HasRun(uint32_t thread, Answer& answer) {
@@ -36,7 +42,9 @@ bool AnsweredThreads::HasRun(uint32_t thread, Answer& answer) {
 void AnsweredThreads::Settle(uint32_t thread) {
   const auto found = answers_.find(thread);
   if (found == answers_.end()) return;
-  names_.Prolong(found->second.directory, std::chrono::steady_clock::now() + found->second.timeout);
+  const SteadyTime until = std::chrono::steady_clock::now() + found->second.timeout;
+  names_.Prolong(found->second.directory, until);
+  for (const InodeId directory : found->second.moved_to) names_.Prolong(directory, until);
   answers_.erase(found);
 }
 
@@ -58,7 +66,7 @@ void AnsweredThreads::Sweep() {
 
 Task<void> AnsweredThreads::Await(InodeId directory) {
   for (;;) {
-    SettleThoseThatRan([directory](const Answer& answer) { return answer.directory == directory; });
+    SettleThoseThatRan([directory](const Answer& answer) { return answer.IsIn(directory); });
     if (!AnyIn(directory)) co_return;
     co_await loop_.Sleep(1ms);
   }

@@ -1,10 +1,12 @@
 // AnsweredThreads: the threads that were told of a name, and may not have cached it yet.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <unordered_map>
+#include <vector>
 
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
@@ -24,13 +26,18 @@ class AnsweredThreads {
   void Heard(uint32_t thread) {
     if (!answers_.empty()) Settle(thread);
   }
+  // A rename takes a name along, perhaps one that they were told of.
+  void Follow(InodeId from, InodeId to);
   bool AnyIn(InodeId directory) const;
   // Ends when those of the directory have run.
   Task<void> Await(InodeId directory);
 
  private:
   struct Answer {
+    bool IsIn(InodeId one) const { return one == directory || std::ranges::count(moved_to, one) > 0; }
+
     InodeId directory;
+    std::vector<InodeId> moved_to;
     Duration timeout{};
     SteadyTime at{};
     std::optional<uint64_t> run_time;  // when it was first seen to want a processor

@@ -54,7 +54,7 @@ Descriptor OpenByHandle(const Descriptor& mount, uint64_t node, uint32_t generat
 Descriptor OpenRoot(const Descriptor& mount, Place place, bool is_copy) {
   if (place == Place::kBelowRoot && is_copy) return OpenByHandle(mount, 1, 0);
   if (place == Place::kBelowUsedTop) {
-    if (Descriptor top = OpenByHandle(mount, kTopNode, 1); top || is_copy) return top;
+    if (Descriptor top = OpenByHandle(mount, kTopNode, 1); top || is_copy || errno == EPERM) return top;
   }
   return Descriptor(openat(mount.get(), place == Place::kBelowRoot ? "." : kTopName, O_PATH | O_DIRECTORY | O_CLOEXEC));
 }

@@ -96,8 +96,10 @@ class CachedNames {
   }
   // Others change the directory: what is to expire. To be asked again, until there is nothing: then Expired is called.
   std::vector<std::string> Take(InodeId directory, Time now) {
-    if (shared_until_.size() >= kMaxShared)
+    if (shared_until_.size() >= sweep_at_) {
       std::erase_if(shared_until_, [now](auto& one) { return one.second <= now; });
+      sweep_at_ = std::max(kMaxShared, 2 * shared_until_.size());
+    }
     shared_until_[directory] = now + kShared;
     auto it = names_.find(directory);
     if (it == names_.end()) return {};
@@ -109,6 +111,8 @@ class CachedNames {
     names_.erase(it);
     return names;
   }
+  // After a Take for which nobody else has asked.
+  void Unshare(InodeId directory) { shared_until_.erase(directory); }
   void Expired(InodeId directory) {
     expiring_.erase(directory);
     until_.erase(directory);
@@ -147,7 +151,7 @@ class CachedNames {
   Ledger& ledger_;
   std::unordered_map<InodeId, Names> names_, expiring_;
   std::unordered_map<InodeId, Time> shared_until_, until_;
-  size_t size_ = 0;
+  size_t size_ = 0, sweep_at_ = kMaxShared;
 };
 
 }  // namespace shoal::fuse

@@ -45,7 +45,8 @@ class KernelCaches : public client::Caches {
   void Start(int fd, KernelTraits kernel);
   void Inherit();
   // Tries expiry in a directory of the mount, given by its path. Until that has worked, names are waited out.
-  Task<void> ProbeExpiry(std::string directory, bool is_kernel_root);
+  // False: it could not be tried there.
+  Task<bool> ProbeExpiry(std::string directory, bool is_kernel_root);
   // A thread has yet to come back from there.
   bool WaitsForKernel() const { return calls_ > 0; }
   // A request is about to fail that a crashed worker may have done: the kernel is made to forget what that would have

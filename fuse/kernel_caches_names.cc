@@ -54,19 +54,21 @@ void KernelCaches::InheritNames() {
 
 // Linux 6.19 to 7.1 offer expiry, but skip missing names and those that are being looked up: from its commit
 // c9ba789dad15 to the revert that begins with c12bbaf7c2d1.
-Task<void> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root) {
-  if (!names_ || !kernel_.expires_names) co_return;
+Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root) {
+  if (!names_ || !kernel_.expires_names) co_return true;
   Call expiry;
   expiry.names = {fmt::format(".shoal-probe-{}", getpid())};
   InodeId inode;
   co_await OnThread([&] { inode = LookUpMissing(directory, expiry.names.front()); });
+  if (!inode) co_return false;
   expiry.nodes = {is_kernel_root ? 1 : fs_.NodeOf(inode)};
   const std::vector<CallPtr> calls = {Begin(std::move(expiry))};
   co_await WaitFor(calls, fs_.options().timeout);
-  expiry_works_ = inode && AreDone(calls) && calls.front()->known;
+  expiry_works_ = AreDone(calls) && calls.front()->known;
   changed_.WakeAll();
   if (!expiry_works_) LogInfo("names are cached only briefly, as the kernel has not expired a missing one");
   else if (kernel_.forgets_names) fs_.nested().Watch();
+  co_return true;
 }
 
 Duration KernelCaches::MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed) {
@@ -95,6 +97,8 @@ void KernelCaches::Removed(InodeId directory, const std::string& name, uint32_t 
 bool KernelCaches::Moved(InodeId from, const std::string& name, InodeId to, const std::string& new_name, bool exchange,
                          uint32_t thread) {
   const CachedNames::Change change = cached_.Move(from, name, to, new_name, exchange || thread == 0);
+  if (change.moved) answered_.Follow(from, to);
+  if (change.moved && exchange) answered_.Follow(to, from);
   if (thread != 0 && (change.moved || change.replaced)) answered_.Add(thread, change.moved ? from : to, {});
   return change.moved;
 }
@@ -158,7 +162,10 @@ Task<void> KernelCaches::ShortenNames() {
   const SteadyTime now = std::chrono::steady_clock::now();
   const bool inherited = inherited_until_ > now;
   const std::vector<InodeId> directories = cached_.CachedBeyond(inherited ? SteadyTime() : now + kWithoutEpoch.again);
-  for (const InodeId directory : directories) co_await ExpireNames(directory);
+  for (const InodeId directory : directories) {
+    co_await ExpireNames(directory);
+    if (!IsExpiring(directory)) cached_.Unshare(directory);
+  }
   inherited_until_ = {};
 }
 

@@ -37,8 +37,8 @@ Status StartMountLog(const MountOptions& options);
 
 // How to unmount. A plain value.
 struct UnmountOptions {
-  bool force = false;      // detach although it is busy; the users' open files fail later
-  Duration timeout = 60s;  // how long to wait for the mount's process to write out and end
+  bool force = false;       // detach although it is busy; the users' open files fail later
+  Duration timeout = 5min;  // how long to wait for the mount's process to write out and end
 };
 
 // Unmounts a Shoal mount and waits for the end of its process, which writes out what it has gathered. Where that serves

@@ -49,6 +49,14 @@ std::string Escaped(const std::string& word) {
   return out;
 }
 
+// Before Linux 5.15, a mount that shares a process shows the source of the first, and only `root` is its own.
+bool IsCopyOf(const std::string& source, const std::string& root, const std::string& line) {
+  const size_t colon = source.find(":/");
+  if (colon == source.npos || !line.contains(" - fuse.shoal " + source.substr(0, colon + 2))) return false;
+  const std::string directory = source.substr(colon + 1);
+  return root == directory || root == "/shoal" + (directory == "/" ? "" : directory);
+}
+
 // `mount -a` asks again for a directory that is mounted already: it expects of every mount that it shows the root of a
 // file system (mnt_table_is_fs_mounted() in util-linux's libmount).
 bool IsMounted(const std::string& source, const std::string& dir) {
@@ -60,7 +68,7 @@ bool IsMounted(const std::string& source, const std::string& dir) {
     std::istringstream words(line);
     std::string number, parent, device, root, place;
     if (words >> number >> parent >> device >> root >> place && place == Escaped(dir))
-      mounted = line.find(" - fuse.shoal " + Escaped(source) + " ") != line.npos;
+      mounted = line.contains(" - fuse.shoal " + Escaped(source) + " ") || IsCopyOf(Escaped(source), root, line);
   }
   return mounted;
 }

@@ -234,6 +234,9 @@ void MountProcess::TellTerminal() {
   for (std::string& line : lines) line = "Warning: " + line;
   if (options_.share && options_.socket.empty())
     lines.push_back(WarningOfUnshared(cluster_, device_, options_.mountpoint, why_not_shared_));
+  if (other_.descriptor && options_.cache_root_acl && other_.place == Place::kBelowRoot)
+    lines.push_back("cache_root_acl is ignored, as " + options_.mountpoint +
+                    " shares the process of a mount without it");
   for (const std::string& line : lines) {
     if (line.empty()) continue;
     LogWarning("{}", line);
@@ -318,7 +321,7 @@ Task<Status> MountProcess::Begin() {
   if (const auto mount = whole_ ? std::nullopt : FindMount(options_.mountpoint)) device_ = mount->device;
   fs_->SetDevice(device_);
   std::string root = whole_ ? "/proc/self/fd/" + std::to_string(whole_.get()) : options_.mountpoint;
-  co_await fs_->caches().ProbeExpiry(std::move(root), true);
+  static_cast<void>(co_await fs_->caches().ProbeExpiry(std::move(root), true));
   co_return Status();
 }
 
@@ -355,8 +358,7 @@ void MountProcess::OnUsable() {
     SaveKey();
     if (sharing_) LookAround();
     if (engine_->HasUnsynced()) fs_->sync_hook().Changed();
-    const std::vector<MountEntry> mounts = MountsOf(device_);
-    if (!mounts.empty()) tasks_.Spawn(fs_->caches().ProbeExpiry(mounts.front().mountpoint, false));
+    tasks_.Spawn(ProbeAnyMount());
   } else {
     SetReadAhead();
     LogInfo("cluster {} is mounted on {}", cluster_, options_.mountpoint);
@@ -371,6 +373,17 @@ void MountProcess::OnUsable() {
   if (!sharing_) return;
   sharing_->Offer(session_->fd(), {device_, fs_->has_top()},
                   [this] { look_timer_ = loop_.RunAfter(1s, [this] { LookAround(); }); });
+}
+
+Task<void> MountProcess::ProbeAnyMount() {
+  const std::vector<MountEntry> mounts = MountsOf(device_);
+  for (const MountEntry& mount : mounts) {
+    const std::optional<MountEntry> topmost = FindMount(mount.mountpoint);
+    if (ended_ || !topmost || topmost->id != mount.id) continue;
+    const bool tried = co_await fs_->caches().ProbeExpiry(mount.mountpoint, false);
+    if (tried) co_return;
+  }
+  if (!ended_) probe_timer_ = loop_.RunAfter(kLookAround, [this] { tasks_.Spawn(ProbeAnyMount()); });
 }
 
 void MountProcess::ListenForUnmounts() {
@@ -400,6 +413,7 @@ Task<void> MountProcess::WriteOut(Descriptor asking) {
     leaving_.push_back(std::move(asking));
     co_return;
   }
+  const std::string places = Places();
   if (sharing_) LookAround();
   const Descriptor answered = std::move(asking);  // closed at the end
   const Counter& losses = metrics_.counter("shoal_client_write_errors_total", "");
@@ -409,7 +423,11 @@ Task<void> MountProcess::WriteOut(Descriptor asking) {
     LogWarning("writing out: {}", ToString(synced.error()));
     co_await engine_->FlushAll();
   }
-  if (losses.value() != before) TellLoss(answered.get(), {ErrorCode::kIo, "some data could not be written"});
+  if (losses.value() == before) co_return;
+  const Error loss{ErrorCode::kIo, "some data could not be written"};
+  AlertAdministrator(places + ": " + loss.message);
+  const LossNote note(options_, places, cluster_);
+  TellLoss(answered.get(), loss);
 }
 
 void MountProcess::SetReadAhead() {
@@ -453,7 +471,7 @@ Task<Status> MountProcess::StopEngine() {
     static_cast<void>(co_await engine_->Stop(kNothingToWriteTimeout));
     co_return Status();
   }
-  const std::string& places = places_.empty() ? options_.mountpoint : places_;
+  const std::string places = Places();
   std::optional<LossNote> note;
   if (engine_->HasUnwritten()) note.emplace(options_, places, cluster_);
   const Status synced = co_await engine_->SyncOwn(note ? kWriteOutTimeout : kLastSyncPatience);
@@ -472,6 +490,7 @@ Task<void> MountProcess::Finish() {
   ended_ = true;
   http_timer_.reset();
   key_timer_.reset();
+  probe_timer_.reset();
   if (control_) control_->Release();
   if (result_) keeper_.Send(word::kEnding);
   if (session_) session_->Cut(device_);  // whoever still waits gets ENOTCONN

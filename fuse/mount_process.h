@@ -65,7 +65,9 @@ class MountProcess {
   void CheckParent();
   [[noreturn]] void GiveUp(int exit_status);
   void OnUsable();
+  Task<void> ProbeAnyMount();
   void ListenForUnmounts();
+  std::string Places() const { return places_.empty() ? options_.mountpoint : places_; }
   void LookAround();
   Task<void> WriteOut(Descriptor asking);
   void SetReadAhead();
@@ -106,7 +108,7 @@ class MountProcess {
   TaskGroup tasks_;
   HttpServer http_;
   std::vector<Descriptor> leaving_;  // of those who wait for this process to end
-  std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_, key_timer_;
+  std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_, key_timer_, probe_timer_;
   std::thread unmounter_;
   std::string device_;                     // of the mount, "MAJOR:MINOR"
   std::string places_;                     // of the mounts that share this process, when it last looked

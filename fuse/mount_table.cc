@@ -95,7 +95,8 @@ std::vector<MountEntry> ParseMountInfo(std::string_view text) {
     while (dash < words.size() && words[dash] != "-") ++dash;
     if (dash + 2 >= words.size()) continue;
     mounts.push_back({std::string(words[2]), Unescape(words[4]), std::string(words[dash + 1]),
-                      Unescape(words[dash + 2]), std::string(words[5]), std::string(words[0]), std::string(words[1])});
+                      Unescape(words[dash + 2]), std::string(words[5]), std::string(words[0]), std::string(words[1]),
+                      Unescape(words[3])});
     constexpr std::string_view kOwner = ",user_id=";
     if (const size_t at = words.back().find(kOwner); at != line.npos)
       std::from_chars(words.back().begin() + at + kOwner.size(), words.back().end(), mounts.back().owner);
@@ -148,7 +149,7 @@ std::vector<std::string> Processes() {
   return processes;
 }
 
-bool HasNestedMounts(const std::string& device) {
+bool HasNestedMounts(const std::string& device, const std::string& whole) {
   // A process sees only the mounts below its root. That of a kernel thread may read "/" and be another.
   std::vector<std::string> processes = Processes();
   processes.insert(processes.begin(), "/proc/self");
@@ -157,14 +158,16 @@ bool HasNestedMounts(const std::string& device) {
     std::error_code hidden;
     const std::filesystem::path space = std::filesystem::read_symlink(process + "/ns/mnt", hidden);
     if (hidden || !views.emplace(space, std::filesystem::read_symlink(process + "/root", hidden)).second) return false;
-    return HasNestedMounts(ParseMountInfo(ReadAll(process + "/mountinfo")), device);
+    return HasNestedMounts(ParseMountInfo(ReadAll(process + "/mountinfo")), device, whole);
   });
 }
 
-bool HasNestedMounts(const std::vector<MountEntry>& mounts, const std::string& device) {
+bool HasNestedMounts(const std::vector<MountEntry>& mounts, const std::string& device, const std::string& whole) {
   std::set<std::string> own;
   for (const MountEntry& mount : mounts) {
-    if (mount.device == device) own.insert(mount.id);
+    if (mount.device != device) continue;
+    if (!whole.empty() && mount.root != whole) return true;
+    own.insert(mount.id);
   }
   return std::ranges::any_of(mounts, [&own](const MountEntry& mount) { return own.contains(mount.parent_id); });
 }

@@ -20,7 +20,8 @@ struct MountEntry {
   std::string source;
   std::string options;  // of this mount alone: "rw,nosuid"
   std::string id, parent_id;
-  uid_t owner = 0;  // who has mounted a FUSE file system
+  std::string root;  // the directory of the file system that it shows
+  uid_t owner = 0;   // who has mounted a FUSE file system
 
   bool is_shoal() const { return type == "fuse.shoal"; }
 };
@@ -49,9 +50,10 @@ class FileSystemWatch {
 };
 
 // Whether something is mounted on a directory or file of the file system, in any mount namespace that can be seen.
-bool HasNestedMounts(const std::string& device);
+// With `whole`, a mount that has another root counts too.
+bool HasNestedMounts(const std::string& device, const std::string& whole = {});
 // The same in one table.
-bool HasNestedMounts(const std::vector<MountEntry>& mounts, const std::string& device);
+bool HasNestedMounts(const std::vector<MountEntry>& mounts, const std::string& device, const std::string& whole);
 // "/proc/PID" of each process.
 std::vector<std::string> Processes();
 

@@ -10,6 +10,8 @@ namespace shoal::fuse {
 
 NestedMounts::NestedMounts(MountFs& fs) : fs_(fs), tasks_(fs.loop()) {}
 
+std::string NestedMounts::WholeRoot() const { return fs_.has_top() ? std::string("/") + kTopName : "/"; }
+
 // The table is always readable, so only its edges tell of changes.
 void NestedMounts::Watch() {
   watching_ = !stopped_;
@@ -31,7 +33,7 @@ void NestedMounts::LookIfDue(SteadyTime now) {
 }
 
 bool NestedMounts::LookNow() {
-  anywhere_ = HasNestedMounts(fs_.device());
+  anywhere_ = HasNestedMounts(fs_.device(), WholeRoot());
   if (anywhere_ && !shortened_) Look();
   return anywhere_;
 }
@@ -46,8 +48,8 @@ Task<void> NestedMounts::Run() {
     const bool all = std::exchange(asked_anywhere_, false);
     bool here = false, anywhere = anywhere_;
     co_await fs_.caches().OnThread([&, this] {
-      here = HasNestedMounts(ReadMountTable(), fs_.device());
-      if (all) anywhere = HasNestedMounts(fs_.device());
+      here = HasNestedMounts(ReadMountTable(), fs_.device(), WholeRoot());
+      if (all) anywhere = HasNestedMounts(fs_.device(), WholeRoot());
     });
     here_ = here;
     if (all) anywhere_ = anywhere;

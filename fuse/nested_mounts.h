@@ -1,4 +1,4 @@
-// NestedMounts: whether something is mounted inside this mount.
+// NestedMounts: whether something is mounted inside this mount, or a part of it is mounted.
 #pragma once
 
 #include "common/base/event_loop.h"
@@ -8,8 +8,9 @@ namespace shoal::fuse {
 
 class MountFs;
 
-// Dropping all names at once would unmount it, so KernelCaches must do without that. A mount in this mount namespace is
-// noticed at once, and one in another within ten seconds of use. Owner: MountFs; on the loop. No errors.
+// Dropping all names at once would unmount what is inside, so KernelCaches must do without that. Above a mounted part,
+// the kernel drops them only at the next path, by when something may be mounted inside the part. A mount in this mount
+// namespace is noticed at once, and one in another within ten seconds of use. Owner: MountFs; on the loop. No errors.
 class NestedMounts {
  public:
   explicit NestedMounts(MountFs& fs);
@@ -27,6 +28,7 @@ class NestedMounts {
   Task<void> Join() { return tasks_.Join(); }  // after Stop
 
  private:
+  std::string WholeRoot() const;
   void Look();
   Task<void> Run();
 

@@ -12,13 +12,18 @@ void SyncHook::Arm() {
   armed_ = true;
   if (!device_) {
     auto made = geteuid() == 0 ? SyncDevice::Make() : Fail(ErrorCode::kNotPermitted, "the mount is not root's");
-    if (!made) return LogInfo("sync(2) does not wait for this mount, so use 'shoal sync': {}", made.error().message);
+    if (!made) return DoWithout(made.error());
     device_ = std::move(*made);
     loop_.WatchReadable(device_->fd(), [this] {
       if (device_ && device_->TakeWrite()) tasks_.Spawn(Sync());
     });
   }
   device_->Dirty();
+}
+
+void SyncHook::DoWithout(const Error& why) {
+  if (!again_) LogInfo("sync(2) does not wait for this mount, so use 'shoal sync': {}", why.message);
+  again_ = loop_.RunAfter(kPatience, [this] { armed_ = false; });  // the reason may pass
 }
 
 Task<void> SyncHook::Sync() {

@@ -28,13 +28,15 @@ class SyncHook {
 
  private:
   void Arm();
+  void DoWithout(const Error& why);
   Task<void> Sync();
 
   EventLoop& loop_;
   client::Engine& engine_;
   const std::string mountpoint_;
   std::unique_ptr<SyncDevice> device_;
-  bool armed_ = false;  // also where there can be no device
+  bool armed_ = false;  // also while there is no device
+  std::unique_ptr<EventLoop::Timer> again_;
   bool failing_ = false;
   TaskGroup tasks_;
 };

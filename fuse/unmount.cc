@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
 #include <thread>
 
 #include "common/os/system_calls.h"
@@ -72,6 +73,10 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
     return {};  // its process lives until the last user is gone
   }
   if (!taken) return taken;
+  if (!keeper && !process.connected()) {
+    std::fprintf(stderr, "The process of %s has died, or runs in a container: its buffered writes may be lost\n",
+                 mountpoint.c_str());
+  }
   ForgetOrder(mountpoint);
   const bool serves_others = StaysMounted(file_system, before, mount);
   Status written = serves_others ? WaitForWriteOut(mount.device, options.timeout) : process.WaitForEnd(options.timeout);

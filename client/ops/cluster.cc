@@ -33,7 +33,10 @@ Task<Status> Engine::SyncAll(const Cred& cred, InodeId top) {
   Task<Status> sync = top ? impl_->sync_all.SyncTree(cred, top) : impl_->sync_all.Sync(cred);
   CO_TRY(co_await sync);
   CO_TRY(impl_->succession.ReportLoss(&JournalHead::lost_changes));
-  if (impl_->core.write_errors.value() != errors) {
+  Core& core = impl_->core;
+  // Like syncfs(2), it reports once what has failed earlier, unless a program has heard of that.
+  const bool is_news = !top && std::exchange(core.errors_at_sync, core.write_errors.value()) != errors;
+  if (core.write_errors.value() != errors || (is_news && core.HasUnheardErrors())) {
     co_return Fail(ErrorCode::kIo,
                    "some data could not be written: the next fsync or close of the files returns the error");
   }
@@ -48,7 +51,8 @@ bool Engine::HasUnsynced() const {
 }
 
 bool Engine::HasUnwritten() const {
-  return std::ranges::any_of(impl_->core.to_write, [](const StatePtr& state) { return !state->IsClean(); });
+  return impl_->core.session.HasEarly() ||
+         std::ranges::any_of(impl_->core.to_write, [](const StatePtr& state) { return !state->IsClean(); });
 }
 
 Task<Result<pb::ClusterStatusResponse>> Engine::ClusterStatus() {

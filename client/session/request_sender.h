@@ -37,6 +37,7 @@ class RequestSender {
   bool HasRoomForEarly() const;
   // Ends when all of them that were begun until now are answered.
   Task<void> EarlyAnswered();
+  bool HasEarly() const { return early_.LastBelow(early_.last() + 1) != 0; }
 
   // A lock is lost: no kUnderLock request that was made until now is sent any more.
   void LoseLock() { ++lock_losses_; }

@@ -116,6 +116,7 @@ class Session {
   void SendNow();
   // Ends when all that were begun until now are answered.
   Task<void> EarlyAnswered() { return requests_.EarlyAnswered(); }
+  bool HasEarly() const { return requests_.HasEarly(); }  // that are not answered
   // The metaserver may not have all answered changes on its disk.
   bool HasUnsynced() const { return unsynced_.last() > synced_; }
   // A number for an inode that an early call makes; none: there is none at the moment.

@@ -150,6 +150,11 @@ StatePtr Core::Find(InodeId inode) const {
   return it == states.end() ? nullptr : it->second;
 }
 
+bool Core::HasUnheardErrors() const {
+  return !unheard_errors.empty() ||
+         std::ranges::any_of(states, [](const auto& entry) { return entry.second->errors.unheard() != nullptr; });
+}
+
 // Whoever waited for the same answer as another may have a state in hand that is dropped already: what was unstable has
 // been taken out of it, and the file may have a new one.
 void Core::DropIfUnused(const StatePtr& state) {

@@ -55,6 +55,8 @@ struct Core {
     JournalEntry record;
   };
   std::unordered_map<InodeId, Unheard> unheard_errors;
+  bool HasUnheardErrors() const;  // of open files, too
+  uint64_t errors_at_sync = 0;    // write_errors at the last SyncAll
   // Of some file the servers have not everything that was written here.
   bool HasUnwritten() const { return !to_write.empty() || !unheard_errors.empty(); }
   // Chunks of closed files that were written here and not synced since: an fsync through a later open must sync them.

@@ -10,6 +10,8 @@ namespace {
 constexpr size_t kFewFiles = 256, kFilesAtOnce = 32;
 constexpr Duration kLookAtProgress = 250ms;
 
+bool IsRemoved(const Error& error) { return error.code == ErrorCode::kStale || error.code == ErrorCode::kNotFound; }
+
 }  // namespace
 
 // A round that is under way may not cover the latest changes, so callers share the next one.
@@ -56,7 +58,10 @@ Task<Status> OwnSync::Round(InodeId root) {
   if (!core_.session.HasUnsynced()) co_return result;
   pb::FsyncRequest request;  // the metaserver has one log, so any directory will do
   request.set_inode(root.value);
-  CO_TRY(co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate));
+  const Result<pb::FsyncResponse> answer =
+      co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
+  if (!answer && IsRemoved(answer.error())) co_return co_await sync_all_.Sync(cred);
+  CO_TRY(answer);
   co_return result;
 }
 
@@ -76,8 +81,7 @@ Task<void> OwnSync::SyncFiles(std::vector<InodeId>* left, Status* result) {
     left->pop_back();
     ++state->pins;
     const Status synced = co_await fsync_.Stabilize(state);
-    const bool gone =
-        !synced && (synced.error().code == ErrorCode::kStale || synced.error().code == ErrorCode::kNotFound);
+    const bool gone = !synced && IsRemoved(synced.error());
     if (!synced && !gone) *result = synced;
     if (state->opens.count() == 0) state->locations.DropGrants();  // reporting a replica brings one
     --state->pins;

@@ -37,6 +37,7 @@ struct SdBus {
   SHOAL_SD_BUS_(call_method, int(void*, Text, Text, Text, Text, BusError*, void**, Text, ...));
   SHOAL_SD_BUS_(get_property_string, int(void*, Text, Text, Text, Text, BusError*, char**));
   SHOAL_SD_BUS_(get_property_strv, int(void*, Text, Text, Text, Text, BusError*, char***));
+  SHOAL_SD_BUS_(get_property_trivial, int(void*, Text, Text, Text, Text, BusError*, char, void*));
   SHOAL_SD_BUS_(message_new_method_call, int(void*, void**, Text, Text, Text, Text));
   SHOAL_SD_BUS_(message_append, int(void*, Text, ...));
   SHOAL_SD_BUS_(message_open_container, int(void*, char, Text));
@@ -145,6 +146,15 @@ std::string SystemdBus::UnitOf(pid_t process) {
 
 std::string SystemdBus::Text(const std::string& unit, const std::string& kind, const char* property) {
   return TextAt(Call("GetUnit", "s", unit.c_str()).value_or(""), kind, property);
+}
+
+bool SystemdBus::Flag(const std::string& unit, const std::string& kind, const char* property) {
+  const Result<std::string> object = Call("GetUnit", "s", unit.c_str());
+  const std::string interface = fmt::format("{}.{}", kSystemd, kind);
+  int set = 0;
+  if (object)
+    Sd().get_property_trivial(bus_, kSystemd, object->c_str(), interface.c_str(), property, nullptr, 'b', &set);
+  return set != 0;
 }
 
 std::string SystemdBus::SystemState() { return TextAt(kManagerObject, "Manager", "SystemState"); }

@@ -33,6 +33,7 @@ class SystemdBus {
   // These give nothing after an error, or for a unit that is not loaded. `kind`: "Unit" or "Service".
   std::string UnitOf(pid_t process);
   std::string Text(const std::string& unit, const std::string& kind, const char* property);
+  bool Flag(const std::string& unit, const std::string& kind, const char* property);
   Words List(const std::string& unit, const char* property);
   std::string SystemState();
 

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cctype>
 #include <cstdio>
 #include <filesystem>
@@ -41,8 +42,11 @@ void WarnOfOrder(const std::string& mountpoint, const std::string& why) {
                why.c_str());
 }
 
-std::filesystem::path DropInOf(const std::string& mountpoint) {
-  return std::filesystem::path(kRuntimeUnits) / (MountUnitOf(mountpoint) + ".d") / "shoal.conf";
+// For the mount's unit, and for those of the mounts inside it. As local disks, they would close a cycle.
+std::array<std::filesystem::path, 2> DropInsOf(const std::string& mountpoint) {
+  const std::string unit = MountUnitOf(mountpoint);
+  const std::filesystem::path units = kRuntimeUnits;
+  return {units / (unit + ".d/shoal.conf"), units / (unit.substr(0, unit.rfind('.')) + "-.mount.d/shoal.conf")};
 }
 
 // An existing file stays, or systemd would ask for a reload. Others may read or write it at the same moment.
@@ -58,8 +62,9 @@ void WriteUnitFile(const std::filesystem::path& path, const char* text) {
 void WriteTarget() { WriteUnitFile(std::filesystem::path(kRuntimeUnits) / kMountsTarget, kTargetText); }
 
 void RemoveDropIn(const std::string& mountpoint) {
-  const std::filesystem::path path = DropInOf(mountpoint);
-  if (unlink(path.c_str()) == 0) rmdir(path.parent_path().c_str());
+  for (const std::filesystem::path& path : DropInsOf(mountpoint)) {
+    if (unlink(path.c_str()) == 0) rmdir(path.parent_path().c_str());
+  }
 }
 
 SystemdBus::Words NeededByMounts() {
@@ -90,6 +95,12 @@ std::vector<uint32_t> WithChildren(pid_t parent) {
 // The terminals of a desktop run in user@UID.service.
 bool IsSystemService(const std::string& unit) { return unit.ends_with(".service") && !unit.starts_with("user@"); }
 
+// The service would end at once if the mount left it. That of rc.local would not, nor one whose daemon runs already.
+bool AwaitsDaemon(SystemdBus& bus, const std::string& unit) {
+  return bus.Text(unit, "Service", "Type") == "forking" && bus.Text(unit, "Unit", "SubState") == "start" &&
+         !bus.Flag(unit, "Service", "RemainAfterExit");
+}
+
 }  // namespace
 
 MountCaller FindCaller(const MountOptions& options) {
@@ -98,8 +109,7 @@ MountCaller FindCaller(const MountOptions& options) {
   const std::string unit = bus->UnitOf(getpid());
   if (unit == MountUnitOf(options.mountpoint)) return MountCaller::kMountUnit;
   if (!IsSystemService(unit)) return MountCaller::kOther;
-  const bool watched =
-      options.foreground || !options.pid_file.empty() || bus->Text(unit, "Service", "Type") == "forking";
+  const bool watched = options.foreground || !options.pid_file.empty() || AwaitsDaemon(*bus, unit);
   return watched ? MountCaller::kSupervisor : MountCaller::kOther;
 }
 
@@ -139,7 +149,7 @@ void MoveToScope(pid_t keeper, const std::string& mountpoint) {
 
 void PrepareOrder(const std::string& mountpoint) {
   WriteTarget();
-  WriteUnitFile(DropInOf(mountpoint), kDropInText);
+  for (const std::filesystem::path& path : DropInsOf(mountpoint)) WriteUnitFile(path, kDropInText);
 }
 
 void ApplyOrder(const std::string& mountpoint) {
@@ -161,7 +171,7 @@ void ApplyOrder(const std::string& mountpoint) {
 }
 
 void ForgetOrder(const std::string& mountpoint) {
-  if (access(DropInOf(mountpoint).c_str(), F_OK) != 0) return;
+  if (access(DropInsOf(mountpoint).front().c_str(), F_OK) != 0) return;
   const auto bus = SystemdBus::Connect();
   if (bus && bus->Text(MountUnitOf(mountpoint), "Unit", "FragmentPath").empty()) RemoveDropIn(mountpoint);
 }

@@ -131,15 +131,18 @@ class Mounts(unittest.TestCase):
                 self.assertTrue((whole / f"x/shoal/.snapshots/s{number}/file").exists())
 
     def test_a_later_mount_unmounts_nothing_inside_the_first(self) -> None:
-        first, rival = self.mount("", "cache_root_acl"), self.mount("", "nosharecache")
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            for name in map(str, range(20)):  # collisions make the kernel drop all names
-                (first / name / "cached").mkdir(parents=True)
-                self.assertTrue(all((top / name / "cached").exists() for top in (rival, first)))
-                list(pool.map(os.mkdir, (first / name / "a", rival / name / "b")))
-        mark = self.nest(first / "nested")
-        self.assertEqual(self.mount("", "rw").stat().st_dev, first.stat().st_dev)
-        self.assertTrue(mark.exists())
+        rival = self.mount("", "nosharecache")
+        (rival / "part").mkdir()
+        for source, options in (("/", "cache_root_acl"), ("/part", "timeout=99")):
+            with self.subTest(source), concurrent.futures.ThreadPoolExecutor() as pool:
+                first, other = self.mount("", options, source), rival / source[1:]
+                for name in map(str, range(20)):  # collisions may make the kernel drop all names
+                    (first / name / "cached").mkdir(parents=True)
+                    self.assertTrue(all((top / name / "cached").exists() for top in (other, first)))
+                    list(pool.map(os.mkdir, (first / name / "a", other / name / "b")))
+                mark = self.nest(first / "nested")
+                self.assertEqual(self.mount("", options, source).stat().st_dev, first.stat().st_dev)
+                self.assertTrue(mark.exists())
 
     def test_a_mount_that_cannot_share_says_so(self) -> None:
         first = self.mount("", "rw")

@@ -45,11 +45,11 @@ class Mounted(unittest.TestCase):
     def unsynced_bytes(self) -> int:
         return sum(one["unsynced_bytes"] for one in json.loads(self.cluster.shoal("servers", "--json").stdout)["servers"])
 
-    def expect_waiting(self, *command: object) -> subprocess.Popen[str]:
+    def expect_waiting(self, *command: object, seconds: float = 1.5) -> subprocess.Popen[str]:
         process = self.enterContext(
             subprocess.Popen(list(map(str, command)), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         )
-        self.assertFalse(holds_within(1.5, lambda: process.poll() is not None), "it has not waited")
+        self.assertFalse(holds_within(seconds, lambda: process.poll() is not None), "it has not waited")
         return process
 
     def test_sync_waits_until_the_changes_are_durable(self) -> None:
@@ -109,6 +109,33 @@ class Mounted(unittest.TestCase):
         self.assertFalse(self.pid_file.exists())
         self.assertEqual(self.mount(), "")
         self.assertEqual((self.at / "file").read_bytes(), DATA)
+
+    def test_umount_waits_for_changes_that_were_answered_early(self) -> None:
+        self.mount()
+        (self.at / "own").mkdir()
+        for number in range(30):
+            (self.at / f"own/{number}").touch()
+        with self.cluster.frozen("metaserver"):
+            os.close(os.open(self.at / "own/early", os.O_CREAT | os.O_WRONLY))
+            umount = self.expect_waiting(self.programs / "umount.fuse.shoal", self.at, seconds=14)
+        self.assertEqual(umount.wait(120), 0)
+        self.assertEqual(self.cluster.shoal("ls", "shoal:/own/early").returncode, 0)
+
+    def test_shoal_sync_tells_once_of_an_earlier_loss(self) -> None:
+        self.mount("2s")
+        with self.cluster.frozen("chunkserver-1"):
+            (self.at / "file").write_bytes(DATA)
+            await_that("the write fails", lambda: "are lost" in (self.top / "log").read_text())
+        await_that("all is well", self.cluster.is_well)
+        self.assertEqual([self.cluster.shoal("sync", str(self.at)).returncode for _ in range(2)], [1, 0])
+        (self.at / "file").unlink()
+
+    def test_umount_tells_of_a_dead_mount(self) -> None:
+        self.mount()
+        processes = (self.cluster.pid("mount"), worker_of(self.cluster.pid("mount")))
+        os.kill(processes[0], signal.SIGKILL)
+        await_that("the mount dies", lambda: all(map(has_ended, processes)))
+        self.assertIn("has died", self.cluster.shoal("umount", str(self.at)).stdout)
 
     def test_umount_is_made_to_look_the_type_up(self) -> None:
         self.mount()

@@ -71,6 +71,9 @@ def check_control_groups(guest: Guest) -> None:
     guest.run("systemd-run --unit forks -p Type=forking shoal mount /mnt/job; touch /mnt/job/alive")
     guest.run("systemctl stop forks; ! mountpoint -q /mnt/job || exit 1; touch /mnt/shoal/alive")
 
+    step("one that would stay active without it does not")
+    guest.run("systemd-run --unit stays -p Type=forking -r shoal mount /mnt/job; systemctl stop stays; umount /mnt/job")
+
     step("a pid file is free when shoal umount returns")
     guest.run("for i in 1 2 3; do shoal mount --pid-file /run/job.pid /mnt/job; shoal umount /mnt/job; test ! -e /run/job.pid; done")
 
@@ -96,6 +99,7 @@ def try_server(guest: Guest, work: pathlib.Path, _old: pathlib.Path, _programs: 
 
     step("a reboot with buffered writes, and with services that write as they stop")
     start_service(guest, "needs-fstab", "RequiresMountsFor=/mnt/shoal", "/mnt/shoal/fstab.log")
+    guest.run("for at in /mnt/{shoal,hand}; do mkdir -p $at/inside; mount -t tmpfs inside $at/inside; done")
     start_service(guest, "needs-hand", "RequiresMountsFor=/mnt/hand", "/mnt/hand/hand.log")
     guest.run("""systemd-run --unit unordered sh -c 'exec >> /mnt/hand/unordered.log; echo started
         trap "sleep 3; echo stopped; exit" TERM; while :; do sleep 1; done'""")

@@ -1,6 +1,6 @@
 shoal_test(fuse_options_test SOURCES options_test.cc LIBS shoal_fuse)
 shoal_test(fuse_creds_test SOURCES creds_test.cc LIBS shoal_fuse)
-shoal_test(fuse_nodes_test SOURCES nodes_test.cc cached_names_test.cc kernel_traits_test.cc ledger_test.cc LIBS shoal_fuse)
+shoal_test(fuse_nodes_test SOURCES nodes_test.cc answered_threads_test.cc cached_names_test.cc kernel_traits_test.cc ledger_test.cc LIBS shoal_fuse)
 shoal_test(fuse_dir_packer_test SOURCES dir_packer_test.cc LIBS shoal_fuse PkgConfig::FUSE3)
 shoal_test(fuse_convert_test SOURCES convert_test.cc LIBS shoal_fuse PkgConfig::FUSE3)
 shoal_test(fuse_mount_table_test SOURCES mount_table_test.cc LIBS shoal_fuse)

@@ -62,11 +62,11 @@ TEST(LedgerTest, NodesKeepCountsAndNewNumbers) {
 TEST(LedgerTest, NamesStayUntilTheyHaveExpired) {
   Ledger ledger(NewMemory());
   CachedNames before(ledger);
-  before.Add(kRootInode, "name", {});
+  before.Add(kRootInode, "name", {}, {std::chrono::seconds(1), std::chrono::seconds(1)});
   before.Take(kRootInode, {});
   const auto next = LeftBy(ledger);
   CachedNames after(*next);
-  after.Inherit();
+  after.Inherit({});
   EXPECT_EQ(after.Take(kRootInode, {}), std::vector<std::string>{"name"});
   before.Expired(kRootInode);
   EXPECT_TRUE(LeftBy(ledger)->Inherit(RecordKind::kName).empty());
