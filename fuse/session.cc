@@ -77,6 +77,8 @@ ssize_t WriteAnswer(int fd, iovec* parts, int count, void* data) {
     auto* out = static_cast<fuse_init_out*>(parts[1].iov_base);
     // Before 3.17, libfuse drops PARALLEL_DIROPS from what is wanted.
     uint64_t more = wire.init_flags & (FUSE_HANDLE_KILLPRIV_V2 | FUSE_PARALLEL_DIROPS | kDirectIoAllowMmap);
+    // Likewise its predecessor. With neither, Linux 5.10 clears set-id bits by a chmod that only the owner may make.
+    if (!(more & FUSE_HANDLE_KILLPRIV_V2)) more |= wire.init_flags & FUSE_HANDLE_KILLPRIV;
     out->flags |= static_cast<uint32_t>(more);
     if (wire.init_flags & FUSE_INIT_EXT) {
       out->flags |= FUSE_INIT_EXT;

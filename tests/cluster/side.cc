@@ -140,6 +140,7 @@ std::string Side::MoreNames(Random& random) {
 
 std::string Side::Temporary(Random& random) {
   const std::string directory = Path(random), name = Path(random);
+  if (!IsLinuxAtLeast(6, 1)) return "no temporary";  // docs/reference/posix.md
   const int fd = open(directory.c_str(), O_TMPFILE | O_RDWR, 0640);
   if (fd < 0) return std::string("temporary ") + strerror(errno);
   std::string text = "temporary " + InWords(write(fd, "new", 3));
@@ -319,7 +320,7 @@ std::string Side::Ranges(Random& random) {
     case 0: {
       static constexpr int kModes[] = {0, FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                                        FALLOC_FL_ZERO_RANGE, FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE};
-      const size_t mode = number / 13 % std::size(kModes);
+      const size_t mode = number / 13 % (IsLinuxAtLeast(5, 14) ? std::size(kModes) : 3);  // no ZERO_RANGE before
       return fmt::format("fallocate {} ", mode) + InWords(fallocate(fd, kModes[mode], offset, length));
     }
     case 1: return "data from there " + Seek(fd, offset, SEEK_DATA);

@@ -347,6 +347,9 @@ TEST_F(Data, FallocateModes) {
   ASSERT_OK(fallocate(file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 5000, 20000));
   bytes.replace(5000, 20000, std::string(20000, 0));
   EXPECT_EQ(Get("f"), bytes);
+  EXPECT_ERRNO(fallocate(file, 0, 0, 0), EINVAL);
+  EXPECT_ERRNO(fallocate(file, FALLOC_FL_PUNCH_HOLE, 0, 10), EOPNOTSUPP);
+  if (OnShoal() && !IsLinuxAtLeast(5, 14)) GTEST_SKIP() << "this kernel does not ask FUSE to zero a range";
   ASSERT_OK(fallocate(file, FALLOC_FL_ZERO_RANGE, 60001, 999));
   bytes.replace(60001, 999, std::string(999, 0));
   EXPECT_EQ(Get("f"), bytes);
@@ -354,8 +357,6 @@ TEST_F(Data, FallocateModes) {
   bytes.resize(149000);
   bytes.resize(152000);
   EXPECT_EQ(Get("f"), bytes);
-  EXPECT_ERRNO(fallocate(file, 0, 0, 0), EINVAL);
-  EXPECT_ERRNO(fallocate(file, FALLOC_FL_PUNCH_HOLE, 0, 10), EOPNOTSUPP);
 }
 
 TEST_F(Data, PunchingAcrossManyChunks) {

@@ -4,6 +4,7 @@
 #include <sys/mount.h>
 #include <sys/sysmacros.h>
 
+#include "common/os/system_calls.h"
 #include "tests/cluster/mount_posix/posix_fixture.h"
 
 namespace shoal::posix_test {
@@ -215,6 +216,7 @@ TEST_F(Names, SpecialFiles) {
 }
 
 TEST_F(Names, AFileWithoutANameMayGetOne) {
+  if (OnShoal() && !IsLinuxAtLeast(6, 1)) GTEST_SKIP() << "this kernel does not ask FUSE for one";
   umask(022);
   File file(dir_, O_TMPFILE | O_RDWR, 0666);
   ASSERT_EQ(write(file, "text", 4), 4);
