@@ -1,11 +1,13 @@
 // Open files: open, create, read, write, flush, fsync, release.
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <utility>
 
+#include "client/base/set_ids.h"
 #include "client/state/inode_state.h"
 #include "common/base/log.h"
 #include "common/base/loop_pool.h"
@@ -269,6 +271,8 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   size_t at = static_cast<size_t>(reinterpret_cast<const uint8_t*>(data) - wire.buffer.data());
   Buffer piece = wire.buffer.Slice(at, size);
   Call call(fs, req);
+  // Linux 5.10 asks for that only in direct writes.
+  if (!(wire.answer_flags & FUSE_HANDLE_KILLPRIV_V2)) how.kill_suid_sgid = !mapped && !MayKeepSetIds(call.cred());
   if (!file->direct) fs.ends().FillsPages(file->inode());
   const bool extends = Extends(*file, how, static_cast<uint64_t>(offset) + size);
   if (!sync && !LeavesOldPages(fs, *file, how, extends) && !LeavesZeroedPages(fs, *file, how)) {

@@ -1,13 +1,13 @@
 // copy_file_range: whole chunks are shared once the cluster uses that, whole blocks go from chunkserver to chunkserver,
 // and what is left goes through this client.
 #include <fcntl.h>
-#include <linux/capability.h>
 #include <linux/falloc.h>
 
 #include <algorithm>
 #include <array>
 #include <cstring>
 
+#include "client/base/set_ids.h"
 #include "client/ops/engine_impl.h"
 #include "client/ops/flag_check.h"
 #include "common/cluster/file_flags.h"
@@ -17,10 +17,6 @@ namespace {
 
 constexpr size_t kCopyPiece = 4 << 20;
 constexpr uint64_t kWorthServers = 1 << 20;  // less is gathered here and written later: that answers sooner
-
-bool MayKeepSetIds(const Cred& cred) {
-  return cred.uid == 0 || (cred.privileges && (cred.privileges->capabilities >> CAP_FSETID & 1));
-}
 
 // A clone was refused. The handles allow a copy whatever the files' modes are by now, and whoever opened the source.
 bool MayCopyInstead(ErrorCode code) { return code == ErrorCode::kAccessDenied || code == ErrorCode::kNotSupported; }

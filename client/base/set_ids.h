@@ -1,0 +1,14 @@
+// Whose writes leave a file's set-id bits alone.
+#pragma once
+
+#include <linux/capability.h>
+
+#include "client/base/attr.h"
+
+namespace shoal::client {
+
+inline bool MayKeepSetIds(const Cred& cred) {
+  return cred.uid == 0 || (cred.privileges && (cred.privileges->capabilities >> CAP_FSETID & 1));
+}
+
+}  // namespace shoal::client
