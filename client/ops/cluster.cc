@@ -28,14 +28,16 @@ Task<void> Engine::FlushAll() {
 }
 
 Task<Status> Engine::SyncAll(const Cred& cred, InodeId top) {
-  uint64_t errors = impl_->core.write_errors.value();
+  Core& core = impl_->core;
+  const uint64_t errors = core.write_errors.value();
   co_await impl_->writer.FlushAll();
   Task<Status> sync = top ? impl_->sync_all.SyncTree(cred, top) : impl_->sync_all.Sync(cred);
-  CO_TRY(co_await sync);
-  CO_TRY(impl_->succession.ReportLoss(&JournalHead::lost_changes));
-  Core& core = impl_->core;
+  const Status synced = co_await sync;
   // Like syncfs(2), it reports once what has failed earlier, unless a program has heard of that.
-  const bool is_news = !top && std::exchange(core.errors_at_sync, core.write_errors.value()) != errors;
+  const bool counts = !top && (synced || synced.error().code == ErrorCode::kIo);
+  const bool is_news = counts && std::exchange(core.errors_at_sync, core.write_errors.value()) != errors;
+  CO_TRY(synced);
+  CO_TRY(impl_->succession.ReportLoss(&JournalHead::lost_changes));
   if (core.write_errors.value() != errors || (is_news && core.HasUnheardErrors())) {
     co_return Fail(ErrorCode::kIo,
                    "some data could not be written: the next fsync or close of the files returns the error");
