@@ -57,6 +57,18 @@ void Say(const MountOptions& options, const std::string& line) {
   if (options.foreground && !options.log_file.empty()) std::fprintf(stderr, "%s\n", line.c_str());
 }
 
+// While the command that mounts still waits.
+void SayAtStart(const MountOptions& options, const std::string& line) {
+  if (line.empty()) return;
+  LogWarning("{}", line);
+  if (!options.foreground || !options.log_file.empty()) std::fprintf(stderr, "%s\n", line.c_str());
+}
+
+// Before the mount is made, as it may cover the notes.
+void SayLosses(const MountOptions& options, const std::string& cluster) {
+  for (const std::string& note : ReadLossNotes(cluster)) SayAtStart(options, "Warning: " + note);
+}
+
 // Writes back what was stored through shared mappings. The kernel lets no signal end a request that this process has
 // begun to answer: if the process is killed meanwhile, the asking thread waits until /dev/fuse is closed. So it is one
 // without the descriptors of the others, which would keep that open. Raw calls, as TSan knows of one table only.
@@ -230,17 +242,11 @@ void MountProcess::SendAttachment(int descriptor, Place place) {
 }
 
 void MountProcess::TellTerminal() {
-  std::vector<std::string> lines = ReadLossNotes(cluster_);
-  for (std::string& line : lines) line = "Warning: " + line;
   if (options_.share && options_.socket.empty())
-    lines.push_back(WarningOfUnshared(cluster_, device_, options_.mountpoint, why_not_shared_));
-  if (other_.descriptor && options_.cache_root_acl && other_.place == Place::kBelowRoot)
-    lines.push_back("cache_root_acl is ignored, as " + options_.mountpoint +
-                    " shares the process of a mount without it");
-  for (const std::string& line : lines) {
-    if (line.empty()) continue;
-    LogWarning("{}", line);
-    if (!options_.foreground || !options_.log_file.empty()) std::fprintf(stderr, "%s\n", line.c_str());
+    SayAtStart(options_, WarningOfUnshared(cluster_, device_, options_.mountpoint, why_not_shared_));
+  if (other_.descriptor && options_.cache_root_acl && other_.place == Place::kBelowRoot) {
+    SayAtStart(options_,
+               "cache_root_acl is ignored, as " + options_.mountpoint + " shares the process of a mount without it");
   }
 }
 
@@ -302,12 +308,16 @@ Task<Status> MountProcess::Begin() {
   why_not_shared_ = WhyNotShared(options_, !engine_options_.key.identity.empty());
   if (why_not_shared_.empty()) {
     CO_TRY(co_await FindOther());
-    if (other_.descriptor) co_return Status();
+    if (other_.descriptor) {
+      SayLosses(options_, cluster_);
+      co_return Status();
+    }
   }
   CO_TRY(OpenEstate());
   CO_TRY(co_await engine_->Start());
   started_ = true;
   cluster_ = engine_->cluster_uuid();
+  SayLosses(options_, cluster_);
   Descriptor fuse;
   const bool wants_top = options_.cache_root_acl && options_.attach && !options_.foreground && geteuid() == 0;
   if (sharing_ || wants_top) fuse = MakeDetached();
