@@ -82,7 +82,7 @@ func IsMountStale(err error) bool {
 	for err = unix.EINTR; err == unix.EINTR; {
 		err = unix.Statfs(".", &unix.Statfs_t{})
 	}
-	return err == unix.ESTALE
+	return err == unix.ESTALE || err == unix.ENOTCONN || err == unix.ECONNABORTED // it may have ended meanwhile
 }
 
 // Stat returns what lstat or fstat said.

@@ -126,11 +126,11 @@ func detach(point string) {
 }
 
 // Leave ends a private mount. All that was acknowledged is durable, so it does not wait long for an absent cluster.
+// The working directory stays there, or a late request would be served from this machine's own files.
 func (m *Mount) Leave() {
 	if m.process == nil {
 		return
 	}
-	os.Chdir("/")
 	m.process.Signal(unix.SIGTERM)
 	select {
 	case <-m.ended:
