@@ -2,7 +2,8 @@
 # A test takes two, or one if it mostly waits; so there is always room for one that waits.
 #
 # A test is SERIAL (RUN_SERIAL), and has the machine to itself, if
-# - it measures times or memory, or counts on short timeouts, as forced take-overs do; or
+# - it measures times or memory, or counts on short timeouts, as forced take-overs do;
+# - it calls sync(2), which reaches the mounts of other tests; or
 # - it keeps a mount namespace for long. That begins as a copy of this one, and holds the mounts of other tests.
 
 # These begin first, so that no long test is left to run alone at the end. The first six load the machine most, and so
@@ -18,7 +19,7 @@ set(shoal_long_tests
 set(shoal_waiting_tests
   metaserver_balance_balancer_test metaserver_chunks_service_test client_engine_test rpc_client_key_test
   metaserver_chunks_copies_test old_copies_test one_cluster_test client_keys_test refusals_test
-  good_copies_test sync_and_unmount_test)
+  good_copies_test)
 
 # These run with the threads of a large machine, whatever this one has.
 set(shoal_threaded_tests
