@@ -47,8 +47,11 @@ LoopDisk::LoopDisk(const std::string& mkfs, const std::string& options)
 
 LoopDisk::~LoopDisk() {
   for (const char* call : {"read", "write", "sync"}) Fail(call, 0);
-  for (const Mount& mount : mounts_) Run("umount " + mount.path + "; losetup --detach " + mount.device);
-  Run("umount " + base_ + "/disk");
+  // rmdir unmounts it in the mount namespaces of other tests, too. A device is detached when its last user has gone.
+  for (const Mount& mount : mounts_)
+    Run("umount " + mount.path + "; rmdir " + mount.path + "; losetup --detach " + mount.device);
+  EXPECT_TRUE(Eventually([&] { return Shell("umount " + base_ + "/disk").exit == 0; }));
+  rmdir((base_ + "/disk").c_str());
   server_->Wait(Milliseconds(10000));
   std::filesystem::remove_all(base_);
 }
