@@ -95,6 +95,7 @@ shoal_test(alike_test SOURCES alike_test.cc LIBS shoal_cluster_test LABELS clust
 shoal_test(turns_test SOURCES turns_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(applications_test SOURCES applications_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(servers_test SOURCES servers_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
+shoal_test(hand_in_test SOURCES hand_in_test.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 300)
 shoal_test(power_cut_test SOURCES power_cut_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
 add_dependencies(power_cut_test lossyfs)
 shoal_test(bench_command_test SOURCES bench_command_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)

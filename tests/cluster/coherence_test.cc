@@ -38,7 +38,7 @@ class Coherence : public testing::TestWithParam<KernelMode> {
   Coherence() : mounts_(GetParam()) {}
   TwoMounts mounts_;
 };
-INSTANTIATE_TEST_SUITE_P(, Coherence, testing::Values(kCachedNames, kNoEpoch, kNoExpiry),
+INSTANTIATE_TEST_SUITE_P(, Coherence, testing::Values(kCachedNames, kNoEpoch, kNoExpiry, kNoNames),
                          testing::PrintToStringParamName());
 
 TEST_P(Coherence, NamesAreSeenAtOnce) {

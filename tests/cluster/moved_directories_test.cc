@@ -54,7 +54,7 @@ class MovedDirectories : public testing::TestWithParam<KernelMode> {
 
   TwoMounts mounts_;
 };
-INSTANTIATE_TEST_SUITE_P(, MovedDirectories, testing::Values(kCachedNames, kNoEpoch, kNoExpiry),
+INSTANTIATE_TEST_SUITE_P(, MovedDirectories, testing::Values(kCachedNames, kNoEpoch, kNoExpiry, kNoNames),
                          testing::PrintToStringParamName());
 
 // The kernel can't take one from its old place during a rename.

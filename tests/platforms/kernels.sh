@@ -16,7 +16,7 @@ tests() {
 	export SHOAL_STEPS=2000
 	GTEST_FILTER='-Dirs.*' build/bin/tests/mount_test --gtest_brief=1 --gtest_filter=Mount.BehavesAsPosixSays || failed=1
 	for name in alike turns moved_directories file_ends; do
-		"build/bin/tests/${name}_test" --gtest_brief=1 --gtest_filter='-*/No*' || failed=1
+		"build/bin/tests/${name}_test" --gtest_brief=1 --gtest_filter='-*/NoEpoch:*/NoExpiry' || failed=1
 	done
 	build/bin/tests/coherence_test --gtest_brief=1 --gtest_filter='*Seen*/CachedNames:*Mapping*/CachedNames' || failed=1
 	tests/cluster/kernel_names.py "$PWD/build/bin" || failed=1
