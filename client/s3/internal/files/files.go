@@ -79,10 +79,17 @@ func IsMountStale(err error) bool {
 	if !errors.Is(err, unix.ESTALE) {
 		return false
 	}
-	for err = unix.EINTR; err == unix.EINTR; {
-		err = unix.Statfs(".", &unix.Statfs_t{})
-	}
+	err = Statfs(&unix.Statfs_t{})
 	return err == unix.ESTALE || err == unix.ENOTCONN || err == unix.ECONNABORTED // it may have ended meanwhile
+}
+
+// Statfs asks about the working directory.
+func Statfs(stat *unix.Statfs_t) error {
+	for {
+		if err := unix.Statfs(".", stat); err != unix.EINTR {
+			return err
+		}
+	}
 }
 
 // Stat returns what lstat or fstat said.

@@ -35,7 +35,7 @@ func enterExisting(name string) error {
 func CheckLinks() error {
 	const noSymfollow = 0x2000 // ST_NOSYMFOLLOW
 	var stat unix.Statfs_t
-	if err := statfs(&stat); err != nil {
+	if err := files.Statfs(&stat); err != nil {
 		return err
 	}
 	if stat.Flags&noSymfollow == 0 {
@@ -43,14 +43,6 @@ func CheckLinks() error {
 			"mount it with -o nosymfollow, or use --root")
 	}
 	return nil
-}
-
-func statfs(stat *unix.Statfs_t) error {
-	for {
-		if err := unix.Statfs(".", stat); err != unix.EINTR {
-			return err
-		}
-	}
 }
 
 // IsDead tells whether an error comes from a mount that will never work again.
