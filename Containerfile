@@ -1,8 +1,6 @@
 # podman build -t shoal .      tools/image makes the same without an engine.
 FROM debian:12 AS build
 COPY . /shoal
-COPY --from=docker.io/library/golang:1.26-bookworm /usr/local/go /usr/local/go
-ENV PATH=/usr/local/go/bin:$PATH
 RUN /shoal/tools/need python && /shoal/tools/package --debian /packages
 RUN /shoal/client/csi/build /shoal/build /driver/bin/shoal-csi && \
     /shoal/tools/packaging/go-licences /shoal/client/csi /driver/share/doc/shoal-csi

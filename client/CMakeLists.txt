@@ -7,6 +7,7 @@ add_library(shoal_client STATIC
   session/servers.cc session/session.cc session/session_journal.cc session/snapshot_numbers.cc session/unsynced.cc
   state/chunk_locations.cc state/chunk_writer.cc state/core.cc state/file_lease.cc state/gather.cc state/leases.cc
   state/locator.cc state/quota_credit.cc state/uncommitted.cc state/unstable_writes.cc state/write_log.cc
+  state/process_activity.cc
   write/closed_files.cc write/writer.cc write/writer_append.cc write/writer_commit.cc write/writer_failures.cc
   write/writer_send.cc
   read/read_ahead.cc read/reader.cc read/reader_coded.cc
@@ -22,16 +23,19 @@ shoal_precompile(shoal_client <client/ops/engine_impl.h> <common/base/log.h>)
 set_target_properties(shoal_client PROPERTIES POSITION_INDEPENDENT_CODE ON)
 
 # The public API, in C++ and C: shoal_api for programs in this tree, the shared libshoal for those that install it.
-add_library(shoal_api STATIC 
-  api/acl.cc api/c.cc api/c_areas.cc api/c_beyond.cc
-  api/copy_tree.cc api/directories.cc api/file.cc api/file_ranges.cc api/file_system.cc
-  api/names.cc api/places.cc api/remove_tree.cc api/shared.cc api/waiting.cc
-  api/mirror.cc api/mirror_apply.cc api/mirror_data.cc api/mirror_history.cc api/mirror_links.cc api/mirror_plan.cc
-  api/mirror_side.cc api/mirror_start.cc)
-target_sources(shoal_api PRIVATE
-  api/areas.cc api/inode_diff.cc api/live_path.cc api/revert.cc api/revert_apply.cc api/revert_blame.cc api/revert_inodes.cc
-  api/revert_links.cc api/revert_plan.cc api/snapshots.cc api/trash.cc api/tree_diff.cc api/trees.cc api/undelete.cc
-  api/undelete_plan.cc api/move_tree.cc api/replace.cc api/revert_moves.cc)
+add_library(shoal_api STATIC
+  api/acl.cc api/c.cc api/c_areas.cc api/c_beyond.cc api/file.cc api/file_ranges.cc api/file_system.cc api/names.cc
+  api/places.cc api/shared.cc api/waiting.cc
+  trees/attributes.cc trees/copied.cc trees/copier.cc trees/copier_work.cc trees/copy_mark.cc trees/copy_tree.cc
+  trees/data_copy.cc trees/directories.cc trees/library_copy.cc trees/move_tree.cc trees/pool.cc trees/remote_tree.cc
+  trees/remove_tree.cc trees/same_file.cc trees/tree.cc trees/tree_work.cc
+  changes/apply_plan.cc changes/attribute_applier.cc changes/inode_diff.cc changes/replace.cc changes/tree_diff.cc
+  restore/areas.cc restore/live_path.cc restore/revert.cc restore/revert_blame.cc restore/revert_links.cc
+  restore/revert_moves.cc restore/revert_originals.cc restore/revert_plan.cc restore/revert_source.cc
+  restore/snapshots.cc restore/temporary_files.cc restore/trash.cc restore/undelete.cc restore/undelete_plan.cc
+  mirror/mirror.cc mirror/mirror_apply.cc mirror/mirror_clones.cc mirror/mirror_damage.cc mirror/mirror_data.cc
+  mirror/mirror_history.cc mirror/mirror_links.cc mirror/mirror_obstacles.cc mirror/mirror_plan.cc mirror/mirror_side.cc
+  mirror/mirror_start.cc)
 target_include_directories(shoal_api PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 target_link_libraries(shoal_api PUBLIC shoal_client)
 set_target_properties(shoal_api PROPERTIES POSITION_INDEPENDENT_CODE ON)

@@ -130,7 +130,7 @@ class Engine {
   // Operations under way or begun later fail with kCancelled. The status is the first failure of writing out.
   Task<Status> Stop(Duration timeout = 30s);
 
-  // ---- from one process to the next, with options.journal (docs/internals/succession.md) ----
+  // ---- from one process to the next, with options.journal (docs/internals/mount-handover.md) ----
   // Instead of Start: goes on with the session of an engine that is dead, frozen or abandoned. Its unanswered
   // operations were done when this returns, or never will be. If that is too late, the handles of files that have
   // changed or lost a lock fail with kIo. After an error the engine is stopped, and another may try, unless it is
@@ -281,9 +281,9 @@ class Engine {
   Task<Result<Attr>> Undelete(const Cred& cred, const pb::TrashId& id, InodeId parent, std::string_view name);
   // As CopyRange, but the files share the chunks, and the source is read at one instant. Returns how much of the range
   // that was: whole chunks, and the source's last one unless the target is longer. Shared bytes that were not synced
-  // survive a power cut after Fsync of either file. `optional`: see CloneRangeRequest.
+  // survive a power cut after Fsync of either file. `optional`, `restores`: see CloneRangeRequest.
   Task<Result<uint64_t>> CloneRange(Handle& from, uint64_t from_offset, Handle& to, uint64_t to_offset, uint64_t length,
-                                    bool optional = false);
+                                    bool optional = false, bool restores = false);
   // What is below `.snapshots/NAME` has inode numbers of its own, with which all operations work that only read.
   // Others fail with kReadOnly, and all with kStale some seconds after the snapshot was deleted. Locks there hold only
   // within this client. A directory has another number for each `.snapshots` that leads to it; with NumberOf's, don't

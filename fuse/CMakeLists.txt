@@ -1,15 +1,20 @@
 # The mount: libfuse's low-level API over the client's engine.
 add_library(shoal_fuse STATIC
-  attach.cc call.cc convert.cc control.cc creds.cc descriptor.cc dir_packer.cc file_ends.cc kernel_caches.cc mount.cc mount_fs.cc
-  mount_options.cc mount_process.cc mount_table.cc ops.cc ops_attr.cc ops_dirs.cc ops_files.cc ops_ioctl.cc ops_locks.cc ops_names.cc
-  ops_ranges.cc remount.cc request_reader.cc session.cc peer.cc sharing.cc unmount.cc watchdog.cc working_dirs.cc
-  handles.cc kernel_caches_places.cc kernel_traits.cc ledger.cc mount_handover.cc unanswered.cc upgrade.cc
-  answered_threads.cc kernel_caches_names.cc loss_notes.cc nested_mounts.cc sync_device.cc sync_hook.cc
+  base/channel.cc base/control.cc base/creds.cc base/mount_options.cc base/unix_socket.cc
+  mounting/attach.cc mounting/loss_notes.cc mounting/mount_table.cc mounting/remount.cc mounting/sharing.cc
   systemd/bus.cc systemd/units.cc
-  keeper/channel.cc keeper/keeper.cc keeper/succession.cc keeper/worker.cc)
+  state/ledger.cc state/unanswered.cc
+  kernel/answered_threads.cc kernel/dir_packer.cc kernel/directory_moves.cc kernel/kernel_traits.cc kernel/notifier.cc
+  kernel/request_reader.cc kernel/sync_device.cc kernel/sync_hook.cc
+  fs/call.cc fs/convert.cc fs/file_ends.cc fs/handles.cc fs/kernel_caches.cc fs/kernel_caches_names.cc
+  fs/mount_fs.cc fs/nested_mounts.cc fs/working_dirs.cc
+  ops/attr.cc ops/dirs.cc ops/files.cc ops/ioctl.cc ops/locks.cc ops/names.cc ops/ops.cc ops/ranges.cc ops/session.cc
+  handover/handover.cc
+  keeper/keeper.cc keeper/mount_process.cc keeper/succession.cc keeper/watchdog.cc keeper/worker.cc
+  mount.cc unmount.cc upgrade.cc)
 target_link_libraries(shoal_fuse PUBLIC shoal_client shoal_common PRIVATE shoal_daemon PkgConfig::FUSE3 ${CMAKE_DL_LIBS})
 
-shoal_precompile(shoal_fuse <fuse/ops.h>)
+shoal_precompile(shoal_fuse <fuse/ops/ops.h>)
 
 # mount(8) and fstab find the file system by this name.
 add_executable(mount.fuse.shoal mount_helper.cc)

@@ -27,7 +27,8 @@ struct MountInfo {
   // leave both 0.
   uint64_t snapshot;
   uint64_t origin_inode;
-  // The roots in /proc/PID/mountinfo begin with so many components that are none of the cluster (fuse/attach.h).
+  // The roots in /proc/PID/mountinfo begin with so many components that are none of the cluster
+  // (fuse/mounting/attach.h).
   uint32_t levels_above;
   char reserved[1004];
 };

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <linux/magic.h>
 #include <poll.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
@@ -22,11 +23,11 @@
 #include "common/base/held_file.h"
 #include "common/base/log.h"
 #include "common/daemon/daemon.h"
-#include "fuse/attach.h"
 #include "fuse/keeper/keeper.h"
-#include "fuse/mount_process.h"
-#include "fuse/mount_table.h"
-#include "fuse/remount.h"
+#include "fuse/keeper/mount_process.h"
+#include "fuse/mounting/attach.h"
+#include "fuse/mounting/mount_table.h"
+#include "fuse/mounting/remount.h"
 #include "fuse/systemd/units.h"
 
 namespace shoal::fuse {
@@ -109,6 +110,25 @@ Status StartHeldLog(const std::string& path, const std::string& level) {
   TRY(StartLog({HeldPath(path), level}));
   HoldFile(path);
   return {};
+}
+
+// For a process of a mount: starts the log that the options ask for. A daemon without any runs all the same.
+Status StartMountLog(const MountOptions& options) {
+  if (!options.log_file.empty()) return StartHeldLog(options.log_file, options.log_level);
+  if (options.foreground) return StartLog({"", options.log_level});
+  std::string path = DefaultMountLog(options.mountpoint, geteuid() == 0);
+  std::error_code ignore;
+  if (!path.empty()) std::filesystem::create_directories(std::filesystem::path(HeldPath(path)).parent_path(), ignore);
+  if (!path.empty() && StartHeldLog(path, options.log_level)) return {};
+  return StartLog({"/dev/null", options.log_level});
+}
+
+Status RunExecuted(Channel& keeper, const Message& first) {
+  prctl(PR_SET_NAME, "shoal");  // fexecve(3) may have named it after a descriptor
+  TRY_ASSIGN(const MountOptions options, DecodeOptions(first.text));
+  InheritHeldFiles();
+  TRY(StartMountLog(options));
+  return MountProcess(options, keeper).Succeed();
 }
 
 // What the daemon tells the command.
@@ -244,20 +264,10 @@ Status RunInBackground(MountOptions options, MountCaller caller) {
 
 }  // namespace
 
-Status StartMountLog(const MountOptions& options) {
-  if (!options.log_file.empty()) return StartHeldLog(options.log_file, options.log_level);
-  if (options.foreground) return StartLog({"", options.log_level});
-  std::string path = DefaultMountLog(options.mountpoint, geteuid() == 0);
-  std::error_code ignore;
-  if (!path.empty()) std::filesystem::create_directories(std::filesystem::path(HeldPath(path)).parent_path(), ignore);
-  if (!path.empty() && StartHeldLog(path, options.log_level)) return {};
-  return StartLog({"/dev/null", options.log_level});
-}
-
 Status RunMount(const MountOptions& given) {
   TRY_ASSIGN(const MountOptions options, Prepare(given));
   TRY_ASSIGN(Inheritance inheritance, FindInheritance(options));
-  if (inheritance.estate.empty()) {
+  if (inheritance.fds.empty()) {
     TRY(CheckMountpoint(options));
   }
   TRY(ClusterKey::Load(options.key_file));
@@ -269,6 +279,12 @@ Status RunMount(const MountOptions& given) {
       options.foreground ? RunInForeground(options, caller, std::move(inheritance)) : RunInBackground(options, caller);
   if (caller == MountCaller::kOther && !FindMount(options.mountpoint)) ForgetOrder(options.mountpoint);
   return status;
+}
+
+void RunWorker() {
+  Channel keeper{Descriptor(STDIN_FILENO)};
+  const std::optional<Message> first = keeper.Receive(10s);
+  if (first && first->word == word::kOptions) ExitWorker(keeper, RunExecuted(keeper, *first));
 }
 
 }  // namespace shoal::fuse

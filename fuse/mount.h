@@ -5,8 +5,8 @@
 
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
-#include "fuse/mount_options.h"
-#include "fuse/mount_table.h"
+#include "fuse/base/mount_options.h"
+#include "fuse/mounting/mount_table.h"
 
 namespace shoal::fuse {
 
@@ -28,12 +28,8 @@ Status UpgradeMount(const MountEntry& mount);
 // One mount of each file system that this user may upgrade.
 std::vector<MountEntry> UpgradableMounts();
 
-// A keeper runs a new program as `shoal __worker DIR`. Returns only if no keeper is at standard input.
-inline constexpr char kWorkerVerb[] = "__worker";
+// The body of `shoal __worker DIR`. Returns only if no keeper is at standard input.
 void RunWorker();
-
-// For a process of a mount: starts the log that the options ask for. A daemon without any runs all the same.
-Status StartMountLog(const MountOptions& options);
 
 // How to unmount. A plain value.
 struct UnmountOptions {

@@ -49,12 +49,36 @@ std::string Escaped(const std::string& word) {
   return out;
 }
 
+// This program stays small, so it has no part of `shoal` but the version.
+struct Mount {
+  std::string device, root, place, line;
+};
+
+std::vector<Mount> ReadMounts() {
+  std::vector<Mount> mounts;
+  std::ifstream table("/proc/self/mountinfo");
+  for (Mount mount; std::getline(table, mount.line);) {
+    std::istringstream words(mount.line);
+    if (std::string id; words >> id >> id >> mount.device >> mount.root >> mount.place) mounts.push_back(mount);
+  }
+  return mounts;
+}
+
+// The topmost one; empty if there is none.
+Mount MountAt(const std::string& dir) {
+  Mount found;
+  for (const Mount& mount : ReadMounts()) {
+    if (mount.place == Escaped(dir)) found = mount;
+  }
+  return found;
+}
+
 // Before Linux 5.15, a mount that shares a process shows the source of the first, and only `root` is its own.
-bool IsCopyOf(const std::string& source, const std::string& root, const std::string& line) {
+bool IsCopyOf(const std::string& source, const Mount& mount) {
   const size_t colon = source.find(":/");
-  if (colon == source.npos || !line.contains(" - fuse.shoal " + source.substr(0, colon + 2))) return false;
+  if (colon == source.npos || !mount.line.contains(" - fuse.shoal " + source.substr(0, colon + 2))) return false;
   const std::string directory = source.substr(colon + 1);
-  return root == directory || root == "/shoal" + (directory == "/" ? "" : directory);
+  return mount.root == directory || mount.root == "/shoal" + (directory == "/" ? "" : directory);
 }
 
 // `mount -a` asks again for a directory that is mounted already: it expects of every mount that it shows the root of a
@@ -62,15 +86,8 @@ bool IsCopyOf(const std::string& source, const std::string& root, const std::str
 bool IsMounted(const std::string& source, const std::string& dir) {
   struct statx st;  // not from the kernel's cache: if its process has died, it is to be mounted anew
   if (statx(AT_FDCWD, dir.c_str(), AT_STATX_FORCE_SYNC, STATX_TYPE, &st) != 0) return false;
-  std::ifstream table("/proc/self/mountinfo");
-  bool mounted = false;
-  for (std::string line; std::getline(table, line);) {
-    std::istringstream words(line);
-    std::string number, parent, device, root, place;
-    if (words >> number >> parent >> device >> root >> place && place == Escaped(dir))
-      mounted = line.contains(" - fuse.shoal " + Escaped(source) + " ") || IsCopyOf(Escaped(source), root, line);
-  }
-  return mounted;
+  const Mount mount = MountAt(dir);
+  return mount.line.contains(" - fuse.shoal " + Escaped(source) + " ") || IsCopyOf(Escaped(source), mount);
 }
 
 std::vector<char*> Pointers(std::vector<std::string>& words) {
@@ -92,27 +109,36 @@ int RunShoal(std::vector<std::string> words) {
   return 1;
 }
 
+constexpr int kUnmountFailed = 32;  // as umount(8) exits
+
+// Returns only if it fails.
+int RunPlainUmount(std::vector<std::string> given) {
+  given.insert(given.begin(), {"umount", "--internal-only", "--no-canonicalize"});
+  execv("/bin/umount", Pointers(given).data());
+  std::perror("umount.fuse.shoal: /bin/umount");
+  return kUnmountFailed;
+}
+
 int Unmount(std::vector<std::string> given) {
-  constexpr int kFailure = 32;  // as umount(8) exits
   if (given.empty() || given[0].starts_with('-')) {
     std::fprintf(stderr, "usage: umount.fuse.shoal DIR [-nlfvr]\n");
     return 1;
   }
+  const auto has = [&](const char* flag) { return std::ranges::count(given, flag) > 0; };
+  const Mount mount = MountAt(given[0]);
+  // With -f, the kernel would cut all mounts of the process off (fuse_umount_begin() in Linux's fs/fuse/inode.c).
+  if (has("-f") && !has("-N") && std::ranges::count(ReadMounts(), mount.device, &Mount::device) > 1)
+    std::ranges::replace(given, std::string("-f"), std::string("-l"));
   // Who asks for these wants no waiting, or what only umount(8) does.
-  const auto is_special = [](const std::string& word) {
-    return word == "-l" || word == "-f" || word == "-r" || word == "-N";
-  };
-  if (std::ranges::any_of(given, is_special)) {
-    given.insert(given.begin(), {"umount", "--internal-only", "--no-canonicalize"});
-    execv("/bin/umount", Pointers(given).data());
-    std::perror("umount.fuse.shoal: /bin/umount");
-    return kFailure;
-  }
+  if (has("-l") || has("-f") || has("-N")) return RunPlainUmount(given);
+
   // The mount gives up by itself when the servers take nothing.
   const pid_t child = fork();
   if (child == 0) _exit(RunShoal({"shoal", "umount", "--timeout=1d", given[0]}));
-  int status = 0;
-  return waitpid(child, &status, 0) == child && status == 0 ? 0 : kFailure;
+  if (int status = 0; waitpid(child, &status, 0) != child || status != 0)
+    return has("-r") && MountAt(given[0]).line == mount.line ? RunPlainUmount(given) : kUnmountFailed;
+  if (has("-v")) std::fprintf(stderr, "umount: %s unmounted\n", given[0].c_str());
+  return 0;
 }
 
 }  // namespace

@@ -7,10 +7,10 @@
 #include <thread>
 
 #include "common/os/system_calls.h"
-#include "fuse/control.h"
-#include "fuse/keeper/channel.h"
+#include "fuse/base/channel.h"
+#include "fuse/base/control.h"
 #include "fuse/mount.h"
-#include "fuse/mount_table.h"
+#include "fuse/mounting/mount_table.h"
 #include "fuse/systemd/units.h"
 
 namespace shoal::fuse {
@@ -66,12 +66,18 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   Status taken = TakeAwayPatiently(mount);
   if (!taken && taken.error().code == ErrorCode::kBusy) {
     std::string users = Describe(UsersOfMount(mount));
+    for (const MountEntry& inner : ReadMountTable()) {
+      if (inner.parent_id == mount.id)
+        users += (users.empty() ? "the mount at " : ", the mount at ") + inner.mountpoint;
+    }
     if (!options.force)
       return Fail(ErrorCode::kBusy, mountpoint + " is in use" + (users.empty() ? "" : " by " + users));
     TRY(TakeMountAway(mountpoint, true));
     ForgetOrder(mountpoint);
     return {};  // its process lives until the last user is gone
   }
+  if (!taken && geteuid() != 0 && geteuid() != mount.owner)
+    return Fail(taken.error().code, mountpoint + " was mounted by another user; unmount it as root");
   if (!taken) return taken;
   if (!keeper && !process.connected()) {
     std::fprintf(stderr, "The process of %s has died, or runs in a container: its buffered writes may be lost\n",

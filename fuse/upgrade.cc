@@ -4,10 +4,10 @@
 #include <cerrno>
 #include <set>
 
-#include "fuse/control.h"
+#include "fuse/base/control.h"
 #include "fuse/keeper/keeper.h"
 #include "fuse/mount.h"
-#include "fuse/mount_table.h"
+#include "fuse/mounting/mount_table.h"
 #include "fuse/systemd/units.h"
 
 namespace shoal::fuse {

@@ -1,6 +1,7 @@
 # The metaserver: everything but main().
 add_library(shoal_metaserver STATIC
-  db/advice.cc db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc
+  db/advice.cc db/chunk_pass.cc db/cursor.cc db/db_reader.cc
+  db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc
   db/gaps.cc db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
   db/metadata_format.cc db/metadata_scrubber.cc db/put_record.cc db/quiet_thread.cc db/reader_pool.cc
   db/replace_state.cc db/scans.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
@@ -11,29 +12,34 @@ add_library(shoal_metaserver STATIC
   namespace/acl.cc namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc
   namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
   namespace/ancestors.cc namespace/quota_limits.cc namespace/trash.cc namespace/usage.cc namespace/versions.cc
-  namespace/key_root.cc namespace/viewers.cc
+  namespace/key_root.cc namespace/viewers.cc namespace/editors.cc namespace/gates.cc namespace/storage.cc
   sessions/admission.cc sessions/client_keys.cc sessions/client_ops.cc sessions/hand_in.cc sessions/key_rights.cc
   sessions/lease_ops.cc sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc
   sessions/lock_table.cc sessions/mode.cc sessions/session_ops.cc sessions/sessions.cc sessions/succession.cc
   sessions/client_calls.cc sessions/confinement.cc sessions/foreign_claims.cc sessions/write_pause.cc
-  sessions/pause_scope.cc chunks/tree_chunks.cc chunks/tree_sync.cc
+  sessions/pause_scope.cc
   ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc
   ops/readdir.cc ops/register.cc ops/remove_tree.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc
   ops/unlink.cc ops/xattr.cc
-  chunks/bad_replicas.cc chunks/choices.cc chunks/chunkservers.cc chunks/data_ops.cc chunks/disk_reports.cc chunks/drops.cc
-  chunks/fallocate.cc chunks/fsync.cc chunks/health.cc chunks/inventory.cc chunks/kept_chains.cc chunks/make_room.cc
-  chunks/impairment.cc chunks/probe_watch.cc
-  chunks/part_placement.cc chunks/placement.cc chunks/reach.cc chunks/reconcile.cc chunks/records.cc chunks/recovery.cc chunks/registry.cc
-  chunks/repair.cc chunks/replica_copy.cc chunks/roll_call.cc chunks/room.cc chunks/server_admin.cc
-  chunks/server_marks.cc chunks/server_ops.cc chunks/server_watch.cc chunks/set_copies.cc chunks/set_copies_fit.cc
-  chunks/set_copies_mark.cc chunks/surplus.cc chunks/sync_failure.cc chunks/truncate.cc chunks/unknown.cc
-  chunks/unsynced.cc chunks/writers.cc chunks/clone.cc chunks/copy_on_write.cc
-  chunks/adoption.cc chunks/allocate.cc chunks/damage.cc chunks/part_repair.cc chunks/part_repair_rebuild.cc
-  chunks/part_repair_recheck.cc chunks/recall.cc chunks/recovery_commit.cc chunks/recovery_freeze.cc chunks/recovery_retired.cc chunks/retired.cc
-  chunks/builder.cc chunks/converter.cc chunks/converter_freeze.cc chunks/copy_targets.cc
   areas/area_ops.cc areas/changes.cc areas/credit.cc areas/first_count.cc areas/service.cc areas/snapshot_maker.cc
   areas/snapshot_ops.cc areas/snapshot_reaper.cc areas/snapshot_schedule.cc areas/trash_expiry.cc areas/trash_ops.cc
-  areas/undelete.cc
+  areas/undelete.cc areas/restore_directory.cc
+  placement/part_placement.cc placement/placement.cc
+  registry/choices.cc registry/chunkservers.cc registry/copy_targets.cc registry/damage.cc registry/disk_reports.cc
+  registry/health.cc registry/impairment.cc registry/reach.cc registry/registry.cc registry/room.cc
+  registry/server_watch.cc
+  chunks/chunk_settings.cc chunks/kept.cc chunks/records.cc chunks/retired.cc chunks/writers.cc
+  recovery/bad_replicas.cc recovery/builder.cc recovery/converter.cc recovery/converter_freeze.cc recovery/recovery.cc
+  recovery/recovery_commit.cc recovery/recovery_freeze.cc recovery/recovery_retired.cc recovery/replica_copy.cc
+  recovery/roll_call.cc
+  transfers/part_repair.cc transfers/part_repair_rebuild.cc transfers/part_repair_recheck.cc transfers/recall.cc
+  transfers/repair.cc transfers/set_copies.cc transfers/set_copies_fit.cc transfers/set_copies_mark.cc
+  transfers/surplus.cc
+  control/adoption.cc control/drops.cc control/inventory.cc control/probe_watch.cc control/reconcile.cc
+  control/server_admin.cc control/server_marks.cc control/server_ops.cc control/unknown.cc
+  writes/allocate.cc writes/clone.cc writes/copy_on_write.cc writes/data_ops.cc writes/fallocate.cc writes/fsync.cc
+  writes/kept_chains.cc writes/make_room.cc writes/sync_failure.cc writes/tree_chunks.cc writes/tree_sync.cc
+  writes/truncate.cc writes/unsynced.cc
   backup/backup_ops.cc backup/backups.cc backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc
   backup/restore.cc backup/write.cc
   check/by_server.cc check/check.cc check/check_ops.cc check/chunks.cc check/copies.cc check/directories.cc
@@ -57,5 +63,6 @@ set_source_files_properties(db/compaction_gate.cc db/damage_watch.cc db/meta_env
   COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)
 add_subdirectory(balance)
 add_subdirectory(policy)
+add_subdirectory(scheduler)
 add_subdirectory(standby)
 add_subdirectory(web)

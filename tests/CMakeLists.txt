@@ -82,6 +82,30 @@ function(shoal_test_program name)
   shoal_compile_quickly(${name})
 endfunction()
 
+# shoal_python_test(NAME FILE TIMEOUT seconds [ENVIRONMENT VAR=value...] [SERIAL] [ARGUMENTS word...])
+# A ctest entry, labelled `cluster`, that runs FILE with pytest (pytest.ini); support/environment.py finds the programs.
+# With ARGUMENTS, FILE is a program with a command line of its own, whose exit status 77 means that it was skipped.
+function(shoal_python_test name file)
+  cmake_parse_arguments(T "SERIAL" "TIMEOUT" "ENVIRONMENT;ARGUMENTS" ${ARGN})
+  if(T_UNPARSED_ARGUMENTS OR NOT T_TIMEOUT)
+    message(FATAL_ERROR "shoal_python_test(${name}): TIMEOUT missing, or unknown: ${T_UNPARSED_ARGUMENTS}")
+  endif()
+  get_filename_component(file ${file} ABSOLUTE)
+  if(T_ARGUMENTS)
+    add_test(NAME ${name} COMMAND python3 ${file} ${T_ARGUMENTS})
+    set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77)
+  else()
+    add_test(NAME ${name} COMMAND pytest-3 -p support.fixtures ${file}
+             --junit-xml=${CMAKE_BINARY_DIR}/Testing/results/${name}/pytest.xml)
+  endif()
+  shoal_test_limits(${name} ${T_TIMEOUT} SHOAL_BIN=${CMAKE_BINARY_DIR}/bin PYTHONPATH=${CMAKE_SOURCE_DIR}/tests
+                    PYTHONDONTWRITEBYTECODE=1 ${T_ENVIRONMENT})
+  set_tests_properties(${name} PROPERTIES LABELS cluster)
+  if(T_SERIAL)
+    set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
+  endif()
+endfunction()
+
 add_subdirectory(support)
 
 # Folders are looked up (sources never are), so that none is forgotten.

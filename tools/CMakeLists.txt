@@ -1,10 +1,10 @@
 # The programs.
 add_executable(shoal
-  cli/main.cc cli/command.cc cli/cluster.cc cli/complete.cc cli/flush_mounts.cc cli/path.cc cli/progress.cc
+  cli/main.cc cli/command.cc cli/cluster.cc cli/cluster_command.cc cli/complete.cc cli/flush_mounts.cc cli/path.cc cli/progress.cc cli/times.cc
   cli/df.cc cli/events.cc cli/fsck.cc cli/health.cc cli/leases.cc cli/mode.cc cli/mount.cc cli/scrub.cc cli/servers.cc cli/stat.cc cli/status.cc cli/sync.cc cli/top.cc cli/umount.cc cli/version.cc cli/walk.cc cli/web.cc cli/why.cc
   cli/dev/add_chunkserver.cc cli/dev/layout.cc cli/dev/process.cc cli/dev/report.cc cli/dev/start.cc cli/dev/status.cc
   cli/dev/gateway.cc cli/dev/stop.cc cli/dev/wipe.cc cli/dev/writable.cc
-  cli/key/change.cc cli/key/client.cc cli/key/create.cc cli/key/file.cc cli/key/install.cc cli/key/list.cc cli/key/rights.cc cli/key/until.cc
+  cli/key/change.cc cli/key/client.cc cli/key/create.cc cli/key/file.cc cli/key/install.cc cli/key/list.cc cli/key/rights.cc
   cli/balance/drain.cc cli/balance/rebalance.cc cli/balance/watch.cc
   cli/bench/bench.cc cli/bench/job.cc cli/bench/probe.cc cli/bench/recall.cc cli/bench/rows.cc cli/bench/scratch.cc
   cli/meta/backup.cc cli/meta/check.cc cli/meta/connection.cc cli/meta/owner.cc cli/meta/repair.cc cli/meta/restore.cc cli/meta/unknown.cc
@@ -12,7 +12,7 @@ add_executable(shoal
   cli/clients/evict.cc cli/clients/list.cc cli/clients/locks.cc
   cli/policy/apply.cc cli/policy/pause.cc cli/policy/policy_command.cc cli/policy/set.cc cli/policy/show.cc cli/policy/wait.cc
   cli/replicas/run.cc cli/replicas/set.cc cli/replicas/show.cc cli/placement/check.cc
-  cli/server/change.cc cli/server/maintenance.cc cli/server/class.cc cli/server/rack.cc cli/server/remove.cc cli/server/safe_to_stop.cc)
+  cli/server/maintenance.cc cli/server/class.cc cli/server/rack.cc cli/server/remove.cc cli/server/safe_to_stop.cc)
 add_subdirectory(cli/files)
 add_subdirectory(cli/areas)
 target_sources(shoal_files PRIVATE cli/mirror.cc)

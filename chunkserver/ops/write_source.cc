@@ -8,7 +8,7 @@
 namespace shoal {
 
 // Less than a client waits for a write: it asks for another source then.
-constexpr Duration kConnectTimeout = 300ms, kSourceTimeout = 1s;
+constexpr Duration kSourceConnectTimeout = 300ms, kSourceTimeout = 1s;
 
 Task<Result<Buffer>> Service::FetchSource(pb::WriteSource source, uint32_t length) {
   if (std::shared_ptr<Replica> here = node_.store->Find(ChunkId{source.chunk()}, InstanceId{source.instance()})) {
@@ -18,7 +18,7 @@ Task<Result<Buffer>> Service::FetchSource(pb::WriteSource source, uint32_t lengt
     co_return std::move(blocks->data);
   }
   std::string address = source.address();
-  auto connection = co_await peers_.Get(address, 0, kConnectTimeout);
+  auto connection = co_await peers_.Get(address, 0, kSourceConnectTimeout);
   if (!connection) co_return Fail(std::move(connection).error());
   pb::ReadChunkRequest read;
   read.set_chunk(source.chunk());

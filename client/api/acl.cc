@@ -88,6 +88,18 @@ Result<std::string> AclToText(std::string_view value) {
   return text;
 }
 
+uint32_t AclToMode(std::string_view value) {
+  uint32_t user = 0, group = 0, other = 0;
+  for (size_t at = sizeof kVersion; at + sizeof(Entry) <= value.size(); at += sizeof(Entry)) {
+    Entry entry{};
+    std::memcpy(&entry, value.data() + at, sizeof entry);
+    if (entry.tag == 0x01) user = entry.permissions;
+    if (entry.tag == 0x04 || entry.tag == 0x10) group = entry.permissions;  // the mask comes later
+    if (entry.tag == 0x20) other = entry.permissions;
+  }
+  return user << 6 | group << 3 | other;
+}
+
 std::string ModeToAclText(uint32_t mode) {
   return LineOf(kTags[0], 0, mode >> 6) + LineOf(kTags[2], 0, mode >> 3) + LineOf(kTags[5], 0, mode);
 }
@@ -115,26 +127,24 @@ using api_internal::Shared;
 namespace {
 
 Task<Result<std::string>> AclOf(Shared* shared, std::string path, bool is_default) {
-  Result<client::Attr> attr = co_await shared->Walk(std::move(path), true);
-  if (!attr) co_return Fail(std::move(attr).error());
+  CO_TRY_ASSIGN(const client::Attr attr, co_await shared->Walk(std::move(path), true));
   Result<std::string> value = co_await shared->engine->GetXattr(
-      shared->cred, attr->inode, is_default ? api_internal::kDefaultAcl : api_internal::kAccessAcl);
+      shared->cred, attr.inode, is_default ? api_internal::kDefaultAcl : api_internal::kAccessAcl);
   if (value) co_return api_internal::AclToText(*value);
   if (value.error().code != ErrorCode::kNoData) co_return value;
   if (is_default) co_return std::string();
-  co_return api_internal::ModeToAclText(attr->mode);
+  co_return api_internal::ModeToAclText(attr.mode);
 }
 
 Task<Status> SetAclOf(Shared* shared, std::string path, std::string value, bool is_default) {
-  Result<client::Attr> attr = co_await shared->Walk(std::move(path), true);
-  if (!attr) co_return Fail(std::move(attr).error());
+  CO_TRY_ASSIGN(const client::Attr attr, co_await shared->Walk(std::move(path), true));
   const char* name = is_default ? api_internal::kDefaultAcl : api_internal::kAccessAcl;
   Status done;
   if (value.empty()) {
-    done = co_await shared->engine->RemoveXattr(shared->cred, attr->inode, name);
+    done = co_await shared->engine->RemoveXattr(shared->cred, attr.inode, name);
     if (!done && done.error().code == ErrorCode::kNoData) done = {};
   } else {
-    done = co_await shared->engine->SetXattr(shared->cred, attr->inode, name, value, 0);
+    done = co_await shared->engine->SetXattr(shared->cred, attr.inode, name, value, 0);
   }
   co_return done;
 }

@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "client/api/shared.h"
+#include "client/base/set_ids.h"
 #include "common/base/loop_pool.h"
 
 namespace shoal {
@@ -88,7 +89,7 @@ Task<FsResult<size_t>> WritePieces(FileState* state, std::vector<Buffer> pieces,
   FileCall call(state);
   if (!state->writes) co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, kNotForWriting}));
   client::WriteHow how;
-  how.kill_suid_sgid = call.handle.cred().uid != 0;
+  how.kill_suid_sgid = !client::MayKeepSetIds(call.handle.cred());
   size_t done = 0;
   for (Buffer& piece : pieces) {
     const size_t size = piece.size();

@@ -53,53 +53,43 @@ Task<Result<client::Opened>> OpenPath(Shared* shared, std::string path, OpenOpti
   if (changes && !options.write)
     co_return Fail(ErrorCode::kInvalidArgument, "create, truncate and append require write");
   if (options.create) co_return co_await CreatePath(shared, std::move(path), options);
-  Result<Attr> attr = co_await shared->Walk(std::move(path), true, options.read);
-  if (!attr) co_return Fail(std::move(attr).error());
-  if (S_ISDIR(attr->mode)) co_return Fail(ErrorCode::kIsDirectory, "the path is a directory");
-  Result<client::Opened> opened = co_await shared->engine->Open(shared->cred, attr->inode, flags & ~(O_CREAT | O_EXCL));
-  co_return opened;
+  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true, options.read));
+  if (S_ISDIR(attr.mode)) co_return Fail(ErrorCode::kIsDirectory, "the path is a directory");
+  co_return co_await shared->engine->Open(shared->cred, attr.inode, flags & ~(O_CREAT | O_EXCL));
 }
 
 Task<Result<Attr>> ChangePath(Shared* shared, std::string path, AttrChange change) {
   Result<Attr> attr = co_await shared->Walk(std::move(path), true);
   if (!attr) co_return attr;
-  Result<Attr> changed = co_await shared->engine->SetAttr(shared->cred, attr->inode, change);
-  co_return changed;
+  co_return co_await shared->engine->SetAttr(shared->cred, attr->inode, change);
 }
 
 Task<Result<std::string>> ReadlinkPath(Shared* shared, std::string path) {
-  Result<Attr> attr = co_await shared->Walk(std::move(path), false);
-  if (!attr) co_return Fail(std::move(attr).error());
-  if (!S_ISLNK(attr->mode)) co_return Fail(ErrorCode::kInvalidArgument, "not a symbolic link");
-  Result<std::string> target = co_await shared->engine->Readlink(shared->cred, attr->inode);
-  co_return target;
+  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), false));
+  if (!S_ISLNK(attr.mode)) co_return Fail(ErrorCode::kInvalidArgument, "not a symbolic link");
+  co_return co_await shared->engine->Readlink(shared->cred, attr.inode);
 }
 
 Task<Result<std::string>> GetXattrPath(Shared* shared, std::string path, std::string name) {
-  Result<Attr> attr = co_await shared->Walk(std::move(path), true);
-  if (!attr) co_return Fail(std::move(attr).error());
-  Result<std::string> value = co_await shared->engine->GetXattr(shared->cred, attr->inode, name);
-  co_return value;
+  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
+  co_return co_await shared->engine->GetXattr(shared->cred, attr.inode, name);
 }
 
 Task<Status> SetXattrPath(Shared* shared, std::string path, std::string name, std::optional<std::string> value,
                           uint32_t flags = 0) {
-  Result<Attr> attr = co_await shared->Walk(std::move(path), true);
-  if (!attr) co_return Fail(std::move(attr).error());
+  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
   Status status;
   if (value) {
-    status = co_await shared->engine->SetXattr(shared->cred, attr->inode, name, *value, flags);
+    status = co_await shared->engine->SetXattr(shared->cred, attr.inode, name, *value, flags);
   } else {
-    status = co_await shared->engine->RemoveXattr(shared->cred, attr->inode, name);
+    status = co_await shared->engine->RemoveXattr(shared->cred, attr.inode, name);
   }
   co_return status;
 }
 
 Task<Result<std::vector<std::string>>> ListXattrPath(Shared* shared, std::string path) {
-  Result<Attr> attr = co_await shared->Walk(std::move(path), true);
-  if (!attr) co_return Fail(std::move(attr).error());
-  Result<std::vector<std::string>> names = co_await shared->engine->ListXattr(shared->cred, attr->inode);
-  co_return names;
+  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
+  co_return co_await shared->engine->ListXattr(shared->cred, attr.inode);
 }
 
 Task<Result<client::FsStat>> StatfsPath(Shared* shared, std::string path) {
@@ -182,9 +172,7 @@ FsResult<bool> FileSystem::Exists(std::string_view path) {
 }
 
 FsResult<std::string> FileSystem::Readlink(std::string_view path) {
-  Result<std::string> target = shared_->Run(ReadlinkPath(shared_.get(), std::string(path)));
-  if (!target) return Failed(target);
-  return std::move(*target);
+  return api_internal::ToFsResult(shared_->Run(ReadlinkPath(shared_.get(), std::string(path))));
 }
 
 namespace {
@@ -227,9 +215,7 @@ FsStatus FileSystem::Utimens(std::string_view path, std::optional<FileTime> acce
 }
 
 FsResult<std::string> FileSystem::GetXattr(std::string_view path, std::string_view name) {
-  Result<std::string> value = shared_->Run(GetXattrPath(shared_.get(), std::string(path), std::string(name)));
-  if (!value) return Failed(value);
-  return std::move(*value);
+  return api_internal::ToFsResult(shared_->Run(GetXattrPath(shared_.get(), std::string(path), std::string(name))));
 }
 
 FsStatus FileSystem::SetXattr(std::string_view path, std::string_view name, std::string_view value) {
@@ -242,9 +228,7 @@ FsStatus FileSystem::SetXattr(std::string_view path, std::string_view name, std:
 }
 
 FsResult<std::vector<std::string>> FileSystem::ListXattr(std::string_view path) {
-  Result<std::vector<std::string>> names = shared_->Run(ListXattrPath(shared_.get(), std::string(path)));
-  if (!names) return Failed(names);
-  return std::move(*names);
+  return api_internal::ToFsResult(shared_->Run(ListXattrPath(shared_.get(), std::string(path))));
 }
 
 FsStatus FileSystem::RemoveXattr(std::string_view path, std::string_view name) {

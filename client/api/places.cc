@@ -20,7 +20,7 @@ using client::Attr;
 
 namespace {
 
-constexpr uint32_t kExtentsAtOnce = 64;
+constexpr uint32_t kExtentsPerCall = 64;
 constexpr Duration kServersStay = 10s;  // their names and racks hardly ever change
 
 std::string FirstAddress(const std::string& addresses) { return addresses.substr(0, addresses.find(',')); }
@@ -60,25 +60,23 @@ Task<Status> LearnServers(Link* link, const pb::Replica* wanted) {
 }
 
 Task<Result<std::vector<FileLocation>>> LocatePath(Shared* shared, std::string path, uint64_t offset, uint64_t length) {
-  Result<Attr> attr = co_await shared->Walk(std::move(path), true);
-  if (!attr) co_return Fail(std::move(attr).error());
-  if (S_ISDIR(attr->mode)) co_return Fail(ErrorCode::kIsDirectory, "a directory has no data");
+  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
+  if (S_ISDIR(attr.mode)) co_return Fail(ErrorCode::kIsDirectory, "a directory has no data");
   std::vector<FileLocation> locations;
-  if (!S_ISREG(attr->mode) || offset >= attr->size) co_return locations;
-  const uint64_t end = offset + std::min(length, attr->size - offset);
+  if (!S_ISREG(attr.mode) || offset >= attr.size) co_return locations;
+  const uint64_t end = offset + std::min(length, attr.size - offset);
   for (uint64_t at = offset; at < end;) {
     const uint64_t first = at / kChunkSize;
-    Result<pb::GetExtentsResponse> found =
-        co_await shared->engine->GetExtents(shared->cred, attr->inode, first, kExtentsAtOnce);
-    if (!found) co_return Fail(std::move(found).error());
-    for (uint64_t index = first; index < first + kExtentsAtOnce && at < end; ++index) {
+    CO_TRY_ASSIGN(const pb::GetExtentsResponse found,
+                  co_await shared->engine->GetExtents(shared->cred, attr.inode, first, kExtentsPerCall));
+    for (uint64_t index = first; index < first + kExtentsPerCall && at < end; ++index) {
       const uint64_t stop = std::min(end, (index + 1) * kChunkSize);
       FileLocation& location = locations.emplace_back();
       location.offset = at;
       location.size = stop - at;
       at = stop;
-      const auto extent = std::ranges::find(found->extents(), index, &pb::Extent::index);
-      if (extent == found->extents().end() || !extent->written()) continue;
+      const auto extent = std::ranges::find(found.extents(), index, &pb::Extent::index);
+      if (extent == found.extents().end() || !extent->written()) continue;
       const std::vector<pb::Replica> holders = HoldersOf(*extent, location);
       for (const pb::Replica& replica : holders) {
         if (!replica.live()) continue;
@@ -94,12 +92,10 @@ Task<Status> SetCopiesPath(Shared* shared, std::string path, uint32_t copies) {
   if (copies == 0) co_return Fail(ErrorCode::kInvalidArgument, "a file needs at least one copy");
   pb::SetCopiesRequest request;
   request.set_name(path);
-  Result<Attr> attr = co_await shared->Walk(std::move(path), true);
-  if (!attr) co_return Fail(std::move(attr).error());
-  request.set_inode(attr->inode.value);
+  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
+  request.set_inode(attr.inode.value);
   request.set_copies(copies);
-  Result<pb::SetCopiesResponse> set = co_await shared->engine->SetCopies(shared->cred, request);
-  if (!set) co_return Fail(std::move(set).error());
+  CO_TRY(co_await shared->engine->SetCopies(shared->cred, request));
   co_return Status{};
 }
 

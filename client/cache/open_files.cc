@@ -26,6 +26,8 @@ HandlePtr OpenFiles::NewHandle(const StatePtr& state, const Cred& cred, int flag
   handle->state_ = state;
   state->opens.Add();
   if (handle->writes() || state->opens.count() == 1) state->cred = cred;
+  if (state->opens.count() == 1) state->write_openers.clear();
+  if (handle->writes()) state->write_openers.insert(cred.uid);
   state->Record();
   return handle;
 }

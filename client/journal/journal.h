@@ -1,4 +1,4 @@
-// Journal: what an engine owes to programs, in memory that outlives its process (docs/internals/succession.md).
+// Journal: what an engine owes to programs, in memory that outlives its process (docs/internals/mount-handover.md).
 #pragma once
 
 #include <array>

@@ -61,7 +61,7 @@ Task<Result<uint64_t>> SendClone(EngineImpl& engine, const Handle& from, const H
 }  // namespace
 
 Task<Result<uint64_t>> Engine::CloneRange(Handle& from, uint64_t from_offset, Handle& to, uint64_t to_offset,
-                                          uint64_t length, bool optional) {
+                                          uint64_t length, bool optional, bool restores) {
   CO_TRY(impl_->core.may_write);
   if (!to.writes()) co_return Fail(ErrorCode::kBadHandle, "the file is not open for writing");
   if (from.inode() == to.inode() || from_offset % kChunkSize != 0 || to_offset % kChunkSize != 0) co_return 0;
@@ -74,6 +74,7 @@ Task<Result<uint64_t>> Engine::CloneRange(Handle& from, uint64_t from_offset, Ha
   request.set_index(to_offset / kChunkSize);
   request.set_length(length);
   request.set_optional(optional);
+  request.set_restores(restores);
   StatePtr first = from.state(), second = to.state();
   if (second->inode < first->inode) std::swap(first, second);  // another clone may go the other way
   co_await impl_->writer.BlockWrites(first);

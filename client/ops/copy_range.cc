@@ -97,7 +97,10 @@ Task<Result<uint64_t>> RangeCopy::Run(uint64_t length) {
   if (!copied) co_return copied;
   length = *copied;
   CO_TRY(co_await AcquireTarget(0, length));
-  if (target_->size() < to_offset_ + length) parts_.writer.Extend(target_, to_offset_ + length);
+  if (target_->size() < to_offset_ + length) {
+    target_->uncommitted.AddEditor(to_.cred().uid);
+    parts_.writer.Extend(target_, to_offset_ + length);
+  }
   co_return length;
 }
 
@@ -215,6 +218,7 @@ Task<Result<uint64_t>> RangeCopy::CopyOnServers(uint64_t begin, uint64_t length)
     std::vector<uint64_t> sums(first,
                                first + static_cast<ptrdiff_t>(std::min<uint64_t>(length - at, kMaxIo) / kBlockSize));
     if (std::ranges::find(sums, 0) != sums.end()) break;  // a hole was made there since
+    target_->uncommitted.AddEditor(to_.cred().uid);
     ops.push_back(parts_.writer.AddCopy(target_, to_index, static_cast<uint32_t>((to + at) % kChunkSize),
                                         {location, offset}, std::move(sums)));
   }

@@ -24,7 +24,14 @@ Task<Result<Opened>> OpenSnapshotList(Engine& engine, EngineImpl& parts, const C
 Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
   if (flags & (O_ACCMODE | O_TRUNC)) {
     CO_TRY(impl_->core.session.numbers().CheckLive(inode));
+    impl_->core.activity.Opens(cred, impl_->core.session.Clock(), flags);
   }
+  // As opendir(3) does; the listing may then come from a cache. Programs open a directory without it for fsync.
+  if (flags & O_DIRECTORY) impl_->core.activity.Lists(cred, inode);
+  // The caller may save what it reads as a new file of this name, which then takes over the file's editors.
+  if (const StatePtr open = impl_->core.shares_chunks ? impl_->core.Find(inode) : nullptr;
+      open && !open->IsClean() && open->uncommitted.HasEditorBesides(cred.uid))
+    co_await impl_->writer.Flush(open);
   if (impl_->core.session.numbers().IsList(inode))
     co_return co_await OpenSnapshotList(*this, *impl_, cred, inode, flags);
   if (std::optional<Opened> early = impl_->early.Open(impl_->core.session.Acting(cred), inode, flags)) {
@@ -169,6 +176,7 @@ Task<Status> Engine::SetLock(const Cred& cred, InodeId inode, uint64_t owner, bo
 Task<Status> Engine::SetLock(const Cred& cred, const Handle& handle, uint64_t owner, bool flock, const LockRange& range,
                              uint64_t wait_id) {
   const Locks::Key key{handle.inode(), owner, flock};
+  if (range.exclusive) impl_->core.activity.Locks(cred, impl_->core.session.Clock());
   CO_TRY(impl_->core.CheckLocks(handle));
   CO_TRY(co_await impl_->locks.Lock(cred, key, range, wait_id));
   if (impl_->core.IsVirtual(key.inode)) co_return Status{};                // it can't be lost
@@ -180,6 +188,7 @@ Task<Status> Engine::SetLock(const Cred& cred, const Handle& handle, uint64_t ow
 
 Task<Status> Engine::Unlock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range) {
   const Locks::Key key{inode, owner, flock};
+  impl_->core.activity.Unlocks(cred);
   // Without the lease nothing would make the next holder wait for what was written under the lock.
   const StatePtr state = impl_->core.Find(inode);
   if (state && state->lease.expected_change() != 0) co_await impl_->writer.Flush(state);

@@ -31,6 +31,8 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
   pb::UnlinkRequest request;
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
+  const bool is_known = cred.process || !engine.leases.HasCaches();  // a mount can't see into other pid namespaces
+  if (is_known) engine.core.activity.Removes(cred, engine.core.session.Clock(), &request);
   const UnderWay::Mark removal = engine.names.BeginRemoval();
   co_await engine.opens.ReportBeforeRemoval(engine.names.Find(parent, request.name()));
   if (unchanged) {
@@ -118,6 +120,7 @@ Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::strin
   if (!unnamed) {
     CO_TRY(CheckName(name));
   }
+  impl_->core.activity.Creates(cred, impl_->core.session.Clock(), flags, parent, name);
   bool for_writing = (flags & O_ACCMODE) != O_RDONLY;
   pb::CreateRequest request;
   request.set_parent(parent.value);
@@ -287,7 +290,7 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   CO_TRY(CheckName(new_name));
   const InodeId* known = impl_->core.leases.FindName(parent, std::string(name));
   InodeId source = known ? *known : InodeId();
-  if (!known && impl_->core.HasUnwritten()) {
+  if (!known && impl_->core.MayLackWrites()) {
     Result<Attr> found = co_await Lookup(cred, parent, name);
     if (found) source = found->inode;
   }
@@ -338,6 +341,7 @@ Task<Result<DirPage>> Engine::ReadDir(const Cred& cred, InodeId inode, uint64_t 
                                       uint32_t max_bytes, bool with_attr) {
   if (impl_->core.session.numbers().IsList(inode))
     co_return co_await impl_->lists.Read(cred, inode, cookie, max_entries);
+  impl_->core.activity.Lists(cred, inode);
   pb::ReadDirRequest request;
   request.set_inode(inode.value);
   request.set_cookie(cookie <= 2 ? 0 : cookie);

@@ -81,6 +81,7 @@ Task<Result<bool>> WriteZeros(EngineImpl& engine, const Handle& handle, uint64_t
       if (!found) co_return Fail(std::move(found).error());
       CO_TRY(engine.core.CheckLocks(handle));
       if ((*found)->chunk && (*found)->written) {
+        state->uncommitted.AddEditor(handle.cred().uid);
         engine.writer.AddZeros(state, index, static_cast<uint32_t>(at - start), static_cast<uint32_t>(stop - start));
         any = true;
       }

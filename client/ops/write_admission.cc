@@ -78,6 +78,10 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
     TRY(state->lease.CheckMappedWrite(state->attr, exclusive));
   }
   opens_.GotData(*state);
+  state->uncommitted.AddEditor(handle.cred().uid);
+  if (how.mapped) {  // the kernel writes a mapping's pages through any handle
+    for (const uint32_t uid : state->write_openers) state->uncommitted.AddEditor(uid);
+  }
   // The kernel says so of every write of an ordinary user. With nothing to clear, fdatasync needs no commit for it.
   const Attr* known = how.kill_suid_sgid ? core_.leases.Own(state->inode) : nullptr;
   if (how.kill_suid_sgid && (!known || (known->mode & (S_ISUID | S_ISGID))))
@@ -188,7 +192,9 @@ Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
   if (records.empty()) co_return;
   Payload all;
   for (const RecordPtr& one : records) all.push_back(one->bytes);
-  const Result<std::optional<uint64_t>> begin = co_await writer_.Append(state, std::move(all));
+  std::vector<uint32_t> users;
+  for (const RecordPtr& one : records) users.push_back(one->handle->cred().uid);
+  const Result<std::optional<uint64_t>> begin = co_await writer_.Append(state, std::move(all), std::move(users));
   if (!begin) std::erase_if(records, is_refused);
   if (begin && !*begin) {
     Records& waiting = records_[state->inode];

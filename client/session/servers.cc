@@ -67,11 +67,6 @@ bool Servers::Avoided(const std::string& address) const {
   return it != servers_.end() && it->second.avoid_until > std::chrono::steady_clock::now();
 }
 
-void Servers::Praise(const std::string& address) {
-  auto it = servers_.find(address);
-  if (it != servers_.end()) it->second.avoid_until = {};
-}
-
 void Servers::Renew() {
   for (auto& [address, server] : servers_) {
     for (auto& [lane, channel] : server.channels) {

@@ -35,8 +35,6 @@ class Servers {
   // For `how_long` this server is nobody's first choice.
   void Avoid(const std::string& address, Duration how_long);
   bool Avoided(const std::string& address) const;
-  // It answered well: it may be chosen again.
-  void Praise(const std::string& address);
   // Ends the connections that are there: who needs one makes a new one, with the key of now.
   void Renew();
   // What the metaserver says of servers. Calls to those that are left out end.

@@ -11,6 +11,7 @@
 #include "client/state/free_space.h"
 #include "client/state/inode_state.h"
 #include "client/state/leases.h"
+#include "client/state/process_activity.h"
 #include "client/state/quota_credit.h"
 #include "client/state/snapshot_leases.h"
 #include "client/state/write_gate.h"
@@ -44,6 +45,7 @@ struct Core {
   bool inheriting = false;  // until Engine::Proceed; the gate is closed meanwhile
   Status may_write;         // an error in browse-only mode
   FreeSpace space;
+  ProcessActivity activity;
   QuotaCredit credit{session, leases};
   WriteGate gate{loop};
   bool shares_chunks = false;  // the cluster has used clones or snapshots
@@ -57,8 +59,8 @@ struct Core {
   std::unordered_map<InodeId, Unheard> unheard_errors;
   bool HasUnheardErrors() const;  // of open files, too
   uint64_t errors_at_sync = 0;    // write_errors at the last SyncAll
-  // Of some file the servers have not everything that was written here.
-  bool HasUnwritten() const { return !to_write.empty() || !unheard_errors.empty(); }
+  // The servers may lack something that was written here: it is buffered, or has failed.
+  bool MayLackWrites() const { return !to_write.empty() || !unheard_errors.empty(); }
   // Chunks of closed files that were written here and not synced since: an fsync through a later open must sync them.
   // Bounded by kMaxUnsynced files and, with those that are open, kMaxUnstable pieces: beyond that everything is synced
   // (SYNC_ALL).

@@ -27,9 +27,10 @@ struct InodeState {
   const InodeId inode;
   std::shared_ptr<Journal> journal;  // null: none. A handle may keep this longer than the engine lives
   JournalEntry record;
-  Attr attr;     // as the metaserver told it last
-  Cred cred;     // of the last who opened it for writing
-  int pins = 0;  // operations that need it to stay in the table
+  Attr attr;                         // as the metaserver told it last
+  Cred cred;                         // of the last who opened it for writing
+  std::set<uint32_t> write_openers;  // users, since it was last closed by all
+  int pins = 0;                      // operations that need it to stay in the table
 
   Opens opens;
   LockUsers lock_users;

@@ -149,7 +149,9 @@ void Uncommitted::End(const Commit& commit, bool idle) {
     sent_.erase(it);
     sent_records_.erase(index);
   }
-  if (mtime_ns_ == commit.mtime_ns && idle && !pending_) mtime_ns_ = 0;
+  if (mtime_ns_ != commit.mtime_ns || !idle || pending_) return;
+  mtime_ns_ = 0;
+  editors_.clear();
 }
 
 // ---- the journal ----
@@ -160,6 +162,8 @@ void Uncommitted::Attach(Journal* journal, FileRecord& record) {
   mtime_ns_.Attach(record.mtime_ns);
   end_ = applied_end_ = record.applied_end;
   pending_ = HasMtime() || applied_end_ != 0;
+  constexpr uint32_t kUnknownUser = UINT32_MAX;  // the journal has only the last one who opened the file
+  if (pending_) editors_ = {static_cast<uint32_t>(record.uid), kUnknownUser};
   kill_set_ids_ = record.kill_set_ids != 0;
   killer_.uid = static_cast<uint32_t>(record.killer_uid);
   killer_.gid = static_cast<uint32_t>(record.killer_gid);

@@ -6,6 +6,7 @@
 #include <map>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "client/base/attr.h"
 #include "client/journal/journal.h"
@@ -46,6 +47,14 @@ class Uncommitted {
   // The file is at least this long.
   void Write(uint64_t end, int64_t now_ns);
   void Reach(uint64_t end) { end_ = std::max(end_, end); }
+  // Several users may write through one mount, and one commit tells of them all.
+  void AddEditor(uint32_t uid) {
+    if (std::ranges::find(editors_, uid) == editors_.end()) editors_.push_back(uid);
+  }
+  bool HasEditorBesides(uint32_t uid) const {
+    return std::ranges::any_of(editors_, [uid](uint32_t editor) { return editor != uid; });
+  }
+  const std::vector<uint32_t>& editors() const { return editors_; }
   // The application has set the time after it wrote.
   void SetMtime(int64_t mtime_ns);
   // One without CAP_FSETID writes: the next commit clears the set-id bits. `gid`: the file's group, whose members keep
@@ -120,6 +129,7 @@ class Uncommitted {
   bool kill_set_ids_ = false;
   bool killing_ = false;  // the commit under way does it
   Cred killer_;
+  std::vector<uint32_t> editors_;
 
   bool pending_ = false;
   SteadyTime pending_since_{};

@@ -52,7 +52,7 @@ class Writer {
   Task<Status> PutThrough(StatePtr state, uint64_t since);
   // `record` becomes the end of the file, as a whole or not at all (writer_append.cc). Gives the offset where it
   // begins; nothing: lease or credit was lacking, and none of it is part of the file. Meanwhile writes are blocked.
-  Task<Result<std::optional<uint64_t>>> Append(StatePtr state, Payload record);
+  Task<Result<std::optional<uint64_t>>> Append(StatePtr state, Payload record, std::vector<uint32_t> users);
   // Push, and waits until everything written before is applied or given up.
   Task<void> Settle(StatePtr state, bool sync = false);
   // The same when nobody waits for the caller, as after a close: other files may come first.

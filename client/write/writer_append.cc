@@ -11,7 +11,7 @@
 
 namespace shoal::client {
 
-Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload record) {
+Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload record, std::vector<uint32_t> users) {
   // What was written before is committed first: the file ends where its size says.
   const uint64_t errors = state->errors.count(), losses = core_.session.losses();
   co_await Flush(state);
@@ -39,6 +39,7 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
   }
   ++state->data_epoch;
   core_.to_write.insert(state);
+  for (const uint32_t uid : users) state->uncommitted.AddEditor(uid);
   state->uncommitted.BeginRecord(core_.session.Clock());
   const uint64_t epoch = state->lease.epoch();
   const std::vector<WriteOpPtr> ops = SendRecord(state, begin, record);

@@ -131,7 +131,7 @@ Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connec
   if (on_connect_) {
     CO_TRY(co_await on_connect_(connection));
   }
-  if (!connection->peer_has_standbys()) term_ = seen_txn_ = 0;
+  if (!connection->peer_has_standbys()) term_ = seen_txn_ = seen_term_ = 0;
   if (has_standbys()) Arm();
   co_return Status();
 }
@@ -176,6 +176,7 @@ Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
 Task<Result<bool>> Metaservers::AskWhoLeads(size_t index, std::shared_ptr<Connection> connection) {
   pb::WhoLeadsRequest request;
   request.set_seen_txn(seen_txn_);
+  request.set_seen_term(seen_term_);
   auto answer = co_await CallTyped<pb::WhoLeadsResponse>(connection, pb::WHO_LEADS, request, Payload(), kAnswerTime);
   if (!answer) co_return Fail(std::move(answer).error());
   co_return !closed_ && Hear(index, answer->message);
@@ -189,6 +190,7 @@ bool Metaservers::Hear(size_t index, const pb::WhoLeadsResponse& answer) {
   if (!answer.serves() || answer.term() < term_) return false;
   const bool newer = std::exchange(term_, answer.term()) < answer.term();
   seen_txn_ = answer.txn();
+  seen_term_ = answer.log_term();
   // A connection belongs to the term in which it was made, whoever is at its other end.
   if (index == turn_ ? newer && current() : newer || !(current() || entries_[turn_].leads))
     Turn(index, {ErrorCode::kUnavailable, "another metaserver has taken over"});

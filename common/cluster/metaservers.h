@@ -80,11 +80,11 @@ class Metaservers {
   std::function<Task<Status>(std::shared_ptr<Connection>)> on_connect_;
   std::deque<Entry> entries_;
   size_t turn_ = 0;
-  uint64_t term_ = 0;      // the highest in which one was seen to serve; 0: there are no standbys
-  uint64_t seen_txn_ = 0;  // of that one
-  SteadyTime confirmed_;   // when the one in use last said that it serves
-  size_t getting_ = 0;     // callers of Get
-  std::string stranger_;   // what was last logged of one of another cluster
+  uint64_t term_ = 0;                      // the highest in which one was seen to serve; 0: there are no standbys
+  uint64_t seen_txn_ = 0, seen_term_ = 0;  // of that one
+  SteadyTime confirmed_;                   // when the one in use last said that it serves
+  size_t getting_ = 0;                     // callers of Get
+  std::string stranger_;                   // what was last logged of one of another cluster
   bool closed_ = false;
   std::unique_ptr<EventLoop::Timer> timer_;
   TaskGroup tasks_;

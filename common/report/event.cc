@@ -3,11 +3,9 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <ctime>
 #include <nlohmann/json.hpp>
 
-#include "common/daemon/config.h"
 #include "common/proto/events.pb.h"
 #include "common/report/values.h"
 
@@ -26,23 +24,6 @@ std::string LocalTime(int64_t ns) {
   time_t seconds = ns / 1'000'000'000;
   tm local{};
   return localtime_r(&seconds, &local) ? fmt::format("{:%Y-%m-%d %H:%M:%S}", local) : std::to_string(ns);
-}
-
-Result<int64_t> ParseMoment(const std::string& text, int64_t now_ns) {
-  if (Result<Duration> ago = ParseDuration(text)) return now_ns - ago->count();
-  for (const char* form : {"%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d"}) {
-    tm parts{};
-    parts.tm_isdst = -1;
-    const char* end = strptime(text.c_str(), form, &parts);
-    if (!end) continue;
-    std::string_view rest(end);
-    if (rest.starts_with('.')) rest.remove_prefix(std::min(rest.size(), rest.find_first_not_of("0123456789", 1)));
-    if (!rest.empty() && rest != "Z") continue;
-    const time_t seconds = rest == "Z" ? timegm(&parts) : mktime(&parts);
-    return int64_t{seconds} * 1'000'000'000;
-  }
-  return Fail(ErrorCode::kInvalidArgument,
-              "'" + text + "' is not a time: write how long ago it was (90m, 12h, 2d), or '2026-12-17 06:10'");
 }
 
 nlohmann::ordered_json EventJson(const pb::Event& event) {

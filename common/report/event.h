@@ -16,9 +16,6 @@ namespace shoal {
 const char* SeverityName(int severity);
 // "2026-12-17 06:10:46", in the local time zone, as in logs.
 std::string LocalTime(int64_t ns);
-// A moment of the past, in nanoseconds since 1970: "12h" ago, or as LocalTime or RFC 3339 have it ("2026-12-17 06:10",
-// "2026-12-17T05:10:46Z").
-Result<int64_t> ParseMoment(const std::string& text, int64_t now_ns);
 nlohmann::ordered_json EventJson(const pb::Event& event);
 Table EventTable();
 void AddEvent(Table& table, const pb::Event& event);

@@ -84,19 +84,6 @@ const char* FileTypeName(uint32_t mode) {
   }
 }
 
-Table ServerTable() {
-  return Table(
-      {">id", "name", "state", "address", "host", "rack", ">capacity", ">used", ">fill", ">replicas", ">heartbeat"});
-}
-
-void AddServer(Table& table, const pb::ServerStatus& server) {
-  table.Row({fmt::format("{}", server.id()), server.name(), server.state(), server.address(), server.host(),
-             server.rack().empty() ? "-" : server.rack(), FormatSize(server.capacity_bytes()),
-             FormatSize(server.used_bytes()), FormatPercent(FilledBytes(server), server.capacity_bytes()),
-             fmt::format("{}", server.replicas()),
-             FormatDuration(std::chrono::milliseconds(server.last_heartbeat_ms())) + " ago"});
-}
-
 std::string FormatPercent(uint64_t part, uint64_t whole) {
   if (whole == 0) return "-";
   return fmt::format("{:.1f}%", 100.0 * static_cast<double>(part) / static_cast<double>(whole));

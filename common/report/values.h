@@ -17,11 +17,8 @@ namespace shoal {
 // How far scrubbing is: of a disk, or of the metadata.
 nlohmann::ordered_json ScrubJson(const pb::ScrubProgress& scrub);
 nlohmann::ordered_json ServerJson(const pb::ServerStatus& server);
-// A table of servers: name, state, space, replicas.
-Table ServerTable();
 // "safe", "lost", ...: how --json names the safety of a chunk or file.
 const char* SafetyName(int safety);
-void AddServer(Table& table, const pb::ServerStatus& server);
 // "file", "directory", ...: the type in an st_mode.
 const char* FileTypeName(uint32_t mode);
 std::string FormatPercent(uint64_t part, uint64_t whole);

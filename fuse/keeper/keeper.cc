@@ -10,11 +10,10 @@
 
 #include "common/base/held_file.h"
 #include "common/base/log.h"
-#include "fuse/control.h"
-#include "fuse/mount_process.h"
-#include "fuse/mount_table.h"
-#include "fuse/peer.h"
-#include "fuse/watchdog.h"
+#include "fuse/base/control.h"
+#include "fuse/keeper/mount_process.h"
+#include "fuse/keeper/watchdog.h"
+#include "fuse/mounting/mount_table.h"
 
 namespace shoal::fuse {
 namespace {
@@ -24,7 +23,7 @@ constexpr int kLookAtWorkerMs = 250;
 Status Keeper::Run(Inheritance inheritance) {
   HoldFile(options_.key_file);
   TRY(WatchSignals());
-  TRY(inheritance.estate.empty() ? MountAnew() : Inherit(std::move(inheritance)));
+  TRY(inheritance.fds.empty() ? MountAnew() : Inherit(std::move(inheritance)));
   on_usable_(std::move(to_attach_));
   while (!result_) {
     Wait();
@@ -71,9 +70,9 @@ Status Keeper::MountAnew() {
   if (!serving && stop_signal_ != 0) _exit(128 + stop_signal_);
   if (!serving) return Fail(std::move(serving).error());
   device_ = serving->text;
-  estate_ = std::move(serving->descriptors);
-  if (estate_.empty()) return {};  // the process of another mount serves this one, too
-  TRY(LockEstate(true));
+  fds_ = std::move(serving->descriptors);
+  if (fds_.empty()) return {};  // the process of another mount serves this one, too
+  TRY(LockMount(true));
   // With a socket, others may hold the connection for the next keeper.
   if (options_.socket.empty() && !StartWatchdog(device_))
     LogInfo("there is no watchdog, as /sys/fs/fuse/connections is not mounted");
@@ -104,11 +103,11 @@ void Keeper::Hear(const Message& message) {
   Accept();
   by_device_ = Descriptor();  // the next mount may get the same number
   by_path_ = Descriptor();
-  estate_.clear();
+  fds_.clear();
 }
 
 void Keeper::Accept() {
-  if (!by_device_ && !estate_.empty()) by_device_ = Channel::Listen(KeeperAddress(device_)).value_or(Descriptor());
+  if (!by_device_ && !fds_.empty()) by_device_ = Channel::Listen(KeeperAddress(device_)).value_or(Descriptor());
   for (int listener : {by_device_.get(), by_path_.get()}) {
     while (Descriptor peer{accept4(listener, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK)}) {
       if (IsTrusted(peer.get())) peers_.emplace_back(std::move(peer));
@@ -125,7 +124,7 @@ void Keeper::Serve(Channel& peer) {
   if (const Status serving = CheckServing(); !serving) return peer.Answer(serving);
   const bool supervised = !options_.socket.empty();
   if (message->word == word::kHold && supervised) {
-    peer.Send(word::kOk, {}, DescriptorsOf(estate_));
+    peer.Send(word::kOk, {}, DescriptorsOf(fds_));
   } else if (message->word == word::kYield && supervised) {
     Yield(peer);
   } else if (message->word == word::kUpgrade && supervised) {
@@ -142,7 +141,7 @@ void Keeper::Serve(Channel& peer) {
 void Keeper::Finish() {
   worker_.reset();
   if (handed_over_) return;
-  if (!estate_.empty()) AbortConnection(device_, options_.mountpoint, estate_[0].get());
+  if (!fds_.empty()) AbortConnection(device_, options_.mountpoint, fds_[0].get());
   if (*result_) return;
   for (const Channel& peer : peers_) peer.Send(word::kEnded, EncodeStatus(*result_));
 }

@@ -7,10 +7,10 @@
 #include <memory>
 #include <string>
 
-#include "fuse/attach.h"
-#include "fuse/keeper/channel.h"
+#include "fuse/base/channel.h"
+#include "fuse/base/mount_options.h"
 #include "fuse/keeper/worker.h"
-#include "fuse/mount_options.h"
+#include "fuse/mounting/attach.h"
 
 namespace shoal::fuse {
 
@@ -19,8 +19,8 @@ inline constexpr Duration kUpgradeTime = 3 * kUpgradeStep;
 
 // A mount that exists already. Owner: RunMount, then Keeper.
 struct Inheritance {
-  Estate estate;   // empty: there is none
-  Channel keeper;  // none: its keeper is dead
+  HandoverFds fds;  // empty: there is none
+  Channel keeper;   // none: its keeper is dead
 };
 // By options.socket and options.inherit.
 Result<Inheritance> FindInheritance(const MountOptions& options);
@@ -61,14 +61,14 @@ class Keeper {
   Status Upgrade(Descriptor program);
   Status Inherit(Inheritance inheritance);
   void Yield(Channel& successor);
-  Status LockEstate(bool lock);
+  Status LockMount(bool lock);
 
   const MountOptions& options_;
   std::function<void(Attachment)> on_usable_;
   int command_;
   Descriptor signals_, by_device_, by_path_;  // the last two listen
   std::list<Channel> peers_;
-  Estate estate_;  // empty: the file system has ended
+  HandoverFds fds_;  // empty: the file system has ended
   Attachment to_attach_;
   Descriptor program_;  // of the workers; none: this one
   std::unique_ptr<Worker> worker_;

@@ -1,4 +1,4 @@
-// How a keeper replaces its worker, and how another keeper replaces it. At most one worker has the estate at any time.
+// How a keeper replaces its worker, and how another keeper replaces it. At most one worker serves at any time.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -6,11 +6,11 @@
 #include <thread>
 
 #include "common/base/log.h"
-#include "fuse/attach.h"
-#include "fuse/control.h"
+#include "fuse/base/control.h"
 #include "fuse/keeper/keeper.h"
-#include "fuse/ledger.h"
-#include "fuse/mount_process.h"
+#include "fuse/keeper/mount_process.h"
+#include "fuse/mounting/attach.h"
+#include "fuse/state/ledger.h"
 
 namespace shoal::fuse {
 namespace {
@@ -22,19 +22,19 @@ constexpr Duration kTakeOverTime = 10s;  // while programs wait
 constexpr Duration kOrphanTime = 500ms;
 constexpr int kFirstInherited = STDERR_FILENO + 1;
 
-Result<Estate> InheritedEstate(uint32_t count) {
-  Estate estate;
-  for (int fd = kFirstInherited; estate.size() < count; ++fd) {
+Result<HandoverFds> InheritedFds(uint32_t count) {
+  HandoverFds fds;
+  for (int fd = kFirstInherited; fds.size() < count; ++fd) {
     struct stat st {};
     const bool inherited = fcntl(fd, F_GETFD) == 0 && fstat(fd, &st) == 0;
-    if (!inherited || count < 2 || (st.st_mode & S_IFMT) != (estate.empty() ? S_IFCHR : S_IFREG)) {
+    if (!inherited || count < 2 || (st.st_mode & S_IFMT) != (fds.empty() ? S_IFCHR : S_IFREG)) {
       return Fail(ErrorCode::kInvalidArgument,
                   fmt::format("--inherit {}: descriptor {} is not what a mount's socket gives", count, fd));
     }
     fcntl(fd, F_SETFD, FD_CLOEXEC);
-    estate.emplace_back(fd);
+    fds.emplace_back(fd);
   }
-  return estate;
+  return fds;
 }
 
 // A killed keeper loses its lock a moment before its worker is killed. One that stays longer is stuck in the kernel.
@@ -49,19 +49,19 @@ void OutwaitOrphan(const Descriptor& memory) {
 Result<Inheritance> FindInheritance(const MountOptions& options) {
   Inheritance found;
   if (options.socket.empty()) return found;
-  TRY_ASSIGN(found.estate, InheritedEstate(options.inherit));
+  TRY_ASSIGN(found.fds, InheritedFds(options.inherit));
   found.keeper = Channel::Connect(options.socket);
   if (found.keeper) {
     if (!IsTrusted(found.keeper.fd())) return Fail(ErrorCode::kNotPermitted, options.socket + " is another user's");
     TRY_ASSIGN(Message held, found.keeper.Ask(word::kHold, kUpgradeTime));
-    found.estate = std::move(held.descriptors);
+    found.fds = std::move(held.descriptors);
   }
-  if (found.estate.empty() || !Stands(found.estate[0])) return Inheritance();
+  if (found.fds.empty() || !Stands(found.fds[0])) return Inheritance();
   return found;
 }
 
-Status Keeper::LockEstate(bool lock) {
-  if (LockByte(estate_.back(), kKeeperByte, lock ? F_WRLCK : F_UNLCK)) return {};
+Status Keeper::LockMount(bool lock) {
+  if (LockByte(fds_.back(), kKeeperByte, lock ? F_WRLCK : F_UNLCK)) return {};
   return Fail(ErrorCode::kBusy, "another process keeps the mount on " + options_.mountpoint);
 }
 
@@ -72,14 +72,14 @@ Result<std::unique_ptr<Worker>> Keeper::Start(const Descriptor& program) {
     by_device_ = Descriptor();
     by_path_ = Descriptor();
     peers_.clear();
-    estate_.clear();
+    fds_.clear();
     return MountProcess(options_, keeper).Succeed();
   });
 }
 
 Result<std::unique_ptr<Worker>> Keeper::StartChecked(const Descriptor& program) {
   TRY_ASSIGN(std::unique_ptr<Worker> next, Start(program));
-  next->channel().Send(word::kCheck, {}, DescriptorsOf(estate_));
+  next->channel().Send(word::kCheck, {}, DescriptorsOf(fds_));
   TRY(Await(*next, word::kOk, kUpgradeStep));
   return next;
 }
@@ -115,7 +115,7 @@ void Keeper::Dismiss(std::unique_ptr<Worker> worker) {
 
 Status Keeper::Install(std::unique_ptr<Worker> worker, Duration timeout) {
   worker_ = std::move(worker);
-  worker_->channel().Send(word::kGo, {}, DescriptorsOf(estate_));
+  worker_->channel().Send(word::kGo, {}, DescriptorsOf(fds_));
   if (stop_signal_ != 0) worker_->channel().Send(word::kStop, std::to_string(stop_signal_));
   Result<Message> serving = Await(*worker_, word::kServing, timeout);
   if (serving) return {};
@@ -139,7 +139,7 @@ void Keeper::Restart() {
                   fmt::format("the mount's process {} {}", worker_->pid(), DescribeEnd(worker_->End())));
     Dismiss(std::move(worker_));
   }
-  while (!estate_.empty() && (status || status.error().code == ErrorCode::kInterrupted)) {
+  while (!fds_.empty() && (status || status.error().code == ErrorCode::kInterrupted)) {
     if (!status) {
       crashes_.push_back(std::chrono::steady_clock::now());
       while (crashes_.back() - crashes_.front() > kCrashesCountFor) crashes_.pop_front();
@@ -159,7 +159,7 @@ void Keeper::Restart() {
 }
 
 Status Keeper::CheckServing() const {
-  if (!result_ && !estate_.empty() && stop_signal_ == 0) return {};
+  if (!result_ && !fds_.empty() && stop_signal_ == 0) return {};
   return Fail(ErrorCode::kUnavailable, "the mount is ending");
 }
 
@@ -178,8 +178,8 @@ Status Keeper::Upgrade(Descriptor program) {
 }
 
 Status Keeper::Inherit(Inheritance inheritance) {
-  estate_ = std::move(inheritance.estate);
-  TRY_ASSIGN(const MountFacts facts, ReadFacts(estate_));
+  fds_ = std::move(inheritance.fds);
+  TRY_ASSIGN(const MountFacts facts, ReadFacts(fds_));
   if (facts.mountpoint != options_.mountpoint || facts.subdir != options_.subdir) {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("{} belongs to the mount of {} on {}: name that, or another socket", options_.socket,
@@ -192,8 +192,8 @@ Status Keeper::Inherit(Inheritance inheritance) {
   }
   device_ = facts.device;
   if (!inheritance.keeper) {
-    TRY(LockEstate(true));
-    OutwaitOrphan(estate_.back());
+    TRY(LockMount(true));
+    OutwaitOrphan(fds_.back());
     Restart();
     if (!result_) return Announce();
     Finish();
@@ -202,7 +202,7 @@ Status Keeper::Inherit(Inheritance inheritance) {
   Channel& old = peers_.emplace_back(std::move(inheritance.keeper));
   TRY_ASSIGN(std::unique_ptr<Worker> next, StartChecked(program_));
   TRY(old.Ask(word::kYield, kUpgradeTime));
-  TRY(LockEstate(true));
+  TRY(LockMount(true));
   TRY(Install(std::move(next), kTakeOverTime));
   TRY(Announce());
   old.Send(word::kTaken);
@@ -211,13 +211,13 @@ Status Keeper::Inherit(Inheritance inheritance) {
 
 void Keeper::Yield(Channel& successor) {
   Status retired = Retire();
-  if (retired) retired = LockEstate(false);
+  if (retired) retired = LockMount(false);
   successor.Answer(retired);
   if (worker_) return;
   std::optional<Message> verdict = successor.Receive(kUpgradeTime);
   const auto taken = [&verdict] { return verdict && verdict->word == word::kTaken; };
   // The lock decides: one that is merely slow may still succeed.
-  while (!taken() && !LockEstate(true)) {
+  while (!taken() && !LockMount(true)) {
     std::this_thread::sleep_for(kLookWhileWaiting);
     verdict = successor.Receive();
   }
@@ -228,7 +228,7 @@ void Keeper::Yield(Channel& successor) {
     return;
   }
   LogWarning("process {} has failed to take {} over", successor.peer().pid, options_.mountpoint);
-  OutwaitOrphan(estate_.back());
+  OutwaitOrphan(fds_.back());
   Restart();
   if (const Status announced = Announce(); !announced) LogError("{}", announced.error().message);
 }

@@ -12,9 +12,7 @@
 #include <thread>
 
 #include "common/base/held_file.h"
-#include "fuse/creds.h"
-#include "fuse/mount.h"
-#include "fuse/mount_process.h"
+#include "fuse/base/creds.h"
 
 namespace shoal::fuse {
 namespace {
@@ -30,14 +28,6 @@ bool HasRunningThread(pid_t process) {
     if (ReadProcStatus(static_cast<uint32_t>(std::stoul(at->path().filename()))).contains("\nState:\tR")) return true;
   }
   return false;
-}
-
-Status RunExecuted(Channel& keeper, const Message& first) {
-  prctl(PR_SET_NAME, "shoal");  // fexecve(3) may have named it after a descriptor
-  TRY_ASSIGN(const MountOptions options, DecodeOptions(first.text));
-  InheritHeldFiles();
-  TRY(StartMountLog(options));
-  return MountProcess(options, keeper).Succeed();
 }
 
 }  // namespace
@@ -90,12 +80,6 @@ std::string DescribeEnd(std::optional<int> status) {
   if (!status) return "has died";
   if (WIFSIGNALED(*status)) return fmt::format("was killed by signal {}", WTERMSIG(*status));
   return fmt::format("has exited with status {}", WEXITSTATUS(*status));
-}
-
-void RunWorker() {
-  Channel keeper{Descriptor(STDIN_FILENO)};
-  const std::optional<Message> first = keeper.Receive(10s);
-  if (first && first->word == word::kOptions) ExitWorker(keeper, RunExecuted(keeper, *first));
 }
 
 }  // namespace shoal::fuse

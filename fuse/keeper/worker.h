@@ -5,8 +5,8 @@
 #include <memory>
 #include <string>
 
-#include "fuse/keeper/channel.h"
-#include "fuse/mount_options.h"
+#include "fuse/base/channel.h"
+#include "fuse/base/mount_options.h"
 
 namespace shoal::fuse {
 
@@ -29,7 +29,7 @@ class Worker {
   // No event tells this in every case: a thread that has the kernel drop pages outlives any signal until the next
   // worker has answered the requests that it waits for, and keeps the process and its descriptors.
   bool IsDead() const;
-  // Returns when it can't touch the estate any more. Gives the status of wait(2), if there is one yet.
+  // Returns when it can't touch the hand-over descriptors any more. Gives the status of wait(2), if there is one yet.
   std::optional<int> End();
 
  private:

@@ -11,7 +11,7 @@
 #include <fstream>
 #include <thread>
 
-#include "fuse/creds.h"
+#include "fuse/base/creds.h"
 #include "fuse/systemd/bus.h"
 
 namespace shoal::fuse {

@@ -6,8 +6,8 @@
 
 #include <string>
 
-#include "fuse/mount_options.h"
-#include "fuse/mount_table.h"
+#include "fuse/base/mount_options.h"
+#include "fuse/mounting/mount_table.h"
 
 namespace shoal::fuse {
 

@@ -2,17 +2,20 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
+#include <span>
 #include <unordered_map>
 
 #include "metaserver/db/scans.h"
 #include "metaserver/db/versioned.h"
 #include "metaserver/namespace/dentry.h"
+#include "metaserver/namespace/editors.h"
 #include "metaserver/namespace/key_root.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kChangesInPage = 2048;
+constexpr size_t kChangesInPage = 2048, kChangesInBatch = 64;
 constexpr Duration kFlushAllTime = 300ms;  // after that, only the clients that write in the directory are awaited
 
 // Of the directories met so far: whether each is below the one that was asked for.
@@ -31,6 +34,32 @@ Status AddWay(View& view, InodeId directory, Directories* known) {
   return {};
 }
 
+// Adds the files among these past records that are below the request's directory. `any`: also set by a directory.
+Status AddChanged(View& view, const pb::ListChangesRequest& request, std::span<const ScannedRecord> records,
+                  Directories* directories, bool* any, pb::ListChangesResponse* response) {
+  TRY(view.ReadAt(request.from()));
+  std::vector<uint64_t> files;
+  for (const ScannedRecord& record : records) {
+    TRY_ASSIGN(const auto inode, ParseScanned<pb::InodeRecord>(record));
+    if (inode.since() > request.from() || inode.nlink() == 0) continue;
+    const uint64_t id = record.key.number(1);
+    std::vector<uint64_t> ways(inode.other_parents().begin(), inode.other_parents().end());
+    ways.push_back(S_ISDIR(inode.mode()) ? id : inode.parent());
+    bool below = ways.back() == 0 && WasInRoot(view.areas(), request.caller(), inode);
+    if (below) response->set_anywhere(true);
+    for (uint64_t way : ways) {
+      if (!directories->contains(InodeId(way))) {
+        TRY(AddWay(view, InodeId(way), directories));
+      }
+      below |= (*directories)[InodeId(way)];
+    }
+    if (below && !S_ISDIR(inode.mode())) files.push_back(id);
+    *any |= below;
+  }
+  response->mutable_inodes()->Add(files.begin(), files.end());
+  return {};
+}
+
 Status BlameName(View& view, const pb::BlameRequest& request, pb::BlameResponse& response) {
   const FileSystem& file_system = view.file_system();
   const Key key =
@@ -45,7 +74,10 @@ Status BlameName(View& view, const pb::BlameRequest& request, pb::BlameResponse&
     if (later.has_ended_by() && (!request.to() || later.holder() < request.to()))
       *response.mutable_removed_by() = later.ended_by();
   }
-  if (bucket && bucket->editor().since() > request.from()) *response.mutable_named_by() = bucket->editor();
+  if (!bucket || bucket->editor().since() <= request.from()) return {};
+  *response.mutable_named_by() = bucket->editor();
+  if (response.has_removed_by())
+    response.mutable_named_by()->set_time_ns(std::max(bucket->editor().time_ns(), response.removed_by().time_ns()));
   return {};
 }
 
@@ -55,9 +87,9 @@ Status Blame(View& view, const pb::BlameRequest& request, pb::BlameResponse& res
   if (request.parent()) {
     TRY(BlameName(view, request, response));
   }
-  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(request.inode())));
-  for (int i = 0; inode && i < inode->editors_size(); ++i) {
-    if (inode->editors(i).since() > request.from()) *response.add_editors() = inode->editors(i);
+  TRY_ASSIGN(const std::vector<pb::Editor> editors, EditorsOf(view, InodeId(request.inode())));
+  for (const pb::Editor& editor : editors) {
+    if (editor.since() > request.from()) *response.add_editors() = editor;
   }
   return {};
 }
@@ -74,6 +106,23 @@ uint64_t ChangeOps::HolderBelow(uint64_t number) const {
   return behind == areas_.snapshots().begin() ? 0 : std::prev(behind)->first;
 }
 
+// Most snapshots may be of other directories, and hold little. So each scan takes twice as many as the one before.
+Task<Result<std::vector<ScannedRecord>>> ChangeOps::ReadHeld(uint64_t oldest, pb::ChangesPlace* place) {
+  std::vector<ScannedRecord> records;
+  for (uint64_t span = 0; place->holder() >= oldest && records.size() < kChangesInPage; span = 2 * span + 1) {
+    const uint64_t newest = place->holder(), lowest = newest - std::min(span, newest - oldest);
+    auto options = Store::ScanOptions::Of(
+        {Key(KeyKind::kPastInode, lowest, place->key()), Key(KeyKind::kPastInode, newest).PrefixEnd()}, kChangesInPage);
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await ns_.store.Scan(std::move(options)));
+    if (!page.next.empty() && span > 0) break;
+    std::ranges::move(page.records, std::back_inserter(records));
+    place->set_key(page.next.empty() ? 0 : page.next.number(1));
+    if (!page.next.empty()) break;
+    place->set_holder(HolderBelow(lowest));
+  }
+  co_return records;
+}
+
 // From the newest holder down, which is the way that records move when a snapshot is deleted meanwhile.
 Task<Result<TxnId>> ChangeOps::List(CallInfo, const pb::ListChangesRequest& request,
                                     pb::ListChangesResponse& response) {
@@ -85,48 +134,22 @@ Task<Result<TxnId>> ChangeOps::List(CallInfo, const pb::ListChangesRequest& requ
     if (!flushed) flushed = co_await maker_.Flush(request.caller(), InodeId(request.inode()));
     CO_TRY(flushed);
   }
-  const uint64_t holder =
-      request.place().holder() ? request.place().holder() : HolderBelow(request.to() ? request.to() : UINT64_MAX);
-  Store::ScanResult page;
-  if (holder >= request.from()) {
-    Store::ScanOptions options;
-    options.start = Key(KeyKind::kPastInode, holder, request.place().key());
-    options.end = Key(KeyKind::kPastInode, holder).PrefixEnd();
-    options.max_records = kChangesInPage;
-    CO_TRY_ASSIGN(page, co_await ns_.store.Scan(std::move(options)));
-  }
+  pb::ChangesPlace place = request.place();
+  if (!place.holder()) place.set_holder(HolderBelow(request.to() ? request.to() : UINT64_MAX));
+  CO_TRY_ASSIGN(const std::vector<ScannedRecord> records, co_await ReadHeld(request.from(), &place));
   Directories directories;
   directories[InodeId(request.inode())] = true;
   bool any = false;
-  for (const ScannedRecord& record : page.records) {
-    CO_TRY_ASSIGN(const auto inode, ParseScanned<pb::InodeRecord>(record));
-    if (inode.since() > request.from() || inode.nlink() == 0) continue;
-    const uint64_t id = record.key.number(1);
-    std::vector<uint64_t> ways(inode.other_parents().begin(), inode.other_parents().end());
-    ways.push_back(S_ISDIR(inode.mode()) ? id : inode.parent());
-    bool below = ways.back() == 0 && WasInRoot(areas_, request.caller(), inode);
-    if (below) response.set_anywhere(true);
-    for (uint64_t way : ways) {
-      auto add = [&](View& view) -> Status {
-        TRY(view.ReadAt(request.from()));
-        return AddWay(view, InodeId(way), &directories);
-      };
-      if (!directories.contains(InodeId(way))) {
-        CO_TRY(co_await ns_.driver.Execute(add));
-        co_await ns_.driver.loop().Yield();
-      }
-      below |= directories[InodeId(way)];
-    }
-    if (below && !S_ISDIR(inode.mode())) response.add_inodes(id);
-    any |= below;
+  for (size_t first = 0; first < records.size(); first += kChangesInBatch) {
+    const auto batch = std::span(records).subspan(first, std::min(kChangesInBatch, records.size() - first));
+    auto sort = [&](View& view) { return AddChanged(view, request, batch, &directories, &any, &response); };
+    CO_TRY(co_await ns_.driver.Execute(sort));
+    co_await ns_.driver.loop().Yield();
   }
   for (const auto& [id, below] : directories) {
     if (below && any) response.add_inodes(id.value);
   }
-  if (const uint64_t next = page.next.empty() ? HolderBelow(holder) : holder; next >= request.from()) {
-    response.mutable_next()->set_holder(next);
-    if (!page.next.empty()) response.mutable_next()->set_key(page.next.number(1));
-  }
+  if (place.holder() >= request.from()) *response.mutable_next() = place;
   CO_TRY(areas_.NeedSnapshot(request.from()));  // else some of its records may have gone
   co_return TxnId();
 }

@@ -17,6 +17,8 @@ class ChangeOps {
 
  private:
   Task<Result<TxnId>> List(CallInfo info, const pb::ListChangesRequest& request, pb::ListChangesResponse& response);
+  // A page of the past inodes that snapshots from `place` down to `oldest` hold. It moves `place` behind them.
+  Task<Result<std::vector<ScannedRecord>>> ReadHeld(uint64_t oldest, pb::ChangesPlace* place);
   // The newest snapshot below this number, even if it is being deleted; 0: none.
   uint64_t HolderBelow(uint64_t number) const;
 

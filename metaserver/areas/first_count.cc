@@ -1,15 +1,12 @@
 #include "metaserver/areas/first_count.h"
 
-#include <leveldb/db.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 
 #include "common/base/fault_point.h"
+#include "metaserver/db/cursor.h"
 #include "metaserver/db/held_snapshot.h"
-#include "metaserver/db/scans.h"
-#include "metaserver/db/slice.h"
-#include "metaserver/db/verified.h"
 #include "metaserver/db/walk_thread.h"
 #include "metaserver/namespace/quota_limits.h"
 #include "metaserver/namespace/usage.h"
@@ -23,10 +20,11 @@ constexpr size_t kAdoptedAtOnce = 64;
 // One walk, on its thread.
 class TreeCount {
  public:
-  TreeCount(leveldb::DB* db, const std::atomic<bool>& stop) : db_(db), snapshot_(db), stop_(stop) {}
+  TreeCount(leveldb::DB* db, const std::atomic<bool>& stop)
+      : snapshot_(db), reader_{db, snapshot_.get(), true, &stop} {}
 
   Result<Usage> Uncounted(InodeId top) {
-    TRY_ASSIGN(const auto area, Read<pb::AreaRecord>(AreaKey(top)));
+    TRY_ASSIGN(const auto area, reader_.Read<pb::AreaRecord>(AreaKey(top)));
     usage_.Add(Usage::Of(area.quota().usage()), -1);
     for (left_.push_back(top); !left_.empty();) {
       const InodeId directory = left_.back();
@@ -40,34 +38,17 @@ class TreeCount {
   std::vector<InodeId> strays;  // have a name in the tree, but know neither their directory nor the quota
 
  private:
-  template <typename T>
-  Result<T> Read(const Key& key) {
-    ScannedRecord found{key, {}};
-    const leveldb::Status read = db_->Get(Verified(snapshot_.get()), SliceOf(key), &found.value);
-    if (read.ok() || read.IsNotFound()) return ParseScanned<T>(found);
-    return Fail(ErrorCode::kIo, "reading " + key.ToString() + ": " + read.ToString());
-  }
-
-  Status ForEach(const Key& prefix, FunctionRef<Status(const ScannedRecord&)> each) {
-    const std::unique_ptr<leveldb::Iterator> it(db_->NewIterator(Verified(snapshot_.get())));
-    for (it->Seek(SliceOf(prefix)); it->Valid() && it->key().starts_with(SliceOf(prefix)); it->Next()) {
-      if (stop_) return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
-      TRY(each({Key::FromBytes(ViewOf(it->key())), it->value().ToString()}));
-    }
-    return it->status().ok() ? Status() : Fail(ErrorCode::kIo, "scanning metadata: " + it->status().ToString());
-  }
-
   Status CountIn(InodeId directory) {
     std::vector<uint64_t> inodes;
-    TRY(ForEach(Key(KeyKind::kDentry, directory.value), [&](const ScannedRecord& record) -> Status {
-      TRY_ASSIGN(const auto bucket, ParseScanned<pb::DentryBucket>(record));
+    auto list = [&](const Key&, const pb::DentryBucket& bucket) {
       for (const pb::DentryRecord& entry : bucket.entries()) inodes.push_back(entry.inode());
-      return {};
-    }));
+      return Status();
+    };
+    TRY(ForEachRecord<pb::DentryBucket>(reader_, Key(KeyKind::kDentry, directory.value), list));
     std::ranges::sort(inodes);  // neighbours share a block
     inodes.erase(std::unique(inodes.begin(), inodes.end()), inodes.end());
     for (uint64_t id : inodes) {
-      TRY_ASSIGN(const auto inode, Read<pb::InodeRecord>(InodeKey(InodeId(id))));
+      TRY_ASSIGN(const auto inode, reader_.Read<pb::InodeRecord>(InodeKey(InodeId(id))));
       if (!IsPlaced(inode)) unplaced_.emplace(id);
       if (!IsPlaced(inode) || inode.parent() != directory.value) continue;
       usage_.Add(Usage::Of(&inode));
@@ -78,21 +59,19 @@ class TreeCount {
 
   // Those that have lost their place since the quota was made.
   Status CountUnplaced(uint64_t quota) {
-    TRY(ForEach(Key(KeyKind::kOrphan), [&](const ScannedRecord& record) {
-      unplaced_.emplace(record.key.number(0));
-      return Status();
-    }));
+    Cursor orphan(reader_, KeyKind::kOrphan);
+    for (; orphan.valid(); orphan.Next()) unplaced_.emplace(orphan.key().number(0));
+    TRY(orphan.status());
     for (InodeId id : unplaced_) {
-      TRY_ASSIGN(const auto inode, Read<pb::InodeRecord>(InodeKey(id)));
+      TRY_ASSIGN(const auto inode, reader_.Read<pb::InodeRecord>(InodeKey(id)));
       if (std::ranges::count(inode.quotas(), quota) > 0) usage_.Add(Usage::Of(&inode));
       else if (inode.nlink() > 0) strays.push_back(id);
     }
     return {};
   }
 
-  leveldb::DB* db_;
   const HeldSnapshot snapshot_;
-  const std::atomic<bool>& stop_;
+  const DbReader reader_;
   std::vector<InodeId> left_;
   std::set<InodeId> unplaced_;
   Usage usage_;
@@ -141,12 +120,14 @@ Task<Status> FirstCount::Walk(uint64_t quota) {
   std::vector<InodeId> strays;
   WalkThread thread(background_.loop());
   thread.UseDatabase(db_);
-  std::function<void(leveldb::DB*)> walk = [&](leveldb::DB* db) {
+  auto walk = [&](leveldb::DB* db) {
     TreeCount count(db, stop_);
     uncounted = count.Uncounted(directory);
     strays = std::move(count.strays);
   };
-  co_await thread.Run(std::move(walk));
+  co_await thread.Run(walk);
+  if (!uncounted && uncounted.error().code == ErrorCode::kCancelled)  // so that the client tries again
+    co_return Fail(ErrorCode::kNotReady, uncounted.error().message);
   CO_TRY(uncounted);
   for (size_t first = 0; first < strays.size(); first += kAdoptedAtOnce) {
     const auto some = std::span(strays).subspan(first, std::min(kAdoptedAtOnce, strays.size() - first));

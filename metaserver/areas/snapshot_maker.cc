@@ -10,7 +10,11 @@
 #include "metaserver/areas/area_ops.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/events/paths.h"
+#include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/dentry.h"
+#include "metaserver/namespace/gates.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/namespace/storage.h"
 #include "metaserver/txn/features.h"
 
 namespace shoal::meta {
@@ -222,6 +226,12 @@ Status SnapshotMaker::Record(View& view, const Batch& batch) {
       one->number = Fail(possible.error());
       continue;
     }
+    Gates gates;
+    TRY_ASSIGN(const pb::InodeRecord* directory, NeedInode(view, order.directory));
+    TRY_ASSIGN(const pb::InodeRecord* root, NeedInode(view, kRootInode));
+    if (order.directory != kRootInode) {
+      TRY(AddGates(view, InodeId(directory->parent()), kExecute, kRootInode, &gates));
+    }
     one->number = ++last;
     view.OnApplied([this, last](TxnId) { syncing_.insert(last); });
     view.MutableArea(order.directory)->set_newest_snapshot(last);
@@ -232,6 +242,8 @@ Status SnapshotMaker::Record(View& view, const Batch& batch) {
     snapshot->set_created_ns(view.now_ns());
     snapshot->set_scheduled(order.scheduled);
     snapshot->set_token(order.token);
+    snapshot->mutable_gates()->Swap(&gates);
+    *snapshot->mutable_root_storage() = StorageOf(view, *root);
   }
   return {};
 }

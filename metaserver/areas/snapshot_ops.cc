@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "metaserver/areas/area_ops.h"
+#include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/viewers.h"
 #include "metaserver/ops/parts.h"
@@ -85,6 +86,7 @@ Task<Result<TxnId>> SnapshotOps::Create(CallInfo, const pb::CreateSnapshotReques
   CO_TRY_ASSIGN(const pb::SnapshotRecord* record, areas_.NeedSnapshot(number));
   response.mutable_snapshot()->set_number(number);
   *response.mutable_snapshot()->mutable_record() = *record;
+  response.mutable_snapshot()->mutable_record()->clear_gates();
   Note(response.snapshot().record(), "taken");
   co_return ns_.commit.logged();
 }
@@ -149,10 +151,13 @@ Status SnapshotOps::List(View& view, const pb::ListSnapshotsRequest& request, pb
     TRY_ASSIGN(const uint64_t meant, SnapshotNamed(view, areas, record->name(), id));
     if (meant != number) continue;
     TRY_ASSIGN(const pb::InodeRecord* then, DirectoryIn(view, number, id));
+    TRY_ASSIGN(const bool reached, CouldReach(view, view.caller(), id));
+    if (!reached && !request.names_only()) continue;
     pb::SnapshotInfo* info = response.add_entries();
     info->set_number(number);
     *info->mutable_record() = *record;
-    FillAttr(view, id, *then, info->mutable_attr());
+    info->mutable_record()->clear_gates();
+    if (reached) FillAttr(view, id, *then, info->mutable_attr());
   }
   // A power cut must not give a number that a client knows to another snapshot.
   if (maker_.IsWorking()) view.AnswerWhenDurable();

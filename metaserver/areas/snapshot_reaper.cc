@@ -29,10 +29,7 @@ Status PassOnAll(const Namespace& ns, View& view, const std::vector<ScannedRecor
 
 Task<Status> ReapSnapshot(const Namespace& ns, const Background& background, uint64_t number) {
   for (KeyKind kind : kVersionedKinds) {
-    Store::ScanOptions options;
-    options.start = Key(PastKindOf(kind), number);
-    options.end = options.start.PrefixEnd();
-    options.max_records = kPassedInOneBatch;
+    auto options = Store::ScanOptions::Of(Key(PastKindOf(kind), number), kPassedInOneBatch);
     while (!options.start.empty()) {
       if (background.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
       CO_TRY_ASSIGN(const Store::ScanResult page, co_await ns.store.Scan(options));

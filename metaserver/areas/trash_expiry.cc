@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <ranges>
 
 #include "common/base/limits.h"
 #include "common/daemon/config.h"
@@ -76,31 +77,28 @@ Task<Status> TrashExpiry::DropOldest(InodeId area, int64_t until_ns, Amount enou
   options.end = Key(KeyKind::kRemovedName, area.value).PrefixEnd();
   options.max_records = kExpiredInOneBatch;
   CO_TRY_ASSIGN(const Store::ScanResult page, co_await ns_.store.Scan(std::move(options)));
-  Key next = page.next;
-  std::vector<Key> keys;
-  for (const ScannedRecord& record : page.records) {
-    const bool done = dropped->names >= enough.names && dropped->bytes >= enough.bytes;
-    if (done || static_cast<int64_t>(record.key.number(1)) > until_ns) {
-      next = record.key;
-      break;
-    }
-    CO_TRY_ASSIGN(const auto name, ParseScanned<pb::RemovedName>(record));
-    *dropped = {dropped->names + 1, dropped->bytes + name.bytes()};
-    keys.push_back(record.key);
-  }
+  const Amount before = *dropped;
+  size_t count = 0;
   auto drop = [&](View& view) -> Status {
-    for (const Key& key : keys) {
-      view.Want<pb::RemovedName>(key);
-      view.Want<pb::InodeRecord>(InodeKey(InodeId(key.number(2))));
+    *dropped = before;
+    const auto is_due = [&](const ScannedRecord& one) { return static_cast<int64_t>(one.key.number(1)) <= until_ns; };
+    for (const ScannedRecord& record : page.records | std::views::take_while(is_due)) {
+      view.Want<pb::RemovedName>(record.key);
+      view.Want<pb::InodeRecord>(InodeKey(InodeId(record.key.number(2))));
     }
-    for (const Key& key : keys) {
+    for (count = 0; count < page.records.size() && is_due(page.records[count]); ++count) {
+      if (dropped->names >= enough.names && dropped->bytes >= enough.bytes) break;
+      const Key& key = page.records[count].key;
+      TRY_ASSIGN(const uint64_t freed, BytesFreedFromTrash(view, InodeId(key.number(2))));
       TRY(DropFromTrash(view, key));
+      *dropped = {dropped->names + 1, dropped->bytes + freed};
     }
     return {};
   };
   CO_TRY(co_await ns_.driver.Execute(drop));
+  const Key next = count < page.records.size() ? page.records[count].key : page.next;
   oldest = next.empty() ? INT64_MAX : static_cast<int64_t>(next.number(1));
-  resumed_ = keys.size() == kExpiredInOneBatch ? area : InodeId();
+  resumed_ = count == kExpiredInOneBatch ? area : InodeId();
   co_return Status();
 }
 

@@ -7,6 +7,7 @@
 #include "metaserver/db/scans.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/ancestors.h"
+#include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/trash.h"
 #include "metaserver/ops/parts.h"
@@ -47,6 +48,7 @@ class TrashPage {
     Key key;
     pb::RemovedName name;
     const TrashPlace* place = nullptr;
+    bool visible = false;  // the caller may list its directory, and could when it was removed
   };
 
   TrashPage(const Namespace& ns, const pb::Caller& caller, InodeId top) : ns_(ns), caller_(caller), top_(top) {}
@@ -59,10 +61,8 @@ class TrashPage {
     };
     CO_TRY(co_await ns_.driver.Execute(find));
     if (!area) co_return Status();
-    Store::ScanOptions options;
-    options.start = std::max(from, RemovedNameKey(area, 0, {}));
-    options.end = RemovedNameKey(InodeId(area.value + 1), 0, {});
-    options.max_records = kTrashPage;
+    auto options = Store::ScanOptions::Of(
+        {std::max(from, RemovedNameKey(area, 0, {})), RemovedNameKey(InodeId(area.value + 1), 0, {})}, kTrashPage);
     CO_TRY_ASSIGN(const Store::ScanResult found, co_await ns_.store.Scan(options));
     next = found.next.empty() ? options.end : found.next;
     for (const ScannedRecord& record : found.records) {
@@ -81,7 +81,15 @@ class TrashPage {
       if (wanted && caller_.root()) {
         CO_TRY(co_await ns_.driver.Execute(confine));
       }
-      if (wanted) items.push_back({record.key, std::move(name), &places_[directory]});
+      bool visible = places_[directory].visible;
+      auto pass = [&](View& view) -> Status {
+        TRY_ASSIGN(visible, PassesGates(view, caller_, name.gates(), directory));
+        return {};
+      };
+      if (wanted && visible && !IsOpenTo(caller_, name.gates())) {
+        CO_TRY(co_await ns_.driver.Execute(pass));
+      }
+      if (wanted) items.push_back({record.key, std::move(name), &places_[directory], visible});
     }
     co_return Status();
   }
@@ -175,7 +183,7 @@ Status EmptySome(View& view, const pb::EmptyTrashRequest& request, std::span<con
     if (view.abandoned()) return may;
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(item.key.number(2))));
     const bool parent = inode && inode->trash().area();
-    const bool denied = (parent && !MayActAsOwner(caller, *inode)) || !item.place->visible ||
+    const bool denied = (parent && !MayActAsOwner(caller, *inode)) || !item.visible ||
                         (!may && may.error().code != ErrorCode::kNotFound);
     if (denied && !item.place->stranded) {
       sum->set_refused(sum->refused() + 1);
@@ -199,7 +207,7 @@ Task<Result<TxnId>> ListTrash(const Namespace& ns, const pb::ListTrashRequest& r
   const InodeId top(request.inode());
   TrashPage page(ns, request.caller(), top);
   CO_TRY(co_await page.Read(KeyOf(request.from()), request.everywhere()));
-  std::erase_if(page.items, [](const TrashPage::Item& item) { return !item.place->visible || !item.place->below; });
+  std::erase_if(page.items, [](const TrashPage::Item& item) { return !item.visible || !item.place->below; });
   CO_TRY_ASSIGN(auto ways, co_await WaysOf(ns, &page, top));
   size_t bytes = 0;
   for (TrashPage::Item& item : page.items) {
@@ -213,6 +221,7 @@ Task<Result<TxnId>> ListTrash(const Namespace& ns, const pb::ListTrashRequest& r
     pb::TrashEntry* entry = response.add_entries();
     FillId(item.key, entry->mutable_id());
     *entry->mutable_name() = std::move(item.name);
+    entry->mutable_name()->clear_gates();
     entry->set_path(std::move(path));
     entry->set_directory_removed(!item.place->rest.empty());
   }

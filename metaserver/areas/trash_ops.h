@@ -12,7 +12,12 @@ Task<Result<TxnId>> ListTrash(const Namespace& ns, const pb::ListTrashRequest& r
 Task<Result<TxnId>> EmptyTrash(const Namespace& ns, const pb::EmptyTrashRequest& request,
                                pb::EmptyTrashResponse& response);
 Status Undelete(const Namespace& ns, View& view, const pb::UndeleteRequest& request, pb::AttrResponse& response);
+// UNDELETE with TrashId.snapshot.
+Status RestoreDirectory(const Namespace& ns, View& view, const pb::UndeleteRequest& request,
+                        pb::AttrResponse& response);
 
+// Part of an operation: gives a name to an inode that has none. It was read, and the name prepared.
+Status NameAgain(View& view, InodeId id, InodeId parent, std::string_view name);
 // Part of an operation: whether the caller could have removed this name.
 Status CheckMayUndelete(View& view, const pb::Caller& caller, const pb::RemovedName& name, InodeId id);
 

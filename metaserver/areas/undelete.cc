@@ -3,6 +3,7 @@
 
 #include "common/base/limits.h"
 #include "metaserver/areas/trash_ops.h"
+#include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/trash.h"
@@ -10,6 +11,7 @@
 #include "metaserver/namespace/usage.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/key_rights.h"
+#include "metaserver/txn/chunk_hooks.h"
 
 namespace shoal::meta {
 
@@ -18,10 +20,22 @@ Status CheckMayUndelete(View& view, const pb::Caller& caller, const pb::RemovedN
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!directory || !inode) return Fail(ErrorCode::kNotFound, "it has left the trash");
   TRY(CheckAccess(caller, *directory, kWrite | kExecute));
+  TRY_ASSIGN(const bool passes, PassesGates(view, caller, name.gates(), InodeId(name.directory())));
+  if (!passes) return Fail(ErrorCode::kAccessDenied, "it was out of your reach when it was removed");
   return CheckSticky(caller, *directory, *inode);
 }
 
+Status NameAgain(View& view, InodeId id, InodeId parent, std::string_view name) {
+  pb::InodeRecord* inode = view.MutableInode(id);
+  if (!inode->trash().dormant()) NoOrphan(view, id);
+  inode->mutable_trash()->set_dormant(false);
+  inode->mutable_trash()->clear_name();
+  inode->set_nlink(S_ISDIR(inode->mode()) ? 2 : 1);
+  return NameInode(view, parent, name, {id, inode});
+}
+
 Status Undelete(const Namespace& ns, View& view, const pb::UndeleteRequest& request, pb::AttrResponse& response) {
+  if (request.id().snapshot()) return RestoreDirectory(ns, view, request, response);
   const InodeId id(request.id().inode()), parent(request.new_parent());
   TRY(PrepareNew(ns, view, parent, request.new_name()));
   TRY_ASSIGN(const pb::RemovedName* name, view.Get<pb::RemovedName>(KeyOf(request.id())));
@@ -37,17 +51,16 @@ Status Undelete(const Namespace& ns, View& view, const pb::UndeleteRequest& requ
   if (inode->nlink() >= kMaxLinks) return Fail(ErrorCode::kTooManyLinks);
   TouchChanged(view, inode);
   if (inode->nlink() == 0) {
-    if (!inode->trash().dormant()) NoOrphan(view, id);
-    inode->mutable_trash()->set_dormant(false);
-    inode->mutable_trash()->clear_name();
-    inode->set_nlink(S_ISDIR(inode->mode()) ? 2 : 1);
-    TRY(NameInode(view, parent, request.new_name(), {id, inode}));
+    TRY(NameAgain(view, id, parent, request.new_name()));
   } else {
     inode->set_nlink(inode->nlink() + 1);
     AddParent(inode, parent);
     TRY(AddDentry(view, parent, request.new_name(), id, inode->mode() & S_IFMT));
     TouchParent(view, parent, 1);
     TRY(CheckCounted(view, id, InodeId(name->directory()), parent));
+  }
+  if (name->has_directory_storage()) {
+    TRY(ns.chunks.Arrive(view, id, parent, name->directory_storage()));
   }
   TRY(DropFromTrash(view, KeyOf(request.id())));
   TRY(TellDirectory(ns, view, parent, response.mutable_directory()));

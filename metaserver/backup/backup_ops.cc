@@ -23,10 +23,6 @@ BackupOps::BackupOps(const Environment& env, Driver& driver, Commit& commit, lev
                      ReaderPool& pool, BackupMarks& marks)
     : env_(env), driver_(driver), commit_(commit), db_(db), log_(log), pool_(pool), marks_(marks) {}
 
-BackupOps::~BackupOps() {
-  for (auto& [id, held] : held_) db_->ReleaseSnapshot(held.snapshot);
-}
-
 void BackupOps::Register() {
   driver_.OnTask(pb::META_BACKUP_OPEN, this, &BackupOps::Open);
   driver_.OnTask(pb::META_BACKUP_READ, this, &BackupOps::Read);
@@ -43,20 +39,7 @@ void BackupOps::Arm() {
 
 void BackupOps::GiveUpIdle(Duration idle) {
   auto now = std::chrono::steady_clock::now();
-  std::erase_if(held_, [&](auto& entry) {
-    if (entry.second.reading > 0 || now - entry.second.used < idle) return false;
-    db_->ReleaseSnapshot(entry.second.snapshot);
-    return true;
-  });
-}
-
-template <typename T>
-Task<T> BackupOps::OnPool(std::function<T()> read) {
-  OneShot<T> result(env_.loop);
-  pool_.Run([this, &read, &result] {
-    env_.loop.Post([&result, value = std::make_shared<T>(read())] { result.Set(std::move(*value)); });
-  });
-  co_return co_await result;
+  std::erase_if(held_, [&](const auto& entry) { return entry.second.reading == 0 && now - entry.second.used >= idle; });
 }
 
 // For CopyOnWrite. No backup waits for this: a metaserver that can't write deletes no chunk either.
@@ -70,14 +53,14 @@ Task<void> BackupOps::RecordBackup() {
 }
 
 Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, pb::MetaBackupOpenResponse& response) {
-  std::function<uint64_t()> newest = [this] { return NewestFile(*env_.options.files.files, log_.dir()); };
-  response.set_newest_file(co_await OnPool(newest));  // before the snapshot: that has all that is in these files
+  auto newest = [&] { response.set_newest_file(NewestFile(*env_.options.files.files, log_.dir())); };
+  co_await pool_.Await(env_.loop, newest);  // before the snapshot: that has all that is in these files
   if (held_.size() >= kMaxHeld) {
     co_return Fail(ErrorCode::kBusy, fmt::format("{} backups are already running: try again later", held_.size()));
   }
   static thread_local std::mt19937_64 random{std::random_device{}()};
   uint64_t id = random() | 1;
-  held_[id] = {db_->GetSnapshot(), std::chrono::steady_clock::now(), 0};
+  held_.try_emplace(id, db_);
   marks_.manual = BackupMarks::kAll;
   driver_.Spawn(RecordBackup());
   const std::string begin(1, '\0'), end(1, '\xff');
@@ -87,8 +70,10 @@ Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, 
   response.set_id(id);
   response.set_estimated_bytes(bytes);
   LogInfo("a backup of the metadata as of transaction {} has started", commit_.logged().value);
-  std::function<uint64_t()> highest = [this] { return HighestChunk(db_); };
-  marks_.manual = co_await OnPool(highest);
+  uint64_t highest = 0;
+  auto find_highest = [&] { highest = HighestChunk(db_); };
+  co_await pool_.Await(env_.loop, find_highest);
+  marks_.manual = highest;
   co_return TxnId();
 }
 
@@ -102,11 +87,9 @@ Task<Result<TxnId>> BackupOps::Read(CallInfo, const pb::MetaBackupReadRequest& r
   }
   Held& held = it->second;  // stays while it is being read
   ++held.reading;
-  using Piece = Result<pb::MetaBackupReadResponse>;
-  std::function<Piece()> next = [this, snapshot = held.snapshot, &request] {
-    return ReadBackupPiece(db_, snapshot, request.after());
-  };
-  Piece read = co_await OnPool(next);
+  Result<pb::MetaBackupReadResponse> read;
+  auto next = [&] { read = ReadBackupPiece(db_, held.snapshot.get(), request.after()); };
+  co_await pool_.Await(env_.loop, next);
   --held.reading;
   held.used = std::chrono::steady_clock::now();
   if (!read) co_return Fail(read.error());
@@ -117,10 +100,7 @@ Task<Result<TxnId>> BackupOps::Read(CallInfo, const pb::MetaBackupReadRequest& r
 Task<Result<TxnId>> BackupOps::Close(CallInfo, const pb::MetaBackupCloseRequest& request,
                                      pb::MetaBackupCloseResponse&) {
   auto it = held_.find(request.id());
-  if (it != held_.end() && it->second.reading == 0) {
-    db_->ReleaseSnapshot(it->second.snapshot);
-    held_.erase(it);
-  }
+  if (it != held_.end() && it->second.reading == 0) held_.erase(it);
   co_return TxnId();
 }
 

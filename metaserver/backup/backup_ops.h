@@ -5,15 +5,11 @@
 #include <memory>
 
 #include "common/proto/admin.pb.h"
+#include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/txn/component.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/environment.h"
-
-namespace leveldb {
-class DB;
-class Snapshot;
-}  // namespace leveldb
 
 namespace shoal::meta {
 
@@ -27,14 +23,14 @@ class BackupOps final : public Component {
  public:
   BackupOps(const Environment& env, Driver& driver, Commit& commit, leveldb::DB* db, const LogTracker& log,
             ReaderPool& pool, BackupMarks& marks);
-  ~BackupOps() override;  // nothing is being read
   void Register() override;
   void Interrupt() override { timer_.reset(); }
 
  private:
   struct Held {
-    const leveldb::Snapshot* snapshot = nullptr;
-    SteadyTime used;
+    explicit Held(leveldb::DB* db) : snapshot(db) {}
+    const HeldSnapshot snapshot;
+    SteadyTime used = std::chrono::steady_clock::now();
     int reading = 0;
   };
   Task<Result<TxnId>> Open(CallInfo info, const pb::MetaBackupOpenRequest& request,
@@ -43,8 +39,6 @@ class BackupOps final : public Component {
                            pb::MetaBackupReadResponse& response);
   Task<Result<TxnId>> Close(CallInfo info, const pb::MetaBackupCloseRequest& request,
                             pb::MetaBackupCloseResponse& response);
-  template <typename T>
-  Task<T> OnPool(std::function<T()> read);
   Task<void> RecordBackup();
   void GiveUpIdle(Duration idle);
   void Arm();

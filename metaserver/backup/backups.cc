@@ -17,9 +17,9 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kFirstBackup = 100ms;  // after the start
-constexpr Duration kLookAgain = 60s;      // somebody may set the clock
-constexpr Duration kLongestRetry = 300s, kShortestRetry = 1s;
+constexpr Duration kFirstBackup = 100ms;    // after the start
+constexpr Duration kClockCheckEvery = 60s;  // somebody may set the clock
+constexpr Duration kLongestBackupRetry = 300s, kShortestRetry = 1s;
 
 }  // namespace
 
@@ -55,7 +55,7 @@ void Backups::Run() {
     SetKept(std::move(*kept));
   while (!thread_.stopping()) {
     if (const Duration left = UntilNext(); left > Duration{}) {
-      thread_.Rest(std::min(left, kLookAgain));
+      thread_.Rest(std::min(left, kClockCheckEvery));
       continue;
     }
     const int64_t now = WallClock();
@@ -72,7 +72,7 @@ void Backups::Run() {
 Duration Backups::UntilNext() const {
   const Duration every = env_.options.backup_every;
   std::lock_guard lock(mutex_);
-  const Duration pause = failed_ns_ ? std::clamp<Duration>(every / 12, kShortestRetry, kLongestRetry) : every;
+  const Duration pause = failed_ns_ ? std::clamp<Duration>(every / 12, kShortestRetry, kLongestBackupRetry) : every;
   const int64_t last = failed_ns_ ? failed_ns_ : std::max(tried_ns_, kept_.empty() ? 0 : kept_.back().header.time_ns);
   const Duration since = std::chrono::nanoseconds(WallClock() - last);
   return last == 0 || since < Duration{} ? Duration{} : pause - since;  // less than none: the clock was set back
@@ -161,7 +161,7 @@ void Backups::Fill(pb::BackupState* out) const {
   }
   out->set_failed_ns(failed_ns_);
   out->set_failure(failure_);
-  out->set_late(std::chrono::nanoseconds(WallClock() - newest_ns) > 2 * every + kLookAgain);
+  out->set_late(std::chrono::nanoseconds(WallClock() - newest_ns) > 2 * every + kClockCheckEvery);
 }
 
 }  // namespace shoal::meta

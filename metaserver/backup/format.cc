@@ -20,7 +20,7 @@ constexpr uint64_t kSyncEvery = 32 << 20;
 
 // Numbers are little-endian.
 template <typename T>
-void Put(std::string* out, T number) {
+void AppendNumber(std::string* out, T number) {
   for (size_t i = 0; i < sizeof number; ++i) out->push_back(static_cast<char>(number >> (8 * i)));
 }
 template <typename T>
@@ -32,17 +32,17 @@ T Get(std::string_view bytes, size_t at) {
 
 std::string EncodeHeader(const BackupHeader& header) {
   std::string out(kMagic);
-  Put<uint32_t>(&out, kBackupFormat);
-  Put<uint32_t>(&out, header.incarnation);
-  Put<uint64_t>(&out, header.txn);
-  Put<uint64_t>(&out, static_cast<uint64_t>(header.time_ns));
+  AppendNumber<uint32_t>(&out, kBackupFormat);
+  AppendNumber<uint32_t>(&out, header.incarnation);
+  AppendNumber<uint64_t>(&out, header.txn);
+  AppendNumber<uint64_t>(&out, static_cast<uint64_t>(header.time_ns));
   out += header.cluster_uuid.substr(0, kUuidBytes);
   out.resize(32 + kUuidBytes, '\0');
-  Put<uint32_t>(&out, header.state_format);
-  Put<uint64_t>(&out, header.newest_file);
-  Put<uint32_t>(&out, header.automatic);
+  AppendNumber<uint32_t>(&out, header.state_format);
+  AppendNumber<uint64_t>(&out, header.newest_file);
+  AppendNumber<uint32_t>(&out, header.automatic);
   out.resize(kHeaderBytes - 8, '\0');
-  Put<uint64_t>(&out, Checksum(out));
+  AppendNumber<uint64_t>(&out, Checksum(out));
   return out;
 }
 
@@ -59,13 +59,13 @@ void AddToTrailer(BackupTrailer* trailer, uint64_t checksum, size_t bytes) {
 
 std::string EncodeTrailer(const BackupTrailer& trailer) {
   std::string out;
-  Put<uint32_t>(&out, kTrailerMark);
-  Put<uint32_t>(&out, 0);
+  AppendNumber<uint32_t>(&out, kTrailerMark);
+  AppendNumber<uint32_t>(&out, 0);
   out += kEndMagic;
-  Put<uint64_t>(&out, trailer.records);
-  Put<uint64_t>(&out, trailer.bytes);
-  Put<uint64_t>(&out, trailer.digest);
-  Put<uint64_t>(&out, Checksum(out));
+  AppendNumber<uint64_t>(&out, trailer.records);
+  AppendNumber<uint64_t>(&out, trailer.bytes);
+  AppendNumber<uint64_t>(&out, trailer.digest);
+  AppendNumber<uint64_t>(&out, Checksum(out));
   return out;
 }
 
@@ -137,10 +137,10 @@ Status BackupWriter::Begin(const BackupHeader& header) { return Put(EncodeHeader
 Status BackupWriter::Add(std::string_view key, std::string_view value) {
   if (key.empty() || key <= last_key_) return Fail(ErrorCode::kInternal, "the records of a backup must be in order");
   std::string head;
-  meta::Put<uint32_t>(&head, static_cast<uint32_t>(key.size()));
-  meta::Put<uint32_t>(&head, static_cast<uint32_t>(value.size()));
+  AppendNumber<uint32_t>(&head, static_cast<uint32_t>(key.size()));
+  AppendNumber<uint32_t>(&head, static_cast<uint32_t>(value.size()));
   uint64_t checksum = RecordChecksum(trailer_.records, head, key, value);
-  meta::Put<uint64_t>(&head, checksum);
+  AppendNumber<uint64_t>(&head, checksum);
   AddToTrailer(&trailer_, checksum, key.size() + value.size());
   last_key_ = key;
   TRY(Put(head));

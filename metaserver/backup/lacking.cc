@@ -1,18 +1,14 @@
 #include "metaserver/backup/lacking.h"
 
 #include <fmt/format.h>
-#include <leveldb/db.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <map>
-#include <memory>
 #include <unordered_set>
 
 #include "common/proto/record.pb.h"
-#include "metaserver/db/keys.h"
-#include "metaserver/db/slice.h"
-#include "metaserver/db/verified.h"
+#include "metaserver/db/cursor.h"
 
 namespace shoal::meta {
 namespace {
@@ -20,37 +16,17 @@ namespace {
 constexpr size_t kMostShorter = 100'000;  // inodes that are kept in memory until their names are found
 constexpr size_t kDeepest = 4096;
 
-// The records of one kind. What can't be read is passed over.
+// Goes on to this key; whether it is there.
 template <typename T>
-class Records {
- public:
-  Records(leveldb::DB* db, const Key& prefix)
-      : end_(prefix.PrefixEnd()), it_(db->NewIterator(Verified(nullptr, false))) {
-    it_->Seek(SliceOf(prefix));
-  }
-  bool valid() const { return it_->Valid() && ViewOf(it_->key()) < end_.view(); }
-  bool whole() const { return it_->status().ok(); }
-  std::string_view key() const { return ViewOf(it_->key()); }
-  const T& record() {
-    (void)record_.ParseFromArray(it_->value().data(), static_cast<int>(it_->value().size()));
-    return record_;
-  }
-  void Next() { it_->Next(); }
-  // Goes on to this key; whether it is there.
-  bool Find(std::string_view key) {
-    while (valid() && this->key() < key) Next();
-    return valid() && this->key() == key;
-  }
-
- private:
-  const Key end_;
-  std::unique_ptr<leveldb::Iterator> it_;
-  T record_;
-};
+bool AdvanceTo(RecordCursor<T>& cursor, const Key& key) {
+  while (cursor.valid() && cursor.key() < key) cursor.Next();
+  return cursor.valid() && cursor.key() == key;
+}
 
 class Comparison {
  public:
-  Comparison(leveldb::DB* old, leveldb::DB* restored, size_t most) : old_(old), restored_(restored), most_(most) {}
+  Comparison(leveldb::DB* old, leveldb::DB* restored, size_t most)
+      : old_{.db = old, .fill_cache = false}, restored_{.db = restored, .fill_cache = false}, most_(most) {}
 
   Lacking Run() {
     FindShorter();
@@ -60,24 +36,24 @@ class Comparison {
 
  private:
   void FindShorter() {
-    Records<pb::InodeRecord> old(old_, Key(KeyKind::kInode)), restored(restored_, Key(KeyKind::kInode));
+    RecordCursor<pb::InodeRecord> old(old_, KeyKind::kInode), restored(restored_, KeyKind::kInode);
     for (; old.valid(); old.Next()) {
-      if (!restored.Find(old.key())) continue;
+      if (!AdvanceTo(restored, old.key())) continue;
       const pb::InodeRecord& before = old.record();
       if (!S_ISREG(before.mode()) || before.size() <= restored.record().size()) continue;
       lacking_.shorter++;
-      if (shorter_.size() < kMostShorter) shorter_.insert(Key::FromBytes(old.key()).number(0));
+      if (shorter_.size() < kMostShorter) shorter_.insert(old.key().number(0));
     }
-    lacking_.complete &= old.whole();
+    lacking_.complete &= old.status().has_value();
   }
 
   void FindNames() {
-    Records<pb::DentryBucket> old(old_, Key(KeyKind::kDentry)), restored(restored_, Key(KeyKind::kDentry));
+    RecordCursor<pb::DentryBucket> old(old_, KeyKind::kDentry), restored(restored_, KeyKind::kDentry);
     for (; old.valid(); old.Next()) {
-      const uint64_t parent = Key::FromBytes(old.key()).number(0);
+      const uint64_t parent = old.key().number(0);
       const pb::DentryBucket& before = old.record();
       const pb::DentryBucket none;
-      const pb::DentryBucket& now = restored.Find(old.key()) ? restored.record() : none;
+      const pb::DentryBucket& now = AdvanceTo(restored, old.key()) ? restored.record() : none;
       for (const pb::DentryRecord& entry : before.entries()) {
         const bool there = std::ranges::any_of(now.entries(), [&](const pb::DentryRecord& e) {
           return e.name() == entry.name() && e.inode() == entry.inode();
@@ -87,7 +63,7 @@ class Comparison {
         if (lacking_.files.size() < most_) lacking_.files.push_back({PathOf(parent, entry.name()), there});
       }
     }
-    lacking_.complete &= old.whole();
+    lacking_.complete &= old.status().has_value();
   }
 
   std::string PathOf(uint64_t parent, std::string path) {
@@ -102,11 +78,9 @@ class Comparison {
 
   // Its parent and its name. A directory whose records can't be read stands in the root, by its number.
   std::pair<uint64_t, std::string> FindDirectory(uint64_t inode) const {
-    std::string value;
     pb::InodeRecord record;
-    const Key key = InodeKey(InodeId(inode));
-    if (old_->Get(Verified(), SliceOf(key), &value).ok() && record.ParseFromString(value)) {
-      Records<pb::DentryBucket> buckets(old_, Key(KeyKind::kDentry, record.parent()));
+    if (DbReader{old_.db}.Find(InodeKey(InodeId(inode)), &record).value_or(false)) {
+      RecordCursor<pb::DentryBucket> buckets(old_, Key(KeyKind::kDentry, record.parent()));
       for (; buckets.valid(); buckets.Next()) {
         for (const pb::DentryRecord& entry : buckets.record().entries()) {
           if (entry.inode() == inode) return {record.parent(), entry.name()};
@@ -116,8 +90,7 @@ class Comparison {
     return {kRootInode.value, fmt::format("(inode {:#x})", inode)};
   }
 
-  leveldb::DB* old_;
-  leveldb::DB* restored_;
+  const DbReader old_, restored_;
   const size_t most_;
   Lacking lacking_;
   std::unordered_set<uint64_t> shorter_;

@@ -9,6 +9,7 @@
 
 #include "common/os/files.h"
 #include "common/proto/record.pb.h"
+#include "metaserver/db/cursor.h"
 #include "metaserver/db/manifest.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/db/metadata_scrubber.h"
@@ -63,7 +64,7 @@ Result<std::vector<DamagedPart>> FindDamage(Files& files, const std::string& db,
 }
 
 template <typename T>
-Result<T> ReadHead(leveldb::DB* db, const Key& key) {
+Result<T> ReadHeadRecord(leveldb::DB* db, const Key& key) {
   std::string value;
   T record;
   leveldb::Status read = db->Get(Verified(), SliceOf(key), &value);
@@ -78,8 +79,8 @@ struct Owner {
 
 // By the state's own records. Where those are damaged, by what the scrubber keeps beside it.
 Result<Owner> ReadOwner(leveldb::DB* db, const std::string& dir) {
-  Result<pb::ClusterRecord> cluster = ReadHead<pb::ClusterRecord>(db, ClusterKeyOf());
-  Result<pb::LifeRecord> life = ReadHead<pb::LifeRecord>(db, LifeKey());
+  Result<pb::ClusterRecord> cluster = ReadHeadRecord<pb::ClusterRecord>(db, ClusterKeyOf());
+  Result<pb::LifeRecord> life = ReadHeadRecord<pb::LifeRecord>(db, LifeKey());
   if (cluster && life) return Owner{cluster->uuid(), life->incarnation()};
   if (Result<std::string> text = ReadSmallFile(RealFiles(), dir + "/" + kScrubFile)) {
     Result<MetadataScrubPosition> kept = MetadataScrubPosition::Decode(*text);
@@ -115,18 +116,17 @@ class Merger {
       : left_(left), backup_(backup), damaged_(damaged), fresh_(fresh), result_(result) {}
 
   Status Run(const RepairOptions& options) {
-    std::unique_ptr<leveldb::Iterator> it(left_->NewIterator(Verified(nullptr, false)));
-    it->SeekToFirst();
+    Cursor left({.db = left_, .fill_cache = false}, ScanRange());
     TRY_ASSIGN(bool more, backup_.Next(&key_, &value_));
-    while (it->Valid() || more) {
-      const int order = !more ? -1 : !it->Valid() ? 1 : it->key().compare(key_);
-      const std::string key = order <= 0 ? it->key().ToString() : key_;
+    while (left.valid() || more) {
+      const int order = !more ? -1 : !left.valid() ? 1 : left.key_bytes().compare(key_);
+      const std::string key(order <= 0 ? left.key_bytes() : std::string_view(key_));
       if (IsDamaged(key)) {
         TRY(TakeDamaged(key, order >= 0));
       } else if (order <= 0) {
-        TRY(Put(key, it->value()));
+        TRY(Put(key, left.value()));
       }
-      if (order <= 0) it->Next();
+      if (order <= 0) left.Next();
       if (order >= 0) {
         TRY_ASSIGN(more, backup_.Next(&key_, &value_));
       }
@@ -160,11 +160,11 @@ class Merger {
     return {};
   }
 
-  Status Put(const std::string& key, const leveldb::Slice& value) {
+  Status Put(const std::string& key, std::string_view value) {
     if (key == ClusterKeyOf().view()) {  // here, as it may come from either
-      TRY(MetadataFormat::Parse(ViewOf(value), "the metadata"));
+      TRY(MetadataFormat::Parse(value, "the metadata"));
     }
-    batch_.Put(key, value);
+    batch_.Put(key, {value.data(), value.size()});
     result_.records++;
     return {};
   }

@@ -16,12 +16,12 @@
 #include "common/os/files.h"
 #include "common/proto/keys.pb.h"
 #include "common/proto/record.pb.h"
+#include "metaserver/db/cursor.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/db/put_record.h"
 #include "metaserver/db/replace_state.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/state_db.h"
-#include "metaserver/db/verified.h"
 #include "metaserver/standby/member_file.h"
 
 namespace shoal::meta {
@@ -32,7 +32,7 @@ constexpr uint32_t kHighestIncarnation = 0xffff;
 constexpr uint32_t kServerGap = 1 << 16;  // more servers than that were not added since the backup
 
 // What is in the way, by name.
-Status CheckRoom(const RestoreOptions& options) {
+Status CheckRestoreTarget(const RestoreOptions& options) {
   Files& files = *options.files.files;
   TRY(MakeDirectories(files, options.dir));
   TRY_ASSIGN(bool state, files.Exists(options.dir + "/db"));
@@ -57,34 +57,19 @@ Status CheckRoom(const RestoreOptions& options) {
   return {};
 }
 
-std::string Get(leveldb::DB* db, const Key& key) {
-  std::string value;
-  (void)db->Get(Verified(), {key.view().data(), key.view().size()}, &value);
-  return value;
-}
-
 // What a metaserver makes when it starts on an empty directory, and nobody has stored anything in since.
 bool IsEmptyFileSystem(leveldb::DB* db) {
-  const std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(nullptr, false)));
-  for (const KeyKind kind : {KeyKind::kDentry, KeyKind::kChunk}) {
-    const Key first(kind), end = first.PrefixEnd();
-    it->Seek(SliceOf(first));
-    if (!it->status().ok() || (it->Valid() && ViewOf(it->key()) < end.view())) return false;
-  }
-  return true;
+  return std::ranges::all_of(std::array{KeyKind::kDentry, KeyKind::kChunk}, [db](KeyKind kind) {
+    const Cursor first({.db = db, .fill_cache = false}, kind);
+    return first.status() && !first.valid();
+  });
 }
 
-// Their records, by key.
-std::vector<std::pair<Key, pb::ClientKeyRecord>> ClientKeysOf(leveldb::DB* db) {
-  std::vector<std::pair<Key, pb::ClientKeyRecord>> keys;
-  const Key first(KeyKind::kClientKey), end = first.PrefixEnd();
-  const std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(nullptr, false)));
-  for (it->Seek(SliceOf(first)); it->Valid() && ViewOf(it->key()) < end.view(); it->Next()) {
-    pb::ClientKeyRecord key;
-    (void)key.ParseFromArray(it->value().data(), static_cast<int>(it->value().size()));
-    keys.emplace_back(Key::FromBytes(ViewOf(it->key())), std::move(key));
-  }
-  return keys;
+Cursor ClientKeysOf(StateDb& state) { return {{.db = state.db(), .fill_cache = false}, KeyKind::kClientKey}; }
+
+bool IsRevokedKey(const Cursor& cursor) {
+  pb::ClientKeyRecord key;
+  return ParseRecord(cursor.key(), cursor.value(), &key) && key.revoked_ns();
 }
 
 // A copy of the state that goes, as far as that can be read. The copy is deleted by the destructor.
@@ -112,7 +97,10 @@ class OldState {
       TRY(files_.CreateDirectory(scratch_));
       auto state = StateDb::OpenCopy(db_, scratch_, options_.files, part);
       HeadRecords head;
-      if (state) head.get = [&](const Key& key) { return Get((*state)->db(), key); };
+      if (state)
+        head.get = [&](const Key& key) {
+          return DbReader{(*state)->db()}.FindBytes(key).value_or(std::nullopt).value_or("");
+        };
       header = state ? HeaderOf(head) : Fail(state.error());
       if (state) state_ = std::move(*state);
     }
@@ -137,17 +125,15 @@ class OldState {
   // the register as it was last. False: not all of it can be read, and only what was revoked is taken.
   Result<bool> KeepClientKeys(StateDb& restored) {
     if (!state_) return false;
-    const Key first(KeyKind::kClientKey), end = first.PrefixEnd();
-    const std::unique_ptr<leveldb::Iterator> old(state_->db()->NewIterator(Verified(nullptr, false)));
     leveldb::WriteBatch all, revoked;
-    for (const auto& [serial, value] : ClientKeysOf(restored.db())) all.Delete(SliceOf(serial));
-    for (old->Seek(SliceOf(first)); old->Valid() && ViewOf(old->key()) < end.view(); old->Next()) {
-      all.Put(old->key(), old->value());
-      pb::ClientKeyRecord key;
-      if (key.ParseFromArray(old->value().data(), static_cast<int>(old->value().size())) && key.revoked_ns())
-        revoked.Put(old->key(), old->value());
+    for (Cursor key = ClientKeysOf(restored); key.valid(); key.Next()) all.Delete(SliceOf(key.key()));
+    Cursor old = ClientKeysOf(*state_);
+    for (; old.valid(); old.Next()) {
+      const std::string key(old.key_bytes()), value(old.value());
+      all.Put(key, value);
+      if (IsRevokedKey(old)) revoked.Put(key, value);
     }
-    const bool whole = whole_ && old->status().ok();
+    const bool whole = whole_ && old.status();
     TRY(restored.Write(whole ? all : revoked, true));
     return whole;
   }
@@ -288,7 +274,7 @@ Result<RestoreResult> Restore(const RestoreOptions& options) {
   TRY_ASSIGN(auto reader, BackupReader::Open(files, options.backup));
   result.header = reader->header();
   TRY(MetadataFormat::CheckNumber(result.header.state_format, "the backup's metadata"));
-  TRY(CheckRoom(options));
+  TRY(CheckRestoreTarget(options));
   TRY_ASSIGN(auto lock, LockStateDirectory(options.dir, files));
   uint32_t highest = std::max(result.header.incarnation, options.incarnation_above);
   TRY_ASSIGN(std::string goes, StateThatGoes(files, options.dir));
@@ -303,7 +289,7 @@ Result<RestoreResult> Restore(const RestoreOptions& options) {
   auto fill = [&](StateDb& state) -> Status {
     TRY(Restorer(*reader, state, result).Run(options));
     TRY_ASSIGN(const bool kept, old ? old->KeepClientKeys(state) : Result<bool>(false));
-    for (const auto& [serial, key] : ClientKeysOf(state.db())) result.client_keys += !kept && !key.revoked_ns();
+    for (Cursor key = ClientKeysOf(state); key.valid(); key.Next()) result.client_keys += !kept && !IsRevokedKey(key);
     if (old) result.lacking = old->Compare(state);
     return {};
   };

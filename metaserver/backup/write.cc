@@ -1,13 +1,10 @@
 #include "metaserver/backup/write.h"
 
-#include <leveldb/db.h>
-
 #include <map>
 
 #include "metaserver/db/backup_marks.h"
+#include "metaserver/db/cursor.h"
 #include "metaserver/db/metadata_format.h"
-#include "metaserver/db/slice.h"
-#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 namespace {
@@ -58,34 +55,26 @@ Result<WrittenBackup> WriteBackup(Files& files, const std::string& path, const B
 
 Result<pb::MetaBackupReadResponse> ReadBackupPiece(leveldb::DB* db, const leveldb::Snapshot* snapshot,
                                                    const std::string& after) {
-  std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(snapshot, false)));
-  if (after.empty()) {
-    it->SeekToFirst();
-  } else {
-    it->Seek(after);
-    if (it->Valid() && it->key() == leveldb::Slice(after)) it->Next();
-  }
+  Cursor cursor({.db = db, .snapshot = snapshot, .fill_cache = false});
+  cursor.SeekBytes(after.empty() ? after : after + '\0');
   pb::MetaBackupReadResponse piece;
   size_t bytes = 0;
-  for (size_t records = 0; it->Valid() && bytes < kPieceBytes && records < kPieceRecords; it->Next(), ++records) {
+  for (size_t records = 0; cursor.valid() && bytes < kPieceBytes && records < kPieceRecords; cursor.Next(), ++records) {
     pb::MetaRecord* record = piece.add_records();
-    record->set_key(it->key().data(), it->key().size());
-    record->set_value(it->value().data(), it->value().size());
-    bytes += it->key().size() + it->value().size() + 16;
+    record->set_key(cursor.key_bytes().data(), cursor.key_bytes().size());
+    record->set_value(cursor.value().data(), cursor.value().size());
+    bytes += record->key().size() + record->value().size() + 16;
   }
-  piece.set_end(!it->Valid());
-  if (it->status().ok()) return piece;
-  return Fail(ErrorCode::kCorrupt, "the metadata can't be read: " + it->status().ToString());
+  piece.set_end(!cursor.valid());
+  if (const Status read = cursor.status(); !read) return Fail(ErrorCode::kCorrupt, read.error().message);
+  return piece;
 }
 
 uint64_t HighestChunk(leveldb::DB* db) {
-  const Key chunks(KeyKind::kChunk), end = chunks.PrefixEnd();
-  const std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(nullptr, false)));
-  it->Seek(SliceOf(end));
-  if (it->Valid()) it->Prev();
-  else it->SeekToLast();
-  if (!it->status().ok()) return BackupMarks::kAll;
-  return it->Valid() && it->key().starts_with(SliceOf(chunks)) ? Key::FromBytes(ViewOf(it->key())).number(0) : 0;
+  Cursor last({.db = db, .fill_cache = false});
+  last.SeekToLast(KeyKind::kChunk);
+  if (!last.status()) return BackupMarks::kAll;
+  return last.valid() ? last.key().number(0) : 0;
 }
 
 }  // namespace shoal::meta

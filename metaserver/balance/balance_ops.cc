@@ -5,8 +5,8 @@
 #include "common/cluster/states.h"
 #include "metaserver/balance/balancer.h"
 #include "metaserver/balance/foreign_fill.h"
-#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/registry/chunkservers.h"
 
 namespace shoal::meta {
 namespace {
@@ -127,11 +127,11 @@ void Balancer::FillState(const BalancePlan& glance, pb::RebalanceResponse* respo
     response->set_state(WordOf(state));
     response->set_reason(std::move(reason));
   };
-  std::string hindrance = Hindrance();
+  const std::string wait = WaitText();
   if (settings_.stopped()) {
     say(BalancerState::kStopped, "an operator stopped it; to resume it, run 'shoal rebalance start'");
-  } else if (!hindrance.empty() && !(idle && even && !IsDraining())) {
-    say(BalancerState::kWaiting, hindrance);
+  } else if (!wait.empty() && !(idle && even && !IsDraining())) {
+    say(BalancerState::kWaiting, wait);
   } else if (planning_) {
     say(BalancerState::kPlanning, fills);
   } else if (!idle) {
@@ -159,8 +159,8 @@ std::string Balancer::ConversionBlock() const {
   // The room of what was just converted comes back when it is dropped and reported. The sweep's pauses double.
   const Duration freed = 2 * (options_.drop_delay + 2 * options_.heartbeat_interval + 1s);
   for (const auto& [id, entry] : servers_.registry().all()) {
-    const Mover::Flow* flow = mover_.FlowOf(id);
-    if (flow && std::chrono::steady_clock::now() - flow->busy < freed) return "";
+    const SteadyTime last = scheduler_.LastRun(TransferKind::kConvert, id);
+    if (last != SteadyTime{} && std::chrono::steady_clock::now() - last < freed) return "";
   }
   return blocked_;
 }
@@ -208,12 +208,12 @@ void Balancer::FillServers(const BalancePlan& glance, pb::RebalanceResponse* res
       draining->set_used_bytes(disk.used);
       draining->set_replicas(disk.replicas);
     }
+    out->set_share(static_cast<uint32_t>(100 * scheduler_.ShareOf(id)));
     const Mover::Flow* flow = mover_.FlowOf(id);
     if (!flow) continue;
     out->set_in_left_bytes(flow->in_left);
     out->set_out_left_bytes(flow->out_left);
     out->set_after_bytes(space.used + flow->in_left - std::min(space.used + flow->in_left, flow->out_left));
-    out->set_share(static_cast<uint32_t>(100 * flow->share.value()));
   }
 }
 

@@ -1,52 +1,40 @@
 #include "metaserver/balance/balancer.h"
 
-#include <sys/resource.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <ctime>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
-#include "common/os/system_calls.h"
 #include "metaserver/balance/foreign_fill.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/repair.h"
+#include "metaserver/db/quiet_thread.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr uint64_t kDefaultRate = 64ull << 20;
 constexpr Duration kGlanceInterval = 1s;
 constexpr Duration kSettleTime = 1s;  // after the last change of a server
 constexpr Duration kPlanLife = 600s;  // the cluster has changed since
-constexpr Duration kFirstPause = 5s, kLongestPause = 600s;
+constexpr Backoff kAfterVainPlan{5s, 600s};
 constexpr double kSparedRoom = 0.02;  // of a server's capacity: moves never take that
 constexpr double kHurry = 0.9;        // of the time to a deadline that is planned with
-constexpr int kNice = 10;
 
 size_t Mix(size_t hash, size_t value) { return (hash ^ value) * 0x9e3779b97f4a7c15ull + (hash >> 29); }
 
 }  // namespace
 
-Balancer::Balancer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store,
-                   Commit& commit, Journal& journal, const Totals& totals, const uint32_t& default_copies,
-                   const PolicyTable& policies, Chunkservers& servers, Repairer& repairer, Mover& mover)
-    : background_(background),
-      options_(options),
-      driver_(driver),
-      store_(store),
-      commit_(commit),
-      journal_(journal),
+Balancer::Balancer(const ChunkContext& context, const Totals& totals, const uint32_t& default_copies,
+                   const PolicyTable& policies, Repairer& repairer, Mover& mover)
+    : ChunkContext(context),
       totals_(totals),
       default_copies_(default_copies),
       policies_(policies),
-      servers_(servers),
       repairer_(repairer),
       mover_(mover),
-      thread_(background.loop()) {}
+      thread_(background_.loop()) {}
 
 Task<Status> Balancer::Start() {
   auto load = [this](View& view) -> Status {
@@ -55,24 +43,36 @@ Task<Status> Balancer::Start() {
     return {};
   };
   CO_TRY(co_await driver_.Execute(load));
-  std::function<void(leveldb::DB*)> calm = [](leveldb::DB*) {
-    ::setpriority(PRIO_PROCESS, static_cast<id_t>(ThreadId()), kNice);
-  };
-  co_await thread_.Run(std::move(calm));
+  const auto calm = [](leveldb::DB*) { LowerThreadPriority(); };
+  co_await thread_.Run(calm);
   loaded_ = true;
   co_return Status();
 }
 
 uint64_t Balancer::Rate() const {
-  uint64_t rate = settings_.rate() ? settings_.rate() : kDefaultRate;
+  uint64_t rate = settings_.rate() ? settings_.rate() : TransferScheduler::kDefaultRate;
   if (!settings_.finish_by_ns()) return rate;
   double left = kHurry * static_cast<double>(settings_.finish_by_ns() - WallClock()) / 1e9;
   return std::max(rate, mover_.RateFor(left));
 }
 
-uint64_t Balancer::PaceOf(ServerId server) const {
-  constexpr double kNoLimit = 1e15;
-  return static_cast<uint64_t>(std::clamp(static_cast<double>(Rate()) * mover_.ShareForOthers(server), 1.0, kNoLimit));
+void Balancer::Fill(TransferConditions* conditions) const {
+  conditions->servers_back &= loaded_;
+  conditions->moves_stopped = settings_.stopped();
+  conditions->moves_in_hours = InWindow();
+  conditions->conversions_in_hours = conditions->moves_in_hours || conversions_asked_;
+}
+
+void Balancer::ObserveClients() {
+  ClientWork meta;
+  for (pb::Method method : {pb::LOOKUP, pb::GET_ATTR, pb::OPEN, pb::CREATE, pb::GET_EXTENTS, pb::COMMIT_WRITE}) {
+    const Histogram& latency = *driver_.method_stats(method).latency;
+    meta.calls += latency.count();
+    meta.ns += latency.sum_ns();
+  }
+  scheduler_.ObserveClients(meta);
+  for (const auto& [id, entry] : servers_.registry().all())
+    scheduler_.ObserveClients(id, {entry.client_calls, entry.client_wait_ns});
 }
 
 std::map<std::string, ClassIndex> Balancer::Classes() const {
@@ -138,15 +138,16 @@ bool Balancer::InWindow() const {
 }
 
 // Why nothing may begin now; empty: it may.
-std::string Balancer::Hindrance() const {
-  if (!loaded_ || servers_.StartingUp())
+std::string Balancer::WaitText() const {
+  const std::optional<TransferWait> wait = scheduler_.WhyHeld(TransferKind::kMove);
+  if (wait == TransferWait::kStartingUp)
     return "waiting for the chunkservers to reconnect after the metaserver's start";
-  if (!InWindow()) {
+  if (wait == TransferWait::kOutsideHours) {
     return fmt::format("waiting for the time window from {:02}:{:02} to {:02}:{:02}", settings_.window_begin() / 60,
                        settings_.window_begin() % 60, settings_.window_end() / 60, settings_.window_end() % 60);
   }
-  if (repairer_.working()) return "waiting until missing copies are repaired";
-  return "";
+  if (wait == TransferWait::kRepairsFirst) return "waiting until missing copies are repaired";
+  return wait ? Describe(*wait) : "";
 }
 
 void Balancer::NoteChanges(SteadyTime now) {
@@ -178,12 +179,15 @@ bool Balancer::IsDue(SteadyTime now) const {
 }
 
 void Balancer::Tick() {
-  if (!loaded_ || !options_.balance) return;
+  if (!loaded_) return;
+  scheduler_.SetRate(Rate());
+  if (!options_.balance) return;
   auto now = std::chrono::steady_clock::now();
   bool second = now - glanced_ >= kGlanceInterval;
   if (second) {
     glanced_ = now;
     NoteChanges(now);
+    ObserveClients();
     mover_.Look(now);
     if (!finding_) {
       finding_ = true;
@@ -193,8 +197,8 @@ void Balancer::Tick() {
   if (planning_) return;
   bool outdated = changed_ != SteadyTime{} || now - planned_ > kPlanLife;
   if (settings_.stopped() || outdated) mover_.Forget();
-  if (settings_.stopped() || !Hindrance().empty()) return mover_.Hold();
-  mover_.Tick(Rate());
+  if (scheduler_.WhyHeld(TransferKind::kMove)) return;
+  mover_.StartSome();
   if (mover_.idle() && second && IsDue(now)) {
     planning_ = true;
     background_.Spawn(PlanAndMove());
@@ -238,7 +242,7 @@ Task<void> Balancer::PlanAndMove() {
     // It is balanced, or as well as it can be: servers, room and the sizes of chunks allow no more.
     if (!made) LogWarning("planning the rebalancing failed: {}", ToString(made.error()));
     bool in_vain = !made || plan.spread_before > threshold() || plan.stuck + plan.to_convert > 0;
-    pause_ = in_vain ? std::clamp(pause_ * 2, kFirstPause, kLongestPause) : Duration{0};
+    pause_ = in_vain ? kAfterVainPlan.After(pause_) : Duration{0};
     not_before_ = planned_ + pause_;
     if (!made) co_return;
     if (run_) plan.least_bytes = last_.least_bytes;
@@ -293,6 +297,7 @@ Task<Status> Balancer::Set(pb::BalanceRecord settings) {
   };
   CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
   settings_ = std::move(settings);
+  scheduler_.SetRate(Rate());
   co_return Status();
 }
 
@@ -303,10 +308,7 @@ Task<void> Balancer::FindDrained() {
     if (entry.marks.draining) draining.push_back(id);
   }
   for (ServerId id : draining) {
-    Store::ScanOptions options;
-    options.start = Key(KeyKind::kByServer, id.value);
-    options.end = options.start.PrefixEnd();
-    options.max_records = 1;
+    auto options = Store::ScanOptions::Of(Key(KeyKind::kByServer, id.value), 1);
     Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
     const ServerEntry* entry = servers_.registry().Find(id);
     bool empty = found && found->records.empty() && entry && entry->marks.draining;

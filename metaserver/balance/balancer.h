@@ -9,6 +9,7 @@
 #include "common/proto/balance.pb.h"
 #include "metaserver/balance/mover.h"
 #include "metaserver/balance/snapshot.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
 #include "metaserver/db/walk_thread.h"
 #include "metaserver/txn/driver.h"
@@ -16,23 +17,19 @@
 
 namespace shoal::meta {
 
-class Background;
-class Chunkservers;
-class Journal;
 class Repairer;
 
 // Looks once in a while, and when servers have changed, whether fills differ by more than the threshold, chunks could
 // be spread better, or something is to be drained. Then it reads all chunks from a snapshot and makes a plan
 // (PlanBalance), both on a thread of its own with low priority, and has it carried out (Mover). A plan is dropped for a
 // new one when servers change or it gets old. The next one is made only when all that the last one moved has been
-// dropped and is in the reports of the servers: so no two plans fight. Lost copies come first: nothing new is moved
-// while some are being made. What operators have said (BalanceRecord, the marks of servers) is durable; all else starts
+// dropped and is in the reports of the servers: so no two plans fight.
+// What operators have said (BalanceRecord, the marks of servers) is durable; all else starts
 // anew with the metaserver. Namespace thread; owner: ChunkService.
-class Balancer {
+class Balancer : ChunkContext {
  public:
-  Balancer(Background& background, const MetaServerOptions& options, Driver& driver, Store& store, Commit& commit,
-           Journal& journal, const Totals& totals, const uint32_t& default_copies, const PolicyTable& policies,
-           Chunkservers& servers, Repairer& repairer, Mover& mover);
+  Balancer(const ChunkContext& context, const Totals& totals, const uint32_t& default_copies,
+           const PolicyTable& policies, Repairer& repairer, Mover& mover);
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   void Register();
   // Loads the settings.
@@ -43,20 +40,16 @@ class Balancer {
   // All that was on it is elsewhere, and nothing new comes.
   bool IsDrained(ServerId server) const { return drained_.contains(server); }
 
+  // Fills in what operators have said of rebalancing.
+  void Fill(TransferConditions* conditions) const;
+
   // For the policies' sweep.
   // Chunks are in the wrong class: a plan is made as soon as the present one is carried out.
   void LookSoon() { look_soon_ = true; }
-  bool InWindow() const;
-  bool MayMoveNow() const { return !settings_.stopped() && InWindow(); }
-  bool MayConvertNow() const { return InWindow() || conversions_asked_; }
   // To be called at every tick. An operator's `start` lasts for conversions until none is left.
   void NoteConversions(bool left) {
     conversions_asked_ = asked_ || (conversions_asked_ && left && !settings_.stopped());
   }
-  // Bytes per second that conversions may write to the server now. Never 0.
-  uint64_t PaceOf(ServerId server) const;
-  // To be called at least once a second while they do.
-  void NoteBusy(ServerId server) { mover_.NoteBusy(server); }
   // Why no coded chunk on a draining server can get another form, and what helps. Empty: some can, or soon will.
   void NoteBlocked(std::string why) { blocked_ = std::move(why); }
 
@@ -76,7 +69,9 @@ class Balancer {
   std::vector<BalanceServer> Servers() const;
   BalancePlan Glance() const;  // without chunks: the mean, and who is how far from it
   bool IsDraining() const;     // some server that is live has yet to be emptied
-  std::string Hindrance() const;
+  bool InWindow() const;
+  std::string WaitText() const;
+  void ObserveClients();
   double threshold() const { return settings_.threshold() ? settings_.threshold() / 10000.0 : 0.02; }
   uint64_t Rate() const;
   void NoteChanges(SteadyTime now);
@@ -87,16 +82,9 @@ class Balancer {
   Task<void> EndRun();
   Task<void> FindDrained();
 
-  Background& background_;
-  const MetaServerOptions& options_;
-  Driver& driver_;
-  Store& store_;
-  Commit& commit_;
-  Journal& journal_;
   const Totals& totals_;
   const uint32_t& default_copies_;
   const PolicyTable& policies_;
-  Chunkservers& servers_;
   Repairer& repairer_;
   Mover& mover_;
 

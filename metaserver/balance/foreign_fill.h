@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <map>
 
-#include "metaserver/chunks/registry.h"
+#include "metaserver/registry/registry.h"
 
 namespace shoal {
 

@@ -3,22 +3,19 @@
 #include <algorithm>
 
 #include "common/base/log.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/part_repair.h"
-#include "metaserver/chunks/recovery.h"
-#include "metaserver/chunks/replica_list.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/placement/replica_list.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/transfers/part_repair.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/policy_table.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kAtOnce = 64;
-constexpr size_t kOfOneServer = 16;
-constexpr size_t kWindow = 512;  // moves that are looked at for one that may begin
-constexpr Duration kBusyFor = 1s;
-constexpr Duration kLately = 30s;
+constexpr size_t kLookAhead = 512;  // moves that are looked at for one that may begin
+constexpr Duration kSpeedMemory = 30s;
 constexpr double kFirstSeconds = 2;  // of moving, before anything is said about the speed
 
 }  // namespace
@@ -52,108 +49,56 @@ void Mover::Leave(uint64_t bytes, ServerId from, ServerId to) {
   flows_[to].in_left -= bytes;
 }
 
-void Mover::Tick(uint64_t rate) {
-  rate_ = rate;
-  StartSome();
-}
-
 void Mover::Look(SteadyTime now) {
-  bool moving = !running_.empty();
-  ClientWork meta;
-  for (pb::Method method : {pb::LOOKUP, pb::GET_ATTR, pb::OPEN, pb::CREATE, pb::GET_EXTENTS, pb::COMMIT_WRITE}) {
-    const Histogram& latency = *driver_.method_stats(method).latency;
-    meta.calls += latency.count();
-    meta.ns += latency.sum_ns();
-  }
-  bool converting = false;
-  for (const auto& [id, entry] : servers_.registry().all()) {
-    Flow& flow = flows_[id];
-    const bool busy = now - flow.busy <= kBusyFor;
-    flow.share.Look({entry.client_calls, entry.client_wait_ns}, flow.moved || flow.running > 0 || busy);
-    flow.moved = false;
-    converting |= busy;
-  }
-  meta_share_.Look(meta, moving || converting);
-  if (!moving && left_chunks_ == 0) samples_.clear();
+  if (left_chunks_ == 0 && scheduler_.running(TransferKind::kMove) == 0) samples_.clear();
   if (left_chunks_ > 0) samples_.emplace_back(now, moved_bytes_);
-  while (!samples_.empty() && now - samples_.front().first > kLately) samples_.pop_front();
-}
-
-double Mover::ShareForOthers(ServerId server) const {
-  const Flow* flow = FlowOf(server);
-  if (!flow) return meta_share_.value();
-  return ShareOf(*flow) / (rate_ > 0 && flow->in_left > 0 ? 2 : 1);
+  while (!samples_.empty() && now - samples_.front().first > kSpeedMemory) samples_.pop_front();
 }
 
 void Mover::StartSome() {
-  if (background_.stopping() || rate_ == 0) return;
-  auto now = std::chrono::steady_clock::now();
-  for (auto& [id, flow] : flows_) {
-    double rate = static_cast<double>(rate_) * ShareOf(flow);
-    flow.in.Grow(now, now - flow.busy <= kBusyFor ? rate / 2 : rate);
-    flow.out.Grow(now, rate);
-  }
-  slow_budget_ = slow_count_ = false;
+  if (background_.stopping() || scheduler_.WhyHeld(TransferKind::kMove)) return;
+  waits_.clear();
   std::set<ChunkId> passed;  // of which an earlier move waits
-  for (size_t i = 0; running_.size() < kAtOnce;) {
+  for (size_t i = 0; !waits_.contains(TransferWait::kClusterSlots);) {
     if (i == waiting_.size()) {
-      if (next_ == moves_.size() || waiting_.size() >= kWindow) break;
+      if (next_ == moves_.size() || waiting_.size() >= kLookAhead) break;
       waiting_.push_back(moves_[next_++]);
     }
     const PlannedMove move = waiting_[i];
-    ServerId from = by_index_[move.from], to = by_index_[move.to];
-    if (!passed.contains(move.chunk) && MayBegin(move.chunk, flows_[from], flows_[to])) {
-      waiting_.erase(waiting_.begin() + static_cast<std::ptrdiff_t>(i));
-      Begin(move, from, to, InstanceId());
-    } else {
+    const Transfer transfer{TransferKind::kMove, move.chunk, by_index_[move.from], {by_index_[move.to]}, move.bytes};
+    if (const auto wait = passed.contains(move.chunk) ? TransferWait::kSameChunk : scheduler_.TryStart(transfer)) {
+      waits_.insert(*wait);
       passed.insert(move.chunk);
       ++i;
+    } else {
+      waiting_.erase(waiting_.begin() + static_cast<std::ptrdiff_t>(i));
+      Begin(move, transfer, InstanceId());
     }
   }
-  slow_count_ |= running_.size() >= kAtOnce;
   StartLocal();
 }
 
 // What servers want on another of their disks. Each is tried once for each time that it is said.
 void Mover::StartLocal() {
   for (auto& [id, entry] : servers_.registry().all()) {
-    Flow& flow = flows_[id];
-    while (!entry.leaving.empty() && running_.size() < kAtOnce && flow.running < kOfOneServer && flow.in.open() &&
-           flow.out.open()) {
-      auto [chunk, instance] = entry.leaving.back();
+    while (!entry.leaving.empty() && !scheduler_.WhyWait({TransferKind::kMove, {}, id, {id}})) {
+      const auto [chunk, instance] = entry.leaving.back();
       entry.leaving.pop_back();
-      if (servers_.IsLive(id.value) && !running_.contains(chunk)) Begin({.chunk = chunk}, id, id, instance);
+      const Transfer transfer{TransferKind::kMove, chunk, id, {id}};
+      if (servers_.IsLive(id.value) && !scheduler_.TryStart(transfer)) Begin({.chunk = chunk}, transfer, instance);
     }
   }
 }
 
-bool Mover::MayBegin(ChunkId chunk, Flow& from, Flow& to) {
-  if (running_.contains(chunk)) return false;
-  if (from.running >= kOfOneServer || to.running >= kOfOneServer) {
-    slow_count_ = true;
-    return false;
-  }
-  if (from.out.open() && to.in.open()) return true;
-  slow_budget_ = true;
-  return false;
-}
-
-void Mover::Begin(const PlannedMove& move, ServerId from, ServerId to, InstanceId leaves) {
-  for (ServerId id : {from, to}) {
-    ++flows_[id].running;
-    flows_[id].moved = true;
-  }
-  flows_[from].out.Spend(move.bytes);
-  flows_[to].in.Spend(move.bytes);
-  running_.insert(move.chunk);
-  if (!move.part) servers_.registry().Promise(to, move.bytes);  // PartRepairer does so itself
+void Mover::Begin(const PlannedMove& move, const Transfer& transfer, InstanceId leaves) {
+  if (!move.part) servers_.registry().Promise(transfer.targets[0], move.bytes);  // PartRepairer does so itself
   Job job;
+  job.transfer = transfer;
   job.chunk = move.chunk;
   job.part = move.part;
   job.reason = move.reason;
-  job.planned_bytes = move.bytes;
-  job.from = from.value;
-  job.target = to.value;
+  job.from = transfer.source.value;
+  job.target = transfer.targets[0].value;
   job.leaves = leaves;
   background_.Spawn(Run(std::move(job)));
 }
@@ -162,9 +107,8 @@ Task<void> Mover::Run(Job job) {
   // Off the stack of whoever begins several.
   co_await background_.loop().Sleep(0s);
   Status carried = co_await Carry(&job);
-  const ServerId from(job.from), to(job.target);
   if (carried && !job.obsolete && !job.local()) {
-    moved_bytes_ += job.planned_bytes;
+    moved_bytes_ += job.transfer.bytes;
     ++moved_chunks_;
   }
   if (!carried) {
@@ -172,16 +116,11 @@ Task<void> Mover::Run(Job job) {
     LogInfo("chunk {:016x} could not be moved off server {} yet: {}", job.chunk.value, job.from,
             ToString(carried.error()));
   }
-  running_.erase(job.chunk);
-  if (job.local()) {  // its size was not known
-    flows_[from].out.Spend(job.bytes);
-    flows_[to].in.Spend(job.bytes);
-  } else {
-    Leave(job.planned_bytes, from, to);
+  scheduler_.Finish(job.transfer, job.local() ? job.bytes : 0);  // the size of a local one was not known
+  if (!job.local()) {
+    Leave(job.transfer.bytes, ServerId(job.from), ServerId(job.target));
     last_end_ = std::chrono::steady_clock::now();
   }
-  --flows_[from].running;
-  --flows_[to].running;
   background_.Post([this] { StartSome(); });
 }
 
@@ -221,13 +160,10 @@ Task<Status> Mover::Carry(Job* job) {
   // Nothing was written: there is nothing to copy, and a recovery finds it another place than a draining server. Or a
   // recovery was interrupted by a restart: it has to come to its end first, and the next plan moves the chunk.
   if (!job->record.written() || job->record.pending_version()) {
-    RecoveryRequest request;
-    request.chunk = job->chunk;
-    request.version = job->record.version();
-    request.for_write = false;
+    RecoveryRequest request{.chunk = job->chunk, .version = job->record.version(), .for_write = false};
     co_return co_await recovery_.Recover(request);
   }
-  job->max_bytes_per_second = rate_;
+  job->max_bytes_per_second = scheduler_.rate();
   copier_.Begin(*job);
   Status done = co_await copier_.MakeCopy(job);
   if (done) done = co_await copier_.TakeInByRecovery(job, job->leaves);
@@ -239,7 +175,7 @@ Task<Status> Mover::Carry(Job* job) {
 }
 
 Task<Status> Mover::CarryPart(Job* job) {
-  const PartMove move{job->chunk, job->leaves, ServerId(job->target), rate_};
+  const PartMove move{job->chunk, job->leaves, ServerId(job->target), scheduler_.rate()};
   const Result<uint64_t> moved = co_await parts_.Move(move);
   job->obsolete = !moved && moved.error().code == ErrorCode::kNotFound;
   if (job->obsolete) co_return Status();
@@ -276,7 +212,7 @@ double Mover::speed() const {
 double Mover::TimeLeft() const {
   double most = 0;
   for (const auto& [id, flow] : flows_) {
-    double rate = static_cast<double>(rate_) * ShareOf(flow);
+    double rate = scheduler_.RateFrom(id);
     if (rate > 0) most = std::max(most, static_cast<double>(std::max(flow.in_left, flow.out_left)) / rate);
   }
   if (left_chunks_ == 0) return 0;
@@ -291,18 +227,19 @@ uint64_t Mover::RateFor(double seconds) const {
 
 std::string Mover::Limit() const {
   if (left_chunks_ == 0) return "";
-  double least = meta_share_.value();
+  double least = scheduler_.metaserver_share();
   std::string who = "the metaserver";
   for (const auto& [id, flow] : flows_) {
     const ServerEntry* entry = servers_.registry().Find(id);
-    if (!entry || (flow.in_left == 0 && flow.out_left == 0) || flow.share.value() >= least) continue;
-    least = flow.share.value();
+    if (!entry || (flow.in_left == 0 && flow.out_left == 0) || scheduler_.ShareOf(id) >= least) continue;
+    least = scheduler_.ShareOf(id);
     who = entry->name;
   }
   if (least < 0.95)
     return fmt::format("clients of {} see higher latency, so moves run at {:.0f} % of their rate", who, 100 * least);
-  if (slow_budget_) return "the rate";
-  return slow_count_ ? "the number of concurrent copies" : "the servers";
+  if (waits_.contains(TransferWait::kRate)) return "the rate";
+  const bool no_slot = waits_.contains(TransferWait::kServerSlots) || waits_.contains(TransferWait::kClusterSlots);
+  return no_slot ? "the number of concurrent copies" : "the servers";
 }
 
 }  // namespace shoal::meta

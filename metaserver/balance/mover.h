@@ -1,23 +1,20 @@
 // Mover: carries out planned moves, a few at a time.
 #pragma once
 
-#include <algorithm>
 #include <deque>
 #include <map>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "metaserver/balance/pace.h"
 #include "metaserver/balance/planner.h"
-#include "metaserver/chunks/replica_copy.h"
+#include "metaserver/chunks/context.h"
+#include "metaserver/recovery/replica_copy.h"
+#include "metaserver/scheduler/scheduler.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
-class Background;
-class Chunkservers;
-class Journal;
 class PartRepairer;
 class PolicyTable;
 class Recovery;
@@ -26,49 +23,30 @@ class Recovery;
 // record and the old one out, if by then the wanted copies are there without it; the old one is dropped when that is
 // durable. So at no instant is there a copy less than before. What has changed since the plan (the chunk is gone, was
 // moved, is short of copies) is left out. In the same way a replica goes to another disk of its server, when that asks
-// for it: then the copy is made where the replica is (ServerEntry::leaving). Parts are moved by PartRepairer. Between
-// two moves a server's budget is waited for: it gives and takes at most `rate` bytes per second, and less while clients
-// suffer. Namespace thread; owner: ChunkService. Nothing here is durable: a plan is forgotten by a restart.
-class Mover {
+// for it: then the copy is made where the replica is (ServerEntry::leaving). Parts are moved by PartRepairer. The
+// TransferScheduler says when a move may begin. Namespace thread; owner: ChunkService. Nothing here is durable: a plan
+// is forgotten by a restart.
+class Mover : ChunkContext {
  public:
-  Mover(Background& background, Driver& driver, Journal& journal, const PolicyTable& policies, Chunkservers& servers,
-        Recovery& recovery, Copier& copier, PartRepairer& parts)
-      : background_(background),
-        driver_(driver),
-        journal_(journal),
-        policies_(policies),
-        servers_(servers),
-        recovery_(recovery),
-        copier_(copier),
-        parts_(parts) {}
+  Mover(const ChunkContext& context, const PolicyTable& policies, Recovery& recovery, Copier& copier,
+        PartRepairer& parts)
+      : ChunkContext(context), policies_(policies), recovery_(recovery), copier_(copier), parts_(parts) {}
 
   // Replaces what has not begun. `servers`: what the moves' indices mean. `cause`: the event that tells of the plan.
   void Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, uint64_t cause);
   // Nothing more begins of what was planned.
   void Forget();
-  // Called often: begins what may begin. `rate` in bytes per second.
-  void Tick(uint64_t rate);
-  // Begins nothing until the next Tick.
-  void Hold() { rate_ = 0; }
-  // Once a second, also while it is held: how clients fare, and how much was moved.
+  // Called often: begins what may begin.
+  void StartSome();
+  // Once a second: notes how much was moved.
   void Look(SteadyTime now);
-  // Conversions work on the server. They count as moves for its clients, and share the rate with moves.
-  void NoteBusy(ServerId server) { flows_[server].busy = std::chrono::steady_clock::now(); }
-  // What they get of the rate there, up to 1.
-  double ShareForOthers(ServerId server) const;
 
-  size_t running() const { return running_.size(); }
   bool idle() const { return left_chunks_ == 0; }  // but for moves between disks
   SteadyTime last_end() const { return last_end_; }
 
-  // What planned moves still do to a server, and how it is treated. A plain value.
+  // What planned moves still do to a server. A plain value.
   struct Flow {
     uint64_t in_left = 0, out_left = 0;  // bytes
-    Budget in, out;
-    Share share;
-    size_t running = 0;
-    bool moved = false;  // since the last look at its clients
-    SteadyTime busy{};   // see NoteBusy
   };
   const Flow* FlowOf(ServerId server) const;
   uint64_t left_bytes() const { return left_bytes_; }
@@ -87,7 +65,7 @@ class Mover {
 
  private:
   struct Job : ReplicaCopy {
-    uint64_t planned_bytes = 0;
+    Transfer transfer{};
     uint32_t from = 0;
     InstanceId leaves;  // none: whichever is on `from`
     bool part = false;
@@ -95,11 +73,8 @@ class Mover {
     bool obsolete = false;
     bool local() const { return from == target; }
   };
-  double ShareOf(const Flow& flow) const { return std::min(flow.share.value(), meta_share_.value()); }
-  void StartSome();
   void StartLocal();
-  bool MayBegin(ChunkId chunk, Flow& from, Flow& to);
-  void Begin(const PlannedMove& move, ServerId from, ServerId to, InstanceId leaves);
+  void Begin(const PlannedMove& move, const Transfer& transfer, InstanceId leaves);
   void Leave(uint64_t bytes, ServerId from, ServerId to);
   Task<void> Run(Job job);
   bool IsObsolete(const Job& job, const pb::ChunkRecord& record, int64_t now_ns) const;
@@ -108,11 +83,7 @@ class Mover {
   Task<Status> CarryPart(Job* job);
   void NoteMoved(const Job& job);
 
-  Background& background_;
-  Driver& driver_;
-  Journal& journal_;
   const PolicyTable& policies_;
-  Chunkservers& servers_;
   Recovery& recovery_;
   Copier& copier_;
   PartRepairer& parts_;
@@ -123,10 +94,7 @@ class Mover {
   std::vector<ServerId> by_index_;   // what the moves' indices mean
   uint64_t cause_ = 0;
   std::map<ServerId, Flow> flows_;
-  Share meta_share_;
-  std::set<ChunkId> running_;
-  uint64_t rate_ = 0;
-  bool slow_budget_ = false, slow_count_ = false;  // why something waits
+  std::set<TransferWait> waits_;  // why planned moves could not begin at the last try
   uint64_t left_bytes_ = 0, left_chunks_ = 0, moved_bytes_ = 0, moved_chunks_ = 0, failed_ = 0;
   SteadyTime last_end_{};
   std::deque<std::pair<SteadyTime, uint64_t>> samples_;  // of moved_bytes_, one a second while something moves

@@ -1,7 +1,7 @@
 #include "metaserver/balance/wishes.h"
 
-#include "metaserver/chunks/replica_list.h"
 #include "metaserver/namespace/versions.h"
+#include "metaserver/placement/replica_list.h"
 
 namespace shoal::meta {
 

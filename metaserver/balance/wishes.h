@@ -5,7 +5,7 @@
 #include <string>
 
 #include "metaserver/balance/planner.h"
-#include "metaserver/chunks/part_placement.h"
+#include "metaserver/placement/part_placement.h"
 #include "metaserver/txn/policy_table.h"
 
 namespace shoal::meta {

@@ -6,6 +6,7 @@
 #include <map>
 
 #include "metaserver/check/invariants.h"
+#include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/db/put_record.h"
 #include "metaserver/db/state_db.h"
@@ -77,8 +78,8 @@ Result<CheckResult> CheckState(leveldb::DB* db, const leveldb::Snapshot* snapsho
                                CheckProgress& progress, uint32_t hash_bits) {
   TRY_ASSIGN(auto scratch, ScratchDirectory::Make(scratch_parent, "check"));
   TRY_ASSIGN(auto sorted, StateDb::Open(scratch->path() + "/sorted", StateDb::Mode::kNew));
-  const leveldb::Snapshot* own = snapshot ? nullptr : db->GetSnapshot();
-  CheckRun run(db, snapshot ? snapshot : own, sorted->db(), progress);
+  std::optional<HeldSnapshot> own;
+  CheckRun run(db, snapshot ? snapshot : own.emplace(db).get(), sorted->db(), progress);
   run.hash_bits = hash_bits;
   Status status = ReadHead(run);
   uint64_t records = static_cast<uint64_t>(std::max<int64_t>(0, 2 * run.commit.inodes() + 4 * run.commit.chunks()));
@@ -88,7 +89,6 @@ Result<CheckResult> CheckState(leveldb::DB* db, const leveldb::Snapshot* snapsho
     run.Phase(invariant.name);
     status = invariant.check(run);
   }
-  if (own) db->ReleaseSnapshot(own);
   if (!status) return Fail(status.error());
   run.result.inodes = static_cast<uint64_t>(run.inodes);
   run.result.chunks = static_cast<uint64_t>(run.chunks);

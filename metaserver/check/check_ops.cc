@@ -1,20 +1,16 @@
 #include "metaserver/check/check_ops.h"
 
-#include <leveldb/db.h>
-#include <sys/resource.h>
-#include <unistd.h>
-
 #include <filesystem>
 #include <random>
 
 #include "common/base/log.h"
-#include "common/os/system_calls.h"
+#include "metaserver/db/held_snapshot.h"
+#include "metaserver/db/quiet_thread.h"
 
 namespace shoal::meta {
 namespace {
 
 constexpr Duration kAbandoned = 60s, kCheckTick = 5s;
-constexpr int kNice = 10;
 
 // Left by a process that was killed in a check.
 void RemoveOldScratch(const std::string& dir) {
@@ -35,7 +31,7 @@ void CheckOps::Register() {
   driver_.OnTask(pb::META_CHECK_POLL, this, &CheckOps::Poll);
   driver_.OnTask(pb::META_CHECK_STOP, this, &CheckOps::End);
   RemoveOldScratch(env_.options.data_dir);
-  pool_.Run([] { ::setpriority(PRIO_PROCESS, static_cast<id_t>(ThreadId()), kNice); });
+  pool_.Run(LowerThreadPriority);
   Arm();
 }
 
@@ -66,15 +62,12 @@ Task<Result<TxnId>> CheckOps::Begin(CallInfo, const pb::MetaCheckStartRequest&, 
 }
 
 Task<void> CheckOps::Run(std::shared_ptr<Check> check) {
-  OneShot<Result<CheckResult>> done(env_.loop);
-  const leveldb::Snapshot* snapshot = db_->GetSnapshot();
-  pool_.Run([this, snapshot, check, &done] {
-    auto result = std::make_shared<Result<CheckResult>>(
-        CheckState(db_, snapshot, env_.options.data_dir, check->progress, env_.options.dentry_hash_bits));
-    env_.loop.Post([&done, result] { done.Set(std::move(*result)); });
-  });
-  Result<CheckResult> result = co_await done;
-  db_->ReleaseSnapshot(snapshot);
+  const HeldSnapshot snapshot(db_);
+  Result<CheckResult> result;
+  auto run = [&] {
+    result = CheckState(db_, snapshot.get(), env_.options.data_dir, check->progress, env_.options.dentry_hash_bits);
+  };
+  co_await pool_.Await(env_.loop, run);
   if (result) LogInfo("the metadata was checked: {} problems", result->problems);
   check->result.emplace(std::move(result));
   check->done = true;

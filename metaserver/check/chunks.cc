@@ -5,8 +5,8 @@
 
 #include "common/erasure/stripe.h"
 #include "metaserver/check/invariants.h"
-#include "metaserver/chunks/replica_list.h"
 #include "metaserver/db/metadata_format.h"
+#include "metaserver/placement/replica_list.h"
 
 namespace shoal::meta {
 namespace {
@@ -106,13 +106,10 @@ Status CheckChunk(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk) {
 }  // namespace
 
 Status CheckChunks(CheckRun& run) {
-  Cursor<pb::ChunkRecord> chunk(run, Key(KeyKind::kChunk));
-  for (; chunk.valid(); chunk.Next()) {
-    TRY(run.Step());
+  return ForEach<pb::ChunkRecord>(run, KeyKind::kChunk, [&](const Key& key, const pb::ChunkRecord& chunk) {
     ++run.chunks;
-    TRY(CheckChunk(run, chunk.key(), chunk.record()));
-  }
-  return chunk.status();
+    return CheckChunk(run, key, chunk);
+  });
 }
 
 }  // namespace shoal::meta

@@ -7,40 +7,33 @@
 namespace shoal::meta {
 namespace {
 
-Status CheckCount(CheckRun& run, const Key& key, const pb::CopiesRun& record) {
+Status CheckChunksLeft(CheckRun& run, const Key& key, const pb::CopiesRun& record) {
   const auto chunks = static_cast<uint64_t>(CopiesStep::kChunk);
   uint64_t listed = 0;
-  Cursor<pb::CopiesLeft> left(run, Key(KeyKind::kCopiesLeft, key.number(0), chunks));
-  for (; left.valid(); left.Next()) {
-    TRY(run.Step());
+  TRY(ForEach<pb::CopiesLeft>(run, Key(KeyKind::kCopiesLeft, key.number(0), chunks), [&](const Key&, const auto&) {
     ++listed;
-  }
+    return Status();
+  }));
   if (listed != record.chunks_left()) {
     run.Mendable("copies", key, fmt::format("it counts {} chunks, but {} are listed", record.chunks_left(), listed),
                  key, CheckRun::Edit<pb::CopiesRun>([listed](pb::CopiesRun& r) { r.set_chunks_left(listed); }));
   }
-  return left.status();
+  return {};
 }
 
 }  // namespace
 
 Status CheckCopies(CheckRun& run) {
-  Cursor<pb::CopiesRun> change(run, Key(KeyKind::kCopies));
-  for (; change.valid(); change.Next()) {
-    TRY(run.Step());
-    TRY(CheckCount(run, change.key(), change.record()));
-  }
-  TRY(change.status());
-  Cursor<pb::CopiesLeft> left(run, Key(KeyKind::kCopiesLeft));
-  for (uint64_t known = 0; left.valid(); left.Next()) {
-    if (left.key().number(0) == known) continue;
-    TRY_ASSIGN(auto owner, run.Get<pb::CopiesRun>(CopiesKey(left.key().number(0))));
-    if (owner) known = left.key().number(0);
-    if (owner) continue;
-    run.Mendable("copies", left.key(), "it belongs to a change that has finished", left.key(),
-                 [](const std::string&) { return std::string(); });
-  }
-  return left.status();
+  TRY(ForEach<pb::CopiesRun>(run, KeyKind::kCopies,
+                             [&](const Key& key, const auto& change) { return CheckChunksLeft(run, key, change); }));
+  uint64_t known = 0;
+  return ForEach<pb::CopiesLeft>(run, KeyKind::kCopiesLeft, [&](const Key& key, const auto&) -> Status {
+    if (key.number(0) == known) return {};
+    TRY_ASSIGN(auto owner, run.Get<pb::CopiesRun>(CopiesKey(key.number(0))));
+    if (owner) known = key.number(0);
+    else run.Deletable("copies", key, "it belongs to a change that has finished");
+    return {};
+  });
 }
 
 }  // namespace shoal::meta

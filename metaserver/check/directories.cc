@@ -68,8 +68,8 @@ void CheckCounts(CheckRun& run, const Key& key, const pb::InodeRecord& inode, ui
 }  // namespace
 
 Status CheckDirectories(CheckRun& run) {
-  Cursor<pb::DentryBucket> entry(run, Key(KeyKind::kDentry));
-  Cursor<pb::InodeRecord> inode(run, Key(KeyKind::kInode));
+  RecordCursor<pb::DentryBucket> entry(run.reader(), KeyKind::kDentry);
+  RecordCursor<pb::InodeRecord> inode(run.reader(), KeyKind::kInode);
   while (entry.valid() || inode.valid()) {
     uint64_t id = !inode.valid() ? entry.key().number(0) : inode.key().number(0);
     if (entry.valid()) id = std::min(id, entry.key().number(0));
@@ -87,8 +87,8 @@ Status CheckDirectories(CheckRun& run) {
     if (is_directory) CheckCounts(run, inode.key(), inode.record(), entries, directories);
     if (is_inode) inode.Next();
   }
-  TRY(entry.status());
-  return inode.status();
+  TRY(entry.read_status());
+  return inode.read_status();
 }
 
 }  // namespace shoal::meta

@@ -44,7 +44,7 @@ Status CheckExtent(CheckRun& run, const Key& key, const pb::ExtentRecord& extent
   return run.AddUse(Use::kLiveExtent, extent.chunk());
 }
 
-void CheckCounts(CheckRun& run, const Key& key, const pb::InodeRecord& inode, const Map& map) {
+void CheckExtentCounts(CheckRun& run, const Key& key, const pb::InodeRecord& inode, const Map& map) {
   if (!S_ISREG(inode.mode())) {
     if (map.extents) run.Problem("extents", key, "it has chunks, but is not a regular file", kNext);
     return;
@@ -81,8 +81,8 @@ Status CheckReaped(CheckRun& run, const Key& key, uint64_t id) {
 }  // namespace
 
 Status CheckExtents(CheckRun& run) {
-  Cursor<pb::ExtentRecord> extent(run, Key(KeyKind::kExtent));
-  Cursor<pb::InodeRecord> inode(run, Key(KeyKind::kInode));
+  RecordCursor<pb::ExtentRecord> extent(run.reader(), KeyKind::kExtent);
+  RecordCursor<pb::InodeRecord> inode(run.reader(), KeyKind::kInode);
   while (extent.valid() || inode.valid()) {
     uint64_t id = !inode.valid() ? extent.key().number(0) : inode.key().number(0);
     if (extent.valid()) id = std::min(id, extent.key().number(0));
@@ -96,11 +96,11 @@ Status CheckExtents(CheckRun& run) {
       TRY(CheckExtent(run, extent.key(), extent.record(), &map));
     }
     if (!exists) continue;
-    CheckCounts(run, inode.key(), inode.record(), map);
+    CheckExtentCounts(run, inode.key(), inode.record(), map);
     inode.Next();
   }
-  TRY(extent.status());
-  return inode.status();
+  TRY(extent.read_status());
+  return inode.read_status();
 }
 
 }  // namespace shoal::meta

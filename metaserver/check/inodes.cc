@@ -8,7 +8,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr int kMaxDepth = 100000;
+constexpr int kMaxAncestors = 100000;
 
 bool IsKnownType(uint32_t mode) {
   return S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode) || S_ISFIFO(mode) || S_ISSOCK(mode) || S_ISCHR(mode) ||
@@ -32,7 +32,7 @@ Status CheckParents(CheckRun& run, const Key& key, const pb::InodeRecord& inode)
       run.Problem("parents", key, fmt::format("its parent directory, inode {:x}, was removed", at), kNext);
       return {};
     }
-    if (at == key.number(0) || depth > kMaxDepth) {
+    if (at == key.number(0) || depth > kMaxAncestors) {
       run.Problem("parents", key, "the directory is its own descendant", kNext);
       return {};
     }
@@ -84,16 +84,14 @@ Status CheckInode(CheckRun& run, const Key& key, const pb::InodeRecord& inode) {
 
 Status CheckInodes(CheckRun& run) {
   bool root = false;
-  Cursor<pb::InodeRecord> inode(run, Key(KeyKind::kInode));
-  for (; inode.valid(); inode.Next()) {
-    TRY(run.Step());
-    root |= inode.key().number(0) == kRootInode.value;
+  TRY(ForEach<pb::InodeRecord>(run, KeyKind::kInode, [&](const Key& key, const pb::InodeRecord& inode) {
+    root |= key.number(0) == kRootInode.value;
     ++run.inodes;
-    if (S_ISREG(inode.record().mode())) run.file_bytes += static_cast<int64_t>(inode.record().size());
-    TRY(CheckInode(run, inode.key(), inode.record()));
-  }
+    if (S_ISREG(inode.mode())) run.file_bytes += static_cast<int64_t>(inode.size());
+    return CheckInode(run, key, inode);
+  }));
   if (!root) run.Problem("inodes", InodeKey(kRootInode), "there is no root directory", "restore a backup");
-  return inode.status();
+  return {};
 }
 
 }  // namespace shoal::meta

@@ -50,7 +50,7 @@ void CheckFile(CheckRun& run, const Key& key, const pb::InodeRecord& inode, cons
                CheckRun::Edit<pb::InodeRecord>([count](pb::InodeRecord& r) { r.set_nlink(count); }));
 }
 
-void CheckDirectory(CheckRun& run, const Key& key, const pb::InodeRecord& inode, const Names& names) {
+void CheckDirectoryLinks(CheckRun& run, const Key& key, const pb::InodeRecord& inode, const Names& names) {
   bool root = key.number(0) == kRootInode.value;
   uint64_t wanted = root || inode.nlink() == 0 ? 0 : 1;
   if (names.count != wanted) {
@@ -66,36 +66,36 @@ void CheckDirectory(CheckRun& run, const Key& key, const pb::InodeRecord& inode,
 }  // namespace
 
 Status CheckLinks(CheckRun& run) {
-  NameCursor name(run);
-  Cursor<pb::InodeRecord> inode(run, Key(KeyKind::kInode));
+  RecordCursor<pb::DentryRecord> name = run.SortedNames();
+  RecordCursor<pb::InodeRecord> inode(run.reader(), KeyKind::kInode);
   while (name.valid() || inode.valid()) {
     TRY(run.Step());
-    uint64_t id = !inode.valid() ? name.name().inode.value : inode.key().number(0);
-    if (name.valid()) id = std::min(id, name.name().inode.value);
+    uint64_t id = !inode.valid() ? name.key().number(0) : inode.key().number(0);
+    if (name.valid()) id = std::min(id, name.key().number(0));
     bool exists = inode.valid() && inode.key().number(0) == id;
     Names names;
-    for (; name.valid() && name.name().inode.value == id; name.Next()) {
+    for (; name.valid() && name.key().number(0) == id; name.Next()) {
       ++names.count;
-      names.parent = name.name().parent;
+      names.parent = InodeId(name.key().number(1));
       if (names.parents.size() <= kMostParents) names.parents.push_back(names.parent.value);
-      Key where = DentryKey(name.name().parent, name.name().cookie & ~uint64_t{0xff});
+      Key where = DentryKey(names.parent, name.key().number(2) & ~uint64_t{0xff});
       if (!exists) {
         run.Problem("links", where, fmt::format("an entry refers to inode {:x}, which does not exist", id),
                     "restore a backup, or delete the entry if the file is not needed");
-      } else if (name.name().type != (inode.record().mode() & S_IFMT)) {
+      } else if (name.record().type() != (inode.record().mode() & S_IFMT)) {
         run.Problem("links", where, fmt::format("an entry's type differs from that of inode {:x}", id), kNext);
       }
     }
     if (!exists) continue;
     if (S_ISDIR(inode.record().mode())) {
-      CheckDirectory(run, inode.key(), inode.record(), names);
+      CheckDirectoryLinks(run, inode.key(), inode.record(), names);
     } else {
       CheckFile(run, inode.key(), inode.record(), names);
     }
     inode.Next();
   }
   TRY(name.status());
-  return inode.status();
+  return inode.read_status();
 }
 
 }  // namespace shoal::meta

@@ -9,7 +9,6 @@
 #include "common/proto/mode.pb.h"
 #include "common/proto/policy.pb.h"
 #include "metaserver/check/invariants.h"
-#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 namespace {
@@ -66,26 +65,23 @@ const std::map<KeyKind, Form>& Forms() {
   return forms;
 }
 
-std::string Hex(const leveldb::Slice& bytes) {
+std::string KeyInHex(std::string_view bytes) {
   std::string text;
-  for (size_t i = 0; i < std::min<size_t>(bytes.size(), 40); ++i)
-    text += fmt::format("{:02x}", static_cast<uint8_t>(bytes[i]));
+  for (char byte : bytes.substr(0, 40)) text += fmt::format("{:02x}", static_cast<uint8_t>(byte));
   return text;
 }
 
-void CheckRecord(CheckRun& run, const leveldb::Slice& bytes, const leveldb::Slice& value) {
-  Key key = Key::FromBytes({bytes.data(), bytes.size()});
+void CheckRecord(CheckRun& run, const Key& key, std::string_view bytes, std::string_view value) {
   auto form = key.empty() ? Forms().end() : Forms().find(key.kind());
   Key head(key.empty() ? KeyKind::kCommit : key.kind());
-  bool known = form != Forms().end() && form->second.numbers == key.numbers() &&
-               bytes.starts_with({head.view().data(), Key::kHead});
+  bool known = form != Forms().end() && form->second.numbers == key.numbers() && bytes.starts_with(head.view());
   if (!known) {
-    run.Problem("records", Key(), fmt::format("this version does not know the key {}", Hex(bytes)),
+    run.Problem("records", Key(), fmt::format("this version does not know the key {}", KeyInHex(bytes)),
                 "if a newer version of Shoal was used before, use that one; else restore a backup");
     return;
   }
   std::unique_ptr<Message> record(form->second.prototype->New());
-  if (!record->ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+  if (!ParseRecord(key, value, record.get())) {
     run.Problem("records", key, "its record can't be parsed", kNext);
     run.incomplete = true;
   }
@@ -94,13 +90,13 @@ void CheckRecord(CheckRun& run, const leveldb::Slice& bytes, const leveldb::Slic
 }  // namespace
 
 Status CheckRecords(CheckRun& run) {
-  std::unique_ptr<leveldb::Iterator> it(run.db()->NewIterator(Verified(run.snapshot(), false)));
-  for (it->SeekToFirst(); it->Valid(); it->Next()) {
+  Cursor cursor(run.reader(), ScanRange());
+  for (; cursor.valid(); cursor.Next()) {
     TRY(run.Step());
-    CheckRecord(run, it->key(), it->value());
+    CheckRecord(run, cursor.key(), cursor.key_bytes(), cursor.value());
   }
-  if (it->status().ok()) return {};
-  run.Problem("records", Key(), "a part of the metadata can't be read: " + it->status().ToString(), kNext);
+  if (cursor.status()) return {};
+  run.Problem("records", Key(), "a part of the metadata can't be read: " + cursor.db_status().ToString(), kNext);
   run.unreadable = true;
   return {};
 }

@@ -33,8 +33,7 @@ Status CheckBackrefs(CheckRun& run) {
     TRY_ASSIGN(const auto chunk, run.Get<pb::ChunkRecord>(ChunkKey(ChunkId(key.number(0)))));
     TRY_ASSIGN(const auto extent, run.Get<pb::ExtentRecord>(ExtentKey(InodeId(key.number(1)), key.number(2))));
     if (!extent || extent->chunk() != key.number(0)) {
-      run.Mendable("references", key, "the file does not use the chunk there", key,
-                   [](const std::string&) { return std::string(); });
+      run.Deletable("references", key, "the file does not use the chunk there");
     } else if (chunk && chunk->references() == 0) {
       run.Problem("references", key, "the chunk is not marked as shared, so it may have been overwritten", kNext);
     }
@@ -48,8 +47,7 @@ Status CheckUnfinishedCopies(CheckRun& run) {
       run.Problem("ids", key, "its number was never allocated, and may be used again", kNext);
     TRY_ASSIGN(const auto chunk, run.Get<pb::ChunkRecord>(ChunkKey(ChunkId(key.number(0)))));
     if (chunk) {
-      run.Mendable("drops", key, "the chunk is in use, but the next start would delete its replicas", key,
-                   [](const std::string&) { return std::string(); });
+      run.Deletable("drops", key, "the chunk is in use, but the next start would delete its replicas");
     }
     return {};
   });

@@ -10,21 +10,8 @@ namespace shoal::meta {
 namespace {
 
 const size_t kKept = TestCap<size_t>(1000);  // findings and mends; beyond that they are counted only
-constexpr uint64_t kUses = UINT64_MAX;       // begins their keys in the scratch database, behind the names
-
-std::string BigEndian(std::initializer_list<uint64_t> numbers) {
-  std::string bytes;
-  for (uint64_t n : numbers) {
-    for (int shift = 56; shift >= 0; shift -= 8) bytes.push_back(static_cast<char>(n >> shift));
-  }
-  return bytes;
-}
-
-uint64_t NumberAt(const leveldb::Slice& bytes, size_t index) {
-  uint64_t n = 0;
-  for (size_t i = 0; i < 8; ++i) n = n << 8 | static_cast<uint8_t>(bytes[8 * index + i]);
-  return n;
-}
+// The kinds of keys in the scratch database.
+constexpr KeyKind kScratchName = KeyKind::kDentry, kScratchUse = KeyKind::kBackref;
 
 }  // namespace
 
@@ -50,12 +37,23 @@ void CheckRun::Mendable(const char* check, const Key& where, std::string what, c
   finding->set_next("stop the metaserver, then run: shoal meta check --dir DIR --mend");
 }
 
-Status CheckRun::AddName(InodeId inode, InodeId parent, uint64_t cookie, uint32_t type) {
-  leveldb::Status put =
-      scratch_->Put(leveldb::WriteOptions(), BigEndian({inode.value, parent.value, cookie}), BigEndian({type}));
+void CheckRun::Deletable(const char* check, const Key& key, std::string what) {
+  Mendable(check, key, std::move(what), key, [](const std::string&) { return std::string(); });
+}
+
+Status CheckRun::PutScratch(const Key& key, const std::string& value) {
+  leveldb::Status put = scratch_->Put(leveldb::WriteOptions(), SliceOf(key), value);
   if (!put.ok()) return Fail(ErrorCode::kIo, "writing temporary data of the check: " + put.ToString());
   return {};
 }
+
+Status CheckRun::AddName(InodeId inode, InodeId parent, uint64_t cookie, uint32_t type) {
+  pb::DentryRecord name;
+  name.set_type(type);
+  return PutScratch(Key(kScratchName, inode.value, parent.value, cookie), name.SerializeAsString());
+}
+
+RecordCursor<pb::DentryRecord> CheckRun::SortedNames() const { return {scratch(), kScratchName}; }
 
 void CheckRun::NeedFeature(const char* feature, const Key& where) {
   if (!needed_features_.insert(feature).second || std::ranges::count(cluster.features(), std::string(feature)) > 0)
@@ -65,41 +63,14 @@ void CheckRun::NeedFeature(const char* feature, const Key& where) {
 }
 
 Status CheckRun::AddUse(Use use, uint64_t id) {
-  leveldb::Status put =
-      scratch_->Put(leveldb::WriteOptions(), BigEndian({kUses, static_cast<uint64_t>(use), id, uses_++}), "");
-  if (!put.ok()) return Fail(ErrorCode::kIo, "writing temporary data of the check: " + put.ToString());
-  return {};
+  return PutScratch(Key(kScratchUse, static_cast<uint64_t>(use), id, uses_++), "");
 }
 
 Result<uint64_t> UseCounts::Of(Use use, uint64_t id) {
-  const std::string prefix = BigEndian({kUses, static_cast<uint64_t>(use), id});
   uint64_t count = 0;
-  for (it_->Seek(prefix); it_->Valid() && it_->key().starts_with(prefix); it_->Next()) ++count;
-  if (it_->status().ok()) return count;
-  return Fail(ErrorCode::kIo, "reading temporary data of the check: " + it_->status().ToString());
-}
-
-bool NameCursor::valid() const { return it_->Valid() && !it_->value().empty(); }
-
-NameCursor::NameCursor(CheckRun& run) : it_(run.scratch()->NewIterator(leveldb::ReadOptions())) {
-  it_->SeekToFirst();
-  Load();
-}
-
-void NameCursor::Next() {
-  it_->Next();
-  Load();
-}
-
-void NameCursor::Load() {
-  if (!valid()) return;
-  name_ = {InodeId(NumberAt(it_->key(), 0)), InodeId(NumberAt(it_->key(), 1)), NumberAt(it_->key(), 2),
-           static_cast<uint32_t>(NumberAt(it_->value(), 0))};
-}
-
-Status NameCursor::status() const {
-  if (it_->status().ok()) return {};
-  return Fail(ErrorCode::kIo, "reading temporary data of the check: " + it_->status().ToString());
+  for (cursor_.Seek(Key(kScratchUse, static_cast<uint64_t>(use), id)); cursor_.valid(); cursor_.Next()) ++count;
+  if (cursor_.db_status().ok()) return count;
+  return Fail(ErrorCode::kIo, "reading temporary data of the check: " + cursor_.db_status().ToString());
 }
 
 bool IdWasGiven(const CheckRun& run, uint64_t id, uint64_t bound) {

@@ -15,10 +15,7 @@
 #include "common/base/result.h"
 #include "common/proto/admin.pb.h"
 #include "common/proto/record.pb.h"
-#include "metaserver/db/keys.h"
-#include "metaserver/db/slice.h"
-#include "metaserver/db/store.h"
-#include "metaserver/db/verified.h"
+#include "metaserver/db/cursor.h"
 
 namespace shoal::meta {
 
@@ -49,36 +46,8 @@ struct CheckResult {
   uint64_t inodes = 0, names = 0, chunks = 0, replicas = 0;
 };
 
-class CheckRun;
-
 // What refers to a chunk or an inode that counts it.
 enum class Use : uint64_t { kLiveExtent, kPastExtent, kRemovedName };
-
-// All records of one kind (or of one kind and first number), in the order of their keys. A record that can't be parsed
-// is passed over: CheckRecords tells of it. One thread; the run outlives it.
-template <typename T>
-class Cursor {
- public:
-  Cursor(CheckRun& run, const Key& prefix);
-  bool valid() const { return valid_; }
-  const Key& key() const { return key_; }
-  const T& record() const { return record_; }
-  void Next();
-  // To the first record from `key` on. With ascending keys, deleted records are passed only once.
-  void Seek(const Key& key);
-  // Whether it has come to an end because of an error.
-  Status status() const;
-
- private:
-  void Load();
-  CheckRun& run_;
-  std::unique_ptr<leveldb::Iterator> it_;
-  std::string end_;
-  Key passed_;  // there is no record between this and key_
-  Key key_;
-  T record_;
-  bool valid_ = false;
-};
 
 // One check of one state. Reads through a snapshot; what has to be sorted in another order goes through a LevelDB in a
 // scratch directory, so that memory is bounded. Owner: CheckState; one thread.
@@ -87,21 +56,22 @@ class CheckRun {
   CheckRun(leveldb::DB* db, const leveldb::Snapshot* snapshot, leveldb::DB* scratch, CheckProgress& progress)
       : db_(db), snapshot_(snapshot), scratch_(scratch), progress_(progress) {}
 
-  // Null: there is none. One that can't be parsed counts as none.
+  // Null: there is none. One that can't be parsed counts as none, as it does for cursors: CheckRecords reports it, so
+  // the other invariants ask only for read_status().
   template <typename T>
   Result<std::optional<T>> Get(const Key& key) {
-    std::string value;
-    leveldb::Status status = db_->Get(Verified(snapshot_), SliceOf(key), &value);
+    TRY_ASSIGN(const auto value, (DbReader{db_, snapshot_}.FindBytes(key)));
     T record;
-    if (status.IsNotFound() || (status.ok() && !record.ParseFromString(value))) return std::optional<T>();
-    if (!status.ok()) return Fail(ErrorCode::kIo, "reading " + key.ToString() + ": " + status.ToString());
-    return std::optional<T>(std::move(record));
+    if (!value || !record.ParseFromString(*value)) return std::nullopt;
+    return record;
   }
 
   // One more problem. `check`: the name of the invariant; `next`: what to do about it.
   void Problem(const char* check, const Key& where, std::string what, const char* next);
   // One that is mended by a change of the record there.
   void Mendable(const char* check, const Key& where, std::string what, const Key& key, Mend mend);
+  // One that is mended by deleting the record there.
+  void Deletable(const char* check, const Key& key, std::string what);
   // A mend that sets a field.
   template <typename T>
   static Mend Edit(std::function<void(T&)> edit) {
@@ -130,15 +100,15 @@ class CheckRun {
   }
   void Phase(const char* name) { progress_.phase.store(name); }
 
-  // Names sorted by the inode that they name.
+  // For SortedNames.
   Status AddName(InodeId inode, InodeId parent, uint64_t cookie, uint32_t type);
+  // The keys have the numbers inode, parent and cookie; the records have the type.
+  RecordCursor<pb::DentryRecord> SortedNames() const;
   // For UseCounts.
   Status AddUse(Use use, uint64_t id);
 
-  leveldb::DB* db() { return db_; }
-  leveldb::DB* scratch() { return scratch_; }
-  const leveldb::Snapshot* snapshot() { return snapshot_; }
-  CheckProgress& progress() { return progress_; }
+  DbReader reader() const { return {.db = db_, .snapshot = snapshot_, .fill_cache = false}; }  // for cursors
+  DbReader scratch() const { return {scratch_}; }
 
   // The head records, read before the invariants.
   pb::ClusterRecord cluster;
@@ -161,6 +131,7 @@ class CheckRun {
 
  private:
   pb::MetaFinding* Note(const char* check, const Key& where, std::string what);
+  Status PutScratch(const Key& key, const std::string& value);
   leveldb::DB* db_;
   const leveldb::Snapshot* snapshot_;
   leveldb::DB* scratch_;
@@ -169,87 +140,25 @@ class CheckRun {
   std::set<std::string> needed_features_;
 };
 
-// A name in the scratch database. A plain value.
-struct SortedName {
-  InodeId inode, parent;
-  uint64_t cookie = 0;
-  uint32_t type = 0;
-};
-
-// The names in the order of the inodes that they name. One thread.
-class NameCursor {
- public:
-  explicit NameCursor(CheckRun& run);
-  bool valid() const;
-  const SortedName& name() const { return name_; }
-  void Next();
-  Status status() const;
-
- private:
-  void Load();
-  std::unique_ptr<leveldb::Iterator> it_;
-  SortedName name_;
-};
-
 // Counts the uses that were added before it was made. One thread.
 class UseCounts {
  public:
-  explicit UseCounts(CheckRun& run) : it_(run.scratch()->NewIterator(leveldb::ReadOptions())) {}
+  explicit UseCounts(CheckRun& run) : cursor_(run.scratch()) {}
   Result<uint64_t> Of(Use use, uint64_t id);
 
  private:
-  std::unique_ptr<leveldb::Iterator> it_;
+  Cursor cursor_;
 };
 
-// Calls `each` with the key and record of all of a kind, until it fails.
-template <typename T, typename Each>
-Status ForEach(CheckRun& run, KeyKind kind, Each each) {
-  Cursor<T> cursor(run, Key(kind));
+// Calls `each` for the records of a range that can be parsed, until it fails.
+template <typename T>
+Status ForEach(CheckRun& run, const ScanRange& range, FunctionRef<Status(const Key&, const T&)> each) {
+  RecordCursor<T> cursor(run.reader(), range);
   for (; cursor.valid(); cursor.Next()) {
     TRY(run.Step());
     TRY(each(cursor.key(), cursor.record()));
   }
-  return cursor.status();
-}
-
-// ---- Cursor ----
-
-template <typename T>
-Cursor<T>::Cursor(CheckRun& run, const Key& prefix) : run_(run), end_(prefix.PrefixEnd().view()) {
-  it_.reset(run.db()->NewIterator(Verified(run.snapshot(), false)));
-  it_->Seek(SliceOf(prefix));
-  Load();
-}
-
-template <typename T>
-void Cursor<T>::Seek(const Key& key) {
-  if (passed_ < key && !(valid_ && key_ < key)) return;
-  passed_ = key;
-  it_->Seek(SliceOf(key));
-  Load();
-}
-
-template <typename T>
-void Cursor<T>::Next() {
-  passed_ = key_;
-  it_->Next();
-  Load();
-}
-
-template <typename T>
-void Cursor<T>::Load() {
-  for (; it_->Valid() && it_->key().compare(end_) < 0; it_->Next()) {
-    key_ = Key::FromBytes({it_->key().data(), it_->key().size()});
-    valid_ = !key_.empty() && record_.ParseFromArray(it_->value().data(), static_cast<int>(it_->value().size()));
-    if (valid_) return;
-  }
-  valid_ = false;
-}
-
-template <typename T>
-Status Cursor<T>::status() const {
-  if (it_->status().ok()) return {};
-  return Fail(ErrorCode::kCorrupt, "reading the metadata: " + it_->status().ToString());
+  return cursor.read_status();
 }
 
 // What an inode id (or another number with an incarnation in its top bits) must lie below.

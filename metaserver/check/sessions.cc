@@ -4,23 +4,16 @@
 namespace shoal::meta {
 
 Status CheckSessions(CheckRun& run) {
-  Cursor<pb::SlotRecord> slot(run, Key(KeyKind::kSlot));
-  for (; slot.valid(); slot.Next()) {
-    TRY(run.Step());
-    TRY_ASSIGN(auto session, run.Get<pb::SessionRecord>(SessionKey(SessionId(slot.key().number(0)))));
-    if (session && !session->lapsed()) continue;
-    run.Mendable("slots", slot.key(), "its session has ended", slot.key(),
-                 [](const std::string&) { return std::string(); });
-  }
-  TRY(slot.status());
-  Cursor<pb::SessionRecord> session(run, Key(KeyKind::kSession));
-  for (; session.valid(); session.Next()) {
-    TRY(run.Step());
-    if (IdWasGiven(run, session.key().number(0), run.ids.session())) continue;
-    run.Problem("ids", session.key(), "its number was never allocated, and may be used again",
-                "restore a backup, or report a bug with this output");
-  }
-  return session.status();
+  TRY(ForEach<pb::SlotRecord>(run, KeyKind::kSlot, [&](const Key& key, const auto&) -> Status {
+    TRY_ASSIGN(auto session, run.Get<pb::SessionRecord>(SessionKey(SessionId(key.number(0)))));
+    if (!session || session->lapsed()) run.Deletable("slots", key, "its session has ended");
+    return {};
+  }));
+  return ForEach<pb::SessionRecord>(run, KeyKind::kSession, [&](const Key& key, const auto&) {
+    if (!IdWasGiven(run, key.number(0), run.ids.session()))
+      run.Problem("ids", key, "its number was never allocated, and may be used again", kNext);
+    return Status();
+  });
 }
 
 }  // namespace shoal::meta

@@ -38,10 +38,10 @@ struct SnapshotTally {
 template <typename T>
 struct VersionCursors {
   VersionCursors(CheckRun& run, KeyKind of)
-      : kind(of), live(run, Key(of)), lists(run, Key(VersionsKey(Key(of, 0)).kind())) {}
+      : kind(of), live(run.reader(), of), lists(run.reader(), VersionsKey(Key(of, 0)).kind()) {}
   KeyKind kind;
-  Cursor<T> live;
-  Cursor<pb::VersionList> lists;
+  RecordCursor<T> live;
+  RecordCursor<pb::VersionList> lists;
 };
 
 class SnapshotTrees {
@@ -157,8 +157,8 @@ class SnapshotTrees {
         }
       }
     }
-    TRY(of.live.status());
-    return of.lists.status();
+    TRY(of.live.read_status());
+    return of.lists.read_status();
   }
 
   void ExpectZero(const SnapshotTally& tally, uint64_t id, const char* what) {

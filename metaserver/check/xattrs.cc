@@ -4,20 +4,15 @@
 namespace shoal::meta {
 
 Status CheckXattrs(CheckRun& run) {
-  Cursor<pb::XattrsRecord> xattrs(run, Key(KeyKind::kXattrs));
-  for (; xattrs.valid(); xattrs.Next()) {
-    TRY(run.Step());
-    TRY_ASSIGN(auto inode, run.Get<pb::InodeRecord>(InodeKey(InodeId(xattrs.key().number(0)))));
-    if (inode) continue;
-    TRY_ASSIGN(auto past, run.Get<pb::VersionList>(VersionsKey(InodeKey(InodeId(xattrs.key().number(0))))));
-    if (past) {
-      run.Problem("xattrs", xattrs.key(), "its inode is left only in snapshots, which may need it", kNext);
-      continue;
-    }
-    run.Mendable("xattrs", xattrs.key(), "there is no such inode", xattrs.key(),
-                 [](const std::string&) { return std::string(); });
-  }
-  return xattrs.status();
+  return ForEach<pb::XattrsRecord>(run, KeyKind::kXattrs, [&](const Key& key, const auto&) -> Status {
+    const Key inode_key = InodeKey(InodeId(key.number(0)));
+    TRY_ASSIGN(auto inode, run.Get<pb::InodeRecord>(inode_key));
+    if (inode) return {};
+    TRY_ASSIGN(auto past, run.Get<pb::VersionList>(VersionsKey(inode_key)));
+    if (past) run.Problem("xattrs", key, "its inode is left only in snapshots, which may need it", kNext);
+    else run.Deletable("xattrs", key, "there is no such inode");
+    return {};
+  });
 }
 
 }  // namespace shoal::meta

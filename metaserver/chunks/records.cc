@@ -1,12 +1,12 @@
 #include "metaserver/chunks/records.h"
 
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/damage.h"
+#include "metaserver/chunks/kept.h"
 #include "metaserver/chunks/retired.h"
-#include "metaserver/chunks/room.h"
-#include "metaserver/chunks/unknown.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/viewers.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/registry/room.h"
 
 namespace shoal::meta {
 

@@ -7,6 +7,7 @@
 #include <span>
 #include <vector>
 
+#include "metaserver/namespace/storage.h"
 #include "metaserver/txn/file_system.h"
 #include "metaserver/txn/view.h"
 
@@ -73,11 +74,6 @@ Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);
 void NoteChanged(View& view, ChunkId chunk, const pb::ChunkRecord& record);
 // The chunk counts as cold from now on. That is no write, so its retired replicas stay current.
 void DeclareCold(pb::ChunkRecord* record);
-
-// How many copies the new chunks of a file get. `default_copies`: the root's.
-inline uint32_t CopiesOf(const pb::InodeRecord& inode, uint32_t default_copies) {
-  return std::max(1u, inode.copies() ? inode.copies() : default_copies);
-}
 
 // A file of before a restore may have bytes behind its end that were written after the backup.
 inline bool HasOldTail(const Life& life, InodeId id, const pb::InodeRecord& inode) {

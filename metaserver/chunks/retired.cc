@@ -5,9 +5,9 @@
 #include <algorithm>
 
 #include "common/base/printable.h"
-#include "metaserver/chunks/damage.h"
 #include "metaserver/chunks/records.h"
-#include "metaserver/chunks/room.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/registry/room.h"
 
 namespace shoal::meta {
 namespace {

@@ -1,8 +1,8 @@
 // Retired pieces: a chunk's record lists the replicas and parts that have left it, until their files are deleted.
 #pragma once
 
-#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/retention.h"
+#include "metaserver/registry/chunkservers.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 #include <leveldb/cache.h>
 #include <leveldb/db.h>
-#include <leveldb/filter_policy.h>
 #include <leveldb/write_batch.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -17,6 +16,7 @@
 #include "common/base/printable.h"
 #include "common/base/uuid.h"
 #include "metaserver/db/advice.h"
+#include "metaserver/db/cursor.h"
 #include "metaserver/db/keys.h"
 #include "metaserver/db/log_check.h"
 #include "metaserver/db/manifest.h"
@@ -29,7 +29,6 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kBlockCache = 64 << 20;
-constexpr int kBloomBits = 10;
 
 // LevelDB keeps no errno, only the C library's text of it. For a lock of the same process it has words of its own.
 bool IsErrno(const leveldb::Status& status, int error) {
@@ -145,18 +144,9 @@ Status Database::CheckMark(const MetaServerOptions& options) const {
 }
 
 Status Database::OpenLevelDb(size_t write_buffer_bytes, bool create) {
-  filter_.reset(leveldb::NewBloomFilterPolicy(kBloomBits));
   cache_.reset(leveldb::NewLRUCache(kBlockCache));
-  leveldb::Options options;
+  leveldb::Options options = LevelDbOptions(log_, cache_.get(), write_buffer_bytes);
   options.create_if_missing = create;
-  options.paranoid_checks = true;
-  options.env = log_.env();
-  options.write_buffer_size = write_buffer_bytes;
-  options.max_file_size = 8 << 20;
-  options.max_open_files = TablesToKeepOpen();
-  options.block_cache = cache_.get();
-  options.filter_policy = filter_.get();
-  options.compression = leveldb::kNoCompression;
   leveldb::DB* db = nullptr;
   leveldb::Status status = leveldb::DB::Open(options, dir_, &db);
   if (db) db_ = damage_.Watch(std::unique_ptr<leveldb::DB>(db));
@@ -186,10 +176,9 @@ Status Database::SetHasStandbys(bool has_standbys) {
 }
 
 Result<bool> Database::Empty() {
-  std::unique_ptr<leveldb::Iterator> it(db_->NewIterator(Verified()));
-  it->SeekToFirst();
-  TRY(Translate(it->status(), dir_));
-  return !it->Valid();
+  const Cursor first({db_.get()}, ScanRange());
+  TRY(Translate(first.db_status(), dir_));
+  return !first.valid();
 }
 
 Status Database::CreateFileSystem(const MetaServerOptions& options) {

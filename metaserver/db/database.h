@@ -17,7 +17,6 @@
 namespace leveldb {
 class Cache;
 class DB;
-class FilterPolicy;
 }  // namespace leveldb
 
 namespace shoal::meta {
@@ -58,7 +57,6 @@ class Database {
   LogTracker log_;
   DamageWatch damage_;
   std::unique_ptr<DurableMark> mark_;
-  std::unique_ptr<const leveldb::FilterPolicy> filter_;
   std::unique_ptr<leveldb::Cache> cache_;
   std::unique_ptr<leveldb::DB> db_;
   pb::ClusterRecord cluster_;

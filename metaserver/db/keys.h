@@ -64,7 +64,7 @@ enum class KeyKind : uint8_t {
   kPastExtent = 0x5b,
 };
 
-// What is left to do for a change of the number of copies (chunks/set_copies.h). On disk, too.
+// What is left to do for a change of the number of copies (transfers/set_copies.h). On disk, too.
 enum class CopiesStep : uint64_t {
   kDirectory = 0,  // the inode's entries have to be gone through
   kFile = 1,       // the inode's extents have to be
@@ -138,6 +138,15 @@ class Key {
   }
   std::array<uint8_t, kMax> bytes_{};
   uint8_t size_ = 0;
+};
+
+// The keys from `first` to before `end`; by default all. An empty `end` is no bound. A plain value.
+struct ScanRange {
+  ScanRange() = default;
+  ScanRange(const Key& from, const Key& to) : first(from), end(to) {}
+  ScanRange(const Key& prefix) : ScanRange(prefix, prefix.PrefixEnd()) {}  // NOLINT(google-explicit-constructor)
+  ScanRange(KeyKind kind) : ScanRange(Key(kind)) {}                        // NOLINT(google-explicit-constructor)
+  Key first, end;
 };
 
 // Hash of a Key for unordered containers. A plain value.

@@ -11,27 +11,18 @@
 #include "common/os/files.h"
 #include "common/proto/record.pb.h"
 #include "metaserver/db/advice.h"
+#include "metaserver/db/db_reader.h"
 #include "metaserver/db/log_reader.h"
 #include "metaserver/db/manifest.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/state_db.h"
-#include "metaserver/db/verified.h"
 
 namespace shoal::meta {
 namespace {
 
-Result<std::string> ReadAll(Files& files, const std::string& path) {
-  TRY_ASSIGN(auto file, files.Open(path, Files::Mode::kRead));
-  TRY_ASSIGN(uint64_t size, file->Size());
-  std::string bytes(size, '\0');
-  TRY_ASSIGN(size_t n, file->Read(0, {reinterpret_cast<uint8_t*>(bytes.data()), bytes.size()}));
-  bytes.resize(n);
-  return bytes;
-}
-
 // Keeps what is cut off beside the file, and cuts.
 Status CutFile(Files& files, const std::string& path, size_t keep) {
-  TRY_ASSIGN(const std::string whole, ReadAll(files, path));
+  TRY_ASSIGN(const std::string whole, ReadSmallFile(files, path, SIZE_MAX));
   const std::string_view bytes = std::string_view(whole).substr(keep);
   const std::string kept = path + ".cut";
   if (Status gone = files.Unlink(kept); !gone && gone.error().code != ErrorCode::kNotFound) return gone;
@@ -105,11 +96,8 @@ Result<uint64_t> TxnOfTables(const std::string& dir, StateFiles files) {
   pb::CommitRecord commit;
   {
     TRY_ASSIGN(auto tables, StateDb::OpenCopy(dir, scratch, files, StateDb::Part::kTables));
-    std::string value;
-    const Key key = CommitKey();
-    leveldb::Status read = tables->db()->Get(Verified(), SliceOf(key), &value);
-    bool good = read.IsNotFound() || (read.ok() && commit.ParseFromString(value));
-    if (!good) return Fail(ErrorCode::kCorrupt, dir + " has no readable commit record; " + HowToRestore(dir));
+    if (!DbReader{tables->db()}.Find(CommitKey(), &commit))
+      return Fail(ErrorCode::kCorrupt, dir + " has no readable commit record; " + HowToRestore(dir));
   }
   TRY(RemoveTree(*files.files, scratch));
   return commit.txn();
@@ -128,7 +116,7 @@ Status CheckLogs(const std::string& dir, StateFiles state) {
   const LogFile* bad = nullptr;
   size_t keep = 0;
   for (const LogFile& log : logs) {
-    TRY_ASSIGN(std::string bytes, ReadAll(files, log.path));
+    TRY_ASSIGN(std::string bytes, ReadSmallFile(files, log.path, SIZE_MAX));
     // An older log was synced before anything was written to this one.
     if (bad && !bytes.empty()) return Fail(Damaged(bad->path, fmt::format("at byte {}", keep)));
     TRY(CheckBeginning(manifest, log, bytes));

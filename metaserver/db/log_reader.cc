@@ -9,8 +9,8 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kBlock = 32768;
-constexpr size_t kHeader = 7;
+constexpr size_t kLogBlock = 32768;
+constexpr size_t kLogHeader = 7;
 constexpr int kFull = 1, kFirst = 2, kMiddle = 3, kLast = 4;
 
 }  // namespace
@@ -23,24 +23,24 @@ void LogReader::Damage(size_t at) {
 
 LogReader::Piece LogReader::NextPiece(int* type, std::string_view* data) {
   while (true) {
-    size_t left = kBlock - position_ % kBlock;
-    if (left < kHeader) {
+    size_t left = kLogBlock - position_ % kLogBlock;
+    if (left < kLogHeader) {
       position_ += left;  // the trailer of a block
       continue;
     }
-    if (position_ + kHeader > bytes_.size()) return Piece::kEnd;
+    if (position_ + kLogHeader > bytes_.size()) return Piece::kEnd;
     const char* header = bytes_.data() + position_;
     size_t length = static_cast<uint8_t>(header[4]) | static_cast<size_t>(static_cast<uint8_t>(header[5])) << 8;
     *type = static_cast<uint8_t>(header[6]);
-    const bool fits = kHeader + length <= left;
-    if (fits && position_ + kHeader + length > bytes_.size()) return Piece::kEnd;  // cut short by the end
+    const bool fits = kLogHeader + length <= left;
+    if (fits && position_ + kLogHeader + length > bytes_.size()) return Piece::kEnd;  // cut short by the end
     if (!fits || *type < kFull || *type > kLast ||
         Fixed32(header) != MaskedCrc(bytes_.substr(position_ + 6, 1 + length))) {
       position_ += left;
       return Piece::kBad;
     }
-    *data = bytes_.substr(position_ + kHeader, length);
-    position_ += kHeader + length;
+    *data = bytes_.substr(position_ + kLogHeader, length);
+    position_ += kLogHeader + length;
     return Piece::kGood;
   }
 }
@@ -58,8 +58,8 @@ bool LogReader::NextRaw(std::string_view* record) {
   bool inside = false;
   while (true) {
     // The place of the next piece, behind a block's trailer.
-    size_t left = kBlock - position_ % kBlock;
-    size_t at = left < kHeader ? position_ + left : position_;
+    size_t left = kLogBlock - position_ % kLogBlock;
+    size_t at = left < kLogHeader ? position_ + left : position_;
     if (!inside) record_start_ = at;
     int type = 0;
     std::string_view data;

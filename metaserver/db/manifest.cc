@@ -56,13 +56,13 @@ bool ApplyEdit(std::string_view edit, Manifest* manifest, uint64_t* sequence) {
 }
 
 // LevelDB's files in a directory. A plain value.
-struct Found {
+struct FoundFiles {
   std::set<uint64_t> tables, logs;
   std::vector<std::string> manifests;
 };
 
-Found Sort(const std::vector<std::string>& names) {
-  Found found;
+FoundFiles Sort(const std::vector<std::string>& names) {
+  FoundFiles found;
   for (const std::string& name : names) {
     if (name.starts_with(kManifest)) found.manifests.push_back(name);
     uint64_t number = 0;
@@ -76,7 +76,7 @@ Found Sort(const std::vector<std::string>& names) {
 }
 
 // What the manifest names and is not there.
-std::vector<std::string> Missing(const Manifest& manifest, const Found& found) {
+std::vector<std::string> Missing(const Manifest& manifest, const FoundFiles& found) {
   std::vector<std::string> missing;
   for (const auto& [number, keys] : manifest.tables) {
     if (!found.tables.contains(number)) missing.push_back(fmt::format("{:06}.ldb", number));
@@ -88,7 +88,8 @@ std::vector<std::string> Missing(const Manifest& manifest, const Found& found) {
 }
 
 // CURRENT is missing or says nothing.
-std::unexpected<Error> NoCurrent(Files& files, const std::string& dir, const Found& found, const std::string& what) {
+std::unexpected<Error> NoCurrent(Files& files, const std::string& dir, const FoundFiles& found,
+                                 const std::string& what) {
   std::string next = "put it back, or " + HowToRestore(dir);
   if (found.manifests.size() == 1) {
     const std::string& name = found.manifests[0];
@@ -103,11 +104,7 @@ std::unexpected<Error> NoCurrent(Files& files, const std::string& dir, const Fou
 }  // namespace
 
 Result<Manifest> ReadManifest(Files& files, const std::string& path) {
-  TRY_ASSIGN(auto file, files.Open(path, Files::Mode::kRead));
-  TRY_ASSIGN(uint64_t size, file->Size());
-  std::string bytes(size, '\0');
-  TRY_ASSIGN(size_t n, file->Read(0, {reinterpret_cast<uint8_t*>(bytes.data()), bytes.size()}));
-  bytes.resize(n);
+  TRY_ASSIGN(const std::string bytes, ReadSmallFile(files, path, SIZE_MAX));
   Manifest manifest{.path = path};
   LogReader reader(bytes);
   std::string_view edit;
@@ -150,7 +147,7 @@ Result<bool> CheckFiles(Files& files, const std::string& dir) {
   TRY_ASSIGN(bool there, files.Exists(dir));
   if (!there) return false;
   TRY_ASSIGN(std::vector<std::string> names, files.List(dir));
-  const Found found = Sort(names);
+  const FoundFiles found = Sort(names);
   Result<std::string> path = CurrentManifest(files, dir);
   if (!path && path.error().code != ErrorCode::kNotFound && path.error().code != ErrorCode::kCorrupt)
     return Fail(path.error());

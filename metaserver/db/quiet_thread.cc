@@ -12,9 +12,11 @@ constexpr int kQuietNice = 10;
 
 }  // namespace
 
+void LowerThreadPriority() { ::setpriority(PRIO_PROCESS, static_cast<id_t>(ThreadId()), kQuietNice); }
+
 void QuietThread::Start(std::function<void()> run) {
   thread_ = std::thread([run = std::move(run)] {
-    ::setpriority(PRIO_PROCESS, static_cast<id_t>(ThreadId()), kQuietNice);
+    LowerThreadPriority();
     run();
   });
 }

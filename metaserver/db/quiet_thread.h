@@ -10,6 +10,9 @@
 
 namespace shoal::meta {
 
+// Of the calling thread, for good: for background work beside requests.
+void LowerThreadPriority();
+
 // A thread with low priority, which can be told to end while it rests. Start and Stop are called on plain threads, all
 // else on the thread itself. Owner: whose work it does.
 class QuietThread {

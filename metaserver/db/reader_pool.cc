@@ -18,6 +18,15 @@ void ReaderPool::Run(std::move_only_function<void()> job) {
   work_.notify_one();
 }
 
+Task<void> ReaderPool::Await(EventLoop& loop, FunctionRef<void()> job) {
+  OneShot<bool> done(loop);
+  Run([&loop, job, &done] {
+    job();
+    loop.Post([&done] { done.Set(true); });
+  });
+  co_await done;
+}
+
 void ReaderPool::Stop() {
   {
     std::lock_guard lock(mutex_);

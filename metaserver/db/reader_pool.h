@@ -8,6 +8,9 @@
 #include <thread>
 #include <vector>
 
+#include "common/base/event_loop.h"
+#include "common/base/function_ref.h"
+
 namespace shoal::meta {
 
 // Runs jobs in the order given, on a fixed number of threads. Owner: the Store. Run is called on any thread; Stop
@@ -17,6 +20,8 @@ class ReaderPool {
   explicit ReaderPool(int threads);
   ~ReaderPool();
   void Run(std::move_only_function<void()> job);
+  // Runs `job`, and goes on on `loop`, which is the caller's.
+  Task<void> Await(EventLoop& loop, FunctionRef<void()> job);
   void Stop();
 
  private:

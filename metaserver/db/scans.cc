@@ -11,10 +11,7 @@ void NumberPage::Merge(const NumberPage& other) {
 }
 
 Task<Result<NumberPage>> ScanNumbers(Store& store, Key first, size_t limit, bool past) {
-  Store::ScanOptions options;
-  options.start = first;
-  options.end = Key(first.kind(), first.number(0)).PrefixEnd();
-  options.max_records = limit;
+  auto options = Store::ScanOptions::Of({first, Key(first.kind(), first.number(0)).PrefixEnd()}, limit);
   CO_TRY_ASSIGN(const Store::ScanResult found, co_await store.Scan(std::move(options)));
   NumberPage page;
   for (const ScannedRecord& record : found.records) page.numbers.insert(record.key.number(1));
@@ -27,9 +24,7 @@ Task<Result<NumberPage>> ScanNumbers(Store& store, Key first, size_t limit, bool
 }
 
 Task<Status> ScanAll(Store& store, KeyKind kind, FunctionRef<Status(const ScannedRecord&)> each) {
-  Store::ScanOptions options;
-  options.start = Key(kind);
-  options.end = options.start.PrefixEnd();
+  auto options = Store::ScanOptions::Of(Key(kind));
   while (!options.start.empty()) {
     CO_TRY_ASSIGN(const Store::ScanResult page, co_await store.Scan(options));
     for (const ScannedRecord& record : page.records) {

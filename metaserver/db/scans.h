@@ -4,7 +4,7 @@
 #include <set>
 
 #include "common/base/function_ref.h"
-#include "metaserver/db/store.h"
+#include "metaserver/db/db_reader.h"
 
 namespace shoal::meta {
 
@@ -29,8 +29,8 @@ Task<Status> ScanAll(Store& store, KeyKind kind, FunctionRef<Status(const Scanne
 template <typename T>
 Result<T> ParseScanned(const ScannedRecord& scanned) {
   T record;
-  if (record.ParseFromString(scanned.value)) return record;
-  return Fail(ErrorCode::kCorrupt, scanned.key.ToString() + " can't be parsed; run 'shoal meta check'");
+  TRY(ParseRecord(scanned.key, scanned.value, &record));
+  return record;
 }
 
 // Gives all records of a kind to `table->Follow`.

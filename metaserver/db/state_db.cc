@@ -19,7 +19,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr size_t kWriteBuffer = 16 << 20, kBlockCache = 32 << 20;
+constexpr size_t kWriteBuffer = 16 << 20, kToolBlockCache = 32 << 20;
 constexpr int kBloomBits = 10;
 constexpr size_t kCopyPiece = 1 << 20;
 
@@ -53,7 +53,7 @@ Status FillGaps(Files& files, const std::string& db) {
   return {};
 }
 
-void Replace(std::string* text, const std::string& what, const std::string& with) {
+void ReplaceText(std::string* text, const std::string& what, const std::string& with) {
   for (size_t at = 0; (at = text->find(what, at)) != std::string::npos; at += with.size()) {
     text->replace(at, what.size(), with);
   }
@@ -61,8 +61,8 @@ void Replace(std::string* text, const std::string& what, const std::string& with
 
 // Of the copy scratch/db, which nobody knows, as if it were the original.
 Error InOriginal(Error error, const std::string& scratch, const std::string& original) {
-  Replace(&error.message, scratch + "/db", original);
-  Replace(&error.message, scratch, original.substr(0, original.rfind('/')));
+  ReplaceText(&error.message, scratch + "/db", original);
+  ReplaceText(&error.message, scratch, original.substr(0, original.rfind('/')));
   return error;
 }
 
@@ -79,23 +79,28 @@ ScratchDirectory::~ScratchDirectory() {
   fs::remove_all(path_, ignored);
 }
 
+leveldb::Options LevelDbOptions(LogTracker& log, leveldb::Cache* cache, size_t write_buffer_bytes) {
+  static const leveldb::FilterPolicy* const filter = leveldb::NewBloomFilterPolicy(kBloomBits);
+  leveldb::Options options;
+  options.paranoid_checks = true;
+  options.env = log.env();
+  options.write_buffer_size = write_buffer_bytes;
+  options.max_file_size = 8 << 20;
+  options.max_open_files = TablesToKeepOpen();
+  options.block_cache = cache;
+  options.filter_policy = filter;
+  options.compression = leveldb::kNoCompression;
+  return options;
+}
+
 StateDb::StateDb(const std::string& dir, StateFiles files) : log_(dir, files) {}
 StateDb::~StateDb() = default;
 
 Result<std::unique_ptr<StateDb>> StateDb::Open(const std::string& dir, Mode mode, StateFiles files) {
   std::unique_ptr<StateDb> state(new StateDb(dir, files));
-  state->filter_.reset(leveldb::NewBloomFilterPolicy(kBloomBits));
-  state->cache_.reset(leveldb::NewLRUCache(kBlockCache));
-  leveldb::Options options;
+  state->cache_.reset(leveldb::NewLRUCache(kToolBlockCache));
+  leveldb::Options options = LevelDbOptions(state->log_, state->cache_.get(), kWriteBuffer);
   options.create_if_missing = options.error_if_exists = mode == Mode::kNew;
-  options.paranoid_checks = true;
-  options.env = state->log_.env();
-  options.write_buffer_size = kWriteBuffer;
-  options.max_file_size = 8 << 20;
-  options.max_open_files = TablesToKeepOpen();
-  options.block_cache = state->cache_.get();
-  options.filter_policy = state->filter_.get();
-  options.compression = leveldb::kNoCompression;
   leveldb::DB* db = nullptr;
   leveldb::Status opened = leveldb::DB::Open(options, dir, &db);
   state->db_.reset(db);

@@ -11,8 +11,8 @@
 namespace leveldb {
 class Cache;
 class DB;
-class FilterPolicy;
 class WriteBatch;
+struct Options;
 }  // namespace leveldb
 
 namespace shoal::meta {
@@ -52,10 +52,12 @@ class StateDb {
  private:
   StateDb(const std::string& dir, StateFiles files);
   LogTracker log_;
-  std::unique_ptr<const leveldb::FilterPolicy> filter_;
   std::unique_ptr<leveldb::Cache> cache_;
   std::unique_ptr<leveldb::DB> db_;
 };
+
+// What servers and tools open a database with. `log` and `cache` outlive it.
+leveldb::Options LevelDbOptions(LogTracker& log, leveldb::Cache* cache, size_t write_buffer_bytes);
 
 // The lock that a metaserver holds on its directory. kBusy: one runs there.
 Result<std::unique_ptr<DiskFile>> LockStateDirectory(const std::string& dir, Files& files = RealFiles());

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <optional>
 
+#include "metaserver/db/cursor.h"
+#include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/meta_env.h"
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/db/slice.h"
@@ -270,23 +272,22 @@ std::vector<ScannedRecord> Store::Overlay(const Key& start, const Key& end) cons
 namespace {
 
 // One scan on a pool thread: LevelDB's snapshot, with the overlay's records in place of its own.
-Result<Store::ScanResult> RunScan(leveldb::DB* db, const leveldb::Snapshot* snapshot, const Store::ScanOptions& options,
+Result<Store::ScanResult> RunScan(const DbReader& reader, const Store::ScanOptions& options,
                                   std::vector<ScannedRecord>& overlay) {
-  std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(snapshot)));
+  Cursor cursor(reader, {options.start, options.end});
   Store::ScanResult result;
   size_t bytes = 0, steps = 0, next = 0;
-  it->Seek(SliceOf(options.start));
   while (true) {
-    bool from_db = it->Valid() && ViewOf(it->key()) < options.end.view();
+    bool from_db = cursor.valid();
     bool from_overlay = next < overlay.size();
     if (!from_db && !from_overlay) break;
     if (from_db && from_overlay) {
-      int order = ViewOf(it->key()).compare(overlay[next].key.view());
+      int order = cursor.key_bytes().compare(overlay[next].key.view());
       from_overlay = order >= 0;
-      if (order == 0) it->Next();  // the overlay's is newer
+      if (order == 0) cursor.Next();  // the overlay's is newer
       from_db = order < 0;
     }
-    Key key = from_overlay ? overlay[next].key : Key::FromBytes(ViewOf(it->key()));
+    Key key = from_overlay ? overlay[next].key : cursor.key();
     // Without a filter, an empty result must mean an empty range.
     if ((options.filter && ++steps > options.max_steps) || result.records.size() >= options.max_records ||
         bytes >= options.max_bytes) {
@@ -299,37 +300,30 @@ Result<Store::ScanResult> RunScan(leveldb::DB* db, const leveldb::Snapshot* snap
       bytes += record.value.size();
       result.records.push_back(std::move(record));
     } else {
-      std::string_view value = ViewOf(it->value());
+      std::string_view value = cursor.value();
       if (!options.filter || options.filter(key, value)) {
         bytes += value.size();
         result.records.push_back({key, std::string(value)});
       }
-      it->Next();
+      cursor.Next();
     }
   }
-  if (!it->status().ok()) return Fail(ErrorCode::kIo, "scanning metadata: " + it->status().ToString());
+  TRY(cursor.status());
   return result;
 }
 
 }  // namespace
 
 Task<Result<Store::ScanResult>> Store::Scan(ScanOptions options) {
-  struct Job {
-    Job(EventLoop& loop, ScanOptions o) : options(std::move(o)), done(loop) {}
-    ScanOptions options;
-    std::vector<ScannedRecord> overlay;
-    const leveldb::Snapshot* snapshot = nullptr;
-    OneShot<Result<ScanResult>> done;
+  std::vector<ScannedRecord> overlay = Overlay(options.start, options.end);
+  std::optional<HeldSnapshot> snapshot(std::in_place, db_);
+  Result<ScanResult> result;
+  auto scan = [&] {
+    result = RunScan({db_, snapshot->get()}, options, overlay);
+    snapshot.reset();  // takes LevelDB's lock
   };
-  auto job = std::make_shared<Job>(loop_, std::move(options));
-  job->overlay = Overlay(job->options.start, job->options.end);
-  job->snapshot = db_->GetSnapshot();
-  pool_->Run([this, job] {
-    auto result = std::make_shared<Result<ScanResult>>(RunScan(db_, job->snapshot, job->options, job->overlay));
-    db_->ReleaseSnapshot(job->snapshot);
-    loop_.Post([job, result] { job->done.Set(std::move(*result)); });
-  });
-  co_return co_await job->done;
+  co_await pool_->Await(loop_, scan);
+  co_return result;
 }
 
 }  // namespace shoal::meta

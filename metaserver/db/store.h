@@ -95,8 +95,12 @@ class Store {
   // empty) is called on a pool thread and says which are wanted. At most `max_steps` records are looked at; the
   // scan goes on from `next` when that is not empty.
   struct ScanOptions {
+    static constexpr size_t kPage = 1000;
+    static ScanOptions Of(const ScanRange& range, size_t max_records = kPage) {
+      return {range.first, range.end, max_records};
+    }
     Key start, end;
-    size_t max_records = 1000;
+    size_t max_records = kPage;
     size_t max_steps = 100000;
     size_t max_bytes = 1 << 20;
     std::function<bool(const Key&, std::string_view)> filter;
@@ -107,7 +111,6 @@ class Store {
   };
   Task<Result<ScanResult>> Scan(ScanOptions options);
 
-  size_t cached_bytes() const { return bytes_; }
   size_t cached_records() const { return entries_.size(); }
   void DropCacheForTest();  // everything that is not pinned; and from now on ReadCached finds nothing
 

@@ -1,9 +1,6 @@
 // WalkThread: a thread for long reads of the database.
 #pragma once
 
-#include <functional>
-
-#include "common/base/event_loop.h"
 #include "metaserver/db/reader_pool.h"
 
 namespace leveldb {
@@ -19,7 +16,7 @@ class WalkThread {
   explicit WalkThread(EventLoop& loop) : loop_(loop) {}
   void UseDatabase(leveldb::DB* db) { db_ = db; }
   // Runs `job` there, with LevelDB as far as it is logged.
-  Task<void> Run(std::function<void(leveldb::DB*)> job);
+  Task<void> Run(FunctionRef<void(leveldb::DB*)> job);
 
  private:
   EventLoop& loop_;

@@ -31,9 +31,7 @@ Task<Status> FindNames(Store& store, InodeId parent, NameByInode* names) {
   Key next(KeyKind::kDentry, parent.value);
   Key end = next.PrefixEnd();
   while (!next.empty() && left > 0) {
-    Store::ScanOptions options;
-    options.start = next;
-    options.end = end;
+    auto options = Store::ScanOptions::Of({next, end});
     options.filter = [names, &left](const Key&, std::string_view value) {
       pb::DentryBucket bucket;
       if (!bucket.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;

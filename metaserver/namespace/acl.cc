@@ -36,7 +36,7 @@ std::string ValueOf(const Entries& entries) {
   return value.append(reinterpret_cast<const char*>(entries.data()), entries.size() * sizeof(Entry));
 }
 
-const Entry* Find(const Entries& entries, uint16_t tag) {
+const Entry* FindTag(const Entries& entries, uint16_t tag) {
   for (const Entry& entry : entries) {
     if (entry.tag == tag) return &entry;
   }
@@ -44,11 +44,11 @@ const Entry* Find(const Entries& entries, uint16_t tag) {
 }
 
 // The group bits of the mode are the mask's, if there is one.
-uint16_t GroupTag(const Entries& entries) { return Find(entries, kMask) ? kMask : kGroupObj; }
+uint16_t GroupTag(const Entries& entries) { return FindTag(entries, kMask) ? kMask : kGroupObj; }
 
 uint32_t ModeOf(const Entries& entries) {
-  return uint32_t{Find(entries, kUserObj)->permissions} << 6 |
-         uint32_t{Find(entries, GroupTag(entries))->permissions} << 3 | Find(entries, kOther)->permissions;
+  return uint32_t{FindTag(entries, kUserObj)->permissions} << 6 |
+         uint32_t{FindTag(entries, GroupTag(entries))->permissions} << 3 | FindTag(entries, kOther)->permissions;
 }
 
 // Takes away what the mode does not give, or sets just that.
@@ -91,8 +91,8 @@ Status CheckAcl(std::string_view value) {
     named |= has_id;
     last = entry.tag;
   }
-  if (!Find(entries, kUserObj) || !Find(entries, kGroupObj) || !Find(entries, kOther) ||
-      (named && !Find(entries, kMask))) {
+  if (!FindTag(entries, kUserObj) || !FindTag(entries, kGroupObj) || !FindTag(entries, kOther) ||
+      (named && !FindTag(entries, kMask))) {
     return Fail(ErrorCode::kInvalidArgument, "the ACL lacks an entry for the owner, the group, others, or the mask");
   }
   return {};
@@ -100,7 +100,7 @@ Status CheckAcl(std::string_view value) {
 
 bool AclGrants(const pb::Caller& caller, const pb::InodeRecord& inode, uint32_t wanted) {
   const Entries entries = Parse(inode.access_acl());
-  const Entry* mask = Find(entries, kMask);
+  const Entry* mask = FindTag(entries, kMask);
   const uint32_t most = mask ? mask->permissions : 7;
   bool member = false;
   for (const Entry& entry : entries) {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/base/log.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/db/store.h"
 #include "metaserver/namespace/dentry.h"
 #include "metaserver/txn/driver.h"
@@ -26,8 +27,7 @@ struct Name {
 Result<std::vector<Name>> NamesOf(const std::vector<ScannedRecord>& buckets) {
   std::vector<Name> names;
   for (const ScannedRecord& record : buckets) {
-    pb::DentryBucket bucket;
-    if (!bucket.ParseFromString(record.value)) return Fail(ErrorCode::kCorrupt, record.key.ToString());
+    TRY_ASSIGN(const auto bucket, ParseScanned<pb::DentryBucket>(record));
     for (const pb::DentryRecord& entry : bucket.entries()) {
       if (entry.type() != S_IFDIR)
         names.push_back({InodeId(record.key.number(0)), InodeId(entry.inode()), entry.name()});
@@ -90,10 +90,7 @@ Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store) {
   CO_TRY(co_await driver.Execute(look));
   if (known) co_return Status();
   LogInfo("looking for the directories of files that an earlier version has made");
-  Store::ScanOptions options;
-  options.start = Key(KeyKind::kDentry);
-  options.end = options.start.PrefixEnd();
-  options.max_records = kBucketsAtOnce;
+  auto options = Store::ScanOptions::Of(KeyKind::kDentry, kBucketsAtOnce);
   while (!options.start.empty()) {
     CO_TRY_ASSIGN(Store::ScanResult page, co_await store.Scan(options));
     CO_TRY_ASSIGN(const std::vector<Name> names, NamesOf(page.records));

@@ -11,5 +11,9 @@ namespace shoal::meta {
 
 // What "a/b" is, from the root; the caller must be allowed to look there.
 Result<InodeId> ResolvePath(View& view, std::string_view path);
+// What a request names: `inode`, or else `path`.
+inline Result<InodeId> ResolveTarget(View& view, uint64_t inode, std::string_view path) {
+  return inode ? InodeId(inode) : ResolvePath(view, path);
+}
 
 }  // namespace shoal::meta

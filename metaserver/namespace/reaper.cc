@@ -16,7 +16,7 @@ namespace {
 const size_t kMaxQueue = TestCap<size_t>(20000, 2);  // inodes kept in memory; the rest is read again from the store
 constexpr size_t kExtentsPerBatch = 16;              // each changes up to 16 keys
 constexpr size_t kInodesPerBatch = 16;
-constexpr Duration kRetry = 1s;
+constexpr Duration kReapRetry = 1s;
 
 }  // namespace
 
@@ -74,17 +74,14 @@ Task<void> Reaper::Work() {
     if (!done && !stop_) {
       LogWarning("deleting the chunks of removed files: {}; retrying", ToString(done.error()));
       more_in_store_ = true;
-      co_await env_.loop.Sleep(kRetry);
+      co_await env_.loop.Sleep(kReapRetry);
     }
   }
 }
 
 Task<Status> Reaper::Refill() {
   more_in_store_ = false;
-  Store::ScanOptions options;
-  options.start = Key(KeyKind::kReap);
-  options.end = options.start.PrefixEnd();
-  options.max_records = kMaxQueue / 2;
+  auto options = Store::ScanOptions::Of(KeyKind::kReap, kMaxQueue / 2);
   CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(std::move(options)));
   for (const ScannedRecord& record : page.records) queue_.push_back(InodeId(record.key.number(0)));
   if (!page.next.empty()) more_in_store_ = true;
@@ -132,10 +129,7 @@ Task<Status> Reaper::DropSmall(std::vector<InodeId> inodes, std::vector<InodeId>
 }
 
 Task<Status> Reaper::DropLarge(InodeId inode) {
-  Store::ScanOptions options;
-  options.start = Key(KeyKind::kExtent, inode.value);
-  options.end = options.start.PrefixEnd();
-  options.max_records = kExtentsPerBatch;
+  auto options = Store::ScanOptions::Of(Key(KeyKind::kExtent, inode.value), kExtentsPerBatch);
   while (!stop_) {
     CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
     auto run = [this, inode, &page](View& view) -> Status {

@@ -2,11 +2,20 @@
 
 #include <sys/stat.h>
 
+#include "common/base/limits.h"
 #include "metaserver/namespace/ancestors.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/gates.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/namespace/storage.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/namespace/versions.h"
+#include "metaserver/namespace/viewers.h"
 
 namespace shoal::meta {
 namespace {
+
+constexpr uint64_t kSampledChunks = 16;
 
 // None: the trash is off there.
 Result<InodeId> TrashAreaOf(View& view, InodeId directory) {
@@ -29,7 +38,7 @@ InodeId LongerKept(const AreaTable& areas, InodeId area, InodeId earlier) {
 
 }  // namespace
 
-Status KeepInTrash(View& view, InodeId directory, std::string_view name, InodeId id, bool replaced) {
+Status KeepInTrash(View& view, InodeId directory, std::string_view name, InodeId id, const pb::UnlinkRequest* removal) {
   if (!view.areas().uses_trash()) return {};
   TRY_ASSIGN(const pb::InodeRecord* parent, view.GetBefore<pb::InodeRecord>(InodeKey(directory)));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
@@ -37,6 +46,8 @@ Status KeepInTrash(View& view, InodeId directory, std::string_view name, InodeId
   // A directory stays as long as the names that it had, or nobody could find those.
   area = LongerKept(view.areas(), area, InodeId(inode->trash().area()));
   if (!area) return {};
+  Gates gates;
+  TRY(AddGates(view, directory, kRead | kExecute, kRootInode, &gates));
 
   pb::TrashState* state = view.MutableInode(id)->mutable_trash();
   state->set_names(state->names() + 1);
@@ -51,11 +62,33 @@ Status KeepInTrash(View& view, InodeId directory, std::string_view name, InodeId
   removed->set_uid(view.caller().uid());
   if (S_ISREG(inode->mode()) && inode->nlink() == 1) removed->set_bytes(inode->size());
   removed->set_directory_mtime_ns(parent->mtime_ns());
-  removed->set_replaced(replaced);
+  removed->set_replaced(!removal);
+  if (removal && removal->has_remover()) *removed->mutable_remover() = removal->remover();
+  removed->mutable_gates()->Swap(&gates);
+  *removed->mutable_directory_storage() = StorageOf(view, *parent);
   pb::TrashRecord* trash = view.MutableArea(area)->mutable_trash();
   trash->set_names(trash->names() + 1);
   trash->set_bytes(trash->bytes() + removed->bytes());
   return {};
+}
+
+Result<uint64_t> BytesFreedFromTrash(View& view, InodeId id) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode || !S_ISREG(inode->mode()) || !inode->trash().dormant() || inode->trash().names() > 1) return 0;
+  if (!view.areas().shares_chunks()) return AllocatedBytes(*inode);
+  const uint64_t chunks = inode->size() / kChunkSize + 1, samples = std::min(chunks, kSampledChunks);
+  uint64_t all = 0, own = 0;
+  for (uint64_t i = 0; i < samples; ++i) {
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, i * chunks / samples));
+    if (!extent) continue;
+    TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
+    TRY_ASSIGN(const bool kept, IsKeptBySnapshot(view, id, *extent));
+    const uint64_t bytes = chunk ? HeldBytes(*chunk) : 0;
+    all += bytes;
+    if (!kept && chunk && chunk->references() <= 1) own += bytes;
+  }
+  const double share = all ? static_cast<double>(own) / static_cast<double>(all) : 1;
+  return static_cast<uint64_t>(share * static_cast<double>(AllocatedBytes(*inode)));
 }
 
 Status DropFromTrash(View& view, const Key& key) {

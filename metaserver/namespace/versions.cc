@@ -6,18 +6,11 @@
 
 #include "common/base/limits.h"
 #include "metaserver/db/versioned.h"
+#include "metaserver/namespace/editors.h"
 #include "metaserver/namespace/viewers.h"
 
 namespace shoal::meta {
 namespace {
-
-constexpr int kMostEditors = 4;
-
-void FillEditor(const View& view, pb::Editor* editor) {
-  editor->set_uid(view.actor()->uid());
-  editor->set_since(view.areas().last_snapshot() + 1);
-  editor->set_time_ns(view.now_ns());
-}
 
 Status CountHeld(View& view, const pb::ExtentRecord& extent, uint64_t from, uint64_t to) {
   TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent.chunk())));
@@ -63,20 +56,23 @@ Status KeepFormerAreas(View& view, InodeId id, const pb::InodeRecord& before, pb
   return {};
 }
 
-bool IsEdit(View& view, InodeId id, const pb::InodeRecord& before, const pb::InodeRecord& now) {
-  if (!S_ISDIR(now.mode())) return now.change() != before.change();
-  return now.mode() != before.mode() || now.uid() != before.uid() || now.gid() != before.gid() ||
-         now.access_acl() != before.access_acl() || now.default_acl() != before.default_acl() ||
-         view.Changes(XattrsKey(id));
-}
-
-void AddEditor(const View& view, pb::InodeRecord* inode) {
-  auto* editors = inode->mutable_editors();
-  auto own =
-      std::find_if(editors->begin(), editors->end(), [&](const auto& e) { return e.uid() == view.actor()->uid(); });
-  if (own == editors->end() && editors->size() == kMostEditors) own = editors->begin();
-  if (own != editors->end()) editors->erase(own);
-  FillEditor(view, editors->Add());
+// What undo needs of a deleted directory: its area, and its last editor for EditorsOf. In every version, since any of
+// them may be the last to go.
+Status KeepRemovedDirectory(View& view, InodeId id, const pb::InodeRecord& before) {
+  const Area* area = before.is_area() ? view.areas().Find(id) : nullptr;
+  const auto& editors = before.former_editors();
+  if (!area && editors.empty()) return {};
+  const Key key = VersionsKey(InodeKey(id));
+  TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(key));
+  if (!list) return {};
+  const auto since = [](const pb::FormerEditor& one) { return one.editor().since(); };
+  for (pb::VersionList::Version& version : *view.Mutable<pb::VersionList>(key)->mutable_versions()) {
+    if (!editors.empty()) *version.mutable_ended_by() = std::ranges::max_element(editors, {}, since)->editor();
+    if (!area) continue;
+    *version.mutable_removed_area()->mutable_settings() = area->record;
+    version.mutable_removed_area()->set_change(before.change());
+  }
+  return {};
 }
 
 // Editors save a file by replacing its name. For undo it counts who removes the name after that.
@@ -97,16 +93,21 @@ Status KeepVersion(View& view, const Key& key, T* now) {
     if (before) {
       TRY(KeepFormerAreas(view, id, *before, now));
     }
-    if (now && view.actor() && (!before || IsEdit(view, id, *before, *now))) AddEditor(view, now);
+    if (now && view.actor()) NoteEdit(view, id, before, now);
   }
   if constexpr (std::is_same_v<T, pb::DentryBucket>) {
-    if (now && view.actor()) FillEditor(view, now->mutable_editor());
+    if (now && view.actor()) NoteNaming(view, before, now);
+    if (view.actor()) {
+      TRY(PassOnEditors(view, key, before, now));
+    }
   }
   // It is higher only in the batch that records a snapshot (PauseScope::KeepUnsealed).
   if (now) now->set_since(std::max(now->since(), view.areas().last_snapshot() + 1));
   if (!before) return {};
   TRY(KeepPast(view, key, *before));
-  return key.kind() == KeyKind::kDentry && !now && view.actor() ? NoteRemover(view, key) : Status();
+  if (now) return {};
+  if constexpr (std::is_same_v<T, pb::InodeRecord>) return KeepRemovedDirectory(view, InodeId(key.number(0)), *before);
+  return key.kind() == KeyKind::kDentry && view.actor() ? NoteRemover(view, key) : Status();
 }
 
 template <typename T>

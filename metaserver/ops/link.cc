@@ -5,10 +5,12 @@
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/parents.h"
+#include "metaserver/namespace/storage.h"
 #include "metaserver/namespace/unlinked.h"
 #include "metaserver/namespace/usage.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
+#include "metaserver/txn/chunk_hooks.h"
 
 namespace shoal::meta {
 namespace {
@@ -44,6 +46,14 @@ Status Link(const Namespace& ns, View& view, const pb::LinkRequest& request, pb:
   TouchParent(view, parent, 1);
   const bool first = inode->nlink() == 0;
   if (first) NoOrphan(view, id);
+  // While it has other names, it only gains copies, and not over a number of its own.
+  TRY_ASSIGN(const pb::InodeRecord* home, view.GetInode(first ? id : InodeId(inode->parent())));
+  pb::Storage former = StorageOf(view, home ? *home : *inode);
+  const pb::Storage wanted = StorageOf(view, *view.MutableInode(parent));
+  if (!first) former.set_policy(wanted.policy());
+  if (first || wanted.copies() > former.copies()) {
+    TRY(ns.chunks.Arrive(view, id, parent, former));
+  }
   pb::InodeRecord* changed = view.MutableInode(id);
   first ? changed->set_parent(parent.value) : AddParent(changed, parent);
   changed->clear_linkable();

@@ -104,8 +104,13 @@ Status TellExtents(const Namespace& ns, View& view, InodeId id, const pb::InodeR
 
 Result<NewInode> MakeInode(View& view, InodeId parent_id, const pb::InodeRecord& parent, uint32_t mode, uint32_t umask,
                            InodeId chosen) {
+  TRY_ASSIGN(const InodeId id, view.NewInodeId(chosen));
+  return MakeInodeAs(view, id, parent_id, parent, mode, umask);
+}
+
+NewInode MakeInodeAs(View& view, InodeId id, InodeId parent_id, const pb::InodeRecord& parent, uint32_t mode,
+                     uint32_t umask) {
   const pb::Caller& caller = view.caller();
-  TRY_ASSIGN(InodeId id, view.NewInodeId(chosen));
   const ParentDirectory directory{.ownership = {parent.mode(), parent.uid(), parent.gid()},
                                   .copies = parent.copies(),
                                   .is_root = parent_id == kRootInode,

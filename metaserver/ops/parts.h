@@ -54,6 +54,9 @@ struct NewInode {
 };
 Result<NewInode> MakeInode(View& view, InodeId parent_id, const pb::InodeRecord& parent, uint32_t mode, uint32_t umask,
                            InodeId chosen = {});
+// The same under a number that has no record.
+NewInode MakeInodeAs(View& view, InodeId id, InodeId parent_id, const pb::InodeRecord& parent, uint32_t mode,
+                     uint32_t umask);
 // Names it: entry, the parent's count, times and (a directory's) nlink. FindDentry found nothing there.
 Status NameInode(View& view, InodeId parent, std::string_view name, const NewInode& inode);
 // The parent's record after an entry was added (+1), removed (-1) or replaced (0).

@@ -131,10 +131,9 @@ Task<Result<TxnId>> ReadDir(const Namespace& ns, const pb::ReadDirRequest& reque
 
   const uint32_t max_entries = std::clamp<uint32_t>(request.max_entries(), 1, kMaxEntries);
   const size_t max_bytes = std::clamp<size_t>(request.max_bytes(), 512, kMaxBytes);
-  Store::ScanOptions options;
-  options.start = DentryKey(InodeId(request.inode()), request.cookie() & ~uint64_t{0xff});
-  options.end = Key(KeyKind::kDentry, request.inode()).PrefixEnd();
-  options.max_records = max_entries + 1;
+  auto options = Store::ScanOptions::Of({DentryKey(InodeId(request.inode()), request.cookie() & ~uint64_t{0xff}),
+                                         Key(KeyKind::kDentry, request.inode()).PrefixEnd()},
+                                        max_entries + 1);
   options.max_bytes = max_bytes;
   const TxnId submitted = ns.commit.submitted();
   size_t bytes = 0;

@@ -65,6 +65,7 @@ Status RemoveNames(const Namespace& ns, View& view, InodeId directory, std::span
   }
   pb::UnlinkRequest request;
   request.set_parent(directory.value);
+  request.mutable_remover()->set_process(view.session().value);
   for (const pb::DirEntry& entry : names) {
     request.set_name(entry.name());
     request.set_inode(expected ? expected : entry.inode());

@@ -4,6 +4,7 @@
 #include "common/base/fault_point.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/parents.h"
+#include "metaserver/namespace/storage.h"
 #include "metaserver/namespace/trash.h"
 #include "metaserver/namespace/unlinked.h"
 #include "metaserver/namespace/usage.h"
@@ -11,6 +12,7 @@
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/chunk_hooks.h"
 
 namespace shoal::meta {
 namespace {
@@ -133,7 +135,7 @@ Status Replace(const Namespace& ns, View& view, const Move& move, bool whiteout,
     if (!move.target_is_directory() && move.target_record->nlink() <= 1) {
       TRY(view.WaitWhileBusy(move.target.inode));
     }
-    TRY(KeepInTrash(view, move.to, move.new_name, move.target.inode, true));
+    TRY(KeepInTrash(view, move.to, move.new_name, move.target.inode, nullptr));
     ReplaceDentry(view, move.to, move.new_name, move.source.inode, move.source.type);
   } else {
     TRY(AddDentry(view, move.to, move.new_name, move.source.inode, move.source.type));
@@ -183,8 +185,10 @@ Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request,
   // Two names of one file: nothing happens, by POSIX.
   if (move.target && move.target.inode == move.source.inode) return {};
   TRY(CheckPermissions(ns, view, move, flags));
+  const pb::Storage left = StorageOf(view, *move.from_record), entered = StorageOf(view, *move.to_record);
   if (flags & kExchange) {
     Exchange(view, move);
+    TRY(ns.chunks.Arrive(view, move.target.inode, move.from, entered));
     TRY(CheckCounted(view, move.target.inode, move.to, move.from));
     response.set_replaced_inode(move.target.inode.value);
     FillAttr(view, move.target.inode, *view.MutableInode(move.target.inode), response.mutable_replaced());
@@ -193,6 +197,9 @@ Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request,
     TRY(Replace(ns, view, move, (flags & kWhiteout) != 0, &response));
   }
   TRY(CheckCounted(view, move.source.inode, move.from, move.to));
+  if (move.from != move.to) {
+    TRY(ns.chunks.Arrive(view, move.source.inode, move.to, left));
+  }
   TRY(TellDirectory(ns, view, move.from, response.mutable_directory()));
   return move.from == move.to ? Status() : TellDirectory(ns, view, move.to, response.mutable_new_directory());
 }

@@ -28,7 +28,7 @@ Status Rmdir(const Namespace& ns, View& view, const pb::UnlinkRequest& request, 
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory);
   TRY(ns.leases.ReadNames(view, view.session(), entry.inode));
   TRY(CheckEmpty(view, entry.inode, *inode));
-  TRY(KeepInTrash(view, parent, name, entry.inode, false));
+  TRY(KeepInTrash(view, parent, name, entry.inode, &request));
   RemoveDentry(view, parent, name);
   pb::InodeRecord* changed = TouchParent(view, parent, -1);
   changed->set_nlink(changed->nlink() - 1);

@@ -3,11 +3,13 @@
 
 #include "common/base/fault_point.h"
 #include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/storage.h"
 #include "metaserver/namespace/trash.h"
 #include "metaserver/namespace/unlinked.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/chunk_hooks.h"
 
 namespace shoal::meta {
 
@@ -28,10 +30,16 @@ Status Unlink(const Namespace& ns, View& view, const pb::UnlinkRequest& request,
   if (inode->nlink() <= 1) {
     TRY(view.WaitWhileBusy(entry.inode));
   }
-  TRY(KeepInTrash(view, parent, name, entry.inode, false));
+  TRY(KeepInTrash(view, parent, name, entry.inode, &request));
   RemoveDentry(view, parent, name);
   TouchParent(view, parent, -1);
   pb::InodeRecord left = LoseLink(view, entry.inode, parent, ns.sessions.MayBeOpen(entry.inode));
+  if (left.nlink() == 1 && left.parent() != 0 && left.parent() != parent.value) {  // link and unlink make a move
+    TRY_ASSIGN(const pb::InodeRecord* other, view.GetInode(InodeId(left.parent())));
+    if (other) {
+      TRY(ns.chunks.Arrive(view, entry.inode, InodeId(left.parent()), StorageOf(view, *directory)));
+    }
+  }
   FAULT_POINT("delete:planned");
   view.OnApplied([](TxnId) { FAULT_POINT("delete:submitted"); });
   response.set_inode(entry.inode.value);

@@ -17,7 +17,7 @@ class DB;
 namespace shoal::meta {
 
 // What only the attempt to convert a chunk has shown. A plain value.
-struct Setback {
+struct RetryState {
   Verdict::State state = Verdict::kWait;  // or kSmall; kConvert while it is tried again
   WaitReason reason = pb::PolicyWait::FAILED;
   bool costly = false;  // chunkservers have worked in vain
@@ -30,16 +30,16 @@ struct Setback {
     return verdict;
   }
 };
-using Setbacks = std::map<ChunkId, Setback>;
+using RetryStates = std::map<ChunkId, RetryState>;
 
 // All that another thread needs to judge chunks. A plain value.
 struct PolicyContext {
   PolicyTable policies;
   Fleet fleet;
-  Setbacks setbacks;
+  RetryStates retries;
   int64_t now_ns = 0;
 
-  // Of a written chunk. That a snapshot shares it shows only in a setback. `due`: it is to be tried now.
+  // Of a written chunk. That a snapshot shares it shows only in a RetryState. `due`: it is to be tried now.
   Verdict Judge(ChunkId id, const pb::ChunkRecord& chunk, uint64_t file_size, bool* due = nullptr) const;
 };
 
@@ -56,7 +56,7 @@ struct PolicyBacklog {
 };
 
 // Judges all chunks of one LevelDB snapshot. Keeps up to `most` urgent ones, and as many others. They are drawn at
-// random, so that chunks which always fail can't hide the rest. Blocks; kCancelled when `stop` is set.
+// random, so that chunks which always fail can't hide the rest. Blocks. Errors: those of a ChunkPass.
 Result<PolicyBacklog> SweepChunks(leveldb::DB* db, const PolicyContext& context, size_t most,
                                   const std::atomic<bool>& stop);
 

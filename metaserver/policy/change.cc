@@ -7,7 +7,7 @@
 
 #include "common/cluster/class_label.h"
 #include "common/report/table.h"
-#include "metaserver/chunks/set_copies.h"
+#include "metaserver/transfers/set_copies.h"
 
 namespace shoal::meta {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "metaserver/chunks/chunkservers.h"
+#include "metaserver/registry/chunkservers.h"
 
 namespace shoal::meta {
 

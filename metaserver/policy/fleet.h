@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "metaserver/chunks/part_placement.h"
+#include "metaserver/placement/part_placement.h"
 
 namespace shoal::meta {
 

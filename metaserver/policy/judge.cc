@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "common/base/limits.h"
-#include "metaserver/chunks/replica_list.h"
 #include "metaserver/namespace/versions.h"
+#include "metaserver/placement/replica_list.h"
 
 namespace shoal::meta {
 namespace {

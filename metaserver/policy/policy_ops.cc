@@ -3,14 +3,14 @@
 #include <sys/stat.h>
 
 #include "common/report/policy.h"
-#include "metaserver/chunks/chunkservers.h"
 #include "metaserver/chunks/records.h"
-#include "metaserver/chunks/set_copies.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/path.h"
 #include "metaserver/policy/change.h"
 #include "metaserver/policy/sweeper.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/transfers/set_copies.h"
 #include "metaserver/txn/features.h"
 
 namespace shoal::meta {
@@ -20,10 +20,7 @@ constexpr size_t kMostPolicies = 4096;
 constexpr size_t kMostNameBytes = 4096;
 
 Status DescribePath(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response) {
-  InodeId id(request.inode());
-  if (!id) {
-    TRY_ASSIGN(id, ResolvePath(view, request.path()));
-  }
+  TRY_ASSIGN(const InodeId id, ResolveTarget(view, request.inode(), request.path()));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, "it no longer exists");
   if (!S_ISDIR(inode->mode()) && !S_ISREG(inode->mode()))

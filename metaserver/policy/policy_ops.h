@@ -3,24 +3,22 @@
 
 #include "common/proto/copies.pb.h"
 #include "common/proto/policy.pb.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
-class Chunkservers;
 class CopiesSetter;
-class Journal;
 class PolicySweeper;
 class Primacy;
 
 // Every change is one batch, durable when it is answered, and harmless when repeated. The CopiesSetter carries it to
 // the files and chunks. Namespace thread; owner: ChunkService.
-class PolicyOps {
+class PolicyOps : ChunkContext {
  public:
   // `primacy`: null without standbys.
-  PolicyOps(Driver& driver, Journal& journal, const Primacy* primacy, const Chunkservers& servers, CopiesSetter& setter,
-            PolicySweeper& sweeper)
-      : driver_(driver), journal_(journal), primacy_(primacy), servers_(servers), setter_(setter), sweeper_(sweeper) {}
+  PolicyOps(const ChunkContext& context, const Primacy* primacy, CopiesSetter& setter, PolicySweeper& sweeper)
+      : ChunkContext(context), primacy_(primacy), setter_(setter), sweeper_(sweeper) {}
   void Register() { driver_.OnTask(pb::POLICY, this, &PolicyOps::Answer); }
 
  private:
@@ -33,10 +31,7 @@ class PolicyOps {
   Status Pause(View& view, bool paused);
   void Note(View& view, InodeId inode, std::string text);
 
-  Driver& driver_;
-  Journal& journal_;
   const Primacy* primacy_;
-  const Chunkservers& servers_;
   CopiesSetter& setter_;
   PolicySweeper& sweeper_;
 };

@@ -1,17 +1,15 @@
 #include "metaserver/policy/sweeper.h"
 
-#include <sys/resource.h>
-
 #include <algorithm>
 
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
-#include "common/os/system_calls.h"
 #include "metaserver/balance/balancer.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/set_copies.h"
 #include "metaserver/db/commit.h"
+#include "metaserver/db/quiet_thread.h"
+#include "metaserver/registry/chunkservers.h"
 #include "metaserver/sessions/mode.h"
+#include "metaserver/transfers/set_copies.h"
 
 namespace shoal::meta {
 namespace {
@@ -21,14 +19,13 @@ constexpr Duration kFleetLife = 1s, kRecountPatience = 2s, kRemindBalancer = 300
 constexpr Duration kCountLife = 1s, kQuickSweep = 200ms;
 // The least rest after a sweep, in times its length: before one that is needed, and before one that is only useful.
 constexpr int kRestIfNeeded = 2, kRestIfUseful = 50;
-constexpr int kSweepNice = 10;
 
 }  // namespace
 
 void PolicySweeper::StartOver() {
   asked_ = anew_ = true;
   looked_ = {};  // before the runner goes on
-  runner_.ForgetSetbacks();
+  runner_.ForgetRetries();
 }
 
 void PolicySweeper::Hurry() {
@@ -69,7 +66,7 @@ bool PolicySweeper::IsWorthALook(SteadyTime now) const {
   const PolicyTally& tally = runner_.backlog().tally;
   if (tally.to_move() > 0 || tally.WaitsFor(pb::PolicyWait::NO_ROOM)) return true;
   const auto has_come_due = [&](const auto& one) { return one.second.again > began_ && one.second.again <= now; };
-  return runner_.idle() && std::ranges::any_of(runner_.setbacks(), has_come_due);
+  return runner_.idle() && std::ranges::any_of(runner_.retries(), has_come_due);
 }
 
 void PolicySweeper::Tick() {
@@ -94,7 +91,7 @@ void PolicySweeper::Tick() {
 }
 
 PolicyContext PolicySweeper::Context() const {
-  return {policies_, Fleet::Of(servers_), runner_.setbacks(), WallClock()};
+  return {policies_, Fleet::Of(servers_), runner_.retries(), WallClock()};
 }
 
 Task<Result<PolicyBacklog>> PolicySweeper::Read() {
@@ -105,11 +102,11 @@ Task<Result<PolicyBacklog>> PolicySweeper::Read() {
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
   const PolicyContext context = Context();
   Result<PolicyBacklog> found;
-  std::function<void(leveldb::DB*)> sweep = [&](leveldb::DB* db) {
-    ::setpriority(PRIO_PROCESS, static_cast<id_t>(ThreadId()), kSweepNice);
+  auto sweep = [&](leveldb::DB* db) {
+    LowerThreadPriority();
     found = SweepChunks(db, context, kMostDue, stop_);
   };
-  co_await thread_->Run(std::move(sweep));
+  co_await thread_->Run(sweep);
   co_return found;
 }
 
@@ -151,10 +148,10 @@ void PolicySweeper::Fill(pb::PolicyOverview* out) const {
 void PolicySweeper::Fill(const PolicyTally& tally, int64_t counted_ns, pb::PolicyOverview* out) const {
   PolicyOutlook outlook = runner_.Outlook();
   if (!outlook.moves && !anew_ && ended_ - moved_ > kMovesStalled)
-    outlook.moves =
-        Standstill{pb::PolicyWait::BALANCER, "rebalancing has moved none for 15 minutes", "shoal rebalance status"};
+    outlook.moves = WaitExplanation{pb::PolicyWait::BALANCER, "rebalancing has moved none for 15 minutes",
+                                    "shoal rebalance status"};
   if (!error_.empty()) {
-    outlook.conversions = Standstill{pb::PolicyWait::FAILED, "the last attempt failed", "shoal meta check"};
+    outlook.conversions = WaitExplanation{pb::PolicyWait::FAILED, "the last attempt failed", "shoal meta check"};
     outlook.last_error = error_;
   }
   tally.Fill(outlook, out);

@@ -3,11 +3,13 @@
 
 #include <atomic>
 
+#include "metaserver/chunks/context.h"
 #include "metaserver/db/walk_thread.h"
 #include "metaserver/policy/runner.h"
 
 namespace shoal::meta {
 
+class Balancer;
 class CopiesSetter;
 class Mode;
 
@@ -15,17 +17,13 @@ class Mode;
 // work. A sweep runs on a thread of its own, and rests in proportion to the time that it took. Conversions go to the
 // runner, and moves between classes to the balancer. Does nothing until the first policy is set.
 // Namespace thread; owner: ChunkService.
-class PolicySweeper {
+class PolicySweeper : ChunkContext {
  public:
-  PolicySweeper(Background& background, const MetaServerOptions& options, Commit& commit, Mode& mode,
-                const PolicyTable& policies, const Chunkservers& servers, const CopiesSetter& setter,
+  PolicySweeper(const ChunkContext& context, Mode& mode, const PolicyTable& policies, const CopiesSetter& setter,
                 Balancer& balancer, PolicyRunner& runner)
-      : background_(background),
-        options_(options),
-        commit_(commit),
+      : ChunkContext(context),
         mode_(mode),
         policies_(policies),
-        servers_(servers),
         setter_(setter),
         balancer_(balancer),
         runner_(runner) {}
@@ -56,12 +54,8 @@ class PolicySweeper {
   Task<void> Sweep();
   Task<Result<PolicyBacklog>> Read();
 
-  Background& background_;
-  const MetaServerOptions& options_;
-  Commit& commit_;
   Mode& mode_;
   const PolicyTable& policies_;
-  const Chunkservers& servers_;
   const CopiesSetter& setter_;
   Balancer& balancer_;
   PolicyRunner& runner_;

@@ -7,7 +7,7 @@ namespace shoal::meta {
 namespace {
 
 // What single chunks can wait for.
-constexpr Standstill kChunkWaits[] = {
+constexpr WaitExplanation kChunkWaits[] = {
     {pb::PolicyWait::FAILED, "the last attempt failed", "it is tried again; look for the cause with: shoal health"},
     {pb::PolicyWait::OPEN, "their files are open for writing", ""},
     {pb::PolicyWait::SERVERS_AWAY, "chunkservers that they need are down, or have failed",
@@ -24,7 +24,9 @@ constexpr Standstill kChunkWaits[] = {
 
 }  // namespace
 
-Standstill StandstillOf(WaitReason reason) { return *std::ranges::find(kChunkWaits, reason, &Standstill::reason); }
+WaitExplanation ExplanationOf(WaitReason reason) {
+  return *std::ranges::find(kChunkWaits, reason, &WaitExplanation::reason);
+}
 
 void PolicyTally::Change(const Verdict& verdict, int sign) {
   const auto add = [&](Sum& sum) {
@@ -47,7 +49,7 @@ void PolicyTally::Change(const Verdict& verdict, int sign) {
 
 std::string PolicyTally::WhyDrainsWait() const {
   if (convert_.leaving > 0) return "";
-  for (const Standstill& why : kChunkWaits) {
+  for (const WaitExplanation& why : kChunkWaits) {
     const bool passes = why.reason == pb::PolicyWait::FAILED || why.reason == pb::PolicyWait::OPEN;
     if (!passes && waits_[why.reason].leaving > 0) return std::string(why.text) + "; " + why.next;
   }
@@ -72,7 +74,7 @@ void PolicyTally::Fill(const PolicyOutlook& outlook, pb::PolicyOverview* out) co
   out->set_small_bytes(small_.bytes);
 
   std::map<WaitReason, pb::PolicyWait> waits;
-  const auto add_left = [&](const Sum& sum, const std::optional<Standstill>& why, double speed) {
+  const auto add_left = [&](const Sum& sum, const std::optional<WaitExplanation>& why, double speed) {
     if (sum.chunks == 0) return;
     out->set_left_chunks(out->left_chunks() + sum.chunks);
     out->set_left_bytes(out->left_bytes() + sum.bytes);
@@ -88,7 +90,7 @@ void PolicyTally::Fill(const PolicyOutlook& outlook, pb::PolicyOverview* out) co
     wait.set_text(why->text + (why->reason == pb::PolicyWait::FAILED ? ": " + outlook.last_error : ""));
     wait.set_next(why->next);
   };
-  for (const Standstill& why : kChunkWaits) add_left(waits_[why.reason], why, 0);
+  for (const WaitExplanation& why : kChunkWaits) add_left(waits_[why.reason], why, 0);
   add_left(convert_, outlook.conversions, outlook.convert_speed);
   add_left(move_, outlook.moves, outlook.move_speed);
   for (auto& [reason, wait] : waits) *out->add_waits() = std::move(wait);

@@ -10,17 +10,17 @@
 namespace shoal::meta {
 
 // Why a whole kind of work stands still. A plain value.
-struct Standstill {
+struct WaitExplanation {
   WaitReason reason;
   const char *text, *next;
 };
 
 // `reason`: one for which single chunks can wait.
-Standstill StandstillOf(WaitReason reason);
+WaitExplanation ExplanationOf(WaitReason reason);
 
 // What holds for all chunks at one moment. A plain value.
 struct PolicyOutlook {
-  std::optional<Standstill> conversions, moves;
+  std::optional<WaitExplanation> conversions, moves;
   double convert_speed = 1, move_speed = 1;  // Verdict::load per second
   std::string last_error;
 };

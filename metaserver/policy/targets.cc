@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "metaserver/chunks/replica_list.h"
+#include "metaserver/placement/replica_list.h"
 
 namespace shoal::meta {
 namespace {

@@ -1,33 +1,24 @@
 // ChunkService: puts the parts of the chunks' side together behind ChunkHooks.
 #include "metaserver/balance/balancer.h"
-#include "metaserver/chunks/adoption.h"
-#include "metaserver/chunks/bad_replicas.h"
-#include "metaserver/chunks/builder.h"
-#include "metaserver/chunks/clone.h"
-#include "metaserver/chunks/converter.h"
-#include "metaserver/chunks/copy_on_write.h"
-#include "metaserver/chunks/data_ops.h"
-#include "metaserver/chunks/drops.h"
-#include "metaserver/chunks/inventory.h"
-#include "metaserver/chunks/make_room.h"
-#include "metaserver/chunks/metrics.h"
-#include "metaserver/chunks/part_repair.h"
-#include "metaserver/chunks/recall.h"
-#include "metaserver/chunks/reconcile.h"
+#include "metaserver/chunks/chunk_settings.h"
 #include "metaserver/chunks/records.h"
-#include "metaserver/chunks/recovery.h"
-#include "metaserver/chunks/repair.h"
-#include "metaserver/chunks/room.h"
-#include "metaserver/chunks/server_admin.h"
-#include "metaserver/chunks/server_ops.h"
-#include "metaserver/chunks/server_watch.h"
-#include "metaserver/chunks/set_copies.h"
-#include "metaserver/chunks/tree_sync.h"
-#include "metaserver/chunks/truncate.h"
-#include "metaserver/chunks/unknown.h"
 #include "metaserver/chunks/writers.h"
+#include "metaserver/control/adoption.h"
+#include "metaserver/control/drops.h"
+#include "metaserver/control/inventory.h"
+#include "metaserver/control/reconcile.h"
+#include "metaserver/control/server_admin.h"
+#include "metaserver/control/server_ops.h"
+#include "metaserver/control/unknown.h"
 #include "metaserver/policy/policy_ops.h"
 #include "metaserver/policy/sweeper.h"
+#include "metaserver/recovery/bad_replicas.h"
+#include "metaserver/recovery/builder.h"
+#include "metaserver/recovery/converter.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/metrics.h"
+#include "metaserver/registry/room.h"
+#include "metaserver/registry/server_watch.h"
 #include "metaserver/server/parts.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/survey/area_watch.h"
@@ -41,74 +32,86 @@
 #include "metaserver/survey/stop_check.h"
 #include "metaserver/survey/top_ops.h"
 #include "metaserver/survey/why_ops.h"
+#include "metaserver/transfers/part_repair.h"
+#include "metaserver/transfers/recall.h"
+#include "metaserver/transfers/repair.h"
+#include "metaserver/transfers/set_copies.h"
 #include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/writes/clone.h"
+#include "metaserver/writes/copy_on_write.h"
+#include "metaserver/writes/data_ops.h"
+#include "metaserver/writes/make_room.h"
+#include "metaserver/writes/tree_sync.h"
+#include "metaserver/writes/truncate.h"
 
 namespace shoal::meta {
 
 namespace {
 
-// What keeps chunks safe and in their places. Each part uses only those above it, but for the Listener.
+// What keeps chunks safe and in their places. Each part uses only those above it, but for the Listener and
+// the scheduler's conditions.
 struct ChunkParts final : ChunkRecords::Listener {
   ChunkParts(Parts& c, std::function<void()> tick)
-      : background(c.env.loop, c.driver, std::move(tick)),
+      : scheduler([this, &c] { return Conditions(c); }),
+        background(c.env.loop, c.driver, std::move(tick)),
         servers(background, c.env.options, c.file_system.started),
         watch(background, c.commit, c.journal, c.sessions, c.mode, servers),
         damage{.doubt_txn = c.commit.submitted()},
         counters(c.env.metrics),
+        context{background, c.env.options,      c.driver, c.store,  c.commit, c.journal,
+                c.sessions, c.file_system.life, servers,  counters, scheduler},
         records(c.journal, servers, damage, *this),
         writers(c.sessions, c.ids, c.busy),
-        builder(c.driver, servers, damage, counters, records),
-        converter(background, c.driver, c.journal, c.sessions, servers, damage, counters, records, writers, builder),
-        recovery(background, c.env.options, c.driver, c.commit, c.journal, c.sessions, c.file_system.life, servers,
-                 damage, counters, records, converter),
-        bad(background, c.driver, c.journal, damage, records, builder, recovery),
-        part_repairer(background, c.driver, c.journal, servers, damage, counters, records, builder, recovery, bad),
-        copier(c.driver, servers, damage, counters, recovery, builder),
-        repairer(background, c.env.options, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters,
-                 records, writers, recovery, copier, part_repairer, bad),
-        recaller(background, c.driver, recovery, part_repairer, bad),
-        drops(background, c.env.options, c.driver, c.store, c.commit, c.file_system.life, servers, damage, counters,
-              bad, repairer, recaller),
-        reconciler(background, c.env.options, c.driver, c.file_system.life, c.file_system.started, servers, recovery,
-                   drops),
-        unknown(background, c.env.options, c.backups.newest_ns(), c.driver, c.store, c.journal, c.file_system.life,
-                servers, damage, records, reconciler),
+        builder(context, damage, records),
+        converter(context, damage, records, writers, builder),
+        recovery(context, damage, records, converter),
+        bad(context, damage, records, builder, recovery),
+        part_repairer(context, damage, records, builder, recovery, bad),
+        copier(context, damage, recovery, builder),
+        repairer(context, damage, records, writers, recovery, copier, part_repairer, bad),
+        recaller(context, recovery, part_repairer, bad),
+        drops(context, damage, bad, repairer, recaller),
+        reconciler(context, c.file_system.life.reconciled, c.file_system.started, recovery, drops),
+        unknown(context, c.backups.newest_ns(), damage, records, reconciler),
         adopter(c.primacy, servers, damage, records, unknown),
         room_maker(c.driver, servers, recovery, copier),
-        copy_on_write(background, c.env.options, c.backups.marks(), c.driver, c.store, c.file_system.life, servers,
-                      records, writers, recovery, copier),
-        truncator(background, c.driver, c.store, c.busy, c.sessions, c.file_system.life, servers, records, writers,
-                  recovery, repairer, copy_on_write),
-        data(background, c.driver, c.store, c.commit, c.sessions, c.leases, c.client_keys, c.file_system.life,
-             c.file_system.default_copies, c.file_system.started, servers, damage, choices, records, writers, recovery,
-             repairer, room_maker, truncator, copy_on_write),
-        cloner(background, c.driver, c.store, c.commit, c.busy, c.sessions, c.leases, c.primacy, records, writers,
-               recovery, copy_on_write, truncator, data),
-        tree_sync(background, c.driver, c.store, servers, damage, recovery),
-        server_ops(background, c.env.options, c.env.rpc, c.driver, c.store, c.commit, c.journal, c.top, c.hand_in,
-                   c.client_keys, c.file_system.life, servers, counters, recovery, bad, repairer, drops),
-        inventory(background, c.driver, c.store, c.journal, c.file_system.life, servers, damage, counters, records, bad,
-                  copier, reconciler, unknown, adopter),
-        admin(background, c.driver, c.store, c.journal, c.client_keys, servers, damage, repairer),
-        set_copies(background, c.driver, c.store, c.journal, c.file_system.default_copies, servers, repairer),
-        mover(background, c.driver, c.journal, c.file_system.policies, servers, recovery, copier, part_repairer),
-        balancer(background, c.env.options, c.driver, c.store, c.commit, c.journal, c.file_system.totals,
-                 c.file_system.default_copies, c.file_system.policies, servers, repairer, mover),
-        runner(background, c.env.options, c.driver, c.file_system, c.sessions, servers, writers, recovery, repairer,
-               balancer),
-        sweeper(background, c.env.options, c.commit, c.mode, c.file_system.policies, servers, set_copies, balancer,
-                runner),
-        policy_ops(c.driver, c.journal, c.primacy, servers, set_copies, sweeper) {}
+        copy_on_write(context, c.backups.marks(), records, writers, recovery, copier),
+        truncator(context, c.busy, records, writers, recovery, repairer, copy_on_write),
+        data(context, c.leases, c.client_keys, c.file_system.default_copies, c.file_system.started, damage, choices,
+             records, writers, recovery, repairer, room_maker, truncator, copy_on_write),
+        cloner(context, c.busy, c.leases, c.primacy, records, writers, recovery, copy_on_write, truncator, data),
+        tree_sync(context, damage, recovery),
+        server_ops(context, c.env.rpc, c.top, c.hand_in, c.client_keys, recovery, bad, repairer, drops),
+        inventory(context, damage, records, bad, copier, reconciler, unknown, adopter),
+        admin(context, c.client_keys, damage, repairer),
+        set_copies(context, c.file_system.default_copies, repairer),
+        chunk_settings(context, records),
+        mover(context, c.file_system.policies, recovery, copier, part_repairer),
+        balancer(context, c.file_system.totals, c.file_system.default_copies, c.file_system.policies, repairer, mover),
+        runner(context, c.file_system, writers, recovery),
+        sweeper(context, c.mode, c.file_system.policies, set_copies, balancer, runner),
+        policy_ops(context, c.primacy, set_copies, sweeper) {}
 
   void DropOrdered(ServerId server) override { drops.Noted(server); }
   void RepairOrdered(ChunkId chunk) override { repairer.Add(chunk); }
   void RoomNeeded() override { unknown.LookSoon(); }
 
+  TransferConditions Conditions(const Parts& c) const {
+    TransferConditions conditions{.servers_back = !servers.StartingUp(),
+                                  .clients_back = c.sessions.AreAllBack(),
+                                  .reconciled = c.file_system.life.reconciled,
+                                  .policies_paused = c.file_system.policies.paused()};
+    balancer.Fill(&conditions);
+    return conditions;
+  }
+
+  TransferScheduler scheduler;
   Background background;
   Chunkservers servers;
   ServerWatch watch;
   KnownDamage damage;
   ChunkMetrics counters;
+  const ChunkContext context;
   Choices choices;
   ChunkRecords records;
   ChunkWriters writers;
@@ -134,6 +137,7 @@ struct ChunkParts final : ChunkRecords::Listener {
   Inventory inventory;
   ServerAdmin admin;
   CopiesSetter set_copies;
+  ChunkSettings chunk_settings;
   Mover mover;
   Balancer balancer;
   PolicyRunner runner;
@@ -146,14 +150,13 @@ class Surveys {
  public:
   Surveys(Parts& c, ChunkParts& chunks)
       : thread_(c.env.loop),
-        losses_(chunks.background, c.driver, c.store, c.journal, chunks.servers, chunks.damage, chunks.repairer),
-        checker_(c.env.metrics, chunks.background, c.driver, c.journal, chunks.servers, chunks.damage, chunks.writers,
-                 chunks.recovery, chunks.bad, chunks.builder),
+        losses_(chunks.context, chunks.damage, chunks.repairer),
+        checker_(chunks.context, c.env.metrics, chunks.damage, chunks.writers, chunks.recovery, chunks.bad,
+                 chunks.builder),
         copies_(chunks.background, chunks.servers, chunks.damage, c.file_system.policies, chunks.counters, thread_),
-        status_(chunks.background, c.env.rpc, c.driver, c.store, c.commit, c.sessions, c.file_system.totals,
-                c.file_system.default_copies, c.file_system.started, chunks.servers, chunks.damage, chunks.counters,
-                chunks.recovery, losses_),
-        why_(c.driver, c.journal, c.file_system.default_copies, chunks.servers, chunks.damage, chunks.choices),
+        status_(chunks.context, c.env.rpc, c.file_system.totals, c.file_system.default_copies, c.file_system.started,
+                chunks.damage, chunks.recovery, losses_),
+        why_(chunks.context, c.file_system.default_copies, chunks.damage, chunks.choices, chunks.repairer),
         fsck_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers, chunks.damage,
               c.file_system.policies),
         stop_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers, chunks.damage,
@@ -161,13 +164,12 @@ class Surveys {
         placement_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers,
                          chunks.damage, c.file_system.policies),
         policy_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.sweeper),
-        scrub_(chunks.background, c.driver, chunks.servers, chunks.damage, checker_, c.commit, thread_),
-        areas_(c.env.metrics, chunks.background, c.driver, c.store, c.sessions, c.hand_in, c.file_system.areas),
+        scrub_(chunks.context, chunks.damage, checker_, thread_),
+        areas_(chunks.context, c.env.metrics, c.hand_in, c.file_system.areas),
         policies_(c.env.metrics, c.sessions, c.file_system.policies, chunks.sweeper),
-        top_(c.env.metrics, chunks.background, c.env.options, c.driver, c.commit, c.top, c.hand_in, c.mode, c.primacy,
-             c.backups, c.scrubber, c.file_system.totals, c.file_system.life, c.file_system.stranger,
-             c.file_system.started, chunks.servers, chunks.counters, chunks.repairer, losses_, copies_, areas_,
-             policies_) {}
+        top_(chunks.context, c.env.metrics, c.top, c.hand_in, c.mode, c.primacy, c.backups, c.scrubber,
+             c.file_system.totals, c.file_system.stranger, c.file_system.started, chunks.repairer, losses_, copies_,
+             areas_, policies_) {}
 
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   const Status& health() const { return losses_.health(); }
@@ -266,6 +268,9 @@ class ChunkService final : public ChunkHooks {
   Status DropExtent(View& view, InodeId id, uint64_t index) override {
     return parts_.records.DropExtent(view, id, index);
   }
+  Status Arrive(View& view, InodeId id, InodeId directory, const pb::Storage& former) override {
+    return parts_.set_copies.Arrive(view, id, directory, former);
+  }
   Status DropReference(View& view, ChunkId chunk) override { return parts_.records.DropReference(view, chunk); }
   Status CheckCanShare() const override { return parts_.copy_on_write.CheckCanShare(); }
   void HoldCuts(bool held) override { parts_.truncator.Hold(held); }
@@ -292,11 +297,13 @@ class ChunkService final : public ChunkHooks {
  private:
   void Tick() {
     parts_.watch.Tick();
+    parts_.scheduler.Tick(std::chrono::steady_clock::now(), parts_.servers.registry().live_count(BootNow()));
     if (parts_.background.stopping()) return;
     parts_.drops.Tick(hand_in_.holding());
     if (hand_in_.holding()) return;  // what was handed in may say that a chunk is being written
     parts_.repairer.Tick();
     parts_.set_copies.Tick();
+    parts_.chunk_settings.Tick();
     parts_.bad.Tick();
     surveys_.Tick();
     parts_.unknown.Tick();

@@ -84,9 +84,7 @@ void ClientKeys::Register() {
 }
 
 Task<Status> ClientKeys::Start() {
-  Store::ScanOptions options;
-  options.start = Key(KeyKind::kClientKey);
-  options.end = options.start.PrefixEnd();
+  auto options = Store::ScanOptions::Of(KeyKind::kClientKey);
   while (!options.start.empty()) {
     CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
     for (const ScannedRecord& found : page.records) {
@@ -339,7 +337,8 @@ Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::L
   if (primacy_) primacy_->Fill(&standbys);
   for (const pb::MemberStatus& one : standbys.members()) {
     const Result<Address> address = Address::Parse(one.member().address(), kMetaPort);
-    if (!address || one.state() == pb::MemberStatus::PRIMARY || one.state() == pb::MemberStatus::AWAY) continue;
+    const bool forgotten = std::chrono::milliseconds(one.silent_ms()) > kForgetServer;
+    if (!address || one.state() == pb::MemberStatus::PRIMARY || forgotten) continue;
     add("standby " + one.member().name(), IsLoopback(address->host) ? HostName() : address->host,
         {one.condition().keys().begin(), one.condition().keys().end()});
   }

@@ -1,5 +1,6 @@
 #include "metaserver/sessions/key_rights.h"
 
+#include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/permission.h"
 #include "metaserver/sessions/sessions.h"
@@ -21,8 +22,10 @@ Status CheckLiveSearch(View& view, const pb::Caller& caller, InodeId id) {
   const uint64_t snapshot = view.snapshot();
   TRY(view.ReadAt(0));
   const Status way = CheckSearch(view, caller, id);
+  const Result<bool> passes = PassesGates(view, caller, view.areas().snapshots().at(snapshot).gates(), id);
   TRY(view.ReadAt(snapshot));
-  return way;
+  TRY(passes);
+  return *passes ? way : Fail(ErrorCode::kAccessDenied);
 }
 
 // Whether the caller may search this directory and all above it.

@@ -350,6 +350,8 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
     if (dead || left <= 0s) {
       evictions_.Add();
       sessions_.Evict(id, dead ? "its process exited" : "it did not return a lease that another client needs");
+      // A read-only metaserver refuses at once, and who waits would ask again at once.
+      if (const Session* stays = sessions_.Find(id); stays && !stays->ending) co_await env_.loop.Sleep(1s);
       break;
     }
     if (connection && !connection->closed()) {

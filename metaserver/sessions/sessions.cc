@@ -57,9 +57,7 @@ Task<Status> Sessions::Load() {
 }
 
 Task<Status> Sessions::LoadSessions() {
-  Store::ScanOptions options;
-  options.start = Key(KeyKind::kSession);
-  options.end = options.start.PrefixEnd();
+  auto options = Store::ScanOptions::Of(KeyKind::kSession);
   while (!options.start.empty()) {
     CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
     for (const ScannedRecord& found : page.records) {
@@ -81,9 +79,7 @@ Task<Status> Sessions::LoadSessions() {
 }
 
 Task<Status> Sessions::LoadOrphans() {
-  Store::ScanOptions options;
-  options.start = Key(KeyKind::kOrphan);
-  options.end = options.start.PrefixEnd();
+  auto options = Store::ScanOptions::Of(KeyKind::kOrphan);
   while (!options.start.empty()) {
     CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
     for (const ScannedRecord& found : page.records) orphans_.insert(InodeId(found.key.number(0)));

@@ -1,4 +1,4 @@
-// A session passes from one process of a mount to the next (docs/internals/succession.md).
+// A session passes from one process of a mount to the next (docs/internals/mount-handover.md).
 #pragma once
 
 #include "metaserver/txn/session_table.h"

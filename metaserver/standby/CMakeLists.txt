@@ -2,7 +2,7 @@
 add_library(shoal_standby STATIC election.cc protocol.cc)
 add_library(shoal_standby_log STATIC log_file.cc)
 target_link_libraries(shoal_standby_log PUBLIC shoal_common)
-add_library(shoal_standby_etcd STATIC etcd_client.cc etcd_cluster.cc etcd_directory.cc wire.cc)
+add_library(shoal_standby_etcd STATIC etcd_client.cc etcd_cluster.cc etcd_directory.cc force.cc wire.cc)
 target_link_libraries(shoal_standby_etcd PUBLIC shoal_standby shoal_common PRIVATE shoal_daemon shoal_report)
 shoal_unity(shoal_standby_etcd)
 add_library(shoal_standby_version STATIC version.cc)  # by itself: tests link another in its place

@@ -30,7 +30,7 @@ Contact ContactOf(const MetaServerOptions& options, const Whereabouts& where) {
   return {options.member_name.empty() ? HostName() : options.member_name, address.ToString()};
 }
 
-Status Found(const MetaServerOptions& options, pb::MemberFile member, Record first) {
+Status FoundGroup(const MetaServerOptions& options, pb::MemberFile member, Record first) {
   if (options.etcd_dir.empty()) return Fail(ErrorCode::kNotSupported, "the metaserver was started without --etcd-data");
   first.revision = 0;
   first.term = FirstTermAfter(std::max(first.term, member.term()));
@@ -84,12 +84,12 @@ Status BecomeFirst(const MetaServerOptions& options, const RpcContext& context, 
   member.set_incarnation(context.incarnation);
   member.set_has_state(true);
   TRY(DeleteMember(*options.files.files, options.data_dir));  // what an interrupted `disable` has left
-  return Found(options, member, Record{.members = {{member.id(), ContactOf(options, where)}}});
+  return FoundGroup(options, member, Record{.members = {{member.id(), ContactOf(options, where)}}});
 }
 
 Status BecomeOnly(const MetaServerOptions& options, pb::MemberFile before) {
   Record record = FromWire(before.record());
-  return Found(options, std::move(before), std::move(record));
+  return FoundGroup(options, std::move(before), std::move(record));
 }
 
 Status BecomeStandby(EventLoop& loop, RpcContext& context, const MetaServerOptions& options, uint16_t port) {

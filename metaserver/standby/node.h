@@ -126,7 +126,7 @@ class Node {
   bool paused_ = false;  // while the Core stops, and while the database is replaced
   bool halted_ = false;
   std::unique_ptr<Term> term_;  // while there is a Core
-  uint64_t witnessed_txn_ = 0;
+  uint64_t witnessed_txn_ = 0, witnessed_term_ = 0;
   SteadyTime upkeep_at_{};
   SteadyTime led_at_ = Now();        // when it last knew of a primary
   SteadyTime withholds_until_{};     // it starts no Core before: it waits for a successor

@@ -64,6 +64,7 @@ void Node::Fill(pb::StandbyStatusResponse* status) const {
   status->set_applied_txn(disk_->applied_txn());
   status->set_record_problem(etcd_.record_problem());
   status->set_witnessed_txn(witnessed_txn_);
+  status->set_witnessed_term(witnessed_term_);
   for (const auto& [member, contact] : record_.members) {
     pb::MemberStatus* one = status->add_members();
     ToWire(member, contact, one->mutable_member());
@@ -122,11 +123,17 @@ void Node::NoteChanges(const Record& before) {
 void Node::WhoLeads(Request request) {
   pb::WhoLeadsRequest question;
   if (const Status parsed = request.Parse(question); !parsed) return request.AnswerError(parsed.error());
-  if (!request.connection()->rights()) witnessed_txn_ = std::max(witnessed_txn_, question.seen_txn());
+  if (!request.connection()->rights()) {
+    witnessed_txn_ = std::max(witnessed_txn_, question.seen_txn());
+    witnessed_term_ = std::max(witnessed_term_, question.seen_term());
+  }
   pb::WhoLeadsResponse answer;
   answer.set_serves(Serves());
   answer.set_term(protocol_->term());
-  if (answer.serves()) answer.set_txn(disk_->applied_txn());
+  if (answer.serves()) {
+    answer.set_txn(disk_->applied_txn());
+    answer.set_log_term(protocol_->log().end().term);
+  }
   for (const auto& [member, contact] : record_.members) answer.add_addresses(contact.address);
   request.Answer(answer);
 }

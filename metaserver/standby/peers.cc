@@ -11,7 +11,7 @@ constexpr Duration kPeerTime = 3s;  // for a connection, and for an answer
 constexpr Duration kDismissTime = 500ms;
 constexpr Duration kMisaddressedTime = 1s;  // less than an election takes
 constexpr size_t kPartBytes = 1 << 20;
-constexpr size_t kMaxQueued = 64 << 20, kMaxUnanswered = 2500;  // less than the other end takes (connection.cc)
+constexpr size_t kMaxQueuedBytes = 64 << 20, kMaxUnanswered = 2500;  // less than the other end takes (connection.cc)
 
 }  // namespace
 
@@ -109,7 +109,7 @@ void Peers::Send(Member to, const Message& message) {
   const std::shared_ptr<Link>& link = found->second;
   const std::shared_ptr<Connection> connection = link->channel.current();
   const bool answers = to == asker_ && !response_->has_answer() && !std::holds_alternative<Append>(message.body);
-  if (!answers && (!connection || connection->queued_bytes() > kMaxQueued || link->unanswered >= kMaxUnanswered))
+  if (!answers && (!connection || connection->queued_bytes() > kMaxQueuedBytes || link->unanswered >= kMaxUnanswered))
     return;
   pb::StandbyEnvelope own;
   pb::StandbyEnvelope& envelope = answers ? *response_->mutable_answer() : own;

@@ -15,7 +15,7 @@
 namespace shoal::meta::standby {
 namespace {
 
-constexpr Duration kCopyStepTime = 60s, kAfterFailure = 1s;
+constexpr Duration kCopyStepTime = 60s, kAfterFailedCopy = 1s;
 
 void PauseUntil(SteadyTime until, const std::atomic<bool>& cancelled) {
   while (!cancelled && Now() < until) std::this_thread::sleep_for(std::min<Duration>(until - Now(), 20ms));
@@ -29,7 +29,7 @@ void StateCopy::Begin(const Address& primary, std::function<void(Result<Position
   thread_.Run([this, job = job_, done = std::move(done)]() mutable {
     Result<Position> copied = Copy(*job);
     RunOn(loop_, job->channel.Stop());
-    if (!copied) PauseUntil(Now() + kAfterFailure, job->cancelled);
+    if (!copied) PauseUntil(Now() + kAfterFailedCopy, job->cancelled);
     loop_.Post([this, job = std::move(job), copied, done] {
       if (job->cancelled) return;
       job_.reset();

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "common/cluster/certainty.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/damage.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
 
 namespace shoal::meta {
 

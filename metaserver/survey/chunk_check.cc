@@ -3,18 +3,18 @@
 #include <algorithm>
 
 #include "common/base/log.h"
-#include "metaserver/chunks/bad_replicas.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/damage.h"
-#include "metaserver/chunks/recovery.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/recovery/bad_replicas.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kDataTimeout = 300s, kTableTimeout = 10s;
+constexpr Duration kDataTimeout = 300s, kCheckTableTimeout = 10s;
 constexpr int kRounds = 6;
 constexpr Duration kRoundPause = 50ms;
 constexpr Duration kRecoveryTime = 60s;  // a recovery that waits for servers has given up by then
@@ -30,13 +30,9 @@ bool Found(const CheckOutcome& outcome, InstanceId instance) {
 
 }  // namespace
 
-ChunkChecker::ChunkChecker(Metrics& metrics, Background& background, Driver& driver, Journal& journal,
-                           Chunkservers& servers, const KnownDamage& damage, const ChunkWriters& writers,
-                           Recovery& recovery, BadReplicas& bad, Builder& builder)
-    : background_(background),
-      driver_(driver),
-      journal_(journal),
-      servers_(servers),
+ChunkChecker::ChunkChecker(const ChunkContext& context, Metrics& metrics, const KnownDamage& damage,
+                           const ChunkWriters& writers, Recovery& recovery, BadReplicas& bad, Builder& builder)
+    : ChunkContext(context),
       damage_(damage),
       writers_(writers),
       recovery_(recovery),
@@ -160,11 +156,7 @@ Task<Status> ChunkChecker::LookAt(ChunkId chunk, Look* look) {
 }
 
 Task<Status> ChunkChecker::Recover(ChunkId chunk, uint32_t version) {
-  RecoveryRequest request;
-  request.chunk = chunk;
-  request.version = version;
-  request.for_write = false;
-  return recovery_.Recover(request);
+  return recovery_.Recover({.chunk = chunk, .version = version, .for_write = false});
 }
 
 Task<void> ChunkChecker::AskAll(ChunkId chunk, const Look* look, bool table_only, std::vector<Copy>* copies) {
@@ -186,7 +178,7 @@ Task<void> ChunkChecker::Ask(ChunkId chunk, uint32_t version, bool table_only, C
   request.set_instance(copy->replica.instance());
   request.set_table_only(table_only);
   copy->answer = co_await servers_.Call<pb::ScrubReplicaResponse>(copy->replica.server(), pb::SCRUB_REPLICA, request,
-                                                                  table_only ? kTableTimeout : kDataTimeout);
+                                                                  table_only ? kCheckTableTimeout : kDataTimeout);
 }
 
 void ChunkChecker::Judge(ChunkId chunk, uint32_t version, const std::vector<Copy>& copies, bool same,

@@ -7,16 +7,14 @@
 
 #include "common/cluster/states.h"
 #include "common/proto/check.pb.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
-class Background;
 class BadReplicas;
 class Builder;
 class ChunkWriters;
-class Chunkservers;
-class Journal;
 class Recovery;
 struct BuildOrder;
 struct KnownDamage;
@@ -45,11 +43,10 @@ struct CheckOutcome {
 // are bad replicas. Where there is none, or a power cut may have set one back, a recovery levels them all with the one
 // that it chooses; that waits for copies whose servers are away, whose votes may decide. A recovery that a restart left
 // undone is ended first. A part is bad unless it has the digest in its record. Namespace thread; owner: ChunkService.
-class ChunkChecker {
+class ChunkChecker : ChunkContext {
  public:
-  ChunkChecker(Metrics& metrics, Background& background, Driver& driver, Journal& journal, Chunkservers& servers,
-               const KnownDamage& damage, const ChunkWriters& writers, Recovery& recovery, BadReplicas& bad,
-               Builder& builder);
+  ChunkChecker(const ChunkContext& context, Metrics& metrics, const KnownDamage& damage, const ChunkWriters& writers,
+               Recovery& recovery, BadReplicas& bad, Builder& builder);
   // `data`: the bytes are read and verified, too, not only the tables.
   Task<CheckOutcome> Check(ChunkId chunk, bool data);
   // If the chunk has no copy that is known to be current, makes the newest of the others so. Nothing: there is no need.
@@ -86,10 +83,6 @@ class ChunkChecker {
   Task<Result<uint64_t>> LearnDigest(ChunkId chunk, InstanceId instance);
   Status OrderTwin(View& view, ChunkId chunk, InstanceId instance, BuildOrder* order) const;
 
-  Background& background_;
-  Driver& driver_;
-  Journal& journal_;
-  Chunkservers& servers_;
   const KnownDamage& damage_;
   const ChunkWriters& writers_;
   Recovery& recovery_;

@@ -1,11 +1,11 @@
 // Parts all differ, so they can't vote: each is compared with the digest in its record.
 #include <algorithm>
 
-#include "metaserver/chunks/bad_replicas.h"
-#include "metaserver/chunks/builder.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/damage.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/recovery/bad_replicas.h"
+#include "metaserver/recovery/builder.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
 #include "metaserver/survey/chunk_check.h"
 #include "metaserver/txn/background.h"
 

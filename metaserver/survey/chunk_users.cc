@@ -33,10 +33,7 @@ Status AddUserOfExtent(View& view, InodeId file, uint64_t index, std::vector<Chu
 
 Task<Result<std::vector<ChunkUser>>> UsersOfShared(Driver& driver, Store& store, ChunkId chunk, size_t enough) {
   std::vector<ChunkUser> users;
-  Store::ScanOptions options;
-  options.start = Key(KeyKind::kBackref, chunk.value);
-  options.end = options.start.PrefixEnd();
-  options.max_records = kUsersAtOnce;
+  auto options = Store::ScanOptions::Of(Key(KeyKind::kBackref, chunk.value), kUsersAtOnce);
   for (uint64_t live = 0; !options.start.empty() && users.size() < enough;) {
     CO_TRY_ASSIGN(const Store::ScanResult page, co_await store.Scan(options));
     live += page.records.size();

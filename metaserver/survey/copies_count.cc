@@ -1,16 +1,12 @@
 #include "metaserver/survey/copies_count.h"
 
-#include <leveldb/db.h>
-
 #include <algorithm>
 
 #include "common/base/test_cap.h"
 #include "common/cluster/certainty.h"
 #include "common/proto/events.pb.h"
-#include "metaserver/chunks/damage.h"
-#include "metaserver/chunks/metrics.h"
-#include "metaserver/db/slice.h"
-#include "metaserver/db/verified.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/registry/metrics.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -37,7 +33,7 @@ std::optional<Duration> CopiesCount::age() const {
 
 void CopiesCount::Fill(pb::Overview* out) const {
   std::map<std::pair<uint32_t, uint32_t>, pb::CopiesCount> as_copies;
-  for (const auto& [key, chunks] : matrix_) {
+  for (const auto& [key, chunks] : counts_.matrix) {
     const auto [needed, wanted, present] = key;
     pb::CopiesCount& copies = as_copies[{AsCopies(wanted, needed), AsCopies(present, needed)}];
     copies.set_chunks(copies.chunks() + chunks);
@@ -54,7 +50,8 @@ void CopiesCount::Fill(pb::Overview* out) const {
     copies.set_present(key.second);
     *out->add_copies() = std::move(copies);
   }
-  out->set_crowded_chunks(crowded_);
+  out->set_crowded_chunks(counts_.crowded);
+  if (!read_) out->mutable_status()->set_not_known("not all chunks could be counted: " + read_.error().message);
   if (out->status().not_known().empty())  // only this count finds crowded parts
     out->mutable_status()->set_not_known(WhyNotKnown({.chunks = !counted_ && policies_.has_codes()}));
 }
@@ -62,8 +59,8 @@ void CopiesCount::Fill(pb::Overview* out) const {
 uint64_t CopiesCount::made() const { return counters_.replicated_chunks.value() + counters_.rebuilt_parts.value(); }
 
 uint64_t CopiesCount::missing() const {
-  const uint64_t since = made() - made_;
-  return missing_ - std::min(missing_, since);
+  const uint64_t since = made() - counts_.made;
+  return counts_.missing - std::min(counts_.missing, since);
 }
 
 size_t CopiesCount::GoneServers() const {
@@ -89,55 +86,36 @@ Task<void> CopiesCount::Refresh() {
   }
 }
 
-void CopiesCount::CountSome(leveldb::DB* db, const ClusterHealth& health, Part* part) const {
-  if (!part->snapshot) {
-    part->made = made();
-    part->snapshot = std::make_unique<HeldSnapshot>(db);
-  }
-  std::unique_ptr<leveldb::Iterator> it(db->NewIterator(Verified(part->snapshot->get(), false)));
-  const Key end = Key(KeyKind::kChunk).PrefixEnd();
-  pb::ChunkRecord record;
-  size_t seen = 0;
-  it->Seek(SliceOf(part->next));
-  part->next = {};
-  for (; it->Valid(); it->Next()) {
-    const std::string_view key = ViewOf(it->key());
-    if (key >= end.view()) break;
-    if (++seen > kRecordsAtOnce) {
-      part->next = Key::FromBytes(key);
-      break;
-    }
-    if (!record.ParseFromArray(it->value().data(), static_cast<int>(it->value().size())) || !record.written()) continue;
-    const Redundancy redundancy = health.RedundancyOf(record);
-    const uint32_t missing = redundancy.missing();
-    part->matrix[{redundancy.needed(), redundancy.wanted(), redundancy.good()}]++;
-    part->missing += redundancy.tolerance() >= 0 ? missing : 0;
-    part->waiting += redundancy.tolerance() < 0 && missing > 0;
-    part->crowded += IsCoded(record) && health.CrowdingOf(record).misplaced;
-  }
-  if (!it->status().ok()) part->status = Fail(ErrorCode::kIo, it->status().ToString());
+void CopiesCount::Counts::Add(const ClusterHealth& health, const pb::ChunkRecord& record) {
+  if (!record.written()) return;
+  const Redundancy redundancy = health.RedundancyOf(record);
+  matrix[{redundancy.needed(), redundancy.wanted(), redundancy.good()}]++;
+  missing += redundancy.tolerance() >= 0 ? redundancy.missing() : 0;
+  waiting += redundancy.tolerance() < 0 && redundancy.missing() > 0;
+  crowded += IsCoded(record) && health.CrowdingOf(record).misplaced;
 }
 
 Task<void> CopiesCount::Run() {
   const SteadyTime start = std::chrono::steady_clock::now();
-  auto part = std::make_shared<Part>();
-  auto health = std::make_shared<ClusterHealth>(servers_, damage_, policies_);
+  const ClusterHealth health(servers_, damage_, policies_);
   const size_t gone = GoneServers();
   std::set<ServerId> live = LiveServers(servers_);
-  part->next = Key(KeyKind::kChunk);
-  while (!part->next.empty() && part->status && !background_.stopping()) {
-    std::function<void(leveldb::DB*)> job = [this, part, health](leveldb::DB* db) {
-      CountSome(db, *health, part.get());
-    };
-    co_await thread_.Run(std::move(job));
-  }
+  std::optional<ChunkPass> pass;
+  Counts counts;
+  Status read;
+  auto count_some = [&](leveldb::DB* db) {
+    if (!pass) {
+      counts.made = made();
+      pass.emplace(db);
+    }
+    read = pass->Run([&](ChunkId, const pb::ChunkRecord& record) { counts.Add(health, record); }, kRecordsAtOnce);
+  };
+  while (read && !(pass && pass->done()) && !background_.stopping()) co_await thread_.Run(count_some);
   running_ = false;
-  if (!part->status || !part->next.empty()) co_return;
-  matrix_ = std::move(part->matrix);
-  missing_ = part->missing;
-  waiting_ = part->waiting;
-  crowded_ = part->crowded;
-  made_ = part->made;
+  const bool done = pass && pass->done();
+  if (done || !read) read_ = std::move(read);
+  if (!done) co_return;
+  counts_ = std::move(counts);
   gone_ = gone;
   live_ = std::move(live);
   counted_ = std::chrono::steady_clock::now();

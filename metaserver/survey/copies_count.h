@@ -3,13 +3,13 @@
 
 #include <array>
 #include <map>
-#include <memory>
+#include <optional>
 #include <set>
 
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/health.h"
-#include "metaserver/db/held_snapshot.h"
+#include "metaserver/db/chunk_pass.h"
 #include "metaserver/db/walk_thread.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/health.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::pb {
@@ -40,7 +40,7 @@ class CopiesCount {
         thread_(thread) {}
   // Begins another count when it is time, and waits for it unless that takes long.
   Task<void> Refresh();
-  // Its `copies`, `parts` and `crowded_chunks`.
+  // Its `copies`, `parts` and `crowded_chunks`; `not_known` if the last count could not read all records.
   void Fill(pb::Overview* out) const;
   // Copies and parts that repairs have made since the start. Any thread.
   uint64_t made() const;
@@ -51,23 +51,19 @@ class CopiesCount {
   uint64_t missing() const;
   bool due() const { return !counted_ || gone_ != GoneServers(); }
   // Chunks that are short of copies and have none in reach that another could be made of.
-  uint64_t waiting() const { return waiting_; }
+  uint64_t waiting() const { return counts_.waiting; }
 
  private:
   using Matrix = std::map<std::array<uint32_t, 3>, uint64_t>;  // (needed, wanted, present): chunks
-  // One count, and how far it is.
-  struct Part {
-    std::unique_ptr<HeldSnapshot> snapshot;
-    Key next;
+  struct Counts {
+    void Add(const ClusterHealth& health, const pb::ChunkRecord& record);
     Matrix matrix;
     uint64_t missing = 0, waiting = 0, crowded = 0;
     uint64_t made = 0;  // copies, when the snapshot was taken
-    Status status;
   };
   Task<void> Run();
   bool IsOld() const;
   size_t GoneServers() const;
-  void CountSome(leveldb::DB* db, const ClusterHealth& health, Part* part) const;
 
   Background& background_;
   Chunkservers& servers_;
@@ -76,10 +72,10 @@ class CopiesCount {
   ChunkMetrics& counters_;
   WalkThread& thread_;
 
-  Matrix matrix_;
-  uint64_t missing_ = 0, waiting_ = 0, crowded_ = 0, made_ = 0;  // as in Part
-  size_t gone_ = 0;                                              // servers that did not count
-  std::set<ServerId> live_;                                      // those in reach
+  Counts counts_;
+  Status read_;              // how the last pass ended
+  size_t gone_ = 0;          // servers that did not count
+  std::set<ServerId> live_;  // those in reach
   bool running_ = false;
   std::optional<SteadyTime> counted_;
   Duration took_{};

@@ -9,13 +9,8 @@
 #include "common/base/ids.h"
 #include "common/base/result.h"
 #include "common/proto/record.pb.h"
-#include "metaserver/db/keys.h"
-
-namespace leveldb {
-class DB;
-class Iterator;
-class Snapshot;
-}  // namespace leveldb
+#include "metaserver/db/cursor.h"
+#include "metaserver/db/held_snapshot.h"
 
 namespace shoal::meta {
 
@@ -56,8 +51,6 @@ class FileWalk {
  public:
   FileWalk(leveldb::DB* db, InodeId start);
   ~FileWalk();
-  FileWalk(const FileWalk&) = delete;
-  FileWalk& operator=(const FileWalk&) = delete;
 
   // Goes on until the visitor is full, `steps` records were looked at, or the end. kIo and kCorrupt from LevelDB.
   Status Step(WalkVisitor& visitor, size_t steps);
@@ -74,14 +67,12 @@ class FileWalk {
     Key next;         // the bucket of entries to look at
     int in_bucket = 0;
   };
-  template <typename T>
-  Result<bool> Read(const Key& key, T* record);
   Status Enter(InodeId inode, WalkVisitor& visitor);
-  Status NextEntry(leveldb::Iterator& it, WalkVisitor& visitor);
-  Status NextChunk(leveldb::Iterator& it, WalkVisitor& visitor);
+  Status NextEntry(Cursor& cursor, WalkVisitor& visitor);
+  Status NextChunk(Cursor& cursor, WalkVisitor& visitor);
 
-  leveldb::DB* db_;
-  const leveldb::Snapshot* snapshot_;
+  const HeldSnapshot snapshot_;
+  const DbReader reader_;
   InodeId start_;
   bool started_ = false, done_ = false, held_may_repeat_ = false;
   std::string path_;

@@ -1,7 +1,7 @@
 // FSCK: is every file under a path safe?
 #pragma once
 
-#include "metaserver/chunks/health.h"
+#include "metaserver/registry/health.h"
 #include "metaserver/survey/walk_method.h"
 
 namespace shoal::meta {

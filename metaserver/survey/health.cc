@@ -19,7 +19,7 @@
 #include "common/report/impairment.h"
 #include "common/report/policy.h"
 #include "common/report/standbys.h"
-#include "metaserver/chunks/server_word.h"
+#include "metaserver/registry/server_word.h"
 #include "metaserver/standby/version.h"
 
 namespace shoal::meta {

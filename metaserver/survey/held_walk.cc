@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include "common/base/test_cap.h"
-#include "metaserver/db/slice.h"
 #include "metaserver/db/versioned.h"
 
 namespace shoal::meta {
@@ -12,11 +11,10 @@ namespace {
 const size_t kMostLinked = TestCap<size_t>(1'000'000);  // the others are met once for each name
 
 template <typename T>
-Status LoadInto(AreaTable& areas, PastPaths& paths, KeyKind kind) {
-  return paths.ForEach(Key(kind), [&](const ScannedRecord& scanned) -> Status {
-    TRY_ASSIGN(const T record, ParseScanned<T>(scanned));
-    areas.Follow(scanned.key, &record);
-    return {};
+Status LoadInto(AreaTable& areas, const DbReader& reader, KeyKind kind) {
+  return ForEachRecord<T>(reader, kind, [&](const Key& key, const T& record) {
+    areas.Follow(key, &record);
+    return Status();
   });
 }
 
@@ -29,14 +27,14 @@ Result<bool> HeldWalk::Step(WalkVisitor& visitor) {
   }
   if (ranges_.empty()) return false;
   Range& range = ranges_.back();
-  if (range.it) range.it->Next();
-  else range.it = paths_.From(range.prefix);
-  if (const leveldb::Status read = range.it->status(); !read.ok()) {
-    range.it.reset();
-    return Fail(ErrorCode::kIo, "reading metadata: " + read.ToString());
+  if (range.cursor) range.cursor->Next();
+  else range.cursor.emplace(reader_, range.prefix);
+  if (Status read = range.cursor->status(); !read) {
+    range.cursor.reset();
+    return Fail(read.error());
   }
-  if (range.it->Valid() && range.it->key().starts_with(SliceOf(range.prefix))) {
-    TRY(Take({Key::FromBytes(ViewOf(range.it->key())), range.it->value().ToString()}, range.below_start, visitor));
+  if (range.cursor->valid()) {
+    TRY(Take({range.cursor->key(), std::string(range.cursor->value())}, range.below_start, visitor));
   } else {
     ranges_.pop_back();
     TRY(End(visitor));
@@ -45,9 +43,9 @@ Result<bool> HeldWalk::Step(WalkVisitor& visitor) {
 }
 
 Status HeldWalk::Plan() {
-  TRY(LoadInto<pb::AreaRecord>(areas_, paths_, KeyKind::kArea));
-  TRY(LoadInto<pb::SnapshotRecord>(areas_, paths_, KeyKind::kSnapshot));
-  auto add = [this](Key prefix, bool below) { ranges_.push_back({prefix, below, nullptr}); };
+  TRY(LoadInto<pb::AreaRecord>(areas_, reader_, KeyKind::kArea));
+  TRY(LoadInto<pb::SnapshotRecord>(areas_, reader_, KeyKind::kSnapshot));
+  auto add = [this](Key prefix, bool below) { ranges_.push_back({prefix, below}); };
   if (!areas_.snapshots().empty()) {
     for (KeyKind kind : {KeyKind::kOrphan, KeyKind::kReap}) add(Key(kind), false);
   }
@@ -83,7 +81,7 @@ Status HeldWalk::TakeRemoved(const ScannedRecord& record, bool below_start, Walk
   TRY_ASSIGN(const bool begun, Begin({id, 0, std::move(name)}, below_start, visitor));
   if (!begun) return {};
   if (inode.trash().names() > 1 && linked_.size() < kMostLinked) linked_.insert(id.value);
-  ranges_.push_back({Key(KeyKind::kExtent, id.value), true, nullptr});
+  ranges_.push_back({Key(KeyKind::kExtent, id.value), true});
   return {};
 }
 
@@ -91,7 +89,7 @@ Status HeldWalk::TakeRemoved(const ScannedRecord& record, bool below_start, Walk
 Status HeldWalk::TakeUnlinked(const ScannedRecord& record, WalkVisitor& visitor) {
   const InodeId id(record.key.number(0));
   TRY_ASSIGN(const auto inode, paths_.InodeIn(0, id));
-  TRY_ASSIGN(const auto reap, paths_.Read<pb::ReapRecord>(ReapKey(id)));
+  TRY_ASSIGN(const auto reap, reader_.Read<pb::ReapRecord>(ReapKey(id)));
   uint64_t snapshot = 0;
   for (const pb::FormerArea& former : inode.mode() ? inode.former_areas() : reap.former_areas())
     snapshot = std::max(snapshot, areas_.NewestSnapshot(InodeId(former.area()), former.newest()));
@@ -99,7 +97,7 @@ Status HeldWalk::TakeUnlinked(const ScannedRecord& record, WalkVisitor& visitor)
   TRY_ASSIGN(const auto then, paths_.InodeIn(snapshot, id));
   if (then.extents() == 0) return {};
   TRY_ASSIGN(const bool begun, Begin({id, snapshot, {}}, start_ == kRootInode, visitor));
-  if (begun) ranges_.push_back({Key(KeyKind::kExtent, id.value), true, nullptr});
+  if (begun) ranges_.push_back({Key(KeyKind::kExtent, id.value), true});
   return {};
 }
 
@@ -108,7 +106,7 @@ Status HeldWalk::TakePast(const ScannedRecord& record, bool below_start, WalkVis
   const InodeId id(record.key.number(1));
   uint64_t snapshot = holder;
   if (!areas_.NeedSnapshot(holder)) {
-    TRY_ASSIGN(const auto list, paths_.Read<pb::VersionList>(VersionsKey(LiveKey(record.key))));
+    TRY_ASSIGN(const auto list, reader_.Read<pb::VersionList>(VersionsKey(LiveKey(record.key))));
     const auto* version = VersionIn(&list, holder);
     if (!version) return {};
     snapshot = 0;
@@ -126,7 +124,7 @@ Status HeldWalk::TakePast(const ScannedRecord& record, bool below_start, WalkVis
 Status HeldWalk::TakeExtent(const ScannedRecord& record, WalkVisitor& visitor) {
   TRY_ASSIGN(const auto extent, ParseScanned<pb::ExtentRecord>(record));
   if (!file_ || (file_->snapshot && extent.since() > file_->snapshot)) return {};
-  TRY_ASSIGN(auto chunk, paths_.Read<pb::ChunkRecord>(ChunkKey(ChunkId(extent.chunk()))));
+  TRY_ASSIGN(auto chunk, reader_.Read<pb::ChunkRecord>(ChunkKey(ChunkId(extent.chunk()))));
   if (chunk.version() == 0) chunk.set_written(true);  // and without any copy
   visitor.Chunk(record.key.number(record.key.numbers() - 1), ChunkId(extent.chunk()), chunk);
   return {};

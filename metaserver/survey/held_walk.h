@@ -5,6 +5,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "metaserver/db/scans.h"
 #include "metaserver/survey/file_walk.h"
 #include "metaserver/survey/past_paths.h"
 #include "metaserver/txn/area_table.h"
@@ -16,7 +17,7 @@ namespace shoal::meta {
 // were below it, in the areas that are above or below it now. One thread at a time; owner: FileWalk.
 class HeldWalk {
  public:
-  HeldWalk(leveldb::DB* db, const leveldb::Snapshot* state, InodeId start) : paths_(db, state), start_(start) {}
+  HeldWalk(const DbReader& reader, InodeId start) : reader_(reader), paths_(reader), start_(start) {}
   // Looks at one record. False: that was all.
   Result<bool> Step(WalkVisitor& visitor);
   bool may_repeat() const;  // as in FileWalk
@@ -26,7 +27,7 @@ class HeldWalk {
   struct Range {
     Key prefix;
     bool below_start = false;  // known of all of them
-    std::unique_ptr<leveldb::Iterator> it;
+    std::optional<Cursor> cursor;
   };
   struct File {
     InodeId id;
@@ -46,6 +47,7 @@ class HeldWalk {
   // Leaves `path` if the file's directories are not known.
   Status FindPath(const File& file, std::string* path);
 
+  const DbReader reader_;
   PastPaths paths_;
   const InodeId start_;
   bool planned_ = false;

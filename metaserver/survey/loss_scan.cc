@@ -46,10 +46,7 @@ Task<Status> LossScan::Step() {
     co_return Status();
   }
   const Key first(KeyKind::kByServer, server_->value);
-  Store::ScanOptions options;
-  options.start = next_.empty() ? first : next_;
-  options.end = first.PrefixEnd();
-  options.max_records = kJudgedAtOnce;
+  auto options = Store::ScanOptions::Of({next_.empty() ? first : next_, first.PrefixEnd()}, kJudgedAtOnce);
   CO_TRY_ASSIGN(const Store::ScanResult page, co_await store_.Scan(std::move(options)));
   for (const ScannedRecord& record : page.records) {
     const ChunkId chunk(record.key.number(1));

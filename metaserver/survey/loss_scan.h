@@ -5,7 +5,7 @@
 #include <set>
 #include <vector>
 
-#include "metaserver/chunks/health.h"
+#include "metaserver/registry/health.h"
 #include "metaserver/survey/chunk_users.h"
 #include "metaserver/txn/driver.h"
 

@@ -3,19 +3,19 @@
 #include <algorithm>
 
 #include "common/base/log.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/damage.h"
-#include "metaserver/chunks/repair.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/events/paths.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
 #include "metaserver/survey/certainty.h"
+#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
 constexpr size_t kMaxNamed = Losses::kNamed;
-constexpr size_t kMaxDepth = 4096;  // of a path
-constexpr Duration kLookEvery = 5s, kFindEvery = 60s;
+constexpr Duration kScanEvery = 5s, kFindEvery = 60s;
 constexpr Duration kReportWaits = 3s, kStopNoticed = 100ms;
 // The least rest after a scan, in times its length: before one that is needed, and before one that only repeats it.
 constexpr int kRestBeforeNeeded = 3, kRestBeforeRepeat = 20;
@@ -59,13 +59,13 @@ void LossWatch::Tick() {
   const Situation now = Present();
   const bool in_danger =
       now.damage > 0 || !health_ || !last_.found || (repairer_.backlog() > 0 && !repairer_.working());
-  const bool repeat = in_danger && rested >= std::max(kLookEvery, kRestBeforeRepeat * last_.took);
+  const bool repeat = in_danger && rested >= std::max(kScanEvery, kRestBeforeRepeat * last_.took);
   if (last_.number == 0 || !now.HasLossesOf(last_.situation) || repeat) StartScan();
 }
 
 void LossWatch::StartScan() {
   if (scan_ || background_.stopping()) return;
-  std::vector<ChunkId> listed = repairer_.Backlog(SIZE_MAX);
+  std::vector<ChunkId> listed = repairer_.Backlog();
   for (const auto& [instance, copy] : damage_.bad) listed.push_back(copy.chunk);
   for (const auto& [chunk, blocks] : damage_.lost_blocks) listed.push_back(chunk);
   Situation now = Present();
@@ -186,16 +186,13 @@ std::string LossWatch::NameOf(const ChunkUser& file) {
   return {};
 }
 
-// Parent and name of those inodes that have an entry in the range.
-Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> LossWatch::FindEntries(Key start, Key end,
-                                                                                          std::set<uint64_t> inodes) {
+// Parent and name of those inodes that have an entry.
+Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> LossWatch::FindEntries(std::set<uint64_t> inodes) {
   std::map<uint64_t, std::pair<uint64_t, std::string>> found;
-  Key next = start;
+  Key next(KeyKind::kDentry);
   while (!next.empty() && found.size() < inodes.size()) {
     if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
-    Store::ScanOptions options;
-    options.start = next;
-    options.end = end;
+    auto options = Store::ScanOptions::Of({next, Key(KeyKind::kDentry).PrefixEnd()});
     options.filter = [&found, &inodes](const Key& key, std::string_view value) {
       pb::DentryBucket bucket;
       if (!bucket.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
@@ -210,38 +207,16 @@ Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> LossWatch::Fi
   co_return found;
 }
 
-Task<Result<std::string>> LossWatch::PathOf(uint64_t parent, std::string name) {
-  std::string path = std::move(name);
-  for (size_t depth = 0; parent != kRootInode.value; depth++) {
-    uint64_t above = 0;
-    auto op = [&](View& view) -> Status {
-      TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(InodeId(parent)));
-      above = directory ? directory->parent() : 0;
-      return {};
-    };
-    CO_TRY(co_await driver_.Execute(op));
-    if (above == 0 || depth > kMaxDepth) co_return Fail(ErrorCode::kNotFound, "it was removed meanwhile");
-    Key start(KeyKind::kDentry, above);
-    std::set<uint64_t> wanted{parent};
-    CO_TRY_ASSIGN(auto found, co_await FindEntries(start, start.PrefixEnd(), std::move(wanted)));
-    if (found.empty()) co_return Fail(ErrorCode::kNotFound, "it was renamed meanwhile");
-    path = found.begin()->second.second + "/" + path;
-    parent = above;
-  }
-  co_return path;
-}
-
 Task<void> LossWatch::FindNames() {
   std::set<uint64_t> inodes;
   for (const auto& [inode, name] : names_) {
     if (name.empty()) inodes.insert(inode);
   }
-  Key start(KeyKind::kDentry);
-  auto found = co_await FindEntries(start, start.PrefixEnd(), std::move(inodes));
+  auto found = co_await FindEntries(std::move(inodes));
   if (found) {
     for (const auto& [inode, place] : *found) {
-      Result<std::string> path = co_await PathOf(place.first, place.second);
-      if (path) names_[inode] = *path;
+      Result<std::string> path = co_await PathOfDirectory(driver_, store_, InodeId(place.first));
+      if (path) names_[inode] = path->empty() ? place.second : *path + "/" + place.second;
     }
   }
   finding_ = false;

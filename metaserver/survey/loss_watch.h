@@ -8,14 +8,13 @@
 #include <vector>
 
 #include "common/cluster/certainty.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/survey/loss_scan.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
-class Chunkservers;
-class Journal;
 class Repairer;
 struct KnownDamage;
 
@@ -23,18 +22,11 @@ struct KnownDamage;
 // bad, or waiting for repair; all others have every copy. One scan runs at a time, in the background. While something
 // may be lost it scans by itself, so that health() is recent. The names of a few of the files are searched for in the
 // background. In memory only. Namespace thread; owner: ChunkService.
-class LossWatch {
+class LossWatch : ChunkContext {
  public:
   using Found = Losses;
-  LossWatch(Background& background, Driver& driver, Store& store, Journal& journal, Chunkservers& servers,
-            const KnownDamage& damage, Repairer& repairer)
-      : background_(background),
-        driver_(driver),
-        store_(store),
-        journal_(journal),
-        servers_(servers),
-        damage_(damage),
-        repairer_(repairer) {}
+  LossWatch(const ChunkContext& context, const KnownDamage& damage, Repairer& repairer)
+      : ChunkContext(context), damage_(damage), repairer_(repairer) {}
   void Tick();
   // For reports: returns within seconds. Where scans take longer, it gives the last one, or what was found so far.
   Task<Result<Found>> Look();
@@ -74,15 +66,8 @@ class LossWatch {
   void SetHealth(const Found& found);
   std::string NameOf(const ChunkUser& file);
   Task<void> FindNames();
-  Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> FindEntries(Key start, Key end,
-                                                                                 std::set<uint64_t> inodes);
-  Task<Result<std::string>> PathOf(uint64_t parent, std::string name);
+  Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> FindEntries(std::set<uint64_t> inodes);
 
-  Background& background_;
-  Driver& driver_;
-  Store& store_;
-  Journal& journal_;
-  Chunkservers& servers_;
   const KnownDamage& damage_;
   Repairer& repairer_;
 

@@ -2,8 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "metaserver/db/slice.h"
-#include "metaserver/db/verified.h"
+#include "metaserver/db/cursor.h"
 #include "metaserver/db/versioned.h"
 
 namespace shoal::meta {
@@ -14,34 +13,13 @@ constexpr int kLongestWayUp = 100'000;
 
 }  // namespace
 
-Result<ScannedRecord> PastPaths::ReadBytes(const Key& key) {
-  ScannedRecord found{key, {}};
-  const leveldb::Status read = db_->Get(Verified(state_), SliceOf(key), &found.value);
-  if (read.ok() || read.IsNotFound()) return found;
-  return Fail(ErrorCode::kIo, key.ToString() + ": " + read.ToString());
-}
-
-std::unique_ptr<leveldb::Iterator> PastPaths::From(const Key& first) {
-  std::unique_ptr<leveldb::Iterator> it(db_->NewIterator(Verified(state_)));
-  it->Seek(SliceOf(first));
-  return it;
-}
-
-Status PastPaths::ForEach(const Key& prefix, FunctionRef<Status(const ScannedRecord&)> each) {
-  const auto it = From(prefix);
-  for (; it->Valid() && it->key().starts_with(SliceOf(prefix)); it->Next()) {
-    TRY(each({Key::FromBytes(ViewOf(it->key())), it->value().ToString()}));
-  }
-  return it->status().ok() ? Status() : Fail(ErrorCode::kIo, "reading metadata: " + it->status().ToString());
-}
-
 Result<pb::InodeRecord> PastPaths::InodeIn(uint64_t snapshot, InodeId id) {
-  TRY_ASSIGN(auto live, Read<pb::InodeRecord>(InodeKey(id)));
+  TRY_ASSIGN(auto live, reader_.Read<pb::InodeRecord>(InodeKey(id)));
   if (snapshot == 0 || (live.mode() && live.since() <= snapshot)) return live;
-  TRY_ASSIGN(const auto list, Read<pb::VersionList>(VersionsKey(InodeKey(id))));
+  TRY_ASSIGN(const auto list, reader_.Read<pb::VersionList>(VersionsKey(InodeKey(id))));
   const auto* version = VersionIn(&list, snapshot);
   if (!version) return pb::InodeRecord();
-  return Read<pb::InodeRecord>(PastKey(version->holder(), InodeKey(id)));
+  return reader_.Read<pb::InodeRecord>(PastKey(version->holder(), InodeKey(id)));
 }
 
 Result<bool> PastPaths::IsBelow(uint64_t snapshot, InodeId id, InodeId top) {
@@ -71,23 +49,22 @@ Result<std::string> PastPaths::PathBelow(uint64_t snapshot, InodeId id, InodeId 
 }
 
 Status PastPaths::ReadNames(uint64_t snapshot, InodeId directory, Names* names) {
-  auto add = [&](const ScannedRecord& record) -> Status {
-    TRY_ASSIGN(const auto bucket, ParseScanned<pb::DentryBucket>(record));
+  auto add = [&](const Key&, const pb::DentryBucket& bucket) -> Status {
     ++buckets_read_;
     if (snapshot && bucket.since() > snapshot) return {};
     for (const pb::DentryRecord& entry : bucket.entries()) names->try_emplace(entry.inode(), entry.name());
     return {};
   };
-  TRY(ForEach(Key(KeyKind::kDentry, directory.value), add));
+  TRY(ForEachRecord<pb::DentryBucket>(reader_, Key(KeyKind::kDentry, directory.value), add));
   if (snapshot == 0) return {};
-  return ForEach(Key(KeyKind::kDentryVersions, directory.value), [&](const ScannedRecord& record) -> Status {
-    TRY_ASSIGN(const auto list, ParseScanned<pb::VersionList>(record));
+  auto add_past = [&](const Key& key, const pb::VersionList& list) -> Status {
     const auto* version = VersionIn(&list, snapshot);
     buckets_read_ += !version;
     if (!version) return {};
-    TRY_ASSIGN(const ScannedRecord past, ReadBytes(PastKey(version->holder(), LiveKey(record.key))));
-    return add(past);
-  });
+    TRY_ASSIGN(const auto past, reader_.Read<pb::DentryBucket>(PastKey(version->holder(), LiveKey(key))));
+    return add(key, past);
+  };
+  return ForEachRecord<pb::VersionList>(reader_, Key(KeyKind::kDentryVersions, directory.value), add_past);
 }
 
 }  // namespace shoal::meta

@@ -1,15 +1,12 @@
 // PastPaths: where files were that are now in the trash or in snapshots.
 #pragma once
 
-#include <leveldb/db.h>
-
 #include <map>
-#include <memory>
 #include <string>
 #include <unordered_map>
 
 #include "common/proto/record.pb.h"
-#include "metaserver/db/scans.h"
+#include "metaserver/db/db_reader.h"
 
 namespace shoal::meta {
 
@@ -17,17 +14,10 @@ namespace shoal::meta {
 // One thread at a time; owner: HeldWalk.
 class PastPaths {
  public:
-  PastPaths(leveldb::DB* db, const leveldb::Snapshot* state) : db_(db), state_(state) {}
+  explicit PastPaths(const DbReader& reader) : reader_(reader) {}
 
   // An empty record if there is none.
-  template <typename T>
-  Result<T> Read(const Key& key) {
-    TRY_ASSIGN(const ScannedRecord found, ReadBytes(key));
-    return ParseScanned<T>(found);
-  }
   Result<pb::InodeRecord> InodeIn(uint64_t snapshot, InodeId id);
-  std::unique_ptr<leveldb::Iterator> From(const Key& first);
-  Status ForEach(const Key& prefix, FunctionRef<Status(const ScannedRecord&)> each);
 
   // Whether the inode is `top` or below it, by its first name.
   Result<bool> IsBelow(uint64_t snapshot, InodeId id, InodeId top);
@@ -37,11 +27,9 @@ class PastPaths {
 
  private:
   using Names = std::unordered_map<uint64_t, std::string>;
-  Result<ScannedRecord> ReadBytes(const Key& key);
   Status ReadNames(uint64_t snapshot, InodeId directory, Names* names);
 
-  leveldb::DB* db_;
-  const leveldb::Snapshot* state_;
+  const DbReader reader_;
   std::map<std::pair<uint64_t, InodeId>, Names> names_;  // by snapshot and directory
   size_t buckets_read_ = 0;
 };

@@ -1,7 +1,7 @@
 #include "metaserver/survey/placement_check.h"
 
 #include "common/base/test_cap.h"
-#include "metaserver/chunks/replica_list.h"
+#include "metaserver/placement/replica_list.h"
 
 namespace shoal::meta {
 namespace {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "common/proto/servers.pb.h"
-#include "metaserver/chunks/health.h"
+#include "metaserver/registry/health.h"
 #include "metaserver/survey/walk_method.h"
 
 namespace shoal::meta {

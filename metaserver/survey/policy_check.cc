@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "metaserver/chunks/replica_list.h"
-#include "metaserver/chunks/set_copies.h"
+#include "metaserver/placement/replica_list.h"
+#include "metaserver/transfers/set_copies.h"
 
 namespace shoal::meta {
 

@@ -4,10 +4,10 @@
 
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/damage.h"
-#include "metaserver/chunks/health.h"
-#include "metaserver/chunks/replica_list.h"
+#include "metaserver/placement/replica_list.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/registry/health.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -73,14 +73,11 @@ struct ScrubOps::Run : WalkRun {
   std::vector<pb::ScrubFinding> first;  // of `kept`
 };
 
-ScrubOps::ScrubOps(Background& background, Driver& driver, Chunkservers& servers, const KnownDamage& damage,
-                   ChunkChecker& checker, Commit& commit, WalkThread& thread)
-    : background_(background),
-      driver_(driver),
-      servers_(servers),
+ScrubOps::ScrubOps(const ChunkContext& context, const KnownDamage& damage, ChunkChecker& checker, WalkThread& thread)
+    : ChunkContext(context),
       damage_(damage),
       checker_(checker),
-      runs_(driver, commit, thread, [&background] { return std::make_shared<Run>(background.loop()); }) {}
+      runs_(driver_, commit_, thread, [this] { return std::make_shared<Run>(background_.loop()); }) {}
 
 void ScrubOps::Register() {
   driver_.OnTask(pb::SCRUB, this, &ScrubOps::Scrub);

@@ -4,23 +4,21 @@
 #include <deque>
 #include <set>
 
+#include "metaserver/chunks/context.h"
 #include "metaserver/survey/chunk_check.h"
 #include "metaserver/survey/walk_runs.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
-class Background;
-class Chunkservers;
 struct KnownDamage;
 
 // A run of SCRUB has a few chunks in work, between its calls, too; when nobody asks for it any more it ends. Chunks
 // that a server has scrubbed by itself are compared in the background, two at a time; what is too much is left for the
 // next pass. Namespace thread; owner: ChunkService.
-class ScrubOps {
+class ScrubOps : ChunkContext {
  public:
-  ScrubOps(Background& background, Driver& driver, Chunkservers& servers, const KnownDamage& damage,
-           ChunkChecker& checker, Commit& commit, WalkThread& thread);
+  ScrubOps(const ChunkContext& context, const KnownDamage& damage, ChunkChecker& checker, WalkThread& thread);
   void Register();
   void Tick();
 
@@ -36,9 +34,6 @@ class ScrubOps {
   void StartSome();
   Task<void> Compare(ChunkId chunk);
 
-  Background& background_;
-  Driver& driver_;
-  Chunkservers& servers_;
   const KnownDamage& damage_;
   ChunkChecker& checker_;
 

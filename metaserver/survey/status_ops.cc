@@ -9,20 +9,20 @@
 #include "common/base/test_cap.h"
 #include "common/daemon/version.h"
 #include "common/proto/control.pb.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/damage.h"
-#include "metaserver/chunks/metrics.h"
 #include "metaserver/chunks/records.h"
-#include "metaserver/chunks/recovery.h"
-#include "metaserver/chunks/room.h"
-#include "metaserver/chunks/sync_failure.h"
-#include "metaserver/chunks/tree_sync.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/path.h"
 #include "metaserver/namespace/usage.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/registry/metrics.h"
+#include "metaserver/registry/room.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/survey/certainty.h"
 #include "metaserver/txn/background.h"
+#include "metaserver/writes/sync_failure.h"
+#include "metaserver/writes/tree_sync.h"
 
 namespace shoal::meta {
 namespace {
@@ -272,7 +272,7 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
 Task<Result<TxnId>> StatusOps::SyncAll(CallInfo info, const pb::SyncAllRequest& request,
                                        pb::SyncAllResponse& response) {
   TxnId seen = commit_.submitted();
-  TreeSync tree_sync(background_, driver_, store_, servers_, damage_, recovery_);
+  TreeSync tree_sync(*this, damage_, recovery_);
   Status synced;
   if (request.inode()) synced = co_await tree_sync.Sync(TreeOf(request));
   else synced = co_await SyncServers(info.deadline);
@@ -325,10 +325,7 @@ void StatusOps::FillPolicy(const PolicyTable& policies, const pb::InodeRecord& i
 }
 
 Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::StatPathResponse& response) {
-  InodeId id(request.inode());
-  if (!id) {
-    TRY_ASSIGN(id, ResolvePath(view, request.path()));
-  }
+  TRY_ASSIGN(const InodeId id, ResolveTarget(view, request.inode(), request.path()));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", id.value));
   FillAttr(view, id, *inode, response.mutable_attr());

@@ -3,37 +3,27 @@
 
 #include "common/proto/control.pb.h"
 #include "common/proto/meta.pb.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/survey/loss_watch.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 
-class Background;
-class Chunkservers;
 class Recovery;
-class Sessions;
-struct ChunkMetrics;
 struct KnownDamage;
 
 // Methods that tell of the cluster. Namespace thread; owner: ChunkService.
-class StatusOps {
+class StatusOps : ChunkContext {
  public:
-  StatusOps(Background& background, RpcContext& rpc, Driver& driver, Store& store, Commit& commit, Sessions& sessions,
-            const Totals& totals, const uint32_t& default_copies, SteadyTime started, Chunkservers& servers,
-            const KnownDamage& damage, ChunkMetrics& counters, Recovery& recovery, LossWatch& losses)
-      : background_(background),
+  StatusOps(const ChunkContext& context, RpcContext& rpc, const Totals& totals, const uint32_t& default_copies,
+            SteadyTime started, const KnownDamage& damage, Recovery& recovery, LossWatch& losses)
+      : ChunkContext(context),
         rpc_(rpc),
-        driver_(driver),
-        store_(store),
-        commit_(commit),
-        sessions_(sessions),
         totals_(totals),
         default_copies_(default_copies),
         started_(started),
-        servers_(servers),
         damage_(damage),
-        counters_(counters),
         recovery_(recovery),
         losses_(losses) {}
   void Register();
@@ -58,18 +48,11 @@ class StatusOps {
   void FillPolicy(const PolicyTable& policies, const pb::InodeRecord& inode, pb::StatPathResponse* response) const;
   void FillBrokenPaths(pb::ClusterStatusResponse* out) const;
 
-  Background& background_;
   RpcContext& rpc_;
-  Driver& driver_;
-  Store& store_;
-  Commit& commit_;
-  Sessions& sessions_;
   const Totals& totals_;
   const uint32_t& default_copies_;
   const SteadyTime started_;
-  Chunkservers& servers_;
   const KnownDamage& damage_;
-  ChunkMetrics& counters_;
   Recovery& recovery_;
   LossWatch& losses_;
 };

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/test_cap.h"
-#include "metaserver/chunks/server_admin.h"
+#include "metaserver/control/server_admin.h"
 
 namespace shoal::meta {
 namespace {

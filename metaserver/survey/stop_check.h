@@ -4,7 +4,7 @@
 #include <set>
 
 #include "common/proto/servers.pb.h"
-#include "metaserver/chunks/health.h"
+#include "metaserver/registry/health.h"
 #include "metaserver/survey/walk_method.h"
 
 namespace shoal::meta {

@@ -4,19 +4,19 @@
 
 #include "common/base/clock.h"
 #include "metaserver/backup/backups.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/metrics.h"
-#include "metaserver/chunks/repair.h"
 #include "metaserver/db/advice.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/db/metadata_scrubber.h"
 #include "metaserver/events/top.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/metrics.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/mode.h"
 #include "metaserver/survey/area_watch.h"
 #include "metaserver/survey/certainty.h"
 #include "metaserver/survey/health.h"
 #include "metaserver/survey/policy_watch.h"
+#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/primacy.h"
 
@@ -28,15 +28,11 @@ constexpr int kLooks = 3;                // until no server has come or gone mea
 
 }  // namespace
 
-TopOps::TopOps(Metrics& metrics, Background& background, const MetaServerOptions& options, Driver& driver,
-               Commit& commit, meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy, Backups& backups,
-               MetadataScrubber& scrubber, const Totals& totals, const Life& life, const Stranger& stranger,
-               SteadyTime started, Chunkservers& servers, ChunkMetrics& counters, Repairer& repairer, LossWatch& losses,
-               CopiesCount& copies, AreaWatch& areas, PolicyWatch& policies)
-    : background_(background),
-      options_(options),
-      driver_(driver),
-      commit_(commit),
+TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, HandIn& hand_in, Mode& mode,
+               Primacy* primacy, Backups& backups, MetadataScrubber& scrubber, const Totals& totals,
+               const Stranger& stranger, SteadyTime started, Repairer& repairer, LossWatch& losses, CopiesCount& copies,
+               AreaWatch& areas, PolicyWatch& policies)
+    : ChunkContext(context),
       top_(top),
       hand_in_(hand_in),
       mode_(mode),
@@ -44,11 +40,8 @@ TopOps::TopOps(Metrics& metrics, Background& background, const MetaServerOptions
       backups_(backups),
       scrubber_(scrubber),
       totals_(totals),
-      life_(life),
       stranger_(stranger),
       started_(started),
-      servers_(servers),
-      counters_(counters),
       repairer_(repairer),
       losses_(losses),
       copies_(copies),

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "common/proto/events.pb.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
 #include "metaserver/survey/copies_count.h"
 #include "metaserver/survey/loss_watch.h"
@@ -12,9 +13,7 @@
 namespace shoal::meta {
 
 class AreaWatch;
-class Background;
 class Backups;
-class Chunkservers;
 class HandIn;
 class MetadataScrubber;
 class Mode;
@@ -22,15 +21,13 @@ class PolicyWatch;
 class Primacy;
 class Repairer;
 class Top;
-struct ChunkMetrics;
 
 // Namespace thread; owner: ChunkService.
-class TopOps {
+class TopOps : ChunkContext {
  public:
-  TopOps(Metrics& metrics, Background& background, const MetaServerOptions& options, Driver& driver, Commit& commit,
-         meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy, Backups& backups, MetadataScrubber& scrubber,
-         const Totals& totals, const Life& life, const Stranger& stranger, SteadyTime started, Chunkservers& servers,
-         ChunkMetrics& counters, Repairer& repairer, LossWatch& losses, CopiesCount& copies, AreaWatch& areas,
+  TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy,
+         Backups& backups, MetadataScrubber& scrubber, const Totals& totals, const Stranger& stranger,
+         SteadyTime started, Repairer& repairer, LossWatch& losses, CopiesCount& copies, AreaWatch& areas,
          PolicyWatch& policies);
   void Register();
   // Called often: measures how fast copies are made again.
@@ -49,10 +46,6 @@ class TopOps {
   RepairProgress::Made Made() const;
   void FillRecovery(pb::Progress* out) const;
 
-  Background& background_;
-  const MetaServerOptions& options_;
-  Driver& driver_;
-  Commit& commit_;
   meta::Top& top_;
   HandIn& hand_in_;
   Mode& mode_;
@@ -60,11 +53,8 @@ class TopOps {
   Backups& backups_;
   MetadataScrubber& scrubber_;
   const Totals& totals_;
-  const Life& life_;
   const Stranger& stranger_;
   const SteadyTime started_;
-  Chunkservers& servers_;
-  ChunkMetrics& counters_;
   Repairer& repairer_;
   LossWatch& losses_;
   CopiesCount& copies_;

@@ -47,11 +47,9 @@ Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Begin(const pb::WalkRequest* re
   run->busy = true;
   run->used = std::chrono::steady_clock::now();
   runs_.emplace(run->id, run);
-  InodeId start(request->inode());
+  InodeId start;
   auto op = [&](View& view) -> Status {
-    if (!request->inode()) {
-      TRY_ASSIGN(start, ResolvePath(view, request->path()));
-    }
+    TRY_ASSIGN(start, ResolveTarget(view, request->inode(), request->path()));
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(start));
     if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", start.value));
     return {};
@@ -65,10 +63,8 @@ Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Begin(const pb::WalkRequest* re
     runs_.erase(run->id);
     co_return Fail(ready.error());
   }
-  std::function<void(leveldb::DB*)> open = [run, start](leveldb::DB* db) {
-    run->walk = std::make_unique<FileWalk>(db, start);
-  };
-  co_await thread_.Run(std::move(open));
+  auto open = [&](leveldb::DB* db) { run->walk = std::make_unique<FileWalk>(db, start); };
+  co_await thread_.Run(open);
   co_return run;
 }
 
@@ -80,8 +76,8 @@ void WalkRuns::Leave(WalkRun& run) {
 
 Task<Status> WalkRuns::Step(WalkRun* run, WalkVisitor* visitor) {
   Status stepped;
-  std::function<void(leveldb::DB*)> step = [&](leveldb::DB*) { stepped = run->walk->Step(*visitor, kStepRecords); };
-  co_await thread_.Run(std::move(step));
+  auto step = [&](leveldb::DB*) { stepped = run->walk->Step(*visitor, kStepRecords); };
+  co_await thread_.Run(step);
   co_return stepped;
 }
 

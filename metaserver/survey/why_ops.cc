@@ -8,16 +8,17 @@
 #include "common/daemon/config.h"
 #include "common/report/policy.h"
 #include "common/report/values.h"
-#include "metaserver/chunks/choices.h"
-#include "metaserver/chunks/chunkservers.h"
-#include "metaserver/chunks/damage.h"
-#include "metaserver/chunks/health.h"
 #include "metaserver/chunks/records.h"
-#include "metaserver/chunks/server_admin.h"
+#include "metaserver/control/server_admin.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/path.h"
 #include "metaserver/namespace/versions.h"
+#include "metaserver/registry/choices.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/registry/health.h"
 #include "metaserver/survey/certainty.h"
+#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
@@ -27,7 +28,7 @@ const uint64_t kWhyChunks = TestCap<uint64_t>(256, 8);  // of a file
 const uint64_t kMaxShown = TestCap<uint64_t>(16);       // of those, whose present state is told
 const size_t kMaxOfServer = TestCap<size_t>(20);        // newest troubles of single chunks there
 
-const char* NameOf(pb::Safety safety) {
+const char* DescribeSafety(pb::Safety safety) {
   switch (safety) {
     case pb::SAFE: return "safe";
     case pb::ONE_RACK: return "safe, but all in one rack";
@@ -49,7 +50,7 @@ const char* NameOfCoded(pb::Safety safety) {
     case pb::SHORT_RACK: return "short of parts";
     case pb::SHORT_SERVER: return "short of parts, and one more failure can lose it";
     case pb::UNAVAILABLE: return "unavailable until enough of its servers are back";
-    default: return NameOf(safety);
+    default: return DescribeSafety(safety);
   }
 }
 
@@ -100,6 +101,8 @@ Status WhyOps::OfServer(const std::string& server, pb::WhyResponse* response) co
       fmt::format("it is {}{}; {} copies, {} % full", WordOf(state),
                   state == ServerState::kSuspect ? ": it does not respond, but may still serve clients" : "",
                   entry->replicas(), space.capacity ? space.filled * 100 / space.capacity : 0));
+  if (const std::string running = scheduler_.Explain(entry->id); !running.empty())
+    response->add_now("transfers that are running there: " + running);
   // What is done to single chunks all the time is only counted.
   std::set<uint64_t> newest;
   std::map<std::string, uint64_t> counts;
@@ -134,10 +137,7 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
     if (record) AddChunk(policies, ChunkId(request.chunk()), *record, response);
     return {};
   }
-  InodeId id(request.inode());
-  if (!id) {
-    TRY_ASSIGN(id, ResolvePath(view, request.path()));
-  }
+  TRY_ASSIGN(const InodeId id, ResolveTarget(view, request.inode(), request.path()));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {:#x}", id.value));
   response->set_subject(fmt::format("inode {:#x}: {} chunks, {} copies wanted", id.value, inode->extents(),
@@ -186,17 +186,38 @@ void WhyOps::AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::Chun
                          state == ReplicaCondition::kLive ? "" : fmt::format(" ({})", WordOf(state)));
   }
   const pb::Safety safety = health.Judge(chunk, record);
-  const std::string how =
-      IsCoded(record)
-          ? fmt::format("coded {}: {}", Shape::Of(record.coding()).ToString(), NameOfCoded(safety))
-          : fmt::format("{} wanted: {}", record.copies(), record.written() ? NameOf(safety) : "not written yet");
+  const std::string how = IsCoded(record)
+                              ? fmt::format("coded {}: {}", Shape::Of(record.coding()).ToString(), NameOfCoded(safety))
+                              : fmt::format("{} wanted: {}", record.copies(),
+                                            record.written() ? DescribeSafety(safety) : "not written yet");
   response->add_now(fmt::format("chunk {:016x}: version {} on {}; {}", chunk.value, record.version(), where, how));
+  if (const std::string why = WhyNotCopied(chunk, record); !why.empty())
+    response->add_now(fmt::format("chunk {:016x}: {}", chunk.value, why));
   if (const std::string why = WhyNotAsPolicy(policies, servers_.Sites(), record); !why.empty())
     response->add_now(fmt::format("chunk {:016x} {}", chunk.value, why));
   if (record.references() > 0) {
     response->add_now(fmt::format("chunk {:016x} is shared, so writers get a copy; uses in files and snapshots: {}",
                                   chunk.value, record.references()));
   }
+}
+
+std::string WhyOps::WhyNotCopied(ChunkId chunk, const pb::ChunkRecord& record) const {
+  if (std::string scheduled = scheduler_.Explain(chunk); !scheduled.empty()) return scheduled;
+  for (const pb::ReplicaRecord& piece : PiecesOf(record)) {
+    const ServerEntry* server = servers_.registry().Find(ServerId(piece.server()));
+    if (!server) continue;
+    if (servers_.IsLive(piece.server())) {
+      const auto held = server->marks.draining ? scheduler_.WhyHeld(TransferKind::kMove) : std::nullopt;
+      if (held) return fmt::format("its move off {} waits: {}", server->name, Describe(*held));
+      continue;
+    }
+    if (servers_.InMaintenance(*server)) return fmt::format("no copy is made while {} is in maintenance", server->name);
+    if (const std::optional<Duration> left = repairer_.GraceLeft(*server)) {
+      return fmt::format("no copy is made yet, as {} may come back within the grace period ({} left)", server->name,
+                         FormatDuration(std::chrono::ceil<std::chrono::seconds>(*left)));
+    }
+  }
+  return "";
 }
 
 void WhyOps::AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const {

@@ -4,28 +4,27 @@
 #include <set>
 
 #include "common/proto/events.pb.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
 class Choices;
-class Chunkservers;
-class Journal;
 class PolicyTable;
+class Repairer;
 struct KnownDamage;
 
 // Puts the story together from the journal, the choices of places, and the records. Namespace thread; owner:
 // ChunkService.
-class WhyOps {
+class WhyOps : ChunkContext {
  public:
-  WhyOps(Driver& driver, Journal& journal, const uint32_t& default_copies, Chunkservers& servers,
-         const KnownDamage& damage, const Choices& choices)
-      : driver_(driver),
-        journal_(journal),
+  WhyOps(const ChunkContext& context, const uint32_t& default_copies, const KnownDamage& damage, const Choices& choices,
+         const Repairer& repairer)
+      : ChunkContext(context),
         default_copies_(default_copies),
-        servers_(servers),
         damage_(damage),
-        choices_(choices) {}
+        choices_(choices),
+        repairer_(repairer) {}
   void Register();
 
  private:
@@ -35,14 +34,13 @@ class WhyOps {
   // Where it was placed, and how it is.
   void AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::ChunkRecord& record,
                 pb::WhyResponse* response) const;
+  std::string WhyNotCopied(ChunkId chunk, const pb::ChunkRecord& record) const;
   void AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const;
 
-  Driver& driver_;
-  Journal& journal_;
   const uint32_t& default_copies_;
-  Chunkservers& servers_;
   const KnownDamage& damage_;
   const Choices& choices_;
+  const Repairer& repairer_;
 };
 
 }  // namespace shoal::meta

@@ -42,6 +42,10 @@ class ChunkHooks : public Component {
   // may be gone already. The inode record need not exist any more.
   virtual Status DropExtent(View& view, InodeId id, uint64_t index) = 0;
 
+  // An inode has got its name in `directory`, coming from one that stored files as `former`. What it had from that one,
+  // it takes from the new one, and so does all below it.
+  virtual Status Arrive(View&, InodeId, InodeId /*directory*/, const pb::Storage& /*former*/) { return {}; }
+
   // A past extent that named this shared chunk is deleted.
   virtual Status DropReference(View&, ChunkId) { return {}; }
   // An error says why no chunk may become shared now.
@@ -51,7 +55,7 @@ class ChunkHooks : public Component {
   virtual std::vector<InodeId> FilesBeingCut() const { return {}; }
   // The extents of an open file for which the session may hold a write grant.
   virtual Result<std::vector<uint64_t>> GrantedIndices(View&, SessionId, InodeId) { return {}; }
-  // See TreeSync (metaserver/chunks/tree_sync.h).
+  // See TreeSync (metaserver/writes/tree_sync.h).
   virtual Task<Status> SyncTree(TreeToSync) { co_return Status(); }
   // How much file data with so many copies must go until a tenth of the space is free. 0 also while servers are
   // missing.

@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/proto/record.pb.h"
+#include "common/rpc/rpc.h"
 #include "metaserver/txn/area_table.h"
 #include "metaserver/txn/policy_table.h"
 

@@ -31,7 +31,6 @@ void PolicyTable::Follow(const Key& key, const Message* record) {
   const auto& policy = *static_cast<const pb::PolicyRecord*>(record);
   records_.emplace(static_cast<uint32_t>(key.number(0)), policy);
   has_codes_ |= policy.k() != 0;
-  has_classes_ |= !policy.hot().empty() || !policy.cold().empty();
 }
 
 const pb::PolicyRecord& PolicyTable::Of(uint32_t number) const {

@@ -36,7 +36,6 @@ class PolicyTable {
   bool in_use() const { return in_use_; }
   // These stay true from the first such policy on.
   bool has_codes() const { return has_codes_ || (in_use_ && empty()); }
-  bool has_classes() const { return has_classes_; }
   // By `shoal policy pause`: nothing is converted, or moved between classes, in the background.
   bool paused() const { return paused_; }
 
@@ -50,7 +49,7 @@ class PolicyTable {
  private:
   std::map<uint32_t, pb::PolicyRecord> records_;
   uint32_t of_root_ = 0;
-  bool in_use_ = false, has_codes_ = false, has_classes_ = false, paused_ = false;
+  bool in_use_ = false, has_codes_ = false, paused_ = false;
 };
 
 }  // namespace shoal::meta

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <type_traits>
 #include <vector>
@@ -67,6 +68,9 @@ class View {
   // Whose change this is: the caller's, or null for the metaserver's own work. It outlives this.
   const pb::Caller* actor() const { return actor_; }
   void ActFor(const pb::Caller* caller) { actor_ = caller; }
+  // The users whose writes the actor commits; none: the change is its own. They outlive this.
+  std::span<const uint32_t> editors() const { return editors_; }
+  void SetEditors(std::span<const uint32_t> users) { editors_ = users; }
   // The actor's client (Session::author); 0: none.
   uint64_t author() const;
   const AreaTable& areas() const { return sources_.file_system.areas; }
@@ -205,6 +209,7 @@ class View {
   const Sources& sources_;
   const pb::Caller* caller_;
   const pb::Caller* actor_ = caller_;
+  std::span<const uint32_t> editors_;
   uint64_t snapshot_ = 0;
   bool prepaid_ = false;
   const int64_t now_ns_;

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests:tests/cluster/hosts:client/python python3
 """libshoal beside the mount of the same cluster, from C, Python and Java: api_bench.py BUILD [--mib 256] [--files 2000]
 
 Both sides do the same by turns, in a new cluster with three copies. What one side reads the other has written, so neither
@@ -33,7 +33,6 @@ class Sides:
     """A file is opened by its path below the root of the file system."""
 
     def __init__(self, mount: Path) -> None:
-        sys.path.insert(0, str(ROOT / "client" / "python"))
         import shoal
         self.mount = mount
         self.waiting = self.files = shoal.FileSystem()
@@ -147,14 +146,14 @@ def near(build: Path, mib: int, files: int, rounds: int) -> None:
 
 
 def far(build: Path, rounds: int) -> None:
-    sys.path.insert(0, str(ROOT / "tests" / "cluster" / "hosts"))
     from cluster import await_well, set_up
-    from hosts import await_that, inside_namespaces
+    from hosts import inside_namespaces
+    from support.wait import await_that
     inside_namespaces()
     _, _, client = set_up(build)
     await_well(client)
     client.delay(1)
-    await_that("the way is long", lambda: client.succeeds("shoal status"))
+    await_that("the way is long", lambda: client.succeeds("shoal status"), 30)
     count = sum(1 for path in Path(TREE).rglob("*") if path.is_file())
     print("| row | unit | mount | libshoal | libshoal/mount |\n|---|---|---:|---:|---:|", flush=True)
 

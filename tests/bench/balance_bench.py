@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """How well rebalancing does: fills 3 chunkservers with files of mixed sizes, adds 2 empty ones, and reports
 
  - the bytes moved against the least possible,
@@ -13,12 +13,12 @@ import collections
 import json
 import os
 import random
-import shutil
-import subprocess
 import sys
-import tempfile
 import threading
 import time
+
+from bench_cluster import builds_of, running
+from bench_parts import scratch
 
 
 def parse():
@@ -31,26 +31,11 @@ def parse():
     return parser.parse_args()
 
 
-class Cluster:
-    def __init__(self, options):
-        self.bin = os.path.abspath(options.bin)
-        self.dir = options.dir or tempfile.mkdtemp(prefix="shoal-balance-")
-        self.mount = os.path.join(self.dir, "c", "mnt")
-        self.run("dev", "start", "--dir", self.dir + "/c", "--capacity", options.capacity)
-
-    def run(self, *arguments):
-        environment = dict(os.environ, SHOAL_CONFIG=os.path.join(self.dir, "c", "shoal.conf"))
-        return subprocess.run([os.path.join(self.bin, "shoal"), *arguments], env=environment, capture_output=True, text=True)
-
-    def json(self, *arguments):
-        try:
-            return json.loads(self.run(*arguments, "--json").stdout)
-        except json.JSONDecodeError:
-            return {}
-
-    def close(self):
-        self.run("dev", "stop", "--force", "--dir", self.dir + "/c")
-        shutil.rmtree(self.dir, ignore_errors=True)
+def ask(cluster, *arguments):
+    try:
+        return json.JSONDecoder().raw_decode(cluster.shoal(*arguments, "--json").stdout)[0]
+    except json.JSONDecodeError:
+        return {}
 
 
 def size_of(i, rng):
@@ -66,9 +51,9 @@ def fill(cluster, count):
     total = 0
     for i in range(count):
         if i % 500 == 0:
-            os.mkdir("%s/%d" % (cluster.mount, i // 500))
+            os.mkdir("%s/%d" % (cluster.mnt, i // 500))
         size = size_of(i, rng)
-        with open("%s/%d/%d" % (cluster.mount, i // 500, i), "wb") as f:
+        with open("%s/%d/%d" % (cluster.mnt, i // 500, i), "wb") as f:
             f.write(block[:size])
         total += size
     return total
@@ -85,15 +70,15 @@ class Work(threading.Thread):
     def run(self):
         rng = random.Random(2)
         while not self.stop:
-            states = self.cluster.json("fsck").get("files_by_state", {})
+            states = ask(self.cluster, "fsck").get("files_by_state", {})
             self.samples += bool(states)
             self.short += sum(states.get(s, 0) for s in ("short", "short_one_rack", "short_one_server", "unavailable", "lost"))
             for _ in range(50):
                 i = rng.randrange(self.files)
                 begin = time.monotonic()
-                with open("%s/%d/%d" % (self.cluster.mount, i // 500, i), "rb") as f:
+                with open("%s/%d/%d" % (self.cluster.mnt, i // 500, i), "rb") as f:
                     f.read(1 << 16)
-                with open("%s/new-%d" % (self.cluster.mount, rng.randrange(100)), "wb") as f:
+                with open("%s/new-%d" % (self.cluster.mnt, rng.randrange(100)), "wb") as f:
                     f.write(b"x" * 4096)
                 self.worst = max(self.worst, time.monotonic() - begin)
                 self.calls += 1
@@ -104,7 +89,7 @@ def watch(cluster):
     """Samples of (seconds, status) while something moves, how long that was, and the status when nothing is left to do."""
     samples, moving, last = [], 0.0, time.monotonic()
     while True:
-        status = cluster.json("rebalance", "status")
+        status = ask(cluster, "rebalance", "status")
         now = time.monotonic()
         if status.get("state") == "moving":
             moving += now - last
@@ -117,13 +102,13 @@ def watch(cluster):
 
 def main():
     options = parse()
-    cluster = Cluster(options)
-    try:
+    (build,) = builds_of([options.bin])
+    with scratch(options.dir or None) as own, running(build, own / "c", "--capacity", options.capacity) as cluster:
         total = fill(cluster, options.files)
         cluster.run("rebalance", "set", "--rate", options.rate)
         cluster.run("rebalance", "stop")
         for _ in range(2):
-            cluster.run("dev", "add-chunkserver", "--dir", cluster.dir + "/c")
+            cluster.dev("add-chunkserver")
         work = Work(cluster, options.files)
         work.start()
         cluster.run("rebalance", "start")
@@ -145,8 +130,6 @@ def main():
                   "calls": work.calls, "worst_call_seconds": round(work.worst, 3)}
         print(json.dumps(result, indent=2))
         return 0 if work.short == 0 else 1
-    finally:
-        cluster.close()
 
 
 if __name__ == "__main__":

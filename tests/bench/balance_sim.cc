@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "metaserver/balance/planner.h"
-#include "metaserver/chunks/placement.h"
+#include "metaserver/placement/placement.h"
 
 namespace shoal {
 namespace {

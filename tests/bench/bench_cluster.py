@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from bench_parts import Failed, call
+from support.dev_cluster import Cluster
 
 
 @dataclass(frozen=True)
@@ -48,14 +49,19 @@ def builds_of(arguments: list[str]) -> list[Build]:
     return builds
 
 
-class Cluster:
-    """`shoal dev` in a folder; see running()."""
+class BenchCluster(Cluster):
+    """Of one build; see running()."""
 
-    def __init__(self, build: Build, folder: Path) -> None:
-        self.build, self.folder, self.mount = build, folder, folder / "mnt"
+    def __init__(self, build: Build, folder: Path, metaservers: int = 1, chunkservers: int = 3) -> None:
+        super().__init__(Path(build.shoal).parent, folder, metaservers, chunkservers)
+        self.build = build
 
     def dev(self, *words: object) -> str:
         return call(self.build.shoal, "dev", *words, "--dir", self.folder)
+
+    def run(self, *words: object) -> str:
+        """A shoal command that must succeed."""
+        return call(self.build.shoal, *words, "--config", self.folder / "shoal.conf")
 
     def parts(self) -> dict[str, Any]:
         """What `shoal dev status` says of each server and of the mount, by name."""
@@ -73,8 +79,7 @@ class Cluster:
     def another_mount(self, folder: Path) -> Iterator[Path]:
         """With a process and a session of its own."""
         folder.mkdir(exist_ok=True)
-        call(self.build.shoal, "mount", folder, "--config", self.folder / "shoal.conf", "-o", "nosharecache",
-             "--log-file", f"{folder}.log")
+        self.run("mount", folder, "-o", "nosharecache", "--log-file", f"{folder}.log")
         try:
             yield folder
         finally:
@@ -89,12 +94,13 @@ def set_line(file: Path, setting: str) -> None:
 
 
 @contextmanager
-def running(build: Build, folder: Path, *, single: bool = False, servers: int = 3, encrypted: bool = False,
-            disk: Path | None = None) -> Iterator[Cluster]:
+def running(build: Build, folder: Path, *flags: str, single: bool = False, servers: int = 3, metaservers: int = 1,
+            encrypted: bool = False, disk: Path | None = None) -> Iterator[BenchCluster]:
     """A mounted cluster, stopped afterwards. `single`: one chunkserver and one copy, whose data are on `disk`."""
-    cluster = Cluster(build, folder)
+    cluster = BenchCluster(build, folder, metaservers, 1 if single else servers)
     try:
-        cluster.dev("start", "--chunkservers", 1 if single else servers)
+        cluster.dev("start", "--chunkservers", len(cluster.chunkservers), *flags,
+                    *(["--metaservers", metaservers] if cluster.etcds else []))
         if encrypted or disk or build.settings:
             cluster.dev("stop")
             if encrypted:

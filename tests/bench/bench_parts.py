@@ -6,11 +6,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
+
+from support.wait import holds_within
 
 T = TypeVar("T")
 
@@ -41,15 +42,18 @@ def fio_jobs(folder: Path, jobs: int, mib: int, *settings: str) -> tuple[float, 
 
 def wait_for(what: str, attempt: Callable[[], object], seconds: float = 60) -> None:
     """Until `attempt` returns something true, and raises nothing."""
-    end, why = time.monotonic() + seconds, ""
-    while time.monotonic() < end:
+    why = ""
+
+    def succeeds() -> object:
+        nonlocal why
         try:
-            if attempt():
-                return
+            return attempt()
         except (Failed, OSError) as error:
             why = f": {error}"
-        time.sleep(0.2)
-    raise Failed(f"waited {seconds:g} s for {what}{why}")
+            return False
+
+    if not holds_within(seconds, succeeds):
+        raise Failed(f"waited {seconds:g} s for {what}{why}")
 
 
 def mount_points() -> list[Path]:
@@ -62,9 +66,11 @@ def unmount(folder: Path) -> None:
 
 
 @contextmanager
-def scratch() -> Iterator[Path]:
+def scratch(parent: str | None = None) -> Iterator[Path]:
     """A temporary directory. It stays if something is still mounted in it."""
-    folder = Path(tempfile.mkdtemp(prefix="shoal-bench-")).resolve()
+    if parent:
+        os.makedirs(parent, exist_ok=True)
+    folder = Path(tempfile.mkdtemp(prefix="shoal-bench-", dir=parent)).resolve()
     try:
         yield folder
     finally:

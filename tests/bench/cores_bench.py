@@ -17,8 +17,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+from bench_cluster import BenchCluster, Build, builds_of, declare_builds, running
 from bench_parts import Failed, call, chosen, fio_jobs, in_turn, positive, scratch
-from bench_cluster import Build, Cluster, builds_of, declare_builds, running
 from processor_time import ProcessMeter
 
 NAMESPACE_THREAD = "metaserver"  # the oldest of that name: threads that it starts inherit the name
@@ -40,10 +40,10 @@ def declare(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", type=Path, metavar="FILE")
 
 
-def streams(cluster: Cluster, row: str, options: argparse.Namespace) -> dict[str, Figures]:
+def streams(cluster: BenchCluster, row: str, options: argparse.Namespace) -> dict[str, Figures]:
     parts, gib = cluster.parts(), options.streams * options.mib / 1024
     meters = {"mount": ProcessMeter(parts["mount"]["pid"]), "chunkserver": ProcessMeter(parts["chunkserver-1"]["pid"])}
-    mib_s, _ = fio_jobs(cluster.mount, options.streams, options.mib, f"--rw={row}", "--bs=1M", "--end_fsync=1")
+    mib_s, _ = fio_jobs(cluster.mnt, options.streams, options.mib, f"--rw={row}", "--bs=1M", "--end_fsync=1")
     result = {}
     for part, meter in meters.items():
         total, threads = meter.spent()
@@ -74,7 +74,7 @@ def in_each(folders: list[Path], work: Callable[[Path, int], None], files: int) 
         pool.join()
 
 
-def names(cluster: Cluster, row: str, options: argparse.Namespace) -> dict[str, Figures]:
+def names(cluster: BenchCluster, row: str, options: argparse.Namespace) -> dict[str, Figures]:
     with ExitStack() as stack:
         folders = [stack.enter_context(cluster.another_mount(cluster.folder / f"mnt{i}")) / f"client{i}"
                    for i in range(options.clients)]

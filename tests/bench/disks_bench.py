@@ -15,8 +15,8 @@ from statistics import median
 from typing import Any, NamedTuple
 
 import slow_disk
-from bench_parts import call, chosen, fio_jobs, in_turn, need_root, positive, scratch
 from bench_cluster import Build, builds_of, declare_builds, running
+from bench_parts import call, chosen, fio_jobs, in_turn, need_root, positive, scratch
 from processor_time import MachineMeter
 
 CORES_LIMIT = 0.85  # a machine that is busier than this keeps requests waiting
@@ -79,7 +79,7 @@ def one_round(number: int, builds: list[Build], model: slow_disk.Model, rows: li
                        for i in range(len(builds) + 1)]
         sides = {raw: "disk"}
         for i, (build, disk) in enumerate(zip(builds, disks, strict=True)):
-            sides[stack.enter_context(running(build, own / f"cluster{i}", single=True, disk=disk)).mount] = build.name
+            sides[stack.enter_context(running(build, own / f"cluster{i}", single=True, disk=disk)).mnt] = build.name
         result = {}
         for name in dict.fromkeys(["write", *rows]):
             samples = {}

@@ -23,7 +23,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-from bench_cluster import Build, Cluster, builds_of, declare_builds, running, set_line
+from bench_cluster import BenchCluster, Build, builds_of, declare_builds, running, set_line
 from bench_parts import Failed, call, fio_jobs, in_turn, need_root, positive, scratch, wait_for
 from peer_clusters import SeaweedFS
 
@@ -66,7 +66,7 @@ def read_rate(row: str, folder: Path, mib: int) -> float:
 
 
 class Round:
-    def __init__(self, cluster: Cluster, chunks: int) -> None:
+    def __init__(self, cluster: BenchCluster, chunks: int) -> None:
         self.cluster, self.chunks, self.mib = cluster, chunks, chunks * CHUNK_MIB
         self.coded: Figures = {}
         self.copies: Figures = {}
@@ -112,8 +112,8 @@ class Round:
     def code(self) -> None:
         folder = self.cluster.folder
         empty = used_mib(folder.glob("chunkserver-*"))
-        fill(self.cluster.mount / "coded", self.mib)
-        self.shoal("sync", self.cluster.mount)
+        fill(self.cluster.mnt / "coded", self.mib)
+        self.shoal("sync", self.cluster.mnt)
         self.copies["space"] = (used_mib(folder.glob("chunkserver-*")) - empty) / self.mib
         self.shoal("policy", "set", "shoal:/coded", "--code", "4+2", "--after", "1d", "--recursive", "--wait")
         forget(self.files())
@@ -123,7 +123,7 @@ class Round:
         self.coded["space"] = (used_mib(folder.glob("chunkserver-*")) - empty) / self.mib
 
     def compare_with_copies(self) -> None:
-        fill(self.cluster.mount / "copies", self.mib)
+        fill(self.cluster.mnt / "copies", self.mib)
         for row in ("seq_read", "rand_read_4k"):
             # Medians, since a single pass can be off by half.
             turns = [{name: self.read(row, name) for name in in_turn(["coded", "copies"], i)} for i in range(PASSES)]
@@ -153,7 +153,7 @@ class Round:
     def thaw(self) -> None:
         forget(self.files())
         times = []
-        with open(self.cluster.mount / "coded/file", "r+b", buffering=0) as file:
+        with open(self.cluster.mnt / "coded/file", "r+b", buffering=0) as file:
             for chunk in range(min(5, self.chunks)):
                 begin = time.monotonic()
                 os.pwrite(file.fileno(), os.urandom(4096), chunk * CHUNK_MIB * MIB)

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """Whether a file system of millions of files is as fast as one of a hundred thousand: files_bench.py BUILD
 
 Fills a new cluster with --files empty files and --small files of 4 KiB, half of each in a tree and half in one
@@ -23,6 +23,9 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
+
+from bench_cluster import BenchCluster, Build
+from bench_parts import call
 
 WORKERS = 4
 FIRST = 100_000
@@ -60,31 +63,20 @@ def read(path: str) -> None:
         raise OSError(f"{path} does not hold what was written")
 
 
-class Cluster:
-    """A cluster of `shoal dev start`, and how many files of each kind it has: "e" empty, "s" small, "m" made up."""
+class FilledCluster(BenchCluster):
+    """Knows how many files of each kind it has: "e" empty, "s" small, "m" made up."""
 
     def __init__(self, shoal: Path, folder: Path) -> None:
-        self.shoal = shoal
-        self.folder = folder
-        self.mount = folder / "mnt"
+        super().__init__(Build("Shoal", str(shoal), []), folder)
         self.has = {"e": 0, "s": 0, "m": 0}
 
-    def run(self, *arguments: str | Path) -> None:
-        subprocess.run([self.shoal, *arguments], check=True, stdout=subprocess.DEVNULL)
-
-    def dev(self, verb: str) -> None:
-        self.run("dev", verb, "--dir", self.folder)
-
     def remount(self) -> None:
-        self.run("sync", self.mount)
-        self.run("umount", self.mount)
+        self.run("sync", self.mnt)
+        call(self.build.shoal, "umount", self.mnt)
         self.dev("start")
 
-    def pid(self, name: str) -> int:
-        return int((self.folder / "run" / f"{name}.pid").read_text())
-
     def rate(self, function: Callable[[str], None], names: Sequence[str]) -> float:
-        paths = [f"{self.mount}/{name}" for name in names]
+        paths = [f"{self.mnt}/{name}" for name in names]
         with multiprocessing.Pool(WORKERS) as pool:
             begin = time.monotonic()
             pool.map(function, paths, chunksize=max(1, len(paths) // WORKERS))
@@ -109,7 +101,7 @@ class Cluster:
 
     def listing(self) -> float:
         begin = time.monotonic()
-        with os.scandir(self.mount / "flat") as entries:
+        with os.scandir(self.mnt / "flat") as entries:
             seen = sum(1 for entry in itertools.islice(entries, 5 * SAMPLE) if entry.stat().st_mode)
         return seen / (time.monotonic() - begin)
 
@@ -152,22 +144,22 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def started(shoal: Path, folder: Path, made_up: int = 0) -> Iterator[Cluster]:
-    cluster = Cluster(shoal, folder)
+def started(shoal: Path, folder: Path, made_up: int = 0) -> Iterator[FilledCluster]:
+    cluster = FilledCluster(shoal, folder)
     if made_up:
         subprocess.run([shoal.with_name("make_up_files"), folder / "metaserver", str(made_up)], check=True)
         cluster.has["m"] = made_up
     try:
-        cluster.run("dev", "start", "--dir", folder, "--replicas", "1" if made_up else "3")  # as the made-up root says
+        cluster.dev("start", "--replicas", "1" if made_up else "3")  # as the made-up root says
         for name in ("flat", "tree"):
-            (cluster.mount / name).mkdir()
-            cluster.run("replicas", "set", "3", cluster.mount / name)
+            (cluster.mnt / name).mkdir()
+            cluster.run("replicas", "set", "3", cluster.mnt / name)
         yield cluster
     finally:
         cluster.dev("wipe")
 
 
-def compare(large: Cluster, small: Cluster, rounds: int, cached: bool) -> None:
+def compare(large: FilledCluster, small: FilledCluster, rounds: int, cached: bool) -> None:
     measured = []
     for number in range(rounds):
         rates = {cluster: cluster.rows(cached) for cluster in ((large, small) if number % 2 else (small, large))}

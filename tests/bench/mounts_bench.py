@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """How fast several mounts share files, all on this machine:
 
  - from a write on one mount to its read on another, and back (median and 99th percentile of a round trip),
@@ -8,42 +8,19 @@
 Usage: mounts_bench.py [--bin build/bin] [--mounts 8] [--seconds 5]
 """
 import argparse
+import contextlib
 import fcntl
 import json
 import multiprocessing
 import os
-import shutil
 import statistics
-import subprocess
 import sys
-import tempfile
 import time
 
+from bench_cluster import builds_of, running
+from bench_parts import scratch
+
 RECORD = 64  # bytes
-
-
-class Cluster:
-    """A new cluster with so many mounts; `mounts` are their directories."""
-
-    def __init__(self, options):
-        self.program = os.path.join(os.path.abspath(options.bin), "shoal")
-        self.dir = tempfile.mkdtemp(prefix="shoal-mounts-")
-        self.cluster = self.dir + "/c"
-        self.run("dev", "start", "--dir", self.cluster)
-        self.mounts = [self.cluster + "/mnt"]
-        for i in range(1, options.mounts):
-            self.mounts.append("%s/mnt%d" % (self.dir, i))
-            os.mkdir(self.mounts[-1])
-            self.run("mount", self.mounts[-1], "--config", self.cluster + "/shoal.conf", "-o", "nosharecache")
-
-    def run(self, *arguments):
-        subprocess.run([self.program, *arguments], check=True, stdout=subprocess.DEVNULL)
-
-    def close(self):
-        for mount in self.mounts[1:]:
-            self.run("umount", mount)
-        self.run("dev", "stop", "--force", "--dir", self.cluster)
-        shutil.rmtree(self.dir, ignore_errors=True)
 
 
 def ping_pong(mounts, seconds):
@@ -123,12 +100,11 @@ def main():
     parser.add_argument("--mounts", type=int, default=8)
     parser.add_argument("--seconds", type=float, default=5)
     options = parser.parse_args()
-    cluster = Cluster(options)
-    try:
-        result = {"ping_pong": ping_pong(cluster.mounts, options.seconds), "append": appends(cluster.mounts, options.seconds),
-                  "lock": locks(cluster.mounts, options.seconds)}
-    finally:
-        cluster.close()
+    with scratch() as own, running(builds_of([options.bin])[0], own / "c") as cluster, contextlib.ExitStack() as stack:
+        others = [stack.enter_context(cluster.another_mount(own / f"mnt{i}")) for i in range(1, options.mounts)]
+        mounts = [str(mount) for mount in (cluster.mnt, *others)]
+        result = {"ping_pong": ping_pong(mounts, options.seconds), "append": appends(mounts, options.seconds),
+                  "lock": locks(mounts, options.seconds)}
     print(json.dumps(result, indent=2))
     return 1 if result["ping_pong"]["stale_reads"] or result["append"]["lost_or_torn"] else 0
 

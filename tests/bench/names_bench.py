@@ -1,11 +1,10 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """What two mounts that change one directory pay for cached names, with each kind of kernel: names_bench.py PROGRAMS
 
 Older kernels are imitated by leaving features out. The times are medians, and the longest, in milliseconds.
 """
 
 import concurrent.futures
-import os
 import pathlib
 import statistics
 import sys
@@ -13,8 +12,7 @@ import tempfile
 import time
 from collections.abc import Callable
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from dev_cluster import Cluster  # noqa: E402
+from support.cluster_site import Site
 
 MODES = {"expire, or are dropped": "", "expire": "mount:epoch", "time out": "mount:expiry"}
 ROUNDS = 15
@@ -65,19 +63,12 @@ def measure(a: pathlib.Path, b: pathlib.Path, case: Callable[[pathlib.Path, path
 def main(programs: pathlib.Path) -> None:
     cases = (after_one_use, in_constant_use, at_the_same_moment, by_turns)
     print("| names |", " | ".join(case.__name__.replace("_", " ") for case in cases), "|")
-    with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(programs, pathlib.Path(folder, "cluster"), 1, 1)
-        cluster.create()
-        try:
-            for mode, left_out in MODES.items():
-                os.environ["SHOAL_TEST_LEAVE_OUT"] = left_out
-                a, b = cluster.mount("1m"), cluster.mount("1m")
-                assert a and b
-                print("|", mode, "|", " | ".join(measure(a, b, case) for case in cases), "|")
-                for mount in (a, b):
-                    cluster.shoal("umount", str(mount))
-        finally:
-            cluster.stop(*cluster.servers)
+    with Site(1, programs=programs) as site:
+        for mode, left_out in MODES.items():
+            a, b = (site.new_mount("-o", "nosharecache,timeout=1m", SHOAL_TEST_LEAVE_OUT=left_out) for _ in range(2))
+            print("|", mode, "|", " | ".join(measure(a, b, case) for case in cases), "|")
+            for mount in (a, b):
+                site.run("umount", mount)
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@
 #include <regex>
 
 #include "common/daemon/config.h"
-#include "tests/cluster/load.h"
+#include "tests/cluster/support/load.h"
 
 namespace fs = std::filesystem;
 

@@ -123,7 +123,7 @@ def run(options: argparse.Namespace) -> int:
         for name, size in (("4k", 4096), ("part", PART_MIB * MIB), ("large", LARGE_MIB * MIB)):
             (own / name).write_bytes(os.urandom(size))
         s3 = json.loads(cluster.dev("start", "--s3", "--json"))["s3"]
-        gateways = [Gateway("Shoal", s3["endpoint"], f"{s3['access_key']}:{s3['secret_key']}", cluster.mount)]
+        gateways = [Gateway("Shoal", s3["endpoint"], f"{s3['access_key']}:{s3['secret_key']}", cluster.mnt)]
         if options.seaweedfs:
             gateways.append(start_seaweedfs(options.seaweedfs, own / "peer", stack))
         for gateway in gateways:
@@ -135,6 +135,6 @@ def run(options: argparse.Namespace) -> int:
                     figures.setdefault(gateway.name, []).append(gateway.measure(row, own, options, turn))
                 if row.endswith("large"):
                     how = ["--rw=write", "--end_fsync=1"] if row == "put_large" else ["--rw=read"]
-                    figures.setdefault("the mount", []).append(fio_jobs(cluster.mount, 1, LARGE_MIB, "--bs=1M", *how)[0])
+                    figures.setdefault("the mount", []).append(fio_jobs(cluster.mnt, 1, LARGE_MIB, "--bs=1M", *how)[0])
             report(row, figures)
     return 0

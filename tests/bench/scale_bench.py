@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests:tests/cluster/hosts python3
 """How much more a cluster carries with more servers: scale_bench.py BUILD [options]
 
 Every server and client is a machine of its own (network namespaces, tests/cluster/hosts) with a slow link, so that the
@@ -19,8 +19,6 @@ import subprocess
 import sys
 import threading
 import time
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster/hosts"))
 
 Row = dict[str, float]
 
@@ -102,7 +100,8 @@ def carried(names: list[str]) -> list[int]:
 
 
 def measure(options: argparse.Namespace, servers: int) -> Row:
-    from hosts import Host, Network, await_that
+    from hosts import Host, Network
+    from support.wait import await_that
 
     network = Network()
     meta = network.add("meta", "10.0.0.1")
@@ -129,7 +128,7 @@ def measure(options: argparse.Namespace, servers: int) -> Row:
         host.run("mkdir -p /mnt/shoal && /opt/shoal/shoal mount /mnt/shoal --config /dev/null")
         host.slow(4 * options.megabits)
         shutil.copy(__file__, host.root / "root/scale_bench.py")
-    await_that("all is well", lambda: clients[0].succeeds("/opt/shoal/shoal status --config /dev/null"))
+    await_that("all is well", lambda: clients[0].succeeds("/opt/shoal/shoal status --config /dev/null"), 30)
 
     row: Row = {"servers": servers}
     for what in ("write", "read"):

@@ -15,7 +15,7 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from bench_cluster import Cluster, builds_of, declare_builds, running
+from bench_cluster import BenchCluster, builds_of, declare_builds, running
 from bench_parts import Failed, call, positive, scratch, wait_for
 
 PER_DIRECTORY = 1000  # as in made_up_files.h
@@ -53,7 +53,7 @@ def longest_write(path: Path, working: Path) -> float:
 
 
 class Trial:
-    def __init__(self, cluster: Cluster, options: argparse.Namespace) -> None:
+    def __init__(self, cluster: BenchCluster, options: argparse.Namespace) -> None:
         self.cluster, self.options = cluster, options
         self.rows: dict[str, float] = {}
 
@@ -74,7 +74,7 @@ class Trial:
         return size / 2 ** 20
 
     def change(self, number: int) -> None:
-        path = self.cluster.mount / f"from-{number - number % PER_DIRECTORY}/document-{number:07}.txt"
+        path = self.cluster.mnt / f"from-{number - number % PER_DIRECTORY}/document-{number:07}.txt"
         if number % 3 == 0:
             path.write_bytes(PAGE)
         elif number % 3 == 1:
@@ -121,7 +121,7 @@ class Trial:
         self.note("metadata without them (MiB)", self.metadata_mib())
 
     def clone(self) -> None:
-        mount = self.cluster.mount
+        mount = self.cluster.mnt
         with open(mount / "large", "wb") as file:
             for _ in range(self.options.mib):
                 file.write(PAGE * 256)

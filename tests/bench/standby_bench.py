@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """Standby metaservers on this machine: standby_bench.py BUILD take-over|cost|join [--rounds N] [--files N]
 
 take-over  from kill -9 or SIGSTOP of the primary to the first fsync that returns; and `meta switch-to`
@@ -7,7 +7,6 @@ join       a metaserver joins a file system with so many files, while files are 
 """
 import argparse
 import contextlib
-import json
 import multiprocessing
 import os
 import pathlib
@@ -15,47 +14,28 @@ import shutil
 import signal
 import statistics
 import subprocess
-import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
+
+from bench_cluster import BenchCluster, builds_of, running
+from bench_parts import scratch
 
 PROCESSES = 4
 
 
-class Cluster:
-    """Of `shoal dev`, with one chunkserver: no row writes data."""
-
-    def __init__(self, build: pathlib.Path, folder: pathlib.Path) -> None:
-        self.program, self.dir, self.mount = build / "bin/shoal", folder, folder / "mnt"
-
-    def shoal(self, *words: str) -> Any:
-        where = ["--dir", str(self.dir)] if words[0] == "dev" else ["--config", str(self.dir / "shoal.conf")]
-        return json.loads(subprocess.run([self.program, *words, *where, "--json"], stdout=subprocess.PIPE,
-                                         check=True).stdout)
-
-    def primary(self) -> str:
-        return str(self.shoal("meta", "standby", "status")["primary"])
-
-    def standby(self) -> str:
-        return "metaserver-3" if self.primary() == "metaserver-2" else "metaserver-2"
-
-    def pid(self, name: str) -> int:
-        return int((self.dir / f"run/{name}.pid").read_text())
+def standby_of(cluster: BenchCluster) -> str:
+    return "metaserver-3" if cluster.standbys()["primary"] == "metaserver-2" else "metaserver-2"
 
 
 @contextlib.contextmanager
-def cluster_of(build: pathlib.Path, metaservers: int, files: int = 0) -> Iterator[Cluster]:
-    with tempfile.TemporaryDirectory(prefix="shoal-standbys-") as folder:
-        cluster = Cluster(build, pathlib.Path(folder) / "c")
+def cluster_of(build: pathlib.Path, metaservers: int, files: int = 0) -> Iterator[BenchCluster]:
+    """With one chunkserver: no row writes data."""
+    with scratch() as own:
         if files:
-            subprocess.run([build / "bin/make_up_files", cluster.dir / "metaserver", str(files)], check=True)
-        try:
-            cluster.shoal("dev", "start", "--chunkservers", "1", "--metaservers", str(metaservers))
+            subprocess.run([build / "bin/make_up_files", own / "c/metaserver", str(files)], check=True)
+        with running(builds_of([f"{build}/bin"])[0], own / "c", single=True, metaservers=metaservers) as cluster:
             yield cluster
-        finally:
-            cluster.shoal("dev", "stop", "--force")
 
 
 def make_synced(path: pathlib.Path) -> None:
@@ -69,18 +49,18 @@ def take_over(build: pathlib.Path, rounds: int) -> None:
         for fault in ("kill -9", "SIGSTOP", "switch-to"):
             took = []
             for number in range(rounds):
-                pid, standby = cluster.pid(cluster.primary()), cluster.standby()
-                make_synced(cluster.mount / "before")
+                pid, standby = cluster.pid(cluster.standbys()["primary"]), standby_of(cluster)
+                make_synced(cluster.mnt / "before")
                 begin = time.monotonic()
                 if fault == "switch-to":
-                    cluster.shoal("meta", "switch-to", standby)
+                    cluster.run("meta", "switch-to", standby)
                 else:
                     os.kill(pid, signal.SIGKILL if fault == "kill -9" else signal.SIGSTOP)
-                make_synced(cluster.mount / f"{fault}-{number}")
+                make_synced(cluster.mnt / f"{fault}-{number}")
                 took.append(time.monotonic() - begin)
                 if fault == "SIGSTOP":
                     os.kill(pid, signal.SIGCONT)
-                cluster.shoal("dev", "start")
+                cluster.dev("start")
             print(f"{fault}: median {statistics.median(took):.2f} s, worst {max(took):.2f} s of {rounds}", flush=True)
 
 
@@ -123,7 +103,7 @@ def cost(build: pathlib.Path, rounds: int) -> None:
     with cluster_of(build, 1) as alone, cluster_of(build, 3) as three:
         for number in range(rounds):
             for count, cluster in [(1, alone), (3, three)][::-1 if number % 2 else 1]:
-                made = {n: folders_in(cluster.mount / f"{number}-{n}", n) for n in (1, PROCESSES)}
+                made = {n: folders_in(cluster.mnt / f"{number}-{n}", n) for n in (1, PROCESSES)}
                 for name, work, processes, files in rows:
                     rates[name][number][count] = rate(work, made[processes], files)
     for name, all_rounds in rates.items():
@@ -134,24 +114,24 @@ def cost(build: pathlib.Path, rounds: int) -> None:
 
 def join(build: pathlib.Path, files: int) -> None:
     with cluster_of(build, 3, files) as cluster:
-        name = cluster.standby()
+        name = standby_of(cluster)
         os.kill(cluster.pid(name), signal.SIGKILL)
-        size = sum(file.stat().st_size for file in (cluster.dir / name / "db").iterdir())
-        shutil.rmtree(cluster.dir / name)
+        size = sum(file.stat().st_size for file in (cluster.folder / name / "db").iterdir())
+        shutil.rmtree(cluster.folder / name)
         joined = threading.Event()
         waits: list[float] = []
 
         def work() -> None:
             while not joined.is_set():
                 before = time.monotonic()
-                make_synced(cluster.mount / f"meanwhile-{len(waits)}")
+                make_synced(cluster.mnt / f"meanwhile-{len(waits)}")
                 waits.append(time.monotonic() - before)
 
-        make_synced(cluster.mount / "without-it")
+        make_synced(cluster.mnt / "without-it")
         worker = threading.Thread(target=work)
         worker.start()
         begin = time.monotonic()
-        cluster.shoal("dev", "start")
+        cluster.dev("start")
         joined.set()
         worker.join()
         print(f"{files} files, {size >> 20} MiB: in sync and with a vote after {time.monotonic() - begin:.1f} s; "

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """Upgrades a cluster under programs at work: upgrade.py OLD NEW
 
 OLD and NEW are folders with the programs of two versions. Three chunkservers, a metaserver and a mount begin with the
@@ -9,94 +9,23 @@ without a pause. No call may fail, and nothing may be missing.
 
 If OLD has no snapshots, upgrade_features.py follows.
 """
-import contextlib
 import multiprocessing
 import os
 import pathlib
 import random
-import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import time
 
 import upgrade_features
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "hosts"))
-from hosts import await_that  # noqa: E402
+from support.wait import await_that
+from upgrade_features import Mixed, expect
 
 ORDERS = {"the metaserver's machine first": ["metaserver", "chunkserver-1", "chunkserver-2", "chunkserver-3"],
           "the metaserver last": ["chunkserver-3", "chunkserver-2", "chunkserver-1", "metaserver"]}
 LARGE = 70 << 20  # two chunks
 BLOCK = 64 << 10
-
-
-def free_port() -> int:
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return int(one.getsockname()[1])
-
-
-class Cluster:
-    """Servers and mounts of this machine, each of either version."""
-
-    def __init__(self, folder: pathlib.Path, versions: dict[str, pathlib.Path]) -> None:
-        self.folder, self.versions = folder, versions
-        self.key = folder / "cluster.key"
-        self.shoal("old", "key", "create", str(self.key))
-        self.ports = {name: free_port() for name in ORDERS["the metaserver last"]}
-        self.meta = f"127.0.0.1:{self.ports['metaserver']}"
-        self.mounts: dict[str, str] = {}  # the version of each
-
-    def shoal(self, version: str, *words: str) -> str:
-        done = subprocess.run([self.versions[version] / "shoal", *words], stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True)
-        if done.returncode != 0:
-            raise AssertionError(f"{version} shoal {' '.join(words)}: exit status {done.returncode}\n{done.stdout}")
-        return done.stdout
-
-    def start(self, server: str, version: str) -> None:
-        data = self.folder / server
-        data.mkdir(exist_ok=True)
-        kind = server.partition("-")[0]
-        only = ["--replicas", "3"] if kind == "metaserver" else ["--meta", self.meta, "--name", server]
-        subprocess.run([self.versions[version] / f"shoal-{kind}", "--daemon", "--data", data, "--key", self.key,
-                        "--listen", f"127.0.0.1:{self.ports[server]}", "--pid-file", f"{data}.pid",
-                        "--http", f"127.0.0.1:{free_port()}", "--log-file", f"{data}.log", *only], check=True)
-
-    def stop(self, server: str) -> None:
-        """As the packages do it."""
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            pid = int((self.folder / f"{server}.pid").read_text())
-            os.kill(pid, signal.SIGTERM)
-            await_that(f"{server} ends", lambda: not pathlib.Path(f"/proc/{pid}").exists(), 60)
-
-    def mount(self, name: str, version: str) -> pathlib.Path:
-        at = self.folder / name
-        at.mkdir(exist_ok=True)
-        self.shoal(version, "mount", self.meta, str(at), "--key", str(self.key), "--log-file", f"{at}.log")
-        self.mounts[name] = version
-        return at
-
-    def unmount(self, name: str) -> None:
-        self.shoal(self.mounts.pop(name), "umount", str(self.folder / name))
-
-    def await_well(self) -> None:
-        for version in self.versions:
-            def is_well(version: str = version) -> bool:
-                with contextlib.suppress(AssertionError):
-                    self.shoal(version, "status", "--meta", self.meta, "--key", str(self.key))
-                    return True
-                return False
-            await_that(f"all is well, says the {version} version", is_well, 60)
-
-    def end(self) -> None:
-        for name in list(self.mounts):
-            with contextlib.suppress(AssertionError):
-                self.unmount(name)
-        for server in self.ports:
-            self.stop(server)
 
 
 class Work:
@@ -173,45 +102,43 @@ class Work:
                 assert os.pread(large.fileno(), BLOCK, at * BLOCK) == block, f"block {at} of {folder}/large is wrong"
 
 
-def look(cluster: Cluster, step: int, written: dict[str, bytes]) -> None:
+def look(mixed: Mixed, written: dict[str, bytes]) -> None:
     """New mounts of both versions write, and read what all mounts have written so far."""
-    roots = [cluster.mount(f"{version}-{step}", version) for version in cluster.versions]
-    for root in roots:
+    roots = {version: mixed.mount(version, shared=True) for version in mixed.versions}
+    for root in roots.values():
         written[root.name] = os.urandom(300_000)
         (root / root.name).write_bytes(written[root.name])
-    for root in roots:
+    for version, root in roots.items():
         for name, content in written.items():
             assert (root / name).read_bytes() == content, f"{root / name} is wrong"
-        cluster.unmount(root.name)
+        expect(version.shoal("umount", str(root)))
 
 
-def upgrade(cluster: Cluster, order: list[str]) -> None:
-    for server in order:
-        cluster.start(server, "old")
-    works = [Work(cluster.mount(f"{version}-stays", version) / f"by-{version}") for version in cluster.versions]
-    cluster.await_well()
+def upgrade(mixed: Mixed, order: list[str]) -> None:
+    staying = {version: mixed.mount(version, shared=True) for version in mixed.versions}
+    works = [Work(root / f"by-{root.name}") for root in staying.values()]
     for work in works:
         work.process.start()
     written: dict[str, bytes] = {}
-    look(cluster, 0, written)
-    for step, server in enumerate(order, 1):
-        cluster.stop(server)
-        cluster.start(server, "new")
-        cluster.await_well()
-        look(cluster, step, written)
+    look(mixed, written)
+    for server in order:
+        mixed.change(mixed.new, server)
+        await_that("all is well, says the old version", mixed.old.is_well)
+        look(mixed, written)
         for work in works:
             work.go_on()
         print(f"  {server} is new", flush=True)
     for work in works:
         work.end()
     print(f"  the longest round took {max(work.longest for work in works):.1f} s", flush=True)
-    cluster.unmount("old-stays")  # writes out what it has
-    cluster.unmount("new-stays")
-    for version in cluster.versions:
+    for version, root in staying.items():
+        expect(version.shoal("umount", str(root)))  # writes out what it has
+    for version in mixed.versions:
         for work in works:
-            work.verify(cluster.mount(f"{version}-end", version))
-            cluster.unmount(f"{version}-end")
-        cluster.shoal(version, "fsck", "--meta", cluster.meta, "--key", str(cluster.key))
+            root = mixed.mount(version, shared=True)
+            work.verify(root)
+            expect(version.shoal("umount", str(root)))
+        expect(version.shoal("fsck"))
 
 
 def main() -> None:
@@ -225,14 +152,12 @@ def main() -> None:
     for name, order in ORDERS.items():
         print(name, flush=True)
         folder = pathlib.Path(tempfile.mkdtemp(prefix="shoal-upgrade-"))
-        cluster = Cluster(folder, versions)
         try:
-            upgrade(cluster, order)
+            with Mixed(folder, versions, 1, 3) as mixed:
+                upgrade(mixed, order)
         except BaseException:
             print(f"the logs are in {folder}", flush=True)
             raise
-        finally:
-            cluster.end()
         subprocess.run(["rm", "-r", "--one-file-system", folder], check=True)
     if subprocess.run([versions["old"] / "shoal", "snapshot", "--help"], capture_output=True).returncode != 0:
         folder = pathlib.Path(tempfile.mkdtemp(prefix="shoal-upgrade-"))

@@ -6,13 +6,12 @@ import os
 import pathlib
 import signal
 import subprocess
-import sys
 from collections.abc import Callable
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from dev_cluster import Cluster, await_that, holds_within  # noqa: E402
-from historian import CHUNK, Historian  # noqa: E402
+from support.dev_cluster import Cluster
+from support.historian import CHUNK, Historian
+from support.wait import await_that, holds_within
 
 SHARING = ["clone shoal:/file shoal:/clone", "snapshot create shoal:/ first"]
 FIRST_USES = ["trash on shoal:/", "quota set shoal:/ --size 1TB", *SHARING]
@@ -36,6 +35,7 @@ class Mixed:
     def __init__(self, folder: pathlib.Path, versions: dict[str, pathlib.Path], *shape: int) -> None:
         self.folder = folder
         self.old, self.new = (Cluster(versions[name], folder / "cluster", *shape) for name in ("old", "new"))
+        self.versions = self.old, self.new
         self.mounts: list[pathlib.Path] = []
 
     def __enter__(self) -> "Mixed":
@@ -54,10 +54,11 @@ class Mixed:
             expect(version.try_start(server))
             await_that(f"all is well with {server}", self.new.is_whole)
 
-    def mount(self, version: Cluster) -> pathlib.Path:
+    def mount(self, version: Cluster, shared: bool = False) -> pathlib.Path:
+        """`shared`: it may share a process with other mounts, as by default."""
         at = self.folder / f"mount-{len(self.mounts)}"
         at.mkdir()
-        own = ["-o", "nosharecache"] if version is self.new else []
+        own = ["-o", "nosharecache"] if version is self.new and not shared else []
         expect(version.shoal("mount", str(at), "--log-file", f"{at}.log", *own))
         self.mounts.append(at)
         return at

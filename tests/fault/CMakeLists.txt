@@ -21,15 +21,11 @@ add_test(NAME storm_test COMMAND storm ${storm_length})
 shoal_test_limits(storm_test 900)
 set_tests_properties(storm_test PROPERTIES LABELS cluster)
 
-# Disks that turn read-only, or run out of bytes or inodes. 77: not without root.
-add_test(NAME bad_disks_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bad_disks.py ${CMAKE_BINARY_DIR}/bin/shoal)
-shoal_test_limits(bad_disks_test 600)
-set_tests_properties(bad_disks_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77)
+# Disks that turn read-only, or run out of bytes or inodes.
+shoal_python_test(bad_disks_test bad_disks.py TIMEOUT 600)
 
 # Snapshots beside a silent mount, a quota across a take-over, and trash in a full cluster.
-add_test(NAME area_faults_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/area_faults.py ${CMAKE_BINARY_DIR}/bin)
-shoal_test_limits(area_faults_test 600 PYTHONDONTWRITEBYTECODE=1)
-set_tests_properties(area_faults_test PROPERTIES LABELS cluster)
+shoal_python_test(area_faults_test area_faults.py TIMEOUT 600)
 
 # The corruption run: replica files are damaged by the thousand.
 add_executable(corruption corruption.cc damage.cc data_set.cc pack_damage.cc)
@@ -79,14 +75,10 @@ target_compile_definitions(lossyfs PRIVATE _FILE_OFFSET_BITS=64)
 shoal_test(lossyfs_disk SOURCES lossyfs/disk_test.cc LIBS shoal_forgetful_disk)
 
 # What Shoal believes of XFS and ext4, on disks that forget and fail.
-shoal_test(loop_disk_test SOURCES loop_disk_test.cc loop_disk.cc ${CMAKE_SOURCE_DIR}/tests/cluster/process.cc LIBS shoal_common TIMEOUT 300
+shoal_test(loop_disk_test SOURCES loop_disk_test.cc loop_disk.cc ${CMAKE_SOURCE_DIR}/tests/cluster/support/process.cc LIBS shoal_common TIMEOUT 300
            DEFINITIONS SHOAL_TEST_BIN="${CMAKE_BINARY_DIR}/bin")
 add_dependencies(loop_disk_test lossyfs)
 
-# The fault matrix: a sample that follows from the seed, or all of it with SHOAL_LONG. 77: not without root.
-add_test(NAME matrix_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/matrix/matrix.py ${CMAKE_BINARY_DIR}/bin --sample 1)
-shoal_test_limits(matrix_test 1200 PYTHONDONTWRITEBYTECODE=1)
-set_tests_properties(matrix_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77 RUN_SERIAL TRUE)
-add_test(NAME standby_faults_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/matrix/metadata_faults.py ${CMAKE_BINARY_DIR}/bin)
-shoal_test_limits(standby_faults_test 600 PYTHONDONTWRITEBYTECODE=1)
-set_tests_properties(standby_faults_test PROPERTIES LABELS cluster RUN_SERIAL TRUE)
+# The fault matrix: a sample that follows from the seed, or all of it with SHOAL_LONG.
+shoal_python_test(matrix_test matrix/matrix.py TIMEOUT 1200 SERIAL ARGUMENTS ${CMAKE_BINARY_DIR}/bin --sample 1)
+shoal_python_test(standby_faults_test matrix/metadata_faults.py TIMEOUT 600 SERIAL)

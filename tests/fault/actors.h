@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "shoal/file_system.h"
-#include "tests/cluster/load.h"
+#include "tests/cluster/support/load.h"
 
 namespace shoal::test {
 

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Snapshots beside a silent mount, quotas across a take-over, and trash in a full cluster: area_faults.py BIN [TEST...]
+"""Snapshots beside a silent mount, quotas across a take-over, and trash in a full cluster.
 
 SHOAL_MOUNTER names another release's `shoal` for the silent mount.
 """
@@ -13,19 +12,18 @@ import os
 import pathlib
 import signal
 import socket
-import sys
-import tempfile
 import threading
 import time
 import unittest
 from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from dev_cluster import Cluster, await_that, holds_within  # noqa: E402
-from historian import expect_sums, sums_of  # noqa: E402
+from support.cluster_site import Site
+from support.dev_cluster import Cluster
+from support.environment import PROGRAMS
+from support.historian import expect_sums, sums_of
+from support.wait import await_that, holds_within
 
-BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 BLOCK, BLOCKS = 4096, 4096
 MIB = 1 << 20
 PATIENCE = 120  # seconds
@@ -106,10 +104,8 @@ def fill(stem: pathlib.Path, by_size: bool, started: pathlib.Path) -> int:
 
 class AreaFaults(unittest.TestCase):
     def start(self, metaservers: int = 1) -> None:
-        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="shoal-")))
-        self.cluster = Cluster(BIN, self.folder / "cluster", metaservers, 1)
-        self.addCleanup(self.cluster.stop, *self.cluster.servers, how=signal.SIGKILL)
-        self.cluster.create()
+        self.cluster = self.enterContext(Site(1, metaservers))
+        self.folder = self.cluster.top
 
     def restart(self, server: str, *words: str) -> None:
         self.cluster.stop(server)
@@ -121,11 +117,11 @@ class AreaFaults(unittest.TestCase):
         self.assertEqual(done.returncode, 0, f"{done.stdout}\n{self.cluster.log('metaserver')[-3000:]}")
         return str(done.stdout)
 
-    def mount(self, name: str, *words: str, programs: pathlib.Path = BIN) -> pathlib.Path:
+    def mount(self, name: str, *words: str, programs: pathlib.Path = PROGRAMS) -> pathlib.Path:
         at, home = self.folder / name, self.cluster.folder
         at.mkdir()
         done = Cluster(programs, home, 1, 1).shoal(
-            "mount", str(at), *words, *(["-o", "nosharecache"] if programs == BIN else []),
+            "mount", str(at), *words, *(["-o", "nosharecache"] if programs == PROGRAMS else []),
             f"--pid-file={home}/run/{name}.pid", f"--log-file={home}/log/{name}.log")
         self.assertEqual(done.returncode, 0, done.stdout)
         self.addCleanup(self.cluster.shoal, "umount", "--force", str(at))
@@ -144,7 +140,7 @@ class AreaFaults(unittest.TestCase):
         relay = Relay(next(int(line.rpartition(":")[2]) for line in settings if line.startswith("meta")))
         self.addCleanup(relay.listener.close)
         other = self.mount("other")
-        mounter = pathlib.Path(os.environ.get("SHOAL_MOUNTER", BIN / "shoal"))
+        mounter = pathlib.Path(os.environ.get("SHOAL_MOUNTER", PROGRAMS / "shoal"))
         silent = self.mount("silent", "--meta", relay.address, programs=mounter.parent)
         ways = {"buffered": 0, "direct": os.O_DIRECT}
         for name in ways:
@@ -249,7 +245,3 @@ class AreaFaults(unittest.TestCase):
         self.restart("metaserver")
         self.assertTrue(holds_within(60, lambda: not json.loads(self.shoal("trash", "list", "shoal:/", "--json"))["entries"]))
         self.assertGreater(time.monotonic() - restored, keep - 2, "it is kept for the whole time again")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
-"""Disks that turn read-only or run out of something, on real ext4 and tmpfs: bad_disks.py SHOAL [BadDisks.test_NAME...]
+"""Disks that turn read-only or run out of something, on real ext4 and tmpfs.
 
-One of three costs nothing. Where more are short, a write fails or its bytes are stored. Needs root.
+One of three costs nothing. Where more are short, a write fails or its bytes are stored.
 """
 import contextlib
 import errno
@@ -11,14 +10,15 @@ import pathlib
 import random
 import resource
 import subprocess
-import sys
 import tempfile
-import time
 import unittest
 from collections.abc import Callable
 from typing import Any
 
-SHOAL = ""
+from support.environment import PROGRAMS, needs_root
+from support.wait import holds_within
+
+SHOAL = PROGRAMS / "shoal"
 MIB = 1 << 20
 ALL = ("chunkserver-1", "chunkserver-2", "chunkserver-3")
 UNPACKED = 70_000  # a replica of so many bytes needs an inode
@@ -30,6 +30,7 @@ def run(*command: object) -> str:
     return done.stdout
 
 
+@needs_root
 class BadDisks(unittest.TestCase):
     def setUp(self) -> None:
         self.stack = contextlib.ExitStack()
@@ -71,10 +72,7 @@ class BadDisks(unittest.TestCase):
         return " ".join(text for check in checks if check["code"] == code for text in check["found"])
 
     def eventually(self, condition: Callable[[], object]) -> None:
-        end = time.monotonic() + 30
-        while not condition():
-            self.assertLess(time.monotonic(), end, self.ask("health"))
-            time.sleep(0.1)
+        assert holds_within(30, condition), self.ask("health")
 
     def append(self, name: str, size: int) -> None:
         """What `write` and `close` have accepted must be there in the end."""
@@ -237,11 +235,3 @@ class BadDisks(unittest.TestCase):
         self.verify()
         run("rm", "-r", disk / "ballast")
         self.eventually(lambda: not self.health("READ_ONLY"))
-
-
-if __name__ == "__main__":
-    if os.geteuid() != 0:
-        print("only root can mount a disk")
-        sys.exit(77)
-    SHOAL = os.path.abspath(sys.argv.pop(1))
-    unittest.main(verbosity=2)

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "chunkserver/replica/layout.h"
-#include "tests/cluster/load.h"
+#include "tests/cluster/support/load.h"
 #include "tests/support/packed.h"
 
 namespace shoal::test {

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "tests/cluster/cluster.h"
+#include "tests/cluster/support/cluster.h"
 
 namespace shoal::test {
 

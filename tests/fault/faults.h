@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/cluster/cluster.h"
+#include "tests/cluster/support/cluster.h"
 
 namespace shoal::test {
 

@@ -1,8 +1,8 @@
 // Historian: trash, quotas, clones and snapshots beside a test's writers.
 #pragma once
 
-#include "tests/cluster/cluster.h"
-#include "tests/cluster/load.h"
+#include "tests/cluster/support/cluster.h"
+#include "tests/cluster/support/load.h"
 
 namespace shoal::test {
 
@@ -32,9 +32,10 @@ class Historian : public Background {
 
  private:
   std::string Step(const std::string& step, bool may_lose = false) {
-    const std::string script = SHOAL_SOURCE "/tests/support/historian.py";
-    std::vector<std::string> command{
-        script, step, Program("shoal"), config_, mount_, own_.path() + "/state", std::to_string(++seed_)};
+    const std::string modules = std::string("PYTHONPATH=") + SHOAL_SOURCE + "/tests";
+    std::vector<std::string> command{"env", modules, "python3", "-m", "support.historian"};
+    command.insert(command.end(),
+                   {step, Program("shoal"), config_, mount_, own_.path() + "/state", std::to_string(++seed_)});
     if (may_lose) command.emplace_back("--may-lose");
     const Outcome outcome = RunProgram(command, Milliseconds(400000) * kSlowness);
     return outcome.exit == 0 ? "" : "historian: " + outcome.Text();

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/cluster/process.h"
+#include "tests/cluster/support/process.h"
 
 namespace shoal::test {
 

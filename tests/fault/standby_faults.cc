@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <filesystem>
 
-#include "tests/cluster/standbys.h"
+#include "tests/cluster/support/standbys.h"
 
 namespace shoal::test {
 

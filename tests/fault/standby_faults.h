@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "tests/cluster/lossy.h"
+#include "tests/cluster/support/lossy.h"
 #include "tests/fault/faults.h"
 
 namespace shoal::test {

@@ -10,7 +10,7 @@
 #include <fstream>
 #include <thread>
 
-#include "tests/cluster/standbys.h"
+#include "tests/cluster/support/standbys.h"
 #include "tests/fault/actors.h"
 #include "tests/fault/cold_actor.h"
 #include "tests/fault/disk_faults.h"

@@ -2,8 +2,8 @@
 // them.
 #include <algorithm>
 
-#include "fuse/mount_options.h"
-#include "fuse/mount_table.h"
+#include "fuse/base/mount_options.h"
+#include "fuse/mounting/mount_table.h"
 #include "tests/fuzz/fuzz.h"
 
 std::vector<std::string> shoal::fuzz::Seeds() { return {}; }

@@ -33,12 +33,7 @@ void Report(const pb::TopResponse& top) {
   CheckJson(StatusJson(top));
   CheckText(StatusText(top));
   for (const pb::Sample& sample : top.history()) CheckJson(ActivityJson(sample.all(), sample.window_ms()));
-  Table servers = ServerTable();
-  for (const auto& server : top.overview().status().servers()) {
-    CheckJson(ServerJson(server));
-    AddServer(servers, server);
-  }
-  CheckText(servers.Text());
+  for (const auto& server : top.overview().status().servers()) CheckJson(ServerJson(server));
 }
 
 void Report(const pb::EventsResponse& found) {

@@ -120,7 +120,7 @@ def unformatted(root):
 
 
 def pages(root):
-    at_top = [(root, name) for name in ("README.md", "CONTRIBUTING.md", "SECURITY.md")]
+    at_top = [(root, name) for name in ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")]
     for top, name in at_top + [(where, n) for where, _, names in os.walk(os.path.join(root, "docs")) for n in names]:
         if name.endswith(".md") and os.path.exists(os.path.join(top, name)):
             yield os.path.join(top, name)

@@ -4,14 +4,11 @@ import contextlib
 import json
 import os
 import signal
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
 from kube import WORK, Object, create, get, is_ready, kubectl, run
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from dev_cluster import await_that  # noqa: E402
+from support.wait import await_that
 
 CSI = Path(__file__).resolve().parents[2] / "client/csi"
 PODS = {"metaserver": 3, "chunkserver": 3, "controller": 1, "node": 1, "mounts": 1}

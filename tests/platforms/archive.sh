@@ -14,7 +14,7 @@ echo "== the archive alone, without root"
 in_system "$system" --net <<'END'
 cd /tmp
 setpriv --reuid nobody --regid nogroup --clear-groups bash -ec '
-	/srv/shoal/bin/shoal dev start
+	/srv/shoal/bin/shoal dev start --s3
 	cp -r /srv/shoal/{bin,docs} shoal-dev/mnt
 	/srv/shoal/bin/shoal policy set shoal-dev/mnt/bin --code 2+1 --less-safe --after 0 --recursive --wait
 	/srv/shoal/bin/shoal dev stop
@@ -26,7 +26,8 @@ END
 
 in_system "$system" >/dev/null <<'END'
 apt-get update
-DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends systemd python3-pip openjdk-17-jre-headless
+DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends systemd python3-boto3 python3-pip \
+	openjdk-17-jre-headless
 END
 cat >Hello.java <<'END'
 public class Hello {
@@ -64,4 +65,22 @@ java -cp '/srv:/srv/*' Hello
 [ "$(cat /mnt/python /mnt/java)" = pythonjava ]
 shoal umount /mnt
 END
-echo "the archive, the wheel and the jar work in Debian 11"
+
+echo "== the installed S3 gateway"
+in_system "$system" --net <<'END'
+id shoal-s3
+ls /etc/shoal/s3.env /opt/shoal-*/share/doc/shoal-s3/modules/go/LICENSE
+grep -x ExecStart=/usr/local/bin/shoal-s3 /etc/systemd/system/shoal-s3.service
+cd /tmp
+shoal dev start --s3 --json >started
+python3 -c 'import boto3, json
+told = json.load(open("started"))["s3"]
+s3 = boto3.client("s3", "us-east-1", endpoint_url=told["endpoint"], aws_access_key_id=told["access_key"],
+                  aws_secret_access_key=told["secret_key"])
+s3.create_bucket(Bucket="hello")
+s3.put_object(Bucket="hello", Key="file", Body=b"from s3")
+assert s3.get_object(Bucket="hello", Key="file")["Body"].read() == b"from s3"'
+grep -x 'from s3' shoal-dev/mnt/buckets/hello/file
+shoal dev wipe
+END
+echo "the archive with its gateway, the wheel and the jar work in Debian 11"

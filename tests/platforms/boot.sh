@@ -33,4 +33,4 @@ if [ ! -e "$work/disk" ]; then
 	mkfs.ext4 -q -d "$work/system" "$work/disk" 8G >/dev/null
 	rm -r "$work/system"
 fi
-exec unshare --net "$root/tests/platforms/reboots.py" "$work" "$old" "$root/build/bin" "$@"
+PYTHONPATH=$root/tests exec unshare --net "$root/tests/platforms/reboots.py" "$work" "$old" "$root/build/bin" "$@"

@@ -5,7 +5,7 @@ import re
 import subprocess
 import time
 
-from dev_cluster import await_that
+from support.wait import await_that
 
 BEGIN = time.monotonic()
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
@@ -23,7 +23,8 @@ def typed(page: str, machine: str) -> str:
 
 
 def make_link() -> None:
-    for command in ("link set lo up", "tuntap add tap0 mode tap", "address add 10.0.0.1/24 dev tap0", "link set tap0 up"):
+    steps = ("link set lo up", "tuntap add tap0 mode tap", "address add 10.0.0.1/24 dev tap0", "link set tap0 up")
+    for command in steps:
         subprocess.run(["ip", *command.split()], check=True)
 
 
@@ -47,7 +48,8 @@ class Guest:
             *("qemu-system-x86_64", "-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio"),
             *("-accel", "tcg", "-cpu", "Westmere", "-smp", "1", "-m", "2G", "-device", "virtio-rng-pci"),
             *("-kernel", f"{self._work}/vmlinuz", "-initrd", f"{self._work}/initrd.img"),
-            *("-append", "root=/dev/vda console=ttyS0 quiet net.ifnames=0 panic=-1 mitigations=off systemd.show_status=1"),
+            "-append",
+            "root=/dev/vda console=ttyS0 quiet net.ifnames=0 panic=-1 mitigations=off systemd.show_status=1",
             *("-drive", f"file={self._disk},format=raw,if=virtio,cache=unsafe"),
             *("-nic", "tap,ifname=tap0,script=no,downscript=no,model=virtio-net-pci"),
         ]

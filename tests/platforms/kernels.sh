@@ -19,9 +19,9 @@ tests() {
 		"build/bin/tests/${name}_test" --gtest_brief=1 --gtest_filter='-*/NoEpoch:*/NoExpiry' || failed=1
 	done
 	build/bin/tests/coherence_test --gtest_brief=1 --gtest_filter='*Seen*/CachedNames:*Mapping*/CachedNames' || failed=1
-	tests/cluster/kernel_names.py "$PWD/build/bin" || failed=1
-	SHOAL_KERNEL_MODES=own tests/cluster/kernel_modes.py "$PWD/build/bin" || failed=1
-	tests/cluster/sync_and_unmount.py "$PWD/build/bin" -k durable -k crashed -k nothing_unsynced -k flush || failed=1
+	pytest-3 tests/cluster/mount/kernel_names.py || failed=1
+	SHOAL_KERNEL_MODES=own pytest-3 tests/cluster/mount/kernel_modes.py || failed=1
+	pytest-3 tests/cluster/mount/sync_and_unmount.py -k 'durable or crashed or nothing_unsynced or flush' || failed=1
 	return $failed
 }
 

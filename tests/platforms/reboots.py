@@ -13,10 +13,8 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from dev_cluster import await_that  # noqa: E402
-from guest import Guest, make_link, step, typed  # noqa: E402
+from guest import Guest, make_link, step, typed
+from support.wait import await_that
 
 SERVICE = """[Unit]
 {order}
@@ -75,7 +73,8 @@ def check_control_groups(guest: Guest) -> None:
     guest.run("systemd-run --unit stays -p Type=forking -r shoal mount /mnt/job; systemctl stop stays; umount /mnt/job")
 
     step("a pid file is free when shoal umount returns")
-    guest.run("for i in 1 2 3; do shoal mount --pid-file /run/job.pid /mnt/job; shoal umount /mnt/job; test ! -e /run/job.pid; done")
+    again = "shoal mount --pid-file /run/job.pid /mnt/job; shoal umount /mnt/job; test ! -e /run/job.pid"
+    guest.run(f"for i in 1 2 3; do {again}; done")
 
 
 def check_gateway(guest: Guest) -> None:
@@ -84,7 +83,8 @@ def check_gateway(guest: Guest) -> None:
     request = f"curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 -u alice:{secret} -H x-amz-content-sha256:UNSIGNED-PAYLOAD"
     guest.run(f"{request} -X PUT http://127.0.0.1:7070/kept; mkdir /backup; shoal meta backup /backup/shoal")
     guest.run("\n".join(typed("admin/backup.md", "the metaserver's machine").splitlines()[:3]))
-    await_that("the gateway restarts", lambda: guest.succeeds("test $(systemctl show -P NRestarts shoal-s3) -gt 0"), 120)
+    restarted = "test $(systemctl show -P NRestarts shoal-s3) -gt 0"
+    await_that("the gateway restarts", lambda: guest.succeeds(restarted), 120)
     await_that("it serves", lambda: guest.succeeds(f"{request} http://127.0.0.1:7070/ | grep kept"), 120)
 
 
@@ -109,7 +109,8 @@ def try_server(guest: Guest, work: pathlib.Path, _old: pathlib.Path, _programs: 
     step("a boot that is slower than systemd's patience")
     guest.boot()
     await_that("it is mounted", lambda: guest.succeeds("mountpoint -q /mnt/shoal"), 300)
-    guest.run("journalctl -b -u mnt-shoal.mount | grep 'timed out'; rm -r /etc/systemd/system/shoal-metaserver.service.d")
+    guest.run("journalctl -b -u mnt-shoal.mount | grep 'timed out'")
+    guest.run("rm -r /etc/systemd/system/shoal-metaserver.service.d")
     expect_files(guest, digest, "one", "two")
     for name in ("fstab", "hand", "unordered"):
         assert guest.run(f"cat /mnt/shoal/{name}.log") == "started\nstopped\n", name
@@ -132,7 +133,8 @@ def try_upgraded(guest: Guest, work: pathlib.Path, old: pathlib.Path, _programs:
     said = guest.run("apt install ./shoal-*.deb")
     assert said.count("now runs version") == 2, said
     start_service(guest, "needs-fstab", "RequiresMountsFor=/mnt/shoal", "/mnt/shoal/fstab.log")
-    guest.run("mkdir /mnt/more; mount -t fuse.shoal 127.0.0.1:/ /mnt/more; test $(stat -c %d /mnt/more) = $(stat -c %d /mnt/shoal)")
+    guest.run("mkdir /mnt/more; mount -t fuse.shoal 127.0.0.1:/ /mnt/more")
+    guest.run("test $(stat -c %d /mnt/more) = $(stat -c %d /mnt/shoal)")
     expect_orderly(guest.shut_down(f"{slow('lo')}; cp data /mnt/shoal/one; sync; cp data /mnt/hand/two; reboot"))
     guest.boot()
     expect_files(guest, digest, "one", "two")
@@ -147,7 +149,8 @@ class Servers(contextlib.ExitStack):
         shutil.rmtree(folder, ignore_errors=True)
         (folder / "chunkserver").mkdir(parents=True)
         self._programs, self._folder, self.key = programs, folder, folder / "cluster.key"
-        subprocess.run([programs / "shoal", "key", "create", self.key, "--meta", "10.0.0.1"], check=True, stdout=subprocess.DEVNULL)
+        create = [str(programs / "shoal"), "key", "create", str(self.key), "--meta", "10.0.0.1"]
+        subprocess.run(create, check=True, stdout=subprocess.DEVNULL)
 
     def start(self) -> None:
         for server, *flags in (("metaserver", "--replicas=1", f"--mark-dir={self._folder}"), ("chunkserver",)):
@@ -161,7 +164,8 @@ class Servers(contextlib.ExitStack):
 
     def expect_files(self, digest: str, *names: str) -> None:
         for name in names:
-            assert hashlib.sha256(self.shoal("cat", f"shoal:/{name}").stdout).hexdigest() == digest, f"{name} is not whole"
+            stored = self.shoal("cat", f"shoal:/{name}").stdout
+            assert hashlib.sha256(stored).hexdigest() == digest, f"{name} is not whole"
 
 
 def try_client(guest: Guest, work: pathlib.Path, _old: pathlib.Path, programs: pathlib.Path) -> None:
@@ -179,10 +183,12 @@ def try_client(guest: Guest, work: pathlib.Path, _old: pathlib.Path, programs: p
         guest.boot()
         guest.write("/root/client.key", servers.shoal("key", "client", "guest").stdout.decode())
         guest.run(r"""chmod 600 client.key; mkdir /mnt/shoal/part; umount /mnt/shoal; sed -i /fuse.shoal/d /etc/fstab
-            sed s/127.0.0.1/10.0.0.1/ /usr/share/doc/shoal-client/examples/mnt-shoal.mount > /etc/systemd/system/mnt-shoal.mount
+            example=/usr/share/doc/shoal-client/examples/mnt-shoal.mount
+            sed s/127.0.0.1/10.0.0.1/ $example > /etc/systemd/system/mnt-shoal.mount
             echo '10.0.0.1:/part /mnt/part fuse.shoal _netdev,nofail,x-systemd.mount-timeout=infinity' >> /etc/fstab
             echo '10.0.0.1:/ /mnt/auto fuse.shoal _netdev,x-systemd.automount,key=/root/client.key' >> /etc/fstab
-            systemctl daemon-reload; systemctl enable --now mnt-shoal.mount; systemctl start mnt-part.mount mnt-auto.automount""")
+            systemctl daemon-reload; systemctl enable --now mnt-shoal.mount
+            systemctl start mnt-part.mount mnt-auto.automount""")
         copies = "cp data /mnt/shoal/two; cp data /mnt/part/three; head -c 5M data > /mnt/auto/four"
         expect_orderly(guest.shut_down(f"{slow('eth0')}; {copies}; poweroff"))
         servers.expect_files(digest, "two", "part/three")

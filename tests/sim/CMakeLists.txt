@@ -19,9 +19,7 @@ if(CMAKE_CROSSCOMPILING)  # this machine's Python can't load the library
   return()
 endif()
 
-add_test(NAME etcd_stand_in_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/etcd_stand_in_test.py)
-shoal_test_limits(etcd_stand_in_test 180)
-set_tests_properties(etcd_stand_in_test PROPERTIES LABELS cluster)
+shoal_python_test(etcd_stand_in_test etcd_stand_in_test.py TIMEOUT 180)
 
 add_test(NAME simulator_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/simulator_test.py ${CMAKE_BINARY_DIR}/bin)
 shoal_test_limits(simulator_test 600)
@@ -36,6 +34,9 @@ shoal_test_limits(sim_seeds_test 1200)
 set_tests_properties(sim_seeds_test PROPERTIES LABELS cluster)
 
 if(SHOAL_LONG)
+  add_test(NAME sim_rediscovery_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rediscovery_test.py ${CMAKE_BINARY_DIR}/bin)
+  shoal_test_limits(sim_rediscovery_test 3600)
+  set_tests_properties(sim_rediscovery_test PROPERTIES LABELS cluster)
   set(points *)
 else()
   set(points */kill,convert:*,build:*,part:*)

@@ -1,22 +1,17 @@
-#!/usr/bin/env python3
 """The stand-in's register answers as a real etcd does, in the fields that EtcdClient reads."""
 
 import base64
 import contextlib
 import json
-import pathlib
 import random
 import socket
 import subprocess
-import sys
 import tempfile
 import unittest
 from typing import Any
 
 from etcd_stand_in import Json, Register
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from dev_cluster import await_that  # noqa: E402
+from support.wait import await_that
 
 CLIENT, PEER, LEARNER = "unix://client:0", "unix://peer:0", "unix://learner:0"  # files in etcd's directory
 FIELDS = {
@@ -88,7 +83,3 @@ class StandIn(unittest.TestCase):
         added = self.expect_same("cluster/member/add", {"peerURLs": [LEARNER], "isLearner": True})
         self.expect_same("cluster/member/list", {})
         self.expect_same("cluster/member/remove", {"ID": added["member"]["ID"]}, {"ID": str(self.register.last_id)})
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCE = HERE.parents[1]
-MODULES = (HERE, SOURCE / "tests/support", SOURCE / "tests/fault/matrix", SOURCE / "client/python")
+MODULES = (HERE, SOURCE / "tests", SOURCE / "tests/fault/matrix", SOURCE / "client/python")
 NAMESPACES = ("unshare", "--map-root-user", "--mount", "--pid", "--net", "--fork", "--kill-child")
 
 
@@ -105,7 +105,7 @@ def run(
 def _compile_modules() -> None:
     """Saves each run the time, and gives the first run the same heap as later ones."""
     for folder in MODULES:
-        compileall.compile_dir(folder, quiet=2)
+        compileall.compile_dir(folder / "support" if folder == SOURCE / "tests" else folder, quiet=2)
 
 
 def _environment(scenario: Scenario) -> dict[str, str]:

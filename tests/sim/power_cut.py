@@ -68,6 +68,13 @@ class Removed(NamedTuple):
                     os.pwrite(file.fileno(), content, offset)
 
 
+class MostlyLast(random.Random):
+    """Lets most of what was not synced survive, so that files look whole."""
+
+    def randint(self, a: int, b: int) -> int:
+        return b if self.random() < 0.6 else super().randint(a, b)
+
+
 def without(changes: list[NameChange], durable: Callable[[NameChange], bool]) -> list[NameChange]:
     """Leaves out the durable changes, and the earlier ones that they build on."""
     rest, needed = [], set[Place]()
@@ -181,7 +188,7 @@ def walk(folder: str) -> Iterable[tuple[int, str]]:
 def rewrite(root: pathlib.Path, journal: memoryview, chance: random.Random | None, sector: int) -> dict[int, int]:
     """Without `chance`, all that was not synced is lost. Returns the new inode of each file that came back."""
     unsynced = Unsynced(journal)
-    lost_names = without(unsynced.names, lambda _: bool(chance and chance.getrandbits(1)))
+    lost_names = without(unsynced.names, lambda _: bool(chance and chance.randint(0, 1)))
     paths = dict([(root.stat().st_ino, str(root)), *walk(str(root))])
     staging = f"{root}/.power-cut"
     os.mkdir(staging)

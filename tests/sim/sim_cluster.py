@@ -1,4 +1,4 @@
-"""dev_cluster.Cluster inside the simulator. Each server has a machine and a disk; an etcd shares its metaserver's machine."""
+"""dev_cluster.Cluster inside the simulator. Each server has a machine and a disk; an etcd shares its metaserver's."""
 
 import contextlib
 import os
@@ -10,7 +10,8 @@ from collections.abc import Iterator, Mapping
 
 import etcd_stand_in
 import world
-from dev_cluster import Cluster, await_that, etcd_of, holds_within
+from support.dev_cluster import Cluster, etcd_of
+from support.wait import await_that, holds_within
 
 PORTS = {"metaserver": 7600, "chunkserver": 7610}
 READY = b" is listening on port "

@@ -6,14 +6,11 @@ import concurrent.futures
 import os
 import pathlib
 import queue
-import sys
 import time
 
 import launch
-
-sys.path.append(str(launch.SOURCE / "tests/fault/matrix"))
-from cells import Cell  # noqa: E402
-from matrix import FAILED, add_choices, chosen, variant  # noqa: E402
+from cells import Cell
+from matrix import FAILED, add_choices, chosen, variant
 
 
 def run_cell(programs: pathlib.Path, cell: Cell, options: argparse.Namespace, core: int) -> tuple[str, launch.Run]:

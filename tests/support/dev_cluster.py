@@ -4,26 +4,14 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import signal
 import socket
 import subprocess
-import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
-
-def holds_within(seconds: float, condition: Callable[[], object]) -> bool:
-    begin = time.monotonic()
-    while not condition():
-        waited = time.monotonic() - begin
-        if waited > seconds:
-            return False
-        time.sleep(min(0.1 + waited / 8, 1))  # most conditions start a program
-    return True
-
-
-def await_that(what: str, condition: Callable[[], object], seconds: float = 60) -> None:
-    assert holds_within(seconds, condition), f"not within {seconds} s: {what}"
+from support.wait import holds_within
 
 
 def free_address() -> str:
@@ -64,17 +52,29 @@ class Cluster:
         self.etcds = [etcd_of(name) for name in self.metaservers] if metaservers > 1 else []
         self.chunkservers = [f"chunkserver-{n}" for n in range(1, chunkservers + 1)]
         self.servers = self.etcds + self.metaservers + self.chunkservers
+        self.mnt = folder / "mnt"  # where `shoal dev start` mounts it
         self.mounts = 0
 
-    def create(self, *flags: str, replicas: int = 0) -> None:
-        """By default every chunkserver has a replica of everything."""
-        done = self.shoal(
-            *("dev", "start", "--dir", str(self.folder), "--no-mount", *flags),
+    def shape(self, replicas: int = 0) -> list[str]:
+        """The flags of `shoal dev start`. By default every chunkserver has a replica of everything."""
+        return [
             f"--chunkservers={len(self.chunkservers)}",
             f"--replicas={replicas or len(self.chunkservers)}",
             *([f"--metaservers={len(self.metaservers)}"] if self.etcds else []),
-        )
+        ]
+
+    def create(self, *flags: str, replicas: int = 0) -> None:
+        """Starts it for the first time, without a mount."""
+        self.dev("start", "--no-mount", *flags, *self.shape(replicas))
+
+    def dev(self, *words: object) -> str:
+        """A `shoal dev` command that must succeed."""
+        done = self.shoal("dev", *map(str, words), "--dir", str(self.folder))
         assert done.returncode == 0, done.stdout
+        return done.stdout
+
+    def setting(self, server: str, name: str) -> str:
+        return str(re.findall(rf"^{name} = (.*)", (self.folder / f"etc/{server}.conf").read_text(), re.M)[0])
 
     def shoal(self, *words: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The actor that uses trash, quotas, clones and snapshots on the tree that a test's other actors write.
 
 What a snapshot or a clone has shown once, it must show for ever. Python tests import it; tests/fault/historian.h runs
@@ -16,7 +15,7 @@ import stat
 import subprocess
 import time
 
-from mounted import drop_page_cache, fsync, remove_tree
+from support.mounted import drop_page_cache, fsync, remove_tree
 
 CHUNK = 64 << 20
 EDGE = 512 << 10

@@ -126,22 +126,28 @@ std::expected<ClusterKey, Failure> ClientSettings::LoadClusterKey() const {
       fmt::format("name the cluster's own key, on a machine that has it: --key {}", kDefaultKey)));
 }
 
-std::expected<std::unique_ptr<Cluster>, Failure> Cluster::Connect(const ClientSettings& settings,
-                                                                  const std::string& verb, bool session) {
-  auto addresses = settings.Addresses();
+std::expected<client::ClientOptions, Failure> ClientSettings::EngineOptions(const std::string& verb) const {
+  auto addresses = Addresses();
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
-  auto key = settings.LoadKey();
-  if (!key) return std::unexpected(key.error());
+  auto loaded = LoadKey();
+  if (!loaded) return std::unexpected(loaded.error());
   client::ClientOptions options;
   options.meta = *addresses;
-  options.key = *key;
+  options.key = *loaded;
   options.name = CommandName(verb);
-  options.timeout = settings.patience;
-  options.open_session = session;
-  options.cluster = settings.known->uuid();
+  options.cluster = known->uuid();
+  return options;
+}
+
+std::expected<std::unique_ptr<Cluster>, Failure> Cluster::Connect(const ClientSettings& settings,
+                                                                  const std::string& verb, bool session) {
+  auto options = settings.EngineOptions(verb);
+  if (!options) return std::unexpected(options.error());
+  options->timeout = settings.patience;
+  options->open_session = session;
   std::unique_ptr<Cluster> cluster(new Cluster());
   cluster->loop_.Start();
-  cluster->engine_ = std::make_unique<client::Engine>(cluster->loop_, options, cluster->metrics_);
+  cluster->engine_ = std::make_unique<client::Engine>(cluster->loop_, *options, cluster->metrics_);
   Status status = cluster->Run(cluster->engine_->Start());
   if (!status) return std::unexpected(NoContact(status.error(), settings));
   cluster->loop_.Sync([&] { settings.known->Learn(cluster->engine_->cluster_uuid()); });

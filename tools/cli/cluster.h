@@ -46,6 +46,8 @@ struct ClientSettings {
   std::expected<ClusterKey, Failure> LoadKey() const;
   // The cluster's own, for what a client key does not allow.
   std::expected<ClusterKey, Failure> LoadClusterKey() const;
+  // For an engine of the command `verb`: addresses, key, name, and the cluster that is known.
+  std::expected<client::ClientOptions, Failure> EngineOptions(const std::string& verb) const;
 };
 
 // Of a failure in the first contact with the cluster: exit code 3, and what to do next.

@@ -14,9 +14,10 @@ namespace shoal::cli {
 
 // Exit codes of every command (docs/reference/commands.md).
 inline constexpr int kExitDone = 0;
-inline constexpr int kExitNo = 1;           // the answer is no, or the work failed
-inline constexpr int kExitUsage = 2;        // wrong usage
-inline constexpr int kExitUnreachable = 3;  // the cluster can't be reached
+inline constexpr int kExitNo = 1;             // the answer is no, or the work failed
+inline constexpr int kExitUsage = 2;          // wrong usage
+inline constexpr int kExitUnreachable = 3;    // the cluster can't be reached
+inline constexpr int kExitInterrupted = 130;  // as shells say it of SIGINT
 
 using Arguments = std::vector<std::string>;
 
@@ -91,6 +92,7 @@ int RunEvents(const Arguments& arguments);
 int RunHealth(const Arguments& arguments);
 int RunTop(const Arguments& arguments);
 int RunBench(const Arguments& arguments);
+int RunWeb(const Arguments& arguments);
 int RunWhy(const Arguments& arguments);
 int RunFsck(const Arguments& arguments);
 int RunLeases(const Arguments& arguments);

@@ -7,6 +7,7 @@
 #include "common/erasure/shape.h"
 #include "common/report/values.h"
 #include "tools/cli/areas/area_list.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/flush_mounts.h"
 #include "tools/cli/replicas/run.h"
 
@@ -93,32 +94,25 @@ void AddKeptData(const AreaList& areas, std::string& text, nlohmann::ordered_jso
 }  // namespace
 
 int RunDf(const Arguments& arguments) {
-  Command command("df",
-                  "Shows used and free space, counted at the file system's number of copies, or at that of PATH.");
-  ClientSettings settings;
+  ClusterCommand command(
+      "df", "Shows used and free space, counted at the file system's number of copies, or at that of PATH.");
   std::string path;
-  settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount", false);
   command.options().Epilogue(
       "It also shows the quotas over PATH, the space for cold data under its policy, and what trash and snapshots hold in the whole cluster.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  std::optional<Target> target;
-  if (!path.empty()) {
-    auto resolved = ResolvePath(path, command.options(), settings);
-    if (!resolved) return command.Fail(BadPath(resolved.error()));
-    target = *resolved;
-  }
-  auto cluster = Cluster::Connect(settings, "df", true);
+  const bool has_path = !path.empty();
+  if (auto exit = has_path ? command.Resolve(path) : std::nullopt) return *exit;
+  auto cluster = Cluster::Connect(command.settings(), "df", true);
   if (!cluster) return command.Fail(cluster.error());
-  if (target) FlushMounts(command, settings, path);
+  if (has_path) FlushMounts(command, command.settings(), path);
   client::Cred cred = Cluster::Self();
   auto fs = (*cluster)->Run((*cluster)->engine().StatFs(cred));
   if (!fs) return command.Fail(fs.error(), "shoal status");
   std::vector<QuotaRow> quotas;
-  if (target) {
-    auto metaserver = MetaConnection::Connect(settings, "df");
-    if (!metaserver) return command.Fail(metaserver.error());
-    auto there = SpaceAt(**cluster, **metaserver, *target, &*fs);
+  if (has_path) {
+    if (auto exit = command.Connect()) return *exit;
+    auto there = SpaceAt(**cluster, command.metaserver(), command.target(), &*fs);
     if (!there) return command.Fail(Error{there.error().code, path + ": " + ToString(there.error())}, "shoal status");
     quotas = std::move(*there);
   }
@@ -132,10 +126,10 @@ int RunDf(const Arguments& arguments) {
                                 {"free_bytes", fs->free_bytes},
                                 {"inodes", fs->inodes - fs->free_inodes},
                                 {"copies", fs->copies}};
-  if (target) AddQuotas(quotas, fs->free_bytes, table, answer);
+  if (has_path) AddQuotas(quotas, fs->free_bytes, table, answer);
   std::string text = table.Text();
-  if (settings.LoadClusterKey()) {
-    AddColdSpace(**cluster, target.value_or(Target()), text, answer);
+  if (command.settings().LoadClusterKey()) {
+    AddColdSpace(**cluster, command.target(), text, answer);
     const Result<AreaList> areas = ListAreas(**cluster, InodeId(), false);
     if (!areas) return command.Fail(areas.error(), "shoal status");
     AddKeptData(*areas, text, answer);

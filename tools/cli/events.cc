@@ -8,7 +8,8 @@
 #include "common/proto/events.pb.h"
 #include "common/report/event.h"
 #include "metaserver/events/kinds.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
+#include "tools/cli/times.h"
 
 namespace shoal::cli {
 namespace {
@@ -57,11 +58,10 @@ void PrintLines(const Command& command, const pb::EventsRequest& request, const 
 }
 
 // Until somebody ends the command, or the metaserver is away too long.
-int Follow(const Command& command, const ClientSettings& settings, pb::EventsRequest request,
-           std::unique_ptr<MetaConnection> connection) {
+int Follow(ClusterCommand& command, pb::EventsRequest request) {
   auto seen = std::chrono::steady_clock::now();
   for (;;) {
-    auto response = connection->Call<pb::EventsResponse>(pb::EVENTS, request, kWait + 10s);
+    auto response = command.metaserver().Call<pb::EventsResponse>(pb::EVENTS, request, kWait + 10s);
     if (response) {
       PrintLines(command, request, *response);
       request.set_after(response->last());
@@ -73,11 +73,8 @@ int Follow(const Command& command, const ClientSettings& settings, pb::EventsReq
       continue;
     }
     for (;;) {
-      auto again = MetaConnection::Connect(settings, "events");  // waits itself
-      if (again) {
-        connection = std::move(*again);
-        break;
-      }
+      const auto again = command.Reconnect();  // waits itself
+      if (again) break;
       if (std::chrono::steady_clock::now() - seen > kAbsent) return command.Fail(again.error());
     }
   }
@@ -97,16 +94,14 @@ Result<pb::EventsResponse> AskEvents(MetaConnection& connection, pb::EventsReque
 }  // namespace
 
 int RunEvents(const Arguments& arguments) {
-  Command command("events",
-                  "Lists what happened in the cluster: to servers, disks and clients, in recovery and rebalancing.");
-  ClientSettings settings;
+  ClusterCommand command(
+      "events", "Lists what happened in the cluster: to servers, disks and clients, in recovery and rebalancing.");
   std::string since, until, severity = "detail";
   bool follow = false, all = false;
   std::vector<std::string> kinds;
-  settings.Declare(command.options());
-  command.options().Text("since", &since,
-                         "Only events since then: 12h ago, or at a time as it is printed (default: the last 50 events)",
-                         "TIME");
+  command.options().Text(
+      "since", &since,
+      "Only events since then, as 12h, yesterday, 14:30 or \"2026-12-27 14:30\" (default: the last 50 events)", "TIME");
   command.options().Text("until", &until, "Only events until then, in the same form", "TIME");
   command.options().Choice("severity", &severity, {"detail", "info", "warning", "error"},
                            "Only events of this severity and above");
@@ -118,15 +113,14 @@ int RunEvents(const Arguments& arguments) {
   if (Status known = CheckKinds(kinds); !known)
     return command.Fail(Failure::Usage(known.error().message, "shoal events --help"));
   const int64_t now = WallClock();
-  const Result<int64_t> from = since.empty() ? 0 : ParseMoment(since, now),
-                        to = until.empty() ? 0 : ParseMoment(until, now);
+  const Result<int64_t> from = since.empty() ? 0 : ParseTime(since, TimeUse::kEvents, now),
+                        to = until.empty() ? 0 : ParseTime(until, TimeUse::kEvents, now);
   for (const auto& [option, moment] : {std::pair("--since ", &from), std::pair("--until ", &to)}) {
     if (!*moment) return command.Fail(Failure::Usage(option + moment->error().message, "shoal events --help"));
   }
   if (follow && !until.empty())
     return command.Fail(Failure::Usage("--follow shows what happens from now on: leave out --until"));
-  auto connection = MetaConnection::Connect(settings, "events");
-  if (!connection) return command.Fail(connection.error());
+  if (auto exit = command.Connect()) return *exit;
   pb::EventsRequest request;
   for (const std::string& kind : kinds) request.add_kinds(kind);
   request.set_chunks(all);
@@ -139,8 +133,8 @@ int RunEvents(const Arguments& arguments) {
   const size_t most = since.empty() ? kLastEvents : SIZE_MAX;
   if (since.empty() && !filtered) request.set_max(kLastEvents);
   request.set_oldest(!since.empty());
-  if (follow) return Follow(command, settings, request, std::move(*connection));
-  auto response = AskEvents(**connection, request);
+  if (follow) return Follow(command, request);
+  auto response = AskEvents(command.metaserver(), request);
   if (!response) return command.Fail(response.error(), "shoal status");
   nlohmann::ordered_json events = nlohmann::ordered_json::array();
   Table table = EventTable();

@@ -11,9 +11,9 @@
 #include <set>
 
 #include "common/base/clock.h"
+#include "fuse/base/mount_options.h"
 #include "fuse/ioctl.h"
-#include "fuse/mount_options.h"
-#include "fuse/mount_table.h"
+#include "fuse/mounting/mount_table.h"
 #include "tools/cli/areas/local_path.h"
 
 namespace shoal::cli {

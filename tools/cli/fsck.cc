@@ -6,7 +6,8 @@
 
 #include "common/cluster/certainty.h"
 #include "common/report/values.h"
-#include "tools/cli/flush_mounts.h"
+#include "tools/cli/areas/local_path.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
@@ -93,7 +94,7 @@ nlohmann::ordered_json FileJson(const Target& target, const pb::CheckedFile& fil
     ranges.push_back(
         {{"offset_bytes", range.offset()}, {"length_bytes", range.length()}, {"state", SafetyName(range.safety())}});
   }
-  PutName(object, "path", Below(target, file.path()));
+  PutName(object, "path", JoinPath(target.shown, file.path()));
   object.update({{"inode", file.inode()},
                  {"size_bytes", file.size()},
                  {"state", SafetyName(file.safety())},
@@ -135,7 +136,7 @@ std::string ToText(const Target& target, const pb::FsckResponse& last, const Fin
   const pb::CheckTotals& totals = last.totals();
   std::string text;
   findings.Each([&](const pb::CheckedFile& file) {
-    text += fmt::format("  {:<30} {}  bytes {}\n", Words(file.safety()), Printable(Below(target, file.path())),
+    text += fmt::format("  {:<30} {}  bytes {}\n", Words(file.safety()), Printable(JoinPath(target.shown, file.path())),
                         RangesText(file));
   });
   if (NotSafe(totals) > findings.size())
@@ -171,12 +172,10 @@ std::string ToText(const Target& target, const pb::FsckResponse& last, const Fin
 }  // namespace
 
 int RunFsck(const Arguments& arguments) {
-  Command command("fsck",
-                  "Checks that every file under PATH has all its copies or parts, spread over servers and racks.");
-  ClientSettings settings;
+  ClusterCommand command(
+      "fsck", "Checks that every file under PATH has all its copies or parts, spread over servers and racks.");
   std::string path;
   uint32_t limit = 20;
-  settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount (default: everything)", false);
   command.options().Number(
       "list", &limit,
@@ -186,15 +185,10 @@ int RunFsck(const Arguments& arguments) {
       "It checks what the metaserver knows of the copies. To read and verify them, run 'shoal scrub'.\nExit status: 0 all files are safe, 1 some are lost or unavailable, 4 none is known to be lost, but some are short of copies or misplaced, or a chunkserver has yet to report its replicas.");
   if (auto exit = command.Parse(arguments)) return *exit;
   if (command.json() && !command.options().Given("list")) limit = 1000;
-  auto target = ResolveTree(path, command.options(), settings);
-  if (!target) return command.Fail(BadPath(target.error()));
-  auto cluster = Cluster::Connect(settings, "fsck", false);
-  if (!cluster) return command.Fail(cluster.error());
-  if (auto own = settings.LoadClusterKey(); !own) return command.Fail(own.error());
-  FlushMounts(command, settings, path);
+  if (auto exit = command.ConnectFor(path, &ClusterCommand::ConnectEngine)) return *exit;
   Findings findings(limit);
   ProgressLine progress(!command.json());
-  bool all = !target->is_inode && target->path.empty();
+  bool all = !command.target().is_inode && command.target().path.empty();
   auto take = [&](const pb::FsckResponse& part) {
     findings.Add(part);
     uint64_t seen = part.totals().files() + part.totals().directories() + part.totals().others();
@@ -203,18 +197,17 @@ int RunFsck(const Arguments& arguments) {
                     all ? fmt::format(" ({})", FormatPercent(std::min(seen, part.inodes()), part.inodes())) : ""));
   };
   const auto until = std::chrono::steady_clock::now() + kReportsArrive;
-  auto last = WalkFsck(**cluster, *target, take);
+  auto last = WalkFsck(command.cluster(), command.target(), take);
   while (last && !last->not_known().empty() && std::chrono::steady_clock::now() < until) {
     std::this_thread::sleep_for(kFsckAgain);
     findings = Findings(limit);
-    last = WalkFsck(**cluster, *target, take);
+    last = WalkFsck(command.cluster(), command.target(), take);
   }
   progress.Clear();
-  if (!last)
-    return command.Fail(Error{last.error().code, Printable(target->shown) + ": " + ToString(last.error())},
-                        "shoal status");
+  if (!last) return command.FailAtTarget(last.error(), "shoal status");
   if (last->repeats()) command.Warn("there are very many hard links or shared chunks: some may be counted twice");
-  return command.Answer(ToJson(*target, *last, findings), ToText(*target, *last, findings), ExitOf(*last));
+  return command.Answer(ToJson(command.target(), *last, findings), ToText(command.target(), *last, findings),
+                        ExitOf(*last));
 }
 
 }  // namespace shoal::cli

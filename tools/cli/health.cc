@@ -10,7 +10,7 @@
 #include "common/proto/events.pb.h"
 #include "common/report/event.h"
 #include "common/report/status.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
@@ -62,10 +62,8 @@ std::optional<pb::HealthCheck> BackupNote(const pb::Overview& overview) {
 }  // namespace
 
 int RunHealth(const Arguments& arguments) {
-  Command command("health", "Explains what is wrong with the cluster and how to fix it, or what a code means.");
-  ClientSettings settings;
+  ClusterCommand command("health", "Explains what is wrong with the cluster and how to fix it, or what a code means.");
   std::string wanted;
-  settings.Declare(command.options());
   command.options().Argument("CODE", &wanted, "Explain only this code of 'shoal status'", false);
   command.options().Epilogue(
       AllCodes() +
@@ -79,10 +77,9 @@ int RunHealth(const Arguments& arguments) {
     return command.Fail(Failure::Usage(
         fmt::format("there is no code '{}'{}", wanted, near ? fmt::format(": did you mean '{}'?", *near) : "")));
   }
-  auto connection = MetaConnection::Connect(settings, "health");
-  if (!connection) return command.Fail(connection.error());
-  auto top = AskOverview(**connection);
-  if (!top) return command.Fail(NoAnswer(top.error(), settings));
+  if (auto exit = command.Connect()) return *exit;
+  auto top = AskOverview(command.metaserver());
+  if (!top) return command.Fail(NoAnswer(top.error(), command.settings()));
   WarnOfLosses(command, *top);
   nlohmann::ordered_json checks = nlohmann::ordered_json::array();
   std::string text;

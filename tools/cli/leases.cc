@@ -6,33 +6,26 @@
 #include "common/proto/lease.pb.h"
 #include "common/report/values.h"
 #include "tools/cli/clients/clients.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 
 int RunLeases(const Arguments& arguments) {
-  Command command(
+  ClusterCommand command(
       "leases",
       "Lists the clients that hold leases. A client may cache what it has a lease on until the lease is recalled.");
-  ClientSettings settings;
   std::string path;
-  settings.Declare(command.options());
   command.options().Argument("PATH", &path, "Only leases on this file or directory", false);
   if (auto exit = command.Parse(arguments)) return *exit;
-  Target target;
-  if (!path.empty()) {
-    auto resolved = ResolvePath(path, command.options(), settings);
-    if (!resolved) return command.Fail(BadPath(resolved.error()));
-    target = *resolved;
-  }
-  auto metaserver = MetaConnection::Connect(settings, "leases");
-  if (!metaserver) return command.Fail(metaserver.error());
+  if (auto exit = path.empty() ? std::nullopt : command.Resolve(path)) return *exit;
+  if (auto exit = command.Connect()) return *exit;
   pb::ListLeasesRequest request;
   if (!path.empty()) {
-    auto inode = InodeOf(**metaserver, target);
+    auto inode = InodeOf(command.metaserver(), command.target());
     if (!inode) return command.Fail(inode.error(), "shoal stat " + path);
     request.set_inode(inode->value);
   }
-  auto answer = (*metaserver)->Call<pb::ListLeasesResponse>(pb::LIST_LEASES, request);
+  auto answer = command.metaserver().Call<pb::ListLeasesResponse>(pb::LIST_LEASES, request);
   if (!answer) return command.Fail(Failure::Unreachable(answer.error(), "shoal status"));
 
   nlohmann::ordered_json holders = nlohmann::ordered_json::array();

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <string_view>
+#include <utility>
 
 #include "common/base/log.h"
 #include "common/daemon/config.h"
@@ -14,7 +15,6 @@
 #include "tools/cli/command.h"
 #include "tools/cli/complete.h"
 #include "tools/cli/files/commands.h"
-#include "tools/cli/web.h"
 
 namespace shoal::cli {
 namespace {
@@ -131,7 +131,7 @@ const std::vector<Group>& Groups() {
         {"meta standby force", "NAME", "Make the last survivor the primary", RunMetaStandbyForce},
         {"meta standby disable", "", "Go back to one metaserver", RunMetaStandbyDisable}}},
       {"Administration",
-       {{"sync", "[PATH]", "Write everything that was acknowledged to the disks", RunSync},
+       {{"sync", "[PATH]", "Write what the servers have received to their disks", RunSync},
         {"scrub", "[PATH]", "Read and compare all copies, and repair damage", RunScrub},
         {"mode", "[read-only | normal]", "Show or change whether the file system is read-only", RunMode},
         {"key create", "[--meta HOST]", "Create the secret key that all parts of a cluster share", RunKeyCreate},
@@ -149,11 +149,29 @@ const std::vector<Group>& Groups() {
 
 constexpr const char* kSummary = "a distributed file system with replication and checksums";
 constexpr const char* kEpilogue =
-    "PATH is shoal:/a/b, or shoal://HOST[:PORT]/a/b in another cluster. Except in ls, cp and the other file\n"
-    "commands, PATH may also be inside a mount. Every command accepts --help and --json.\n"
-    "Exit status: 0 success, 1 failure or the answer no, 2 usage error, 3 the cluster can't be reached.\n"
-    "fsck also uses 4: nothing is lost, but copies are missing.\n"
-    "To try Shoal on this machine: shoal dev start\n";
+    "PATH is shoal:/a/b, or shoal://HOST[:PORT]/a/b in another cluster. Except in ls,\n"
+    "cp and the other file commands, PATH may also be inside a mount.\n"
+    "Every command accepts --help and --json.\n"
+    "Exit status: 0 success, 1 failure or the answer no, 2 usage error, 3 the cluster\n"
+    "can't be reached. fsck also uses 4: nothing is lost, but copies are missing.\n";
+
+constexpr const char* kEveryday = R"(Everyday commands:
+  dev start                   Try Shoal: start a cluster on this machine
+  mount [SOURCE] DIR          Mount the file system
+  umount DIR                  Unmount it
+  status                      Show health, activity, servers and clients
+  health                      Explain what is wrong and how to fix it
+  df [PATH]                   Show used and free space
+  ls PATH...                  List directories, without a mount
+  cp [-r] SOURCE... TARGET    Copy between this machine and the cluster
+  snapshot create DIR [NAME]  Keep a directory as it is now
+  restore PATH --from NAME    Make a file or tree what it was in a snapshot
+  undelete PATH               Bring back a removed file or tree from the trash
+  quota set DIR --size 5TB    Limit what a directory may hold
+
+'shoal help COMMAND' explains one command; 'shoal help all' describes them all.
+)";
+constexpr size_t kHelpWidth = 80;
 
 std::vector<Verb> AllVerbs() {
   std::vector<Verb> all;
@@ -189,8 +207,38 @@ bool PrintHelpForPrograms() {
   return form == "man1" || form == "complete";
 }
 
-void PrintHelp(std::FILE* to, std::string_view only = {}) {
+// "  Trash: trash on|off|list|empty, undelete", on as many lines as it takes.
+std::string ShortList(const Group& group) {
+  std::vector<std::string> items;
+  for (const Verb& verb : group.verbs) {
+    const std::string name = verb.name, family = name.substr(0, name.rfind(' ') + 1);
+    const auto same =
+        std::ranges::find(items, family, [](const auto& item) { return item.substr(0, item.rfind(' ') + 1); });
+    if (family.empty() || same == items.end()) items.push_back(name);
+    else *same += "|" + name.substr(family.size());
+  }
+  std::string text, line = fmt::format("  {}:", group.title);
+  for (const std::string& item : items) {
+    if (line.size() + item.size() + 2 > kHelpWidth) text += std::exchange(line, "     ") + "\n";
+    line += " " + item + (&item == &items.back() ? "\n" : ",");
+  }
+  return text + line;
+}
+
+void PrintUsage(std::FILE* to) {
   fmt::print(to, "Shoal: {}.\n\nUsage: shoal COMMAND [arguments] [options]\n", kSummary);
+}
+
+void PrintOverview(std::FILE* to) {
+  PrintUsage(to);
+  fmt::print(to, "\n{}\nAll commands:\n", kEveryday);
+  for (const Group& group : Groups()) fmt::print(to, "{}", ShortList(group));
+  fmt::print(to, "\n{}", kEpilogue);
+}
+
+// A line for each verb whose name begins with `only`. tools/reference reads this.
+void PrintHelp(std::FILE* to, std::string_view only = {}) {
+  PrintUsage(to);
   for (const Group& group : Groups()) {
     std::string rows;
     for (const Verb& verb : group.verbs) {
@@ -249,7 +297,7 @@ int Unknown(const Arguments& arguments) {
 int Main(int argc, char** argv) {
   Arguments arguments(argv + 1, argv + argc);
   if (arguments.empty()) {
-    PrintHelp(stderr);
+    PrintOverview(stderr);
     return kExitUsage;
   }
   SilenceLog();  // what is printed is for people; the mount and the servers have logs of their own
@@ -258,7 +306,11 @@ int Main(int argc, char** argv) {
     arguments.push_back("--help");
   }
   if (arguments[0] == "--help" || arguments[0] == "-h" || arguments[0] == "help") {
-    if (!PrintHelpForPrograms()) PrintHelp(stdout);
+    if (!PrintHelpForPrograms()) PrintOverview(stdout);
+    return kExitDone;
+  }
+  if (arguments == Arguments{"all", "--help"}) {
+    PrintHelp(stdout);
     return kExitDone;
   }
   if (arguments[0] == "__complete") return Complete(Arguments(arguments.begin() + 1, arguments.end()), AllVerbs());

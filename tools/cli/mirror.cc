@@ -1,5 +1,5 @@
 // shoal mirror SOURCE TARGET: keeps a directory of another cluster in step, snapshot by snapshot.
-#include "client/api/mirror.h"
+#include "client/mirror/mirror.h"
 
 #include <fmt/format.h>
 
@@ -9,7 +9,6 @@
 #include <thread>
 
 #include "common/base/clock.h"
-#include "common/cluster/command_name.h"
 #include "common/daemon/http.h"
 #include "common/daemon/server_main.h"
 #include "common/report/json.h"
@@ -73,16 +72,12 @@ std::expected<MirrorPlace, Failure> MirrorSite::Connect() const {
   // If nobody answers now, that is said soon. Servers that go away during a round are waited for.
   if (auto reached = Cluster::Connect(settings, "mirror", false); !reached)
     return std::unexpected(Named(reached.error()));
-  const auto loaded = settings.LoadClusterKey();
-  if (!loaded) return std::unexpected(Named(loaded.error()));
-  client::ClientOptions options;
-  options.meta = settings.Addresses().value_or(std::vector<Address>());
-  options.key = *loaded;
-  options.name = CommandName("mirror");
-  options.cluster = settings.known->uuid();
-  options.read_ahead = 0;  // it would fetch blocks that have not changed
+  if (const auto own = settings.LoadClusterKey(); !own) return std::unexpected(Named(own.error()));
+  auto options = settings.EngineOptions("mirror");
+  if (!options) return std::unexpected(Named(options.error()));
+  options->read_ahead = 0;  // it would fetch blocks that have not changed
   auto link = api_internal::Link::Make();
-  if (Status started = link->Start(std::move(options)); !started)
+  if (Status started = link->Start(std::move(*options)); !started)
     return std::unexpected(Named(NoContact(started.error(), settings)));
   const auto shared = api_internal::Shared::Make(link, Cluster::Self(), link->engine->root());
   if (location.witness_inode) {  // see Confirm
@@ -108,8 +103,8 @@ std::string MirrorProgress(const MirrorWork& work) {
 // The rounds of one command. Main's thread; the pages are made on another.
 class MirrorRounds {
  public:
-  MirrorRounds(const Command& command, const MirrorSite& source, const MirrorSite& target)
-      : command_(command), source_(source), target_(target) {}
+  MirrorRounds(const Command& command, const MirrorSite& source, const MirrorSite& target, Duration keep)
+      : command_(command), source_(source), target_(target), keep_(keep) {}
   Status Listen(const Address& address, const std::vector<std::string>& names);
   int Once(bool overwrite);
   int Every(Duration interval);
@@ -121,6 +116,7 @@ class MirrorRounds {
 
   const Command& command_;
   const MirrorSite &source_, &target_;
+  const Duration keep_;
   std::vector<std::string> kept_;            // by the last round
   std::atomic<int64_t> copied_until_ns_{0};  // 0: no copy is known
   std::atomic<bool> failing_{false};
@@ -163,7 +159,7 @@ Result<MirrorResult> MirrorRounds::Watched(const MirrorPlace& source, const Mirr
     return true;
   };
   WatchCalls(watch);
-  Result<MirrorResult> result = api_internal::MirrorOnce(source, target, {overwrite, kMirrorLockPatience}, work);
+  Result<MirrorResult> result = api_internal::MirrorOnce(source, target, {overwrite, kMirrorLockPatience, keep_}, work);
   WatchCalls(nullptr);
   watch({});
   kept_ = work->kept;
@@ -251,13 +247,15 @@ int RunMirror(const Arguments& arguments) {
   Command command("mirror", "Makes a directory of another cluster equal to a new snapshot of a directory.");
   Options& options = command.options();
   MirrorSite source, target;
-  std::string period;
+  std::string period, keep_text = "7d";
   bool overwrite = false;
   std::string http = "none";
   std::vector<std::string> http_names;
   source.settings.Declare(options);
   options.Text("target-key", &target.key, "File with the target cluster's secret key (default: as --key)", "FILE");
   options.Text("every", &period, "Keep running, and begin a round this often, such as 15m", "TIME");
+  options.Text("keep", &keep_text, "The target keeps a round's snapshot this long after the next round; 0: not at all",
+               "TIME");
   options.Flag("overwrite", &overwrite, "Replace a target that would be refused, after keeping it in a snapshot");
   options.Text("http", &http, "Address that serves /metrics, /healthz and /status over HTTP", "HOST:PORT");
   options.List("http-name", &http_names, "Names with a dot by which HTTP may ask this machine", "NAME");
@@ -267,11 +265,13 @@ int RunMirror(const Arguments& arguments) {
                    true);
   options.Epilogue(
       "It sends only what has changed, and resumes where it was interrupted. The target's newest snapshot named\n"
-      "mirror-... is a whole copy, unless the name ends with -unverified.");
+      "mirror-... is a whole copy, unless the name ends with -unverified or -incomplete.");
   if (auto exit = command.Parse(arguments)) return *exit;
   const bool repeats = options.Given("every");
   const Result<std::chrono::seconds> every = ParsePeriod(period);
   if (repeats && !every) return command.Fail(Failure::Usage("--every: " + every.error().message));
+  const Result<std::chrono::seconds> keep = keep_text == "0" || keep_text == "0s" ? 0s : ParsePeriod(keep_text);
+  if (!keep) return command.Fail(Failure::Usage("--keep: " + keep.error().message));
   if (repeats && overwrite)
     return command.Fail(Failure::Usage("--overwrite is for one round: run it without --every first"));
   target.is_target = true;
@@ -279,7 +279,7 @@ int RunMirror(const Arguments& arguments) {
   for (MirrorSite* site : {&source, &target}) {
     if (const auto failure = site->Resolve(options)) return command.Fail(*failure);
   }
-  MirrorRounds rounds(command, source, target);
+  MirrorRounds rounds(command, source, target, *keep);
   if (http != "none") {
     const Result<Address> address = ParseAddressOption("--http", http, 0);
     if (!address) return command.Fail(Failure::Usage(address.error().message));

@@ -6,12 +6,12 @@
 
 #include "common/proto/mode.pb.h"
 #include "common/report/values.h"
-#include "tools/cli/cluster.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
 
-constexpr Duration kAskAgain = 10s;  // the longest that one question waits
+constexpr Duration kLongestQuestion = 10s;  // the longest that one question waits
 
 nlohmann::ordered_json ToJson(const pb::SetModeResponse& mode) {
   const bool read_only = mode.mode() == pb::MODE_READ_ONLY;
@@ -41,9 +41,9 @@ Result<pb::SetModeResponse> SetAndWait(Cluster& cluster, pb::SetModeRequest requ
   const auto until = std::chrono::steady_clock::now() + wait;
   for (;;) {
     const Duration left = std::max<Duration>(until - std::chrono::steady_clock::now(), 0s);
-    request.set_wait_ms(static_cast<uint32_t>(std::min<Duration>(left, kAskAgain) / 1ms));
+    request.set_wait_ms(static_cast<uint32_t>(std::min<Duration>(left, kLongestQuestion) / 1ms));
     Result<pb::SetModeResponse> answer = cluster.Run(cluster.engine().SetMode(request));
-    if (!answer || answer->writing_out().empty() || left <= kAskAgain) return answer;
+    if (!answer || answer->writing_out().empty() || left <= kLongestQuestion) return answer;
     request.set_mode(pb::MODE_UNSPECIFIED);
   }
 }
@@ -51,11 +51,9 @@ Result<pb::SetModeResponse> SetAndWait(Cluster& cluster, pb::SetModeRequest requ
 }  // namespace
 
 int RunMode(const Arguments& arguments) {
-  Command command("mode", "Shows whether the file system is read-only, or changes that.");
-  ClientSettings settings;
+  ClusterCommand command("mode", "Shows whether the file system is read-only, or changes that.");
   std::string word, reason;
   Duration wait = 60s;
-  settings.Declare(command.options());
   command.options().Argument("read-only|normal", &word,
                              "read-only: every change fails with EROFS; normal: make it writable again", false);
   command.options().Text("reason", &reason, "Reason, shown by 'shoal status' and in error messages");
@@ -73,11 +71,9 @@ int RunMode(const Arguments& arguments) {
     return command.Fail(Failure::Usage(fmt::format("there is no mode '{}': give read-only or normal", word)));
   }
   request.set_reason(reason);
-  auto cluster = Cluster::Connect(settings, "mode", false);
-  if (!cluster) return command.Fail(cluster.error());
-  if (auto own = settings.LoadClusterKey(); !own) return command.Fail(own.error());
+  if (auto exit = command.ConnectEngine()) return *exit;
   const bool sets = !word.empty();
-  auto mode = SetAndWait(**cluster, request, sets ? wait : Duration(0));
+  auto mode = SetAndWait(command.cluster(), request, sets ? wait : Duration(0));
   if (!mode) return command.Fail(mode.error(), "shoal status");
   const bool as_wished = !sets || (request.mode() == mode->mode() && mode->writing_out().empty());
   return command.Answer(ToJson(*mode), ToText(*mode), as_wished ? kExitDone : kExitNo);

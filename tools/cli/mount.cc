@@ -14,7 +14,7 @@
 
 #include "common/daemon/server_main.h"
 #include "common/daemon/version.h"
-#include "fuse/remount.h"
+#include "fuse/mounting/remount.h"
 #include "tools/cli/cluster.h"
 #include "tools/cli/command.h"
 
@@ -68,6 +68,7 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
       "  dirsync                Every change to a directory waits for the metaserver's disk\n"
       "  flush_on_close         close waits until the chunkservers have the data\n"
       "  nosharecache           Do not share a process with other mounts\n"
+      "  stable_inodes          For backups of .snapshots/NAME: show the same inode numbers for every snapshot\n"
       "  cache_root_acl         Save other users a request for each absolute path; for root, without -f\n"
       "  timeout=TIME           As --timeout; likewise config=FILE, key=FILE and pid_file=FILE\n"
       "  log=FILE               As --log-file; likewise log_level=LEVEL\n"
@@ -79,7 +80,7 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
       "  entry_timeout=SECONDS  The same for names; negative_timeout is for names that don't exist\n"
       "Other standard options of mount(8) and fstab are accepted and ignored.\n\n"
       "Returns when DIR can be used; waits for an absent metaserver (timeout). Unmount with 'shoal umount DIR' or\n"
-      "'fusermount3 -u DIR'. In /etc/fstab: HOST:/ /mnt/shoal fuse.shoal defaults,_netdev 0 0");
+      "'umount DIR'. In /etc/fstab: HOST:/ /mnt/shoal fuse.shoal defaults,_netdev 0 0");
 }
 
 // -o WORDS and -oWORDS become --options=WORDS.

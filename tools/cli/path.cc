@@ -41,20 +41,6 @@ Result<std::unique_ptr<fuse::MountInfo>> AskMount(const std::string& path, const
 
 namespace {
 
-// "/a//b/./c/" -> "a/b/c"; ".." is refused: only the file system knows where it leads.
-Result<std::string> CleanPath(const std::string& path) {
-  std::string clean;
-  for (size_t at = 0; at < path.size();) {
-    size_t end = std::min(path.find('/', at), path.size());
-    std::string part = path.substr(at, end - at);
-    at = end + 1;
-    if (part.empty() || part == ".") continue;
-    if (part == "..") return Fail(ErrorCode::kInvalidArgument, "shoal:" + path + ": '..' is not supported here");
-    clean += (clean.empty() ? "" : "/") + part;
-  }
-  return clean;
-}
-
 // Of a local path that leads to no mount: it may be meant as one in the file system.
 std::unexpected<Error> NoMount(Error error, const std::string& path) {
   if (error.code == ErrorCode::kNotFound && path.starts_with('/'))
@@ -74,7 +60,9 @@ Result<Target> ResolvePath(const std::string& path, const Options& options, Clie
   if (path.starts_with("shoal:")) {
     TRY_ASSIGN(const Place place, ParsePlace(path));
     if (!place.cluster.empty()) settings.meta = {place.cluster};
-    TRY_ASSIGN(target.path, CleanPath(place.path));
+    if ((place.path + "/").contains("/../"))  // only the file system knows where it leads
+      return Fail(ErrorCode::kInvalidArgument, "shoal:" + place.path + ": '..' is not supported here");
+    target.path = TidyPath(place.path).substr(1);
     return target;
   }
   std::string absolute = AbsolutePath(path);

@@ -7,7 +7,8 @@
 #include "common/base/limits.h"
 #include "common/cluster/states.h"
 #include "common/report/values.h"
-#include "tools/cli/flush_mounts.h"
+#include "tools/cli/areas/local_path.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
@@ -38,7 +39,7 @@ class Scrub {
   Status Read(bool accept_old) {
     pb::ScrubRequest request;
     request.set_accept_old(accept_old);
-    *request.mutable_walk() = WalkOf(target_);
+    *request.mutable_walk() = RequestFor<pb::WalkRequest>(target_);
     do {
       auto part = cluster_.Run(cluster_.engine().Scrub(request));
       if (!part) return Fail(part.error());
@@ -126,7 +127,7 @@ class Scrub {
 
   nlohmann::ordered_json FindingJson(const pb::ScrubFinding& f) const {
     nlohmann::ordered_json object;
-    PutName(object, "path", Below(target_, f.path()));
+    PutName(object, "path", JoinPath(target_.shown, f.path()));
     object.update({{"inode", f.inode()},
                    {"offset_bytes", f.index() * kChunkSize},
                    {"chunk", f.chunk()},
@@ -165,8 +166,8 @@ class Scrub {
         FormatDuration(std::chrono::milliseconds(static_cast<int64_t>(Seconds() * 1000))), FormatSize(Rate()));
     for (const auto& f : findings_) {
       text += fmt::format(
-          "  {:<13}{} at {}{}{}: {}{}\n", f.what(), Printable(Below(target_, f.path())), f.index() * kChunkSize,
-          f.part() ? fmt::format(", part {}", f.part()) : "",
+          "  {:<13}{} at {}{}{}: {}{}\n", f.what(), Printable(JoinPath(target_.shown, f.path())),
+          f.index() * kChunkSize, f.part() ? fmt::format(", part {}", f.part()) : "",
           f.server() ? " on " + (f.name().empty() ? fmt::format("server {}", f.server()) : f.name()) : "", f.why(),
           !IsProblem(f)  ? ""
           : f.repaired() ? " -- repaired"
@@ -194,14 +195,12 @@ class Scrub {
 }  // namespace
 
 int RunScrub(const Arguments& arguments) {
-  Command command(
+  ClusterCommand command(
       "scrub",
       "Reads all copies and parts of the files under PATH, verifies their checksums, compares them with each other or with their records, and repairs damage.");
-  ClientSettings settings;
   std::string path;
   Duration wait = 60s;
   bool progress = false, accept_old = false;
-  settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount (default: everything)", false);
   command.options().Time("wait", &wait, "How long to wait for repairs to finish");
   command.options().Flag("progress", &progress,
@@ -211,19 +210,12 @@ int RunScrub(const Arguments& arguments) {
   command.options().Epilogue(
       "Chunkservers also scrub all their data in the background (--scrub-rate of shoal-chunkserver).\nExit status: 0 no damage found, 1 damage found (the output says whether it is repaired).");
   if (auto exit = command.Parse(arguments)) return *exit;
-  auto target = ResolveTree(path, command.options(), settings);
-  if (!target) return command.Fail(BadPath(target.error()));
-  auto cluster = Cluster::Connect(settings, "scrub", false);
-  if (!cluster) return command.Fail(cluster.error());
-  if (auto own = settings.LoadClusterKey(); !own) return command.Fail(own.error());
-  FlushMounts(command, settings, path);
-  Scrub scrub(command, **cluster, *target, progress);
+  if (auto exit = command.ConnectFor(path, &ClusterCommand::ConnectEngine)) return *exit;
+  Scrub scrub(command, command.cluster(), command.target(), progress);
   Status done = scrub.Count();
   if (done) done = scrub.Read(accept_old);
   if (done) done = scrub.Wait(wait);
-  if (!done)
-    return command.Fail(Error{done.error().code, Printable(target->shown) + ": " + ToString(done.error())},
-                        "shoal status");
+  if (!done) return command.FailAtTarget(done.error(), "shoal status");
   scrub.End();
   return scrub.Answer();
 }

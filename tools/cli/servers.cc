@@ -11,7 +11,7 @@
 #include "common/proto/servers.pb.h"
 #include "common/report/status.h"
 #include "common/report/values.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
@@ -36,16 +36,12 @@ std::string Fill(uint64_t used, uint64_t capacity) {
 }  // namespace
 
 int RunServers(const Arguments& arguments) {
-  Command command("servers", "Lists the chunkservers and their disks.");
-  ClientSettings settings;
-  settings.Declare(command.options());
-  if (auto exit = command.Parse(arguments)) return *exit;
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return command.Fail(metaserver.error());
-  auto answer = (*metaserver)->Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest());
+  ClusterCommand command("servers", "Lists the chunkservers and their disks.");
+  if (auto exit = command.Start(arguments)) return *exit;
+  auto answer = command.metaserver().Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest());
   if (!answer) return command.Fail(Failure::Unreachable(answer.error(), "shoal status"));
   std::map<uint32_t, pb::ServerNotes> notes;
-  auto told = (*metaserver)->Call<pb::ChangeServerResponse>(pb::CHANGE_SERVER, pb::ChangeServerRequest());
+  auto told = command.metaserver().Call<pb::ChangeServerResponse>(pb::CHANGE_SERVER, pb::ChangeServerRequest());
   if (told) {
     for (const auto& one : told->servers()) notes[one.server()] = one;
   }

@@ -15,7 +15,7 @@
 #include "common/proto/record.pb.h"
 #include "common/report/policy.h"
 #include "common/report/values.h"
-#include "tools/cli/cluster.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/flush_mounts.h"
 
 namespace shoal::cli {
@@ -182,30 +182,25 @@ std::string ToText(const Target& target, const pb::StatPathResponse& stat) {
 }  // namespace
 
 int RunStat(const Arguments& arguments) {
-  Command command(
+  ClusterCommand command(
       "stat",
       "Shows a file's attributes and policy, who has it open, its chunks, and where their copies or parts are.");
-  ClientSettings settings;
   std::string path;
-  settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount", true);
   command.options().Epilogue(
       "Data that other machines still buffer, and files that were just opened, may take a second to show.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  auto target = ResolvePath(path, command.options(), settings);
-  if (!target) return command.Fail(BadPath(target.error()));
-  auto cluster = Cluster::Connect(settings, "stat", false);
-  if (!cluster) return command.Fail(cluster.error());
-  if (auto own = settings.LoadClusterKey(); !own) return command.Fail(own.error());
-  FlushMounts(command, settings, path);
-  auto stat = Ask(**cluster, *target);
+  if (auto exit = command.Resolve(path)) return *exit;
+  if (auto exit = command.ConnectEngine()) return *exit;
+  FlushMounts(command, command.settings(), path);
+  auto stat = Ask(command.cluster(), command.target());
   if (!stat) {
     Error error = stat.error();
     error.message = path + ": " + ToString(error);
     return command.Fail(error.code == ErrorCode::kNotFound ? BadPath(error) : Failure::Of(error));
   }
   if (!stat->not_known().empty()) command.Warn("copies may be missing that are shown here: " + stat->not_known());
-  return command.Answer(ToJson(*target, *stat), ToText(*target, *stat));
+  return command.Answer(ToJson(command.target(), *stat), ToText(command.target(), *stat));
 }
 
 }  // namespace shoal::cli

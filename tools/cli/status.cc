@@ -8,9 +8,9 @@
 #include <thread>
 
 #include "common/proto/events.pb.h"
-#include "fuse/loss_notes.h"
+#include "fuse/mounting/loss_notes.h"
 #include "metaserver/survey/health.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 
@@ -68,11 +68,9 @@ void PrintAgain(const Command& command, const Seen& top, Duration every) {
 }  // namespace
 
 int RunStatus(const Arguments& arguments) {
-  Command command("status", "Shows the health and activity of the cluster, its servers and clients.");
-  ClientSettings settings;
+  ClusterCommand command("status", "Shows the health and activity of the cluster, its servers and clients.");
   bool watch = false;
   Duration every = 2s;
-  settings.Declare(command.options());
   command.options().Flag("w,watch", &watch, "Keep updating (with --json: one object per line)");
   command.options().Time("every", &every, "With --watch: time between updates");
   command.options().Epilogue("Exit status: 0 the cluster is healthy, 1 something is wrong, 3 no metaserver answers.");
@@ -80,7 +78,7 @@ int RunStatus(const Arguments& arguments) {
   std::unique_ptr<MetaConnection> connection;
   for (bool first = true;; first = false) {
     const auto asked = std::chrono::steady_clock::now();
-    const Seen top = Look(settings, connection);
+    const Seen top = Look(command.settings(), connection);
     if (!top && first) return command.Fail(top.error());
     if (first) WarnOfLosses(command, *top);
     if (!watch) return command.Answer(StatusJson(*top), StatusText(*top), IsHealthy(*top) ? kExitDone : kExitNo);

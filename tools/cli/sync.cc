@@ -1,4 +1,4 @@
-// shoal sync [PATH]: everything acknowledged survives a power cut when this returns.
+// shoal sync [PATH]: what the servers have received survives a power cut when this returns.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/ioctl.h>
@@ -10,7 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "fuse/ioctl.h"
-#include "tools/cli/cluster.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
@@ -34,21 +34,20 @@ Status SyncThroughMount(const std::string& path) {
 }  // namespace
 
 int RunSync(const Arguments& arguments) {
-  Command command(
-      "sync",
-      "Writes everything that was acknowledged to any client to the disks of all servers, so that it survives a power failure.");
-  ClientSettings settings;
+  ClusterCommand command(
+      "sync", "Writes all that the servers have received to their disks, so that it survives a power failure.");
   std::string path;
-  settings.patience = 30s;
-  settings.Declare(command.options());
+  command.settings().patience = 30s;
   command.options().Argument("PATH", &path,
                              "A path under a mount: the data that this mount still buffers is written first", false);
+  command.options().Epilogue(
+      "Data that other mounts and programs still buffer is not covered. For a mount's, run 'shoal sync PATH' on its machine.");
   if (auto exit = command.Parse(arguments)) return *exit;
   auto started = std::chrono::steady_clock::now();
   if (!path.empty() && !path.starts_with("shoal:")) {
     if (Status status = SyncThroughMount(path); !status) return command.Fail(status.error(), "shoal status");
   } else {
-    auto cluster = Cluster::Connect(settings, "sync", true);
+    auto cluster = Cluster::Connect(command.settings(), "sync", true);
     if (!cluster) return command.Fail(cluster.error());
     client::Cred cred = Cluster::Self();
     Status status = (*cluster)->Run((*cluster)->engine().SyncAll(cred));

@@ -7,12 +7,12 @@
 #include "common/proto/events.pb.h"
 #include "common/report/status.h"
 #include "common/report/values.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
 
-constexpr int kRows = 8;  // of each sort, on a screen
+constexpr int kTopRows = 8;  // of each sort, on a screen
 
 using BusyList = google::protobuf::RepeatedPtrField<pb::Busy>;
 
@@ -44,7 +44,7 @@ nlohmann::ordered_json ToJson(const pb::TopResponse& top) {
 std::string ListText(const char* title, const BusyList& list, uint32_t window_ms, bool methods = false) {
   if (list.empty()) return "";
   Table table({title, ">operations", ">latency", ">reading", ">writing", ">latency"});
-  for (int i = 0; i < std::min(list.size(), kRows); ++i) {
+  for (int i = 0; i < std::min(list.size(), kTopRows); ++i) {
     const pb::Activity& a = list[i].activity();
     table.Row({methods ? Lower(list[i].name()) : list[i].name(), FormatRate(a.operations(), window_ms),
                FormatMean(a.operation_ns(), a.operations()), FormatByteRate(a.read_bytes(), window_ms),
@@ -67,20 +67,16 @@ std::string ToText(const pb::TopResponse& top) {
 }  // namespace
 
 int RunTop(const Arguments& arguments) {
-  Command command("top", "Shows the load on the cluster by mount, operation, server and directory.");
-  ClientSettings settings;
+  ClusterCommand command("top", "Shows the load on the cluster by mount, operation, server and directory.");
   bool once = false;
-  settings.Declare(command.options());
   command.options().Flag("once", &once, "Print the last few seconds once, and exit");
   command.options().Epilogue(
       "Only the busiest clients and directories are listed. With --json, but without --once: one object per line.");
-  if (auto exit = command.Parse(arguments)) return *exit;
-  auto connection = MetaConnection::Connect(settings, "top");
-  if (!connection) return command.Fail(connection.error());
+  if (auto exit = command.Start(arguments)) return *exit;
   pb::TopRequest request;
   request.set_wait(true);
   for (;;) {
-    auto top = (*connection)->Call<pb::TopResponse>(pb::TOP, request);
+    auto top = command.metaserver().Call<pb::TopResponse>(pb::TOP, request);
     if (!top) return command.Fail(Failure::Unreachable(top.error(), "shoal status"));
     if (once) return command.Answer(ToJson(*top), ToText(*top));
     if (command.json()) {

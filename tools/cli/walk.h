@@ -12,32 +12,38 @@
 
 namespace shoal::cli {
 
-// PATH, or the whole file system when it is empty.
-Result<Target> ResolveTree(const std::string& path, const Options& options, ClientSettings& settings);
-// Where a walk begins.
-pb::WalkRequest WalkOf(const Target& target);
-// The full name of what a walk found: as PATH was written, and what is below.
-std::string Below(const Target& target, const std::string& path);
+// Names the target in a request that has an inode and a path.
+template <typename Request>
+Request RequestFor(const Target& target) {
+  Request request;
+  target.is_inode ? request.set_inode(target.inode.value) : request.set_path(target.path);
+  return request;
+}
 
-// All parts of an FSCK; `part` is called with each, and the last one is the result.
-Result<pb::FsckResponse> WalkFsck(Cluster& cluster, const Target& target,
-                                  const std::function<void(const pb::FsckResponse&)>& part);
-
-// All parts of another method that walks; the same.
-template <typename Response, typename Request>
-Result<Response> WalkAll(MetaConnection& metaserver, pb::Method method, Request request,
-                         const std::function<void(const Response&)>& part) {
+// All parts of a method that walks, each asked for with `ask`. `part` is called with each, and the last is the result.
+template <typename Response, typename Request, typename Ask>
+Result<Response> WalkParts(Request request, const Ask& ask, const std::function<void(const Response&)>& part) {
   for (uint64_t page = 1;; page++) {
-    Result<Response> answer = metaserver.Call<Response>(method, request);
+    Result<Response> answer = ask(request);
     if (!answer) return answer;
     part(*answer);
     request.mutable_walk()->set_run(answer->run());
     request.mutable_walk()->set_page(page);
     if (!answer->done()) continue;
     request.mutable_walk()->set_end(true);
-    (void)metaserver.Call<Response>(method, request);  // else it is forgotten after a while
+    (void)ask(request);  // else it is forgotten after a while
     return answer;
   }
+}
+
+Result<pb::FsckResponse> WalkFsck(Cluster& cluster, const Target& target,
+                                  const std::function<void(const pb::FsckResponse&)>& part);
+
+template <typename Response, typename Request>
+Result<Response> WalkAll(MetaConnection& metaserver, pb::Method method, Request request,
+                         const std::function<void(const Response&)>& part) {
+  return WalkParts(
+      std::move(request), [&](const Request& one) { return metaserver.Call<Response>(method, one); }, part);
 }
 
 }  // namespace shoal::cli

@@ -1,5 +1,4 @@
 // shoal web: the cluster's page in a browser on this machine, over this command's own connection to the metaserver.
-#include "tools/cli/web.h"
 
 #include <fmt/format.h>
 #include <signal.h>

@@ -8,8 +8,9 @@
 #include "common/proto/events.pb.h"
 #include "common/report/event.h"
 #include "common/report/values.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/flush_mounts.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/walk.h"
 
 namespace shoal::cli {
 namespace {
@@ -27,13 +28,7 @@ bool IsPath(const std::string& what) {
 // The path, as the question that it is; a local one tells the cluster as well.
 Result<pb::WhyRequest> OfPath(const std::string& path, const Options& options, ClientSettings& settings) {
   TRY_ASSIGN(Target target, ResolvePath(path, options, settings));
-  pb::WhyRequest request;
-  if (target.is_inode) {
-    request.set_inode(target.inode.value);
-  } else {
-    request.set_path(target.path);
-  }
-  return request;
+  return RequestFor<pb::WhyRequest>(target);
 }
 
 int Answer(const Command& command, const std::string& what, const pb::WhyResponse& response) {
@@ -58,10 +53,9 @@ int Answer(const Command& command, const std::string& what, const pb::WhyRespons
 }  // namespace
 
 int RunWhy(const Arguments& arguments) {
-  Command command("why", "Shows what happened to a file, a chunk or a chunkserver, and what caused it, oldest first.");
-  ClientSettings settings;
+  ClusterCommand command("why",
+                         "Shows what happened to a file, a chunk or a chunkserver, and what caused it, oldest first.");
   std::string what;
-  settings.Declare(command.options());
   command.options().Argument(
       "PATH|CHUNK|SERVER", &what,
       "shoal:/a/b, or a local path under a mount; a chunk's 16 hexadecimal digits, from 'shoal stat'; or a server's name or number",
@@ -71,19 +65,18 @@ int RunWhy(const Arguments& arguments) {
   if (IsChunk(what)) {
     request.set_chunk(std::stoull(what, nullptr, 16));
   } else if (IsPath(what)) {
-    auto path = OfPath(what, command.options(), settings);
+    auto path = OfPath(what, command.options(), command.settings());
     if (!path) return command.Fail(BadPath(path.error()));
     request = *path;
   } else {
     request.set_server(what);
   }
-  auto connection = MetaConnection::Connect(settings, "why");
-  if (!connection) return command.Fail(connection.error());
-  if (IsPath(what) || access(what.c_str(), F_OK) == 0) FlushMounts(command, settings, what);
-  auto response = (*connection)->Call<pb::WhyResponse>(pb::WHY, request);
+  if (auto exit = command.Connect()) return *exit;
+  if (IsPath(what) || access(what.c_str(), F_OK) == 0) FlushMounts(command, command.settings(), what);
+  auto response = command.metaserver().Call<pb::WhyResponse>(pb::WHY, request);
   if (!response && !request.server().empty() && access(what.c_str(), F_OK) == 0) {  // a file in this directory
-    auto path = OfPath(what, command.options(), settings);
-    if (path) response = (*connection)->Call<pb::WhyResponse>(pb::WHY, *path);
+    auto path = OfPath(what, command.options(), command.settings());
+    if (path) response = command.metaserver().Call<pb::WhyResponse>(pb::WHY, *path);
   }
   if (!response) return command.Fail(response.error(), request.server().empty() ? "shoal stat PATH" : "shoal servers");
   return Answer(command, what, *response);

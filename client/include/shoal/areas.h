@@ -44,6 +44,12 @@ struct UndeleteResult {
   uint64_t taken = 0;    // that stay, because another file has the name
 };
 
+// The journals, lock files and the like that programs had removed themselves. A plain value.
+struct TemporaryFiles {
+  bool wanted = false;  // Undelete brings them back, too; a journal can then make its database lose data
+  uint64_t left = 0;    // set by Undelete: so many stay in the trash
+};
+
 // A quota and its usage, without the directory itself, trash and snapshots. A plain value.
 struct QuotaInfo {
   static constexpr uint64_t kUnlimited = UINT64_MAX;

@@ -171,9 +171,9 @@ class SHOAL_API FileSystem {
   // Whatever it is, with all that is below it; the servers do it by themselves. What can't be removed stays, the rest
   // goes, and the first error is returned.
   FsStatus RemoveTree(std::string_view path);
-  // A file, a link, or a directory with all that is below it, with modes, times, links, holes, attributes, ACLs and,
-  // for root, owners. The bytes pass from server to server. An existing file is replaced when the copy is whole; a
-  // directory must not exist. What can't be copied is left out, and the first error is returned.
+  // A file, a link, or a directory with all that is below it, as `cp -a` copies it. The bytes pass from server to
+  // server, and are verified. An existing file is replaced when the copy is whole; a directory must not exist. What
+  // can't be copied is left out, and the first error is returned. After an interruption, the same call resumes.
   FsStatus CopyTree(std::string_view from, std::string_view to);
   FsStatus Rename(std::string_view from, std::string_view to, bool replace = true);
   // Renames; or, where a quota forbids that (EXDEV), copies, and removes the source once the copy is whole and durable.
@@ -222,8 +222,10 @@ class SHOAL_API FileSystem {
   // Brings back what was last removed at this path, with what was removed below it at the same time and the removed
   // directories above it. For an existing directory: what was last removed below it, or else what was in a
   // removed one of that path. Nothing is replaced. ENOENT: the trash has nothing there. EEXIST: other files have all
-  // the names. After an interruption, a call for the path that the tree has now brings the rest.
+  // the names. After an interruption, a call for the path that the tree has now brings the rest. Programs'
+  // temporary files stay in the trash, unless the path names one.
   FsResult<UndeleteResult> Undelete(std::string_view path, const UndeleteOptions& options = {});
+  FsResult<UndeleteResult> Undelete(std::string_view path, const UndeleteOptions& options, TemporaryFiles& temporary);
 
   // Limits what is below a directory; a limit that is not given stays. Returns when the usage is counted.
   FsStatus SetQuota(std::string_view directory, std::optional<uint64_t> max_bytes, std::optional<uint64_t> max_files);
@@ -256,8 +258,8 @@ class SHOAL_API FileSystem {
   // cut when this returns.
   //  - The path itself is never removed: ENOENT if the snapshot lacks it. To reverse the restore of a missing path,
   //    remove it, or restore its parent.
-  //  - Renamed directories are moved back. A file is replaced in one step, but is changed in place if it has hard links
-  //    outside the path, and is removed first if a quota has no room for both versions.
+  //  - `snapshot` is a name, or the path of the original, such as "/a/.snapshots/monday/b".
+  //  - Renamed directories are moved back, and removed ones return with their settings. A file is replaced in one step.
   //  - What is immutable (EPERM), was changed after the backup (EBUSY), or can't get its owner back (EPERM) stays. The
   //    rest is restored, and the first error is returned. Repeating the call finishes it.
   FsResult<RevertResult> Restore(std::string_view path, std::string_view snapshot, bool dry_run = false,
@@ -269,7 +271,8 @@ class SHOAL_API FileSystem {
                               const std::function<bool(const Change&)>& each = {});
   // One round of mirroring: makes a directory of another cluster equal to a new snapshot of `directory`, verifies it,
   // and takes a snapshot there. It sends what has changed since the last round, and resumes one that was interrupted.
-  // At the first round the target must be empty or missing (ENOTEMPTY).
+  // At the first round the target must be empty or missing (ENOTEMPTY). It keeps earlier rounds for seven days. EIO:
+  // some files of the source can't be read, and all else has arrived.
   FsResult<MirrorResult> Mirror(std::string_view directory, FileSystem& other, std::string_view target);
 
   FsResult<SpaceInfo> Statfs();

@@ -13,24 +13,30 @@ from shoal._umask import umask
 if TYPE_CHECKING:
     from shoal._file_system import FileSystem
 
+_ACL = "system.posix_acl_access"
+
 
 def copy_file(files: FileSystem, source: str, target: str) -> None:
     """Links are followed on both sides. The target is replaced by the whole copy if a new file can stand for it."""
     with files.open(source, "rb", buffering=0) as original:
         refuse_same(files, source, target)
-        mode = original.stat().mode & 0o777
+        facts = original.stat()
+        mode = facts.mode & 0o777
         allowed = _allowed(files, source, mode)
+        readers = None if mode & 0o004 else facts.gid
         try:
             old = RawFile(files, target, os.O_WRONLY)  # what may not be written is not replaced
         except FileNotFoundError:
-            _replace(files, original, target, (mode | 0o200) & allowed & ~umask(), None)
+            _replace(files, original, target, (mode | 0o200) & allowed & ~umask(), None, readers)
             return
         with old:
             stat = files.stat(target)
             mode = stat.st_mode & allowed
+            if readers is not None and (stat.st_gid != readers or _ACL in files.listxattr(target)):
+                mode &= ~0o070
             if stat.st_nlink == 1:
                 with contextlib.suppress(PermissionError):  # the directory or the file is another's
-                    _replace(files, original, target, mode, stat)
+                    _replace(files, original, target, mode, stat, None)
                     return
             if mode != stat.st_mode & 0o777:
                 files.chmod(target, mode)
@@ -42,21 +48,25 @@ def copy_file(files: FileSystem, source: str, target: str) -> None:
 def _allowed(files: FileSystem, source: str, mode: int) -> int:
     """The permissions that a copy may have: none for the group, or for others, if they can't read the source."""
     group, others = mode & 0o040, mode & 0o004
-    if group and not others and "system.posix_acl_access" in files.listxattr(source):
+    if group and not others and _ACL in files.listxattr(source):
         group = 0  # these bits are the mask of the ACL, and tell nothing of the group
     return 0o700 | (0o070 if group else 0) | (0o007 if others else 0)
 
 
-def _replace(files: FileSystem, original: RawFile, target: str, mode: int, old: Optional[os.stat_result]) -> None:
+def _replace(files: FileSystem, original: RawFile, target: str, mode: int, old: Optional[os.stat_result],
+             readers: Optional[int]) -> None:
+    """`readers`: the only group that may get the group's permissions; None: any."""
     end, name = follow(files, target), part_name()
     part = os.path.join(os.path.dirname(end), name)
     pending.add(name)
     try:
-        with RawFile(files, part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600 if old else mode) as copy:
+        with RawFile(files, part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode if not old and readers is None else 0o600) as copy:
             try:
                 if old:
                     _take_over(files, end, old, part)
                     files.chmod(part, mode)  # after the ACL, which sets it, too
+                elif readers is not None:
+                    _give_to_group(files, part, readers, mode)
                 copy_bytes(original, copy)
                 copy.flush()
                 files.rename(part, end)
@@ -70,6 +80,18 @@ def _replace(files: FileSystem, original: RawFile, target: str, mode: int, old: 
         raise
     finally:
         pending.discard(name)
+
+
+def _give_to_group(files: FileSystem, part: str, group: int, mode: int) -> None:
+    if _ACL in files.listxattr(part):  # from a default ACL
+        files.removexattr(part, _ACL)
+    stat = files.stat(part)
+    try:
+        if mode & 0o070 and stat.st_gid != group:
+            files.chown(part, stat.st_uid, group)
+    except PermissionError:
+        mode &= ~0o070
+    files.chmod(part, mode)
 
 
 def _take_over(files: FileSystem, path: str, stat: os.stat_result, part: str) -> None:

@@ -11,7 +11,8 @@ import subprocess
 from collections.abc import Iterator
 
 import botocore.exceptions
-from dev_cluster import await_that, has_ended, worker_of
+from support.dev_cluster import has_ended, worker_of
+from support.wait import await_that
 from s3_fixtures import Shared
 from s3_site import LONG, MIB, PROGRAMS, SEED, Bucket, Gateway, Site, Upload
 

@@ -7,7 +7,7 @@ import stat
 from pathlib import Path
 
 import urllib3
-from dev_cluster import await_that
+from support.wait import await_that
 from s3_fixtures import Shared
 from s3_site import MIB, Bucket, Upload, refused
 

@@ -14,7 +14,8 @@ from pathlib import Path
 
 import botocore.exceptions
 import urllib3
-from dev_cluster import await_that, free_address, has_ended, worker_of
+from support.dev_cluster import free_address, has_ended, worker_of
+from support.wait import await_that
 from s3_fixtures import Shared
 from s3_site import MIB, PROGRAMS, Bucket, Gateway, Site, Upload, connect, refused, shoal_s3
 
@@ -223,6 +224,17 @@ def test_shoal_dev(tmp_path: Path) -> None:
         dev("stop")
         with socket.socket() as probe:
             assert probe.connect_ex(("127.0.0.1", int(told["endpoint"].rpartition(":")[2]))) != 0
+
+
+def test_shoal_dev_names_the_command_that_builds_a_missing_gateway(tmp_path: Path) -> None:
+    build = tmp_path / "a build"
+    (build / "bin").mkdir(parents=True)
+    shutil.copy(PROGRAMS / "shoal", build / "bin")
+    shutil.copy(PROGRAMS.parent / "CMakeCache.txt", build)
+    refusal = subprocess.run([build / "bin/shoal", "dev", "start", "--s3"], cwd=tmp_path, capture_output=True, text=True)
+    assert refusal.returncode != 0
+    subprocess.check_call(refusal.stderr.partition("next: build it: ")[2], shell=True, cwd=tmp_path)
+    assert (build / "bin/shoal-s3").exists(), refusal.stderr
 
 
 def test_every_linked_module_has_its_licence(tmp_path: Path) -> None:

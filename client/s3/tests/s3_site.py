@@ -15,7 +15,7 @@ import boto3
 import botocore.config
 import botocore.exceptions
 import trustme
-from dev_cluster import Cluster, free_address
+from support.dev_cluster import Cluster, free_address
 
 PROGRAMS = pathlib.Path(os.environ["SHOAL_BUILD"]) / "bin"
 LONG = bool(os.environ.get("SHOAL_LONG"))

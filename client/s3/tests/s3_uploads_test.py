@@ -8,7 +8,7 @@ import time
 import zlib
 from pathlib import Path
 
-from dev_cluster import await_that
+from support.wait import await_that
 from s3_fixtures import Shared
 from s3_site import MIB, Bucket, Gateway, Upload, refused
 

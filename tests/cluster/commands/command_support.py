@@ -3,16 +3,19 @@ import contextlib
 import dataclasses
 import hashlib
 import os
+import pathlib
 import stat
 import subprocess
-import tempfile
 from collections.abc import Iterator
 
-LONG = os.environ.get("SHOAL_LONG") == "1"
+from support.cluster_site import Site
+from support.environment import LONG, PROGRAMS
 
 
 @dataclasses.dataclass
-class Cluster:
+class Place:
+    """Where commands run."""
+
     shoal: str  # the program
     own: str  # a local directory
     mount: str
@@ -25,20 +28,12 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def cluster(shoal: str, servers: str | None = None) -> Iterator[Cluster]:
-    """`servers`: another `shoal`, which starts and mounts the cluster."""
-    shoal = os.path.abspath(shoal)
+def cluster() -> Iterator[Place]:
+    """SHOAL_SERVERS may name the folder of other programs, which then start and mount the cluster."""
     os.umask(0o022)
-    with tempfile.TemporaryDirectory(prefix="shoal-commands-") as own:
-        where = ["--dir", own + "/cluster"]
-        environment = dict(os.environ, LC_ALL="C.UTF-8", SHOAL_CONFIG=own + "/cluster/shoal.conf",
-                           PATH=os.path.dirname(shoal) + ":" + os.environ["PATH"])
-        try:
-            subprocess.run([servers or shoal, "dev", "start", "--chunkservers", "1", "--replicas", "1", *where],
-                           check=True, stdout=subprocess.DEVNULL)
-            yield Cluster(shoal, own, own + "/cluster/mnt", environment)
-        finally:
-            subprocess.run([servers or shoal, "dev", "wipe", *where], check=True, stdout=subprocess.DEVNULL)
+    with Site(1, mounted=True, programs=pathlib.Path(os.environ.get("SHOAL_SERVERS", PROGRAMS))) as site:
+        environment = dict(site.environment, LC_ALL="C.UTF-8", PATH=f"{PROGRAMS}:{os.environ['PATH']}")
+        yield Place(str(PROGRAMS / "shoal"), str(site.top), str(site.mnt), environment)
 
 
 def entries(root: str) -> list[str]:

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Random commands of shoal, and of coreutils and findutils on a local directory: commands_alike.py SHOAL [SERVERS]
+"""Random commands of shoal, and of coreutils and findutils on a local directory.
 
 Output, exit status and the trees must be the same, but for what docs/use/files.md lists. SHOAL_SEED chooses the commands,
 SHOAL_ROUNDS says how many trees they work on.
@@ -11,10 +10,10 @@ import os
 import random
 import re
 import stat
-import sys
 import time
 
-from command_support import LONG, Cluster, cluster, entries, snapshot
+from command_support import Place, cluster, entries, snapshot
+from support.environment import LONG
 
 STEPS = 20  # for each tree
 NAMES = ["a", "b", "f"] * 5 + [".a", "r1", "r[1]", "[a,b]", "*", "a b", "a\nb", "-f", "a-", "A", "..a", "\\a", "é",
@@ -82,7 +81,7 @@ def is_loop(link: str) -> bool:
 class Round:
     """Two trees, one in the cluster ("w"; "m" through the mount) and a local one ("x"), and their models."""
 
-    def __init__(self, place: Cluster, seed: str) -> None:
+    def __init__(self, place: Place, seed: str) -> None:
         self.place = place
         self.dice = random.Random(seed)
         deep = f"{seed}/1/2/3/4/5/6/top"  # links that were moved lead upwards, where nothing is to be found
@@ -271,11 +270,11 @@ class Round:
         return wrong
 
 
-def main() -> int:
+def test_random_commands() -> None:
     seed = os.environ.get("SHOAL_SEED", "1")
     print(f"SHOAL_SEED={seed}", flush=True)
     failed = compared = 0
-    with cluster(*sys.argv[1:]) as place:
+    with cluster() as place:
         for number in range(int(os.environ.get("SHOAL_ROUNDS", 600 if LONG else 25))):
             this = Round(place, f"{seed}-{number}")
             try:
@@ -286,9 +285,4 @@ def main() -> int:
             except AssertionError as error:
                 print(f"round {number}: {error}\n".replace(f"{seed}-{number}/1/2/3/4/5/6/", ""), flush=True)
                 failed += 1
-    print(f"{compared} commands alike, {failed} not")
-    return 1 if failed or not compared else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert compared and not failed, f"{compared} commands alike, {failed} not"

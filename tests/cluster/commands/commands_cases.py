@@ -1,13 +1,13 @@
-#!/usr/bin/env python3
-"""Commands on files that once hit the wrong file, lost bytes or took for ever: commands_cases.py SHOAL [SERVERS]
+"""Commands on files that once hit the wrong file, lost bytes or took for ever.
 
 Each case is a script for bash, with what it must print. It runs in a directory of the mount, which is $S in the
 cluster; $L is a local one.
 """
 import os
-import sys
+from collections.abc import Iterator
 
-from command_support import cluster
+import pytest
+from command_support import Place, cluster
 
 PRELUDE = """
 s() { timeout 60 shoal "$@"; echo "=$?"; }
@@ -69,20 +69,18 @@ CASES = {
 }
 
 
-def main() -> int:
-    failed = 0
-    with cluster(*sys.argv[1:]) as place:
-        for number, (name, (script, expected)) in enumerate(CASES.items()):
-            for folder in (place.own, place.mount):
-                os.mkdir(f"{folder}/{number}")
-            done = place.run(["bash", "-c", f"S=shoal:/{number} L={place.own}/{number}{PRELUDE}{script}"],
-                             f"{place.mount}/{number}")
-            if (got := " ".join(done.stdout.decode().split())) != expected:
-                print(f"{name}: {got!r}, not {expected!r}\n{done.stderr.decode()[:2000]}", flush=True)
-                failed += 1
-    print(f"{len(CASES) - failed} cases right, {failed} not")
-    return 1 if failed else 0
+@pytest.fixture(scope="module")  # type: ignore[untyped-decorator]
+def place() -> Iterator[Place]:
+    with cluster() as started:
+        yield started
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.parametrize("name", CASES)  # type: ignore[untyped-decorator]
+def test(name: str, place: Place) -> None:
+    number, (script, expected) = list(CASES).index(name), CASES[name]
+    for folder in (place.own, place.mount):
+        os.mkdir(f"{folder}/{number}")
+    done = place.run(["bash", "-c", f"S=shoal:/{number} L={place.own}/{number}{PRELUDE}{script}"],
+                     f"{place.mount}/{number}")
+    got = " ".join(done.stdout.decode().split())
+    assert got == expected, f"{got!r}, not {expected!r}\n{done.stderr.decode()[:2000]}"

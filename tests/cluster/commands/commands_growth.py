@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Processor time and memory of the commands on files, at one and ten times a job: commands_growth.py SHOAL [SERVERS]
+"""Processor time and memory of the commands on files, at one and ten times a job.
 
 Fails if ten times the depth, width or size costs much more than ten times as much.
 """
@@ -8,7 +7,8 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-from command_support import LONG, Cluster, cluster
+from command_support import Place, cluster
+from support.environment import LONG
 
 Jobs = dict[str, list[str]]
 FACTOR = 25  # between ten and its square
@@ -19,14 +19,14 @@ MEASURE = ("import os, sys; child = os.spawnv(os.P_NOWAIT, sys.argv[1], sys.argv
            "print(used.ru_utime + used.ru_stime, used.ru_maxrss / 1024, file=sys.stderr); sys.exit(status != 0)")
 
 
-def deep(place: Cluster, depth: int) -> Jobs:
+def deep(place: Place, depth: int) -> Jobs:
     top, name = f"shoal:/deep{depth}", "/directory-name"
     return {"mkdir -p": ["mkdir", "-p", top + name * depth], "du -s": ["du", "-s", top],
             "find": ["find", top, "-name", "none"], "cp -r": ["cp", "-r", top, top + "-copy"],
             "find -delete": ["find", top + "-copy", "-mindepth", "1", "-delete"], "rm -r": ["rm", "-r", top]}
 
 
-def wide(place: Cluster, width: int) -> Jobs:
+def wide(place: Place, width: int) -> Jobs:
     top, local = f"shoal:/wide{width}", f"{place.own}/wide{width}"
     os.mkdir(local)
     for number in range(width):
@@ -37,7 +37,7 @@ def wide(place: Cluster, width: int) -> Jobs:
             "mv *": ["mv", top + "/*", top + "-to"], "rm -rv": ["rm", "-rv", top + "-to"]}
 
 
-def large(place: Cluster, mib: int) -> Jobs:
+def large(place: Place, mib: int) -> Jobs:
     path, local = f"shoal:/large{mib}", f"{place.own}/large{mib}"
     with open(local, "wb") as file:
         for _ in range(mib):
@@ -47,7 +47,7 @@ def large(place: Cluster, mib: int) -> Jobs:
             "tail -n N": ["tail", "-n", str(mib * 16000), path]}
 
 
-def cost(place: Cluster, arguments: list[str]) -> tuple[float, float]:
+def cost(place: Place, arguments: list[str]) -> tuple[float, float]:
     """Seconds and MiB."""
     done = subprocess.run([sys.executable, "-S", "-c", MEASURE, place.shoal, *arguments], env=place.environment,
                           stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=False)
@@ -56,11 +56,11 @@ def cost(place: Cluster, arguments: list[str]) -> tuple[float, float]:
     return float(seconds), float(mib)
 
 
-def main() -> int:
-    shapes: list[tuple[Callable[[Cluster, int], Jobs], int]] = [
+def test_growth() -> None:
+    shapes: list[tuple[Callable[[Place, int], Jobs], int]] = [
         (deep, 800 if LONG else 250), (wide, 3000 if LONG else 200), (large, 50 if LONG else 3)]
     failed = 0
-    with cluster(*sys.argv[1:]) as place:
+    with cluster() as place:
         _, idle = cost(place, ["ls", "shoal:/"])
         for shape, size in shapes:
             small, big = ({name: cost(place, job) for name, job in shape(place, n).items()} for n in (size, size * 10))
@@ -70,9 +70,4 @@ def main() -> int:
                 failed += not fine
                 print(f"{shape.__name__} {size} and {size * 10}, {name}: {small[name][0]:.2f} and {seconds:.2f} s, "
                       f"{small[name][1]:.0f} and {mib:.0f} MiB{'' if fine else ': TOO MUCH'}", flush=True)
-    print(f"{failed} commands grow faster than their job")
-    return 1 if failed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert not failed, f"{failed} commands grow faster than their job"

@@ -5,7 +5,5 @@ if(NOT SHOAL_LONG)  # the simulator has these faults
 endif()
 foreach(script ${scripts})
   get_filename_component(name ${script} NAME_WE)
-  add_test(NAME ${name} COMMAND python3 -B ${script} ${CMAKE_BINARY_DIR}/bin)
-  shoal_test_limits(${name} 900)
-  set_tests_properties(${name} PROPERTIES LABELS cluster)
+  shoal_python_test(${name} ${script} TIMEOUT 900)
 endforeach()

@@ -7,7 +7,7 @@ import os
 import unittest
 from collections.abc import Callable
 
-from erasure_site import MIB, Site, content, main, write
+from support.cluster_site import MIB, Site, content, write
 
 DATA = content(MIB + 4097)
 PUNCH_HOLE = 3  # with FALLOC_FL_KEEP_SIZE
@@ -60,7 +60,3 @@ class Calls(unittest.TestCase):
                     for file in local, coded:
                         CALLS[name](file.fileno())
                     self.assertTrue(reader.read() == (site.top / name).read_bytes())
-
-
-if __name__ == "__main__":
-    main()

@@ -2,7 +2,9 @@
 
 import unittest
 
-from erasure_site import LONG, MIB, Site, content, holds_within, main, write
+from support.cluster_site import MIB, Site, content, write
+from support.environment import runs_long_part
+from support.wait import holds_within
 
 
 def labels(site: Site) -> dict[str, str]:
@@ -64,7 +66,7 @@ class Classes(unittest.TestCase):
             self.assertEqual(classes(site, plain), ["ssd"] * 3)
             site.apply(plain)
             self.assertEqual(classes(site, plain), ["hdd"] * 3)
-            if not LONG:
+            if not runs_long_part(self, "writes, repairs and racks"):
                 return
 
             write(mount / "plain/file", data[:10])
@@ -83,7 +85,3 @@ class Classes(unittest.TestCase):
             site.run("rack", down[0], "b")
             done = site.command(("policy", "apply", plain, "--wait"), 90)
             self.assertEqual(classes(site, plain), ["hdd", "hdd", "ssd"], done.stdout + done.stderr)
-
-
-if __name__ == "__main__":
-    main()

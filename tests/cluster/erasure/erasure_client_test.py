@@ -6,7 +6,10 @@ import random
 import signal
 import unittest
 
-from erasure_site import CHUNK, MIB, SEED, Site, await_that, content, main, worker_of, write
+from support.cluster_site import CHUNK, MIB, Site, content, write
+from support.dev_cluster import worker_of
+from support.environment import SEED
+from support.wait import await_that
 
 DATA = content(3 * MIB + 12345)
 
@@ -127,7 +130,3 @@ class CodedFiles(unittest.TestCase):
             self.assertTrue(file.read() == DATA)
             file.write(b"more")
         self.assertTrue(self.here.read_bytes() == DATA + b"more")
-
-
-if __name__ == "__main__":
-    main()

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import unittest
 
-from erasure_site import Site, main, write
+from support.cluster_site import Site, write
 
 ARCHIVE = pathlib.Path(__file__).parents[1] / "formats/v4.tar.gz"
 DATA = b"".join(b"%07d\n" % block * 512 for block in range(280)) + bytes(20 * 4096) + b"after a hole"
@@ -31,7 +31,3 @@ class Formats(unittest.TestCase):
             write(site.new_mount() / "cold/file", b"new")
             self.assertTrue(site.read("shoal:/cold/file") == b"new" + DATA[3:])
             self.assertTrue(site.read("shoal:/cold/.snapshots/one/file") == DATA)
-
-
-if __name__ == "__main__":
-    main()

@@ -8,8 +8,9 @@ import subprocess
 import unittest
 from collections.abc import Iterator
 
-from erasure_site import MIB, Site, await_that, content, main, write
 from erasure_survey_test import checks
+from support.cluster_site import MIB, Site, content, write
+from support.wait import await_that
 
 OLD, NEW = content(2 * MIB), content(MIB, "new")
 NAMES = ("plain", "clone", "coded")
@@ -130,7 +131,3 @@ class HungDisks(unittest.TestCase):
             (self.mount / "folder").mkdir()  # chunkservers keep a note of how far the metadata is
             await_that("it is noticed", lambda: "DISK_HUNG" in checks(self.site))
         self.site.await_sound()
-
-
-if __name__ == "__main__":
-    main()

@@ -3,8 +3,10 @@
 import pathlib
 import unittest
 
-from erasure_site import LONG, MIB, Site, await_that, content, main
 from power import Power
+from support.cluster_site import MIB, Site, content
+from support.environment import long_only
+from support.wait import await_that
 
 DATA = content(MIB)
 SHAPES = {"follows": "2+2", "own": "3+1", "none": ""}
@@ -46,20 +48,15 @@ class Inheritance(unittest.TestCase):
             self.assertGreater(site.metric("metaserver", "shoal_metaserver_handed_in_total"), 0)
             self.assertEqual(site.metric("metaserver", "shoal_metaserver_handed_in_failed_total"), 0)
 
-    if LONG:
-
-        def test_take_over(self) -> None:
-            with Site(4, 3) as site:
-                site.await_well()
-                mount = site.new_mount()
-                set_policies(site, mount)
-                create(mount, "before")
-                (primary,) = (one["name"] for one in site.standbys()["members"] if one["state"] == "primary")
-                site.kill(primary)
-                await_that("a standby serves", lambda: site.shoal("fsck").returncode == 0)
-                self.assertFalse(all(map(site.pid, site.metaservers)))
-                self.check(site, mount)
-
-
-if __name__ == "__main__":
-    main()
+    @long_only
+    def test_take_over(self) -> None:
+        with Site(4, 3) as site:
+            site.await_well()
+            mount = site.new_mount()
+            set_policies(site, mount)
+            create(mount, "before")
+            (primary,) = (one["name"] for one in site.standbys()["members"] if one["state"] == "primary")
+            site.kill(primary)
+            await_that("a standby serves", lambda: site.shoal("fsck").returncode == 0)
+            self.assertFalse(all(map(site.pid, site.metaservers)))
+            self.check(site, mount)

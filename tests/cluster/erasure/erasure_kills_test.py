@@ -5,9 +5,11 @@ import shutil
 import unittest
 from collections.abc import Callable
 
-from erasure_site import LONG, SEED, Site, await_that, main
 from kill_trial import CODE, CUT, REBUILD, RECODE, UNCODE, UNSHARE, WRITE, KillTrial, Point
 from power import Power
+from support.cluster_site import Site
+from support.environment import LONG, SEED, long_only
+from support.wait import await_that
 
 CONVERSIONS = (CODE, RECODE, UNCODE, WRITE, CUT)
 BUILDS = (CODE, RECODE, UNCODE, WRITE, UNSHARE, REBUILD)
@@ -96,27 +98,25 @@ class Kills(unittest.TestCase):
         with Site(7, settings=SETTINGS) as site:
             strike_moves(KillTrial(site, Power(site)))
 
-    if LONG:
+    @long_only
+    def test_kills_during_moves(self) -> None:
+        with Site(7, settings=SETTINGS) as site:
+            strike_moves(KillTrial(site))
 
-        def test_kills_during_moves(self) -> None:
-            with Site(7, settings=SETTINGS) as site:
-                strike_moves(KillTrial(site))
+    @long_only
+    @unittest.skipUnless(shutil.which("etcd"), "needs the package etcd-server")
+    def test_standbys_take_over_moves(self) -> None:
+        with Site(7, 3, settings=SETTINGS) as site:
+            strike_moves(KillTrial(site), "metaserver")
 
-        @unittest.skipUnless(shutil.which("etcd"), "needs the package etcd-server")
-        def test_standbys_take_over_moves(self) -> None:
-            with Site(7, 3, settings=SETTINGS) as site:
-                strike_moves(KillTrial(site), "metaserver")
+    @long_only
+    @unittest.skipUnless(shutil.which("etcd"), "needs the package etcd-server")
+    def test_standbys_take_over(self) -> None:
+        with Site(metaservers=3, settings=SETTINGS) as site:
+            strike(KillTrial(site), 0, "metaserver")
 
-        @unittest.skipUnless(shutil.which("etcd"), "needs the package etcd-server")
-        def test_standbys_take_over(self) -> None:
-            with Site(metaservers=3, settings=SETTINGS) as site:
-                strike(KillTrial(site), 0, "metaserver")
-
-        def test_each_rule_is_needed(self) -> None:
-            for rule, scene, failure in RULES:
-                with self.subTest(rule), Site(settings=SETTINGS) as site:
-                    self.assertRaisesRegex(AssertionError, failure, scene, KillTrial(site), rule)
-
-
-if __name__ == "__main__":
-    main()
+    @long_only
+    def test_each_rule_is_needed(self) -> None:
+        for rule, scene, failure in RULES:
+            with self.subTest(rule), Site(settings=SETTINGS) as site:
+                self.assertRaisesRegex(AssertionError, failure, scene, KillTrial(site), rule)

@@ -7,7 +7,8 @@ import os
 import pathlib
 import unittest
 
-from erasure_site import MIB, Site, await_that, content, main, write
+from support.cluster_site import MIB, Site, content, write
+from support.wait import await_that
 
 DATA = content(6 * MIB + 123)
 
@@ -34,7 +35,6 @@ class Limits(unittest.TestCase):
             with open(file, "r+b", buffering=0) as opened:  # the call itself fails, not a later close
                 for offset in (0, len(data)):
                     self.assertRaisesRegex(OSError, "No space", os.pwrite, opened.fileno(), b"new", offset)
-                self.assertRaisesRegex(OSError, "No space", opened.truncate, len(data) - 5)
             self.assertEqual(site.chunks(file), before)
             self.assertTrue(file.read_bytes() == site.read("shoal:/file") == data)
 
@@ -49,6 +49,43 @@ class Limits(unittest.TestCase):
             await_that("there is room again", is_written)
             self.assertTrue(site.read("shoal:/file") == b"new" + data[3:])
             site.await_nothing_left_over(file)
+
+    def test_files_are_shortened_without_room(self) -> None:
+        with Site(4, capacity="96MiB") as site:
+            data, mount = content(16 * MIB), site.new_mount()
+            growths = {"written": 20 * MIB, "far": 65 * MIB, "appended": None, "truncated": 0}
+            for name in growths:
+                site.put(f"shoal:/{name}", data)
+            site.code("shoal:/", "2+2")
+            site.put("shoal:/original", data)
+            site.run("clone", "shoal:/original", "shoal:/cloned")
+            growths["cloned"] = 20 * MIB
+            site.await_nothing_left_over(*mount.iterdir())
+            with self.assertRaisesRegex(OSError, os.strerror(errno.ENOSPC)):
+                for number in itertools.count():
+                    write(mount / f"ballast-{number}", DATA)
+            files = {name: site.enter_context(open(mount / name, "r+b", buffering=0)) for name in growths}
+            for name, file in files.items():
+                file.truncate(MIB + 5)
+                self.assertTrue(file.read() == site.read(f"shoal:/{name}") == data[: MIB + 5])
+            for ballast in mount.glob("ballast-*"):
+                ballast.unlink()
+            for name, offset in growths.items():  # what was cut off is zeros
+
+                def has_grown(file: int = files[name].fileno(), offset: int | None = offset) -> bool:
+                    with contextlib.suppress(OSError):
+                        if offset != 0:
+                            os.pwrite(file, b"\0", offset or MIB + 5)
+                        os.ftruncate(file, max(offset or 0, len(data)))
+                        return True
+                    return False
+
+                await_that("there is room again", has_grown)
+                wanted = data[: MIB + 5].ljust(max(offset or 0, len(data)), b"\0")
+                self.assertTrue((mount / name).read_bytes() == site.read(f"shoal:/{name}") == wanted, name)
+                files[name].close()
+                (mount / name).unlink()
+            self.assertTrue(site.read("shoal:/original") == data)
 
     def test_client_keys_read_decode_and_thaw(self) -> None:
         with Site() as site:
@@ -71,7 +108,3 @@ class Limits(unittest.TestCase):
             self.assertTrue((reader / "home/degraded").read_bytes() == b"new" + DATA[3:])
             site.run("key", "revoke", "writer")
             self.assertNotEqual(site.shoal("cat", "shoal:/whole", f"--key={site.top}/writer.key").returncode, 0)
-
-
-if __name__ == "__main__":
-    main()

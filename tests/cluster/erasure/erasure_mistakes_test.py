@@ -3,7 +3,8 @@
 import time
 import unittest
 
-from erasure_site import MIB, Site, await_that, content, main, write
+from support.cluster_site import MIB, Site, content, write
+from support.wait import await_that
 
 DATA = content(2 * MIB)
 
@@ -104,7 +105,3 @@ class Machines(unittest.TestCase):
             site.run("remove", "chunkserver-1")
             self.assertIn("shoal drain", advice)
             self.assertEqual(forecast["failures_survived"], 1)
-
-
-if __name__ == "__main__":
-    main()

@@ -3,10 +3,10 @@
 import importlib
 import os
 import pathlib
-import sys
 import unittest
 
-from erasure_site import MIB, Site, await_that, content, main
+from support.cluster_site import MIB, Site, content
+from support.wait import await_that
 
 FILE = "shoal:/cold/file"
 DATA = content(3 * MIB)
@@ -59,7 +59,6 @@ class FiveMachines(unittest.TestCase):
         library = os.environ.setdefault("SHOAL_LIBRARY", str(site.programs.parent / "client/libshoal.so.0"))
         if b"san_init" in pathlib.Path(library).read_bytes():
             self.skipTest("Python can't load a library that has a sanitizer")
-        sys.path.insert(0, str(pathlib.Path(__file__).parents[3] / "client/python"))
         address = {server["name"]: server["address"] for server in site.ask("servers")["servers"]}
         holders = site.parts(FILE)
         with importlib.import_module("shoal").FileSystem(config=str(site.folder / "shoal.conf")) as files:
@@ -67,7 +66,3 @@ class FiveMachines(unittest.TestCase):
                 (found,) = files.locate("/cold/file", offset, size)
                 self.assertCountEqual(found.addresses, [address[holders[part]] for part in parts])
         self.assertEqual(site.shapes(FILE), ["3+2"])
-
-
-if __name__ == "__main__":
-    main()

@@ -1,13 +1,16 @@
 """`shoal policy`, and the sweep that follows it."""
 
 import json
+import os
 import pathlib
 import subprocess
 import time
 import unittest
 from typing import Any
 
-from erasure_site import DATA_OFFSET, LONG, MIB, Site, await_that, content, main, write
+from support.cluster_site import DATA_OFFSET, MIB, Site, content, write
+from support.environment import long_only, runs_long_part
+from support.wait import await_that
 
 DATA = content(MIB + 12345)
 
@@ -93,11 +96,13 @@ class SixMachines(unittest.TestCase):
             file.parent.mkdir()
             write(file, b"")
         self.set("shoal:/", "--code none")
-        moved = self.file.rename(own / "moved")
-        self.assertEqual(self.codes(*files, moved, self.top), ["4+2", "3+2", None, None, None])
+        self.assertEqual(self.codes(*files), ["4+2", "3+2", None])
+        moved, linked = files[2].rename(own / "moved"), own / "linked"
+        os.link(self.file, linked)
+        self.assertEqual(self.codes(moved, linked, self.top), ["3+2", None, None])
         self.assertEqual(self.show(own)["other_files"], 1)
         self.set(own, "--recursive --wait")
-        self.assertEqual(self.codes(moved), ["3+2"])
+        self.assertEqual(self.codes(linked), ["3+2"])
 
     def test_the_last_word_counts(self) -> None:
         deep = self.top.joinpath(*"d" * 200)
@@ -152,7 +157,7 @@ class SixMachines(unittest.TestCase):
             write(self.file, b"new")
             self.set(self.file, "--code 4+2 --after 0")
             await_that("it says so", lambda: waits(self.site, self.file) == ["open"])
-            if LONG:
+            if runs_long_part(self, "apply --wait"):
                 self.assert_fails(1, "open for writing", "policy", "apply", self.file, "--wait")
         await_that("it is coded", lambda: self.site.shapes(self.file) == ["4+2"], 120)
 
@@ -210,46 +215,41 @@ class ChangingMachines(unittest.TestCase):
             self.assertEqual([one["name"] for one in site.chunks("shoal:/file")[0]["replicas"]], ["chunkserver-2"])
 
 
-if LONG:
+@long_only
+class Faults(unittest.TestCase):
+    def test_marking_goes_on_after_a_crash(self) -> None:
+        with Site(4) as site:
+            site.run("mkdir", "-p", "shoal:/a/b/c")
+            site.put("shoal:/a/b/c/file", DATA)
+            site.restart("metaserver", SHOAL_TEST_KILL_AT="copies:marked-some")
+            site.shoal("policy", "set", "shoal:/a", "--code", "2+2", "--after", "0", "--recursive")
+            await_that("it has crashed", lambda: not site.pid("metaserver"))
+            site.restart("metaserver")
+            await_that("it is coded", lambda: site.shapes("shoal:/a/b/c/file") == ["2+2"])
 
-    class Faults(unittest.TestCase):
-        def test_marking_goes_on_after_a_crash(self) -> None:
-            with Site(4) as site:
-                site.run("mkdir", "-p", "shoal:/a/b/c")
-                site.put("shoal:/a/b/c/file", DATA)
-                site.restart("metaserver", SHOAL_TEST_KILL_AT="copies:marked-some")
-                site.shoal("policy", "set", "shoal:/a", "--code", "2+2", "--after", "0", "--recursive")
-                await_that("it has crashed", lambda: not site.pid("metaserver"))
-                site.restart("metaserver")
-                await_that("it is coded", lambda: site.shapes("shoal:/a/b/c/file") == ["2+2"])
+    def test_resume_goes_by_the_present_machines(self) -> None:
+        with Site(5) as site:
+            site.put("shoal:/file", DATA)
+            site.code("shoal:/")
+            before = site.chunks("shoal:/file")[0]["version"]
+            site.run("policy", "pause")
+            site.shoal("drain", "chunkserver-1")
+            self.assertEqual(waits(site), ["paused"])
+            site.run("undrain", "chunkserver-1")
+            site.run("policy", "resume")
+            site.apply("shoal:/")
+            self.assertEqual(site.chunks("shoal:/file")[0]["version"], before)
 
-        def test_resume_goes_by_the_present_machines(self) -> None:
-            with Site(5) as site:
-                site.put("shoal:/file", DATA)
-                site.code("shoal:/")
-                before = site.chunks("shoal:/file")[0]["version"]
-                site.run("policy", "pause")
-                site.shoal("drain", "chunkserver-1")
-                self.assertEqual(waits(site), ["paused"])
-                site.run("undrain", "chunkserver-1")
-                site.run("policy", "resume")
-                site.apply("shoal:/")
-                self.assertEqual(site.chunks("shoal:/file")[0]["version"], before)
-
-        def test_a_hopeless_chunk_is_tried_ever_more_rarely(self) -> None:
-            with Site(4, settings={"policy-every": "100ms"}) as site:
-                for name in "bad", "good":
-                    site.put(f"shoal:/{name}", DATA)
-                chunk = site.chunks("shoal:/bad")[0]
-                for replica in chunk["replicas"]:
-                    write(site.file_of(chunk, replica), b"damaged on purpose", DATA_OFFSET)
-                site.run("policy", "set", "shoal:/", "--code", "2+2", "--recursive")
-                done = site.command(("policy", "apply", "shoal:/", "--wait"), 180)
-                self.assertEqual(done.returncode, 1)
-                self.assertIn("1 chunk waiting: the last attempt failed", done.stderr)
-                self.assertEqual(site.shapes("shoal:/good"), ["2+2"])
-                self.assertLess(site.log("metaserver").count("could not be converted"), 12)
-
-
-if __name__ == "__main__":
-    main()
+    def test_a_hopeless_chunk_is_tried_ever_more_rarely(self) -> None:
+        with Site(4, settings={"policy-every": "100ms"}) as site:
+            for name in "bad", "good":
+                site.put(f"shoal:/{name}", DATA)
+            chunk = site.chunks("shoal:/bad")[0]
+            for replica in chunk["replicas"]:
+                write(site.file_of(chunk, replica), b"damaged on purpose", DATA_OFFSET)
+            site.run("policy", "set", "shoal:/", "--code", "2+2", "--recursive")
+            done = site.command(("policy", "apply", "shoal:/", "--wait"), 180)
+            self.assertEqual(done.returncode, 1)
+            self.assertIn("1 chunk waiting: the last attempt failed", done.stderr)
+            self.assertEqual(site.shapes("shoal:/good"), ["2+2"])
+            self.assertLess(site.log("metaserver").count("could not be converted"), 12)

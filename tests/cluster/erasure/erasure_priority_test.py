@@ -3,7 +3,9 @@
 import re
 import unittest
 
-from erasure_site import LONG, MIB, Site, await_that, content, main
+from support.cluster_site import MIB, Site, content
+from support.environment import long_only
+from support.wait import await_that
 
 REBUILT = "shoal_metaserver_rebuilt_parts_total"
 
@@ -41,28 +43,23 @@ class Priority(unittest.TestCase):
             self.assertEqual([what for _, what in events], ["rebuilt"] * 14 + ["stored as"])
             self.assertLessEqual(weak, {chunk for chunk, _ in events[:7]})
 
-    if LONG:
-
-        def test_the_weakest_go_first_also_if_the_queue_holds_only_some_chunks(self) -> None:
-            with Site(4, settings={"grace": "1h", "copy-rate": "4KiB/s"}) as site:
-                site.run("rebalance", "stop")
-                first, second, third, _ = site.chunkservers
-                for spared, count in (first, 11000), (second, 11000), (third, 1):
-                    site.run("drain", spared)
-                    (site.top / spared).mkdir()
-                    for i in range(count):
-                        (site.top / spared / str(i)).write_bytes(content(4096))
-                    site.run("cp", "-r", site.top / spared, f"shoal:/{spared}", seconds=600)
-                    site.run("undrain", spared)
-                site.run("sync")
-                site.add_server()
-                site.stop("metaserver")
-                site.kill(first, second)
-                site.configure("metaserver", {"grace": "1s"})
-                site.restart("metaserver")
-                await_that("the last gets a copy", lambda: len(site.chunks(f"shoal:/{third}/0")[0]["replicas"]) > 3)
-                self.assertLess(site.metric("metaserver", "shoal_metaserver_replicated_chunks_total"), 1000)
-
-
-if __name__ == "__main__":
-    main()
+    @long_only
+    def test_the_weakest_go_first_also_if_the_queue_holds_only_some_chunks(self) -> None:
+        with Site(4, settings={"grace": "1h", "copy-rate": "4KiB/s"}) as site:
+            site.run("rebalance", "stop")
+            first, second, third, _ = site.chunkservers
+            for spared, count in (first, 11000), (second, 11000), (third, 1):
+                site.run("drain", spared)
+                (site.top / spared).mkdir()
+                for i in range(count):
+                    (site.top / spared / str(i)).write_bytes(content(4096))
+                site.run("cp", "-r", site.top / spared, f"shoal:/{spared}", seconds=600)
+                site.run("undrain", spared)
+            site.run("sync")
+            site.add_server()
+            site.stop("metaserver")
+            site.kill(first, second)
+            site.configure("metaserver", {"grace": "1s"})
+            site.restart("metaserver")
+            await_that("the last gets a copy", lambda: len(site.chunks(f"shoal:/{third}/0")[0]["replicas"]) > 3)
+            self.assertLess(site.metric("metaserver", "shoal_metaserver_replicated_chunks_total"), 1000)

@@ -12,7 +12,9 @@ import subprocess
 import time
 import unittest
 
-from erasure_site import CHUNK, LONG, MIB, SEED, Site, holds_within, main
+from support.cluster_site import CHUNK, MIB, Site
+from support.environment import LONG, SEED
+from support.wait import holds_within
 
 STEPS = int(os.environ.get("SHOAL_CHANGES", 1500 if LONG else 40))
 SPAN = 3 * MIB  # of a file, in which it is changed
@@ -147,7 +149,3 @@ class Random(unittest.TestCase):
             mount = site.new_mount()
             for file in filter(pathlib.Path.is_file, changes.local.rglob("*")):
                 changes.compare(mount, file.relative_to(changes.local))
-
-
-if __name__ == "__main__":
-    main()

@@ -6,7 +6,9 @@ import shutil
 import subprocess
 import unittest
 
-from erasure_site import DATA_OFFSET, LONG, MIB, Site, await_that, content, holds_within, main, write
+from support.cluster_site import DATA_OFFSET, MIB, Site, content, write
+from support.environment import LONG, long_only, runs_long_part
+from support.wait import await_that, holds_within
 
 FILE = "shoal:/file"
 DATA = content(2 * MIB - 777)
@@ -95,7 +97,7 @@ class Repair(unittest.TestCase):
         gone = self.kill_holders(2, 3, 6)
         site.damage(FILE, 1)
         self.assertFalse(site.can_read(FILE, 10 if LONG else 1))
-        if LONG:
+        if runs_long_part(self, "a restart meanwhile"):
             site.restart("metaserver")
             self.assertFalse(holds_within(20, self.replaced))
         self.assertEqual(site.shoal("fsck").returncode, 1)
@@ -106,89 +108,89 @@ class Repair(unittest.TestCase):
             site.read(FILE)
         self.await_rebuilt(1)
 
-    if LONG:
+    @long_only
+    def test_any_m_machines_can_go(self) -> None:
+        for numbers in itertools.combinations(range(1, 7), 2):
+            self.first, self.holders = self.instances(), self.site.parts(FILE)
+            gone = self.kill_holders(*numbers)
+            self.assertTrue(self.site.read(FILE) == DATA, numbers)
+            await_that("the free machine has a part", self.replaced)
+            self.await_rebuilt(*self.replaced())
+            self.site.restart(*gone)
+            self.site.await_well()
+        self.site.await_nothing_left_over(FILE)
 
-        def test_any_m_machines_can_go(self) -> None:
-            for numbers in itertools.combinations(range(1, 7), 2):
-                self.first, self.holders = self.instances(), self.site.parts(FILE)
-                gone = self.kill_holders(*numbers)
-                self.assertTrue(self.site.read(FILE) == DATA, numbers)
-                await_that("the free machine has a part", self.replaced)
-                self.await_rebuilt(*self.replaced())
-                self.site.restart(*gone)
-                self.site.await_well()
-            self.site.await_nothing_left_over(FILE)
+    @long_only
+    def test_lost_blocks_are_told_and_the_rest_stays_readable(self) -> None:
+        site = self.site
+        for number in (1, 2, 5):
+            site.damage(FILE, number, block=7)
+        site.shoal("scrub", "--wait=1s")
+        await_that("the parts are as good as can be", lambda: self.replaced() == {1, 2, 5})
+        (told,) = site.ask("fsck")["not_safe"]
+        lost = [(one["offset_bytes"], one["length_bytes"]) for one in told["ranges"] if one["state"] == "lost"]
+        self.assertEqual(lost, [(7 * 4096, 4096), (PART + 7 * 4096, 4096)])
+        self.assertFalse(site.is_well())
+        rebuilt = site.metric("metaserver", REBUILT)
+        file = site.new_mount("--timeout=3s") / "file"
+        with open(file, "rb") as opened:
+            self.assertRaises(OSError, os.pread, opened.fileno(), 4096, 7 * 4096)
+            self.assertTrue(os.pread(opened.fileno(), 2 * PART, 2 * PART) == DATA[2 * PART :])
+        site.shoal("scrub", "--wait=1s")
+        self.assertFalse(holds_within(8, lambda: site.metric("metaserver", REBUILT) != rebuilt))
+        for offset, length in lost:
+            write(file, DATA[offset : offset + length], offset)
+        self.assertTrue(site.read(FILE) == DATA)
 
-        def test_lost_blocks_are_told_and_the_rest_stays_readable(self) -> None:
-            site = self.site
-            for number in (1, 2, 5):
-                site.damage(FILE, number, block=7)
-            site.shoal("scrub", "--wait=1s")
-            await_that("the parts are as good as can be", lambda: self.replaced() == {1, 2, 5})
-            (told,) = site.ask("fsck")["not_safe"]
-            lost = [(one["offset_bytes"], one["length_bytes"]) for one in told["ranges"] if one["state"] == "lost"]
-            self.assertEqual(lost, [(7 * 4096, 4096), (PART + 7 * 4096, 4096)])
-            self.assertFalse(site.is_well())
-            rebuilt = site.metric("metaserver", REBUILT)
-            file = site.new_mount("--timeout=3s") / "file"
-            with open(file, "rb") as opened:
-                self.assertRaises(OSError, os.pread, opened.fileno(), 4096, 7 * 4096)
-                self.assertTrue(os.pread(opened.fileno(), 2 * PART, 2 * PART) == DATA[2 * PART :])
-            site.shoal("scrub", "--wait=1s")
-            self.assertFalse(holds_within(8, lambda: site.metric("metaserver", REBUILT) != rebuilt))
-            for offset, length in lost:
-                write(file, DATA[offset : offset + length], offset)
-            self.assertTrue(site.read(FILE) == DATA)
+    @long_only
+    def test_no_block_is_given_up_while_a_machine_may_return(self) -> None:
+        gone = self.kill_holders(5, 6)
+        self.site.damage(FILE, 1)
+        self.site.shoal("scrub", "--wait=1s")
+        self.assertFalse(holds_within(20, self.replaced))
+        self.site.restart(gone[0])
+        self.await_rebuilt(1, 6)
 
-        def test_no_block_is_given_up_while_a_machine_may_return(self) -> None:
-            gone = self.kill_holders(5, 6)
-            self.site.damage(FILE, 1)
-            self.site.shoal("scrub", "--wait=1s")
-            self.assertFalse(holds_within(20, self.replaced))
-            self.site.restart(gone[0])
-            self.await_rebuilt(1, 6)
+    @long_only
+    def test_parts_that_were_only_out_of_sight_count_again(self) -> None:
+        site = self.site
+        servers = self.kill_holders(1, 2, 3)
+        for number in (1, 2, 3):
+            self.files[number].rename(site.top / str(number))
+        site.restart(*servers)
+        await_that("fsck misses the file", lambda: site.shoal("fsck").returncode == 1)
+        self.assertFalse(holds_within(12, self.replaced))
+        site.stop(servers[0])
+        (site.top / "1").rename(self.files[1])
+        site.restart(servers[0])
+        self.await_rebuilt(2, 3)
 
-        def test_parts_that_were_only_out_of_sight_count_again(self) -> None:
-            site = self.site
-            servers = self.kill_holders(1, 2, 3)
-            for number in (1, 2, 3):
-                self.files[number].rename(site.top / str(number))
-            site.restart(*servers)
-            await_that("fsck misses the file", lambda: site.shoal("fsck").returncode == 1)
-            self.assertFalse(holds_within(12, self.replaced))
-            site.stop(servers[0])
-            (site.top / "1").rename(self.files[1])
-            site.restart(servers[0])
-            self.await_rebuilt(2, 3)
+    @long_only
+    def test_a_disk_that_went_back_in_time(self) -> None:
+        site, server = self.site, self.holders[3]
+        with site.frozen(server):
+            subprocess.run(["cp", "-a", site.folder / server, site.top / "old"], check=True)
+        site.damage(FILE, 3)
+        site.shoal("scrub")
+        self.await_rebuilt(3)
+        site.await_nothing_left_over(FILE)
+        self.first = self.instances()
+        site.kill(server)
+        shutil.rmtree(site.folder / server)
+        (site.top / "old").rename(site.folder / server)
+        site.restart(server)
+        self.await_rebuilt(3)
+        site.await_nothing_left_over(FILE)
 
-        def test_a_disk_that_went_back_in_time(self) -> None:
-            site, server = self.site, self.holders[3]
-            with site.frozen(server):
-                subprocess.run(["cp", "-a", site.folder / server, site.top / "old"], check=True)
-            site.damage(FILE, 3)
-            site.shoal("scrub")
-            self.await_rebuilt(3)
+    @long_only
+    def test_a_repair_outlives_the_metaserver(self) -> None:
+        site = self.site
+        for number, point in enumerate(("part:built", "part:committed"), 1):
+            site.restart("metaserver", SHOAL_TEST_KILL_AT=point)
+            site.await_well()
+            site.damage(FILE, number)
+            site.can_read(FILE, 10)
+            await_that(point, lambda: not site.pid("metaserver"))
+            site.restart("metaserver")
+            self.await_rebuilt(number)
             site.await_nothing_left_over(FILE)
-            self.first = self.instances()
-            site.kill(server)
-            shutil.rmtree(site.folder / server)
-            (site.top / "old").rename(site.folder / server)
-            site.restart(server)
-            self.await_rebuilt(3)
-            site.await_nothing_left_over(FILE)
-
-        def test_a_repair_outlives_the_metaserver(self) -> None:
-            site = self.site
-            for number, point in enumerate(("part:built", "part:committed"), 1):
-                site.restart("metaserver", SHOAL_TEST_KILL_AT=point)
-                site.await_well()
-                site.damage(FILE, number)
-                site.can_read(FILE, 10)
-                await_that(point, lambda: not site.pid("metaserver"))
-                site.restart("metaserver")
-                self.await_rebuilt(number)
-                site.await_nothing_left_over(FILE)
-
-
-if __name__ == "__main__":
-    main()

@@ -8,7 +8,9 @@ import subprocess
 import unittest
 from collections.abc import Sequence
 
-from erasure_site import LONG, MIB, Site, await_that, content, holds_within, main, write
+from support.cluster_site import MIB, Site, content, write
+from support.environment import LONG, long_only
+from support.wait import await_that, holds_within
 
 SHAPES = {"coded": "4+2", "widened": "4+2", "thawed": "", "written": "", "recoded": "2+2", "interrupted": ""}
 
@@ -74,14 +76,14 @@ class History:
     def interrupt_coding(self) -> None:
         """Leaves the replicas, and one part less than k of a newer version."""
         site = self.site
-        before = site.files_on_disks()
+        before, name = site.files_on_disks(), site.chunks(path("interrupted"))[0]["chunk_hex"]
         site.restart("metaserver", SHOAL_TEST_KILL_AT="convert:built")
         site.await_well()
         site.run("policy", "set", path("interrupted"), "--code", "4+2", "--after", "1d")
         site.shoal("policy", "apply", path("interrupted"))
         await_that("the metaserver is killed", lambda: not site.pid("metaserver"))
         site.stop(*site.servers)
-        parts = sorted(site.files_on_disks() - before)
+        parts = sorted(file for file in site.files_on_disks() - before if file.stem == name)  # other chunks may move
         assert len(parts) == 6, parts
         self.left_over = parts[:3]
         for part in parts[3:]:
@@ -137,33 +139,34 @@ class Restore(unittest.TestCase):
     def test_a_backup_with_parts_that_have_changed_since(self) -> None:
         self.check_backup("after")
 
-    if LONG:
+    @long_only
+    def test_backups_from_the_middle_of_a_change(self) -> None:
+        for backup in ("coding", "widening", "thawing", "moving"):
+            with self.subTest(backup):
+                self.check_backup(backup)
 
-        def test_backups_from_the_middle_of_a_change(self) -> None:
-            for backup in ("coding", "widening", "thawing", "moving"):
-                with self.subTest(backup):
-                    self.check_backup(backup)
+    @long_only
+    def test_late_servers_and_a_restart_in_between(self) -> None:
+        site = self.site
+        late = [self.history.holders[number] for number in (2, 4, 6)]
+        for backup in ("before", "coding", "after"):
+            with self.subTest(backup):
+                self.restore(backup, late)
+                await_that("fsck misses the file", lambda: site.shoal("fsck", path("coded")).returncode == 1)
+                self.assertFalse(self.can_read("coded"))
+                site.restart("metaserver")
+                site.restart(late[0])
+                await_that("k parts are enough", lambda: self.can_read("coded"))
+                site.restart(*late[1:])
+                self.check_whole()
 
-        def test_late_servers_and_a_restart_in_between(self) -> None:
-            site = self.site
-            late = [self.history.holders[number] for number in (2, 4, 6)]
-            for backup in ("before", "coding", "after"):
-                with self.subTest(backup):
-                    self.restore(backup, late)
-                    await_that("fsck misses the file", lambda: site.shoal("fsck", path("coded")).returncode == 1)
-                    self.assertFalse(self.can_read("coded"))
-                    site.restart("metaserver")
-                    site.restart(late[0])
-                    await_that("k parts are enough", lambda: self.can_read("coded"))
-                    site.restart(*late[1:])
-                    self.check_whole()
-
-        def test_each_rule_of_adoption_is_needed(self) -> None:
-            for rule, name in (("k-parts", "interrupted"), ("newest", "widened"), ("moved", "coded")):
-                with self.subTest(rule):
-                    self.restore("after", SHOAL_TEST_LEAVE_OUT=f"adopt:{rule}")
-                    await_that("others can be read", lambda: self.can_read("thawed") or self.can_read("interrupted"))
-                    self.assertFalse(self.can_read(name))
+    @long_only
+    def test_each_rule_of_adoption_is_needed(self) -> None:
+        for rule, name in (("k-parts", "interrupted"), ("newest", "widened"), ("moved", "coded")):
+            with self.subTest(rule):
+                self.restore("after", SHOAL_TEST_LEAVE_OUT=f"adopt:{rule}")
+                await_that("others can be read", lambda: self.can_read("thawed") or self.can_read("interrupted"))
+                self.assertFalse(self.can_read(name))
 
     def can_read(self, name: str) -> bool:
         return self.site.can_read(path(name), 8)
@@ -192,7 +195,3 @@ class Order(unittest.TestCase):
             site.restart(*set(site.chunkservers) - {stale, *emptied})
             site.await_well()
             self.assertTrue(site.read(file) == b"news" + data[4:])
-
-
-if __name__ == "__main__":
-    main()

@@ -2,7 +2,8 @@
 
 import unittest
 
-from erasure_site import MIB, Site, await_that, content, main, write
+from support.cluster_site import MIB, Site, content, write
+from support.wait import await_that
 
 FILE = "shoal:/cold"
 DATA = content(2 * MIB)
@@ -135,7 +136,3 @@ class Restored(unittest.TestCase):
             await_that("the error", lambda: "CHUNKS_LOST" in checks(site))
             site.restart("metaserver")
             await_that("the error after a restart", lambda: "CHUNKS_LOST" in checks(site))
-
-
-if __name__ == "__main__":
-    main()

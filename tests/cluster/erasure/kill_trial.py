@@ -10,8 +10,10 @@ import subprocess
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from erasure_site import MIB, SEED, Site, await_that, write
 from power import Power
+from support.cluster_site import MIB, Site, write
+from support.environment import SEED
+from support.wait import await_that
 
 # What happens to the chunk: in the background, or for a client that waits.
 CODE, RECODE, UNCODE, REBUILD, MOVE = "code", "recode", "uncode", "rebuild", "move"

@@ -1,20 +1,15 @@
-#!/usr/bin/env python3
-"""What programs that know no erasure coding do in a cluster that uses it: old_programs.py OLD_BIN NEW_BIN [-k PATTERN]"""
+"""What programs that know no erasure coding do in a cluster that uses it. SHOAL_OLD_BIN names their folder."""
 
 import os
 import pathlib
 import subprocess
-import sys
 import unittest
 
-from erasure_site import CHUNK, MIB, Site, content, holds_within, main, write
+from support.cluster_site import CHUNK, MIB, Site, content, write
+from support.dev_cluster import Cluster
+from support.wait import holds_within
 
-# isort: split
-from dev_cluster import Cluster
-
-if len(sys.argv) < 3:
-    sys.exit(__doc__)
-OLD = pathlib.Path(sys.argv.pop(1)).resolve()
+OLD = pathlib.Path(os.environ["SHOAL_OLD_BIN"]).resolve()
 DATA = content(3 * MIB + 123)
 UNKNOWN = "format|which this version lacks"
 
@@ -176,7 +171,3 @@ class Servers(unittest.TestCase):
             site.code("shoal:/", "2+2")
             site.stop("metaserver-3")
             self.refused(as_old(site).try_start("metaserver-3"), UNKNOWN)
-
-
-if __name__ == "__main__":
-    main()

@@ -2,7 +2,8 @@
 
 import subprocess
 
-from erasure_site import Site, await_that
+from support.cluster_site import Site
+from support.wait import await_that
 
 
 class Power:

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""What passes from one worker of a mount to the next, and what happens when that fails: handover_cases.py BIN"""
+"""What passes from one worker of a mount to the next, and what happens when that fails."""
 
 import errno
 import fcntl
@@ -11,27 +10,24 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import unittest
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from handover_site import Site
-
-# isort: split
-from dev_cluster import await_that, has_ended, state_of
-
-PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
+from handover_site import HandoverSite
+from support.dev_cluster import has_ended, state_of
+from support.environment import PROGRAMS
+from support.wait import await_that
 
 
 class Handover(unittest.TestCase):
-    site: Site
+    site: HandoverSite
     rival: pathlib.Path
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.site = Site(PROGRAMS)
+        cls.site = HandoverSite(PROGRAMS)
         cls.addClassCleanup(cls.site.close)
         cls.rival = cls.site.mount()
 
@@ -284,7 +280,3 @@ class Handover(unittest.TestCase):
             (["-f", "--socket", f"{at}/s", "--inherit", "3", at], "descriptor 3"),
         ]:
             self.assertIn(said, self.site.cluster.shoal("mount", *words).stdout)
-
-
-if __name__ == "__main__":
-    unittest.main()

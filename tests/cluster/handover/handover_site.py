@@ -6,22 +6,18 @@ import os
 import pathlib
 import signal
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "support"))
-from dev_cluster import Cluster, await_that, state_of
+from support.cluster_site import Site
+from support.dev_cluster import state_of
+from support.wait import await_that
 
 
-class Site(contextlib.ExitStack):
+class HandoverSite(contextlib.ExitStack):
     def __init__(self, programs: pathlib.Path) -> None:
         super().__init__()
-        self.top = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="handover-")))
-        self.cluster = Cluster(programs, self.top / "cluster", 1, 2)
-        self.callback(self.cluster.stop, *self.cluster.servers, how=signal.SIGKILL)
-        self.cluster.create()
-        self.shoal = programs / "shoal"
-        self.environment = {**os.environ, "SHOAL_CONFIG": str(self.top / "cluster/shoal.conf")}
+        self.cluster = self.enter_context(Site(2, programs=programs))
+        self.top, self.shoal, self.environment = self.cluster.top, programs / "shoal", self.cluster.environment
 
     def place(self) -> pathlib.Path:
         at = pathlib.Path(tempfile.mkdtemp(dir=self.top, prefix="mount-"))

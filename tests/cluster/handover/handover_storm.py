@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """Upgrades and kills the worker of a mount that is under load. The full length is --rounds 100."""
 
 import argparse
@@ -11,7 +11,7 @@ import subprocess
 import time
 
 from handover_load import ON_BOTH, ON_ONE, Load, Program
-from handover_site import Site
+from handover_site import HandoverSite
 
 PATIENCE = 120  # seconds
 
@@ -41,7 +41,7 @@ def await_steps(actors: list[Actor]) -> None:
             assert time.monotonic() < deadline, f"{actor.process.name} hangs"
 
 
-def storm(site: Site, rounds: int, resends: bool) -> float:
+def storm(site: HandoverSite, rounds: int, resends: bool) -> float:
     mount, rival = site.mount("" if resends else "mount:resend"), site.mount()
     here, there = mount / "work", rival / "work"
     here.mkdir()
@@ -83,7 +83,7 @@ def main() -> None:
     arguments = parser.parse_args()
     random.seed(os.environ.get("SHOAL_SEED"))
     for resend in [arguments.resend] if arguments.resend else ["yes", "no"]:
-        with Site(arguments.programs.resolve()) as site:
+        with HandoverSite(arguments.programs.resolve()) as site:
             try:
                 assert storm(site, arguments.rounds, resend == "yes") < arguments.max_pause, "a pause was too long"
             except BaseException:

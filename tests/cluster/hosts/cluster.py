@@ -4,7 +4,8 @@ import re
 import subprocess
 import time
 
-from hosts import SPACE, Host, Network, await_that
+from hosts import SPACE, Host, Network
+from support.wait import await_that
 
 BEGIN = time.monotonic()
 DOCS = pathlib.Path(__file__).resolve().parents[3] / "docs"

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """How often programs wait for servers far away: distance.py PACKAGES [MILLISECONDS]
 
 PACKAGES is the folder with the Debian packages, or a build directory. Three machines have the cluster, and a laptop is
@@ -11,7 +11,8 @@ import sys
 import time
 
 from cluster import await_well, set_up, step
-from hosts import Host, await_that, inside_namespaces
+from hosts import Host, inside_namespaces
+from support.wait import await_that
 
 TREE = "/usr/include/linux"  # some 800 files in 30 directories
 MOUNT = "shoal mount -o log_level=info /mnt/shoal"
@@ -46,7 +47,7 @@ def main() -> None:
     await_well(client)
     client.run(f"shoal umount /mnt/shoal && {MOUNT}")
     client.delay(far // 2)
-    await_that("the way is long", lambda: client.succeeds("shoal status"))
+    await_that("the way is long", lambda: client.succeeds("shoal status"), 30)
     directory = "/mnt/shoal/far"
     client.run(f"tar cf /root/tree.tar -C {pathlib.Path(TREE).parent} {pathlib.Path(TREE).name}; mkdir -p {directory}; "
                "git config --global user.email a@b; git config --global user.name a; "

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """Faults of networks under programs at work: faults.py PACKAGES [FAULT...]
 
 PACKAGES is the folder with the Debian packages, or a build directory. Without a FAULT all are tried in turn:

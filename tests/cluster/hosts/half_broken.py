@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """Chunkservers that send heartbeats, but do not work: half_broken.py BIN [--older BIN] [SCENARIO...]
 
 Each scenario has a cluster of its own. By default the main ones run, and with SHOAL_LONG set, all.

@@ -19,8 +19,9 @@ import socketserver
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
+
+from support.wait import await_that
 
 HERE = pathlib.Path(__file__).resolve().parent
 SPACE = pathlib.Path("/mnt")  # a file system in memory is mounted there, for this process alone
@@ -44,16 +45,6 @@ def outside(*command: str) -> None:
     subprocess.run(command, check=True)
 
 
-def await_that(what: str, holds: Callable[[], bool], seconds: float = 30) -> float:
-    """Returns after how many seconds it was so."""
-    begin = time.monotonic()
-    while not holds():
-        if time.monotonic() - begin > seconds:
-            raise AssertionError(f"not within {seconds} s: {what}")
-        time.sleep(0.05)
-    return time.monotonic() - begin
-
-
 class Failed(Exception):
     """A command on a machine had another exit status than 0."""
 
@@ -72,7 +63,7 @@ class Host:
         self.anchor = subprocess.Popen(["unshare", "--mount", "--pid", "--uts", "--ipc", "--net", "--fork",
                                         "--kill-child", "sleep", "infinity"])
         self.pid = 0
-        await_that("the first process runs", self._find_first)
+        await_that("the first process runs", self._find_first, 30)
         self.plug()
         boot = SPACE / name / "boot_id"
         boot.write_text(f"00000000-0000-4000-8000-{int.from_bytes(name.encode(), 'big'):012x}\n")

@@ -5,7 +5,8 @@ import pathlib
 from collections.abc import Iterator
 from typing import Any
 
-from hosts import Host, Network, await_that
+from hosts import Host, Network
+from support.wait import await_that
 
 
 class Rack:
@@ -36,8 +37,8 @@ class Rack:
 
     def stop(self, host: Host) -> None:
         host.run("kill $(cat /tmp/pid)")
-        await_that(f"{host.name} is down", lambda: self.server(host)["state"] == "dead")
-        await_that("it has ended", lambda: not host.succeeds("ps -L -o stat= -C shoal-chunkserver | grep -v Z"))
+        await_that(f"{host.name} is down", lambda: self.server(host)["state"] == "dead", 30)
+        await_that("it has ended", lambda: not host.succeeds("ps -L -o stat= -C shoal-chunkserver | grep -v Z"), 30)
 
     def ask(self, command: str) -> Any:
         return json.loads(self.meta.run(f"shoal {command} --json || true"))

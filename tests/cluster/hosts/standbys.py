@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """Three metaservers on machines of their own, made with the commands of docs/admin/standbys.md: standbys.py PACKAGES
 
 PACKAGES is the folder with the Debian packages, or a build directory to make them of. A program on a fourth machine
@@ -12,7 +12,8 @@ import time
 from collections.abc import Callable
 
 from cluster import await_well, commands, set_up, step
-from hosts import Host, Network, await_that, inside_namespaces
+from hosts import Host, Network, inside_namespaces
+from support.wait import await_that
 
 TAKE_OVER = 5 + 3  # seconds: as promised, and what a busy machine may add
 
@@ -36,7 +37,7 @@ class Writer:
         return [float(line) for line in self.times.read_text().split("\n")[:-1]]
 
     def longest_wait(self, during: Callable[[], object]) -> float:
-        await_that("the writer writes", lambda: len(self.done()) > 0)
+        await_that("the writer writes", lambda: len(self.done()) > 0, 30)
         first = len(self.done()) - 1
         during()
         after = time.time()

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """The storm of tests/fault over four machines: storm.py BUILD [--seconds N] [--seed N] [--faults KIND,KIND...]
 
 BUILD is a build directory, of which packages are made. Three machines have the cluster; the storm's actors are on the

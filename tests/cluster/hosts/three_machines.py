@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """A cluster of three machines and a client, set up as docs/start/install.md says: three_machines.py PACKAGES
 
 PACKAGES is the folder with the Debian packages, or a build directory to make them of. Checks that all works, that
@@ -12,7 +12,8 @@ import sys
 import time
 
 from cluster import await_well, set_up, step
-from hosts import Host, Network, await_that, inside_namespaces
+from hosts import Host, Network, inside_namespaces
+from support.wait import await_that
 
 SECRET = "These words stand in a file. "
 
@@ -45,7 +46,7 @@ def check_firewall(servers: list[Host], client: Host) -> None:
         said = client.run("shoal health || true")
         return "UNREACHABLE" in said
 
-    await_that("shoal health names the closed port", is_named)
+    await_that("shoal health names the closed port", is_named, 30)
     assert re.search(r"the metaserver \(10\.0\.0\.1\).* m3 at 10\.0\.0\.3:7610: no answer in time", said), said
     client.run("echo goes on > /mnt/shoal/while-closed && sync /mnt/shoal/while-closed")
     opening = re.search(r"on m3: (nft .*?) \(", said)
@@ -81,15 +82,15 @@ def check_http(servers: list[Host], client: Host) -> None:
     m3 = servers[2]
     m3.run("echo 'http = [::]:7611' >> /etc/shoal/chunkserver.conf && systemctl restart shoal-chunkserver")
     await_that("m3 is back", lambda: m3.succeeds("python3 -c 'import socket; "
-                                                 "socket.create_connection((\"127.0.0.1\", 7611))'"))
+                                                 "socket.create_connection((\"127.0.0.1\", 7611))'"), 30)
     assert "shoal_chunkserver_" in get(client, "http://m3:7611/metrics")[1]
-    await_that("m3 serves", lambda: get(client, "http://10.0.0.3:7611/healthz")[0] == 200)
+    await_that("m3 serves", lambda: get(client, "http://10.0.0.3:7611/healthz")[0] == 200, 30)
     status, body = get(client, "http://m3:7611/status")
     assert status == 403 and "only for the machine" in body, body
     assert get(m3, "http://127.0.0.1:7611/status")[0] == 200
     page = client.start("echo $$ > web.pid; exec shoal web --port 7601")
     await_that("the page is there", lambda: client.succeeds("python3 -c 'import socket; "
-                                                            "socket.create_connection((\"127.0.0.1\", 7601))'"))
+                                                            "socket.create_connection((\"127.0.0.1\", 7601))'"), 30)
     status, body = get(client, "http://127.0.0.1:7601/api/status")
     assert status == 200 and "m3" in [server["name"] for server in json.loads(body)["servers"]], body
     client.run("kill -INT $(cat web.pid)")

@@ -16,10 +16,12 @@ mkdir 'any where'
 tar -xf "$("$packaging/archive" "$1" .)" -C 'any where' --strip-components 1
 cd 'any where'
 ls include/shoal/shoal.h lib/systemd/system/shoal-metaserver.service share/man/man1/shoal.1.gz install
-! ldd bin/* | grep '=>' | grep -vE 'any where|lib(c|m|z|gcc_s|stdc\+\+)\.so' || fail "it needs these of the system"
+needs=$(ldd bin/*) || true  # shoal-s3 is linked statically
+! grep '=>' <<<"$needs" | grep -vE 'any where|lib(c|m|z|gcc_s|stdc\+\+)\.so' || fail "it needs these of the system"
 
 trap 'bin/shoal dev wipe >/dev/null' EXIT
-bin/shoal dev start
+bin/shoal dev start --s3
 cp README.md shoal-dev/mnt
 bin/shoal cat --config shoal-dev/shoal.conf shoal:/README.md | cmp - README.md
+ls lib/systemd/system/shoal-s3.service share/doc/shoal-s3/modules/go/LICENSE
 echo done

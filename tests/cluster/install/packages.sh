@@ -144,6 +144,7 @@ go mod init in_go && go mod edit -replace shoal=/usr/share/gocode/src/shoal && g
 go run . | grep -x '<nil>'
 SH
 else
+	[ -z "${CI:-}" ] || fail "go is not installed"
 	step "go: SKIPPED, it is not installed"
 fi
 

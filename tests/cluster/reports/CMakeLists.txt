@@ -1,5 +1,3 @@
 foreach(name reports_caps_test reports_damage_test reports_space_test)
-  add_test(NAME ${name} COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py ${CMAKE_BINARY_DIR}/bin)
-  shoal_test_limits(${name} 900)
-  set_tests_properties(${name} PROPERTIES LABELS cluster)
+  shoal_python_test(${name} ${name}.py TIMEOUT 900)
 endforeach()

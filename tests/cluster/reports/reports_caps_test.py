@@ -4,12 +4,12 @@ import contextlib
 import fcntl
 import os
 import pathlib
-import sys
 import unittest
 from collections.abc import Iterator
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "erasure"))
-from erasure_site import CHUNK, DATA_OFFSET, LONG, Site, await_that, content, main, write
+from support.cluster_site import CHUNK, DATA_OFFSET, Site, content, write
+from support.environment import long_only
+from support.wait import await_that
 
 os.environ["SHOAL_TEST_CAPS"] = "2"
 
@@ -49,11 +49,10 @@ class Caps(unittest.TestCase):
         with capped_site(3) as site:
             self.expect_the_last_file_unavailable(site, 11)
 
-    if LONG:
-
-        def test_more_than_100000_chunks(self) -> None:
-            with Site(3) as site:
-                self.expect_the_last_file_unavailable(site, 100_500)
+    @long_only
+    def test_more_than_100000_chunks(self) -> None:
+        with Site(3) as site:
+            self.expect_the_last_file_unavailable(site, 100_500)
 
     def test_files_that_are_too_many_to_count(self) -> None:
         with capped_site(1) as site:
@@ -122,7 +121,3 @@ class Caps(unittest.TestCase):
                 answer = site.ask("events", "--since", "1h", "--all")
                 self.assertGreaterEqual(len(answer["events"]), expected)
             self.assertIn("not all events", answer["warnings"][0])
-
-
-if __name__ == "__main__":
-    main()

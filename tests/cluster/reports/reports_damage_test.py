@@ -1,11 +1,9 @@
 """Known damage outlasts restarts, and ends with its cause."""
 
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "erasure"))
-from erasure_site import DATA_OFFSET, MIB, Site, await_that, content, main, write
+from support.cluster_site import DATA_OFFSET, MIB, Site, content, write
+from support.wait import await_that
 
 
 def damage_replicas(site: Site, path: str, blocks: range) -> None:
@@ -124,7 +122,3 @@ class Damage(unittest.TestCase):
                 self.assertFalse(status["healthy"])
                 self.assertTrue(status["chunks_lost"] + status["chunks_unavailable"] or not status["complete"])
             self.assertNotIn("All files are safe", site.shoal("fsck").stdout)
-
-
-if __name__ == "__main__":
-    main()

@@ -5,12 +5,11 @@ import os
 import pathlib
 import shutil
 import subprocess
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "erasure"))
-from erasure_site import MIB, Site, await_that, content, main, write
+from support.cluster_site import MIB, Site, content, write
+from support.wait import await_that
 
 
 def move_to_disk(site: Site, server: str, *mount: str) -> pathlib.Path:
@@ -127,7 +126,3 @@ class Commands(unittest.TestCase):
             mount = site.new_mount()
             with site.frozen(mount.name):
                 self.assertIn(str(mount), site.ask("fsck")["warnings"][0])
-
-
-if __name__ == "__main__":
-    main()

@@ -183,6 +183,19 @@ def test_a_copy_of_a_private_file_is_private(fs: Any, top: str) -> None:
     assert fs.cat(f"{top}/other-name") == b"private"
 
 
+def test_a_copy_is_for_no_other_group(fs: Any, top: str) -> None:
+    make(fs, top, "f", "old", "below/other")
+    fs.chmod(f"{top}/f", 0o640)
+    fs.files.chown(f"{top}/f", 0, 54321)
+    entries = ((1, 6, -1), (2, 4, 54322), (4, 4, -1), (16, 4, -1), (32, 0, -1))
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    fs.files.setxattr(f"{top}/below", "system.posix_acl_default", acl)
+    for target, wanted in (("new", (0o640, 54321)), ("below/new", (0o640, 54321)), ("old", (0o600, 0))):
+        fs.copy(f"{top}/f", f"{top}/{target}")
+        stat = fs.files.stat(f"{top}/{target}")
+        assert (stat.st_mode & 0o777, stat.st_gid) == wanted and not fs.files.listxattr(f"{top}/{target}")
+
+
 def test_a_target_keeps_its_owner_and_attributes(fs: Any, top: str) -> None:
     make(fs, top, "f", "open/theirs", "closed/theirs")
     for path, mode in (("", 0o755), ("/f", 0o444), ("/open", 0o777), ("/closed", 0o755)):

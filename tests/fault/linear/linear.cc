@@ -8,8 +8,8 @@
 #include <cstdio>
 #include <thread>
 
-#include "tests/cluster/cluster.h"
-#include "tests/cluster/standbys.h"
+#include "tests/cluster/support/cluster.h"
+#include "tests/cluster/support/standbys.h"
 #include "tests/fault/historian.h"
 #include "tests/fault/linear/objects.h"
 #include "tests/support/seed.h"

@@ -3,13 +3,11 @@
 import json
 import pathlib
 import random
-import sys
 
+from support.dev_cluster import Cluster
+from support.mounted import fsync
+from support.wait import await_that
 from writer import Model
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
-from dev_cluster import Cluster, await_that  # noqa: E402
-from mounted import fsync  # noqa: E402
 
 CODE, MACHINES = "2+2", 4
 

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests python3
 """The fault matrix: one fault at a time in a server's directory, on a real cluster with a writer at work.
 
 A cell is ROLE/FILE/FAULT/TIME. None may lose acknowledged data silently, return wrong bytes, or say "All is well"

@@ -1,10 +1,8 @@
-#!/usr/bin/env python3
-"""Old copies and damage under metaservers, and what operators are told: metadata_faults.py PROGRAMS [TEST...]
+"""Old copies and damage under metaservers, and what operators are told.
 
-PROGRAMS is the folder with shoal and the servers. The matrix asks only that nothing is lost; these tests also say how
-the cluster gets well. They use the etcd that PATH has first, and need no root.
+The matrix asks only that nothing is lost; these tests also say how the cluster gets well. They use the etcd that PATH
+has first, and need no root.
 """
-import concurrent.futures
 import contextlib
 import fcntl
 import filecmp
@@ -13,24 +11,26 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
-import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
+from concurrent.futures import Future
 
+import pytest
 from harm import copy
+from support.cluster_site import Site
+from support.dev_cluster import etcd_of
+from support.wait import holds_within
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
-from dev_cluster import Cluster, etcd_of, holds_within  # noqa: E402
+pytest_plugins = ["support.fixtures"]
 
 WITHIN = 60  # seconds
 
 
-class Site(Cluster):
+class CheckedSite(Site):
     """A cluster, and a local copy of what was written to it."""
 
-    def put(self, name: str, count: int) -> None:
-        local = self.folder.parent / "written" / name
+    def put_files(self, name: str, count: int) -> None:
+        local = self.top / "written" / name
         local.mkdir(parents=True)
         for number in range(count):
             (local / f"file-{number}").write_text(f"{name} {number}")
@@ -41,8 +41,8 @@ class Site(Cluster):
         assert done.returncode == status and text in done.stdout, f"{words}: exit {done.returncode}: {done.stdout}"
 
     def expect_all_files(self) -> None:
-        for local in (self.folder.parent / "written").iterdir():
-            with tempfile.TemporaryDirectory(dir=self.folder.parent) as back:
+        for local in (self.top / "written").iterdir():
+            with tempfile.TemporaryDirectory(dir=self.top) as back:
                 self.expect(0, "", "cp", "-r", f"shoal:/{local.name}", f"{back}/copy")
                 names = os.listdir(local)
                 assert len(filecmp.cmpfiles(local, f"{back}/copy", names, shallow=False)[0]) == len(names)
@@ -50,15 +50,15 @@ class Site(Cluster):
     def expect_whole(self) -> None:
         assert holds_within(WITHIN, self.is_whole), self.shoal("status").stdout
 
-    def restart(self, server: str) -> None:
+    def restart_until_whole(self, server: str) -> None:
         self.stop(server)
         self.start(server)
         self.expect_whole()
 
     def snapshot(self, server: str) -> pathlib.Path:
         with self.frozen(server):
-            copy(self.folder / server, self.folder.parent / server)
-        return self.folder.parent / server
+            copy(self.folder / server, self.top / server)
+        return self.top / server
 
     def put_back(self, snapshot: pathlib.Path) -> None:
         shutil.rmtree(self.folder / snapshot.name)
@@ -76,24 +76,9 @@ class Site(Cluster):
                 os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 1]), at)
 
 
-@contextlib.contextmanager
-def site_of(programs: pathlib.Path, metaservers: int) -> Iterator[Site]:
-    with tempfile.TemporaryDirectory(prefix="shoal-") as folder:
-        site = Site(programs, pathlib.Path(folder, "cluster"), metaservers, 1)
-        try:
-            site.create()
-            yield site
-        except AssertionError:
-            for name in site.metaservers:
-                print(f"--- {name}", *site.log(name).splitlines()[-25:], sep="\n")
-            raise
-        finally:
-            site.stop(*site.servers, how=signal.SIGKILL)
-
-
-def the_last_to_stop_has_no_etcd(site: Site) -> None:
+def the_last_to_stop_has_no_etcd(site: CheckedSite) -> None:
     last = site.metaservers[2]
-    site.put("first", 10)
+    site.put_files("first", 10)
     site.stop_in_turn(last)
     site.stop(*site.etcds)
     shutil.rmtree(site.folder / etcd_of(last))
@@ -102,16 +87,16 @@ def the_last_to_stop_has_no_etcd(site: Site) -> None:
     site.expect_all_files()
 
 
-def a_standby_finds_damage_before_it_takes_over(site: Site) -> None:
+def a_standby_finds_damage_before_it_takes_over(site: CheckedSite) -> None:
     victim = site.metaservers[1]
-    site.put("first", 100)
-    site.restart(victim)  # LevelDB writes a table
+    site.put_files("first", 100)
+    site.restart_until_whole(victim)  # LevelDB writes a table
     site.stop(victim)
     site.flip_bits(victim)
     site.start(victim)
     site.expect_whole()
     assert "is damaged" in site.log(victim), "it is said to be in sync, with a damaged table"
-    site.restart(victim)
+    site.restart_until_whole(victim)
     logged = len(site.log(victim))
     site.flip_bits(victim)
     assert holds_within(WITHIN, lambda: "the metadata is copied" in site.log(victim)[logged:]), "the damage stays"
@@ -120,16 +105,16 @@ def a_standby_finds_damage_before_it_takes_over(site: Site) -> None:
     site.expect_all_files()
 
 
-def the_last_to_stop_comes_back_older(site: Site) -> None:
+def the_last_to_stop_comes_back_older(site: CheckedSite) -> None:
     last = site.metaservers[2]
     older = site.snapshot(last)
-    site.put("first", 100)
+    site.put_files("first", 100)
     site.stop_in_turn(last)
     site.put_back(older)
     site.start(*site.metaservers)
     site.expect_whole()
     site.expect_all_files()
-    site.put("second", 20)
+    site.put_files("second", 20)
     site.stop_in_turn(last)
     for log in [*(site.folder / last).glob("standby/log.*"), *(site.folder / last).glob("db/*.log")]:
         os.truncate(log, log.stat().st_size // 2)
@@ -138,11 +123,11 @@ def the_last_to_stop_comes_back_older(site: Site) -> None:
     site.expect_all_files()
 
 
-def the_only_one_in_sync_comes_back_older(site: Site) -> None:
+def the_only_one_in_sync_comes_back_older(site: CheckedSite) -> None:
     last = site.standbys()["primary"]
     first, second = (name for name in site.metaservers if name != last)
     older = site.snapshot(last)
-    site.put("files", 20)
+    site.put_files("files", 20)
     site.stop(*site.chunkservers)
     # Of two members one may leave, so that the record names the other alone.
     site.expect(0, "Removed", "meta", "standby", "remove", first)
@@ -154,12 +139,12 @@ def the_only_one_in_sync_comes_back_older(site: Site) -> None:
     site.expect_all_files()
 
 
-def a_standby_and_its_etcd_come_back_two_restarts_older(site: Site) -> None:
+def a_standby_and_its_etcd_come_back_two_restarts_older(site: CheckedSite) -> None:
     standby = next(name for name in site.metaservers if name != site.standbys()["primary"])
     older = [site.snapshot(standby), site.snapshot(etcd_of(standby))]
     for name in ("first", "second"):
-        site.put(name, 10)
-        site.restart(standby)
+        site.put_files(name, 10)
+        site.restart_until_whole(standby)
     site.stop(standby, etcd_of(standby))
     for snapshot in older:
         site.put_back(snapshot)
@@ -169,7 +154,7 @@ def a_standby_and_its_etcd_come_back_two_restarts_older(site: Site) -> None:
     site.expect_all_files()
 
 
-def an_etcd_that_was_copied_with_its_sockets_is_replaced(site: Site) -> None:
+def an_etcd_that_was_copied_with_its_sockets_is_replaced(site: CheckedSite) -> None:
     etcd = site.folder / "etcd-2"
     site.stop("etcd-2")
     with site.frozen("metaserver-2"):  # else it finds its sockets missing, and makes them anew
@@ -181,10 +166,10 @@ def an_etcd_that_was_copied_with_its_sockets_is_replaced(site: Site) -> None:
     site.expect_whole()
 
 
-def a_damaged_primary_hands_over_and_copies_anew(site: Site) -> None:
+def a_damaged_primary_hands_over_and_copies_anew(site: CheckedSite) -> None:
     victim = site.metaservers[1]
-    site.put("files", 400)
-    site.restart(victim)  # LevelDB writes a table
+    site.put_files("files", 400)
+    site.restart_until_whole(victim)  # LevelDB writes a table
     site.expect(0, "is the primary", "meta", "switch-to", victim)
     site.expect_whole()
     site.flip_bits(victim)
@@ -196,7 +181,7 @@ def a_damaged_primary_hands_over_and_copies_anew(site: Site) -> None:
     site.expect(0, "", "meta", "check")
 
 
-def a_learner_has_no_vote(site: Site) -> None:
+def a_learner_has_no_vote(site: CheckedSite) -> None:
     primary = site.standbys()["primary"]
     etcd = etcd_of(next(name for name in site.metaservers if name != primary))
     stuck = site.folder.parent / "stuck"
@@ -212,7 +197,7 @@ def a_learner_has_no_vote(site: Site) -> None:
     site.expect(1, "etcd would have no majority", "safe-to-stop", primary)
 
 
-def strand_in_take_over(site: Site) -> str:
+def strand_in_take_over(site: CheckedSite) -> str:
     """Returns a new primary whose first transaction waits for a standby that is gone. No etcd runs to leave it out."""
     primary = site.standbys()["primary"]
     standbys = [name for name in site.metaservers if name != primary]
@@ -234,8 +219,8 @@ def strand_in_take_over(site: Site) -> str:
     return successor
 
 
-def a_primary_that_is_stranded_in_its_take_over_stops(site: Site) -> None:
-    site.put("files", 3)
+def a_primary_that_is_stranded_in_its_take_over_stops(site: CheckedSite) -> None:
+    site.put_files("files", 3)
     stranded = strand_in_take_over(site)
     site.stop(stranded)
     assert "shoal-metaserver stopped" in site.log(stranded)
@@ -244,8 +229,8 @@ def a_primary_that_is_stranded_in_its_take_over_stops(site: Site) -> None:
     site.expect_all_files()
 
 
-def a_primary_that_is_stranded_in_its_take_over_can_be_forced(site: Site) -> None:
-    site.put("files", 3)
+def a_primary_that_is_stranded_in_its_take_over_can_be_forced(site: CheckedSite) -> None:
+    site.put_files("files", 3)
     stranded = strand_in_take_over(site)
     force = ["meta", "standby", "force", stranded, "--others-are-gone"]
     assert holds_within(WITHIN, lambda: "shoal-etcd is not running" in site.shoal(*force).stdout)
@@ -254,16 +239,16 @@ def a_primary_that_is_stranded_in_its_take_over_can_be_forced(site: Site) -> Non
     site.expect_all_files()
 
 
-def alone_it_tells_of_damage(site: Site) -> None:
-    site.put("files", 400)
-    site.restart("metaserver")
+def alone_it_tells_of_damage(site: CheckedSite) -> None:
+    site.put_files("files", 400)
+    site.restart_until_whole("metaserver")
     site.flip_bits("metaserver")
     site.expect(1, "", "cp", "-r", "shoal:/files", str(site.folder.parent / "back"))
     site.expect(1, "METADATA_DAMAGED", "health")
 
 
-def alone_it_misses_its_log(site: Site) -> None:
-    site.put("files", 10)
+def alone_it_misses_its_log(site: CheckedSite) -> None:
+    site.put_files("files", 10)
     site.stop("metaserver")
     whole = site.snapshot("metaserver")
     (log,) = (site.folder / "metaserver/db").glob("*.log")
@@ -278,9 +263,9 @@ def alone_it_misses_its_log(site: Site) -> None:
     assert holds_within(WITHIN, lambda: "shoal meta backup" in site.shoal("health").stdout and not site.is_well())
 
 
-def alone_it_comes_back_older(site: Site) -> None:
+def alone_it_comes_back_older(site: CheckedSite) -> None:
     older = site.snapshot("metaserver")
-    site.put("files", 50)
+    site.put_files("files", 50)
     durable = (site.folder / "metaserver/check.durable").read_text()
     kept = site.folder / site.chunkservers[0] / "check.durable"
     assert holds_within(WITHIN, lambda: kept.exists() and kept.read_text() >= durable)
@@ -292,13 +277,13 @@ def alone_it_comes_back_older(site: Site) -> None:
         site.stop(*site.servers)
 
 
-def alone_it_catches_up_in_numbers(site: Site) -> None:
+def alone_it_catches_up_in_numbers(site: CheckedSite) -> None:
     """The copy is started as often as the real metadata was, and does more before a chunkserver comes."""
     site.stop("metaserver")
     older = site.snapshot("metaserver")
     site.start("metaserver")
-    site.put("files", 3)
-    site.restart(site.chunkservers[0])
+    site.put_files("files", 3)
+    site.restart_until_whole(site.chunkservers[0])
     site.stop(*site.servers)
     site.put_back(older)
     site.start("metaserver")
@@ -307,7 +292,7 @@ def alone_it_catches_up_in_numbers(site: Site) -> None:
     assert holds_within(WITHIN, lambda: "it is an older copy" in site.shoal("health").stdout)
 
 
-TESTS: list[Callable[[Site], None]] = [
+CASES: list[Callable[[CheckedSite], None]] = [
     the_last_to_stop_comes_back_older, the_only_one_in_sync_comes_back_older,
     a_standby_and_its_etcd_come_back_two_restarts_older, a_damaged_primary_hands_over_and_copies_anew,
     an_etcd_that_was_copied_with_its_sockets_is_replaced,
@@ -316,28 +301,11 @@ TESTS: list[Callable[[Site], None]] = [
     alone_it_catches_up_in_numbers, the_last_to_stop_has_no_etcd, a_standby_finds_damage_before_it_takes_over]
 
 
-def passes(programs: pathlib.Path, test: Callable[[Site], None]) -> bool:
-    try:
-        with site_of(programs, 1 if test.__name__.startswith("alone") else 3) as site:
-            test(site)
-    except AssertionError:
-        print(f"{traceback.format_exc(limit=-2)}{test.__name__}: FAILED", flush=True)
-        return False
-    print(f"{test.__name__}: ok", flush=True)
-    return True
+def run_case(case: Callable[[CheckedSite], None]) -> None:
+    with CheckedSite(1, 1 if case.__name__.startswith("alone") else 3) as site:
+        case(site)
 
 
-def main() -> int:
-    if not shutil.which("etcd"):
-        print("this needs the package etcd-server")
-        return 1
-    programs = pathlib.Path(sys.argv[1]).resolve()
-    chosen = [test for test in TESTS if test.__name__ in sys.argv[2:] or not sys.argv[2:]]
-    with concurrent.futures.ThreadPoolExecutor(3) as pool:  # they mostly wait
-        passed = sum(pool.map(lambda test: passes(programs, test), chosen))
-    print(f"{passed} of {len(chosen)} passed")
-    return 0 if chosen and passed == len(chosen) else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.parametrize("case", CASES)  # type: ignore[untyped-decorator]
+def test(case: object, outcomes: dict[object, Future[None]]) -> None:
+    outcomes[case].result()

@@ -5,17 +5,15 @@ import pathlib
 import random
 import re
 import signal
-import sys
 import time
 
 from cells import WHOLE, Cell
 from cold_files import MACHINES, ColdFiles
 from harm import NoSuchFile, copy, harm, put_on_own_disk
+from support.dev_cluster import Cluster, etcd_of
+from support.historian import Historian
+from support.wait import holds_within
 from writer import Model, Writer
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
-from dev_cluster import Cluster, etcd_of, holds_within  # noqa: E402
-from historian import Historian  # noqa: E402
 
 HEALS_WITHIN = 20  # seconds
 NOTICED_WITHIN = 5  # seconds, in which a running server looks at its directory and its etcd, and status tells of it

@@ -5,12 +5,10 @@ import errno
 import multiprocessing
 import pathlib
 import random
-import sys
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
-from dev_cluster import holds_within  # noqa: E402
-from mounted import fsync  # noqa: E402
+from support.mounted import fsync
+from support.wait import holds_within
 
 BLOCK = 4096
 STEPS = 40  # of a stage

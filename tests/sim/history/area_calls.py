@@ -2,15 +2,20 @@
 
 import contextlib
 import errno
+import functools
+import threading
+import time
 from collections.abc import Callable
 
-from history import verdict
-from history.file_calls import Busy, Turn
+import shoal
+from history import stamps, verdict
+from history.file_calls import SCRATCH, Busy, Turn
 from history.model import NAME, only
 
 CLONES, LIMITED, MIRRORED, MIRROR = "/clones", "/a", "/b", "/mirror"
 QUOTA = 1 << 30  # bytes, for LIMITED
 SNAPSHOTS_KEPT = 2
+CONTESTED_FILES = 8
 
 
 def quota(turn: Turn) -> None:
@@ -92,6 +97,63 @@ def revert(turn: Turn) -> None:
         for other in turn.model.files:
             other.shared |= other.directory == file.directory  # a restore takes a snapshot first
         turn.fs.restore(file.path(), key[1])
+
+
+def _content(fs: shoal.FileSystem, path: str) -> bytes:
+    with fs.open(path, "rb", buffering=0) as opened:
+        return opened.readall()
+
+
+def _write_while_named(opened: shoal.RawFile, data: bytes) -> bool:
+    """False if it has failed, or has gone to a replaced file, as after `mv`."""
+    with contextlib.suppress(OSError):
+        opened.write(data)
+        named: bool = opened.stat().nlink > 0
+        opened.sync()
+        return named
+    return False
+
+
+def _restore_under_writers(turn: Turn, top: str, files: dict[str, shoal.RawFile], data: bytes) -> list[str]:
+    """Each file is written soon after the restore has made its plan. Returns the paths whose writes must stay."""
+    planned, written = threading.Event(), []
+
+    def write(path: str, delay: float) -> None:
+        planned.wait()
+        time.sleep(delay)
+        if _write_while_named(files[path], data):
+            written.append(path)
+
+    writers = [verdict.start_thread(functools.partial(write, path, turn.chance.uniform(0, 0.005))) for path in files]
+    try:
+        turn.fs.restore(top, "first", on_change=lambda _: planned.set())
+    except OSError as error:
+        if error.errno != errno.EBUSY:
+            raise
+    finally:
+        planned.set()
+        for writer in writers:
+            writer.join()
+    return written
+
+
+def contested_revert(turn: Turn) -> None:
+    """Another client's write that meets a restore stays in its file."""
+    fs, top, data = turn.fs, f"{SCRATCH}/contest-{turn.number}", stamps.encode(turn.model.new_stamp())
+    paths = [f"{top}/{number}" for number in range(CONTESTED_FILES)]
+    fs.mkdir(top)
+    for path in paths:
+        fs.open(path, "xb", buffering=0).close()
+    fs.create_snapshot(top, "first")
+    for path in paths:
+        fs.truncate(path, 1)  # so that there is something to restore
+    with turn.checker.rack.connect("rival") as rival, contextlib.ExitStack() as stack:
+        files = {path: stack.enter_context(rival.open(path, "r+b", buffering=0)) for path in paths}
+        for path in _restore_under_writers(turn, top, files, data):
+            verdict.expect(_content(fs, path) == data or turn.checker.census.destroyed, "lost write", path)
+    for taken in fs.list_snapshots(top):
+        fs.delete_snapshot(top, taken.name)
+    fs.rmtree(top)
 
 
 def mirror(turn: Turn) -> None:

@@ -7,14 +7,15 @@ from collections.abc import Iterator
 import shoal
 import world
 from history import stamps, verdict
-from history.census import Census
-from history.model import ABSENT, NAME, SIZE, File, Model, Values, only
+from history.census import Census, by_chunk, spare_machines
+from history.model import ABSENT, ANYWHERE, NAME, SIZE, File, Model, Values, only
 from history.promise import Promise
 from history.rack import Rack
 from history.stamps import CELL, CELLS_PER_BLOCK, CELLS_PER_CHUNK, GARBAGE, ZEROS
 from mount_model import MountModel
 
 LOG = "/log"  # the file to which all clients append
+SETTLED_AFTER, SURVIVORS_ANSWER_WITHIN = 10, 15  # seconds after a fault has begun or ended, and for a read then
 
 
 class Checker:
@@ -22,6 +23,7 @@ class Checker:
         self.rack, self.model, self.promise = rack, model, promise
         self.census = Census()
         self.accepted_old = False  # the operator has run `shoal scrub --accept-old`
+        self.chunks: dict[File, int] = {}  # as created, of the first files that have only one
         self._harmed_disks = 0
 
     @contextlib.contextmanager
@@ -79,6 +81,31 @@ class Checker:
             excused |= {cell for cell in file.cells if cell // CELLS_PER_CHUNK not in synced}
         return excused
 
+    def read_survivors(self) -> None:
+        """However many machines are away, a file is readable if enough of it is on working disks of the others."""
+        rack, promise, since = self.rack, self.promise, self.promise.last_change
+        if not promise.only_outages or world.now() < since + SETTLED_AFTER:
+            return
+        away, folders = promise.disabled(since), tuple(f"{disk.contents}/" for disk in rack.hung_disks)
+        usable = by_chunk(one for one in rack.pieces() if one.server not in away and not one.path.startswith(folders))
+        with contextlib.suppress(OSError), rack.connect("reader", timeout=SURVIVORS_ANSWER_WITHIN) as fs:
+            for file, chunk in self.chunks.items():
+                if not file.is_as_created() or spare_machines(usable[chunk]) < 0:
+                    continue
+                try:
+                    self.read(fs, file, file.cells[:64])
+                    verdict.count("calls", "read of survivors")
+                except OSError as error:
+                    changed = promise.last_change != since or not file.is_as_created()
+                    return verdict.expect(changed, "unavailable data", str(error))
+
+    def read_unscrubbed(self) -> None:
+        """A read may still fail, but it must not give wrong bytes."""
+        with contextlib.suppress(OSError), self.rack.connect("reader", timeout=5) as fs:
+            for file in self.model.all_files():
+                with contextlib.suppress(OSError):
+                    self.read(fs, file, file.cells)
+
     def read_everything(self, finding: str) -> list[str]:
         """Reads with a new client. Returns the files that are unreadable in part, and may be."""
         lost = []
@@ -118,12 +145,15 @@ class Checker:
         if self.census.destroyed & self.model.records.keys():
             return
         found = {at: stamps.decode(data[at : at + CELL]) - {ZEROS} for at in range(0, len(data), CELL)}
-        for stamp, times in collections.Counter(stamp for cell in found.values() for stamp in cell).items():
+        counts = collections.Counter(stamp for cell in found.values() for stamp in cell)
+        for stamp, times in counts.items():
             verdict.expect(
                 stamp in self.model.records and times == 1, "wrong append", f"{stamp} is there {times} times"
             )
         for stamp, at in self.model.records.items():
-            if at is not None and data[at : at + CELL] != stamps.encode(stamp):
+            if at == ANYWHERE:
+                verdict.expect(stamp in counts, "lost append", f"{stamp} is not in the log")
+            elif at is not None and data[at : at + CELL] != stamps.encode(stamp):
                 verdict.end("lost append", f"offset {at} has {found.get(at)} instead of {stamp}")
 
 

@@ -1,16 +1,20 @@
-"""Faults of clients. The workload's own clients share the scenario's process, so these start another."""
+"""Faults of a client that only this fault has."""
 
+import contextlib
 import subprocess
 import sys
+import threading
+import time
 
 import world
 from history import stamps, verdict
 from history.checker import LOG
-from history.file_calls import stamped
+from history.file_calls import append_to, stamped
 from history.model import SIZE
 from history.stamps import CELL
 from history.strike import Strike
 
+ROUNDS_AFTERWARDS = 3  # of an evicted client
 # Holds a lock and a file with unsynced bytes, until its input ends.
 WRITER = """
 import fcntl, shoal, sys
@@ -27,7 +31,7 @@ sys.stdin.read()
 
 
 def dead_client(strike: Strike) -> None:
-    """A writer is killed, or its machine loses power."""
+    """A writer in a process of its own is killed, or its machine loses power."""
     workload, machine = strike.workload, world.Machine(strike.name)
     idle = [file for file in workload.model.files if file not in workload.claims and file.has_one_name()]
     if not idle:
@@ -50,3 +54,36 @@ def dead_client(strike: Strike) -> None:
     writer.wait()
     workload.claims.remove(file)
     strike.wait()
+
+
+def _keep_log(strike: Strike, back: threading.Event) -> None:
+    """Keeps the log open, and changes it in bursts. It ignores errors, as many programs do."""
+    chance, rounds = world.stream(f"logger {strike.fault.number}"), 0
+    with contextlib.suppress(OSError), strike.rack.connect(strike.name) as fs:
+        with fs.open(LOG, "ab", buffering=0) as log:
+            while rounds < ROUNDS_AFTERWARDS:
+                rounds += back.is_set()
+                for _ in range(chance.randint(1, 16)):
+                    with contextlib.suppress(OSError):
+                        fs.chmod(LOG, chance.choice([0o644, 0o664]))
+                    time.sleep(chance.uniform(0, 0.004))
+                with contextlib.suppress(OSError):
+                    append_to(log, strike.checker.model, chance)
+
+
+def evicted_client(strike: Strike) -> None:
+    """A busy writer is cut off and evicted. Another one appends, and then the first returns."""
+    rack, machine, back = strike.rack, world.Machine(strike.name), threading.Event()
+    servers = [rack.machines[name] for name in rack.metaservers + rack.chunkservers]
+    with strike.workload.guest():
+        writer = verdict.start_thread(lambda: _keep_log(strike, back))
+        time.sleep(strike.chance.uniform(0.1, 0.3))
+        with rack.condition(lambda: world.partition([machine], servers), world.heal_network):
+            strike.wait()
+            if rack.operate("evict", machine.address):
+                strike.reached()
+                with contextlib.suppress(OSError), rack.connect("rival") as fs:
+                    with fs.open(LOG, "ab", buffering=0) as log:
+                        append_to(log, strike.checker.model, strike.chance)
+        back.set()
+        writer.join()

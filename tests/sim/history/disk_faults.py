@@ -10,11 +10,12 @@ from history import verdict
 from history.pieces import pieces_in
 from history.stamps import BLOCK
 from history.strike import Prepared, Strike
+from power_cut import MostlyLast
 from world import IGNORE, Calls
 
 
-def _suffer(strike: Strike, impose: Callable[[], None]) -> None:
-    disk = strike.disk
+def _suffer(strike: Strike, impose: Callable[[], None], disk: world.Disk | None = None) -> None:
+    disk = disk or strike.disk
     before = disk.faults_hit()
     with strike.rack.condition(impose, disk.heal):
         strike.wait()
@@ -43,7 +44,11 @@ def full_disk(strike: Strike) -> None:
 
 
 def hung_disk(strike: Strike) -> None:
-    _suffer(strike, strike.disk.hang)
+    """Of two disks, the one that stays may have all the data."""
+    disk = strike.chance.choice([strike.disk, strike.rack.second_disks.get(strike.name, strike.disk)])
+    strike.rack.hung_disks.append(disk)
+    _suffer(strike, disk.hang, disk)
+    strike.rack.hung_disks.remove(disk)
 
 
 def disk_away(strike: Strike) -> None:
@@ -116,7 +121,8 @@ def old_image(strike: Strike) -> Prepared:
 def lost_writes(strike: Strike) -> None:
     """The disk confirms syncs that it has not done. A power cut then takes all or some of those writes."""
     rack, name, disk = strike.rack, strike.name, strike.disk
-    survival = strike.chance.choice([None, world.stream(f"lost {strike.fault.number} {name}")])
+    stream = world.stream(f"lost {strike.fault.number} {name}")
+    survival = strike.chance.choice([None, stream, MostlyLast(stream.random()), MostlyLast(stream.random())])
     _suffer(strike, lambda: disk.fail(Calls.SYNC, IGNORE))
     with rack.held_down(name), rack.starting:
         if not rack.unpowered[name]:

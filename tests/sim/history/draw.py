@@ -23,6 +23,7 @@ OTHER_CALLS = {
     "snapshot": 2,
     "brief-snapshot": 1,
     "revert": 1,
+    "contested-revert": 1,
     "mirror": 1,
 }
 
@@ -70,6 +71,7 @@ def _any_fault(chance: random.Random, shape: Shape, at: float, masked: bool) -> 
         if name != "restore" and (standbys or kind.group != "standbys") and (role in kind.masked or not masked)
     ]
     choices += [("fault-point", CHUNKSERVER)] * 2 + [("fault-point", METASERVER)] * 5  # there are many points
+    choices += [("force", METASERVER)] * 2 * (standbys and not masked)  # few plans can have it
     weights = {CHUNKSERVER: 3, METASERVER: 6 if standbys else 1, CLIENT: 2, OUTSIDER: 4}
     name, role = chance.choices(choices, [weights.get(role, 8) for _, role in choices])[0]
     machines = {CHUNKSERVER: shape.chunkservers, METASERVER: shape.metaservers, CLIENT: CLIENTS}.get(role, 1)
@@ -133,6 +135,9 @@ def draw_calls(chance: random.Random, faults: list[Fault], weights: dict[str, in
         kind = "read" if quiet and at > FIRST_FAULT - 2 else chance.choices(list(weights), list(weights.values()))[0]
         file = 0 if chance.random() < 0.2 else chance.randrange(1000)
         calls.append(Call(number, kind, chance.randrange(CLIENTS), file, round(at, 4)))
+    for fault in faults:
+        if fault.kind == "lost-writes":  # parts are written only once, so the disk would have none to lose
+            calls += [Call(len(calls) + 1 + client, "archive", client, 0, fault.at + 0.1) for client in range(CLIENTS)]
     return calls
 
 

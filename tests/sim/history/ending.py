@@ -1,11 +1,11 @@
-"""After the faults: follows the advice of `shoal health`, and checks that the data is there and that Shoal says the truth."""
+"""After the faults: follows the advice of `shoal health`, and checks the data and what Shoal says about it."""
 
 import shutil
 import signal
 import time
 
 import world
-from dev_cluster import holds_within
+from support.wait import holds_within
 from history import verdict
 from history.checker import Checker
 from history.rack import Rack
@@ -75,8 +75,8 @@ def _restart_everything(rack: Rack) -> None:
     with rack.held_down(*servers):
         for server in servers:
             rack.send(server, signal.SIGTERM)
-        ended = holds_within(60, lambda: not any(map(rack.pid, servers)))
-        verdict.expect(ended, "ignored SIGTERM", ", ".join(filter(rack.pid, servers)))
+        rack.held_up.clear()
+        rack.expect_end(*servers)
     time.sleep(10)
 
 
@@ -119,6 +119,8 @@ def judge(checker: Checker) -> None:
     """Ends the history."""
     rack = checker.rack
     well = _settle(checker)
+    if "lost-writes" in checker.promise.struck:
+        checker.read_unscrubbed()
     if not rack.operate("scrub", "--wait", "10s"):  # finds latent damage
         well = _settle(checker)
     lost = checker.read_everything("lost data")

@@ -12,7 +12,13 @@ OF_CODES = ("convert:", "part:", "build:")
 PASSED_IN_TAKE_OVERS = ("standby:before-swap", "standby:term-kept")
 PASSED_BY_NEW_MEMBERS = ("standby:copying", "standby:switched")  # the member's database is deleted for these
 # Each start passes these, so a later pass is armed.
-PASSES = {"commit:logged": 20, "commit:synced": 5, "standby:written": 20, "standby:committed": 20, "standby:record-changed": 2}
+PASSES = {
+    "commit:logged": 20,
+    "commit:synced": 5,
+    "standby:written": 20,
+    "standby:committed": 20,
+    "standby:record-changed": 2,
+}
 
 
 @functools.cache

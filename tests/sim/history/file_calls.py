@@ -12,10 +12,11 @@ from typing import NamedTuple
 import shoal
 from history import stamps, verdict
 from history.checker import LOG, Checker
-from history.model import ABSENT, NAME, SIZE, File, Model, Values, only
+from history.model import ABSENT, ANYWHERE, NAME, SIZE, File, Model, Values, only
 from history.stamps import CELL, ZEROS
 
 SCRATCH = "/scratch"  # has no trash
+COLD = range(528)  # the cells of a file that is just large enough to be coded
 PUNCH_HOLE = 3  # FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
 
 
@@ -96,13 +97,22 @@ def write(turn: Turn) -> None:
                 opened.flush()
 
 
-def append(turn: Turn) -> None:
-    stamp = turn.model.new_stamp()
-    turn.model.records[stamp] = None
-    with turn.fs.open(LOG, "ab", buffering=0) as log:
+def append_to(log: shoal.RawFile, model: Model, chance: random.Random) -> None:
+    """As a record, or with a write that may be buffered."""
+    stamp, offset = model.new_stamp(), ANYWHERE
+    model.records[stamp] = None
+    if chance.random() < 0.5:
         offset = log.append(stamps.encode(stamp))
-        log.sync()
-        turn.model.records[stamp] = offset
+    else:
+        log.write(stamps.encode(stamp))
+    log.sync()
+    verdict.say(f"the stamp {stamp} is appended")
+    model.records[stamp] = offset
+
+
+def append(turn: Turn) -> None:
+    with turn.fs.open(LOG, "ab", buffering=0) as log:
+        append_to(log, turn.model, turn.chance)
 
 
 def lock(turn: Turn) -> None:
@@ -177,6 +187,16 @@ def scratch(turn: Turn) -> None:
         turn.checker.read(turn.fs, file, file.cells)
     finally:
         turn.fs.remove(file.path())
+
+
+def archive(turn: Turn) -> None:
+    """Makes a file, and has it coded at once."""
+    if not any(file.directory == "/cold" for file in turn.model.files):
+        raise Busy
+    file = File("/cold", f"archive-{turn.number}", COLD)
+    create(turn.fs, turn.model, file, file.cells)
+    turn.model.files.append(file)
+    turn.checker.rack.operate("policy", "apply", f"shoal:{file.path()}")
 
 
 def trash(turn: Turn) -> None:

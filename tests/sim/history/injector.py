@@ -2,14 +2,18 @@
 
 import functools
 import inspect
+import time
 from collections.abc import Callable
 
 import world
 from history import client_faults, disk_faults, machine_faults, operator_faults, verdict
 from history.census import content_of
+from history.checker import SETTLED_AFTER, SURVIVORS_ANSWER_WITHIN
+from history.kinds import KINDS
 from history.model import File
 from history.pieces import Piece
 from history.plan import CHUNKSERVER, CLIENT, METASERVER, OUTSIDER, Fault
+from history.stamps import CELLS_PER_CHUNK
 from history.strike import Prepared, Strike
 from history.workload import Workload
 
@@ -33,7 +37,9 @@ class Injector:
     def __init__(self, workload: Workload, focus: File) -> None:
         self.workload, self.rack, self.promise = workload, workload.rack, workload.checker.promise
         rack, pieces = self.rack, self.rack.pieces()
-        workload.untouched_chunks = {_pieces_of(file, pieces)[0].chunk for file in workload.model.untouched}
+        for file in workload.model.all_files():
+            if file.cells[-1] < CELLS_PER_CHUNK:
+                workload.checker.chunks[file] = _pieces_of(file, pieces)[0].chunk
         held = {piece.server: piece for piece in _pieces_of(focus, pieces)}
         shuffled = world.stream("holders").sample(rack.chunkservers, len(rack.chunkservers))
         self._chunkservers = sorted(shuffled, key=lambda name: name not in held)
@@ -58,6 +64,11 @@ class Injector:
             return rack.metaservers + rack.chunkservers
         return [names[index % len(names)] for index in fault.targets]
 
+    def _read_when_settled(self) -> None:
+        time.sleep(SETTLED_AFTER + 0.1)
+        with self.workload.guest():
+            self.workload.checker.read_survivors()
+
     def _inject(self, fault: Fault, origin: float) -> None:
         function = _function(fault.kind)
         prepares = inspect.isgeneratorfunction(function)
@@ -79,6 +90,10 @@ class Injector:
         verdict.sleep_until(origin + fault.at)
         verdict.say(f"{fault}: {', '.join(names)}")
         self.promise.begin(fault, names, world.now())
+        if KINDS[fault.kind].holds_up:
+            self.rack.held_up.update(names)
+        if fault.lasts > SETTLED_AFTER + SURVIVORS_ANSWER_WITHIN:
+            verdict.start_thread(self._read_when_settled)
         for thread in [verdict.start_thread(step) for step in steps]:
             thread.join()
         self.promise.end(fault, world.now())

@@ -17,18 +17,20 @@ class Kind(NamedTuple):
     disables: bool = False  # a chunkserver serves no reads meanwhile
     reported: bool = False  # on a chunkserver, `shoal health` must notice it
     loses_unsynced: bool = False
+    holds_up: bool = False  # a server may be unable to obey SIGTERM
 
 
 KINDS = {
     "kill": Kind("process", BRIEF, SERVERS, SERVERS, disables=True),
     "outage": Kind("process", LONG, SERVERS, SERVERS, disables=True, reported=True),
-    "freeze": Kind("process", LONG, SERVERS, SERVERS, disables=True, reported=True),
-    "stalled-thread": Kind("process", BRIEF, SERVERS, SERVERS),
-    "slow-server": Kind("process", LONG, SERVERS),
+    "freeze": Kind("process", LONG, SERVERS, SERVERS, disables=True, reported=True, holds_up=True),
+    "stalled-thread": Kind("process", BRIEF, SERVERS, SERVERS, holds_up=True),
+    "slow-server": Kind("process", LONG, SERVERS, holds_up=True),
     "fault-point": Kind("process", LONG, SERVERS, SERVERS),
     "dead-client": Kind("process", BRIEF, (OUTSIDER,), (OUTSIDER,)),
+    "evicted-client": Kind("process", BRIEF, (OUTSIDER,), (OUTSIDER,)),
     "power-cut": Kind("machine", BRIEF, (*SERVERS, EVERY_SERVER), disables=True, loses_unsynced=True),
-    "suspension": Kind("machine", BRIEF, SERVERS, SERVERS),
+    "suspension": Kind("machine", BRIEF, SERVERS, SERVERS, holds_up=True),
     "wrong-clock": Kind("machine", LONG, SERVERS, SERVERS),
     "partition": Kind("network", LONG, ANYBODY, SERVERS, disables=True, reported=True),
     "cut-link": Kind("network", LONG, ANYBODY, ()),
@@ -39,7 +41,7 @@ KINDS = {
     "unmounted": Kind("disk", LONG, reported=True),
     "disk-errors": Kind("disk", BRIEF, SERVERS, loses_unsynced=True),
     "full-disk": Kind("disk", LONG, SERVERS),
-    "hung-disk": Kind("disk", LONG, SERVERS),
+    "hung-disk": Kind("disk", LONG, SERVERS, holds_up=True),
     "dead-disk": Kind("damage", LONG, reported=True, loses_unsynced=True),
     "flipped-bytes": Kind("damage", 0),
     "old-image": Kind("damage", 1, loses_unsynced=True),
@@ -55,4 +57,13 @@ KINDS = {
 }
 
 # The faults that decide which copies exist. They are also aimed at all holders of a chunk together.
-STORAGE_KINDS = ("outage", "power-cut", "disk-away", "unmounted", "dead-disk", "flipped-bytes", "old-image")
+STORAGE_KINDS = (
+    "outage",
+    "power-cut",
+    "disk-away",
+    "unmounted",
+    "hung-disk",
+    "dead-disk",
+    "flipped-bytes",
+    "old-image",
+)

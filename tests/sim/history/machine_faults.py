@@ -7,7 +7,8 @@ import time
 from collections.abc import Iterator
 
 import world
-from dev_cluster import etcd_of, holds_within
+from support.dev_cluster import etcd_of
+from support.wait import holds_within
 from history import verdict
 from history.fault_points import PASSED_BY_NEW_MEMBERS, PASSED_IN_TAKE_OVERS
 from history.kinds import BRIEF, LONG
@@ -17,10 +18,19 @@ from sim_cluster import PORTS, kind_of
 LONGEST_DRIFT = 500  # parts per million: the most that NTP corrects
 
 
+def _maybe_crash_again(strike: Strike) -> None:
+    """Right after its start, so that others may miss a whole run of the server."""
+    if strike.chance.random() < 0.5:
+        time.sleep(strike.chance.uniform(0, 0.05))
+        with strike.rack.stopped(strike.name, how=signal.SIGKILL):
+            verdict.say(f"{strike.name} has crashed again")
+
+
 def kill(strike: Strike) -> None:
     strike.reached(strike.rack.pid(strike.name))
     with strike.rack.stopped(strike.name, how=signal.SIGKILL):
         strike.wait()
+    _maybe_crash_again(strike)
 
 
 def outage(strike: Strike) -> None:
@@ -81,6 +91,8 @@ def _killed_at_point(strike: Strike) -> Iterator[bool]:
 def fault_point(strike: Strike) -> None:
     with _killed_at_point(strike) as died:
         strike.reached(died)
+        time.sleep(strike.chance.uniform(0, 2))
+    _maybe_crash_again(strike)
 
 
 def power_cut(strike: Strike) -> None:

@@ -12,6 +12,7 @@ from history.stamps import ZEROS
 
 NAME, SIZE = -1, -2  # registers; the others are the numbers of cells. The size is counted in cells
 ABSENT = 0  # as a name
+ANYWHERE = -1  # as the offset of an append
 Values = dict[int, frozenset[int]]  # what each register may hold
 
 
@@ -43,6 +44,9 @@ class File:
 
     def has_one_name(self) -> bool:
         return len(self.values[NAME]) == 1
+
+    def is_as_created(self) -> bool:
+        return self.changes == 2
 
     @contextlib.contextmanager
     def observed(self) -> Iterator[Values]:

@@ -4,7 +4,8 @@ import signal
 import time
 
 import world
-from dev_cluster import etcd_of, holds_within
+from support.dev_cluster import etcd_of
+from support.wait import holds_within
 from history import verdict
 from history.census import by_chunk, spare_machines
 from history.model import Backup
@@ -12,6 +13,7 @@ from history.rack import Rack
 from history.strike import Prepared, Strike
 
 NOTICED_WITHIN = 10  # seconds, after which `safe-to-stop` must know that a server is of no use
+SWITCH_TAKES = 0.25  # seconds
 UPGRADE_TAKES = 40  # seconds, for all servers
 PATIENCE = 900  # seconds for which a command is repeated: a new key waits for ten minutes for a server that is down
 
@@ -23,11 +25,12 @@ def reboot(strike: Strike) -> None:
     if not rack.operate("safe-to-stop", strike.name):
         return
     useless = promise.disabled(since=asked - NOTICED_WITHIN) | {strike.name}
+    untouched = {strike.checker.chunks[file] for file in strike.checker.model.untouched}
     if not promise.struck & {"dead-disk", "old-image"}:  # which Shoal may not have noticed yet
         for chunk, pieces in by_chunk(before + rack.pieces()).items():
             newest = max(piece.version for piece in pieces)
             holders = {piece.server for piece in pieces if piece.version == newest}
-            if chunk in strike.workload.untouched_chunks and strike.name in holders:
+            if chunk in untouched and strike.name in holders:
                 spare = spare_machines([piece for piece in pieces if piece.server not in useless])
                 verdict.expect(
                     spare >= 1, "unsafe stop", f"without {sorted(useless)}, chunk {chunk:x} can spare {spare}"
@@ -71,15 +74,25 @@ def switch(strike: Strike) -> None:
 
 
 def force(strike: Strike) -> None:
-    """The other metaservers go. If `standby force` then makes this one the primary, empty ones take their places."""
-    rack = strike.rack
-    others = [name for name in rack.metaservers if name != strike.name]
+    """All metaservers but one go. If `standby force` then makes that the primary, empty ones take their places.
+
+    They may go in the middle of a switch to it, and the operator may try a restart first.
+    """
+    rack, chance = strike.rack, strike.chance
+    survivor = chance.choice(rack.metaservers) if len(strike.fault.targets) == 1 else strike.name
+    others = [name for name in rack.metaservers if name != survivor]
+    if chance.random() < 0.7:
+        verdict.start_thread(lambda: rack.operate("meta", "switch-to", survivor))
+        time.sleep(chance.uniform(0, SWITCH_TAKES))
     with rack.stopped(*others, *map(etcd_of, others), how=signal.SIGKILL):
         strike.wait()
-        if rack.operate("meta", "standby", "force", strike.name, "--others-are-gone"):
+        if chance.random() < 0.7:
+            rack.restart(survivor)
+            time.sleep(1)
+        if rack.operate("meta", "standby", "force", survivor, "--others-are-gone"):
             strike.reached()
             for name in others:
-                rack.replace_metaserver(name, joining=strike.name)
+                rack.replace_metaserver(name, joining=survivor)
 
 
 def restore(strike: Strike) -> Prepared:

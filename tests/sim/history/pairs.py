@@ -44,8 +44,9 @@ def plan_of_pair(name: str) -> Plan:
         CHUNKSERVER: {"scrub-rate": "0"},
     }
     # A repair onto spare machines would end before the second fault. Only an outage needs them to matter.
-    spares = 0 if quiet and "outage" not in (first, second) else 1 if code else 2
-    two_disks = "unmounted" in (first, second)  # without any disk a server just exits
+    kinds = {first, second}
+    spares = 0 if quiet and ("outage" not in kinds or "hung-disk" in kinds) else 1 if code else 2
+    two_disks = bool(kinds & {"unmounted", "hung-disk"})  # without any disk a server is simply down
     shape = Shape(1, (6 if code else 3) + spares, code, settings, {"SHOAL_TEST_CAPS": "3"}, two_disks)
     *machines, gap = PLACEMENTS[placement]
     faults = [

@@ -26,10 +26,14 @@ class Promise:
         self._standbys = plan.shape.metaservers > 1
         self._latent: set[str] = set()  # machines with damage that may still be unnoticed
         self._last_end = 0.0
+        self.last_change = 0.0  # when a fault began or ended
+        self.only_outages = True  # so far, chunkservers or their disks were only out of reach
 
     def begin(self, fault: Fault, machines: list[str], now: float) -> None:
         self.active[fault.number] = Active(fault, machines, now)
         self.struck.add(fault.kind)
+        self.last_change = now
+        self.only_outages &= fault.role == CHUNKSERVER and (KINDS[fault.kind].disables or fault.kind == "hung-disk")
         self.impaired.update(machines if fault.role != OUTSIDER else [])
         if fault.kind == "flipped-bytes":
             self._latent.update(machines)
@@ -39,7 +43,7 @@ class Promise:
 
     def end(self, fault: Fault, now: float) -> None:
         del self.active[fault.number]
-        self._last_end = now
+        self._last_end = self.last_change = now
 
     def may_be_renewed(self, now: float) -> bool:
         """Whether the faults so far count no longer if the cluster says that it is well."""

@@ -13,14 +13,17 @@ from typing import Any
 
 import shoal
 import world
-from dev_cluster import etcd_of, holds_within
+from support.dev_cluster import etcd_of
+from support.wait import holds_within
 from history import verdict
 from history.pieces import Piece, pieces_in
 from history.plan import CLIENTS, Shape
 from sim_cluster import SimCluster
 
+TIMEOUT = 45  # seconds for which a client waits for servers
 RESTART_EVERY = 8  # seconds, for a server that has exited by itself
 STOP_TIMEOUT = 10  # seconds until SIGKILL follows SIGTERM, which another fault may hold up
+ENDS_WITHIN = 60  # seconds after SIGTERM
 ORDERLY_ENDS = (0, 1, 2, -signal.SIGKILL, -signal.SIGTERM)
 
 
@@ -38,7 +41,9 @@ class Rack(SimCluster):
         self.clients = [f"client-{number}" for number in range(CLIENTS)]
         self.machines |= {name: world.Machine(name) for name in self.clients}
         self.dead_disks: list[world.Disk] = []
+        self.hung_disks: list[world.Disk] = []
         self.unclean_stops = 0  # of chunkservers or their disks
+        self.held_up: set[str] = set()  # the servers that a fault may keep from obeying SIGTERM
         self.next_environment: dict[str, dict[str, str]] = {}  # by server, for one start
         self.starting = threading.RLock()  # no server starts while it is held
         self.rotating_key = threading.Lock()
@@ -47,7 +52,7 @@ class Rack(SimCluster):
         self._unplugged: collections.Counter[str] = collections.Counter()
         self._conditions: list[Callable[[], None]] = []
 
-    def connect(self, machine: str, timeout: int) -> shoal.FileSystem:
+    def connect(self, machine: str, timeout: int = TIMEOUT) -> shoal.FileSystem:
         with world.Machine(machine).enter():
             return shoal.FileSystem(config=self.config, name=machine, timeout=timeout)
 
@@ -116,8 +121,15 @@ class Rack(SimCluster):
             for server in servers:
                 self.send(server, how)
             if not holds_within(STOP_TIMEOUT, lambda: not any(map(self.pid, servers))):
+                self.expect_end(*(server for server in servers if server not in self.held_up))
                 self.stop(*servers, how=signal.SIGKILL)
             yield
+
+    def expect_end(self, *servers: str) -> None:
+        """After SIGTERM."""
+        holds_within(ENDS_WITHIN, lambda: not any(map(self.pid, servers)))
+        running = [server for server in servers if self.pid(server) and server not in self.held_up]
+        verdict.expect(not running, "ignored SIGTERM", ", ".join(running))
 
     def restart(self, *servers: str) -> None:
         with self.stopped(*servers):

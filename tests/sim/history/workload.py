@@ -7,22 +7,21 @@ from collections.abc import Callable, Iterator
 
 import shoal
 import world
-from dev_cluster import holds_within
+from support.wait import holds_within
 from history import area_calls, file_calls, verdict
 from history.checker import Checker
-from history.file_calls import Busy, Turn
+from history.file_calls import COLD, Busy, Turn
 from history.model import File
 from history.plan import Call, Plan
+from history.rack import TIMEOUT
 from history.stamps import CELLS_PER_CHUNK
 from mount_model import MountModel
 
-TIMEOUT = 45  # seconds for which a client waits for servers
 LONGEST_WAIT = 30  # seconds for a read or write while faults are masked: twice what one bad server may cost
 CALLS_END_WITHIN = 600  # seconds
 PACKED = range(12)  # the cells of a file that fits a pack
 SPARSE = [*range(8), *range(28, 36), *range(124, 132)]  # across the limit of a pack, and that of a dirty region
 TWO_CHUNKS = [*range(4), *range(CELLS_PER_CHUNK, CELLS_PER_CHUNK + 4)]
-COLD = range(528)  # just large enough to be coded
 
 
 def _function(kind: str) -> Callable[[Turn], None]:
@@ -34,17 +33,16 @@ def _function(kind: str) -> Callable[[Turn], None]:
 class Workload:
     def __init__(self, plan: Plan, checker: Checker) -> None:
         self.plan, self.checker, self.rack, self.model = plan, checker, checker.rack, checker.model
-        self.untouched_chunks: set[int] = set()
         self._connections: dict[int, shoal.FileSystem] = {}
         self._mount = MountModel(self.rack.machines[self.rack.clients[0]], self.rack.config)
         self._turns = [threading.Lock() for _ in self.rack.clients]
         self.claims: set[object] = set()  # what the calls under way are changing
-        self._pauses = 0
+        self._pauses = self._guests = 0
         self._threads: list[threading.Thread] = []
 
     def _connection(self, client: int) -> shoal.FileSystem:
         if client not in self._connections:
-            self._connections[client] = self.rack.connect(self.rack.clients[client], TIMEOUT)
+            self._connections[client] = self.rack.connect(self.rack.clients[client])
         return self._connections[client]
 
     def create_files(self) -> File:
@@ -117,10 +115,21 @@ class Workload:
         verdict.count("calls", "cached read")
 
     @contextlib.contextmanager
+    def guest(self) -> Iterator[None]:
+        """The block has clients of its own. It counts as a call that is under way."""
+        holds_within(CALLS_END_WITHIN, lambda: not self._pauses)
+        self._guests += 1
+        yield
+        self._guests -= 1
+
+    def _is_idle(self) -> bool:
+        return not self._guests and not any(turn.locked() for turn in self._turns)
+
+    @contextlib.contextmanager
     def disconnected(self) -> Iterator[None]:
         """Lets the calls under way end, and leaves out those that are due meanwhile."""
         self._pauses += 1
-        ended = holds_within(CALLS_END_WITHIN, lambda: not any(turn.locked() for turn in self._turns))
+        ended = holds_within(CALLS_END_WITHIN, self._is_idle)
         verdict.expect(ended, "endless call", f"a call has not returned for {CALLS_END_WITHIN} s")
         self._mount.close()
         while self._connections:

@@ -6,7 +6,7 @@ import signal
 import time
 
 import world
-from dev_cluster import await_that
+from support.wait import await_that
 from stage import FILE, Stage, main
 
 
@@ -40,6 +40,23 @@ def test_a_recall_outlives_its_source() -> None:
     time.sleep(0.1)  # the other member has followed, but the order to the recalled one is still on its way
     stage.stop(raised[0], how=signal.SIGKILL)
     await_that("it rejoins, far sooner than by a copy", lambda: returning in stage.holders())
+
+
+def test_a_chunk_that_is_replayed_late_is_no_longer_unknown() -> None:
+    stage = Stage(3)
+    stage.write("/first")  # the first chunk reserves numbers, and so is synced
+    metaserver, writer = stage.machines["metaserver"], stage.machines[stage.clients[0]]
+    with stage.client(timeout=60) as fs, fs.open(FILE, "xb", buffering=0) as file:
+        file.write(bytes(100_000))
+        file.flush()
+        with stage.held_down("metaserver"):
+            metaserver.cut_power()
+            world.partition([metaserver], [writer])
+            metaserver.boot()
+        await_that("it is unknown", lambda: "has an unknown replica" in stage.log("metaserver"))
+        world.heal_network()
+        file.sync()
+    stage.must("meta", "check")
 
 
 def test_applying_a_policy_is_no_write() -> None:

@@ -4,7 +4,7 @@ import contextlib
 import time
 
 import world
-from dev_cluster import await_that
+from support.wait import await_that
 from stage import FILE, Stage, main
 
 BACKUP = str(world.ROOT / "backup")

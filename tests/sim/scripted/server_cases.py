@@ -6,7 +6,7 @@ import threading
 import time
 
 import world
-from dev_cluster import await_that
+from support.wait import await_that
 from sim_cluster import PORTS
 from stage import FILE, Stage, main
 
@@ -119,6 +119,18 @@ def test_stat_and_why_tell_of_servers_that_have_not_reported() -> None:
         assert "has not reported all its replicas" in stage.shoal(command, "shoal:/0").stdout
 
 
+def test_why_tells_what_a_missing_copy_waits_for() -> None:
+    stage = Stage(3, grace="120s")
+    stage.write(FILE)
+    stage.stop("chunkserver-1")
+
+    def why() -> str:
+        return stage.shoal("why", f"shoal:{FILE}").stdout
+
+    await_that("the grace is named", lambda: "chunkserver-1 may come back within the grace period" in why())
+    await_that("the lack of a target is named", lambda: "found no chunkserver to copy from or to" in why(), 200)
+
+
 def test_crowded_parts_are_not_ruled_out_before_they_are_counted() -> None:
     stage = Stage(3, replicas=2)
     stage.must("policy", "set", "shoal:/", "--code", "2+1")
@@ -161,6 +173,45 @@ def test_a_restore_blames_only_the_server_that_is_down() -> None:
     assert stage.shoal("health", "CHUNKS_LOST").returncode == 4
     stage.must("remove", "chunkserver-1", "--force")
     await_that("the restore ends", stage.is_readable)
+
+
+def _expect_new_key_to_wait(stage: Stage, absent: str) -> None:
+    key = f"--key={stage.folder}/cluster.key"
+    for step in ("add", "use"):
+        done = stage.shoal("key", step, key)
+        assert done.returncode == 1 and f"{absent} on" in done.stdout, done.stdout
+    time.sleep(600)
+    stage.must("key", "use", key)
+
+
+def test_a_new_key_waits_for_a_chunkserver_that_a_restart_has_not_heard_of() -> None:
+    stage = Stage(3)
+    with stage.frozen("chunkserver-1"):
+        stage.restart("metaserver")
+        _expect_new_key_to_wait(stage, "chunkserver-1")
+
+
+def test_a_new_key_waits_for_a_standby_that_is_away() -> None:
+    stage = Stage(1, replicas=1, standbys=2)
+    standby = next(name for name in stage.metaservers if name != stage.standbys()["primary"])
+    with stage.frozen(standby):
+        time.sleep(20)
+        _expect_new_key_to_wait(stage, standby)
+
+
+def test_a_read_only_metaserver_does_not_spin_on_the_lease_of_a_client_that_has_left() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write()
+    with stage.client() as reader:
+        with contextlib.suppress(OSError), stage.client() as holder, holder.open(FILE, "r+b", buffering=0) as file:
+            file.write(stage.contents[FILE])
+            file.sync()
+            stage.disks["metaserver"].fail(world.Calls.SYNC)
+            assert not stage.operate("snapshot", "create", "shoal:/")
+        time.sleep(10)
+        with contextlib.suppress(OSError):
+            reader.stat(FILE)
+    assert 0 < (stage.folder / "log/metaserver.log").read_text().count("is closed: its process exited") < 100
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import shoal
-from dev_cluster import await_that
+from support.wait import await_that
 from history import verdict
 from history.plan import CHUNKSERVER, METASERVER, Shape
 from history.rack import Rack
@@ -17,10 +17,13 @@ FILE = "/file"
 
 
 class Stage(Rack):
-    def __init__(self, chunkservers: int, replicas: int = 3, two_disks: bool = False, **metaserver: str) -> None:
+    def __init__(
+        self, chunkservers: int, replicas: int = 3, two_disks: bool = False, standbys: int = 0, **metaserver: str
+    ) -> None:
         """`metaserver`: its settings, with underscores for hyphens."""
         settings = {name.replace("_", "-"): value for name, value in metaserver.items()}
-        shape = Shape(1, chunkservers, "", {METASERVER: settings, CHUNKSERVER: {"scrub-rate": "0"}}, {}, two_disks)
+        both = {METASERVER: settings, CHUNKSERVER: {"scrub-rate": "0"}}
+        shape = Shape(1 + standbys, chunkservers, "", both, {}, two_disks)
         super().__init__(pathlib.Path(sys.argv[1]), shape)
         self.create(replicas=replicas)
         self.contents: dict[str, bytes] = {}  # of the last write that has succeeded

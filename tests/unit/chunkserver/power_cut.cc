@@ -45,7 +45,8 @@ bool ChunkImage::ExactFile(uint64_t chunk) const {
     return false;
   return std::ranges::any_of(file->second.chain, [&](size_t member) {
     auto own = promises.find({member, chunk});
-    return own != promises.end() && Exact(member, own->second) && !own->second.damaged;
+    // During the first write it may have no replica yet, and another's torn block is all there is.
+    return own != promises.end() && own->second.made && Exact(member, own->second) && !own->second.damaged;
   });
 }
 

@@ -13,7 +13,7 @@ namespace shoal::test {
 // Opens what is left of one member alone, as a chunkserver does, and compares; "": nothing is wrong. Changes the files.
 std::string CheckMember(FakeFiles& files, size_t member, const ChunkImage& image);
 
-// Members whose chunks are recovered in the metaserver's steps (metaserver/chunks/recovery.cc). Instances are 100 +
+// Members whose chunks are recovered in the metaserver's steps (metaserver/recovery/recovery.cc). Instances are 100 +
 // member.
 class RecoveringCluster : public ClusterTest {
  public:

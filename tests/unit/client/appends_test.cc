@@ -1,5 +1,5 @@
 // A record that is appended is part of the file as a whole, once, or not at all, whatever fails meanwhile. (With real
-// servers and processes that are killed: tests/cluster/appends_test.cc.)
+// servers and processes that are killed: tests/cluster/failures/appends_test.cc.)
 #include <fcntl.h>
 
 #include <future>

@@ -7,7 +7,7 @@
 #include <source_location>
 #include <thread>
 
-#include "client/api/mirror.h"
+#include "client/mirror/mirror.h"
 #include "common/base/checksum.h"
 #include "tests/unit/client/api_fixture.h"
 
@@ -108,7 +108,8 @@ class MirrorTest : public ApiTest {
         std::this_thread::yield();
       }
     });
-    return api_internal::MirrorOnce(from_.place, to_.place, {.overwrite = overwrite, .patience = 0s}, work_);
+    return api_internal::MirrorOnce(from_.place, to_.place, {.overwrite = overwrite, .patience = 0s, .keep = keep_},
+                                    work_);
   }
   static void ExpectSame(MirroredTree::Content wanted, const MirroredTree::Content& found) {
     EXPECT_EQ(wanted.size(), found.size());
@@ -143,6 +144,7 @@ class MirrorTest : public ApiTest {
   inline static InProcessCluster* other_ = nullptr;
   MirroredTree from_ = NewTree(cluster_->meta_address()), to_ = NewTree(other_->meta_address());
   std::shared_ptr<api_internal::MirrorWork> work_;
+  Duration keep_ = 0s;
 };
 
 }  // namespace shoal::test

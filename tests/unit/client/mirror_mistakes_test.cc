@@ -1,4 +1,6 @@
 // What a mirror refuses, and how it goes on after a mishap.
+#include "client/mirror/mirror_history.h"
+#include "common/cluster/file_flags.h"
 #include "tests/unit/client/late_writer.h"
 #include "tests/unit/client/mirror_fixture.h"
 
@@ -173,6 +175,53 @@ TEST_F(MirrorTest, NeedsNoMoreQuotaThanTheSource) {
   ExpectSame(from_.Read(last.snapshot), to_.Read(last.snapshot));
   Surely(from_.fs->Remove("a"));
   Mirror();
+}
+
+TEST_F(MirrorTest, LeavesOutWhatItMayNotRead) {
+  from_ = NewTree(cluster_->meta_address(), 1000);
+  to_ = NewTree(other_->meta_address(), 1000);
+  Surely(from_.fs->Mkdir("closed"));
+  from_.Put("closed/kept", "old");
+  Mirror();
+  from_.Put("secret", "x");
+  from_.Put("plain", "arrives");
+  for (const char* name : {"closed", "secret"}) Surely(from_.fs->Chmod(name, 0));
+  const Error error = Try().error();
+  EXPECT_EQ(error.code, ErrorCode::kIo);
+  for (const char* name : {"/closed", "/secret"})
+    EXPECT_TRUE(error.message.contains(from_.place.path + name)) << error.message;
+  EXPECT_EQ(to_.Data("plain"), from_.Data("plain"));
+  EXPECT_EQ(to_.fs->Exists("closed/kept"), true);
+  for (const char* name : {"closed", "secret"}) Surely(from_.fs->Chmod(name, 0700));
+  Mirror();
+  EXPECT_EQ(to_.Snapshots().size(), 1u);
+}
+
+TEST_F(MirrorTest, RefusesAnImmutableFileBeforeItRemovesAnything) {
+  for (const char* name : {"goes", "changes"}) from_.Put(name, "old");
+  Mirror();
+  Surely(to_.fs->SetXattr("changes", kFlagsXattr, FlagsValue(FS_IMMUTABLE_FL)));
+  Surely(from_.fs->Remove("goes"));
+  from_.Put("changes", "new");
+  ExpectRefused(ErrorCode::kStale, "/changes has to change");
+}
+
+TEST(MirrorCopies, StayForATimeAfterTheyAreReplaced) {
+  using api_internal::mirror::Snapshot;
+  const auto at = [](uint64_t hour, bool incomplete = false) {
+    return Snapshot{.number = hour, .created_ns = Duration(1h * hour).count(), .incomplete = incomplete};
+  };
+  const auto expired = [](const std::vector<Snapshot>& all, Duration keep) {
+    return api_internal::mirror::ExpiredCopies(all, all.back().created_ns, keep);
+  };
+  using Numbers = std::vector<uint64_t>;
+  EXPECT_EQ(expired({at(1), at(2), at(500)}, 24h), Numbers{1});
+  EXPECT_EQ(expired({at(1), at(2, true), at(3, true), at(500, true)}, 24h), Numbers{2});
+  std::vector<Snapshot> many;
+  for (uint64_t i = 1; i <= 1000; ++i) many.push_back(at(10 * i));
+  many.insert(many.begin() + 7, at(71));
+  many[6] = at(68);
+  EXPECT_EQ(expired(many, 100'000h), Numbers{68});
 }
 
 }  // namespace

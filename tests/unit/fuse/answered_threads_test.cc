@@ -1,4 +1,4 @@
-#include "fuse/answered_threads.h"
+#include "fuse/kernel/answered_threads.h"
 
 #include <gtest/gtest.h>
 

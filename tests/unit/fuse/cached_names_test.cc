@@ -1,4 +1,4 @@
-#include "fuse/cached_names.h"
+#include "fuse/state/cached_names.h"
 
 #include <gtest/gtest.h>
 

@@ -1,10 +1,10 @@
 // The engine's values in the kernel's clothes.
-#include "fuse/convert.h"
+#include "fuse/fs/convert.h"
 
 #include <gtest/gtest.h>
 #include <linux/fuse.h>
 
-#include "fuse/mount_fs.h"
+#include "fuse/fs/mount_fs.h"
 
 namespace shoal::fuse {
 namespace {

@@ -1,5 +1,5 @@
 // Supplementary groups of callers.
-#include "fuse/creds.h"
+#include "fuse/base/creds.h"
 
 #include <grp.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // Listings in the kernel's form, and pages that answer from the middle.
-#include "fuse/dir_packer.h"
+#include "fuse/kernel/dir_packer.h"
 
 #include <gtest/gtest.h>
 #include <linux/fuse.h>
@@ -7,8 +7,8 @@
 #include <cstring>
 #include <vector>
 
-#include "fuse/freshness.h"
-#include "fuse/fuse_api.h"
+#include "fuse/base/fuse_api.h"
+#include "fuse/state/freshness.h"
 
 namespace shoal::fuse {
 namespace {

@@ -1,5 +1,5 @@
 // What each version of Linux may cache.
-#include "fuse/kernel_traits.h"
+#include "fuse/kernel/kernel_traits.h"
 
 #include <gtest/gtest.h>
 

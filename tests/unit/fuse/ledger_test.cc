@@ -1,28 +1,19 @@
-#include "fuse/ledger.h"
+#include "fuse/state/ledger.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
-#include <sys/sendfile.h>
 
-#include "fuse/cached_names.h"
-#include "fuse/nodes.h"
+#include "fuse/state/cached_names.h"
+#include "fuse/state/nodes.h"
 #include "tests/unit/fuse/test_ledger.h"
 
 namespace shoal::fuse {
 namespace {
 
-// What a successor would find if the process died now.
-std::unique_ptr<Ledger> LeftBy(const Ledger& ledger) {
-  Descriptor copy = NewMemory();
-  for (off_t offset = 0; sendfile(copy.get(), ledger.fd(), &offset, 1 << 20) > 0;) {
-  }
-  return Ledger::Open(std::move(copy)).value();
-}
-
 Result<MountFacts> FactsOf(const Ledger& ledger) {
-  std::vector<Descriptor> estate(kEstateSize);
-  estate[kEstateLedger] = Descriptor(dup(ledger.fd()));
-  return ReadFacts(estate);
+  std::vector<Descriptor> fds(kHandoverFds);
+  fds[kLedgerIndex] = Descriptor(dup(ledger.fd()));
+  return ReadFacts(fds);
 }
 
 TEST(LedgerTest, RecordsOfAllSizesPassOn) {

@@ -1,5 +1,5 @@
 // /proc/self/mountinfo, paths of mount points, and the socket that tells of a mount's end.
-#include "fuse/mount_table.h"
+#include "fuse/mounting/mount_table.h"
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include <csignal>
 #include <thread>
 
-#include "fuse/control.h"
+#include "fuse/base/control.h"
 #include "fuse/mount.h"
 #include "fuse/systemd/units.h"
 #include "tests/support/eventually.h"

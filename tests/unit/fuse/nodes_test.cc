@@ -1,4 +1,4 @@
-#include "fuse/nodes.h"
+#include "fuse/state/nodes.h"
 
 #include <gtest/gtest.h>
 

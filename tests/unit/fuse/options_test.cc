@@ -1,12 +1,14 @@
 // The grammar of mount sources and mount options.
 #include <gtest/gtest.h>
+#include <pwd.h>
 #include <sys/mount.h>
+#include <unistd.h>
 
 #include <cstdlib>
 
-#include "fuse/mount_options.h"
-#include "fuse/remount.h"
-#include "fuse/session.h"
+#include "fuse/base/mount_options.h"
+#include "fuse/mounting/remount.h"
+#include "fuse/ops/session.h"
 
 namespace shoal::fuse {
 namespace {
@@ -158,6 +160,13 @@ TEST(MountLog, IsNamedAfterTheMountPoint) {
   EXPECT_EQ(DefaultMountLog("/mnt/x", true), "/var/log/shoal/mount-mnt-x.log");
   setenv("XDG_STATE_HOME", "/home/u/.state", 1);
   EXPECT_EQ(DefaultMountLog("/home/u/m", false), "/home/u/.state/shoal/mount-home-u-m.log");
+}
+
+TEST(MountLog, IsFoundWithoutHomeInTheEnvironment) {
+  const passwd* user = getpwuid(geteuid());
+  if (!user) GTEST_SKIP() << "this user has no entry in passwd";
+  const std::string expected = std::string(user->pw_dir) + "/.local/state/shoal/mount-m.log";
+  EXPECT_EXIT(_exit(clearenv() != 0 || DefaultMountLog("/m", false) != expected), testing::ExitedWithCode(0), "");
 }
 
 TEST(EncodedOptions, ReachAnotherProgram) {

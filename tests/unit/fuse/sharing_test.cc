@@ -1,5 +1,5 @@
 // How mounts of one machine find the process that serves them all. Any descriptor stands for that of /dev/fuse.
-#include "fuse/sharing.h"
+#include "fuse/mounting/sharing.h"
 
 #include <gtest/gtest.h>
 #include <unistd.h>

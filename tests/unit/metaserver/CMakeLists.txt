@@ -1,5 +1,5 @@
 set(libs shoal_metaserver shoal_common)
-shoal_test(metaserver_base_test SOURCES keys_test.cc store_test.cc commit_test.cc log_check_test.cc LIBS ${libs} leveldb)
+shoal_test(metaserver_base_test SOURCES cursor_test.cc keys_test.cc store_test.cc commit_test.cc log_check_test.cc LIBS ${libs} leveldb)
 shoal_test(metaserver_ops_test
   SOURCES files_test.cc permission_test.cc ops/flags_test.cc ops/readdir_test.cc ops/remove_tree_test.cc ops/rename_test.cc ops/xattr_test.cc
   LIBS ${libs})

@@ -23,7 +23,7 @@ inline const std::map<std::string, std::string> kNoInodes = {
      "slot sequence uid gid groups early after now_ns capabilities mapped_users mapped_groups snapshot root generation"},
     {"ChangesPlace", "holder key"},
     {"CloneRangeRequest", "source_snapshot source_index index length"},
-    {"CommitWriteRequest", "end mtime_ns written_indices chunk_ids expected_change expected_foreign_change"},
+    {"CommitWriteRequest", "end mtime_ns written_indices chunk_ids expected_change expected_foreign_change editors"},
     {"CreateRequest", "mode open_flags umask"},
     {"CreateSnapshotRequest", "token timeout_ms"},
     {"DeleteSnapshotRequest", "number"},
@@ -48,6 +48,7 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"OpenRequest", "flags"},
     {"OpenSessionRequest", "seen_txn durable_txn kept_txn generation"},
     {"ReadDirRequest", "cookie max_entries max_bytes"},
+    {"Remover", "process writing_since_ns step"},
     {"RenameRequest", "flags replaced_change"},
     {"RenameSnapshotRequest", "number"},
     {"ReportReplicaRequest", "index chunk version server reason"},
@@ -56,7 +57,7 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"SetLockRequest", "owner wait_id cancel"},
     {"SetXattrRequest", "flags"},
     {"SnapshotSchedule", "every_ns keep_ns"},
-    {"TrashId", "area removed_ns inode"},  // a key; the way to its directory is checked
+    {"TrashId", "area removed_ns inode snapshot"},  // a key; the way to its directory is checked
     {"TreePlace", "cookie"},
     {"UnlinkRequest", "change"},
     {"Unreachable", "reason"},

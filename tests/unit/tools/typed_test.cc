@@ -2,20 +2,10 @@
 
 #include <gtest/gtest.h>
 
-#include <ctime>
-
 #include "common/base/limits.h"
 
 namespace shoal::cli {
 namespace {
-
-constexpr int64_t kNs = 1'000'000'000;
-
-// In this machine's time zone.
-int64_t December(int day, int hour, int minute) {
-  tm parts{.tm_min = minute, .tm_hour = hour, .tm_mday = day, .tm_mon = 11, .tm_year = 126, .tm_isdst = -1};
-  return mktime(&parts) * kNs;
-}
 
 TEST(Typed, SizeLimits) {
   for (const char* text : {"5TB", "5 TB", "5t", "5Ti", " 5 terabytes ", "5120GiB", "5,497,558,138,880"})
@@ -52,30 +42,6 @@ TEST(Typed, PeriodsNeedAUnit) {
        {"", "0", "0d", "1.5", "-7d", "1h-30m", "1h30", "30m1h", "6M", "500ms", "101y", "1e9d", "999999d"})
     EXPECT_FALSE(ParsePeriod(text)) << text;
   for (const char* text : {"1s", "1h30m", "30d", "1d1s"}) EXPECT_EQ(FormatPeriod(*ParsePeriod(text)), text);
-}
-
-TEST(Typed, Moments) {
-  const int64_t now = December(27, 16, 30);
-  const auto since = [now](const char* text) { return ParseSince(text, now).value_or(-1); };
-  for (const char* text : {"2h", "2 hours ago", "1h60m AGO", "14:30", "2:30 pm", "today 14:30", "2026-12-27 14:30",
-                           "2026-12-27T14:30:00", "27 Dec 2026 14:30"})
-    EXPECT_EQ(since(text), December(27, 14, 30)) << text;
-  EXPECT_EQ(since("an hour ago"), December(27, 15, 30));
-  EXPECT_EQ(since("yesterday"), December(26, 0, 0));
-  EXPECT_EQ(since("yesterday at 9am"), December(26, 9, 0));
-  EXPECT_EQ(since("2026-12-20"), December(20, 0, 0));
-  EXPECT_EQ(since("now"), now);
-  EXPECT_EQ(since("Friday"), December(25, 0, 0));
-  EXPECT_EQ(since("last sunday 9am"), December(20, 9, 0));
-  EXPECT_EQ(since("@1000000000"), kNs * kNs);
-  EXPECT_EQ(since("Sun Sep  9 01:46:40 UTC 2001"), kNs * kNs);
-  EXPECT_EQ(since("2026-12-27 14:30 XYZ"), -1);
-  EXPECT_EQ(since("2001-09-09T01:46:40.123456789Z"), kNs * kNs + 123'456'789);
-  EXPECT_EQ(since("2001-09-09T03:46:40.5+02:00"), kNs * kNs + kNs / 2);
-  EXPECT_EQ(since("2001-09-08T20:46:40-05:00"), kNs * kNs);
-  for (const char* text : {"", " ", ":", "ago", "2", "14.30", "-2h", "-1:30", "25:00", "2026-02-30", "2026-257-01",
-                           "03/04/2026", "9999-01-01", "1900-01-01", "100y", "soon", "Z"})
-    EXPECT_EQ(since(text), -1) << text;
 }
 
 TEST(Typed, Users) {

@@ -14,13 +14,12 @@
 #include "tools/cli/areas/typed.h"
 #include "tools/cli/files/interrupt.h"
 #include "tools/cli/flush_mounts.h"
+#include "tools/cli/times.h"
 
 namespace shoal::cli {
 
 AreaCommand::AreaCommand(const std::string& verb, const std::string& summary)
-    : command_(verb, summary), now_ns_(WallClock()) {
-  settings_.Declare(options());
-}
+    : command_(verb, summary), now_ns_(WallClock()) {}
 
 AreaCommand::~AreaCommand() { (void)End(); }
 
@@ -42,7 +41,7 @@ void AreaCommand::Declare(const std::string& name, const std::string& help, cons
 
 void AreaCommand::Moment(const std::string& name, std::optional<FileTime>* into, const std::string& help) {
   Declare(name, help, "TIME", [this, into](const std::string& text) -> Status {
-    TRY_ASSIGN(const int64_t ns, ParseSince(text, now_ns_));
+    TRY_ASSIGN(const int64_t ns, ParseTime(text, TimeUse::kPast, now_ns_));
     *into = FileTime(std::chrono::nanoseconds(ns));
     return {};
   });
@@ -64,8 +63,8 @@ std::optional<int> AreaCommand::Parse(const Arguments& arguments) {
     if (options().SourceOf(name) == "--" + name) cluster_flags_ += fmt::format(" --{} {}", name, Quoted(value));
   };
   repeat("config", options().config_path());
-  for (const std::string& address : settings_.meta) repeat("meta", address);
-  repeat("key", settings_.key);
+  for (const std::string& address : command_.settings().meta) repeat("meta", address);
+  repeat("key", command_.settings().key);
   return std::nullopt;
 }
 
@@ -79,18 +78,18 @@ std::optional<Failure> AreaCommand::CheckSince(std::optional<FileTime> since) co
 
 std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
   // Where no cluster is configured, shoal:/a is in that of the other path.
-  const bool configured = !settings_.meta.empty() || access(settings_.key.c_str(), R_OK) == 0;
+  const bool configured = !command_.settings().meta.empty() || access(command_.settings().key.c_str(), R_OK) == 0;
   std::vector<ClientSettings> named;
   for (const DeclaredPath& path : paths_) {
     if (!options().Given(path.name)) continue;
-    ClientSettings own = settings_;
+    ClientSettings own = command_.settings();
     own.known = std::make_shared<KnownCluster>();
     auto location = Locate(path.text, path.use, options(), own);
     if (!location) return std::unexpected(location.error());
     *path.into = std::move(*location);
     if (configured || path.into->names_cluster) named.push_back(own);
   }
-  if (named.empty()) named.push_back(settings_);
+  if (named.empty()) named.push_back(command_.settings());
   // If nobody answers now, that is said soon. Servers that go away later are waited for.
   for (const ClientSettings& one : named) {
     const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep");
@@ -108,7 +107,7 @@ std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
 std::optional<Failure> AreaCommand::Connect() {
   const auto settings = FindCluster();
   if (!settings) return settings.error();
-  settings_ = *settings;
+  command_.settings() = *settings;
   ConnectOptions how;
   how.config_file = options().config_path();
   for (const Address& address : settings->Addresses().value_or(std::vector<Address>()))
@@ -123,7 +122,7 @@ std::optional<Failure> AreaCommand::Connect() {
   // These read counters and records directly. The others recall leases or pause writers, which flushes every mount.
   const std::string& verb = command_.verb();
   if (verb.starts_with("quota") || verb.starts_with("trash"))
-    FlushMounts(command_, settings_, paths_.empty() ? "" : paths_.front().text);
+    FlushMounts(command_, command_.settings(), paths_.empty() ? "" : paths_.front().text);
   WatchInterrupts();
   WatchCalls([this](const Progress& done) {
     ShowProgress(done);
@@ -144,7 +143,7 @@ std::optional<int> AreaCommand::Start(const Arguments& arguments) {
 FsResult<AreaList> AreaCommand::AreasOver(const Location& location, bool exact) {
   const FsResult<FileInfo> info = location.path.empty() ? FileInfo() : fs_->Stat(location.path);
   if (!info) return std::unexpected(info.error());
-  ClientSettings patient = settings_;
+  ClientSettings patient = command_.settings();
   patient.patience = ConnectOptions().timeout;
   const auto cluster = Cluster::Connect(patient, command_.verb(), true);
   if (!cluster) return std::unexpected(FsError{EIO, cluster.error().code, cluster.error().message, false});

@@ -10,6 +10,7 @@
 #include "client/include/shoal/file_system.h"
 #include "tools/cli/areas/area_list.h"
 #include "tools/cli/areas/location.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/progress.h"
 
 namespace shoal::cli {
@@ -24,7 +25,7 @@ class AreaCommand {
   ~AreaCommand();
 
   Options& options() { return command_.options(); }
-  ClientSettings& settings() { return settings_; }
+  ClientSettings& settings() { return command_.settings(); }
   bool json() const { return command_.json(); }
 
   // An argument, or an option if `name` begins with "--". Connect fills it, if it is given.
@@ -87,8 +88,7 @@ class AreaCommand {
   void ShowProgress(const Progress& done);
   FsStatus End();
 
-  Command command_;
-  ClientSettings settings_;
+  ClusterCommand command_;
   std::deque<DeclaredPath> paths_;
   std::deque<DeclaredValue> values_;
   std::string cluster_flags_;  // as on the command line

@@ -103,6 +103,7 @@ int RunSnapshotDiff(const Arguments& arguments) {
       "A rename is a removal and an addition. What is below an added or removed directory is not listed.\n"
       "For example: shoal snapshot diff shoal:/projects monday tuesday");
   if (auto exit = run.Start(arguments)) return *exit;
+  const std::string whole = dir.path;
   const auto inside = LeaveSnapshot(run.fs(), dir);
   if (!inside) return run.Fail("compare", dir, inside.error());
   if (!inside->empty()) names.insert(names.begin(), *inside);
@@ -119,7 +120,8 @@ int RunSnapshotDiff(const Arguments& arguments) {
   names.resize(2);
   ChangeList changes;
   run.Doing("Comparing");
-  if (auto compared = run.fs().DiffSnapshots(dir.path, names[0], names[1], changes.Collector(run, dir, ChangeName));
+  if (auto compared = run.fs().DiffSnapshots(dir.path, inside->empty() ? names[0] : whole, names[1],
+                                             changes.Collector(run, dir, ChangeName));
       !compared)
     return run.Fail("compare", dir, compared.error(),
                     compared.error().number == ENOENT ? run.Suggest("snapshot list", dir) : "");
@@ -157,7 +159,8 @@ int RunRestore(const Arguments& arguments) {
   }
   ChangeList changes;
   run.Doing(dry_run ? "Comparing" : "Restoring");
-  const auto done = run.fs().Restore(path.path, from, dry_run, changes.Collector(run, path, RevertName));
+  const auto done =
+      run.fs().Restore(path.path, inside->empty() ? from : whole, dry_run, changes.Collector(run, path, RevertName));
   if (!done) return FailToRevert(run, "restore", path, done.error());
   return AnswerReverted(run, path, *done, dry_run, std::move(changes),
                         fmt::format("Nothing to restore: {} is as in snapshot {}.", path.Shown(), Quoted(from)));

@@ -19,18 +19,6 @@ constexpr std::string_view kSnapshotsPart = "/.snapshots/";
 
 size_t FindSnapshotsPart(const std::string& path, size_t from = 0) { return (path + "/").find(kSnapshotsPart, from); }
 
-// "/a//b/./c/" -> "/a/b/c". ".." stays: only the file system knows where it leads.
-std::string TidyPath(const std::string& path) {
-  std::string tidy;
-  for (size_t at = 0; at < path.size();) {
-    const size_t end = std::min(path.find('/', at), path.size());
-    const std::string name = path.substr(at, end - at);
-    if (!name.empty() && name != ".") tidy += "/" + name;
-    at = end + 1;
-  }
-  return tidy.empty() ? "/" : tidy;
-}
-
 Location InCluster(const Place& place, ClientSettings& settings) {
   Location location;
   location.names_cluster = !place.cluster.empty();
@@ -84,6 +72,17 @@ FsResult<bool> ListsSnapshotsName(FileSystem& fs, const std::string& path) {
 }
 
 }  // namespace
+
+std::string TidyPath(const std::string& path) {
+  std::string tidy;
+  for (size_t at = 0; at < path.size();) {
+    const size_t end = std::min(path.find('/', at), path.size());
+    const std::string name = path.substr(at, end - at);
+    if (!name.empty() && name != ".") tidy += "/" + name;
+    at = end + 1;
+  }
+  return tidy.empty() ? "/" : tidy;
+}
 
 std::string Location::Typed(const std::string& other) const {
   if (path.empty()) return prefix + other;

@@ -35,6 +35,9 @@ struct Location {
   std::string Shown() const;
 };
 
+// "/a//b/./c/" -> "/a/b/c". ".." stays: only the file system knows where it leads.
+std::string TidyPath(const std::string& path);
+
 // Understands shoal:/a/b, shoal://HOST/a/b, a local path under a mount, and /a/b if this machine has no /a. Fills
 // `settings` with what the path says of its cluster.
 std::expected<Location, Failure> Locate(const std::string& text, PathUse use, const Options& options,

@@ -3,53 +3,19 @@
 #include <fmt/format.h>
 #include <pwd.h>
 
-#include <algorithm>
-#include <cctype>
-#include <charconv>
-#include <ctime>
 #include <optional>
-#include <sstream>
 #include <utility>
 
 #include "common/base/limits.h"
 #include "common/daemon/config.h"
-#include "tools/cli/key/until.h"
+#include "tools/cli/words.h"
 
 namespace shoal::cli {
 namespace {
 
-constexpr const char* kDigits = "0123456789";
-constexpr int64_t kNsPerSecond = 1'000'000'000;
 constexpr std::chrono::days kLongestPeriod(36'500);
 
-std::unexpected<Error> Mistyped(const std::string& text, const std::string& why) {
-  return Fail(ErrorCode::kInvalidArgument, fmt::format("'{}' {}", text, why));
-}
-
-std::string Trimmed(const std::string& text) {
-  const size_t first = text.find_first_not_of(' ');
-  return first == text.npos ? "" : text.substr(first, text.find_last_not_of(' ') + 1 - first);
-}
-
-std::string Folded(const std::string& text) {
-  std::string lower = Trimmed(text);
-  for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  return lower;
-}
-
 bool IsUnlimited(const std::string& text) { return Folded(text) == "unlimited" || Folded(text) == "none"; }
-
-bool IsBareNumber(const std::string& text) {
-  return text.find_first_of(kDigits) != text.npos && text.find_first_not_of("0123456789. ") == text.npos;
-}
-
-template <typename T>
-std::optional<T> WholeNumber(std::string_view text) {
-  T number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
 
 // "1,000,000" -> "1000000". Separators that are not between groups of three stay.
 std::string WithoutGroups(std::string digits) {
@@ -67,65 +33,6 @@ std::optional<size_t> ZerosOf(const std::string& suffix) {
   }
   if (suffix.starts_with('e')) return WholeNumber<uint8_t>(suffix.substr(1));
   return std::nullopt;
-}
-
-// "an hour" -> "1 hour".
-std::string WithNumber(const std::string& text) {
-  for (const std::string_view one : {"a ", "an ", "one "}) {
-    if (Folded(text).starts_with(one)) return "1 " + Trimmed(text).substr(one.size());
-  }
-  return Trimmed(text);
-}
-
-// The nanoseconds in "14:30:05.25".
-int64_t FractionOf(const std::string& text) {
-  const size_t colon = text.find(':');
-  if (colon == text.npos || colon + 7 >= text.size() || text[colon + 3] != ':' || text[colon + 6] != '.') return 0;
-  std::string digits = text.substr(colon + 7);
-  digits = digits.substr(0, digits.find_first_not_of(kDigits));
-  digits.resize(9, '0');
-  return WholeNumber<int64_t>(digits).value_or(0);
-}
-
-// "Sun Dec 27 14:30:00 CET 2026", as date(1) prints it -> "Dec 27 2026 14:30:00 CET".
-std::string WithYearFirst(const std::string& text) {
-  std::istringstream words(text);
-  std::string weekday, month, day, time, zone, year, more;
-  if (!(words >> weekday >> month >> day >> time >> zone >> year) || words >> more || !time.contains(':') ||
-      !IsBareNumber(year))
-    return text;
-  return fmt::format("{} {} {} {} {}", month, day, year, time, zone);
-}
-
-// "friday 14:30" -> "2026-12-25 14:30": the last such day before today.
-std::string WithDateOfWeekday(const std::string& text, int64_t now_ns) {
-  const std::string rest = Trimmed(text).substr(Folded(text).starts_with("last ") ? 5 : 0);
-  std::tm named{}, day{};
-  const char* time = strptime(rest.c_str(), "%A", &named);
-  if (!time || (*time && *time != ' ')) return text;
-  const std::time_t now = now_ns / kNsPerSecond;
-  localtime_r(&now, &day);
-  day.tm_mday -= (day.tm_wday - named.tm_wday + 6) % 7 + 1;
-  timegm(&day);  // into the month before, if need be
-  return fmt::format("{}-{}-{}{}", day.tm_year + 1900, day.tm_mon + 1, day.tm_mday, time);
-}
-
-// Seconds since 1970.
-Result<int64_t> ParseTimeOnCalendar(const std::string& typed, int64_t now_ns) {
-  if (typed.starts_with('@')) {
-    if (const auto seconds = WholeNumber<int64_t>(typed.substr(1))) return *seconds;
-  }
-  const std::string text = WithDateOfWeekday(WithYearFirst(typed), now_ns);
-  Result<int64_t> seconds = ParseDateAndTime(text, now_ns);
-  if (!seconds && text.find_first_of(kDigits) != text.npos && (text.contains(':') || Folded(text).ends_with('m')))
-    seconds = ParseDateAndTime("today " + text, now_ns);
-  if (seconds || !text.contains(' ')) return seconds;
-  // Names of zones are ambiguous, so only this machine's counts.
-  const size_t blank = text.rfind(' ');
-  TRY_ASSIGN(const std::time_t local, ParseDateAndTime(text.substr(0, blank), now_ns));
-  std::tm there{};
-  if (localtime_r(&local, &there) && text.substr(blank + 1) == there.tm_zone) return local;
-  return seconds;
 }
 
 }  // namespace
@@ -186,23 +93,6 @@ std::string FormatPeriod(std::chrono::seconds period) {
     rest %= seconds;
   }
   return text.empty() ? "0s" : text;
-}
-
-Result<int64_t> ParseSince(const std::string& text, int64_t now_ns) {
-  const auto out_of_range = Mistyped(text, "is not between the years 1970 and 2262");
-  if (Folded(text) == "now") return now_ns;
-  std::string span = WithNumber(text);
-  if (Folded(span).ends_with(" ago")) span.resize(span.size() - 4);
-  if (const Result<Duration> ago = ParseDuration(span)) {
-    if (IsBareNumber(span)) return Mistyped(text, "needs a unit, as in 2h; or write a time, as in 14:30");
-    if (ago->count() > now_ns) return out_of_range;
-    return now_ns - ago->count();
-  }
-  if (span.starts_with('-') || span.starts_with('+')) return Mistyped(text, "has a sign: write 2h or '2 hours ago'");
-  const Result<int64_t> seconds = ParseTimeOnCalendar(text, now_ns);
-  if (!seconds) return Mistyped(text, "is not a time: write '2 hours ago', yesterday, 14:30 or '2026-12-27 14:30'");
-  if (*seconds < 0 || *seconds >= INT64_MAX / kNsPerSecond) return out_of_range;
-  return *seconds * kNsPerSecond + FractionOf(text);
 }
 
 Result<uint32_t> ParseUser(const std::string& text) {

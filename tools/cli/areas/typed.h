@@ -1,4 +1,4 @@
-// Limits, periods, past moments and users as people type them. Errors: kInvalidArgument, with a way to write it.
+// Limits, periods and users as people type them. Errors: kInvalidArgument, with a way to write it.
 #pragma once
 
 #include <chrono>
@@ -18,11 +18,6 @@ Result<uint64_t> ParseCountLimit(const std::string& text);
 Result<std::chrono::seconds> ParsePeriod(const std::string& text);
 // "1d12h30s": nothing is rounded away.
 std::string FormatPeriod(std::chrono::seconds period);
-
-// "2h", "2 hours ago", "yesterday", "friday", "14:30" (today), "2026-12-27 14:30", RFC 3339, the output of date(1),
-// "@SECONDS": nanoseconds since 1970, by this machine's time zone. A day means its start. A date may lie after
-// `now_ns`.
-Result<int64_t> ParseSince(const std::string& text, int64_t now_ns);
 
 // A name that this machine knows, or a number; "+1000" is always the number.
 Result<uint32_t> ParseUser(const std::string& text);

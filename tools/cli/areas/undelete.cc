@@ -37,12 +37,15 @@ int RunUndelete(const Arguments& arguments) {
                   "Brings a removed file or tree back from the trash, with its owners, attributes and links.");
   Location path, to;
   UndeleteOptions how;
+  TemporaryFiles temporary;
   run.Path("PATH", &path, "What was removed; or an existing directory, for what was last removed below it",
            {.follow = false});
   run.Path("--to", &to, "Give it this path instead of its old one", {.follow = false});
   run.Moment("since", &how.since,
              "All that was removed since then, as 2h, yesterday or 14:30 (default: the last removal)");
   run.Moment("before", &how.before, "Only what was removed before then");
+  run.options().Flag("all", &temporary.wanted,
+                     "Also the journals and lock files that programs had removed; a database may then lose data");
   run.options().Epilogue("Nothing is replaced.\nFor example: shoal undelete /mnt/shoal/home/ann/thesis");
   if (auto exit = run.Start(arguments)) return *exit;
   if (auto failure = run.CheckSince(how.since)) return run.Fail(*failure);
@@ -54,7 +57,7 @@ int RunUndelete(const Arguments& arguments) {
       return run.Fail("undelete to", to, above.error());
   }
   run.Doing("Bringing back");
-  const auto done = run.fs().Undelete(path.path, how);
+  const auto done = run.fs().Undelete(path.path, how, temporary);
   if (!done && done.error().number == ENOENT) return FailNotInTrash(run, path, done.error());
   if (!done) {
     return run.Fail("undelete", path, done.error(),
@@ -73,9 +76,16 @@ int RunUndelete(const Arguments& arguments) {
         fmt::format("Still in the trash: {} now in use by other files. To get one: shoal undelete PATH --to NEW_PATH\n",
                     Count(done->taken, "name"));
   }
-  if (done->earlier || done->taken) text += "To see them: " + run.Suggest("trash list", back);
-  nlohmann::ordered_json answer{
-      {"names", done->names}, {"bytes", done->bytes}, {"earlier", done->earlier}, {"taken", done->taken}};
+  if (temporary.left) {
+    text += fmt::format("Still in the trash: {} that programs had removed. To get one: shoal undelete PATH\n",
+                        Count(temporary.left, "temporary file"));
+  }
+  if (done->earlier || done->taken || temporary.left) text += "To see them: " + run.Suggest("trash list", back);
+  nlohmann::ordered_json answer{{"names", done->names},
+                                {"bytes", done->bytes},
+                                {"earlier", done->earlier},
+                                {"taken", done->taken},
+                                {"temporary", temporary.left}};
   PutName(answer, "to", back.typed);
   return run.Answer(path, answer, text);
 }

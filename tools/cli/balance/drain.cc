@@ -9,6 +9,7 @@
 #include "common/proto/servers.pb.h"
 #include "common/report/values.h"
 #include "tools/cli/balance/watch.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
@@ -27,12 +28,9 @@ pb::ChangeServerRequest ChangeOf(const std::string& target, bool drain) {
   return request;
 }
 
-std::expected<pb::ServerNotes, Failure> Change(const Command& command, const ClientSettings& settings,
-                                               const pb::ChangeServerRequest& request) {
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return std::unexpected(metaserver.error());
-  auto changed = (*metaserver)->Call<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request);
-  if (!changed) return std::unexpected(Failure::Of(changed.error(), "shoal servers"));
+std::expected<pb::ServerNotes, Failure> AskDrain(ClusterCommand& command, const pb::ChangeServerRequest& request) {
+  auto changed = command.Ask<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request, "shoal servers");
+  if (!changed) return std::unexpected(changed.error());
   return changed->servers_size() ? changed->servers(0) : pb::ServerNotes();
 }
 
@@ -85,19 +83,17 @@ class Emptying {
 }  // namespace
 
 int RunDrain(const Arguments& arguments) {
-  Command command("drain",
-                  "Moves all chunks off a server, or off one of its data directories, and places no new ones there.");
-  ClientSettings settings;
+  ClusterCommand command(
+      "drain", "Moves all chunks off a server, or off one of its data directories, and places no new ones there.");
   std::string target;
   bool wait = false;
-  settings.Declare(command.options());
   command.options().Argument("SERVER|DISK", &target, "A server's name or number, or SERVER:/data/dir", true);
   command.options().Flag("wait", &wait, "Show progress, and return when it is empty");
   command.options().Epilogue(
       "No file is short of copies at any time. To put the server or directory back into use, run 'shoal undrain'.");
   if (auto exit = command.Parse(arguments)) return *exit;
   pb::ChangeServerRequest request = ChangeOf(target, true);
-  auto server = Change(command, settings, request);
+  auto server = AskDrain(command, request);
   if (!server) return command.Fail(server.error());
   nlohmann::ordered_json json{{"server", server->name()}, {"disk", request.disk()}, {"draining", true}};
   if (!wait) {
@@ -108,7 +104,7 @@ int RunDrain(const Arguments& arguments) {
                     target, Quoted(target)));
   }
   Emptying last(*server, request.disk());
-  auto status = WatchBalance(command, settings, [&](const pb::RebalanceResponse& s) {
+  auto status = WatchBalance(command, command.settings(), [&](const pb::RebalanceResponse& s) {
     last.Take(s);
     return last.done || !last.over.empty() || StateIn(s) == BalancerState::kStopped ||
            (StateIn(s) == BalancerState::kStuck && s.settled());
@@ -133,14 +129,12 @@ int RunDrain(const Arguments& arguments) {
 }
 
 int RunUndrain(const Arguments& arguments) {
-  Command command("undrain", "Puts a server or data directory that was drained back into use.");
-  ClientSettings settings;
+  ClusterCommand command("undrain", "Puts a server or data directory that was drained back into use.");
   std::string target;
-  settings.Declare(command.options());
   command.options().Argument("SERVER|DISK", &target, "A server's name or number, or SERVER:/data/dir", true);
   if (auto exit = command.Parse(arguments)) return *exit;
   pb::ChangeServerRequest request = ChangeOf(target, false);
-  auto server = Change(command, settings, request);
+  auto server = AskDrain(command, request);
   if (!server) return command.Fail(server.error());
   return command.Answer({{"server", server->name()}, {"disk", request.disk()}, {"draining", false}},
                         target + " is in use again.");

@@ -8,16 +8,15 @@
 #include "common/report/balance.h"
 #include "common/report/table.h"
 #include "tools/cli/balance/watch.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
 
 // Asks and answers with how it stands then.
-int AskBalance(const Command& command, const ClientSettings& settings, const pb::RebalanceRequest& request) {
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return command.Fail(metaserver.error());
-  auto status = (*metaserver)->Call<pb::RebalanceResponse>(pb::REBALANCE, request, 600s);
-  if (!status) return command.Fail(status.error(), "shoal status");
+int AskBalance(ClusterCommand& command, const pb::RebalanceRequest& request) {
+  auto status = command.Ask<pb::RebalanceResponse>(pb::REBALANCE, request, "shoal status", 600s);
+  if (!status) return command.Fail(status.error());
   return command.Answer(BalanceJson(*status), BalanceText(*status));
 }
 
@@ -39,25 +38,21 @@ bool ParseWindow(const std::string& text, pb::RebalanceRequest* request) {
 }  // namespace
 
 int RunRebalanceStatus(const Arguments& arguments) {
-  Command command("rebalance status",
-                  "Shows how evenly the servers are filled, what is being moved and why, and what limits the rate.");
-  ClientSettings settings;
-  settings.Declare(command.options());
+  ClusterCommand command(
+      "rebalance status",
+      "Shows how evenly the servers are filled, what is being moved and why, and what limits the rate.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  return AskBalance(command, settings, {});
+  return AskBalance(command, {});
 }
 
 int RunRebalancePlan(const Arguments& arguments) {
-  Command command("rebalance plan",
-                  "Shows what rebalancing would move, and how full the servers would be afterwards. Nothing is moved.");
-  ClientSettings settings;
-  settings.Declare(command.options());
-  if (auto exit = command.Parse(arguments)) return *exit;
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return command.Fail(metaserver.error());
+  ClusterCommand command(
+      "rebalance plan",
+      "Shows what rebalancing would move, and how full the servers would be afterwards. Nothing is moved.");
+  if (auto exit = command.Start(arguments)) return *exit;
   pb::RebalanceRequest request;
   request.set_action(pb::RebalanceRequest::PLAN);
-  auto plan = (*metaserver)->Call<pb::RebalanceResponse>(pb::REBALANCE, request, 600s);
+  auto plan = command.metaserver().Call<pb::RebalanceResponse>(pb::REBALANCE, request, 600s);
   if (!plan) return command.Fail(plan.error(), "shoal rebalance status");
   std::string text =
       plan->left_chunks() == 0
@@ -73,12 +68,10 @@ int RunRebalancePlan(const Arguments& arguments) {
 }
 
 int RunRebalanceStart(const Arguments& arguments) {
-  Command command("rebalance start",
-                  "Starts rebalancing now, even outside its time window, or resumes it after a stop.");
-  ClientSettings settings;
+  ClusterCommand command("rebalance start",
+                         "Starts rebalancing now, even outside its time window, or resumes it after a stop.");
   Duration finish_by{0};
   bool wait = false;
-  settings.Declare(command.options());
   command.options().Time("finish-by", &finish_by, "Choose the rate so that it finishes within TIME");
   command.options().Flag("wait", &wait, "Show progress, and return when it is done");
   if (auto exit = command.Parse(arguments)) return *exit;
@@ -86,14 +79,10 @@ int RunRebalanceStart(const Arguments& arguments) {
   request.set_action(pb::RebalanceRequest::START);
   request.set_finish_by_seconds(
       static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(finish_by).count()));
-  if (!wait && finish_by == Duration{0}) return AskBalance(command, settings, request);
-  {
-    auto metaserver = MetaConnection::Connect(settings, command.verb());
-    if (!metaserver) return command.Fail(metaserver.error());
-    auto started = (*metaserver)->Call<pb::RebalanceResponse>(pb::REBALANCE, request);
-    if (!started) return command.Fail(started.error(), "shoal status");
-  }
-  auto status = WatchBalance(command, settings, [&](const pb::RebalanceResponse& s) {
+  if (!wait && finish_by == Duration{0}) return AskBalance(command, request);
+  auto started = command.Ask<pb::RebalanceResponse>(pb::REBALANCE, request, "shoal status");
+  if (!started) return command.Fail(started.error());
+  auto status = WatchBalance(command, command.settings(), [&](const pb::RebalanceResponse& s) {
     return s.settled() || StateIn(s) == BalancerState::kStopped || (!wait && StateIn(s) == BalancerState::kMoving);
   });
   if (!status) return command.Fail(Failure::Unreachable(status.error(), "shoal rebalance status"));
@@ -110,23 +99,19 @@ int RunRebalanceStart(const Arguments& arguments) {
 }
 
 int RunRebalanceStop(const Arguments& arguments) {
-  Command command(
+  ClusterCommand command(
       "rebalance stop",
       "Stops rebalancing and draining until 'shoal rebalance start'. Chunks that are being copied are finished.");
-  ClientSettings settings;
-  settings.Declare(command.options());
   if (auto exit = command.Parse(arguments)) return *exit;
   pb::RebalanceRequest request;
   request.set_action(pb::RebalanceRequest::STOP);
-  return AskBalance(command, settings, request);
+  return AskBalance(command, request);
 }
 
 int RunRebalanceSet(const Arguments& arguments) {
-  Command command("rebalance set", "Changes the settings of rebalancing. They survive a restart.");
-  ClientSettings settings;
+  ClusterCommand command("rebalance set", "Changes the settings of rebalancing. They survive a restart.");
   std::string threshold, window;
   uint64_t rate = 0;
-  settings.Declare(command.options());
   command.options().CommandLineOnly();
   command.options().Text("threshold", &threshold,
                          "How far a server's fill may be from the mean, in percentage points (default: 2)", "POINTS");
@@ -154,7 +139,7 @@ int RunRebalanceSet(const Arguments& arguments) {
   }
   if (threshold.empty() && rate == 0 && window.empty())
     return command.Fail(Failure::Usage("give --threshold, --rate or --window"));
-  return AskBalance(command, settings, request);
+  return AskBalance(command, request);
 }
 
 }  // namespace shoal::cli

@@ -13,8 +13,6 @@ namespace shoal::cli {
 namespace bench {
 namespace {
 
-constexpr int kExitInterrupted = 130;  // as shells say it of SIGINT
-
 nlohmann::ordered_json RowJson(const Measured& row, const Verdict& verdict) {
   const Evidence& evidence = row.evidence;
   auto uses = nlohmann::ordered_json::array();
@@ -97,7 +95,7 @@ int RunBench(const Arguments& arguments) {
   if (!Interrupted()) return command.Fail(bench::Explained(report.error()));
   Failure failure = Failure::Of({ErrorCode::kInterrupted, "interrupted; its files are removed"},
                                 plan.seconds > 2 ? "--seconds 2 is quicker" : "run it again");
-  failure.exit = bench::kExitInterrupted;
+  failure.exit = kExitInterrupted;
   return command.Fail(failure);
 }
 

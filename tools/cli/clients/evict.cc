@@ -5,6 +5,7 @@
 
 #include "common/report/values.h"
 #include "tools/cli/clients/clients.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
@@ -34,27 +35,23 @@ std::expected<ListedClient, Failure> FindClient(const std::vector<ListedClient>&
 }  // namespace
 
 int RunEvict(const Arguments& arguments) {
-  Command command("evict", "Ends a client's session, so that others get its locks and need not wait for it.");
-  ClientSettings settings;
+  ClusterCommand command("evict", "Ends a client's session, so that others get its locks and need not wait for it.");
   std::string wanted;
-  settings.Declare(command.options());
   command.options().Argument("CLIENT", &wanted,
                              "Its session, as 'shoal clients' shows it; or its host, if that has only one", true);
   command.options().Epilogue(
       "Its programs that held a lock get \"Input/output error\" until they open the file again, and what they wrote to it and "
       "was not yet stored is discarded. A client that still runs goes on with a new session; to keep it out, revoke its key.\n"
       "Exit status: 0 the session has ended, 1 there is no such client, 3 no metaserver answers.");
-  if (auto exit = command.Parse(arguments)) return *exit;
-  auto metaserver = MetaConnection::Connect(settings, "evict");
-  if (!metaserver) return command.Fail(metaserver.error());
-  const auto clients = ListClients(**metaserver);
-  if (!clients) return command.Fail(NotAnswered(clients.error(), settings));
+  if (auto exit = command.Start(arguments)) return *exit;
+  const auto clients = ListClients(command.metaserver());
+  if (!clients) return command.Fail(NotAnswered(clients.error(), command.settings()));
   const auto client = FindClient(*clients, wanted);
   if (!client) return command.Fail(client.error());
   pb::EvictRequest request;
   request.set_target(client->session());
-  const auto done = (*metaserver)->Call<pb::EvictResponse>(pb::EVICT, request);
-  if (!done) return command.Fail(NotAnswered(done.error(), settings));
+  const auto done = command.metaserver().Call<pb::EvictResponse>(pb::EVICT, request);
+  if (!done) return command.Fail(NotAnswered(done.error(), command.settings()));
 
   std::string text = fmt::format("Evicted session {:x} on {} ({}), which had {} and {}.\n", client->session(),
                                  Printable(client->host()), Printable(client->name()), Count(client->locks(), "lock"),

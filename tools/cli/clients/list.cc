@@ -5,6 +5,7 @@
 
 #include "common/report/values.h"
 #include "tools/cli/clients/clients.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 
@@ -51,16 +52,12 @@ Failure NotAnswered(const Error& error, const ClientSettings& settings) {
 }
 
 int RunClients(const Arguments& arguments) {
-  Command command("clients",
-                  "Lists the mounts and programs that use the cluster, with what they have open and locked.");
-  ClientSettings settings;
-  settings.Declare(command.options());
+  ClusterCommand command("clients",
+                         "Lists the mounts and programs that use the cluster, with what they have open and locked.");
   command.options().Epilogue("A client that is idle is heard of every 10 seconds.");
-  if (auto exit = command.Parse(arguments)) return *exit;
-  auto metaserver = MetaConnection::Connect(settings, "clients");
-  if (!metaserver) return command.Fail(metaserver.error());
-  const auto clients = ListClients(**metaserver);
-  if (!clients) return command.Fail(NotAnswered(clients.error(), settings));
+  if (auto exit = command.Start(arguments)) return *exit;
+  const auto clients = ListClients(command.metaserver());
+  if (!clients) return command.Fail(NotAnswered(clients.error(), command.settings()));
 
   nlohmann::ordered_json all = nlohmann::ordered_json::array();
   Table table({"session", "host", "address", "key", ">open files", ">locks", ">waits", ">last heard", "client"});

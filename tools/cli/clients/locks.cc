@@ -6,6 +6,7 @@
 
 #include "common/report/values.h"
 #include "tools/cli/clients/clients.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
@@ -80,27 +81,23 @@ class LockReport {
 }  // namespace
 
 int RunLocks(const Arguments& arguments) {
-  Command command("locks", "Lists the locks of fcntl and flock: who holds them, and who waits for them.");
-  ClientSettings settings;
+  ClusterCommand command("locks", "Lists the locks of fcntl and flock: who holds them, and who waits for them.");
   std::string path;
-  settings.Declare(command.options());
   command.options().Argument("PATH", &path, "Only locks on this file, or below this directory", false);
   command.options().Epilogue(
       "To free a lock, end its process on that host. If that can't be done: shoal evict SESSION");
   if (auto exit = command.Parse(arguments)) return *exit;
-  Result<Target> target = path.empty() ? Target() : ResolvePath(path, command.options(), settings);
-  if (!target) return command.Fail(BadPath(target.error()));
-  auto metaserver = MetaConnection::Connect(settings, "locks");
-  if (!metaserver) return command.Fail(metaserver.error());
-  const Result<InodeId> inode = path.empty() ? InodeId() : InodeOf(**metaserver, *target);
+  if (auto exit = path.empty() ? std::nullopt : command.Resolve(path)) return *exit;
+  if (auto exit = command.Connect()) return *exit;
+  const Result<InodeId> inode = path.empty() ? InodeId() : InodeOf(command.metaserver(), command.target());
   if (!inode) return command.Fail(BadPath({inode.error().code, path + ": " + inode.error().message}));
 
   pb::ListLocksRequest request;
   request.set_inode(inode->value);
   LockReport report(command.json());
   do {
-    const auto page = (*metaserver)->Call<LockPage>(pb::LIST_LOCKS, request);
-    if (!page) return command.Fail(NotAnswered(page.error(), settings));
+    const auto page = command.metaserver().Call<LockPage>(pb::LIST_LOCKS, request);
+    if (!page) return command.Fail(NotAnswered(page.error(), command.settings()));
     report.Add(*page);
     request.set_from_inode(page->from_inode());
     request.set_skip(page->skip());

@@ -43,7 +43,7 @@ int RunDevAddChunkserver(const Arguments& arguments) {
     return command.Fail(
         Failure::Usage(fmt::format("--capacity, for {}: {}", Count(disks, "disk"), enough.error().message)));
   }
-  auto lock = dev::DevLock::Take(dir);
+  auto lock = dev::LockCluster(dir);
   if (!lock) return command.Fail(lock.error());
   layout = dev::Layout::Load(dir);  // another add may have just ended
   if (!layout) return command.Fail(layout.error());

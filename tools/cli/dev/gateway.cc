@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
 
@@ -36,6 +37,18 @@ Status MakeAccount(const Layout& layout, const std::string& folder, const std::s
 Status CheckGatewayInstalled() {
   const std::string program = Program("shoal-s3");
   return access(program.c_str(), X_OK) == 0 ? Status() : Fail(ErrorCode::kNotFound, program + " is missing");
+}
+
+std::string HowToGetGateway() {
+  const std::filesystem::path build = std::filesystem::path(Program("shoal-s3")).parent_path().parent_path();
+  constexpr std::string_view kSources = "shoal_SOURCE_DIR:STATIC=";
+  std::ifstream cache(build / "CMakeCache.txt");
+  for (std::string line; std::getline(cache, line);) {
+    if (!line.starts_with(kSources)) continue;
+    return fmt::format("build it: {} {}", Quoted(line.substr(kSources.size()) + "/client/s3/build"),
+                       Quoted(build.string()));
+  }
+  return "install the package shoal-s3, or in the source tree run: client/s3/build build";
 }
 
 Status AddGateway(Layout& layout) {

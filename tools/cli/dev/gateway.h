@@ -15,6 +15,8 @@ struct S3Access {
 
 // kNotFound: shoal-s3 is not beside this program.
 Status CheckGatewayInstalled();
+// The next step then. For a program in a build directory, it ends in a command that works from any directory.
+std::string HowToGetGateway();
 // Gives the layout a gateway, and saves it.
 Status AddGateway(Layout& layout);
 // Makes the account the first time. Its keys are kept in DIR/etc, for the owner alone.

@@ -91,15 +91,9 @@ std::string ChunkserverConfig(const Layout& l, const Server& s) {
 }
 
 bool PortIsFree(uint16_t port) {
-  int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return false;
-  sockaddr_in address{};
-  address.sin_family = AF_INET;
-  address.sin_port = htons(port);
-  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  bool free = bind(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0;
-  close(fd);
-  return free;
+  const Descriptor probe(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const sockaddr_in at{.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+  return bind(probe.get(), reinterpret_cast<const sockaddr*>(&at), sizeof at) == 0;
 }
 
 }  // namespace
@@ -255,23 +249,17 @@ Result<uint16_t> FreePort(std::vector<uint16_t>& taken) {
   return Fail(ErrorCode::kBusy, "no port between 10000 and 32000 is free on 127.0.0.1");
 }
 
-Result<DevLock> DevLock::Take(const std::string& dir) {
+Result<Descriptor> LockCluster(const std::string& dir) {
   std::string path = dir + "/run/dev.lock";
-  int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
-  if (fd < 0) return Fail(ErrnoError(errno, "can't create " + path));
+  Descriptor lock(open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+  if (!lock) return Fail(ErrnoError(errno, "can't create " + path));
   auto deadline = std::chrono::steady_clock::now() + 60s;
-  while (flock(fd, LOCK_EX | LOCK_NB) != 0) {
-    if (std::chrono::steady_clock::now() > deadline) {
-      close(fd);
+  while (flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
+    if (std::chrono::steady_clock::now() > deadline)
       return Fail(ErrorCode::kBusy, "another 'shoal dev' command is working on " + dir);
-    }
     std::this_thread::sleep_for(50ms);
   }
-  return DevLock(fd);
-}
-
-DevLock::~DevLock() {
-  if (fd_ >= 0) close(fd_);
+  return lock;
 }
 
 }  // namespace shoal::cli::dev

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/base/result.h"
+#include "common/os/descriptor.h"
 #include "tools/cli/cluster.h"
 
 namespace shoal::cli::dev {
@@ -75,18 +76,8 @@ bool IsOurs(const std::string& entry);
 // A free port on loopback below those that outgoing connections take, not among `taken`; it is added to them.
 Result<uint16_t> FreePort(std::vector<uint16_t>& taken);
 
-// A lock on DIR/run/dev.lock: one command at a time changes a cluster. Owner: the command.
-class DevLock {
- public:
-  // Waits for another command to end, at most 60 s.
-  static Result<DevLock> Take(const std::string& dir);
-  DevLock(DevLock&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-  DevLock& operator=(DevLock&&) = delete;
-  ~DevLock();
-
- private:
-  explicit DevLock(int fd) : fd_(fd) {}
-  int fd_;
-};
+// Locks DIR/run/dev.lock until the descriptor is closed: one command at a time changes a cluster. Waits for another
+// command to end, at most 60 s.
+Result<Descriptor> LockCluster(const std::string& dir);
 
 }  // namespace shoal::cli::dev

@@ -21,7 +21,7 @@
 
 #include "common/daemon/daemon.h"
 #include "common/os/descriptor.h"
-#include "fuse/mount_table.h"
+#include "fuse/mounting/mount_table.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/server/founding.h"
 #include "metaserver/standby/member_file.h"

@@ -191,7 +191,7 @@ int Start(const Command& command, const Wanted& wanted, const Options& options) 
   std::error_code error;
   std::filesystem::create_directories(wanted.dir + "/run", error);
   if (error) return command.Fail(Failure::Of(ErrnoError(error.value(), "can't create " + wanted.dir)));
-  auto lock = DevLock::Take(wanted.dir);
+  auto lock = LockCluster(wanted.dir);
   if (!lock) return command.Fail(lock.error());
   auto layout = FindOrMake(wanted, options);
   if (!layout) return command.Fail(layout.error());
@@ -245,8 +245,7 @@ int RunDevStart(const Arguments& arguments) {
     return command.Fail(Failure::Usage("--capacity: " + enough.error().message, "shoal dev start --help"));
   }
   if (const Status there = wanted.s3 ? dev::CheckGatewayInstalled() : Status(); !there)
-    return command.Fail(there.error(),
-                        "install the package shoal-s3, or in the source tree run: client/s3/build build");
+    return command.Fail(there.error(), dev::HowToGetGateway());
   wanted.dir = AbsolutePath(wanted.dir);
   return dev::Start(command, wanted, options);
 }

@@ -58,7 +58,7 @@ int RunDevStop(const Arguments& arguments) {
   dir = AbsolutePath(dir);
   auto layout = dev::Layout::Load(dir);
   if (!layout) return command.Fail(layout.error(), "name the directory of the cluster: shoal dev stop --dir DIR");
-  auto lock = dev::DevLock::Take(dir);
+  auto lock = dev::LockCluster(dir);
   if (!lock) return command.Fail(lock.error());
   auto stopped = dev::StopAll(*layout, force);
   if (!stopped) {

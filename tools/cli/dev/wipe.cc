@@ -58,7 +58,7 @@ int RunDevWipe(const Arguments& arguments) {
   }
   std::error_code error;
   if (!layout) fs::create_directory(dir + "/run", error);  // it may be gone already
-  auto lock = dev::DevLock::Take(dir);
+  auto lock = dev::LockCluster(dir);
   if (!lock) return command.Fail(lock.error());
   // One that was interrupted had stopped everything before it began.
   auto stopped = layout ? dev::StopAll(*layout, force) : dev::Stopped();

@@ -11,18 +11,20 @@
 #include <filesystem>
 #include <random>
 
+#include "client/trees/copier.h"
+#include "client/trees/data_copy.h"
 #include "common/daemon/server_main.h"
 #include "tools/cli/files/commands.h"
-#include "tools/cli/files/copier.h"
+#include "tools/cli/files/cp_report.h"
 #include "tools/cli/files/cp_sources.h"
-#include "tools/cli/files/data_copy.h"
 #include "tools/cli/files/interrupt.h"
 #include "tools/cli/files/stream.h"
 
 namespace shoal::cli {
 namespace {
 
-constexpr int kExitInterrupted = 130;  // as shells say it of SIGINT
+using trees::CopyMark;
+using trees::DataCopy;
 
 // `one`: there is only one source. `mark`: the name of the mark that an interrupted run has left.
 Result<Destination> FindDestination(const Named& target, bool one, const std::string& mark) {
@@ -84,7 +86,7 @@ bool TakesLong(const std::vector<Named>& sources, const CopyOptions& options) {
 }
 
 int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& target, const CopyOptions& options,
-         FileTree* local) {
+         bool verbose, FileTree* local) {
   const auto start = std::chrono::steady_clock::now();
   const bool from_input = sources.empty();
   std::string what = Describe(sources, target, local);
@@ -109,15 +111,19 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
   }
   WatchInterrupts();
   FileTree* from = from_input ? local : sources.front().tree;
-  Copier copier(run, *from, *target.tree, options, mark);
-  if (from_input) copier.CopyStream(*OpenStandardInput(), Node{TreePath("-"), {}, 0}, {to->directory, to->name});
+  CpReport report(run, verbose);
+  Copier copier(report, *from, *target.tree, options, mark, InterruptFlag());
+  std::jthread progress = report.ShowProgress(copier);
+  if (from_input)
+    copier.CopyStream(*OpenStandardInput(), Node{TreePath("-"), {}, 0}, {to->directory, to->name}, 0666 & ~Umask());
   CopySources(run, copier, sources, *target.tree, *to, options);
   const bool finished = copier.Finish();
+  progress = {};
   if (finished) mark.Remove();
   const double seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
-  const int exit = run.End({{"files", copier.files()},
-                            {"bytes", copier.bytes()},
-                            {"files_already_copied", copier.there_before()},
+  const int exit = run.End({{"files", copier.progress().files},
+                            {"bytes", copier.progress().bytes},
+                            {"files_already_copied", copier.progress().files_before},
                             {"finished", finished},
                             {"took_seconds", seconds}});
   if (finished) return exit;
@@ -131,15 +137,15 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
 int RunCp(const Arguments& arguments) {
   FileCommand run("cp", "Copies files between this machine and a cluster, or within it, without a mount.");
   CopyOptions options;
-  bool archive = false, preserve = false, force = false, unverified = false;
+  bool archive = false, preserve = false, force = false, unverified = false, verbose = false;
   std::vector<std::string> paths;
   run.options().Flag("r,recursive", &options.recursive, "Directories with all that is in them; also -R, -a");
   run.options().Flag("a,archive", &archive, "The same");
   run.options().Flag("n,no-clobber", &options.keep, "Replace no file");
-  run.options().Flag("v,verbose", &options.verbose, "Say what is copied");
+  run.options().Flag("v,verbose", &verbose, "Say what is copied");
   run.options().Number("j,jobs", &options.jobs, "Copy so many files at the same time", 1, 256);
   run.options().Flag("no-verify", &unverified, "Do not read the copies again to compare them with the originals");
-  run.options().Flag("p,preserve", &preserve, "Keep modes, times, links and (for root) owners, as always");
+  run.options().Flag("p,preserve", &preserve, "Keep modes, times, links, groups and (for root) owners, as always");
   run.options().Flag("f,force", &force, "Replace files, as always but for --no-clobber");
   run.options().Arguments(
       "PATH", &paths, "What to copy, and last the target: shoal:/a/b, a local path, or - for standard input or output",
@@ -180,7 +186,7 @@ int RunCp(const Arguments& arguments) {
     const bool descriptor = last == "/dev/stdout" || last == "/dev/fd/1" || last == "/proc/self/fd/1";
     if (descriptor) return CopyOut(run, *sources, "-");  // a new file of its name would not be the shell's
   }
-  return Copy(run, *sources, *target, options, local->tree);
+  return Copy(run, *sources, *target, options, verbose, local->tree);
 }
 
 }  // namespace shoal::cli

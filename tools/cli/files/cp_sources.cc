@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "tools/cli/files/same_file.h"
+#include "client/trees/same_file.h"
 
 namespace shoal::cli {
 namespace {
@@ -76,7 +76,7 @@ void SourceCopier::Begin(const Named& source, Node node) {
   } else {
     Result<std::unique_ptr<OpenFile>> stream = source.tree->Open(node);
     if (!stream) return run_.Complain("cannot open", source.Shown(), stream.error());
-    begun = copier_.CopyStream(**stream, node, target);
+    begun = copier_.CopyStream(**stream, node, target, 0666 & ~Umask());
   }
   if (begun && !node.IsDirectory()) files_.emplace(target.name, source.path);
 }

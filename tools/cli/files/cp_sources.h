@@ -5,9 +5,13 @@
 #include <string>
 #include <vector>
 
-#include "tools/cli/files/copier.h"
+#include "client/trees/copier.h"
+#include "tools/cli/files/file_command.h"
 
 namespace shoal::cli {
+
+using trees::Copier;
+using trees::CopyOptions;
 
 // Where the copies go. A plain value.
 struct Destination {

@@ -6,12 +6,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <clocale>
 #include <cstring>
 
 #include "common/report/values.h"
-#include "tools/cli/files/remote_tree.h"
+#include "tools/cli/files/connect_tree.h"
+#include "tools/cli/words.h"
 
 namespace shoal::cli {
 namespace {
@@ -23,16 +23,6 @@ bool IsLetters(const std::string& argument) {
 
 }  // namespace
 
-std::string Why(const Error& error) {
-  if (IsAboutPath(error)) {
-    const std::string usual = std::strerror(ErrorErrno(error.code));
-    // The client's key is, or the whole cluster.
-    const bool told = error.code == ErrorCode::kReadOnly && !error.message.empty() && error.message != usual;
-    return told ? fmt::format("{} ({})", usual, error.message) : usual;
-  }
-  return error.message.empty() ? std::string(ErrorName(error.code)) : error.message;
-}
-
 std::string WhyInFull(const Error& error) {
   const std::string why = Why(error);
   return error.message.empty() || why.contains(error.message) ? why : fmt::format("{} ({})", why, error.message);
@@ -41,7 +31,6 @@ std::string WhyInFull(const Error& error) {
 FileCommand::FileCommand(const std::string& verb, const std::string& summary)
     : command_(verb, summary), at_terminal_(isatty(STDOUT_FILENO) == 1) {
   std::setlocale(LC_CTYPE, "C.UTF-8");  // a question mark stands for a character, not for a byte
-  settings_.Declare(command_.options());
 }
 
 // ---- paths ----
@@ -61,7 +50,7 @@ std::expected<Named, Failure> FileCommand::Resolve(const std::string& path, bool
   }
   std::shared_ptr<FileTree>& tree = clusters_[place->cluster];
   if (!tree) {
-    auto connected = RemoteTree::Connect(settings_, place->cluster, command_.verb());
+    auto connected = ConnectTree(command_.settings(), place->cluster, command_.verb());
     if (!connected) return std::unexpected(connected.error());
     for (const auto& [name, known] : clusters_) {
       if (known && known->Id() == (*connected)->Id()) tree = known;
@@ -176,9 +165,7 @@ Arguments WithSmallR(const Arguments& arguments) {
 }
 
 Result<uint64_t> ParseCount(const std::string& option, const std::string& text) {
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error == std::errc() && end == text.data() + text.size()) return number;
+  if (const auto number = WholeNumber<uint64_t>(text)) return *number;
   return Fail(ErrorCode::kInvalidArgument, fmt::format("{}: '{}' is not a number", option, text));
 }
 

@@ -11,16 +11,14 @@
 #include <string_view>
 #include <vector>
 
-#include "tools/cli/cluster.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/files/place.h"
 #include "tools/cli/files/tree.h"
 #include "tools/cli/progress.h"
 
 namespace shoal::cli {
 
-// The reason as the coreutils say it: "No such file or directory".
-std::string Why(const Error& error);
-// The same, followed by the error's own message if that says more.
+// Why, followed by the error's own message if that says more.
 std::string WhyInFull(const Error& error);
 
 // "shoal:/a/b", as it stands in a tree. A plain value.
@@ -55,7 +53,6 @@ class FileCommand {
   void Complain(const std::string& what, const std::string& path, const Error& error);
   // Any thread: something that is no error.
   void Warn(const std::string& message);
-  bool has_complained() const { return !errors_.empty(); }
 
   // Any thread: a line on standard output, or a part that ends otherwise: as it is, or printable at a terminal.
   void Print(std::string_view name, char end = '\n');
@@ -67,8 +64,7 @@ class FileCommand {
   int End(nlohmann::ordered_json answer, int failed = kExitNo);
 
  private:
-  Command command_;
-  ClientSettings settings_;
+  ClusterCommand command_;
   std::unique_ptr<FileTree> local_;
   std::map<std::string, std::shared_ptr<FileTree>> clusters_;  // by HOST[:PORT]; one may have several
   const bool at_terminal_;

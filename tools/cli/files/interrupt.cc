@@ -23,5 +23,6 @@ void WatchInterrupts() {
 }
 
 bool Interrupted() { return interrupted; }
+const std::atomic<bool>& InterruptFlag() { return interrupted; }
 
 }  // namespace shoal::cli

@@ -12,10 +12,11 @@
 #include <cstring>
 #include <filesystem>
 
-#include "client/api/copied.h"
+#include "client/trees/copied.h"
 #include "common/base/limits.h"
 #include "common/os/host_name.h"
 #include "fuse/ioctl.h"
+#include "tools/cli/cluster.h"
 #include "tools/cli/files/interrupt.h"
 #include "tools/cli/files/tree.h"
 
@@ -151,6 +152,7 @@ class LocalFile : public OpenFile {
 class LocalTree : public FileTree {
  public:
   std::string Epoch(bool) override { return MachineId(); }  // another one after each start
+  const client::Cred& Caller() const override { return caller_; }
   std::string ClusterOf(const Node& node) const override { return MountedCluster(node); }
 
   Result<Node> Find(const std::string& path, bool follow) override { return Look(TreePath(path), follow); }
@@ -244,18 +246,14 @@ class LocalTree : public FileTree {
     return Done(unlinkat(AT_FDCWD, Join(directory, name).c_str(), is_directory ? AT_REMOVEDIR : 0));
   }
 
-  // Some file systems keep no owners (FAT) or let nobody change them (NFS with root_squash): EPERM.
   Status SetAttr(const Node& node, const client::AttrChange& change) override {
     const std::string text = node.path.Text();
     const char* path = text.c_str();
     constexpr uint32_t kSame = ~0u;
-    uint32_t lost = 0;
-    if ((change.uid || change.gid) && lchown(path, change.uid.value_or(kSame), change.gid.value_or(kSame)) != 0) {
-      if (errno != EPERM) return Fail(LastError());
-      lost = S_ISUID | S_ISGID;  // they would be those of another owner
-    }
-    if (change.mode && !node.IsLink() && chmod(path, *change.mode & ~lost) != 0 && errno != EPERM)
+    if ((change.uid || change.gid) && lchown(path, change.uid.value_or(kSame), change.gid.value_or(kSame)) != 0)
       return Fail(LastError());
+    if (change.mode && !node.IsLink() && chmod(path, *change.mode) != 0 && errno != EPERM)
+      return Fail(LastError());  // FAT
     const timespec times[2] = {ToTimespec(change.atime_ns), ToTimespec(change.mtime_ns)};
     return Done(utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW));
   }
@@ -264,26 +262,35 @@ class LocalTree : public FileTree {
     Xattrs all;
     const std::string text = node.path.Text();
     const char* path = text.c_str();
-    std::string names, value(kMaxXattrValue, '\0');
     const ssize_t size = llistxattr(path, nullptr, 0);
     if (size <= 0) return all;
+    std::string names, value(kMaxXattrValue, '\0');
     names.resize(kMaxXattrList);
     names.resize(static_cast<size_t>(std::max<ssize_t>(0, llistxattr(path, names.data(), names.size()))));
     for (size_t at = 0; at < names.size();) {
       const std::string name = names.c_str() + at;
       at += name.size() + 1;
-      if (!client::IsCopiedXattr(name)) continue;
+      // Others of that namespace, such as NFS's ACLs, mean nothing in another file system.
+      if (name.starts_with("system.") && !name.starts_with("system.posix_acl_")) continue;
       const ssize_t length = lgetxattr(path, name.c_str(), value.data(), value.size());
       if (length < 0 && errno == ENODATA) continue;  // removed meanwhile
       if (length < 0) return Fail(LastError());
       all.emplace_back(name, value.substr(0, static_cast<size_t>(length)));
     }
+    std::ranges::sort(all);
     return all;
   }
 
   Status SetXattr(const Node& node, const std::string& name, const std::string& value) override {
     return Done(lsetxattr(node.path.Text().c_str(), name.c_str(), value.data(), value.size(), 0));
   }
+
+  Status RemoveXattr(const Node& node, const std::string& name) override {
+    return Done(lremovexattr(node.path.Text().c_str(), name.c_str()));
+  }
+
+ private:
+  const client::Cred caller_ = Cluster::Self();
 };
 
 }  // namespace

@@ -2,18 +2,16 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
+#include "tools/cli/words.h"
 
 namespace shoal::cli {
 namespace {
 
 Result<uint32_t> ParseMode(const std::string& text) {
-  uint32_t mode = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), mode, 8);
-  if (error == std::errc() && end == text.data() + text.size() && mode <= 07777) return mode;
+  if (const auto mode = WholeNumber<uint32_t>(text, 8); mode && *mode <= 07777) return *mode;
   return Fail(ErrorCode::kInvalidArgument, fmt::format("--mode: '{}' is not an octal mode such as 0750", text));
 }
 

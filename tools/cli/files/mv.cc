@@ -4,10 +4,10 @@
 #include <set>
 
 #include "client/include/shoal/file_system.h"
+#include "client/trees/same_file.h"
 #include "common/report/values.h"
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
-#include "tools/cli/files/same_file.h"
 
 namespace shoal::cli {
 namespace {

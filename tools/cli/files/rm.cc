@@ -3,9 +3,9 @@
 
 #include <atomic>
 
+#include "client/trees/pool.h"
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
-#include "tools/cli/files/pool.h"
 #include "tools/cli/files/walk_tree.h"
 
 namespace shoal::cli {
@@ -46,7 +46,7 @@ class Remover : public TreeVisitor {
   FileCommand& run_;
   const RmOptions options_;
   std::atomic<uint64_t> removed_{0};
-  Pool pool_;
+  trees::Pool pool_;
 };
 
 void Remover::RemoveOne(FileTree& tree, const Node& above, const Node& node) {

@@ -6,9 +6,9 @@
 #include <cerrno>
 #include <cstring>
 
+#include "client/trees/same_file.h"
 #include "common/base/limits.h"
 #include "tools/cli/files/file_command.h"
-#include "tools/cli/files/same_file.h"
 
 namespace shoal::cli {
 

@@ -13,9 +13,9 @@
 #include "common/os/host_name.h"
 #include "common/proto/keys.pb.h"
 #include "common/rpc/client_key.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/key/file.h"
 #include "tools/cli/key/rights.h"
-#include "tools/cli/meta/connection.h"
 #include "tools/cli/progress.h"
 
 namespace shoal::cli {
@@ -50,27 +50,20 @@ struct Dropped {
 std::string ClientsWith(const std::string& key) { return "clients with the key " + key; }
 
 // What add, use and drop share. Lives as long as the command.
-struct Change {
-  Command command;
-  ClientSettings settings;
+struct KeyChange {
+  ClusterCommand command;
   ClusterKey key;
-  std::unique_ptr<MetaConnection> metaserver;
 
-  Change(const std::string& verb, const std::string& summary) : command(verb, summary) {
-    settings.Declare(command.options());
-  }
+  KeyChange(const std::string& verb, const std::string& summary) : command(verb, summary) {}
   std::optional<int> Begin(const Arguments& arguments) {
     if (auto exit = command.Parse(arguments)) return exit;
-    auto loaded = settings.LoadClusterKey();
+    auto loaded = command.settings().LoadClusterKey();
     if (!loaded) return command.Fail(loaded.error());
     key = std::move(*loaded);
-    auto connected = MetaConnection::Connect(settings, command.verb());
-    if (!connected) return command.Fail(connected.error());
-    metaserver = std::move(*connected);
-    return std::nullopt;
+    return command.Connect();
   }
   Result<pb::ListKeysResponse> List() {
-    return metaserver->Call<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
+    return command.metaserver().Call<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
   }
   // Those for whom that is not so, by name; fills `dropped`, too. Those of this machine get a while for it: of others
   // the files may not have been changed yet. Commands come and go.
@@ -137,7 +130,8 @@ std::vector<std::string> MadeFrom(const ClusterKey::Secret& secret, const pb::Li
 }  // namespace
 
 int RunKeyAdd(const Arguments& arguments) {
-  Change change("key add", "Begins to change the cluster's key: adds a new one to the key file, beside the old one.");
+  KeyChange change("key add",
+                   "Begins to change the cluster's key: adds a new one to the key file, beside the old one.");
   if (auto exit = change.Begin(arguments)) return *exit;
   ClusterKey& key = change.key;
   if (key.last)
@@ -152,7 +146,7 @@ int RunKeyAdd(const Arguments& arguments) {
 }
 
 int RunKeyUse(const Arguments& arguments) {
-  Change change("key use", "Goes on to change the cluster's key: uses the one that 'shoal key add' has added.");
+  KeyChange change("key use", "Goes on to change the cluster's key: uses the one that 'shoal key add' has added.");
   if (auto exit = change.Begin(arguments)) return *exit;
   ClusterKey& key = change.key;
   if (!key.next && !key.last)
@@ -171,7 +165,7 @@ int RunKeyUse(const Arguments& arguments) {
 }
 
 int RunKeyDrop(const Arguments& arguments) {
-  Change change("key drop", "Ends a change of the cluster's key: the old one counts no more.");
+  KeyChange change("key drop", "Ends a change of the cluster's key: the old one counts no more.");
   bool force = false;
   change.command.options().Flag("force", &force, "Also if somebody is locked out by that");
   if (auto exit = change.Begin(arguments)) return *exit;

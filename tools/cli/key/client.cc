@@ -11,9 +11,9 @@
 #include "common/report/values.h"
 #include "common/rpc/client_key.h"
 #include "tools/cli/clients/clients.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/key/rights.h"
-#include "tools/cli/key/until.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/times.h"
 
 namespace shoal::cli {
 namespace {
@@ -43,7 +43,7 @@ Status Fill(const Options& options, const std::string& squash, const std::string
     TRY(ParseSquash(squash, rights));
   }
   if (!options.Given("until")) return {};
-  auto end = ParseUntil(until, WallClock());
+  auto end = ParseTime(until, TimeUse::kExpiry, WallClock());
   if (!end) return ::shoal::Fail(end.error().code, "--until " + end.error().message);
   rights->set_until_ns(*end);
   return {};
@@ -67,11 +67,10 @@ std::expected<InodeId, Failure> FindRoot(MetaConnection& metaserver, const Targe
 }  // namespace
 
 int RunKeyClient(const Arguments& arguments) {
-  Command command("key client", "Makes a key for a client that may do less than those who have the cluster's key.");
-  ClientSettings settings;
+  ClusterCommand command("key client",
+                         "Makes a key for a client that may do less than those who have the cluster's key.");
   std::string name, squash, until, root;
   bool read_only = false, renew = false, manage = false;
-  settings.Declare(command.options());
   command.options().Argument("NAME", &name, "What the key is called in lists and logs: laptop", true);
   command.options().Flag("read-only", &read_only, "The client can't change anything");
   command.options().Text("root", &root,
@@ -103,29 +102,28 @@ int RunKeyClient(const Arguments& arguments) {
   if (root.starts_with('/')) root = "shoal:" + root.substr(std::min(root.find_first_not_of('/'), root.size()) - 1);
   if (confined && !root.starts_with("shoal:"))
     return command.Fail(Failure::Usage("--root '" + Printable(root) + "': write the whole path, as in /teams/blue"));
-  const Result<Target> target = confined ? ResolvePath(root, command.options(), settings) : Result<Target>();
+  const Result<Target> target = confined ? ResolvePath(root, command.options(), command.settings()) : Result<Target>();
   if (!target) return command.Fail(Failure::Usage("--root " + target.error().message));
   if (Status filled = Fill(command.options(), squash, until, &rights); !filled)
     return command.Fail(Failure::Usage(filled.error().message));
-  auto cluster = settings.LoadClusterKey();
+  auto cluster = command.settings().LoadClusterKey();
   if (!cluster) return command.Fail(cluster.error());
-  auto metaserver = MetaConnection::Connect(settings, "key client");
-  if (!metaserver) return command.Fail(metaserver.error());
+  if (auto exit = command.Connect()) return *exit;
   if (confined) {
-    const auto found = FindRoot(**metaserver, *target);
+    const auto found = FindRoot(command.metaserver(), *target);
     if (!found) return command.Fail(found.error());
     rights.set_root(found->value);
   }
   request.set_renew(renew);
   request.set_cluster_key(KeyId(cluster->bytes));
-  auto added = (*metaserver)->Call<pb::AddClientKeyResponse>(pb::ADD_CLIENT_KEY, request);
+  auto added = command.metaserver().Call<pb::AddClientKeyResponse>(pb::ADD_CLIENT_KEY, request);
   if (!added) return command.Fail(added.error(), added.error().code == ErrorCode::kExists ? "shoal key list" : "");
   const pb::ClientRights& given = added->rights();
   const std::string expires = given.until_ns() ? FormatTime(given.until_ns()) : "";
   ClusterKey key = MakeClientKey(*cluster, given);
   key.about.emplace_back("rights", RightsText(given, added->root_path()));
   if (!expires.empty()) key.about.emplace_back("until", expires);
-  if (auto addresses = settings.Addresses(); key.meta.empty() && addresses) key.meta = *addresses;
+  if (auto addresses = command.settings().Addresses(); key.meta.empty() && addresses) key.meta = *addresses;
   HideOutput();
   if (!command.json()) fmt::print(stderr, "{}", Notes(given, added->root_path()));
   return command.Answer({{"name", name},

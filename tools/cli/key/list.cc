@@ -11,8 +11,8 @@
 #include "common/report/table.h"
 #include "common/report/values.h"
 #include "common/rpc/client_key.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/key/rights.h"
-#include "tools/cli/meta/connection.h"
 
 namespace shoal::cli {
 namespace {
@@ -34,13 +34,9 @@ nlohmann::ordered_json TimeOrNull(int64_t ns) {
 }  // namespace
 
 int RunKeyList(const Arguments& arguments) {
-  Command command("key list", "Lists the client keys, with what they allow, and when they were used last.");
-  ClientSettings settings;
-  settings.Declare(command.options());
+  ClusterCommand command("key list", "Lists the client keys, with what they allow, and when they were used last.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  auto metaserver = MetaConnection::Connect(settings, "key list");
-  if (!metaserver) return command.Fail(metaserver.error());
-  auto listed = (*metaserver)->Call<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
+  auto listed = command.Ask<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
   if (!listed) return command.Fail(listed.error());
   std::ranges::sort(*listed->mutable_clients(), {}, [](const pb::ListKeysResponse::Client& client) {
     return std::pair(client.key().rights().name(), -client.key().made_ns());  // the newest of a name first
@@ -79,18 +75,14 @@ int RunKeyList(const Arguments& arguments) {
 }
 
 int RunKeyRevoke(const Arguments& arguments) {
-  Command command("key revoke", "Takes a client key back: within seconds nothing can be done with it any more.");
-  ClientSettings settings;
+  ClusterCommand command("key revoke", "Takes a client key back: within seconds nothing can be done with it any more.");
   std::string name;
-  settings.Declare(command.options());
   command.options().Argument("NAME", &name, "As 'shoal key list' shows it", true);
   if (auto exit = command.Parse(arguments)) return *exit;
-  auto metaserver = MetaConnection::Connect(settings, "key revoke");
-  if (!metaserver) return command.Fail(metaserver.error());
   pb::RevokeClientKeyRequest request;
   request.set_name(name);
-  auto revoked = (*metaserver)->Call<pb::RevokeClientKeyResponse>(pb::REVOKE_CLIENT_KEY, request);
-  if (!revoked) return command.Fail(revoked.error(), "shoal key list");
+  auto revoked = command.Ask<pb::RevokeClientKeyResponse>(pb::REVOKE_CLIENT_KEY, request, "shoal key list");
+  if (!revoked) return command.Fail(revoked.error());
   const std::string users =
       revoked->sessions() ? fmt::format(" {} used it.", Count(revoked->sessions(), "client")) : std::string();
   return command.Answer({{"name", name}, {"clients", revoked->sessions()}},

@@ -4,21 +4,19 @@
 #include <grp.h>
 #include <pwd.h>
 
-#include <charconv>
 #include <optional>
 #include <vector>
 
 #include "common/base/printable.h"
+#include "tools/cli/words.h"
 
 namespace shoal::cli {
 namespace {
 
 // "1000", and "+1000", which is never a name. The highest number means "no change" to chown(2).
 std::optional<uint32_t> IdOf(const std::string& text) {
-  uint32_t number = 0;
-  const auto [end, error] = std::from_chars(text.data() + text.starts_with('+'), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size() || number == UINT32_MAX) return std::nullopt;
-  return number;
+  const auto number = WholeNumber<uint32_t>(text.substr(text.starts_with('+') ? 1 : 0));
+  return number == UINT32_MAX ? std::nullopt : number;
 }
 
 std::unexpected<Error> BadSquash(const std::string& text, const std::string& why) {

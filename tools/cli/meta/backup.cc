@@ -9,7 +9,7 @@
 #include "common/report/values.h"
 #include "metaserver/backup/write.h"
 #include "metaserver/db/state_db.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/meta/owner.h"
 #include "tools/cli/progress.h"
 
@@ -17,9 +17,9 @@ namespace shoal::cli {
 namespace {
 
 // Shows how far it is.
-class Progress {
+class BackupProgress {
  public:
-  explicit Progress(uint64_t estimated) : estimated_(estimated) {}
+  explicit BackupProgress(uint64_t estimated) : estimated_(estimated) {}
   Status Show(uint64_t done) {
     const double seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - begun_).count();
     line_.Show(fmt::format("{} of about {}, {}/s", FormatSize(done), FormatSize(std::max(done, estimated_)),
@@ -35,7 +35,7 @@ class Progress {
 
 Result<meta::WrittenBackup> Backup(MetaConnection& metaserver, const std::string& file) {
   TRY_ASSIGN(auto copy, metaserver.Call<pb::MetaBackupOpenResponse>(pb::META_BACKUP_OPEN, pb::MetaBackupOpenRequest()));
-  Progress progress(copy.estimated_bytes());
+  BackupProgress progress(copy.estimated_bytes());
   meta::BackupSource source{.time_ns = WallClock(), .newest_file = copy.newest_file()};
   source.read = [&](const std::string& after) {
     pb::MetaBackupReadRequest request;
@@ -58,7 +58,7 @@ Result<meta::WrittenBackup> BackupOfDirectory(const std::string& dir, const std:
   TRY_ASSIGN(const auto lock, meta::LockStateDirectory(dir));
   TRY_ASSIGN(const auto scratch, meta::ScratchDirectory::Make(dir, "check"));
   TRY_ASSIGN(const auto copy, meta::StateDb::OpenCopy(dir + "/db", scratch->path()));
-  Progress progress(0);
+  BackupProgress progress(0);
   return meta::WriteBackup(
       RealFiles(), file,
       {.read = [&](const std::string& after) { return meta::ReadBackupPiece(copy->db(), nullptr, after); },
@@ -69,19 +69,17 @@ Result<meta::WrittenBackup> BackupOfDirectory(const std::string& dir, const std:
 }  // namespace
 
 int RunMetaBackup(const Arguments& arguments) {
-  Command command(
+  ClusterCommand command(
       "meta backup",
       "Writes a consistent copy of a running cluster's metadata (names, attributes, places of chunks) to FILE.");
-  ClientSettings settings;
   std::string file, dir;
-  settings.Declare(command.options());
   command.options().Argument("FILE", &file, "The backup to create; it must not exist yet", true);
   command.options().Text("dir", &dir, "Read the data directory of a stopped metaserver instead", "DIR");
   command.options().Epilogue(
       "File data is not included: it is on the chunkservers. Keep the backup on another machine. When it is written, it is read again from the disk and compared with its checksums. 'shoal meta check FILE' also checks that the metadata in it is consistent.\nThe metaserver can make backups by itself: see --backup of shoal-metaserver.");
   if (auto exit = command.Parse(arguments)) return *exit;
   file = AbsolutePath(file);
-  auto metaserver = dir.empty() ? MetaConnection::Connect(settings, "meta backup") : nullptr;
+  auto metaserver = dir.empty() ? MetaConnection::Connect(command.settings(), "meta backup") : nullptr;
   if (!metaserver) return command.Fail(metaserver.error());
   auto begun = std::chrono::steady_clock::now();
   auto written = dir.empty() ? Backup(**metaserver, file) : BackupOfDirectory(AbsolutePath(dir), file);

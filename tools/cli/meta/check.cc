@@ -18,7 +18,7 @@
 #include "metaserver/backup/format.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/standby/member_file.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/meta/owner.h"
 #include "tools/cli/progress.h"
 
@@ -205,13 +205,11 @@ int Tell(const Command& command, const std::string& source, const meta::CheckRes
 }  // namespace
 
 int RunMetaCheck(const Arguments& arguments) {
-  Command command(
+  ClusterCommand command(
       "meta check",
       "Checks the metadata for errors: of the running metaserver, of a backup, or of a stopped metaserver's data directory.");
-  ClientSettings settings;
   std::string file, dir, scratch;
   bool mend = false;
-  settings.Declare(command.options());
   command.options().Argument("FILE", &file, "A backup (default: check the running metaserver)", false);
   command.options().Text("dir", &dir, "The data directory of a stopped metaserver", "DIR");
   command.options().Flag("mend", &mend,
@@ -244,10 +242,9 @@ int RunMetaCheck(const Arguments& arguments) {
   } else if (!dir.empty()) {
     result = CheckDirectory(source, scratch, mend, &mended);
   } else {
-    auto metaserver = MetaConnection::Connect(settings, "meta check");
-    if (!metaserver) return command.Fail(metaserver.error());
-    result = CheckOnline(**metaserver);
-    auto asked = result ? AskPlacement(**metaserver) : Result<Placement>(Fail(ErrorCode::kUnavailable));
+    if (auto exit = command.Connect()) return *exit;
+    result = CheckOnline(command.metaserver());
+    auto asked = result ? AskPlacement(command.metaserver()) : Result<Placement>(Fail(ErrorCode::kUnavailable));
     if (asked) placement = *asked;
     if (asked && !asked->not_known.empty()) command.Warn("more chunks may be lost or short: " + asked->not_known);
   }

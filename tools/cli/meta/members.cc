@@ -31,12 +31,6 @@ std::expected<MemberView, Failure> AskOne(const ClientSettings& settings, const 
 
 }  // namespace
 
-const pb::MemberStatus& MemberView::self() const {
-  const auto found =
-      std::ranges::find(status.members(), status.self(), [](const auto& one) { return one.member().id(); });
-  return found == status.members().end() ? pb::MemberStatus::default_instance() : *found;
-}
-
 std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings& settings, const std::string& verb) {
   auto addresses = settings.Addresses();
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));

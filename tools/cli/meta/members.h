@@ -5,17 +5,12 @@
 #include <string>
 #include <vector>
 
-#include "common/proto/standby.pb.h"
+#include "metaserver/standby/force.h"
 #include "tools/cli/cluster.h"
 
 namespace shoal::cli {
 
-// One metaserver's answer. A plain value.
-struct MemberView {
-  Address address;
-  pb::StandbyStatusResponse status;
-  const pb::MemberStatus& self() const;  // if it has members
-};
+using meta::standby::MemberView;
 
 // Asks those of the settings, and all that they name; each at most two seconds. Gives those that have answered; the
 // first is the one that serves, if any does. A failure: none has.

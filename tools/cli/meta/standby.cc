@@ -6,12 +6,11 @@
 
 #include "common/base/clock.h"
 #include "common/report/standbys.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/meta/members.h"
 
 namespace shoal::cli {
 namespace {
-
-using Change = pb::ChangeStandbysRequest;
 
 constexpr Duration kChangePatience = 30s;
 constexpr const char* kAlone = "The metaserver has no standbys.";
@@ -61,13 +60,11 @@ std::string Alone(const std::vector<MemberView>& views) {
 }  // namespace
 
 int RunMetaStandbyStatus(const Arguments& arguments) {
-  Command command("meta standby status", "Shows which metaserver is the primary, and how far the standbys are.");
-  ClientSettings settings;
-  settings.Declare(command.options());
+  ClusterCommand command("meta standby status", "Shows which metaserver is the primary, and how far the standbys are.");
   command.options().Epilogue(
       "It asks every metaserver, so it also works while none serves.\nExit status: 0 one serves, 1 none does, 3 none answers.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  const auto views = AskMembers(settings, command.verb());
+  const auto views = AskMembers(command.settings(), command.verb());
   if (!views) return command.Fail(views.error());
   const pb::StandbyStatusResponse& first = views->front().status;
   if (first.members().empty()) return command.Answer({{"members", nlohmann::ordered_json::array()}}, Alone(*views));
@@ -77,16 +74,16 @@ int RunMetaStandbyStatus(const Arguments& arguments) {
 }
 
 int RunMetaStandbyEnable(const Arguments& arguments) {
-  Command command("meta standby enable", "Makes the metaserver the primary of several, which others can then join.");
-  ClientSettings settings;
-  settings.Declare(command.options());
+  ClusterCommand command("meta standby enable",
+                         "Makes the metaserver the primary of several, which others can then join.");
   command.options().Epilogue(
       "shoal-etcd must run beside the metaserver: apt install etcd-server; systemctl enable --now shoal-etcd. Programs wait for a moment, and go on. Older versions can't open the metadata until 'shoal meta standby disable'.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  if (const auto changed = ChangeMembers(settings, command.verb(), Change::ENABLE); !changed)
+  if (const auto changed = ChangeMembers(command.settings(), command.verb(), pb::ChangeStandbysRequest::ENABLE);
+      !changed)
     return command.Fail(changed.error());
-  settings.patience = kChangePatience;
-  const auto status = AwaitMembers(settings, command.verb(), Serves);
+  command.settings().patience = kChangePatience;
+  const auto status = AwaitMembers(command.settings(), command.verb(), Serves);
   if (!status) return command.Fail(status.error());
   if (status->members_size() > 1) return command.Answer(StandbysJson(*status), StandbysText(*status));
   const pb::MemberRecord& first = status->members(0).member();
@@ -98,17 +95,16 @@ int RunMetaStandbyEnable(const Arguments& arguments) {
 }
 
 int RunMetaStandbyRemove(const Arguments& arguments) {
-  Command command("meta standby remove", "Removes a standby metaserver from the cluster.");
-  ClientSettings settings;
+  ClusterCommand command("meta standby remove", "Removes a standby metaserver from the cluster.");
   std::string name;
-  settings.Declare(command.options());
   command.options().Argument("NAME", &name, "Name of the metaserver", true);
   command.options().Epilogue(
       "If it still runs, it ends. A machine that takes the place of a lost one needs no removal when it joins with the same name or address.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  if (const auto changed = ChangeMembers(settings, command.verb(), Change::REMOVE, name); !changed)
+  if (const auto changed = ChangeMembers(command.settings(), command.verb(), pb::ChangeStandbysRequest::REMOVE, name);
+      !changed)
     return command.Fail(changed.error());
-  const auto status = AwaitMembers(settings, command.verb(), Serves);
+  const auto status = AwaitMembers(command.settings(), command.verb(), Serves);
   if (!status) return command.Fail(status.error());
   return command.Answer(
       StandbysJson(*status),
@@ -118,14 +114,13 @@ int RunMetaStandbyRemove(const Arguments& arguments) {
 }
 
 int RunMetaStandbyDisable(const Arguments& arguments) {
-  Command command("meta standby disable", "Removes all standbys: the primary goes on alone, without etcd.");
-  ClientSettings settings;
-  settings.Declare(command.options());
+  ClusterCommand command("meta standby disable", "Removes all standbys: the primary goes on alone, without etcd.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  const auto before = AwaitMembers(settings, command.verb(), [](const auto&) { return true; });
+  const auto before = AwaitMembers(command.settings(), command.verb(), [](const auto&) { return true; });
   if (!before) return command.Fail(before.error());
   if (before->members().empty()) return command.Answer({{"address", nullptr}}, kAlone);
-  if (const auto changed = ChangeMembers(settings, command.verb(), Change::DISABLE); !changed)
+  if (const auto changed = ChangeMembers(command.settings(), command.verb(), pb::ChangeStandbysRequest::DISABLE);
+      !changed)
     return command.Fail(changed.error());
   const pb::MemberRecord left = MemberView{{}, *before}.self().member();
   return command.Answer(
@@ -137,19 +132,18 @@ int RunMetaStandbyDisable(const Arguments& arguments) {
 }
 
 int RunMetaSwitchTo(const Arguments& arguments) {
-  Command command("meta switch-to",
-                  "Makes a standby metaserver the primary, for example before work on the primary's machine.");
-  ClientSettings settings;
+  ClusterCommand command("meta switch-to",
+                         "Makes a standby metaserver the primary, for example before work on the primary's machine.");
   std::string name;
-  settings.Declare(command.options());
   command.options().Argument("NAME", &name, "Name of a metaserver that is in sync", true);
   command.options().Epilogue("Programs wait for a moment, and go on. A primary that is stopped hands over by itself.");
   if (auto exit = command.Parse(arguments)) return *exit;
   const SteadyTime began = Now();
-  if (const auto changed = ChangeMembers(settings, command.verb(), Change::SWITCH, name); !changed)
+  if (const auto changed = ChangeMembers(command.settings(), command.verb(), pb::ChangeStandbysRequest::SWITCH, name);
+      !changed)
     return command.Fail(changed.error());
-  settings.patience = kChangePatience;
-  const auto status = AwaitMembers(settings, command.verb(), Serves);
+  command.settings().patience = kChangePatience;
+  const auto status = AwaitMembers(command.settings(), command.verb(), Serves);
   if (!status) return command.Fail(status.error());
   const double seconds = std::chrono::duration<double>(Now() - began).count();
   const std::string primary = MemberView{{}, *status}.self().member().name();

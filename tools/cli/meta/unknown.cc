@@ -6,26 +6,22 @@
 
 #include "common/proto/admin.pb.h"
 #include "common/report/values.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 
 int RunMetaUnknown(const Arguments& arguments) {
-  Command command("meta unknown",
-                  "Lists replicas on chunkservers that belong to no known chunk, or to another version of it.");
-  ClientSettings settings;
-  settings.Declare(command.options());
+  ClusterCommand command("meta unknown",
+                         "Lists replicas on chunkservers that belong to no known chunk, or to another version of it.");
   command.options().Epilogue(
       "They are deleted after the time set with --keep-unknown of shoal-metaserver. After a restore, they belong to files created after the backup.");
-  if (auto exit = command.Parse(arguments)) return *exit;
-  auto metaserver = MetaConnection::Connect(settings, "meta unknown");
-  if (!metaserver) return command.Fail(metaserver.error());
+  if (auto exit = command.Start(arguments)) return *exit;
   nlohmann::ordered_json replicas = nlohmann::ordered_json::array();
   Table table({"server", ">chunk", ">version", ">instance", "since", "why"});
   pb::MetaUnknownRequest request;
   pb::MetaUnknownResponse page;
   do {
-    auto answer = (*metaserver)->Call<pb::MetaUnknownResponse>(pb::META_UNKNOWN, request);
+    auto answer = command.metaserver().Call<pb::MetaUnknownResponse>(pb::META_UNKNOWN, request);
     if (!answer) return command.Fail(Failure::Unreachable(answer.error(), "shoal status"));
     page = std::move(*answer);
     for (const pb::UnknownReplica& replica : page.replicas()) {

@@ -7,8 +7,8 @@
 #include "common/erasure/shape.h"
 #include "common/proto/servers.pb.h"
 #include "common/report/values.h"
-#include "tools/cli/flush_mounts.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/areas/local_path.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
@@ -27,32 +27,26 @@ std::string SpreadText(const pb::PlacedChunk& chunk) {
 }  // namespace
 
 int RunPlacementCheck(const Arguments& arguments) {
-  Command command("placement check",
-                  "Lists the chunks whose copies or parts could be spread better over racks and hosts.");
-  ClientSettings settings;
+  ClusterCommand command("placement check",
+                         "Lists the chunks whose copies or parts could be spread better over racks and hosts.");
   std::string path;
   uint32_t limit = 20;
-  settings.Declare(command.options());
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount (default: everything)", false);
   command.options().Number("list", &limit, "List at most N chunks");
   command.options().Epilogue(
       "Rebalancing corrects this in the background.\nExit status: 0 all chunks are spread well, 1 some are not.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  auto target = ResolveTree(path, command.options(), settings);
-  if (!target) return command.Fail(BadPath(target.error()));
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return command.Fail(metaserver.error());
-  FlushMounts(command, settings, path);
+  if (auto exit = command.ConnectFor(path)) return *exit;
   pb::CheckPlacementRequest request;
-  *request.mutable_walk() = WalkOf(*target);
+  *request.mutable_walk() = RequestFor<pb::WalkRequest>(command.target());
   nlohmann::ordered_json found = nlohmann::ordered_json::array();
   std::string list;
   ProgressLine progress(!command.json());
   auto last = WalkAll<pb::CheckPlacementResponse>(
-      **metaserver, pb::CHECK_PLACEMENT, request, [&](const pb::CheckPlacementResponse& part) {
+      command.metaserver(), pb::CHECK_PLACEMENT, request, [&](const pb::CheckPlacementResponse& part) {
         for (const pb::PlacedChunk& chunk : part.found()) {
           if (found.size() >= limit) break;
-          std::string name = Below(*target, chunk.path());
+          std::string name = JoinPath(command.target().shown, chunk.path());
           nlohmann::ordered_json one;
           PutName(one, "path", name);
           one.update({{"inode", chunk.inode()},
@@ -74,9 +68,7 @@ int RunPlacementCheck(const Arguments& arguments) {
         progress.Show(fmt::format("{} checked, {} found", Count(part.chunks(), "chunk"), part.chunks_found()));
       });
   progress.Clear();
-  if (!last)
-    return command.Fail(Error{last.error().code, Printable(target->shown) + ": " + ToString(last.error())},
-                        "shoal status");
+  if (!last) return command.FailAtTarget(last.error(), "shoal status");
   std::string text = last->chunks_found() == 0
                          ? fmt::format("{} checked, all are spread well.\n", Count(last->chunks(), "chunk"))
                          : fmt::format("{} of {} could be spread better:\n{}", last->chunks_found(),

@@ -8,23 +8,21 @@
 #include <filesystem>
 
 #include "common/erasure/shape.h"
+#include "common/os/descriptor.h"
 #include "common/report/policy.h"
 #include "common/report/values.h"
-#include "tools/cli/flush_mounts.h"
 #include "tools/cli/replicas/run.h"
 
 namespace shoal::cli {
 namespace {
 
-// Calls `ask` with a descriptor of `path`, if that is a file or a directory and can be read.
-void AskMount(const std::string& path, int (*ask)(int fd)) {
+// Does nothing unless `path` is a file or a directory that can be read.
+void SyncLocalPath(const std::string& path) {
   std::error_code ignored;
   const auto status = std::filesystem::symlink_status(path, ignored);
   if (!is_regular_file(status) && !is_directory(status)) return;
-  const int fd = open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW);
-  if (fd < 0) return;
-  (void)ask(fd);
-  close(fd);
+  if (const Descriptor opened(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW)); opened)
+    (void)fsync(opened.get());
 }
 
 void AddForecast(const pb::CheckPolicyResponse& found, PolicyReport* report) {
@@ -60,7 +58,6 @@ void AddForecast(const pb::CheckPolicyResponse& found, PolicyReport* report) {
 
 PolicyCommand::PolicyCommand(const std::string& verb, const std::string& summary)
     : command_("policy " + verb, summary) {
-  settings_.Declare(command_.options());
   command_.options().CommandLineOnly();
 }
 
@@ -84,13 +81,8 @@ std::optional<int> PolicyCommand::Parse(const Arguments& arguments) {
 }
 
 std::optional<int> PolicyCommand::Connect() {
-  auto target = ResolveTree(path_, command_.options(), settings_);
-  if (!target) return command_.Fail(BadPath(target.error()));
-  target_ = std::move(*target);
-  auto metaserver = MetaConnection::Connect(settings_, command_.verb());
-  if (!metaserver) return command_.Fail(metaserver.error());
-  metaserver_ = std::move(*metaserver);
-  FlushMounts(command_, settings_, path_);
+  if (auto exit = command_.ConnectFor(path_)) return exit;
+  target_ = command_.target();
   return std::nullopt;
 }
 
@@ -99,10 +91,10 @@ Result<pb::PolicyResponse> PolicyCommand::Ask(pb::PolicyRequest request) {
   request.set_path(target_.path);
   request.set_name(target_.shown);
   request.set_dry_run(dry_run_);
-  auto answer = metaserver_->Call<pb::PolicyResponse>(pb::POLICY, request);
+  auto answer = command_.metaserver().Call<pb::PolicyResponse>(pb::POLICY, request);
   if (!answer && answer.error().code == ErrorCode::kNotFound && target_.is_inode) {
-    AskMount(path_, fsync);  // it may not have told the metaserver of a new name yet
-    answer = metaserver_->Call<pb::PolicyResponse>(pb::POLICY, request);
+    SyncLocalPath(path_);  // it may not have told the metaserver of a new name yet
+    answer = command_.metaserver().Call<pb::PolicyResponse>(pb::POLICY, request);
   }
   if (!answer) return answer;
   target_.inode = InodeId(answer->inode());  // it may be renamed while the command waits
@@ -113,7 +105,7 @@ Result<pb::PolicyResponse> PolicyCommand::Ask(pb::PolicyRequest request) {
 Result<pb::CheckPolicyResponse> PolicyCommand::Walk(pb::CheckPolicyRequest request) {
   request.mutable_walk()->set_inode(target_.inode.value);
   ProgressLine progress(!command_.json() && !wait_);
-  return WalkAll<pb::CheckPolicyResponse>(*metaserver_, pb::CHECK_POLICY, request, [&](const auto& page) {
+  return WalkAll<pb::CheckPolicyResponse>(command_.metaserver(), pb::CHECK_POLICY, request, [&](const auto& page) {
     if (!page.done()) progress.Show(Count(page.files(), "file") + " so far");
   });
 }
@@ -152,7 +144,7 @@ int PolicyCommand::Finish(PolicyReport report, const pb::PolicyResponse& changed
     const auto found = Walk(std::move(forecast));
     if (!found) return Fail(found.error());
     AddForecast(*found, &report);
-    const auto room = metaserver_->Call<pb::SetCopiesResponse>(pb::SET_COPIES, CopiesRequestOf(target_));
+    const auto room = command_.metaserver().Call<pb::SetCopiesResponse>(pb::SET_COPIES, CopiesRequestOf(target_));
     if (!room) return Fail(room.error());
     const uint64_t free = room->free_bytes() * std::min(room->copies(), room->servers());
     const bool fits = found->disk_bytes_after() <= found->disk_bytes() + free;

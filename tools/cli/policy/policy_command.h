@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/proto/policy.pb.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
@@ -50,13 +51,11 @@ class PolicyCommand {
   // What is left below the path, including the work of `run`. `doing`: the same in a few words.
   Result<pb::CheckPolicyResponse> Look(uint64_t run, std::string* doing);
 
-  Command command_;
-  ClientSettings settings_;
+  ClusterCommand command_;
   std::string path_;
   bool needs_path_ = false, dry_run_ = false, wait_ = false;
   Target target_;
   bool has_policy_ = false;  // the target, at the last Ask
-  std::unique_ptr<MetaConnection> metaserver_;
 };
 
 }  // namespace shoal::cli

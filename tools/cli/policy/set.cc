@@ -2,11 +2,11 @@
 #include <fmt/format.h>
 
 #include <cctype>
-#include <charconv>
 
 #include "common/report/policy.h"
 #include "common/report/values.h"
 #include "tools/cli/policy/policy_command.h"
+#include "tools/cli/words.h"
 
 namespace shoal::cli {
 namespace {
@@ -30,11 +30,7 @@ struct PolicyFlags {
 };
 
 // 0: it is no positive number.
-uint32_t PositiveNumber(std::string_view text) {
-  uint32_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? number : 0;
-}
+uint32_t PositiveNumber(std::string_view text) { return WholeNumber<uint32_t>(text).value_or(0); }
 
 // The metaserver judges the values.
 Result<pb::PolicyChange> ChangeOf(const PolicyFlags& flags, const Options& options) {

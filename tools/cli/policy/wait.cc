@@ -94,10 +94,9 @@ int PolicyCommand::Wait(PolicyReport report, uint64_t run) {
     if (!found) {
       progress.Clear();
       if (found.error().code == ErrorCode::kNotFound) return Fail(found.error());
-      auto again = MetaConnection::Connect(settings_, command_.verb());
+      const auto again = command_.Reconnect();
       if (lost < answered) lost = now;
       if (now - lost > kGiveUpAfter) return again ? Fail(found.error()) : command_.Fail(again.error());
-      if (again) metaserver_ = std::move(*again);
       pause = kLongestLook;
       continue;
     }

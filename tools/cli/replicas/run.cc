@@ -5,16 +5,12 @@
 #include <nlohmann/json.hpp>
 
 #include "common/report/values.h"
+#include "tools/cli/walk.h"
 
 namespace shoal::cli {
 
 pb::SetCopiesRequest CopiesRequestOf(const Target& target) {
-  pb::SetCopiesRequest request;
-  if (target.is_inode) {
-    request.set_inode(target.inode.value);
-  } else {
-    request.set_path(target.path);
-  }
+  auto request = RequestFor<pb::SetCopiesRequest>(target);
   request.set_name(target.shown);
   return request;
 }
@@ -32,6 +28,7 @@ nlohmann::ordered_json RunJson(const pb::CopiesRun& run) {
                  {"copy_bytes", run.bytes()},
                  {"copy_bytes_left", run.bytes_left()}});
   if (run.coded_chunks()) object["coded_chunks"] = run.coded_chunks();
+  if (run.shared_chunks()) object["shared_chunks"] = run.shared_chunks();
   return object;
 }
 

@@ -1,15 +1,15 @@
 // shoal replicas set N PATH: how many copies files want.
 #include <fmt/format.h>
 
-#include <charconv>
 #include <nlohmann/json.hpp>
 #include <thread>
 
 #include "common/report/values.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/flush_mounts.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/replicas/run.h"
-#include "tools/cli/walk.h"
+#include "tools/cli/words.h"
 
 namespace shoal::cli {
 namespace {
@@ -20,13 +20,8 @@ constexpr Duration kStuck = 30s;  // without a chunk being done, while some wait
 // Waits for the end of one change. On the stack of the command.
 class Waiting {
  public:
-  Waiting(const Command& command, const ClientSettings& settings, std::unique_ptr<MetaConnection> metaserver,
-          pb::CopiesRun run)
-      : command_(command),
-        settings_(settings),
-        metaserver_(std::move(metaserver)),
-        run_(std::move(run)),
-        progress_(!command.json()) {}
+  Waiting(ClusterCommand& command, pb::CopiesRun run)
+      : command_(command), run_(std::move(run)), progress_(!command.json()) {}
 
   // An error: it can't go on at present (it does in the background, as soon as it can).
   Status Wait() {
@@ -34,12 +29,11 @@ class Waiting {
     request.set_run(run_.id());
     uint64_t left = UINT64_MAX;
     for (auto moved = begun_; !run_.marked() || run_.chunks_left() > 0; std::this_thread::sleep_for(kProgressPoll)) {
-      auto answer = metaserver_->Call<pb::SetCopiesResponse>(pb::SET_COPIES, request);
+      auto answer = command_.metaserver().Call<pb::SetCopiesResponse>(pb::SET_COPIES, request);
       auto now = std::chrono::steady_clock::now();
       if (!answer) {  // it goes on when the metaserver is back
         if (now - moved > kStuck) return ::shoal::Fail(answer.error());
-        auto again = MetaConnection::Connect(settings_, command_.verb());
-        if (again) metaserver_ = std::move(*again);
+        (void)command_.Reconnect();
         continue;
       }
       if (answer->runs().empty()) break;  // ended long ago
@@ -81,9 +75,7 @@ class Waiting {
     command_.PrintEvent("progress", object);
   }
 
-  const Command& command_;
-  const ClientSettings& settings_;
-  std::unique_ptr<MetaConnection> metaserver_;
+  ClusterCommand& command_;
   pb::CopiesRun run_;
   ProgressLine progress_;
   SteadyTime begun_ = std::chrono::steady_clock::now();
@@ -109,39 +101,34 @@ std::string ToText(const Target& target, const pb::SetCopiesResponse& set, bool 
 }  // namespace
 
 int RunReplicasSet(const Arguments& arguments) {
-  Command command("replicas set", "Sets the number of copies of a file, or of new files in a directory.");
-  ClientSettings settings;
+  ClusterCommand command("replicas set", "Sets the number of copies of a file, or of new files in a directory.");
   std::string number, path;
   bool recursive = false, wait = false;
-  settings.Declare(command.options());
   command.options().Argument("N", &number, "Number of copies, 1 to 16", true);
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount", true);
   command.options().Flag("recursive", &recursive, "Also change all files and directories below PATH");
   command.options().Flag("wait", &wait,
                          "Wait until copies are made or deleted as needed (with --json: one object per line)");
   command.options().Epilogue(
-      "Copies are made and deleted in the background; to follow it, run 'shoal replicas show'.\nNew directories inherit the number from their parent. Files keep theirs when they are moved.");
+      "Copies are made and deleted in the background; to follow it, run 'shoal replicas show'.\nNew directories inherit the number from their parent. What is moved takes the new directory's, unless it has one of its own.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  uint32_t copies = 0;
-  auto [end, error] = std::from_chars(number.data(), number.data() + number.size(), copies);
-  if (error != std::errc() || end != number.data() + number.size() || copies < 1 || copies > 16) {
+  const uint32_t copies = WholeNumber<uint32_t>(number).value_or(0);
+  if (copies < 1 || copies > 16) {
     return command.Fail(Failure::Usage(
         fmt::format("'{}' is not a number from 1 to 16: give the number of copies, then the path", number)));
   }
-  auto target = ResolvePath(path, command.options(), settings);
-  if (!target) return command.Fail(BadPath(target.error()));
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return command.Fail(metaserver.error());
-  FlushMounts(command, settings, path);
-  pb::SetCopiesRequest request = CopiesRequestOf(*target);
+  if (auto exit = command.Resolve(path)) return *exit;
+  if (auto exit = command.Connect()) return *exit;
+  FlushMounts(command, command.settings(), path);
+  pb::SetCopiesRequest request = CopiesRequestOf(command.target());
   request.set_copies(copies);
   request.set_recursive(recursive);
-  auto set = (*metaserver)->Call<pb::SetCopiesResponse>(pb::SET_COPIES, request);
-  if (!set) return command.Fail(Error{set.error().code, Printable(target->shown) + ": " + ToString(set.error())});
+  auto set = command.metaserver().Call<pb::SetCopiesResponse>(pb::SET_COPIES, request);
+  if (!set) return command.FailAtTarget(set.error());
 
-  std::string text = ToText(*target, *set, recursive);
+  std::string text = ToText(command.target(), *set, recursive);
   nlohmann::ordered_json object;
-  PutName(object, "path", target->shown);
+  PutName(object, "path", command.target().shown);
   object.update({{"copies", set->copies()}, {"copies_before", set->copies_before()}, {"directory", set->directory()}});
   if (set->runs().empty()) return command.Answer(std::move(object), text);
   if (!wait) {
@@ -149,16 +136,18 @@ int RunReplicasSet(const Arguments& arguments) {
     return command.Answer(std::move(object),
                           text + "Copies change in the background. To follow it, run: shoal replicas show\n");
   }
-  Waiting waiting(command, settings, std::move(*metaserver), set->runs(0));
+  Waiting waiting(command, set->runs(0));
   Status done = waiting.Wait();
   if (!done)
-    return command.Fail(Error{done.error().code, Printable(target->shown) + ": " + ToString(done.error())},
-                        "it continues in the background; look at the servers: shoal servers");
+    return command.FailAtTarget(done.error(), "it continues in the background; look at the servers: shoal servers");
   object.update({{"change", RunJson(waiting.run())}, {"took_seconds", waiting.Seconds()}});
   if (command.json()) {
     command.PrintEvent("done", object);
     return kExitDone;
   }
+  if (const uint64_t shared = waiting.run().shared_chunks())
+    text += fmt::format("{} will have more copies until older snapshots and clones are gone.\n",
+                        Count(shared, "shared chunk"));
   if (const uint64_t coded = waiting.run().coded_chunks())
     text += fmt::format("{} had parts instead of copies: see 'shoal policy show'.\n", Count(coded, "coded chunk"));
   return command.Answer(

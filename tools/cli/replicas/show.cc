@@ -4,33 +4,25 @@
 #include <nlohmann/json.hpp>
 
 #include "common/report/values.h"
-#include "tools/cli/flush_mounts.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/replicas/run.h"
-#include "tools/cli/walk.h"
 
 namespace shoal::cli {
 
 int RunReplicasShow(const Arguments& arguments) {
-  Command command("replicas show", "Shows the number of copies set for PATH, and all changes in progress.");
-  ClientSettings settings;
+  ClusterCommand command("replicas show", "Shows the number of copies set for PATH, and all changes in progress.");
   std::string path;
-  settings.Declare(command.options());
   command.options().Argument("PATH", &path,
                              "shoal:/a/b, or a local path under a mount (default: the whole file system)", false);
   command.options().Epilogue("To see a file's actual copies, run 'shoal stat FILE'; to check all files, 'shoal fsck'.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  auto target = ResolveTree(path, command.options(), settings);
-  if (!target) return command.Fail(BadPath(target.error()));
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return command.Fail(metaserver.error());
-  FlushMounts(command, settings, path);
-  auto answer = (*metaserver)->Call<pb::SetCopiesResponse>(pb::SET_COPIES, CopiesRequestOf(*target));
-  if (!answer)
-    return command.Fail(Error{answer.error().code, Printable(target->shown) + ": " + ToString(answer.error())});
+  if (auto exit = command.ConnectFor(path)) return *exit;
+  auto answer = command.metaserver().Call<pb::SetCopiesResponse>(pb::SET_COPIES, CopiesRequestOf(command.target()));
+  if (!answer) return command.FailAtTarget(answer.error());
 
   nlohmann::ordered_json object, runs = nlohmann::ordered_json::array();
-  PutName(object, "path", target->shown);
-  std::string text = fmt::format("{}: {} wanted{}\n", Printable(target->shown), Copies(answer->copies()),
+  PutName(object, "path", command.target().shown);
+  std::string text = fmt::format("{}: {} wanted{}\n", Printable(command.target().shown), Copies(answer->copies()),
                                  !answer->directory() ? ""
                                  : answer->own()      ? " for new files in it"
                                                       : " for new files in it, the default of the file system");

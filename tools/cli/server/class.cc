@@ -8,7 +8,7 @@
 #include "common/cluster/class_label.h"
 #include "common/proto/meta.pb.h"
 #include "common/proto/servers.pb.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
@@ -28,11 +28,9 @@ std::string NoteOnNewClass(MetaConnection& metaserver, const pb::ServerNotes& la
 }  // namespace
 
 int RunClass(const Arguments& arguments) {
-  Command command("class", "Sets the class of a chunkserver, such as ssd or hdd. Policies place data by class.");
-  ClientSettings settings;
+  ClusterCommand command("class", "Sets the class of a chunkserver, such as ssd or hdd. Policies place data by class.");
   std::string server, label;
   bool reset = false;
-  settings.Declare(command.options());
   command.options().Argument("SERVER", &server, "Name or number of the server", true);
   command.options().Argument("LABEL", &label, "Name of the class; overrides the server's own configuration", false);
   command.options().Flag("reset", &reset, "Use the class of the server's own configuration again");
@@ -45,10 +43,8 @@ int RunClass(const Arguments& arguments) {
   request.set_change(pb::ChangeServerRequest::SET_CLASS);
   request.set_server(server);
   request.set_storage_class(label);
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return command.Fail(metaserver.error());
-  const auto changed = (*metaserver)->Call<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request);
-  if (!changed) return command.Fail(changed.error(), "shoal servers");
+  const auto changed = command.Ask<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request, "shoal servers");
+  if (!changed) return command.Fail(changed.error());
   const pb::ServerNotes& now = changed->servers(0);
   const std::string in = now.storage_class().empty() ? "no class" : fmt::format("class '{}'", now.storage_class());
   return command.Answer(
@@ -57,7 +53,7 @@ int RunClass(const Arguments& arguments) {
        {"class", now.storage_class()},
        {"class_label", now.class_label()}},
       fmt::format("{} is in {}{}.\n{}", now.name(), in, reset ? ", as its own configuration says" : "",
-                  command.json() ? "" : NoteOnNewClass(**metaserver, now)));
+                  command.json() ? "" : NoteOnNewClass(command.metaserver(), now)));
 }
 
 }  // namespace shoal::cli

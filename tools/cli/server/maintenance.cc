@@ -4,19 +4,19 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/printable.h"
+#include "common/proto/servers.pb.h"
 #include "common/report/values.h"
-#include "tools/cli/server/change.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 
 int RunMaintenance(const Arguments& arguments) {
-  Command command("maintenance", "Lets a chunkserver be down for a while without repairing its chunks elsewhere.");
-  ClientSettings settings;
+  ClusterCommand command("maintenance",
+                         "Lets a chunkserver be down for a while without repairing its chunks elsewhere.");
   pb::ChangeServerRequest request;
   std::string server;
   Duration duration = std::chrono::minutes(30);
   bool end = false;
-  settings.Declare(command.options());
   command.options().Argument("SERVER", &server, "Name or number of the server", true);
   command.options().Time("for", &duration, "How long from now, at most 7d");
   command.options().Flag("end", &end, "End the maintenance now");
@@ -26,22 +26,22 @@ int RunMaintenance(const Arguments& arguments) {
   request.set_change(end ? pb::ChangeServerRequest::END_MAINTENANCE : pb::ChangeServerRequest::BEGIN_MAINTENANCE);
   request.set_server(server);
   request.set_seconds(static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(duration).count()));
-  return ChangeServer(command, settings, request, [&](const pb::ChangeServerResponse& done) {
-    const pb::ServerNotes& notes = done.servers(0);
-    nlohmann::ordered_json object{{"server", notes.server()}, {"name", notes.name()}, {"maintenance_until", nullptr}};
-    if (!notes.maintenance_ns()) {
-      return command.Answer(
-          std::move(object),
-          fmt::format("{} is not in maintenance. If it stays down, its chunks are copied elsewhere.\n", notes.name()));
-    }
-    std::string until = FormatTime(notes.maintenance_ns()).substr(0, 19) + "Z";  // whole seconds
-    object["maintenance_until"] = until;
+  const auto done = command.Ask<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request, "shoal servers");
+  if (!done) return command.Fail(done.error());
+  const pb::ServerNotes& notes = done->servers(0);
+  nlohmann::ordered_json object{{"server", notes.server()}, {"name", notes.name()}, {"maintenance_until", nullptr}};
+  if (!notes.maintenance_ns()) {
     return command.Answer(
         std::move(object),
-        fmt::format(
-            "{} may be down until {} ({}) without its chunks being copied elsewhere.\n  next: shoal safe-to-stop {}\n",
-            notes.name(), until, FormatDuration(duration), Quoted(server)));
-  });
+        fmt::format("{} is not in maintenance. If it stays down, its chunks are copied elsewhere.\n", notes.name()));
+  }
+  std::string until = FormatTime(notes.maintenance_ns()).substr(0, 19) + "Z";  // whole seconds
+  object["maintenance_until"] = until;
+  return command.Answer(
+      std::move(object),
+      fmt::format(
+          "{} may be down until {} ({}) without its chunks being copied elsewhere.\n  next: shoal safe-to-stop {}\n",
+          notes.name(), until, FormatDuration(duration), Quoted(server)));
 }
 
 }  // namespace shoal::cli

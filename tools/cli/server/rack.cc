@@ -3,17 +3,16 @@
 
 #include <nlohmann/json.hpp>
 
-#include "tools/cli/server/change.h"
+#include "common/proto/servers.pb.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 
 int RunRack(const Arguments& arguments) {
-  Command command("rack", "Sets the rack of a chunkserver. Copies of a chunk are spread over racks.");
-  ClientSettings settings;
+  ClusterCommand command("rack", "Sets the rack of a chunkserver. Copies of a chunk are spread over racks.");
   pb::ChangeServerRequest request;
   std::string server, label;
   bool reset = false;
-  settings.Declare(command.options());
   command.options().Argument("SERVER", &server, "Name or number of the server", true);
   command.options().Argument("LABEL", &label, "Name of the rack; overrides the server's own configuration", false);
   command.options().Flag("reset", &reset, "Use the rack of the server's own configuration again");
@@ -22,14 +21,14 @@ int RunRack(const Arguments& arguments) {
   request.set_change(pb::ChangeServerRequest::SET_RACK);
   request.set_server(server);
   request.set_rack(label);
-  return ChangeServer(command, settings, request, [&](const pb::ChangeServerResponse& done) {
-    const std::string& name = done.servers(0).name();
-    std::string text = reset ? fmt::format("{} is in the rack of its own configuration again.\n", name)
-                             : fmt::format("{} is in rack '{}'.\n", name, label);
-    return command.Answer(
-        {{"server", done.servers(0).server()}, {"name", name}, {"rack_label", done.servers(0).rack_label()}},
-        text + "To see which chunks could be spread better now: shoal placement check\n");
-  });
+  const auto done = command.Ask<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request, "shoal servers");
+  if (!done) return command.Fail(done.error());
+  const std::string& name = done->servers(0).name();
+  std::string text = reset ? fmt::format("{} is in the rack of its own configuration again.\n", name)
+                           : fmt::format("{} is in rack '{}'.\n", name, label);
+  return command.Answer(
+      {{"server", done->servers(0).server()}, {"name", name}, {"rack_label", done->servers(0).rack_label()}},
+      text + "To see which chunks could be spread better now: shoal placement check\n");
 }
 
 }  // namespace shoal::cli

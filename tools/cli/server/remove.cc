@@ -3,19 +3,18 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/proto/servers.pb.h"
 #include "common/report/table.h"
-#include "tools/cli/server/change.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 
 int RunRemove(const Arguments& arguments) {
-  Command command("remove",
-                  "Removes a chunkserver from the cluster for good. It must be empty, or dead and no longer needed.");
-  ClientSettings settings;
+  ClusterCommand command(
+      "remove", "Removes a chunkserver from the cluster for good. It must be empty, or dead and no longer needed.");
   pb::ChangeServerRequest request;
   std::string server;
   bool force = false;
-  settings.Declare(command.options());
   command.options().Argument("SERVER", &server, "Name or number of the server", true);
   command.options().Flag("force", &force,
                          "Remove a dead server although it holds copies; chunks without another copy are lost");
@@ -25,30 +24,30 @@ int RunRemove(const Arguments& arguments) {
   request.set_change(pb::ChangeServerRequest::REMOVE);
   request.set_server(server);
   request.set_force(force);
-  return ChangeServer(command, settings, request, [&](const pb::ChangeServerResponse& done) {
-    const pb::ServerNotes& removed = done.servers(0);
-    std::string text;
-    if (done.servers_size() > 1) {  // another has its name, and most likely its paths
-      text = fmt::format("Removed {} (number {}). Number {}, of the same name, stays.\n", removed.name(),
-                         removed.server(), done.servers(1).server());
-    } else if (done.replicas()) {
-      text = fmt::format("Removed {}. Its data directories may hold the last good copies: keep them for now.\n",
-                         removed.name());
-    } else {
-      text = fmt::format("Removed {}. To add it again, give it a new data directory.\n", removed.name());
-    }
-    if (done.replicas()) {
-      text += fmt::format("{} had a copy there: {} lost, {} being copied elsewhere.\n", Count(done.replicas(), "chunk"),
-                          done.chunks_lost(), done.chunks_short());
-    }
-    if (done.chunks_lost()) text += "To list the files that are lost: shoal fsck\n";
-    return command.Answer({{"server", done.servers(0).server()},
-                           {"name", done.servers(0).name()},
-                           {"replicas", done.replicas()},
-                           {"chunks_lost", done.chunks_lost()},
-                           {"chunks_short", done.chunks_short()}},
-                          text);
-  });
+  const auto done = command.Ask<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request, "shoal servers");
+  if (!done) return command.Fail(done.error());
+  const pb::ServerNotes& removed = done->servers(0);
+  std::string text;
+  if (done->servers_size() > 1) {  // another has its name, and most likely its paths
+    text = fmt::format("Removed {} (number {}). Number {}, of the same name, stays.\n", removed.name(),
+                       removed.server(), done->servers(1).server());
+  } else if (done->replicas()) {
+    text = fmt::format("Removed {}. Its data directories may hold the last good copies: keep them for now.\n",
+                       removed.name());
+  } else {
+    text = fmt::format("Removed {}. To add it again, give it a new data directory.\n", removed.name());
+  }
+  if (done->replicas()) {
+    text += fmt::format("{} had a copy there: {} lost, {} being copied elsewhere.\n", Count(done->replicas(), "chunk"),
+                        done->chunks_lost(), done->chunks_short());
+  }
+  if (done->chunks_lost()) text += "To list the files that are lost: shoal fsck\n";
+  return command.Answer({{"server", done->servers(0).server()},
+                         {"name", done->servers(0).name()},
+                         {"replicas", done->replicas()},
+                         {"chunks_lost", done->chunks_lost()},
+                         {"chunks_short", done->chunks_short()}},
+                        text);
 }
 
 }  // namespace shoal::cli

@@ -9,8 +9,8 @@
 #include "common/proto/standby.pb.h"
 #include "common/report/standbys.h"
 #include "common/report/values.h"
+#include "tools/cli/cluster_command.h"
 #include "tools/cli/flush_mounts.h"
-#include "tools/cli/meta/connection.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
@@ -123,24 +123,20 @@ StoppedMetaservers TakeMetaservers(MetaConnection& metaserver, std::vector<std::
 }  // namespace
 
 int RunSafeToStop(const Arguments& arguments) {
-  Command command(
+  ClusterCommand command(
       "safe-to-stop",
       "Checks whether these servers can be stopped at the same time, and lists the files that would be affected.");
-  ClientSettings settings;
   std::vector<std::string> servers;
   uint32_t limit = 20;
   bool one_copy = false;
-  settings.Declare(command.options());
   command.options().Arguments("SERVER", &servers, "Names or numbers of chunkservers, and names of metaservers", true);
   command.options().Flag("one-copy", &one_copy, "Accept files that would have only one copy left, or no part to spare");
   command.options().Number("list", &limit, "List at most N files of each kind");
   command.options().Epilogue(
       "Copies on servers that are down or in maintenance do not count.\nExit status: 0 safe, 1 not safe: files would be unreadable or have one copy left, writes would wait, or no metaserver would serve.");
-  if (auto exit = command.Parse(arguments)) return *exit;
-  auto metaserver = MetaConnection::Connect(settings, command.verb());
-  if (!metaserver) return command.Fail(metaserver.error());
-  FlushMounts(command, settings);
-  const StoppedMetaservers stopped = TakeMetaservers(**metaserver, &servers);
+  if (auto exit = command.Start(arguments)) return *exit;
+  FlushMounts(command, command.settings());
+  const StoppedMetaservers stopped = TakeMetaservers(command.metaserver(), &servers);
   if (!stopped.why_not.empty() || servers.empty()) {
     const bool safe = stopped.why_not.empty();
     nlohmann::ordered_json answer = ToJson({}, {}, safe);
@@ -154,8 +150,8 @@ int RunSafeToStop(const Arguments& arguments) {
   request.mutable_servers()->Assign(servers.begin(), servers.end());
   Found found;
   ProgressLine progress(!command.json());
-  auto last =
-      WalkAll<pb::SafeToStopResponse>(**metaserver, pb::SAFE_TO_STOP, request, [&](const pb::SafeToStopResponse& part) {
+  auto last = WalkAll<pb::SafeToStopResponse>(
+      command.metaserver(), pb::SAFE_TO_STOP, request, [&](const pb::SafeToStopResponse& part) {
         found.Add(part, limit);
         progress.Show(fmt::format("{} checked ({})", Count(part.files(), "file"),
                                   FormatPercent(std::min(part.files(), part.inodes()), part.inodes())));
@@ -164,7 +160,7 @@ int RunSafeToStop(const Arguments& arguments) {
   if (!last) return command.Fail(last.error(), "shoal servers");
   bool safe = last->files_unreadable() == 0 && (one_copy || last->files_one_copy() == 0) &&
               last->servers_left() >= last->servers_needed();
-  const std::string note = safe && !command.json() ? NoteOnNeighbours(**metaserver, servers) : "";
+  const std::string note = safe && !command.json() ? NoteOnNeighbours(command.metaserver(), servers) : "";
   return command.Answer(ToJson(*last, found, safe), ToText(*last, found, safe) + note, safe ? kExitDone : kExitNo);
 }
 

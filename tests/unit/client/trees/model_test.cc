@@ -155,6 +155,23 @@ TEST_F(AreaModel, ALargeDirectoryOfASnapshotIsListedWhole) {
   EXPECT_EQ(Names("/t/.snapshots/s"), before);
 }
 
+TEST_F(AreaModel, ADiffFindsWhatSnapshotsOfOtherDirectoriesHold) {
+  Lines changed;
+  ASSERT_TRUE(fs_->Mkdir("/t/a") && fs_->Mkdir("/t/other"));
+  for (int i = 0; i < 2500; ++i) ASSERT_TRUE(fs_->Mkdir("/t/a/" + std::to_string(i)));
+  ASSERT_TRUE(Ok(fs_->CreateSnapshot("/t/a", "s")));
+  int next = 0;
+  for (const int count : {1, 0, 0, 2200, 0, 5, 0, 0, 0, 200, 1}) {  // more than a page, between smaller ones
+    ASSERT_TRUE(fs_->CreateSnapshot("/t/other") && fs_->CreateSnapshot("/t"));
+    for (const int end = next + count; next < end; ++next) {
+      ASSERT_TRUE(fs_->Chmod("/t/a/" + std::to_string(next), 0700));
+      changed.insert("~" + std::to_string(next));
+    }
+  }
+  ASSERT_TRUE(Ok(fs_->DiffSnapshots("/t/a", "s", "", Tell())));
+  EXPECT_TRUE(told_ == changed) << told_.size();
+}
+
 TEST_F(AreaModel, ANewQuotaCountsAFileWithManyNames) {
   ASSERT_TRUE(Put("/t/f", "12345"));
   for (int i = 0; i < 70; ++i) ASSERT_TRUE(fs_->Link("/t/f", "/t/" + std::to_string(i)));

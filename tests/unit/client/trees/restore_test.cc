@@ -1,5 +1,5 @@
 // The public API: Restore.
-#include "client/api/replace.h"
+#include "client/changes/replace.h"
 #include "common/cluster/file_flags.h"
 #include "tests/unit/client/late_writer.h"
 #include "tests/unit/client/trees/tree_fixture.h"

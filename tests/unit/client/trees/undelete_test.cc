@@ -1,5 +1,5 @@
 // The public API: the trash.
-#include "client/api/undelete_plan.h"
+#include "client/restore/undelete_plan.h"
 #include "tests/unit/client/trees/tree_fixture.h"
 
 namespace shoal {

@@ -47,16 +47,6 @@ TEST(TableTest, ACellIsOneLine) {
   EXPECT_EQ(table.Text(), "name        n\na\\x0ab\\xff  1\n");
 }
 
-TEST(MomentTest, IsAnAgeOrATimeAsItIsPrinted) {
-  const int64_t now = 1'800'000'000'000'000'000;
-  EXPECT_EQ(*ParseMoment("2h", now), now - 7200'000'000'000);
-  EXPECT_EQ(*ParseMoment(LocalTime(now), now), now);
-  EXPECT_EQ(*ParseMoment(FormatTime(now), now), now);
-  EXPECT_EQ(*ParseMoment("2027-01-15T08:00Z", now), now);
-  for (const char* bad : {"", "yesterday", "2027-13-45", "2027-01-15 08:00 or so"})
-    EXPECT_FALSE(ParseMoment(bad, now)) << bad;
-}
-
 class StatusTextTest : public ::testing::Test {
  protected:
   std::string Line(const std::string& begin) {

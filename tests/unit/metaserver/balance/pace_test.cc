@@ -1,4 +1,4 @@
-#include "metaserver/balance/pace.h"
+#include "metaserver/scheduler/pace.h"
 
 #include <gtest/gtest.h>
 

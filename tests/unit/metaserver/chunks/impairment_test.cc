@@ -1,5 +1,5 @@
 // The judgement of chunkservers, over all small clusters.
-#include "metaserver/chunks/impairment.h"
+#include "metaserver/registry/impairment.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "metaserver/chunks/kept_chains.h"
+#include "metaserver/writes/kept_chains.h"
 
 #include <gtest/gtest.h>
 

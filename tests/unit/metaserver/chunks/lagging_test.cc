@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/proto/servers.pb.h"
-#include "metaserver/chunks/redundancy.h"
+#include "metaserver/placement/redundancy.h"
 #include "metaserver/sessions/sessions.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"

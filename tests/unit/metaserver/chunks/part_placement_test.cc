@@ -1,10 +1,10 @@
-#include "metaserver/chunks/part_placement.h"
+#include "metaserver/placement/part_placement.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
-#include "metaserver/chunks/registry.h"
+#include "metaserver/registry/registry.h"
 
 namespace shoal {
 namespace {

@@ -1,4 +1,4 @@
-#include "metaserver/chunks/placement.h"
+#include "metaserver/placement/placement.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Servers that can't connect to one another, or can't be connected to, with scripted chunkservers.
-#include "metaserver/chunks/reach.h"
+#include "metaserver/registry/reach.h"
 
 #include <gtest/gtest.h>
 

@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include "metaserver/chunks/registry.h"
+#include "metaserver/registry/registry.h"
 #include "metaserver/sessions/sessions.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"

@@ -1,4 +1,4 @@
-#include "metaserver/chunks/redundancy.h"
+#include "metaserver/placement/redundancy.h"
 
 #include <gtest/gtest.h>
 

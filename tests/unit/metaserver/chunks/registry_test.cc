@@ -1,8 +1,8 @@
-#include "metaserver/chunks/registry.h"
+#include "metaserver/registry/registry.h"
 
 #include <gtest/gtest.h>
 
-#include "metaserver/chunks/disk_reports.h"
+#include "metaserver/registry/disk_reports.h"
 
 namespace shoal {
 namespace {

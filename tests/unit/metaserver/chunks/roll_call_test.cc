@@ -1,5 +1,5 @@
 // CallRoll over all small combinations of its inputs: what must hold is said here without its ranks.
-#include "metaserver/chunks/roll_call.h"
+#include "metaserver/recovery/roll_call.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "metaserver/chunks/room.h"
+#include "metaserver/registry/room.h"
 
 #include <gtest/gtest.h>
 

@@ -6,7 +6,7 @@
 #include "common/cluster/inventory.h"
 #include "common/proto/lease.pb.h"
 #include "common/proto/mode.pb.h"
-#include "metaserver/chunks/registry.h"
+#include "metaserver/registry/registry.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 

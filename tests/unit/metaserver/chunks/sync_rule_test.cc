@@ -1,4 +1,4 @@
-#include "metaserver/chunks/sync_rule.h"
+#include "metaserver/writes/sync_rule.h"
 
 #include <gtest/gtest.h>
 

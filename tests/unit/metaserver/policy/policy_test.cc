@@ -244,7 +244,7 @@ TEST_F(PolicyTest, TimeIsLeftOnlyForWhatDoesNotWait) {
   pb::PolicyOverview running, paused;
   tally.Fill(outlook, &running);
   EXPECT_EQ(running.seconds_left(), 3 * 64 / 6u);
-  outlook.conversions = Standstill{pb::PolicyWait::PAUSED, "", ""};
+  outlook.conversions = WaitExplanation{pb::PolicyWait::PAUSED, "", ""};
   tally.Fill(outlook, &paused);
   EXPECT_FALSE(paused.has_seconds_left());
   EXPECT_EQ(paused.left_chunks(), 1u);

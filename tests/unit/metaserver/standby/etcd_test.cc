@@ -12,7 +12,7 @@
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/etcd_client.h"
 #include "metaserver/standby/etcd_cluster.h"
-#include "tests/cluster/process.h"
+#include "tests/cluster/support/process.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta::standby {

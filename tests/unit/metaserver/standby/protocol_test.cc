@@ -33,6 +33,7 @@ TEST(StandbyProtocol, KeepsWhatItPromises) {
     all.faults += one.faults;
     all.copies += one.copies;
     all.lost_histories += one.lost_histories;
+    all.objections += one.objections;
     all.longest_standstill = std::max(all.longest_standstill, one.longest_standstill);
   }
   printf("%lu faults, %lu take-overs, %lu copies of the state, %lu answers\n", all.faults, all.take_overs, all.copies,
@@ -46,6 +47,7 @@ TEST(StandbyProtocol, KeepsWhatItPromises) {
   EXPECT_GT(all.take_overs, count * 2);
   EXPECT_GT(all.copies, 0u);
   EXPECT_GT(all.lost_histories, 0u);
+  EXPECT_GT(all.objections, 0u);
 }
 
 TEST(StandbyProtocol, OneBadDiskAtATimeCostsNothing) {

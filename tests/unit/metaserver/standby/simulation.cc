@@ -13,6 +13,8 @@
 #include <tuple>
 #include <vector>
 
+#include "metaserver/standby/force.h"
+
 namespace shoal::meta::standby {
 namespace {
 
@@ -191,6 +193,8 @@ class World {
   void PutBack(Machine& m, Disk disk);
   void LoseState(Machine& m);
   void GiveWay(Machine& m);
+  MemberView ViewOf(Machine& m);
+  void CheckForce();
   void CheckEnd();
 
   struct Event {
@@ -884,6 +888,37 @@ BootTime World::StopAllAndHarm(Machine& last) {
   return back + late + 5s;
 }
 
+// As a node answers STANDBY_STATUS.
+MemberView World::ViewOf(Machine& m) {
+  MemberView view;
+  view.status.set_self(m.id);
+  view.status.set_serves(m.process->MayAnswer(Clock(m)));
+  view.status.mutable_log_end()->set_term(m.process->log().end().term);
+  view.status.mutable_log_end()->set_txn(m.process->log().end().txn);
+  for (const auto& [id, contact] : m.process->record().members) {
+    pb::MemberStatus* member = view.status.add_members();
+    member->mutable_member()->set_id(id);
+    member->mutable_member()->set_name(std::to_string(id));
+  }
+  return view;
+}
+
+// While all members answer, one that `standby force` would accept has all that was acknowledged.
+void World::CheckForce() {
+  std::vector<MemberView> views;
+  for (Member id = 1; id <= kMembers; ++id) {
+    if (!machines_[id].process || machines_[id].frozen) return;
+    views.push_back(ViewOf(machines_[id]));
+  }
+  for (const MemberView& chosen : views) {
+    if (ObjectionToForce(chosen, views, false)) {
+      ++outcome_.objections;
+    } else if (machines_[chosen.status.self()].process->log().end() < known_) {
+      Broken("member %u could be forced, though it lacks what was acknowledged", chosen.status.self());
+    }
+  }
+}
+
 void World::CheckEnd() {
   if (!outcome_.broken.empty()) return;
   if (now_ - last_answer_ > 2s) return Broken("nobody answers, though nothing is wrong any more");
@@ -935,6 +970,7 @@ Outcome World::Run() {
         On(primary, primary.life,
            [this, &primary, &m] { primary.process->ChangeMember(m.id, Contact{}, Clock(primary)); });
     }
+    if (single_ && !plan_.bad_disks) CheckForce();
     After(2s, sync);
   };
   sync();

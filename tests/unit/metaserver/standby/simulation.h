@@ -27,6 +27,7 @@ struct Outcome {
   uint64_t copies = 0;            // of the state
   uint64_t lost_histories = 0;    // after power cuts of all that had the newest
   uint64_t appointments = 0;      // of a member that was not in sync
+  uint64_t objections = 0;        // to forcing a member
   BootTime longest_standstill{};  // without a change, with one fault at a time
 };
 

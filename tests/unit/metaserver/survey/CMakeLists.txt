@@ -1,2 +1,2 @@
-shoal_test(metaserver_survey_check_test SOURCES check_test.cc LIBS shoal_fake_cluster shoal_metaserver)
+shoal_test(metaserver_survey_check_test SOURCES check_test.cc LIBS shoal_fake_cluster shoal_metaserver leveldb)
 shoal_test(metaserver_repair_progress_test SOURCES repair_progress_test.cc LIBS shoal_metaserver)

@@ -1,9 +1,12 @@
 // Lost data is called lost; FSCK and SCRUB with scripted chunkservers.
 #include <gtest/gtest.h>
+#include <leveldb/db.h>
 #include <sys/stat.h>
 
 #include <thread>
 
+#include "common/proto/events.pb.h"
+#include "metaserver/db/slice.h"
 #include "metaserver/txn/chunk_hooks.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
@@ -364,6 +367,28 @@ TEST_F(CheckTest, WhatAServerHasScrubbedIsCompared) {
       RunOn(cluster.loop, CallTyped<pb::ScrubbedResponse>(server.connection, pb::SCRUBBED, request, Payload(), 5s));
   ASSERT_TRUE(told) << ToString(told.error());
   EXPECT_TRUE(test::Eventually([&] { return !InRecord(1) && cluster.Chunk(extent.chunk()).replicas_size() == 3; }));
+}
+
+TEST_F(CheckTest, ACountThatSkipsARecordDoesNotSayThatAllIsWell) {
+  for (auto& server : cluster.servers) server->SendInventory();
+  pb::Overview overview;
+  auto is_known = [&] {
+    pb::TopRequest request;
+    request.set_overview(true);
+    overview = client->Call<pb::TopResponse>(pb::TOP, request).value().overview();
+    return overview.status().not_known().empty();
+  };
+  ASSERT_TRUE(test::Eventually([&] { return is_known() && overview.copies_size() == 1; }));
+  leveldb::DB* db = cluster.core->parts().database.db();
+  const Key damaged = ChunkKey(ChunkId(1));  // before the file's chunk
+  ASSERT_TRUE(db->Put({}, SliceOf(damaged), "\xff\xff\xff").ok());
+  ASSERT_TRUE(test::Eventually([&] { return !is_known(); }));
+  EXPECT_TRUE(overview.status().not_known().contains("chunk 1 can't be parsed")) << overview.status().not_known();
+  ASSERT_EQ(overview.copies_size(), 1);
+  EXPECT_EQ(overview.copies(0).chunks(), 1u);
+
+  ASSERT_TRUE(db->Delete({}, SliceOf(damaged)).ok());
+  EXPECT_TRUE(test::Eventually(is_known));
 }
 
 }  // namespace

@@ -1,0 +1,431 @@
+// ApplyPlan: changes the names of the live tree, in an order in which no step needs what a later one does.
+#include <algorithm>
+#include <cstdio>
+#include <unordered_map>
+
+#include "client/changes/attribute_applier.h"
+#include "client/changes/replace.h"
+#include "client/changes/tree_plan.h"
+
+namespace shoal::api_internal {
+namespace {
+
+using client::Attr;
+
+// Lives in the coroutine that awaits Run.
+class PlanApplier {
+ public:
+  PlanApplier(Shared& shared, TreeWork& work, TreePlan& plan, Originals& originals, ApplyOptions options);
+  Task<Status> Run();
+
+ private:
+  static constexpr size_t kNone = TreePlan::kNone;
+  using Name = TreePlan::Name;
+  using Directory = TreePlan::Directory;
+  using File = TreePlan::File;
+
+  Task<Status> ChangeTree();
+  Task<Status> Tidy();
+  // Takes a step for each. Failures are noted, and the result is one that ends all.
+  template <typename T>
+  Task<Status> Each(const std::vector<T*>& all, Task<Status> (PlanApplier::*step)(T&)) {
+    const auto one = [this, &all, step](size_t i) { return Note((this->*step)(*all[i]), About(*all[i])); };
+    return InParallel(shared_, *watched_, all.size(), one, options_.width);
+  }
+  Task<Status> Note(Task<Status> step, const Difference& about);
+  const Difference& About(const Difference& one) const { return one; }
+  const Difference& About(const File& file) const { return plan_.names[file.names[0]]; }
+
+  Task<Status> Unlock(Directory& directory);
+  Task<Status> RemoveEmptied();
+  Task<Status> Protect(Directory& directory);
+  Task<Status> MoveAside(Name& name);
+  Task<Status> PlaceDirectory(Directory& directory);
+  Task<Status> LinkKept(File& file);
+  Task<Status> PlaceFile(File& file) { return PlaceFileAs(shared_.cred, file); }
+  Task<Status> PlaceFileAs(const client::Cred& maker, File& file);
+  Task<Status> PlaceWithinQuota(File& file);
+  Task<Status> RemoveOldName(Name& name);
+  Task<Status> RemoveDirectory(Directory& directory);
+  Task<Status> Repair(File& file);
+  Task<Status> DropTemporaryNames(Name& name);
+  Task<Status> Finish(Directory& directory);
+
+  InodeId ParentOf(const Name& name) const { return plan_.directories[name.directory].live; }
+  const std::string& PresentName(const Name& name) const {
+    return aside_.contains(&name) ? aside_.at(&name) : name.name;
+  }
+  Task<Result<Attr>> FindPresent(const Name& name);
+  Task<Status> Remove(const Name& name) {
+    return removals_.Run(name.to_inode, [this, &name] { return TryRemove(name); });
+  }
+  Task<Status> TryRemove(const Name& name);
+  Task<Status> LinkBeside(const Name& name, InodeId inode);
+  Task<Status> DropBeside(const Name& name);
+  Task<Status> TakeName(const Name& name);
+  Task<Status> TryTakeName(const Name& name);
+
+  Shared& shared_;
+  client::Engine& engine_;
+  TreeWork& work_;
+  const Work to_the_end_;
+  const Work* watched_ = &work_;
+  TreePlan& plan_;
+  Originals& originals_;
+  const ApplyOptions options_;
+  AttributeApplier attributes_{shared_, originals_, options_.with_flags};
+  CheckedRemovals removals_{shared_.link->loop};
+  std::vector<Name*> names_;  // that change
+  std::vector<File*> files_, over_quota_;
+  std::vector<std::vector<Directory*>> levels_;  // by depth
+  std::unordered_set<const Directory*> touched_, unlocked_;
+  std::unordered_set<InodeId> needed_;  // files that keep their present names until they have their old ones
+  // Temporary names: of what had the name, and of what will have it.
+  std::unordered_set<InodeId> made_areas_;  // they get all their files back, even if those were over the quota
+  std::unordered_map<const Name*, std::string> aside_, beside_;
+};
+
+PlanApplier::PlanApplier(Shared& shared, TreeWork& work, TreePlan& plan, Originals& originals, ApplyOptions options)
+    : shared_(shared), engine_(*shared.engine), work_(work), plan_(plan), originals_(originals), options_(options) {
+  for (Name& name : plan.names) {
+    if (!plan.Changes(name)) continue;
+    names_.push_back(&name);
+    touched_.insert(&plan.directories[name.directory]);
+    if (name.to_directory != kNone) touched_.insert(&plan.directories[name.to_directory]);  // a move changes its ".."
+    if (name.file != kNone) needed_.insert(plan.files[name.file].original);
+  }
+  for (File& file : plan.files) files_.push_back(&file);
+  for (Directory& directory : plan.directories) {
+    if (directory.depth == levels_.size()) levels_.emplace_back();
+    levels_[directory.depth].push_back(&directory);
+  }
+}
+
+Task<Status> PlanApplier::Run() {
+  const Status changed = co_await ChangeTree();
+  if (!changed && (options_.resumable || changed.error().code == ErrorCode::kTimeout)) co_return changed;
+  if (!options_.resumable) watched_ = &to_the_end_;
+  const Status tidied = co_await Tidy();
+  CO_TRY(changed);
+  co_return tidied;
+}
+
+Task<Status> PlanApplier::ChangeTree() {
+  for (const auto& level : levels_) {
+    CO_TRY(co_await Each(level, &PlanApplier::Unlock));
+  }
+  // Removals come first: they free names and quota.
+  CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));
+  CO_TRY(co_await RemoveEmptied());
+  for (const auto& level : levels_) {
+    CO_TRY(co_await Each(level, &PlanApplier::Protect));
+  }
+  CO_TRY(co_await Each(names_, &PlanApplier::MoveAside));
+  // From the top: a directory's new parent is in its place then, so it is not below that directory.
+  for (const auto& level : levels_) {
+    CO_TRY(co_await Each(level, &PlanApplier::PlaceDirectory));
+  }
+  CO_TRY(co_await Each(files_, &PlanApplier::LinkKept));
+  CO_TRY(co_await Each(files_, &PlanApplier::PlaceFile));
+  CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));
+  CO_TRY(co_await Each(files_, &PlanApplier::Repair));
+  // One at a time, and first those that shrink most.
+  files_ = std::exchange(over_quota_, {});
+  std::ranges::sort(files_, {},
+                    [&](File* file) { return static_cast<int64_t>(About(*file).from.size - About(*file).to.size); });
+  for (File* file : files_) {
+    CO_TRY(CheckWanted(work_));
+    CO_TRY(co_await Note(PlaceWithinQuota(*file), About(*file)));
+  }
+  CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));  // of those
+  for (size_t depth = levels_.size(); depth-- > 0;) {
+    CO_TRY(co_await Each(levels_[depth], &PlanApplier::RemoveDirectory));
+  }
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::Tidy() {
+  CO_TRY(co_await Each(names_, &PlanApplier::DropTemporaryNames));
+  for (size_t depth = levels_.size(); depth-- > 0;) {
+    CO_TRY(co_await Each(levels_[depth], &PlanApplier::Finish));
+  }
+  co_return co_await Note(attributes_.SetFlags(), plan_.directories[0]);
+}
+
+Task<Status> PlanApplier::Note(Task<Status> step, const Difference& about) {
+  CO_TRY(originals_.GoesOn());
+  Status done = co_await step;
+  if (done || EndsTreeWork(done.error())) co_return done;
+  work_.AddFailure(about.path.Text(), std::move(done).error());
+  co_return Status{};
+}
+
+// ---- the steps ----
+
+// Lets the owner work in a read-only directory.
+Task<Status> PlanApplier::Unlock(Directory& directory) {
+  const bool locked = touched_.contains(&directory) && shared_.cred.uid != 0 && directory.to.uid == shared_.cred.uid &&
+                      (directory.to.mode & S_IRWXU) != S_IRWXU;
+  if (!locked && !directory.differs) co_return Status{};
+  const InodeDiff differs = std::exchange(directory.differs, {});  // if this fails, its attributes stay
+  CO_TRY_ASSIGN(const Attr now, co_await engine_.GetAttr(shared_.cred, directory.live));
+  CO_TRY(co_await originals_.CheckUnchanged(directory.to, now));
+  directory.differs = differs;
+  if (!locked) co_return Status{};
+  CO_TRY(co_await attributes_.SetMode(directory.live, now.mode | S_IRWXU));
+  unlocked_.insert(&directory);
+  co_return Status{};
+}
+
+// The directories that go, and have nothing in them that is yet to be moved or linked elsewhere.
+Task<Status> PlanApplier::RemoveEmptied() {
+  std::unordered_set<const Directory*> occupied;
+  for (const Name& name : plan_.names) {
+    if (name.to_inode && (name.to_directory == kNone || plan_.directories[name.to_directory].from.inode))
+      occupied.insert(&plan_.directories[name.directory]);
+  }
+  for (size_t depth = levels_.size(); depth-- > 0;) {
+    std::vector<Directory*> emptied;
+    for (Directory* directory : levels_[depth]) {
+      if (directory->from.inode || directory->to_name == kNone) continue;
+      if (occupied.contains(directory)) occupied.insert(&plan_.directories[plan_.names[directory->to_name].directory]);
+      else emptied.push_back(directory);
+    }
+    CO_TRY(co_await Each(emptied, &PlanApplier::RemoveDirectory));
+  }
+  co_return Status{};
+}
+
+// A directory that is to be private becomes so before it gets its files.
+Task<Status> PlanApplier::Protect(Directory& directory) {
+  if (!directory.differs || !touched_.contains(&directory)) co_return Status{};
+  const InodeDiff differs = std::exchange(directory.differs, {});  // a failure is told once
+  CO_TRY(co_await attributes_.Set(directory.from, directory.live, false));
+  directory.differs = differs;
+  if (shared_.cred.uid == 0 || (directory.from.mode & S_IRWXU) == S_IRWXU) co_return Status{};
+  co_return co_await attributes_.SetMode(directory.live, directory.from.mode | S_IRWXU);
+}
+
+// What a rename can't replace.
+Task<Status> PlanApplier::MoveAside(Name& name) {
+  if (!name.to_inode || !name.from_inode || (name.to_directory == kNone && name.file != kNone)) co_return Status{};
+  CO_TRY_ASSIGN(const Attr present, co_await FindPresent(name));
+  if (!present.inode) co_return Status{};
+  const std::string aside = UnfinishedName(client::Purpose::kAside);
+  CO_TRY(co_await engine_.Rename(shared_.cred, ParentOf(name), name.name, ParentOf(name), aside, RENAME_NOREPLACE));
+  aside_[&name] = aside;
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::PlaceDirectory(Directory& directory) {
+  if (directory.from_name == kNone) co_return Status{};
+  const Name& name = plan_.names[directory.from_name];
+  if (!plan_.Changes(name) || !ParentOf(name)) co_return Status{};
+  if (directory.live) {
+    const Name& now = plan_.names[directory.to_name];
+    CO_TRY(co_await FindPresent(now));
+    CO_TRY(co_await engine_.Rename(shared_.cred, ParentOf(now), PresentName(now), ParentOf(name), name.name,
+                                   RENAME_NOREPLACE));
+  } else {
+    CO_TRY_ASSIGN(directory.live, co_await originals_.MakeDirectory(directory.from, ParentOf(name), name.name));
+    if (directory.from.is_area) made_areas_.insert(directory.live);
+  }
+  ++work_.files;
+  co_return Status{};
+}
+
+// Before any name is replaced: that may be the last one of another file that is kept.
+Task<Status> PlanApplier::LinkKept(File& file) {
+  if (!file.kept) co_return Status{};
+  for (size_t index : file.names) {
+    const Name& name = plan_.names[index];
+    if (!plan_.Changes(name) || !ParentOf(name)) continue;
+    const Status linked = co_await LinkBeside(name, file.kept);
+    if (linked) continue;
+    const bool all_change = std::ranges::all_of(file.names, [&](size_t i) { return plan_.Changes(plan_.names[i]); });
+    if (linked.error().code != ErrorCode::kCrossDevice || !all_change) co_return linked;
+    // It is under another quota now, so a new file gets its names.
+    for (size_t made : file.names) {
+      CO_TRY(co_await DropBeside(plan_.names[made]));
+    }
+    file.kept = {};
+    file.repair = false;
+    break;
+  }
+  co_return Status{};
+}
+
+// Names whose directory or link could not be made are left out; that was noted.
+Task<Status> PlanApplier::PlaceFileAs(const client::Cred& maker, File& file) {
+  InodeId clone;
+  bool whole = true;
+  for (size_t index : file.names) {
+    const Name& name = plan_.names[index];
+    if (!plan_.Changes(name)) continue;
+    if (!ParentOf(name) || (file.kept && !beside_.contains(&name))) {
+      whole = false;
+      continue;
+    }
+    if (clone) {
+      CO_TRY(co_await LinkBeside(name, clone));
+    } else if (!file.kept) {
+      const std::string beside = originals_.TemporaryNameFor(name.name);
+      const Result<InodeId> made = co_await originals_.MakeFile(maker, name.file, ParentOf(name), beside);
+      if (!made && made.error().code == ErrorCode::kQuota) {
+        over_quota_.push_back(&file);
+        co_return Status{};
+      }
+      CO_TRY_ASSIGN(clone, made);
+      if (!clone) co_return Status{};
+      beside_[&name] = beside;
+      CO_TRY(co_await attributes_.Set(name.from, clone, true));
+    }
+    CO_TRY(co_await TakeName(name));
+  }
+  if (whole) needed_.erase(file.original);
+  co_return Status{};
+}
+
+// If the quota has room for only one version of a file, it is exceeded until the present one has gone.
+Task<Status> PlanApplier::PlaceWithinQuota(File& file) {
+  const Name& first = plan_.names[file.names[0]];
+  Name* const renamed =
+      file.present_as != kNone && plan_.names[file.present_as].file == kNone ? &plan_.names[file.present_as] : nullptr;
+  over_quota_.clear();
+  CO_TRY(co_await PlaceFile(file));
+  if (!over_quota_.empty() && ParentOf(first)) {
+    std::vector<InodeId> old;
+    if (renamed && renamed->to_inode) old.push_back(renamed->to_inode);
+    for (size_t index : file.names) {
+      const Name& name = plan_.names[index];
+      if (name.to_inode && name.to_directory == kNone) old.push_back(name.to_inode);
+    }
+    const uint64_t bytes = S_ISREG(first.from.mode) ? first.from.size : 0;
+    CO_TRY_ASSIGN(const bool fits, co_await FitsInstead(shared_, ParentOf(first), bytes, old, made_areas_));
+    if (fits) {
+      over_quota_.clear();
+      const client::Cred maker = WithOverdraft(shared_.cred);
+      CO_TRY(co_await PlaceFileAs(maker, file));
+    }
+  }
+  if (!over_quota_.empty())
+    co_return Fail(ErrorCode::kQuota, "the quota has no room for it: raise the quota and try again");
+  if (!renamed) co_return Status{};
+  co_return co_await RemoveOldName(*renamed);
+}
+
+Task<Status> PlanApplier::RemoveOldName(Name& name) {
+  if (!name.to_inode || name.to_directory != kNone || name.file != kNone || needed_.contains(name.to_inode))
+    co_return Status{};
+  const Status removed = co_await Remove(name);
+  name.to_inode = {};
+  co_return removed;
+}
+
+Task<Status> PlanApplier::RemoveDirectory(Directory& directory) {
+  if (directory.from.inode || directory.to_name == kNone) co_return Status{};
+  Name& name = plan_.names[directory.to_name];
+  if (name.stays || !name.to_inode) co_return Status{};
+  const Status removed = co_await Remove(name);
+  name.to_inode = {};  // not to be tried again
+  if (removed) directory.live = {};
+  co_return removed;
+}
+
+Task<Status> PlanApplier::Repair(File& file) {
+  if (!file.repair) co_return Status{};
+  CO_TRY_ASSIGN(const Attr now, co_await engine_.GetAttr(shared_.cred, file.kept));
+  CO_TRY(co_await originals_.CheckUnchanged(plan_.names[file.present_as].to, now));
+  ++work_.files;
+  const Attr& then = About(file).from;
+  co_return co_await attributes_.Set(then, file.kept, then.mtime_ns != now.mtime_ns);
+}
+
+// They are left only after a failure.
+Task<Status> PlanApplier::DropTemporaryNames(Name& name) {
+  const InodeId parent = ParentOf(name);
+  if (aside_.contains(&name))
+    (void)co_await engine_.Rename(shared_.cred, parent, aside_[&name], parent, name.name, RENAME_NOREPLACE);
+  co_return co_await DropBeside(name);
+}
+
+Task<Status> PlanApplier::Finish(Directory& directory) {
+  if (!directory.live) co_return Status{};
+  if (directory.differs) ++work_.files;
+  if (directory.differs || !directory.to.inode)
+    co_return co_await attributes_.Set(directory.from, directory.live, !directory.keeps_time);
+  if (unlocked_.contains(&directory)) {
+    CO_TRY(co_await attributes_.SetMode(directory.live, directory.to.mode));
+  }
+  if (!directory.from.inode || directory.keeps_time) co_return Status{};
+  if (!touched_.contains(&directory) && directory.from.mtime_ns == directory.to.mtime_ns) co_return Status{};
+  client::AttrChange change;
+  change.mtime_ns = directory.from.mtime_ns;
+  const Result<Attr> set = co_await engine_.SetAttr(shared_.cred, directory.live, change);
+  if (!set && set.error().code != ErrorCode::kNotPermitted) co_return Fail(set.error());  // only its owner may
+  co_return Status{};
+}
+
+// ---- single names ----
+
+// The name's `to` as it is now; without an inode if the name is gone. kBusy if it has something that the backup lacks.
+Task<Result<Attr>> PlanApplier::FindPresent(const Name& name) {
+  const Result<Attr> now = co_await engine_.Lookup(shared_.cred, ParentOf(name), PresentName(name));
+  if (!now && IsGone(now.error())) co_return Attr{};
+  if (!now || (S_ISDIR(now->mode) && now->inode == name.to_inode)) co_return now;  // rmdir refuses if it has new names
+  CO_TRY(co_await originals_.CheckUnchanged(name.to, *now));
+  co_return now;
+}
+
+Task<Status> PlanApplier::TryRemove(const Name& name) {
+  CO_TRY_ASSIGN(const Attr present, co_await FindPresent(name));
+  if (!present.inode) co_return Status{};
+  if (S_ISDIR(name.to.mode)) {
+    CO_TRY(co_await engine_.Rmdir(shared_.cred, ParentOf(name), PresentName(name)));
+  } else {
+    CO_TRY(co_await engine_.Unlink(shared_.cred, ParentOf(name), PresentName(name), &present));
+  }
+  aside_.erase(&name);
+  ++work_.files;
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::LinkBeside(const Name& name, InodeId inode) {
+  const std::string beside = originals_.TemporaryNameFor(name.name);
+  CO_TRY(co_await engine_.Link(shared_.cred, inode, ParentOf(name), beside));
+  beside_[&name] = beside;
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::DropBeside(const Name& name) {
+  const auto beside = beside_.extract(&name);
+  if (!beside) co_return Status{};
+  CO_TRY_ASSIGN(const Attr left, co_await engine_.Lookup(shared_.cred, ParentOf(name), beside.mapped()));
+  if (plan_.files[name.file].kept && left.nlink == 1) co_return Status{};  // it has lost its other name already
+  CO_TRY(co_await engine_.Unlink(shared_.cred, ParentOf(name), beside.mapped()));
+  co_return Status{};
+}
+
+Task<Status> PlanApplier::TakeName(const Name& name) {
+  return removals_.Run(name.to_inode, [this, &name] { return TryTakeName(name); });
+}
+
+Task<Status> PlanApplier::TryTakeName(const Name& name) {
+  Attr present;
+  if (name.to_inode && name.to_directory == kNone) {
+    CO_TRY_ASSIGN(present, co_await FindPresent(name));
+  }
+  CO_TRY(co_await RenameOver(shared_, ParentOf(name), beside_[&name], name.name, present));
+  beside_.erase(&name);
+  ++work_.files;
+  co_return Status{};
+}
+
+}  // namespace
+
+Task<Status> ApplyPlan(Shared& shared, TreeWork& work, TreePlan& plan, Originals& originals, ApplyOptions options) {
+  PlanApplier applier(shared, work, plan, originals, options);
+  co_return co_await applier.Run();
+}
+
+}  // namespace shoal::api_internal

@@ -1,0 +1,26 @@
+// AttributeApplier: gives the live inodes of a plan the attributes of their originals.
+#pragma once
+
+#include "client/changes/tree_plan.h"
+
+namespace shoal::api_internal {
+
+// Owner: ApplyPlan; on the loop. Arguments outlive the tasks. Errors: the engines'.
+class AttributeApplier {
+ public:
+  AttributeApplier(Shared& shared, Originals& originals, bool with_flags)
+      : shared_(shared), originals_(originals), with_flags_(with_flags) {}
+
+  // Flags would forbid further work, so SetFlags sets them at the end.
+  Task<Status> Set(const client::Attr& original, InodeId live, bool with_times);
+  Task<Status> SetFlags();
+  Task<Status> SetMode(InodeId live, uint32_t mode);
+
+ private:
+  Shared& shared_;
+  Originals& originals_;
+  const bool with_flags_;
+  std::vector<std::pair<InodeId, std::string>> flags_;
+};
+
+}  // namespace shoal::api_internal

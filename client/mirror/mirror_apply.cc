@@ -1,0 +1,184 @@
+// Turns a mirror's plan into a TreePlan, and applies that with the source's files as originals.
+#include <algorithm>
+
+#include "client/changes/tree_plan.h"
+#include "client/mirror/mirror_clones.h"
+
+namespace shoal::api_internal::mirror {
+namespace {
+
+// Lives in the coroutine that applies the plan, on the target's loop.
+class SourceOriginals final : public Originals {
+ public:
+  SourceOriginals(Round& round, const Comparison& comparison) : round_(round), clones_(round, comparison) {}
+  void TakeOver(Plan& plan);
+  TreePlan& plan() { return plan_; }
+
+  Status GoesOn() const override { return round_.GoesOn(); }
+  Task<Status> CheckUnchanged(const client::Attr& planned, const client::Attr& now) override;
+  Task<Result<client::Xattrs>> XattrsOf(const client::Attr& original) override {
+    return round_.source.Xattrs(original);
+  }
+  std::string TemporaryNameFor(const std::string& name) const override { return round_.PartName(name); }
+  Task<Result<InodeId>> MakeDirectory(const client::Attr& original, InodeId parent, const std::string& name) override;
+  Task<Result<InodeId>> MakeFile(const client::Cred& maker, size_t file, InodeId parent,
+                                 const std::string& name) override;
+
+ private:
+  // What Plan::File has beyond a TreePlan::File. A plain value.
+  struct Content {
+    Twins twins;
+    InodeId seed, part;
+  };
+
+  void AddDirectory(const Plan::Directory& directory, size_t depth);
+  TreePlan::Name& AddName(const Plan::Name& name, const Item& wanted);
+  Task<Status> MakePart(const client::Cred& maker, const Item& wanted, Content& content, InodeId parent,
+                        const std::string& name);
+
+  Round& round_;
+  client::Engine& engine_ = round_.target.engine;
+  CloneFamilies clones_;
+  TreePlan plan_;
+  std::deque<Content> contents_;  // by file
+  std::unordered_map<const Plan::Directory*, size_t> directories_;
+};
+
+void SourceOriginals::TakeOver(Plan& plan) {
+  for (size_t depth = 0; depth < plan.levels.size(); ++depth) {
+    for (const Plan::Directory& directory : plan.levels[depth]) {
+      if (directory.wanted || directory.found) AddDirectory(directory, depth);
+    }
+  }
+  for (; !plan.removals.empty(); plan.removals.pop_front()) AddName(plan.removals.front(), Item());
+  for (; !plan.files.empty(); plan.files.pop_front()) {
+    Plan::File& file = plan.files.front();
+    if (!file.copy) file.links.insert(file.links.begin(), std::move(file.name));
+    TreePlan::File& made = plan_.files.emplace_back();
+    made.kept = file.copy;
+    for (const Plan::Name& name : file.links) {
+      made.names.push_back(plan_.names.size());
+      AddName(name, file.wanted).file = contents_.size();
+    }
+    contents_.push_back({file.twins, file.seed, file.part});
+  }
+  plan = Plan();
+}
+
+void SourceOriginals::AddDirectory(const Plan::Directory& directory, size_t depth) {
+  const size_t index = directories_[&directory] = plan_.directories.size();
+  TreePlan::Directory& added = plan_.directories.emplace_back();
+  added.path = directory.path;
+  added.directory = directory.parent ? directories_.at(directory.parent) : 0;
+  added.from = directory.wanted;
+  added.to = directory.found;
+  added.depth = depth;
+  added.live = directory.found.inode;
+  if (directory.wanted && directory.found) {
+    added.differs.attributes = directory.differs;
+    return;
+  }
+  (directory.wanted ? added.from_name : added.to_name) = plan_.names.size();
+  TreePlan::Name& name = AddName({directory.parent, directory.path.last(), directory.found.inode}, directory.wanted);
+  name.to = directory.found;
+  (directory.wanted ? name.from_directory : name.to_directory) = index;
+}
+
+TreePlan::Name& SourceOriginals::AddName(const Plan::Name& name, const Item& wanted) {
+  TreePlan::Name& added = plan_.names.emplace_back();
+  added.path = name.Path();
+  added.directory = directories_.at(name.directory);
+  added.name = name.name;
+  added.from = wanted;
+  added.from_inode = wanted.origin;
+  added.to.inode = added.to_inode = name.found;
+  added.to.size = name.size;
+  added.to.mtime_ns = name.mtime_ns;
+  return added;
+}
+
+// The plan may be hours old.
+Task<Status> SourceOriginals::CheckUnchanged(const client::Attr& planned, const client::Attr& now) {
+  CO_TRY(round_.GoesOn());
+  const bool same_bytes = S_ISDIR(now.mode) || (now.size == planned.size && now.mtime_ns == planned.mtime_ns);
+  if (now.inode == planned.inode && same_bytes) co_return Status{};
+  co_return Fail(ErrorCode::kBusy, "somebody has just changed it; stop what writes to the target");
+}
+
+Task<Result<InodeId>> SourceOriginals::MakeDirectory(const client::Attr&, InodeId parent, const std::string& name) {
+  CO_TRY_ASSIGN(const client::Attr made,
+                co_await engine_.Mkdir(round_.target.cred, parent, name, client::kUnfinishedDirectoryMode));
+  co_return made.inode;
+}
+
+// After most errors the part stays, and the next round goes on with it.
+Task<Result<InodeId>> SourceOriginals::MakeFile(const client::Cred& maker, size_t file, InodeId parent,
+                                                const std::string& name) {
+  const TreePlan::Name& first = plan_.names[plan_.files[file].names[0]];
+  const Item wanted{first.from, first.from_inode};
+  Content& content = contents_[file];
+  CloneFamilies::Turn turn;
+  if (wanted.IsRegular() && !content.seed) turn = co_await clones_.Begin(wanted);
+  if (turn.twins) content = {turn.twins, turn.twins.copy, content.part};
+  Status made = co_await MakePart(maker, wanted, content, parent, name);
+  if (made) {  // an empty file may be unreadable in nothing else
+    const Result<client::Xattrs> xattrs = co_await round_.source.Xattrs(wanted);
+    if (!xattrs) made = Fail(xattrs.error());
+  }
+  clones_.End(turn, made ? Twins{wanted.inode, content.part} : Twins());
+  if (made) co_return content.part;
+  const bool left_out = round_.LeavesOut(wanted, first.path);
+  if ((left_out || made.error().code == ErrorCode::kQuota) && std::exchange(content.part, {})) {
+    CO_TRY(co_await engine_.Unlink(round_.target.cred, parent, name));
+  }
+  if (left_out) co_return InodeId();
+  co_return Fail(std::move(made).error());
+}
+
+Task<Status> SourceOriginals::MakePart(const client::Cred& maker, const Item& wanted, Content& content, InodeId parent,
+                                       const std::string& name) {
+  client::Opened made;
+  if (S_ISLNK(wanted.mode)) {
+    CO_TRY_ASSIGN(const std::string text, co_await round_.source.Readlink(wanted.inode));
+    CO_TRY_ASSIGN(made.attr, co_await engine_.Symlink(maker, parent, name, text));
+  } else if (!wanted.IsRegular()) {
+    CO_TRY_ASSIGN(made.attr, co_await MakeSpecialLike(engine_, maker, wanted, parent, name));
+  } else if (content.part) {
+    CO_TRY_ASSIGN(made, co_await engine_.Open(maker, content.part, O_RDWR));
+  } else {
+    CO_TRY_ASSIGN(made,
+                  co_await engine_.Create(maker, parent, name, client::kUnfinishedFileMode, O_RDWR | O_CREAT | O_EXCL));
+  }
+  content.part = made.attr.inode;
+  if (!made.handle) co_return Status{};
+  const Status sent = co_await SendBytes(round_, wanted, made, content.seed, content.twins);
+  const Status closed = co_await round_.target.Close(made);
+  co_return sent ? closed : sent;
+}
+
+std::unexpected<Error> NotUpdated(const Round& round, const std::string& path, const Error& why) {
+  Error error = About("cannot update " + round.Shown(client::TreePath(path)), why).error();
+  if (error.code == ErrorCode::kQuota) error.message += "; raise the target's quota";
+  if (error.code == ErrorCode::kNotEmpty) error.message += "; it has new files, or snapshots of its own";
+  if (error.code == ErrorCode::kNotEmpty || error.code == ErrorCode::kExists || error.code == ErrorCode::kBusy)
+    error.code = ErrorCode::kStale;
+  if (round.target.cred.uid != 0 && (error.code == ErrorCode::kNotPermitted || error.code == ErrorCode::kAccessDenied))
+    error.message += "; run the mirror as root";
+  return Fail(std::move(error));
+}
+
+}  // namespace
+
+Task<Status> ApplyMirrorPlan(Round& round, const Comparison& comparison, Plan& plan) {
+  SourceOriginals originals(round, comparison);
+  originals.TakeOver(plan);
+  if (originals.plan().directories.empty()) co_return Status{};
+  const ApplyOptions options{.width = kFilesInFlight, .resumable = true};
+  MirrorWork& work = *round.work;
+  const Status applied = co_await ApplyPlan(*round.target.place.shared, work, originals.plan(), originals, options);
+  if (!applied) co_return NotUpdated(round, "", applied.error());
+  if (!work.failures.empty()) co_return NotUpdated(round, work.failures[0].path, work.failures[0].error);
+  co_return Status{};
+}
+
+}  // namespace shoal::api_internal::mirror

@@ -1,0 +1,73 @@
+#include "client/mirror/mirror_clones.h"
+
+namespace shoal::api_internal::mirror {
+namespace {
+
+constexpr uint64_t kSmallestClone = 64 << 10;  // below that, asking costs more than sending
+constexpr uint32_t kChunksLookedAt = 64;
+
+}  // namespace
+
+Task<CloneFamilies::Turn> CloneFamilies::Begin(const Item& original) {
+  if (original.size < kSmallestClone) co_return Turn();
+  Side& source = round_.source;
+  const auto chunks =
+      co_await source.Call([&] { return source.engine.GetExtents(source.cred, original.inode, 0, kChunksLookedAt); });
+  const InodeId family(chunks ? chunks->clone_origin() : 0);
+  if (!family) co_return Turn();
+  while (!families_.try_emplace(family).second) {
+    if (const Twins twins = families_[family]) co_return Turn{twins, {}};
+    co_await ended_.Wait();
+  }
+  const Result<Twins> copied = co_await FindCopied(family, InodeId(chunks->clone_origin_directory()));
+  const Turn leading{{}, family};
+  if (!copied || !*copied) co_return leading;
+  End(leading, *copied);
+  co_return Turn{*copied, {}};
+}
+
+void CloneFamilies::End(const Turn& turn, Twins sent) {
+  if (!turn.leads) return;
+  if (sent) families_[turn.leads] = sent;
+  else families_.erase(turn.leads);
+  ended_.WakeAll();
+}
+
+Task<Result<Twins>> CloneFamilies::FindCopied(InodeId origin, InodeId directory) {
+  if (const auto found = comparison_.moved.find(origin); found != comparison_.moved.end()) co_return found->second;
+  if (!comparison_.top.base || !directory) co_return Twins();
+  co_await reading_.Acquire();
+  const Result<const CopiedDirectory*> read = co_await ReadCopied(directory);
+  reading_.Release();
+  CO_TRY_ASSIGN(const CopiedDirectory* copied, read);
+  const auto found = copied->names.find(origin);
+  if (found == copied->names.end()) co_return Twins();
+  CO_TRY_ASSIGN(const Item copy, co_await round_.target.Find(copied->copy, found->second.first));
+  co_return copy.IsRegular() ? Twins{found->second.second, copy.inode} : Twins();
+}
+
+// One that the last round has not copied has no names.
+Task<Result<const CloneFamilies::CopiedDirectory*>> CloneFamilies::ReadCopied(InodeId directory) {
+  const auto [known, fresh] = directories_.try_emplace(directory);
+  CopiedDirectory& copied = known->second;
+  if (!fresh) co_return &copied;
+  Side& source = round_.source;
+  CO_TRY_ASSIGN(const Item then, co_await source.InSnapshot(comparison_.base_snapshot, directory));
+  copied.copy = comparison_.top.base_copy.inode;
+  if (directory != comparison_.top.base.origin) {
+    const std::string up = "..";
+    CO_TRY_ASSIGN(const Item parent, co_await source.Find(then.inode, up));
+    CO_TRY_ASSIGN(const CopiedDirectory* above, co_await ReadCopied(parent.origin));
+    const auto name = above->names.find(directory);
+    if (name == above->names.end()) co_return &copied;
+    CO_TRY_ASSIGN(const Item copy, co_await round_.target.Find(above->copy, name->second.first));
+    copied.copy = copy.inode;
+  }
+  for (std::optional<uint64_t> cookie = 0; cookie;) {
+    CO_TRY_ASSIGN(auto part, co_await source.List(then.inode, cookie));
+    for (auto& [name, item] : part) copied.names.try_emplace(item.origin, std::move(name), item.inode);
+  }
+  co_return &copied;
+}
+
+}  // namespace shoal::api_internal::mirror

@@ -1,0 +1,89 @@
+#include "client/mirror/mirror_damage.h"
+
+#include "client/mirror/mirror_data.h"
+#include "common/proto/admin.pb.h"
+
+namespace shoal::api_internal::mirror {
+namespace {
+
+Task<Status> AddDamage(Side& side, const pb::CheckedFile& file) {
+  const InodeId inode(file.inode());
+  const Result<ChunkMap> chunks = co_await MapChunks(side, inode);
+  if (!chunks && EndsTreeWork(chunks.error())) co_return Fail(chunks.error());
+  side.damage.files.insert(inode);
+  if (!chunks) co_return Status{};
+  const auto add = [&](uint64_t first, uint64_t last) {
+    for (auto at = chunks->ids.lower_bound(first); at != chunks->ids.end() && at->first <= last; ++at)
+      side.damage.chunks.insert(at->second);
+  };
+  for (const pb::CheckedRange& range : file.ranges()) {
+    if (range.safety() >= pb::UNAVAILABLE)
+      add(range.offset() / kChunkSize, (range.offset() + range.length() - 1) / kChunkSize);
+  }
+  if (file.ranges_left_out()) add(file.ranges().rbegin()->offset() / kChunkSize, UINT64_MAX);
+  co_return Status{};
+}
+
+// `may_pass`: set by a file that is only out of reach.
+Task<Status> ListDamage(Round& round, Side& side, InodeId directory, bool* may_pass) {
+  pb::FsckRequest request;
+  pb::WalkRequest* walk = request.mutable_walk();
+  walk->set_inode(directory.value);
+  Status all;
+  for (bool done = false; !done && all; walk->set_page(walk->page() + 1)) {
+    CO_TRY_ASSIGN(const pb::FsckResponse page, co_await side.Call([&] { return side.engine.Fsck(request); }));
+    walk->set_run(page.run());
+    done = page.done();
+    all = round.GoesOn();
+    for (const pb::CheckedFile& file : page.files()) {
+      *may_pass |= file.safety() == pb::UNAVAILABLE;
+      if (all && file.safety() >= pb::UNAVAILABLE) all = co_await AddDamage(side, file);
+    }
+  }
+  walk->set_end(true);
+  (void)co_await side.Call([&] { return side.engine.Fsck(request); });
+  co_return all;
+}
+
+}  // namespace
+
+// Waits a while for damage that may pass: a server that restarts is soon back, and after a restart of the metaserver
+// all chunks seem out of reach until their servers have reported.
+Task<Status> FindDamage(Round& round, Side& side, InodeId directory) {
+  const SteadyTime deadline = Now() + kSessionTimeout;
+  for (SteadyTime reports_by = deadline;;) {
+    side.damage = {};
+    const auto status = co_await side.Call([&] { return side.engine.ClusterStatus(); });
+    const ErrorCode code = status ? ErrorCode::kOk : status.error().code;
+    if (code == ErrorCode::kAccessDenied || code == ErrorCode::kNotPermitted) co_return Status{};
+    CO_TRY(status);
+    const bool some = status->chunks_lost() + status->chunks_unavailable() > 0, known = status->not_known().empty();
+    if (!some && known) co_return Status{};
+    bool may_pass = some && !known && Now() < reports_by;
+    if (!may_pass) {
+      CO_TRY(co_await ListDamage(round, side, directory, &may_pass));
+      if (!may_pass || Now() >= deadline) co_return Status{};
+      reports_by = Now() + kSessionTimeout;  // the metaserver may restart late in the wait
+    }
+    CO_TRY(round.GoesOn());
+    co_await round.loop.Sleep(known ? 1s : 500ms);
+  }
+}
+
+Task<Status> SuspectOlder(Side& side, InodeId file, InodeId older) {
+  CO_TRY_ASSIGN(const ChunkMap now, co_await MapChunks(side, file));
+  CO_TRY_ASSIGN(const ChunkMap then, co_await MapChunks(side, older));
+  for (const auto& [index, id] : then.ids) {
+    if (side.damage.chunks.contains(now.At(index).first)) side.damage.chunks.insert(id);
+  }
+  co_return Status{};
+}
+
+Task<Result<bool>> IsChunkDamaged(Side& side, InodeId file, uint64_t index) {
+  if (side.damage.chunks.empty()) co_return false;
+  CO_TRY_ASSIGN(const pb::GetExtentsResponse found,
+                co_await side.Read(file, [&] { return side.engine.GetExtents(side.cred, file, index, 1); }));
+  co_return !found.extents().empty() && side.damage.chunks.contains(found.extents(0).chunk());
+}
+
+}  // namespace shoal::api_internal::mirror

@@ -1,0 +1,129 @@
+// The two clusters of a mirror. A round lives on the target's loop, and visits the source's for each call there.
+#pragma once
+
+#include <sys/stat.h>
+
+#include <functional>
+#include <map>
+#include <unordered_map>
+#include <unordered_set>
+
+#include "client/mirror/mirror.h"
+#include "client/trees/tree_path.h"
+
+namespace shoal::api_internal::mirror {
+
+inline constexpr size_t kFilesInFlight = 128;  // the other site may be far away
+
+// A plain value; false: there is none.
+struct Item : client::Attr {
+  InodeId origin;  // the metaserver's number, which is the same in all snapshots
+
+  explicit operator bool() const { return mode != 0; }
+  bool IsDirectory() const { return S_ISDIR(mode); }
+  bool IsFile() const { return mode != 0 && !IsDirectory(); }  // of any type
+  bool IsRegular() const { return S_ISREG(mode); }
+  // Of directories, size and time do not count.
+  bool LooksLike(const Item& other) const;
+};
+
+// What may differ between two states of a tree (ListChangesResponse). A plain value.
+struct Changes {
+  std::unordered_set<InodeId> inodes;
+  bool anywhere = false;
+  // Whether both are one inode that has not changed, with all below it.
+  bool Spare(const Item& before, const Item& after) const;
+};
+
+// What a cluster knows to be lost or out of reach below a directory. A plain value.
+struct Damage {
+  std::unordered_set<InodeId> files;
+  std::unordered_set<uint64_t> chunks;
+};
+
+// One cluster. Owner: a Round; called on the loop `home`. Errors: the engine's.
+class Side {
+ public:
+  Side(MirrorPlace p, EventLoop& home)
+      : place(std::move(p)), engine(*place.shared->engine), cred(place.shared->cred), home_(home) {}
+
+  const MirrorPlace place;
+  client::Engine& engine;
+  const client::Cred& cred;
+  Damage damage;                                  // see mirror_damage.h
+  std::unordered_map<InodeId, Error> unreadable;  // by Item::inode
+
+  // Makes and awaits a task on this side's loop. The task must not refer to temporaries of `make`.
+  template <typename Make>
+  std::invoke_result_t<Make> Call(Make make) {
+    co_await place.shared->link->loop.SwitchTo();
+    auto task = make();
+    auto result = co_await task;
+    co_await home_.SwitchTo();
+    co_return result;
+  }
+
+  // The same for a call that reads an inode. An error that concerns only that one is noted in `unreadable`.
+  template <typename Make>
+  std::invoke_result_t<Make> Read(InodeId inode, Make make) {
+    auto result = co_await Call(std::move(make));
+    if (!result) NoteFailedRead(inode, result.error());
+    co_return result;
+  }
+  void NoteFailedRead(InodeId inode, Error& error);
+
+  Task<Result<Item>> Top();  // what `place` names
+  Task<Result<Item>> Stat(InodeId inode);
+  Task<Result<Item>> InSnapshot(uint64_t snapshot, InodeId origin);
+  Task<Result<Item>> Find(InodeId directory, const std::string& name);  // a missing name is no error
+  // The next part of a directory; `cookie` begins with 0, and is nothing at the end.
+  Task<Result<std::vector<std::pair<std::string, Item>>>> List(InodeId directory, std::optional<uint64_t>& cookie);
+  Task<Result<client::Xattrs>> Xattrs(const client::Attr& of);  // without the flags
+  Task<Result<std::string>> Readlink(InodeId inode);
+  Task<Result<client::Opened>> Open(InodeId inode, int flags = O_RDONLY);
+  Task<Status> Close(client::Opened& file);
+  Task<Result<Changes>> ListChanges(InodeId directory, uint64_t from, uint64_t to);
+  Task<int64_t> Clock();
+
+ private:
+  // These run on the side's own loop.
+  Item ItemOf(const client::Attr& attr) const;
+  Task<Result<Item>> AsItem(Task<Result<client::Attr>> asked);
+  Task<Result<std::vector<std::pair<std::string, Item>>>> ListHere(InodeId directory, std::optional<uint64_t>& cookie);
+
+  EventLoop& home_;
+};
+
+// What all steps of a round share. Owner: the round's task.
+struct Round {
+  Round(MirrorPlace from, MirrorPlace to, std::shared_ptr<MirrorWork> w)
+      : loop(to.shared->link->loop), source(std::move(from), loop), target(std::move(to), loop), work(std::move(w)) {}
+
+  EventLoop& loop;
+  Side source, target;
+  const std::shared_ptr<MirrorWork> work;
+  const uint64_t lock_owner = ++target.place.shared->link->last_number;
+  InodeId locked;                           // the target
+  std::string part_prefix;                  // of the names of unfinished files
+  uint64_t part_seed = 0;                   // new with each copy: after failing back the source may have such names too
+  std::map<InodeId, std::string> left_out;  // what the source can't read, by Item::origin: the path, and why
+  client::Semaphore pieces{loop, 64};       // of data, between reading and writing
+  client::Semaphore comparing{loop, kFilesInFlight};  // files
+
+  // An error once the call is given up or the lock is lost.
+  Status GoesOn() const;
+  // InParallel on the target's loop.
+  Task<Status> ForEach(size_t count, size_t width, std::function<Task<Status>(size_t)> each) {
+    return InParallel(*target.place.shared, *work, count, std::move(each), width);
+  }
+  // Whether reading it has failed in a way that lets the rest go on. Then it is noted in `left_out`.
+  bool LeavesOut(const Item& original, const client::TreePath& path);
+  std::string PartName(const std::string& name) const;
+  // A path below the target, for messages.
+  std::string Shown(const client::TreePath& path) const;
+};
+
+// "what: why", with the error's code.
+std::unexpected<Error> About(const std::string& what, const Error& error);
+
+}  // namespace shoal::api_internal::mirror

@@ -1,0 +1,162 @@
+// FileSystem::Restore and Undo: find the snapshot, take another, and revert what differs between the two.
+#include <algorithm>
+#include <ctime>
+
+#include "client/restore/live_path.h"
+#include "client/restore/revert_plan.h"
+#include "client/restore/snapshots.h"
+
+namespace shoal {
+namespace api_internal {
+namespace {
+
+// One call. Owner: that, and its task.
+struct RevertWork : TreeWork {
+  std::string path;
+  std::string snapshot;           // of Restore
+  std::optional<UndoScope> undo;  // of Undo
+  bool dry_run = false;
+  RevertSource source;
+  pb::SnapshotInfo backup;  // number 0: there is none
+  TreePlan plan;
+};
+
+std::string UtcText(int64_t ns, const char* format = "%F %T UTC") {
+  const time_t seconds = ns / 1'000'000'000;
+  tm parts{};
+  char text[64];
+  return {text, std::strftime(text, sizeof text, format, gmtime_r(&seconds, &parts))};
+}
+
+Task<Status> FindForRestore(Shared& shared, RevertWork& work) {
+  CO_TRY_ASSIGN(work.source, co_await FindSource(shared, work.path, work.snapshot));
+  co_return Status{};
+}
+
+Task<Status> FindForUndo(Shared& shared, RevertWork& work) {
+  RevertSource& source = work.source;
+  CO_TRY_ASSIGN(source.directory, co_await WalkToLiveDirectory(shared, work.path));
+  CO_TRY_ASSIGN(const auto all, co_await SnapshotsOver(shared, source.directory));
+  if (all.empty())
+    co_return Fail(ErrorCode::kNotFound,
+                   work.path + " is in no snapshot, and undo needs one: see `shoal snapshot schedule`");
+  for (const pb::SnapshotInfo& one : all) {
+    if (one.record().created_ns() <= work.undo->since_ns) source.snapshot = one;
+  }
+  if (!source.snapshot.number())
+    co_return Fail(ErrorCode::kNotFound, work.path + " has no snapshot from before " + UtcText(work.undo->since_ns) +
+                                             "; the oldest is '" + all[0].record().name() + "' of " +
+                                             UtcText(all[0].record().created_ns()) + ": give a later time");
+  CO_TRY_ASSIGN(source.top, co_await DirectoryAsOf(shared, source.directory, source.snapshot.number()));
+  co_return Status{};
+}
+
+// Against the backup, or without one against the live tree. False: there is nothing to revert.
+Task<Result<bool>> MakeRevertPlan(Shared& shared, RevertWork& work) {
+  const uint64_t to = work.backup.number();
+  CO_TRY(co_await FindDifferences(shared, work, work.source, to, work.plan));
+  if (work.undo) {
+    CO_TRY(co_await LimitToUser(shared, work, *work.undo, work.source.snapshot.number(), to, work.plan));
+  }
+  CO_TRY(co_await PlanFiles(shared, work, work.plan));
+  CO_TRY(CheckWanted(work));
+  co_return !ReportPlan(work.plan, [](const Change& change) { return change.kind == Change::Kind::kConflict; });
+}
+
+// Of the snapshot's area. If the tree has left that, the caller does not own it, or something in it holds up the
+// snapshot, of the tree's own directory.
+Task<Status> TakeBackup(Shared& shared, RevertWork& work) {
+  constexpr Duration kWholeAreaTime = 3s;
+  CO_TRY_ASSIGN(const pb::GetAreasResponse over, co_await AreasOver(shared, work.source.directory));
+  InodeId area(work.source.snapshot.record().area());
+  if (std::ranges::count(over.areas(), area.value, &pb::AreaInfo::inode) == 0) area = work.source.directory;
+  const std::string stem =
+      (work.undo ? "before-undo-" : "before-restore-") + UtcText(shared.engine->Clock(), "%Y%m%d-%H%M%S");
+  for (int number = 1;;) {
+    std::string name = stem;
+    if (number > 1) name += "-" + std::to_string(number);
+    // One of that name in another area would hide it, or be hidden.
+    CO_TRY_ASSIGN(const auto namesakes, co_await SnapshotsOver(shared, work.source.directory, name, true));
+    Result<pb::SnapshotInfo> taken = Fail(ErrorCode::kExists);
+    const bool wider = area != work.source.directory;
+    if (namesakes.empty()) taken = co_await TakeSnapshotOf(shared, area, name, wider ? kWholeAreaTime : Duration{});
+    if (taken) {
+      work.backup = std::move(*taken);
+      co_return Status{};
+    }
+    const ErrorCode code = taken.error().code;
+    if (code == ErrorCode::kExists) {
+      ++number;
+    } else if (wider && (code == ErrorCode::kNotPermitted || code == ErrorCode::kBusy)) {
+      area = work.source.directory;
+    } else {
+      co_return FailAt("nothing was changed, because no snapshot could be taken first", taken.error());
+    }
+  }
+}
+
+Task<Status> DropBackup(Shared& shared, std::shared_ptr<RevertWork> work) {
+  const uint64_t number = std::exchange(work->backup, {}).number();
+  if (number) (void)co_await DropSnapshot(shared, number);
+  co_return Status{};
+}
+
+// Afterwards there is a backup if, and only if, the plan is to be applied.
+Task<Status> PrepareRevert(Shared& shared, std::shared_ptr<RevertWork> work) {
+  const auto find = work->undo ? FindForUndo : FindForRestore;
+  CO_TRY(co_await find(shared, *work));
+  CO_TRY_ASSIGN(const bool differs, co_await MakeRevertPlan(shared, *work));
+  if (!differs || work->dry_run) co_return Status{};
+  CO_TRY(co_await TakeBackup(shared, *work));
+  const Result<bool> still = co_await MakeRevertPlan(shared, *work);
+  if (!still.value_or(false)) (void)co_await DropBackup(shared, work);
+  CO_TRY(still);
+  co_return Status{};
+}
+
+Task<Status> ApplyRevert(Shared& shared, std::shared_ptr<RevertWork> work) {
+  co_return co_await ApplyRevertPlan(shared, *work, work->plan);
+}
+
+FsResult<RevertResult> RunRevert(Shared& shared, const std::shared_ptr<RevertWork>& work,
+                                 const std::function<bool(const Change&)>& each) {
+  const LongCall call;
+  if (const Status prepared = shared.Run(PrepareRevert(shared, work), work); !prepared) return Failed(prepared);
+  RevertResult result{work->source.snapshot.record().name(), work->backup.record().name()};
+  const bool wanted = ReportPlan(work->plan, [&](const Change& change) {
+    ++(change.kind == Change::Kind::kConflict ? result.conflicts : result.reverted);
+    return !each || each(change);
+  });
+  if (!wanted) {
+    (void)shared.Run(DropBackup(shared, work));
+    return Refused<FsResult<RevertResult>>(ErrorCode::kCancelled, "the call was given up, and nothing was changed");
+  }
+  if (result.backup.empty()) return result;
+  FsStatus done = TreeOutcome(shared.Run(ApplyRevert(shared, work), work), *work, work->path);
+  if (done) return result;
+  done.error().message += "; snapshot '" + result.backup + "' has everything as it was before";
+  return std::unexpected(std::move(done).error());
+}
+
+}  // namespace
+}  // namespace api_internal
+
+FsResult<RevertResult> FileSystem::Restore(std::string_view path, std::string_view snapshot, bool dry_run,
+                                           const std::function<bool(const Change&)>& each) {
+  const auto work = std::make_shared<api_internal::RevertWork>();
+  work->path = path;
+  work->snapshot = snapshot;
+  work->dry_run = dry_run;
+  return RunRevert(*shared_, work, each);
+}
+
+FsResult<RevertResult> FileSystem::Undo(std::string_view directory, uint32_t uid, FileTime since, bool dry_run,
+                                        const std::function<bool(const Change&)>& each) {
+  const auto work = std::make_shared<api_internal::RevertWork>();
+  work->path = directory;
+  work->undo = api_internal::UndoScope{uid, since.time_since_epoch().count()};
+  work->dry_run = dry_run;
+  return RunRevert(*shared_, work, each);
+}
+
+}  // namespace shoal

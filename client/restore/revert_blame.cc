@@ -1,0 +1,194 @@
+// LimitToUser: which of the differences Undo reverts.
+#include <unordered_map>
+
+#include "client/restore/revert_plan.h"
+
+namespace shoal::api_internal {
+namespace {
+
+// Each name is judged alone. Then one that stays holds back all names of its inodes, so that no rename is half undone.
+class UndoJudge {
+ public:
+  UndoJudge(Shared& shared, UndoScope scope, uint64_t from, uint64_t to, TreePlan& plan);
+  Task<Status> AskAboutName(size_t index);
+  Task<Status> JudgeAttributes(TreePlan::Directory& directory);
+  void JudgeNames();
+
+ private:
+  static constexpr size_t kNone = TreePlan::kNone;
+  // What the user has done since the time, and what others have since the snapshot.
+  struct Blamed {
+    std::optional<bool> removed;  // nothing: nobody has, though it may have gone with its directory
+    bool named = false, edited = false, edited_by_others = false;
+    bool copied = false;  // it, or a directory above it, has replaced a directory with the work of others in it
+  };
+  struct Inode {
+    std::vector<size_t> names;  // on both sides
+    size_t names_before = 0, names_now = 0;
+  };
+
+  Task<Result<Blamed>> Ask(InodeId parent, std::string name, InodeId inode);
+  bool HasRemovedDirectoryOf(const TreePlan::Name& name) const;
+  bool MayGo(const TreePlan::Name& name) const;
+  bool MayRevert(const TreePlan::Name& name, const Blamed& blamed) const;
+  bool Concerns(const TreePlan::Name& name, const Blamed& blamed) const;
+  void HoldBack(size_t first);
+  void KeepTimes();
+
+  Shared& shared_;
+  const UndoScope scope_;
+  pb::BlameRequest between_;
+  TreePlan& plan_;
+  std::vector<Blamed> blamed_;                 // by name
+  std::vector<std::vector<size_t>> contents_;  // by directory
+  std::unordered_map<InodeId, Inode> inodes_;
+};
+
+UndoJudge::UndoJudge(Shared& shared, UndoScope scope, uint64_t from, uint64_t to, TreePlan& plan)
+    : shared_(shared), scope_(scope), plan_(plan), blamed_(plan.names.size()), contents_(plan.directories.size()) {
+  between_.set_from(from);
+  between_.set_to(to);
+}
+
+Task<Result<UndoJudge::Blamed>> UndoJudge::Ask(InodeId parent, std::string name, InodeId inode) {
+  pb::BlameRequest request = between_;
+  request.set_parent(parent.value);
+  request.set_name(std::move(name));
+  request.set_inode(inode.value);
+  const Result<pb::BlameResponse> answer = co_await shared_.engine->Blame(shared_.cred, request);
+  Blamed blamed;
+  if (!answer && IsGone(answer.error()) && between_.to() == 0 && inode) co_return blamed;  // removed meanwhile
+  if (!answer) co_return Fail(answer.error());
+  const auto in_scope = [&](const pb::Editor& one) {
+    return one.uid() == scope_.uid && one.time_ns() >= scope_.since_ns;
+  };
+  if (answer->has_removed_by()) blamed.removed = in_scope(answer->removed_by());
+  blamed.named = answer->has_named_by() && in_scope(answer->named_by());
+  for (const pb::Editor& editor : answer->editors()) {
+    blamed.edited |= in_scope(editor);
+    blamed.edited_by_others |= editor.uid() != scope_.uid;
+  }
+  co_return blamed;
+}
+
+Task<Status> UndoJudge::AskAboutName(size_t index) {
+  const TreePlan::Name& name = plan_.names[index];
+  const TreePlan::Directory& parent = plan_.directories[name.directory];
+  contents_[name.directory].push_back(index);
+  if (name.to_inode) {
+    inodes_[name.to_inode].names.push_back(index);
+    ++inodes_[name.to_inode].names_now;
+    CO_TRY_ASSIGN(blamed_[index], co_await Ask(parent.live, name.name, name.to_inode));
+  }
+  if (!name.from_inode) co_return Status{};
+  inodes_[name.from_inode].names.push_back(index);
+  ++inodes_[name.from_inode].names_before;
+  if (name.BothDirectories() && name.from_inode != name.to_inode &&
+      plan_.directories[name.from_directory].live != name.from_inode) {
+    CO_TRY_ASSIGN(const Blamed old, co_await Ask(InodeId(), std::string(), name.from_inode));
+    blamed_[index].copied = old.edited_by_others;
+  }
+  const InodeId former = LiveInode(shared_, parent.from.inode);
+  if (name.to_inode && former == parent.live) co_return Status{};
+  CO_TRY_ASSIGN(const Blamed there, co_await Ask(former, name.name, InodeId()));
+  blamed_[index].removed = there.removed;
+  co_return Status{};
+}
+
+Task<Status> UndoJudge::JudgeAttributes(TreePlan::Directory& directory) {
+  if (!directory.differs) co_return Status{};
+  CO_TRY_ASSIGN(const Blamed blamed, co_await Ask(InodeId(), std::string(), directory.live));
+  directory.conflict = blamed.edited && blamed.edited_by_others;
+  if (!blamed.edited || blamed.edited_by_others) directory.differs = {};
+  co_return Status{};
+}
+
+bool UndoJudge::HasRemovedDirectoryOf(const TreePlan::Name& name) const {
+  const TreePlan::Directory& parent = plan_.directories[name.directory];
+  return parent.from_name != kNone && plan_.names[parent.from_name].from_inode != parent.live &&
+         blamed_[parent.from_name].removed == true;
+}
+
+// Not the last name of what the user has only moved here.
+bool UndoJudge::MayGo(const TreePlan::Name& name) const {
+  const Inode& inode = inodes_.at(name.to_inode);
+  if (inode.names_before > 0 || (!S_ISDIR(name.to.mode) && name.to.nlink > inode.names_now)) return true;
+  return name.to.btime_ns >= scope_.since_ns && (name.to.uid == scope_.uid || scope_.uid == 0);
+}
+
+bool UndoJudge::MayRevert(const TreePlan::Name& name, const Blamed& blamed) const {
+  if (name.KeepsDirectory()) return true;
+  if (blamed.edited_by_others) return false;
+  if (blamed.copied && name.to_inode && (!name.SameType() || name.differs)) return false;
+  if (name.from_inode == name.to_inode) return blamed.edited || !name.differs;
+  if (name.from_inode && blamed.removed != true) return false;
+  return !name.to_inode || (blamed.named && MayGo(name));
+}
+
+// Whether something of the user's is left if the name stays.
+bool UndoJudge::Concerns(const TreePlan::Name& name, const Blamed& blamed) const {
+  if (name.KeepsDirectory() || (name.SameType() && !name.BothDirectories() && !name.differs)) return false;
+  if (blamed.named || blamed.edited) return true;
+  return name.from_inode && (blamed.removed == true || HasRemovedDirectoryOf(name));
+}
+
+void UndoJudge::JudgeNames() {
+  for (size_t i = 0; i < blamed_.size(); ++i) {
+    if (!blamed_[i].removed.has_value()) blamed_[i].removed = HasRemovedDirectoryOf(plan_.names[i]);
+    const size_t above = plan_.directories[plan_.names[i].directory].to_name;
+    blamed_[i].copied |= above != kNone && blamed_[above].copied;
+  }
+  for (size_t i = 0; i < blamed_.size(); ++i) {
+    if (!MayRevert(plan_.names[i], blamed_[i])) HoldBack(i);
+  }
+  KeepTimes();
+}
+
+void UndoJudge::HoldBack(size_t first) {
+  std::vector<size_t> held{first};
+  const auto hold = [&](std::vector<size_t>& names) {
+    held.insert(held.end(), names.begin(), names.end());
+    names.clear();
+  };
+  while (!held.empty()) {
+    const size_t index = held.back();
+    held.pop_back();
+    TreePlan::Name& name = plan_.names[index];
+    if (std::exchange(name.stays, true)) continue;
+    name.conflict = Concerns(name, blamed_[index]);
+    hold(inodes_[name.from_inode].names);
+    hold(inodes_[name.to_inode].names);
+    // A directory that is not made again gets no names, and one that keeps a name is not removed.
+    if (name.from_directory != kNone && !plan_.directories[name.from_directory].live)
+      hold(contents_[name.from_directory]);
+    const TreePlan::Directory& parent = plan_.directories[name.directory];
+    if (!parent.from.inode) held.push_back(parent.to_name);
+    if (name.conflict && name.to_directory != kNone)
+      plan_.directories[name.to_directory].conflict = false;  // told once
+  }
+}
+
+// A directory gets its old time only along with all its old names.
+void UndoJudge::KeepTimes() {
+  for (TreePlan::Directory& directory : plan_.directories) directory.keeps_time = directory.to.inode.value != 0;
+  for (const bool stays : {false, true}) {
+    for (const TreePlan::Name& name : plan_.names) {
+      if (name.stays == stays && !(stays && name.from_inode == name.to_inode))
+        plan_.directories[name.directory].keeps_time = stays;
+    }
+  }
+}
+
+}  // namespace
+
+Task<Status> LimitToUser(Shared& shared, const Work& work, UndoScope scope, uint64_t from, uint64_t to,
+                         TreePlan& plan) {
+  UndoJudge judge(shared, scope, from, to, plan);
+  CO_TRY(co_await InParallel(shared, work, plan.names.size(), [&](size_t i) { return judge.AskAboutName(i); }));
+  CO_TRY(co_await InParallel(shared, work, plan.directories.size(),
+                             [&](size_t i) { return judge.JudgeAttributes(plan.directories[i]); }));
+  judge.JudgeNames();
+  co_return Status{};
+}
+
+}  // namespace shoal::api_internal

@@ -1,0 +1,76 @@
+#include "client/trees/copied.h"
+
+#include <algorithm>
+
+#include "client/api/acl.h"
+#include "common/cluster/file_flags.h"
+
+namespace shoal::client {
+namespace {
+
+bool IsAcl(std::string_view name) { return name.starts_with("system.posix_acl_"); }
+bool IsOwnersXattr(std::string_view name) { return name.starts_with("user.") || IsAcl(name); }
+
+// `chowned`: that has dropped the copy's capabilities.
+std::vector<AttributeStep> XattrSteps(const Attributes& original, const Attributes& copy, const Cred& caller, Keep keep,
+                                      bool chowned) {
+  using enum AttributeStep::Kind;
+  const auto is_dropped = [&](std::string_view name) {
+    return chowned && name == "security.capability" && !S_ISDIR(copy.attr.mode);
+  };
+  std::vector<AttributeStep> steps;
+  for (const auto& [name, value] : copy.xattrs) {
+    const bool wanted = std::ranges::binary_search(original.xattrs, name, {}, &Xattrs::value_type::first);
+    // Otherwise the label that the system gives to a new file stays.
+    const bool may_go = keep == Keep::kAll ? name != kFlagsXattr : IsOwnersXattr(name);
+    if (!wanted && may_go && !is_dropped(name)) steps.push_back({kRemoveXattr, {}, name, {}});
+  }
+  // Backwards, so that user.* comes before an ACL, which may take the right to write away.
+  for (auto one = original.xattrs.rbegin(); one != original.xattrs.rend(); ++one) {
+    const bool may = keep == Keep::kAll || caller.uid == 0 || IsOwnersXattr(one->first);
+    const bool has = !copy.unread && !is_dropped(one->first) && std::ranges::binary_search(copy.xattrs, *one);
+    if (may && !has && one->first != kFlagsXattr) steps.push_back({kSetXattr, {}, one->first, one->second});
+  }
+  return steps;
+}
+
+}  // namespace
+
+std::vector<AttributeStep> StepsToCopy(const Attributes& original, const Attributes& copy, const Cred& caller,
+                                       Keep keep, bool with_times) {
+  const Attr &from = original.attr, &to = copy.attr;
+  const bool tries = keep == Keep::kPermitted;
+  const bool keeps_user = keep == Keep::kAll || (tries && caller.uid == 0) || from.uid == to.uid;
+  const bool keeps_group = keep == Keep::kAll || (tries && IsMember(caller, from.gid)) || from.gid == to.gid;
+  AttrChange change;
+  if (keeps_user && from.uid != to.uid) change.uid = from.uid;
+  if (keeps_group && from.gid != to.gid) change.gid = from.gid;
+  std::vector<AttributeStep> steps = XattrSteps(original, copy, caller, keep, change.uid || change.gid);
+  if (!steps.empty()) {  // the owner comes first, as the ACL is meant for that
+    if (caller.uid != 0 && !(to.mode & S_IWUSR)) change.mode = (to.mode & 01777) | S_IWUSR;
+    if (change.uid || change.gid || change.mode) steps.insert(steps.begin(), {.change = std::exchange(change, {})});
+  }
+  // Under another owner or group, a set-ID bit would mean somebody else.
+  const uint32_t lost = keeps_user && keeps_group ? 0 : S_ISUID | S_ISGID;
+  if (!S_ISLNK(from.mode)) change.mode = from.mode & 07777 & ~lost;
+  if (with_times) {
+    change.atime_ns = from.atime_ns;
+    change.mtime_ns = from.mtime_ns;
+  }
+  steps.push_back({.change = change});
+  return steps;
+}
+
+AfterStep AfterFailed(const AttributeStep& step, ErrorCode code, Keep keep) {
+  if (keep == Keep::kAll) return AfterStep::kFail;
+  // kInvalidArgument: a user namespace has no such user, or the system knows no such label.
+  const bool refused = code == ErrorCode::kNotPermitted || code == ErrorCode::kInvalidArgument;
+  if (step.kind == AttributeStep::Kind::kChange)
+    return refused && (step.change.uid || step.change.gid) ? AfterStep::kAgainWithoutOwner : AfterStep::kFail;
+  const bool privileged = !IsOwnersXattr(step.name) && (refused || code == ErrorCode::kAccessDenied);
+  // Without its ACL, a file's mode may let others in.
+  const bool protects = step.kind == AttributeStep::Kind::kSetXattr && step.name == api_internal::kAccessAcl;
+  return privileged || (code == ErrorCode::kNotSupported && !protects) ? AfterStep::kGoOn : AfterStep::kFail;
+}
+
+}  // namespace shoal::client

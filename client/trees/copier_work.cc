@@ -1,0 +1,243 @@
+// Copier: what the pool's threads do, and the end.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "client/api/acl.h"
+#include "client/trees/copied.h"
+#include "client/trees/copier.h"
+#include "client/trees/data_copy.h"
+
+namespace shoal::trees {
+
+void Copier::CountBefore(const Node& source) {
+  ++files_before_;
+  bytes_before_ += source.attr.size;
+}
+
+// Of what an interrupted run has copied. Its name and its attributes may have outlived a power cut, and its bytes not.
+std::optional<Node> Copier::CheckCopy(Node source, Node there, const Target& target) {
+  bool whole = !mark_.doubtful();
+  if (!whole) {
+    const Result<std::unique_ptr<OpenFile>> in = from_.Open(source), copy = to_.Open(there);
+    whole = in && copy && SameUntil(**in, **copy, source.attr.size, stop_) == source.attr.size;
+  }
+  if (!whole) return CopyNow(source, target);
+  CountBefore(source);
+  return there;
+}
+
+std::optional<Node> Copier::CopyNow(const Node& source, const Target& target) {
+  Result<Node> copy = source.IsFile() ? CopyFile(source, target) : CopySpecial(source, target);
+  End(copy ? Status() : Fail(copy.error()), source, target);
+  if (!copy) return std::nullopt;
+  return std::move(*copy);
+}
+
+void Copier::End(const Status& done, const Node& source, const Target& target) {
+  if (done) {
+    ++files_;
+    listener_.Copied(From(source), To(target));
+    return;
+  }
+  if (MayPass(done.error())) unfinished_ = true;
+  if (done.error().code != ErrorCode::kCancelled) Refuse(source, done.error().code, done.error().message);
+}
+
+Result<Node> Copier::CopyFile(Node source, const Target& target) {
+  if (stop_) return Fail(ErrorCode::kCancelled);
+  Result<std::unique_ptr<OpenFile>> in = from_.Open(source);
+  if (!in) {
+    return Fail(in.error().code, fmt::format("cannot open '{}' for reading: {}", from_.Shown(source), Why(in.error())));
+  }
+  const std::string part_name = mark_.PartName(target.name, source.attr);
+  Result<FileTree::Created> part = to_.Create(*target.directory, part_name);
+  if (!part) return Fail(Said("cannot create regular file", To(target), part.error()));
+  Status done = Fill(source, **in, *part, target);
+  if (done) done = Publish(part_name, target);
+  if (done) return std::move(part->node);
+  const bool goes_on = MayPass(done.error()) && source.attr.size > DataCopy::kSegment;
+  if (!goes_on) (void)to_.Remove(*target.directory, part_name, false);
+  return Fail(std::move(done).error());
+}
+
+Status Copier::Fill(const Node& source, OpenFile& in, FileTree::Created& part, const Target& target) {
+  constexpr uint64_t kSegment = DataCopy::kSegment;
+  const Where from = From(source), to = To(target);
+  const uint64_t size = source.attr.size, there = part.node.attr.size;
+  // The last segment that an interrupted run has begun was not compared.
+  uint64_t begin = mark_.resumed() && there > 0 ? (there - 1) / kSegment * kSegment : 0;
+  if (mark_.doubtful()) begin = SameUntil(in, *part.file, begin, stop_) / kSegment * kSegment;
+  if (stop_) return Fail(ErrorCode::kCancelled);
+  if (!part.made) {
+    if (Status cut = part.file->Truncate(begin); !cut) return Fail(Said("cannot truncate", to, cut.error()));
+  }
+  bytes_before_ += begin;
+  const bool sparse = source.attr.allocated_bytes < size;
+  DataCopy data(in, from, *part.file, to, options_.verify, moved_, stop_);
+  const bool unknown = size == 0 && from_.Id().empty();  // as of the files in /proc
+  TRY_ASSIGN(const uint64_t end, data.Run(begin, unknown ? DataCopy::kToTheEnd : size, sparse));
+  if (sparse) {  // it may end with a hole
+    if (Status cut = part.file->Truncate(end); !cut) return Fail(Said("error writing", to, cut.error()));
+  }
+  Result<client::Attr> now = in.Stat();
+  if (!options_.lenient && now && (now->size != size || now->mtime_ns != source.attr.mtime_ns)) {
+    Refuse(source, ErrorCode::kBusy,
+           fmt::format("'{}' was changed while it was copied: the copy may be of neither state", from.Shown()));
+  }
+  TRY(KeepAttributes(from_, source, part.node));
+  if (Status closed = part.file->Close(); !closed) return Fail(Said("error writing", to, closed.error()));
+  return {};
+}
+
+// What it replaces keeps its attributes: a stream has none.
+Status Copier::FillFromStream(OpenFile& in, const Node& source, const Slot& slot, uint32_t mode) {
+  const Target& target = slot.target;
+  const std::string part_name = mark_.PartName(target.name, {});
+  const Where to = To(target);
+  Result<FileTree::Created> part = to_.Create(*target.directory, part_name);
+  if (!part) return Fail(Said("cannot create regular file", to, part.error()));
+  const auto fill = [&]() -> Status {
+    if (!part->made) return Fail(ErrorCode::kExists, "'" + to.Shown() + "' is being copied by another process");
+    DataCopy data(in, From(source), *part->file, to, options_.verify, moved_, stop_);
+    TRY(data.Run(0, DataCopy::kToTheEnd, false));
+    client::AttrChange change;
+    change.mode = mode;
+    for (const auto& [name, value] : to_.ReadXattrs(*target.directory).value_or(client::Xattrs())) {
+      if (name == api_internal::kDefaultAcl) change.mode = 0666 & api_internal::AclToMode(value);
+    }
+    if (slot.there) {
+      TRY(KeepAttributes(to_, *slot.there, part->node, false));
+    } else if (Status set = to_.SetAttr(part->node, change); !set) {
+      return Fail(Said("cannot set the attributes of", to, set.error()));
+    }
+    if (Status closed = part->file->Close(); !closed) return Fail(Said("error writing", to, closed.error()));
+    return Publish(part_name, target);
+  };
+  Status done = fill();
+  if (!done) (void)to_.Remove(*target.directory, part_name, false);
+  return done;
+}
+
+Status Copier::Publish(const std::string& part_name, const Target& target) {
+  const Node& directory = *target.directory;
+  Status renamed = to_.Rename(directory, part_name, directory, target.name, !options_.keep);
+  if (!renamed && options_.keep) {
+    const ErrorCode code = renamed.error().code;
+    if (code == ErrorCode::kExists) return to_.Remove(directory, part_name, false);  // somebody has made it meanwhile
+    // A file system that can't tell, such as NFS.
+    if (code == ErrorCode::kInvalidArgument) renamed = to_.Rename(directory, part_name, directory, target.name, true);
+  }
+  if (!renamed) return Fail(Said("cannot create", To(target), renamed.error()));
+  return {};
+}
+
+Result<Node> Copier::CopySpecial(const Node& source, const Target& target) {
+  const Where from = From(source), to = To(target);
+  std::string link;
+  if (source.IsLink()) {
+    Result<std::string> read = from_.Readlink(source);
+    if (!read) return Fail(Said("cannot read symbolic link", from, read.error()));
+    link = std::move(*read);
+  }
+  // Under another name first, as a file: what had the name is there until then.
+  const std::string part = mark_.PartName(target.name, source.attr);
+  const auto make = [&] {
+    return source.IsLink() ? to_.Symlink(*target.directory, part, link)
+                           : to_.Mknod(*target.directory, part, source.attr);
+  };
+  Result<Node> made = make();
+  if (!made && made.error().code == ErrorCode::kExists && to_.Remove(*target.directory, part, false)) made = make();
+  if (!made) {
+    return Fail(Said(source.IsLink() ? "cannot create symbolic link" : "cannot create special file", to, made.error()));
+  }
+  Status done = KeepAttributes(from_, source, *made);
+  if (done) done = Publish(part, target);
+  if (done) return made;
+  (void)to_.Remove(*target.directory, part, false);
+  return Fail(std::move(done).error());
+}
+
+Status Copier::TakeStep(const Node& copy, const client::AttributeStep& step) {
+  using enum client::AttributeStep::Kind;
+  if (step.kind == kChange) return to_.SetAttr(copy, step.change);
+  return step.kind == kSetXattr ? to_.SetXattr(copy, step.name, step.value) : to_.RemoveXattr(copy, step.name);
+}
+
+// `tree`: the original's.
+Status Copier::KeepAttributes(FileTree& tree, const Node& original, const Node& copy, bool with_times) {
+  const Where to{&to_, copy.path};
+  const Result<FileTree::Xattrs> wanted = tree.ReadXattrs(original), has = to_.ReadXattrs(copy);
+  if (!wanted) return Fail(Said("cannot read the extended attributes of", {&tree, original.path}, wanted.error()));
+  if (!has) return Fail(Said("cannot read the extended attributes of", to, has.error()));
+  client::Attributes model{original.attr, *wanted};
+  // Other bytes must not get the capabilities of the file that they replace.
+  if (!with_times) std::erase_if(model.xattrs, [](const auto& one) { return one.first == "security.capability"; });
+  for (const client::Keep keep : {client::Keep::kPermitted, client::Keep::kWithoutOwner}) {
+    client::AfterStep next = client::AfterStep::kGoOn;
+    for (const client::AttributeStep& step : StepsToCopy(model, {copy.attr, *has}, to_.Caller(), keep, with_times)) {
+      const Status done = TakeStep(copy, step);
+      if (!done) next = AfterFailed(step, done.error().code, keep);
+      if (next == client::AfterStep::kAgainWithoutOwner) break;
+      if (next == client::AfterStep::kGoOn) continue;
+      const std::string what = step.name.empty() ? "the attributes" : "the extended attribute " + step.name;
+      return Fail(Said("cannot set " + what + " of", to, done.error()));
+    }
+    if (next == client::AfterStep::kGoOn) break;
+  }
+  return {};
+}
+
+// ---- the end ----
+
+void Copier::MakeLink(const Name& link) {
+  First& first = *link.first;
+  Result<Node> now = Fail(ErrorCode::kNotFound);
+  if (first.copy) now = to_.Child(*first.target.directory, first.target.name);
+  // The first copy has failed, or a later source has taken its place.
+  if (!now || !now->IsSame(*first.copy) || now->attr.size != link.source.attr.size) {
+    first = {link.name, CopyNow(link.source, link.name)};
+    return;
+  }
+  if (link.replaces) {
+    Result<Node> there = to_.Child(*link.name.directory, link.name.name);
+    if (there && there->IsSame(*now)) return;
+  }
+  if (Status linked = LinkTo(*now, link.name, link.replaces); !linked)
+    return void(Failed("cannot create hard link", To(link.name), linked.error()));
+  ++files_;
+}
+
+// What had the name is there until the link is.
+Status Copier::LinkTo(const Node& first, const Target& name, bool replaces) {
+  if (!replaces) return to_.Link(first, *name.directory, name.name);
+  const std::string part = mark_.PartName(name.name, first.attr);
+  (void)to_.Remove(*name.directory, part, false);  // of an interrupted run
+  TRY(to_.Link(first, *name.directory, part));
+  Status renamed = to_.Rename(*name.directory, part, *name.directory, name.name, true);
+  if (!renamed) (void)to_.Remove(*name.directory, part, false);
+  return renamed;
+}
+
+void Copier::Settle() {
+  pool_.Wait();
+  for (const Name& link : std::exchange(links_, {})) {
+    if (!stop_) MakeLink(link);
+  }
+}
+
+bool Copier::Finish() {
+  found_all_ = true;
+  Settle();
+  if (!stop_ && !unfinished_) {  // before the directories get their times
+    for (const Target& part : parts_) (void)to_.Remove(*part.directory, part.name, false);
+  }
+  // Those below come first: the mode may lock us out.
+  for (auto filled = directories_.rbegin(); filled != directories_.rend() && !stop_; ++filled) {
+    Status kept = KeepAttributes(from_, filled->source, *filled->copy);
+    if (!kept) Refuse(filled->source, kept.error().code, kept.error().message);
+  }
+  return !stop_ && !unfinished_;
+}
+
+}  // namespace shoal::trees

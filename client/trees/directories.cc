@@ -1,0 +1,125 @@
+// Directories as a whole: listed, removed, cloned, moved.
+#include <sys/stat.h>
+
+#include <cerrno>
+
+#include "client/api/shared.h"
+#include "client/trees/tree_work.h"
+
+namespace shoal {
+
+using api_internal::DirectoryState;
+using api_internal::Failed;
+using api_internal::ListPage;
+using api_internal::Shared;
+using api_internal::ToFileInfo;
+using api_internal::TreeWork;
+using client::Attr;
+
+// A listing. Owner: its Directory.
+struct api_internal::DirectoryState {
+  std::shared_ptr<Shared> shared;
+  InodeId inode;
+  ListPage page;
+  size_t next = 0;  // in the page
+};
+
+namespace {
+
+// The first part, and which directory it is.
+Task<Result<std::pair<InodeId, ListPage>>> ListPath(Shared* shared, std::string path) {
+  CO_TRY_ASSIGN(const Attr directory, co_await shared->Walk(std::move(path), true));
+  CO_TRY_ASSIGN(ListPage page, co_await ReadListPage(*shared, directory.inode, 0));
+  co_return std::pair(directory.inode, std::move(page));
+}
+
+Task<Status> RemovePath(Shared* shared, std::string path, std::shared_ptr<TreeWork> work) {
+  CO_TRY_ASSIGN(const Shared::Place place, co_await shared->WalkParent(std::move(path)));
+  if (place.name.empty()) co_return Fail(ErrorCode::kBusy, "the root directory can't be removed");
+  if (!place.IsName()) co_return Fail(ErrorCode::kInvalidArgument, "the path ends with . or ..");
+  CO_TRY_ASSIGN(const Attr what, co_await shared->FindAt(place));
+  co_return co_await api_internal::RemoveTree(shared, place.parent, place.name, what, work);
+}
+
+Task<Status> MovePath(Shared* shared, std::string from, std::string to, bool replace, std::shared_ptr<TreeWork> work) {
+  CO_TRY_ASSIGN(const Shared::Place source, co_await shared->WalkParent(std::move(from)));
+  CO_TRY_ASSIGN(const Shared::Place target, co_await shared->WalkParent(std::move(to)));
+  co_return co_await api_internal::MoveAcross(shared, source, target, replace, work);
+}
+
+Task<Status> ClonePath(Shared* shared, std::string from, std::string to, std::shared_ptr<TreeWork> work) {
+  CO_TRY_ASSIGN(const Attr source, co_await shared->Walk(std::move(from), false));
+  CO_TRY_ASSIGN(const Shared::Place place, co_await shared->WalkParent(to));
+  Result<Attr> there;
+  if (place.IsName()) there = co_await shared->engine->Lookup(shared->cred, place.parent, place.name);
+  if (there) co_return Fail(ErrorCode::kExists, to + " exists: give the clone a new name");
+  if (there.error().code != ErrorCode::kNotFound) co_return Fail(std::move(there).error());
+  if (place.slash && !S_ISDIR(source.mode))
+    co_return Fail(ErrorCode::kNotDirectory, "the new name ends with a slash, and the source is not a directory");
+  if (!IsLive(*shared, place.parent))
+    co_return Fail(ErrorCode::kReadOnly, to + " is in a snapshot, which never changes");
+  CO_TRY(co_await api_internal::CloneTree(shared, source, place.parent, place.name, work));
+  // If somebody has renamed the clone already, everything is synced.
+  there = co_await shared->engine->Lookup(shared->cred, place.parent, place.name);
+  const InodeId top = there ? there->inode : InodeId();
+  co_return co_await shared->engine->SyncAll(shared->cred, top);
+}
+
+}  // namespace
+
+FsResult<std::optional<ListEntry>> Directory::Next() {
+  if (!state_) return api_internal::NotOpen();
+  DirectoryState& state = *state_;
+  while (state.next == state.page.entries.size()) {
+    if (state.page.end) return std::nullopt;
+    Result<ListPage> page = state.shared->Run(ReadListPage(*state.shared, state.inode, state.page.cookie));
+    if (!page && page.error().code == ErrorCode::kStale) page = ListPage{.end = true};  // removed meanwhile, so empty
+    if (!page) return Failed(page);
+    state.page = std::move(*page);
+    state.next = 0;
+  }
+  client::DirEntry& entry = state.page.entries[state.next++];
+  return ListEntry{std::move(entry.name), ToFileInfo(entry.attr)};
+}
+
+FsResult<Directory> FileSystem::OpenDirectory(std::string_view path) {
+  auto opened = shared_->Run(ListPath(shared_.get(), std::string(path)));
+  if (!opened) return Failed(opened);
+  Directory directory;
+  directory.state_ = std::make_shared<DirectoryState>(shared_, opened->first, std::move(opened->second));
+  return directory;
+}
+
+FsResult<std::vector<ListEntry>> FileSystem::List(std::string_view path) {
+  FsResult<Directory> directory = OpenDirectory(path);
+  if (!directory) return std::unexpected(std::move(directory).error());
+  std::vector<ListEntry> entries;
+  for (;;) {
+    FsResult<std::optional<ListEntry>> entry = directory->Next();
+    if (!entry) return std::unexpected(std::move(entry).error());
+    if (!*entry) return entries;
+    entries.push_back(std::move(**entry));
+  }
+}
+
+FsStatus FileSystem::RemoveTree(std::string_view path) {
+  const auto work = std::make_shared<TreeWork>();
+  return TreeOutcome(shared_->Run(RemovePath(shared_.get(), std::string(path), work), work), *work, path);
+}
+
+FsStatus FileSystem::Move(std::string_view from, std::string_view to, bool replace) {
+  if (FsStatus renamed = Rename(from, to, replace); renamed || renamed.error().number != EXDEV) return renamed;
+  const auto work = std::make_shared<TreeWork>();
+  const Status placed = shared_->Run(MovePath(shared_.get(), std::string(from), std::string(to), replace, work), work);
+  FsStatus moved = TreeOutcome(placed, *work, from);
+  if (placed && !moved) moved.error().message += "; that stays, and the copy is at " + std::string(to);
+  return moved;
+}
+
+FsStatus FileSystem::Clone(std::string_view from, std::string_view to) {
+  const auto work = std::make_shared<TreeWork>();
+  return TreeOutcome(shared_->Run(ClonePath(shared_.get(), std::string(from), std::string(to), work), work), *work,
+                     from);
+}
+
+}  // namespace shoal

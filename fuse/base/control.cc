@@ -1,0 +1,117 @@
+#include "fuse/base/control.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "common/os/system_calls.h"
+#include "fuse/base/creds.h"
+
+namespace shoal::fuse {
+namespace {
+
+std::string EndName(const std::string& device) { return "@shoal/mount/" + device; }
+std::string WriteOutName(const std::string& device) { return "@shoal/write-out/" + device; }
+std::string ClusterName(const std::string& device, const std::string& cluster) {
+  return "@shoal/cluster/" + device + "/" + cluster;
+}
+
+// What TellLoss has said there, if anything.
+Status HearLoss(int fd) {
+  char text[512];
+  const ssize_t size = recv(fd, text, sizeof text, MSG_DONTWAIT);
+  if (size <= 0) return {};
+  return Fail(ErrorCode::kIo, std::string(text, static_cast<size_t>(size)));
+}
+
+}  // namespace
+
+bool PollFor(int fd, Duration timeout) {
+  auto deadline = std::chrono::steady_clock::now() + timeout;
+  for (;;) {
+    auto left = std::chrono::duration_cast<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
+    pollfd wanted{fd, POLLIN, 0};
+    int n = poll(&wanted, 1, static_cast<int>(std::max<int64_t>(left.count(), 0)));
+    if (n > 0) return true;
+    if (n == 0) return false;
+    if (errno != EINTR) return true;
+  }
+}
+
+Status ControlSocket::Listen(EventLoop& loop, const std::string& device, const std::string& cluster,
+                             std::function<void(Descriptor)> write_out) {
+  constexpr int kBacklog = 16;
+  ends_ = ListenUnix(EndName(device), SOCK_STREAM, kBacklog);
+  if (ends_) writes_ = ListenUnix(WriteOutName(device), SOCK_STREAM, kBacklog);
+  if (!writes_) return Fail(ErrnoError(errno, "the mount's control socket"));
+  cluster_ = BindUnix(ClusterName(device, cluster), SOCK_DGRAM);
+  write_out_ = std::move(write_out);
+  loop.WatchReadable(ends_.get(), [this] { Accept(); });
+  loop.WatchReadable(writes_.get(), [this] { AcceptWriteOut(); });
+  return {};
+}
+
+void ControlSocket::TellLoss(const Error& loss) {
+  for (const Descriptor& connection : connections_) fuse::TellLoss(connection.get(), loss);
+}
+
+void ControlSocket::Release() {
+  if (!write_out_) return;
+  cluster_ = Descriptor();
+  Accept();
+  AcceptWriteOut();
+  const Descriptor null(open("/dev/null", O_RDWR | O_CLOEXEC));
+  if (!null) return;
+  for (int fd : {ends_.get(), writes_.get()}) dup3(null.get(), fd, O_CLOEXEC);  // the loop goes on watching the numbers
+}
+
+void ControlSocket::AcceptWriteOut() {
+  while (Descriptor who{accept4(writes_.get(), nullptr, nullptr, SOCK_CLOEXEC)}) {
+    if (IsTrusted(who.get())) write_out_(std::move(who));
+  }
+}
+
+void ControlSocket::Accept() {
+  constexpr size_t kMaxConnections = 64;
+  while (Descriptor connection{accept4(ends_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK)}) {
+    if (connections_.size() >= kMaxConnections) connections_.erase(connections_.begin());
+    connections_.push_back(std::move(connection));
+  }
+}
+
+bool ServesCluster(const std::string& device, const std::string& cluster) {
+  return static_cast<bool>(ConnectUnix(ClusterName(device, cluster), SOCK_DGRAM));
+}
+
+void TellLoss(int socket, const Error& loss) {
+  const std::string text = loss.message.empty() ? ToString(loss) : loss.message;
+  send(socket, text.data(), text.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+Status WaitForWriteOut(const std::string& device, Duration timeout) {
+  const Descriptor connection = ConnectUnix(WriteOutName(device), SOCK_STREAM);
+  if (!connection) return {};
+  if (!PollFor(connection.get(), timeout)) return Fail(ErrorCode::kTimeout);
+  return HearLoss(connection.get());
+}
+
+MountWatch::MountWatch(const std::string& device)
+    : socket_(ConnectUnix(EndName(device), SOCK_STREAM)),
+      pid_(PeerOf(socket_.get()).pid),
+      process_(pid_ > 0 ? OpenProcess(pid_) : -1) {}
+
+bool MountWatch::killed() const {
+  const std::string status = pid_ > 0 ? ReadProcStatus(static_cast<uint32_t>(pid_)) : "";
+  return status.find("\nState:\tZ") != status.npos || ParseKillPending(status);
+}
+
+Status MountWatch::WaitForEnd(Duration timeout) {
+  if (!socket_) return {};
+  // The socket closes a little before its process is gone.
+  if (!PollFor(process_ ? process_.get() : socket_.get(), timeout)) return Fail(ErrorCode::kTimeout);
+  return HearLoss(socket_.get());
+}
+
+}  // namespace shoal::fuse

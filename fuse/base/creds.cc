@@ -1,0 +1,206 @@
+#include "fuse/base/creds.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <csignal>
+#include <cstdio>
+#include <optional>
+#include <sstream>
+#include <thread>
+
+namespace shoal::fuse {
+namespace {
+
+// What follows `key` on its line.
+std::string_view LineOf(std::string_view status, std::string_view key) {
+  for (size_t from = 0; from < status.size();) {
+    size_t end = std::min(status.find('\n', from), status.size());
+    std::string_view line = status.substr(from, end - from);
+    if (line.starts_with(key)) return line.substr(key.size());
+    from = end + 1;
+  }
+  return {};
+}
+
+std::string ReadProc(uint32_t pid, const char* file) {
+  std::array<char, 48> path;
+  std::snprintf(path.data(), path.size(), "/proc/%u/%s", pid, file);
+  int fd = open(path.data(), O_RDONLY | O_CLOEXEC);
+  if (fd < 0) return {};
+  std::string text;
+  std::array<char, 4096> part;
+  for (ssize_t n; (n = read(fd, part.data(), part.size())) > 0;) text.append(part.data(), static_cast<size_t>(n));
+  close(fd);
+  return text;
+}
+
+std::vector<uint32_t> NumbersOf(std::string_view line) {
+  std::vector<uint32_t> numbers;
+  for (const char *at = line.data(), *end = at + line.size(); at < end;) {
+    uint32_t number = 0;
+    auto [next, error] = std::from_chars(at, end, number);
+    if (error == std::errc()) numbers.push_back(number);
+    at = error == std::errc() ? next : at + 1;
+  }
+  return numbers;
+}
+
+uint64_t MaskOf(std::string_view status, std::string_view key) {
+  std::string_view line = LineOf(status, key);
+  line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
+  uint64_t mask = 0;
+  std::from_chars(line.data(), line.data() + line.size(), mask, 16);
+  return mask;
+}
+
+bool IsInOurUserNamespace(uint32_t pid) {
+  struct stat ours {
+  }, theirs{};
+  return stat("/proc/self/ns/user", &ours) == 0 &&
+         stat(("/proc/" + std::to_string(pid) + "/ns/user").c_str(), &theirs) == 0 && ours.st_ino == theirs.st_ino;
+}
+
+// Null: it has no capabilities and can't take any into effect, as most processes.
+std::shared_ptr<const client::Privileges> ReadPrivileges(uint32_t pid, std::string_view status) {
+  if (!MaskOf(status, "CapPrm:")) return nullptr;
+  auto privileges = std::make_shared<client::Privileges>();
+  const uint64_t effective = MaskOf(status, "CapEff:");
+  if (!effective) return privileges;
+  if (!IsInOurUserNamespace(pid)) {
+    privileges->mapped_users = ParseMap(ReadProc(pid, "uid_map"));
+    privileges->mapped_groups = ParseMap(ReadProc(pid, "gid_map"));
+    if (privileges->mapped_users.empty() || privileges->mapped_groups.empty()) return privileges;
+  }
+  privileges->capabilities = effective;
+  return privileges;
+}
+
+const client::Privileges& PrivilegesOf(const client::Cred& cred) {
+  static const client::Privileges kNone;
+  return cred.privileges ? *cred.privileges : kNone;
+}
+
+// The number of the system call that the thread waits in; nothing where we may not know.
+std::optional<long> CallOf(uint32_t thread) {
+  const std::string text = ReadSystemCall(thread);
+  if (text.empty()) return std::nullopt;
+  long number = -1;
+  std::from_chars(text.data(), text.data() + text.size(), number);
+  return number;
+}
+
+}  // namespace
+
+std::vector<uint32_t> ParseGroups(std::string_view status) { return NumbersOf(LineOf(status, "Groups:")); }
+
+std::vector<uint32_t> ParseMap(const std::string& map) {
+  std::vector<uint32_t> ranges;
+  std::istringstream numbers(map);
+  for (uint32_t inside, outside, count; numbers >> inside >> outside >> count;)
+    ranges.insert(ranges.end(), {outside, count});
+  return ranges;
+}
+
+bool ParseKillPending(std::string_view status) {
+  return (MaskOf(status, "SigPnd:") | MaskOf(status, "ShdPnd:")) & (1ull << (SIGKILL - 1));
+}
+
+client::Cred ReadCred(uint32_t uid, uint32_t gid, uint32_t pid) {
+  client::Cred cred;
+  cred.uid = uid;
+  cred.gid = gid;
+  const std::string status = pid ? ReadProcStatus(pid) : std::string();
+  const std::vector<uint32_t> users = NumbersOf(LineOf(status, "Uid:"));  // the last one counts for files
+  // The kernel gives no number to a process that it can't name here; and where it acts for somebody else (knfsd), /proc
+  // tells of the thread that does it.
+  if (pid == 0 || (!users.empty() && users.back() != uid)) {
+    cred.privileges = std::make_shared<client::Privileges>(client::Privileges{.unseen = true});
+    return cred;
+  }
+  cred.process = pid;
+  cred.groups = ParseGroups(status);
+  cred.privileges = ReadPrivileges(pid, status);
+  return cred;
+}
+
+std::string ReadProcStatus(uint32_t pid) { return ReadProc(pid, "status"); }
+
+std::optional<uint64_t> RunTime(uint32_t thread) {
+  const std::string stat = ReadProc(thread, "stat");  // "PID (NAME) STATE ..."
+  const size_t paren = stat.rfind(')');
+  if (paren == stat.npos || paren + 2 >= stat.size() || stat[paren + 2] != 'R') return std::nullopt;
+  const std::string times = ReadProc(thread, "schedstat");
+  uint64_t nanoseconds = 0;
+  std::from_chars(times.data(), times.data() + times.size(), nanoseconds);
+  return nanoseconds;
+}
+
+std::string ReadSystemCall(uint32_t thread) {
+  std::string text = ReadProc(thread, "syscall");
+  // Its request may have come here before it has gone to sleep, for which it may need this processor.
+  for (int tries = 0; text.starts_with("running") && tries < 100; ++tries) {
+    std::this_thread::sleep_for(std::chrono::microseconds(20 * tries));
+    text = ReadProc(thread, "syscall");
+  }
+  return text;
+}
+
+bool MayBeRenaming(uint32_t thread) {
+  const std::optional<long> call = CallOf(thread);
+#ifdef SYS_rename
+  if (call == SYS_rename) return true;
+#endif
+  return !call || call == SYS_renameat || call == SYS_renameat2;
+}
+
+bool IsTruncating(uint32_t thread) { return CallOf(thread) == SYS_ftruncate; }
+
+CredCache::CredCache() : CredCache(ReadCred) {}
+
+CredCache::CredCache(Read read) : read_(std::move(read)), root_(std::make_shared<client::Cred>()) {}
+
+CredPtr CredCache::Get(uint32_t uid, uint32_t gid, uint32_t pid, Clock::time_point now) {
+  if (uid == 0 && gid == 0) {
+    if (root_->process != pid) root_ = std::make_shared<const client::Cred>(client::Cred{.process = pid});
+    return root_;
+  }
+  auto it = entries_.find(pid);
+  if (it != entries_.end() && now - it->second.read_at < kTimeToLive && it->second.cred->uid == uid &&
+      it->second.cred->gid == gid && !it->second.cred->privileges) {
+    return it->second.cred;
+  }
+  client::Cred cred;
+  cred.gid = gid;
+  cred.process = pid;
+  if (uid != 0) cred = read_(uid, gid, pid);
+  return Keep(pid, std::move(cred), now);
+}
+
+CredPtr CredCache::Renew(const client::Cred& refused, Clock::time_point now) {
+  if (refused.uid == 0 || refused.process == 0) return nullptr;
+  client::Cred cred = read_(refused.uid, refused.gid, refused.process);
+  const client::Privileges& now_has = PrivilegesOf(cred);
+  // What is unseen now is another process that has got the number.
+  if (now_has.unseen || (cred.groups == refused.groups && now_has == PrivilegesOf(refused))) return nullptr;
+  return Keep(refused.process, std::move(cred), now);
+}
+
+CredPtr CredCache::Keep(uint32_t pid, client::Cred cred, Clock::time_point now) {
+  if (entries_.size() >= kMaxEntries && !entries_.contains(pid)) Shrink(now);
+  auto kept = std::make_shared<const client::Cred>(std::move(cred));
+  entries_[pid] = {kept, now};
+  return kept;
+}
+
+void CredCache::Shrink(Clock::time_point now) {
+  std::erase_if(entries_, [&](const auto& item) { return now - item.second.read_at >= kTimeToLive; });
+  if (entries_.size() >= kMaxEntries) entries_.clear();
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,209 @@
+#include "fuse/fs/call.h"
+
+#include <linux/fuse.h>
+#include <sys/statvfs.h>
+#include <sys/uio.h>
+
+#include <cerrno>
+#include <utility>
+
+#include "common/base/loop_pool.h"
+#include "fuse/fs/convert.h"
+#include "fuse/fs/mount_fs.h"
+
+namespace shoal::fuse {
+
+void Op::promise_type::Begin() { fs_.OpBegins(); }
+void Op::promise_type::End() { fs_.OpEnds(); }
+
+Call::Call(MountFs& fs, fuse_req_t req)
+    : fs_(&fs),
+      req_(req),
+      opcode_(fs.wire().opcode()),
+      umask_(fuse_req_ctx(req)->umask),
+      statx_(fs.wire().statx),
+      started_(std::chrono::steady_clock::now()) {
+  fs.caches().Heard(thread());
+}
+
+Call::Call(Call&& other) noexcept
+    : fs_(other.fs_),
+      req_(std::exchange(other.req_, nullptr)),
+      opcode_(other.opcode_),
+      umask_(other.umask_),
+      statx_(other.statx_),
+      started_(other.started_),
+      cred_(std::move(other.cred_)) {}
+
+Call::~Call() {
+  if (req_) Error(EIO);
+}
+
+void Call::Arm(uint64_t wait_id) {
+  wait_id_ = wait_id;
+  arming_ = true;
+  fuse_req_interrupt_func(req_, &Call::OnInterrupt, this);
+  arming_ = false;
+  if (interrupted_) Interrupted();
+}
+
+void Call::OnInterrupt(fuse_req_t, void* data) {
+  auto* call = static_cast<Call*>(data);
+  call->interrupted_ = true;
+  if (!call->arming_) call->Interrupted();
+}
+
+void Call::Interrupted() {
+  if (wait_id_) return fs_->engine().CancelLock(wait_id_);
+  if (!listed_) {
+    listed_ = true;
+    fs_->AddInterrupted(this);
+  }
+}
+
+void Call::CheckKilled() {
+  // A signal that the process handles must not make a file operation fail; one that kills it may.
+  if (!req_ || !ParseKillPending(ReadProcStatus(fuse_req_ctx(req_)->pid))) return;
+  cred_ptr();  // the handler goes on, and may ask for it when the request is gone
+  Error(EINTR);
+}
+
+const CredPtr& Call::cred_ptr() {
+  if (!cred_) {
+    const fuse_ctx* context = fuse_req_ctx(req_);
+    cred_ = fs_->CredOf(context->uid, context->gid, static_cast<uint32_t>(context->pid));
+  }
+  return cred_;
+}
+
+const client::Cred& Call::cred() { return *cred_ptr(); }
+uint32_t Call::thread() const { return req_ ? static_cast<uint32_t>(fuse_req_ctx(req_)->pid) : 0; }
+
+fuse_req_t Call::Take(int error) {
+  if (listed_) fs_->RemoveInterrupted(this);
+  listed_ = false;
+  if (req_) fs_->Finished(opcode_, std::chrono::steady_clock::now() - started_, error);
+  return std::exchange(req_, nullptr);
+}
+
+template <typename Send, typename... Args>
+bool Call::Reply(Send send, const Args&... args) {
+  fuse_req_t req = Take(0);
+  return req && Sent(send(req, args...));
+}
+
+bool Call::Error(int error) {
+  fuse_req_t req = Take(error);
+  return req && Sent(fuse_reply_err(req, error));
+}
+
+bool Call::Fail(const shoal::Error& error) {
+  int number = error.code == ErrorCode::kCancelled ? ENOTCONN : ErrorErrno(error.code);
+  if (number == EIO || number == ETIMEDOUT || number == ENOTCONN) fs_->LogTrouble(opcode_, error);
+  return Error(number ? number : EIO);
+}
+
+NameLease::NameLease(MountFs& fs, InodeId parent) : fs_(fs), parent_(parent), since_(fs.engine().LeaseClock()) {}
+bool NameLease::Holds() const { return !fs_.nodes().Several(parent_) && fs_.engine().HeldSince(parent_, since_); }
+
+Duration NameLease::MayBeCached(const std::string& name, uint32_t thread) const {
+  if (name == client::kSnapshotListName) return {};  // it comes and goes without a recall
+  return Holds() ? fs_.caches().MayCache(parent_, name, thread, false) : Duration();
+}
+
+bool Call::Entry(const client::Attr& attr, Duration named) {
+  fuse_req_t req = Take(0);
+  if (!req) return false;
+  fuse_entry_param entry = ToEntry(*fs_, attr, named);
+  fs_->nodes().Told(entry.ino);
+  const bool sent = Sent(fuse_reply_entry(req, &entry));
+  if (!sent) fs_->nodes().Forget(entry.ino, 1);
+  if (sent && !attr.leased) fs_->removed().MayBeLost(attr, WallNanoseconds());
+  return sent;
+}
+
+bool Call::NoEntry(Duration named) {
+  const double seconds = NameSeconds(named, fs_->options().negative_timeout_seconds);
+  if (seconds <= 0) return Error(ENOENT);
+  fuse_entry_param entry{};
+  entry.entry_timeout = seconds;
+  return Reply(fuse_reply_entry, &entry);
+}
+
+bool Call::Attr(const client::Attr& attr) {
+  fuse_req_t req = Take(0);
+  if (!req) return false;
+  const double seconds = AttrSeconds(*fs_, attr);
+  if (!attr.leased && attr.nlink > 0) fs_->removed().MayBeLost(attr, WallNanoseconds());
+  if (statx_) {
+    StatxAnswer answer = ToStatx(attr, seconds);
+    answer.stat.stx_ino = fs_->ShownNumber(attr.inode);
+    return Sent(fuse_reply_buf(req, reinterpret_cast<const char*>(&answer), sizeof answer));
+  }
+  struct stat st = ToStat(attr);
+  st.st_ino = fs_->ShownNumber(attr.inode);
+  return Sent(fuse_reply_attr(req, &st, seconds));
+}
+
+bool Call::Open(fuse_file_info* info) { return Reply(fuse_reply_open, info); }
+
+bool Call::Create(const client::Attr& attr, Duration named, fuse_file_info* info) {
+  fuse_req_t req = Take(0);
+  if (!req) return false;
+  fuse_entry_param entry = ToEntry(*fs_, attr, named);
+  fs_->nodes().Told(entry.ino);
+  const bool sent = Sent(fuse_reply_create(req, &entry, info));
+  if (!sent) fs_->nodes().Forget(entry.ino, 1);
+  return sent;
+}
+
+bool Call::Written(size_t bytes) { return Reply(fuse_reply_write, bytes); }
+
+static int ReplyWithData(fuse_req_t req, const Payload& payload) {
+  constexpr size_t kFew = 8;
+  iovec few[kFew];
+  std::vector<iovec> many;
+  iovec* parts = few;
+  if (payload.size() > kFew) {
+    many.resize(payload.size());
+    parts = many.data();
+  }
+  int count = 0;
+  for (const Buffer& part : payload) {
+    if (!part.empty()) parts[count++] = {const_cast<uint8_t*>(part.data()), part.size()};
+  }
+  return count ? fuse_reply_iov(req, parts, count) : fuse_reply_buf(req, nullptr, 0);
+}
+
+static Op ReplyOnWorker(MountFs& fs, fuse_req_t req, Payload payload) {
+  auto reply = [req, &payload] { return ReplyWithData(req, payload); };
+  co_await fs.engine().workers().Run(&reply);
+}
+
+bool Call::Data(const Payload& payload) { return Reply(ReplyWithData, payload); }
+
+void Call::DataByWorker(Payload payload) {
+  fuse_req_t req = Take(0);
+  if (!req) return;
+  fuse_req_interrupt_func(req, nullptr, nullptr);  // the request outlives this object
+  ReplyOnWorker(*fs_, req, std::move(payload));
+}
+
+bool Call::Bytes(const void* data, size_t size) { return Reply(fuse_reply_buf, static_cast<const char*>(data), size); }
+
+bool Call::Text(const char* text) { return Reply(fuse_reply_readlink, text); }
+
+bool Call::Size(size_t size) { return Reply(fuse_reply_xattr, size); }
+
+bool Call::Position(uint64_t offset) { return Reply(fuse_reply_lseek, static_cast<off_t>(offset)); }
+
+bool Call::StatFs(const client::FsStat& stat) {
+  const struct statvfs st = ToStatVfs(stat);
+  return Reply(fuse_reply_statfs, &st);
+}
+
+bool Call::Lock(const struct flock& lock) { return Reply(fuse_reply_lock, &lock); }
+
+bool Call::Ioctl(const void* data, size_t size) { return Reply(fuse_reply_ioctl, 0, data, size); }
+
+}  // namespace shoal::fuse

@@ -1,0 +1,196 @@
+// MountFs's open files and directories, and how they pass to the next worker.
+#include <fcntl.h>
+
+#include <algorithm>
+
+#include "client/state/inode_state.h"
+#include "common/base/log.h"
+#include "fuse/fs/call.h"
+#include "fuse/fs/mount_fs.h"
+
+namespace shoal::fuse {
+namespace {
+
+struct SavedFile {
+  uint64_t number, handle;  // the latter is the engine's id
+  uint64_t flock_owner;     // once it is released
+  int32_t flags;
+  uint16_t direct, released;
+};
+struct SavedDirectory {
+  uint64_t number, handle, node;
+};
+struct SavedLockOwner {
+  uint64_t file, owner;
+};
+
+Op ReleaseOp(MountFs& fs, client::HandlePtr handle) {
+  InodeId inode = handle->inode();
+  Status status = co_await fs.engine().Release(std::move(handle), false);
+  if (!status) {
+    LogWarning("inode {} was closed, but its last writes failed: {}", inode.value, ToString(status.error()));
+  }
+}
+
+}  // namespace
+
+Task<void> UnlockAll(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t owner, bool flock) {
+  client::LockRange all;
+  Status unlocked = co_await fs.engine().Unlock(*cred, file->inode(), owner, flock, all);
+  if (!unlocked) LogWarning("inode {}: unlocking at close failed: {}", file->inode().value, ToString(unlocked.error()));
+}
+
+Op UnlockAndRemove(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t flock_owner) {
+  Using<FileHandle> use(fs, file);
+  fs.RemoveFile(file);  // when `use` ends
+  if (flock_owner) co_await UnlockAll(fs, cred, file, flock_owner, true);
+  const std::map<uint64_t, Record> owners = std::exchange(file->lock_owners, {});
+  for (const auto& saved : owners) {
+    const uint64_t owner = saved.first;
+    if (fs.engine().HoldsLocks(file->inode(), owner, false)) co_await UnlockAll(fs, cred, file, owner, false);
+  }
+}
+
+FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flags, const client::Attr& attr) {
+  FileHandle& file = files_[number];
+  file.number = number;
+  file.handle = std::move(handle);
+  file.flags = flags;
+  bool writable = (flags & O_ACCMODE) != O_RDONLY;
+  // The kernel would give its pages to who has lost a lock, without asking.
+  file.direct =
+      (flags & O_DIRECT) || (writable && (flags & O_APPEND)) || file.handle->state()->lock_users.HasLostHandles();
+  file.atime_checked = !keeps_atimes_ || (flags & O_NOATIME) || !IsLive(attr.inode);
+  file.atime_ns = attr.atime_ns, file.mtime_ns = attr.mtime_ns, file.ctime_ns = attr.ctime_ns;
+  file.leases = engine_.LeaseClock();
+  file.record = ledger_.Put(RecordKind::kFile, SavedFile{number, file.handle->id(), 0, flags, file.direct, 0});
+  return &file;
+}
+
+DirHandle* MountFs::AddDir(uint64_t number, uint64_t node, client::HandlePtr handle) {
+  DirHandle& dir = dirs_[number];
+  dir.number = number;
+  dir.handle = std::move(handle);
+  dir.inode = InodeOf(node);
+  dir.node = node;
+  dir.record = ledger_.Put(RecordKind::kDirectory, SavedDirectory{number, dir.handle ? dir.handle->id() : 0, node});
+  return &dir;
+}
+
+FileHandle* MountFs::FindFile(uint64_t number) {
+  const auto found = files_.find(number);
+  return found == files_.end() || found->second.released ? nullptr : &found->second;
+}
+
+DirHandle* MountFs::FindDir(uint64_t number) {
+  const auto found = dirs_.find(number);
+  return found == dirs_.end() ? nullptr : &found->second;
+}
+
+void MountFs::UndoOpen(uint64_t number) {
+  if (FileHandle* file = FindFile(number)) RemoveFile(file);
+  if (DirHandle* dir = FindDir(number)) RemoveDir(dir);
+}
+
+void MountFs::AddLockOwner(FileHandle& file, uint64_t owner) {
+  const auto [at, is_new] = file.lock_owners.try_emplace(owner);
+  if (is_new) at->second = ledger_.Put(RecordKind::kLockOwner, SavedLockOwner{file.number, owner});
+}
+
+void MountFs::BeginRelease(FileHandle& file, uint64_t flock_owner) {
+  if (!file.record) return;
+  volatile SavedFile& saved = file.record.body<SavedFile>();  // in this order
+  saved.flock_owner = flock_owner;
+  saved.released = 1;
+}
+
+void MountFs::Drop(FileHandle* file) {
+  client::HandlePtr handle = std::move(file->handle);
+  files_.erase(uint64_t{file->number});
+  ReleaseOp(*this, std::move(handle));
+}
+
+bool MountFs::IsOpen(InodeId inode) const {
+  return std::ranges::any_of(files_, [inode](const auto& one) { return one.second.inode() == inode; });
+}
+
+bool MountFs::MayBeMapped(InodeId inode) const {
+  return std::ranges::any_of(files_, [inode](const auto& one) {
+    return one.second.inode() == inode && (one.second.flags & O_ACCMODE) == O_RDWR;
+  });
+}
+
+void MountFs::RemoveFile(FileHandle* file) {
+  file->released = true;
+  if (file->users == 0) Drop(file);
+}
+
+void MountFs::Unuse(FileHandle* file) {
+  if (--file->users == 0 && file->released) Drop(file);
+}
+
+void MountFs::RemoveDir(DirHandle* dir) {
+  dir->released = true;
+  Use(dir);
+  Unuse(dir);
+}
+
+void MountFs::Unuse(DirHandle* dir) {
+  if (--dir->users > 0 || !dir->released) return;
+  client::HandlePtr handle = std::move(dir->handle);
+  dirs_.erase(uint64_t{dir->number});
+  if (handle) ReleaseOp(*this, std::move(handle));
+}
+
+// Keeps all records even if it fails, for the next worker.
+Status MountFs::InheritHandles(client::Inheritance& inheritance) {
+  bool complete = true;
+  for (Record& record : ledger_.Inherit(RecordKind::kFile)) {
+    const SavedFile& saved = record.body<SavedFile>();
+    FileHandle& file = files_[saved.number];
+    file.number = saved.number;
+    file.handle = std::move(inheritance.handles[saved.handle]);
+    file.flags = saved.flags;
+    file.direct = saved.direct != 0;
+    file.atime_checked = true;
+    file.record = std::move(record);
+    complete &= file.handle != nullptr;
+  }
+  for (Record& record : ledger_.Inherit(RecordKind::kDirectory)) {
+    const SavedDirectory& saved = record.body<SavedDirectory>();
+    DirHandle& dir = dirs_[saved.number];
+    dir.number = saved.number;
+    dir.handle = std::move(inheritance.handles[saved.handle]);
+    dir.inode = InodeOf(saved.node);
+    dir.node = saved.node;
+    dir.record = std::move(record);
+  }
+  for (Record& record : ledger_.Inherit(RecordKind::kLockOwner)) {
+    const auto [number, owner] = record.body<SavedLockOwner>();
+    if (FileHandle* file = FindFile(number)) file->lock_owners[owner] = std::move(record);
+  }
+  return complete ? Status() : Fail(ErrorCode::kIo, "the mount's journal lacks an open file");
+}
+
+Status MountFs::Inherit(client::Inheritance& inheritance) {
+  nodes_.Inherit(!inheritance.planned);
+  caches_.Inherit();
+  removed_.Inherit();
+  TRY(InheritHandles(inheritance));
+  std::vector<FileHandle*> released;
+  for (auto& [number, file] : files_) {
+    file.leases = ends_.Inherit(file.inode()) ? 0 : engine_.LeaseClock();
+    if (file.record.body<SavedFile>().released) released.push_back(&file);
+  }
+  engine_.Proceed();
+  for (FileHandle* file : released) {
+    UnlockAndRemove(*this, std::make_shared<const client::Cred>(file->handle->cred()), file,
+                    file->record.body<SavedFile>().flock_owner);
+  }
+  for (auto& [id, handle] : inheritance.handles) {
+    if (handle) ReleaseOp(*this, std::move(handle));
+  }
+  return {};
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,233 @@
+#include "fuse/fs/kernel_caches.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "common/base/fault_point.h"
+#include "fuse/fs/convert.h"
+#include "fuse/fs/mount_fs.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr Duration kLocked = 5ms;   // pages that are not dropped by then are locked by a write that waits itself
+constexpr Duration kUnlocked = 1s;  // pages that nothing has locked for long are dropped by then
+constexpr Duration kAskAgain = 1ms;
+constexpr Duration kGivenUp = 10s;            // so long nobody waits for a processor
+const int64_t kPage = sysconf(_SC_PAGESIZE);  // up to 64 KiB on arm64
+
+constexpr Duration kGivenUpInexact = 200ms;  // the same where it is likelier that a crash has spoilt the count
+
+// How long a notification may take before its lock counts as held. Only the longer wait leads to a new number.
+constexpr Duration kShortWait = 5ms, kLongWait = 250ms;
+constexpr Duration kForgetComes = 5ms;  // the kernel sends it at once
+
+}  // namespace
+
+KernelCaches::KernelCaches(MountFs& fs)
+    : fs_(fs),
+      paged_(fs.ledger(), RecordKind::kPaged),
+      cached_(fs.ledger()),
+      answered_(fs.loop(), cached_),
+      moves_(fs.ledger(), kernel_),
+      notifier_(fs.loop()) {}
+
+void KernelCaches::Start(int fd, KernelTraits kernel) {
+  notifier_.Start(fd);
+  kernel_ = kernel;
+  const MountOptions& options = fs_.options();
+  const double seconds = CacheSeconds(std::max(options.entry_timeout_seconds, options.negative_timeout_seconds));
+  longest_name_ = std::chrono::ceil<Duration>(std::chrono::duration<double>(seconds));
+  names_ = seconds > 0;
+}
+
+void KernelCaches::Inherit() {
+  InheritNames();
+  moves_.Inherit();
+}
+
+void KernelCaches::DoubtName(uint64_t directory, const std::string& name) {
+  DropAttributes(fs_.InodeOf(directory));
+  if (!std::exchange(doubted_links_, true)) {  // nobody knows any more which inode had the name
+    doubts_.push_back(notifier_.Run([this, nodes = fs_.nodes().AllTold()] {
+      for (uint64_t node : nodes) notifier_.DropAttributes(node);
+    }));
+  }
+  if (!names_) return;
+  cached_.Insert(fs_.InodeOf(directory), name);
+  doubts_.push_back(notifier_.ExpireNames({directory}, {name}));
+}
+
+void KernelCaches::DoubtContent(uint64_t node) {
+  DropAttributes(fs_.InodeOf(node));
+  doubts_.push_back(notifier_.DropPages(node, 0, 0));
+}
+
+Task<void> KernelCaches::SettleDoubts() {
+  const Notifications calls = doubts_;
+  co_await notifier_.Await(calls, kNamesLocked);  // who asks may hold the directory's lock
+  std::erase_if(doubts_, [](const NotificationPtr& call) { return call->done; });
+}
+
+Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
+  if (!notifier_.started() || LEFT_OUT("mount:drop")) co_return;
+  const SteadyTime begin = std::chrono::steady_clock::now();
+  const Duration patience = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
+  if (directory) co_await ExpireNames(inode);
+  else fs_.ends().Dropped(inode);
+  // Who has asked for an inode that was new to the kernel may not have run since the answer: he would cache now what is
+  // dropped here.
+  for (;;) {
+    bool dropped = false;
+    if (directory) {
+      dropped = DropAttributes(inode);
+    } else {
+      dropped = co_await DropPages(inode);
+    }
+    if (dropped || std::chrono::steady_clock::now() - begin > patience) break;
+    co_await fs_.loop().Sleep(kAskAgain);
+  }
+  if (directory && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
+}
+
+bool KernelCaches::DropAttributes(InodeId directory) {
+  bool dropped = true;
+  for (uint64_t node : fs_.NodesOf(directory)) {
+    dropped &= notifier_.DropAttributes(node) || !fs_.nodes().IsTold(node);
+  }
+  return dropped;
+}
+
+void KernelCaches::Exposed(const client::Attr& last) {
+  if (S_ISREG(last.mode)) fs_.ends().Exposed(last.inode);
+  if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
+}
+
+// The write that waits for this has no pages locked, and no other write(2) to the file can have: they take turns. What
+// else has some locked (reading, writing out) is answered by the loop meanwhile.
+Task<void> KernelCaches::DropOverwritten(InodeId file, uint64_t offset, uint64_t length) {
+  if (length == 0) co_return;  // would mean: to the end
+  const NotificationPtr call =
+      notifier_.DropPages(fs_.NodeOf(file), static_cast<int64_t>(offset), static_cast<int64_t>(length));
+  co_await notifier_.Await(call);
+  co_await answered_.Await(file);
+}
+
+// The last of the pages may be locked until the write is answered. Then it was not read before, and will be.
+Task<void> KernelCaches::DropMisplaced(InodeId file, uint64_t offset, uint64_t length) {
+  if (length == 0) co_return;
+  Notifications calls, locked;
+  BeginAround(file, {static_cast<int64_t>(offset + length - 1) / kPage}, &calls, &locked);
+  co_await notifier_.Await(calls, kUnlocked);
+  co_await notifier_.Await(locked, kLocked);
+}
+
+void KernelCaches::Extend(InodeId file, uint64_t size) {
+  if (notifier_.started() && size > 0) notifier_.Extend(fs_.NodeOf(file), size);
+}
+
+Task<bool> KernelCaches::ExtendNow(InodeId file, uint64_t size) {
+  const Notifications calls = {notifier_.Extend(fs_.NodeOf(file), size)};
+  co_await notifier_.Await(calls, kLocked);
+  co_return AreDone(calls);
+}
+
+// A write(2) that fills only part of its last page keeps that locked until it is answered, and may be waiting for the
+// very lease that another mount holds: then both would wait for ever. Such a page has nothing in it that can be read,
+// so it is enough when all others are dropped. (One that had been read before is not locked, and dropped at once.)
+Task<bool> KernelCaches::DropPages(InodeId inode) {
+  Notifications calls = {notifier_.DropPages(fs_.NodeOf(inode), 0, 0)}, locked;
+  bool late = false;
+  auto timer = WakeAfter(fs_.loop(), kLocked, notifier_.changed(), &late);
+  while (!AreDone(calls)) {
+    // While the kernel waits for the answer to a truncation it writes no pages out; and that may wait for the one who
+    // wants this.
+    if (late && fs_.engine().Truncates(inode)) co_return true;
+    if (std::exchange(late, false) && !BeginAroundWaiting(inode, &calls, &locked))
+      timer = WakeAfter(fs_.loop(), kLocked, notifier_.changed(), &late);
+    co_await notifier_.changed().Wait();
+  }
+  co_await notifier_.Await(locked, kLocked);
+  co_await answered_.Await(inode);
+  co_return std::ranges::all_of(calls, &Notification::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));
+}
+
+Task<void> KernelCaches::WaitFor(Duration limit) {
+  const auto timer = fs_.loop().RunAfter(limit, [this] { notifier_.changed().WakeAll(); });
+  co_await notifier_.changed().Wait();
+}
+
+// False: no write waits, so nothing is locked for long.
+bool KernelCaches::BeginAroundWaiting(InodeId inode, Notifications* calls, Notifications* locked) {
+  std::vector<int64_t> pages;
+  for (auto [offset, length] : fs_.engine().WaitingWrites(inode)) {
+    if (length == 0) continue;
+    const auto begin = static_cast<int64_t>(offset), end = static_cast<int64_t>(offset + length),
+               last = (end - 1) / kPage;
+    if (end % kPage != 0 || begin > last * kPage) pages.push_back(last);
+  }
+  if (pages.empty()) return false;
+  std::ranges::sort(pages);
+  pages.erase(std::ranges::unique(pages).begin(), pages.end());
+  BeginAround(inode, pages, calls, locked);
+  return true;
+}
+
+void KernelCaches::BeginAround(InodeId inode, const std::vector<int64_t>& pages, Notifications* calls,
+                               Notifications* locked) {
+  calls->clear();
+  int64_t next = 0;
+  for (int64_t page : pages) {
+    locked->push_back(notifier_.DropPages(fs_.NodeOf(inode), page * kPage, kPage));
+    if (page > next) calls->push_back(notifier_.DropPages(fs_.NodeOf(inode), next * kPage, (page - next) * kPage));
+    next = page + 1;
+  }
+  calls->push_back(notifier_.DropPages(fs_.NodeOf(inode), next * kPage, 0));
+}
+
+NotificationPtr KernelCaches::BeginProbe(uint64_t directory) {
+  return notifier_.ExpireNames({moves_.Find(directory)->parent}, {moves_.ProbeName(directory)});
+}
+
+Task<DirectoryMoves::Step> KernelCaches::PlanMove(uint64_t directory, uint64_t parent, std::string name,
+                                                  uint32_t thread) {
+  using Step = DirectoryMoves::Step;
+  const Step step = notifier_.started() ? moves_.Plan(directory, parent, name) : Step::kNone;
+  if (step == Step::kProbe) {
+    const bool repeated = moves_.IsRepeated(thread);
+    const Notifications probes = {BeginProbe(directory)};
+    const Duration limit = repeated && moves_.Find(directory)->probe ? kLongWait : kShortWait;
+    co_await notifier_.Await(probes, limit);
+    co_return moves_.AfterProbe(directory, thread, repeated, *probes.front());
+  }
+  if (step != Step::kDropOldName) co_return step;
+  const Notifications drops = {notifier_.DropName(moves_.Find(directory)->parent, moves_.NameOf(directory))};
+  if (moves_.MayGetLocks(thread)) {
+    co_await notifier_.Await(drops, kLongWait);
+    if (moves_.AfterDrop(thread, *drops.front()) == Step::kTry) co_return Step::kTry;
+  }
+  bool late = false;
+  const auto timer = WakeAfter(fs_.loop(), kForgetComes, notifier_.changed(), &late);
+  while (moves_.Find(directory) && !late) co_await notifier_.changed().Wait();
+  co_return moves_.AfterForget(directory);
+}
+
+Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string name, uint32_t thread) {
+  using Step = DirectoryMoves::Step;
+  while (directory != fs_.root()) {
+    if (moves_.IsDead(fs_.NodeOf(directory))) fs_.nodes().Renumber(directory);
+    const uint64_t node = fs_.NodeOf(directory);
+    const Step planned = co_await PlanMove(node, parent, name, thread);
+    if (fs_.NodeOf(directory) != node) continue;  // the number that counts now has a place of its own
+    const Step step = moves_.Conclude(planned, node, parent, name, thread);
+    if (step == Step::kTry) moves_.Follow(node, BeginProbe(node));
+    if (step != Step::kRefused) co_return;
+    fs_.nodes().Renumber(directory);  // it has two places in the kernel until nothing is in use at the old one
+    if (!DropNames()) co_await ExpireNames(directory);
+    DropAttributes(directory);
+  }
+}
+
+}  // namespace shoal::fuse

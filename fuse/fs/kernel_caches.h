@@ -1,0 +1,143 @@
+// KernelCaches: makes the kernel forget what it has cached of this mount.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <unordered_set>
+#include <vector>
+
+#include "client/state/leases.h"
+#include "common/base/event_loop.h"
+#include "common/rpc/rpc.h"
+#include "fuse/kernel/answered_threads.h"
+#include "fuse/kernel/directory_moves.h"
+#include "fuse/kernel/kernel_traits.h"
+#include "fuse/kernel/notifier.h"
+#include "fuse/state/cached_names.h"
+
+namespace shoal::fuse {
+
+class MountFs;
+
+// The kernel caches attributes, names and pages as long as this client holds a lease; when one is recalled,
+// notifications on /dev/fuse drop them.
+//
+// Names expire: the kernel asks for them again, and keeps those that are still true. It must not drop one that is in
+// use: an open file would be called "(deleted)", and an overlay on top of this mount would get ESTALE for ever. Expiry
+// waits for the lock of the directory, which a creation holds that may itself wait for another mount. Then all names of
+// the mount are dropped at once, which waits for nothing, unless that would unmount something. Where either can't be
+// done (KernelTraits), names get short timeouts, which a recall waits out.
+//
+// Owner: MountFs; on the loop. No errors: what the kernel does not know it has not cached.
+class KernelCaches : public client::Caches {
+ public:
+  explicit KernelCaches(MountFs& fs);
+  // The kernel and the mount have agreed.
+  void Start(int fd, KernelTraits kernel);
+  void Inherit();
+  // Tries expiry in a directory of the mount, given by its path. Until that has worked, names are waited out.
+  // False: it could not be tried there.
+  Task<bool> ProbeExpiry(std::string directory, bool is_kernel_root);
+  // A thread has yet to come back from there.
+  bool WaitsForKernel() const { return notifier_.busy(); }
+  // A request is about to fail that a crashed worker may have done: the kernel is made to forget what that would have
+  // changed. It can do so only after the answer, so its next question for attributes waits for SettleDoubts.
+  void DoubtName(uint64_t directory, const std::string& name);
+  void DoubtContent(uint64_t node);
+  bool HasDoubts() const { return !doubts_.empty(); }
+  Task<void> SettleDoubts();
+  // For how long the kernel may cache a name of which `thread` is about to be told, perhaps in a listing; 0: not at
+  // all. It is taken back with the directory's lease.
+  Duration MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed);
+  // It asks for something else, so it has taken its last answer in.
+  void Heard(uint32_t thread) { answered_.Heard(thread); }
+  // The kernel forgets the name when `thread`, which has removed it, is told so and runs.
+  void Removed(InodeId directory, const std::string& name, uint32_t thread);
+  // The same for a rename. Whether the kernel takes a cached name along.
+  bool Moved(InodeId from, const std::string& name, InodeId to, const std::string& new_name, bool exchange,
+             uint32_t thread);
+  // What the kernel caches there now expires before the lease is given up.
+  bool IsExpiring(InodeId directory) const { return expiring_.contains(directory); }
+  // Attributes and names of a directory were given in a listing, which the kernel takes in when its reader runs.
+  void Listed(InodeId directory);
+
+  Task<void> Drop(InodeId inode, bool directory) override;
+  void Exposed(const client::Attr& last) override;
+
+  // The file is opened for more than direct I/O, or mapped.
+  void MayHavePages(InodeId file) { paged_.insert(file.value); }
+  bool HasPages(InodeId file) const override { return paged_.contains(file.value); }
+  // Kernels before Linux 7.2 may keep the pages that direct I/O, which goes past them, makes old. True: this is one,
+  // and may have some of the file. Then DropOverwritten comes before the answer to the write.
+  bool KeepsOverwritten(InodeId file) const { return kernel_.keeps_overwritten && HasPages(file); }
+  // `thread` is about to get the last page, with zeros behind the end. It looks at the size only when it runs, and
+  // would read them if that has grown by then. So dropping the page waits for it.
+  void GivesLastPage(InodeId file, uint32_t thread) {
+    if (thread != 0) answered_.AddPage(thread, file);
+  }
+  // Drops the pages of that range, and waits until they are gone; what was stored into them is written out.
+  Task<void> DropOverwritten(InodeId file, uint64_t offset, uint64_t length);
+  // The same before the answer to a write(2) that the kernel has put into its pages at a wrong place.
+  Task<void> DropMisplaced(InodeId file, uint64_t offset, uint64_t length);
+  // Tells the kernel that the file has at least this size.
+  void Extend(InodeId file, uint64_t size);
+  // The same, and waits for a moment. False: the kernel may not have it yet, as a write has locked the last page.
+  Task<bool> ExtendNow(InodeId file, uint64_t size);
+
+  // All names, those in use, too: they are looked up again. False: the kernel can't, or something is mounted inside
+  // this mount, and the kernel would unmount it with the name that leads there.
+  bool DropNames();
+  // Returns when the names that the kernel has cached in the directory until now have timed out.
+  Task<void> OutwaitNames(InodeId directory);
+  // Expires the names that were cached in reliance on DropNames.
+  Task<void> ShortenNames();
+  // Runs what may wait for answers of the loop, and waits for it.
+  Task<void> OnThread(std::function<void()> work) { return notifier_.Await(notifier_.Run(std::move(work))); }
+
+  // `thread` has asked for the name and is about to be told that it is this directory. Does the steps that
+  // DirectoryMoves asks for, after which the directory may have a new number.
+  Task<void> Place(InodeId directory, uint64_t parent, std::string name, uint32_t thread);
+  DirectoryMoves& moves() { return moves_; }
+  void Forgotten(uint64_t node) {
+    if (moves_.Forgotten(node)) notifier_.changed().WakeAll();
+    paged_.erase(node);
+  }
+  // By whatever number.
+  void Forgotten(InodeId inode) { cached_.Forget(inode); }
+
+ private:
+  static constexpr Duration kNamesLocked = 50ms;  // so long no creation takes that waits for nobody here
+
+  // Both: false: the kernel was told of the inode and does not know it yet, so there was nothing to drop.
+  Task<bool> DropPages(InodeId inode);
+  bool DropAttributes(InodeId directory);
+  Task<void> ExpireNames(InodeId directory);
+  Task<void> Expire(InodeId directory, std::vector<std::string> names);
+  Duration TimeLeft(InodeId directory) const;
+  void InheritNames();
+  Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
+  NotificationPtr BeginProbe(uint64_t directory);
+  bool BeginAroundWaiting(InodeId inode, Notifications* calls, Notifications* locked);
+  void BeginAround(InodeId inode, const std::vector<int64_t>& pages, Notifications* calls, Notifications* locked);
+  Task<void> WaitFor(Duration limit);  // or for any change
+
+  MountFs& fs_;
+  bool names_ = false;  // the options let it cache some
+  bool expiry_works_ = false;
+  Duration longest_name_{};
+  SteadyTime inherited_until_{};  // a predecessor may have lent names until then
+  KernelTraits kernel_;
+  SavedSet paged_;  // files, by number
+  CachedNames cached_;
+  std::unordered_set<InodeId> expiring_;  // directories
+  AnsweredThreads answered_;
+  InodeId listed_;  // the directory listed last, and when
+  SteadyTime listed_at_{};
+  DirectoryMoves moves_;
+  Notifications doubts_;
+  bool doubted_links_ = false;
+  Notifier notifier_;  // last, so that its threads end first
+};
+
+}  // namespace shoal::fuse

@@ -1,0 +1,239 @@
+#include "fuse/fs/mount_fs.h"
+
+#include <fcntl.h>
+#include <linux/fuse.h>
+
+#include <algorithm>
+
+#include "common/base/log.h"
+#include "fuse/fs/call.h"
+#include "fuse/fs/convert.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr auto kInterruptCheck = 500ms;  // how often an interrupted request's caller is looked at
+constexpr auto kAtimeDelay = 1s;         // access times are told in batches of this age
+constexpr size_t kAtimesAtOnce = 32;
+constexpr int64_t kDayNs = 86'400'000'000'000;
+
+template <typename Body>
+const Body* BodyOf(const Wire& wire) {
+  if (wire.size < sizeof(fuse_in_header) + sizeof(Body)) return nullptr;
+  return reinterpret_cast<const Body*>(wire.buffer.data() + sizeof(fuse_in_header));
+}
+
+// OPEN and IOCTL may, too.
+bool AlwaysChanges(uint32_t opcode) {
+  // clang-format off
+  switch (opcode) {
+    case FUSE_WRITE: case FUSE_FALLOCATE: case FUSE_COPY_FILE_RANGE: case FUSE_SETATTR: case FUSE_SETXATTR:
+    case FUSE_REMOVEXATTR: case FUSE_CREATE: case FUSE_MKNOD: case FUSE_MKDIR: case FUSE_SYMLINK: case FUSE_LINK:
+    case FUSE_UNLINK: case FUSE_RMDIR: case FUSE_RENAME: case FUSE_RENAME2: return true;
+    default: return false;
+  }
+  // clang-format on
+}
+
+}  // namespace
+
+const char* OpcodeName(uint32_t opcode) {
+  // clang-format off
+  switch (opcode) {
+#define SHOAL_NAME_(name) \
+  case FUSE_##name: return #name;
+    SHOAL_NAME_(LOOKUP) SHOAL_NAME_(FORGET) SHOAL_NAME_(GETATTR) SHOAL_NAME_(SETATTR) SHOAL_NAME_(READLINK)
+    SHOAL_NAME_(SYMLINK) SHOAL_NAME_(MKNOD) SHOAL_NAME_(MKDIR) SHOAL_NAME_(UNLINK) SHOAL_NAME_(RMDIR)
+    SHOAL_NAME_(RENAME) SHOAL_NAME_(LINK) SHOAL_NAME_(OPEN) SHOAL_NAME_(READ) SHOAL_NAME_(WRITE) SHOAL_NAME_(STATFS)
+    SHOAL_NAME_(RELEASE) SHOAL_NAME_(FSYNC) SHOAL_NAME_(SETXATTR) SHOAL_NAME_(GETXATTR) SHOAL_NAME_(LISTXATTR)
+    SHOAL_NAME_(REMOVEXATTR) SHOAL_NAME_(FLUSH) SHOAL_NAME_(INIT) SHOAL_NAME_(OPENDIR) SHOAL_NAME_(READDIR)
+    SHOAL_NAME_(RELEASEDIR) SHOAL_NAME_(FSYNCDIR) SHOAL_NAME_(GETLK) SHOAL_NAME_(SETLK) SHOAL_NAME_(SETLKW)
+    SHOAL_NAME_(ACCESS) SHOAL_NAME_(CREATE) SHOAL_NAME_(INTERRUPT) SHOAL_NAME_(IOCTL) SHOAL_NAME_(FALLOCATE)
+    SHOAL_NAME_(READDIRPLUS) SHOAL_NAME_(RENAME2) SHOAL_NAME_(LSEEK) SHOAL_NAME_(COPY_FILE_RANGE)
+#undef SHOAL_NAME_
+    default: return "OTHER";
+  }
+  // clang-format on
+}
+
+uint32_t Wire::opcode() const {
+  if (size < sizeof(fuse_in_header)) return 0;
+  return reinterpret_cast<const fuse_in_header*>(buffer.data())->opcode;
+}
+
+bool Wire::KillSuidSgid() const {
+  switch (opcode()) {
+    case FUSE_WRITE: {
+      auto* in = BodyOf<fuse_write_in>(*this);
+      return in && (in->write_flags & FUSE_WRITE_KILL_SUIDGID);
+    }
+    case FUSE_OPEN: {
+      auto* in = BodyOf<fuse_open_in>(*this);
+      return in && (in->open_flags & FUSE_OPEN_KILL_SUIDGID);
+    }
+    case FUSE_CREATE: {
+      auto* in = BodyOf<fuse_create_in>(*this);
+      return in && (in->open_flags & FUSE_OPEN_KILL_SUIDGID);
+    }
+    case FUSE_SETATTR: {
+      auto* in = BodyOf<fuse_setattr_in>(*this);
+      return in && (in->valid & FATTR_KILL_SUIDGID);
+    }
+    default: return false;
+  }
+}
+
+MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const MountOptions& options, Metrics& metrics)
+    : loop_(loop),
+      engine_(engine),
+      ledger_(ledger),
+      options_(options),
+      metrics_(metrics),
+      keeps_atimes_(!options.noatime && !options.read_only),
+      nodes_(ledger),
+      caches_(*this),
+      ends_(*this),
+      removed_(ledger),
+      working_dirs_(*this),
+      nested_(*this),
+      sync_hook_(loop, engine, options.mountpoint),
+      scratch_(std::make_unique_for_overwrite<char[]>(kScratch)),
+      unanswered_(ledger),
+      lock_waits_(loop, engine),
+      background_(loop),
+      idle_(loop),
+      errors_(metrics.counter("shoal_mount_trouble_total", "Requests that failed because of the cluster")) {
+  engine.UseCaches(&caches_);
+  engine.OnRefused(
+      [this](const client::Cred& refused) { return creds_.Renew(refused, std::chrono::steady_clock::now()); });
+  metrics.gauge_function("shoal_mount_dirty_bytes", "Written bytes that are not yet on the chunkservers",
+                         [&engine] { return static_cast<double>(engine.dirty_bytes()); });
+}
+
+Task<void> MountFs::SyncNames(const client::Cred& cred, InodeId directory) {
+  if (!options_.dirsync) co_return;
+  Status synced = co_await engine_.FsyncDir(cred, directory);
+  if (!synced) LogWarning("dirsync: inode {}: {}", directory.value, ToString(synced.error()));
+}
+
+void MountFs::NoteRead(FileHandle& file) {
+  if (file.atime_checked) return;
+  file.atime_checked = true;
+  const int64_t now = engine_.Clock();  // what `stat` says here is what the metaserver will keep
+  bool old = file.atime_ns <= file.mtime_ns || file.atime_ns <= file.ctime_ns || now - file.atime_ns > kDayNs;
+  if (!old) return;
+  atimes_[file.inode()] = now;
+  if (!sending_atimes_) {
+    sending_atimes_ = true;
+    atime_timer_ = loop_.RunAfter(kAtimeDelay, [this] { background_.Spawn(SendAtimes()); });
+  }
+}
+
+Task<void> MountFs::SendAtime(InodeId inode, int64_t time) {
+  freshness_.Changed(inode);
+  co_await engine_.TouchAtime(inode, time);
+  if (auto it = atimes_.find(inode); it != atimes_.end() && it->second == time) atimes_.erase(it);
+}
+
+// In groups, which share a packet and the metaserver's write. Most slots are left to the programs' own requests.
+Task<void> MountFs::SendAtimes() {
+  while (!atimes_.empty()) {
+    const auto count = static_cast<ptrdiff_t>(std::min(atimes_.size(), kAtimesAtOnce));
+    const std::vector<std::pair<InodeId, int64_t>> some(atimes_.begin(), std::next(atimes_.begin(), count));
+    TaskGroup group(loop_);
+    for (const auto& [inode, time] : some) group.Spawn(SendAtime(inode, time));
+    co_await group.Join();
+  }
+  sending_atimes_ = false;
+  idle_.WakeAll();
+}
+
+void MountFs::Finished(uint32_t opcode, Duration latency, int error) {
+  if (error == 0 && AlwaysChanges(opcode)) sync_hook_.Changed();
+  if (opcode >= kOpcodes) opcode = 0;
+  Histogram*& histogram = latency_[opcode];
+  if (!histogram) {
+    histogram = &metrics_.histogram("shoal_mount_request_seconds", "Time from a request of the kernel to its answer",
+                                    std::string("op=\"") + OpcodeName(opcode) + "\"");
+  }
+  histogram->Record(latency);
+  if (error == EIO || error == ETIMEDOUT || error == ENOTCONN) errors_.Add();
+  if (latency >= client::Engine::kSlowCall && opcode != FUSE_SETLKW) engine().LogSlowCall(OpcodeName(opcode), latency);
+}
+
+void MountFs::AddInterrupted(Call* call) {
+  interrupted_.insert(call);
+  call->CheckKilled();
+  if (!interrupted_.empty() && !interrupt_timer_) {
+    interrupt_timer_ = loop_.RunAfter(kInterruptCheck, [this] { CheckInterrupted(); });
+  }
+}
+
+void MountFs::CheckInterrupted() {
+  std::vector<Call*> calls(interrupted_.begin(), interrupted_.end());
+  for (Call* call : calls) {
+    if (interrupted_.contains(call)) call->CheckKilled();
+  }
+  interrupt_timer_.reset();
+  if (!interrupted_.empty()) interrupt_timer_ = loop_.RunAfter(kInterruptCheck, [this] { CheckInterrupted(); });
+}
+
+void MountFs::LogTrouble(uint32_t opcode, const Error& error) {
+  auto now = std::chrono::steady_clock::now();
+  if (now - last_trouble_ < 1s) {
+    ++silent_troubles_;
+    return;
+  }
+  last_trouble_ = now;
+  if (silent_troubles_) {
+    LogWarning("{} failed: {} (and {} more like it)", OpcodeName(opcode), ToString(error), silent_troubles_);
+  } else {
+    LogWarning("{} failed: {}", OpcodeName(opcode), ToString(error));
+  }
+  silent_troubles_ = 0;
+}
+
+void MountFs::OpEnds() {
+  if (--ops_ == 0 && !idle_.empty()) idle_.WakeAll();
+}
+
+Task<void> MountFs::ReleaseAll() {
+  std::vector<FileHandle*> files;
+  files.reserve(files_.size());
+  for (auto& [number, file] : files_) files.push_back(&file);
+  for (FileHandle* file : files) {
+    if (!file->released) RemoveFile(file);
+  }
+  std::vector<DirHandle*> dirs;
+  dirs.reserve(dirs_.size());
+  for (auto& [number, dir] : dirs_) dirs.push_back(&dir);
+  for (DirHandle* dir : dirs) {
+    if (!dir->released) RemoveDir(dir);
+  }
+  ends_.Stop();
+  working_dirs_.Stop();
+  nested_.Stop();
+  atime_timer_.reset();
+  co_await FlushAtimes();
+}
+
+Task<void> MountFs::FlushAtimes() {
+  if (atimes_.empty()) co_return;
+  background_.Spawn(SendAtimes());
+  bool late = false;
+  auto timer = WakeAfter(loop_, kAtimeDelay, idle_, &late);
+  while (!atimes_.empty() && !late) co_await idle_.Wait();
+}
+
+Task<void> MountFs::Drain() {
+  interrupt_timer_.reset();
+  atime_timer_.reset();
+  while (ops_ > 0) co_await idle_.Wait();
+  co_await background_.Join();
+  co_await ends_.Join();
+  co_await working_dirs_.Join();
+  co_await nested_.Join();
+  co_await sync_hook_.Join();
+}
+
+}  // namespace shoal::fuse

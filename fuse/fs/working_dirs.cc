@@ -1,0 +1,126 @@
+#include "fuse/fs/working_dirs.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <linux/openat2.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+
+#include <algorithm>
+#include <atomic>
+#include <unordered_set>
+
+#include "fuse/fs/call.h"
+#include "fuse/fs/mount_fs.h"
+#include "fuse/mounting/mount_table.h"
+
+namespace shoal::fuse {
+namespace {
+
+// A token bucket: a hundred checks may follow each other closely, and then five a second.
+constexpr Duration kCheckEvery = 200ms, kCheckBurst = 100 * kCheckEvery, kLeastPause = 1ms;
+constexpr uint32_t kSearchEntries = 1024, kSearchBytes = 512 << 10;  // of a page in which a name is searched
+
+void LookUpFrom(const std::string& directory, const std::string& path) {
+  const Descriptor from(open(directory.c_str(), O_PATH | O_CLOEXEC));
+  const open_how how{.flags = O_PATH | O_CLOEXEC, .mode = 0, .resolve = RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS};
+  static std::atomic<long> serial;  // an unused argument, so that PathWalks can tell the calls apart
+  const Descriptor found(static_cast<int>(syscall(__NR_openat2, from.get(), path.c_str(), &how, sizeof how, ++serial)));
+}
+
+}  // namespace
+
+WorkingDirs::WorkingDirs(MountFs& fs) : fs_(fs), wake_(fs.loop()), tasks_(fs.loop()) {}
+
+void WorkingDirs::Recalled() {
+  recalled_ = true;
+  if (!stopping_ && tasks_.size() == 0) tasks_.Spawn(Run());
+}
+
+void WorkingDirs::Stop() {
+  stopping_ = true;
+  wake_.WakeAll();
+}
+
+Task<void> WorkingDirs::Join() { co_await tasks_.Join(); }
+
+std::vector<WorkingDirs::Use> WorkingDirs::UsesOf(const std::string& device) {
+  std::vector<Use> uses;
+  std::unordered_set<uint64_t> seen;
+  for (const std::string& process : Processes()) {
+    const std::string link = process + "/cwd";
+    struct statx st {};
+    if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
+        fmt::format("{}:{}", st.stx_dev_major, st.stx_dev_minor) == device && seen.insert(st.stx_ino).second) {
+      uses.push_back({link, InodeId(st.stx_ino)});
+    }
+  }
+  return uses;
+}
+
+Task<void> WorkingDirs::Run() {
+  while (!stopping_ && std::exchange(recalled_, false)) {
+    std::vector<Use> uses;
+    co_await fs_.caches().OnThread([&uses, this] { uses = UsesOf(fs_.device()); });
+    for (const Use& use : uses) co_await Follow(use);
+    const SteadyTime now = std::chrono::steady_clock::now();
+    next_check_ = std::max(next_check_, now - kCheckBurst) + kCheckEvery;
+    const auto timer =
+        fs_.loop().RunAfter(std::max<Duration>(next_check_ - now, kLeastPause), [this] { wake_.WakeAll(); });
+    if (!stopping_) co_await wake_.Wait();
+  }
+}
+
+Task<size_t> WorkingDirs::FirstInPlace(std::vector<uint64_t> line) {
+  const client::Cred root;
+  size_t first = line.size() - 1;
+  for (; first > 0; --first) {
+    const InodeId parent = fs_.InodeOf(line[first]);
+    const std::string name = fs_.caches().moves().NameOf(line[first - 1]);
+    static_cast<void>(co_await fs_.engine().GetAttr(root, parent));  // brings the lease
+    const NameLease lease(fs_, parent);
+    const Result<client::Attr> found = co_await fs_.engine().Lookup(root, parent, name);
+    if (!found || found->inode != fs_.InodeOf(line[first - 1])) break;
+    recalled_ |= !lease.Holds() && fs_.IsLive(parent);  // the rename may be yet to come
+  }
+  co_return first;
+}
+
+Task<Result<std::string>> WorkingDirs::NameIn(InodeId parent, InodeId directory) {
+  if (fs_.IsLive(parent) && !fs_.IsLive(directory)) co_return std::string(client::kSnapshotListName);
+  const client::Cred root;
+  for (uint64_t cookie = 0;;) {
+    CO_TRY_ASSIGN(const client::DirPage page,
+                  co_await fs_.engine().ReadDir(root, parent, cookie, kSearchEntries, kSearchBytes, false));
+    const auto entry = std::ranges::find(page.entries, directory, &client::DirEntry::inode);
+    if (entry != page.entries.end()) co_return entry->name;
+    if (page.end || page.entries.empty()) co_return Fail(ErrorCode::kNotFound);
+    cookie = page.entries.back().cookie;
+  }
+}
+
+Task<void> WorkingDirs::Follow(Use use) {
+  const client::Cred root;
+  const std::vector<uint64_t> line = fs_.caches().moves().LineOf(fs_.NodeOf(use.directory));
+  const size_t first = co_await FirstInPlace(line);
+  if (first == 0) co_return;
+  // Up the kernel's line to an ancestor that is in its place, and down the true one.
+  std::string path;
+  InodeId at = use.directory;
+  while (path.size() < PATH_MAX && !stopping_) {
+    const auto common = std::find(line.begin() + static_cast<ptrdiff_t>(first), line.end(), fs_.NodeOf(at));
+    if (common != line.end()) {
+      for (auto up = line.begin(); up != common; ++up) path.insert(0, "../");
+      co_await fs_.caches().OnThread([&use, &path] { LookUpFrom(use.link, path); });
+      co_return;
+    }
+    const Result<client::Attr> parent = co_await fs_.engine().Lookup(root, at, "..");
+    if (!parent) co_return;
+    const Result<std::string> name = co_await NameIn(parent->inode, at);
+    if (!name) co_return;
+    path.insert(0, *name + "/");
+    at = parent->inode;
+  }
+}
+
+}  // namespace shoal::fuse

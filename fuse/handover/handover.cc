@@ -1,0 +1,141 @@
+#include "fuse/handover/handover.h"
+
+#include <sys/mman.h>
+
+#include <cerrno>
+
+#include "client/journal/journal.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
+#include "common/daemon/version.h"
+#include "common/rpc/client_key.h"
+
+namespace shoal::fuse {
+namespace {
+
+// Together below kUpgradeStep. Programs wait during the last two.
+constexpr Duration kWriteAhead = 20s, kFinishRequests = 4s, kFreeze = 4s;
+constexpr Duration kReachCluster = 5s;
+constexpr Duration kLookAtRequests = 2ms;
+
+Task<Status> ReachCluster(EventLoop& loop, client::ClientOptions options) {
+  Metrics metrics;
+  options.open_session = false;
+  options.timeout = kReachCluster;
+  client::Engine engine(loop, std::move(options), metrics);
+  const Status reached = co_await engine.Start();
+  static_cast<void>(co_await engine.Stop(kReachCluster));
+  co_return reached;
+}
+
+}  // namespace
+
+Status Handover::CreateMemory() {
+  fds_.resize(kHandoverFds);
+  fds_[kJournalIndex] = Descriptor(memfd_create("shoal-journal", MFD_CLOEXEC));
+  fds_[kLedgerIndex] = Descriptor(memfd_create("shoal-ledger", MFD_CLOEXEC));
+  if (!fds_[kJournalIndex] || !fds_[kLedgerIndex]) return Fail(ErrnoError(errno, "memfd_create"));
+  return {};
+}
+
+Result<client::ClientOptions> Handover::Open() {
+  LockByte(fds_[kLedgerIndex], kWorkersByte, F_RDLCK);
+  TRY_ASSIGN(ledger_, Ledger::Open(std::move(fds_[kLedgerIndex])));
+  client::ClientOptions options = engine_options_;
+  TRY_ASSIGN(options.journal, client::Journal::Open(fds_[kJournalIndex].get()));
+  return options;
+}
+
+void Handover::Publish(MountFs& fs, const FuseSession& session, bool shared) {
+  facts_ = {.mountpoint = options_.mountpoint,
+            .subdir = options_.subdir,
+            .device = fs.device(),
+            .cluster = fs.engine().cluster_uuid(),
+            .init = fs.wire().init,
+            .flags = KernelFlags(options_, geteuid() == 0),
+            .key = {},
+            .shared = shared,
+            .has_top = fs.has_top()};
+  SaveKey(fs.engine());
+  const int fds[kHandoverFds] = {session.fd(), fds_[kJournalIndex].get(), ledger_->fd()};
+  keeper_.Send(word::kServing, fs.device(), fds);
+}
+
+void Handover::SaveKey(const client::Engine& engine) {
+  const std::string key = engine.current_key()->ToText();
+  if (std::exchange(facts_.key, key) != key) ledger_->WriteFacts(facts_);
+}
+
+// ---- taking over ----
+
+// As for a running mount, the key file counts only if it has a key of the same owner.
+Status Handover::Learn(const HandoverFds& fds) {
+  TRY_ASSIGN(facts_, ReadFacts(fds));
+  engine_options_.cluster = facts_.cluster;
+  ClusterKey& key = engine_options_.key;
+  TRY_ASSIGN(key, ClusterKey::Parse(facts_.key, "the mount's saved key"));
+  key.file = options_.key_file;
+  if (Result<ClusterKey> read = ClusterKey::Load(key.file); read && HasSameOwner(key, *read)) key = std::move(*read);
+  return {};
+}
+
+Task<Status> Handover::Check(EventLoop& loop, const HandoverFds& fds) {
+  CO_TRY(Learn(fds));
+  CO_TRY(client::Journal::Check(fds[kJournalIndex].get()));
+  co_return co_await ReachCluster(loop, engine_options_);
+}
+
+Task<void> Handover::AnswerCheck(EventLoop& loop, HandoverFds fds) {
+  const Status able = co_await Check(loop, fds);
+  keeper_.Answer(able);
+}
+
+Task<Status> Handover::SucceedEngine(MountFs& fs) {
+  CO_TRY_ASSIGN(inheritance_, co_await fs.engine().Succeed());
+  fs.SetRoot(facts_.shared ? kRootInode : fs.engine().root(), facts_.has_top);
+  fs.SetDevice(facts_.device);
+  co_return Status();
+}
+
+Status Handover::Resume(MountFs& fs, FuseSession& session) {
+  TRY(session.RepeatInit(facts_.init));
+  TRY(fs.Inherit(inheritance_));
+  inheritance_ = {};
+  if (LEFT_OUT("mount:take-over")) return Fail(ErrorCode::kInternal, "a test has left out taking over");
+  TRY(session.RepeatRequests());
+  LogInfo("process {} (version {}) has taken {} over", getpid(), Version(), options_.mountpoint);
+  return {};
+}
+
+// ---- retiring ----
+
+Task<void> Handover::Retire(MountFs& fs, FuseSession& session, const std::function<bool()>& is_ending) {
+  const Status frozen = co_await Freeze(fs, session, is_ending);
+  keeper_.Answer(frozen);
+  if (frozen) fs.sync_hook().End();
+  if (frozen) _exit(0);  // destructors would empty the ledger
+  session.Pause(false);
+  fs.lock_waits().Resume();
+}
+
+Task<Status> Handover::Freeze(MountFs& fs, FuseSession& session, const std::function<bool()>& is_ending) {
+  if (is_ending()) co_return Fail(ErrorCode::kUnavailable, "the mount is ending");
+  co_await fs.FlushAtimes();
+  CO_TRY(co_await fs.engine().WriteOut(kWriteAhead));
+  session.Pause(true);
+  const SteadyTime end = std::chrono::steady_clock::now() + kFinishRequests;
+  while (!fs.IsQuiet()) {
+    if (std::chrono::steady_clock::now() > end)
+      co_return Fail(ErrorCode::kTimeout, "the mount has requests that wait for the cluster");
+    fs.lock_waits().Suspend();
+    const bool waited = fs.caches().WaitsForKernel();
+    co_await fs.loop().Sleep(kLookAtRequests);
+    // Dropping pages waits for requests that have not been read yet.
+    if (waited && fs.caches().WaitsForKernel() && !fs.IsQuiet()) session.Serve();
+  }
+  if (is_ending()) co_return Fail(ErrorCode::kUnavailable, "the mount is ending");
+  if (!ledger_->complete()) co_return Fail(ErrorCode::kNotSupported, "the mount's saved state is incomplete");
+  co_return co_await fs.engine().Freeze(kFreeze);
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,572 @@
+#include "fuse/keeper/mount_process.h"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <csignal>
+#include <cstdio>
+#include <fstream>
+#include <ranges>
+
+#include "common/base/limits.h"
+#include "common/base/log.h"
+#include "common/daemon/server_main.h"
+#include "common/os/descriptors.h"
+#include "common/os/system_calls.h"
+#include "common/proto/meta.pb.h"
+#include "fuse/mounting/loss_notes.h"
+#include "fuse/mounting/mount_table.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr Duration kTakeAwayTimeout = 30s;  // for the kernel to write out what was stored through mmap
+constexpr Duration kUsersTimeout = 1s;      // for users of a mount that was detached while it was busy
+// How long an unmount waits for a cluster that makes no progress: with writes that it lacks, and else.
+constexpr Duration kWriteOutTimeout = 60s, kLastSyncPatience = 10s;
+constexpr Duration kFirstMountTime = 2s;  // in which the command of a process that has just begun mounts
+constexpr Duration kNothingToWriteTimeout = 2s;
+constexpr Duration kParentCheck = 200ms;  // whether the command that started this still waits
+constexpr Duration kMountedCheck = 5ms;   // whether it has mounted what it was given
+constexpr Duration kLookAround = 10s;     // for mounts that have come or gone
+constexpr Duration kLookAtKey = 1s;
+constexpr size_t kMaxNamed = 3;
+
+client::ClientOptions EngineOptions(const MountOptions& options) {
+  client::ClientOptions engine;
+  engine.meta = options.meta;
+  engine.name = "mount:" + options.mountpoint;
+  engine.subdir = options.subdir;
+  engine.timeout = options.timeout;
+  engine.threads = options.threads;
+  engine.flush_on_close = options.flush_on_close;
+  // The kernel reads ahead by itself, but only root may tell it to do so by more than 128 KiB. It knows nothing
+  // of the next file.
+  if (geteuid() == 0) engine.read_ahead = kSmallFileBytes;
+  if (options.read_ahead_kib == 0) engine.read_ahead = 0;
+  return engine;
+}
+
+// For the person at a terminal too, who may have sent the log elsewhere.
+void Say(const MountOptions& options, const std::string& line) {
+  LogWarning("{}", line);
+  if (options.foreground && !options.log_file.empty()) std::fprintf(stderr, "%s\n", line.c_str());
+}
+
+// While the command that mounts still waits.
+void SayAtStart(const MountOptions& options, const std::string& line) {
+  if (line.empty()) return;
+  LogWarning("{}", line);
+  if (!options.foreground || !options.log_file.empty()) std::fprintf(stderr, "%s\n", line.c_str());
+}
+
+// Before the mount is made, as it may cover the notes.
+void SayLosses(const MountOptions& options, const std::string& cluster) {
+  for (const std::string& note : ReadLossNotes(cluster)) SayAtStart(options, "Warning: " + note);
+}
+
+// Writes back what was stored through shared mappings. The kernel lets no signal end a request that this process has
+// begun to answer: if the process is killed meanwhile, the asking thread waits until /dev/fuse is closed. So it is one
+// without the descriptors of the others, which would keep that open. Raw calls, as TSan knows of one table only.
+void WriteBackMappings(const std::string& mountpoint) {
+  std::thread([&] {
+    CloseFromInThread(STDERR_FILENO + 1);
+    const long root = syscall(SYS_openat, AT_FDCWD, mountpoint.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (root < 0) return;
+    syscall(SYS_syncfs, root);
+    syscall(SYS_close, root);
+  }).join();
+}
+
+void SyncAndUnmountOne(const MountOptions& options, const MountEntry& mount) {
+  const std::string& mountpoint = mount.mountpoint;
+  auto now = FindMount(mountpoint);
+  if (!now || now->device != mount.device) return;
+  WriteBackMappings(mountpoint);
+  Status taken = TakeMountAway(mountpoint, false);
+  if (!taken && taken.error().code == ErrorCode::kBusy) {
+    std::string users = Describe(UsersOfMount(mount));
+    Say(options, mountpoint + " is still in use" + (users.empty() ? "" : " by " + users) +
+                     ". It is detached: written data is being flushed, and their open files fail from now on");
+    taken = TakeMountAway(mountpoint, true);
+  }
+  if (!taken) LogError("unmounting: {}", ToString(taken.error()));
+}
+
+// All mounts of the file system. Runs on a thread of its own: all of it needs answers from the loop.
+void SyncAndUnmount(const MountOptions& options, const std::string& device) {
+  for (const MountEntry& mount : MountsOf(device) | std::views::reverse) SyncAndUnmountOne(options, mount);
+}
+
+}  // namespace
+
+Result<Descriptor> CatchMountSignals() {
+  sigset_t set;
+  sigemptyset(&set);
+  for (int signal : {SIGINT, SIGTERM, SIGHUP, SIGUSR1}) sigaddset(&set, signal);
+  if (pthread_sigmask(SIG_BLOCK, &set, nullptr) != 0) return Fail(ErrorCode::kInternal, "blocking signals");
+  std::signal(SIGPIPE, SIG_IGN);
+  std::signal(SIGXFSZ, SIG_IGN);  // `ulimit -f` counts for a memfd, too
+  Descriptor signals(signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC));
+  if (!signals) return Fail(ErrnoError(errno, "signalfd"));
+  return signals;
+}
+
+bool AsksToUnmount(int signal, const MountOptions& options) {
+  return signal == SIGINT || signal == SIGTERM || (signal == SIGHUP && options.foreground);
+}
+
+void LeaveTerminal() {
+  int null = open("/dev/null", O_RDWR);
+  for (int fd : {0, 1, 2}) dup2(null, fd);
+  if (null > 2) close(null);
+}
+
+MountProcess::MountProcess(const MountOptions& options, Channel& keeper)
+    : options_(options),
+      keeper_(keeper),
+      engine_options_(EngineOptions(options)),
+      handover_(options, keeper, engine_options_),
+      loop_("mount"),
+      changed_(loop_),
+      tasks_(loop_) {}
+
+MountProcess::~MountProcess() {
+  if (unmounter_.joinable()) unmounter_.join();
+}
+
+Status MountProcess::Mount(int parent) {
+  parent_ = parent;
+  TRY_ASSIGN(engine_options_.key, ClusterKey::Load(options_.key_file));
+  return Run();
+}
+
+Status MountProcess::Succeed() {
+  succeeds_ = true;
+  return Run();
+}
+
+Status MountProcess::Run() {
+  TRY(WatchSignals());
+  AllowDescriptors(kDescriptors);
+  // Memory that this process needs to write out dirty pages must not wait for dirty pages to be written out.
+  prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
+  TaskGroup group(loop_);
+  loop_.Post([&] { group.Spawn(Main()); });
+  loop_.Run();
+  http_.Stop();
+  control_.reset();
+  sharing_.reset();
+  session_.reset();
+  fs_.reset();
+  engine_.reset();
+  return result_;
+}
+
+Status MountProcess::WatchSignals() {
+  TRY_ASSIGN(signals_, CatchMountSignals());
+  loop_.WatchReadable(signals_.get(), [this] { OnSignals(); });
+  loop_.WatchReadable(keeper_.fd(), [this] { OnKeeper(); });
+  CheckParent();
+  return {};
+}
+
+// Until the file system can be used, the end of the command that asked for it ends all. Then the command may have to
+// mount it, and ends afterwards: if it has not, the file system goes with whole_.
+void MountProcess::CheckParent() {
+  if (parent_ < 0 || (ready_ && !whole_)) return;
+  char byte;
+  const bool gone = recv(parent_, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
+  if (gone && !ready_) GiveUp(1);
+  if (gone) whole_ = Descriptor();
+  else parent_timer_ = loop_.RunAfter(ready_ ? kMountedCheck : kParentCheck, [this] { CheckParent(); });
+}
+
+void MountProcess::GiveUp(int exit_status) {
+  LogInfo("cancelled before {} was mounted", options_.mountpoint);
+  if (session_ && session_->mounted() && !whole_) {
+    Status taken = TakeMountAway(options_.mountpoint, true);
+    if (!taken) LogError("unmounting: {}", ToString(taken.error()));
+  }
+  _exit(exit_status);
+}
+
+void MountProcess::OnSignals() {
+  signalfd_siginfo info;
+  while (read(signals_.get(), &info, sizeof info) == sizeof info) {
+    const auto signal = static_cast<int>(info.ssi_signo);
+    if (AsksToUnmount(signal, options_)) OnStop(signal, ++stops_caught_);
+    else if (signal == SIGHUP) ReopenLog();
+    else LogInfo("metrics:\n{}", metrics_.Text());
+  }
+}
+
+void MountProcess::OnKeeper() {
+  while (std::optional<Message> message = keeper_.Receive()) {
+    if (message->word == word::kStop) OnStop(std::stoi(message->text), ++stops_told_);
+    if (message->word == word::kRetire) tasks_.Spawn(Retire());
+    if (message->word == word::kCheck) tasks_.Spawn(handover_.AnswerCheck(loop_, std::move(message->descriptors)));
+    if (message->word == word::kGo) {
+      handover_.Receive(std::move(message->descriptors));
+      changed_.WakeAll();
+    }
+  }
+}
+
+void MountProcess::OnStop(int signal, int count) {
+  if (count <= stop_) return;
+  if (!ready_ && !succeeds_) GiveUp(128 + signal);
+  // A successor has data to write out, so it goes on until the second signal.
+  if (!ready_ && count > 1) ExitWorker(keeper_, Fail(ErrorCode::kCancelled, "it was stopped while it took over"));
+  LogInfo("unmounting {1} on signal {0}", signal, options_.mountpoint);
+  stop_ = count;
+  changed_.WakeAll();
+}
+
+Task<void> MountProcess::Main() {
+  if (succeeds_) {
+    const Status taken = co_await TakeOver();
+    if (!taken) ExitWorker(keeper_, taken);  // which leaves all to the next one
+  } else {
+    result_ = co_await Begin();
+  }
+  if (result_ && !succeeds_) TellTerminal();
+  if (result_ && parent_ >= 0) LeaveTerminal();
+  if (other_.descriptor) {
+    LogInfo("{} is served by the process of another mount of this cluster", options_.mountpoint);
+    SendAttachment(std::exchange(other_.descriptor, Descriptor()).get(), other_.place);
+    keeper_.Send(word::kServing);
+  } else if (result_) {
+    OnUsable();
+    co_await WaitForEnd();
+  } else {
+    LogError("{}: {}", options_.mountpoint, ToString(result_.error()));
+  }
+  co_await Finish();
+  loop_.Stop();
+}
+
+void MountProcess::SendAttachment(int descriptor, Place place) {
+  keeper_.Send(word::kAttach, std::string(1, static_cast<char>(place)), std::array{descriptor});
+}
+
+void MountProcess::TellTerminal() {
+  if (options_.share && options_.socket.empty() && !options_.stable_inodes)
+    SayAtStart(options_, WarningOfUnshared(cluster_, device_, options_.mountpoint, why_not_shared_));
+  if (other_.descriptor && options_.cache_root_acl && other_.place == Place::kBelowRoot) {
+    SayAtStart(options_,
+               "cache_root_acl is ignored, as " + options_.mountpoint + " shares the process of a mount without it");
+  }
+}
+
+// Asks the cluster who it is, without a session: that would make the other process forget things.
+Task<Status> MountProcess::FindOther() {
+  Metrics metrics;
+  client::ClientOptions asking = engine_options_;
+  asking.open_session = false;
+  client::Engine engine(loop_, std::move(asking), metrics);
+  Status asked = co_await engine.Start();
+  if (asked) {
+    Result<pb::ClusterStatusResponse> status = co_await engine.ClusterStatus();
+    if (status) cluster_ = status->cluster_uuid();
+    else asked = Fail(std::move(status).error());
+  }
+  static_cast<void>(co_await engine.Stop(kNothingToWriteTimeout));
+  if (!asked || cluster_.empty()) co_return asked;
+  sharing_ = std::make_unique<Sharing>(loop_, SharingName(cluster_, options_));
+  Result<Descriptor> found = co_await sharing_->Find();
+  if (found && *found) co_await Join(std::move(*found));
+  if (found) co_return Status();
+  sharing_.reset();
+  why_not_shared_ = found.error().message;
+  LogWarning("{} gets a process of its own: {}", options_.mountpoint, why_not_shared_);
+  co_return Status();
+}
+
+Task<void> MountProcess::Join(Descriptor fuse) {
+  device_ = sharing_->facts().device;
+  other_.place = sharing_->facts().has_top ? Place::kBelowUsedTop : Place::kBelowRoot;
+  const bool copies = NeedsCopy(fuse.get(), options_);
+  for (Duration waited = 0s; copies && waited < kFirstMountTime && Stands(fuse); waited += kMountedCheck) {
+    other_.descriptor = CopyMountOf(device_);
+    if (other_.descriptor) co_return;
+    co_await loop_.Sleep(kMountedCheck);
+  }
+  other_.descriptor = std::move(fuse);
+}
+
+// Makes the file system, and leaves it to the command that waits to mount it. Empty: the kernel or the container
+// doesn't let this process do it so; it mounts by itself, as an ordinary user's does.
+Descriptor MountProcess::MakeDetached() {
+  Descriptor fuse(open("/dev/fuse", O_RDWR | O_CLOEXEC));
+  Result<Descriptor> whole = MakeMount(fuse.get(), options_);
+  Result<std::string> device = whole ? DeviceOf(*whole) : Fail(whole.error());
+  if (device) {
+    whole_ = std::move(*whole);
+    device_ = std::move(*device);
+    return fuse;
+  }
+  if (!sharing_) return Descriptor();
+  why_not_shared_ = ToString(device.error());
+  LogInfo("{} gets a process of its own: {}", options_.mountpoint, why_not_shared_);
+  sharing_.reset();
+  return Descriptor();
+}
+
+Status MountProcess::MakeEngine() {
+  TRY_ASSIGN(client::ClientOptions options, handover_.Open());
+  engine_ = std::make_unique<client::Engine>(loop_, std::move(options), metrics_);
+  return {};
+}
+
+Task<Status> MountProcess::Begin() {
+  why_not_shared_ = WhyNotShared(options_, !engine_options_.key.identity.empty());
+  if (why_not_shared_.empty()) {
+    CO_TRY(co_await FindOther());
+    if (other_.descriptor) {
+      SayLosses(options_, cluster_);
+      co_return Status();
+    }
+  }
+  CO_TRY(handover_.CreateMemory());
+  CO_TRY(MakeEngine());
+  CO_TRY(co_await engine_->Start());
+  started_ = true;
+  cluster_ = engine_->cluster_uuid();
+  SayLosses(options_, cluster_);
+  Descriptor fuse;
+  const bool wants_top = options_.cache_root_acl && options_.attach && !options_.foreground && geteuid() == 0;
+  if (sharing_ || wants_top) fuse = MakeDetached();
+  fs_ = std::make_unique<MountFs>(loop_, *engine_, handover_.ledger(), options_, metrics_);
+  fs_->SetRoot(sharing_ ? kRootInode : engine_->root(), fuse && wants_top);
+  CO_TRY(StartSession(std::move(fuse)));
+  while (!ready_ && !ended_) co_await changed_.Wait();
+  if (ended_) {
+    co_return Fail(ErrorCode::kNotSupported, "the kernel and libfuse could not agree on a protocol: see the log");
+  }
+  if (const auto mount = whole_ ? std::nullopt : FindMount(options_.mountpoint)) device_ = mount->device;
+  fs_->SetDevice(device_);
+  std::string root = whole_ ? "/proc/self/fd/" + std::to_string(whole_.get()) : options_.mountpoint;
+  static_cast<void>(co_await fs_->caches().ProbeExpiry(std::move(root), true));
+  co_return Status();
+}
+
+Task<Status> MountProcess::TakeOver() {
+  while (!handover_.received()) co_await changed_.Wait();
+  CO_TRY(handover_.Learn());
+  device_ = handover_.facts().device;
+  cluster_ = handover_.facts().cluster;
+  CO_TRY(MakeEngine());
+  fs_ = std::make_unique<MountFs>(loop_, *engine_, handover_.ledger(), options_, metrics_);
+  CO_TRY(co_await handover_.SucceedEngine(*fs_));
+  started_ = true;
+  if (handover_.facts().shared) sharing_ = std::make_unique<Sharing>(loop_, SharingName(cluster_, options_));
+  CO_TRY(StartSession(handover_.TakeFuse()));
+  co_return handover_.Resume(*fs_, *session_);
+}
+
+Task<void> MountProcess::Retire() {
+  if (std::exchange(retiring_, true)) co_return;
+  const std::function<bool()> is_ending = [this] { return stop_ > 0 || ended_; };
+  co_await handover_.Retire(*fs_, *session_, is_ending);
+  retiring_ = false;
+  changed_.WakeAll();
+}
+
+Status MountProcess::StartSession(Descriptor fuse) {
+  session_ = std::make_unique<FuseSession>(*fs_);
+  auto ready = [this] {
+    ready_ = true;
+    changed_.WakeAll();
+  };
+  auto end = [this] {
+    ended_ = true;
+    changed_.WakeAll();
+  };
+  return session_->Mount(ready, end, std::move(fuse));
+}
+
+void MountProcess::StartHttp() {
+  if (options_.http.empty()) return;
+  const Result<Address> address = ParseAddressOption("-o http=", options_.http, 0);
+  const Status started = address ? http_.Start(*address, "-o http=") : Fail(address.error());
+  if (started) return;
+  // The predecessor has the port until its last thread has left the kernel.
+  if (succeeds_ && !http_timer_) http_timer_ = loop_.RunAfter(1s, [this] { StartHttp(); });
+  else LogWarning("{}", ToString(started.error()));
+}
+
+void MountProcess::OnUsable() {
+  http_.Standard(
+      metrics_, [] { return Status(); }, [this] { return "{\"mountpoint\": " + JsonQuote(options_.mountpoint) + "}"; });
+  StartHttp();
+  if (!device_.empty()) ListenForUnmounts();
+  if (succeeds_) {
+    keeper_.Send(word::kServing, device_);
+    KeepKeySaved();
+    if (sharing_) LookAround();
+    if (engine_->HasUnsynced()) fs_->sync_hook().Changed();
+    tasks_.Spawn(ProbeAnyMount());
+  } else {
+    SetReadAhead();
+    LogInfo("cluster {} is mounted on {}", cluster_, options_.mountpoint);
+    if (whole_) {
+      const bool copies = NeedsCopy(session_->fd(), options_);
+      const Place place = !fs_->has_top() ? Place::kBelowRoot : sharing_ ? Place::kBelowTop : Place::kTop;
+      SendAttachment(copies ? whole_.get() : session_->fd(), place);
+    }
+    handover_.Publish(*fs_, *session_, sharing_ != nullptr);
+    KeepKeySaved();
+  }
+  CheckParent();
+  if (!sharing_) return;
+  sharing_->Offer(session_->fd(), {device_, fs_->has_top()},
+                  [this] { look_timer_ = loop_.RunAfter(1s, [this] { LookAround(); }); });
+}
+
+void MountProcess::KeepKeySaved() {
+  handover_.SaveKey(*engine_);
+  key_timer_ = loop_.RunAfter(kLookAtKey, [this] { KeepKeySaved(); });
+}
+
+Task<void> MountProcess::ProbeAnyMount() {
+  const std::vector<MountEntry> mounts = MountsOf(device_);
+  for (const MountEntry& mount : mounts) {
+    const std::optional<MountEntry> topmost = FindMount(mount.mountpoint);
+    if (ended_ || !topmost || topmost->id != mount.id) continue;
+    const bool tried = co_await fs_->caches().ProbeExpiry(mount.mountpoint, false);
+    if (tried) co_return;
+  }
+  if (!ended_) probe_timer_ = loop_.RunAfter(kLookAround, [this] { tasks_.Spawn(ProbeAnyMount()); });
+}
+
+void MountProcess::ListenForUnmounts() {
+  control_ = std::make_unique<ControlSocket>();
+  Status listens = control_->Listen(loop_, device_, cluster_,
+                                    [this](Descriptor asking) { tasks_.Spawn(WriteOut(std::move(asking))); });
+  if (!listens) control_timer_ = loop_.RunAfter(kMountedCheck, [this] { ListenForUnmounts(); });
+}
+
+// Which mounts this process serves by now.
+void MountProcess::LookAround() {
+  look_timer_ = loop_.RunAfter(kLookAround, [this] { LookAround(); });
+  const std::vector<MountEntry> mounts = MountsOf(device_);
+  if (mounts.empty()) return;
+  std::string name;
+  for (size_t i = 0; i < std::min(mounts.size(), kMaxNamed); ++i) name += (i ? ", " : "") + mounts[i].mountpoint;
+  if (mounts.size() > kMaxNamed) name += " and " + std::to_string(mounts.size() - kMaxNamed) + " more";
+  if (name != std::exchange(places_, name)) engine_->SetName("mount:" + name);
+  fs_->KeepAtimes(std::ranges::any_of(mounts, [](const MountEntry& mount) {
+    return !mount.options.starts_with("ro") && mount.options.find("noatime") == std::string::npos;
+  }));
+}
+
+Task<Status> MountProcess::SyncLast() {
+  return engine_->SyncOwn(engine_->HasUnwritten() ? kWriteOutTimeout : kLastSyncPatience);
+}
+
+// A mount is gone, and others stay.
+Task<void> MountProcess::WriteOut(Descriptor asking) {
+  if (ended_) {  // none stays: all is written out when this process has ended
+    leaving_.push_back(std::move(asking));
+    co_return;
+  }
+  const std::string places = Places();
+  if (sharing_) LookAround();
+  const Descriptor answered = std::move(asking);  // closed at the end
+  const Counter& losses = metrics_.counter("shoal_client_write_errors_total", "");
+  const uint64_t before = losses.value();
+  const Status synced = co_await SyncLast();
+  if (!synced) {  // also when a server can't sync, though every byte is there
+    LogWarning("writing out: {}", ToString(synced.error()));
+    co_await engine_->FlushAll();
+  }
+  if (losses.value() == before) co_return;
+  const Error loss{ErrorCode::kIo, "some data could not be written"};
+  AlertAdministrator(places + ": " + loss.message);
+  const LossNote note(options_, places, cluster_);
+  TellLoss(answered.get(), loss);
+}
+
+void MountProcess::SetReadAhead() {
+  if (geteuid() != 0) return;
+  std::ofstream file("/sys/class/bdi/" + device_ + "/read_ahead_kb");
+  file << options_.read_ahead_kib << std::endl;
+  if (!file) LogInfo("the kernel's read-ahead stays at 128 KiB, as /sys is not writable");
+}
+
+Task<void> MountProcess::WaitForEnd() {
+  while ((!ended_ && stop_ == 0) || retiring_) co_await changed_.Wait();
+  if (!ended_) co_await TakeAway();
+}
+
+// After SIGTERM: serves on until the kernel has written out and let go, but not for ever; a second signal ends that.
+Task<void> MountProcess::TakeAway() {
+  int signals = stop_;
+  if (sharing_) sharing_->End();
+  whole_ = Descriptor();
+  unmounter_ = std::thread([this] {
+    SyncAndUnmount(options_, device_);
+    loop_.Post([this] {
+      taken_away_ = true;
+      changed_.WakeAll();
+    });
+  });
+  bool late = false;
+  auto timer = WakeAfter(loop_, kTakeAwayTimeout, changed_, &late);
+  while (!ended_ && !taken_away_ && !late && stop_ == signals) co_await changed_.Wait();
+  timer = WakeAfter(loop_, kUsersTimeout, changed_, &late);
+  late = late && !taken_away_;
+  while (!ended_ && !late && stop_ == signals) co_await changed_.Wait();
+}
+
+Task<Status> MountProcess::StopEngine() {
+  if (!started_) {
+    static_cast<void>(co_await engine_->Stop(kNothingToWriteTimeout));
+    co_return Status();
+  }
+  const std::string places = Places();
+  std::optional<LossNote> note;
+  if (engine_->HasUnwritten()) note.emplace(options_, places, cluster_);
+  const Status synced = co_await SyncLast();
+  if (!synced) LogWarning("{} could not be synced: {}", places, ToString(synced.error()));
+  const bool stalled = !synced && synced.error().code == ErrorCode::kTimeout;
+  Status written = co_await engine_->Stop(stalled ? kNothingToWriteTimeout : kWriteOutTimeout);
+  if (!written && !note) note.emplace(options_, places, cluster_);
+  if (written && note) note->Withdraw();
+  co_return written;
+}
+
+Task<void> MountProcess::Finish() {
+  if (sharing_) sharing_->End();
+  look_timer_.reset();
+  control_timer_.reset();
+  ended_ = true;
+  http_timer_.reset();
+  key_timer_.reset();
+  probe_timer_.reset();
+  if (control_) control_->Release();
+  if (result_) keeper_.Send(word::kEnding);
+  if (session_) session_->Cut(device_);  // whoever still waits gets ENOTCONN
+  if (unmounter_.joinable()) unmounter_.join();
+  if (fs_) co_await fs_->ReleaseAll();
+  if (engine_) {
+    const Status written = co_await StopEngine();
+    if (!written) {
+      AlertAdministrator(options_.mountpoint + ": some data could not be written: " + ToString(written.error()));
+      if (control_) control_->TellLoss(written.error());
+      for (const Descriptor& waiting : leaving_) TellLoss(waiting.get(), written.error());
+      if (result_) result_ = written;
+    }
+  }
+  if (fs_) co_await fs_->Drain();
+  co_await tasks_.Join();
+  if (ready_) LogInfo("{} is unmounted", options_.mountpoint);
+}
+
+}  // namespace shoal::fuse

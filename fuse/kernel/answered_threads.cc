@@ -1,0 +1,83 @@
+#include "fuse/kernel/answered_threads.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "fuse/base/creds.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr uint64_t kRunNs = 100'000;  // of processor time, in which a thread takes an answer in
+// The same for a page. A virtual machine may count the time for which its host has stopped the thread's processor.
+constexpr uint64_t kPageRunNs = 50'000'000;
+constexpr Duration kStarved = 10s;        // so long nobody waits for a processor
+constexpr Duration kRunUncounted = 10ms;  // where the kernel counts no processor time
+constexpr Duration kSweepEvery = 20ms;
+
+}  // namespace
+
+void AnsweredThreads::Add(uint32_t thread, InodeId directory, Duration timeout) {
+  Answer& answer = answers_[thread];
+  answer = {directory, {}, std::max(answer.timeout, timeout), std::chrono::steady_clock::now(), std::nullopt};
+  if (!sweep_) sweep_ = loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
+}
+
+void AnsweredThreads::AddPage(uint32_t thread, InodeId file) {
+  if (!answers_.contains(thread)) Add(thread, InodeId(), {});
+  answers_[thread].file = file;
+}
+
+void AnsweredThreads::Follow(InodeId from, InodeId to) {
+  for (auto& [thread, answer] : answers_) {
+    if (answer.IsIn(from) && !answer.IsIn(to)) answer.moved_to.push_back(to);
+  }
+}
+
+bool AnsweredThreads::AnyIn(InodeId directory) const {
+  return std::ranges::any_of(answers_, [directory](const auto& one) { return one.second.IsIn(directory); });
+}
+
+bool AnsweredThreads::HasRun(uint32_t thread, Answer& answer) {
+  const std::optional<uint64_t> now = RunTime(thread);
+  if (!now) return true;
+  if (!answer.run_time) answer.run_time = now;
+  const Duration since = std::chrono::steady_clock::now() - answer.at;
+  return *now >= *answer.run_time + (answer.file ? kPageRunNs : kRunNs) ||
+         since > (*now == 0 ? kRunUncounted : kStarved);
+}
+
+void AnsweredThreads::Settle(uint32_t thread) {
+  const auto found = answers_.find(thread);
+  if (found == answers_.end()) return;
+  const SteadyTime until = std::chrono::steady_clock::now() + found->second.timeout;
+  if (found->second.directory) names_.Prolong(found->second.directory, until);
+  for (const InodeId directory : found->second.moved_to) names_.Prolong(directory, until);
+  answers_.erase(found);
+}
+
+template <typename Which>
+void AnsweredThreads::SettleThoseThatRan(Which which) {
+  std::vector<uint32_t> ran;
+  for (auto& [thread, answer] : answers_) {
+    if (which(answer) && HasRun(thread, answer)) ran.push_back(thread);
+  }
+  for (const uint32_t thread : ran) Settle(thread);
+}
+
+// Without it, an answer's timeout would count from the next recall, however much later that comes.
+void AnsweredThreads::Sweep() {
+  const SteadyTime before = std::chrono::steady_clock::now() - kSweepEvery;
+  SettleThoseThatRan([before](const Answer& answer) { return answer.at <= before; });
+  sweep_ = answers_.empty() ? nullptr : loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
+}
+
+Task<void> AnsweredThreads::Await(InodeId inode) {
+  for (;;) {
+    SettleThoseThatRan([inode](const Answer& answer) { return answer.IsIn(inode); });
+    if (!AnyIn(inode)) co_return;
+    co_await loop_.Sleep(1ms);
+  }
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,131 @@
+#include "fuse/kernel/directory_moves.h"
+
+#include <algorithm>
+
+namespace shoal::fuse {
+namespace {
+
+struct SavedPlace {
+  uint64_t node, parent;
+};
+
+bool HasFoundName(const Notification& probe) { return probe.done && probe.known; }
+
+}  // namespace
+
+void DirectoryMoves::Inherit() {
+  for (Record& record : ledger_.Inherit(RecordKind::kPlace)) {
+    const auto [node, parent] = record.body<SavedPlace>();
+    dentries_[node] = {parent, record.text<SavedPlace>(), std::move(record)};
+  }
+}
+
+DirectoryMoves::Step DirectoryMoves::Plan(uint64_t directory, uint64_t parent, const std::string& name) const {
+  const Dentry* known = Find(directory);
+  if (!known) return Step::kNone;
+  if (known->parent == parent) {
+    if (!known->moving) return Step::kNone;
+    return known->name == name ? Step::kProbe : Step::kTry;
+  }
+  // The kernel can't put a directory below what it takes for its own subdirectory (ELOOP).
+  return std::ranges::count(LineOf(parent), directory) > 0 ? Step::kRefused : Step::kDropOldName;
+}
+
+// The kernel forgets a directory of which nothing is in use when the old name is dropped. To let another appear in a
+// new parent it needs two locks, and only tries to get them (__d_unalias() in Linux's fs/dcache.c): the old parent's,
+// and that of all renames between directories, which `thread` may hold itself.
+bool DirectoryMoves::MayGetLocks(uint32_t thread) const {
+  return !renames_.any() && !calls_.may_be_renaming(thread) && walks_.StateOf(thread) != PathWalks::State::kRefused;
+}
+
+DirectoryMoves::Step DirectoryMoves::AfterDrop(uint32_t thread, const Notification& drop) const {
+  return drop.done && !renames_.any() && HasAttemptLeft(thread) ? Step::kTry : Step::kRefused;
+}
+
+// A walk is repeated only once. So it may risk a move only if its last one, of any directory, is known to have worked.
+bool DirectoryMoves::HasAttemptLeft(uint32_t thread) const {
+  const PathWalks::State state = walks_.StateOf(thread);
+  if (state != PathWalks::State::kTried) return state == PathWalks::State::kNew;
+  const Dentry* last = Find(walks_.LastMet(thread));
+  return last && (!last->moving || (kernel_.expires_names && last->probe && HasFoundName(*last->probe)));
+}
+
+// A probe waits for the parent's lock, and fails for a missing name (fuse_reverse_inval_entry() in Linux's
+// fs/fuse/dir.c). An older kernel would drop the true name.
+std::string DirectoryMoves::ProbeName(uint64_t directory) const {
+  return kernel_.expires_names ? NameOf(directory) : "/";
+}
+
+// Any other thread can take the locks that a move needs, and the kernel reports no failure. It repeats the path walk
+// once, and only then gives ESTALE. A walk locks the parent for a name that the kernel lacks, but not to check one that
+// it has. Calls like mkdir lock it in both cases; for them the probe that followed the move decides.
+DirectoryMoves::Step DirectoryMoves::AfterProbe(uint64_t directory, uint32_t thread, bool repeated,
+                                                const Notification& probe) const {
+  const Dentry* dentry = Find(directory);
+  if (!dentry || !dentry->moving) return Step::kNone;
+  if (!dentry->probe) {
+    const bool same_attempt = walks_.StateOf(thread) == PathWalks::State::kTried && walks_.LastMet(thread) == directory;
+    return same_attempt || HasAttemptLeft(thread) ? Step::kTry : Step::kRefused;
+  }
+  if (kernel_.expires_names ? HasFoundName(probe) || HasFoundName(*dentry->probe) : probe.done) return Step::kNone;
+  return repeated ? Step::kRefused : Step::kTry;
+}
+
+DirectoryMoves::Step DirectoryMoves::Conclude(Step step, uint64_t directory, uint64_t parent, const std::string& name,
+                                              uint32_t thread) {
+  if (!Find(directory)) step = Step::kNone;
+  if (step != Step::kNone) walks_.Meets(thread, directory);
+  if (step == Step::kRefused) {
+    walks_.Refused(directory);
+    Declined(directory);
+  } else {
+    Placed(directory, parent, name);
+    dentries_[directory].moving = step == Step::kTry;
+  }
+  return step;
+}
+
+bool DirectoryMoves::PlacedNow(uint64_t directory, uint64_t parent, const std::string& name) {
+  if (IsDead(directory)) return false;
+  if (const Dentry* known = Find(directory)) return known->parent == parent;
+  Placed(directory, parent, name);
+  return true;
+}
+
+void DirectoryMoves::Placed(uint64_t directory, uint64_t parent, std::string_view name) {
+  const SavedPlace saved{directory, parent};
+  dentries_[directory] = {parent, std::string(name), ledger_.Put(RecordKind::kPlace, saved, name)};
+}
+
+void DirectoryMoves::Renamed(uint64_t node, uint64_t parent, std::string_view name) {
+  if (Find(node)) Placed(node, parent, name);
+}
+
+void DirectoryMoves::Died(uint64_t node) {
+  if (Find(node)) dead_.insert(node);
+}
+
+void DirectoryMoves::Declined(uint64_t node) {
+  if (Find(node)) Follow(node, nullptr);
+}
+
+bool DirectoryMoves::Forgotten(uint64_t node) {
+  const bool known = dentries_.erase(node) > 0;
+  dead_.erase(node);
+  return known;
+}
+
+const DirectoryMoves::Dentry* DirectoryMoves::Find(uint64_t directory) const {
+  const auto found = dentries_.find(directory);
+  return found == dentries_.end() ? nullptr : &found->second;
+}
+
+std::vector<uint64_t> DirectoryMoves::LineOf(uint64_t directory) const {
+  std::vector<uint64_t> line = {directory};
+  // The size: answers that did not reach the kernel can leave a circle.
+  for (const Dentry* at = Find(directory); at && line.size() <= dentries_.size(); at = Find(line.back()))
+    line.push_back(at->parent);
+  return line;
+}
+
+}  // namespace shoal::fuse

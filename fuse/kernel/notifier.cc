@@ -1,0 +1,151 @@
+#include "fuse/kernel/notifier.h"
+
+#include <linux/fuse.h>
+#include <sys/mman.h>
+#include <sys/uio.h>
+
+#include <algorithm>
+#include <cerrno>
+
+namespace shoal::fuse {
+namespace {
+
+constexpr int kNotifyIncEpoch = 8;   // newer than the headers that Debian 12 compiles with
+constexpr uint32_t kExpireOnly = 1;  // FUSE_EXPIRE_ONLY, protocol 7.38
+
+// False: the kernel does not know the inode.
+bool Send(int fd, int code, const void* body, size_t size) {
+  fuse_out_header header{};
+  header.len = static_cast<uint32_t>(sizeof header + size);
+  header.error = code;
+  iovec parts[] = {{&header, sizeof header}, {const_cast<void*>(body), size}};
+  return writev(fd, parts, size ? 2 : 1) >= 0 || errno != ENOENT;
+}
+
+// Offset -1: no pages.
+bool SendInode(int fd, uint64_t node, int64_t offset, int64_t length) {
+  const fuse_notify_inval_inode_out body{node, offset, length};
+  return Send(fd, FUSE_NOTIFY_INVAL_INODE, &body, sizeof body);
+}
+
+bool SendName(int fd, uint64_t directory, const std::string& name, uint32_t flags) {
+  const fuse_notify_inval_entry_out entry{directory, static_cast<uint32_t>(name.size()), flags};
+  std::string body(reinterpret_cast<const char*>(&entry), sizeof entry);
+  body.append(name).push_back('\0');
+  return Send(fd, FUSE_NOTIFY_INVAL_ENTRY, body.data(), body.size());
+}
+
+// FUSE_NOTIFY_STORE of a file's last byte: the kernel takes the size that this means, then copies the byte into its
+// page cache (fuse_notify_store in Linux's fs/fuse/dev.c). The page may have newer ones, so the byte is one that can't
+// be read: the copy fails, and the size stays. No other notification tells a size.
+void SendSize(int fd, uint64_t node, uint64_t size) {
+  static void* const unreadable = mmap(nullptr, 1, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  if (unreadable == MAP_FAILED) return;
+  fuse_notify_store_out body{.nodeid = node, .offset = size - 1, .size = 1, .padding = 0};
+  fuse_out_header header{};
+  header.len = static_cast<uint32_t>(sizeof header + sizeof body + 1);
+  header.error = FUSE_NOTIFY_STORE;
+  const iovec parts[] = {{&header, sizeof header}, {&body, sizeof body}, {unreadable, 1}};
+  static_cast<void>(!writev(fd, parts, 3));
+}
+
+}  // namespace
+
+bool AreDone(const Notifications& sent) { return std::ranges::all_of(sent, &Notification::done); }
+
+std::unique_ptr<EventLoop::Timer> WakeAfter(EventLoop& loop, Duration time, WaitList& waiting, bool* late) {
+  return loop.RunAfter(time, [&waiting, late] {
+    *late = true;
+    waiting.WakeAll();
+  });
+}
+
+Notifier::~Notifier() {
+  *alive_ = false;
+  {
+    std::lock_guard lock(mutex_);
+    stop_ = true;
+  }
+  work_.notify_all();
+  for (std::thread& thread : threads_) thread.join();
+}
+
+bool Notifier::DropAttributes(uint64_t node) const { return SendInode(fd_, node, -1, 0); }
+
+void Notifier::DropAllNames() const { Send(fd_, kNotifyIncEpoch, nullptr, 0); }
+
+NotificationPtr Notifier::DropPages(uint64_t node, int64_t offset, int64_t length) {
+  return Enqueue([this, node, offset, length] { return SendInode(fd_, node, offset, length); });
+}
+
+NotificationPtr Notifier::DropName(uint64_t directory, std::string name) {
+  return Enqueue([this, directory, name = std::move(name)] { return SendName(fd_, directory, name, 0); });
+}
+
+NotificationPtr Notifier::ExpireNames(std::vector<uint64_t> directories, std::vector<std::string> names) {
+  return Enqueue([this, directories = std::move(directories), names = std::move(names)] {
+    bool known = true;
+    for (uint64_t directory : directories) {
+      for (const std::string& name : names) known &= SendName(fd_, directory, name, kExpireOnly);
+    }
+    return known;
+  });
+}
+
+NotificationPtr Notifier::Extend(uint64_t node, uint64_t size) {
+  return Run([this, node, size] { SendSize(fd_, node, size); });
+}
+
+NotificationPtr Notifier::Run(std::function<void()> work) {
+  return Enqueue([work = std::move(work)] {
+    work();
+    return true;
+  });
+}
+
+Task<void> Notifier::Await(NotificationPtr sent) {
+  while (!sent->done) co_await changed_.Wait();
+}
+
+Task<void> Notifier::Await(const Notifications& sent, Duration limit) {
+  if (AreDone(sent)) co_return;
+  bool late = false;
+  const auto timer = WakeAfter(loop_, limit, changed_, &late);
+  while (!AreDone(sent) && !late) co_await changed_.Wait();
+}
+
+NotificationPtr Notifier::Enqueue(std::function<bool()> send) {
+  auto job = std::make_shared<Job>();
+  job->send = std::move(send);
+  ++unfinished_;
+  {
+    std::lock_guard lock(mutex_);
+    queue_.push_back(job);
+    if (idle_ < queue_.size() && threads_.size() < kMaxThreads) threads_.emplace_back([this] { Work(); });
+  }
+  work_.notify_one();
+  return job;
+}
+
+void Notifier::Work() {
+  std::unique_lock lock(mutex_);
+  while (true) {
+    ++idle_;
+    work_.wait(lock, [this] { return stop_ || !queue_.empty(); });
+    --idle_;
+    if (stop_) return;
+    const std::shared_ptr<Job> job = std::move(queue_.front());
+    queue_.pop_front();
+    lock.unlock();
+    job->known = job->send();
+    loop_.Post([this, alive = alive_, job] {
+      job->done = true;
+      if (!*alive) return;
+      --unfinished_;
+      changed_.WakeAll();
+    });
+    lock.lock();
+  }
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,163 @@
+#include "fuse/mounting/attach.h"
+
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <sched.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+
+#include <cerrno>
+#include <thread>
+
+#include "common/base/fault_point.h"
+#include "fuse/mounting/mount_api.h"
+#include "fuse/mounting/mount_table.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr size_t kMaxSource = 255;  // fsconfig(2) takes no more; it is only shown
+
+unsigned AttributesOf(const MountOptions& options) {
+  unsigned attributes = 0;
+  if (options.read_only) attributes |= MOUNT_ATTR_RDONLY;
+  if (!options.suid) attributes |= MOUNT_ATTR_NOSUID;
+  if (!options.dev) attributes |= MOUNT_ATTR_NODEV;
+  if (options.noexec) attributes |= MOUNT_ATTR_NOEXEC;
+  if (options.noatime) attributes |= MOUNT_ATTR_NOATIME;
+  if (options.nosymfollow) attributes |= MOUNT_ATTR_NOSYMFOLLOW;
+  return attributes;
+}
+
+// The same for mount(2).
+unsigned long MountFlagsOf(const MountOptions& options) {
+  return (options.read_only ? MS_RDONLY : 0) | (options.suid ? 0 : MS_NOSUID) | (options.dev ? 0 : MS_NODEV) |
+         (options.noexec ? MS_NOEXEC : 0) | (options.noatime ? MS_NOATIME : MS_RELATIME);
+}
+
+bool IsDirectory(const Descriptor& descriptor) {
+  struct statx st {};
+  return statx(descriptor.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &st) == 0 && S_ISDIR(st.stx_mode);
+}
+
+// Through any mount of the file system (fuse_fh_to_dentry() in Linux's fs/fuse/inode.c).
+Descriptor OpenByHandle(const Descriptor& mount, uint64_t node, uint32_t generation) {
+  constexpr uint32_t kFuseHandle = 0x81;
+  const uint32_t handle[] = {3 * sizeof(uint32_t), kFuseHandle, static_cast<uint32_t>(node >> 32),
+                             static_cast<uint32_t>(node), generation};
+  const Descriptor any(openat(mount.get(), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  return Descriptor(static_cast<int>(syscall(SYS_open_by_handle_at, any.get(), handle, O_PATH | O_CLOEXEC)));
+}
+
+// A copy may have no path to it. And a path to a top that is in use may make the kernel drop that, with all that is
+// mounted inside.
+Descriptor OpenRoot(const Descriptor& mount, Place place, bool is_copy) {
+  if (place == Place::kBelowRoot && is_copy) return OpenByHandle(mount, 1, 0);
+  if (place == Place::kBelowUsedTop) {
+    if (Descriptor top = OpenByHandle(mount, kTopNode, 1); top || is_copy || errno == EPERM) return top;
+  }
+  return Descriptor(openat(mount.get(), place == Place::kBelowRoot ? "." : kTopName, O_PATH | O_DIRECTORY | O_CLOEXEC));
+}
+
+Result<Descriptor> CopyPart(const Descriptor& mount, Place place, bool is_copy, const MountOptions& options) {
+  Descriptor top = OpenRoot(mount, place, is_copy);
+  if (!top) return Fail(ErrnoError(errno, "the root of the file system"));
+  if (place != Place::kTop && !options.subdir.empty()) {
+    open_how how{};
+    how.flags = O_PATH | O_DIRECTORY | O_CLOEXEC;
+    how.resolve = RESOLVE_IN_ROOT | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV;
+    Descriptor below(static_cast<int>(syscall(__NR_openat2, top.get(), options.subdir.c_str(), &how, sizeof how)));
+    if (!below) return Fail(ErrnoError(errno, "the directory " + options.subdir + " of the file system"));
+    top = std::move(below);
+  }
+  Descriptor part(open_tree(top.get(), "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC));
+  if (!part) return Fail(ErrnoError(errno, "open_tree"));
+  return part;
+}
+
+// Before Linux 6.15 a part of a mount can be mounted only where that mount has a place (__do_loopback() in
+// fs/namespace.c). So it gets one where nobody sees it: in a mount namespace that ends with the calling thread.
+Status PlaceUnseen(const Descriptor& whole, bool is_copy, const MountOptions& options) {
+  const char* place = options.mountpoint.c_str();
+  if (unshare(CLONE_NEWNS) != 0 || mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0)
+    return Fail(ErrnoError(errno, "a mount namespace of its own"));
+  if (move_mount(whole.get(), "", AT_FDCWD, place, MOVE_MOUNT_F_EMPTY_PATH) != 0)
+    return Fail(ErrnoError(errno, options.mountpoint));
+  // A copy has the flags and the peers of its original.
+  if (is_copy && (mount(nullptr, place, nullptr, MS_PRIVATE, nullptr) != 0 ||
+                  mount(nullptr, place, nullptr, MS_REMOUNT | MS_BIND | MountFlagsOf(options), nullptr) != 0))
+    return Fail(ErrnoError(errno, "the flags of " + options.mountpoint));
+  return {};
+}
+
+Result<Descriptor> PartOf(const Descriptor& whole, Place place, bool is_copy, const MountOptions& options) {
+  Result<Descriptor> part;
+  if (!is_copy) part = CopyPart(whole, place, is_copy, options);
+  if (!is_copy && (part || part.error().code != ErrorCode::kInvalidArgument)) return part;
+  std::thread([&] {
+    const Status placed = PlaceUnseen(whole, is_copy, options);
+    part = placed ? CopyPart(whole, place, is_copy, options) : Fail(placed.error());
+  }).join();
+  return part;
+}
+
+}  // namespace
+
+Result<Descriptor> MountFuse(int fuse, std::vector<std::pair<std::string, std::string>> settings, unsigned attributes) {
+  const Descriptor context(fsopen("fuse", FSOPEN_CLOEXEC));
+  if (!context) return Fail(ErrnoError(errno, "fsopen"));
+  settings.insert(settings.end(), {{"fd", std::to_string(fuse)}, {"user_id", "0"}, {"group_id", "0"}});
+  for (const auto& [key, value] : settings) {
+    const bool flag = value.empty();
+    if (fsconfig(context.get(), flag ? FSCONFIG_SET_FLAG : FSCONFIG_SET_STRING, key.c_str(),
+                 flag ? nullptr : value.c_str(), 0) != 0)
+      return Fail(ErrnoError(errno, "mounting with " + key));
+  }
+  if (fsconfig(context.get(), FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) != 0)
+    return Fail(ErrnoError(errno, "the file system"));
+  Descriptor mount(fsmount(context.get(), FSMOUNT_CLOEXEC, attributes));
+  if (!mount) return Fail(ErrnoError(errno, "fsmount"));
+  return mount;
+}
+
+Result<Descriptor> MakeMount(int fuse, const MountOptions& options) {
+  std::vector<std::pair<std::string, std::string>> settings = {{"source", SourceText(options).substr(0, kMaxSource)},
+                                                               {"subtype", "shoal"},
+                                                               {"rootmode", "40000"},
+                                                               {"default_permissions", ""}};
+  if (options.allow_other.value_or(true)) settings.emplace_back("allow_other", "");
+  return MountFuse(fuse, std::move(settings), AttributesOf(options));
+}
+
+bool NeedsCopy(int fuse, const MountOptions& options) {
+  const Result<Descriptor> second = MakeMount(fuse, options);
+  return LEFT_OUT("mount:second") || (!second && second.error().code == ErrorCode::kInvalidArgument);
+}
+
+Descriptor CopyMountOf(const std::string& device) {
+  for (const MountEntry& mount : MountsOf(device)) {
+    Descriptor copy(open_tree(AT_FDCWD, mount.mountpoint.c_str(), OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC));
+    if (DeviceOf(copy).value_or("") == device) return copy;  // another mount may cover it
+  }
+  return Descriptor();
+}
+
+Result<std::string> DeviceOf(const Descriptor& mount) {
+  struct statx st;
+  if (statx(mount.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) != 0) return Fail(ErrnoError(errno, "statx"));
+  return std::to_string(st.stx_dev_major) + ":" + std::to_string(st.stx_dev_minor);
+}
+
+Status Attach(Attachment attachment, const MountOptions& options) {
+  const bool is_copy = IsDirectory(attachment.descriptor);
+  Result<Descriptor> mount =
+      is_copy ? std::move(attachment.descriptor) : MakeMount(attachment.descriptor.get(), options);
+  attachment.descriptor = Descriptor();  // as long as /dev/fuse is open here, the end of its process wakes nobody
+  const bool is_whole = !is_copy && attachment.place == Place::kBelowRoot && options.subdir.empty();
+  if (mount && !is_whole) mount = PartOf(*mount, attachment.place, is_copy, options);
+  if (!mount) return Fail(std::move(mount).error());
+  if (move_mount(mount->get(), "", AT_FDCWD, options.mountpoint.c_str(), MOVE_MOUNT_F_EMPTY_PATH) == 0) return {};
+  return Fail(ErrnoError(errno, "mount point " + options.mountpoint));
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,182 @@
+// Attributes of inodes and of the file system, extended attributes.
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "common/base/limits.h"
+#include "fuse/fs/convert.h"
+#include "fuse/ops/ops.h"
+
+namespace shoal::fuse {
+namespace {
+
+Op Getattr(MountFs& fs, Call call, InodeId inode) {
+  call.Arm();
+  if (fs.caches().HasDoubts()) co_await fs.caches().SettleDoubts();
+  auto attr = co_await fs.engine().GetAttr(call.cred(), inode);
+  const client::Attr* left = attr || attr.error().code != ErrorCode::kStale ? nullptr : fs.removed().Find(inode);
+  if (const int64_t* read = attr ? fs.FindAtime(inode) : nullptr) attr->atime_ns = std::max(attr->atime_ns, *read);
+  if (attr && !fs.ends().IsSettled(inode, call.thread())) co_await fs.ends().Settle(&*attr);
+  if (attr) call.Attr(*attr);
+  else if (left) call.Attr(*left);
+  else call.Fail(attr.error());
+}
+
+client::Attr AttrAboveTop() {
+  client::Attr attr;
+  attr.inode = InodeId(kTopNode);
+  attr.mode = S_IFDIR | 0700;
+  attr.nlink = 1;
+  attr.leased = true;
+  return attr;
+}
+
+// When an asynchronous write that was to make a file longer has failed, the kernel truncates the file to the size of
+// which it heard last (fuse_direct_IO and fuse_do_truncate in Linux's fs/fuse/file.c): with the same request as
+// ftruncate(2), from the thread that wrote. That would cut off what others have appended since. The kernel doesn't look
+// at the answer; a program of which we can't know what it does hears EINTR, and truncates when it tries again.
+bool IsOldSize(MountFs& fs, FileHandle& file, uint32_t thread) {
+  if (file.failed_by != thread && std::ranges::find(file.writing, thread) == file.writing.end()) return false;
+  file.failed_by.reset();
+  return !fs.engine().HeldSince(file.inode(), file.leases) && !IsTruncating(thread);
+}
+
+Op Setattr(MountFs& fs, Call call, InodeId inode, client::AttrChange change, FileHandle* file) {
+  call.Arm();
+  std::optional<Using<FileHandle>> use;
+  if (file) use.emplace(fs, file);
+  client::Handle* handle = file ? file->handle.get() : nullptr;
+  if (const int64_t* read = fs.FindAtime(inode)) {  // told late, it would undo this, or be undone
+    const int64_t time = *read;
+    fs.ForgetAtime(inode);
+    if (!change.atime_ns && !change.atime_now) co_await fs.engine().TouchAtime(inode, time);
+  }
+  auto attr = co_await fs.engine().SetAttr(call.cred(), inode, change, handle);
+  fs.freshness().Changed(inode);
+  const bool gone = !attr && attr.error().code == ErrorCode::kStale;
+  const client::Attr* left = gone ? fs.removed().Change(inode, change, WallNanoseconds()) : nullptr;
+  if (attr) call.Attr(*attr);
+  else if (left) call.Attr(*left);
+  else call.Fail(attr.error());
+}
+
+// With default_permissions the kernel decides by itself; this answers a kernel that asks all the same.
+Op Access(MountFs& fs, Call call, InodeId inode, int mask) {
+  call.Arm();
+  auto attr = co_await fs.engine().GetAttr(call.cred(), inode);
+  if (!attr) call.Fail(attr.error());
+  else call.Error(client::MayAccess(*attr, call.cred(), static_cast<uint32_t>(mask) & 7) ? 0 : EACCES);
+}
+
+Op Statfs(MountFs& fs, Call call, InodeId inode) {
+  call.Arm();
+  auto stat = co_await fs.engine().StatFs(call.cred(), inode);
+  if (stat) call.StatFs(*stat);
+  else call.Fail(stat.error());
+}
+
+// A size of 0 asks how much room the answer needs.
+void AnswerSized(Call& call, const char* data, size_t length, size_t size) {
+  if (size == 0) call.Size(length);
+  else if (length > size) call.Error(ERANGE);
+  else call.Bytes(data, length);
+}
+
+Op Getxattr(MountFs& fs, Call call, InodeId inode, std::string name, size_t size) {
+  call.Arm();
+  auto value = co_await fs.engine().GetXattr(call.cred(), inode, name);
+  // The kernel looks for an ACL before it lets anybody into a removed directory.
+  const bool removed = !value && value.error().code == ErrorCode::kStale && fs.removed().Find(inode);
+  if (removed) call.Error(ENODATA);
+  else if (value) AnswerSized(call, value->data(), value->size(), size);
+  else call.Fail(value.error());
+}
+
+Op Setxattr(MountFs& fs, Call call, InodeId inode, std::string name, std::string value, uint32_t flags) {
+  call.Arm();
+  Status status = co_await fs.engine().SetXattr(call.cred(), inode, name, value, flags);
+  fs.freshness().Changed(inode);
+  call.Answer(status);
+}
+
+Op Listxattr(MountFs& fs, Call call, InodeId inode, size_t size) {
+  call.Arm();
+  auto names = co_await fs.engine().ListXattr(call.cred(), inode);
+  if (!names && names.error().code == ErrorCode::kStale && fs.removed().Find(inode)) names.emplace();
+  if (!names) {
+    call.Fail(names.error());
+    co_return;
+  }
+  std::string list;
+  for (const std::string& name : *names) list.append(name).push_back('\0');
+  AnswerSized(call, list.data(), list.size(), size);
+}
+
+Op Removexattr(MountFs& fs, Call call, InodeId inode, std::string name) {
+  call.Arm();
+  // Before anybody changes the content of a file the kernel takes its capabilities away (file_remove_privs() in
+  // Linux's fs/inode.c); it sees to it that others need CAP_SETFCAP for that.
+  const bool decided = name == "security.capability";
+  const client::Cred root;
+  Status status = co_await fs.engine().RemoveXattr(decided ? root : call.cred(), inode, name);
+  fs.freshness().Changed(inode);
+  call.Answer(status);
+}
+
+}  // namespace
+
+void GetattrHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info*) {
+  MountFs& fs = FsOf(req);
+  if (fs.IsAboveTop(node)) return void(Call(fs, req).Attr(AttrAboveTop()));
+  Getattr(fs, Call(fs, req), fs.InodeOf(node));
+}
+
+void SetattrHandler(fuse_req_t req, fuse_ino_t node, struct stat* attr, int to_set, fuse_file_info* info) {
+  MountFs& fs = FsOf(req);
+  client::AttrChange change = ToAttrChange(*attr, to_set, fs.wire().KillSuidSgid());
+  if (info && change.size) NoteUser(*FileOf(req, info), req);
+  Call call(fs, req);
+  if (info && change.size && IsOldSize(fs, *FileOf(req, info), call.thread())) return void(call.Error(EINTR));
+  Setattr(fs, std::move(call), fs.InodeOf(node), change, info ? FileOf(req, info) : nullptr);
+}
+
+void AccessHandler(fuse_req_t req, fuse_ino_t node, int mask) {
+  MountFs& fs = FsOf(req);
+  Access(fs, Call(fs, req), fs.InodeOf(node), mask);
+}
+
+void StatfsHandler(fuse_req_t req, fuse_ino_t node) {
+  MountFs& fs = FsOf(req);
+  Call call(fs, req);
+  // If statfs(2) works, umount(8) takes the type for plain "fuse", and skips umount.fuse.shoal, which waits for the
+  // flush (lookup_umount_fs_by_statfs() in util-linux's libmount/src/context_umount.c).
+  if (ReadProcStatus(call.thread()).starts_with("Name:\tumount\n")) return void(call.Error(EOPNOTSUPP));
+  Statfs(fs, std::move(call), fs.InodeOf(node));
+}
+
+void GetxattrHandler(fuse_req_t req, fuse_ino_t node, const char* name, size_t size) {
+  MountFs& fs = FsOf(req);
+  Getxattr(fs, Call(fs, req), fs.InodeOf(node), name, size);
+}
+
+void SetxattrHandler(fuse_req_t req, fuse_ino_t node, const char* name, const char* value, size_t size, int flags) {
+  MountFs& fs = FsOf(req);
+  if ((flags & XATTR_CREATE) && FailIfResent(req)) return;
+  Setxattr(fs, Call(fs, req), fs.InodeOf(node), name, std::string(value, size), static_cast<uint32_t>(flags));
+}
+
+void ListxattrHandler(fuse_req_t req, fuse_ino_t node, size_t size) {
+  MountFs& fs = FsOf(req);
+  Listxattr(fs, Call(fs, req), fs.InodeOf(node), size);
+}
+
+void RemovexattrHandler(fuse_req_t req, fuse_ino_t node, const char* name) {
+  MountFs& fs = FsOf(req);
+  if (FailIfResent(req)) return;
+  Removexattr(fs, Call(fs, req), fs.InodeOf(node), name);
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,129 @@
+// What `shoal` asks a mount through a file of it (fuse/ioctl.h), and chattr(1) and lsattr(1).
+#include "fuse/ioctl.h"
+
+#include <linux/fs.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "common/cluster/file_flags.h"
+#include "fuse/ops/ops.h"
+
+namespace shoal::fuse {
+namespace {
+
+template <size_t N>
+void Put(const std::string& text, char (&field)[N]) {
+  std::strncpy(field, text.c_str(), N - 1);
+}
+
+std::string Addresses(const std::vector<Address>& addresses) {
+  std::string text;
+  for (const Address& address : addresses) {
+    if (!text.empty()) text += ',';
+    text += address.ToString();
+  }
+  return text;
+}
+
+void FillInfo(MountFs& fs, InodeId inode, MountInfo& info) {
+  const MountOptions& options = fs.options();
+  info.magic = MountInfo::kMagic;
+  info.version = 1;
+  info.inode = inode.value;
+  const client::SnapshotInode origin = fs.engine().OriginOf(inode);
+  info.snapshot = origin.snapshot;
+  info.origin_inode = origin.inode.value;
+  info.root_inode = fs.root().value;
+  info.levels_above = fs.has_top() ? 1 : 0;
+  info.pid = static_cast<uint32_t>(getpid());
+  info.protocol_minor = fs.wire().kernel_minor;
+  Put(fs.engine().cluster_uuid(), info.cluster_uuid);
+  Put(Addresses(options.meta), info.meta);
+  if (fs.root() != kRootInode) Put(options.subdir, info.subdir);
+  Put(options.key_file, info.key_file);
+  Put(options.config, info.config);
+}
+
+Op SyncAll(MountFs& fs, Call call) {
+  call.Arm();
+  Status status = co_await fs.engine().SyncAll(call.cred());
+  if (status) call.Ioctl(nullptr, 0);
+  else call.Fail(status.error());
+}
+
+Op FlushAll(MountFs& fs, Call call) {
+  call.Arm();
+  const auto timer = fs.loop().RunAfter(10s, [&call] { call.Error(ETIMEDOUT); });
+  // A stuck file must not hold up every command about other files for so long.
+  const auto stuck = fs.loop().RunAfter(2s, [&call, &fs, before = fs.engine().dirty_bytes()] {
+    if (before > 0 && fs.engine().dirty_bytes() == before) call.Error(ETIMEDOUT);
+  });
+  co_await fs.engine().FlushAll();
+  call.Ioctl(nullptr, 0);
+}
+
+// The kernel knows two forms (its fs/fuse/ioctl.c): flags, and those of XFS with more beside them.
+Op GetFlags(MountFs& fs, Call call, InodeId inode, bool extended) {
+  call.Arm();
+  Result<std::string> value = co_await fs.engine().GetXattr(call.cred(), inode, kFlagsXattr);
+  if (!value) {
+    call.Fail(value.error());
+    co_return;
+  }
+  const uint32_t flags = ParseFlags(*value).value_or(0);
+  fsxattr all{};
+  all.fsx_xflags = (flags & FS_IMMUTABLE_FL ? FS_XFLAG_IMMUTABLE : 0) | (flags & FS_APPEND_FL ? FS_XFLAG_APPEND : 0);
+  if (extended) call.Ioctl(&all, sizeof all);
+  else call.Ioctl(&flags, sizeof flags);
+}
+
+Op SetFlags(MountFs& fs, Call call, InodeId inode, uint32_t flags) {
+  call.Arm();
+  const std::string value = FlagsValue(flags);
+  Status status = co_await fs.engine().SetXattr(call.cred(), inode, kFlagsXattr, value, 0);
+  fs.freshness().Changed(inode);
+  fs.sync_hook().Changed();
+  if (status) call.Ioctl(nullptr, 0);
+  else call.Fail(status.error());
+}
+
+// Nothing: more is asked for than there is.
+std::optional<uint32_t> FlagsIn(unsigned command, const void* data, size_t size) {
+  if (command == FS_IOC_SETFLAGS) return ParseFlags({static_cast<const char*>(data), size});
+  fsxattr all{};
+  if (size != sizeof all) return std::nullopt;
+  std::memcpy(&all, data, sizeof all);
+  if (all.fsx_xflags & ~uint32_t{FS_XFLAG_IMMUTABLE | FS_XFLAG_APPEND}) return std::nullopt;
+  if (all.fsx_extsize || all.fsx_projid || all.fsx_cowextsize) return std::nullopt;
+  return (all.fsx_xflags & FS_XFLAG_IMMUTABLE ? FS_IMMUTABLE_FL : 0) |
+         (all.fsx_xflags & FS_XFLAG_APPEND ? FS_APPEND_FL : 0);
+}
+
+}  // namespace
+
+void IoctlHandler(fuse_req_t req, fuse_ino_t node, unsigned command, void*, fuse_file_info*, unsigned flags,
+                  const void* data, size_t size, size_t out_size) {
+  MountFs& fs = FsOf(req);
+  Call call(fs, req);
+  if (flags & FUSE_IOCTL_COMPAT) return void(call.Error(ENOTTY));
+  if (command == static_cast<unsigned>(kIoctlSyncAll)) return void(SyncAll(fs, std::move(call)));
+  if (command == static_cast<unsigned>(kIoctlFlushAll)) return void(FlushAll(fs, std::move(call)));
+  if (command == static_cast<unsigned>(kIoctlMountInfo) && out_size >= sizeof(MountInfo)) {
+    auto info = std::make_unique<MountInfo>();
+    FillInfo(fs, fs.InodeOf(node), *info);
+    call.Ioctl(info.get(), sizeof *info);
+    return;
+  }
+  if (command == FS_IOC_GETFLAGS || command == FS_IOC_FSGETXATTR)
+    return void(GetFlags(fs, std::move(call), fs.InodeOf(node), command == FS_IOC_FSGETXATTR));
+  if (command == FS_IOC_SETFLAGS || command == FS_IOC_FSSETXATTR) {
+    const std::optional<uint32_t> wanted = FlagsIn(command, data, size);
+    if (!wanted) return void(call.Error(EOPNOTSUPP));
+    return void(SetFlags(fs, std::move(call), fs.InodeOf(node), *wanted));
+  }
+  call.Error(ENOTTY);
+}
+
+}  // namespace shoal::fuse

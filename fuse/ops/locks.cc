@@ -1,0 +1,104 @@
+// Locks of fcntl(2) and flock(2). They hold between mounts (client/cache/locks.h).
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <sys/file.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "client/state/inode_state.h"
+#include "common/base/log.h"
+#include "common/os/threads.h"
+#include "fuse/fs/convert.h"
+#include "fuse/ops/ops.h"
+
+namespace shoal::fuse {
+namespace {
+
+Op Getlk(MountFs& fs, Call call, FileHandle* file, uint64_t owner, client::LockRange range) {
+  Using<FileHandle> use(fs, file);
+  call.Arm();
+  auto other = co_await fs.engine().GetLock(call.cred(), file->inode(), owner, range);
+  if (!other) {
+    call.Fail(other.error());
+    co_return;
+  }
+  struct flock answer {};
+  answer.l_type = F_UNLCK;
+  if (*other) answer = FromLockRange(**other);
+  call.Lock(answer);
+}
+
+// `wait_id`: 0 when it is not to wait.
+Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, client::LockRange range,
+           uint64_t wait_id) {
+  Using<FileHandle> use(fs, file);
+  call.Arm(wait_id);
+  Status status = co_await fs.engine().SetLock(call.cred(), *file->handle, owner, flock, range, wait_id);
+  while (wait_id != 0 && !status && status.error().code == ErrorCode::kInterrupted && !call.interrupted()) {
+    co_await fs.lock_waits().Park(wait_id);
+    if (call.interrupted()) break;
+    status = co_await fs.engine().SetLock(call.cred(), *file->handle, owner, flock, range, wait_id);
+  }
+  fs.lock_waits().End(wait_id);
+  if (call.Answer(status) || !status) co_return;
+  // Its process was killed. If it has closed the file meanwhile, nobody gives this lock back.
+  const bool closed = file->released || (!flock && !file->lock_owners.contains(owner));
+  if (closed) status = co_await fs.engine().Unlock(call.cred(), file->inode(), owner, flock, range);
+  if (!status)
+    LogWarning("inode {}: unlocking for a killed process failed: {}", file->inode().value, ToString(status.error()));
+}
+
+Op Unlock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, client::LockRange range) {
+  Using<FileHandle> use(fs, file);
+  call.Arm();
+  Status status = co_await fs.engine().Unlock(call.cred(), file->inode(), owner, flock, range);
+  call.Answer(status);
+}
+
+// libfuse does not pass it on.
+uint32_t ProcessOfFlock(const Wire& wire) {
+  if (wire.size < sizeof(fuse_in_header) + sizeof(fuse_lk_in)) return 0;
+  return reinterpret_cast<const fuse_lk_in*>(wire.buffer.data() + sizeof(fuse_in_header))->lk.pid;
+}
+
+}  // namespace
+
+void NoteUser(FileHandle& file, fuse_req_t req) {
+  client::LockUsers& users = file.handle->state()->lock_users;
+  // Who locks through it has told who he is. Others cost a look into /proc.
+  if (!users.TellsProcessesApart() || !file.lock_owners.empty()) return;
+  const auto thread = static_cast<uint32_t>(fuse_req_ctx(req)->pid);
+  if (thread != 0 && std::exchange(file.used_by, thread) != thread)
+    users.UsedBy(file.handle->number(), ProcessOf(thread));
+}
+
+void GetlkHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, struct flock* lock) {
+  MountFs& fs = FsOf(req);
+  Getlk(fs, Call(fs, req), FileOf(req, info), info->lock_owner, ToLockRange(*lock));
+}
+
+void SetlkHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, struct flock* lock, int sleep) {
+  MountFs& fs = FsOf(req);
+  Call call(fs, req);
+  client::LockRange range = ToLockRange(*lock);
+  FileHandle* file = FileOf(req, info);
+  if (lock->l_type == F_UNLCK) return void(Unlock(fs, std::move(call), file, info->lock_owner, false, range));
+  file->handle->state()->lock_users.UsedBy(file->handle->number(), range.pid);
+  file->used_by = 0;
+  fs.AddLockOwner(*file, info->lock_owner);
+  SetLock(fs, std::move(call), file, info->lock_owner, false, range, sleep ? fs.lock_waits().Begin() : 0);
+}
+
+void FlockHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, int operation) {
+  MountFs& fs = FsOf(req);
+  Call call(fs, req);
+  client::LockRange range;
+  range.exclusive = (operation & LOCK_EX) != 0;
+  range.pid = ProcessOfFlock(fs.wire());
+  if (operation & LOCK_UN) return void(Unlock(fs, std::move(call), FileOf(req, info), info->lock_owner, true, range));
+  uint64_t wait_id = operation & LOCK_NB ? 0 : fs.lock_waits().Begin();
+  SetLock(fs, std::move(call), FileOf(req, info), info->lock_owner, true, range, wait_id);
+}
+
+}  // namespace shoal::fuse

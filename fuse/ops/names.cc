@@ -1,0 +1,232 @@
+// Names: lookup, making, linking, removing, renaming.
+#include <linux/fs.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+
+#include "fuse/ops/ops.h"
+
+namespace shoal::fuse {
+namespace {
+
+Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
+  call.Arm();
+  const InodeId parent = fs.InodeOf(node);
+  if (name == ".") {  // a file handle of whatever it is: fuse_get_dentry() in Linux's fs/fuse/inode.c
+    auto self = co_await fs.engine().GetAttr(call.cred(), parent);
+    if (!self) call.Fail(self.error());
+    else if (fs.NodeOf(parent) != node) call.Error(ESTALE);  // it has a new number since, and the kernel compares them
+    else call.Entry(*self, {});
+    co_return;
+  }
+  const NameLease lease(fs, parent);
+  auto attr = co_await fs.engine().Lookup(call.cred(), parent, name);
+  if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
+  if (attr && !fs.ends().IsSettled(attr->inode, call.thread())) co_await fs.ends().Settle(&*attr);
+  if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
+  else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, call.thread()));
+  else call.Fail(attr.error());
+}
+
+void AnswerMade(MountFs& fs, Call& call, InodeId parent, const std::string& name, const NameLease& lease,
+                const Result<client::Attr>& attr) {
+  fs.freshness().Changed(parent);
+  if (!attr) return void(call.Fail(attr.error()));
+  fs.freshness().Changed(attr->inode);
+  call.Entry(*attr, lease.MayBeCached(name, call.thread()));
+}
+
+Op Mkdir(MountFs& fs, Call call, uint64_t node, std::string name, uint32_t mode) {
+  call.Arm();
+  const InodeId parent = fs.InodeOf(node);
+  const NameLease lease(fs, parent);
+  auto attr = co_await fs.engine().Mkdir(call.cred(), parent, name, mode & 07777, call.umask());
+  if (attr) fs.caches().moves().Placed(fs.NodeOf(attr->inode), node, name);
+  if (attr) co_await fs.SyncNames(call.cred(), parent);
+  AnswerMade(fs, call, parent, name, lease, attr);
+}
+
+Op Mknod(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mode, uint64_t rdev) {
+  call.Arm();
+  const NameLease lease(fs, parent);
+  auto attr = co_await fs.engine().Mknod(call.cred(), parent, name, mode, rdev, call.umask());
+  if (attr) co_await fs.SyncNames(call.cred(), parent);
+  AnswerMade(fs, call, parent, name, lease, attr);
+}
+
+Op Symlink(MountFs& fs, Call call, InodeId parent, std::string name, std::string target) {
+  call.Arm();
+  const NameLease lease(fs, parent);
+  auto attr = co_await fs.engine().Symlink(call.cred(), parent, name, target);
+  if (attr) co_await fs.SyncNames(call.cred(), parent);
+  AnswerMade(fs, call, parent, name, lease, attr);
+}
+
+Op Link(MountFs& fs, Call call, InodeId inode, InodeId new_parent, std::string new_name) {
+  call.Arm();
+  const NameLease lease(fs, new_parent);
+  auto attr = co_await fs.engine().Link(call.cred(), inode, new_parent, new_name);
+  if (attr) co_await fs.SyncNames(call.cred(), new_parent);
+  if (attr && !fs.ends().IsSettled(inode, call.thread())) co_await fs.ends().Settle(&*attr);
+  AnswerMade(fs, call, new_parent, new_name, lease, attr);
+}
+
+Op Readlink(MountFs& fs, Call call, InodeId inode) {
+  call.Arm();
+  auto target = co_await fs.engine().Readlink(call.cred(), inode);
+  if (target) call.Text(target->c_str());
+  else call.Fail(target.error());
+}
+
+void AnswerRemoved(MountFs& fs, Call& call, InodeId parent, const std::string& name, const Result<client::Attr>& attr) {
+  fs.freshness().Changed(parent);
+  if (!attr) return void(call.Fail(attr.error()));
+  fs.caches().Removed(parent, name, call.thread());
+  fs.freshness().Changed(attr->inode);
+  fs.removed().Lost(*attr);
+  fs.caches().moves().Died(fs.NodeOf(attr->inode));
+  call.Ok();
+}
+
+Op Unlink(MountFs& fs, Call call, InodeId parent, std::string name) {
+  call.Arm();
+  auto attr = co_await fs.engine().Unlink(call.cred(), parent, name);
+  if (attr) co_await fs.SyncNames(call.cred(), parent);
+  AnswerRemoved(fs, call, parent, name, attr);
+}
+
+Op Rmdir(MountFs& fs, Call call, InodeId parent, std::string name) {
+  call.Arm();
+  auto attr = co_await fs.engine().Rmdir(call.cred(), parent, name);
+  if (attr) co_await fs.SyncNames(call.cred(), parent);
+  AnswerRemoved(fs, call, parent, name, attr);
+}
+
+// The kernel takes a cached name along when it is told of a rename. Then the lease on the directory must be held where
+// the name is now, or others could change it unheard of. False: it is not to be had.
+Task<bool> Confirm(MountFs& fs, CredPtr cred, InodeId parent, std::string name, InodeId inode) {
+  constexpr int kTries = 3;
+  for (int i = 0; i < kTries; ++i) {
+    static_cast<void>(co_await fs.engine().GetAttr(*cred, parent));  // brings the lease
+    const NameLease lease(fs, parent);
+    Result<client::Attr> now = co_await fs.engine().Lookup(*cred, parent, name);
+    if (now && now->inode == inode && lease.Holds()) co_return true;
+  }
+  co_return false;
+}
+
+Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_node, std::string new_name,
+          uint32_t flags) {
+  call.Arm();
+  const InodeId parent = fs.InodeOf(node), new_parent = fs.InodeOf(new_node);
+  const NameLease from(fs, parent), to(fs, new_parent);
+  std::optional<UnderWay::Mark> renaming;
+  if (node != new_node) renaming.emplace(fs.caches().moves().renames());
+  auto renamed = co_await fs.engine().Rename(call.cred(), parent, name, new_parent, new_name, flags);
+  fs.freshness().Changed(parent);
+  fs.freshness().Changed(new_parent);
+  if (!renamed) {
+    call.Fail(renamed.error());
+    co_return;
+  }
+  fs.freshness().Changed(renamed->inode);
+  fs.caches().moves().Renamed(fs.NodeOf(renamed->inode), new_node, new_name);
+  if (renamed->replaced.inode) fs.freshness().Changed(renamed->replaced.inode);
+  if (flags & RENAME_EXCHANGE) fs.caches().moves().Renamed(fs.NodeOf(renamed->replaced.inode), node, name);
+  else fs.caches().moves().Died(fs.NodeOf(renamed->replaced.inode));
+  fs.removed().Lost(renamed->replaced);
+  const bool exchange = (flags & RENAME_EXCHANGE) != 0;
+  const bool cached = fs.caches().Moved(parent, name, new_parent, new_name, exchange, call.thread());
+  bool sure = true;
+  if (cached && !to.Holds() && !fs.caches().IsExpiring(new_parent))
+    sure = co_await Confirm(fs, call.cred_ptr(), new_parent, new_name, renamed->inode);
+  if (cached && exchange && !from.Holds() && !fs.caches().IsExpiring(parent) && sure)
+    sure = co_await Confirm(fs, call.cred_ptr(), parent, name, renamed->replaced.inode);
+  if (!sure && !fs.caches().DropNames()) co_await fs.caches().OutwaitNames(new_parent);
+  co_await fs.SyncNames(call.cred(), parent);
+  if (new_parent != parent) co_await fs.SyncNames(call.cred(), new_parent);
+  call.Ok();
+}
+
+void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
+  const InodeId inode = fs.InodeOf(node);
+  if (!fs.nodes().Forget(node, count)) return fs.caches().moves().Declined(node);
+  fs.caches().Forgotten(node);
+  if (fs.nodes().Knows(inode)) return;
+  fs.caches().Forgotten(inode);
+  fs.removed().Forgotten(inode);
+  fs.ends().Forgotten(inode);
+  fs.engine().Forgotten(inode);
+}
+
+}  // namespace
+
+void LookupHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
+  MountFs& fs = FsOf(req);
+  if (!fs.IsAboveTop(parent)) Lookup(fs, Call(fs, req), parent, name);
+  else if (std::string_view(name) == kTopName) Lookup(fs, Call(fs, req), kTopNode, ".");
+  else Call(fs, req).Error(ENOENT);
+}
+
+void ForgetHandler(fuse_req_t req, fuse_ino_t node, uint64_t count) {
+  MountFs& fs = FsOf(req);
+  ForgetOne(fs, node, count);
+  fuse_reply_none(req);
+}
+
+void ForgetMultiHandler(fuse_req_t req, size_t count, fuse_forget_data* forgets) {
+  MountFs& fs = FsOf(req);
+  for (size_t i = 0; i < count; ++i) ForgetOne(fs, forgets[i].ino, forgets[i].nlookup);
+  fuse_reply_none(req);
+}
+
+void MkdirHandler(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode) {
+  MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
+  Mkdir(fs, Call(fs, req), parent, name, mode);
+}
+
+void MknodHandler(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, dev_t rdev) {
+  MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
+  Mknod(fs, Call(fs, req), fs.InodeOf(parent), name, mode, rdev);
+}
+
+void SymlinkHandler(fuse_req_t req, const char* target, fuse_ino_t parent, const char* name) {
+  MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
+  Symlink(fs, Call(fs, req), fs.InodeOf(parent), name, target);
+}
+
+void ReadlinkHandler(fuse_req_t req, fuse_ino_t node) {
+  MountFs& fs = FsOf(req);
+  Readlink(fs, Call(fs, req), fs.InodeOf(node));
+}
+
+void LinkHandler(fuse_req_t req, fuse_ino_t node, fuse_ino_t new_parent, const char* new_name) {
+  MountFs& fs = FsOf(req);
+  if (FailIfResent(req, new_parent, new_name)) return;
+  Link(fs, Call(fs, req), fs.InodeOf(node), fs.InodeOf(new_parent), new_name);
+}
+
+void UnlinkHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
+  MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
+  Unlink(fs, Call(fs, req), fs.InodeOf(parent), name);
+}
+
+void RmdirHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
+  MountFs& fs = FsOf(req);
+  if (FailIfResent(req, parent, name)) return;
+  Rmdir(fs, Call(fs, req), fs.InodeOf(parent), name);
+}
+
+void RenameHandler(fuse_req_t req, fuse_ino_t parent, const char* name, fuse_ino_t new_parent, const char* new_name,
+                   unsigned flags) {
+  MountFs& fs = FsOf(req);
+  if (fs.wire().resent) fs.caches().DoubtName(new_parent, new_name);
+  if (FailIfResent(req, parent, name)) return;
+  Rename(fs, Call(fs, req), parent, name, new_parent, new_name, flags);
+}
+
+}  // namespace shoal::fuse

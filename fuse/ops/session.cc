@@ -1,0 +1,307 @@
+#include "fuse/ops/session.h"
+
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <poll.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "client/journal/journal.h"
+#include "common/base/fault_point.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
+#include "fuse/base/fuse_api.h"
+#include "fuse/mounting/mount_table.h"
+#include "fuse/ops/ops.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr int kRequestsAtOnce = 16;     // read in one round of the loop
+constexpr uint32_t kMinimumMinor = 32;  // Linux 5.10
+// Newer than the headers that Debian 12 compiles with.
+constexpr uint64_t kDirectIoAllowMmap = 1ull << 36, kHasResend = 1ull << 39, kUniqueResent = 1ull << 63;
+constexpr int kNotifyResend = 7;
+
+// Both requests begin like the one that libfuse takes them for; the handlers know what they were (Wire).
+constexpr uint32_t kTmpfile = 51, kStatx = 52;
+
+void NoteInit(Wire& wire, const fuse_in_header* in) {
+  auto* init = reinterpret_cast<const fuse_init_in*>(in + 1);
+  wire.init.assign(reinterpret_cast<const char*>(in), in->len);
+  wire.init_unique = in->unique;
+  wire.kernel_minor = init->minor;
+  wire.init_flags = init->flags;
+  if (init->flags & FUSE_INIT_EXT) wire.init_flags |= uint64_t{init->flags2} << 32;
+}
+
+// Before libfuse sees a request.
+void Translate(MountFs& fs, fuse_in_header* in, bool repeated) {
+  Wire& wire = fs.wire();
+  wire.tmpfile = in->opcode == kTmpfile;
+  wire.statx = in->opcode == kStatx;
+  if (wire.tmpfile) in->opcode = FUSE_CREATE;
+  if (wire.statx) in->opcode = FUSE_GETATTR;
+  if (in->opcode == FUSE_INIT) NoteInit(wire, in);
+  wire.unique = in->unique & ~kUniqueResent;
+  wire.resent = repeated || (in->unique & kUniqueResent) != 0;
+  if (wire.resent) fs.UndoOpen(wire.unique);
+}
+
+void NoteAnswer(MountFs& fs, uint64_t unique) {
+  if (fs.loop().InThisThread()) fs.unanswered().Answered(unique);
+  else fs.loop().Post([&fs, unique] { fs.unanswered().Answered(unique); });
+}
+
+// These two stand between libfuse 3.14 and the descriptor, for what it doesn't know: they set flags in the answer to
+// INIT, above all HANDLE_KILLPRIV_V2, without which the kernel asks for security.capability before every write(2).
+ssize_t ReadRequest(int fd, void* buffer, size_t size, void* data) {
+  MountFs& fs = *static_cast<MountFs*>(data);
+  Record landing = fs.unanswered().NewLanding();
+  const ssize_t n = Unanswered::Read(fd, buffer, std::min(size, kRequestBuffer), landing);
+  fs.wire().size = n > 0 ? static_cast<size_t>(n) : 0;
+  if (n <= 0) return n;
+  fs.unanswered().Keep(std::move(landing));
+  Translate(fs, static_cast<fuse_in_header*>(buffer), false);
+  return n;
+}
+
+ssize_t WriteAnswer(int fd, iovec* parts, int count, void* data) {
+  MountFs& fs = *static_cast<MountFs*>(data);
+  Wire& wire = fs.wire();
+  const auto& header = *static_cast<const fuse_out_header*>(parts[0].iov_base);
+  if (wire.init_unique && count == 2 && header.unique == wire.init_unique) {
+    auto* out = static_cast<fuse_init_out*>(parts[1].iov_base);
+    // Before 3.17, libfuse drops PARALLEL_DIROPS from what is wanted.
+    uint64_t more = wire.init_flags & (FUSE_HANDLE_KILLPRIV_V2 | FUSE_PARALLEL_DIROPS | kDirectIoAllowMmap);
+    // Likewise its predecessor. With neither, Linux 5.10 clears set-id bits by a chmod that only the owner may make.
+    if (!(more & FUSE_HANDLE_KILLPRIV_V2)) more |= wire.init_flags & FUSE_HANDLE_KILLPRIV;
+    out->flags |= static_cast<uint32_t>(more);
+    if (wire.init_flags & FUSE_INIT_EXT) {
+      out->flags |= FUSE_INIT_EXT;
+      out->flags2 |= static_cast<uint32_t>(more >> 32);
+    }
+    wire.answer_flags = out->flags | uint64_t{out->flags2} << 32;
+    wire.init_unique = 0;
+    wire.ready = true;
+    if (wire.resent) return header.len;  // the kernel has had its answer
+  }
+  ssize_t n = writev(fd, parts, count);
+  // Every answer goes as a whole or not at all; ENOENT: the request is gone (its caller was killed).
+  if (fs.unanswered().enabled()) {
+    const int error = errno;
+    NoteAnswer(fs, header.unique);
+    errno = error;
+  }
+  return n;
+}
+
+// Commas and backslashes inside a word of -o.
+std::string Escape(std::string_view word) {
+  std::string out;
+  for (char c : word) {
+    if (c == ',' || c == '\\') out += '\\';
+    out += c;
+  }
+  return out;
+}
+
+}  // namespace
+
+std::string KernelOptions(const MountOptions& options, bool root) {
+  return "subtype=shoal,default_permissions,fsname=" + Escape(SourceText(options)) + KernelFlags(options, root);
+}
+
+std::string KernelFlags(const MountOptions& options, bool root) {
+  std::string words;
+  if (options.allow_other.value_or(root)) words += ",allow_other";
+  if (options.read_only) words += ",ro";
+  if (options.noatime) words += ",noatime";
+  if (options.suid) words += ",suid";
+  if (options.dev) words += ",dev";
+  if (options.noexec) words += ",noexec";
+  return words;
+}
+
+void InitHandler(void* data, fuse_conn_info* connection) {
+  auto* fs = static_cast<MountFs*>(data);
+  connection->want &=
+      ~static_cast<unsigned>(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_SPLICE_READ |
+                             FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE | FUSE_CAP_WRITEBACK_CACHE);
+  connection->want |=
+      connection->capable &
+      (FUSE_CAP_EXPLICIT_INVAL_DATA | FUSE_CAP_READDIRPLUS | FUSE_CAP_ASYNC_READ | FUSE_CAP_PARALLEL_DIROPS |
+       FUSE_CAP_EXPORT_SUPPORT | FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_IOCTL_DIR |
+       FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_ASYNC_DIO | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
+#ifdef FUSE_CAP_OVER_IO_URING
+  // libfuse 3.18 would call the handlers on threads of its own, if the environment has FUSE_URING_ENABLE.
+  connection->want &= ~static_cast<unsigned>(FUSE_CAP_OVER_IO_URING);
+#endif
+  connection->max_write = kMaxIo;
+  connection->max_readahead = std::max<uint32_t>(fs->options().read_ahead_kib * 1024, 128 << 10);
+  connection->max_background = 128;
+  connection->congestion_threshold = 96;
+  if (connection->proto_minor < kMinimumMinor) {
+    LogWarning("the kernel supports FUSE 7.{}; Shoal is tested with 7.32 (Linux 5.10) and later",
+               connection->proto_minor);
+  }
+}
+
+FuseSession::~FuseSession() {
+  if (session_) fuse_session_destroy(session_);
+}
+
+Status FuseSession::Mount(Callback on_ready, Callback on_end, Descriptor fuse) {
+  on_ready_ = std::move(on_ready);
+  on_end_ = std::move(on_end);
+  const MountOptions& options = fs_.options();
+  std::string words = KernelOptions(options, geteuid() == 0);
+  std::string program = "shoal", flag = "-o";
+  char* argv[] = {program.data(), flag.data(), words.data(), nullptr};
+  fuse_args args = FUSE_ARGS_INIT(3, argv);
+  session_ = fuse_session_new(&args, &MountFs::Operations(), sizeof(fuse_lowlevel_ops), &fs_);
+  fuse_opt_free_args(&args);
+  if (!session_) return Fail(ErrorCode::kInternal, "libfuse refused the mount options '" + words + "'");
+  // A "mount point" of this form is a descriptor that libfuse takes as it is.
+  const std::string place = fuse ? "/dev/fd/" + std::to_string(fuse.Release()) : options.mountpoint;
+  if (fuse_session_mount(session_, place.c_str()) != 0) {
+    std::string why = "cannot mount on " + options.mountpoint;
+    if (access("/dev/fuse", R_OK | W_OK) != 0) {
+      why += std::string(access("/dev/fuse", F_OK) == 0 ? ": this user can't open /dev/fuse; its mode should be 0666"
+                                                        : ": /dev/fuse is missing; load the module with modprobe fuse");
+    } else if (geteuid() != 0 && options.allow_other.value_or(false)) {
+      why += ": leave out allow_other, or have root add user_allow_other to /etc/fuse.conf";
+    } else if (geteuid() != 0) {
+      why += ": fusermount3 refused it; you must own the directory";
+    } else {
+      why += ": the kernel refused it (is this a container without CAP_SYS_ADMIN?)";
+    }
+    return Fail(ErrorCode::kNotPermitted, why);
+  }
+  fd_ = fuse_session_fd(session_);
+  fuse_custom_io io{};
+  io.read = ReadRequest;
+  io.writev = WriteAnswer;
+  CHECK(fuse_session_custom_io(session_, &io, fd_) == 0);
+  fcntl(fd_, F_SETFL, fcntl(fd_, F_GETFL) | O_NONBLOCK);
+  fs_.loop().AddPoller([this] { return !paused_ && Serve(); });
+  fs_.loop().WatchReadable(fd_, [] {});
+  return {};
+}
+
+void FuseSession::OnAgreed() {
+  const Wire& wire = fs_.wire();
+  ready_told_ = true;
+  fs_.caches().Start(fd_, TraitsOf(wire.kernel_minor, wire.init_flags));
+  if (!(wire.init_flags & kHasResend) || LEFT_OUT("mount:resend")) fs_.unanswered().Enable();
+  if (!wire.resent) {
+    LogInfo("FUSE protocol 7.{} (libfuse {}), agreed flags {:#x}", wire.kernel_minor, fuse_pkgversion(),
+            wire.answer_flags);
+  }
+  on_ready_();
+}
+
+Status FuseSession::RepeatInit(std::string_view init) {
+  Dispatch(Buffer::CopyOf(init), true);
+  if (!fs_.wire().ready) return Fail(ErrorCode::kNotSupported, "libfuse refused the protocol of the mount");
+  OnAgreed();
+  return {};
+}
+
+Status FuseSession::RepeatRequests() {
+  if (!fs_.unanswered().enabled()) {
+    const fuse_out_header resend{.len = sizeof resend, .error = kNotifyResend, .unique = 0};
+    pollfd ended{fd_, 0, 0};
+    if (write(fd_, &resend, sizeof resend) >= 0 || poll(&ended, 1, 0) != 0) return {};
+    return Fail(ErrnoError(errno, "asking the kernel for the unanswered requests"));
+  }
+  for (const std::string& request : fs_.unanswered().Inherit(fd_)) {
+    const auto& in = *reinterpret_cast<const fuse_in_header*>(request.data());
+    if (in.len == request.size()) {
+      Dispatch(Buffer::CopyOf(request), true);
+      continue;
+    }
+    LogWarning("inode {}: a large {} was under way at the crash, and fails", in.nodeid, OpcodeName(in.opcode));
+    fs_.caches().DoubtContent(in.nodeid);
+    fuse_out_header failed{.len = sizeof failed, .error = -EIO, .unique = in.unique};
+    iovec answer{&failed, sizeof failed};
+    WriteAnswer(fd_, &answer, 1, &fs_);
+  }
+  return {};
+}
+
+void FuseSession::Dispatch(Buffer request, bool repeated) {
+  Wire& wire = fs_.wire();
+  wire.buffer.swap(request);
+  fuse_buf bytes{};  // NOLINT(bugprone-invalid-enum-default-initialization): no flag is set
+  bytes.size = wire.size = wire.buffer.size();
+  bytes.mem = wire.buffer.mutable_data();
+  Translate(fs_, static_cast<fuse_in_header*>(bytes.mem), repeated);
+  fuse_session_process_buf(session_, &bytes);
+  wire.buffer.swap(request);
+}
+
+// False: no request was waiting.
+bool FuseSession::ServeBatch() {
+  std::vector<Buffer> batch = reader_.ReadBatch(fd_);
+  in_batches_ = std::ranges::count_if(batch, [this](const Buffer& one) { return reader_.Suits(one.size()); }) > 1;
+  for (Buffer& one : batch) Dispatch(std::move(one), false);
+  return !batch.empty();
+}
+
+bool FuseSession::Serve() {
+  if (ended_) return false;
+  if (in_batches_ && ServeBatch()) return true;
+  Wire& wire = fs_.wire();
+  bool worked = false;
+  for (int i = 0; i < kRequestsAtOnce && !in_batches_; ++i) {
+    // A large write's bytes stay in this buffer until the engine is done with them.
+    if (wire.buffer.empty() || !wire.buffer.unique()) wire.buffer = fs_.engine().options().journal->NewBuffer();
+    fuse_buf request{};
+    request.mem = wire.buffer.mutable_data();
+    int n = fuse_session_receive_buf(session_, &request);
+    if (n == -EAGAIN || n == -EINTR) return worked;
+    if (n <= 0) {
+      if (n < 0) LogError("reading /dev/fuse: {}", std::strerror(-n));
+      End();
+      return true;
+    }
+    worked = true;
+    if (reader_.Suits(wire.size)) {  // a single writer has only one request at a time
+      const uint32_t writer = static_cast<const fuse_in_header*>(request.mem)->pid;
+      in_batches_ = std::exchange(last_writer_, writer) != writer;
+    }
+    fuse_session_process_buf(session_, &request);
+    if (wire.ready && !ready_told_) OnAgreed();
+    if (fuse_session_exited(session_)) {
+      End();
+      return true;
+    }
+  }
+  return worked;
+}
+
+void FuseSession::End() {
+  if (ended_) return;
+  ended_ = true;
+  on_end_();
+}
+
+void FuseSession::Cut(const std::string& device) {
+  ended_ = true;
+  if (fd_ < 0) return;
+  // A thread that is in the kernel to drop pages keeps the descriptor, and waits for requests that nobody answers from
+  // now on.
+  if (!device.empty()) AbortConnection(device, fs_.options().mountpoint, fd_);
+  // The number must stay taken: requests still under way will write their answers to it.
+  int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+  if (null >= 0) {
+    dup3(null, fd_, O_CLOEXEC);
+    close(null);
+  }
+}
+
+}  // namespace shoal::fuse

@@ -1,0 +1,60 @@
+#include "fuse/state/unanswered.h"
+
+#include <linux/fuse.h>
+#include <sys/uio.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+
+namespace shoal::fuse {
+namespace {
+
+// Answers an INTERRUPT of the request with "ask again". The kernel says ENOENT unless it waits for the request, and
+// repeats the INTERRUPT only if there was one (fuse_dev_do_write() in Linux's fs/fuse/dev.c).
+bool IsAwaited(int fuse, uint64_t unique) {
+  const fuse_out_header again{.len = sizeof again, .error = -EAGAIN, .unique = unique | 1};
+  return write(fuse, &again, sizeof again) >= 0 || errno == EINVAL;
+}
+
+bool NeedsAnswer(const fuse_in_header& in) {
+  return in.len > 0 && in.opcode != FUSE_FORGET && in.opcode != FUSE_BATCH_FORGET && in.opcode != FUSE_INTERRUPT;
+}
+
+}  // namespace
+
+Record Unanswered::NewLanding() {
+  if (!enabled_) return {};
+  return ledger_.Put(RecordKind::kRequest, fuse_in_header{}, {}, Ledger::kMaxRecord - sizeof(fuse_in_header));
+}
+
+ssize_t Unanswered::Read(int fuse, void* buffer, size_t size, const Record& landing) {
+  if (!landing) return read(fuse, buffer, size);
+  const std::span<char> start = landing.bytes();
+  const iovec parts[] = {{start.data(), start.size()},
+                         {static_cast<char*>(buffer) + start.size(), size - start.size()}};
+  const ssize_t got = readv(fuse, parts, 2);
+  if (got > 0) std::memcpy(buffer, start.data(), std::min(static_cast<size_t>(got), start.size()));
+  return got;
+}
+
+void Unanswered::Keep(Record landing) {
+  if (!landing || !NeedsAnswer(landing.body<fuse_in_header>())) return;
+  const uint64_t unique = landing.body<fuse_in_header>().unique;
+  requests_[unique] = std::move(landing);
+}
+
+std::vector<std::string> Unanswered::Inherit(int fuse) {
+  std::vector<Record> records = ledger_.Inherit(RecordKind::kRequest);
+  std::ranges::sort(records, {}, [](const Record& one) { return one.body<fuse_in_header>().unique; });
+  std::vector<std::string> requests;
+  for (Record& record : records) {
+    const auto& in = record.body<fuse_in_header>();
+    if (!NeedsAnswer(in) || !IsAwaited(fuse, in.unique)) continue;
+    requests.emplace_back(record.bytes().data(), std::min<size_t>(in.len, record.bytes().size()));
+    Keep(std::move(record));
+  }
+  return requests;
+}
+
+}  // namespace shoal::fuse

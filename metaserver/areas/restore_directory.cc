@@ -1,0 +1,102 @@
+// UNDELETE of a directory that a snapshot has: makes it again, empty, with its settings.
+#include <sys/stat.h>
+
+#include "metaserver/areas/trash_ops.h"
+#include "metaserver/db/versioned.h"
+#include "metaserver/namespace/key_root.h"
+#include "metaserver/namespace/storage.h"
+#include "metaserver/namespace/trash.h"
+#include "metaserver/ops/parts.h"
+#include "metaserver/sessions/key_rights.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr uint32_t kRestoredMode = S_IFDIR | S_IRWXU;  // until the client has filled it
+
+// An area that the trash or an open handle has kept.
+Status ReviveArea(View& view, InodeId id, InodeId parent, std::string_view name) {
+  pb::InodeRecord* inode = view.MutableInode(id);
+  const int64_t removed_ns = inode->trash().removed_ns();
+  inode->set_mode(inode->mode() | kRestoredMode);
+  TouchChanged(view, inode);
+  TRY(NameAgain(view, id, parent, name));
+  for (const auto& [top, area] : view.areas().all()) {
+    if (area.record.trash().names() == 0 || inode->trash().names() == 0) continue;
+    TRY(DropFromTrash(view, RemovedNameKey(top, removed_ns, id)));
+  }
+  return {};
+}
+
+// The quota gets a new id, as removed files that are still open count under the old one.
+Status RemakeArea(View& view, InodeId id, const pb::RemovedArea& removed) {
+  const pb::AreaRecord& settings = removed.settings();
+  pb::AreaRecord* area = view.MutableArea(id);  // it stays while its trash has names
+  if (!area) area = view.Put<pb::AreaRecord>(AreaKey(id));
+  if (settings.has_trash()) {
+    area->mutable_trash()->set_on(settings.trash().on());
+    area->mutable_trash()->set_keep_ns(settings.trash().keep_ns());
+  }
+  if (settings.has_schedule()) *area->mutable_schedule() = settings.schedule();
+  area->set_newest_snapshot(settings.newest_snapshot());
+  if (settings.has_quota()) {
+    TRY_ASSIGN(const uint64_t number, view.NewOrder());
+    pb::QuotaRecord* quota = area->mutable_quota();
+    quota->set_id(number);
+    quota->set_key_root(settings.quota().key_root());
+    if (settings.quota().has_max_bytes()) quota->set_max_bytes(settings.quota().max_bytes());
+    if (settings.quota().has_max_files()) quota->set_max_files(settings.quota().max_files());
+  }
+  pb::InodeRecord* inode = view.MutableInode(id);
+  inode->set_is_area(true);
+  inode->set_change(removed.change() + 1);  // clients may still know the old one
+  return {};
+}
+
+// Null: it had no settings, or the record is still there.
+Result<const pb::RemovedArea*> RemovedAreaOf(View& view, InodeId id) {
+  TRY_ASSIGN(const pb::InodeRecord* live, view.GetInode(id));
+  TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(VersionsKey(InodeKey(id))));
+  if (live || !list || list->versions().empty() || !list->versions().rbegin()->has_removed_area()) return nullptr;
+  return &list->versions().rbegin()->removed_area();
+}
+
+}  // namespace
+
+Status RestoreDirectory(const Namespace& ns, View& view, const pb::UndeleteRequest& request,
+                        pb::AttrResponse& response) {
+  const pb::Caller& caller = view.caller();
+  const InodeId parent(request.new_parent());
+  InodeId id(request.id().inode());
+  TRY_ASSIGN(const pb::InodeRecord* directory, PrepareNew(ns, view, parent, request.new_name()));
+  TRY(ReadInRoot(view, caller, request.id().snapshot()));
+  TRY(CheckInRoot(view, caller, id));
+  TRY_ASSIGN(const pb::InodeRecord* then, NeedDirectory(ns, view, id, 0));
+  if (caller.squashed()) {
+    TRY(CheckWay(ns.sessions, view, caller, id));
+  }
+  TRY_ASSIGN(const OwnStorage storage, OwnStorageInSnapshot(view, *then));
+  TRY(view.ReadAt(0));
+
+  TRY_ASSIGN(const pb::InodeRecord* live, view.GetInode(id));
+  TRY_ASSIGN(const bool within, IsInRoot(view, caller, id));
+  if (live && live->nlink() == 0 && live->is_area() && within && MayActAsOwner(caller, *live)) {
+    TRY(ReviveArea(view, id, parent, request.new_name()));
+  } else {
+    TRY_ASSIGN(const pb::RemovedArea* removed, RemovedAreaOf(view, id));
+    if (!MayActAsOwner(caller, *then)) removed = nullptr;
+    if (!removed) {
+      TRY_ASSIGN(id, view.NewInodeId());
+    }
+    const NewInode made = MakeInodeAs(view, id, parent, *directory, kRestoredMode, 0);
+    storage.ApplyTo(made.record);
+    if (removed) {
+      TRY(RemakeArea(view, id, *removed));
+    }
+    TRY(NameInode(view, parent, request.new_name(), made));
+  }
+  TRY(TellDirectory(ns, view, parent, response.mutable_directory()));
+  return TellAttr(ns, view, id, *view.MutableInode(id), response.mutable_attr());
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,201 @@
+#include "metaserver/control/adoption.h"
+
+#include <algorithm>
+
+#include "common/base/fault_point.h"
+#include "common/erasure/stripe.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/control/unknown.h"
+#include "metaserver/db/metadata_format.h"
+#include "metaserver/txn/features.h"
+
+namespace shoal::meta {
+namespace {
+
+bool IsSameCoding(const pb::Coding& a, const pb::Coding& b) {
+  const Result<Stripe> one = Stripe::Of(a), other = Stripe::Of(b);
+  return one && other && *one == *other;
+}
+
+bool HasIntentSinceRestore(const View& view, const pb::ChunkRecord& record) {
+  return record.pending_version() > VersionFloor(view.file_system().life);
+}
+
+// A number that was used since the restore stays used up, and the recovery that has it can no longer commit.
+void TakeVersion(const View& view, const pb::ReplicaReport& report, pb::ChunkRecord* record) {
+  const uint32_t used = HasIntentSinceRestore(view, *record) ? record->pending_version() + 1 : 0;
+  record->set_version(report.version());
+  record->set_pending_version(report.part() ? used : std::max(used, report.version()));
+  record->set_adopted(report.part() == 0);
+}
+
+}  // namespace
+
+Result<Adopter::Outcome> Adopter::Offer(View& view, ServerId server, const pb::ReplicaReport& report,
+                                        const pb::ChunkRecord& record) {
+  const Life& life = view.file_system().life;
+  if (!IsOfBefore(life, report.instance()) || record.version() > VersionFloor(life) || report.bad())
+    return Outcome::kRefused;
+  if (IsCoded(record) && report.version() > record.version() && LEFT_OUT("adopt:newest")) return Outcome::kRefused;
+  // The backup knows why it left. A higher version shows that it has rejoined since.
+  const pb::ReplicaRecord* retired = FindRetired(record, InstanceId(report.instance()));
+  if (retired && report.version() <= (record.adopted() ? retired->lagging_version() + 1 : record.version()))
+    return Outcome::kRefused;
+  pb::ReplicaRecord piece;
+  piece.set_server(server.value);
+  piece.set_instance(report.instance());
+  piece.set_part(report.part());
+  if (!report.part()) {
+    if (!WantsReplica(view, server, report, record)) return Outcome::kRefused;
+    TRY(AdoptReplica(view, piece, report));
+    return Outcome::kAdopted;
+  }
+
+  // A chunk that was only allocated reads as zeros in this history.
+  const Result<Stripe> stripe = Stripe::Of(report.coding());
+  if (!stripe || !stripe->HasPart(report.part()) || !record.written() ||
+      FindPiece(record, InstanceId(report.instance())))
+    return Outcome::kRefused;
+  if (report.version() > record.version()) return OfferNewerPart(view, piece, report, record);
+  if (report.version() < record.version() || !IsSameCoding(report.coding(), record.coding())) return Outcome::kRefused;
+  Parts parts(record.parts().begin(), record.parts().end());
+  if (LEFT_OUT("adopt:moved") || !Join(piece, &parts)) return Outcome::kRefused;
+  TRY(AdoptParts(view, report, parts));
+  return Outcome::kAdopted;
+}
+
+bool Adopter::WantsReplica(const View& view, ServerId server, const pb::ReplicaReport& report,
+                           const pb::ChunkRecord& record) const {
+  if (report.version() > std::max(record.version(), record.pending_version())) return true;
+  if (FindPiece(record, InstanceId(report.instance()))) return false;
+  if (report.version() < record.version()) return false;
+  // A repair raises no version.
+  if (report.version() == record.version())
+    return record.adopted() || (record.written() && !IsCoded(record) && !ReplicaOn(record, server));
+  // An intent stands in the way only where members may have reached its version.
+  if (report.version() > VersionFloor(view.file_system().life)) return false;
+  return IsCoded(record) ||
+         (HasIntentSinceRestore(view, record) && servers_.RedundancyOf(record, damage_).expected() == 0);
+}
+
+Status Adopter::AdoptReplica(View& view, const pb::ReplicaRecord& replica, const pb::ReplicaReport& report) {
+  const ChunkId chunk(report.chunk());
+  const ServerId server(replica.server());
+  pb::ChunkRecord* record = view.MutableChunk(chunk);
+  if (IsCoded(*record)) {
+    Disband(view, chunk, record, {});
+    record->set_changed_ns(view.now_ns());
+  }
+  std::vector<pb::ReplicaRecord> replicas;
+  for (const pb::ReplicaRecord& r : record->replicas()) {
+    if (r.server() != server.value) replicas.emplace_back(r).clear_lagging_version();  // it may lack writes now
+    if (r.server() != server.value || r.instance() == replica.instance()) continue;
+    pb::ReplicaReport before;  // another one on the same server
+    before.set_chunk(chunk.value);
+    before.set_instance(r.instance());
+    before.set_version(record->version());
+    TRY(unknown_.Keep(view, server, before, KeptBecause::kOlder));
+  }
+  replicas.push_back(replica);
+  for (pb::ReplicaRecord& r : replicas) r.clear_digest();
+  record->clear_replicas();  // none of them is dropped by this
+  TakeVersion(view, report, record);
+  records_.SetReplicas(view, chunk, record, replicas);
+  return unknown_.Forget(view, server, chunk, InstanceId(replica.instance()));
+}
+
+Result<Adopter::Outcome> Adopter::OfferNewerPart(View& view, const pb::ReplicaRecord& part,
+                                                 const pb::ReplicaReport& report, const pb::ChunkRecord& record) {
+  // Below the backup's intent it is left over, and the replicas may have been written since. Once a recovery has
+  // replaced that intent, only the earlier verdict tells.
+  if (!IsCoded(record) && report.version() < record.pending_version()) {
+    TRY_ASSIGN(const bool outdated, IsKeptAs(view, ServerId(part.server()), ChunkId(report.chunk()),
+                                             InstanceId(part.instance()), KeptBecause::kOlder));
+    if (outdated || !HasIntentSinceRestore(view, record)) return Outcome::kRefused;
+  }
+  TRY_ASSIGN(Parts parts, FellowsOf(view, report));
+  Join(part, &parts);
+  if (parts.size() < report.coding().k() && !LEFT_OUT("adopt:k-parts")) {
+    view.OnApplied([this, report, parts](TxnId) { Remember(report, parts); });
+    return Outcome::kTooFew;
+  }
+  TRY(AdoptParts(view, report, parts));
+  view.OnApplied([this, report](TxnId) { Remember(report, {}); });
+  return Outcome::kAdopted;
+}
+
+Result<Adopter::Parts> Adopter::FellowsOf(View& view, const pb::ReplicaReport& report) const {
+  const ChunkId chunk(report.chunk());
+  Parts fellows;
+  for (auto [it, end] = gathered_.equal_range(chunk); it != end; ++it) {
+    if (it->second.version != report.version() || !IsSameCoding(it->second.coding, report.coding())) continue;
+    for (const pb::ReplicaRecord& part : it->second.parts) {
+      TRY_ASSIGN(const bool kept,
+                 IsKeptAs(view, ServerId(part.server()), chunk, InstanceId(part.instance()), KeptBecause::kNewer));
+      if (kept && servers_.registry().Find(ServerId(part.server()))) fellows.push_back(part);
+    }
+  }
+  return fellows;
+}
+
+void Adopter::Remember(const pb::ReplicaReport& report, Parts parts) {
+  const ChunkId chunk(report.chunk());
+  const auto [begin, end] = gathered_.equal_range(chunk);
+  const auto same = std::find_if(begin, end, [&](const auto& entry) {
+    return entry.second.version == report.version() && IsSameCoding(entry.second.coding, report.coding());
+  });
+  if (same != end) gathered_.erase(same);
+  if (!parts.empty()) gathered_.emplace(chunk, Gathered{report.version(), report.coding(), std::move(parts)});
+}
+
+// Whether a recorded part still exists is not known until its server has told. But instances rise, and a part is
+// deleted only after a later one was made: so the later one wins, in whatever order the servers come.
+bool Adopter::Join(pb::ReplicaRecord part, Parts* parts) const {
+  auto is_bad = [this](const pb::ReplicaRecord& r) {
+    return damage_.IntegrityOf(InstanceId(r.instance())) == Integrity::kBad;
+  };
+  auto is_rival = [&](const pb::ReplicaRecord& r) { return r.part() == part.part() || r.server() == part.server(); };
+  if (is_bad(part)) return false;
+  for (const pb::ReplicaRecord& r : *parts) {
+    const bool gone = r.server() != part.server() && servers_.IsGone(r.server());
+    if (is_rival(r) && r.instance() >= part.instance() && !is_bad(r) && !gone) return false;
+    if (r.part() == part.part()) part.set_digest(r.digest());
+  }
+  std::erase_if(*parts, is_rival);
+  parts->push_back(std::move(part));
+  return true;
+}
+
+Status Adopter::AdoptParts(View& view, const pb::ReplicaReport& report, const Parts& parts) {
+  const ChunkId chunk(report.chunk());
+  TRY(UseFeature(view, kPoliciesFeature, primacy_));  // the backup may be older than the first policy
+  for (const pb::ReplicaRecord& part : parts) {
+    TRY(unknown_.Forget(view, ServerId(part.server()), chunk, InstanceId(part.instance())));
+  }
+  pb::ChunkRecord* record = view.MutableChunk(chunk);
+  Disband(view, chunk, record, parts);
+  if (record->version() != report.version()) TakeVersion(view, report, record);
+  record->set_torn(record->torn() || !record->writers().empty());  // the restore has ended their sessions
+  record->clear_writers();
+  record->clear_unsynced();
+  records_.SetParts(view, chunk, record, report.coding(), parts);
+  records_.PutWork(view, chunk);
+  return {};
+}
+
+// Most of them were deleted long ago. The next inventory keeps the others aside; the Reconciler asks for that one.
+void Adopter::Disband(View& view, ChunkId chunk, pb::ChunkRecord* record, const Parts& staying) {
+  for (const pb::ReplicaRecord& piece : PiecesOf(*record)) {
+    if (std::ranges::count(staying, piece.instance(), &pb::ReplicaRecord::instance) > 0) continue;
+    view.Delete(ByServerKey(ServerId(piece.server()), chunk));
+    if (!view.file_system().life.reconciled) continue;
+    view.OnApplied([this, server = ServerId(piece.server())](TxnId) {
+      if (ServerEntry* entry = servers_.registry().Find(server)) entry->want_inventory = true;
+    });
+  }
+  record->clear_replicas();
+  record->clear_parts();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,232 @@
+#include "metaserver/control/drops.h"
+
+#include <algorithm>
+
+#include "common/base/clock.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
+#include "common/base/test_cap.h"
+#include "common/proto/control.pb.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/control/unknown.h"
+#include "metaserver/placement/replica_list.h"
+#include "metaserver/recovery/bad_replicas.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/metrics.h"
+#include "metaserver/registry/room.h"
+#include "metaserver/transfers/recall.h"
+#include "metaserver/transfers/repair.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+namespace {
+
+const size_t kDropBatch = TestCap<size_t>(256);
+constexpr Duration kTimeout = 10s;
+constexpr Duration kDropPause = 500ms;     // between two passes
+constexpr Duration kShortPause = 100ms;    // where somebody waits for the room
+constexpr Duration kPausePerKept = 100us;  // which are told every time
+constexpr Duration kRecallPause = 2s;      // one that failed is tried again by the next pass
+
+}  // namespace
+
+void DropSender::Tick(bool replaying) {
+  replaying_ = replaying;
+  for (auto& [server, work] : pending_) {
+    const ServerEntry* entry = servers_.registry().Find(server);
+    const bool held = entry && entry->held;  // it waits for the orders
+    const bool rests = Now() - work.ended < (held ? std::min(work.pause, kDropPause) : work.pause);
+    bool reachable = servers_.ConnectionOf(server.value) && !servers_.IsDead(server.value);
+    if (!work.noted || work.running || rests || background_.stopping() || !reachable) continue;
+    work.noted = false;
+    work.running = true;
+    background_.Spawn(Work(server));
+  }
+}
+
+Task<Result<bool>> DropSender::HasOrders(ServerId server) {
+  auto options = Store::ScanOptions::Of(Key(KeyKind::kDrop, server.value), 1);
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  co_return !found.records.empty();
+}
+
+Task<void> DropSender::Work(ServerId server) {
+  const ServerEntry* entry = servers_.registry().Find(server);
+  Pass pass;
+  pass.next = Key(KeyKind::kDrop, server.value);
+  pass.held = entry && entry->held;
+  pass.connection = servers_.ConnectionOf(server.value);
+  Status sent;
+  if (!pass.connection) sent = Fail(ErrorCode::kUnavailable, "not connected");
+  while (sent && !pass.next.empty() && !background_.stopping()) {
+    sent = co_await SendSome(server, &pass);
+  }
+  if (!sent) LogDebug("reading the replicas to delete on server {}: {}", server.value, ToString(sent.error()));
+  bool release = pass.held && sent && pass.next.empty() && !pass.unanswered && life_.reconciled;
+  if (release) {
+    servers_.registry().Release(server, pass.connection.get());
+    repairer_.ServersChanged();
+    bad_.ServersChanged();
+  }
+  PerServer& work = pending_[server];
+  const bool again = !sent || pass.left;  // while it lives, or when it is back
+  work.noted |= again;
+  work.pause = Duration{0};
+  if (again && !release) {
+    const bool hurry = IsNearlyFull(servers_.registry().Find(server));
+    work.pause = std::max<Duration>(hurry ? kShortPause : kDropPause, pass.kept * kPausePerKept);
+    if (pass.recalled) work.pause = std::max(work.pause, kRecallPause);
+  }
+  work.ended = Now();
+  work.running = false;
+}
+
+Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
+  for (const Order& order : *orders) view.Want<pb::ChunkRecord>(ChunkKey(order.chunk()));
+  const ServerEntry* entry = servers_.registry().Find(server);
+  const bool has_reported = entry && HasReported(*entry);
+  for (auto order = orders->begin(); order != orders->end();) {
+    TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(order->chunk()));
+    const pb::ReplicaRecord* member = chunk ? PieceOn(*chunk, server) : nullptr;
+    if (member && member->instance() == order->record.instance()) {  // recalled since the scan
+      order = orders->erase(order);
+      continue;
+    }
+    order->chunk_exists = chunk != nullptr;
+    if (chunk && order->record.was_member()) {
+      const pb::ReplicaRecord* retired = FindRetired(*chunk, order->instance());
+      bool newer = false;
+      if (IsOfBefore(life_, order->record.instance())) {
+        TRY_ASSIGN(newer, IsKeptAs(view, server, order->chunk(), order->instance(), KeptBecause::kNewer));
+      }
+      order->retention =
+          RetentionOf(servers_, damage_, life_, order->chunk(), *chunk, server, order->instance(), newer);
+      order->current_part = retired && retired->part() && IsCurrent(life_, *chunk, *retired);
+      order->urgent = !servers_.RedundancyOf(*chunk, damage_).recoverable();
+      // It may have rejoined since a restored backup was taken. Its server's inventory will tell.
+      const bool may_be_newer = !has_reported && IsOfBefore(life_, order->record.instance());
+      if (!order->keep_file() && (may_be_newer || recaller_.Running(order->instance())))
+        order->retention = Retention::kKeep;
+    }
+    ++order;
+  }
+  return {};
+}
+
+// A held server serves nothing that could be read until it is dropped; replicas of files that are gone can wait.
+Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass) {
+  const bool hurry = IsNearlyFull(servers_.registry().Find(server));
+  const Duration delay = options_.drop_delay;
+  const int64_t due = WallClock() - (hurry ? delay / 10 : delay).count();
+  if (pass->held || std::ranges::any_of(*orders, [](const Order& order) { return order.record.was_member(); })) {
+    auto judge = [&](View& view) { return Judge(view, server, orders); };
+    CO_TRY(co_await driver_.Execute(judge));
+  }
+  // A deletion on a hung disk is never answered, so the server would stay held.
+  const ServerEntry* entry = servers_.registry().Find(server);
+  const bool hangs = pass->held && entry && std::ranges::any_of(entry->disks, &DiskState::hung);
+  const size_t later = std::erase_if(*orders, [&](Order& order) {
+    if (hangs && order.chunk_exists) order.retention = Retention::kKeep;
+    return !order.keep_file() && (pass->held ? !order.chunk_exists : order.record.since_ns() > due);
+  });
+  pass->left |= later > 0;
+  co_return Status();
+}
+
+Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
+  auto options = Store::ScanOptions::Of({pass->next, Key(KeyKind::kDrop, server.value).PrefixEnd()}, kDropBatch);
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  // What the scan saw was submitted by now; no order leaves before it is durable.
+  CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable));
+  Orders orders;
+  for (const ScannedRecord& scanned : found.records) {
+    Order order{.key = scanned.key};
+    if (order.record.ParseFromString(scanned.value)) orders.push_back(std::move(order));
+  }
+  CO_TRY(co_await KeepDue(server, &orders, pass));
+  co_await Send(server, &orders, pass);
+  pass->next = found.next;
+  CO_TRY(co_await RecordAnswers(&orders));
+  co_await Recall(server, &orders, pass);
+  co_return Status();
+}
+
+Task<void> DropSender::Send(ServerId server, Orders* orders, Pass* pass) {
+  using Answer = Order::Answer;
+  std::vector<PendingReply> calls;
+  std::vector<Order*> sent;
+  for (Order& order : *orders) {
+    pass->kept += order.keep_file();
+    if (order.keep_file() && order.current_part) {
+      order.answer = Answer::kUsable;
+      pass->left = true;
+      continue;
+    }
+    pb::DropReplicaRequest request;
+    request.set_chunk(order.record.chunk());
+    request.set_instance(order.record.instance());
+    request.set_version(order.record.version());
+    request.set_keep_file(order.keep_file());
+    calls.push_back(pass->connection->Call(pb::DROP_REPLICA, request, Payload(), kTimeout));
+    sent.push_back(&order);
+  }
+  for (size_t i = 0; i < calls.size(); i++) {
+    Result<Reply> reply = co_await calls[i];
+    Order& order = *sent[i];
+    pb::DropReplicaResponse response;
+    if (reply) (void)response.ParseFromArray(reply->message.data(), static_cast<int>(reply->message.size()));
+    if (reply && order.keep_file()) {
+      order.answer = response.usable() && (order.urgent || !response.failed()) ? Answer::kUsable : Answer::kUnusable;
+    } else if (reply || reply.error().code == ErrorCode::kNoReplica) {
+      order.answer = reply && !response.absent() ? Answer::kDeleted : Answer::kAbsent;
+    } else {
+      LogDebug("server {}: {} could not be deleted yet: {}", server.value, order.key.ToString(),
+               ToString(reply.error()));
+      pass->unanswered |= IsRetryable(reply.error().code);  // what can't be dropped can't be read, most likely
+    }
+    pass->left |= !order.done();
+  }
+}
+
+// A piece that is absent stays retired while it is current. If its disk returns, the inventory gives the order anew.
+Task<Status> DropSender::RecordAnswers(const Orders* orders) {
+  auto is_unfit = [](const Order& o) {
+    return o.retention == Retention::kRecall && o.answer == Order::Answer::kUnusable;
+  };
+  const auto done = static_cast<uint64_t>(std::ranges::count_if(*orders, &Order::done));
+  if (done == 0 && std::ranges::none_of(*orders, is_unfit)) co_return Status();
+  if (done > 0) FAULT_POINT("delete:orders-carried-out");
+  auto op = [&](View& view) -> Status {
+    for (const Order& order : *orders) {
+      if (is_unfit(order)) {
+        TRY(MarkExamined(view, order.chunk(), order.instance()));
+      }
+      if (order.done()) view.Delete(order.key);
+      if (!order.done() || !order.chunk_exists) continue;
+      TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(order.chunk()));
+      const pb::ReplicaRecord* retired = chunk ? FindRetired(*chunk, order.instance()) : nullptr;
+      if (retired && (order.answer == Order::Answer::kDeleted || !IsCurrent(life_, *chunk, *retired)))
+        RemoveRetired(view.MutableChunk(order.chunk()), order.instance());
+    }
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(op));
+  counters_.dropped_replicas.Add(done);
+  co_return Status();
+}
+
+// A server that is held meanwhile must not wait for this: it is not live, and needs the next pass.
+Task<void> DropSender::Recall(ServerId server, const Orders* orders, Pass* pass) {
+  auto may_recall = [&] {
+    return !replaying_ && !servers_.StartingUp() && servers_.IsLive(server.value) && !background_.stopping();
+  };
+  for (const Order& order : *orders) {
+    if (order.retention != Retention::kRecall || order.answer != Order::Answer::kUsable) continue;
+    while (recaller_.busy() && may_recall()) co_await background_.WaitForChange();
+    if (!may_recall()) break;
+    recaller_.Start(order.chunk(), order.instance(), order.current_part);
+    pass->recalled = true;
+  }
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,244 @@
+#include "metaserver/control/probe_watch.h"
+
+#include <algorithm>
+
+#include "common/report/impairment.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/transfers/repair.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kJudgeEvery = 200ms;
+constexpr Duration kLateHeartbeat = 1s, kHeartbeatGap = 2s;  // beyond the interval
+constexpr Duration kProbedWhileSilent = 30s;
+constexpr Duration kSlowDiskFor = 5s;
+constexpr size_t kFixedTargets = 4, kMostTargets = 8;
+constexpr Duration kRotateTarget = 8s;                 // long enough for two probes to fail
+constexpr size_t kMostSilentTargets = 16;              // to an overloaded metaserver all servers seem silent
+constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;  // its multiples scatter evenly
+
+Impairment FailureIn(const pb::ProbeReport& report) {
+  if (report.failures() == 0) return Impairment::kNone;
+  const bool large = static_cast<ErrorReason>(report.failure().reason()) == ErrorReason::kLargePacketsLost;
+  return large ? Impairment::kLargePacketsLost : Impairment::kUnreachable;
+}
+
+}  // namespace
+
+ProbeWatch::ProbeWatch(Background& background, const MetaServerOptions& options, RpcContext& rpc, Journal& journal,
+                       Chunkservers& servers, Repairer& repairer)
+    : background_(background),
+      options_(options),
+      journal_(journal),
+      servers_(servers),
+      repairer_(repairer),
+      prober_(background.loop(), rpc) {}
+
+void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request, bool restarted) {
+  if (const auto known = watched_.find(server); restarted && known != watched_.end()) {
+    known->second.probation.Waive();
+    if (known->second.facts.before == Impairment::kSlowDisk) watched_.erase(known);
+  }
+  if (request.machine().empty()) return;  // too old to say who it is when probed
+  Watched& watched = watched_[server];
+  watched.facts.times_disks = watched.probes = request.probes();
+  watched.reports.clear();
+  watched.heard = watched.steady_since = watched.awake_since = BootNow();
+  ServerEntry& entry = *servers_.registry().Find(server);
+  entry.confirmed = false;
+  entry.impairment = watched.probation.impairment();
+  if (!background_.stopping() && !std::exchange(running_, true)) background_.Spawn(Run());
+}
+
+void ProbeWatch::Heartbeat(const pb::HeartbeatRequest& request, pb::HeartbeatResponse* response) {
+  const auto found = watched_.find(ServerId(request.server()));
+  if (found == watched_.end()) return;
+  Watched& watched = found->second;
+  const BootTime now = BootNow();
+  const BootTime before = std::exchange(watched.heard, now);
+  if (now - before > options_.heartbeat_interval + kHeartbeatGap) {
+    if (std::exchange(watched.steady_since, now) != before) watched.awake_since = now;
+  }
+  watched.reports.assign(request.probes().begin(), request.probes().end());
+  HearDisks(request, &watched);
+  for (const ServerId target : watched.targets) AddTarget(target, response->mutable_probe_targets());
+  response->set_probe_disks(probe_disks_);
+  servers_.FillLeftOut(response->mutable_left_out());
+}
+
+void ProbeWatch::HearDisks(const pb::HeartbeatRequest& request, Watched* watched) const {
+  // An operator who has raised the time-out, or switched it off, expects disks to pause.
+  static const Duration kDefaultTimeout = MetaServerOptions().disk_timeout;
+  if (options_.disk_timeout == Duration{0} || options_.disk_timeout > kDefaultTimeout) return;
+  auto time_of = [](uint64_t ms) -> Duration { return static_cast<int64_t>(std::min<uint64_t>(ms, UINT32_MAX)) * 1ms; };
+  Duration probe{0}, stalled{0};
+  for (const pb::DiskReport& disk : request.disks()) {
+    if (disk.failed()) continue;
+    probe = std::max(probe, time_of(disk.probe_ms()));
+    stalled = std::max(stalled, time_of(disk.stalled_ms()));
+  }
+  // Requests that ran while the whole process stood still say nothing of the disk.
+  const BootTime now = watched->heard;
+  watched->disk_slow_since = probe < kSlowProbe ? now : std::max(watched->disk_slow_since, watched->steady_since);
+  watched->facts.disk_time = std::max(probe, stalled);
+  watched->facts.disk_is_loaded = probe >= kBusyProbe;
+  watched->facts.disk_stays_slow =
+      now - watched->disk_slow_since >= kSlowDiskFor || std::min(stalled, now - watched->steady_since) >= kStalledDisk;
+}
+
+bool ProbeWatch::LosesLargePackets(ServerId server) const {
+  return std::ranges::any_of(own_.reports, [server](const pb::ProbeReport& report) {
+    return report.server() == server.value && report.failures() >= kFailedProbes &&
+           FailureIn(report) == Impairment::kLargePacketsLost;
+  });
+}
+
+Task<void> ProbeWatch::Run() {
+  BootTime next{0};
+  while (!background_.stopping()) {
+    if (BootNow() >= next) {
+      Judge();
+      next = BootNow() + kJudgeEvery;
+    }
+    co_await background_.WaitForChange();
+  }
+  co_await prober_.Stop();
+}
+
+bool ProbeWatch::IsSteady(ServerId server) const {
+  const auto found = watched_.find(server);
+  return found != watched_.end() && servers_.ConnectionOf(server.value) &&
+         BootNow() - found->second.heard <= options_.heartbeat_interval + kLateHeartbeat;
+}
+
+void ProbeWatch::AddLinks(ServerId from, const Observer& observer, std::vector<LinkFacts>* links) const {
+  for (const pb::ProbeReport& report : observer.reports) {
+    const ServerId to(report.server());
+    if (to == from || !IsSteady(to)) continue;
+    LinkFacts link{
+        from, to, FailureIn(report), report.time_ms() * 1ms, report.bulk_ms() * 1ms, report.round_trip_ms() * 1ms};
+    // Lost large packets can block heartbeats, and unlike silence they are no sign of a mere pause.
+    const bool current =
+        link.failure == Impairment::kLargePacketsLost ||
+        observer.heard - report.age_ms() * 1ms >= std::max(observer.awake_since, watched_.at(to).awake_since);
+    const bool failed_once = report.failures() > 0 && report.failures() < kFailedProbes;
+    if (!current || (failed_once && link.time < kSlowProbe)) continue;
+    if (failed_once) link.failure = Impairment::kNone;  // after a slow probe: the link is congested
+    links->push_back(link);
+  }
+}
+
+void ProbeWatch::Judge() {
+  std::erase_if(watched_, [this](const auto& one) { return !servers_.registry().Find(one.first); });
+  own_.heard = BootNow();
+  own_.reports.clear();
+  for (auto& [address, report] : prober_.Reports()) own_.reports.push_back(std::move(report));
+  std::vector<LinkFacts> links;
+  AddLinks(kMetaserverProbe, own_, &links);
+  for (const auto& [id, watched] : watched_) {
+    if (IsSteady(id)) AddLinks(id, watched, &links);
+  }
+  AssignTargets(links);
+  std::map<ServerId, ServerFacts> facts;
+  for (const auto& [id, watched] : watched_) {
+    if (IsSteady(id)) facts.emplace(id, watched.facts);
+  }
+  std::erase_if(links, [&](const LinkFacts& link) {
+    return !facts.contains(link.to) || (link.from != kMetaserverProbe && !facts.contains(link.from));
+  });
+  std::map<ServerId, ServerVerdict> verdicts = JudgeServers(facts, links);
+  for (const auto& [id, watched] : watched_) Apply(id, verdicts[id]);
+  servers_.SetAnyImpaired(std::ranges::any_of(servers_.registry().all(), [](const auto& one) {
+    return one.second.suspended || one.second.impairment != Impairment::kNone;
+  }));
+  probe_disks_ = std::ranges::any_of(facts, [](const auto& one) { return one.second.disk_time >= kSlowProbe; });
+  NoteBrokenLinks(links);
+}
+
+void ProbeWatch::Apply(ServerId server, const ServerVerdict& verdict) {
+  Watched& watched = watched_.at(server);
+  ServerEntry& entry = *servers_.registry().Find(server);
+  watched.needs_bulk = verdict.needs_bulk;
+  watched.probation.Update(verdict, BootNow());
+  entry.confirmed = verdict.confirmed && !entry.want_inventory && !entry.inventory_open;
+  entry.probation_end = watched.probation.end();
+  entry.impairment = watched.probation.impairment();
+  const bool impaired = entry.impairment != Impairment::kNone;
+  if (impaired == (std::exchange(watched.facts.before, entry.impairment) != Impairment::kNone)) return;
+  journal_.Note({.kind = impaired ? EventKind::kServerImpaired : EventKind::kServerHealed,
+                 .text = fmt::format("chunkserver {} ({}) {}", server.value, entry.name,
+                                     impaired ? ImpairmentText(entry.impairment) : "works again"),
+                 .server = server});
+  if (impaired) return;
+  entry.needed_until = {};
+  repairer_.ServersChanged();
+}
+
+void ProbeWatch::NoteBrokenLinks(std::span<const LinkFacts> links) {
+  std::map<ServerId, Reach::Servers> broken;
+  for (const LinkFacts& link : links) {
+    if (link.failure == Impairment::kNone || link.from == kMetaserverProbe) continue;
+    const std::vector<pb::ProbeReport>& reports = watched_.at(link.from).reports;
+    const auto report = std::ranges::find(reports, link.to.value, &pb::ProbeReport::server);
+    broken[link.from][link.to].why = WhyUnreached::Of(report->failure());
+  }
+  if (servers_.reach().SetProbed(std::move(broken))) repairer_.ServersChanged();
+}
+
+// Each server probes the next few in a ring, one of the rest in turn, and those to which its link is broken.
+void ProbeWatch::AssignTargets(std::span<const LinkFacts> links) {
+  const BootTime now = BootNow();
+  std::vector<ServerId> ring;
+  for (auto& [id, watched] : watched_) {
+    watched.targets.clear();
+    watched.facts.has_peers = false;
+    if (!servers_.registry().Find(id)->ended && now - watched.heard < kProbedWhileSilent) ring.push_back(id);
+  }
+  // Servers with neighbouring ids often share a rack, and would vouch for each other behind its broken uplink.
+  std::ranges::sort(ring, {}, [](ServerId id) { return id.value * kGoldenRatio; });
+  auto assign = [this](ServerId from, ServerId to) {
+    Watched& observer = watched_.at(from);
+    const ServerEntry &a = *servers_.registry().Find(from), &b = *servers_.registry().Find(to);
+    const bool hidden = (a.loopback || b.loopback) && a.machine != b.machine;
+    if (!observer.probes || hidden || observer.targets.size() >= kMostTargets) return;
+    observer.targets.insert(to);
+    watched_.at(to).facts.has_peers |= IsSteady(from) && a.impairment == Impairment::kNone;
+  };
+  const size_t n = ring.size(), turn = static_cast<size_t>(now / kRotateTarget);
+  for (size_t i = 0; i < n; ++i) {
+    for (size_t step = 1; step <= kFixedTargets && step < n; ++step) assign(ring[i], ring[(i + step) % n]);
+    if (n > kFixedTargets + 1) assign(ring[i], ring[(i + kFixedTargets + 1 + turn % (n - kFixedTargets - 1)) % n]);
+  }
+  for (const LinkFacts& link : links) {
+    if (link.failure != Impairment::kNone && link.from != kMetaserverProbe && !servers_.IsImpaired(link.to.value))
+      assign(link.from, link.to);
+  }
+  AssignOwnTargets(ring, links);
+}
+
+void ProbeWatch::AssignOwnTargets(std::span<const ServerId> ring, std::span<const LinkFacts> links) {
+  std::map<ServerId, size_t> reached;
+  for (const LinkFacts& link : links)
+    reached[link.to] += link.from != kMetaserverProbe && link.failure == Impairment::kNone;
+  Prober::Targets targets;
+  size_t silent = 0;
+  for (const ServerId server : ring) {
+    if (IsSteady(server) ? reached[server] < kFixedTargets : ++silent <= kMostSilentTargets)
+      AddTarget(server, &targets);
+  }
+  prober_.SetTargets(targets);
+}
+
+void ProbeWatch::AddTarget(ServerId server, Prober::Targets* targets) const {
+  const ServerEntry* entry = servers_.registry().Find(server);
+  if (!entry || !watched_.contains(server)) return;
+  pb::ProbeTarget* target = targets->Add();
+  target->set_server(server.value);
+  target->set_address(entry->address);
+  target->set_uuid(entry->uuid);
+  target->set_bulk(watched_.at(server).needs_bulk);
+}
+
+}  // namespace shoal::meta

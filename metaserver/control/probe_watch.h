@@ -1,0 +1,76 @@
+// ProbeWatch: has the chunkservers probe each other, and marks those that are impaired.
+#pragma once
+
+#include <map>
+#include <set>
+#include <vector>
+
+#include "common/cluster/prober.h"
+#include "metaserver/db/options.h"
+#include "metaserver/registry/impairment.h"
+#include "metaserver/registry/registry.h"
+
+namespace shoal::meta {
+
+class Background;
+class Chunkservers;
+class Journal;
+class Repairer;
+
+// Gathers the facts for JudgeServers, and keeps its verdicts in the registry's entries. Each server is probed by a few
+// others, and by the metaserver where those are too few or one of them fails. A server that sends no heartbeats is not
+// judged: it dies by its lease. Namespace thread; owner: ServerOps. Nothing here is durable.
+class ProbeWatch {
+ public:
+  ProbeWatch(Background& background, const MetaServerOptions& options, RpcContext& rpc, Journal& journal,
+             Chunkservers& servers, Repairer& repairer);
+
+  // After the registry has it. A new process inherits only a verdict on its network, without probation.
+  void Registered(ServerId server, const pb::RegisterRequest& request, bool restarted);
+  // Of a registered server: takes in its reports, and tells it what to probe.
+  void Heartbeat(const pb::HeartbeatRequest& request, pb::HeartbeatResponse* response);
+  // Its large messages would block its heartbeats.
+  bool LosesLargePackets(ServerId server) const;
+
+ private:
+  // What one server, or the metaserver, has reported last.
+  struct Observer {
+    std::vector<pb::ProbeReport> reports;
+    BootTime heard{0};
+    BootTime steady_since{0};  // its heartbeats have had no gap since
+    // Earlier probes only show a pause. Gaps that follow each other are no pauses, but a slow link.
+    BootTime awake_since{0};
+  };
+  struct Watched : Observer {
+    bool probes = false;  // older versions do not
+    std::set<ServerId> targets;
+    ServerFacts facts;
+    BootTime disk_slow_since{0};
+    bool needs_bulk = false;
+    Probation probation;
+  };
+
+  Task<void> Run();
+  void HearDisks(const pb::HeartbeatRequest& request, Watched* watched) const;
+  bool IsSteady(ServerId server) const;
+  void AddLinks(ServerId from, const Observer& observer, std::vector<LinkFacts>* links) const;
+  void Judge();
+  void Apply(ServerId server, const ServerVerdict& verdict);
+  void NoteBrokenLinks(std::span<const LinkFacts> links);
+  void AssignTargets(std::span<const LinkFacts> links);
+  void AssignOwnTargets(std::span<const ServerId> ring, std::span<const LinkFacts> links);
+  void AddTarget(ServerId server, Prober::Targets* targets) const;
+
+  Background& background_;
+  const MetaServerOptions& options_;
+  Journal& journal_;
+  Chunkservers& servers_;
+  Repairer& repairer_;
+  Prober prober_;
+  Observer own_;
+  std::map<ServerId, Watched> watched_;
+  bool running_ = false;
+  bool probe_disks_ = false;
+};
+
+}  // namespace shoal::meta

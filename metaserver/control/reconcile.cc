@@ -1,0 +1,101 @@
+#include "metaserver/control/reconcile.h"
+
+#include <fmt/ranges.h>
+
+#include "common/base/log.h"
+#include "metaserver/control/drops.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kReconciledAtOnce = 4;
+
+}  // namespace
+
+void Reconciler::Told(ServerId server) {
+  const ServerEntry* entry = servers_.registry().Find(server);
+  if (!Holding() || !entry) return;
+  told_[server] = entry->start_id;
+  LogInfo("after the restore: chunkserver {} ({}) has reported its chunks", server.value, entry->name);
+}
+
+std::vector<std::string> Reconciler::WaitingFor() const {
+  std::vector<std::string> names;
+  if (!Holding()) return names;
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    if (!told_.contains(id)) names.push_back(entry.name);
+  }
+  return names;
+}
+
+void Reconciler::Tick() {
+  if (background_.stopping()) return;
+  CheckHold();
+  while (!Holding() && running_ < kReconciledAtOnce && !adopted_.empty()) {
+    ChunkId chunk = *adopted_.begin();
+    adopted_.erase(adopted_.begin());
+    ++running_;
+    background_.Spawn(Recover(chunk));
+  }
+}
+
+// What can't be done now is done when the chunk is read or written.
+Task<void> Reconciler::Recover(ChunkId chunk) {
+  RecoveryRequest request{.chunk = chunk, .for_write = false};
+  bool pending = false;
+  auto op = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    pending = record && HasPendingRaise(*record);
+    if (pending) request.version = record->version();
+    return {};
+  };
+  Result<TxnId> looked = co_await driver_.Execute(op);
+  if (looked && pending) {
+    Status recovered = co_await recovery_.Recover(request);
+    if (!recovered)
+      LogWarning("chunk {:016x}: a newer version could not be adopted yet: {}", chunk.value,
+                 ToString(recovered.error()));
+  }
+  --running_;
+}
+
+void Reconciler::CheckHold() {
+  if (!Holding() || ending_) return;
+  bool any = false;
+  for (const auto& [id, entry] : servers_.registry().all()) any |= told_.contains(id);
+  std::vector<std::string> waiting = WaitingFor();
+  bool over = std::chrono::steady_clock::now() - started_ >= options_.rereplication_grace;
+  bool all = waiting.empty() && (any || servers_.registry().all().empty());
+  if (!all && !over) return;
+  if (!waiting.empty()) {
+    LogWarning("after the restore: no longer waiting for {}; newer data on them is adopted when they return",
+               fmt::join(waiting, ", "));
+  }
+  ending_ = true;
+  background_.Spawn(End());
+}
+
+Task<void> Reconciler::End() {
+  auto op = [](View& view) -> Status {
+    TRY_ASSIGN(const pb::LifeRecord* life, view.Get<pb::LifeRecord>(LifeKey()));
+    if (life) view.Mutable<pb::LifeRecord>(LifeKey())->set_reconciled(true);
+    return {};
+  };
+  Result<TxnId> done = co_await driver_.Execute(op, CommitLevel::kDurable);
+  ending_ = false;
+  if (!done) {
+    LogError("after the restore: {}", ToString(done.error()));
+    co_return;
+  }
+  reconciled_ = true;
+  LogInfo("after the restore: the metadata matches the chunkservers' data; the file system is available");
+  for (auto& [id, entry] : servers_.registry().all()) {
+    entry.want_inventory = true;
+    drops_.Noted(id);  // releases it, when it has dropped what it must
+  }
+}
+
+}  // namespace shoal::meta

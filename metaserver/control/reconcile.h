@@ -1,0 +1,55 @@
+// Reconciler: after a restore, what the chunkservers have is brought into the records before anything is served.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "metaserver/chunks/context.h"
+#include "metaserver/db/options.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/file_system.h"
+
+namespace shoal::meta {
+
+class DropSender;
+class Recovery;
+
+// A restored state is older than what is on the disks. If one server served by its records while another has not yet
+// told that it has a newer version, readers would see both. So no server gets its lease before each that the state
+// knows, and each that has registered since, has had its inventory compared to the end (Inventory adopts newer versions
+// while it does), or has been away for the grace. Then this is recorded, all are released, and their inventories are
+// compared once more, with the records as they are then. Namespace thread; owner: ChunkService.
+class Reconciler : ChunkContext {
+ public:
+  Reconciler(const ChunkContext& context, bool& reconciled, SteadyTime started, Recovery& recovery, DropSender& drops)
+      : ChunkContext(context), reconciled_(reconciled), started_(started), recovery_(recovery), drops_(drops) {}
+  // Servers are registered, but serve nothing yet.
+  bool Holding() const { return !life_.reconciled; }
+  // A chunk's record was given a newer version that servers have, or has an interrupted conversion: its replicas are
+  // recovered once they serve.
+  void RecoverSoon(ChunkId chunk) { adopted_.insert(chunk); }
+  // The server's inventory was compared to the end.
+  void Told(ServerId server);
+  // Called often: ends the hold when it is time.
+  void Tick();
+  // Names of the servers that are waited for.
+  std::vector<std::string> WaitingFor() const;
+
+ private:
+  void CheckHold();
+  Task<void> End();
+  Task<void> Recover(ChunkId chunk);
+  bool& reconciled_;  // that of `life_`, which only this class changes
+  const SteadyTime started_;
+  Recovery& recovery_;
+  DropSender& drops_;
+
+  std::map<ServerId, uint64_t> told_;  // by which of its processes
+  bool ending_ = false;
+  std::set<ChunkId> adopted_;
+  size_t running_ = 0;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,396 @@
+#include "metaserver/control/server_admin.h"
+
+#include "common/base/clock.h"
+#include "common/base/test_cap.h"
+#include "common/cluster/class_label.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/registry/health.h"
+#include "metaserver/registry/server_word.h"
+#include "metaserver/sessions/client_keys.h"
+#include "metaserver/transfers/repair.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+namespace {
+
+const size_t kRemovedBatch = TestCap<size_t>(256);
+constexpr uint64_t kLongestMaintenance = 7 * 24 * 3600;
+
+// Of the whole server, or of one data directory; taking the server back takes all of it back.
+void SetDraining(const pb::ChangeServerRequest& request, int64_t now_ns, pb::ServerRecord* record) {
+  const bool drain = request.change() == pb::ChangeServerRequest::DRAIN;
+  record->set_draining_ns(now_ns);
+  if (request.disk().empty()) {
+    record->set_draining(drain);
+    if (!drain) record->clear_draining_disks();
+    return;
+  }
+  std::set<std::string> disks(record->draining_disks().begin(), record->draining_disks().end());
+  if (drain) {
+    disks.insert(request.disk());
+  } else {
+    disks.erase(request.disk());
+  }
+  record->mutable_draining_disks()->Assign(disks.begin(), disks.end());
+}
+
+std::string WordOfServer(const ServerRegistry& registry, const ServerEntry& server) {
+  std::vector<std::string> names;
+  for (const auto& [id, entry] : registry.all()) names.push_back(entry.name);
+  return ServerWord(server.id.value, server.name, names);
+}
+
+// The newest other server of its name; null: there is none.
+const ServerEntry* FindNamesake(const ServerRegistry& registry, const ServerEntry& server) {
+  const ServerEntry* found = nullptr;
+  for (const auto& [id, entry] : registry.all()) {
+    if (entry.name == server.name && id != server.id) found = &entry;
+  }
+  return found;
+}
+
+// Whoever removes a name that two servers have may well mean the other one.
+Status CheckMeant(const Chunkservers& servers, const ServerEntry& found, const pb::ChangeServerRequest& request) {
+  const ServerEntry* other = request.server() == found.name ? FindNamesake(servers.registry(), found) : nullptr;
+  const bool in_use = !servers.IsDead(found.id.value) && !found.marks.draining;
+  if (!other || !(in_use || request.force())) return {};
+  return Fail(
+      ErrorCode::kBusy,
+      fmt::format(
+          "two chunkservers are named {}: number {}, which is {}, and number {}. Give the number that 'shoal servers' shows for the one to be removed",
+          found.name, found.id.value, in_use ? "in use" : "newer", other->id.value));
+}
+
+const char* WayBack(const ServerEntry& dead) {
+  const bool hung = std::ranges::any_of(dead.disks, &DiskState::hung);
+  if (!hung && dead.suspended && dead.connection) return "mend it (shoal health SERVER_IMPAIRED)";
+  return hung ? "see to its disk that hangs (shoal health DISK_HUNG)" : "start it again";
+}
+
+std::string WhyPartsStay(const std::string& name, const std::string& word, const char* way_back, uint64_t lost,
+                         uint64_t few) {
+  if (lost > 0) {
+    return fmt::format(
+        "chunkserver {} holds parts or copies of {} chunks that can't be read from the live servers: "
+        "{}. To give them up, use --force",
+        name, lost, way_back);
+  }
+  return fmt::format(
+      "chunkserver {} holds parts or copies of {} chunks, which can be read without it. A part is rebuilt "
+      "only on a machine that has none of its chunk: if there is no such machine, add one, or narrow the "
+      "code with 'shoal drain {}'. To remove it at once, use --force",
+      name, few, word);
+}
+
+}  // namespace
+
+void TakeMarks(const pb::ServerRecord& record, ServerEntry* entry) {
+  ServerMarks marks;
+  marks.draining = record.draining();
+  marks.draining_disks.insert(record.draining_disks().begin(), record.draining_disks().end());
+  marks.maintenance_ns = record.maintenance_ns();
+  marks.rack = record.rack_label();
+  marks.storage_class = record.class_label();
+  entry->rack = marks.rack.empty() ? record.rack() : marks.rack;
+  entry->storage_class = marks.storage_class.empty() ? record.storage_class() : marks.storage_class;
+  entry->marks = std::move(marks);
+}
+
+Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name) {
+  if (ServerEntry* entry = servers.registry().FindNamed(name, BootNow())) return entry;
+  std::string names;
+  for (const auto& [id, entry] : servers.registry().all()) {
+    if (names.size() < 200) names += (names.empty() ? "" : ", ") + entry.name;
+    else if (!names.ends_with(", ...")) names += ", ...";
+  }
+  return Fail(ErrorCode::kNotFound, fmt::format("there is no chunkserver '{}'; known are: {}", name, names));
+}
+
+void ServerAdmin::Register() { driver_.OnTask(pb::CHANGE_SERVER, this, &ServerAdmin::Change); }
+
+void ServerAdmin::Start() {
+  for (const auto& [uuid, server] : servers_.registry().removed()) background_.Spawn(CleanUp(server));
+}
+
+void ServerAdmin::FillNotes(const ServerEntry& entry, pb::ServerNotes* out) const {
+  out->set_server(entry.id.value);
+  out->set_name(entry.name);
+  if (servers_.InMaintenance(entry)) out->set_maintenance_ns(entry.marks.maintenance_ns);
+  out->set_rack_label(entry.marks.rack);
+  out->set_class_label(entry.marks.storage_class);
+  out->set_storage_class(entry.storage_class);
+  out->set_draining(entry.marks.draining);
+  for (const std::string& disk : entry.marks.draining_disks) out->add_draining_disks(disk);
+}
+
+Task<Result<TxnId>> ServerAdmin::Change(CallInfo, const pb::ChangeServerRequest& request,
+                                        pb::ChangeServerResponse& response) {
+  if (request.change() == pb::ChangeServerRequest::NOTHING) {
+    for (const auto& [id, entry] : servers_.registry().all()) FillNotes(entry, response.add_servers());
+    co_return TxnId();
+  }
+  CO_TRY_ASSIGN(const ServerEntry* found, FindServer(servers_, request.server()));
+  ServerId server = found->id;
+  FillNotes(*found, response.add_servers());
+  if (request.change() == pb::ChangeServerRequest::REMOVE) {
+    CO_TRY(CheckMeant(servers_, *found, request));
+    if (const ServerEntry* other = FindNamesake(servers_.registry(), *found)) FillNotes(*other, response.add_servers());
+  }
+  CO_TRY(co_await Apply(&request, server, &response));
+  if (const ServerEntry* entry = servers_.registry().Find(server)) {
+    response.clear_servers();
+    FillNotes(*entry, response.add_servers());
+  }
+  co_return TxnId();
+}
+
+Status ServerAdmin::CheckDisk(ServerId server, const std::string& disk) const {
+  const ServerEntry* entry = servers_.registry().Find(server);
+  if (disk.empty() || !entry || entry->marks.draining_disks.contains(disk)) return {};
+  std::string known;
+  for (const DiskState& d : entry->disks) {
+    if (d.path == disk) return {};
+    known += (known.empty() ? "" : ", ") + d.path;
+  }
+  return Fail(ErrorCode::kNotFound,
+              fmt::format("chunkserver {} has no data directory '{}'; it has: {}", entry->name, disk, known));
+}
+
+Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId server,
+                                pb::ChangeServerResponse* response) {
+  const std::string name = servers_.NameOf(server.value);
+  Event event{.kind = EventKind::kMaintenance, .server = server};
+  Edit edit;
+  switch (request->change()) {
+    case pb::ChangeServerRequest::REMOVE: {
+      co_return co_await Remove(server, request->force(), response);
+    }
+    case pb::ChangeServerRequest::BEGIN_MAINTENANCE: {
+      if (request->seconds() == 0 || request->seconds() > kLongestMaintenance) {
+        co_return Fail(ErrorCode::kInvalidArgument, "maintenance must last from one second to seven days");
+      }
+      int64_t now = WallClock(), until = now + static_cast<int64_t>(request->seconds()) * 1'000'000'000;
+      edit = [now, until](pb::ServerRecord* record) {
+        record->set_maintenance_since_ns(now);
+        record->set_maintenance_ns(until);
+      };
+      event.text =
+          fmt::format("maintenance of chunkserver {} started, for {} s: its chunks are not copied elsewhere meanwhile",
+                      name, request->seconds());
+      break;
+    }
+    case pb::ChangeServerRequest::END_MAINTENANCE:
+      edit = [](pb::ServerRecord* record) { record->clear_maintenance_ns(); };
+      event.text = fmt::format("maintenance of chunkserver {} ended", name);
+      break;
+    case pb::ChangeServerRequest::SET_RACK:
+      edit = [request](pb::ServerRecord* record) { record->set_rack_label(request->rack()); };
+      event.kind = EventKind::kServerChanged;
+      event.text = request->rack().empty()
+                       ? fmt::format("chunkserver {} is in the rack of its own configuration again", name)
+                       : fmt::format("chunkserver {} is in rack '{}'", name, request->rack());
+      break;
+    case pb::ChangeServerRequest::SET_CLASS: {
+      CO_TRY(CheckClassLabel(request->storage_class()));
+      edit = [request](pb::ServerRecord* record) { record->set_class_label(request->storage_class()); };
+      event.kind = EventKind::kServerChanged;
+      event.text = request->storage_class().empty()
+                       ? fmt::format("chunkserver {} is in the class of its own configuration again", name)
+                       : fmt::format("chunkserver {} is in class '{}'", name, request->storage_class());
+      break;
+    }
+    case pb::ChangeServerRequest::DRAIN:
+    case pb::ChangeServerRequest::UNDRAIN: {
+      CO_TRY(CheckDisk(server, request->disk()));
+      edit = [request, now = WallClock()](pb::ServerRecord* record) { SetDraining(*request, now, record); };
+      event.kind = EventKind::kServerDraining;
+      event.text =
+          fmt::format("chunkserver {}{} {}", name, request->disk().empty() ? "" : ":" + request->disk(),
+                      request->change() == pb::ChangeServerRequest::DRAIN ? "is being drained" : "is in use again");
+      break;
+    }
+    default:
+      co_return Fail(ErrorCode::kNotSupported,
+                     "this metaserver does not support that change of a chunkserver: update it");
+  }
+  Status written = co_await Record(server, std::move(edit));
+  if (written) journal_.Note(std::move(event));
+  co_return written;
+}
+
+Task<Status> ServerAdmin::Record(ServerId server, Edit edit) {
+  pb::ServerRecord now;
+  auto op = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ServerRecord* before, view.GetServer(server));
+    if (!before) return Fail(ErrorCode::kNotFound, fmt::format("there is no server {}", server.value));
+    auto* record = view.Mutable<pb::ServerRecord>(ServerKey(server));
+    edit(record);
+    now = *record;
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
+  if (ServerEntry* entry = servers_.registry().Find(server)) TakeMarks(now, entry);
+  co_return Status();
+}
+
+// Reads the chunks of the server's copies, some at a time.
+Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
+  co_await servers_.AwaitProbes();
+  Needs needs;
+  auto options = Store::ScanOptions::Of(Key(KeyKind::kByServer, server.value), kRemovedBatch);
+  while (!options.start.empty()) {
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(options));
+    Needs here;
+    ClusterHealth health(servers_, damage_);
+    auto op = [&](View& view) -> Status {
+      here = {};
+      for (const ScannedRecord& r : found.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(r.key.number(1))));
+      for (const ScannedRecord& r : found.records) {
+        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(r.key.number(1))));
+        if (!record) continue;
+        here.replicas++;
+        here.parts += IsCoded(*record);
+        if (!record->written()) continue;
+        pb::ChunkRecord after = *record;  // those that lag catch up once this server can't return
+        for (pb::ReplicaRecord& replica : *after.mutable_replicas()) replica.clear_lagging_version();
+        const Redundancy redundancy = health.RedundancyOf(after);
+        const uint32_t left = redundancy.good();  // of a dead server none counts
+        const bool survives = left >= redundancy.needed();
+        here.lost += !survives;
+        here.doubted += survives && health.MayAllBeOld(after);
+        here.needed += health.CopiesWithout(after, {}).lasting == 0;
+        here.few += survives && left < redundancy.wanted();
+      }
+      return {};
+    };
+    CO_TRY(co_await driver_.Execute(op));
+    needs.replicas += here.replicas;
+    needs.parts += here.parts;
+    needs.lost += here.lost;
+    needs.doubted += here.doubted;
+    needs.needed += here.needed;
+    needs.few += here.few;
+    options.start = found.next;
+  }
+  co_return needs;
+}
+
+// Chunks that can't be read whole, and of which the server has a retired piece.
+Task<Result<uint64_t>> ServerAdmin::CountNeededRetired(ServerId server) {
+  uint64_t needed = 0;
+  auto options = Store::ScanOptions::Of(Key(KeyKind::kDrop, server.value), kRemovedBatch);
+  while (!options.start.empty()) {
+    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(options));
+    uint64_t here = 0;
+    auto op = [&](View& view) -> Status {
+      here = 0;
+      for (const ScannedRecord& r : found.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(r.key.number(1))));
+      for (const ScannedRecord& r : found.records) {
+        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(r.key.number(1))));
+        if (!record || !FindRetired(*record, InstanceId(r.key.number(2)))) continue;
+        here += !record->lost_blocks().empty() || !servers_.RedundancyOf(*record, damage_).recoverable();
+      }
+      return {};
+    };
+    CO_TRY(co_await driver_.Execute(op));
+    needed += here;
+    options.start = found.next;
+  }
+  co_return needed;
+}
+
+Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerResponse* response) {
+  const ServerEntry* entry = servers_.registry().Find(server);
+  const std::string name = entry->name, uuid = entry->uuid, word = WordOfServer(servers_.registry(), *entry);
+  const bool dead = servers_.IsDead(server.value);
+  if (!dead && !servers_.ConnectionOf(server.value) && !entry->marks.draining) {
+    co_return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} may still be in use, as its lease has not run out: "
+                                                 "try again in some seconds",
+                                                 name));
+  }
+  if (!dead && !entry->marks.draining) {
+    co_return Fail(
+        ErrorCode::kBusy,
+        fmt::format("chunkserver {} is in use: drain it first (shoal drain {} --wait), or stop it", name, word));
+  }
+  // Its machine runs on with new disks, so waiting for it is no use.
+  const ServerEntry* namesake = FindNamesake(servers_.registry(), *entry);
+  const bool superseded = namesake && namesake->id > server && servers_.IsLive(namesake->id.value);
+  const char* const way_back = WayBack(*entry);
+  CO_TRY_ASSIGN(Needs needs, co_await CountNeeds(server));
+  if (needs.replicas > 0 && !dead) {
+    co_return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} is not empty yet: {} copies are still to be moved",
+                                                 name, needs.replicas));
+  }
+  if (needs.doubted > 0 && !force) {
+    co_return Fail(ErrorCode::kBusy,
+                   fmt::format("chunkserver {} may hold the only current copy of {} chunks, as their other copies are "
+                               "old or lost: {}. To give up their latest writes, use --force",
+                               name, needs.doubted + needs.lost, way_back));
+  }
+  if (needs.replicas > 0 && !force && !(superseded && needs.needed == 0)) {
+    if (needs.parts > 0) co_return Fail(ErrorCode::kBusy, WhyPartsStay(name, word, way_back, needs.lost, needs.few));
+    co_return Fail(
+        ErrorCode::kBusy,
+        fmt::format(
+            "chunkserver {1} holds {0} copies: {2} chunks have no other copy and would be lost, {3} would be short of copies, which are being made on other servers. To remove it anyway, use --force",
+            needs.replicas, name, needs.lost, needs.few));
+  }
+  CO_TRY_ASSIGN(const uint64_t retired, co_await CountNeededRetired(server));
+  if (retired > 0 && dead && !force) {
+    co_return Fail(
+        ErrorCode::kBusy,
+        fmt::format("chunkserver {} has former copies of {} chunks that are damaged or out of reach elsewhere: "
+                    "{}. To give them up, use --force",
+                    name, retired, way_back));
+  }
+  response->set_replicas(needs.replicas);
+  response->set_chunks_lost(needs.lost);
+  response->set_chunks_short(needs.few);
+  Edit edit = [](pb::ServerRecord* record) { record->set_removed(true); };
+  CO_TRY(co_await Record(server, std::move(edit)));
+  journal_.Note({.kind = EventKind::kServerRemoved,
+                 .text = fmt::format("chunkserver {} ({}) was removed; it held {} copies, and {} chunks have no other",
+                                     server.value, name, needs.replicas, needs.lost),
+                 .server = server});
+  servers_.registry().Remove(server, uuid);
+  client_keys_.ForgetServer(server.value);
+  background_.Spawn(CleanUp(server));
+  co_return Status();
+}
+
+// Orders that nobody will carry out, and notes of what it had; then the chunks that count on it.
+Task<void> ServerAdmin::CleanUp(ServerId server) {
+  uint64_t for_backups = 0;
+  for (KeyKind kind : {KeyKind::kDrop, KeyKind::kUnknown}) {
+    auto options = Store::ScanOptions::Of(Key(kind, server.value), kRemovedBatch);
+    while (!options.start.empty() && !background_.stopping()) {
+      Result<Store::ScanResult> found = co_await store_.Scan(options);
+      if (!found) co_return;  // at the next start
+      auto op = [&](View& view) -> Status {
+        for (const ScannedRecord& record : found->records) view.Delete(record.key);
+        return {};
+      };
+      Result<TxnId> done = co_await driver_.Execute(op);
+      if (!done) co_return;
+      for (const ScannedRecord& record : found->records) {
+        pb::UnknownRecord kept;
+        for_backups += kind == KeyKind::kUnknown && kept.ParseFromString(record.value) && kept.until_ns() != 0;
+      }
+      options.start = found->next;
+    }
+  }
+  if (for_backups > 0) {
+    journal_.Note(
+        {.kind = EventKind::kBackupWeakened,
+         .text = fmt::format(
+             "the removed chunkserver {} held {} replicas that only earlier metadata backups need: take a new backup",
+             server.value, for_backups),
+         .server = server});
+  }
+  repairer_.Leave(server);
+}
+
+}  // namespace shoal::meta

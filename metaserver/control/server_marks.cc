@@ -1,0 +1,147 @@
+// MARKS: the metaserver remembers how far each data directory has come; its server judges it by that
+// (docs/internals/old-copies.md).
+#include <algorithm>
+#include <ranges>
+
+#include "common/proto/marks.pb.h"
+#include "metaserver/control/server_ops.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/placement/replica_list.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/sessions/hand_in.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr int kMaxAbsentDisks = 64;      // of a server, that it has not told of last: the newest are remembered
+constexpr int kOtherMarks = 255;         // that a server keeps
+constexpr size_t kMaxMarks = 100000;     // in memory
+constexpr size_t kQueuedSuspects = 256;  // a chunk that somebody waits for queues behind them
+
+// One that can't be parsed is as if nothing were known.
+Result<pb::DiskMarks> StoredMarks(View& view, ServerId server) {
+  TRY_ASSIGN(const pb::ServerRecord* record, view.GetServer(server));
+  pb::DiskMarks marks;
+  if (record && !marks.ParseFromString(record->disk_marks())) marks.Clear();
+  return marks;
+}
+
+// A directory that is not told of may come back, until another has its path.
+Status StoreMarks(View& view, ServerId server, const pb::MarksRequest& request) {
+  TRY_ASSIGN(const pb::DiskMarks before, StoredMarks(view, server));
+  pb::DiskMarks marks;
+  for (const pb::DiskMark& told : request.disks()) {
+    const auto same = std::ranges::find(before.disks(), told.disk(), &pb::DiskMark::disk);
+    *marks.add_disks() = same != before.disks().end() && same->mark() > told.mark() ? *same : told;
+  }
+  for (const pb::DiskMark& old : before.disks()) {
+    auto replaces = [&](const pb::DiskMark& told) { return told.disk() == old.disk() || told.path() == old.path(); };
+    if (marks.disks_size() < request.disks_size() + kMaxAbsentDisks && std::ranges::none_of(request.disks(), replaces))
+      *marks.add_disks() = old;
+  }
+  TRY_ASSIGN(const pb::ServerRecord* record, view.GetServer(server));
+  std::string bytes = marks.SerializeAsString();
+  if (record && record->disk_marks() != bytes)
+    view.Mutable<pb::ServerRecord>(ServerKey(server))->set_disk_marks(std::move(bytes));
+  return {};
+}
+
+}  // namespace
+
+Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& request, pb::MarksResponse& response) {
+  if (info.connection->peer_role() != pb::ROLE_CHUNKSERVER)
+    co_return Fail(ErrorCode::kNotPermitted, "only chunkservers have marks");
+  if (request.ask()) {
+    for (const pb::DiskMark& other : request.witnessed()) HearMark(other);
+    auto ask = [&](View& view) { return FillKnown(view, request, &response); };
+    CO_TRY(co_await driver_.Execute(ask));
+    co_return TxnId();
+  }
+  const ServerEntry* entry = servers_.registry().FindByUuid(request.server_uuid());
+  if (!entry || entry->connection != info.connection)
+    co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
+  const ServerId server = entry->id;
+  for (const pb::DiskMark& disk : request.disks()) HearMark(disk);
+  auto store = [&](View& view) { return StoreMarks(view, server, request); };
+  CO_TRY(co_await driver_.Execute(store));
+  CO_TRY(co_await RecoverSuspects(server, &request, &response));
+  for (const std::string& finding : request.findings()) {
+    journal_.Note({.kind = EventKind::kDiskChanged,
+                   .text = fmt::format("on {}: {}", servers_.NameOf(server.value), finding),
+                   .server = server});
+  }
+  if (!request.disks().empty()) FillOthers(request.disks(0).disk(), &response);
+  co_return TxnId();
+}
+
+void ServerOps::HearMark(const pb::DiskMark& disk) {
+  if (marks_.size() >= kMaxMarks && !marks_.contains(disk.disk())) return;
+  uint64_t& mark = marks_[disk.disk()];
+  mark = std::max(mark, disk.mark());
+}
+
+// Ids are random, so each directory is remembered by about as many servers as any other.
+void ServerOps::FillOthers(uint64_t behind, pb::MarksResponse* response) const {
+  auto next = marks_.upper_bound(behind);
+  for (size_t i = 1; i < marks_.size() && response->others_size() < kOtherMarks; ++i, ++next) {
+    if (next == marks_.end()) next = marks_.begin();
+    pb::DiskMark* other = response->add_others();
+    other->set_disk(next->first);
+    other->set_mark(next->second);
+  }
+}
+
+// What other servers have heard is newer than the record if the metadata was restored.
+Status ServerOps::FillKnown(View& view, const pb::MarksRequest& request, pb::MarksResponse* response) const {
+  response->Clear();
+  const ServerEntry* own = servers_.registry().FindByUuid(request.server_uuid());
+  response->set_new_server(own == nullptr);
+  for (const auto& [id, entry] : std::views::reverse(servers_.registry().all())) {
+    if (own ? &entry != own : entry.name != request.name()) continue;
+    TRY_ASSIGN(const pb::DiskMarks stored, StoredMarks(view, id));
+    response->mutable_known()->MergeFrom(stored.disks());
+  }
+  for (const pb::DiskMark& disk : request.disks()) {
+    const auto heard = marks_.find(disk.disk());
+    if (heard == marks_.end()) continue;
+    const auto stored = std::ranges::find(*response->mutable_known(), disk.disk(), &pb::DiskMark::disk);
+    const bool has_record = stored != response->mutable_known()->end();
+    pb::DiskMark* known = has_record ? &*stored : response->add_known();
+    known->set_disk(disk.disk());
+    if (heard->second <= known->mark()) continue;
+    known->set_mark(heard->second);
+    known->clear_touched();
+  }
+  return {};
+}
+
+// Nobody waits for these: no copy on a server that may come back is given up for them.
+Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest* request, pb::MarksResponse* response) {
+  if (request->suspects().empty() || !servers_.IsLive(server.value) || hand_in_.holding()) co_return Status();
+  std::vector<pb::ReplicaReport> due;
+  auto look = [&](View& view) -> Status {
+    due.clear();
+    response->clear_unwanted();
+    for (const pb::SuspectReplica& s : request->suspects()) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(s.chunk())));
+    for (const pb::SuspectReplica& suspect : request->suspects()) {
+      TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(suspect.chunk())));
+      const pb::ReplicaRecord* member = record ? FindReplica(*record, InstanceId(suspect.instance())) : nullptr;
+      if (!member || member->server() != server.value) {
+        *response->add_unwanted() = suspect;
+      } else if (suspect.version() >= record->version() && !servers_.RedundancyOf(*record).awaits_server()) {
+        pb::ReplicaReport& report = due.emplace_back();
+        report.set_chunk(suspect.chunk());
+        report.set_instance(suspect.instance());
+        report.set_version(suspect.version());
+      }
+    }
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(look));
+  for (const pb::ReplicaReport& replica : due) {
+    if (in_doubt_.size() < kQueuedSuspects) RecoverLater(replica);
+  }
+  co_return Status();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,92 @@
+// What chunkservers ask: REGISTER, HEARTBEAT, REPORT_BAD_REPLICA, MARKS.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <set>
+#include <string>
+
+#include "common/proto/control.pb.h"
+#include "metaserver/chunks/context.h"
+#include "metaserver/control/probe_watch.h"
+#include "metaserver/db/options.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/file_system.h"
+
+namespace shoal::pb {
+class DiskMark;
+class MarksRequest;
+class MarksResponse;
+}  // namespace shoal::pb
+
+namespace shoal::meta {
+
+class BadReplicas;
+class ClientKeys;
+class DropSender;
+class HandIn;
+class Repairer;
+class Top;
+
+// Methods of chunkservers. Namespace thread; owner: ChunkService.
+class ServerOps : ChunkContext {
+ public:
+  ServerOps(const ChunkContext& context, RpcContext& rpc, Top& top, HandIn& hand_in, ClientKeys& client_keys,
+            Recovery& recovery, BadReplicas& bad, Repairer& repairer, DropSender& drops)
+      : ChunkContext(context),
+        rpc_(rpc),
+        top_(top),
+        hand_in_(hand_in),
+        client_keys_(client_keys),
+        recovery_(recovery),
+        bad_(bad),
+        repairer_(repairer),
+        drops_(drops) {}
+  void Register();
+  // Loads the servers that the store knows.
+  Task<Status> Start();
+
+ private:
+  Task<Result<TxnId>> RegisterServer(CallInfo info, const pb::RegisterRequest& request, pb::RegisterResponse& response);
+  Task<Result<TxnId>> Heartbeat(CallInfo info, const pb::HeartbeatRequest& request, pb::HeartbeatResponse& response);
+  Task<Result<TxnId>> BadReplica(CallInfo info, const pb::ReportBadReplicaRequest& request,
+                                 pb::ReportBadReplicaResponse& response);
+  Task<Result<TxnId>> Marks(CallInfo info, const pb::MarksRequest& request, pb::MarksResponse& response);
+  void HearMark(const pb::DiskMark& disk);
+  Status FillKnown(View& view, const pb::MarksRequest& request, pb::MarksResponse* response) const;
+  void FillOthers(uint64_t behind, pb::MarksResponse* response) const;
+  Task<Status> RecoverSuspects(ServerId server, const pb::MarksRequest* request, pb::MarksResponse* response);
+  void RecoverLater(const pb::ReplicaReport& replica);
+  void RecoverSome();
+  Task<void> RecoverOne(ChunkId chunk, RecoveryRequest request);
+  // Whether that server answers at the address that it has told.
+  Task<Status> ConnectBack(std::string address, std::string uuid);
+  Task<void> ConnectBackLater(ServerId server, std::shared_ptr<Connection> connection, std::string address,
+                              std::string uuid);
+  void NoteReach(ServerId server, const Status& connected);
+  Status CheckRegistration(const CallInfo& info, const pb::RegisterRequest& request) const;
+  Status CheckName(const pb::RegisterRequest& request) const;
+  Task<Status> CheckNoTwin(const pb::RegisterRequest* request);
+  Status CheckNewest(const pb::RegisterRequest& request) const;
+  Task<Result<ServerId>> RecordServer(const pb::RegisterRequest* request, uint64_t* create_floor);
+
+  RpcContext& rpc_;
+  Top& top_;
+  HandIn& hand_in_;
+  ClientKeys& client_keys_;
+  Recovery& recovery_;
+  BadReplicas& bad_;
+  Repairer& repairer_;
+  DropSender& drops_;
+  ProbeWatch probes_{background_, options_, rpc_, journal_, servers_, repairer_};
+
+  std::set<std::string> registering_;
+  // Chunks of which a replica is in doubt, in their order; servers report them again until they are recovered.
+  std::deque<ChunkId> in_doubt_;
+  std::map<ChunkId, RecoveryRequest> recovering_;  // those waiting and those being recovered
+  size_t recovering_now_ = 0;
+  std::map<uint64_t, uint64_t> marks_;  // of data directories, by their ids: the highest that anybody has told
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,32 @@
+// ChunkPass: one pass over the chunk records of a LevelDB snapshot, in one go or in parts.
+#pragma once
+
+#include "common/proto/record.pb.h"
+#include "metaserver/db/cursor.h"
+#include "metaserver/db/held_snapshot.h"
+
+namespace shoal::meta {
+
+// A record that can't be parsed does not hide the others, but the pass then ends with kCorrupt: what was counted is
+// incomplete, and must not be given as the whole. Leaves LevelDB's cache alone. Blocks; one thread at a time.
+class ChunkPass {
+ public:
+  // Takes the snapshot. `range` is of chunk keys, such as what another pass has left().
+  explicit ChunkPass(leveldb::DB* db, const std::atomic<bool>* stop = nullptr, const ScanRange& range = KeyKind::kChunk)
+      : snapshot_(db), reader_{db, snapshot_.get(), false, stop}, left_(range) {}
+
+  // Visits up to `most` more chunks. kIo and kCancelled end the pass before it is done.
+  Status Run(FunctionRef<void(ChunkId, const pb::ChunkRecord&)> visit, size_t most = SIZE_MAX);
+  bool done() const { return done_; }
+  const ScanRange& left() const { return left_; }
+  const DbReader& reader() const { return reader_; }  // of the same snapshot
+
+ private:
+  const HeldSnapshot snapshot_;
+  const DbReader reader_;
+  ScanRange left_;
+  Status parsed_;
+  bool done_ = false;
+};
+
+}  // namespace shoal::meta

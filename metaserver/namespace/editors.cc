@@ -1,0 +1,140 @@
+#include "metaserver/namespace/editors.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "metaserver/db/versioned.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr int kMostEditors = 4, kMostFormerEditors = 32;
+constexpr uint64_t kAnyBucket = 0;
+
+bool IsEdit(View& view, InodeId id, const pb::InodeRecord& before, const pb::InodeRecord& now) {
+  if (!S_ISDIR(now.mode())) return now.change() != before.change();
+  return now.mode() != before.mode() || now.uid() != before.uid() || now.gid() != before.gid() ||
+         now.access_acl() != before.access_acl() || now.default_acl() != before.default_acl() ||
+         view.Changes(XattrsKey(id));
+}
+
+// The oldest ones are dropped: those that stay still show that the file has had other editors.
+void AddEditor(const pb::Editor& editor, pb::InodeRecord* inode) {
+  const auto order = [](const pb::Editor& one) { return std::pair(one.since(), one.time_ns()); };
+  auto* editors = inode->mutable_editors();
+  auto own = std::find_if(editors->begin(), editors->end(), [&](const auto& e) { return e.uid() == editor.uid(); });
+  if (own != editors->end() && order(*own) > order(editor)) return;
+  if (own != editors->end()) editors->erase(own);
+  *editors->Add() = editor;
+  for (int i = editors->size() - 1; i > 0 && order(editors->Get(i - 1)) > order(editors->Get(i)); --i)
+    editors->SwapElements(i - 1, i);
+  if (editors->size() > kMostEditors) editors->erase(editors->begin());
+}
+
+// What has a name in `one` bucket, and not in the `other`.
+const pb::DentryRecord* OnlyIn(const pb::DentryBucket* one, const pb::DentryBucket* other) {
+  for (int i = 0; one && i < one->entries_size(); ++i) {
+    const pb::DentryRecord& entry = one->entries(i);
+    const auto is_same = [&](const pb::DentryRecord& e) { return e.inode() == entry.inode(); };
+    if (!other || std::ranges::none_of(other->entries(), is_same)) return &entry;
+  }
+  return nullptr;
+}
+
+// Not the actor, nor one who edited before all snapshots.
+bool IsOther(const View& view, const pb::Editor& editor) {
+  return editor.uid() != view.actor()->uid() && editor.since() > view.areas().snapshots().begin()->first;
+}
+
+// Of a directory, those of what was removed from it.
+Result<std::vector<pb::Editor>> OtherEditors(View& view, const pb::DentryRecord* entry) {
+  std::vector<pb::Editor> others;
+  if (!entry) return others;
+  TRY_ASSIGN(const pb::InodeRecord* record, view.GetBefore<pb::InodeRecord>(InodeKey(InodeId(entry->inode()))));
+  if (!record) return others;
+  if (!S_ISDIR(record->mode())) others.assign(record->editors().begin(), record->editors().end());
+  for (const pb::FormerEditor& former : record->former_editors()) others.push_back(former.editor());
+  std::erase_if(others, [&](const pb::Editor& editor) { return !IsOther(view, editor); });
+  return others;
+}
+
+// If there are too many names, their editors count for every name. Of too many users, the last ones stay.
+void AddFormerEditor(uint64_t bucket, const pb::Editor& editor, pb::InodeRecord* directory) {
+  auto* former = directory->mutable_former_editors();
+  former->Add()->set_bucket(bucket);
+  *former->rbegin()->mutable_editor() = editor;
+  if (former->size() <= kMostFormerEditors) return;
+  pb::InodeRecord merged;
+  for (const pb::FormerEditor& one : *former) AddEditor(one.editor(), &merged);
+  former->Clear();
+  for (const pb::Editor& one : merged.editors()) {
+    former->Add()->set_bucket(kAnyBucket);
+    *former->rbegin()->mutable_editor() = one;
+  }
+}
+
+}  // namespace
+
+void FillEditor(const View& view, pb::Editor* editor) {
+  editor->set_uid(view.actor()->uid());
+  editor->set_since(view.areas().last_snapshot() + 1);
+  editor->set_time_ns(view.now_ns());
+}
+
+void NoteEdit(View& view, InodeId id, const pb::InodeRecord* before, pb::InodeRecord* now) {
+  if (before && !IsEdit(view, id, *before, *now)) return;
+  pb::Editor editor;
+  FillEditor(view, &editor);
+  if (view.editors().empty()) AddEditor(editor, now);
+  for (const uint32_t uid : view.editors()) {
+    editor.set_uid(uid);
+    AddEditor(editor, now);
+  }
+}
+
+Status PassOnEditors(View& view, const Key& key, const pb::DentryBucket* before, const pb::DentryBucket* now) {
+  const InodeId directory(key.number(0));
+  if (view.areas().snapshots().empty() || !view.Changes(InodeKey(directory))) return {};
+  TRY_ASSIGN(std::vector<pb::Editor> editors, OtherEditors(view, OnlyIn(before, now)));
+  TRY_ASSIGN(const pb::InodeRecord* parent, view.GetInode(directory));
+  if (!parent || (editors.empty() && parent->former_editors().empty())) return {};
+  const pb::DentryRecord* came = OnlyIn(now, before);
+  if (!came || S_ISDIR(came->type())) {
+    for (const pb::Editor& editor : editors) AddFormerEditor(key.number(1), editor, view.MutableInode(directory));
+    return {};
+  }
+  auto* former = view.MutableInode(directory)->mutable_former_editors();
+  for (int i = former->size(); i-- > 0;) {
+    const pb::FormerEditor& one = former->Get(i);
+    const bool of_name = one.bucket() == key.number(1);
+    if (of_name || (one.bucket() == kAnyBucket && IsOther(view, one.editor()))) editors.push_back(one.editor());
+    if (of_name) former->DeleteSubrange(i, 1);
+  }
+  const InodeId file(came->inode());
+  if (!view.Changes(InodeKey(file))) return {};
+  for (const pb::Editor& editor : editors) AddEditor(editor, view.MutableInode(file));
+  return {};
+}
+
+void NoteNaming(const View& view, const pb::DentryBucket* before, pb::DentryBucket* now) {
+  FillEditor(view, now->mutable_editor());
+  if (before && before->has_editor() && before->entries_size() == now->entries_size())
+    now->mutable_editor()->set_time_ns(before->editor().time_ns());
+}
+
+Result<std::vector<pb::Editor>> EditorsOf(View& view, InodeId id) {
+  std::vector<pb::Editor> editors;
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (inode && (inode->nlink() > 0 || !S_ISDIR(inode->mode()))) {
+    editors.assign(inode->editors().begin(), inode->editors().end());
+  } else if (inode) {
+    for (const pb::FormerEditor& former : inode->former_editors()) editors.push_back(former.editor());
+  } else if (id) {
+    TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(VersionsKey(InodeKey(id))));
+    if (list && !list->versions().empty()) editors.push_back(list->versions().rbegin()->ended_by());
+  }
+  return editors;
+}
+
+}  // namespace shoal::meta

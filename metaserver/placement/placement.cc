@@ -1,0 +1,168 @@
+#include "metaserver/placement/placement.h"
+
+#include <algorithm>
+#include <cmath>
+#include <cstddef>
+#include <map>
+#include <set>
+#include <tuple>
+
+namespace shoal {
+namespace {
+
+constexpr size_t kChoices = 3;        // random candidates of which the best is taken
+constexpr double kNoticeable = 0.01;  // of fill: less is noise of the moment of the last report
+constexpr uint32_t kFewRequests = 16, kManyRequests = 64;
+
+double Fill(const PlacementCandidate& c) {
+  return c.capacity ? 1.0 - static_cast<double>(c.free) / static_cast<double>(c.capacity) : 1.0;
+}
+
+// How much busier one is than the other, as a difference of fill: sixteen requests in work weigh as much as 10 %. They
+// are done long before the next report, so only a server that had far more than the other counts as busier.
+double MoreBusy(const PlacementCandidate& one, const PlacementCandidate& other) {
+  const uint32_t a = std::min(one.load, kManyRequests), b = std::min(other.load, kManyRequests);
+  const bool alike = std::max(a, b) <= 2 * std::min(a, b) + kFewRequests;
+  return alike ? 0 : 0.1 * (static_cast<double>(a) - static_cast<double>(b)) / kFewRequests;
+}
+
+bool IsBetter(const PlacementCandidate& one, const PlacementCandidate& other) {
+  const double difference = Fill(one) - Fill(other) + MoreBusy(one, other);
+  return std::abs(difference) > kNoticeable ? difference < 0 : one.latest < other.latest;
+}
+
+// 0: its rack has no replica yet; 1: its host has none; 2: both have.
+int Crowding(const PlacementCandidate& c, const std::set<std::string>& racks, const std::set<std::string>& hosts) {
+  if (!racks.contains(c.rack)) return 0;
+  return hosts.contains(c.host) ? 2 : 1;
+}
+
+bool Contains(const std::vector<ServerId>& servers, ServerId server) {
+  return std::find(servers.begin(), servers.end(), server) != servers.end();
+}
+
+std::vector<ServerId> Pick(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
+                           size_t count, ServerId without, std::mt19937_64& rng) {
+  std::set<std::string> racks, hosts;
+  std::vector<const PlacementCandidate*> open;
+  for (const PlacementCandidate& c : all) {
+    if (Contains(existing, c.server)) {
+      racks.insert(c.rack);
+      hosts.insert(c.host);
+    } else if (c.best_disk > kPlacementReserve && c.free > kPlacementReserve && c.server != without &&
+               std::ranges::none_of(c.apart, [&](ServerId other) { return Contains(existing, other); })) {
+      open.push_back(&c);
+    }
+  }
+  auto rank = [&](const PlacementCandidate* c) { return std::pair(Crowding(*c, racks, hosts), c->other_class); };
+  std::vector<ServerId> chosen;
+  while (chosen.size() < count && !open.empty()) {
+    std::pair best(2, true);
+    for (const auto* c : open) best = std::min(best, rank(c));
+    std::vector<const PlacementCandidate*> picks;
+    for (const auto* c : open) {
+      if (rank(c) == best) picks.push_back(c);
+    }
+    const PlacementCandidate& taken = *BestOfFew(std::move(picks), rng);
+    chosen.push_back(taken.server);
+    racks.insert(taken.rack);
+    hosts.insert(taken.host);
+    std::erase(open, &taken);
+    if (!taken.apart.empty()) std::erase_if(open, [&](const auto* c) { return Contains(taken.apart, c->server); });
+  }
+  return chosen;
+}
+
+}  // namespace
+
+const PlacementCandidate* BestOfFew(std::vector<const PlacementCandidate*> among, std::mt19937_64& rng) {
+  const PlacementCandidate* best = nullptr;
+  for (size_t i = 0; i < std::min(kChoices, among.size()); i++) {  // the start of a random permutation
+    std::swap(among[i], among[i + rng() % (among.size() - i)]);
+    if (!best || IsBetter(*among[i], *best)) best = among[i];
+  }
+  return best;
+}
+
+std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
+                                    size_t count, std::mt19937_64& rng) {
+  std::vector<ServerId> chosen = Pick(all, existing, count, ServerId(), rng);
+  if (chosen.size() >= count) return chosen;
+  // One that is apart from many may have kept them out.
+  for (const PlacementCandidate& c : all) {
+    if (c.apart.empty() || !Contains(chosen, c.server)) continue;
+    std::vector<ServerId> others = Pick(all, existing, count, c.server, rng);
+    if (others.size() > chosen.size()) return others;
+  }
+  return chosen;
+}
+
+size_t PickSurplus(const std::vector<PlacementCandidate>& holders) {
+  auto without = [&](size_t left_out) {
+    std::set<std::string> racks, hosts;
+    for (size_t i = 0; i < holders.size(); i++) {
+      if (i == left_out) continue;
+      racks.insert(holders[i].rack);
+      hosts.insert(holders[i].host);
+    }
+    return std::tuple(racks.size(), hosts.size(), holders[left_out].other_class, Fill(holders[left_out]));
+  };
+  size_t best = 0;
+  for (size_t i = 1; i < holders.size(); i++) {
+    if (without(i) > without(best)) best = i;
+  }
+  return best;
+}
+
+namespace {
+
+struct Pool {
+  std::map<ServerId, uint64_t> by_server;  // bytes that each server could put here
+  uint64_t limit = 0;                      // 0: none known
+};
+
+// Bytes of replicas that can be placed when no server may take more than `each` (its replicas are of different data).
+long double Placeable(const std::map<std::string, Pool>& pools, const std::map<ServerId, uint64_t>& totals,
+                      long double each) {
+  long double sum = 0;
+  for (const auto& [name, pool] : pools) {
+    long double in_pool = 0;
+    for (const auto& [server, bytes] : pool.by_server) {
+      long double total = static_cast<long double>(totals.at(server));
+      long double share = total > each ? each / total : 1.0L;  // a server spreads over its directories by their room
+      in_pool += static_cast<long double>(bytes) * share;
+    }
+    sum += pool.limit ? std::min(in_pool, static_cast<long double>(pool.limit)) : in_pool;
+  }
+  return sum;
+}
+
+}  // namespace
+
+uint64_t UsableSpace(const std::vector<SpaceShare>& shares, uint32_t copies) {
+  std::map<std::string, Pool> pools;
+  std::map<ServerId, uint64_t> totals;
+  for (const SpaceShare& s : shares) {
+    Pool& pool = pools[s.pool];
+    pool.by_server[s.server] += s.bytes;
+    pool.limit = std::max(pool.limit, s.pool_bytes);
+    totals[s.server] += s.bytes;
+  }
+  if (totals.empty()) return 0;
+  copies = std::clamp<uint32_t>(copies, 1, static_cast<uint32_t>(totals.size()));
+  // x bytes fit with R copies on different servers if the servers, none taking more than x, take R * x.
+  uint64_t low = 0, high = 0;
+  for (const auto& [server, bytes] : totals) high += bytes;
+  while (low < high) {
+    uint64_t x = low + (high - low + 1) / 2;
+    auto wanted = static_cast<long double>(x) * copies;
+    if (Placeable(pools, totals, static_cast<long double>(x)) + 0.5L >= wanted) {
+      low = x;
+    } else {
+      high = x - 1;
+    }
+  }
+  return low;
+}
+
+}  // namespace shoal

@@ -1,0 +1,197 @@
+// The end of a recovery: which of the raised replicas stay, and the new record.
+#include <algorithm>
+
+#include "metaserver/chunks/kept.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/room.h"
+#include "metaserver/sessions/sessions.h"
+
+namespace shoal::meta {
+namespace {
+
+// A replica that was newer than the restored metadata no longer is, once the chunk has its version's bytes.
+Status NoteCaughtUp(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version) {
+  const Key key = UnknownKey(ServerId(replica.server()), chunk, InstanceId(replica.instance()));
+  TRY_ASSIGN(const pb::UnknownRecord* kept, view.Get<pb::UnknownRecord>(key));
+  if (kept && kept->why() == static_cast<uint32_t>(KeptBecause::kNewer) && kept->version() <= version)
+    view.Mutable<pb::UnknownRecord>(key)->set_why(static_cast<uint32_t>(KeptBecause::kOlder));
+  return {};
+}
+
+}  // namespace
+
+// Replicas for a chunk that nobody has anything of: on the servers that are there, and on others where those are too
+// few; more than wanted they don't become. All get new instances: what a refused write may have left behind is not one
+// of them.
+Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas) {
+  std::vector<ServerId> servers, draining;
+  for (const auto& r : *replicas) {
+    const ServerEntry* entry = servers_.registry().Find(ServerId(r.server()));
+    (entry && entry->marks.draining ? draining : servers).push_back(ServerId(r.server()));
+  }
+  if (servers.size() > std::max(1u, copies)) servers.clear();  // all are chosen anew
+  size_t missing = copies > servers.size() ? copies - servers.size() : 0;
+  std::vector<PlacementCandidate> candidates =
+      servers_.Candidates(view.file_system().policies.Of(plan.record.policy()).hot());
+  for (const Member& m : plan.members) {  // its next heartbeat will say so
+    if (m.frozen.failed() || m.frozen.full())
+      std::erase_if(candidates, [&](const PlacementCandidate& c) { return c.server.value == m.replica.server(); });
+  }
+  auto more = PlaceReplicas(candidates, servers, missing, servers_.rng());
+  servers.insert(servers.end(), more.begin(), more.end());
+  for (; servers.size() < copies && !draining.empty(); draining.pop_back()) servers.push_back(draining.back());
+  if (servers.empty()) return Fail(WhyNoRoom(servers_, 0, servers_.MinCopies(copies)));
+  replicas->clear();
+  for (ServerId server : servers) {
+    TRY_ASSIGN(InstanceId instance, view.NewInstanceId());
+    replicas->emplace_back();
+    replicas->back().set_server(server.value);
+    replicas->back().set_instance(instance.value);
+  }
+  return {};
+}
+
+// Such a writer does not send its unacknowledged writes again.
+bool Recovery::HasSilentWriter(const pb::ChunkRecord& record) const {
+  return std::ranges::any_of(record.writers(), [this](uint64_t writer) {
+    return sessions_.Lapsed(SessionId(writer)) || sessions_.IsLate(SessionId(writer));
+  });
+}
+
+// What lapsed sessions wrote is on all disks now, and nothing more of theirs is taken. Whether there was any.
+bool Recovery::ForgetLapsed(pb::ChunkRecord* record) {
+  std::vector<uint64_t> left;
+  for (uint64_t writer : record->writers()) {
+    if (!sessions_.Lapsed(SessionId(writer))) left.push_back(writer);
+  }
+  const bool any = left.size() < static_cast<size_t>(record->writers_size());
+  record->mutable_writers()->Assign(left.begin(), left.end());
+  if (left.empty()) record->set_unsynced(false);
+  return any;
+}
+
+// As long as enough others have everything. Where nobody has anything, servers that are no members yet count, too.
+void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
+  if (!request.no_space) return;
+  const uint32_t min_copies = servers_.MinCopies(plan->record.copies());
+  std::vector<ServerId> members;
+  size_t with_room = 0, full = 0;
+  for (const Member& m : plan->members) {
+    members.emplace_back(m.replica.server());
+    if (!m.left_out) ++(m.frozen.full() ? full : with_room);
+  }
+  if (std::ranges::none_of(plan->members, &Member::raised))
+    with_room += PlaceReplicas(servers_.Candidates(), members, min_copies, servers_.rng()).size();
+  plan->run->cramped = full > 0 && with_room < min_copies;
+  if (with_room < min_copies) return;
+  for (Member& m : plan->members) {
+    if (m.left_out || !m.frozen.full()) continue;
+    m.left_out = true;
+    m.error = Error{ErrorCode::kNoSpace, "its disk is full"};
+  }
+}
+
+// It has the new version, too, of which no client will hear: nobody reads what it has while it waits to be dropped.
+void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const {
+  if (!request.surplus) return;
+  auto is_surplus = [&](const Member& m) { return m.replica.instance() == request.surplus.value; };
+  pb::ChunkRecord without = plan->record;
+  without.clear_replicas();
+  for (const Member& m : plan->members) {
+    if (m.left_out || is_surplus(m)) continue;
+    (*without.add_replicas() = m.replica).clear_lagging_version();
+  }
+  if (plan->lost.empty() && Redundancy::AsRecorded(without).missing() == 0) {
+    for (Member& m : plan->members) m.left_out |= is_surplus(m);
+    return;
+  }
+  // It stays. Then a copy for another disk of the same server (which has one replica of a chunk) has been made in vain.
+  bool stays = std::ranges::any_of(plan->members, [&](const Member& m) {
+    return is_surplus(m) && !m.left_out && m.replica.server() == request.extra_server;
+  });
+  for (Member& m : plan->members) m.left_out |= stays && m.replica.instance() == request.extra.value;
+}
+
+// What a replica that was not raised has to show when it returns.
+void Recovery::NoteMissed(const Plan& plan, pb::ReplicaRecord* absentee) {
+  absentee->set_lagging_version(std::max(plan.restored_version, ExpectedVersion(plan.record, *absentee)));
+  absentee->set_digest(plan.digest);
+}
+
+// With another content, they are current no more. Those that a restore has missed may still be newer than it.
+void Recovery::ReviseRetired(const Plan& plan, pb::ChunkRecord* record) const {
+  const bool first_since_restore = plan.record.version() <= VersionFloor(life_);
+  if (!plan.accept_old && !first_since_restore && !plan.restored_version) return;
+  for (pb::ReplicaRecord& retired : *record->mutable_retired()) {
+    const bool missed = IsCurrent(life_, plan.record, retired) && retired.lagging_version() <= VersionFloor(life_);
+    if (missed && !plan.accept_old) NoteMissed(plan, &retired);
+    else retired.clear_digest();
+  }
+}
+
+void Recovery::KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const {
+  if (replicas->size() >= servers_.MinCopies(plan.record.copies())) return;
+  for (const Member& m : plan.members) {
+    const uint32_t server = m.replica.server();
+    const bool replaced = std::ranges::count(*replicas, server, &pb::ReplicaRecord::server) > 0;
+    if (m.outcome != Outcome::kDead || m.retired || replaced || !servers_.registry().Find(ServerId(server))) continue;
+    NoteMissed(plan, &replicas->emplace_back(m.replica));
+  }
+}
+
+Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& plan) {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(request.chunk));
+  if (!record)
+    return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} was deleted meanwhile", request.chunk.value));
+  if (record->pending_version() != plan.new_version) {
+    return Fail(ErrorCode::kInternal, fmt::format("chunk {:016x}: another recovery is running", request.chunk.value));
+  }
+  for (int i = 0; plan.restored_version && i < record->retired_size(); ++i) {
+    TRY(NoteCaughtUp(view, request.chunk, record->retired(i), plan.restored_version));
+  }
+  std::vector<pb::ReplicaRecord> replicas;
+  for (const Member& m : plan.members) {
+    if (m.left_out) continue;
+    replicas.emplace_back().set_server(m.replica.server());
+    replicas.back().set_instance(m.replica.instance());
+  }
+  std::ranges::stable_partition(replicas, [&](const auto& r) { return r.server() != request.last.value; });
+  uint32_t copies = record->copies();
+  const bool empty = std::ranges::none_of(plan.members, &Member::raised);
+  if (empty) {
+    TRY(PlaceAnew(view, plan, copies, &replicas));
+  } else {
+    KeepLagging(plan, &replicas);
+  }
+  auto* changed = view.MutableChunk(request.chunk);
+  changed->set_version(plan.new_version);
+  changed->clear_pending_version();
+  changed->clear_adopted();
+  changed->set_fenced(std::ranges::any_of(replicas, Lags) && (changed->fenced() || HasSilentWriter(*changed)));
+  if (ForgetLapsed(changed)) {
+    // They may have written behind the end of the file, and not committed it.
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(changed->inode())));
+    const bool is_inside = changed->written() && inode && inode->size() >= (changed->index() + 1) * kChunkSize;
+    changed->set_torn(changed->torn() || !is_inside || view.areas().shares_chunks());  // others may end inside it
+  }
+  if (empty) changed->clear_torn();
+  if (plan.blocks) {
+    TRY(CountBlocks(view, request.chunk, plan.blocks));
+  }
+  ReviseRetired(plan, changed);
+  for (pb::ReplicaRecord& leaving : *changed->mutable_replicas()) {
+    NoteMissed(plan, &leaving);
+    if (leaving.instance() == request.bad.value && !request.absent && !request.damaged) leaving.clear_digest();
+  }
+  records_.SetReplicas(view, request.chunk, changed, replicas);
+  records_.SetLostBlocks(view, request.chunk, changed, plan.lost);
+  // Who has a surplus given up looks again by itself.
+  const Redundancy after = Redundancy::AsRecorded(*changed);
+  if (after.missing() > 0 || (after.surplus() > 0 && !request.surplus)) records_.PutWork(view, request.chunk);
+  return {};
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,222 @@
+// The start of a recovery: its members are frozen, and their answers decide who stays.
+#include <algorithm>
+
+#include "common/base/log.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/room.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kFreezeTimeout = 1s;  // of one call; a server that does not answer dies by its lease
+constexpr Duration kVerdictWithin = 5s;  // two probes have failed by then
+
+// A server that is killed or loses its power with all others is back by then. Until then nobody is called lost for whom
+// only replicas in doubt would be left.
+constexpr Duration kComeBack = 30s;
+
+// Of a member that is left out although it has not answered with an error.
+std::optional<Error> WhyLeftOut(RollCall::Role role) {
+  switch (role) {
+    case RollCall::Role::kMissing: return Error{ErrorCode::kNoReplica, "it is missing"};
+    case RollCall::Role::kFailed: return Error{ErrorCode::kIo, "its disk has failed"};
+    case RollCall::Role::kStarved: return Error{ErrorCode::kOverloaded, "its server can't open files"};
+    case RollCall::Role::kImpaired: return Error{ErrorCode::kUnavailable, "its server does not get its work done"};
+    case RollCall::Role::kApart:
+      return Error{ErrorCode::kUnavailable, "it and another member can't connect to each other"};
+    default: return std::nullopt;
+  }
+}
+
+}  // namespace
+
+Task<void> Recovery::FreezeAll(Plan* plan, const RecoveryRequest* request) {
+  TaskGroup group(background_.loop());
+  for (Member& member : plan->members) {
+    if (member.replica.instance() == plan->bad.value) {
+      member.outcome = Outcome::kBad;
+      member.error = Error{ErrorCode::kCorrupt, "reported by its server"};
+      continue;
+    }
+    group.Spawn(FreezeOne(plan, request->chunk, &member));
+  }
+  co_await group.Join();
+}
+
+// What it has found out since its last heartbeat.
+void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& frozen) const {
+  if (frozen.unreachable().empty()) return;
+  google::protobuf::RepeatedPtrField<pb::Unreachable> told;
+  for (const std::string& address : frozen.unreachable()) told.Add()->set_address(address);
+  servers_.reach().Say(ServerId(server), servers_.ServersAt(told, nullptr), BootNow());
+}
+
+// Its checksum table and its version say more than its server can know.
+void Recovery::JudgeAge(const pb::ChunkRecord& record, Member* member) const {
+  pb::FreezeReplicaResponse& frozen = member->frozen;
+  member->newer =
+      member->replica.digest() && !member->verified() && IsNewerThanRestored(life_, member->replica, frozen.version());
+  if (member->newer) return;
+  const bool unsure = member->retired && (!member->replica.digest() || frozen.in_doubt());
+  const bool outdated = frozen.exists() && (unsure || frozen.version() < ExpectedVersion(record, member->replica));
+  if (!member->verified() && !outdated) return;
+  frozen.set_suspect(!member->verified());
+  frozen.set_in_doubt(frozen.suspect());
+  frozen.set_rebooted(frozen.suspect());
+}
+
+Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) {
+  pb::FreezeReplicaRequest request;
+  request.set_chunk(chunk.value);
+  request.set_version(member->retired || plan->accept_old ? 1 : ExpectedVersion(plan->record, member->replica));
+  request.set_want_digest(Lags(member->replica));
+  request.set_instance(member->replica.instance());
+  request.set_lease(plan->lease);
+  request.set_order(plan->order);
+  request.set_knows_failed(true);
+  uint32_t server = member->replica.server();
+  for (;;) {
+    if (member->retired ? !servers_.IsLive(server) : servers_.IsDead(server)) {
+      member->outcome = Outcome::kDead;
+      co_return;
+    }
+    if (background_.stopping() || std::chrono::steady_clock::now() > plan->deadline) {
+      member->outcome = Outcome::kStuck;
+      co_return;
+    }
+    if (servers_.IsLive(server)) {
+      Result<pb::FreezeReplicaResponse> answer =
+          co_await servers_.Call<pb::FreezeReplicaResponse>(server, pb::FREEZE_REPLICA, request, kFreezeTimeout);
+      if (answer) {
+        member->outcome = Outcome::kFrozen;
+        member->frozen = std::move(*answer);
+        HearFrozen(server, member->frozen);
+        JudgeAge(plan->record, member);
+        co_return;
+      }
+      member->error = answer.error();
+      if (IsReplicaError(answer.error().code) || member->retired) {
+        member->outcome = Outcome::kBad;
+        co_return;
+      }
+      if (answer.error().code == ErrorCode::kOverloaded && IsStarved(servers_.registry().Find(ServerId(server)))) {
+        member->outcome = Outcome::kStuck;
+        co_return;
+      }
+    }
+    co_await background_.WaitForChange();
+  }
+}
+
+// A member that the others have only just failed to reach could be the source, and push out those that work. The probes
+// tell within seconds whether it is at fault.
+Task<void> Recovery::AwaitVerdicts(const Plan* plan) {
+  const Reach& reach = servers_.reach();
+  BootTime end{0};
+  for (const Member& m : plan->members) {
+    uint32_t staying = 0;
+    BootTime reported{0};
+    for (const Member& other : plan->members) {
+      const ServerId to(m.replica.server()), from(other.replica.server());
+      staying += other.outcome == Outcome::kFrozen && (from == to || !reach.Apart(from, to));
+      reported = std::max(reported, reach.ReportedSince(from, to));
+    }
+    const bool crowds_out = m.outcome == Outcome::kFrozen && staying < servers_.MinCopies(plan->record.copies());
+    if (crowds_out && reported != BootTime{0}) end = std::max(end, reported + kVerdictWithin);
+  }
+  auto is_impaired = [this](const Member& m) { return servers_.IsImpaired(m.replica.server()); };
+  while (BootNow() < end && std::ranges::none_of(plan->members, is_impaired) && !background_.stopping())
+    co_await background_.WaitForChange();
+}
+
+MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
+  using Answer = MemberFacts::Answer;
+  const ServerId server(member.replica.server());
+  const ServerEntry* entry = servers_.registry().Find(server);
+  const pb::FreezeReplicaResponse& frozen = member.frozen;
+  MemberFacts facts{.starved = IsStarved(entry),
+                    .restarted = entry && entry->restarted_ns > plan.record.created_ns(),
+                    .lagging = Lags(member.replica) && !member.newer,
+                    .verified = member.verified(),
+                    .newer = member.newer,
+                    .fenced = plan.record.fenced() || member.retired,
+                    .impaired = servers_.IsImpaired(server.value),
+                    .disk_down = entry && std::ranges::any_of(entry->disks, &DiskState::failed),
+                    .exists = frozen.exists(),
+                    .suspect = frozen.suspect(),
+                    .in_doubt = frozen.in_doubt(),
+                    .rebooted = frozen.rebooted(),
+                    .damaged = frozen.damaged(),
+                    .known = frozen.known(),
+                    .failed = frozen.failed(),
+                    .full = frozen.full(),
+                    .version = frozen.version(),
+                    .applied = frozen.applied()};
+  if (frozen.has_table_digest()) facts.digest = frozen.table_digest();
+  for (size_t i = 0; !servers_.reach().all_well() && i < std::min<size_t>(plan.members.size(), 64); ++i) {
+    if (servers_.reach().Apart(server, ServerId(plan.members[i].replica.server()))) facts.apart |= uint64_t{1} << i;
+  }
+  if (member.outcome == Outcome::kBad) facts.answer = Answer::kBad;
+  if (member.outcome == Outcome::kStuck) facts.answer = Answer::kStuck;
+  if (member.outcome != Outcome::kDead) return facts;
+  const Duration back = std::min(kComeBack, options_.rereplication_grace);
+  if (!entry) {
+    facts.answer = Answer::kRemoved;
+  } else if (servers_.registry().DeadFor(*entry, BootNow()) < back) {
+    facts.answer = Answer::kJustDied;
+  } else {
+    facts.answer = servers_.IsGone(server.value) ? Answer::kGone : Answer::kAway;
+  }
+  return facts;
+}
+
+Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
+  using Verdict = RollCall::Verdict;
+  std::vector<MemberFacts> facts;
+  facts.reserve(plan->members.size());
+  for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
+  uint32_t must_stay = servers_.MinCopies(plan->record.copies());
+  // Members that are apart can take no write together. A repair then makes the copies that the writer needs.
+  if (std::ranges::any_of(facts, &MemberFacts::apart))
+    must_stay -= static_cast<uint32_t>(PlaceNeeded(servers_, HoldersOf(plan->record), must_stay - 1).size());
+  RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old);
+  auto wait = [&](std::string_view why) {
+    const Member& awaited = plan->members[call.awaited];
+    return Fail(
+        ErrorCode::kUnavailable,
+        fmt::format("chunk {:016x}: {}; waiting for chunkserver {}, {}", chunk.value, why,
+                    servers_.NameOf(awaited.replica.server()),
+                    awaited.outcome == Outcome::kDead ? "which is down" : "whose copy is missing or unreadable"));
+  };
+  switch (call.verdict) {
+    case Verdict::kStuck: {
+      const Member& stuck = plan->members[call.awaited];
+      plan->untouched = false;  // others may be frozen: only a raise ends that
+      return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} does not answer for chunk {:016x}: {}",
+                                                    stuck.replica.server(), chunk.value, ToString(stuck.error)));
+    }
+    case Verdict::kNoReplica:
+      return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
+    case Verdict::kAwaitFirstWrites: return wait("the live servers may have lost its first writes");
+    case Verdict::kAwaitUnsynced: return wait("the live replicas may lack writes");
+    case Verdict::kAwaitSynced: return wait("the live replicas are from older copies of their data directories");
+    case Verdict::kAwaitCurrent: return wait("the live replicas have missed a recovery");
+    case Verdict::kRaise:
+    case Verdict::kPlaceAnew: break;
+  }
+  for (size_t i = 0; i < plan->members.size(); ++i) {
+    Member& m = plan->members[i];
+    m.left_out = call.roles[i] != RollCall::Role::kStays;
+    if (std::optional<Error> why = WhyLeftOut(call.roles[i])) m.error = std::move(*why);
+    if (m.left_out && m.outcome != Outcome::kDead) {
+      LogWarning("chunk {:016x}: dropping the replica on server {}: {}", chunk.value, m.replica.server(),
+                 ToString(m.error));
+    }
+  }
+  return call;
+}
+
+}  // namespace shoal::meta

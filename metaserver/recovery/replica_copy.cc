@@ -1,0 +1,123 @@
+#include "metaserver/recovery/replica_copy.h"
+
+#include <algorithm>
+#include <span>
+
+#include "common/proto/control.pb.h"
+#include "metaserver/placement/replica_list.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/registry/metrics.h"
+
+namespace shoal::meta {
+namespace {
+
+pb::ReplicaRecord TargetOf(const ReplicaCopy& copy) {
+  pb::ReplicaRecord replica;
+  replica.set_server(copy.target);
+  replica.set_instance(copy.instance.value);
+  return replica;
+}
+
+}  // namespace
+
+bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
+  if (IsCoded(copy->record)) return copy->into && servers_.RedundancyOf(copy->record, damage_).readable();
+  std::vector<const pb::ReplicaRecord*> live;
+  for (const pb::ReplicaRecord& r : copy->record.replicas()) {
+    if (servers_.IsLive(r.server()) && !Lags(r)) live.push_back(&r);
+  }
+  copy->others.clear();
+  if (live.empty()) return false;
+  for (size_t i = live.size() - 1; i > 0; i--) std::swap(live[i], live[servers_.rng()() % (i + 1)]);
+  std::ranges::stable_partition(live, [&](const auto* r) { return r->server() == preferred; });
+  std::ranges::stable_partition(live, [&](const auto* r) { return !servers_.IsImpaired(r->server()); });
+  std::ranges::stable_partition(live, [&](const auto* r) { return !damage_.IsBad(InstanceId(r->instance())); });
+  if (copy->target && !servers_.reach().all_well()) {
+    std::ranges::stable_partition(
+        live, [&](const auto* r) { return !servers_.reach().Apart(ServerId(r->server()), ServerId(copy->target)); });
+  }
+  copy->source_server = live[0]->server();
+  copy->source = InstanceId(live[0]->instance());
+  for (const auto* other : std::span(live).subspan(1)) copy->others.push_back(*other);
+  return true;
+}
+
+Task<Status> Copier::BuildFromParts(ReplicaCopy* copy) {
+  const BlockLoss lost = damage_.lost_blocks.contains(copy->chunk) ? BlockLoss::kAccept : BlockLoss::kRefuse;
+  BuildOrder order = builder_.OrderFor(copy->chunk, copy->record, TargetOf(*copy), lost);
+  order.request.set_chunk(copy->into.value);
+  order.request.set_version(copy->into_version);
+  CO_TRY_ASSIGN(const pb::BuildResponse built, co_await builder_.Build(&order));
+  copy->bytes = built.bytes();
+  counters_.unshared_bytes.Add(built.bytes());
+  co_return Status();
+}
+
+Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
+  if (copy->into && IsCoded(copy->record)) co_return co_await BuildFromParts(copy);
+  const ServerEntry* source = servers_.registry().Find(ServerId(copy->source_server));
+  if (!source) co_return Fail(ErrorCode::kUnavailable, "the source no longer exists");
+  pb::ReplicateRequest request;
+  request.set_chunk(copy->chunk.value);
+  request.set_version(copy->record.version());
+  request.set_instance(copy->instance.value);
+  request.set_source(source->address);
+  request.set_source_instance(copy->source.value);
+  request.set_max_bytes_per_second(copy->max_bytes_per_second);
+  request.set_take_behind(!copy->into);
+  if (copy->into) {
+    request.set_source_chunk(request.chunk());
+    request.set_source_version(request.version());
+    request.set_chunk(copy->into.value);
+    request.set_version(copy->into_version);
+  }
+  if (auto lost = damage_.lost_blocks.find(copy->chunk); lost != damage_.lost_blocks.end()) {
+    for (auto [first, last] : lost->second.ranges) {
+      for (uint32_t block = first; block <= last; ++block) request.add_lost_blocks(block);
+    }
+  }
+  for (const pb::ReplicaRecord& r : copy->others) {
+    const ServerEntry* entry = servers_.registry().Find(ServerId(r.server()));
+    if (!entry) continue;
+    pb::Replica* other = request.add_others();
+    other->set_server(r.server());
+    other->set_instance(r.instance());
+    other->set_address(entry->address);
+  }
+  const Duration timeout = TransferTimeout(copy->max_bytes_per_second);
+  CO_TRY_ASSIGN(pb::ReplicateResponse copied,
+                co_await servers_.Call<pb::ReplicateResponse>(copy->target, pb::REPLICATE, request, timeout));
+  copy->behind = copied.behind();
+  copy->bytes = copied.bytes();
+  (copy->into ? counters_.unshared_bytes : counters_.replicated_bytes).Add(copied.bytes());
+  co_return Status();
+}
+
+Task<Status> Copier::DiscardCopy(const ReplicaCopy* copy) {
+  return builder_.Discard(copy->chunk, TargetOf(*copy), copy->record.version());
+}
+
+Task<Status> Copier::TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplus, bool no_space) {
+  RecoveryRequest request;
+  request.chunk = copy->chunk;
+  request.version = copy->record.version();
+  request.extra_server = copy->target;
+  request.extra = copy->instance;
+  request.surplus = surplus;
+  request.no_space = no_space;
+  request.for_write = false;
+  CO_TRY(co_await recovery_.Recover(request));
+  bool in = false;
+  auto look = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy->chunk));
+    in = record && FindReplica(*record, copy->instance);
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(look));
+  if (!in) co_return Fail(ErrorCode::kNotReady, "the copy could not be brought up to date");
+  co_return Status();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,181 @@
+#include "metaserver/recovery/roll_call.h"
+
+#include <algorithm>
+#include <tuple>
+
+namespace shoal::meta {
+namespace {
+
+// One evaluation of CallRoll.
+class Roll {
+ public:
+  Roll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old)
+      : members_(members), written_(written), min_copies_(min_copies), accept_old_(accept_old) {}
+
+  RollCall Call() {
+    const bool spare_starved = Count([this](const MemberFacts& m) { return IsSound(m); }) >= min_copies_;
+    for (const MemberFacts& m : members_) call_.roles.push_back(RoleOf(m, spare_starved));
+    for (size_t i = 0; i < members_.size(); ++i) {
+      if (members_[i].answer != Answer::kStuck || !Stays(i)) continue;
+      call_.verdict = Verdict::kStuck;
+      call_.awaited = i;
+      return call_;
+    }
+    const std::optional<size_t> source = FindSource();
+    call_.source = source.value_or(0);
+    call_.may_be_old = source && MayBeOld(members_[*source]);
+    call_.verdict = source ? JudgeSource(members_[*source]) : JudgeEmpty();
+    call_.doubtful =
+        !source || members_[*source].in_doubt || members_[*source].suspect || HasMissedFence(members_[*source]);
+    for (size_t i = 0; i < members_.size(); ++i) {
+      if (Stays(i) && members_[i].failed && i != source) call_.roles[i] = Role::kFailed;
+    }
+    if (source) LeaveOutApart(*source);
+    call_.await_others = source && ShallAwaitOthers(members_[*source]);
+    return call_;
+  }
+
+ private:
+  using Answer = MemberFacts::Answer;
+  using Role = RollCall::Role;
+  using Verdict = RollCall::Verdict;
+
+  template <typename F>
+  size_t Count(F is) const {
+    return static_cast<size_t>(std::ranges::count_if(members_, is));
+  }
+  bool Stays(size_t i) const { return call_.roles[i] == Role::kStays; }
+  bool AreApart(size_t a, size_t b) const { return b < 64 && (members_[a].apart >> b & 1) != 0; }
+
+  // It has every acknowledged write, and can take more.
+  bool IsSound(const MemberFacts& m) const {
+    const bool complete = m.exists ? !m.in_doubt && !m.damaged : !written_ && !m.restarted;
+    return m.answer == Answer::kFrozen && complete && !m.suspect && !m.failed && !m.starved && !m.impaired;
+  }
+
+  Role RoleOf(const MemberFacts& m, bool spare_starved) const {
+    if (m.answer == Answer::kBad) return Role::kBad;
+    if (m.answer != Answer::kFrozen && m.answer != Answer::kStuck) return Role::kDead;
+    if (m.answer == Answer::kFrozen && written_ && !m.exists) return Role::kMissing;
+    if (m.impaired && m.answer == Answer::kFrozen && spare_starved) {
+      const bool has_stand_in = Count([&](const MemberFacts& o) { return IsSound(o) && (o.exists || !m.exists); }) > 0;
+      if (has_stand_in) return Role::kImpaired;
+    }
+    return m.starved && spare_starved ? Role::kStarved : Role::kStays;
+  }
+
+  // The greatest is the source. Up to `damaged` it says what the replica has, the rest is what suits the others.
+  auto Rank(size_t i, bool cramped) const {
+    const MemberFacts& m = members_[i];
+    const size_t agreeing = Count([&](const MemberFacts& other) {
+      return &other != &m && other.answer == Answer::kFrozen && m.digest && other.digest == m.digest &&
+             other.version == m.version && other.suspect == m.suspect;
+    });
+    size_t reached = 0;
+    for (size_t j = 0; j < members_.size(); ++j) reached += members_[j].answer != Answer::kFrozen || !AreApart(i, j);
+    // Full ones that are needed might find no room for a write that they have refused, and be lost over it.
+    const bool frugal = cramped && m.full && m.known;
+    const uint64_t progress = m.suspect ? m.applied : 0;  // old images of one moment agree, which proves nothing
+    return std::tuple(!m.suspect, m.newer, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, progress,
+                      !m.impaired, m.known, agreeing, reached, frugal, frugal ? ~m.applied : m.applied);
+  }
+
+  std::optional<size_t> FindSource() const {
+    size_t with_room = 0;
+    for (size_t i = 0; i < members_.size(); ++i) with_room += Stays(i) && !members_[i].full;
+    const bool cramped = with_room < min_copies_;
+    std::optional<size_t> best;
+    for (size_t i = 0; i < members_.size(); ++i) {
+      if (Stays(i) && members_[i].exists && (!best || Rank(i, cramped) > Rank(*best, cramped))) best = i;
+    }
+    return best;
+  }
+
+  // Whether a server is dead for no longer than `longest` says. It is the awaited one then.
+  bool Await(Answer longest, bool only_current = false) {
+    const auto dead = std::ranges::find_if(members_, [=](const MemberFacts& m) {
+      return m.answer >= Answer::kJustDied && m.answer <= longest && !(only_current && m.lagging);
+    });
+    if (dead != members_.end()) call_.awaited = static_cast<size_t>(dead - members_.begin());
+    return dead != members_.end();
+  }
+
+  // Only the times of its file speak against it, as after chown, and the same holds of another that is equal to it.
+  // Then it counts as in doubt.
+  bool IsVouchedFor(const MemberFacts& m) const {
+    auto by_times = [](const MemberFacts& x) { return x.suspect && x.in_doubt && !x.rebooted; };
+    return by_times(m) && m.digest && Count([&](const MemberFacts& other) {
+                                        return other.answer == Answer::kFrozen && by_times(other) &&
+                                               other.version == m.version && other.digest == m.digest;
+                                      }) > 1;
+  }
+
+  // The recovery that a lagging replica has missed has synced the writes that are in doubt there.
+  bool MayBeOld(const MemberFacts& m) const {
+    if (m.suspect) return !IsVouchedFor(m);
+    return m.lagging && m.in_doubt && m.rebooted;
+  }
+  static bool HasMissedFence(const MemberFacts& m) { return m.lagging && m.fenced && !m.verified; }
+
+  // Whether a live server can't show its replica. It is the awaited one then.
+  bool AwaitDisk() {
+    for (size_t i = 0; i < members_.size(); ++i) {
+      // A directory that vanishes makes its replicas suspect, though they may be current.
+      const bool vanished = Stays(i) && i != call_.source && members_[i].failed && members_[i].suspect;
+      const bool absent = call_.roles[i] == Role::kBad || call_.roles[i] == Role::kMissing || vanished;
+      if (!absent || (accept_old_ && !members_[i].disk_down)) continue;
+      call_.awaited = i;
+      return true;
+    }
+    return false;
+  }
+
+  Verdict JudgeSource(const MemberFacts& source) {
+    if (call_.may_be_old && (Await(Answer::kGone) || AwaitDisk())) return Verdict::kAwaitSynced;
+    if (source.in_doubt && Await(Answer::kJustDied)) return Verdict::kAwaitUnsynced;
+    if (HasMissedFence(source) && Await(Answer::kAway, true)) return Verdict::kAwaitCurrent;
+    return Verdict::kRaise;
+  }
+
+  // A member that has nothing proves that nothing was acknowledged, unless it may have forgotten.
+  Verdict JudgeEmpty() {
+    auto is_empty = [](const MemberFacts& m) { return m.answer == Answer::kFrozen && !m.exists; };
+    if (written_ || Count(is_empty) == 0) return Verdict::kNoReplica;
+    const bool all_suspect = Count([&](const MemberFacts& m) { return is_empty(m) && !m.suspect; }) == 0;
+    if (all_suspect && Await(Answer::kGone)) return Verdict::kAwaitSynced;
+    const bool forgotten = Count([&](const MemberFacts& m) { return is_empty(m) && m.restarted; }) > 0;
+    return forgotten && Await(Answer::kJustDied) ? Verdict::kAwaitFirstWrites : Verdict::kPlaceAnew;
+  }
+
+  // Damage rarely strikes one block of two replicas, while a power cut often tears it on all. A kill tears nothing.
+  bool ShallAwaitOthers(const MemberFacts& source) const {
+    const size_t present = Count([](const MemberFacts& m) { return m.answer == Answer::kFrozen && m.exists; });
+    const size_t removed = Count([](const MemberFacts& m) { return m.answer == Answer::kRemoved; });
+    return written_ && !accept_old_ && present + removed < members_.size() && (present == 1 || !source.rebooted);
+  }
+
+  // With two in the chain that can't connect to each other no write would succeed.
+  void LeaveOutApart(size_t source) {
+    std::vector<size_t> kept{source}, apart;
+    for (size_t i = 0; i < members_.size(); ++i) {
+      if (i == source || !Stays(i)) continue;
+      (std::ranges::any_of(kept, [&](size_t other) { return AreApart(i, other); }) ? apart : kept).push_back(i);
+    }
+    if (kept.size() < min_copies_) return;
+    for (size_t i : apart) call_.roles[i] = Role::kApart;
+  }
+
+  const std::span<const MemberFacts> members_;
+  const bool written_;
+  const uint32_t min_copies_;
+  const bool accept_old_;
+  RollCall call_;
+};
+
+}  // namespace
+
+RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old) {
+  return Roll(members, written, min_copies, accept_old).Call();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,248 @@
+#include "metaserver/registry/chunkservers.h"
+
+#include <algorithm>
+
+#include "metaserver/registry/damage.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kNeededFor = 10min, kUnreachableNeededFor = 30s, kObstructsFor = 8s;
+constexpr Duration kLongestProbeWait = 8s;
+constexpr size_t kMaxClaimedChains = 100'000;  // beyond that, a chunk may be recovered once more
+
+bool IsSlow(const ServerEntry& entry) {
+  return entry.impairment == Impairment::kSlowLink || entry.impairment == Impairment::kSlowDisk;
+}
+
+}  // namespace
+
+Chunkservers::Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started)
+    : background_(background),
+      options_(options),
+      started_(started),
+      registry_(options.server_lease, options.server_lease_margin),
+      rng_(std::random_device()()) {}
+
+std::shared_ptr<Connection> Chunkservers::ConnectionOf(uint32_t server) const {
+  const ServerEntry* entry = registry_.Find(ServerId(server));
+  if (!entry || !entry->connection || entry->connection->closed()) return nullptr;
+  return entry->connection;
+}
+
+std::string Chunkservers::NameOf(uint32_t server) const {
+  const ServerEntry* entry = registry_.Find(ServerId(server));
+  return entry && !entry->name.empty() ? entry->name : std::to_string(server);
+}
+
+bool Chunkservers::IsImpaired(uint32_t server) const {
+  const ServerEntry* entry = any_impaired_ ? registry_.Find(ServerId(server)) : nullptr;
+  return entry && entry->impairment != Impairment::kNone;
+}
+
+bool Chunkservers::IsDependable(uint32_t server) const {
+  if (!IsLive(server) || IsImpaired(server)) return false;
+  const ServerEntry& entry = *registry_.Find(ServerId(server));
+  return entry.confirmed && std::ranges::none_of(entry.disks, &DiskState::hung);
+}
+
+void Chunkservers::NeedHolders(const pb::ChunkRecord& record) {
+  for (const pb::ReplicaRecord& piece : PiecesOf(record)) {
+    ServerEntry* entry = registry_.Find(ServerId(piece.server()));
+    if (entry && entry->suspended)
+      entry->needed_until = BootNow() + (entry->confirmed || IsSlow(*entry) ? kNeededFor : kUnreachableNeededFor);
+  }
+}
+
+void Chunkservers::NeedSlowServers() {
+  for (auto& [id, entry] : registry_.all()) {
+    if (IsSlow(entry) && entry.suspended) entry.needed_until = BootNow() + kNeededFor;
+  }
+}
+
+bool Chunkservers::ClaimImpairedChain(ChunkId chunk, const pb::ChunkRecord& record) {
+  if (std::ranges::none_of(record.replicas(), [this](const auto& r) { return IsImpaired(r.server()); })) return false;
+  const auto others = std::ranges::count_if(
+      record.replicas(), [this](const auto& r) { return IsLive(r.server()) && !IsImpaired(r.server()) && !Lags(r); });
+  for (const pb::ReplicaRecord& r : record.replicas()) {
+    if (others == 0 || !IsImpaired(r.server()) || !IsLive(r.server())) continue;
+    ServerEntry& holder = *registry_.Find(ServerId(r.server()));
+    const bool kept = !IsSlow(holder) && others < MinCopies(record.copies());
+    if (kept || std::ranges::any_of(holder.disks, &DiskState::stalled))
+      holder.obstructs_until = BootNow() + kObstructsFor;
+  }
+  if (claimed_chains_.size() >= kMaxClaimedChains) claimed_chains_.clear();
+  return claimed_chains_.insert(chunk).second;
+}
+
+void Chunkservers::SetAnyImpaired(bool any) {
+  any_impaired_ = any;
+  if (!any) claimed_chains_.clear();
+}
+
+Task<void> Chunkservers::AwaitProbes() {
+  auto undecided = [this](const auto& one) {
+    return !one.second.confirmed && IsLive(one.first.value) && !IsImpaired(one.first.value);
+  };
+  const BootTime end = BootNow() + kLongestProbeWait;
+  while (std::ranges::any_of(registry_.all(), undecided) && BootNow() < end && !background_.stopping())
+    co_await background_.WaitForChange();
+}
+
+void Chunkservers::FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const {
+  if (!any_impaired_) return;
+  std::set<std::string_view> left_out;
+  for (const auto& [id, entry] : registry_.all()) {
+    if (entry.suspended && entry.connection) left_out.insert(entry.address);
+  }
+  // A copied configuration makes a server advertise the address of another, which works.
+  for (const auto& [id, entry] : registry_.all()) {
+    if (!entry.suspended && entry.connection) left_out.erase(entry.address);
+  }
+  for (const std::string_view address : left_out) addresses->Add(std::string(address));
+}
+
+bool Chunkservers::IsGone(uint32_t server) const { return PresenceOf(server, BootNow()) >= Presence::kGone; }
+
+Presence Chunkservers::PresenceOf(uint32_t server, BootTime now) const {
+  const ServerEntry* entry = registry_.Find(ServerId(server));
+  if (!entry) return Presence::kRemoved;
+  const ServerState state = registry_.State(*entry, now);
+  if (state == ServerState::kSuspect) return Presence::kSuspect;
+  if (state == ServerState::kLive) {
+    const bool unreadable =
+        !entry->confirmed && (entry->impairment == Impairment::kUnreachable ||
+                              entry->impairment == Impairment::kLargePacketsLost || reach_.IsCutOff(entry->id));
+    return unreadable ? Presence::kSuspect : Presence::kLive;
+  }
+  const bool expected = InMaintenance(*entry) || registry_.DeadFor(*entry, now) < options_.rereplication_grace;
+  return expected ? Presence::kDead : Presence::kGone;
+}
+
+Redundancy Chunkservers::RedundancyOf(const pb::ChunkRecord& record) const {
+  const BootTime now = BootNow();
+  return {record, [&](const pb::ReplicaRecord& r) { return ReplicaFacts{.presence = PresenceOf(r.server(), now)}; }};
+}
+
+Redundancy Chunkservers::RedundancyOf(const pb::ChunkRecord& record, const KnownDamage& damage) const {
+  const BootTime now = BootNow();
+  auto facts_of = [&](const pb::ReplicaRecord& r) {
+    return ReplicaFacts{PresenceOf(r.server(), now), damage.IntegrityOf(InstanceId(r.instance()))};
+  };
+  return {record, facts_of};
+}
+
+std::vector<PlacementCandidate> Chunkservers::Candidates(std::string_view storage_class) const {
+  std::vector<PlacementCandidate> candidates = registry_.Candidates(BootNow(), storage_class);
+  if (reach_.all_well()) return candidates;
+  std::erase_if(candidates, [this](const PlacementCandidate& c) { return reach_.IsCutOff(c.server); });
+  // Links of impaired holders do not count: nobody reaches those, and a new copy is to take their place.
+  std::set<ServerId> ends;
+  for (const auto* links : {&reach_.by_server(), &reach_.probed()}) {
+    for (const auto& [from, broken] : *links) {
+      for (const auto& [to, why] : broken) {
+        if (!IsImpaired(from.value) && !IsImpaired(to.value)) ends.insert({from, to});
+      }
+    }
+  }
+  if (std::ranges::any_of(registry_.all(), [this](const auto& one) { return reach_.IsHidden(one.first); })) {
+    for (const auto& [id, entry] : registry_.all()) ends.insert(id);
+  }
+  for (PlacementCandidate& c : candidates) {
+    for (const ServerId id : ends) {
+      if (id != c.server && !IsImpaired(id.value) && reach_.Apart(id, c.server)) c.apart.push_back(id);
+    }
+  }
+  return candidates;
+}
+
+Reach::Told Chunkservers::ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
+                                    google::protobuf::RepeatedPtrField<std::string>* not_serving) const {
+  Reach::Told servers;
+  for (const pb::Unreachable& one : told) {
+    auto at = std::ranges::find_if(registry_.all(), [&](const auto& entry) {
+      return entry.second.address == one.address() && registry_.IsLive(entry.first, BootNow());
+    });
+    if (at != registry_.all().end()) {
+      servers.emplace(at->first, WhyUnreached::Of(one));
+    } else if (not_serving) {
+      not_serving->Add(std::string(one.address()));
+    }
+  }
+  return servers;
+}
+
+void Chunkservers::EndDeadCalls() {
+  for (auto& [server, end] : calls_) {
+    if (IsDead(server)) end();
+  }
+}
+
+size_t Chunkservers::possible_servers() const {
+  BootTime at = BootNow();
+  size_t n = 0;
+  for (const auto& [id, entry] : registry_.all()) n += registry_.State(entry, at) != ServerState::kDead;
+  return n;
+}
+
+uint32_t Chunkservers::MinCopies(uint32_t copies) const {
+  const uint32_t wanted = std::min(options_.min_copies, copies);
+  return std::max(1u, static_cast<uint32_t>(registry_.CountNames(wanted)));
+}
+
+Status Chunkservers::CheckEnoughToWrite(uint32_t copies) const {
+  const size_t possible = possible_servers();
+  const uint32_t min_copies = MinCopies(copies);
+  if (possible >= min_copies) return {};
+  return Fail(ErrorCode::kNotEnoughServers,
+              fmt::format("{} chunkservers are live, but writing needs {}", possible, min_copies));
+}
+
+bool Chunkservers::StartingUp() const {
+  Duration since = std::chrono::steady_clock::now() - started_;
+  if (since > options_.server_lease + options_.server_lease_margin) return false;
+  for (const auto& [id, entry] : registry_.all()) {
+    if (!entry.registered_here) return true;
+  }
+  return false;
+}
+
+void Chunkservers::FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkRecord& record, uint64_t lease,
+                              pb::Extent* out) const {
+  out->set_index(index);
+  out->set_chunk(chunk.value);
+  out->set_version(record.version());
+  out->set_written(record.written());
+  out->set_lease(lease);
+  if (!record.written() || record.has_blocks()) out->set_blocks(record.blocks());
+  BootTime at = BootNow();
+  if (IsCoded(record)) *out->mutable_coding() = record.coding();
+  for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
+    if (Lags(replica)) continue;
+    pb::Replica* r = IsCoded(record) ? out->add_parts() : out->add_replicas();
+    r->set_part(replica.part());
+    r->set_server(replica.server());
+    r->set_instance(replica.instance());
+    const ServerEntry* entry = registry_.Find(ServerId(replica.server()));
+    if (!entry) continue;
+    r->set_name(entry->name);
+    if (registry_.State(*entry, at) == ServerState::kDead) continue;
+    r->set_address(entry->address);
+    r->set_live(registry_.State(*entry, at) == ServerState::kLive);
+  }
+}
+
+bool IsReplicaError(ErrorCode code) {
+  switch (code) {
+    case ErrorCode::kVersionMismatch:
+    case ErrorCode::kNoReplica:
+    case ErrorCode::kCorrupt:
+    case ErrorCode::kChecksumMismatch:
+    case ErrorCode::kIo:
+    case ErrorCode::kReadOnly:  // its file system was remounted after an error
+    case ErrorCode::kNotSupported: return true;
+    default: return false;
+  }
+}
+
+}  // namespace shoal::meta

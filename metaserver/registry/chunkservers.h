@@ -1,0 +1,138 @@
+// Chunkservers: how the servers are at this moment, and calls to them.
+#pragma once
+
+#include <fmt/format.h>
+
+#include <functional>
+#include <list>
+#include <memory>
+#include <random>
+
+#include "common/base/clock.h"
+#include "metaserver/db/options.h"
+#include "metaserver/placement/redundancy.h"
+#include "metaserver/registry/reach.h"
+#include "metaserver/registry/registry.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+
+struct KnownDamage;
+
+// The registry and who reaches whom, seen through the clock and the settings. Namespace thread; owner: ChunkService.
+class Chunkservers {
+ public:
+  // `started`: when this metaserver did.
+  Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started);
+
+  ServerRegistry& registry() { return registry_; }
+  const ServerRegistry& registry() const { return registry_; }
+  Reach& reach() { return reach_; }
+  const Reach& reach() const { return reach_; }
+  std::mt19937_64& rng() { return rng_; }  // for choices among servers
+
+  bool IsLive(uint32_t server) const { return registry_.IsLive(ServerId(server), BootNow()); }
+  bool IsDead(uint32_t server) const { return registry_.State(ServerId(server), BootNow()) == ServerState::kDead; }
+  // It runs, but does not get its work done (impairment.h). It is live only while the cluster can't do without it.
+  bool IsImpaired(uint32_t server) const;
+  // Live, not impaired, and reached by others since it returned: an operator may rely on it.
+  bool IsDependable(uint32_t server) const;
+  // Somebody waits for this chunk, and the live servers can't give it: suspended holders get their leases back.
+  void NeedHolders(const pb::ChunkRecord& record);
+  // Some chunks are unavailable: likewise for all servers that are only slow.
+  void NeedSlowServers();
+  // Whether a recovery should try to leave an impaired holder out before the chunk is written. True once per chunk.
+  // A recovery keeps a live holder unless min-copies others stay. If fewer do, the holder is suspended for a moment.
+  bool ClaimImpairedChain(ChunkId chunk, const pb::ChunkRecord& record);
+  // Returns when each live server is confirmed or impaired, or after some seconds.
+  Task<void> AwaitProbes();
+  // Adds the addresses of the suspended servers.
+  void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const;
+  // False only if no server is impaired or suspended; ProbeWatch keeps it current.
+  bool any_impaired() const { return any_impaired_; }
+  void SetAnyImpaired(bool any);
+  // It may be away for now: its chunks are not copied elsewhere.
+  bool InMaintenance(const ServerEntry& entry) const { return WallClock() < entry.marks.maintenance_ns; }
+  // Nobody counts on it any more: it was removed, or has been dead for longer than the grace.
+  bool IsGone(uint32_t server) const;
+  // A live server from which nothing can be read is a suspect.
+  Presence PresenceOf(uint32_t server, BootTime now) const;
+  // As the servers are now; every replica is taken for good.
+  Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
+  // The same, but for those that are known not to be.
+  Redundancy RedundancyOf(const pb::ChunkRecord& record, const KnownDamage& damage) const;
+  // The connection to order this server over; null when there is none.
+  std::shared_ptr<Connection> ConnectionOf(uint32_t server) const;
+  // For people: its name, else its number.
+  std::string NameOf(uint32_t server) const;
+  // Where new replicas and parts may go. PlaceReplicas prefers those of `storage_class`; empty: any.
+  std::vector<PlacementCandidate> Candidates(std::string_view storage_class = {}) const;
+  PartSites Sites() const { return registry_.Sites(BootNow(), WallClock(), options_.narrow_after); }
+  // Addresses that somebody was given and can't reach, as servers. Those at which there is no live one go into
+  // `not_serving` (may be null).
+  Reach::Told ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
+                        google::protobuf::RepeatedPtrField<std::string>* not_serving) const;
+  // Servers that may serve: live ones and suspects.
+  size_t possible_servers() const;
+  // How many replicas a chunk that wants `copies` must have to be written.
+  uint32_t MinCopies(uint32_t copies) const;
+  // kNotEnoughServers: fewer than that may serve.
+  Status CheckEnoughToWrite(uint32_t copies) const;
+  // Soon after a restart servers that are known have not yet come back.
+  bool StartingUp() const;
+
+  // Fills the wire's form of one extent.
+  void FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const;
+
+  // Calls a method at a server and parses the answer; kUnavailable when it is not connected, or dead before it has
+  // answered. `request` lives until the end.
+  template <typename Response>
+  Task<Result<Response>> Call(uint32_t server, pb::Method method, const google::protobuf::MessageLite& request,
+                              Duration timeout);
+  // Ends calls whose servers are dead. Called when that may have changed.
+  void EndDeadCalls();
+
+ private:
+  template <typename Response>
+  static Task<void> AnswerInto(Task<Result<Typed<Response>>> call,
+                               std::shared_ptr<OneShot<Result<Typed<Response>>>> into) {
+    Result<Typed<Response>> reply = co_await call;
+    into->Set(std::move(reply));
+  }
+
+  Background& background_;
+  const MetaServerOptions& options_;
+  const SteadyTime started_;
+  ServerRegistry registry_;
+  Reach reach_;
+  std::mt19937_64 rng_;
+  bool any_impaired_ = false;
+  std::set<ChunkId> claimed_chains_;
+  // What ends a call to a server (first) before its time.
+  std::list<std::pair<uint32_t, std::function<void()>>> calls_;
+};
+
+template <typename Response>
+Task<Result<Response>> Chunkservers::Call(uint32_t server, pb::Method method,
+                                          const google::protobuf::MessageLite& request, Duration timeout) {
+  using Answer = Result<Typed<Response>>;
+  std::shared_ptr<Connection> connection = ConnectionOf(server);
+  if (!connection) co_return Fail(ErrorCode::kUnavailable, fmt::format("chunkserver {} is not connected", server));
+  auto answer = std::make_shared<OneShot<Answer>>(background_.loop());
+  auto entry = calls_.emplace(calls_.end(), server, [answer, server] {
+    answer->Set(Fail(ErrorCode::kUnavailable, fmt::format("chunkserver {} does not answer, and is dead", server)));
+  });
+  Payload payload;
+  Task<Answer> call = CallTyped<Response>(std::move(connection), method, request, std::move(payload), timeout);
+  background_.Spawn(AnswerInto<Response>(std::move(call), answer));
+  OneShot<Answer>& shot = *answer;
+  Answer reply = co_await shot;
+  calls_.erase(entry);
+  if (!reply) co_return Fail(std::move(reply).error());
+  co_return std::move(reply->message);
+}
+
+// Whether an answer says something of the replica itself (true), or only of the moment.
+bool IsReplicaError(ErrorCode code);
+
+}  // namespace shoal::meta

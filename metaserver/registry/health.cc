@@ -1,0 +1,179 @@
+#include "metaserver/registry/health.h"
+
+#include <algorithm>
+
+namespace shoal::meta {
+
+ClusterHealth::ClusterHealth(const Chunkservers& servers, const KnownDamage& damage, PolicyTable policies)
+    : policies_(std::move(policies)), sites_(servers.Sites()), undecodable_(damage.undecodable) {
+  BootTime now = BootNow();
+  for (const auto& [id, entry] : servers.registry().all()) {
+    const Presence presence = servers.PresenceOf(id.value, now);
+    servers_[id.value] = Place{entry.rack,           entry.Domain(),      presence, servers.InMaintenance(entry),
+                               entry.marks.draining, entry.suspects() > 0};
+    servers_[id.value].dependable = servers.IsDependable(id.value);
+    if (presence != Presence::kLive || entry.marks.draining) continue;
+    racks_.insert(entry.rack);
+    hosts_.insert(entry.Domain());
+  }
+  for (const auto& [instance, copy] : damage.bad) {
+    (copy.damaged ? damaged_ : bad_).insert(instance);
+    if (copy.stale) stale_.insert(instance);
+  }
+  for (const auto& [chunk, blocks] : damage.lost_blocks) lost_[chunk] = blocks.ranges;
+}
+
+ReplicaCondition ClusterHealth::StateOf(const pb::ReplicaRecord& replica) const {
+  InstanceId instance(replica.instance());
+  if (stale_.contains(instance)) return ReplicaCondition::kStale;
+  if (bad_.contains(instance)) return ReplicaCondition::kBad;
+  auto server = servers_.find(replica.server());
+  if (server == servers_.end()) return ReplicaCondition::kGone;
+  if (server->second.presence != Presence::kLive) return ReplicaCondition::kAway;
+  if (Lags(replica)) return ReplicaCondition::kStale;
+  return damaged_.contains(instance) ? ReplicaCondition::kDamaged : ReplicaCondition::kLive;
+}
+
+const ClusterHealth::Place* ClusterHealth::PlaceOf(const pb::ReplicaRecord& replica) const {
+  const auto server = servers_.find(replica.server());
+  return server == servers_.end() ? nullptr : &server->second;
+}
+
+ReplicaFacts ClusterHealth::FactsOf(const pb::ReplicaRecord& replica) const {
+  const InstanceId instance(replica.instance());
+  const Place* place = PlaceOf(replica);
+  ReplicaFacts facts{.presence = place ? place->presence : Presence::kRemoved};
+  if (damaged_.contains(instance)) facts.integrity = Integrity::kDamaged;
+  if (bad_.contains(instance)) facts.integrity = Integrity::kBad;
+  return facts;
+}
+
+Redundancy ClusterHealth::RedundancyOf(const pb::ChunkRecord& record) const {
+  return {record, [this](const pb::ReplicaRecord& replica) { return FactsOf(replica); }};
+}
+
+ClusterHealth::Spread ClusterHealth::SpreadOf(const pb::ChunkRecord& record) const {
+  std::set<std::string> racks, hosts;
+  size_t good = 0;
+  for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
+    if (!FactsOf(replica).good() || Lags(replica)) continue;
+    const Place& place = servers_.at(replica.server());
+    ++good;
+    racks.insert(place.rack);
+    hosts.insert(place.host);
+  }
+  if (!IsCoded(record)) good = std::min<size_t>(good, std::max(1u, record.copies()));
+  return {racks.size(), hosts.size(), std::min(good, racks_.size()), std::min(good, hosts_.size()),
+          racks.size() == 1 && racks.begin()->empty()};
+}
+
+ClusterHealth::Crowding ClusterHealth::CrowdingOf(const pb::ChunkRecord& record) const {
+  std::vector<const Place*> places;
+  places.reserve(kMaxParts);
+  Crowding most;
+  for (const pb::ReplicaRecord& part : record.parts()) {
+    if (!FactsOf(part).good()) continue;
+    const Place* place = places.emplace_back(PlaceOf(part));
+    most.on_host = std::max(most.on_host, static_cast<int>(std::ranges::count(places, place->host, &Place::host)));
+    most.in_rack = std::max(most.in_rack, static_cast<int>(std::ranges::count(places, place->rack, &Place::rack)));
+  }
+  const pb::PolicyRecord& policy = policies_.Of(record.policy());
+  const PartRules rules{Shape::Of(record.coding()), policy.cold(), policy.less_safe()};
+  most.misplaced = most.on_host > 1 || most.in_rack > static_cast<int>(sites_.RackLimit(rules));
+  return most;
+}
+
+ClusterHealth::Copies ClusterHealth::CopiesWithout(const pb::ChunkRecord& record,
+                                                   const std::set<uint32_t>& stopped) const {
+  auto goes = [&](uint32_t server, const Place& place) {
+    return stopped.contains(server) || (place.presence == Presence::kLive && place.in_maintenance);
+  };
+  auto doubtful = [&](uint32_t server, const Place& place) {
+    return goes(server, place) || !place.dependable || (place.suspects && !IsCoded(record));
+  };
+  auto fleeting = [&](uint32_t server, const Place& place) { return doubtful(server, place) || place.draining; };
+  auto without = [&](auto is_left_out) {
+    return Redundancy(record, [&](const pb::ReplicaRecord& replica) {
+      const Place* place = PlaceOf(replica);
+      return place && is_left_out(replica.server(), *place) ? ReplicaFacts{.presence = Presence::kRemoved}
+                                                            : FactsOf(replica);
+    });
+  };
+  const Redundancy now = RedundancyOf(record);
+  return {.left = AsCopies(without(doubtful).good(), now.needed()),
+          .lasting = AsCopies(without(fleeting).good(), now.needed()),
+          .taken = now.remaining() - without(goes).remaining()};
+}
+
+bool ClusterHealth::MayAllBeOld(const pb::ChunkRecord& record) const {
+  if (IsCoded(record)) return false;
+  return std::ranges::all_of(record.replicas(), [this](const pb::ReplicaRecord& replica) {
+    return !FactsOf(replica).good() || PlaceOf(replica)->suspects;
+  });
+}
+
+// Retired pieces that are current, and will be recalled when their servers return.
+uint32_t ClusterHealth::CountRecallable(const pb::ChunkRecord& record) const {
+  return static_cast<uint32_t>(std::ranges::count_if(record.retired(), [this](const pb::ReplicaRecord& retired) {
+    const Place* place = PlaceOf(retired);
+    return retired.digest() && place && place->presence != Presence::kLive;
+  }));
+}
+
+pb::Safety ClusterHealth::JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const {
+  const Crowding most = CrowdingOf(record);
+  const int spare = redundancy.tolerance();
+  if (redundancy.good() < redundancy.wanted()) {
+    if (most.on_host > spare) return pb::SHORT_SERVER;
+    return most.in_rack > spare && racks_.size() > 1 ? pb::SHORT_RACK : pb::SHORT;
+  }
+  if (most.misplaced) return pb::MISPLACED;
+  return most.in_rack > spare && !SpreadOf(record).unnamed ? pb::ONE_RACK : pb::SAFE;
+}
+
+// Reads depend on damaged parts. Unless none is to spare, only a rebuild can tell whether they complete each other.
+pb::Safety ClusterHealth::JudgeDamagedParts(ChunkId chunk, const Redundancy& redundancy) const {
+  if (const auto found = undecodable_.find(chunk); found != undecodable_.end())
+    return found->second == Undecodable::kHopeless ? pb::LOST : pb::UNAVAILABLE;
+  return redundancy.serving() > redundancy.needed() ? pb::SHORT_SERVER : pb::UNAVAILABLE;
+}
+
+pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) const {
+  if (!record.written()) return pb::SAFE;
+  if (lost_.contains(chunk)) return pb::LOST;
+  const Redundancy redundancy = RedundancyOf(record);
+  const uint32_t live = AsCopies(redundancy.good(), redundancy.needed());
+  if (live == 0 && redundancy.readable() && IsCoded(record)) return JudgeDamagedParts(chunk, redundancy);
+  // What is damaged in places is being made whole by the others; no block is known to be good nowhere.
+  if (live == 0 && redundancy.readable()) return pb::SHORT_SERVER;
+  if (live == 0)
+    return redundancy.remaining() + CountRecallable(record) >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
+  if (IsCoded(record)) return JudgeParts(record, redundancy);
+  const bool some_absent =
+      redundancy.remaining() > redundancy.present() || redundancy.expected() < redundancy.present();
+  if (some_absent && MayAllBeOld(record)) return pb::UNAVAILABLE;
+  Spread spread = SpreadOf(record);
+  if (live < redundancy.wanted())
+    return live == 1 ? pb::SHORT_SERVER : spread.racks == 1 && racks_.size() > 1 ? pb::SHORT_RACK : pb::SHORT;
+  if (!spread.good()) return pb::MISPLACED;
+  if (live == 1) return pb::ONE_SERVER;
+  return spread.racks == 1 && !spread.unnamed ? pb::ONE_RACK : pb::SAFE;
+}
+
+std::vector<std::pair<uint32_t, uint32_t>> ClusterHealth::LostBlocksOf(ChunkId chunk) const {
+  auto it = lost_.find(chunk);
+  return it == lost_.end() ? std::vector<std::pair<uint32_t, uint32_t>>() : it->second;
+}
+
+void ClusterHealth::Fill(ChunkId chunk, const pb::ChunkRecord& record, uint64_t index, pb::ChunkHealth* out) const {
+  out->set_index(index);
+  out->set_safety(Judge(chunk, record));
+  for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
+    pb::ReplicaHealth* r = out->add_replicas();
+    r->set_server(replica.server());
+    r->set_instance(replica.instance());
+    r->set_state(WordOf(StateOf(replica)));
+  }
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,171 @@
+#include "metaserver/registry/impairment.h"
+
+#include <algorithm>
+#include <vector>
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kWitnesses = 2;
+constexpr int kSlowerLink = 20, kSlowerDisk = 4;  // times as slow as the others
+constexpr Duration kHealedProbe = 250ms;          // below kSlowProbe, as a server that is left out has no load
+constexpr Duration kLaggingProbe = 20ms;          // beyond what its distance explains
+constexpr int kRoundTripsOfProbe = 4;
+constexpr size_t kFastBesideTwoSlow = 3;
+constexpr size_t kServersPerBusyDisk = 10;  // in a large cluster some other disk is always busy
+
+constexpr Duration kFirstProbation = 5s, kLongestProbation = 5min, kRelapseWithin = 10min;
+constexpr int kProbationGrowth = 4;
+
+// One evaluation of JudgeServers.
+class ServerJudge {
+ public:
+  ServerJudge(const std::map<ServerId, ServerFacts>& servers, std::span<const LinkFacts> links)
+      : servers_(servers), links_(links) {
+    for (const LinkFacts& link : links) {
+      neighbours_[link.to][link.from].inbound = &link;
+      neighbours_[link.from][link.to].outbound = &link;
+    }
+    for (const auto& [id, facts] : servers) neighbours_.try_emplace(id);
+  }
+
+  ServerVerdict Judge(ServerId server) const {
+    ServerVerdict verdict{JudgeLinks(server), IsConfirmed(server), NeedsBulk(server)};
+    if (verdict.impairment == Impairment::kNone && HasSlowDisk(server)) verdict.impairment = Impairment::kSlowDisk;
+    return verdict;
+  }
+
+ private:
+  // The links between a server and one other. Null: not probed.
+  struct Pair {
+    const LinkFacts *inbound = nullptr, *outbound = nullptr;
+  };
+
+  static bool Fails(const LinkFacts* link) { return link && link->failure != Impairment::kNone; }
+  static Duration TimeOf(const LinkFacts* link) { return link ? std::max(link->time, link->bulk_time) : Duration{0}; }
+  static Duration TimeOf(const Pair& pair) { return std::max(TimeOf(pair.inbound), TimeOf(pair.outbound)); }
+
+  static Impairment FaultOf(const Pair& pair, Duration slow) {
+    if (Fails(pair.inbound)) return pair.inbound->failure;
+    if (Fails(pair.outbound))
+      return pair.outbound->failure == Impairment::kUnreachable ? Impairment::kNoOutbound : pair.outbound->failure;
+    return TimeOf(pair) >= slow ? Impairment::kSlowLink : Impairment::kNone;
+  }
+
+  size_t CountGood(ServerId server, Duration slow) const {
+    return static_cast<size_t>(std::ranges::count_if(neighbours_.at(server), [slow](const auto& other) {
+      return FaultOf(other.second, slow) == Impairment::kNone;
+    }));
+  }
+
+  // The median of the working links between other servers.
+  Duration UsualTime(ServerId without) const {
+    std::vector<Duration> times;
+    for (const LinkFacts& link : links_) {
+      if (link.from != without && link.to != without && !Fails(&link)) times.push_back(link.time);
+    }
+    if (times.empty()) return kSlowProbe;
+    const auto median = times.begin() + std::ssize(times) / 2;
+    std::ranges::nth_element(times, median);
+    return *median;
+  }
+
+  Impairment JudgeLinks(ServerId server) const {
+    const Duration slow = servers_.at(server).before == Impairment::kSlowLink ? kHealedProbe : kSlowProbe;
+    const size_t good = CountGood(server, slow);
+    if (2 * good >= neighbours_.at(server).size()) return Impairment::kNone;
+    const Duration far_slower = kSlowerLink * UsualTime(server);
+    std::vector<Impairment> faults;
+    for (const auto& [other, pair] : neighbours_.at(server)) {
+      const Impairment fault = FaultOf(pair, std::max(slow, far_slower));
+      if (fault != Impairment::kNone && CountGood(other, slow) > good) faults.push_back(fault);
+    }
+    if (faults.size() < kWitnesses || faults.size() <= good) return Impairment::kNone;
+    // On a slow link some probes fail, while on a broken one none is slow.
+    return std::ranges::count(faults, Impairment::kSlowLink) > 0 ? Impairment::kSlowLink : std::ranges::min(faults);
+  }
+
+  bool IsConfirmed(ServerId server) const {
+    size_t reached = 0, failed = 0;
+    bool by_peer = false;
+    for (const auto& [other, pair] : neighbours_.at(server)) {
+      const bool peer = other != kMetaserverProbe;
+      if (Fails(pair.inbound)) {
+        failed += !peer || servers_.at(other).before == Impairment::kNone;
+      } else if (pair.inbound) {
+        ++reached;
+        by_peer |= peer;
+      }
+    }
+    return reached > failed && (by_peer || !servers_.at(server).has_peers);
+  }
+
+  bool NeedsBulk(ServerId server) const {
+    if (servers_.at(server).before == Impairment::kSlowLink) return true;
+    std::vector<Duration> lagging;
+    for (const auto& [other, pair] : neighbours_.at(server)) {
+      const LinkFacts* link = pair.inbound;
+      if (link && !Fails(link) && link->time >= kLaggingProbe + kRoundTripsOfProbe * link->round_trip)
+        lagging.push_back(link->time);
+    }
+    return lagging.size() >= kWitnesses && std::ranges::min(lagging) >= kSlowerLink * UsualTime(server);
+  }
+
+  bool HasSlowDisk(ServerId server) const {
+    const ServerFacts& own = servers_.at(server);
+    const bool still_slow = own.before == Impairment::kSlowDisk && own.disk_time >= kHealedProbe;
+    if (!own.disk_stays_slow && !still_slow) return false;
+    size_t others = 0, as_slow = 0, left_out = 0;
+    for (const auto& [id, other] : servers_) {
+      left_out += id != server && other.before == Impairment::kSlowDisk;
+      if (id == server || other.before != Impairment::kNone || !other.times_disks) continue;
+      ++others;
+      as_slow += other.disk_is_loaded || kSlowerDisk * other.disk_time > own.disk_time;
+    }
+    // Three slow disks point to the load: a whole chain is busy, or the load has moved on to the next server.
+    const bool stands_out = as_slow == 0 ? others > 0 : as_slow == 1 && others > kFastBesideTwoSlow;
+    return stands_out && left_out <= std::max<size_t>(others / kServersPerBusyDisk, 1);
+  }
+
+  const std::map<ServerId, ServerFacts>& servers_;
+  const std::span<const LinkFacts> links_;
+  std::map<ServerId, std::map<ServerId, Pair>> neighbours_;
+};
+
+}  // namespace
+
+std::map<ServerId, ServerVerdict> JudgeServers(const std::map<ServerId, ServerFacts>& servers,
+                                               std::span<const LinkFacts> links) {
+  const ServerJudge judge(servers, links);
+  std::map<ServerId, ServerVerdict> verdicts;
+  for (const auto& [id, facts] : servers) verdicts.emplace(id, judge.Judge(id));
+  return verdicts;
+}
+
+bool ShallSuspend(const SuspensionFacts& facts) {
+  if (!facts.enough_others) return false;
+  if (facts.disk_hangs) return !facts.needed || !facts.other_awaited;
+  return facts.impaired && !facts.needed;
+}
+
+void Probation::Update(const ServerVerdict& verdict, BootTime now) {
+  if (verdict.impairment != Impairment::kNone) {
+    if (impairment_ == Impairment::kNone) {
+      const bool relapse = length_ > Duration{0} && now - taken_back_ < kRelapseWithin;
+      length_ = relapse ? std::min(kProbationGrowth * length_, kLongestProbation) : kFirstProbation;
+    }
+    impairment_ = verdict.impairment;
+    end_ = {};
+    return;
+  }
+  if (impairment_ == Impairment::kNone || !verdict.confirmed) return;
+  if (end_ == BootTime{0}) {
+    end_ = now + length_;
+  } else if (now >= end_) {
+    impairment_ = Impairment::kNone;
+    end_ = {};
+    taken_back_ = now;
+  }
+}
+
+}  // namespace shoal::meta

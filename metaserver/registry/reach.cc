@@ -1,0 +1,96 @@
+#include "metaserver/registry/reach.h"
+
+#include <algorithm>
+
+namespace shoal::meta {
+namespace {
+
+// Takes what is said now; what was said before keeps its time. True: something is not said any more.
+bool Update(const Reach::Told& told, BootTime now, Reach::Servers* known) {
+  const bool better = std::erase_if(*known, [&](const auto& entry) { return !told.contains(entry.first); }) > 0;
+  for (const auto& [server, why] : told) {
+    Reach::Broken& broken = (*known)[server];
+    if (broken.since == BootTime{0}) broken.since = now;
+    if (!why.text.empty()) broken.why = why;
+  }
+  return better;
+}
+
+}  // namespace
+
+void Reach::Registered(ServerId server, std::string machine, bool loopback) {
+  places_[server] = {std::move(machine), loopback};
+  by_metaserver_.erase(server);
+  Mix();
+}
+
+void Reach::Mix() {
+  mixed_ = std::ranges::any_of(places_, [this](const auto& entry) { return IsHidden(entry.first); });
+}
+
+bool Reach::IsHidden(ServerId server) const {
+  auto place = places_.find(server);
+  return place != places_.end() && place->second.loopback &&
+         std::ranges::any_of(places_, [&](const auto& other) { return other.second.machine != place->second.machine; });
+}
+
+bool Reach::Say(ServerId from, const Told& told, BootTime now) {
+  if (told.empty()) return by_server_.erase(from) > 0;
+  return Update(told, now, &by_server_[from]);
+}
+
+bool Reach::Say(SessionId from, const Told& told, BootTime now) {
+  if (told.empty()) return by_session_.erase(from) > 0;
+  return Update(told, now, &by_session_[from]);
+}
+
+void Reach::Forget(ServerId server) {
+  by_server_.erase(server);
+  by_metaserver_.erase(server);
+  places_.erase(server);
+  Mix();
+}
+
+void Reach::Tried(ServerId server, const Status& connected, BootTime now) {
+  if (connected) {
+    by_metaserver_.erase(server);
+    return;
+  }
+  Broken& broken = by_metaserver_[server];
+  if (broken.since == BootTime{0}) broken.since = now;
+  broken.why = WhyUnreached::Of(connected.error());
+}
+
+bool Reach::SetProbed(std::map<ServerId, Servers> failing) {
+  const bool better = std::ranges::any_of(probed_, [&](const auto& before) {
+    const auto now = failing.find(before.first);
+    return now == failing.end() || now->second.size() < before.second.size();
+  });
+  probed_ = std::move(failing);
+  return better;
+}
+
+bool Reach::Apart(ServerId a, ServerId b) const {
+  auto says = [this](ServerId from, ServerId to) {
+    const auto known = by_server_.find(from), probed = probed_.find(from);
+    return (known != by_server_.end() && known->second.contains(to)) ||
+           (probed != probed_.end() && probed->second.contains(to));
+  };
+  if (says(a, b) || says(b, a)) return true;
+  if (!mixed_) return false;
+  auto first = places_.find(a), second = places_.find(b);
+  return first != places_.end() && second != places_.end() && first->second.machine != second->second.machine &&
+         (first->second.loopback || second->second.loopback);
+}
+
+BootTime Reach::ReportedSince(ServerId from, ServerId to) const {
+  const auto known = by_server_.find(from);
+  return known != by_server_.end() && known->second.contains(to) ? known->second.at(to).since : BootTime{0};
+}
+
+bool Reach::CanReach(SessionId from, ServerId to) const {
+  auto known = by_session_.find(from);
+  return known == by_session_.end() || !known->second.contains(to);
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,168 @@
+// The chunkservers as the metaserver sees them now: who is connected, whose lease runs, who is dead.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "common/base/clock.h"
+#include "common/base/event_loop.h"
+#include "common/base/ids.h"
+#include "common/cluster/states.h"
+#include "common/rpc/rpc.h"
+#include "metaserver/placement/part_placement.h"
+
+namespace shoal {
+
+// The space of several directories. A plain value.
+struct SpaceSum {
+  uint64_t capacity = 0;
+  uint64_t used = 0;
+  uint64_t free = 0;
+  uint64_t filled = 0;  // as in DiskUsage
+};
+
+// What operators have said of a server, as recorded in the store. A plain value.
+struct ServerMarks {
+  bool draining = false;                 // it is being emptied, and gets nothing new
+  std::set<std::string> draining_disks;  // the same for some of its data directories
+  int64_t maintenance_ns = 0;            // until then (wall clock) nothing is copied because it is away
+  std::string rack;                      // counts instead of the rack that its configuration names
+  std::string storage_class;             // likewise
+};
+
+// What the registry knows of one server. Lives in the registry, on the namespace thread.
+struct ServerEntry {
+  // As recorded in the store.
+  ServerId id;
+  std::string uuid, name, address, host, rack;
+  std::string storage_class;  // empty: none
+  ServerMarks marks;
+  // As it said of itself last.
+  std::string version;
+  std::string machine;         // servers on one machine may share file systems
+  std::string domain;          // what must not fail at once with it: its machine, or `host` as an operator has set it
+  bool loopback = false;       // its address is good on its own machine only
+  bool copies_shared = false;  // as in RegisterRequest
+  bool tells_reserve = false;  // its disk reports have fs_reserved_bytes
+  bool knows_parts = false;    // likewise, and recorded: shapes must not change while it is away
+  uint64_t start_id = 0;
+  int64_t restarted_ns = 0;  // wall clock: it came as another process than before; 0: not as far as is known
+  std::vector<DiskState> disks;
+  uint32_t load = 0;
+  uint64_t unsynced_bytes = 0;  // acknowledged and not yet on its disks
+  // What clients asked of it since its start: reads and writes, and how long they waited for the answers in all.
+  uint64_t client_calls = 0, client_wait_ns = 0;
+  std::vector<std::pair<ChunkId, InstanceId>> leaving;  // replicas that should lie on another of its disks
+  // What follows from its connection and heartbeats.
+  std::shared_ptr<Connection> connection;  // null when there is none
+  bool registered_here = false;            // since this metaserver started
+  BootTime last_heartbeat{0};
+  BootTime lease_end{0};      // it may serve until then
+  bool ended = false;         // its process is known to be gone
+  bool held = false;          // it gets no lease yet: it may still have replicas that were left out while it was away
+  bool suspended = false;     // it gets no lease, as it is impaired or a disk hangs
+  BootTime dead_since{0};     // 0: not dead
+  BootTime failed_since{0};   // all its directories have; 0: some work
+  bool gone_handled = false;  // its chunks are being copied elsewhere
+  bool want_inventory = true;
+  bool inventory_open = false;  // begun and not yet ended: asked for again until it is
+  uint64_t promised = 0;        // bytes placed there since its last report (an estimate)
+  uint64_t latest = 0;          // see PlacementCandidate
+  // What follows from probes (ProbeWatch).
+  Impairment impairment = Impairment::kNone;
+  BootTime probation_end{0};    // not 0: the impairment has passed, and counts until then
+  bool confirmed = true;        // since it returned it has reported its replicas, and others reach it
+  BootTime needed_until{0};     // some chunk can't be used without it
+  BootTime obstructs_until{0};  // another can't be written before it is suspended, which comes first
+
+  // Of the directories that work; a file system that some of them share counts once.
+  const std::string& Domain() const { return domain.empty() ? host : domain; }
+  SpaceSum space() const;
+  SpaceSum kept_space() const;  // of those that are not being emptied
+  bool IsEmptied() const;       // it is being drained, or all its directories that work are
+  uint64_t best_disk() const;
+  uint64_t replicas() const;
+  uint64_t suspects() const;  // of them: may be old copies; which ones is not known here
+};
+
+// A chunkserver reports its damaged replicas before its inventory, and the inventory shows the missing ones.
+inline bool HasReported(const ServerEntry& entry) { return !entry.want_inventory && !entry.inventory_open; }
+
+// The set of all chunkservers, rebuilt after a restart from the store (as suspects) and their registrations. Lives on
+// the namespace thread; time is handed in. Owner: Chunkservers. Nothing here is durable.
+class ServerRegistry {
+ public:
+  explicit ServerRegistry(Duration lease = kServerLease, Duration margin = kServerLeaseMargin)
+      : lease_(lease), margin_(margin) {}
+  // A server that the store knows, when the metaserver starts at `now`: it may still hold a lease from before.
+  void AddKnown(ServerEntry entry, BootTime now);
+  // It registered on `connection`: live from now. Another start_id than before means that the process we knew is gone
+  // (returned as true: what it had not synced may be lost with its machine, what it had in work is over).
+  bool Register(ServerEntry entry, std::shared_ptr<Connection> connection, BootTime now);
+  // A heartbeat that arrived at `now`. False: not registered on this connection, it has to register again.
+  bool Heartbeat(ServerId id, const Connection* connection, std::vector<DiskState> disks, uint32_t load, BootTime now);
+  // In place of Heartbeat: its lease is not renewed, so it dies as a silent server does. The next Heartbeat ends that.
+  void Suspend(ServerId id, std::vector<DiskState> disks, BootTime now);
+  // A suspended server says that it has stopped serving: the rest of its lease need not be awaited.
+  void EndLease(ServerId id, BootTime now);
+  // Held: connected, but without a lease, until it is released on the connection that it has now.
+  void Hold(ServerId id);
+  void Release(ServerId id, const Connection* connection);
+  // Its connection ended. Ignored when it has a newer one. `clean`: because its process did.
+  void Disconnected(ServerId id, const Connection* connection, bool clean, BootTime now);
+
+  ServerEntry* Find(ServerId id);
+  const ServerEntry* Find(ServerId id) const;
+  const ServerEntry* FindByUuid(const std::string& uuid) const;
+  // By name, or by number. Null: there is none. A server that got new disks is a new one, with the name of a dead one:
+  // that is found by its number only.
+  ServerEntry* FindNamed(const std::string& name, BootTime now);
+  // How many different names the servers have, dead ones too; looks no further than `enough`.
+  size_t CountNames(size_t enough) const;
+  // It is none of the cluster any more, and may not come back.
+  void Remove(ServerId id, const std::string& uuid);
+  const std::map<std::string, ServerId>& removed() const { return removed_; }  // by uuid
+  ServerState State(const ServerEntry& entry, BootTime now) const;
+  ServerState State(ServerId id, BootTime now) const;  // an unknown one is dead
+  bool IsLive(ServerId id, BootTime now) const { return State(id, now) == ServerState::kLive; }
+  // When a suspect will be dead at the latest.
+  BootTime DeadAt(const ServerEntry& entry) const;
+
+  // Notes deaths by lapsed leases; true if any server died since the last call.
+  bool Tick(BootTime now);
+  // How long ago a dead server died, 0 for others.
+  Duration DeadFor(const ServerEntry& entry, BootTime now) const;
+
+  std::vector<PlacementCandidate> Candidates(BootTime now, std::string_view storage_class = {}) const;
+  // `wall_ns`: the wall clock. A server counts for `patience` after it or its last disk died, and in maintenance.
+  PartSites Sites(BootTime now, int64_t wall_ns, Duration patience) const;
+  // A new replica will be there.
+  void Promise(ServerId id, uint64_t bytes);
+  // The space of all live servers: what is free, or with `total` what there is.
+  std::vector<SpaceShare> Shares(bool total, BootTime now) const;
+  // The same as plain sums; a file system that servers share counts once.
+  SpaceSum Space(BootTime now) const;
+  size_t live_count(BootTime now) const;
+  const std::map<ServerId, ServerEntry>& all() const { return servers_; }
+  std::map<ServerId, ServerEntry>& all() { return servers_; }
+
+  // Called after each change of a server's state, on the namespace thread.
+  void OnChange(std::function<void(ServerId)> callback) { on_change_ = std::move(callback); }
+
+ private:
+  void Changed(ServerId id) {
+    if (on_change_) on_change_(id);
+  }
+  const Duration lease_, margin_;
+  std::map<ServerId, ServerEntry> servers_;
+  std::map<std::string, ServerId> removed_;
+  uint64_t promises_ = 0;  // so far
+  std::function<void(ServerId)> on_change_;
+};
+
+}  // namespace shoal

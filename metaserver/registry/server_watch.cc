@@ -1,0 +1,60 @@
+#include "metaserver/registry/server_watch.h"
+
+#include "metaserver/events/journal.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/room.h"
+#include "metaserver/sessions/mode.h"
+#include "metaserver/sessions/sessions.h"
+
+namespace shoal::meta {
+
+namespace {
+constexpr uint64_t kGathered = 128 << 20;  // more than a client holds back of what was written
+constexpr uint64_t kUnheard = 2ull << 30;  // more than a chunkserver takes in until clients have heard how full it is
+}  // namespace
+
+ServerWatch::ServerWatch(Background& background, Commit& commit, Journal& journal, Sessions& sessions, Mode& mode,
+                         Chunkservers& servers)
+    : background_(background), commit_(commit), journal_(journal), sessions_(sessions), mode_(mode), servers_(servers) {
+  servers_.registry().OnChange([this](ServerId id) { Changed(id); });
+}
+
+void ServerWatch::Tick() {
+  servers_.registry().Tick(BootNow());
+  LookAtRoom();
+  servers_.EndDeadCalls();
+}
+
+void ServerWatch::Changed(ServerId id) {
+  NoteDeath(id);
+  if (!mode_.spacious()) LookAtRoom();  // else each write would wait for its replicas until the next tick
+  servers_.EndDeadCalls();
+  background_.Changed();
+}
+
+void ServerWatch::NoteDeath(ServerId id) {
+  const ServerEntry* entry = servers_.registry().Find(id);
+  if (!entry || !servers_.IsDead(id.value)) {
+    dead_.erase(id);
+  } else if (dead_.insert(id).second) {
+    const char* why = entry->ended ? "its process has ended"
+                      : entry->suspended && entry->impairment != Impairment::kNone
+                          ? "it gets no lease while it is impaired"
+                      : entry->suspended ? "it gets no lease while one of its disks hangs"
+                                         : "it sent no heartbeat before its lease expired";
+    journal_.Note({.kind = EventKind::kServerDead,
+                   .text = fmt::format("chunkserver {} ({}) is dead: {}", id.value, entry->name, why),
+                   .server = id,
+                   .cause = entry->registered_here && !entry->connection ? journal_.About(id) : 0});
+  }
+}
+void ServerWatch::LookAtRoom() {
+  // More is needed to begin than to go on, so that it does not come and go.
+  auto needed = [this](uint64_t bytes) { return mode_.spacious() ? bytes : bytes + bytes / 4; };
+  const uint64_t gathered = sessions_.all().size() * kGathered;
+  // Any directory may want more copies than the root.
+  const bool spacious = commit_.health().has_value() && IsRoomSure(SureRooms(servers_), servers_.MinCopies(UINT32_MAX),
+                                                                   needed(gathered), needed(kUnheard));
+  mode_.SetSpacious(spacious);
+}
+}  // namespace shoal::meta

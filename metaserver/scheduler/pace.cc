@@ -1,0 +1,43 @@
+#include "metaserver/scheduler/pace.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace shoal {
+namespace {
+
+constexpr uint64_t kFewCalls = 10;     // say nothing
+constexpr double kAlwaysFine = 0.020;  // seconds: nobody calls that slow
+constexpr double kMuchLonger = 3;      // times the calm time
+constexpr double kStep = 0.2;          // back to the full rate in five looks at most
+constexpr double kMemory = 0.1;        // weight of the latest look in the calm time
+constexpr double kBurst = 0.25;        // seconds of unspent budget that are kept
+
+}  // namespace
+
+void Share::Look(const ClientWork& work, bool moving) {
+  bool restarted = work.calls < last_.calls || work.ns < last_.ns;
+  uint64_t calls = restarted ? work.calls : work.calls - last_.calls;
+  uint64_t ns = restarted ? work.ns : work.ns - last_.ns;
+  last_ = work;
+  if (!started_) {  // what was before is too old to say anything
+    started_ = true;
+    return;
+  }
+  double seconds = calls >= kFewCalls ? static_cast<double>(ns) / 1e9 / static_cast<double>(calls) : 0;
+  if (!moving && seconds > 0) calm_ += kMemory * (seconds - calm_);
+  const bool slow = moving && seconds > std::max(kAlwaysFine, kMuchLonger * calm_);
+  const bool lasts = std::exchange(slow_, slow) && slow;  // a single slow second says nothing
+  if (lasts) value_ = std::max(kLeast, value_ / 2);
+  if (!slow) value_ = std::min(1.0, value_ + kStep);
+}
+
+void Budget::Grow(Time now, double bytes_per_second) {
+  if (at_ != Time{}) {
+    bytes_ += std::chrono::duration<double>(now - at_).count() * bytes_per_second;
+    bytes_ = std::min(bytes_, kBurst * bytes_per_second);
+  }
+  at_ = now;
+}
+
+}  // namespace shoal

@@ -1,0 +1,41 @@
+#include "metaserver/transfers/recall.h"
+
+#include "metaserver/chunks/retired.h"
+#include "metaserver/recovery/bad_replicas.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/scheduler/scheduler.h"
+#include "metaserver/transfers/part_repair.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+
+bool Recaller::busy() const { return scheduler_.WhyWait({.kind = TransferKind::kRecall}).has_value(); }
+
+void Recaller::Start(ChunkId chunk, InstanceId instance, bool is_part) {
+  if (!running_.insert(instance).second) return;
+  scheduler_.Start({TransferKind::kRecall, chunk});
+  background_.Spawn(Run(chunk, instance, is_part));
+}
+
+Task<void> Recaller::Run(ChunkId chunk, InstanceId instance, bool is_part) {
+  const RecoveryRequest request{.chunk = chunk, .for_write = false, .recall = instance};
+  Task<Status> recall = is_part ? parts_.Recall(chunk, instance) : recovery_.Recover(request);
+  const Status recalled = co_await recall;
+  if (recalled) {
+    auto mark = [&](View& view) { return MarkExamined(view, chunk, instance); };
+    (void)co_await driver_.Execute(mark);  // else it is tried again
+  }
+  running_.erase(instance);
+  scheduler_.Finish({TransferKind::kRecall, chunk});
+  if (recalled && !is_part && running_.empty()) bad_.ServersChanged();  // some may be healed, or left out
+  background_.Changed();
+}
+
+Status MarkExamined(View& view, ChunkId chunk, InstanceId instance) {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  const pb::ReplicaRecord* retired = record ? FindRetired(*record, instance) : nullptr;
+  if (retired && retired->absent()) MutableRetired(view, chunk, *record, instance)->clear_absent();
+  return {};
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,421 @@
+#include "metaserver/transfers/repair.h"
+
+#include <algorithm>
+
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
+#include "common/base/test_cap.h"
+#include "common/proto/check.pb.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/writers.h"
+#include "metaserver/events/journal.h"
+#include "metaserver/placement/replica_list.h"
+#include "metaserver/recovery/bad_replicas.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/registry/metrics.h"
+#include "metaserver/registry/room.h"
+#include "metaserver/transfers/part_repair.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+namespace {
+
+const size_t kMaxWaiting = TestCap<size_t>(10000), kQueuedAtOnce = TestCap<size_t>(256);
+
+}  // namespace
+
+void Repairer::Start() {
+  damage_.loading = true;
+  background_.Spawn(LoadWork());
+}
+
+void Repairer::Leave(ServerId server) { background_.Spawn(LeaveServer(server)); }
+
+std::optional<Duration> Repairer::GraceLeft(const ServerEntry& entry) const {
+  const BootTime now = BootNow();
+  if (entry.gone_handled || servers_.registry().IsLive(entry.id, now) || servers_.InMaintenance(entry))
+    return std::nullopt;
+  const Duration grace = options_.rereplication_grace;
+  return std::max(grace - servers_.registry().DeadFor(entry, now), Duration{0});
+}
+
+void Repairer::Tick() {
+  if (background_.stopping()) return;
+  BootTime at = BootNow();
+  for (auto& [id, entry] : servers_.registry().all()) {
+    if (servers_.InMaintenance(entry)) entry.gone_handled = false;  // its chunks leave the queue meanwhile
+    if (GraceLeft(entry) != Duration{0} || servers_.registry().State(entry, at) != ServerState::kDead) continue;
+    entry.gone_handled = true;
+    journal_.Note({.kind = EventKind::kServerGivenUp,
+                   .text = fmt::format(
+                       "chunkserver {} ({}) has been down longer than the grace period: copying its chunks elsewhere",
+                       id.value, entry.name),
+                   .server = id,
+                   .cause = journal_.About(id)});
+    background_.Spawn(LeaveServer(id));
+  }
+  StartSome();
+}
+
+void Repairer::StartSome() {
+  RepairQueue& queue = scheduler_.repairs();
+  while (!background_.stopping() && !queue.empty() && !scheduler_.WhyWait({.kind = TransferKind::kRepair})) {
+    const auto [chunk, sorted] = queue.Pop();
+    if (scheduler_.TryStart({TransferKind::kRepair, chunk})) {
+      scheduler_.PostponeRepair(chunk);
+    } else {
+      background_.Spawn(sorted ? Run(chunk) : Sort(chunk));
+    }
+  }
+}
+
+Task<void> Repairer::Sort(ChunkId chunk) {
+  int tolerance = 0;
+  auto op = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    tolerance = record ? servers_.RedundancyOf(*record, damage_).tolerance() : -1;
+    if (record && !recovery_.Running(chunk)) bad_.AddRecorded(chunk, *record);
+    return {};
+  };
+  Result<TxnId> looked = co_await driver_.Execute(op);
+  if (looked) {
+    scheduler_.repairs().AddSorted(chunk, tolerance);
+  } else {
+    scheduler_.PostponeRepair(chunk);
+  }
+  EndOf({TransferKind::kRepair, chunk});
+}
+
+Task<void> Repairer::Run(ChunkId chunk) {
+  Result<End> end = co_await Repair(chunk, false);
+  if (end && *end != End::kNoTarget) scheduler_.repairs().ResetPause(chunk);
+  if (end && *end == End::kRetry) {
+    Add(chunk);
+  } else if (!end || *end != End::kDone) {
+    if (!end) LogDebug("chunk {:016x} could not be copied yet: {}", chunk.value, ToString(end.error()));
+    scheduler_.PostponeRepair(chunk);
+  }
+  EndOf({TransferKind::kRepair, chunk});
+}
+
+void Repairer::EndOf(const Transfer& transfer) {
+  changed_.erase(transfer.chunk);
+  scheduler_.Finish(transfer);
+  if (transfer.kind != TransferKind::kRepair) return;
+  // The next one, off this stack: repairs that end at once must not pile up on it.
+  background_.Post([this] { StartSome(); });
+}
+
+Task<Status> Repairer::AwaitTurn(const Transfer* transfer) {
+  while (scheduler_.TryStart(*transfer)) {
+    co_await background_.WaitForChange();
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+  }
+  co_return Status();
+}
+
+Task<Status> Repairer::RepairNow(ChunkId chunk) {
+  const Transfer transfer{TransferKind::kRepairForWriter, chunk};
+  CO_TRY(co_await AwaitTurn(&transfer));
+  Result<End> end = co_await Repair(chunk, true);
+  EndOf(transfer);
+  if (!end) co_return Fail(end.error());
+  if (*end == End::kNoTarget) {
+    const Error why = WhyNoRoom(servers_, 1, servers_.MinCopies(UINT32_MAX));
+    co_return Fail(why.code, fmt::format("chunk {:016x} has too few copies: {}", chunk.value, why.message));
+  }
+  co_return Status();
+}
+
+Task<Result<bool>> Repairer::Fit(ChunkId chunk) {
+  const Transfer transfer{TransferKind::kSetCopies, chunk};
+  CO_TRY(co_await AwaitTurn(&transfer));
+  Result<End> end = End::kRetry;
+  while (end && *end == End::kRetry && !background_.stopping()) end = co_await Repair(chunk, false);
+  EndOf(transfer);
+  if (!end) co_return Fail(end.error());
+  co_return *end == End::kDone;
+}
+
+Status Repairer::Plan(View& view, Job* job, bool urgent) {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
+  job->gone = !record;
+  if (!record) return {};
+  job->record = *record;
+  if (IsCoded(*record)) return {};
+  const std::string& storage_class = view.file_system().policies.ClassOf(*record, view.now_ns());
+  // Who may write at this moment may do so until the copy is complete, and be gone by then.
+  if (!writers_.IsQuiet(*record)) MayChange(job->chunk);
+  job->target = 0;
+  job->cause = journal_.About(job->chunk);
+  const std::vector<ServerId> have = HoldersOf(*record);
+  for (ServerId server : have) {
+    if (servers_.IsGone(server.value)) job->cause = journal_.About(server);
+  }
+  const Redundancy redundancy = servers_.RedundancyOf(*record);
+  job->counted = redundancy.expected();
+  job->catch_up = redundancy.can_catch_up();
+  if (job->catch_up) return {};
+  // A writer waits only for as many as it needs, and has had the dead ones left out before.
+  const bool enough = urgent ? redundancy.current() >= servers_.MinCopies(record->copies()) : redundancy.missing() == 0;
+  job->surplus = urgent ? Surplus() : FindSurplus(servers_, damage_, job->chunk, *record, storage_class);
+  if (job->surplus.any && (job->surplus.can_go || enough)) return {};
+  if (enough || !redundancy.readable()) {
+    if (!enough) return Fail(ErrorCode::kUnavailable, "no live replica to copy from");
+    job->gone = true;
+    return {};
+  }
+  copier_.ChooseSource(0, job);
+  job->max_bytes_per_second = options_.copy_rate;
+  auto target = urgent ? PlaceNeeded(servers_, have, 1, storage_class)
+                       : PlaceReplicas(servers_.Candidates(storage_class), have, 1, servers_.rng());
+  job->target = target.empty() ? 0 : target[0].value;
+  if (!job->target) return {};
+  TRY_ASSIGN(job->instance, view.NewInstanceId());
+  return {};
+}
+
+Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
+  Job job;
+  job.chunk = chunk;
+  changed_[chunk] = false;
+  auto plan = [&](View& view) { return Plan(view, &job, urgent); };
+  CO_TRY(co_await driver_.Execute(plan));
+  if (job.gone) {  // deleted, or complete again
+    if (!urgent) {
+      CO_TRY(co_await Finish(chunk));
+    }
+    co_return End::kDone;
+  }
+  if (IsCoded(job.record) && urgent) co_return End::kDone;  // the writer thaws it
+  if (IsCoded(job.record)) co_return co_await RepairParts(chunk, &job.record);
+  if (job.surplus.can_go) {
+    const bool whole = co_await VerifyStaying(&job);
+    if (!whole) co_return End::kNoTarget;
+    CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(chunk, job.record.version(), job.surplus.instance));
+    co_return trimmed ? End::kRetry : End::kNoTarget;
+  }
+  // A restart has interrupted a recovery: its replicas may have a version that no copy is made of. And one that
+  // lags needs no copy.
+  if (job.record.pending_version() || job.catch_up) {
+    CO_TRY(co_await Recover(job));
+    co_return End::kRetry;
+  }
+  if (!job.target) co_return End::kNoTarget;
+  FAULT_POINT("copy:planned");
+  const Transfer copy{.kind = TransferKind::kCopyReplica, .chunk = chunk, .targets = {ServerId(job.target)}};
+  scheduler_.Start(copy);
+  copier_.Begin(job);
+  Status done = co_await copier_.MakeCopy(&job);
+  scheduler_.Finish(copy);
+  if (done) {
+    NoteCopied(job);
+    FAULT_POINT("copy:made");
+    done = co_await TakeIn(&job);
+  }
+  copier_.End(job);
+  if (!done && !job.record.written()) {  // nobody has anything yet, it seems: a recovery finds out and places it anew
+    CO_TRY(co_await Recover(job));
+    co_return urgent ? End::kDone : End::kNoTarget;
+  }
+  if (!done) {
+    CO_TRY(co_await copier_.DiscardCopy(&job));
+    co_return Fail(done.error());
+  }
+  FAULT_POINT("copy:taken-in");
+  counters_.replicated_chunks.Add();
+  co_return End::kRetry;  // looked at again: it may want yet another copy
+}
+
+Task<Result<Repairer::End>> Repairer::RepairParts(ChunkId chunk, const pb::ChunkRecord* record) {
+  if (inherited_.contains(chunk)) {
+    const bool all_answered = co_await parts_.FindWrong(chunk, record);
+    if (all_answered) inherited_.erase(chunk);
+  }
+  if (servers_.RedundancyOf(*record, damage_).tolerance() < 0) co_await parts_.FindRecovered(chunk, record);
+  CO_TRY_ASSIGN(const PartRepairer::Progress progress, co_await parts_.Rebuild(chunk, options_.copy_rate));
+  if (progress == PartRepairer::Progress::kSome) co_return End::kRetry;
+  if (progress == PartRepairer::Progress::kStalled || inherited_.contains(chunk)) co_return End::kNoTarget;
+  CO_TRY(co_await Finish(chunk));
+  co_return End::kDone;
+}
+
+// Damage that nobody has read yet may be whole only in the replica that is to go. A server reports what it finds.
+Task<bool> Repairer::VerifyStaying(const Job* job) {
+  if (!job->record.written()) co_return true;
+  for (const pb::ReplicaRecord& replica : job->record.replicas()) {
+    if (replica.instance() == job->surplus.instance.value || Lags(replica) || !servers_.IsLive(replica.server()) ||
+        damage_.IsBad(InstanceId(replica.instance())))
+      continue;
+    pb::ScrubReplicaRequest request;
+    request.set_chunk(job->chunk.value);
+    request.set_version(HasPendingRaise(job->record) ? 0 : job->record.version());
+    request.set_instance(replica.instance());
+    const Result<pb::ScrubReplicaResponse> read = co_await servers_.Call<pb::ScrubReplicaResponse>(
+        replica.server(), pb::SCRUB_REPLICA, request, TransferTimeout(0));
+    // The recovery that trims finds out by itself what is wrong with a replica as a whole.
+    if (!read && (read.error().code == ErrorCode::kCorrupt || !IsReplicaError(read.error().code))) co_return false;
+  }
+  co_return true;
+}
+
+Task<Result<bool>> Repairer::TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance) {
+  RecoveryRequest request{.chunk = chunk, .version = version, .surplus = instance, .for_write = false};
+  CO_TRY(co_await recovery_.Recover(request));
+  bool trimmed = false;
+  auto look = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    trimmed =
+        !record || Redundancy::AsRecorded(*record).surplus() == 0 || (instance && !FindReplica(*record, instance));
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(look));
+  if (trimmed) {
+    journal_.Note({.kind = EventKind::kTrimmed,
+                   .text = fmt::format("chunk {:016x} had more copies than wanted: one is deleted", chunk.value),
+                   .chunk = chunk,
+                   .cause = journal_.About(chunk)});
+  }
+  co_return trimmed;
+}
+
+Task<Status> Repairer::Recover(const Job& job) {
+  return recovery_.Recover({.chunk = job.chunk, .version = job.record.version(), .for_write = false});
+}
+
+void Repairer::NoteCopied(const Job& job) {
+  journal_.Note({.kind = EventKind::kCopied,
+                 .text = fmt::format("chunk {:016x} version {} copied from {} to {} ({} bytes): it had {} of {} copies",
+                                     job.chunk.value, job.record.version(), servers_.NameOf(job.source_server),
+                                     servers_.NameOf(job.target), job.bytes, job.counted, job.record.copies()),
+                 .chunk = job.chunk,
+                 .server = ServerId(job.target),
+                 .cause = job.cause});
+}
+
+// Makes the copy a replica.
+Task<Status> Repairer::TakeIn(const Job* job) {
+  if (!job->behind && writers_.IsQuiet(job->record)) {
+    auto add = [&](View& view) { return Add(view, *job); };
+    Result<TxnId> added = co_await driver_.Execute(add, CommitLevel::kDurable);
+    if (added) co_return Status();
+    if (added.error().code != ErrorCode::kVersionMismatch) co_return Fail(added.error());
+  }
+  // Somebody may write.
+  co_return co_await copier_.TakeInByRecovery(job, InstanceId());
+}
+
+Status Repairer::Add(View& view, const Job& job) {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job.chunk));
+  if (!record) return Fail(ErrorCode::kNotFound, "the chunk was deleted meanwhile");
+  if (changed_.at(job.chunk) || record->version() != job.record.version() || !writers_.IsQuiet(*record) ||
+      recovery_.Running(job.chunk)) {
+    return Fail(ErrorCode::kVersionMismatch, "a client started writing to the chunk meanwhile");
+  }
+  // What is lost with a server goes only once the wanted number is there without it, and by a recovery.
+  const Redundancy redundancy = servers_.RedundancyOf(*record);
+  if (redundancy.next_copy_displaces()) return Fail(ErrorCode::kVersionMismatch, "a surplus replica is removed");
+  std::vector<pb::ReplicaRecord> replicas(record->replicas().begin(), record->replicas().end());
+  pb::ReplicaRecord fresh;
+  fresh.set_server(job.target);
+  fresh.set_instance(job.instance.value);
+  replicas.push_back(fresh);
+  if (replicas.size() > redundancy.wanted())
+    records_.PutWork(view, job.chunk);  // some come back, maybe: looked at again then
+  records_.SetReplicas(view, job.chunk, view.MutableChunk(job.chunk), replicas);
+  return {};
+}
+
+// Nothing is left to do for the chunk: its record of work goes.
+Task<Status> Repairer::Finish(ChunkId chunk) {
+  inherited_.erase(chunk);
+  parts_.Forget(chunk);
+  auto op = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(chunk)));
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    // A thaw or a recovery may have asked for more meanwhile.
+    const bool done = !record || (Redundancy::AsRecorded(*record).missing() == 0 && record->lost_blocks().empty());
+    if (work && done) view.Delete(WorkKey(chunk));
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(op));
+  co_return Status();
+}
+
+Task<void> Repairer::LoadWork() {
+  Key next(KeyKind::kWork);
+  Key end = next.PrefixEnd();
+  bool has_failed = false;
+  while (!next.empty() && !background_.stopping()) {
+    auto options = Store::ScanOptions::Of({next, end});
+    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
+    if (!found) {
+      if (!std::exchange(has_failed, true))
+        LogError("reading the queue of chunks to repair: {}", ToString(found.error()));
+      co_await background_.loop().Sleep(1s);
+      continue;
+    }
+    for (const ScannedRecord& record : found->records) {
+      Add(ChunkId(record.key.number(0)));
+      inherited_.emplace(record.key.number(0));
+    }
+    auto note_lost = [&](View& view) -> Status {
+      for (const ScannedRecord& work : found->records)
+        view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(work.key.number(0))));
+      for (const ScannedRecord& work : found->records) {
+        const ChunkId chunk(work.key.number(0));
+        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+        if (record) bad_.AddRecorded(chunk, *record);
+      }
+      return {};
+    };
+    (void)co_await driver_.Execute(note_lost);  // else by Sort
+    next = found->next;
+  }
+  damage_.loading = false;
+}
+
+// The queue orders only the chunks that fit into it. So those that lack more than this server enter it first.
+Task<void> Repairer::LeaveServer(ServerId server) {
+  auto is_down_too = [&](const auto& other) { return other.first != server && !servers_.IsLive(other.first.value); };
+  Status done;
+  if (!damage_.bad.empty() || std::ranges::any_of(servers_.registry().all(), is_down_too))
+    done = co_await QueueChunksOf(server, true);
+  if (!done) LogWarning("finding the weakest chunks of server {}: {}", server.value, ToString(done.error()));
+  done = co_await QueueChunksOf(server, false);
+  if (!done) LogError("reading the chunks of server {}: {}", server.value, ToString(done.error()));
+}
+
+// A page at a time, until the server comes back.
+Task<Status> Repairer::QueueChunksOf(ServerId server, bool weak_only) {
+  auto options = Store::ScanOptions::Of(Key(KeyKind::kByServer, server.value), kQueuedAtOnce);
+  while (!options.start.empty() && !background_.stopping() && servers_.IsGone(server.value)) {
+    if (scheduler_.repairs().size() > (weak_only ? 2 : 1) * kMaxWaiting) {
+      co_await background_.WaitForChange();
+      continue;
+    }
+    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(options));
+    options.start = found.next;
+    std::set<ChunkId> chunks, weak;
+    for (const ScannedRecord& record : found.records) chunks.emplace(record.key.number(1));
+    auto find_weak = [&](View& view) -> Status {
+      for (ChunkId chunk : chunks) view.Want<pb::ChunkRecord>(ChunkKey(chunk));
+      for (ChunkId chunk : chunks) {
+        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+        if (!record) continue;
+        const Redundancy redundancy = servers_.RedundancyOf(*record, damage_);
+        if (redundancy.good() + 1 < redundancy.wanted()) weak.insert(chunk);
+      }
+      return {};
+    };
+    if (weak_only) {
+      CO_TRY(co_await driver_.Execute(find_weak));
+    }
+    for (const ChunkId chunk : weak_only ? weak : chunks) Add(chunk);
+  }
+  co_return Status();
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,117 @@
+// Repairer: brings chunks that have fewer copies than wanted, or more, to the wanted number.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+
+#include "metaserver/chunks/context.h"
+#include "metaserver/db/options.h"
+#include "metaserver/recovery/replica_copy.h"
+#include "metaserver/scheduler/scheduler.h"
+#include "metaserver/transfers/surplus.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/file_system.h"
+
+namespace shoal::meta {
+
+class BadReplicas;
+class ChunkRecords;
+class ChunkWriters;
+class PartRepairer;
+class Recovery;
+struct KnownDamage;
+
+// A background worker over the recorded work (WorkRecord) and the chunks of servers that were away longer than the
+// grace: a new replica is copied from a live one (REPLICATE), and becomes part of the record by a compare-and-set on
+// the version when nobody may be writing, else by a recovery that levels it. What is more than wanted goes (surplus.h),
+// after everything else. Coded chunks go to the PartRepairer. The TransferScheduler says which chunk is next, and when.
+// Replicas of servers that are away within the grace count as copies.
+// Namespace thread; owner: ChunkService.
+class Repairer : ChunkContext {
+ public:
+  Repairer(const ChunkContext& context, KnownDamage& damage, ChunkRecords& records, const ChunkWriters& writers,
+           Recovery& recovery, Copier& copier, PartRepairer& parts, BadReplicas& bad)
+      : ChunkContext(context),
+        damage_(damage),
+        records_(records),
+        writers_(writers),
+        recovery_(recovery),
+        copier_(copier),
+        parts_(parts),
+        bad_(bad) {}
+  // Reads the recorded work of before a restart, in the background.
+  void Start();
+  void Add(ChunkId chunk) { scheduler_.repairs().Add(chunk); }
+  // Called often: starts repairs, and looks for servers whose grace is over.
+  void Tick();
+  // A chunk that cannot be written for want of copies: at once, and waited for.
+  Task<Status> RepairNow(ChunkId chunk);
+  // Brings one chunk to the number that it wants now, as soon as no lost copies wait to be made. False: that can't be
+  // done at present (no server has room, or too few are in reach). Bounded by the caller.
+  Task<Result<bool>> Fit(ChunkId chunk);
+  size_t fits_at_once() const { return scheduler_.SlotsInCluster(TransferKind::kSetCopies); }
+  // The server will not come back: its chunks are copied elsewhere now.
+  void Leave(ServerId server);
+  // Chunks known to be short of copies.
+  std::vector<ChunkId> Backlog() const { return scheduler_.ListRepairs(); }
+  size_t backlog() const { return scheduler_.repair_backlog(); }
+  // Copies are being made, or can be at once.
+  bool working() const { return scheduler_.repairing(); }
+  // The chunk was granted for writing, or is being cut: a copy under way is levelled before it counts.
+  void MayChange(ChunkId chunk) {
+    auto it = changed_.find(chunk);
+    if (it != changed_.end()) it->second = true;
+  }
+  // How long the server may still be away before its chunks are copied elsewhere. Nothing: it is live or in
+  // maintenance, or that has begun.
+  std::optional<Duration> GraceLeft(const ServerEntry& entry) const;
+  // Servers have changed: what could not be placed is tried again.
+  void ServersChanged() { scheduler_.repairs().EndAllPauses(); }
+
+ private:
+  enum class End { kDone, kNoTarget, kRetry };
+  struct Job : ReplicaCopy {
+    bool gone = false;
+    bool catch_up = false;
+    size_t counted = 0;  // replicas on servers that are live, or within the grace
+    uint64_t cause = 0;  // event that led to it
+    Surplus surplus;
+  };
+  void StartSome();
+  // Queues an unsorted chunk by the failures that it survives.
+  Task<void> Sort(ChunkId chunk);
+  Task<void> Run(ChunkId chunk);
+  Task<Status> AwaitTurn(const Transfer* transfer);
+  void EndOf(const Transfer& transfer);
+  Task<Result<End>> Repair(ChunkId chunk, bool urgent);
+  Task<Result<End>> RepairParts(ChunkId chunk, const pb::ChunkRecord* record);
+  Status Plan(View& view, Job* job, bool urgent);
+  // Ends what is unfinished of the chunk, or places it anew where nobody has anything of it.
+  Task<Status> Recover(const Job& job);
+  // Has a recovery make all copies equal, and give up that one and those whose servers are away. It makes sure that
+  // enough good ones stay; no client reads from or writes to the one that goes. False: all have stayed.
+  Task<Result<bool>> TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance);
+  // Has all replicas read that are to stay. False: one is damaged, or has not answered.
+  Task<bool> VerifyStaying(const Job* job);
+  void NoteCopied(const Job& job);
+  Task<Status> TakeIn(const Job* job);
+  Status Add(View& view, const Job& job);
+  Task<Status> Finish(ChunkId chunk);
+  Task<void> LoadWork();
+  Task<void> LeaveServer(ServerId server);
+  Task<Status> QueueChunksOf(ServerId server, bool weak_only);
+
+  KnownDamage& damage_;
+  ChunkRecords& records_;
+  const ChunkWriters& writers_;
+  Recovery& recovery_;
+  Copier& copier_;
+  PartRepairer& parts_;
+  BadReplicas& bad_;
+
+  std::map<ChunkId, bool> changed_;  // of running repairs: the chunk may have been written since its copy began
+  std::set<ChunkId> inherited_;      // work from before the start, whose cause may be forgotten
+};
+
+}  // namespace shoal::meta

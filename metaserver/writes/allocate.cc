@@ -1,0 +1,121 @@
+// How DataOps places and records a new chunk.
+#include <algorithm>
+#include <functional>
+
+#include "common/base/clock.h"
+#include "common/base/fault_point.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/room.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/writes/data_ops.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr uint64_t kPromise = 16 << 10;  // bytes that a new chunk counts for until its server's next report
+constexpr Duration kStartRetry = 20ms;
+
+}  // namespace
+
+// Those to which the writer can't connect, if enough others are left.
+void DataOps::LeaveOutUnreached(SessionId session, uint32_t copies, std::vector<PlacementCandidate>* candidates) const {
+  const Session* asker = sessions_.Find(session);
+  if (!asker || (!asker->remote && servers_.reach().all_well())) return;
+  auto cut_off = [&](const PlacementCandidate& c) {
+    const ServerEntry* entry = servers_.registry().Find(c.server);
+    return entry && ((entry->loopback && asker->remote) || !servers_.reach().CanReach(session, c.server));
+  };
+  const auto left = std::ranges::count_if(*candidates, std::not_fn(cut_off));
+  if (static_cast<uint32_t>(left) >= servers_.MinCopies(copies)) std::erase_if(*candidates, cut_off);
+}
+
+Status DataOps::Place(View& view, uint32_t copies, uint32_t policy, std::vector<ServerId>* out) {
+  if (view.again()) {
+    TRY_ASSIGN(*out, view.PlacedThen());
+    choice_ = Choice::Of({}, *out, copies);
+    return out->empty() ? Status(Fail(ErrorCode::kNotEnoughServers)) : Status();
+  }
+  std::vector<PlacementCandidate> candidates = servers_.Candidates(view.file_system().policies.Of(policy).hot());
+  LeaveOutUnreached(view.session(), copies, &candidates);
+  auto servers = chains_.Place(view.session(), candidates, copies, Now(), servers_.rng());
+  if (servers.size() < copies && servers_.StartingUp()) return view.RetryAfter(kStartRetry);
+  uint32_t min_copies = servers_.MinCopies(copies);
+  if (servers.size() < min_copies) {
+    for (ServerId server : PlaceNeeded(servers_, servers, min_copies - servers.size())) servers.push_back(server);
+  }
+  if (servers.size() < min_copies) {
+    view.NotePlaced({});
+    return Fail(WhyNoRoom(servers_, servers.size(), min_copies));
+  }
+  view.NotePlaced(servers);
+  choice_ = Choice::Of(candidates, servers, copies);
+  *out = std::move(servers);
+  return {};
+}
+
+// When a chunk is made, by the clock here and not a client's: recoveries compare it with the starts of chunkservers.
+int64_t DataOps::CreatedNs(const View& view) const {
+  const int64_t now = WallClock();
+  if (!view.again()) return now;
+  const std::chrono::nanoseconds up = std::chrono::steady_clock::now() - started_;
+  return std::min(view.now_ns(), now - up.count());  // before this start
+}
+
+Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  uint32_t copies = CopiesOf(*inode, default_copies_);
+  std::vector<ServerId> servers;
+  TRY(Place(view, copies, inode->policy(), &servers));
+  TRY_ASSIGN(ChunkId chunk, view.NewChunkId());
+  TRY_ASSIGN(uint64_t lease, view.NewLease());
+  auto* record = view.Put<pb::ChunkRecord>(ChunkKey(chunk));
+  record->set_version(1);
+  record->set_copies(copies);
+  record->set_policy(inode->policy());
+  record->set_unsynced(true);
+  record->add_writers(caller.session());
+  record->set_inode(id.value);
+  record->set_index(index);
+  record->set_created_ns(CreatedNs(view));
+  record->set_lease(lease);  // see NeedsFence
+  for (ServerId server : servers) {
+    TRY_ASSIGN(InstanceId instance, view.NewInstanceId());
+    auto* replica = record->add_replicas();
+    replica->set_server(server.value);
+    replica->set_instance(instance.value);
+    auto* by_server = view.Put<pb::ByServerRecord>(ByServerKey(server, chunk));
+    by_server->set_instance(instance.value);
+    by_server->set_version(1);
+    if (view.again()) view.Delete(UnknownKey(server, chunk, instance));  // its server may have come back first
+  }
+  FAULT_POINT("allocate:placed");
+  if (servers.size() < copies) records_.PutWork(view, chunk);
+  view.Put<pb::ExtentRecord>(ExtentKey(id, index))->set_chunk(chunk.value);
+  auto* changed = view.MutableInode(id);
+  bool first = changed->extents() == 0;
+  changed->set_extents(changed->extents() + 1);
+  TRY(FillFor(view, caller, id, chunk, index, *record, lease, out));
+  choice_.chunk = chunk;
+  view.OnApplied([this, id, index, first, choice = choice_, servers = std::move(servers)](TxnId) {
+    FAULT_POINT("allocate:submitted");
+    unsynced_.Marked(id, index, first);
+    choices_.Note(choice);
+    for (ServerId server : servers) servers_.registry().Promise(server, kPromise);
+  });
+  return {};
+}
+
+Result<bool> DataOps::GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) {
+  if (view.caller().early() && !view.again() && servers_.StartingUp())
+    return false;  // its client's other requests would wait, too
+  pb::InodeRecord* made = view.MutableInode(id);
+  TRY(CheckOldClientMayGrow(view, *made, 0));
+  Status granted = Allocate(view, view.caller(), id, 0, extent);
+  if (granted) return true;
+  if (view.abandoned()) return Fail(granted.error());
+  extent->Clear();
+  return false;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,68 @@
+// Cloner: CLONE_RANGE, by which files share chunks.
+#pragma once
+
+#include <vector>
+
+#include "common/base/limits.h"
+#include "common/proto/areas.pb.h"
+#include "metaserver/chunks/context.h"
+#include "metaserver/db/scans.h"
+#include "metaserver/writes/data_ops.h"
+
+namespace shoal::meta {
+
+// Both files are busy from the recall of other clients' leases to the last batch, so the source is read at one instant.
+// A chunk for which anybody may still hold a grant first gets a new version. The target grows with each batch, so a
+// crash leaves a part of the range cloned, and the request may be repeated. Namespace thread; owner: ChunkService.
+class Cloner : ChunkContext {
+ public:
+  Cloner(const ChunkContext& context, BusyTable& busy, Leases& leases, const Primacy* primacy, ChunkRecords& records,
+         const ChunkWriters& writers, Recovery& recovery, const CopyOnWrite& copy_on_write, Truncator& truncator,
+         DataOps& data)
+      : ChunkContext(context),
+        busy_(busy),
+        leases_(leases),
+        primacy_(primacy),
+        records_(records),
+        writers_(writers),
+        recovery_(recovery),
+        copy_on_write_(copy_on_write),
+        truncator_(truncator),
+        data_(data) {}
+  void Register() { driver_.OnTask(pb::CLONE_RANGE, this, &Cloner::CloneRange); }
+
+ private:
+  struct Job {
+    const pb::CloneRangeRequest& request;
+    pb::CloneRangeResponse& response;
+    const InodeId source{request.source()}, target{request.inode()};
+    std::vector<InodeId> busy{};
+    bool old_tail = false;  // of the source
+    uint64_t fence = 0;     // a chunk whose lease number is above this has had a recovery since the beginning
+    uint64_t chunks() const { return (response.length() + kChunkSize - 1) / kChunkSize; }
+  };
+
+  Task<Result<TxnId>> CloneRange(CallInfo info, const pb::CloneRangeRequest& request, pb::CloneRangeResponse& response);
+  Status Begin(View& view, Job* job);
+  Result<const pb::InodeRecord*> NeedSource(View& view, const Job& job);
+  Task<Status> ShareAll(const Job* job, SteadyTime deadline);
+  // Where either file has an extent, counted from the beginning of the range.
+  Task<Result<NumberPage>> NextPage(const Job* job, uint64_t from);
+  Status SharePage(View& view, const Job& job, const NumberPage& page);
+  bool NeedsNewVersion(const Job& job, const pb::ChunkRecord& record) const;
+  Task<Status> RaiseAll(std::vector<RecoveryRequest> requests);
+  Task<void> RaiseOne(RecoveryRequest request, Status* all);
+  void Share(View& view, const Job& job, uint64_t index, ChunkId chunk);
+
+  BusyTable& busy_;
+  Leases& leases_;
+  const Primacy* primacy_;
+  ChunkRecords& records_;
+  const ChunkWriters& writers_;
+  Recovery& recovery_;
+  const CopyOnWrite& copy_on_write_;
+  Truncator& truncator_;
+  DataOps& data_;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,554 @@
+#include "metaserver/writes/data_ops.h"
+
+#include <linux/capability.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "common/base/clock.h"
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/writers.h"
+#include "metaserver/db/scans.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/namespace/quota_limits.h"
+#include "metaserver/namespace/usage.h"
+#include "metaserver/namespace/viewers.h"
+#include "metaserver/ops/parts.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/sessions/client_keys.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/transfers/repair.h"
+#include "metaserver/txn/background.h"
+#include "metaserver/writes/copy_on_write.h"
+#include "metaserver/writes/make_room.h"
+#include "metaserver/writes/truncate.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr uint32_t kMaxExtents = 64;
+constexpr uint32_t kMaxGrants = 16;
+constexpr uint32_t kBlocksOfChunk = kChunkSize / kBlockSize;
+
+Status CheckRegular(InodeId id, const pb::InodeRecord* inode) {
+  if (IsGone(inode)) return Fail(ErrorCode::kStale, fmt::format("inode {} no longer exists", id.value));
+  if (S_ISDIR(inode->mode())) return Fail(ErrorCode::kIsDirectory, fmt::format("inode {} is a directory", id.value));
+  if (!S_ISREG(inode->mode()))
+    return Fail(ErrorCode::kInvalidArgument, fmt::format("inode {} is not a regular file", id.value));
+  return {};
+}
+
+// Bytes that were written under a lease that was lost must not replace newer ones, nor any that come while they are
+// being written.
+template <typename Write>
+Status CheckExpected(View& view, Leases& leases, InodeId id, const Write& write, const pb::InodeRecord& inode) {
+  if (write.expected_change() == 0 || view.again()) return {};
+  const uint64_t foreign = write.expected_foreign_change();
+  if (foreign ? foreign == ForeignChange(view, inode) : write.expected_change() == inode.change()) {
+    view.OnApplied([&leases, session = view.session(), id](TxnId) { leases.Renew(session, id); });
+    return {};
+  }
+  return Fail(
+      ErrorCode::kStale,
+      "another client changed the file after this client lost its lease; this client's unwritten data is discarded");
+}
+
+}  // namespace
+
+void DataOps::Register() {
+  driver_.On(pb::GET_EXTENTS, OpKind::kRead, this, &DataOps::GetExtents);
+  driver_.On(pb::GRANT_WRITE, OpKind::kMutation, this, &DataOps::GrantWrite);
+  driver_.On(pb::COMMIT_WRITE, OpKind::kMutation, this, &DataOps::CommitWrite);
+  driver_.OnTask(pb::FIND_EXTENT, this, &DataOps::FindExtent);
+  driver_.OnTask(pb::REPORT_REPLICA, this, &DataOps::ReportReplica);
+  driver_.OnTask(pb::FSYNC, this, &DataOps::Fsync);
+  driver_.OnTask(pb::FALLOCATE, this, &DataOps::Fallocate);
+}
+
+// Permission was checked when the session opened the file; others need it now.
+Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode) {
+  view.ActFor(&caller);
+  TRY(view.WaitWhileBusy(id));
+  TRY_ASSIGN(*inode, view.GetInode(id));
+  TRY(CheckRegular(id, *inode));
+  if (!view.again() || caller.squashed()) {
+    TRY(sessions_.CheckOpened(caller, id, **inode, kWrite));
+  }
+  // The owner passes without an open, which would have been refused for an immutable file. Who may set that flag may
+  // have done so after a write that comes only now.
+  const bool opened = (sessions_.Permitted(SessionId(caller.session()), id) & kWrite) != 0;
+  if (caller.squashed() && !opened && !IsCapable(caller, CAP_LINUX_IMMUTABLE)) {
+    TRY(CheckFlags(view, id, **inode, FS_IMMUTABLE_FL));
+  }
+  TRY(leases_.Write(view, SessionId(caller.session()), id));
+  view.LeaveCaches();  // that was it
+  TRY(truncator_.CutTail(view, id));
+  TRY_ASSIGN(*inode, view.GetInode(id));
+  return {};
+}
+
+// ---- reading ----
+
+// Left over by a restart or a writer: it needs a recovery before it is read.
+bool DataOps::IsUnfinished(ChunkId chunk, const pb::ChunkRecord& record) const {
+  return (HasPendingRaise(record) && !recovery_.Running(chunk)) || writers_.NeedsFence(record);
+}
+
+Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint64_t index,
+                          google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+  if (!extent) return {};
+  ChunkId chunk(extent->chunk());
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  if (!record)
+    return Fail(ErrorCode::kCorrupt,
+                fmt::format("inode {} names chunk {:016x}, which has no record", id.value, chunk.value));
+  if (servers_.any_impaired() && record->written() && servers_.RedundancyOf(*record, damage_).tolerance() < 0)
+    servers_.NeedHolders(*record);
+  if (recovery_.Raising(chunk) && !view.again()) {
+    return view.Require([this, chunk]() -> Task<Status> { return recovery_.WaitFor(chunk); });
+  }
+  // If it can't be finished now, the reader tries the copies there are.
+  if (IsUnfinished(chunk, *record) && !view.again() && !recovery_.FailedLately(chunk)) {
+    RecoveryRequest request{.chunk = chunk, .version = record->version(), .for_write = false};
+    return view.Require([this, request]() -> Task<Status> { return TryRecover(request); });
+  }
+  return FillFor(view, caller, id, chunk, index, *record, 0, extents->Add());
+}
+
+// A client that knows no parts finds a coded chunk without replicas, and then asks for that one alone.
+Status DataOps::ThawForOldClient(View& view, const pb::Caller& caller, InodeId id, uint64_t index) {
+  const Session* asker = sessions_.Find(SessionId(caller.session()));
+  if (!asker || asker->knows_parts) return {};
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+  if (!extent) return {};
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+  return record && IsCoded(*record) ? recovery_.NeedReplicas(view, ChunkId(extent->chunk()), *record) : Status();
+}
+
+Status DataOps::FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
+                        const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const {
+  servers_.FillExtent(chunk, index, record, lease, out);
+  Session* asker = sessions_.Find(SessionId(caller.session()));
+  if (!asker) return {};
+  if (lease) view.OnApplied([asker](TxnId) { ++asker->grants; });
+  // A loopback address would lead another machine to itself.
+  auto& pieces = IsCoded(record) ? *out->mutable_parts() : *out->mutable_replicas();
+  for (int i = 0; asker->remote && i < pieces.size(); ++i) {
+    const ServerEntry* entry = servers_.registry().Find(ServerId(pieces[i].server()));
+    if (entry && entry->loopback) pieces[i].clear_address();
+  }
+  if (!asker->client_key) return {};
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  const bool reads = !caller.squashed() || (inode && sessions_.CheckOpened(caller, id, *inode, kRead).has_value());
+  client_keys_.AddPasses(asker->client_key, reads, out);
+  return {};
+}
+
+Task<Status> DataOps::TryRecover(RecoveryRequest request) {
+  FAULT_POINT("lease-recovery:beginning");
+  Status recovered = co_await recovery_.Recover(request);
+  FAULT_POINT("lease-recovery:ended");
+  if (!recovered && !recovery_.FailedLately(request.chunk)) co_return recovered;
+  co_return Status();
+}
+
+Status DataOps::FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
+                            google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
+  uint64_t chunks = (inode.size() + kChunkSize - 1) / kChunkSize;
+  if (inode.extents() == 0) return {};
+  uint64_t count = std::min<uint64_t>(chunks, max);
+  for (uint64_t index = 0; index < count; index++) {
+    TRY(AddExtent(view, view.caller(), id, index, extents));
+  }
+  return {};
+}
+
+Status DataOps::OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
+  const auto* extent = view.Peek<pb::ExtentRecord>(ExtentKey(id, 0));
+  if (!extent) return {};
+  const ChunkId chunk(extent->chunk());
+  const auto* record = view.Peek<pb::ChunkRecord>(ChunkKey(chunk));
+  if (!record || recovery_.Raising(chunk) || IsUnfinished(chunk, *record)) return {};
+  return FillFor(view, view.caller(), id, chunk, 0, *record, 0, extents->Add());
+}
+
+Result<const pb::InodeRecord*> DataOps::NeedOpened(View& view, const pb::Caller& caller, InodeId id) const {
+  TRY(view.ReadAt(caller.snapshot()));
+  TRY(view.WaitWhileBusy(id));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  TRY(CheckRegular(id, inode));
+  // Who may only write it asks where that is.
+  TRY(caller.squashed() ? sessions_.CheckOpened(caller, id, *inode) : sessions_.CheckOpened(caller, id, *inode, kRead));
+  return inode;
+}
+
+static Status TellCloneOrigin(View& view, pb::GetExtentsResponse* response) {
+  for (const pb::Extent& extent : response->extents()) {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent.chunk())));
+    if (!record || record->references() == 0) continue;
+    TRY_ASSIGN(const pb::InodeRecord* origin, view.GetInode(InodeId(record->inode())));
+    response->set_clone_origin(record->inode());
+    if (origin) response->set_clone_origin_directory(origin->parent());
+    break;
+  }
+  return {};
+}
+
+Status DataOps::GetExtents(View& view, const pb::GetExtentsRequest& request, pb::GetExtentsResponse& response) {
+  InodeId id(request.inode());
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedOpened(view, request.caller(), id));
+  TRY(leases_.Tell(view, view.session(), id));
+  FillAttr(view, id, *inode, response.mutable_attr());
+  if (inode->extents() == 0) return {};
+  uint32_t count = std::min(std::max(request.count(), 1u), kMaxExtents);
+  if (count == 1) {
+    TRY(ThawForOldClient(view, request.caller(), id, request.first_index()));
+  }
+  // Most files have no extent behind their end, and each that is looked for takes a place in the cache.
+  const uint64_t within = request.first_index() ? count : std::min<uint64_t>(inode->size() / kChunkSize + 1, count);
+  for (const auto& [begin, end] : {std::pair<uint64_t, uint64_t>(0, within), {within, count}}) {
+    if (static_cast<uint64_t>(response.extents_size()) == inode->extents()) break;
+    for (uint64_t i = begin; i < end; i++) view.Want<pb::ExtentRecord>(ExtentKey(id, request.first_index() + i));
+    for (uint64_t i = begin; i < end; i++) {
+      TRY(AddExtent(view, request.caller(), id, request.first_index() + i, response.mutable_extents()));
+    }
+  }
+  return view.snapshot() && count > 1 && !request.caller().root() ? TellCloneOrigin(view, &response) : Status();
+}
+
+Task<Result<TxnId>> DataOps::FindExtent(CallInfo, const pb::FindExtentRequest& request,
+                                        pb::FindExtentResponse& response) {
+  const InodeId id(request.inode());
+  auto check = [&](View& view) -> Status {
+    TRY(NeedOpened(view, request.caller(), id));
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(check));
+  const TxnId submitted = commit_.submitted();
+  const uint64_t snapshot = request.caller().snapshot();
+  for (uint64_t next = request.first_index(); next != NumberPage::kEnd && !response.found();) {
+    CO_TRY_ASSIGN(const NumberPage page,
+                  co_await ScanNumbers(store_, ExtentKey(id, next), snapshot ? kMaxExtents : 1, snapshot != 0));
+    auto find = [&](View& view) -> Status {
+      TRY(view.ReadAt(snapshot));
+      for (auto index = page.numbers.begin(); index != page.numbers.end() && !response.found(); ++index) {
+        TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, *index));
+        response.set_found(extent != nullptr);
+        if (extent) response.set_index(*index);
+      }
+      return {};
+    };
+    CO_TRY(co_await driver_.Execute(find));
+    next = page.next;
+  }
+  // The snapshot has seen what was submitted then.
+  CO_TRY(co_await commit_.Wait(submitted, CommitLevel::kLogged));
+  co_return submitted;
+}
+
+// ---- grants ----
+
+// A client that knows no quotas takes no credit. Once it buffers nothing, refusing a grant loses no acknowledged write.
+Status DataOps::CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, uint64_t index) const {
+  const Session* session = view.areas().quotas().empty() ? nullptr : sessions_.Find(view.session());
+  if (!session || session->knows_areas || !session->unbuffered || view.again()) return {};
+  if ((index + 1) * kChunkSize <= inode.size()) return {};
+  TRY_ASSIGN(const Quotas quotas, QuotasOf(view, inode));
+  const uint64_t hole = index * kChunkSize - std::min(index * kChunkSize, inode.size());
+  if (std::ranges::all_of(quotas, [&](uint64_t id) { return FreeBytes(view.areas().QuotaOf(id)) > hole; })) return {};
+  return Fail(ErrorCode::kNoSpace, "the quota is used up: see 'shoal quota show'");
+}
+
+// The commit will clear a torn end, and must not fail for want of a copy.
+Status DataOps::PrepareTornEnd(View& view, InodeId id, uint64_t index) {
+  if (!view.areas().shares_chunks() && !view.file_system().policies.has_codes()) return {};
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+  if (!extent) return {};
+  const ChunkId chunk(extent->chunk());
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  if (!record || !record->written() || !writers_.MayBeTorn(*record)) return {};
+  TRY(copy_on_write_.MakePrivate(view, id, index));
+  return recovery_.NeedReplicas(view, chunk, *record);
+}
+
+Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb::GrantWriteResponse& response) {
+  InodeId id(request.inode());
+  const pb::InodeRecord* inode = nullptr;
+  TRY(CheckMayWrite(view, id, request.caller(), &inode));
+  TRY(CheckExpected(view, leases_, id, request, *inode));
+  uint32_t count = std::min(std::max(request.count(), 1u), kMaxGrants);
+  constexpr uint64_t kMaxChunks = kMaxFileSize / kChunkSize;
+  if (request.first_index() > kMaxChunks || request.first_index() + count > kMaxChunks) {
+    return Fail(ErrorCode::kFileTooBig, "the offset is beyond the maximum file size");
+  }
+  for (uint32_t i = 0; i < count; i++) view.Want<pb::ExtentRecord>(ExtentKey(id, request.first_index() + i));
+  TRY(CheckOldClientMayGrow(view, *inode, request.first_index() + count - 1));
+  if (const uint64_t last = inode->size() / kChunkSize; last < request.first_index() && !view.again()) {
+    TRY(PrepareTornEnd(view, id, last));
+  }
+  for (uint32_t i = 0; request.settled() && i < count; i++) {
+    TRY(truncator_.ClearTorn(view, id, request.first_index() + i));
+  }
+  for (uint32_t i = 0; i < count; i++) {
+    TRY(GrantIndex(view, request.caller(), id, request.first_index() + i, response.add_extents()));
+  }
+  return {};
+}
+
+Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out) {
+  const SessionId session(caller.session());
+  TRY(copy_on_write_.MakePrivate(view, id, index));
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+  if (!extent) return Allocate(view, caller, id, index, out);
+  ChunkId chunk(extent->chunk());
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  if (!record)
+    return Fail(ErrorCode::kCorrupt,
+                fmt::format("inode {} names chunk {:016x}, which has no record", id.value, chunk.value));
+  if (!record->written() && IsOfBefore(life_, chunk.value)) {
+    // Before the restore something may have been written to it that this history knows nothing of: a new one.
+    TRY(DetachOld(view, id, index, chunk, *record));
+    return Allocate(view, caller, id, index, out);
+  }
+  if (servers_.any_impaired() && servers_.RedundancyOf(*record, damage_).tolerance() < 0) servers_.NeedHolders(*record);
+  TRY(recovery_.NeedReplicas(view, chunk, *record));
+  // Versions that are not of this history would be taken for newer than what is written now.
+  bool broken = record->version() <= VersionFloor(life_) || record->pending_version() != 0 ||
+                recovery_.Running(chunk) || writers_.NeedsFence(*record);
+  const Redundancy::Writable writable = servers_.RedundancyOf(*record).writable(servers_.MinCopies(record->copies()));
+  broken |= writable == Redundancy::Writable::kAfterRecovery;
+  // A grant that no replica can serve would only outdate the retired ones, which may be the last right copies.
+  broken |= !record->retired().empty() && !servers_.RedundancyOf(*record, damage_).recoverable();
+  broken = broken || (servers_.any_impaired() && servers_.ClaimImpairedChain(chunk, *record));
+  if (broken && !view.again()) {
+    RecoveryRequest request{.chunk = chunk, .version = record->version()};
+    return view.Require([this, request]() -> Task<Status> { return recovery_.Recover(request); });
+  }
+  if (writable == Redundancy::Writable::kAfterRepair && !view.again()) {
+    return view.Require([this, chunk]() -> Task<Status> { return repairer_.RepairNow(chunk); });
+  }
+  TRY_ASSIGN(uint64_t lease, view.NewLease());
+  if (!record->unsynced() || !HasWriter(*record, session)) {
+    auto* changed = view.MutableChunk(chunk);
+    changed->set_unsynced(true);
+    if (!HasWriter(*changed, session)) changed->add_writers(session.value);
+    changed->set_lease(std::max(changed->lease(), lease));  // see NeedsFence
+    changed->set_changed_ns(view.now_ns());
+    view.OnApplied([this, id, index](TxnId) { unsynced_.Marked(id, index, false); });
+    record = changed;
+  }
+  view.OnApplied([this, chunk](TxnId) { repairer_.MayChange(chunk); });
+  OutdateRetired(view, chunk, *record);
+  NoteChanged(view, chunk, *record);
+  return FillFor(view, caller, id, chunk, index, *record, lease, out);
+}
+
+// The chunk is none of the file's any more. What servers have of it they report, and it is kept aside.
+Status DataOps::DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) {
+  for (const pb::ReplicaRecord& r : record.replicas()) view.Delete(ByServerKey(ServerId(r.server()), chunk));
+  view.Delete(ChunkKey(chunk));
+  view.Delete(ExtentKey(id, index));
+  auto* inode = view.MutableInode(id);
+  inode->set_extents(inode->extents() - 1);
+  return {};
+}
+
+// ---- commit ----
+
+// Returns how far the file reaches by this: bytes that were cut off or punched meanwhile do not make it longer.
+Result<uint64_t> DataOps::CommitChunks(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode,
+                                       uint64_t* newly_written) {
+  InodeId id(request.inode());
+  const uint64_t old_size = inode.size();
+  std::set<uint64_t> gone;
+  uint64_t reach = 0;  // behind the last named chunk that is there
+  for (uint64_t index : request.written_indices()) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
+  for (int i = 0; i < request.written_indices_size(); i++) {
+    uint64_t index = request.written_indices(i);
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+    if (!extent || extent->chunk() != request.chunk_ids(i)) {
+      gone.insert(index);
+      continue;
+    }
+    reach = std::max(reach, (index + 1) * kChunkSize);
+    ChunkId chunk(extent->chunk());
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    if (!record || record->written()) continue;
+    TRY_ASSIGN(const bool sealed, IsSealed(view, id, *extent, *record));
+    if (sealed) {
+      return Fail(ErrorCode::kStale,
+                  "a snapshot was taken while this client had no session; its unwritten data is discarded");
+    }
+    view.MutableChunk(chunk)->set_written(true);
+    FAULT_POINT("allocate:written");
+    (*newly_written)++;
+  }
+  if (request.end() <= old_size) return old_size;
+  uint64_t last = (request.end() - 1) / kChunkSize;
+  // Without a chunk there it is a hole that the client has put at the end.
+  return gone.contains(last) ? std::min(request.end(), reach) : request.end();
+}
+
+// A file that gets longer covers what dead clients have left behind its end, unless it was this client that has written
+// there since: then its grant has cleared that.
+Status DataOps::ClearEndFor(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode) {
+  const uint64_t last = inode.size() / kChunkSize;
+  const bool settled = request.all_chunks() && std::ranges::none_of(request.chunks(), [last](const auto& chunk) {
+                         return chunk.index() == last;
+                       });
+  if (request.end() <= inode.size() || !settled) return {};
+  Status cleared = truncator_.ClearEnd(view, InodeId(request.inode()));
+  // Where that can't be done now, as no server has that chunk, what was acknowledged since counts more.
+  return view.abandoned() ? cleared : Status();
+}
+
+// What a client says of the chunks that it has written to. `size`: of the file, from now on.
+Status DataOps::NoteChunks(View& view, const pb::CommitWriteRequest& request, uint64_t size) {
+  for (const pb::WrittenChunk& told : request.chunks()) {
+    view.Want<pb::ExtentRecord>(ExtentKey(InodeId(request.inode()), told.index()));
+  }
+  for (const pb::WrittenChunk& told : request.chunks()) {
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(InodeId(request.inode()), told.index()));
+    if (!extent || extent->chunk() != told.chunk()) continue;
+    const ChunkId chunk(extent->chunk());
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    const bool is_inside = record && record->written() && size >= (told.index() + 1) * kChunkSize;
+    if (record && told.torn() && !is_inside) view.MutableChunk(chunk)->set_torn(true);
+    if (record) NoteChanged(view, chunk, *record);
+    if (told.has_blocks()) {
+      TRY(CountBlocks(view, chunk, std::min(told.blocks(), kBlocksOfChunk)));
+    }
+  }
+  return {};
+}
+
+Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, pb::CommitWriteResponse& response) {
+  InodeId id(request.inode());
+  const pb::InodeRecord* inode = nullptr;
+  TRY(CheckMayWrite(view, id, request.caller(), &inode));
+  TRY(CheckExpected(view, leases_, id, request, *inode));
+  if (request.written_indices_size() != request.chunk_ids_size()) {
+    return Fail(ErrorCode::kInvalidArgument, "the number of chunk ids must match the number of indices");
+  }
+  if (request.end() > kMaxFileSize) return Fail(ErrorCode::kFileTooBig, "the size is beyond the maximum file size");
+  view.MarkPrepaid();
+  if (!request.caller().squashed())
+    view.SetEditors({request.editors().data(), request.editors().data() + request.editors_size()});
+  TRY(ClearEndFor(view, request, *inode));
+  uint64_t newly_written = 0;
+  TRY_ASSIGN(uint64_t end, CommitChunks(view, request, *inode, &newly_written));
+  TRY(DropCapability(view, id, *inode));
+  TRY(NoteChunks(view, request, std::max(end, inode->size())));
+  auto* changed = view.MutableInode(id);
+  changed->set_written_chunks(changed->written_chunks() + newly_written);
+  if (end > changed->size()) changed->set_size(end);
+  if (newly_written > 0)
+    view.OnApplied(
+        [this, session = view.session(), size = changed->size()](TxnId) { chains_.Wrote(session, size, Now()); });
+  const int64_t ctime_ns = changed->ctime_ns();
+  TouchModified(view, changed);
+  if (request.mtime_ns()) {  // both times are of the write, as its client has told them since, and not of this
+    changed->set_ctime_ns(std::max(ctime_ns, request.mtime_ns()));
+    changed->set_mtime_ns(request.mtime_ns());
+  }
+  if (request.kill_suid_sgid()) ClearSetIds(request.caller(), changed);
+  FillAttr(view, id, *changed, response.mutable_attr());
+  return {};
+}
+
+// ---- failures ----
+
+Task<Status> DataOps::WaitForLive(ChunkId chunk, SteadyTime deadline) {
+  for (;;) {
+    bool live = false;
+    auto look = [&](View& view) -> Status {
+      TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+      live = !record || servers_.RedundancyOf(*record).readable();
+      return {};
+    };
+    CO_TRY(co_await driver_.Execute(look));
+    if (live || background_.stopping() || std::chrono::steady_clock::now() > deadline) co_return Status();
+    co_await background_.WaitForChange();
+  }
+}
+
+// Of a client with a key of its own: it may use the file like that, and the chunk is the file's.
+Status DataOps::CheckReport(View& view, const pb::ReportReplicaRequest& request) const {
+  TRY(view.ReadAt(request.caller().snapshot()));
+  const InodeId id(request.inode());
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  TRY(CheckRegular(id, inode));
+  if (request.for_write() && request.caller().read_only())
+    return Fail(ErrorCode::kReadOnly, "the client's key is read-only");
+  if (request.for_write()) {
+    TRY(sessions_.CheckOpened(request.caller(), id, *inode, kWrite));
+  }
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, request.index()));
+  if (extent && extent->chunk() == request.chunk()) return {};
+  return Fail(ErrorCode::kNoReplica, "the file no longer has that chunk: fetch its extents");
+}
+
+Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplicaRequest& request,
+                                           pb::ReportReplicaResponse& response) {
+  ChunkId chunk(request.chunk());
+  if (request.caller().snapshot() && request.for_write())
+    co_return Fail(ErrorCode::kReadOnly, "a snapshot can't be changed");
+  if (info.connection && info.connection->rights()) {
+    auto check = [&](View& view) { return CheckReport(view, request); };
+    CO_TRY(co_await driver_.Execute(check));
+  }
+  LogInfo("chunk {:016x} version {}: session {} reports {} ({}){}", chunk.value, request.version(),
+          request.caller().session(), request.server() ? fmt::format("server {}", request.server()) : "the chain",
+          ErrorName(ErrorFromWire(request.reason())), request.for_write() ? " while writing" : "");
+  if (request.for_write()) {
+    RecoveryRequest recovery;
+    recovery.chunk = chunk;
+    recovery.version = request.version();
+    recovery.last = ServerId(request.server());
+    recovery.interrupted = ErrorFromWire(request.reason()) == ErrorCode::kInterrupted;
+    Status recovered = co_await room_maker_.RecoverForWriter(recovery, ErrorFromWire(request.reason()));
+    if (!recovered && recovered.error().code != ErrorCode::kNotFound) co_return Fail(recovered.error());
+  } else {
+    SteadyTime deadline = std::min(info.deadline, std::chrono::steady_clock::now() + 2s);
+    CO_TRY(co_await WaitForLive(chunk, deadline));
+  }
+  InodeId id(request.inode());
+  pb::GetExtentsResponse found;
+  auto op = [&](View& view) -> Status {
+    found.Clear();
+    TRY(view.ReadAt(request.caller().snapshot()));
+    TRY(view.WaitWhileBusy(id));
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+    TRY(CheckRegular(id, inode));
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, request.index()));
+    if (!extent) return Fail(ErrorCode::kNoReplica, "the file no longer has that chunk: fetch its extents");
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+    TRY(ThawForOldClient(view, request.caller(), id, request.index()));
+    // A grant only in place of one that the session had: before it gives another, GRANT_WRITE finds out whether others
+    // have changed the file since a lease was lost.
+    const SessionId session(request.caller().session());
+    bool had = record && HasWriter(*record, session) && !sessions_.IsLate(session);
+    if (had && request.for_write()) {  // nor a copy, of which other clients would not hear
+      TRY_ASSIGN(const bool sealed, IsSealed(view, id, *extent, *record));
+      had = !sealed;
+    }
+    if (!request.for_write() || !had)
+      return AddExtent(view, request.caller(), id, request.index(), found.mutable_extents());
+    return GrantIndex(view, request.caller(), id, request.index(), found.add_extents());
+  };
+  // It is no remembered request, which the session could hand in after a power cut.
+  const CommitLevel level = request.for_write() ? CommitLevel::kDurable : CommitLevel::kLogged;
+  CO_TRY_ASSIGN(const TxnId granted, co_await driver_.Execute(op, level));
+  if (found.extents_size() > 0) response.mutable_extent()->Swap(found.mutable_extents(0));
+  co_return granted;
+}
+
+}  // namespace shoal::meta

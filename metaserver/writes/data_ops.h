@@ -1,0 +1,126 @@
+// What clients ask about the data of files: GET_EXTENTS, FIND_EXTENT, GRANT_WRITE, COMMIT_WRITE, FSYNC, REPORT_REPLICA,
+// FALLOCATE.
+#pragma once
+
+#include "common/proto/meta.pb.h"
+#include "metaserver/chunks/context.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/choices.h"
+#include "metaserver/txn/driver.h"
+#include "metaserver/txn/file_system.h"
+#include "metaserver/writes/kept_chains.h"
+#include "metaserver/writes/unsynced.h"
+
+namespace shoal::meta {
+
+class ChunkRecords;
+class ChunkWriters;
+class ClientKeys;
+class CopyOnWrite;
+class Leases;
+class Repairer;
+class RoomMaker;
+class Truncator;
+struct KnownDamage;
+
+// Methods of clients. Namespace thread; owner: ChunkService.
+class DataOps : ChunkContext {
+ public:
+  DataOps(const ChunkContext& context, Leases& leases, ClientKeys& client_keys, const uint32_t& default_copies,
+          SteadyTime started, const KnownDamage& damage, Choices& choices, ChunkRecords& records,
+          const ChunkWriters& writers, Recovery& recovery, Repairer& repairer, RoomMaker& room_maker,
+          Truncator& truncator, CopyOnWrite& copy_on_write)
+      : ChunkContext(context),
+        leases_(leases),
+        client_keys_(client_keys),
+        default_copies_(default_copies),
+        started_(started),
+        damage_(damage),
+        choices_(choices),
+        records_(records),
+        writers_(writers),
+        recovery_(recovery),
+        repairer_(repairer),
+        room_maker_(room_maker),
+        truncator_(truncator),
+        copy_on_write_(copy_on_write) {}
+  void Register();
+
+  // See ChunkHooks.
+  Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent);
+  Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
+                     google::protobuf::RepeatedPtrField<pb::Extent>* extents);
+  Status OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents);
+
+  // The beginning of an operation that changes a file's data.
+  Status CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode);
+  // The file has got a chunk that its next fsync must look at.
+  void NoteUnsynced(InodeId id, uint64_t index) { unsynced_.Marked(id, index, false); }
+
+  // See ChunkHooks.
+  Result<std::vector<uint64_t>> GrantedIndices(View& view, SessionId session, InodeId id);
+
+  // ---- the methods ----
+  Status GetExtents(View& view, const pb::GetExtentsRequest& request, pb::GetExtentsResponse& response);
+  Task<Result<TxnId>> FindExtent(CallInfo info, const pb::FindExtentRequest& request, pb::FindExtentResponse& response);
+  Status GrantWrite(View& view, const pb::GrantWriteRequest& request, pb::GrantWriteResponse& response);
+  Status CommitWrite(View& view, const pb::CommitWriteRequest& request, pb::CommitWriteResponse& response);
+  Task<Result<TxnId>> Fsync(CallInfo info, const pb::FsyncRequest& request, pb::FsyncResponse& response);
+  Task<Result<TxnId>> ReportReplica(CallInfo info, const pb::ReportReplicaRequest& request,
+                                    pb::ReportReplicaResponse& response);
+  Task<Result<TxnId>> Fallocate(CallInfo info, const pb::FallocateRequest& request, pb::AttrResponse& response);
+
+ private:
+  // The regular file that a caller who has it open asks about.
+  Result<const pb::InodeRecord*> NeedOpened(View& view, const pb::Caller& caller, InodeId id) const;
+  bool IsUnfinished(ChunkId chunk, const pb::ChunkRecord& record) const;
+  // One extent of a regular file, if it exists; waits for a recovery that is raising it.
+  Status AddExtent(View& view, const pb::Caller& caller, InodeId id, uint64_t index,
+                   google::protobuf::RepeatedPtrField<pb::Extent>* extents);
+  Status ThawForOldClient(View& view, const pb::Caller& caller, InodeId id, uint64_t index);
+  // FillExtent, as the caller's client may use it.
+  Status FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
+                 const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const;
+  // A recovery that a reader can do without: succeeds, or FailedLately is true.
+  Task<Status> TryRecover(RecoveryRequest request);
+  // The right to write one chunk for a session; allocates it when it isn't there.
+  Status GrantIndex(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out);
+  Status PrepareTornEnd(View& view, InodeId id, uint64_t index);
+  Status DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record);
+  // Servers for a new chunk: at least as many as must have it.
+  void LeaveOutUnreached(SessionId session, uint32_t copies, std::vector<PlacementCandidate>* candidates) const;
+  Status Place(View& view, uint32_t copies, uint32_t policy, std::vector<ServerId>* out);
+  int64_t CreatedNs(const View& view) const;
+  Status Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out);
+  Result<uint64_t> CommitChunks(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode,
+                                uint64_t* newly_written);
+  Status ClearEndFor(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode);
+  Status NoteChunks(View& view, const pb::CommitWriteRequest& request, uint64_t size);
+  Task<Status> LoadUnsynced(InodeId id);
+  Status CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::FsyncResponse* response);
+  Status ClearWriters(View& view, const pb::FsyncRequest& request, uint64_t index, ChunkId chunk,
+                      const pb::ChunkRecord& record);
+  Status CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, uint64_t index) const;
+  Status CheckReport(View& view, const pb::ReportReplicaRequest& request) const;
+  Task<Status> WaitForLive(ChunkId chunk, SteadyTime deadline);
+
+  Leases& leases_;
+  ClientKeys& client_keys_;
+  const uint32_t& default_copies_;
+  const SteadyTime started_;
+  const KnownDamage& damage_;
+  Choices& choices_;
+  ChunkRecords& records_;
+  const ChunkWriters& writers_;
+  Recovery& recovery_;
+  Repairer& repairer_;
+  RoomMaker& room_maker_;
+  Truncator& truncator_;
+  CopyOnWrite& copy_on_write_;
+
+  UnsyncedIndex unsynced_;
+  KeptChains chains_;
+  Choice choice_;  // the last one of Place
+};
+
+}  // namespace shoal::meta

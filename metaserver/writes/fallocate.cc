@@ -1,0 +1,71 @@
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <linux/falloc.h>
+
+#include "metaserver/chunks/records.h"
+#include "metaserver/namespace/attr.h"
+#include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/ops/parts.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/room.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/writes/data_ops.h"
+#include "metaserver/writes/truncate.h"
+
+namespace shoal::meta {
+
+// Space is not reserved: plain allocation only makes the file longer, as long as there is so much space now. Punching
+// and zeroing drop the chunks that lie wholly inside; the client has zeroed the parts of chunks at both ends.
+Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& request, pb::AttrResponse& response) {
+  InodeId id(request.inode());
+  uint32_t mode = request.mode();
+  bool keep_size = mode & FALLOC_FL_KEEP_SIZE;
+  uint32_t what = mode & ~static_cast<uint32_t>(FALLOC_FL_KEEP_SIZE);
+  bool zero = what == FALLOC_FL_ZERO_RANGE || (what == FALLOC_FL_PUNCH_HOLE && keep_size);
+  if (what != 0 && !zero) {
+    co_return Fail(ErrorCode::kNotSupported, fmt::format("fallocate mode {:#x} is not supported", mode));
+  }
+  if (request.length() == 0) co_return Fail(ErrorCode::kInvalidArgument, "the length is zero");
+  uint64_t end = request.offset() + request.length();
+  if (end < request.offset() || end > kMaxFileSize)
+    co_return Fail(ErrorCode::kFileTooBig, "the range is beyond the maximum file size");
+
+  auto check = [&](View& view) -> Status {
+    const pb::InodeRecord* inode = nullptr;
+    TRY(CheckMayWrite(view, id, request.caller(), &inode));
+    // As vfs_fallocate() in Linux's fs/open.c, which does not know the flags of a mount's files.
+    TRY(CheckFlags(view, id, *inode, what == 0 ? FS_IMMUTABLE_FL : FS_IMMUTABLE_FL | FS_APPEND_FL));
+    const uint64_t known = std::max(inode->size(), request.offset());
+    if (!zero && end > known && end - known > RoomForCopies(servers_, CopiesOf(*inode, default_copies_)).bytes) {
+      return Fail(ErrorCode::kNoSpace, "there is not enough free space");
+    }
+    return leases_.Change(view, SessionId(request.caller().session()), id);
+  };
+  CO_TRY(co_await driver_.Execute(check));
+
+  uint64_t first = (request.offset() + kChunkSize - 1) / kChunkSize, behind = end / kChunkSize;
+  if (zero && first < behind) {
+    CO_TRY(co_await truncator_.DropBatches(id, first, behind - 1));
+  }
+  auto finish = [&](View& view) -> Status {
+    const pb::InodeRecord* inode = nullptr;
+    TRY(CheckMayWrite(view, id, request.caller(), &inode));
+    TRY(leases_.Change(view, SessionId(request.caller().session()), id));
+    TRY(DropCapability(view, id, *inode));
+    if (!keep_size && end > inode->size()) {
+      TRY(truncator_.ClearEnd(view, id));
+    }
+    auto* changed = view.MutableInode(id);
+    if (!keep_size && end > changed->size()) changed->set_size(end);
+    TouchModified(view, changed);
+    if (!IsCapable(request.caller(), CAP_FSETID)) ClearSetIds(request.caller(), changed);
+    response.Clear();
+    FillAttr(view, id, *changed, response.mutable_attr());
+    return {};
+  };
+  // It is no remembered request, which the session could hand in after a power cut.
+  co_return co_await driver_.Execute(finish, CommitLevel::kDurable);
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,158 @@
+// FSYNC: which chunks of a file others have written, and the caller has yet to sync.
+#include <algorithm>
+
+#include "common/base/fault_point.h"
+#include "common/base/test_cap.h"
+#include "metaserver/chunks/writers.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/namespace/viewers.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/writes/data_ops.h"
+
+namespace shoal::meta {
+namespace {
+
+const int kMaxRemaining = TestCap<int>(1000);  // chunks that one answer to FSYNC names; the client asks again
+
+}  // namespace
+
+Task<Status> DataOps::LoadUnsynced(InodeId id) {
+  unsynced_.BeginLoad(id);
+  Key next(KeyKind::kExtent, id.value);
+  Key end = next.PrefixEnd();
+  Status status;
+  while (!next.empty() && status) {
+    auto options = Store::ScanOptions::Of({next, end}, 256);
+    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
+    if (!found) {
+      status = Fail(found.error());
+      break;
+    }
+    std::vector<uint64_t> marked;
+    auto op = [&](View& view) -> Status {
+      marked.clear();
+      pb::ExtentRecord extent;
+      for (const ScannedRecord& r : found->records) {
+        if (extent.ParseFromString(r.value)) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(extent.chunk())));
+      }
+      for (const ScannedRecord& r : found->records) {
+        if (!extent.ParseFromString(r.value)) continue;
+        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent.chunk())));
+        if (record && record->unsynced()) marked.push_back(r.key.number(1));
+      }
+      return {};
+    };
+    Result<TxnId> looked = co_await driver_.Execute(op);
+    if (!looked) status = Fail(looked.error());
+    for (uint64_t index : marked) unsynced_.Marked(id, index, false);
+    next = found->next;
+  }
+  unsynced_.EndLoad(id, status.has_value());
+  co_return status;
+}
+
+// A chunk stays unsynced for as long as one of its writers has the file open. Sealing it has voided the grants.
+Result<std::vector<uint64_t>> DataOps::GrantedIndices(View& view, SessionId session, InodeId id) {
+  const std::set<uint64_t>* marked = unsynced_.Find(id);
+  if (!marked) return Fail(view.Require([this, id] { return LoadUnsynced(id); }).error());
+  for (const uint64_t index : *marked) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
+  std::vector<uint64_t> granted;
+  for (const uint64_t index : *marked) {
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+    if (!extent) continue;
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+    if (!record || !HasWriter(*record, session)) continue;
+    TRY_ASSIGN(const bool sealed, IsSealed(view, id, *extent, *record));
+    if (!sealed) granted.push_back(index);
+  }
+  return granted;
+}
+
+Task<Result<TxnId>> DataOps::Fsync(CallInfo, const pb::FsyncRequest& request, pb::FsyncResponse& response) {
+  InodeId id(request.inode());
+  for (int i = 0; i < 3 && !unsynced_.Find(id); i++) {
+    CO_TRY(co_await LoadUnsynced(id));
+  }
+  auto op = [&](View& view) {
+    response.Clear();
+    return CheckUnsynced(view, request, &response);
+  };
+  CO_TRY_ASSIGN(const TxnId checked, co_await driver_.Execute(op));
+  response.set_doubt_txn(damage_.doubt_txn.value);
+  if (response.remaining_size() > 0) co_return checked;
+  // Everything that the caller can have seen of the file is in a batch up to this one.
+  FAULT_POINT("fsync:unmarked");
+  TxnId seen = commit_.submitted();
+  CO_TRY(co_await commit_.Wait(seen, CommitLevel::kDurable));
+  response.set_doubt_txn(damage_.doubt_txn.value);
+  FAULT_POINT("fsync:durable");
+  co_return seen;
+}
+
+Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::FsyncResponse* response) {
+  InodeId id(request.inode());
+  TRY(view.WaitWhileBusy(id));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return Fail(ErrorCode::kStale, fmt::format("inode {} no longer exists", id.value));
+  const std::set<uint64_t>* marked = unsynced_.Find(id);
+  if (!marked) return Fail(ErrorCode::kNotReady, "the file's unsynced chunks are still being looked up: try again");
+  const pb::Caller& caller = request.caller();
+  // That others' writes are safe only who may write says with effect.
+  const bool believed =
+      !caller.read_only() && (!caller.squashed() || sessions_.CheckOpened(caller, id, *inode, kWrite).has_value());
+  SessionId self(caller.session());
+  // An older client takes each answer in when it has synced those before. By then the chunk may have been replaced.
+  const Session* asker = sessions_.Find(self);
+  const int max_remaining = view.areas().shares_chunks() && asker && !asker->knows_areas ? 1 : kMaxRemaining;
+  const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());
+  std::vector<uint64_t> indices(marked->begin(), marked->end());
+  for (uint64_t index : indices) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
+  for (uint64_t index : indices) {
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+    ChunkId chunk(extent ? extent->chunk() : 0);
+    const pb::ChunkRecord* record = nullptr;
+    if (extent) {
+      TRY_ASSIGN(record, view.GetChunk(chunk));
+    }
+    if (!record || !record->unsynced()) {
+      view.OnApplied([this, id, index](TxnId) { unsynced_.Cleared(id, index); });
+      continue;
+    }
+    if (synced.contains(chunk.value)) {
+      if (believed) {
+        TRY(ClearWriters(view, request, index, chunk, *record));
+      }
+      continue;
+    }
+    if (!record->written()) continue;  // nobody has seen what may be there
+    bool others = std::any_of(record->writers().begin(), record->writers().end(),
+                              [&](uint64_t writer) { return writer != self.value; });
+    others |= record->references() > 0;  // the caller may have written it as part of another file
+    if (others && response->remaining_size() < max_remaining) {
+      TRY(AddExtent(view, caller, id, index, response->mutable_remaining()));
+    }
+  }
+  return {};
+}
+
+// All replicas of the chunk were synced by the caller: those who wrote it and can't be writing now need not be
+// remembered, unless something of theirs may still arrive.
+Status DataOps::ClearWriters(View& view, const pb::FsyncRequest& request, uint64_t index, ChunkId chunk,
+                             const pb::ChunkRecord& record) {
+  InodeId id(request.inode());
+  std::vector<uint64_t> left;
+  for (uint64_t writer : record.writers()) {
+    SessionId session(writer);
+    if ((record.references() == 0 && writers_.MayWrite(session, id)) || sessions_.Lapsed(session))
+      left.push_back(writer);
+  }
+  if (left.size() == static_cast<size_t>(record.writers_size())) return {};
+  auto* changed = view.MutableChunk(chunk);
+  changed->mutable_writers()->Assign(left.begin(), left.end());
+  changed->set_unsynced(!left.empty());
+  if (left.empty()) view.OnApplied([this, id, index](TxnId) { unsynced_.Cleared(id, index); });
+  return {};
+}
+
+}  // namespace shoal::meta

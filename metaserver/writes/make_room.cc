@@ -1,0 +1,81 @@
+#include "metaserver/writes/make_room.h"
+
+#include <algorithm>
+
+#include "metaserver/placement/replica_list.h"
+#include "metaserver/recovery/replica_copy.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/room.h"
+
+namespace shoal::meta {
+
+Task<Result<pb::ChunkRecord>> RoomMaker::RecordOfChunk(ChunkId chunk) {
+  pb::ChunkRecord found;
+  auto look = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    if (!record) return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} no longer exists", chunk.value));
+    found = *record;
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(look));
+  co_return found;
+}
+
+// In a full cluster no version is raised for each write that is refused.
+Status RoomMaker::CheckWorthTrying(const pb::ChunkRecord& record) {
+  const uint32_t min_copies = servers_.MinCopies(record.copies());
+  const std::vector<ServerId> members = HoldersOf(record);
+  size_t found = PlaceNeeded(servers_, members, min_copies).size();
+  for (ServerId member : members)
+    found += !servers_.IsDead(member.value) && TakesWrites(*servers_.registry().Find(member));
+  return found >= min_copies ? Status() : Fail(WhyNoRoom(servers_, found, min_copies));
+}
+
+Task<Status> RoomMaker::CopyToSpare(ChunkId chunk) {
+  ReplicaCopy copy;
+  copy.chunk = chunk;
+  CO_TRY_ASSIGN(copy.record, co_await RecordOfChunk(chunk));
+  const std::vector<ServerId> spare = PlaceNeeded(servers_, HoldersOf(copy.record), 1);
+  // The members have told it in the recovery; their heartbeats may not have yet.
+  if (spare.empty())
+    co_return Fail(ErrorCode::kNoSpace, fmt::format("no other chunkserver has room for chunk {:016x}", chunk.value));
+  copy.target = spare[0].value;
+  if (!copier_.ChooseSource(0, &copy)) co_return Fail(ErrorCode::kUnavailable, "no live replica to copy from");
+  auto number = [&](View& view) -> Status {
+    TRY_ASSIGN(copy.instance, view.NewInstanceId());
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(number));
+  copier_.Begin(copy);
+  Status done = co_await copier_.MakeCopy(&copy);
+  if (done) done = co_await copier_.TakeInByRecovery(&copy, InstanceId(), true);
+  copier_.End(copy);
+  if (done) co_return done;
+  CO_TRY(co_await copier_.DiscardCopy(&copy));
+  co_return Fail(ErrorCode::kNotReady, fmt::format("chunk {:016x} could not be copied to {}: {}", chunk.value,
+                                                   servers_.NameOf(copy.target), ToString(done.error())));
+}
+
+Task<Status> RoomMaker::MakeRoom(RecoveryRequest request) {
+  CO_TRY_ASSIGN(const pb::ChunkRecord record, co_await RecordOfChunk(request.chunk));
+  if (record.version() <= request.version) {  // else the writer has not tried the chain as it is now
+    CO_TRY(CheckWorthTrying(record));
+  }
+  bool cramped = false;
+  request.no_space = true;
+  CO_TRY(co_await recovery_.Recover(request, &cramped));
+  if (!cramped) co_return Status();
+  co_return co_await CopyToSpare(request.chunk);
+}
+
+Task<Status> RoomMaker::RecoverForWriter(RecoveryRequest request, ErrorCode reason) {
+  if (reason == ErrorCode::kNoSpace) co_return co_await MakeRoom(request);
+  if (reason == ErrorCode::kOverloaded) {
+    CO_TRY_ASSIGN(const pb::ChunkRecord record, co_await RecordOfChunk(request.chunk));
+    auto is_starved = [&](ServerId server) { return IsStarved(servers_.registry().Find(server)); };
+    if (std::ranges::none_of(HoldersOf(record), is_starved)) co_return Status();
+  }
+  co_return co_await recovery_.Recover(request);
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,199 @@
+#include "metaserver/writes/tree_sync.h"
+
+#include "common/base/limits.h"
+#include "common/base/printable.h"
+#include "common/base/test_cap.h"
+#include "common/proto/chunk.pb.h"
+#include "metaserver/events/paths.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/writes/sync_rule.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr Duration kTreeSyncTime = 60s;
+constexpr Duration kBeforeSearch = 300ms;  // most syncs take less
+constexpr Duration kReplicaSyncTry = 5s;
+const size_t kServerPage = TestCap<size_t>(256);
+
+}  // namespace
+
+TreeToSync TreeOf(const pb::SyncAllRequest& request) {
+  // The user of a client key may not be allowed to read the names.
+  const pb::Caller& caller = request.caller();
+  const InodeId root = caller.squashed() ? InodeId() : caller.root() ? InodeId(caller.root()) : kRootInode;
+  return {.top = InodeId(request.inode()), .root = root, .deadline = Now() + kTreeSyncTime};
+}
+
+Task<Status> TreeSync::Sync(TreeToSync tree) {
+  Job job{.tree = tree, .round = BeginRound(tree.recorded)};
+  const std::set<ServerId>& unfinished = job.round->unfinished;
+  const auto may_answer = [this](ServerId id) { return !servers_.IsDead(id.value); };
+  const SteadyTime search_at = Now() + kBeforeSearch;
+  while (Now() < search_at && std::ranges::any_of(unfinished, may_answer)) co_await background_.WaitForChange();
+
+  for (const ServerId id : unfinished) job.unsearched.emplace(id, Key(KeyKind::kByServer, id.value));
+  TreeChunks chunks(driver_, store_, tree.top, tree.snapshot);
+  while (!chunks.done() && job.status) {
+    CO_TRY(co_await SearchServers(&job));
+    if (job.unsearched.empty() && (!tree.snapshot || damage_.doubt_txn <= tree.began)) break;
+    if (background_.stopping()) co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
+    CO_TRY_ASSIGN(const std::vector<FileChunk> page, co_await chunks.Next());
+    TaskGroup group(background_.loop());
+    for (const FileChunk& chunk : page) group.Spawn(SyncInto(&job, chunk));
+    co_await group.Join();
+  }
+  // A walk of a live tree can miss what is renamed meanwhile, so servers that are only slow are awaited.
+  const auto is_syncing = [&](const auto& unsearched) {
+    const ServerEntry* entry = servers_.registry().Find(unsearched.first);
+    return entry && may_answer(entry->id) && HasReported(*entry) && !job.round->synced.contains(entry->id) &&
+           !job.round->failed.contains(entry->id);
+  };
+  while (chunks.may_have_missed() && job.status && std::ranges::any_of(job.unsearched, is_syncing) &&
+         Now() < tree.deadline && !background_.stopping()) {
+    const auto before = job.unsearched;
+    CO_TRY(co_await SearchServers(&job));
+    if (job.unsearched == before) co_await background_.WaitForChange();
+  }
+  co_return job.status;
+}
+
+std::shared_ptr<TreeSync::Round> TreeSync::BeginRound(TxnId recorded) {
+  std::shared_ptr<Round> round = last_round_.lock();
+  if (round && recorded && round->recorded == recorded) return round;
+  last_round_ = round = std::make_shared<Round>();
+  round->recorded = recorded;
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    round->unfinished.insert(id);
+    if (!background_.stopping()) background_.Spawn(AskServer(background_, servers_, id, round));
+  }
+  return round;
+}
+
+// Asks until the server has answered, or nobody needs the round any more.
+Task<void> TreeSync::AskServer(Background& background, Chunkservers& servers, ServerId id, std::weak_ptr<Round> weak) {
+  const pb::SyncReplicasRequest request;
+  while (!weak.expired() && !background.stopping()) {
+    Result<pb::SyncReplicasResponse> answer = Fail(ErrorCode::kUnavailable);
+    if (!servers.IsDead(id.value))
+      answer = co_await servers.Call<pb::SyncReplicasResponse>(id.value, pb::SYNC_REPLICAS, request, kTreeSyncTime);
+    if (!answer && !IsReplicaError(answer.error().code)) {
+      co_await background.WaitForChange();
+      continue;
+    }
+    const std::shared_ptr<Round> round = weak.lock();
+    if (!round) break;
+    if (!answer) {
+      round->failed.insert(id);
+    } else if (static_cast<size_t>(answer->in_doubt_size()) < kMaxInDoubt) {  // else the list may be incomplete
+      round->synced.insert(id);
+      for (const pb::ReplicaReport& replica : answer->in_doubt()) round->in_doubt.emplace(replica.instance());
+      if (answer->in_doubt().empty()) round->unfinished.erase(id);
+    }
+    background.Changed();
+    break;
+  }
+}
+
+Result<std::optional<TreeSync::Unsynced>> TreeSync::FindUnsynced(View& view, const Round& round, ChunkId chunk) const {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  if (!record || !record->unsynced() || !record->written()) return std::nullopt;
+  std::vector<const pb::ReplicaRecord*> current;
+  std::vector<ReplicaSync> states;
+  for (const pb::ReplicaRecord& replica : record->replicas()) {
+    const ServerId server(replica.server());
+    const InstanceId instance(replica.instance());
+    if (Lags(replica) || !servers_.registry().Find(server)) continue;
+    const bool bad = damage_.IntegrityOf(instance) == Integrity::kBad;
+    const bool with_others = round.synced.contains(server) && !round.in_doubt.contains(instance) && !bad;
+    current.push_back(&replica);
+    if (with_others || round.synced_alone.contains(instance)) states.push_back(ReplicaSync::kSynced);
+    else if (servers_.IsDead(server.value)) states.push_back(ReplicaSync::kDead);
+    else if (bad || round.failed.contains(server)) states.push_back(ReplicaSync::kFailed);
+    else states.push_back(ReplicaSync::kPending);
+  }
+  const std::optional<size_t> next = NextToSync(states);
+  if (!next) return std::nullopt;
+  return Unsynced{*current[*next], record->version()};
+}
+
+// One page. The search stays at a chunk that is not durable, which may or may not belong to the tree.
+Task<Status> TreeSync::SearchServers(Job* job) {
+  std::erase_if(job->unsearched, [job](const auto& entry) { return !job->round->unfinished.contains(entry.first); });
+  if (job->unsearched.empty()) co_return Status();
+  const auto server = job->unsearched.begin();
+  auto options =
+      Store::ScanOptions::Of({server->second, Key(KeyKind::kByServer, server->first.value).PrefixEnd()}, kServerPage);
+  CO_TRY_ASSIGN(const Store::ScanResult page, co_await store_.Scan(options));
+  auto search = [&](View& view) -> Status {
+    for (const ScannedRecord& one : page.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(one.key.number(1))));
+    for (const ScannedRecord& one : page.records) {
+      server->second = one.key;
+      TRY_ASSIGN(const auto unsynced, FindUnsynced(view, *job->round, ChunkId(one.key.number(1))));
+      if (unsynced) return {};
+    }
+    server->second = page.next;
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(search));
+  if (server->second.empty()) job->unsearched.erase(server);
+  co_return Status();
+}
+
+Task<void> TreeSync::SyncInto(Job* job, FileChunk chunk) {
+  Status synced = co_await SyncChunk(job, chunk);
+  if (synced && job->tree.snapshot && damage_.IsDoubtedSince(chunk.chunk, job->tree.began))
+    synced = Fail(ErrorCode::kNotReady, "its chunkservers may have lost writes meanwhile: try again");
+  if (synced || !job->status) co_return;
+  job->status = std::move(synced);
+  const std::string file = co_await DescribeFile(driver_, store_, chunk.file, job->tree.root);
+  job->status.error().message.insert(0, file + ": ");
+}
+
+Task<Status> TreeSync::SyncChunk(Job* job, FileChunk chunk) {
+  std::optional<Unsynced> unsynced;
+  auto find = [&](View& view) -> Status {
+    TRY_ASSIGN(unsynced, FindUnsynced(view, *job->round, chunk.chunk));
+    return {};
+  };
+  while (!background_.stopping()) {
+    CO_TRY(co_await driver_.Execute(find));
+    if (!unsynced) co_return Status();
+    const Result<bool> whole = co_await SyncReplica(job->round.get(), chunk.chunk, *unsynced);
+    if (whole && *whole) co_return Status();
+    if (whole) continue;
+    if (Now() >= job->tree.deadline) {
+      co_return Fail(ErrorCode::kBusy,
+                     fmt::format("its data can't be synced on chunkserver {} ({}): see 'shoal health'",
+                                 Printable(servers_.NameOf(unsynced->replica.server())), whole.error().message));
+    }
+    co_await background_.loop().Sleep(100ms);
+  }
+  co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
+}
+
+// Unlike SYNC_REPLICAS, this waits neither for the server's other disks nor until it has read all its headers.
+Task<Result<bool>> TreeSync::SyncReplica(Round* round, ChunkId chunk, Unsynced unsynced) {
+  const uint32_t server = unsynced.replica.server();
+  if (!servers_.IsLive(server)) co_return Fail(ErrorCode::kUnavailable, "it is down");
+  pb::SyncChunkRequest request;
+  pb::SyncChunkRequest::One* one = request.add_chunks();
+  one->set_chunk(chunk.value);
+  one->set_version(unsynced.version);
+  one->set_instance(unsynced.replica.instance());
+  if (!round->in_doubt.contains(InstanceId(one->instance()))) {
+    const Result<pb::SyncChunkResponse> answer =
+        co_await servers_.Call<pb::SyncChunkResponse>(server, pb::SYNC_CHUNK, request, kReplicaSyncTry);
+    if (answer) {
+      round->synced_alone.emplace(one->instance());
+      co_return false;
+    }
+    if (!IsReplicaError(answer.error().code)) co_return Fail(answer.error());
+  }
+  const RecoveryRequest recovery{.chunk = chunk, .version = unsynced.version, .for_write = false};
+  CO_TRY(co_await recovery_.Recover(recovery));
+  co_return true;
+}
+
+}  // namespace shoal::meta

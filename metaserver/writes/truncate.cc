@@ -1,0 +1,412 @@
+#include "metaserver/writes/truncate.h"
+
+#include <algorithm>
+
+#include "common/base/fault_point.h"
+#include "common/base/log.h"
+#include "common/proto/chunk.pb.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/writers.h"
+#include "metaserver/namespace/viewers.h"
+#include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/room.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/transfers/repair.h"
+#include "metaserver/txn/background.h"
+#include "metaserver/writes/copy_on_write.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr uint64_t kExtentsInOneBatch = 16;
+constexpr uint64_t kIndicesInOneOp = 256;  // looked at without a scan
+constexpr Duration kCutTimeout = 10s;
+constexpr int kTries = 5;
+constexpr Duration kRetry = 200ms;
+
+uint64_t ChunksOf(uint64_t size) { return (size + kChunkSize - 1) / kChunkSize; }
+
+// Whether the chunk with this index has bytes of the file, as far as anybody was told.
+bool HoldsBytes(const pb::ChunkRecord& record, uint64_t index, uint64_t size) {
+  return record.written() && size > index * kChunkSize;
+}
+
+}  // namespace
+
+Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
+  TRY(view.WaitWhileBusy(id));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("inode {} no longer exists", id.value));
+  if (size > kMaxFileSize) return Fail(ErrorCode::kFileTooBig, "the size is beyond the maximum file size");
+  uint64_t old_size = inode->size();
+  if (size >= old_size) {
+    if (size == old_size) return {};
+    TRY(CutTail(view, id));
+    TRY(ClearEnd(view, id));
+    view.MutableInode(id)->set_size(size);
+    return {};
+  }
+  if (inode->extents() > 0) {
+    uint64_t first = ChunksOf(size), last = ChunksOf(old_size);
+    bool needs_job = inode->extents() > kExtentsInOneBatch || last - first >= kIndicesInOneOp;
+    if (size % kChunkSize) {
+      TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, size / kChunkSize));
+      if (extent) {
+        TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
+        needs_job |= chunk && chunk->written();
+      }
+    }
+    for (uint64_t index = first; !needs_job && index <= last; index++) {
+      view.Want<pb::ExtentRecord>(ExtentKey(id, index));
+    }
+    for (uint64_t index = first; !needs_job && index <= last; index++) {
+      TRY(records_.DropExtent(view, id, index));
+    }
+    TRY_ASSIGN(inode, view.GetInode(id));
+    // Extents that were granted behind the end, far away, are found by a scan.
+    needs_job |= size == 0 && inode->extents() > 0;
+    if (needs_job) {
+      return view.Require([this, id, size]() -> Task<Status> { return RunJob(id, size, false); });
+    }
+  }
+  view.MutableInode(id)->set_size(size);
+  return {};
+}
+
+Status Truncator::CutTail(View& view, InodeId id) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode || !HasOldTail(life_, id, *inode)) return {};
+  uint64_t size = inode->size();
+  if (size % kChunkSize && inode->extents() > 0) {
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, size / kChunkSize));
+    if (extent) {
+      TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
+      if (chunk && chunk->written()) {
+        return view.Require([this, id, size]() -> Task<Status> { return RunJob(id, size, true); });
+      }
+    }
+  }
+  view.MutableInode(id)->set_cut_incarnation(life_.restored_incarnation);
+  return {};
+}
+
+bool Truncator::MayBeMissed(const pb::ChunkRecord& record) const {
+  return std::ranges::any_of(record.writers(), [this](uint64_t writer) {
+    const Session* session = sessions_.Find(SessionId(writer));
+    return session && !session->resumed;
+  });
+}
+
+Status Truncator::ClearTorn(View& view, InodeId id, uint64_t index) {
+  if (view.again()) return {};  // that was durable before it was executed first
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode || inode->extents() == 0) return {};
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+  if (!extent) return {};
+  const ChunkId chunk(extent->chunk());
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  if (!record || !writers_.MayBeTorn(*record) || MayBeMissed(*record)) return {};
+  const uint64_t size = inode->size();
+  if (!HoldsBytes(*record, index, size)) {
+    return view.Require([this, id, index]() -> Task<Status> { return DropTorn(id, index); });
+  }
+  if (size >= (index + 1) * kChunkSize) return {};  // all of it is the file's
+  TRY(CheckCanCut(chunk, *record));
+  return view.Require([this, id, size]() -> Task<Status> { return RunJob(id, size, true); });
+}
+
+Status Truncator::ClearEnd(View& view, InodeId id) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode || inode->size() % kChunkSize == 0) return {};
+  return ClearTorn(view, id, inode->size() / kChunkSize);
+}
+
+// Whoever writes there next gets another chunk. The dead client may be one that has only lost its session: the change
+// counter tells it that what it wrote is gone.
+Task<Status> Truncator::DropTorn(InodeId id, uint64_t index) {
+  auto drop = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
+    if (!inode || !extent) return {};
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+    if (!record || !writers_.MayBeTorn(*record) || HoldsBytes(*record, index, inode->size())) return {};
+    TRY(records_.DropExtent(view, id, index));
+    auto* changed = view.MutableInode(id);
+    changed->set_change(changed->change() + 1);
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(drop, CommitLevel::kDurable));
+  co_return Status();
+}
+
+// What an operation waits for: the end of the inode's job, which is started here unless there is one.
+Task<Status> Truncator::RunJob(InodeId id, uint64_t size, bool tail) {
+  Job job;
+  job.id = id;
+  job.intent.set_size(size);
+  job.tail = tail;
+  std::shared_ptr<Status> result = job.result;
+  if (!busy_.Contains(id)) {
+    busy_.Set(id);
+    background_.Spawn(Drive(std::move(job)));
+  }
+  co_await busy_.WaitFor(id);
+  co_return *result;
+}
+
+Task<Status> Truncator::Start() {
+  Key next(KeyKind::kTruncate);
+  Key end = next.PrefixEnd();
+  while (!next.empty()) {
+    auto options = Store::ScanOptions::Of({next, end});
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+    for (const ScannedRecord& record : found.records) {
+      Job job;
+      job.id = InodeId(record.key.number(0));
+      if (!job.intent.ParseFromString(record.value)) continue;
+      job.begun = true;
+      intents_.insert(job.id);
+      job.tail = job.intent.tail();
+      LogInfo("inode {}: resuming its truncation to {} bytes", job.id.value, job.intent.size());
+      busy_.Set(job.id);
+      background_.Spawn(Drive(std::move(job)));
+    }
+    next = found.next;
+  }
+  co_return Status();
+}
+
+Task<void> Truncator::Drive(Job job) {
+  for (int failures = 0;; failures++) {
+    Status done = co_await Steps(&job);
+    *job.result = done;
+    if (done || !job.begun || background_.stopping()) break;
+    if (failures == 10) {
+      LogWarning("inode {}: its truncation to {} bytes is delayed: {}", job.id.value, job.intent.size(),
+                 ToString(done.error()));
+    }
+    co_await background_.loop().Sleep(kRetry);
+    if (background_.stopping()) break;
+  }
+  intents_.erase(job.id);
+  busy_.Clear(job.id);
+}
+
+Task<Status> Truncator::Steps(Job* job) {
+  if (!job->begun) {
+    bool nothing = false;
+    auto begin = [&](View& view) { return Begin(view, job, &nothing); };
+    Result<TxnId> begun = co_await driver_.Execute(begin, CommitLevel::kDurable);
+    if (!begun && begun.error().code == ErrorCode::kNoSpace && !job->tail) {
+      job->no_room = true;
+      begun = co_await driver_.Execute(begin, CommitLevel::kDurable);
+    }
+    CO_TRY(begun);
+    if (nothing) co_return Status();
+    job->begun = true;
+    FAULT_POINT("truncate:intended");
+  }
+  if (job->intent.chunk()) {
+    job->cut = ChunkId(job->intent.chunk());
+    CO_TRY(co_await Cut(job));
+    FAULT_POINT("truncate:cut");
+    job->intent.set_chunk(0);
+  }
+  if (!job->tail) {
+    CO_TRY(co_await DropBatches(job->id, ChunksOf(job->intent.size()), ~0ull));
+  }
+  auto commit = [&](View& view) { return Commit(view, *job); };
+  // Durable before anybody writes behind it: an intent that a power cut brought back would cut that off again.
+  CO_TRY(co_await driver_.Execute(commit, CommitLevel::kDurable));
+  FAULT_POINT("truncate:committed");
+  co_return Status();
+}
+
+// What the cut's recoveries will need.
+Status Truncator::CheckCanCut(ChunkId chunk, const pb::ChunkRecord& record) const {
+  TRY(servers_.CheckEnoughToWrite(record.copies()));
+  const Redundancy redundancy = servers_.RedundancyOf(record);
+  if (!redundancy.recoverable())
+    return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
+  // Replicas on dead servers are given up only when min-copies others are there.
+  if (redundancy.present() == redundancy.remaining() || redundancy.can_catch_up()) return {};
+  const uint32_t min_copies = servers_.MinCopies(record.copies());
+  const size_t found = redundancy.present() + PlaceNeeded(servers_, HoldersOf(record), min_copies).size();
+  return found >= min_copies ? Status() : Fail(WhyNoRoom(servers_, found, min_copies));
+}
+
+Status Truncator::Begin(View& view, Job* job, bool* nothing) {
+  uint64_t size = job->intent.size();
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(job->id));
+  *nothing = !inode || (job->tail ? inode->size() != size : inode->size() <= size);
+  if (*nothing) return {};
+  const bool all = !job->tail || HasOldTail(life_, job->id, *inode);  // not only what is torn
+  job->intent.Clear();
+  job->intent.set_size(size);
+  job->intent.set_tail(job->tail);
+  if (size % kChunkSize) {
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(job->id, size / kChunkSize));
+    if (extent) {
+      TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
+      bool cuts = chunk && chunk->written() && (all || writers_.MayBeTorn(*chunk));
+      if (cuts && job->no_room) {
+        TRY_ASSIGN(const bool sealed, IsSealed(view, job->id, *extent, *chunk));
+        cuts = !sealed && !IsCoded(*chunk);
+        if (!cuts) view.MutableChunk(ChunkId(extent->chunk()))->set_torn(true);
+      }
+      if (cuts) {
+        TRY(CheckCanCut(ChunkId(extent->chunk()), *chunk));
+        TRY(copy_on_write_.MakePrivate(view, job->id, size / kChunkSize));
+        TRY(recovery_.NeedReplicas(view, ChunkId(extent->chunk()), *chunk));  // the intent can't be taken back
+        job->intent.set_chunk(extent->chunk());
+        job->intent.set_index(size / kChunkSize);
+        job->intent.set_cut(static_cast<uint32_t>(size % kChunkSize));
+      }
+    }
+  }
+  *nothing = !all && !job->intent.chunk();
+  if (*nothing) return {};
+  if (held_) return view.RetryAfter(1ms);
+  view.OnApplied([this, id = job->id](TxnId) { intents_.insert(id); });
+  *view.Put<pb::TruncateIntent>(TruncateKey(job->id)) = job->intent;
+  return {};
+}
+
+// The cut through the chain, with recoveries as they are needed, until every replica has made it or is left out.
+Task<Status> Truncator::Cut(Job* job) {
+  uint64_t write_id = 0;
+  auto number = [&](View& view) -> Status {
+    TRY_ASSIGN(write_id, view.NewLease());  // higher than that of any truncation before
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(number));
+  int corrupt = 0;
+  for (int i = 0; i < kTries; i++) {
+    bool done = false;
+    Status sent = co_await SendCut(job, write_id, &done, &corrupt);
+    if (!sent || done) co_return sent;
+  }
+  job->lost = corrupt == kTries;  // recoveries between them have not helped
+  co_return Fail(ErrorCode::kNotReady, fmt::format("chunk {:016x} can't be truncated yet", job->intent.chunk()));
+}
+
+Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* corrupt) {
+  ChunkId chunk(job->intent.chunk());
+  const uint32_t cut = job->lost ? (job->intent.cut() / kBlockSize + 1) * kBlockSize : job->intent.cut();
+  if (cut == kChunkSize) {
+    *done = true;
+    co_return Status();
+  }
+  pb::ChunkRecord record;
+  uint64_t lease = 0;
+  auto look = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* found, view.GetChunk(chunk));
+    if (found) {
+      TRY_ASSIGN(lease, view.NewLease());
+      record = *found;
+      OutdateRetired(view, chunk, *found);
+    }
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(look));
+  if (!lease) {
+    *done = true;  // the chunk is gone
+    co_return Status();
+  }
+  // Its intent is stored, and can't be taken back: so it waits for min-copies replicas only where some lag.
+  const Redundancy redundancy = servers_.RedundancyOf(record);
+  const bool lags = redundancy.current() < redundancy.recorded();
+  const Redundancy::Writable writable = redundancy.writable(lags ? servers_.MinCopies(record.copies()) : 1);
+  if (lags && writable == Redundancy::Writable::kAfterRepair) co_return co_await repairer_.RepairNow(chunk);
+  const bool whole = writable == Redundancy::Writable::kYes && !record.pending_version() &&
+                     record.version() > VersionFloor(life_) && !writers_.NeedsFence(record);
+  if (whole) {
+    pb::Extent extent;
+    servers_.FillExtent(chunk, job->intent.index(), record, lease, &extent);
+    pb::WriteChunkRequest request;
+    request.set_chunk(chunk.value);
+    request.set_version(record.version());
+    request.set_instance(extent.replicas(0).instance());
+    request.set_lease(lease);
+    request.set_write_id(write_id);
+    request.set_kind(pb::WRITE_TRUNCATE);
+    request.set_sync(true);  // nobody will cut it off again once the new size is recorded
+    pb::Segment* segment = request.add_segments();
+    segment->set_offset(cut);
+    segment->set_length(static_cast<uint32_t>(kChunkSize - cut));
+    for (int i = 1; i < extent.replicas_size(); i++) *request.add_chain() = extent.replicas(i);
+    repairer_.MayChange(chunk);
+    Result<pb::WriteChunkResponse> answer = co_await servers_.Call<pb::WriteChunkResponse>(
+        extent.replicas(0).server(), pb::WRITE_CHUNK, request, kCutTimeout);
+    if (answer) {
+      job->cut_version = record.version();
+      if (answer->has_blocks()) job->blocks = answer->blocks();
+      *done = true;
+      co_return Status();
+    }
+    *corrupt += answer.error().code == ErrorCode::kCorrupt;
+  }
+  RecoveryRequest request{.chunk = chunk, .version = record.version()};
+  Status recovered = co_await recovery_.Recover(request);
+  if (!recovered && recovered.error().code == ErrorCode::kNotFound) *done = true;
+  if (!recovered && !*done) co_return recovered;
+  co_return Status();
+}
+
+Task<Status> Truncator::DropBatches(InodeId id, uint64_t first, uint64_t last) {
+  Key next = ExtentKey(id, first);
+  Key end = last == ~0ull ? Key(KeyKind::kExtent, id.value).PrefixEnd() : ExtentKey(id, last + 1);
+  while (!next.empty()) {
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    auto options = Store::ScanOptions::Of({next, end}, kExtentsInOneBatch);
+    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+    if (!found.records.empty()) {
+      auto op = [&](View& view) -> Status {
+        for (const ScannedRecord& record : found.records) {
+          TRY(records_.DropExtent(view, id, record.key.number(1)));
+        }
+        return {};
+      };
+      CO_TRY(co_await driver_.Execute(op));
+    }
+    next = found.next;
+  }
+  co_return Status();
+}
+
+Status Truncator::Commit(View& view, const Job& job) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(job.id));
+  if (inode && inode->size() > job.intent.size()) {
+    auto* changed = view.MutableInode(job.id);
+    changed->set_size(job.intent.size());
+    changed->set_mtime_ns(view.now_ns());
+    changed->set_ctime_ns(view.now_ns());
+    changed->set_change(changed->change() + 1);
+  }
+  if (inode && HasOldTail(life_, job.id, *inode)) {
+    view.MutableInode(job.id)->set_cut_incarnation(life_.restored_incarnation);
+  }
+  const pb::ChunkRecord* chunk = nullptr;
+  if (job.cut) {
+    TRY_ASSIGN(chunk, view.GetChunk(job.cut));
+  }
+  if (chunk && job.cut_version == chunk->version()) {
+    NoteChanged(view, job.cut, *chunk);
+    TRY(CountBlocks(view, job.cut, job.blocks));
+    TRY_ASSIGN(chunk, view.GetChunk(job.cut));
+  }
+  // At another version somebody else may have written since, and be gone.
+  if (chunk && chunk->torn() && (job.cut_version == 0 || job.cut_version == chunk->version())) {
+    view.MutableChunk(job.cut)->set_torn(false);
+    if (inode && job.tail) {  // see DropTorn
+      auto* changed = view.MutableInode(job.id);
+      changed->set_change(changed->change() + 1);
+    }
+  }
+  view.Delete(TruncateKey(job.id));
+  return {};
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,6 @@
+# Each back_*_test.py is a test of that name.
+file(GLOB scripts CONFIGURE_DEPENDS back_*_test.py)
+foreach(script ${scripts})
+  get_filename_component(name ${script} NAME_WE)
+  shoal_python_test(${name} ${script} TIMEOUT 900 ENVIRONMENT SHOAL_LIBRARY=$<TARGET_FILE:libshoal>)
+endforeach()

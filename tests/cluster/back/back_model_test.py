@@ -1,0 +1,146 @@
+"""Random histories of several users who save as programs do, and every way back from them. SHOAL_SEED repeats one.
+
+Each write adds a line that names its user, so the lines tell whose bytes a tree has, and what somebody can read.
+"""
+
+import contextlib
+import itertools
+import os
+import pathlib
+import random
+from collections.abc import Callable
+
+from back_site import USERS, Mounted, acting_as, now, state_of
+from support.environment import SEED
+
+ROUNDS = 60 if os.environ.get("SHOAL_LONG") else 12
+
+
+def append(path: pathlib.Path, line: str) -> None:
+    with open(path, "a") as file:
+        file.write(line)
+
+
+def beside(path: pathlib.Path, suffix: str) -> pathlib.Path:
+    return path.with_name(path.name + suffix)
+
+
+def by_rename(path: pathlib.Path, line: str) -> None:
+    beside(path, ".new").write_text(path.read_text() + line)
+    beside(path, ".new").rename(path)
+
+
+def with_backup(path: pathlib.Path, line: str) -> None:
+    text = path.read_text()
+    backup = path.rename(beside(path, "~"))
+    path.write_text(text + line)
+    backup.unlink()
+
+
+def with_journal(path: pathlib.Path, line: str) -> None:
+    beside(path, "-journal").write_text(path.read_text())
+    append(path, line)
+    beside(path, "-journal").unlink()
+
+
+def with_lock(path: pathlib.Path, line: str) -> None:
+    beside(path, ".lock").touch()
+    append(path, line)
+    beside(path, ".lock").unlink()
+
+
+def readable_lines(top: pathlib.Path) -> set[str]:
+    lines = set()
+    for directory, _, names in os.walk(top):
+        for name in names:
+            with contextlib.suppress(PermissionError):
+                lines.update(pathlib.Path(directory, name).read_text().split())
+    return lines
+
+
+class Model(Mounted):
+    def directories(self) -> list[pathlib.Path]:
+        return sorted(pathlib.Path(directory) for directory, _, _ in os.walk(self.tree))
+
+    def act(self, user: int) -> None:
+        """Many acts are refused, but none halfway."""
+        chance, directories = self.chance, self.directories()
+        place, other = chance.choice(directories), chance.choice(directories)
+        file, kind = place / chance.choice("fgh"), chance.randrange(14)
+        with acting_as(user), contextlib.suppress(OSError):
+            if kind < 8:
+                save = chance.choice((append, by_rename, with_backup, with_journal, with_lock)) if file.exists() else append
+                save(file, f"{user}:{next(self.numbers)}\n")
+            elif kind == 8:
+                file.unlink()
+            elif kind == 9:
+                file.rename(other / chance.choice("fgh"))
+            elif kind < 12:
+                (place / chance.choice("abc")).mkdir(chance.choice((0o777, 0o777, 0o700)))
+            elif kind == 12:
+                (place / chance.choice("abc")).rename(other / chance.choice("abc"))
+            elif place != self.tree:
+                place.chmod(chance.choice((0o777, 0o700)))
+
+    def configure_a_new_directory(self, name: str) -> None:
+        setting = self.chance.choice(("quota set {} --files 99", "trash on {} --keep 9d", "replicas set 2 {}"))
+        self.sh(f"mkdir -m 777 tree/{name}; shoal {setting.format('tree/' + name)}")
+
+    def settings(self) -> list[str]:
+        paths = " ".join(str(path) for path in self.directories() if path.name.startswith("set"))
+        show = "shoal replicas show $path; shoal quota show $path | sed 's/%[^%]*$//' || true; "
+        show += "shoal trash list $path | grep -o 'for 9.*' || true"
+        return self.sh(f"for path in {paths}; do {show}; done").splitlines()
+
+    def restore(self, name: str, _: str) -> None:
+        before = state_of(self.tree), self.settings()
+        said = self.sh(f"shoal restore tree --from {name}")
+        self.assertEqual(state_of(self.tree), self.past[name])
+        self.reverse(said)
+        self.assertEqual((state_of(self.tree), self.settings()), before)
+
+    def undo(self, name: str, since: str) -> None:
+        user, before, lines = self.chance.choice(USERS), state_of(self.tree), readable_lines(self.tree)
+        answer = self.ask(f"undo tree --user {user} --since {since}")
+        left = readable_lines(self.tree)
+        self.assertEqual({line for line in lines - left if not line.startswith(str(user))}, set())
+        added = {line for line in left - readable_lines(self.tree / ".snapshots" / name) if line.startswith(str(user))}
+        self.assertTrue(answer["conflicts"] or not added, added)
+        if answer["backup"]:
+            self.sh(f"shoal restore tree --from {answer['backup']}")
+        self.assertEqual(state_of(self.tree), before)
+
+    def undelete(self, *_: object) -> None:
+        before = state_of(self.tree)
+        self.sh("rm -r tree; shoal undelete tree")
+        self.assertEqual(state_of(self.tree), before)
+
+    def mirror(self, *_: object) -> None:
+        name = self.ask("mirror tree copy")["snapshot"]
+        self.assertEqual(state_of(self.here / "copy/.snapshots" / name), state_of(self.tree))
+        self.sh(f"shoal snapshot delete tree {name}; shoal snapshot delete copy {name}; rm -r copy")
+
+    def check_privacy(self, name: str) -> None:
+        for user, directory in itertools.product(USERS, self.directories()):
+            with acting_as(user):
+                self.assertLessEqual(readable_lines(directory / ".snapshots" / name), self.could_read[name, user])
+
+    def test_random_histories(self) -> None:
+        self.chance, self.numbers, self.tree = random.Random(SEED), itertools.count(), self.here / "tree"
+        self.past, self.could_read = {}, {}
+        self.sh("shoal trash on .; mkdir -m 777 tree")
+        self.addCleanup(os.umask, os.umask(0))
+        ways: list[Callable[[str, str], None]] = [self.restore, self.undo, self.undelete, self.undo, self.mirror]
+        for number, way_back in zip(range(ROUNDS), itertools.cycle(ways)):
+            name = f"s{number}"
+            self.sh(f"shoal trash empty .; shoal snapshot create . {name}")
+            since, self.past[name] = now(), state_of(self.tree)
+            for user in USERS:
+                with acting_as(user):
+                    self.could_read[name, user] = readable_lines(self.tree)
+            self.configure_a_new_directory(f"set{number}")
+            for _ in range(60):
+                self.act(self.chance.choice(USERS))
+            way_back(name, since)
+            self.check_privacy(self.chance.choice(sorted(self.past)))
+        self.site.run("meta", "check")

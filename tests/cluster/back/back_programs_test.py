@@ -1,0 +1,71 @@
+"""SQLite, git and PostgreSQL pass their own checks after each way of going back."""
+
+import pwd
+from collections.abc import Iterator
+
+from back_site import ANN, Mounted, now
+
+GIT = "git -C d -c user.name=test -c user.email=test@example.invalid"
+POSTGRES = """PATH=$(ls -dv /usr/lib/postgresql/*/bin | tail -n 1):$PATH; export PGHOST=$(mktemp -d)
+    serve() { pg_ctl -s -w -D d -l $PGHOST/log -o "-k $PGHOST -c listen_addresses= -c fsync=off" start; }
+    trap 'pg_ctl -s -w -D d stop || true; rm -r $PGHOST' EXIT
+    sql() { psql -X -A -t -q -v ON_ERROR_STOP=1 -c "$1" postgres; }
+"""
+
+
+class Programs(Mounted):
+    def ways_back(self, user: int, work: str, victim: str) -> Iterator[str]:
+        """After each, `d` must be as the first `work` left it."""
+        self.sh("shoal snapshot create . good")
+        since = now()
+        self.sh(f"rm d/{victim}; shoal undelete d --since '2 hours ago'", user)
+        yield "undelete --since"
+        self.sh("rm -r d; shoal undelete d", user)
+        yield "undelete"
+        self.sh(f"shoal mirror d ../{self.here.name}-mirror")
+        self.sh(work, user)
+        self.sh(f"shoal undo . --user {user} --since {since}")
+        yield "undo"
+        self.sh(work, user)
+        said = self.sh("shoal restore d --from good")
+        yield "restore"
+        self.reverse(said)
+        self.sh(f"shoal mirror ../{self.here.name}-mirror d --overwrite")
+        yield "failing back"
+
+    def go_back(self, user: int, make: str, work: str, check: str, victim: str) -> None:
+        self.sh("shoal trash on .")
+        self.sh(make, user)
+        self.sh(work, user)
+        wanted = self.sh(check, user)
+        for way in self.ways_back(user, work, victim):
+            self.assertEqual(self.sh(check, user), wanted, way)
+
+    def test_sqlite(self) -> None:
+        self.go_back(
+            ANN,
+            "mkdir d; touch d/notes; sqlite3 d/plain 'create table t(a)'"
+            "; sqlite3 d/logged 'pragma journal_mode=wal; create table t(a)'",
+            "for db in plain logged plain logged; do sqlite3 d/$db 'insert into t values(randomblob(9000))'; done",
+            "ls d; for db in plain logged; do sqlite3 d/$db 'pragma integrity_check; select count(*) from t'; done",
+            "notes",
+        )
+
+    def test_git(self) -> None:
+        commit = f"echo $RANDOM >> d/file; {GIT} add .; {GIT} commit -qm change"
+        self.go_back(
+            ANN,
+            "git init -q d; touch d/notes",
+            f"{commit}; {GIT} gc -q; {commit}",
+            f"{GIT} fsck --no-dangling; {GIT} status -s; {GIT} log --format=%H; find d -name '*.lock'",
+            "notes",
+        )
+
+    def test_postgresql(self) -> None:
+        self.go_back(
+            pwd.getpwnam("postgres").pw_uid,
+            POSTGRES + "initdb -N -k -D d > /dev/null; serve; sql 'create extension amcheck; create table t(a int)'",
+            POSTGRES + "serve; sql 'insert into t select generate_series(1, 5000); create index on t(a)'; sql 'vacuum full t'",
+            POSTGRES + "pg_checksums -D d | grep Bad; serve; pg_amcheck --heapallindexed postgres; sql 'select count(*) from t'",
+            "PG_VERSION",
+        )

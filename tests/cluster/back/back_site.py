@@ -1,0 +1,119 @@
+"""A mounted cluster with several users, for the tests of undelete, undo, restore, mirror and copies."""
+
+import contextlib
+import datetime
+import json
+import os
+import pathlib
+import re
+import shutil
+import stat
+import subprocess
+import unittest
+from collections.abc import Iterator
+from typing import Any
+
+from support.cluster_site import Site
+from support.environment import needs_root
+
+ANN, BOB, EVE = USERS = (61001, 61002, 61003)
+STAFF = 61000  # a secondary group of Ann and Bob
+State = dict[str, tuple[object, ...]]
+
+
+def now() -> str:
+    """As --since takes it."""
+    return datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+
+
+def groups_of(user: int) -> list[int]:
+    return [STAFF] if user in (ANN, BOB) else []
+
+
+@contextlib.contextmanager
+def acting_as(user: int) -> Iterator[None]:
+    before = os.getgroups()
+    os.setgroups(groups_of(user))
+    os.setegid(user)
+    os.seteuid(user)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+        os.setegid(0)
+        os.setgroups(before)
+
+
+def state_of(top: pathlib.Path) -> State:
+    """All that a copy keeps, but for the times of directories."""
+    state: State = {}
+    for path in [top, *top.rglob("*")] if top.is_dir() else [top]:
+        facts = path.lstat()
+        xattrs = {name: os.getxattr(path, name, follow_symlinks=False) for name in os.listxattr(path, follow_symlinks=False)}
+        data = (path.read_bytes(), facts.st_mtime_ns) if stat.S_ISREG(facts.st_mode) else ()
+        state[str(path.relative_to(top))] = (oct(facts.st_mode), facts.st_uid, facts.st_gid, xattrs, *data)
+    return state
+
+
+@needs_root
+class Mounted(unittest.TestCase):
+    """The tests of a class share a cluster. Each works in a directory of its own, `here`, which all may write."""
+
+    site: Site
+    mount: pathlib.Path
+    chunkservers = 1
+    maxDiff = None
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.addClassCleanup(os.umask, os.umask(0o022))
+        cls.site = cls.enterClassContext(Site(cls.chunkservers))
+        cls.mount = cls.site.new_mount()
+        cls.site.top.chmod(0o755)
+        shutil.copy(cls.site.programs / "shoal", cls.site.top)  # users may be unable to reach the build
+
+    def setUp(self) -> None:
+        self.here = self.mount / self.id().rpartition(".")[2]
+        self.here.mkdir()
+        self.here.chmod(0o777)
+
+    def attempt(self, script: str, user: int = 0) -> subprocess.CompletedProcess[str]:
+        """In `here`. The script finds `shoal`, with the cluster's key."""
+        key, settings = self.site.top / f"key-{user}", (self.site.folder / "shoal.conf").read_text()
+        os.chown(shutil.copy(self.site.folder / "cluster.key", key), user, user)
+        environment = {
+            "PATH": f"{self.site.top}:{os.environ['PATH']}",
+            "HOME": str(self.here),
+            "SHOAL_META": re.findall(r"^meta = (.*)", settings, re.M)[0],
+            "SHOAL_KEY": str(key),
+            **{name: value for name, value in os.environ.items() if name.endswith("SAN_OPTIONS")},
+        }
+        return subprocess.run(
+            ["bash", "-euo", "pipefail", "-c", script],
+            cwd=self.here,
+            env=environment,
+            user=user,
+            group=user,
+            extra_groups=groups_of(user),
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=300,
+        )
+
+    def sh(self, script: str, user: int = 0) -> str:
+        done = self.attempt(script, user)
+        self.assertEqual(done.returncode, 0, f"{script}\n{done.stdout}")
+        return done.stdout
+
+    def ask(self, command: str, user: int = 0) -> Any:
+        return json.loads(self.sh(f"shoal {command} --json", user))
+
+    def reverse(self, said: str) -> None:
+        self.sh(re.findall(r"To reverse this: (.*)", said)[0])
+
+    def names(self, path: str = ".") -> list[str]:
+        return sorted(os.listdir(self.here / path))
+
+    def text(self, path: str) -> str:
+        return (self.here / path).read_text()

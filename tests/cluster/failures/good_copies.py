@@ -1,0 +1,293 @@
+"""While a right copy exists, it is neither deleted, overwritten nor ignored."""
+
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+from support.cluster_site import Site
+from support.wait import await_that
+
+BLOCK = 4096
+TABLE = 3 * BLOCK  # in a replica file
+
+
+class OneFile(Site):
+    """A cluster with one file, d/f."""
+
+    def __init__(self, chunkservers: int, replicas: int = 3, **settings: str) -> None:
+        super().__init__(chunkservers, replicas=replicas, settings={k.replace("_", "-"): v for k, v in settings.items()})
+        self.content = b""
+
+    def __enter__(self) -> "OneFile":
+        self.run("mkdir", "shoal:/d")
+        return self
+
+    def write(self, size: int, at: int = 0) -> None:
+        mount, new = self.mount("30s"), os.urandom(size)
+        assert mount
+        try:
+            with open(mount / "d/f", "r+b" if self.content else "wb", buffering=0) as file:
+                os.pwrite(file.fileno(), new, at)
+                os.fsync(file.fileno())
+        finally:
+            self.run("umount", mount)
+        self.content = self.content[:at] + new + self.content[at + size :]
+
+    def try_read(self, path: str = "d/f") -> bytes | None:
+        """None if the read fails or waits."""
+        words = ["cat", f"shoal:/{path}", f"--config={self.folder}/shoal.conf"]
+        try:
+            done = subprocess.run([self.programs / "shoal", *words], capture_output=True, timeout=3)
+        except subprocess.TimeoutExpired:
+            return None
+        assert done.returncode in (0, 1), done.stderr
+        return done.stdout if done.returncode == 0 else None
+
+    def await_content(self, content: bytes | None = None, path: str = "d/f") -> None:
+        def is_readable() -> bool:
+            read = self.try_read(path)
+            assert read in (None, content or self.content), f"{path} has wrong bytes"
+            return read is not None
+
+        await_that(f"{path} can be read", is_readable)
+
+    def holders(self, kind: str = "replicas") -> list[str]:
+        return [one["name"] for one in self.ask("stat", "shoal:/d/f")["chunks"][0].get(kind, [])]
+
+    def await_replacements(self, gone: list[str], count: int, kind: str = "replicas") -> list[str]:
+        await_that("the repair", lambda: len(now := self.holders(kind)) == count and not set(now) & set(gone))
+        return self.holders(kind)
+
+    def files(self, server: str) -> list[pathlib.Path]:
+        return list((self.folder / server).glob("chunks/*/*"))
+
+    def flip(self, server: str, block: int) -> None:
+        with open(self.files(server)[0], "rb") as file:
+            offset = file.read(4 << 20).index(self.content[block * BLOCK :][:BLOCK])
+        self.overwrite(server, offset, bytes([self.content[block * BLOCK] ^ 1]))
+
+    def overwrite(self, server: str, offset: int, data: bytes) -> None:
+        """As a disk does it: the file's modification time stays."""
+        (path,) = self.files(server)
+        before = path.stat()
+        with open(path, "r+b") as file:
+            os.pwrite(file.fileno(), data, offset)
+        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+    def unplug(self, *servers: str) -> None:
+        for server in servers:
+            (self.folder / server).rename(self.top / f"{server}.away")
+
+    def plug(self, *servers: str) -> None:
+        self.stop(*servers)
+        for server in servers:
+            shutil.rmtree(self.folder / server, ignore_errors=True)
+            (self.top / f"{server}.away").rename(self.folder / server)
+
+    def restore(self, backup: str) -> None:
+        self.stop("metaserver")
+        self.run("meta", "restore", self.top / backup, "--to", self.folder / "metaserver", "--move-aside")
+        self.start("metaserver")
+
+    def await_deletions(self) -> None:
+        """Those that were ordered before, as a later one shows."""
+        self.put("shoal:/marker", os.urandom(100_000))
+        name = self.chunks("shoal:/marker")[0]["chunk_hex"]
+
+        def is_stored() -> bool:
+            return any(file.stem == name for file in self.files("chunkserver-1"))
+
+        await_that("the marker is stored", is_stored)
+        self.run("rm", "shoal:/marker")
+        await_that("the marker is deleted", lambda: not is_stored())
+
+
+class AbsentCopies(unittest.TestCase):
+    def test_disks_that_return_outlive_the_last_one(self) -> None:
+        for last_dies_first in (False, True):
+            with self.subTest(last_dies_first=last_dies_first), OneFile(3, copy_rate="16KiB") as site:
+                site.write(2 << 20)
+                *away, last = site.chunkservers
+                site.unplug(*away)
+                site.await_replacements(away, 1)
+                site.plug(*away)
+                if not last_dies_first:
+                    site.start(*away)
+                site.stop(last)
+                if last_dies_first:
+                    site.start(*away)
+                site.await_content()
+                site.await_replacements([last], 2)  # far sooner than by a copy
+                site.write(10)
+                site.await_content()
+                site.run("meta", "check")
+
+    def test_outdated_copies_give_the_block_that_repair_has_lost(self) -> None:
+        with OneFile(5, grace="2s") as site:
+            site.write(1 << 20)
+            *away, last = site.holders()
+            site.stop(last, *away)
+            site.flip(last, block=7)
+            site.start(last)
+            site.await_replacements(away, 3)
+            site.write(BLOCK)
+            site.restart("metaserver")
+            await_that("the loss is told", lambda: "CHUNKS_LOST" in site.shoal("health").stdout)
+            site.start(*away)
+            site.await_content()
+            await_that("all is well", site.is_well)
+            await_that("three copies are left", lambda: sum(len(site.files(one)) for one in site.chunkservers) == 3)
+            site.run("scrub")
+
+    def test_copies_that_return_heal_a_lost_page_of_checksums(self) -> None:
+        with OneFile(5, grace="2s") as site:
+            site.write(1 << 20)
+            *away, last = site.holders()
+            site.stop(last, *away)
+            site.overwrite(last, TABLE, os.urandom(BLOCK))
+            site.start(last)
+            site.await_replacements(away, 3)
+            site.start(*away)
+            site.await_content()
+
+    def test_a_replaced_copy_is_recalled_and_its_server_is_not_removed(self) -> None:
+        with OneFile(3, replicas=2, grace="2s") as site:
+            site.write(100_000)
+            first = site.holders()[0]
+            site.stop(first)
+            site.stop(*site.await_replacements([first], 2))
+            self.assertIn("former copies", site.shoal("remove", first).stdout)
+            site.start(first)
+            site.await_content()
+
+    def test_a_copy_that_has_missed_a_write_is_used_only_on_request(self) -> None:
+        with OneFile(3) as site:
+            site.write(100_000)
+            old, (first, *others) = site.content, site.chunkservers
+            site.stop(first)
+            site.write(10)
+            site.stop(*others)
+            site.start(first)
+            self.assertIn("no old copy was accepted", site.shoal("scrub", "--accept-old", "--wait=0s").stdout)
+            for other in others:
+                site.run("remove", other, "--force")
+            self.assertIsNone(site.try_read())
+            self.assertIn("may lack the latest writes", site.shoal("scrub", "--accept-old").stdout)
+            site.await_content(old)
+
+    def test_a_replaced_part_is_recalled(self) -> None:
+        with OneFile(7, grace="2s") as site:
+            site.write(4 << 20)
+            site.run("policy", "set", "shoal:/d", "--code", "4+2", "--after", "0s", "--recursive")
+            first, *others = site.await_replacements([], 6, "parts")
+            site.stop(first)
+            (successor,) = set(site.await_replacements([first], 6, "parts")) - set(others)
+            site.stop(successor, *others[:2])
+            site.start(first)
+            site.await_content()
+
+    def test_fewer_copies_are_kept_only_once_they_are_known_to_be_whole(self) -> None:
+        with OneFile(3) as site:
+            site.write(1 << 20)
+            for block, server in enumerate(site.chunkservers):
+                site.flip(server, block + 3)
+            site.run("replicas", "set", "1", "shoal:/d/f")
+            await_that("one copy is left", lambda: sum(len(site.files(one)) for one in site.chunkservers) == 1)
+            site.await_content()
+
+
+class OldImage(unittest.TestCase):
+    """One server returns from an old image, while the others start without the disks that have the file."""
+
+    def setUp(self) -> None:
+        self.site = site = self.enterContext(OneFile(3))
+        first, *self.others = site.chunkservers
+        site.write(100_000)
+        self.old = site.content
+        with site.frozen(first):
+            shutil.copytree(site.folder / first, site.top / f"{first}.away")
+        site.write(100_000)
+        for server in self.others:  # a second disk, which keeps the server's identity
+            (site.top / server).mkdir()
+            with open(site.folder / f"etc/{server}.conf", "a") as config:
+                config.write(f"data = {site.top / server}\n")
+        site.restart(*self.others)
+        site.stop(*self.others)
+        site.plug(first)
+        site.unplug(*self.others)
+        for server in self.others:
+            (site.folder / server).mkdir()
+        site.start(*site.chunkservers)
+        self.assertTrue(site.try_read() is None, "old bytes were read")
+        await_that("health says what to do", lambda: "mount the missing disks" in site.shoal("health").stdout)
+
+    def test_it_waits_for_those_disks(self) -> None:
+        self.site.plug(*self.others)
+        self.site.start(*self.others)
+        self.site.await_content()
+        await_that("all is well", self.site.is_well)
+
+    def test_the_operator_can_give_them_up(self) -> None:
+        self.assertIn("may lack the latest writes", self.site.shoal("scrub", "--accept-old").stdout)
+        self.site.await_content(self.old)
+        await_that("all is well", self.site.is_well)
+
+
+class Backups(unittest.TestCase):
+    def test_a_copy_that_was_made_since_counts(self) -> None:
+        with OneFile(3, grace="2s") as site:
+            *first, third = site.chunkservers
+            site.stop(third)
+            site.write(100_000)
+            site.run("meta", "backup", site.top / "1")
+            site.start(third)
+            site.await_replacements([], 3)
+            site.stop(*first)
+            site.restore("1")
+            site.await_content()
+
+    def test_a_snapshot_does_not_spoil_them(self) -> None:
+        for deleted_first in (True, False):
+            with self.subTest(deleted_first=deleted_first), OneFile(3) as site:
+                site.write(2 << 20)
+                old = site.content
+                site.run("snapshot", "create", "shoal:/d", "s")
+                if deleted_first:
+                    site.run("snapshot", "delete", "shoal:/d", "s")
+                site.run("meta", "backup", site.top / "1")
+                site.write(2, at=len(old))
+                if not deleted_first:
+                    site.run("snapshot", "delete", "shoal:/d", "s")
+                site.await_deletions()
+                site.run("meta", "check")
+                site.restore("1")
+                site.await_content(old)
+
+    def test_chunks_are_kept_no_longer_than_scheduled_backups(self) -> None:
+        backups = self.enterContext(tempfile.TemporaryDirectory())
+        with OneFile(3, backup=backups, backup_every="2s", backup_keep="3", keep_unknown="5s") as site:
+            site.write(100_000)
+            site.run("snapshot", "create", "shoal:/d", "s")
+            site.run("snapshot", "delete", "shoal:/d", "s")
+            site.restart("metaserver")
+            site.write(2)
+            self.assertIn("a metadata backup may need it", site.shoal("meta", "unknown").stdout)
+            await_that("the old chunk is deleted", lambda: len(site.files("chunkserver-1")) == 1)
+
+    def test_a_write_after_a_restore_spares_the_snapshots_of_a_newer_one(self) -> None:
+        with OneFile(3) as site:
+            site.write(100_000)
+            old = site.content
+            site.run("meta", "backup", site.top / "1")
+            site.run("snapshot", "create", "shoal:/d", "s")
+            site.run("meta", "backup", site.top / "2")
+            site.restore("1")
+            site.write(10)
+            site.await_content()
+            site.await_deletions()
+            site.restore("2")
+            site.await_content(old, "d/.snapshots/s/f")
+            self.assertNotIn("a power failure lost", site.log("metaserver"))

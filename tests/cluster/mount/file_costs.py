@@ -1,0 +1,75 @@
+"""Counts what the metaserver is asked while programs make and replace files.
+
+Fails if a file costs more requests than docs/internals/early-operations.md says.
+"""
+import collections
+import os
+import pathlib
+import re
+import subprocess
+from collections.abc import Callable
+
+from support.cluster_site import Site
+
+FILES = 20
+ABOUT_ALL = 4  # requests of a program that are about no file of its own: its directory, their listing
+# Sent by the clock, for many files at once, or by `shoal sync`.
+OTHERS = {"HEARTBEAT", "INVENTORY_BUCKET", "INVENTORY_DIGEST", "KEEP_ALIVE", "MARKS", "RELEASE", "STAT_FS", "SYNC_ALL"}
+# Requests for each file, by program and method.
+LIMITS = {
+    "tar x": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},  # owner, mode and times
+    "cp -a": {"OPEN": 1, "CREATE": 1, "SET_ATTR": 2, "COMMIT_WRITE": 1},  # OPEN: if it stays open
+    "replace": {"CREATE": 1, "COMMIT_WRITE": 1, "FSYNC": 1, "RENAME": 1},
+}
+
+
+def mode_of(number: int) -> int:
+    return 0o600 | number * 23 % 0o100 | number % 2 * 0o100
+
+
+def replace_all(folder: pathlib.Path) -> None:
+    """As editors and databases do it, so that a power cut leaves the old file or the new one."""
+    for path in sorted(folder.iterdir()):
+        new = path.with_suffix(".new")
+        with open(new, "xb") as file:
+            file.write(b"new" * 1000)
+            file.flush()
+            os.fsync(file.fileno())
+        new.rename(path)
+
+
+def calls(site: Site) -> collections.Counter[str]:
+    """What the metaserver was asked, by method, when all that was written has reached it."""
+    site.run("sync", site.mnt)
+    found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\d+)$', site.metrics("metaserver"), re.M)
+    return collections.Counter({method: int(count) for method, count in found if method not in OTHERS})
+
+
+def exceeded(site: Site, name: str, program: Callable[[], object]) -> bool:
+    before = calls(site)
+    program()
+    asked = calls(site) - before
+    print(f"{name}, {FILES} files: {dict(asked)}", flush=True)
+    return any(count > FILES * LIMITS[name].get(method, 0) + ABOUT_ALL for method, count in asked.items())
+
+
+def test_requests_for_each_file() -> None:
+    with Site(3, mounted=True) as site:
+        files, archive = site.top / "files", site.top / "files.tar"
+        files.mkdir()
+        for number in range(FILES):
+            files.joinpath(str(number)).write_bytes(os.urandom(5000))
+            files.joinpath(str(number)).chmod(mode_of(number))
+        subprocess.run(["tar", "cf", archive, "-C", site.top, "files"], check=True)
+        made, copied = site.mnt / "files", site.mnt / "copied"
+        programs: dict[str, Callable[[], object]] = {
+            "tar x": lambda: subprocess.run(["tar", "xf", archive, "-C", site.mnt], check=True),
+            "cp -a": lambda: subprocess.run(["cp", "-a", made, copied], check=True),
+            "replace": lambda: replace_all(made),
+        }
+        wrong = [name for name, program in programs.items() if exceeded(site, name, program)]
+        site.run("umount", site.mnt)
+        site.dev("start")
+        for number in range(FILES):
+            assert copied.joinpath(str(number)).stat().st_mode & 0o7777 == mode_of(number), f"the mode of {number}"
+    assert not wrong, f"more requests than {LIMITS}: {', '.join(wrong)}"

@@ -1,0 +1,158 @@
+"""What names cost, and how mounts share a process, with each kind of kernel.
+
+Older kernels are imitated by leaving features out, unless SHOAL_KERNEL_MODES is "own".
+"""
+
+import concurrent.futures
+import contextlib
+import itertools
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+import unittest.mock
+import urllib.request
+from collections.abc import Iterator
+
+from support.cluster_site import Site
+from support.dev_cluster import free_address
+from support.environment import PROGRAMS, needs_root
+
+MODES = ("",) if os.environ.get("SHOAL_KERNEL_MODES") == "own" else ("", "mount:epoch", "mount:expiry")
+NOBODY = 65534
+
+
+@contextlib.contextmanager
+def as_nobody() -> Iterator[None]:
+    os.seteuid(NOBODY)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+
+
+def requests_of(address: str) -> int:
+    with urllib.request.urlopen(f"http://{address}/metrics") as page:
+        return sum(map(int, re.findall(r"^shoal_mount_request_seconds_count\S* (\d+)$", page.read().decode(), re.M)))
+
+
+@needs_root
+class Mounts(unittest.TestCase):
+    def setUp(self) -> None:
+        self.cluster = self.enterContext(Site(1))
+        self.top = self.cluster.top
+        self.top.chmod(0o755)
+        self.said = ""
+
+    def mount(self, left_out: str, options: str, source: str = "/") -> pathlib.Path:
+        at = pathlib.Path(tempfile.mkdtemp(dir=self.top))
+        with unittest.mock.patch.dict(os.environ, SHOAL_TEST_LEAVE_OUT=left_out):
+            done = self.cluster.shoal("mount", source, str(at), "-o", f"log={self.top}/log,{options}")
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.addCleanup(self.cluster.shoal, "umount", "--force", str(at))
+        self.said = done.stdout
+        return at
+
+    def nest(self, directory: pathlib.Path) -> pathlib.Path:
+        directory.mkdir(parents=True)
+        subprocess.run(["mount", "-t", "tmpfs", "nested", directory], check=True)
+        self.addCleanup(subprocess.call, ["umount", "--quiet", str(directory)])
+        (directory / "mark").touch()
+        return directory / "mark"
+
+    def test_an_ordinary_user_pays_nothing_for_a_warm_path(self) -> None:
+        for mode in MODES:
+            with self.subTest(mode):
+                address = free_address()
+                deep = self.mount(mode, f"http={address},cache_root_acl") / f"deep{mode}/2/3/4/5/6/7/8"
+                deep.mkdir(parents=True)
+                fewest = sys.maxsize
+                for _ in range(10):  # names time out in some rounds
+                    before = requests_of(address)
+                    with as_nobody():
+                        for _ in range(100):
+                            self.assertTrue(deep.exists() and not (deep / "missing").exists())
+                    fewest = min(fewest, requests_of(address) - before)
+                self.assertLess(fewest, 100)
+
+    def test_names_that_are_lent_again_are_taken_back_too(self) -> None:
+        for mode in MODES:
+            with self.subTest(mode):
+                a, b = (self.mount(mode, "nosharecache") / f"hot{mode}" for _ in range(2))
+                b.mkdir()
+                (b / "old").touch()
+                begin = time.monotonic()
+                while time.monotonic() - begin < 0.4:  # beyond the first timeout
+                    self.assertEqual(((a / "old").exists(), (a / "new").exists()), (True, False))
+                (b / "old").rename(b / "new")
+                self.assertEqual(((a / "old").exists(), (a / "new").exists()), (False, True))
+
+    def test_collisions_are_brief_and_unmount_nothing(self) -> None:
+        def make(directory: pathlib.Path, prefix: str) -> float:
+            begin = time.monotonic()
+            for number in range(5):
+                (directory / f"{prefix}{number}").mkdir()
+            return time.monotonic() - begin
+
+        for mode in MODES:
+            with self.subTest(mode), concurrent.futures.ThreadPoolExecutor() as pool:
+                both = [self.mount(mode, "nosharecache") / f"collide{mode}" for _ in range(2)]
+                marks = [self.nest(top / f"far/nested{number}") for number, top in enumerate(both)]
+                for name in map(str, range(10)):
+                    (both[0] / name / "cached").mkdir(parents=True)
+                    self.assertTrue(all((top / name / "cached").exists() for top in both * 2))
+                    longest = max(pool.map(make, [top / name for top in both], "ab"))
+                    self.assertLess(longest, 10, "a name's full timeout")
+                    self.assertEqual([len(os.listdir(top / name)) for top in both], [11, 11])
+                self.assertTrue(all(mark.exists() for mark in marks))
+
+    def test_mounts_share_a_process_with_every_kernel(self) -> None:
+        (self.mount("", "nosharecache") / "x/shoal").mkdir(parents=True)
+        wanted = (("ro", "/x"), ("rw", "/"), ("noexec", "/x/shoal"))
+        for number, (left_out, first) in enumerate(itertools.product(("", "mount:second"), ("rw", "cache_root_acl"))):
+            with self.subTest(left_out=left_out, first=first):
+                part, whole, other = (
+                    self.mount(left_out, f"timeout={60 + number},{first},{flag}", source) for flag, source in wanted
+                )
+                self.assertEqual(len({place.stat().st_dev for place in (part, whole, other)}), 1)
+                (other / "file").write_text("kept")
+                self.assertTrue((whole / "x/shoal/file").samefile(part / "shoal/file"))
+                flags = [os.statvfs(place).f_flag & (os.ST_RDONLY | os.ST_NOEXEC) for place in (part, whole, other)]
+                self.assertEqual(flags, [os.ST_RDONLY, 0, os.ST_NOEXEC])
+                self.assertEqual(self.cluster.shoal("snapshot", "create", str(other), f"s{number}").returncode, 0)
+                self.assertTrue((whole / f"x/shoal/.snapshots/s{number}/file").exists())
+
+    def test_a_later_mount_unmounts_nothing_inside_the_first(self) -> None:
+        rival = self.mount("", "nosharecache")
+        (rival / "part").mkdir()
+        for source, options in (("/", "cache_root_acl"), ("/part", "timeout=99")):
+            with self.subTest(source), concurrent.futures.ThreadPoolExecutor() as pool:
+                first, other = self.mount("", options, source), rival / source[1:]
+                for name in map(str, range(20)):  # collisions may make the kernel drop all names
+                    (first / name / "cached").mkdir(parents=True)
+                    self.assertTrue(all((top / name / "cached").exists() for top in (other, first)))
+                    list(pool.map(os.mkdir, (first / name / "a", other / name / "b")))
+                mark = self.nest(first / "nested")
+                self.assertEqual(self.mount("", options, source).stat().st_dev, first.stat().st_dev)
+                self.assertTrue(mark.exists())
+
+    def test_a_mount_that_cannot_share_says_so(self) -> None:
+        first = self.mount("", "rw")
+        self.mount("", "ro")
+        self.assertEqual(self.said, "")
+        subprocess.run(
+            [PROGRAMS / "shoal", "key", "client", "guest", "--config", self.cluster.folder / "shoal.conf"],
+            stdout=self.enterContext(open(self.top / "key", "w")),
+            stderr=subprocess.DEVNULL,
+            check=True,
+        )
+        (self.top / "key").chmod(0o600)
+        for options, why in ((f"key={self.top}/key", "it has a client key"), ("sync", "options")):
+            at = self.mount("", options)
+            self.assertRegex(self.said, f"{at} shares no process with {first}, as .*{why}")
+        self.mount("", "nosharecache")
+        self.assertEqual(self.said, "")

@@ -1,0 +1,213 @@
+"""What sync(2) and umount(8) wait for, and what they tell."""
+
+import json
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import threading
+import unittest
+
+from support.cluster_site import Site
+from support.dev_cluster import has_ended, worker_of
+from support.environment import PROGRAMS
+from support.wait import await_that, holds_within
+
+DATA = os.urandom(300_000)
+
+
+@unittest.skipUnless(os.geteuid() == 0 and os.path.exists("/dev/loop-control"), "needs root, and loop devices")
+class Mounted(unittest.TestCase):
+    def setUp(self) -> None:
+        self.cluster = self.enterContext(Site(1))
+        self.top = self.cluster.top
+        self.at, self.pid_file = self.top / "mount", self.cluster.folder / "run/mount.pid"
+        self.at.mkdir()
+        self.addCleanup(self.cluster.shoal, "umount", "--force", str(self.at))
+
+    def mount(self, timeout: str = "5m") -> str:
+        options = f"pid_file={self.pid_file},log={self.top}/log,timeout={timeout}"
+        done = self.cluster.shoal("mount", str(self.at), "-o", options)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return done.stdout
+
+    def loop_devices(self) -> list[str]:
+        worker = worker_of(self.cluster.pid("mount"))
+        links = (os.path.realpath(link) for link in pathlib.Path(f"/proc/{worker}/fd").iterdir())
+        return [link for link in links if link.startswith("/dev/loop")]
+
+    def unsynced_bytes(self) -> int:
+        servers = json.loads(self.cluster.shoal("servers", "--json").stdout)["servers"]
+        return sum(one["unsynced_bytes"] for one in servers)
+
+    def expect_waiting(self, *command: object, seconds: float = 1.5) -> subprocess.Popen[str]:
+        process = self.enterContext(
+            subprocess.Popen(list(map(str, command)), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        )
+        self.assertFalse(holds_within(seconds, lambda: process.poll() is not None), "it has not waited")
+        return process
+
+    def test_sync_waits_until_the_changes_are_durable(self) -> None:
+        self.mount()
+        self.assertEqual(self.loop_devices(), [])
+        for files in (1, 300):  # one by one, and all at once
+            for number in range(files):
+                (self.at / str(number)).write_bytes(DATA[: len(DATA) // files])
+            with self.cluster.frozen("chunkserver-1"):
+                sync = self.expect_waiting("sync")
+            self.assertEqual(sync.wait(120), 0)
+            await_that("the server reports nothing unsynced", lambda: self.unsynced_bytes() == 0, 4)
+
+    def test_sync_covers_names_and_what_a_crashed_worker_has_left(self) -> None:
+        self.mount()
+        with self.cluster.frozen("chunkserver-1"):
+            (self.at / "file").write_bytes(DATA)
+            self.assertEqual(len(self.loop_devices()), 1)
+            os.kill(worker := worker_of(self.cluster.pid("mount")), signal.SIGKILL)
+            await_that("the worker ends, though its device was dirty", lambda: has_ended(worker))
+            await_that("its successor has a device", self.loop_devices)
+            sync = self.expect_waiting("sync")
+        self.assertEqual(sync.wait(120), 0)
+        (self.at / "directory").mkdir()
+        with self.cluster.frozen("metaserver"):
+            sync = self.expect_waiting("sync")
+        self.assertEqual(sync.wait(120), 0)
+
+    def test_sync_depends_on_no_mount_that_has_nothing_unsynced(self) -> None:
+        self.mount()
+        (self.at / "file").write_bytes(DATA)
+        os.sync()
+        with self.cluster.frozen("mount"):
+            subprocess.run(["sync"], check=True, timeout=120)
+        with open(self.at / "file", "wb", buffering=0) as file:
+            file.write(DATA)
+            os.fsync(file.fileno())
+        with self.cluster.frozen("metaserver"), self.cluster.frozen("chunkserver-1"):
+            os.sync()
+        self.assertNotIn("could not be synced", (self.top / "log").read_text())
+
+    def test_sync_gives_up_on_a_dead_cluster(self) -> None:
+        self.mount()
+        with open(self.at / "file", "wb", buffering=0) as file:
+            file.write(DATA)
+            with self.cluster.frozen("metaserver"), self.cluster.frozen("chunkserver-1"):
+                subprocess.run(["sync"], check=True, timeout=150)
+            self.assertIn("could not be synced", (self.top / "log").read_text())
+            os.fsync(file.fileno())
+
+    def test_sync_waits_although_its_device_was_made_read_only(self) -> None:
+        self.mount()
+        (self.at / "file").touch()
+        os.sync()
+        subprocess.run(["blockdev", "--setro", *self.loop_devices()], check=True)
+        self.addCleanup(subprocess.call, ["blockdev", "--setrw", *self.loop_devices()])
+        with self.cluster.frozen("chunkserver-1"):
+            (self.at / "file").write_bytes(DATA)
+            sync = self.expect_waiting("sync")
+        self.assertEqual(sync.wait(120), 0)
+
+    def test_umount_waits_for_the_flush(self) -> None:
+        self.mount()
+        for name, flags in (("file", []), ("other", ["-r"])):
+            with self.cluster.frozen("chunkserver-1"):
+                (self.at / name).write_bytes(DATA)
+                umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at, *flags)
+            self.assertEqual(umount.wait(120), 0)
+            self.assertFalse(self.pid_file.exists())
+            self.assertEqual(self.mount(), "")
+            self.assertEqual((self.at / name).read_bytes(), DATA)
+
+    def test_umount_r_makes_a_busy_mount_read_only(self) -> None:
+        self.mount()
+        (self.at / "file").touch()
+        with open(self.at / "file"):
+            subprocess.run([PROGRAMS / "umount.fuse.shoal", self.at, "-r"], check=True, capture_output=True)
+            self.assertTrue(os.statvfs(self.at).f_flag & os.ST_RDONLY)
+
+    def test_umount_f_spares_the_other_mounts_of_the_process(self) -> None:
+        (other := self.top / "other").mkdir()
+        for place in (self.at, other):
+            self.assertEqual(self.cluster.shoal("mount", str(place), "-o", f"log={self.top}/log").returncode, 0)
+        self.assertEqual(other.stat().st_dev, self.at.stat().st_dev)
+        subprocess.run([PROGRAMS / "umount.fuse.shoal", other, "-f"], check=True)
+        self.assertFalse(other.is_mount())
+        (self.at / "file").write_bytes(DATA)
+
+    def test_a_refused_umount_says_why(self) -> None:
+        self.mount()
+        (inner := self.at / "inner").mkdir()
+        subprocess.run(["mount", "-t", "tmpfs", "inner", inner], check=True)
+        self.assertIn(f"in use by the mount at {inner}", self.cluster.shoal("umount", str(self.at)).stdout)
+        subprocess.run(["umount", inner], check=True)
+        self.top.chmod(0o755)
+        with open(PROGRAMS / "shoal", "rb") as program:  # nobody may be unable to reach it
+            command = [f"/proc/self/fd/{program.fileno()}", "umount", str(self.at)]
+            said = subprocess.run(command, user=65534, pass_fds=[program.fileno()], capture_output=True, text=True)
+        self.assertIn("mounted by another user", said.stderr)
+
+    def test_umount_waits_for_changes_that_were_answered_early(self) -> None:
+        self.mount()
+        (self.at / "own").mkdir()
+        # A mount answers early only with reserved inode numbers, and within half a second of the last answer.
+        for attempt in range(10):
+            for number in range(30):
+                (self.at / f"own/{attempt}.{number}").touch()
+            create = threading.Thread(target=(self.at / f"own/early{attempt}").write_bytes, args=[b""])
+            with self.cluster.frozen("metaserver"):
+                create.start()
+                create.join(2)
+                if not create.is_alive():
+                    umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at, seconds=14)
+                    break
+            create.join()
+        else:
+            self.fail("no create was answered early")
+        self.assertEqual(umount.wait(120), 0)
+        self.assertEqual(self.cluster.shoal("ls", f"shoal:/own/early{attempt}").returncode, 0)
+
+    def test_shoal_sync_tells_once_of_an_earlier_loss(self) -> None:
+        self.mount("2s")
+        with self.cluster.frozen("chunkserver-1"):
+            (self.at / "file").write_bytes(DATA)
+            await_that("the write fails", lambda: "are lost" in (self.top / "log").read_text())
+        await_that("all is well", self.cluster.is_well)
+        self.assertEqual([self.cluster.shoal("sync", str(self.at)).returncode for _ in range(2)], [1, 0])
+        (self.at / "file").unlink()
+
+    def test_umount_tells_of_a_dead_mount(self) -> None:
+        self.mount()
+        processes = (self.cluster.pid("mount"), worker_of(self.cluster.pid("mount")))
+        os.kill(processes[0], signal.SIGKILL)
+        await_that("the mount dies", lambda: all(map(has_ended, processes)))
+        self.assertIn("has died", self.cluster.shoal("umount", str(self.at)).stdout)
+
+    def test_umount_is_made_to_look_the_type_up(self) -> None:
+        self.mount()
+        said = subprocess.run(
+            ["umount", "--fake", self.at], env={**os.environ, "LIBMOUNT_DEBUG": "all"}, capture_output=True, text=True
+        )
+        self.assertTrue("lookup by mountinfo" in said.stderr)
+
+    def test_a_failed_flush_is_told_now_and_later(self) -> None:
+        self.mount("2s")
+        with self.cluster.frozen("chunkserver-1"):
+            (self.at / "file").write_bytes(DATA)
+            umount = subprocess.run([PROGRAMS / "umount.fuse.shoal", self.at], capture_output=True, text=True)
+        self.assertEqual(umount.returncode, 32)
+        self.assertIn("has lost data", umount.stderr)
+        for said in (self.mount(), self.cluster.shoal("status").stdout, self.cluster.shoal("health").stdout):
+            self.assertIn(f"the mount of {self.at} ended without storing all its writes; see {self.top}/log", said)
+        os.remove(re.findall(r"remove (\S+)", said)[0])
+        self.assertNotIn("without storing", self.cluster.shoal("status").stdout)
+
+    def test_shoal_umount_outwaits_a_passing_mount_namespace(self) -> None:
+        self.mount()
+        keeper = self.cluster.pid("mount")
+        script = f"echo; while grep -q ' {self.at} ' /proc/$PPID/mounts; do :; done; sleep 0.2"
+        holder = ["unshare", "--mount", "sh", "-c", script]
+        with subprocess.Popen(holder, stdout=subprocess.PIPE) as process:
+            assert process.stdout
+            process.stdout.readline()
+            self.assertEqual(self.cluster.shoal("umount", str(self.at)).returncode, 0)
+            self.assertTrue(holds_within(0, lambda: has_ended(keeper)) or process.poll() is None)

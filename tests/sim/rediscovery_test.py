@@ -1,0 +1,60 @@
+#!/usr/bin/env python3
+"""With a fix left out, the random run or the pairs find its bug again. Usage: rediscovery_test.py PROGRAMS [FIX...]"""
+
+import fnmatch
+import pathlib
+import sys
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from history import pairs
+from history.draw import plan_of_seed
+from history.plan import Plan
+from history.runner import Runner
+
+SEEDS = range(1, 2001)
+
+
+class Bug(NamedTuple):
+    finding: str
+    needs: str  # a kind of fault or call. Seeds without it are skipped, to save time
+    pairs: str = ""  # a pattern of those to run before the seeds
+
+
+BUGS = {  # by the name of their LEFT_OUT
+    "attr:doubt": Bug("lost append", "evicted-client"),
+    "part:holes": Bug("wrong bytes", "lost-writes", "lost-writes/*/4+2"),
+    "replace:unchanged": Bug("lost write", "contested-revert"),
+    "suspend:needed": Bug("unavailable data", "hung-disk", "hung-disk/outage/*"),
+}
+
+
+def candidates(bug: Bug) -> Iterator[tuple[str, Plan]]:
+    for name in fnmatch.filter(pairs.all_pairs(), bug.pairs):
+        yield f"pair {name}", pairs.plan_of_pair(name)
+    for seed in SEEDS:
+        plan = plan_of_seed(seed)
+        if bug.needs in [fault.kind for fault in plan.faults] + [call.kind for call in plan.calls]:
+            yield f"seed {seed}", plan
+
+
+def is_found(runner: Runner, fix: str) -> bool:
+    for name, plan in candidates(BUGS[fix]):
+        shape = plan.shape._replace(environment=plan.shape.environment | {"SHOAL_TEST_LEAVE_OUT": fix})
+        outcome = runner.run(plan._replace(shape=shape), None)
+        if outcome.finding == BUGS[fix].finding and not runner.run(plan, None).finding:
+            print(f"{fix}: {name} finds {outcome.finding}", flush=True)
+            return True
+    print(f"{fix}: NOT FOUND", flush=True)
+    return False
+
+
+def main(programs: pathlib.Path, chosen: list[str]) -> int:
+    runner = Runner(programs, "info")
+    found = [is_found(runner, fix) for fix in chosen or BUGS]
+    print(f"{sum(found)} of {len(found)} found")
+    return 0 if all(found) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(pathlib.Path(sys.argv[1]).resolve(), sys.argv[2:]))

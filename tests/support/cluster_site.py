@@ -1,0 +1,225 @@
+"""The cluster of a test: it lives in a temporary folder, and ends with all its processes and mounts."""
+
+import contextlib
+import json
+import os
+import pathlib
+import random
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import urllib.request
+from collections.abc import Mapping
+from typing import Any
+
+from support.dev_cluster import Cluster
+from support.environment import PROGRAMS
+from support.wait import holds_within
+
+MIB = 1 << 20
+CHUNK = 64 * MIB
+DATA_OFFSET = 256 << 10  # in the file of a replica or part
+CRASH = re.compile(r".*(?:CHECK failed|Sanitizer|runtime error:|terminate called|assertion failed|stack smashing).*")
+
+
+def content(size: int, seed: object = 0) -> bytes:
+    return random.Random(str(seed)).randbytes(size)
+
+
+def write(path: pathlib.Path, data: bytes, offset: int = 0) -> None:
+    """Into a file that may exist; synced and closed."""
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o644), "wb") as file:
+        file.seek(offset)
+        file.write(data)
+        file.flush()
+        os.fsync(file)
+
+
+class Site(Cluster, contextlib.ExitStack):
+    """Each chunkserver counts as a machine. `settings` are the metaservers'; `grace` is 10 s unless given.
+
+    Files have three copies, or one on each of fewer chunkservers. If `mounted`, it is mounted at `mnt`.
+
+    Leaving it ends all its processes, and fails if one has crashed. With SHOAL_KEEP set, its folder stays.
+    A `path` is one under a mount, or "shoal:/a/b".
+    """
+
+    def __init__(
+        self,
+        chunkservers: int = 6,
+        metaservers: int = 1,
+        *,
+        replicas: int = 3,
+        capacity: str = "",
+        mounted: bool = False,
+        settings: Mapping[str, str] | None = None,
+        programs: pathlib.Path = PROGRAMS,
+    ) -> None:
+        contextlib.ExitStack.__init__(self)
+        self.top = pathlib.Path(tempfile.mkdtemp(prefix="shoal-"))
+        Cluster.__init__(self, programs, self.top / "cluster", metaservers, chunkservers)
+        self.environment = {**os.environ, "SHOAL_CONFIG": str(self.folder / "shoal.conf")}
+        self.push(self.end)
+        try:
+            flags, replicas = [f"--capacity={capacity}"] if capacity else [], min(replicas, chunkservers)
+            if mounted:
+                self.callback(self.dev, "stop", "--force")
+                self.dev("start", *flags, *self.shape(replicas))
+            else:
+                self.create(*flags, replicas=replicas)
+            if settings:
+                for server in self.metaservers:
+                    self.configure(server, settings)
+                self.restart(*self.metaservers)
+                self.await_well()
+        except BaseException:
+            self.close()
+            raise
+
+    def end(self, failure: object, *_: object) -> None:
+        self.kill(*self.servers)
+        logs = {log.stem: self.log(log.stem) for log in sorted(self.folder.glob("log/*.log"))}
+        for name, text in logs.items():
+            if failure and name not in self.etcds:
+                print(f"--- {name}", *text.splitlines()[-25 if "meta" in name else -4 :], sep="\n", file=sys.stderr)
+        if os.environ.get("SHOAL_KEEP"):
+            print("kept", self.top, file=sys.stderr)
+        else:
+            subprocess.run(["rm", "-rf", "--one-file-system", self.top])
+        crashes = [(name, line) for name, text in logs.items() for line in text.splitlines() if CRASH.match(line)]
+        assert not crashes, crashes
+
+    def run(self, *words: object, seconds: float = 180) -> str:
+        """A shoal command that must succeed. One that may fail goes through shoal()."""
+        done = self.command(words, seconds)
+        assert done.returncode == 0, f"{words}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
+        return done.stdout
+
+    def ask(self, *words: object) -> Any:
+        """The --json of a command, whatever its exit code."""
+        return json.loads(self.command((*words, "--json"), 180).stdout)
+
+    def command(self, words: tuple[object, ...], seconds: float) -> subprocess.CompletedProcess[str]:
+        line = list(map(str, [self.programs / "shoal", *words]))
+        return subprocess.run(line, capture_output=True, errors="replace", env=self.environment, timeout=seconds)
+
+    def metrics(self, server: str) -> str:
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(f"http://{self.setting(server, 'http')}/metrics") as page:
+            return str(page.read().decode())
+
+    def metric(self, server: str, name: str) -> float:
+        """The sum of the series that begin with `name`."""
+        return sum(float(line.split()[-1]) for line in self.metrics(server).splitlines() if line.startswith(name))
+
+    # ---- processes ----
+
+    def configure(self, server: str, settings: Mapping[str, str]) -> None:
+        """For its next start."""
+        file = self.folder / f"etc/{server}.conf"
+        kept = [line for line in file.read_text().splitlines() if line.partition(" =")[0] not in settings]
+        file.write_text("\n".join([*kept, *(f"{key} = {value}" for key, value in settings.items()), ""]))
+
+    def add_server(self, *flags: str) -> str:
+        """With the flags of `shoal dev add-chunkserver`."""
+        name = f"chunkserver-{len(self.chunkservers) + 1}"
+        self.chunkservers.append(name)
+        self.servers.append(name)
+        self.dev("add-chunkserver", *flags)
+        return name
+
+    def kill(self, *servers: str) -> None:
+        self.stop(*servers, how=signal.SIGKILL)
+
+    def restart(self, *servers: str, **environment: str) -> None:
+        """Also starts those that are down."""
+        self.stop(*servers)
+        self.start(*servers, seconds=60, environment=environment)
+
+    def await_well(self) -> None:
+        assert holds_within(120, self.is_whole), self.shoal("status").stdout
+
+    def new_mount(
+        self, *flags: object, programs: pathlib.Path | None = None, source: str = "", **environment: str
+    ) -> pathlib.Path:
+        """It has nothing cached. Its log is log(mount.name)."""
+        self.mounts += 1
+        at = self.top / f"mount-{self.mounts}"
+        at.mkdir()
+        files = [f"--pid-file={self.folder}/run/{at.name}.pid", f"--log-file={self.folder}/log/{at.name}.log"]
+        line = [(programs or self.programs) / "shoal", "mount", *([source] if source else []), at, *files, *flags]
+        subprocess.run(list(map(str, line)), env=self.environment | environment, check=True)
+        self.callback(self.kill, at.name)
+        self.callback(subprocess.run, ["fusermount3", "-uzq", str(at)])
+        return at
+
+    def await_sound(self) -> None:
+        """Every checker agrees."""
+        assert holds_within(120, lambda: self.shoal("fsck").returncode == 0), self.shoal("fsck").stdout
+        self.run("scrub")
+        self.run("meta", "check")
+        self.await_well()
+
+    # ---- files ----
+
+    def put(self, path: str, data: bytes) -> None:
+        """Without a mount, like read(). It is not synced."""
+        (self.top / "put").write_bytes(data)
+        self.run("cp", self.top / "put", path)
+
+    def read(self, path: str) -> bytes:
+        """By a new client."""
+        line = [str(self.programs / "shoal"), "cat", path]
+        return subprocess.run(line, stdout=subprocess.PIPE, env=self.environment, check=True, timeout=180).stdout
+
+    def can_read(self, path: str, seconds: float) -> bool:
+        """A reader waits for servers that may come back."""
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            return self.command(("cat", path), seconds).returncode == 0
+        return False
+
+    def code(self, path: object, shape: str = "4+2", *flags: str, after: str = "1d") -> None:
+        """Codes all below `path` now. What is written or thawed later stays replicas, until `after` or apply()."""
+        self.run("policy", "set", path, "--code", shape, "--after", after, "--recursive", *flags)
+        self.apply(path)
+
+    def apply(self, path: object) -> None:
+        self.run("policy", "apply", path, "--wait")
+
+    def chunks(self, path: object) -> list[dict[str, Any]]:
+        return list(json.loads(self.run("stat", path, "--json"))["chunks"])
+
+    def shapes(self, path: object) -> list[str]:
+        """For each chunk "4+2", or "" if it has replicas."""
+        return [chunk.get("code") or "" for chunk in self.chunks(path)]
+
+    def parts(self, path: object, chunk: int = 0) -> dict[int, str]:
+        """The server of each part."""
+        return {part["part"]: part["name"] for part in self.chunks(path)[chunk].get("parts", [])}
+
+    def file_of(self, chunk: Mapping[str, Any], piece: Mapping[str, Any]) -> pathlib.Path:
+        name = f"{chunk['chunk'] & 255:02x}/{chunk['chunk']:016x}.{piece['instance']:016x}"
+        return self.folder / f"{piece['name']}/chunks/{name}"
+
+    def part_file(self, path: object, part: int, chunk: int = 0) -> pathlib.Path:
+        record = self.chunks(path)[chunk]
+        return next(self.file_of(record, piece) for piece in record["parts"] if piece["part"] == part)
+
+    def damage(self, path: object, part: int, block: int = 0, chunk: int = 0) -> None:
+        write(self.part_file(path, part, chunk), b"damaged on purpose", DATA_OFFSET + 4096 * block)
+
+    def files_on_disks(self) -> set[pathlib.Path]:
+        """Replicas and parts, finished or not, but for those in packs."""
+        found = [*self.folder.glob("chunkserver-*/chunks/*/*"), *self.folder.glob("chunkserver-*/tmp/*")]
+        return {file for file in found if file.name != "probe"}
+
+    def left_over(self, *paths: object) -> set[pathlib.Path]:
+        """What the disks have besides the chunks of these files."""
+        chunks = [chunk for path in paths for chunk in self.chunks(path)]
+        named = {self.file_of(chunk, piece) for chunk in chunks for piece in chunk["replicas"] + chunk.get("parts", [])}
+        return self.files_on_disks() - named
+
+    def await_nothing_left_over(self, *paths: object) -> None:
+        assert holds_within(90, lambda: not self.left_over(*paths)), f"left over: {self.left_over(*paths)}"

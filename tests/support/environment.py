@@ -1,0 +1,22 @@
+"""What a run of the tests is told through environment variables, and the marks that skip tests."""
+
+import os
+import pathlib
+import unittest
+
+SOURCE = pathlib.Path(__file__).resolve().parents[2]
+PROGRAMS = pathlib.Path(os.environ.get("SHOAL_BIN") or SOURCE / "build/bin").resolve()
+LONG = bool(os.environ.get("SHOAL_LONG"))
+SEED = int(os.environ.get("SHOAL_SEED", "1"))
+
+NOT_LONG = "only in tools/test long"  # tests/skips accepts this reason
+long_only = unittest.skipUnless(LONG, NOT_LONG)
+needs_root = unittest.skipUnless(os.geteuid() == 0, "needs root")
+
+
+def runs_long_part(case: unittest.TestCase, part: str) -> bool:
+    """Whether to run a part of a test that is only for long runs. If not, it is reported as skipped."""
+    if not LONG:
+        with case.subTest(part):
+            case.skipTest(f"{part}: {NOT_LONG}")
+    return LONG

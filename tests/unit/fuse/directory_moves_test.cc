@@ -1,0 +1,154 @@
+#include "fuse/kernel/directory_moves.h"
+
+#include <gtest/gtest.h>
+
+#include "tests/unit/fuse/test_ledger.h"
+
+namespace shoal::fuse {
+namespace {
+
+// The kernel knows /from/dir and /to, and another mount has moved the directory to /to/dir.
+class DirectoryMovesTest : public testing::Test {
+ protected:
+  using Step = DirectoryMoves::Step;
+  static constexpr uint64_t kTop = 1, kFrom = 10, kTo = 20, kDir = 30, kOther = 40;
+  static constexpr uint32_t kWalker = 7, kSecondWalker = 8, kRenamer = 9;
+  static constexpr Notification kWaiting{}, kFound{.done = true}, kMissing{.done = true, .known = false};
+  static constexpr SystemCalls kCalls{.read = [](uint32_t) { return std::string("stat"); },
+                                      .may_be_renaming = [](uint32_t thread) { return thread == kRenamer; }};
+
+  DirectoryMovesTest() {
+    moves_.Placed(kFrom, kTop, "from");
+    moves_.Placed(kTo, kTop, "to");
+    moves_.Placed(kDir, kFrom, "dir");
+  }
+  // kWalker's lookup has made the kernel try the move.
+  void Try(const Notification& probe) {
+    ASSERT_EQ(moves_.Conclude(Step::kTry, kDir, kTo, "dir", kWalker), Step::kTry);
+    moves_.Follow(kDir, std::make_shared<Notification>(probe));
+  }
+  Step Probe(uint32_t thread, const Notification& probe) {
+    EXPECT_EQ(moves_.Plan(kDir, kTo, "dir"), Step::kProbe);
+    return moves_.AfterProbe(kDir, thread, moves_.IsRepeated(thread), probe);
+  }
+
+  Ledger ledger_{NewMemory()};
+  KernelTraits kernel_{.expires_names = true};
+  DirectoryMoves moves_{ledger_, kernel_, kCalls};
+};
+
+TEST_F(DirectoryMovesTest, NothingMovesForANewDirectoryOrWithinItsParent) {
+  EXPECT_EQ(moves_.Plan(kOther, kTo, "new"), Step::kNone);
+  EXPECT_EQ(moves_.Plan(kDir, kFrom, "renamed"), Step::kNone);
+  EXPECT_EQ(moves_.Conclude(Step::kNone, kDir, kFrom, "renamed", kWalker), Step::kNone);
+  EXPECT_EQ(moves_.NameOf(kDir), "renamed");
+  EXPECT_FALSE(moves_.IsRepeated(kWalker));
+}
+
+TEST_F(DirectoryMovesTest, AMoveIsTriedOnceTheOldNameIsDropped) {
+  EXPECT_EQ(moves_.Plan(kDir, kTo, "dir"), Step::kDropOldName);
+  EXPECT_TRUE(moves_.MayGetLocks(kWalker));
+  EXPECT_EQ(moves_.AfterDrop(kWalker, kWaiting), Step::kRefused);
+  EXPECT_EQ(moves_.AfterDrop(kWalker, kFound), Step::kTry);
+  Try(kWaiting);
+  EXPECT_EQ(moves_.LineOf(kDir), (std::vector{kDir, kTo, kTop}));
+  EXPECT_EQ(moves_.Plan(kDir, kTo, "renamed"), Step::kTry);
+}
+
+TEST_F(DirectoryMovesTest, ARenameHoldsTheLockThatAMoveNeeds) {
+  EXPECT_FALSE(moves_.MayGetLocks(kRenamer));
+  const UnderWay::Mark renaming(moves_.renames());
+  EXPECT_FALSE(moves_.MayGetLocks(kWalker));
+  EXPECT_EQ(moves_.AfterDrop(kWalker, kFound), Step::kRefused);
+  EXPECT_EQ(moves_.AfterForget(kDir), Step::kRefused);
+}
+
+TEST_F(DirectoryMovesTest, AForgottenDirectoryNeedsNoMove) {
+  EXPECT_TRUE(moves_.Forgotten(kDir));
+  EXPECT_FALSE(moves_.Forgotten(kDir));
+  EXPECT_EQ(moves_.Conclude(moves_.AfterForget(kDir), kDir, kTo, "dir", kWalker), Step::kNone);
+  EXPECT_EQ(moves_.Plan(kDir, kTo, "dir"), Step::kNone);
+}
+
+TEST_F(DirectoryMovesTest, ADirectoryCannotGoBelowItself) {
+  EXPECT_EQ(moves_.Plan(kFrom, kDir, "from"), Step::kRefused);
+  EXPECT_EQ(moves_.Conclude(Step::kRefused, kFrom, kDir, "from", kWalker), Step::kRefused);
+  EXPECT_EQ(moves_.LineOf(kFrom), (std::vector{kFrom, kTop}));
+  EXPECT_FALSE(moves_.MayGetLocks(kWalker));  // its walk may have no attempt left
+  EXPECT_TRUE(moves_.MayGetLocks(kSecondWalker));
+}
+
+TEST_F(DirectoryMovesTest, EitherProbeConfirmsAMove) {
+  Try(kFound);
+  EXPECT_EQ(Probe(kWalker, kWaiting), Step::kNone);
+  Try(kMissing);
+  EXPECT_EQ(Probe(kWalker, kFound), Step::kNone);
+  moves_.Conclude(Step::kNone, kDir, kTo, "dir", kWalker);
+  EXPECT_EQ(moves_.Plan(kDir, kTo, "dir"), Step::kNone);
+}
+
+TEST_F(DirectoryMovesTest, OnlyARepeatedWalkIsRefusedAfterAFailedMove) {
+  Try(kMissing);
+  EXPECT_EQ(Probe(kSecondWalker, kMissing), Step::kTry);
+  EXPECT_EQ(Probe(kWalker, kMissing), Step::kRefused);
+}
+
+TEST_F(DirectoryMovesTest, ADeclinedAnswerUsesNoAttempt) {
+  Try(kMissing);
+  moves_.Declined(kDir);
+  EXPECT_EQ(Probe(kWalker, kMissing), Step::kTry);
+}
+
+TEST_F(DirectoryMovesTest, AWalkRisksASecondMoveOnlyIfItsFirstHasWorked) {
+  Try(kWaiting);
+  EXPECT_EQ(moves_.AfterDrop(kWalker, kFound), Step::kRefused);
+  Try(kFound);
+  EXPECT_EQ(moves_.AfterDrop(kWalker, kFound), Step::kTry);
+  kernel_.expires_names = false;  // then a probe can't tell
+  EXPECT_EQ(moves_.AfterDrop(kWalker, kFound), Step::kRefused);
+}
+
+TEST_F(DirectoryMovesTest, WithoutExpiryAProbeOnlyTestsTheParentsLock) {
+  EXPECT_EQ(moves_.ProbeName(kDir), "dir");
+  kernel_.expires_names = false;
+  EXPECT_EQ(moves_.ProbeName(kDir), "/");
+  Try(kMissing);
+  EXPECT_EQ(Probe(kWalker, kMissing), Step::kNone);
+  EXPECT_EQ(Probe(kWalker, kWaiting), Step::kRefused);
+}
+
+TEST_F(DirectoryMovesTest, AListingLeavesMovedAndDeadDirectoriesToALookup) {
+  EXPECT_TRUE(moves_.PlacedNow(kOther, kTo, "new"));
+  EXPECT_EQ(moves_.NameOf(kOther), "new");
+  EXPECT_TRUE(moves_.PlacedNow(kDir, kFrom, "dir"));
+  EXPECT_FALSE(moves_.PlacedNow(kDir, kTo, "dir"));
+  moves_.Died(kDir);
+  EXPECT_FALSE(moves_.PlacedNow(kDir, kFrom, "dir"));
+  moves_.Forgotten(kDir);
+  EXPECT_TRUE(moves_.PlacedNow(kDir, kTo, "dir"));
+}
+
+TEST_F(DirectoryMovesTest, FilesAreNotFollowed) {
+  moves_.Renamed(kOther, kTo, "file");
+  moves_.Died(kOther);
+  EXPECT_FALSE(moves_.Find(kOther) || moves_.IsDead(kOther));
+}
+
+TEST_F(DirectoryMovesTest, ALineEndsInACircle) {
+  moves_.Renamed(kFrom, kDir, "from");
+  EXPECT_EQ(moves_.LineOf(kDir), (std::vector{kDir, kFrom, kDir, kFrom}));
+}
+
+TEST_F(DirectoryMovesTest, TheNextWorkerKnowsPlacesAndDeadDirectories) {
+  moves_.Renamed(kDir, kTo, "moved");
+  moves_.Died(kFrom);
+  const std::unique_ptr<Ledger> left = LeftBy(ledger_);
+  DirectoryMoves next(*left, kernel_, kCalls);
+  next.Inherit();
+  EXPECT_EQ(next.LineOf(kDir), (std::vector{kDir, kTo, kTop}));
+  EXPECT_EQ(next.NameOf(kDir), "moved");
+  EXPECT_TRUE(next.IsDead(kFrom));
+}
+
+}  // namespace
+}  // namespace shoal::fuse

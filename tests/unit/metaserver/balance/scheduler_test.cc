@@ -1,0 +1,168 @@
+#include "metaserver/scheduler/scheduler.h"
+
+#include <gtest/gtest.h>
+
+#include <random>
+
+namespace shoal::meta {
+namespace {
+
+class Scheduling : public testing::Test {
+ protected:
+  using enum TransferKind;
+  using enum TransferWait;
+  static constexpr uint64_t kMiB = 1 << 20;
+
+  Scheduling() { Pass(100ms); }
+  void Pass(Duration time) {
+    for (const SteadyTime until = now + time; now < until;) scheduler.Tick(now += 100ms, 6);
+  }
+  static Transfer Move(uint64_t chunk, uint32_t from, uint32_t to, uint64_t bytes = 0) {
+    return {kMove, ChunkId(chunk), ServerId(from), {ServerId(to)}, bytes};
+  }
+  static Transfer To(TransferKind kind, uint64_t chunk, uint32_t to, int tolerance = 0) {
+    return {.kind = kind, .chunk = ChunkId(chunk), .targets = {ServerId(to)}, .tolerance = tolerance};
+  }
+
+  SteadyTime now;
+  TransferConditions conditions;
+  TransferScheduler scheduler{[this] { return conditions; }};
+};
+
+TEST_F(Scheduling, OperatorsHoldUpMovesAndConversionsButNoRepair) {
+  conditions = {.moves_stopped = true, .policies_paused = true, .moves_in_hours = false, .conversions_in_hours = false};
+  EXPECT_EQ(scheduler.WhyHeld(kMove), kStopped);
+  EXPECT_EQ(scheduler.WhyHeld(kConvert), kPaused);
+  EXPECT_EQ(scheduler.WhyHeld(kRepair), std::nullopt);
+  conditions.moves_stopped = conditions.policies_paused = false;
+  EXPECT_EQ(scheduler.WhyHeld(kMove), kOutsideHours);
+  EXPECT_EQ(scheduler.WhyHeld(kConvert), kOutsideHours);
+  conditions = {.servers_back = false};
+  for (const TransferKind kind : {kRepair, kMove, kConvert}) EXPECT_EQ(scheduler.WhyHeld(kind), kStartingUp);
+  EXPECT_EQ(scheduler.WhyHeld(kRepairForWriter), std::nullopt);
+}
+
+TEST_F(Scheduling, RepairsGoFirstUnlessTheyArePostponed) {
+  scheduler.repairs().Add(ChunkId(1));
+  for (const TransferKind kind : {kSetCopies, kMove, kConvert}) EXPECT_EQ(scheduler.WhyHeld(kind), kRepairsFirst);
+  scheduler.PostponeRepair(scheduler.repairs().Pop().chunk);
+  for (const TransferKind kind : {kSetCopies, kMove, kConvert}) EXPECT_EQ(scheduler.WhyHeld(kind), std::nullopt);
+  EXPECT_EQ(scheduler.repair_backlog(), 1U);
+}
+
+TEST_F(Scheduling, TheWeakestChunkIsRepairedFirst) {
+  RepairQueue& queue = scheduler.repairs();
+  queue.AddSorted(ChunkId(1), 1);
+  queue.AddSorted(ChunkId(2), 0);
+  queue.Add(ChunkId(3));
+  for (const uint64_t chunk : {3, 2, 1}) EXPECT_EQ(queue.Pop().chunk, ChunkId(chunk));
+  EXPECT_TRUE(queue.empty());
+}
+
+TEST_F(Scheduling, ThePauseOfARepairDoublesAndEndsWhenServersChange) {
+  for (const int seconds : {5, 10, 20, 40, 60, 60}) {
+    scheduler.PostponeRepair(ChunkId(1));
+    EXPECT_TRUE(scheduler.Explain(ChunkId(1)).contains("up to " + std::to_string(seconds) + " s"));
+    Pass(seconds * 1s - 100ms);
+    EXPECT_FALSE(scheduler.repairing());
+    Pass(100ms);
+    EXPECT_TRUE(scheduler.repairing());
+  }
+  scheduler.PostponeRepair(ChunkId(1));
+  scheduler.repairs().EndAllPauses();
+  EXPECT_TRUE(scheduler.repairing());
+}
+
+TEST_F(Scheduling, AFreeSlotGoesToTheWeakerChunk) {
+  ASSERT_FALSE(scheduler.TryStart(To(kRebuildPart, 1, 1)));
+  ASSERT_FALSE(scheduler.TryStart(To(kRebuildPart, 2, 1)));
+  EXPECT_EQ(scheduler.TryStart(To(kRebuildPart, 3, 1, 0)), kServerSlots);
+  scheduler.Finish(To(kRebuildPart, 1, 1));
+  EXPECT_EQ(scheduler.WhyWait(To(kRebuildPart, 4, 1, 1)), kWeakerChunk);
+  EXPECT_EQ(scheduler.WhyWait(To(kRebuildPart, 4, 2, 1)), std::nullopt);
+  scheduler.Withdraw(To(kRebuildPart, 3, 1, 0));
+  EXPECT_EQ(scheduler.WhyWait(To(kRebuildPart, 4, 1, 1)), std::nullopt);
+}
+
+TEST_F(Scheduling, AConversionInTheReserveRunsAlone) {
+  Transfer in_reserve = To(kConvert, 1, 1);
+  in_reserve.use_reserve = true;
+  ASSERT_FALSE(scheduler.TryStart(To(kConvert, 2, 2)));
+  EXPECT_EQ(scheduler.TryStart(in_reserve), kReserve);
+  scheduler.Finish(To(kConvert, 2, 2));
+  ASSERT_FALSE(scheduler.TryStart(in_reserve));
+  EXPECT_EQ(scheduler.TryStart(To(kConvert, 2, 2)), kReserve);
+  scheduler.Finish(in_reserve);
+  EXPECT_FALSE(scheduler.TryStart(To(kConvert, 2, 2)));
+}
+
+TEST_F(Scheduling, ItSaysWhatAChunkWaitsFor) {
+  ASSERT_FALSE(scheduler.TryStart(Move(1, 1, 2, 640 * kMiB)));
+  EXPECT_EQ(scheduler.TryStart(Move(2, 1, 3)), kRate);
+  EXPECT_EQ(scheduler.Explain(ChunkId(1)), "its move is running");
+  EXPECT_EQ(scheduler.Explain(ChunkId(2)), std::string("its move waits: ") + Describe(kRate));
+  EXPECT_EQ(scheduler.Explain(ServerId(2)), "move: 1");
+  Pass(2s);
+  EXPECT_EQ(scheduler.Explain(ChunkId(2)), "");
+}
+
+TEST_F(Scheduling, MovesYieldToClientsThatWait) {
+  scheduler.Start(Move(1, 1, 2));
+  ClientWork work;
+  for (int second = 0; second < 4; ++second) {
+    Pass(1s);
+    work = {work.calls + 100, work.ns + 100 * uint64_t{200'000'000}};
+    scheduler.ObserveClients(ServerId(1), work);
+    scheduler.ObserveClients(ServerId(3), work);
+  }
+  EXPECT_EQ(scheduler.RateFrom(ServerId(1)), TransferScheduler::kDefaultRate / 4);
+  EXPECT_EQ(scheduler.RateFrom(ServerId(3)), TransferScheduler::kDefaultRate) << "nothing moves there";
+}
+
+// Six servers, for ten minutes each time, with more work of every kind than they can do.
+TEST_F(Scheduling, SimulatedClustersKeepToSlotsAndRatesAndStarveNoKind) {
+  for (uint32_t seed = 1; seed <= 3; ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937 random(seed);
+    const uint64_t rate = (8 + random() % 56) * kMiB, seconds = 600;
+    scheduler.SetRate(rate);
+    std::multimap<SteadyTime, Transfer> running;
+    std::map<std::pair<TransferKind, ServerId>, uint64_t> received;
+    const auto count = [&](TransferKind kind, ServerId server) {
+      return std::ranges::count_if(running, [&](const auto& one) {
+        return one.second.kind == kind && (!server || one.second.source == server || one.second.targets[0] == server);
+      });
+    };
+    for (uint64_t tick = 0; tick < 10 * seconds; ++tick) {
+      Pass(100ms);
+      while (!running.empty() && running.begin()->first <= now)
+        scheduler.Finish(running.extract(running.begin()).mapped());
+      for (int i = 0; i < 12; ++i) {
+        const bool repairs = tick % 1000 < 50;
+        const TransferKind kind = std::array{kMove, kConvert, repairs ? kRepair : kHeal}.at(random() % 3);
+        const uint32_t to = 1 + random() % 6;
+        Transfer transfer = kind == kMove ? Move(1 + random() % 500, 1 + (to + random() % 5) % 6, to)
+                                          : To(kind, 1 + random() % 500, to);
+        transfer.bytes = random() % (64 * kMiB);
+        if (scheduler.TryStart(transfer)) continue;
+        running.emplace(now + 1ms * (random() % 1000), transfer);
+        received[{kind, ServerId(to)}] += transfer.bytes;
+        ASSERT_LE(count(kRepair, {}), 12);
+        ASSERT_LE(count(kHeal, {}), 8);
+        ASSERT_LE(count(kConvert, ServerId(to)), 2);
+        ASSERT_LE(count(kMove, ServerId(to)), 16);
+        ASSERT_TRUE((kind != kMove && kind != kConvert) || count(kRepair, {}) == 0);
+      }
+    }
+    for (const auto& [end, transfer] : running) scheduler.Finish(transfer);
+    for (uint32_t server = 1; server <= 6; ++server) {
+      const uint64_t moved = received[{kMove, ServerId(server)}], converted = received[{kConvert, ServerId(server)}];
+      EXPECT_LE(moved + converted, rate * seconds * 21 / 20);
+      EXPECT_GE(std::min(moved, converted), rate * seconds / 4);
+      EXPECT_EQ(scheduler.Explain(ServerId(server)), "");
+    }
+  }
+}
+
+}  // namespace
+}  // namespace shoal::meta
