@@ -4,6 +4,9 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 permissions:
   contents: read
 
@@ -23,6 +26,25 @@ jobs:
         with:
           fetch-depth: 0
       - run: .ci/run
+
+  # Too long for each commit.
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [asan, tsan, sim, upgrade]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    container: *debian
+    steps:
+      - run: *prepare
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      # The sanitizers of g++ 12 crash when addresses have more random bits.
+      - run: echo 28 >/proc/sys/vm/mmap_rnd_bits
+      - run: tools/test ${{ matrix.suite }}
 
   package:
     runs-on: ubuntu-24.04
