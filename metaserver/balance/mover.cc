@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/recovery.h"
@@ -14,7 +15,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kLookAhead = 512;  // moves that are looked at for one that may begin
+const size_t kLookAhead = TestCap<size_t>(512);  // moves that are looked at for one that may begin
 constexpr Duration kSpeedMemory = 30s;
 constexpr double kFirstSeconds = 2;  // of moving, before anything is said about the speed
 

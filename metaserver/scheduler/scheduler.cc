@@ -5,6 +5,7 @@
 //    maintenance, or has been away for less than the grace period; and until a plan of the balancer or a sweep of the
 //    policies reaches the chunk.
 // 2. A chunk that lacks copies waits in the RepairQueue behind weaker chunks, which survive fewer further failures.
+//    The chunks of a server that is gone enter the queue as it has room.
 //    After a failed repair it leaves the queue for a pause, and holds up nothing meanwhile.
 // 3. When its turn comes, read WhyHeld and WhyWait from top to bottom: the first reason counts.
 #include "metaserver/scheduler/scheduler.h"
@@ -53,12 +54,16 @@ constexpr std::array kPacedKinds{TransferKind::kMove, TransferKind::kConvert};
 bool IsRepair(TransferKind kind) { return std::ranges::count(kRepairKinds, kind) > 0; }
 bool IsPaced(TransferKind kind) { return std::ranges::count(kPacedKinds, kind) > 0; }
 
+std::string Waits(TransferKind kind, TransferWait wait) {
+  return fmt::format("its {} waits: {}", RuleOf(kind).name, Describe(wait));
+}
+
 }  // namespace
 
 const char* Describe(TransferWait wait) {
   using enum TransferWait;
   switch (wait) {
-    case kStartingUp: return "not all servers and clients are back since the metaserver's start";
+    case kStartingUp: return "the metaserver waits for servers or clients to report, after its start or a restore";
     case kStopped: return "rebalancing is stopped";
     case kPaused: return "policies are paused";
     case kOutsideHours: return "it is outside the hours of rebalancing";
@@ -189,8 +194,11 @@ void TransferScheduler::Account(const Transfer& transfer, int change, uint64_t b
   const auto account = [&](ServerId server, Budget Lane::*budget) {
     Lane& lane = MutableLane(transfer.kind, server);
     lane.running += change;
-    lane.ran = lane.wanted = now_;
+    lane.ran = now_;
     if (IsPaced(transfer.kind)) (lane.*budget).Spend(bytes);
+    if (budget != &Lane::in) return;
+    lane.receiving += change;
+    lane.wanted = now_;
   };
   Of(transfer.kind).ran = now_;
   if (transfer.source) account(transfer.source, &Lane::out);
@@ -218,7 +226,8 @@ void TransferScheduler::Tick(SteadyTime now, size_t live_servers) {
   for (auto& [id, server] : servers_) {
     for (const TransferKind kind : kPacedKinds) {
       Lane& lane = server.lanes.at(static_cast<size_t>(kind));
-      if (lane.running > 0) lane.ran = lane.wanted = now;
+      if (lane.running > 0) lane.ran = now;
+      if (lane.receiving > 0) lane.wanted = now;
       lane.in.Grow(now, static_cast<double>(RateTo(kind, id)));
       lane.out.Grow(now, RateFrom(id));
     }
@@ -272,20 +281,25 @@ std::vector<ChunkId> TransferScheduler::ListRepairs() const {
 }
 
 std::string TransferScheduler::Explain(ChunkId chunk) const {
-  const auto waits = [](TransferKind kind, TransferWait wait) {
-    return fmt::format("its {} waits: {}", RuleOf(kind).name, Describe(wait));
-  };
+  std::string minor;  // a wait that matters less than a repair
   // From the last kind, so that a step is named rather than the repair that waits for it.
   for (size_t i = kTransferKinds; i-- > 0;) {
     const auto kind = static_cast<TransferKind>(i);
     if (IsRunning(kind, chunk)) return fmt::format("its {} is running", RuleOf(kind).name);
     const auto refusal = Of(kind).refused.find(chunk);
-    if (refusal != Of(kind).refused.end()) return waits(kind, refusal->second.first);
+    if (refusal == Of(kind).refused.end()) continue;
+    if (!IsPaced(kind) && kind != TransferKind::kSetCopies) return Waits(kind, refusal->second.first);
+    minor = Waits(kind, refusal->second.first);
   }
+  const std::string repair = ExplainRepair(chunk);
+  return repair.empty() ? minor : repair;
+}
+
+std::string TransferScheduler::ExplainRepair(ChunkId chunk) const {
   const TransferKind repair = TransferKind::kRepair;
   if (repairs_.Contains(chunk)) {
     const std::optional<TransferWait> wait = WhyWait({.kind = repair});
-    return wait ? waits(repair, *wait) : "its repair is queued";
+    return wait ? Waits(repair, *wait) : "its repair is queued";
   }
   const std::optional<SteadyTime> end = repairs_.EndOfPause(chunk);
   if (!end || *end <= now_) return "";

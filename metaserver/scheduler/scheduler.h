@@ -129,9 +129,9 @@ class TransferScheduler {
  private:
   // The transfers of one kind on one server.
   struct Lane {
-    size_t running = 0;
+    size_t running = 0, receiving = 0;  // all; those that write to the server
     Budget in, out;
-    SteadyTime ran, wanted;  // when one last ran; when one last ran or was refused
+    SteadyTime ran, wanted;  // when one last ran; when one last wrote to the server, or was refused that
   };
   struct Server {
     std::array<Lane, kTransferKinds> lanes;
@@ -151,6 +151,7 @@ class TransferScheduler {
   bool IsBeingRepaired(ChunkId chunk) const;
   bool RepairsWait() const;
   bool IsRecent(SteadyTime time) const;
+  std::string ExplainRepair(ChunkId chunk) const;
   void Account(const Transfer& transfer, int change, uint64_t bytes);
 
   const std::function<TransferConditions()> conditions_;

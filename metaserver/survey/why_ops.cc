@@ -203,13 +203,25 @@ void WhyOps::AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::Chun
 
 std::string WhyOps::WhyNotCopied(ChunkId chunk, const pb::ChunkRecord& record) const {
   if (std::string scheduled = scheduler_.Explain(chunk); !scheduled.empty()) return scheduled;
+  // The scheduler hears of only so many chunks at a time.
+  const bool lacks_copies = record.written() && servers_.RedundancyOf(record).missing() > 0;
+  for (const pb::ReplicaRecord& piece : PiecesOf(record)) {
+    const std::string name = servers_.NameOf(piece.server());
+    if (lacks_copies && servers_.IsGone(piece.server()))
+      return fmt::format("its repair waits: other chunks of {} go first", name);
+    if (!damage_.IsBad(InstanceId(piece.instance()))) continue;
+    const std::optional<TransferWait> wait = scheduler_.WhyWait({TransferKind::kHeal});
+    return fmt::format("the repair of its bad copy on {} waits: {}", name,
+                       wait ? Describe(*wait) : "it is tried again after a pause");
+  }
   for (const pb::ReplicaRecord& piece : PiecesOf(record)) {
     const ServerEntry* server = servers_.registry().Find(ServerId(piece.server()));
     if (!server) continue;
     if (servers_.IsLive(piece.server())) {
-      const auto held = server->marks.draining ? scheduler_.WhyHeld(TransferKind::kMove) : std::nullopt;
-      if (held) return fmt::format("its move off {} waits: {}", server->name, Describe(*held));
-      continue;
+      if (!server->marks.draining) continue;
+      if (const auto wait = scheduler_.WhyWait({TransferKind::kMove, {}, server->id}))
+        return fmt::format("its move off {} waits: {}", server->name, Describe(*wait));
+      return fmt::format("its move off {} has not begun; see 'shoal rebalance status'", server->name);
     }
     if (servers_.InMaintenance(*server)) return fmt::format("no copy is made while {} is in maintenance", server->name);
     if (const std::optional<Duration> left = repairer_.GraceLeft(*server)) {

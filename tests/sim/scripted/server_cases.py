@@ -131,6 +131,39 @@ def test_why_tells_what_a_missing_copy_waits_for() -> None:
     await_that("the lack of a target is named", lambda: "found no chunkserver to copy from or to" in why(), 200)
 
 
+def test_why_has_a_reason_for_chunks_that_no_queue_has_room_for() -> None:
+    stage, paths = Stage(4, grace="10s", copy_rate="4KiB/s"), [f"/{number}" for number in range(40)]
+    for path in paths:
+        stage.write(path, 1_000_000)
+    short = [path for path in paths if "chunkserver-1" in stage.holders(path)]
+    stage.stop("chunkserver-1")
+    time.sleep(30)
+    answers = [stage.shoal("why", f"shoal:{path}").stdout for path in short]
+    assert all(": its repair " in answer or ": its new copy " in answer for answer in answers), answers
+    assert any("other chunks of chunkserver-1 go first" in answer for answer in answers), answers
+
+
+def test_why_has_a_reason_for_each_chunk_of_a_slow_drain() -> None:
+    stage, paths = Stage(4), [f"/{number}" for number in range(40)]
+    for path in paths:
+        stage.write(path, 1_000_000)
+    stage.must("rebalance", "set", "--rate", "4KiB/s")
+    stage.must("drain", "chunkserver-1")
+    time.sleep(10)
+    answers = [stage.shoal("why", f"shoal:{path}").stdout for path in paths if "chunkserver-1" in stage.holders(path)]
+    assert len(answers) > 10 and all(": its move " in answer for answer in answers), answers
+
+
+def test_why_names_a_bad_copy_that_waits_to_be_mended() -> None:
+    stage = Stage(2, replicas=2, grace="10m")
+    stage.write()
+    stage.stop("chunkserver-2")
+    (piece,) = stage.pieces("chunkserver-1")
+    stage.disks[piece.server].rot(piece.path, piece.offset, bytes([piece.blocks[0][0] ^ 1]))
+    assert not stage.is_readable()
+    await_that("it is named", lambda: "its bad copy on chunkserver-1" in stage.shoal("why", f"shoal:{FILE}").stdout)
+
+
 def test_crowded_parts_are_not_ruled_out_before_they_are_counted() -> None:
     stage = Stage(3, replicas=2)
     stage.must("policy", "set", "shoal:/", "--code", "2+1")

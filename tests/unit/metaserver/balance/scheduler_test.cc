@@ -106,6 +106,23 @@ TEST_F(Scheduling, ItSaysWhatAChunkWaitsFor) {
   EXPECT_EQ(scheduler.Explain(ChunkId(2)), "");
 }
 
+TEST_F(Scheduling, AMoveThatWaitsDoesNotHideARepairThatHasFailed) {
+  ASSERT_FALSE(scheduler.TryStart(Move(1, 1, 2, 640 * kMiB)));
+  ASSERT_EQ(scheduler.TryStart(Move(2, 1, 3)), kRate);
+  scheduler.PostponeRepair(ChunkId(2));
+  EXPECT_TRUE(scheduler.Explain(ChunkId(2)).starts_with("its repair pauses"));
+}
+
+TEST_F(Scheduling, MovesHalveTheRateOfConversionsOnlyWhereTheyWrite) {
+  scheduler.Start(Move(1, 1, 2));
+  Pass(2s);
+  EXPECT_EQ(scheduler.RateTo(kConvert, ServerId(1)), TransferScheduler::kDefaultRate);
+  EXPECT_EQ(scheduler.RateTo(kConvert, ServerId(2)), TransferScheduler::kDefaultRate / 2);
+  scheduler.Finish(Move(1, 1, 2));
+  Pass(2s);
+  EXPECT_EQ(scheduler.RateTo(kConvert, ServerId(2)), TransferScheduler::kDefaultRate);
+}
+
 TEST_F(Scheduling, MovesYieldToClientsThatWait) {
   scheduler.Start(Move(1, 1, 2));
   ClientWork work;
