@@ -37,8 +37,10 @@ class Mirror(unittest.TestCase):
         site.stop("chunkserver-1")
         site.file_of(chunk, chunk["replicas"][0]).unlink()
         site.start("chunkserver-1")
-        await_that("the loss is known",
-                   lambda: "lost" in site.shoal("fsck", path).stdout.lower() and site.ask("fsck", path)["files"])
+        self.await_lost(site, path)
+
+    def await_lost(self, site: Site, path: str) -> None:
+        await_that("the loss is known", lambda: site.ask("fsck", path)["files_by_state"]["lost"] > 0)
 
     def test_a_lost_chunk_is_sent_again(self) -> None:
         write(self.source / "whole", content(MIB))
@@ -59,7 +61,8 @@ class Mirror(unittest.TestCase):
         write(self.second.file_of(chunk, chunk["replicas"][0]), b"rotten", 2_000_000)
         write(self.source / "file", b"new")
         self.first.shoal(*self.words())
-        self.second.shoal("cp", "shoal:/data/file", str(self.second.top / "read"))  # finds the rot
+        if self.second.shoal("cp", "shoal:/data/file", str(self.second.top / "read")).returncode:  # finds the rot
+            self.await_lost(self.second, "shoal:/data/file")
         self.mirror()
         self.assertTrue(self.second.read("shoal:/data/file") == self.first.read("shoal:/data/file"))
 
@@ -75,11 +78,15 @@ class Mirror(unittest.TestCase):
         self.mirror()
 
     def test_failing_back_keeps_a_round_that_was_just_replaced(self) -> None:
-        good = self.mirror()["snapshot"]
-        time.sleep(5)  # so that its age is above --keep
-        write(self.source / "file", b"text")
-        self.mirror()
-        self.mirror("--keep", "5s", "--overwrite", back=True)
+        for keep in (3, 10, 30):  # until the last two rounds take less than that
+            good = self.mirror("--overwrite")["snapshot"]
+            time.sleep(keep)  # so that its age is above --keep
+            write(self.source / "file", b"%d" % keep)
+            replaced = time.monotonic()
+            self.mirror()
+            self.mirror("--keep", f"{keep}s", "--overwrite", back=True)
+            if time.monotonic() - replaced < keep:
+                break
         self.assertIn(good, self.rounds())
 
     def test_earlier_rounds_stay_for_a_time(self) -> None:

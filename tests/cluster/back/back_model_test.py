@@ -88,7 +88,8 @@ class Model(Mounted):
 
     def settings(self) -> list[str]:
         paths = " ".join(str(path) for path in self.directories() if path.name.startswith("set"))
-        show = "shoal replicas show $path; shoal quota show $path | sed 's/%[^%]*$//' || true; "
+        show = "shoal replicas show $path | sed '/^$/,$d'; "  # what follows is the progress of the whole cluster
+        show += "shoal quota show $path | sed 's/%[^%]*$//' || true; "
         show += "shoal trash list $path | grep -o 'for 9.*' || true"
         return self.sh(f"for path in {paths}; do {show}; done").splitlines()
 
@@ -112,6 +113,9 @@ class Model(Mounted):
 
     def undelete(self, *_: object) -> None:
         before = state_of(self.tree)
+        for backup in self.ask("snapshot list tree")["snapshots"]:  # where one of the whole area took too long
+            if not backup["inherited"]:
+                self.sh(f"shoal snapshot delete tree {backup['name']}")
         self.sh("rm -r tree; shoal undelete tree")
         self.assertEqual(state_of(self.tree), before)
 

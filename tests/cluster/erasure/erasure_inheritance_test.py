@@ -1,5 +1,6 @@
 """Files inherit the same policies when their creation is replayed, and after a standby has taken over."""
 
+import os
 import pathlib
 import unittest
 
@@ -27,11 +28,11 @@ def create(mount: pathlib.Path, folder: str) -> None:
 
 
 class Inheritance(unittest.TestCase):
-    def check(self, site: Site, mount: pathlib.Path) -> None:
-        create(mount, "after")
+    def check(self, site: Site, mount: pathlib.Path, before: str) -> None:
+        create(mount, f"after-{before}")
         site.apply(mount)
         for name, shape in SHAPES.items():
-            for path in f"shoal:/{name}/before/file", f"shoal:/{name}/after/file":
+            for path in f"shoal:/{name}/{before}/file", f"shoal:/{name}/after-{before}/file":
                 self.assertEqual(site.shapes(path), [shape], path)
                 self.assertTrue(site.read(path) == DATA, path)
         site.run("meta", "check")
@@ -40,13 +41,17 @@ class Inheritance(unittest.TestCase):
         with Site(4, settings={"sync-interval": "1h"}) as site:
             power, mount = Power(site), site.new_mount()
             set_policies(site, mount)
-            create(mount, "before")
-            site.kill("metaserver")
-            self.assertTrue(power.tell("metaserver", "cut", "none", "1"))
-            site.restart("metaserver")
-            self.check(site, mount)
-            self.assertGreater(site.metric("metaserver", "shoal_metaserver_handed_in_total"), 0)
-            self.assertEqual(site.metric("metaserver", "shoal_metaserver_handed_in_failed_total"), 0)
+            for folder in map(str, range(20)):  # until no sync of the metaserver's own has come before the cut
+                create(mount, folder)
+                os.setxattr(mount, "user.mark", b"")  # is answered after the creations, which were asynchronous
+                site.kill("metaserver")
+                self.assertTrue(power.tell("metaserver", "cut", "none", "1"))
+                site.restart("metaserver")
+                self.check(site, mount, folder)
+                self.assertEqual(site.metric("metaserver", "shoal_metaserver_handed_in_failed_total"), 0)
+                if site.metric("metaserver", "shoal_metaserver_handed_in_total") > 2 * len(SHAPES):
+                    return
+            self.fail("the creations were never replayed")
 
     @long_only
     def test_take_over(self) -> None:
@@ -59,4 +64,4 @@ class Inheritance(unittest.TestCase):
             site.kill(primary)
             await_that("a standby serves", lambda: site.shoal("fsck").returncode == 0)
             self.assertFalse(all(map(site.pid, site.metaservers)))
-            self.check(site, mount)
+            self.check(site, mount, "before")

@@ -54,13 +54,13 @@ class Limits(unittest.TestCase):
         with Site(4, capacity="96MiB") as site:
             data, mount = content(16 * MIB), site.new_mount()
             growths = {"written": 20 * MIB, "far": 65 * MIB, "appended": None, "truncated": 0}
-            for name in growths:
-                site.put(f"shoal:/{name}", data)
-            site.code("shoal:/", "2+2")
             site.put("shoal:/original", data)
             site.run("clone", "shoal:/original", "shoal:/cloned")
+            for name in growths:
+                site.put(f"shoal:/{name}", data)
+                site.code(f"shoal:/{name}", "2+2")
+                site.await_nothing_left_over(*mount.iterdir())  # there is no room for the former copies of all
             growths["cloned"] = 20 * MIB
-            site.await_nothing_left_over(*mount.iterdir())
             with self.assertRaisesRegex(OSError, os.strerror(errno.ENOSPC)):
                 for number in itertools.count():
                     write(mount / f"ballast-{number}", DATA)
