@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <future>
 
+#include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "common/cluster/contact.h"
 #include "metaserver/events/mirror.h"
@@ -71,8 +72,8 @@ void Roles::Stop() {
     stopped.set_value();
   };
   loop_.Sync([this, &stop] {
-    thread_.Run(stop);         // first, so that no Mirror is started for the end of the term
-    if (node_) node_->Halt();  // the thread may be in StartCore
+    thread_.Run(stop);                                   // first, so that no Mirror is started for the end of the term
+    if (node_ && !LEFT_OUT("stop:halt")) node_->Halt();  // the thread may be in StartCore
   });
   stopped.get_future().wait();
   thread_.Stop();

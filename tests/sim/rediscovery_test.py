@@ -23,8 +23,10 @@ class Bug(NamedTuple):
 
 BUGS = {  # by the name of their LEFT_OUT
     "attr:doubt": Bug("lost append", "evicted-client"),
+    "build:failed-disk": Bug("lasting warning", "unmounted", "flipped-bytes/unmounted/*/4+2"),
     "part:holes": Bug("wrong bytes", "lost-writes", "lost-writes/*/4+2"),
     "replace:unchanged": Bug("lost write", "contested-revert"),
+    "stop:halt": Bug("ignored SIGTERM", "force"),
     "suspend:needed": Bug("unavailable data", "hung-disk", "hung-disk/outage/*"),
 }
 

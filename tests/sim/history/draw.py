@@ -76,7 +76,7 @@ def _any_fault(chance: random.Random, shape: Shape, at: float, masked: bool) -> 
     name, role = chance.choices(choices, [weights.get(role, 8) for _, role in choices])[0]
     machines = {CHUNKSERVER: shape.chunkservers, METASERVER: shape.metaservers, CLIENT: CLIENTS}.get(role, 1)
     targets = {min(chance.randrange(machines), chance.randrange(machines))}
-    if not masked and chance.random() < 0.25:
+    if not masked and chance.random() < 0.25 and name != "force":  # which strikes all metaservers anyway
         targets.add(chance.randrange(machines))
     return _fault(chance, name, role, sorted(targets), at)._replace(point=draw_point(chance, name, role, shape))
 

@@ -13,7 +13,7 @@ from history.rack import Rack
 from history.strike import Prepared, Strike
 
 NOTICED_WITHIN = 10  # seconds, after which `safe-to-stop` must know that a server is of no use
-SWITCH_TAKES = 0.25  # seconds
+SLOW_DISK, TAKE_OVER_TAKES = 0.1, 0.4  # seconds; with a fast disk, a take-over is too brief to be hit
 UPGRADE_TAKES = 40  # seconds, for all servers
 PATIENCE = 900  # seconds for which a command is repeated: a new key waits for ten minutes for a server that is down
 
@@ -73,17 +73,29 @@ def switch(strike: Strike) -> None:
     strike.reached(strike.rack.operate("meta", "switch-to", strike.chance.choice(others)))
 
 
+def _begin_switch(rack: Rack, successor: str, seconds: float) -> None:
+    """Returns so long after the others have learnt of the new primary, or after a while if they don't."""
+
+    def announcements() -> int:
+        return sum(rack.log(name).count(f" {successor} is the primary of term ") for name in rack.metaservers)
+
+    disk, before = rack.disks[successor], announcements()
+    with rack.condition(lambda: disk.set_delay(SLOW_DISK), lambda: disk.set_delay(0)):
+        verdict.start_thread(lambda: rack.operate("meta", "switch-to", successor))
+        holds_within(2, lambda: announcements() > before)
+        time.sleep(seconds)
+
+
 def force(strike: Strike) -> None:
     """All metaservers but one go. If `standby force` then makes that the primary, empty ones take their places.
 
     They may go in the middle of a switch to it, and the operator may try a restart first.
     """
     rack, chance = strike.rack, strike.chance
-    survivor = chance.choice(rack.metaservers) if len(strike.fault.targets) == 1 else strike.name
+    survivor = chance.choice(rack.metaservers)
     others = [name for name in rack.metaservers if name != survivor]
     if chance.random() < 0.7:
-        verdict.start_thread(lambda: rack.operate("meta", "switch-to", survivor))
-        time.sleep(chance.uniform(0, SWITCH_TAKES))
+        _begin_switch(rack, survivor, chance.uniform(0, TAKE_OVER_TAKES))
     with rack.stopped(*others, *map(etcd_of, others), how=signal.SIGKILL):
         strike.wait()
         if chance.random() < 0.7:
