@@ -2,7 +2,7 @@
 
 The rules are those of tests/support/fake_files.h. Each sector and each size is as it was at the last sync or at any time
 since. Each change of names survives or not by itself, but only with the earlier changes of the same names. Syncing a
-file does not sync its name.
+file does not sync its name. Moves of directories to other parents survive in their order, or they could leave a cycle.
 """
 
 import collections
@@ -20,6 +20,7 @@ HEADER = struct.Struct("7Q")  # kind, record number, inode, three values, size o
 OVERWRITTEN, SYNCED, SYNC_FAILED, RENAMED, REMOVED, CONTENT = range(6)
 PAGE = 4096
 Place = tuple[int, str]  # a directory's inode, or 0 for nowhere, and a name
+HIERARCHY: Place = (-1, "")  # what each move of a directory to another parent changes
 
 
 class Write(NamedTuple):
@@ -43,9 +44,11 @@ class NameChange(NamedTuple):
     source: Place
     target: Place
     replaced: int
+    of_directory: bool
 
     def places(self) -> set[Place]:
-        return {place for place in (self.source, self.target) if place[0]}
+        places = {place for place in (self.source, self.target) if place[0]}
+        return places | {HIERARCHY} if self.of_directory and len({parent for parent, _ in places}) == 2 else places
 
 
 class Removed(NamedTuple):
@@ -79,32 +82,39 @@ def without(changes: list[NameChange], durable: Callable[[NameChange], bool]) ->
     """Leaves out the durable changes, and the earlier ones that they build on."""
     rest, needed = [], set[Place]()
     for change in reversed(changes):
-        if durable(change) or change.source in needed or change.target in needed:
+        if durable(change) or (needed and needed & change.places()):
             needed |= change.places()
         else:
             rest.append(change)
     return rest[::-1]
 
 
+def records_in(journal: memoryview) -> Iterator[tuple[list[int], memoryview]]:
+    at = 0
+    while at < len(journal):
+        *values, size = HEADER.unpack_from(journal, at)
+        at += HEADER.size + size
+        yield values, journal[at - size : at]
+
+
 class Unsynced:
     """What a journal says is not durable."""
 
-    def __init__(self, journal: memoryview) -> None:
+    def __init__(self, journal: memoryview, paths: dict[int, str]) -> None:
         self.writes: dict[int, list[Write]] = collections.defaultdict(list)
         self.dropped: dict[int, list[Write]] = collections.defaultdict(list)  # pages that a failed sync gave up
         self.names: list[NameChange] = []
         self.removed: dict[int, Removed] = {}
         self.directories = {0}
-        at = 0
-        while at < len(journal):
-            kind, number, inode, a, b, c, size = HEADER.unpack_from(journal, at)
-            at += HEADER.size + size
-            payload = journal[at - size : at]
+        records = list(records_in(journal))
+        modes = {inode: os.lstat(path).st_mode for inode, path in paths.items()}
+        modes |= {inode: mode for (kind, _, inode, mode, *_), _ in records if kind == REMOVED}
+        for (kind, number, inode, a, b, c), payload in records:
             if kind == OVERWRITTEN:
                 self.writes[inode].append(Write(number, a, b, c, payload))
             elif kind == RENAMED:
                 source, target = os.fsdecode(bytes(payload)).split("\0")
-                self.names.append(NameChange(number, inode, (a, source), (b, target), c))
+                self.names.append(NameChange(number, inode, (a, source), (b, target), c, stat.S_ISDIR(modes.get(inode, 0))))
                 self.directories |= {a, b}
             elif kind == REMOVED:
                 self.removed[inode] = Removed(a, b, bytes(payload), [])
@@ -187,9 +197,9 @@ def walk(folder: str) -> Iterable[tuple[int, str]]:
 
 def rewrite(root: pathlib.Path, journal: memoryview, chance: random.Random | None, sector: int) -> dict[int, int]:
     """Without `chance`, all that was not synced is lost. Returns the new inode of each file that came back."""
-    unsynced = Unsynced(journal)
-    lost_names = without(unsynced.names, lambda _: bool(chance and chance.randint(0, 1)))
     paths = dict([(root.stat().st_ino, str(root)), *walk(str(root))])
+    unsynced = Unsynced(journal, paths)
+    lost_names = without(unsynced.names, lambda _: bool(chance and chance.randint(0, 1)))
     staging = f"{root}/.power-cut"
     os.mkdir(staging)
     concerned = {inode for one in lost_names for inode in (one.inode, one.replaced, one.source[0], one.target[0])}

@@ -153,6 +153,17 @@ class Disks(unittest.TestCase):
         left = self.file.read_bytes()
         self.assertEqual({left[at : at + 512] for at in range(0, size, 512)}, {b"1" * 512, b"2" * 512, b"3" * 512})
 
+    def test_moved_directories_leave_no_cycle(self) -> None:
+        chance = world.stream("cut")
+        for number in range(20):
+            top = self.root / str(number)
+            (top / "outer/inner").mkdir(parents=True)
+            self.disk.sync()
+            (top / "outer/inner").rename(top / "inner")
+            (top / "outer").rename(top / "inner/outer")
+            self.disk.lose_unsynced(chance)
+            self.assertEqual({path.name for path in top.rglob("*")}, {"inner", "outer"})
+
     def test_random_changes(self) -> None:
         chance = world.stream("changes")
         for _ in range(40):
