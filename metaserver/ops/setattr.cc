@@ -125,7 +125,7 @@ Status SetAttr(const Namespace& ns, View& view, const Request& request, pb::Attr
   TRY(CheckTimes(ns, view, request, *inode));
   TRY(CheckSize(ns, view, request, *inode));
   const bool content = request.has_size() || request.kill_suid_sgid();
-  if (content || request.has_uid() || request.has_gid()) {
+  if (!S_ISDIR(inode->mode()) && (content || request.has_uid() || request.has_gid())) {  // as Linux's chown_common()
     TRY(DropCapability(view, id, *inode));
   }
   if (request.has_size()) {

@@ -293,6 +293,16 @@ TEST_F(Attr, WritingTakesCapabilitiesAway) {
   }
 }
 
+TEST_F(Attr, ADirectoryKeepsItsCapabilitiesUnderANewOwner) {
+  if (geteuid() != 0) GTEST_SKIP() << "needs root";
+  const uint32_t net_raw[5] = {0x02000001, 1u << 13, 0, 0, 0};
+  ASSERT_OK(mkdir(P("d").c_str(), 0755));
+  ASSERT_OK(setxattr(P("d").c_str(), "security.capability", net_raw, sizeof net_raw, 0));
+  ASSERT_OK(chown(P("d").c_str(), 1, 1));
+  char value[64];
+  EXPECT_GT(getxattr(P("d").c_str(), "security.capability", value, sizeof value), 0);
+}
+
 TEST_F(Attr, SettingTimesNeedsTheRight) {
   if (geteuid() != 0) GTEST_SKIP() << "needs root";
   Put("f", "x", 0666);
