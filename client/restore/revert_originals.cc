@@ -47,6 +47,7 @@ Task<Result<InodeId>> SnapshotOriginals::MakeDirectory(const Attr& original, Ino
   Result<Attr> made = co_await engine_.Undelete(shared_.cred, id, parent, name);
   if (!made && made.error().code == ErrorCode::kNotFound)  // an older metaserver has looked in the trash
     made = co_await engine_.Mkdir(shared_.cred, parent, name, client::kUnfinishedDirectoryMode);
+  if (made) made = co_await MakeFillable(shared_, *made);
   CO_TRY(made);
   co_return made->inode;
 }

@@ -43,6 +43,12 @@ Task<Result<client::Attributes>> AttributesOfCopy(Shared& shared, InodeId copy) 
   co_return now;
 }
 
+Task<Result<client::Attr>> MakeFillable(Shared& shared, client::Attr directory) {
+  const std::optional<client::AttrChange> change = ChangeToFill(directory);
+  if (!change) co_return directory;
+  co_return co_await shared.engine->SetAttr(shared.cred, directory.inode, *change);
+}
+
 Task<Status> CopyAttributes(Shared& shared, const client::Attributes& original, const client::Attributes& copy,
                             client::Keep keep, bool with_times) {
   const std::vector<client::AttributeStep> steps = StepsToCopy(original, copy, shared.cred, keep, with_times);

@@ -15,6 +15,9 @@ Task<Result<client::Xattrs>> AllXattrs(Shared& shared, const client::Attr& of, b
 // Of a copy, as it is now.
 Task<Result<client::Attributes>> AttributesOfCopy(Shared& shared, InodeId copy);
 
+// Applies ChangeToFill to a directory that was just made.
+Task<Result<client::Attr>> MakeFillable(Shared& shared, client::Attr directory);
+
 Task<Status> CopyAttributes(Shared& shared, const client::Attributes& original, const client::Attributes& copy,
                             client::Keep keep, bool with_times = true);
 

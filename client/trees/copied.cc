@@ -61,6 +61,13 @@ std::vector<AttributeStep> StepsToCopy(const Attributes& original, const Attribu
   return steps;
 }
 
+std::optional<AttrChange> ChangeToFill(const Attr& directory) {
+  if ((directory.mode & S_IRWXU) == S_IRWXU) return std::nullopt;
+  AttrChange change;
+  change.mode = (directory.mode & 07777) | S_IRWXU;
+  return change;
+}
+
 AfterStep AfterFailed(const AttributeStep& step, ErrorCode code, Keep keep) {
   if (keep == Keep::kAll) return AfterStep::kFail;
   // kInvalidArgument: a user namespace has no such user, or the system knows no such label.

@@ -3,6 +3,7 @@
 
 #include <sys/stat.h>
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -46,6 +47,9 @@ struct AttributeStep {
 // anybody in who may use neither. No errors.
 std::vector<AttributeStep> StepsToCopy(const Attributes& original, const Attributes& copy, const Cred& caller,
                                        Keep keep, bool with_times = true);
+
+// A default ACL can deny the owner of a new directory the right to fill it. Gives the change that grants it, if needed.
+std::optional<AttrChange> ChangeToFill(const Attr& directory);
 
 // What to do when a step has failed.
 enum class AfterStep { kFail, kGoOn, kAgainWithoutOwner };

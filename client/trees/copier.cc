@@ -108,6 +108,9 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
   Result<Node> made =
       there ? Result<Node>(*there) : to_.Mkdir(*target.directory, target.name, client::kUnfinishedDirectoryMode, 0);
   if (!made) return Failed("cannot create directory", to, made.error());
+  if (const auto change = ChangeToFill(made->attr); change && !there) {
+    if (Status set = to_.SetAttr(*made, *change); !set) return Failed("cannot set the mode of", to, set.error());
+  }
   const auto copy = std::make_shared<const Node>(std::move(*made));
   // Of one that was there only what is new in it changes.
   if (!there || mark_.resumed()) directories_.push_back({source, copy});

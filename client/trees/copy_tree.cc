@@ -131,6 +131,7 @@ Task<Status> TreeCopy::Run(Attr from, InodeId to_parent, std::string to_name) {
 
 Task<void> TreeCopy::CopyDirectory(Attr from, Target to) {
   Result<Attr> made = co_await engine_.Mkdir(shared_.cred, to.directory, to.name, client::kUnfinishedDirectoryMode);
+  if (made) made = co_await MakeFillable(shared_, *made);
   if (!made) {
     Failed(to.path, std::move(made).error());
     co_return;

@@ -3,18 +3,11 @@
 import os
 import pathlib
 import shutil
-import struct
 
-from back_site import ANN, BOB, EVE, STAFF, Mounted, state_of
-
-
-def acl(*entries: tuple[int, int, int]) -> bytes:
-    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
-
+from back_site import ANN, BOB, CAPABILITY, EVE, STAFF, Mounted, acl, state_of
 
 FOR_EVE = acl((1, 7, -1), (2, 7, EVE), (4, 5, -1), (16, 7, -1), (32, 0, -1))
 FOR_ANN = acl((1, 6, -1), (2, 4, ANN), (4, 0, -1), (16, 4, -1), (32, 0, -1))
-CAPABILITY = struct.pack("<5I", 0x02000001, 1 << 13, 0, 0, 0)
 # name: mode, owner, group, extended attributes
 TABLE = {
     "secondary-group": (0o640, ANN, STAFF, {}),

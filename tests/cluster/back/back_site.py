@@ -8,6 +8,7 @@ import pathlib
 import re
 import shutil
 import stat
+import struct
 import subprocess
 import unittest
 from collections.abc import Iterator
@@ -18,7 +19,12 @@ from support.environment import needs_root
 
 ANN, BOB, EVE = USERS = (61001, 61002, 61003)
 STAFF = 61000  # a secondary group of Ann and Bob
+CAPABILITY = struct.pack("<5I", 0x02000001, 1 << 13, 0, 0, 0)
 State = dict[str, tuple[object, ...]]
+
+
+def acl(*entries: tuple[int, int, int]) -> bytes:
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
 
 
 def now() -> str:
@@ -109,8 +115,8 @@ class Mounted(unittest.TestCase):
     def ask(self, command: str, user: int = 0) -> Any:
         return json.loads(self.sh(f"shoal {command} --json", user))
 
-    def reverse(self, said: str) -> None:
-        self.sh(re.findall(r"To reverse this: (.*)", said)[0])
+    def reverse(self, said: str, user: int = 0) -> None:
+        self.sh(re.findall(r"To reverse this: (.*)", said)[0], user)
 
     def names(self, path: str = ".") -> list[str]:
         return sorted(os.listdir(self.here / path))
