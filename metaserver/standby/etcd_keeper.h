@@ -7,6 +7,7 @@
 #include <string>
 
 #include "common/base/event_loop.h"
+#include "common/rpc/rpc.h"
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/standby/etcd_client.h"
 #include "metaserver/standby/protocol.h"
