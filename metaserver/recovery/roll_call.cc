@@ -172,10 +172,23 @@ class Roll {
   RollCall call_;
 };
 
+// A disk that ignores syncs can keep the record that a replica is clean, and lose the writes before it.
+bool HasLostWrites(const MemberFacts& m, std::span<const MemberFacts> members) {
+  const auto is_ahead = [&](const MemberFacts& other) {
+    return !other.suspect && other.version == m.version && other.applied > m.applied && other.digest &&
+           other.digest != m.digest && std::ranges::count(members, other.digest, &MemberFacts::digest) > 1;
+  };
+  return !m.in_doubt && !m.verified && m.digest && m.applied > 0 && std::ranges::count_if(members, is_ahead) > 1;
+}
+
 }  // namespace
 
 RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old) {
-  return Roll(members, written, min_copies, accept_old).Call();
+  std::vector<MemberFacts> judged(members.begin(), members.end());
+  for (MemberFacts& m : judged) {
+    if (HasLostWrites(m, members)) m.in_doubt = m.rebooted = true;
+  }
+  return Roll(judged, written, min_copies, accept_old).Call();
 }
 
 }  // namespace shoal::meta

@@ -215,6 +215,17 @@ TEST(RollCall, OneDoesNotOverwriteTwoThatAgreeWhereverItStands) {
   }
 }
 
+TEST(RollCall, OneThatOnlySeemsCleanDoesNotOverwriteTwoWithLaterWrites) {
+  Members all(3, {.in_doubt = true, .rebooted = true, .known = false, .applied = 6, .digest = 7});
+  all[0] = {.known = false, .applied = 4, .digest = 8};
+  EXPECT_NE(CallRoll(all, true, 2).source, 0u);
+  EXPECT_TRUE(CallRoll(all, true, 2).doubtful);
+  for (const uint64_t applied : {0, 6, 7}) {  // it may have unsynced writes that both have lost
+    all[0].applied = applied;
+    EXPECT_EQ(CallRoll(all, true, 2).source, 0u) << applied;
+  }
+}
+
 TEST(RollCall, TwoOldImagesDoNotOutvoteALaterCopy) {
   Members all(3, {.suspect = true, .in_doubt = true, .rebooted = true, .known = false, .applied = 1, .digest = 7});
   all[2].applied = 2;
