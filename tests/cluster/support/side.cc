@@ -321,6 +321,11 @@ std::string Side::Ranges(Random& random) {
       static constexpr int kModes[] = {0, FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                                        FALLOC_FL_ZERO_RANGE, FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE};
       const size_t mode = number / 13 % (IsLinuxAtLeast(5, 14) ? std::size(kModes) : 3);  // no ZERO_RANGE before
+      // Only recent versions of ext4 set the times for a hole beyond the end, as Shoal does.
+      struct stat st {};
+      if ((kModes[mode] & FALLOC_FL_PUNCH_HOLE) && !IsLinuxAtLeast(6, 18) && fstat(fd, &st) == 0 &&
+          offset >= st.st_size)
+        return "no hole";
       return fmt::format("fallocate {} ", mode) + InWords(fallocate(fd, kModes[mode], offset, length));
     }
     case 1: return "data from there " + Seek(fd, offset, SEEK_DATA);
