@@ -8,6 +8,7 @@ from support.dev_cluster import etcd_of
 from support.wait import holds_within
 from history import verdict
 from history.census import by_chunk, spare_machines
+from history.kinds import LONG
 from history.model import Backup
 from history.rack import Rack
 from history.strike import Prepared, Strike
@@ -56,7 +57,11 @@ def new_policy(strike: Strike) -> None:
     change = ("policy", "set", "shoal:/", "--recursive", "--code" if code else "--copies")
     strike.reached(strike.rack.operate(*change, "none" if code else "4"))
     strike.wait()
-    _insist(strike, *change, code or "3")
+    if not holds_within(LONG, lambda: strike.rack.operate(*change, code or "3")):
+        for server in strike.rack.ask("servers").get("servers", []):
+            if server["draining"]:  # again after a restore, or still; a code may need it
+                strike.rack.operate("undrain", str(server["id"]))
+        _insist(strike, *change, code or "3")
 
 
 def new_key(strike: Strike) -> None:
