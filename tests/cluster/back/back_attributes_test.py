@@ -7,6 +7,7 @@ import pathlib
 import random
 import shutil
 import stat
+from collections.abc import Callable
 
 from back_site import ANN, CAPABILITY, EVE, STAFF, Mounted, acl, acting_as, now, state_of
 from support.environment import SEED
@@ -37,8 +38,12 @@ def change(top: pathlib.Path, chance: random.Random) -> None:
     paths = sorted(top.rglob("*"))
     new = chance.choice([top, *filter(pathlib.Path.is_dir, paths)]) / chance.choice(NAMES)
     old, rights = chance.choice(paths or [new]), acl_with(chance.choice((5, 7)), chance.randrange(8))
-    common = [new.mkdir, lambda: old.rename(new), lambda: write_somewhere(chance.choice((old, new)), chance)]
-    rare = [
+    common: list[Callable[[], object]] = [
+        new.mkdir,
+        lambda: old.rename(new),
+        lambda: write_somewhere(chance.choice((old, new)), chance),
+    ]
+    rare: list[Callable[[], object]] = [
         lambda: os.link(old, new, follow_symlinks=False),
         lambda: new.symlink_to("nowhere"),
         lambda: os.mknod(new, chance.choice((stat.S_IFIFO, stat.S_IFSOCK)) | 0o644),
