@@ -22,6 +22,7 @@
 
 #include "common/base/held_file.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/daemon/daemon.h"
 #include "fuse/keeper/keeper.h"
 #include "fuse/keeper/mount_process.h"
@@ -63,7 +64,7 @@ Status CheckMountpoint(const MountOptions& options) {
   mount = FindMount(where);
   if (mount && mount->is_shoal()) {
     return Fail(ErrorCode::kBusy, where + " already has Shoal mounted (" + mount->source +
-                                      "); unmount it first with `shoal umount " + where + "`");
+                                      "); unmount it first with `shoal umount " + Quoted(where) + "`");
   }
   return {};
 }

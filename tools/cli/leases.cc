@@ -3,6 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/printable.h"
 #include "common/proto/lease.pb.h"
 #include "common/report/values.h"
 #include "tools/cli/clients/clients.h"
@@ -22,7 +23,7 @@ int RunLeases(const Arguments& arguments) {
   pb::ListLeasesRequest request;
   if (!path.empty()) {
     auto inode = InodeOf(command.metaserver(), command.target());
-    if (!inode) return command.Fail(inode.error(), "shoal stat " + path);
+    if (!inode) return command.Fail(inode.error(), "shoal stat " + Quoted(path));
     request.set_inode(inode->value);
   }
   auto answer = command.metaserver().Call<pb::ListLeasesResponse>(pb::LIST_LEASES, request);

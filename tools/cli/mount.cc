@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <nlohmann/json.hpp>
 
+#include "common/base/printable.h"
 #include "common/daemon/server_main.h"
 #include "common/daemon/version.h"
 #include "fuse/mounting/remount.h"
@@ -172,7 +173,7 @@ Status CheckMountpoint(const std::string& path) {
   }
   if (errno == ENOTCONN) return {};  // a dead mount stands there; the mount removes it
   if (errno == ENOENT)
-    return Fail(ErrorCode::kNotFound, fmt::format("{} does not exist: create it with mkdir -p {}", path, path));
+    return Fail(ErrorCode::kNotFound, fmt::format("{} does not exist: create it with mkdir -p {}", path, Quoted(path)));
   return Fail(ErrnoError(errno, path));
 }
 

@@ -3,6 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/printable.h"
 #include "common/daemon/server_main.h"
 #include "fuse/mount.h"
 #include "tools/cli/command.h"
@@ -22,7 +23,7 @@ int RunUmount(const Arguments& arguments) {
   if (Status status = fuse::Unmount(path, options); !status) {
     std::string next = "to list the mounts, run: mount -t fuse.shoal";
     if (status.error().code == ErrorCode::kBusy)
-      next = "stop those programs, or detach the mount: shoal umount --force " + path;
+      next = "stop those programs, or detach the mount: shoal umount --force " + Quoted(path);
     if (status.error().code == ErrorCode::kIo)
       next = "look into its log, by default " + fuse::DefaultMountLog(path, geteuid() == 0);
     return command.Fail(status.error(), next);

@@ -59,6 +59,16 @@ class Mounted(unittest.TestCase):
             self.assertEqual(sync.wait(120), 0)
             await_that("the server reports nothing unsynced", lambda: self.unsynced_bytes() == 0, 4)
 
+    def test_advice_can_be_typed_for_a_path_with_a_space(self) -> None:
+        self.at = self.top / "a b"
+        self.addCleanup(self.cluster.shoal, "umount", "--force", str(self.at))
+        self.assertIn(f"mkdir -p '{self.at}'", self.cluster.shoal("mount", str(self.at)).stdout)
+        self.at.mkdir()
+        self.mount()
+        self.assertIn(f"shoal umount '{self.at}'", self.cluster.shoal("mount", str(self.at)).stdout)
+        with open(self.at / "file", "w"):
+            self.assertIn(f"--force '{self.at}'", self.cluster.shoal("umount", str(self.at)).stdout)
+
     def test_sync_covers_names_and_what_a_crashed_worker_has_left(self) -> None:
         self.mount()
         with self.cluster.frozen("chunkserver-1"):
