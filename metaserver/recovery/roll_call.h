@@ -74,6 +74,7 @@ struct RollCall {
 // removed: a replica that is missing or unreadable may return with its disk, as one on a dead server may. One that lags
 // and is not verified may be old after a power cut. If readers may have seen writes that it lacks, it waits out the
 // grace period. Among equals, replicas that agree with each other count more than the order of the chain.
+// A restarted one also counts as in doubt if two others agree with each other and have applied more writes.
 //
 // A member is left out when it is dead, bad or missing, or when its disk has failed and another is as good. One that is
 // starved, impaired, or apart from the source, is left out only while `min_copies` others stay. A full one stays: it
