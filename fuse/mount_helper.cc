@@ -43,6 +43,8 @@ std::string Escaped(const std::string& word) {
   std::string out;
   for (char c : word) {
     if (c == ' ') out += "\\040";
+    else if (c == '\t') out += "\\011";
+    else if (c == '\n') out += "\\012";
     else if (c == '\\') out += "\\134";
     else out += c;
   }
@@ -127,7 +129,8 @@ int Unmount(std::vector<std::string> given) {
   const auto has = [&](const char* flag) { return std::ranges::count(given, flag) > 0; };
   const Mount mount = MountAt(given[0]);
   // With -f, the kernel would cut all mounts of the process off (fuse_umount_begin() in Linux's fs/fuse/inode.c).
-  if (has("-f") && !has("-N") && std::ranges::count(ReadMounts(), mount.device, &Mount::device) > 1)
+  // With -N, the table here does not tell whether there are others.
+  if (has("-f") && (has("-N") || std::ranges::count(ReadMounts(), mount.device, &Mount::device) > 1))
     std::ranges::replace(given, std::string("-f"), std::string("-l"));
   // Who asks for these wants no waiting, or what only umount(8) does.
   if (has("-l") || has("-f") || has("-N")) return RunPlainUmount(given);

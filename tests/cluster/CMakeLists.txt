@@ -53,6 +53,7 @@ shoal_test(coherence_test SOURCES mount/coherence_test.cc LIBS shoal_cluster_tes
 shoal_python_test(file_costs_test mount/file_costs.py TIMEOUT 120)
 shoal_python_test(kernel_names_test mount/kernel_names.py TIMEOUT 400)
 shoal_python_test(kernel_modes_test mount/kernel_modes.py TIMEOUT 400)
+shoal_python_test(mount_helpers_test mount/mount_helpers.py TIMEOUT 400 SERIAL)
 shoal_python_test(sync_and_unmount_test mount/sync_and_unmount.py TIMEOUT 400 SERIAL)
 shoal_python_test(handover_cases_test handover/handover_cases.py TIMEOUT 400)
 shoal_python_test(handover_storm_test handover/handover_storm.py TIMEOUT 400 ARGUMENTS ${CMAKE_BINARY_DIR}/bin)

@@ -1,0 +1,67 @@
+"""mount(8) and umount(8) with Shoal's helpers, as root and as an ordinary user."""
+
+import os
+import pathlib
+import shutil
+import subprocess
+import unittest
+
+from support.cluster_site import Site
+from support.environment import PROGRAMS, needs_root
+
+# In a mount namespace, so that the machine keeps its own helpers, users and fstab. Its /dev/fuse may be root's alone.
+INSTALL = """
+for folder in /etc "$(realpath /sbin)"; do
+  mount -t overlay -o "lowerdir=$PWD/${folder##*/}:$folder" installed "$folder"
+done
+mount -t tmpfs run /run
+mknod -m 666 /run/fuse c 10 229
+mount --bind /run/fuse /dev/fuse
+alice() { setpriv --reuid alice --regid 65534 --clear-groups env HOME="$PWD/home" "$@"; }
+trap 'umount --quiet home/at a b* || true' EXIT
+"""
+
+
+@needs_root
+class Installed(unittest.TestCase):
+    def setUp(self) -> None:
+        self.cluster = self.enterContext(Site(1))
+        self.top = self.cluster.top
+        self.top.chmod(0o755)
+        for folder in ("etc/shoal", "sbin", "home/at", "a", "b"):
+            (self.top / folder).mkdir(parents=True)
+        for program in ("shoal", "mount.fuse.shoal", "umount.fuse.shoal"):
+            shutil.copy(PROGRAMS / program, self.top / "sbin", follow_symlinks=False)
+        shutil.copy(self.cluster.folder / "cluster.key", self.top / "etc/shoal")
+        users = pathlib.Path("/etc/passwd").read_text()
+        (self.top / "etc/passwd").write_text(f"alice:x:54321:65534::{self.top}/home:/bin/sh\n{users}")
+        for folder in ("home", "home/at"):
+            os.chown(self.top / folder, 54321, 65534)
+        self.source = self.cluster.setting("metaserver", "listen") + ":/"
+
+    def fstab(self, place: str, options: str) -> None:
+        (self.top / "etc/fstab").write_text(f"{self.source} {self.top}/{place} fuse.shoal noauto,{options}\n")
+
+    def shell(self, script: str) -> str:
+        done = subprocess.run(
+            ["unshare", "--mount", "bash", "-ec", INSTALL + script],
+            cwd=self.top,
+            env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "SOURCE": self.source, "LOG": f"log={self.top}/log"},
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return done.stdout
+
+    def test_umount_f_spares_other_mounts_whatever_the_name(self) -> None:
+        self.shell(r"""
+            mount -t fuse.shoal -o $LOG $SOURCE a
+            for place in $'b\tb' $'b\nb' 'b b' 'b\b'; do
+              mkdir "$place"; mount -t fuse.shoal -o $LOG $SOURCE "$place"; umount -f "$place"; touch a/file
+            done""")
+
+    def test_umount_f_spares_other_mounts_from_another_namespace(self) -> None:
+        self.shell("""
+            for place in a b; do mount -t fuse.shoal -o $LOG $SOURCE $place; done
+            umount -N $$ -f "$PWD/b"; touch a/file; ! mountpoint b""")
