@@ -134,6 +134,9 @@ int Unmount(std::vector<std::string> given) {
     std::ranges::replace(given, std::string("-f"), std::string("-l"));
   // Who asks for these wants no waiting, or what only umount(8) does.
   if (has("-l") || has("-f") || has("-N")) return RunPlainUmount(given);
+  // Only umount(8) lets a user take another's mount away, if its line in fstab has `users`.
+  const bool is_own = mount.line.contains(",user_id=" + std::to_string(getuid()) + ",");
+  if (getuid() != 0 && !is_own) return RunPlainUmount(given);
 
   // The mount gives up by itself when the servers take nothing.
   const pid_t child = fork();

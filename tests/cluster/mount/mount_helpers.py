@@ -54,6 +54,12 @@ class Installed(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout)
         return done.stdout
 
+    def test_fstab_may_let_users_unmount_what_root_has_mounted(self) -> None:
+        self.fstab("a", f"users,log={self.top}/log")
+        self.shell("mount a; alice umount a; ! mountpoint a")
+        self.fstab("a", f"log={self.top}/log")
+        self.shell("mount a; ! alice umount a && mountpoint a")
+
     def test_umount_f_spares_other_mounts_whatever_the_name(self) -> None:
         self.shell(r"""
             mount -t fuse.shoal -o $LOG $SOURCE a
