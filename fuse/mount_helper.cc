@@ -5,6 +5,7 @@
 //   umount.fuse.shoal DIR [-nlfvr] [-N namespace] [-t type]
 #include <fcntl.h>
 #include <libgen.h>
+#include <pwd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -13,6 +14,7 @@
 #include <cerrno>
 #include <climits>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <fstream>
 #include <sstream>
@@ -111,6 +113,11 @@ int RunShoal(std::vector<std::string> words) {
   return 1;
 }
 
+// mount(8) removes HOME for an ordinary user, whose client key lies there.
+void RestoreHome() {
+  if (const passwd* user = getuid() == 0 ? nullptr : getpwuid(getuid())) setenv("HOME", user->pw_dir, 0);
+}
+
 constexpr int kUnmountFailed = 32;  // as umount(8) exits
 
 // Returns only if it fails.
@@ -188,5 +195,6 @@ int main(int argc, char** argv) {
     return 0;
   }
   words.insert(words.end(), places.begin(), places.end());
+  RestoreHome();
   return RunShoal(std::move(words));
 }

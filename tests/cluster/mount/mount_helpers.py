@@ -54,6 +54,11 @@ class Installed(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout)
         return done.stdout
 
+    def test_a_line_of_fstab_finds_the_key_of_its_user(self) -> None:
+        self.fstab("home/at", "user")
+        (self.top / "key").write_text(self.cluster.run("key", "client", "alice"))
+        self.shell("alice shoal key install < key; alice mount home/at; alice ls home/at; alice umount home/at")
+
     def test_fstab_may_let_users_unmount_what_root_has_mounted(self) -> None:
         self.fstab("a", f"users,log={self.top}/log")
         self.shell("mount a; alice umount a; ! mountpoint a")
