@@ -253,8 +253,11 @@ int RunMount(const Arguments& arguments) {
     return command.Fail(Error{ErrorCode::kNotFound, fmt::format("DIR is missing: '{}' says only what to mount", place)},
                         fmt::format("shoal mount {} DIR", Quoted(place)));
   }
-  if (auto key = LoadKey(options->key_file); !key)
-    return command.Fail(key.error(), "name the cluster's key file: --key FILE or -o key=FILE");
+  if (auto key = LoadKey(options->key_file); !key) {
+    const bool denied = key.error().code == ErrorCode::kAccessDenied && geteuid() != 0;
+    return command.Fail(key.error(), denied ? "run it as root, or install a client key: shoal key install < FILE"
+                                            : "name the cluster's key file: --key FILE or -o key=FILE");
+  }
   signal(SIGPIPE, SIG_IGN);
   if (Status status = fuse::RunMount(*options); !status) {
     if (status.error().code == ErrorCode::kInvalidArgument)

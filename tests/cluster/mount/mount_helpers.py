@@ -54,6 +54,9 @@ class Installed(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout)
         return done.stdout
 
+    def test_a_user_without_a_key_is_sent_to_a_client_key(self) -> None:
+        self.assertRegex(self.shell("! alice shoal mount $SOURCE home/at"), "next: .*install a client key")
+
     def test_a_line_of_fstab_finds_the_key_of_its_user(self) -> None:
         self.fstab("home/at", "user")
         (self.top / "key").write_text(self.cluster.run("key", "client", "alice"))
