@@ -18,6 +18,7 @@ namespace {
 
 constexpr Duration kUsersAtShutdown = 30s;  // services that name no order are being stopped at the same time
 constexpr Duration kPassingHolders = 1s;    // such as the mount namespace of a command that is mounting
+constexpr Duration kLookForWorker = 20ms;
 
 // Only it knows whether a worker that has ended has crashed. It holds the pid file until it has ended.
 Status WaitForKeeper(Channel& keeper, Duration timeout) {
@@ -25,6 +26,20 @@ Status WaitForKeeper(Channel& keeper, Duration timeout) {
   const std::optional<Message> last = keeper.Receive(timeout);
   if ((!last && keeper) || (process && !PollFor(process.get(), timeout))) return Fail(ErrorCode::kTimeout);
   return last && last->word == word::kEnded ? DecodeStatus(last->text) : Status();
+}
+
+// A worker that crashes or retires hangs up like one that has flushed. Its successor then has the writes.
+Status WaitForFlush(const std::string& device, Channel& keeper, Duration timeout) {
+  const auto begin = std::chrono::steady_clock::now();
+  for (Duration waited = 0s;; waited = std::chrono::steady_clock::now() - begin) {
+    const MountWatch worker(device);
+    TRY(WaitForWriteOut(device, timeout - waited));
+    if (worker.connected() && !worker.ending()) return {};
+    const std::optional<Message> last = keeper.Receive(kLookForWorker);
+    if (last && last->word == word::kEnded) return DecodeStatus(last->text);
+    if (!keeper) return {};
+    if (waited >= timeout) return Fail(ErrorCode::kTimeout);
+  }
 }
 
 Status TakeAwayPatiently(const MountEntry& mount) {
@@ -85,7 +100,8 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   }
   ForgetOrder(mountpoint);
   const bool serves_others = StaysMounted(file_system, before, mount);
-  Status written = serves_others ? WaitForWriteOut(mount.device, options.timeout) : process.WaitForEnd(options.timeout);
+  Status written =
+      serves_others ? WaitForFlush(mount.device, keeper, options.timeout) : process.WaitForEnd(options.timeout);
   if (keeper && !serves_others && (written || written.error().code != ErrorCode::kTimeout)) {
     const Status ended = WaitForKeeper(keeper, options.timeout);
     if (written) written = ended;

@@ -107,6 +107,13 @@ bool MountWatch::killed() const {
   return status.find("\nState:\tZ") != status.npos || ParseKillPending(status);
 }
 
+// A process gives up its memory before its descriptors (do_exit() in Linux's kernel/exit.c).
+bool MountWatch::ending() const {
+  const std::string status = pid_ > 0 ? ReadProcStatus(static_cast<uint32_t>(pid_)) : "";
+  if (!status.empty() && !status.contains("\nVmSize:")) return true;
+  return socket_ && PollFor(socket_.get(), 0s);
+}
+
 Status MountWatch::WaitForEnd(Duration timeout) {
   if (!socket_) return {};
   // The socket closes a little before its process is gone.

@@ -54,6 +54,8 @@ class MountWatch {
   int pid() const { return pid_; }  // 0: unknown
   // It was killed, and is still there: the kernel keeps one of its threads.
   bool killed() const;
+  // It has ended, or has begun to close its descriptors.
+  bool ending() const;
   // Waits for the end of that process. Errors: as WaitForWriteOut.
   Status WaitForEnd(Duration timeout);
 

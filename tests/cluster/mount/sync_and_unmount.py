@@ -128,6 +128,20 @@ class Mounted(unittest.TestCase):
             self.assertEqual(self.mount(), "")
             self.assertEqual((self.at / name).read_bytes(), DATA)
 
+    def test_umount_of_a_shared_mount_outwaits_a_crash(self) -> None:
+        (other := self.top / "other").mkdir()
+        self.addCleanup(self.cluster.shoal, "umount", "--force", str(other))
+        for place in (self.at, other):
+            self.cluster.run("mount", place, "-o", f"log={self.top}/log")
+        worker = self.cluster.ask("version", self.at)["mount_pid"]
+        with self.cluster.frozen("chunkserver-1"):
+            (self.at / "file").write_bytes(DATA)
+            umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at)
+            os.kill(worker, signal.SIGKILL)
+            self.assertFalse(holds_within(1.5, lambda: umount.poll() is not None), "it has not waited")
+        self.assertEqual(umount.wait(120), 0)
+        self.assertEqual(self.cluster.read("shoal:/file"), DATA)
+
     def test_umount_r_makes_a_busy_mount_read_only(self) -> None:
         self.mount()
         (self.at / "file").touch()
