@@ -124,7 +124,7 @@ Task<Status> Handover::Freeze(MountFs& fs, FuseSession& session, const std::func
   CO_TRY(co_await fs.engine().WriteOut(kWriteAhead));
   session.Pause(true);
   const SteadyTime end = std::chrono::steady_clock::now() + kFinishRequests;
-  while (!fs.IsQuiet()) {
+  while (!fs.IsQuiet() || fs.sync_hook().IsSyncing()) {
     if (std::chrono::steady_clock::now() > end)
       co_return Fail(ErrorCode::kTimeout, "the mount has requests that wait for the cluster");
     fs.lock_waits().Suspend();

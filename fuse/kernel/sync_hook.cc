@@ -28,7 +28,9 @@ void SyncHook::DoWithout(const Error& why) {
 
 Task<void> SyncHook::Sync() {
   armed_ = false;
+  syncing_ = true;
   const Status synced = co_await engine_.SyncOwn(kPatience);
+  syncing_ = false;
   if (!synced && synced.error().code != ErrorCode::kCancelled && !failing_)
     AlertAdministrator(fmt::format("{} could not be synced: {}", mountpoint_, ToString(synced.error())));
   failing_ = !synced;

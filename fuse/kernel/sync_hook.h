@@ -22,6 +22,8 @@ class SyncHook {
   void Changed() {
     if (!armed_) Arm();
   }
+  // Whether a sync(2) waits, which the end of this process would let go.
+  bool IsSyncing() const { return syncing_; }
   Task<void> Join() { return tasks_.Join(); }  // after the engine's Stop
   // For a process that exits without destructors.
   void End() { device_.reset(); }
@@ -38,6 +40,7 @@ class SyncHook {
   bool armed_ = false;  // also while there is no device
   std::unique_ptr<EventLoop::Timer> again_;
   bool failing_ = false;
+  bool syncing_ = false;  // the device has one write at a time
   TaskGroup tasks_;
 };
 

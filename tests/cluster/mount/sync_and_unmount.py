@@ -1,5 +1,6 @@
 """What sync(2) and umount(8) wait for, and what they tell."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -9,7 +10,7 @@ import subprocess
 import threading
 import unittest
 
-from support.cluster_site import Site
+from support.cluster_site import Site, write
 from support.dev_cluster import has_ended, worker_of
 from support.environment import PROGRAMS
 from support.wait import await_that, holds_within
@@ -83,6 +84,34 @@ class Mounted(unittest.TestCase):
         with self.cluster.frozen("metaserver"):
             sync = self.expect_waiting("sync")
         self.assertEqual(sync.wait(120), 0)
+
+    def test_an_upgrade_does_not_cut_a_sync_short(self) -> None:
+        self.cluster.add_server()
+        self.cluster.await_well()
+        self.mount()
+        files: dict[str, pathlib.Path] = {}
+        while len(files) < 2:
+            write(file := self.at / os.urandom(4).hex(), DATA)
+            files[self.cluster.chunks(file)[0]["replicas"][0]["name"]] = file
+        os.sync()
+        await_that("all is synced", lambda: self.unsynced_bytes() == 0)
+
+        def overwrite(server: str) -> None:
+            before = self.unsynced_bytes()
+            with open(files[server], "r+b") as file:
+                file.write(DATA)
+            await_that("the server has it", lambda: self.unsynced_bytes() >= before + len(DATA))
+
+        overwrite("chunkserver-1")
+        with contextlib.ExitStack() as second:
+            with self.cluster.frozen("chunkserver-1"):
+                upgrade = self.expect_waiting(PROGRAMS / "shoal", "mount", "--upgrade", self.at, seconds=0.5)
+                overwrite("chunkserver-2")  # too late for the upgrade's own sync
+                second.enter_context(self.cluster.frozen("chunkserver-2"))
+                sync = self.expect_waiting("sync", seconds=0.5)
+            self.assertFalse(holds_within(1.5, lambda: sync.poll() is not None), "it has not waited")
+        self.assertEqual(sync.wait(120), 0)
+        upgrade.wait(120)
 
     def test_sync_depends_on_no_mount_that_has_nothing_unsynced(self) -> None:
         self.mount()
