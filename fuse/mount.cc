@@ -254,6 +254,7 @@ Status RunInBackground(MountOptions options, MountCaller caller) {
     if (!status && !again && endless && status.error().code == ErrorCode::kTimeout) continue;
     TRY(again ? Status() : status);
     if (!again) break;
+    options.warned = true;
     if (++failures < kTries) continue;
     options.attach = false;  // the process mounts by itself, which works or says what is wrong
     options.why_not_shared = "that has failed (" + status.error().message + ")";

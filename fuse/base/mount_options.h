@@ -51,9 +51,10 @@ struct MountOptions {
   std::string log_level = "info";
   // The process that serves the machine's other mounts of the cluster serves this one, too, if it can (sharing.h).
   bool share = true;
-  // Both are RunMount's. Not empty: sharing was wanted, and is ruled out.
+  // These three are RunMount's. Not empty: sharing was wanted, and is ruled out.
   std::string why_not_shared;
-  bool attach = true;  // the command mounts what the process has made, if it can (attach.h)
+  bool attach = true;   // the command mounts what the process has made, if it can (attach.h)
+  bool warned = false;  // an earlier attempt has printed the warnings
   // For supervisors (docs/internals/mount-handover.md).
   std::string socket;    // "": none
   uint32_t inherit = 0;  // so many descriptors, from 3 on

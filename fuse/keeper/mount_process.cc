@@ -67,6 +67,7 @@ void SayAtStart(const MountOptions& options, const std::string& line) {
 
 // Before the mount is made, as it may cover the notes.
 void SayLosses(const MountOptions& options, const std::string& cluster) {
+  if (options.warned) return;
   for (const std::string& note : ReadLossNotes(cluster)) SayAtStart(options, "Warning: " + note);
 }
 
@@ -256,6 +257,7 @@ void MountProcess::SendAttachment(int descriptor, Place place) {
 }
 
 void MountProcess::TellTerminal() {
+  if (options_.warned && options_.attach) return;  // the last attempt shares nothing, which is news
   if (options_.share && options_.socket.empty() && !options_.stable_inodes)
     SayAtStart(options_, WarningOfUnshared(cluster_, device_, options_.mountpoint, why_not_shared_));
   if (other_.descriptor && options_.cache_root_acl && other_.place == Place::kBelowRoot) {

@@ -140,6 +140,12 @@ class Mounts(unittest.TestCase):
                 self.assertEqual(self.mount("", options, source).stat().st_dev, first.stat().st_dev)
                 self.assertTrue(mark.exists())
 
+    def test_a_failed_attempt_to_share_warns_once(self) -> None:
+        self.mount("", "rw")
+        (at := self.top / "at").mkdir()
+        done = self.cluster.shoal("mount", "/missing", str(at), "-o", f"log={self.top}/log,cache_root_acl")
+        self.assertEqual((done.returncode, done.stdout.count("cache_root_acl is ignored")), (1, 1), done.stdout)
+
     def test_a_mount_that_cannot_share_says_so(self) -> None:
         first = self.mount("", "rw")
         self.mount("", "ro")
