@@ -33,7 +33,7 @@ void RunWorker();
 
 // How to unmount. A plain value.
 struct UnmountOptions {
-  bool force = false;       // detach although it is busy; the users' open files fail later
+  bool force = false;       // detach although it is busy; its process serves the users' open files to their end
   Duration timeout = 5min;  // how long to wait for the mount's process to write out and end
 };
 

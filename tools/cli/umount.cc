@@ -14,8 +14,9 @@ int RunUmount(const Arguments& arguments) {
   Command command("umount", "Unmounts the file system, and waits until all buffered data is written.");
   fuse::UnmountOptions options;
   std::string path;
-  command.options().Flag("force", &options.force,
-                         "Detach the mount even if programs use it; their open files fail from then on");
+  command.options().Flag(
+      "force", &options.force,
+      "Detach the mount even if programs use it, and then return at once; their open files go on working");
   command.options().Time("timeout", &options.timeout, "How long to wait for the mount process to exit");
   command.options().Argument("DIR", &path, "The mount point", true);
   if (auto exit = command.Parse(arguments)) return *exit;
