@@ -10,6 +10,7 @@
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
 #include "fuse/mount.h"
+#include "fuse/mounting/loss_notes.h"
 #include "fuse/mounting/mount_table.h"
 #include "fuse/systemd/units.h"
 
@@ -78,6 +79,7 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   AbortIfKilled(mount);
   const FileSystemWatch file_system(mount.device);
   const std::vector<MountEntry> before = MountsOf(mount.device);
+  const auto began = std::filesystem::file_time_type::clock::now();
   Status taken = TakeAwayPatiently(mount);
   if (!taken && taken.error().code == ErrorCode::kBusy) {
     std::string users = Describe(UsersOfMount(mount));
@@ -106,6 +108,9 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
     const Status ended = WaitForKeeper(keeper, options.timeout);
     if (written) written = ended;
   }
+  // A keeper that is killed ends as silently as one whose worker has stored everything.
+  if (written && !serves_others && HasLeftLossNote(process.pid(), began))
+    written = Fail(ErrorCode::kIo, "it was killed while it stored its buffered writes");
   if (written) return {};
   const bool late = written.error().code == ErrorCode::kTimeout;
   return Fail(written.error().code,

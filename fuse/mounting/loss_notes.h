@@ -29,5 +29,7 @@ class LossNote {
 
 // A warning for each note that this user's mounts of the cluster have left on this machine.
 std::vector<std::string> ReadLossNotes(const std::string& cluster);
+// Whether this user's worker with that process id, which has ended, has left a note since then.
+bool HasLeftLossNote(int worker, std::filesystem::file_time_type since);
 
 }  // namespace shoal::fuse

@@ -108,8 +108,11 @@ std::vector<MountEntry> ReadMountTable() { return ParseMountInfo(ReadAll("/proc/
 
 std::optional<MountEntry> FindMount(std::string_view mountpoint) {
   std::vector<MountEntry> mounts = ReadMountTable();
+  std::erase_if(mounts, [&](const MountEntry& mount) { return mount.mountpoint != mountpoint; });
   for (auto it = mounts.rbegin(); it != mounts.rend(); ++it) {
-    if (it->mountpoint == mountpoint) return *it;
+    // A mount that was moved keeps its place in the table, so a later one may lie below it.
+    const auto covers = [&](const MountEntry& other) { return other.parent_id == it->id && other.id != it->id; };
+    if (std::ranges::none_of(mounts, covers)) return *it;
   }
   return std::nullopt;
 }

@@ -254,6 +254,31 @@ class Mounted(unittest.TestCase):
         os.remove(re.findall(r"remove (\S+)", said)[0])
         self.assertNotIn("without storing", self.cluster.shoal("status").stdout)
 
+    def test_a_kill_during_the_flush_is_told(self) -> None:
+        self.mount()
+        with self.cluster.frozen("chunkserver-1"):
+            (self.at / "file").write_bytes(DATA)
+            umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at)
+            os.kill(self.cluster.pid("mount"), signal.SIGKILL)
+            said = umount.communicate(timeout=60)[0]
+        os.remove(re.findall(r"remove (\S+)", self.mount())[0])
+        self.assertEqual(umount.returncode, 32)
+        self.assertIn("was killed while it stored", said)
+
+    def test_shoal_umount_finds_a_mount_that_was_moved_onto_a_newer_one(self) -> None:
+        for name in ("first", "second"):
+            (self.at / name).mkdir()
+        script = """
+            "$0" mount first -o "nosharecache,log=$1/log"
+            trap '"$0" umount --force first 2>/dev/null || umount second' EXIT
+            mount -t tmpfs newer second
+            mount --move first second
+            "$0" umount second
+        """
+        environment = {**os.environ, "SHOAL_CONFIG": str(self.cluster.folder / "shoal.conf")}
+        command = ["unshare", "--mount", "bash", "-ec", script, PROGRAMS / "shoal", self.top]
+        subprocess.run(command, cwd=self.at, env=environment, check=True)
+
     def test_shoal_umount_outwaits_a_passing_mount_namespace(self) -> None:
         self.mount()
         keeper = self.cluster.pid("mount")
