@@ -5,6 +5,7 @@
 #include "client/restore/live_path.h"
 #include "client/restore/revert_plan.h"
 #include "client/restore/snapshots.h"
+#include "client/restore/temporary_files.h"
 
 namespace shoal {
 namespace api_internal {
@@ -154,7 +155,8 @@ FsResult<RevertResult> FileSystem::Undo(std::string_view directory, uint32_t uid
                                         const std::function<bool(const Change&)>& each) {
   const auto work = std::make_shared<api_internal::RevertWork>();
   work->path = directory;
-  work->undo = api_internal::UndoScope{uid, since.time_since_epoch().count()};
+  work->undo =
+      api_internal::UndoScope{uid, since.time_since_epoch().count(), api_internal::IsInRepository(work->path + "/")};
   work->dry_run = dry_run;
   return RunRevert(*shared_, work, each);
 }

@@ -1,12 +1,16 @@
 // LimitToUser: which of the differences Undo reverts.
+#include <algorithm>
+#include <map>
 #include <unordered_map>
 
 #include "client/restore/revert_plan.h"
+#include "client/restore/temporary_files.h"
 
 namespace shoal::api_internal {
 namespace {
 
 // Each name is judged alone. Then one that stays holds back all names of its inodes, so that no rename is half undone.
+// It also holds back the rest of its repository, or of its database.
 class UndoJudge {
  public:
   UndoJudge(Shared& shared, UndoScope scope, uint64_t from, uint64_t to, TreePlan& plan);
@@ -26,6 +30,11 @@ class UndoJudge {
     std::vector<size_t> names;  // on both sides
     size_t names_before = 0, names_now = 0;
   };
+  // Names whose files refer to each other, so that a mix of old and new ones is corrupt.
+  struct Unit {
+    bool is_repository = false;  // else a database with its journals
+    std::vector<size_t> names;
+  };
 
   Task<Result<Blamed>> Ask(InodeId parent, std::string name, InodeId inode);
   bool HasRemovedDirectoryOf(const TreePlan::Name& name) const;
@@ -33,6 +42,9 @@ class UndoJudge {
   bool MayRevert(const TreePlan::Name& name, const Blamed& blamed) const;
   bool Concerns(const TreePlan::Name& name, const Blamed& blamed) const;
   void HoldBack(size_t first);
+  std::vector<Unit> FindUnits() const;
+  bool IsSplit(const Unit& unit) const;
+  void KeepUnitsWhole();
   void KeepTimes();
 
   Shared& shared_;
@@ -141,6 +153,7 @@ void UndoJudge::JudgeNames() {
   for (size_t i = 0; i < blamed_.size(); ++i) {
     if (!MayRevert(plan_.names[i], blamed_[i])) HoldBack(i);
   }
+  KeepUnitsWhole();
   KeepTimes();
 }
 
@@ -165,6 +178,48 @@ void UndoJudge::HoldBack(size_t first) {
     if (!parent.from.inode) held.push_back(parent.to_name);
     if (name.conflict && name.to_directory != kNone)
       plan_.directories[name.to_directory].conflict = false;  // told once
+  }
+}
+
+std::vector<UndoJudge::Unit> UndoJudge::FindUnits() const {
+  std::map<std::string, Unit> repositories;
+  std::map<std::pair<size_t, std::string_view>, Unit> databases;
+  for (size_t i = 0; i < plan_.names.size(); ++i) {
+    const TreePlan::Name& name = plan_.names[i];
+    if (name.KeepsDirectory() || (name.from_inode == name.to_inode && !name.differs)) continue;
+    const std::string path = name.path.Text();
+    const std::string_view repository = scope_.in_repository ? std::string_view("/") : RepositoryOf(path);
+    const std::string_view database = DatabaseOf(name.name);
+    Unit& unit = repository.empty()
+                     ? databases[{name.directory, database.empty() ? std::string_view(name.name) : database}]
+                     : repositories[std::string(repository)];
+    unit.is_repository = !repository.empty();
+    unit.names.push_back(i);
+  }
+  std::vector<Unit> units;
+  for (auto& [path, unit] : repositories) units.push_back(std::move(unit));
+  for (auto& [place, unit] : databases) {
+    if (unit.names.size() > 1) units.push_back(std::move(unit));
+  }
+  return units;
+}
+
+// What the user put into a repository before the time can't refer to anything that is undone.
+bool UndoJudge::IsSplit(const Unit& unit) const {
+  return std::ranges::any_of(unit.names, [&](size_t i) {
+    const TreePlan::Name& name = plan_.names[i];
+    return name.stays && name.to_inode && (!unit.is_repository || name.conflict || blamed_[i].edited_by_others);
+  });
+}
+
+void UndoJudge::KeepUnitsWhole() {
+  std::vector<Unit> units = FindUnits();
+  for (bool again = true; std::exchange(again, false);) {  // a hard link or a rename may lead to another unit
+    for (Unit& unit : units) {
+      if (!IsSplit(unit)) continue;
+      for (const size_t index : std::exchange(unit.names, {})) HoldBack(index);
+      again = true;
+    }
   }
 }
 

@@ -16,6 +16,7 @@ Task<Status> FindDifferences(Shared& shared, const Work& work, const RevertSourc
 struct UndoScope {
   uint32_t uid = 0;
   int64_t since_ns = 0;
+  bool in_repository = false;  // the top is, as IsInRepository means it
 };
 // For Undo: lets all else stay, and marks the conflicts.
 Task<Status> LimitToUser(Shared& shared, const Work& work, UndoScope scope, uint64_t from, uint64_t to, TreePlan& plan);

@@ -112,9 +112,15 @@ void MarkTemporary(std::vector<TrashedName>& trash, const UndeleteOptions& optio
   MarkOutdatedJournals(trash, options.before ? options.before->time_since_epoch().count() : INT64_MAX);
 }
 
-bool IsInRepository(std::string_view path) {
-  return std::ranges::any_of(kRepositories,
-                             [&](std::string_view end) { return path.contains(std::string(end) + "/"); });
+bool IsInRepository(std::string_view path) { return !RepositoryOf(path).empty(); }
+
+std::string_view RepositoryOf(std::string_view path) {
+  for (size_t slash = path.find('/'); slash != path.npos; slash = path.find('/', slash + 1)) {
+    const std::string_view way = path.substr(0, slash);
+    if (std::ranges::any_of(kRepositories, [&](std::string_view end) { return way.ends_with(end); }))
+      return path.substr(0, slash + 1);
+  }
+  return {};
 }
 
 std::string_view DatabaseOf(std::string_view name) {

@@ -16,6 +16,9 @@ void MarkTemporary(std::vector<TrashedName>& trash, const UndeleteOptions& optio
 // Whether the path leads through the directory in which git or its like keeps its state, such as an unfinished merge.
 bool IsInRepository(std::string_view path);
 
+// The path up to the first such directory, with a "/" at its end; empty: there is none.
+std::string_view RepositoryOf(std::string_view path);
+
 // The database to which a journal of this name belongs; empty: it is none.
 std::string_view DatabaseOf(std::string_view name);
 

@@ -3,9 +3,10 @@
 import pwd
 from collections.abc import Iterator
 
-from back_site import ANN, Mounted, now
+from back_site import ANN, BOB, Mounted, now
 
 GIT = "git -C d -c user.name=test -c user.email=test@example.invalid"
+KEEP_LOG = "'.dbconfig no_ckpt_on_close on'"  # as if SQLite still had the database open
 POSTGRES = """PATH=$(ls -dv /usr/lib/postgresql/*/bin | tail -n 1):$PATH; export PGHOST=$(mktemp -d)
     serve() { pg_ctl -s -w -D d -l $PGHOST/log -o "-k $PGHOST -c listen_addresses= -c fsync=off" start; }
     trap 'pg_ctl -s -w -D d stop || true; rm -r $PGHOST' EXIT
@@ -69,3 +70,47 @@ class Programs(Mounted):
             POSTGRES + "pg_checksums -D d | grep Bad; serve; pg_amcheck --heapallindexed postgres; sql 'select count(*) from t'",
             "PG_VERSION",
         )
+
+
+class Shared(Mounted):
+    """Undo beside a second user of the same repository or database."""
+
+    def undo_after(self, *works: tuple[int, str], top: str = ".") -> int:
+        """Returns the number of conflicts."""
+        self.sh("chmod -R a+rwX .; shoal snapshot create .")
+        since = now()
+        for user, work in works:
+            self.sh(f"umask 0; {work}", user)
+        return int(self.ask(f"undo {top} --user {ANN} --since {since}")["conflicts"])
+
+    def commit(self, name: str) -> str:
+        return f"echo {name} > d/{name}; {GIT} add {name}; {GIT} commit -qm {name}"
+
+    def make_repository(self) -> None:
+        self.sh(f"git config --global safe.directory '*'; git init -q d; {self.commit('first')}")
+
+    def test_a_commit_on_top_of_the_undone_one(self) -> None:
+        self.make_repository()
+        self.assertGreater(self.undo_after((ANN, self.commit("ann")), (BOB, self.commit("bob"))), 0)
+        self.assertEqual(self.sh(f"{GIT} fsck; {GIT} log --format=%s; ls d"), "bob\nann\nfirst\nbob\nfirst\n")
+
+    def test_a_tag_of_the_undone_commit(self) -> None:
+        self.make_repository()
+        self.assertGreater(self.undo_after((ANN, self.commit("ann")), (BOB, f"{GIT} tag bob"), top="d/.git"), 0)
+        self.assertEqual(self.sh(f"{GIT} fsck; {GIT} log --format=%s bob"), "ann\nfirst\n")
+
+    def test_work_beside_the_repository_holds_nothing_back(self) -> None:
+        self.make_repository()
+        self.assertEqual(self.undo_after((ANN, self.commit("ann")), (BOB, "echo bob > d/bob")), 0)
+        self.assertEqual(self.sh(f"{GIT} fsck; {GIT} log --format=%s; ls d"), "first\nbob\nfirst\n")
+
+    def test_an_old_log_never_meets_a_newer_database(self) -> None:
+        self.sh(f"sqlite3 db {KEEP_LOG} 'pragma journal_mode=wal; create table t(a)'")
+        self.undo_after((BOB, "sqlite3 db 'insert into t values(1)'"), (ANN, "sqlite3 db 'select * from t'"))
+        self.assertEqual(self.sh("sqlite3 db 'pragma integrity_check; select count(*) from t'"), "ok\n1\n")
+
+    def test_a_new_log_never_meets_an_older_database(self) -> None:
+        self.sh("sqlite3 db 'pragma journal_mode=wal; create table t(a)'")
+        insert = "'insert into t values(randomblob(9000))'"
+        conflicts = self.undo_after((ANN, f"sqlite3 db {insert}"), (BOB, f"sqlite3 db {KEEP_LOG} {insert}"))
+        self.assertEqual((self.sh("sqlite3 db 'pragma integrity_check; select count(*) from t'"), conflicts), ("ok\n2\n", 1))
