@@ -173,6 +173,7 @@ Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::strin
 Task<Result<Attr>> Engine::Mkdir(const Cred& cred, InodeId parent, std::string_view name, uint32_t mode,
                                  uint32_t umask) {
   CO_TRY(CheckName(name));
+  impl_->core.activity.Names(cred, impl_->core.session.Clock(), parent, name);
   pb::MkdirRequest request;
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
@@ -193,6 +194,7 @@ Task<Result<Attr>> Engine::Mkdir(const Cred& cred, InodeId parent, std::string_v
 Task<Result<Attr>> Engine::Mknod(const Cred& cred, InodeId parent, std::string_view name, uint32_t mode, uint64_t rdev,
                                  uint32_t umask) {
   CO_TRY(CheckName(name));
+  impl_->core.activity.Names(cred, impl_->core.session.Clock(), parent, name);
   pb::MknodRequest request;
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
@@ -211,6 +213,7 @@ Task<Result<Attr>> Engine::Symlink(const Cred& cred, InodeId parent, std::string
   CO_TRY(CheckName(name));
   if (target.size() > kMaxSymlink)
     co_return Fail(ErrorCode::kNameTooLong, "the target of a symbolic link can have at most 4095 bytes");
+  impl_->core.activity.Names(cred, impl_->core.session.Clock(), parent, name);
   pb::SymlinkRequest request;
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
@@ -236,6 +239,7 @@ Task<Result<Attr>> Engine::Link(const Cred& cred, InodeId inode, InodeId new_par
   CO_TRY(CheckName(new_name));
   if (impl_->core.IsVirtual(inode) && !impl_->core.IsVirtual(new_parent))
     co_return Fail(ErrorCode::kCrossDevice, "a file of a snapshot can't get a new name: copy or clone it");
+  impl_->core.activity.Names(cred, impl_->core.session.Clock(), new_parent, new_name);
   pb::LinkRequest request;
   request.set_inode(inode.value);
   request.set_new_parent(new_parent.value);

@@ -11,8 +11,10 @@ namespace {
 constexpr Duration kBriefLife = 5s;
 
 constexpr std::string_view kJournalSuffixes[] = {"-journal", "-wal", "-shm", ".journal", ".wal"};
-constexpr std::string_view kTemporarySuffixes[] = {".lock", ".lck", ".pid", ".tmp", ".swp", ".swx", "~"};
+constexpr std::string_view kTemporarySuffixes[] = {".lock", ".lck", ".pid", ".sock", ".tmp",
+                                                   ".swo",  ".swp", ".swx", "~"};
 constexpr std::string_view kTemporaryPrefixes[] = {".#", ".~lock.", "~$", "tmp_obj_", "tmp_pack_", "tmp_idx_"};
+constexpr std::string_view kLockNames[] = {"lock", "SingletonCookie", "SingletonLock", "SingletonSocket"};
 constexpr std::string_view kRepositories[] = {".git", ".hg", ".svn"};
 // Lists of dependencies, which people keep.
 constexpr std::string_view kKeptLocks[] = {"Cargo.lock",   "Gemfile.lock",  "Pipfile.lock", "Podfile.lock",
@@ -22,7 +24,7 @@ constexpr std::string_view kKeptLocks[] = {"Cargo.lock",   "Gemfile.lock",  "Pip
 
 bool SoundsTemporary(std::string_view name) {
   if (std::ranges::count(kKeptLocks, name) > 0) return false;
-  return !DatabaseOf(name).empty() || client::IsTemporaryName(name) ||
+  return !DatabaseOf(name).empty() || client::IsTemporaryName(name) || std::ranges::count(kLockNames, name) > 0 ||
          std::ranges::any_of(kTemporarySuffixes, [&](std::string_view end) { return name.ends_with(end); }) ||
          std::ranges::any_of(kTemporaryPrefixes, [&](std::string_view begin) { return name.starts_with(begin); });
 }
@@ -45,34 +47,53 @@ class Removals {
   bool IsTemporary(const TrashedName& one, bool last_run) const;
 
  private:
+  bool IsTemporaryItself(const TrashedName& one, bool last_run) const;
+  // Null: it is not removed, or not known by whom.
+  const TrashedName* DirectoryOf(const TrashedName& one) const {
+    const auto found = of_directories_.find(one.was.directory());
+    return found == of_directories_.end() ? nullptr : found->second;
+  }
+
   using Removal = std::tuple<uint64_t, uint32_t, uint64_t, std::string_view>;  // process, step, directory, name
   static Removal RemovalOf(const TrashedName& one, std::string_view name) {
     return {one.was.remover().process(), one.was.remover().step(), one.was.directory(), name};
   }
 
   std::set<Removal> by_writers_;
-  std::unordered_map<uint64_t, const pb::Remover*> of_directories_;
-  std::set<uint64_t> wipers_;    // processes that have removed a repository
+  std::unordered_map<uint64_t, const TrashedName*> of_directories_;
+  std::set<uint64_t> wipers_;    // processes that have removed a repository, or the directory that is asked for
   std::set<uint64_t> suspects_;  // processes that have removed what was not their own
 };
 
 Removals::Removals(const std::vector<TrashedName>& trash) {
   for (const TrashedName& one : trash) {
     if (!one.was.has_remover()) continue;
-    if (one.is_directory) of_directories_[one.id.inode()] = &one.was.remover();
+    if (one.is_directory) of_directories_[one.id.inode()] = &one;
     if (WasTidiedAway(one)) by_writers_.insert(RemovalOf(one, one.was.name()));
-    if (IsInRepository(one.was.name() + "/")) wipers_.insert(one.was.remover().process());
+    if (IsInRepository(one.was.name() + "/") || (one.at_path && one.is_directory))
+      wipers_.insert(one.was.remover().process());
     if (!WasRemoversOwn(one) && !SoundsTemporary(one.was.name())) suspects_.insert(one.was.remover().process());
   }
 }
 
+// What a program has tidied away along with its directory is as temporary as that.
 bool Removals::IsTemporary(const TrashedName& one, bool last_run) const {
+  for (const TrashedName* at = &one; !IsTemporaryItself(*at, last_run);) {
+    const TrashedName* above = DirectoryOf(*at);
+    if (!above || !above->below_path || !WasTidiedAway(*at)) return false;
+    if (above->was.remover().process() != at->was.remover().process()) return false;
+    at = above;
+  }
+  return true;
+}
+
+bool Removals::IsTemporaryItself(const TrashedName& one, bool last_run) const {
   const std::string& name = one.was.name();
   if (!one.was.has_remover()) return SoundsTemporary(name) && WasBrief(one);
   const pb::Remover& remover = one.was.remover();
   if (one.in_repository && remover.writing_since_ns() != 0 && !wipers_.contains(remover.process())) return true;
-  const auto found = of_directories_.find(one.was.directory());
-  const pb::Remover* above = found == of_directories_.end() ? nullptr : found->second;
+  const TrashedName* directory = DirectoryOf(one);
+  const pb::Remover* above = directory ? &directory->was.remover() : nullptr;
   const bool same_process = above && above->process() == remover.process();
   if (SoundsTemporary(name) && WasTidiedAway(one))
     return !(same_process && above->step() == remover.step()) &&

@@ -71,6 +71,13 @@ void ProcessActivity::Creates(const Cred& cred, int64_t now_ns, int flags, Inode
   Remember(Writes(cred, now_ns, IsForOutput(flags)).made, HashOfName(parent.value, name));
 }
 
+void ProcessActivity::Names(const Cred& cred, int64_t now_ns, InodeId parent, std::string_view name) {
+  Sweep(now_ns);
+  Writing& writing = writing_[ProcessFor(cred)];
+  if (writing.since_ns == 0) writing.since_ns = now_ns;
+  Remember(writing.made, HashOfName(parent.value, name));
+}
+
 void ProcessActivity::Opens(const Cred& cred, int64_t now_ns, int flags) { Writes(cred, now_ns, IsForOutput(flags)); }
 
 void ProcessActivity::Locks(const Cred& cred, int64_t now_ns) { Writes(cred, now_ns, false); }

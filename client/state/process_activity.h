@@ -19,6 +19,8 @@ class ProcessActivity {
   // `flags` are those of open(2). A shell redirects output before it becomes `rm`, so a file that is merely opened
   // for output does not make its process a writer of other files.
   void Creates(const Cred& cred, int64_t now_ns, int flags, InodeId parent, std::string_view name);
+  // Of a directory, link or socket, which programs also use as locks. That makes no writer of other files either.
+  void Names(const Cred& cred, int64_t now_ns, InodeId parent, std::string_view name);
   void Opens(const Cred& cred, int64_t now_ns, int flags);
   void Locks(const Cred& cred, int64_t now_ns);  // exclusively
   void Unlocks(const Cred& cred);

@@ -98,6 +98,33 @@ class Undelete(Mounted):
         self.sh("rm d/notes; shoal undelete d")
         self.assertEqual(self.names("d"), ["notes"])
 
+    def test_locks_that_are_not_regular_files(self) -> None:
+        for program in (
+            "os.mkdir('job.lock'); os.rmdir('job.lock')",
+            "os.mkdir('run.lock'); open('run.lock/owner', 'x'); os.remove('run.lock/owner'); os.rmdir('run.lock')",
+            "os.symlink('host:1', '.#notes'); os.remove('.#notes')",
+            "os.symlink('host:1', 'SingletonLock'); os.remove('SingletonLock')",
+            "os.link('notes', 'mail.lock'); os.remove('mail.lock')",
+            "socket.socket(socket.AF_UNIX).bind('server.sock'); os.remove('server.sock')",
+        ):
+            self.sh(f'cd d; python3 -I -c "import os, socket; {program}"')
+        self.sh("rm d/notes; shoal undelete d --since 1h")
+        self.assertEqual(self.names("d"), ["notes"])
+
+    def test_a_directory_of_another_branch(self) -> None:
+        self.sh("""cd d; git() { command git -c user.name=a -c user.email=a@example.org "$@"; }
+            git init -qb main; git add .; git commit -qm first; git checkout -qb side
+            mkdir -p sub/deep; touch sub/deep/file; git add .; git commit -qm side; git checkout -q main""")
+        self.sh("rm -r d; shoal undelete d")
+        self.assertEqual(self.names("d"), [".git", "notes"])
+
+    def test_a_part_of_a_repository_that_a_script_has_removed(self) -> None:
+        self.sh("git init -q d; git -C d add notes")
+        before = self.sh("find d/.git | sort")
+        self.sh("python3 -c \"import shutil; open('log', 'w+'); shutil.rmtree('d/.git/objects')\"")
+        self.sh("shoal undelete d/.git/objects")
+        self.assertEqual(self.sh("find d/.git | sort"), before)
+
     def test_what_people_remove_comes_back_whatever_its_name(self) -> None:
         names = ["Cargo.lock", "a.lock", "a.tmp", "notes", "notes~", "work-journal"]
         for remove in ("rm d/*", "for name in d/*; do rm $name; done; rmdir d", "find d -type f -delete"):
