@@ -36,6 +36,8 @@ class Undeletion {
   Task<Status> MarkIfTaken(UndeleteStep& step);
   Task<Status> Search(size_t level, bool everywhere);
   void Choose();
+  Task<Status> ProtectSuccessors();
+  Task<Status> Protect(const TrashedName& old, InodeId successor);
   Task<Status> Take(size_t index);
   Task<void> RestoreTime(const UndeleteStep& step);
   std::string PathOf(size_t index) const;
@@ -66,6 +68,7 @@ Task<Result<UndeleteResult>> Undeletion::Run() {
     CO_TRY_ASSIGN(const size_t highest, co_await HighestListable(nearest));
     CO_TRY(co_await Search(highest, true));
   }
+  CO_TRY(co_await ProtectSuccessors());
   states_.resize(plan_->steps.size());
   for (size_t index : order_) ++refilled_[plan_->steps[index].directory].missing;
   CO_TRY(co_await InParallel(shared_, work_, order_.size(), [&](size_t i) { return Take(order_[i]); }));
@@ -109,7 +112,8 @@ Task<Status> Undeletion::List(size_t level, bool everywhere) {
     for (const pb::TrashEntry& entry : part.entries()) {
       trash_.push_back({entry.id(), entry.name(), S_ISDIR(entry.attr().mode()), entry.directory_removed(),
                         entry.path() == request.path(), entry.path().starts_with(prefix), entry.attr().btime_ns(),
-                        entry.attr().mtime_ns(), in_repository || IsInRepository(entry.path())});
+                        entry.attr().mtime_ns(), in_repository || IsInRepository(entry.path()), false,
+                        entry.attr().mode(), entry.attr().uid(), entry.attr().gid()});
     }
     if (!part.has_next()) co_return Status{};
     *request.mutable_from() = part.next();
@@ -193,6 +197,35 @@ Task<Status> Undeletion::MarkIfTaken(UndeleteStep& step) {
   const Result<client::Attr> live = co_await shared_.engine->Lookup(shared_.cred, step.directory, database);
   if (!live && EndsTreeWork(live.error())) co_return Fail(live.error());
   step.temporary = live && std::max(live->mtime_ns, live->ctime_ns) > step.trashed->removed_ns();
+  co_return Status{};
+}
+
+// The live directories on the path may have been made in place of those that the names were removed from.
+Task<Status> Undeletion::ProtectSuccessors() {
+  if (to_ || order_.empty()) co_return Status{};
+  const UndeleteStep& first = plan_->steps[order_.front()];
+  const TrashedName* old = plan_->DirectoryOf(*first.trashed);
+  for (size_t level = live_.directories.size(); old && level-- > 0; old = plan_->DirectoryOf(*old)) {
+    CO_TRY(co_await Protect(*old, live_.directories[level]));
+  }
+  co_return Status{};
+}
+
+// Shuts out those whom the old directory did.
+Task<Status> Undeletion::Protect(const TrashedName& old, InodeId successor) {
+  if (old.mode & S_IXOTH) co_return Status{};
+  CO_TRY_ASSIGN(const client::Attr now, co_await shared_.engine->GetAttr(shared_.cred, successor));
+  if (now.uid != old.uid)
+    co_return Fail(
+        ErrorCode::kExists,
+        "the directory " + old.was.name() +
+            " was private, and another user's has its name now: move that away, or undelete to another path");
+  const uint32_t closed = (old.mode & S_IXGRP) && now.gid == old.gid ? S_IRWXO : S_IRWXO | S_IRWXG;
+  if (!(now.mode & closed)) co_return Status{};
+  client::AttrChange change;
+  change.mode = now.mode & 07777 & ~closed;
+  const Result<client::Attr> set = co_await shared_.engine->SetAttr(shared_.cred, successor, change);
+  if (!set) co_return FailAt("the directory " + old.was.name() + " can't be made private again", set.error());
   co_return Status{};
 }
 

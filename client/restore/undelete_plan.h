@@ -17,6 +17,7 @@ struct TrashedName {
   bool at_path = false, below_path = false;  // neither: on the way to it
   int64_t made_ns = 0, modified_ns = 0;
   bool in_repository = false, temporary = false;  // see temporary_files.h
+  uint32_t mode = 0, uid = 0, gid = 0;
 
   int64_t removed_ns() const { return id.removed_ns(); }
 };

@@ -145,6 +145,18 @@ class Undelete(Mounted):
             self.assertNotEqual(self.attempt("shoal undelete project/password", EVE).returncode, 0)
         self.sh("shoal undelete project/password", ANN)
 
+    def test_a_private_directory_that_was_made_again(self) -> None:
+        for path in ("home", "home/keys", "home/keys/secret"):
+            self.sh("mkdir -m 700 home; mkdir home/keys; echo x > home/keys/secret; rm -r home", ANN)
+            self.sh(f"mkdir -p {'home' if path == 'home' else 'home/keys'}; shoal undelete {path}; cat home/keys/secret", ANN)
+            self.assertEqual(self.attempt("cat home/keys/secret", EVE).returncode, 1, path)
+            self.sh("rm -r home; shoal trash empty .")
+        self.sh("mkdir -m 700 home; echo x > home/secret; rm -r home", ANN)
+        self.sh("mkdir home", EVE)
+        self.assertIn("shoal undelete home --to", self.attempt("shoal undelete home").stdout)
+        self.sh("shoal undelete home --to old")
+        self.assertEqual((self.names("home"), self.names("old")), ([], ["secret"]))
+
 
 @needs_root
 class Purge(unittest.TestCase):
