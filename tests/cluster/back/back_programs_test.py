@@ -52,6 +52,16 @@ class Programs(Mounted):
             "notes",
         )
 
+    def test_a_database_that_is_restored_alone(self) -> None:
+        insert = f"sqlite3 db {KEEP_LOG} 'insert into t values(1)'"
+        self.sh("sqlite3 db 'pragma journal_mode=wal; create table t(a)'; shoal snapshot create . closed")
+        self.sh(f"{insert}; shoal snapshot create . open; sqlite3 db 'insert into t values(2)'; {insert}")
+        self.assertIn("db-wal is newer than the snapshot", self.sh("shoal restore db --from closed"))
+        said = self.sh("shoal restore .snapshots/open/db")
+        self.sh(said.partition("from the snapshot too: ")[2].splitlines()[0])
+        self.assertNotIn("journal", self.sh("shoal restore db --from open"))
+        self.assertEqual(self.sh("sqlite3 db 'pragma integrity_check; select count(*) from t'"), "ok\n1\n")
+
     def test_git(self) -> None:
         commit = f"echo $RANDOM >> d/file; {GIT} add .; {GIT} commit -qm change"
         self.go_back(

@@ -64,6 +64,30 @@ int FailToRevert(AreaCommand& run, const std::string& what, const Location& path
   return run.Fail(what, path, error, error.number == ENOENT ? list : "run it again to finish");
 }
 
+// A database is corrupt beside another journal than its own. `original`: the path in the snapshot; empty: by `from`.
+std::string JournalWarnings(AreaCommand& run, const Location& path, std::string original, const std::string& from) {
+  if (original.empty()) {
+    const std::string name = path.path.substr(path.path.rfind('/') + 1);
+    original = JoinPath(ParentPath(path.path), ".snapshots/" + from + "/" + name);
+  }
+  std::string text;
+  if (const auto file = run.fs().Lstat(original); !file || file->type != FileType::kRegular) return text;
+  for (const char* suffix : {"-journal", "-wal"}) {
+    const Location journal = path.At(path.path + suffix);
+    const FileInfo then = run.fs().Lstat(original + suffix).value_or(FileInfo());
+    const FileInfo now = run.fs().Lstat(journal.path).value_or(FileInfo());
+    if (then.size == now.size && (now.size == 0 || then.modified == now.modified)) continue;
+    if (then.size == 0) {
+      text += fmt::format("{} is newer than the snapshot, and would damage this database: move it away first.\n",
+                          journal.Shown());
+    } else {
+      text += fmt::format("This database needs its journal from the snapshot too: {}\n",
+                          run.Suggest("restore", journal, "--from " + Quoted(from)));
+    }
+  }
+  return text;
+}
+
 // `nothing`: what to say if nothing differs.
 int AnswerReverted(AreaCommand& run, const Location& path, const RevertResult& done, bool dry_run, ChangeList changes,
                    const std::string& nothing) {
@@ -162,6 +186,7 @@ int RunRestore(const Arguments& arguments) {
   const auto done =
       run.fs().Restore(path.path, inside->empty() ? from : whole, dry_run, changes.Collector(run, path, RevertName));
   if (!done) return FailToRevert(run, "restore", path, done.error());
+  changes.text += JournalWarnings(run, path, inside->empty() ? "" : whole, from);
   return AnswerReverted(run, path, *done, dry_run, std::move(changes),
                         fmt::format("Nothing to restore: {} is as in snapshot {}.", path.Shown(), Quoted(from)));
 }
