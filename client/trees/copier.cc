@@ -9,6 +9,12 @@
 #include "client/trees/same_file.h"
 
 namespace shoal::trees {
+namespace {
+
+// The sticky bit tells a later run that the directory is a copy, and not a private one that was there before.
+constexpr uint32_t kUnfinishedCopyMode = client::kUnfinishedDirectoryMode | S_ISVTX;
+
+}  // namespace
 
 Copier::Copier(CopyListener& listener, FileTree& from, FileTree& to, const CopyOptions& options, const CopyMark& mark,
                const std::atomic<bool>& stop)
@@ -60,6 +66,11 @@ void Copier::CopyContents(const Node& source, const std::shared_ptr<const Node>&
            fmt::format("cannot copy a directory, '{}', into itself, '{}'", from_.Shown(source), to_.Shown(*directory)));
     return;
   }
+  if (options_.all_directories) {
+    // By ".", as the directory's own path may end with a symbolic link.
+    contents_ = Filled{source, std::make_shared<const Node>(to_.Child(*directory, ".").value_or(*directory))};
+    Reopen(*contents_->copy);
+  }
   pending_.push_back({source, directory, true, false});
   CopyPending();
 }
@@ -105,15 +116,18 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
     return Refuse(source, ErrorCode::kInvalidArgument,
                   fmt::format("cannot copy a directory, '{}', into itself, '{}'", from.Shown(), to.Shown()));
   }
-  Result<Node> made =
-      there ? Result<Node>(*there) : to_.Mkdir(*target.directory, target.name, client::kUnfinishedDirectoryMode, 0);
+  Result<Node> made = there ? Result<Node>(*there) : to_.Mkdir(*target.directory, target.name, kUnfinishedCopyMode, 0);
   if (!made) return Failed("cannot create directory", to, made.error());
   if (const auto change = ChangeToFill(made->attr); change && !there) {
     if (Status set = to_.SetAttr(*made, *change); !set) return Failed("cannot set the mode of", to, set.error());
   }
   const auto copy = std::make_shared<const Node>(std::move(*made));
-  // Of one that was there only what is new in it changes.
-  if (!there || mark_.resumed()) directories_.push_back({source, copy});
+  if (!there || GetsAttributes(source, *there)) {
+    if (there) Reopen(*there);
+    const auto [place, fresh] = directory_places_.try_emplace({copy->device, copy->attr.inode}, directories_.size());
+    if (fresh || !there) directories_.push_back({source, copy});
+    else if (options_.all_directories) directories_[place->second].source = source;  // the last source decides
+  }
   // "cp -r a/b/. a" puts a/b/b/f in the place of a/b/f: not before that is copied.
   if (there && top_ && SameFile(from_, source_top_, to_, *there)) {
     pending_.push_front({source, copy, true, true});
@@ -121,6 +135,20 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
     pending_.push_back({source, copy, there != nullptr, false});
   }
   return true;
+}
+
+// An earlier run has left its own directories unfinished, or has completed them though files were missing.
+bool Copier::GetsAttributes(const Node& source, const Node& there) const {
+  if (options_.all_directories) return true;
+  const client::Attr &from = source.attr, &to = there.attr;
+  const bool completed = (to.mode & 0777) == (from.mode & 0777) && to.mtime_ns == from.mtime_ns;
+  return mark_.resumed() && (completed || (to.mode & 01777) == kUnfinishedCopyMode);
+}
+
+// An earlier run may have made it read-only. If this fails, the files that go there tell.
+void Copier::Reopen(const Node& directory) {
+  if (const auto change = ChangeToFill(directory.attr); change && mark_.resumed())
+    (void)to_.SetAttr(directory, *change);
 }
 
 void Copier::CopyPending() {

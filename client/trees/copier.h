@@ -19,6 +19,7 @@ struct CopyOptions {
   bool recursive = false;
   bool keep = false;  // what is there already
   bool verify = true;
+  bool all_directories = false;  // get their originals' attributes, as from `cp -a`; else only those that it makes
   uint32_t jobs = 64;  // files at the same time: a small one waits for several round trips
   // As the library promises: anything but a directory is replaced, even a link, and a source may change meanwhile.
   bool lenient = false;
@@ -70,6 +71,8 @@ class Copier {
   void Settle();
   // Waits for all that was begun, and completes directories. False: the same command may do more than this run.
   bool Finish();
+  // After Finish, and once the mark is gone from it: completes the directory of CopyContents.
+  void FinishContents();
 
   CopyProgress progress() const {
     return {found_files_, found_bytes_, found_all_, files_, moved_, files_before_, bytes_before_};
@@ -110,6 +113,8 @@ class Copier {
   Result<std::optional<Node>> LookAt(const Target& target);
   bool Copy(const Node& source, const Target& target, const Node* there);
   bool MakeDirectory(const Node& source, const Target& target, const Node* there);
+  bool GetsAttributes(const Node& source, const Node& there) const;
+  void Reopen(const Node& directory);
   bool IsAbove(const Node& source, const Node& directory);
   void CopyPending();
   void CopyNames(const Pending& directory);
@@ -136,6 +141,7 @@ class Copier {
   Status TakeStep(const Node& copy, const client::AttributeStep& step);
   void End(const Status& done, const Node& source, const Target& target);
 
+  void Complete(const Filled& directory);
   void MakeLink(const Name& link);
   Status LinkTo(const Node& first, const Target& name, bool replaces);
 
@@ -147,6 +153,8 @@ class Copier {
   const std::atomic<bool>& stop_;
 
   std::vector<Filled> directories_;
+  std::map<std::pair<uint64_t, InodeId>, size_t> directory_places_;  // in directories_, by the copy
+  std::optional<Filled> contents_;
   std::vector<Name> links_;
   std::map<std::pair<uint64_t, InodeId>, std::shared_ptr<First>> first_names_;  // of files with several
   std::deque<Pending> pending_;                                                 // the next one last

@@ -167,9 +167,11 @@ Status Copier::TakeStep(const Node& copy, const client::AttributeStep& step) {
 // `tree`: the original's.
 Status Copier::KeepAttributes(FileTree& tree, const Node& original, const Node& copy, bool with_times) {
   const Where to{&to_, copy.path};
-  const Result<FileTree::Xattrs> wanted = tree.ReadXattrs(original), has = to_.ReadXattrs(copy);
+  Result<FileTree::Xattrs> wanted = tree.ReadXattrs(original), has = to_.ReadXattrs(copy);
   if (!wanted) return Fail(Said("cannot read the extended attributes of", {&tree, original.path}, wanted.error()));
   if (!has) return Fail(Said("cannot read the extended attributes of", to, has.error()));
+  // A directory that was there keeps those that the original lacks.
+  std::erase_if(*has, [](const auto& one) { return one.first.starts_with("user."); });
   client::Attributes model{original.attr, *wanted};
   // Other bytes must not get the capabilities of the file that they replace.
   if (!with_times) std::erase_if(model.xattrs, [](const auto& one) { return one.first == "security.capability"; });
@@ -233,11 +235,17 @@ bool Copier::Finish() {
     for (const Target& part : parts_) (void)to_.Remove(*part.directory, part.name, false);
   }
   // Those below come first: the mode may lock us out.
-  for (auto filled = directories_.rbegin(); filled != directories_.rend() && !stop_; ++filled) {
-    Status kept = KeepAttributes(from_, filled->source, *filled->copy);
-    if (!kept) Refuse(filled->source, kept.error().code, kept.error().message);
-  }
+  for (auto filled = directories_.rbegin(); filled != directories_.rend() && !stop_; ++filled) Complete(*filled);
   return !stop_ && !unfinished_;
+}
+
+void Copier::FinishContents() {
+  if (contents_ && !stop_) Complete(*contents_);
+}
+
+void Copier::Complete(const Filled& directory) {
+  const Status kept = KeepAttributes(from_, directory.source, *directory.copy);
+  if (!kept) Refuse(directory.source, kept.error().code, kept.error().message);
 }
 
 }  // namespace shoal::trees

@@ -69,7 +69,8 @@ Status LibraryCopy::CheckTarget(const Node& source, const Spot& spot, const std:
 }
 
 bool LibraryCopy::Copy(const Node& source, const Spot& spot, const CopyMark& mark) {
-  const CopyOptions options{.recursive = true, .jobs = api_internal::kFilesAtOnce, .lenient = true};
+  const CopyOptions options{
+      .recursive = true, .all_directories = true, .jobs = api_internal::kFilesAtOnce, .lenient = true};
   Copier copier(*this, tree_, tree_, options, mark, stop_);
   std::unique_lock lock(mutex_);
   copier_ = &copier;

@@ -80,3 +80,37 @@ class Copies(Mounted):
     def test_a_stream_keeps_the_attributes_of_what_it_replaces(self) -> None:
         self.sh(f"cp -a source/secondary-group below/file; shoal cp - shoal:/{self.here.name}/below/file <<< new", ANN)
         self.assertEqual(state_of(self.here / "below/file")["."][:4], ("0o100640", ANN, STAFF, {}))
+
+    def test_directories_that_exist(self) -> None:
+        """A copy that is made again must not leave open what has become private."""
+        self.sh("ln -s copy below/link")
+        for source, target in (("source", "copy"), ("source/.", "copy"), ("source/directory/.", "link")):
+            with self.subTest(source):
+                self.sh("rm -rf below/{model,copy}; mkdir -p below/{model,copy}/{,source/}{directory,default-acl}")
+                for path in self.here.glob("below/[mc]*/**"):
+                    os.setxattr(path, "user.own", b"stays")
+                self.sh(f"cp -a {source} below/model; shoal cp -a shoal:/{self.here.name}/{source} below/{target}")
+                self.assertEqual(state_of(self.here / "below/copy"), state_of(self.here / "below/model"))
+
+    def test_a_read_only_directory_keeps_no_mark(self) -> None:
+        self.sh(f"mkdir from to; touch from/file; chmod 500 from; shoal cp -a from/. shoal:/{self.here.name}/to", ANN)
+        self.assertEqual(state_of(self.here / "to"), state_of(self.here / "from"))
+
+    def interrupt(self, flag: str) -> str:
+        """By a quota. Gives the command, which can now finish."""
+        self.sh("mkdir -p from/{new,old,read-only} to/from/old; chmod 700 to/from/old", ANN)
+        self.sh("for name in from/*; do echo text > $name/file; done; chmod 555 from/read-only", ANN)
+        command = f"shoal cp {flag} from shoal:/{self.here.name}/to"
+        self.sh("truncate -s 1G from/*/file; shoal quota set to --size 1M")
+        self.assertIn("the same command goes on", self.attempt(command, ANN).stdout)
+        self.sh("shoal quota remove to; truncate -s 5 from/*/file")
+        return command
+
+    def test_resuming_fills_read_only_directories(self) -> None:
+        self.sh(self.interrupt("-a"), ANN)
+        self.assertEqual(state_of(self.here / "to/from"), state_of(self.here / "from"))
+
+    def test_resuming_opens_no_directory_that_was_there(self) -> None:
+        self.attempt(self.interrupt("-r"), ANN)
+        self.assertEqual(self.sh("stat -c %a to/from/{new,old,read-only}").split(), ["755", "700", "555"])
+        self.assertEqual(self.text("to/from/read-only/file"), "text\n")

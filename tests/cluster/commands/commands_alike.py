@@ -210,7 +210,8 @@ class Round:
                 return False  # cp(1) copies a part first
             if b"will not create hard link" in expected.stderr or (b"into itself" in expected.stderr and "-n" in flags):
                 return False  # so it says of a directory that is among the sources twice
-            self.settle_modes({path: mode for path, mode in modes.items() if stat.S_ISDIR(mode)}, len(paths) > 2)
+            kept = {path: mode for path, mode in modes.items() if stat.S_ISDIR(mode) and "-a" not in flags}
+            self.settle_modes(kept, len(paths) > 2)
         wrong = self.differences(verb, flags, roots["w"], b"" if verb == "cp" else expected.stdout, got.stdout)
         if got.returncode != expected.returncode or (got.returncode and not got.stderr):
             wrong.append(f"exit status {got.returncode}, not {expected.returncode}")
@@ -241,7 +242,7 @@ class Round:
                    for path, copy in copies)
 
     def settle_modes(self, before: dict[str, int], merged: bool) -> None:
-        """A directory that exists keeps its mode, also if an earlier source has made it."""
+        """The directories `before` keep their modes. With several sources, one may have changed another's."""
         for tree in "mx":
             for name in ["", *entries(self.model[tree])]:
                 path, real = f"{self.model[tree]}/{name}", f"{self.real[tree]}/{name}"

@@ -120,6 +120,7 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
   const bool finished = copier.Finish();
   progress = {};
   if (finished) mark.Remove();
+  copier.FinishContents();
   const double seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
   const int exit = run.End({{"files", copier.progress().files},
                             {"bytes", copier.progress().bytes},
@@ -140,12 +141,13 @@ int RunCp(const Arguments& arguments) {
   bool archive = false, preserve = false, force = false, unverified = false, verbose = false;
   std::vector<std::string> paths;
   run.options().Flag("r,recursive", &options.recursive, "Directories with all that is in them; also -R, -a");
-  run.options().Flag("a,archive", &archive, "The same");
+  run.options().Flag("a,archive", &archive, "As -r -p");
   run.options().Flag("n,no-clobber", &options.keep, "Replace no file");
   run.options().Flag("v,verbose", &verbose, "Say what is copied");
   run.options().Number("j,jobs", &options.jobs, "Copy so many files at the same time", 1, 256);
   run.options().Flag("no-verify", &unverified, "Do not read the copies again to compare them with the originals");
-  run.options().Flag("p,preserve", &preserve, "Keep modes, times, links, groups and (for root) owners, as always");
+  run.options().Flag("p,preserve", &preserve,
+                     "Give directories that exist their originals' attributes, as all copies get");
   run.options().Flag("f,force", &force, "Replace files, as always but for --no-clobber");
   run.options().Arguments(
       "PATH", &paths, "What to copy, and last the target: shoal:/a/b, a local path, or - for standard input or output",
@@ -155,6 +157,7 @@ int RunCp(const Arguments& arguments) {
       "file .shoal-cp-... beside the copies remembers it.");
   if (auto exit = run.Parse(WithSmallR(arguments))) return *exit;
   options.recursive = options.recursive || archive;
+  options.all_directories = archive || preserve;
   options.verify = !unverified;
   if (paths.size() < 2)
     return run.Fail(Failure::Usage(fmt::format("missing destination file operand after '{}'", paths[0])));
