@@ -42,6 +42,7 @@ class PlanApplier {
   Task<Status> MoveAside(Name& name);
   Task<Status> PlaceDirectory(Directory& directory);
   Task<Status> LinkKept(File& file);
+  Task<Status> OrderNames(File& file);
   Task<Status> PlaceFile(File& file) { return PlaceFileAs(shared_.cred, file); }
   Task<Status> PlaceFileAs(const client::Cred& maker, File& file);
   Task<Status> PlaceWithinQuota(File& file);
@@ -83,6 +84,7 @@ class PlanApplier {
   // Temporary names: of what had the name, and of what will have it.
   std::unordered_set<InodeId> made_areas_;  // they get all their files back, even if those were over the quota
   std::unordered_map<const Name*, std::string> aside_, beside_;
+  std::unordered_map<InodeId, ptrdiff_t> quotas_over_;  // how many, by directory
 };
 
 PlanApplier::PlanApplier(Shared& shared, TreeWork& work, TreePlan& plan, Originals& originals, ApplyOptions options)
@@ -126,6 +128,7 @@ Task<Status> PlanApplier::ChangeTree() {
     CO_TRY(co_await Each(level, &PlanApplier::PlaceDirectory));
   }
   CO_TRY(co_await Each(files_, &PlanApplier::LinkKept));
+  CO_TRY(co_await Each(files_, &PlanApplier::OrderNames));
   CO_TRY(co_await Each(files_, &PlanApplier::PlaceFile));
   CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));
   CO_TRY(co_await Each(files_, &PlanApplier::Repair));
@@ -243,7 +246,7 @@ Task<Status> PlanApplier::LinkKept(File& file) {
     const Status linked = co_await LinkBeside(name, file.kept);
     if (linked) continue;
     const bool all_change = std::ranges::all_of(file.names, [&](size_t i) { return plan_.Changes(plan_.names[i]); });
-    if (linked.error().code != ErrorCode::kCrossDevice || !all_change) co_return linked;
+    if (linked.error().code != ErrorCode::kCrossDevice || !all_change || file.has_more_names) co_return linked;
     // It is under another quota now, so a new file gets its names.
     for (size_t made : file.names) {
       CO_TRY(co_await DropBeside(plan_.names[made]));
@@ -252,6 +255,22 @@ Task<Status> PlanApplier::LinkKept(File& file) {
     file.repair = false;
     break;
   }
+  co_return Status{};
+}
+
+// A hard link may lead out of a quota, but not into one. So a new file begins under the most quotas.
+Task<Status> PlanApplier::OrderNames(File& file) {
+  if (file.kept || file.names.size() < 2) co_return Status{};
+  const auto has_quota = [](const pb::AreaInfo& area) { return area.record().has_quota(); };
+  for (size_t index : file.names) {
+    const InodeId parent = ParentOf(plan_.names[index]);
+    if (!parent || quotas_over_.contains(parent)) continue;
+    const Result<pb::GetAreasResponse> over = co_await AreasOver(shared_, parent);
+    if (!over && EndsTreeWork(over.error())) co_return Fail(over.error());
+    quotas_over_[parent] = over ? std::ranges::count_if(over->areas(), has_quota) : 0;
+  }
+  const auto quotas = [this](size_t index) { return quotas_over_[ParentOf(plan_.names[index])]; };
+  std::iter_swap(file.names.begin(), std::ranges::max_element(file.names, {}, quotas));
   co_return Status{};
 }
 

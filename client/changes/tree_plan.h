@@ -37,6 +37,8 @@ struct TreePlan {
     InodeId original;           // in the same cluster: itself, which keeps its present names until these are made
     size_t present_as = kNone;  // a name that the inode has in `to`
     bool repair = false;        // its attributes are reverted in place
+    // `kept` has other names, which stay. So no new inode will do in its place.
+    bool has_more_names = false;
   };
 
   std::deque<Directory> directories;  // the first is the top, which exists
@@ -66,7 +68,8 @@ class Originals {
   // Both are without attributes.
   virtual Task<Result<InodeId>> MakeDirectory(const client::Attr& original, InodeId parent,
                                               const std::string& name) = 0;
-  // files[file] with its content, as `maker`. None: it is left out. After kQuota the name is not there.
+  // files[file] with its content, as `maker`. None: it is left out. After kQuota the name is not there. The file's
+  // names may be in another order than in the plan that was handed in.
   virtual Task<Result<InodeId>> MakeFile(const client::Cred& maker, size_t file, InodeId parent,
                                          const std::string& name) = 0;
 };

@@ -29,6 +29,7 @@ class SourceOriginals final : public Originals {
   struct Content {
     Twins twins;
     InodeId seed, part;
+    size_t part_beside = 0;  // in TreePlan::names
   };
 
   void AddDirectory(const Plan::Directory& directory, size_t depth);
@@ -56,11 +57,12 @@ void SourceOriginals::TakeOver(Plan& plan) {
     if (!file.copy) file.links.insert(file.links.begin(), std::move(file.name));
     TreePlan::File& made = plan_.files.emplace_back();
     made.kept = file.copy;
+    made.has_more_names = static_cast<bool>(file.copy);
     for (const Plan::Name& name : file.links) {
       made.names.push_back(plan_.names.size());
       AddName(name, file.wanted).file = contents_.size();
     }
-    contents_.push_back({file.twins, file.seed, file.part});
+    contents_.push_back({file.twins, file.seed, file.part, made.names[0]});
   }
   plan = Plan();
 }
@@ -117,9 +119,18 @@ Task<Result<InodeId>> SourceOriginals::MakeFile(const client::Cred& maker, size_
   const TreePlan::Name& first = plan_.names[plan_.files[file].names[0]];
   const Item wanted{first.from, first.from_inode};
   Content& content = contents_[file];
+  if (content.part && content.part_beside != plan_.files[file].names[0]) {
+    const TreePlan::Name& other = plan_.names[content.part_beside];
+    const std::string part_name = round_.PartName(other.name);
+    content.part = {};
+    CO_TRY(co_await engine_.Unlink(round_.target.cred, plan_.directories[other.directory].live, part_name));
+  }
   CloneFamilies::Turn turn;
   if (wanted.IsRegular() && !content.seed) turn = co_await clones_.Begin(wanted);
-  if (turn.twins) content = {turn.twins, turn.twins.copy, content.part};
+  if (turn.twins) {
+    content.twins = turn.twins;
+    content.seed = turn.twins.copy;
+  }
   Status made = co_await MakePart(maker, wanted, content, parent, name);
   if (made) {  // an empty file may be unreadable in nothing else
     const Result<client::Xattrs> xattrs = co_await round_.source.Xattrs(wanted);
@@ -157,8 +168,11 @@ Task<Status> SourceOriginals::MakePart(const client::Cred& maker, const Item& wa
 }
 
 std::unexpected<Error> NotUpdated(const Round& round, const std::string& path, const Error& why) {
-  Error error = About("cannot update " + round.Shown(client::TreePath(path)), why).error();
-  if (error.code == ErrorCode::kQuota) error.message += "; raise the target's quota";
+  const std::string what = "cannot update " + round.Shown(client::TreePath(path));
+  Error error = About(what, why).error();
+  if (error.code == ErrorCode::kQuota) error.message = what + ": there is no room for it; raise the target's quota";
+  if (error.code == ErrorCode::kCrossDevice)
+    error.message = what + ": it has hard links on both sides of a quota; remove the target's quota for one round";
   if (error.code == ErrorCode::kNotEmpty) error.message += "; it has new files, or snapshots of its own";
   if (error.code == ErrorCode::kNotEmpty || error.code == ErrorCode::kExists || error.code == ErrorCode::kBusy)
     error.code = ErrorCode::kStale;
