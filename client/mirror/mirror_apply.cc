@@ -126,7 +126,8 @@ Task<Result<InodeId>> SourceOriginals::MakeFile(const client::Cred& maker, size_
     CO_TRY(co_await engine_.Unlink(round_.target.cred, plan_.directories[other.directory].live, part_name));
   }
   CloneFamilies::Turn turn;
-  if (wanted.IsRegular() && !content.seed) turn = co_await clones_.Begin(wanted);
+  // Without twins, nothing tells whether the seed is nearer than a clone.
+  if (wanted.IsRegular() && (!content.seed || content.twins)) turn = co_await clones_.Begin(wanted, content.twins);
   if (turn.twins) {
     content.twins = turn.twins;
     content.seed = turn.twins.copy;

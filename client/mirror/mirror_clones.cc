@@ -1,5 +1,7 @@
 #include "client/mirror/mirror_clones.h"
 
+#include <algorithm>
+
 namespace shoal::api_internal::mirror {
 namespace {
 
@@ -8,13 +10,17 @@ constexpr uint32_t kChunksLookedAt = 64;
 
 }  // namespace
 
-Task<CloneFamilies::Turn> CloneFamilies::Begin(const Item& original) {
+Task<CloneFamilies::Turn> CloneFamilies::Begin(const Item& original, Twins own) {
   if (original.size < kSmallestClone) co_return Turn();
   Side& source = round_.source;
   const auto chunks =
       co_await source.Call([&] { return source.engine.GetExtents(source.cred, original.inode, 0, kChunksLookedAt); });
   const InodeId family(chunks ? chunks->clone_origin() : 0);
   if (!family) co_return Turn();
+  if (own) {
+    const Result<bool> shares = co_await SharesChunks(original.inode, own.original);
+    if (shares.value_or(true)) co_return Turn();
+  }
   while (!families_.try_emplace(family).second) {
     if (const Twins twins = families_[family]) co_return Turn{twins, {}};
     co_await ended_.Wait();
@@ -31,6 +37,12 @@ void CloneFamilies::End(const Turn& turn, Twins sent) {
   if (sent) families_[turn.leads] = sent;
   else families_.erase(turn.leads);
   ended_.WakeAll();
+}
+
+Task<Result<bool>> CloneFamilies::SharesChunks(InodeId file, InodeId other) {
+  CO_TRY_ASSIGN(const ChunkMap here, co_await MapChunks(round_.source, file));
+  CO_TRY_ASSIGN(const ChunkMap there, co_await MapChunks(round_.source, other));
+  co_return std::ranges::any_of(here.ids, [&](const auto& one) { return there.At(one.first).first == one.second; });
 }
 
 Task<Result<Twins>> CloneFamilies::FindCopied(InodeId origin, InodeId directory) {

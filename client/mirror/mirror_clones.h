@@ -1,4 +1,4 @@
-// CloneFamilies: finds for a new file of a mirror's source a clone of it that the target has already.
+// CloneFamilies: finds for a new or replaced file of a mirror's source a clone of it that the target has already.
 #pragma once
 
 #include "client/mirror/mirror_plan.h"
@@ -19,7 +19,8 @@ class CloneFamilies {
   // `comparison` outlives it.
   CloneFamilies(Round& round, const Comparison& comparison)
       : round_(round), comparison_(comparison), ended_(round.loop) {}
-  Task<Turn> Begin(const Item& original);
+  // `own`: what the last round had in its place, if anything. A file that still shares chunks with that gets no others.
+  Task<Turn> Begin(const Item& original, Twins own);
   // `sent`: none after a failure.
   void End(const Turn& turn, Twins sent);
 
@@ -30,6 +31,7 @@ class CloneFamilies {
     std::unordered_map<InodeId, std::pair<std::string, InodeId>> names;  // by Item::origin; with Item::inode
   };
 
+  Task<Result<bool>> SharesChunks(InodeId file, InodeId other);
   Task<Result<Twins>> FindCopied(InodeId origin, InodeId directory);
   Task<Result<const CopiedDirectory*>> ReadCopied(InodeId directory);
 

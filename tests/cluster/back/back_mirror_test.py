@@ -141,3 +141,37 @@ class Mirror(unittest.TestCase):
         self.assertEqual(self.mirror()["sent_bytes"], 3 * MIB)
         self.first.run("clone", self.source / "3", self.source / "later")
         self.assertEqual(self.mirror()["sent_bytes"], 0)
+
+    def test_clones_that_replace_files_are_sent_once(self) -> None:
+        for number in range(3):
+            write(self.source / str(number), content(MIB, number))
+        self.mirror()
+        write(self.source / "base", content(MIB, "base"))
+        for number in range(3):
+            (self.source / str(number)).unlink()
+            self.first.run("clone", self.source / "base", self.source / str(number))
+        self.assertEqual(self.mirror()["sent_bytes"], MIB)
+        write(self.source / "1", b"new")
+        self.assertEqual(self.mirror()["sent_bytes"], 4096)
+
+    def test_rot_that_only_the_round_finds_at_the_source(self) -> None:
+        for name in ("bad", "good"):
+            write(self.source / name, content(2 * MIB, name))
+        (self.source / "link").hardlink_to(self.source / "bad")
+        self.first.run("sync", self.source)
+        chunk = self.first.chunks("shoal:/data/bad")[0]
+        write(self.first.file_of(chunk, chunk["replicas"][0]), b"rotten", 1_000_000)
+        done = self.first.shoal(*self.words())
+        self.assertRegex(done.stdout, "cannot read shoal:/data/(bad|link):")
+        self.assertEqual((done.returncode, [path.name for path in self.target.iterdir()]), (1, ["good"]))
+
+    def test_the_manuals_way_back_from_an_emptied_source(self) -> None:
+        write(self.source / "file", b"precious")
+        good = self.mirror()["snapshot"]
+        (self.source / "file").unlink()
+        self.mirror()
+        _, _, target, _, key = self.words()
+        self.assertIn(good, self.first.run("snapshot", "list", target, "--key", key))
+        self.first.run("restore", target, "--from", good, "--key", key)
+        self.mirror("--overwrite", back=True)
+        self.assertEqual((self.source / "file").read_bytes(), b"precious")
