@@ -12,6 +12,7 @@ ARRIVALS = {
     "link": "ln from/file to/file; rm from/file",
     "undelete": "shoal trash on from; rm from/file; shoal undelete from/file --to to/file",
     "clone": "shoal clone from/file to/file; rm from/file",
+    "copy": "shoal cp -a {far}/from/file {far}/to/file; rm from/file",
     "quota": "shoal quota set to --files 9; mkdir from/tree; mv from/file from/tree; shoal mv {far}/from/tree {far}/to/"
     "; ln -s tree/file to/file",
 }
@@ -51,6 +52,22 @@ class Settings(Mounted):
         self.addCleanup(self.sh, "shoal replicas set 3 shoal:/")
         self.sh("echo > to/tree/file")
         self.await_copies("to/tree/file", 3)
+
+    def test_a_mirror_follows_its_target(self) -> None:
+        self.sh("mkdir from to; shoal replicas set 4 from; shoal replicas set 2 to")
+        self.sh("echo > from/file; shoal mirror from to")
+        self.await_copies("to/file", 2)
+
+    def test_a_mirror_mends_a_coded_file(self) -> None:
+        self.sh("mkdir from to; shoal policy set to --code 2+2")
+        write(self.here / "from/file", content(2 * MIB))
+        self.sh("shoal mirror from to")
+        self.site.apply(self.here / "to")
+        for part in list(self.site.parts(self.here / "to/file"))[:3]:
+            self.site.damage(self.here / "to/file", part)
+        read = f"shoal cat shoal:/{self.here.name}/to/file | cmp - from/file"
+        self.assertNotEqual(self.attempt(read).returncode, 0)
+        self.sh("shoal mirror from to --keep 0; " + read)
 
     def test_a_link_gains_copies(self) -> None:
         self.sh("mkdir to; shoal replicas set 4 to; echo > file; ln file to/file")

@@ -31,7 +31,8 @@ def wide(place: Place, width: int) -> Jobs:
     os.mkdir(local)
     for number in range(width):
         os.close(os.open(f"{local}/{number}", os.O_CREAT))
-    return {"cp -r": ["cp", "-r", local, top], "ls -l": ["ls", "-l", top], "du -a": ["du", "-a", top],
+    return {"cp -r": ["cp", "-r", local, top], "mirror": ["mirror", top, top + "-mirror"],
+            "clone": ["clone", top, top + "-clone"], "ls -l": ["ls", "-l", top], "du -a": ["du", "-a", top],
             "find": ["find", top], "cat *": ["cat", top + "/*"], "tail *": ["tail", top + "/*"],
             "mkdir": ["mkdir", top + "-to", *(f"{top}-to/d{number}" for number in range(width))],
             "mv *": ["mv", top + "/*", top + "-to"], "rm -rv": ["rm", "-rv", top + "-to"]}
