@@ -1,13 +1,20 @@
 // The rules by which a chunk is, or is not, being copied now. `shoal why`, `shoal rebalance status` and
 // `shoal policy show` print the one that applies.
 //
-// 1. Nobody may have proposed a transfer yet. That is so while the missing copies are on a server that is in
-//    maintenance, or has been away for less than the grace period; and until a plan of the balancer or a sweep of the
-//    policies reaches the chunk.
+// 1. Nobody may have proposed a transfer of the chunk.
+//    - A repair is not proposed while the missing copies are on a server that is in maintenance, or has been away for
+//      less than the grace period (Repairer::GraceLeft). A damaged copy waits for the pause after its last failed
+//      repair.
+//    - A move waits for a plan of the balancer that includes the chunk. It is dropped if the chunk lacks copies by
+//      then, or no longer fits the plan (Mover::IsObsolete).
+//    - A conversion waits for a sweep of the policies to reach the chunk. It is put off while the chunk is open for
+//      writing, the servers that its policy needs are missing or full (JudgeChunk, PolicyRunner::Start), or its last
+//      attempt has just failed.
 // 2. A chunk that lacks copies waits in the RepairQueue behind weaker chunks, which survive fewer further failures.
-//    The chunks of a server that is gone enter the queue as it has room.
-//    After a failed repair it leaves the queue for a pause, and holds up nothing meanwhile.
-// 3. When its turn comes, read WhyHeld and WhyWait from top to bottom: the first reason counts.
+//    The chunks of a server that is gone enter the queue as it has room. If a repair fails, or finds no chunkserver to
+//    copy from or to, the chunk leaves the queue for a pause, and holds up nothing meanwhile.
+// 3. When its turn comes, read WhyHeld and WhyWait from top to bottom: the first reason counts. RuleOf has the limits
+//    and the pauses.
 #include "metaserver/scheduler/scheduler.h"
 
 #include <fmt/format.h>
