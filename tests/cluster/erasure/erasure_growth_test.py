@@ -42,7 +42,7 @@ class Growth(unittest.TestCase):
                 self.check(site, files, shape)
             while len(site.chunkservers) < (12 if LONG else 7):
                 site.add_server()
-            if runs_long_part(self, "the space on twelve servers"):
+            if runs_long_part(self, "the space on twelve servers, and drains to five and four"):
                 site.run("rebalance", "start", "--wait")
                 self.assertEqual(len({server for path in files for server in site.parts(path).values()}), 12)
                 site.await_nothing_left_over(*files)
