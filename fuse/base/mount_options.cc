@@ -114,7 +114,7 @@ Status ApplyValue(std::string_view option, std::string_view name, std::string_vi
     if (error != std::errc() || end != value.end() || options.threads > client::ClientOptions::kMaxThreads)
       return BadOption(option, "needs a number from 0 to 64");
   } else if (name == "config") {
-    options.config_option = std::string(value);
+    // The command has already made it --config, since it reads that file before these options.
   } else if (name == "fsname") {
     options.fsname = std::string(value);
   } else if (name == "key") {

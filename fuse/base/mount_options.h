@@ -40,9 +40,8 @@ struct MountOptions {
   double attr_timeout_seconds = 15;
   double entry_timeout_seconds = 15;
   double negative_timeout_seconds = 15;
-  uint32_t threads = 0;                      // ClientOptions::threads
-  uint32_t read_ahead_kib = 4096;            // of the kernel, for sequential readers (root only; else its 128 KiB)
-  std::optional<std::string> config_option;  // config=FILE
+  uint32_t threads = 0;            // ClientOptions::threads
+  uint32_t read_ahead_kib = 4096;  // of the kernel, for sequential readers (root only; else its 128 KiB)
 
   bool foreground = false;
   std::string pid_file;  // "": none

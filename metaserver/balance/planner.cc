@@ -257,7 +257,6 @@ class Planner {
           ++plan_.to_convert;
         } else {
           ++plan_.stuck;
-          plan_.stuck_bytes += input_.chunks.bytes(i);
         }
       }
       return true;

@@ -100,9 +100,8 @@ struct BalancePlan {
   std::vector<double> class_means;
   double spread_before = 0, spread_after = 0;  // how far the farthest server is from that of its class
   uint64_t stuck = 0;                          // replicas on draining servers that no other server can take
-  uint64_t stuck_bytes = 0;
-  uint64_t to_convert = 0;  // not among them: parts that leave when their chunk gets another form
-  uint64_t misplaced = 0;   // chunks whose spread could be better and stays so
+  uint64_t to_convert = 0;                     // not among them: parts that leave when their chunk gets another form
+  uint64_t misplaced = 0;                      // chunks whose spread could be better and stays so
 };
 
 // Makes the plan with the fewest bytes after which

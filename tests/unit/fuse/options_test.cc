@@ -78,7 +78,6 @@ TEST(MountWords, AllOfThem) {
   EXPECT_EQ(options.entry_timeout_seconds, 2);
   EXPECT_EQ(options.negative_timeout_seconds, 0);
   EXPECT_EQ(options.read_ahead_kib, 8192u);
-  EXPECT_EQ(options.config_option, "/etc/x.conf");
   EXPECT_EQ(options.key_file, "/etc/x.key");
   EXPECT_EQ(options.log_file, "/tmp/l");
   EXPECT_EQ(options.log_level, "debug");

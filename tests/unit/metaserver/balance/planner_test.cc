@@ -165,7 +165,6 @@ TEST(Planner, WhatNobodyCanTakeStaysOnADrainingServer) {
   BalancePlan plan = PlanAndCheck(cluster.input);
   EXPECT_TRUE(plan.moves.empty());
   EXPECT_EQ(plan.stuck, 100u);
-  EXPECT_EQ(plan.stuck_bytes, 100 * kMiB);
 }
 
 TEST(Planner, MendsChunksThatAreOnFewerRacksThanTheyCould) {
