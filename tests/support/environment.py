@@ -12,11 +12,14 @@ SEED = int(os.environ.get("SHOAL_SEED", "1"))
 NOT_LONG = "only in tools/test long"  # tests/skips accepts this reason
 long_only = unittest.skipUnless(LONG, NOT_LONG)
 needs_root = unittest.skipUnless(os.geteuid() == 0, "needs root")
+_partly_skipped: set[str] = set()
 
 
 def runs_long_part(case: unittest.TestCase, part: str) -> bool:
-    """Whether to run a part of a test that is only for long runs. If not, it is reported as skipped."""
-    if not LONG:
+    """Whether to run a part of a test that is only for long runs. If not, the test reports a skip, once."""
+    # pytest 7 reports only two outcomes of a test, so a second skip would hide a failure that follows it.
+    if not LONG and case.id() not in _partly_skipped:
+        _partly_skipped.add(case.id())
         with case.subTest(part):
             case.skipTest(f"{part}: {NOT_LONG}")
     return LONG
