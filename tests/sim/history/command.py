@@ -11,6 +11,7 @@ import launch
 from history import pairs
 from history.batch import Batch, describe_failure
 from history.draw import plan_of_seed
+from history.kinds import KINDS
 from history.plan import Plan
 from history.point_plans import all_points, plan_of_point
 from history.runner import Runner
@@ -122,7 +123,7 @@ def _check(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None
         parser.error("at least one job and one seed are needed")
     unmatched = options.pairs is not None and not matching(pairs.all_pairs(), options.pairs)
     if unmatched or options.pair not in (None, *pairs.all_pairs()):
-        parts = (", ".join(names) for names in (pairs.PAIRED, pairs.PLACEMENTS, pairs.FORMS))
+        parts = (", ".join(names) for names in (KINDS, pairs.PLACEMENTS, pairs.FORMS))
         parser.error(
             "no such pair: it is KIND/KIND/PLACEMENT/FORM\nkinds: {}\nplacements: {}\nforms: {}".format(*parts)
         )

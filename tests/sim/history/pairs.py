@@ -21,12 +21,17 @@ PLACEMENTS = {  # the targets of both faults, and the time between them
 }
 BEYOND_THE_PROMISE = ("1+2", "2+1", "together")
 FORMS = ("copies", "4+2")
-PAIRED = [name for name, kind in KINDS.items() if kind.group != "standbys"]
+
+
+def _needs_standbys(kinds: set[str]) -> bool:
+    return any(KINDS[kind].group == "standbys" for kind in kinds)
 
 
 def all_pairs() -> list[str]:
     names = []
-    for first, second in itertools.product(PAIRED, repeat=2):
+    for first, second in itertools.product(KINDS, repeat=2):
+        if "restore" in (first, second) and _needs_standbys({first, second}):
+            continue  # only a lone metaserver is restored
         both_on_chunkservers = all(KINDS[kind].roles[0] == CHUNKSERVER for kind in (first, second))
         placements = ["same", "different"] if both_on_chunkservers else ["different"]
         if first in STORAGE_KINDS and second in STORAGE_KINDS:
@@ -47,7 +52,8 @@ def plan_of_pair(name: str) -> Plan:
     kinds = {first, second}
     spares = 0 if quiet and ("outage" not in kinds or "hung-disk" in kinds) else 1 if code else 2
     two_disks = bool(kinds & {"unmounted", "hung-disk"})  # without any disk a server is simply down
-    shape = Shape(1, (6 if code else 3) + spares, code, settings, {"SHOAL_TEST_CAPS": "3"}, two_disks)
+    metaservers = 3 if _needs_standbys(kinds) else 1
+    shape = Shape(metaservers, (6 if code else 3) + spares, code, settings, {"SHOAL_TEST_CAPS": "3"}, two_disks)
     *machines, gap = PLACEMENTS[placement]
     faults = [
         Fault(index + 1, kind, KINDS[kind].roles[0], targets, FIRST_FAULT + index * gap, KINDS[kind].lasts, index + 1)
@@ -66,7 +72,7 @@ def table(passed: Mapping[str, bool]) -> str:
     for name, good in passed.items():
         first, second = (KINDS[kind].group for kind in name.split("/")[:2])
         cells[first, second].append(good)
-    groups = list(dict.fromkeys(KINDS[kind].group for kind in PAIRED))
+    groups = list(dict.fromkeys(kind.group for kind in KINDS.values()))
     rows = [["first, then", *groups], ["---"] * (len(groups) + 1)]
     for first in groups:
         rows.append([first, *(f"{sum(cells[first, then])} of {len(cells[first, then])}" for then in groups)])
