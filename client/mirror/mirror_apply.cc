@@ -27,7 +27,7 @@ class SourceOriginals final : public Originals {
  private:
   // What Plan::File has beyond a TreePlan::File. A plain value.
   struct Content {
-    Twins twins;
+    Baseline baseline;
     InodeId seed, part;
     size_t part_beside = 0;  // in TreePlan::names
   };
@@ -62,7 +62,7 @@ void SourceOriginals::TakeOver(Plan& plan) {
       made.names.push_back(plan_.names.size());
       AddName(name, file.wanted).file = contents_.size();
     }
-    contents_.push_back({file.twins, file.seed, file.part, made.names[0]});
+    contents_.push_back({file.baseline, file.seed, file.part, made.names[0]});
   }
   plan = Plan();
 }
@@ -126,18 +126,19 @@ Task<Result<InodeId>> SourceOriginals::MakeFile(const client::Cred& maker, size_
     CO_TRY(co_await engine_.Unlink(round_.target.cred, plan_.directories[other.directory].live, part_name));
   }
   CloneFamilies::Turn turn;
-  // Without twins, nothing tells whether the seed is nearer than a clone.
-  if (wanted.IsRegular() && (!content.seed || content.twins)) turn = co_await clones_.Begin(wanted, content.twins);
-  if (turn.twins) {
-    content.twins = turn.twins;
-    content.seed = turn.twins.copy;
+  // Without a baseline, nothing tells whether the seed is nearer than a clone.
+  if (wanted.IsRegular() && (!content.seed || content.baseline))
+    turn = co_await clones_.Begin(wanted, content.baseline);
+  if (turn.baseline) {
+    content.baseline = turn.baseline;
+    content.seed = turn.baseline.copy;
   }
   Status made = co_await MakePart(maker, wanted, content, parent, name);
   if (made) {  // an empty file may be unreadable in nothing else
     const Result<client::Xattrs> xattrs = co_await round_.source.Xattrs(wanted);
     if (!xattrs) made = Fail(xattrs.error());
   }
-  clones_.End(turn, made ? Twins{wanted.inode, content.part} : Twins());
+  clones_.End(turn, made ? Baseline{wanted.inode, content.part} : Baseline());
   if (made) co_return content.part;
   const bool left_out = round_.LeavesOut(wanted, first.path);
   if ((left_out || made.error().code == ErrorCode::kQuota) && std::exchange(content.part, {})) {
@@ -163,7 +164,7 @@ Task<Status> SourceOriginals::MakePart(const client::Cred& maker, const Item& wa
   }
   content.part = made.attr.inode;
   if (!made.handle) co_return Status{};
-  const Status sent = co_await SendBytes(round_, wanted, made, content.seed, content.twins);
+  const Status sent = co_await SendBytes(round_, wanted, made, content.seed, content.baseline);
   const Status closed = co_await round_.target.Close(made);
   co_return sent ? closed : sent;
 }

@@ -10,7 +10,7 @@ constexpr uint32_t kChunksLookedAt = 64;
 
 }  // namespace
 
-Task<CloneFamilies::Turn> CloneFamilies::Begin(const Item& original, Twins own) {
+Task<CloneFamilies::Turn> CloneFamilies::Begin(const Item& original, Baseline own) {
   if (original.size < kSmallestClone) co_return Turn();
   Side& source = round_.source;
   const auto chunks =
@@ -22,17 +22,17 @@ Task<CloneFamilies::Turn> CloneFamilies::Begin(const Item& original, Twins own) 
     if (shares.value_or(true)) co_return Turn();
   }
   while (!families_.try_emplace(family).second) {
-    if (const Twins twins = families_[family]) co_return Turn{twins, {}};
+    if (const Baseline baseline = families_[family]) co_return Turn{baseline, {}};
     co_await ended_.Wait();
   }
-  const Result<Twins> copied = co_await FindCopied(family, InodeId(chunks->clone_origin_directory()));
+  const Result<Baseline> copied = co_await FindCopied(family, InodeId(chunks->clone_origin_directory()));
   const Turn leading{{}, family};
   if (!copied || !*copied) co_return leading;
   End(leading, *copied);
   co_return Turn{*copied, {}};
 }
 
-void CloneFamilies::End(const Turn& turn, Twins sent) {
+void CloneFamilies::End(const Turn& turn, Baseline sent) {
   if (!turn.leads) return;
   if (sent) families_[turn.leads] = sent;
   else families_.erase(turn.leads);
@@ -45,17 +45,17 @@ Task<Result<bool>> CloneFamilies::SharesChunks(InodeId file, InodeId other) {
   co_return std::ranges::any_of(here.ids, [&](const auto& one) { return there.At(one.first).first == one.second; });
 }
 
-Task<Result<Twins>> CloneFamilies::FindCopied(InodeId origin, InodeId directory) {
+Task<Result<Baseline>> CloneFamilies::FindCopied(InodeId origin, InodeId directory) {
   if (const auto found = comparison_.moved.find(origin); found != comparison_.moved.end()) co_return found->second;
-  if (!comparison_.top.base || !directory) co_return Twins();
+  if (!comparison_.top.base || !directory) co_return Baseline();
   co_await reading_.Acquire();
   const Result<const CopiedDirectory*> read = co_await ReadCopied(directory);
   reading_.Release();
   CO_TRY_ASSIGN(const CopiedDirectory* copied, read);
   const auto found = copied->names.find(origin);
-  if (found == copied->names.end()) co_return Twins();
+  if (found == copied->names.end()) co_return Baseline();
   CO_TRY_ASSIGN(const Item copy, co_await round_.target.Find(copied->copy, found->second.first));
-  co_return copy.IsRegular() ? Twins{found->second.second, copy.inode} : Twins();
+  co_return copy.IsRegular() ? Baseline{found->second.second, copy.inode} : Baseline();
 }
 
 // One that the last round has not copied has no names.

@@ -18,17 +18,17 @@ constexpr size_t kPiecesAtOnce = 16;  // of a chunk
 
 // The indexes of the chunks that may differ.
 Task<Result<std::vector<uint64_t>>> DoubtfulChunks(Round& round, Side& side, const Item& original, InodeId copy,
-                                                   Twins twins) {
+                                                   Baseline baseline) {
   if (original.size == 0) co_return std::vector<uint64_t>();
-  if (!twins && original.size <= kChunkSize) co_return std::vector<uint64_t>(1);
+  if (!baseline && original.size <= kChunkSize) co_return std::vector<uint64_t>(1);
   CO_TRY_ASSIGN(const ChunkMap here, co_await MapChunks(side, original.inode));
-  CO_TRY_ASSIGN(const ChunkMap twin_here, co_await MapChunks(side, twins.original));
+  CO_TRY_ASSIGN(const ChunkMap base_here, co_await MapChunks(side, baseline.original));
   CO_TRY_ASSIGN(const ChunkMap there, co_await MapChunks(round.target, copy));
-  CO_TRY_ASSIGN(const ChunkMap twin_there, co_await MapChunks(round.target, twins.copy));
+  CO_TRY_ASSIGN(const ChunkMap base_there, co_await MapChunks(round.target, baseline.copy));
   std::set<uint64_t> all;
   for (const auto& chunk : here.ids) all.insert(chunk.first);
   for (const auto& chunk : there.ids) all.insert(chunk.first);
-  std::erase_if(all, [&](uint64_t i) { return here.At(i) == twin_here.At(i) && there.At(i) == twin_there.At(i); });
+  std::erase_if(all, [&](uint64_t i) { return here.At(i) == base_here.At(i) && there.At(i) == base_there.At(i); });
   co_return std::vector<uint64_t>(all.begin(), all.end());
 }
 
@@ -176,8 +176,8 @@ Task<Result<ChunkMap>> MapChunks(Side& side, InodeId file) {
   co_return map;
 }
 
-Task<Result<bool>> HaveSameBytes(Round& round, Side& side, const Item& original, InodeId copy, Twins twins) {
-  CO_TRY_ASSIGN(const auto chunks, co_await DoubtfulChunks(round, side, original, copy, twins));
+Task<Result<bool>> HaveSameBytes(Round& round, Side& side, const Item& original, InodeId copy, Baseline baseline) {
+  CO_TRY_ASSIGN(const auto chunks, co_await DoubtfulChunks(round, side, original, copy, baseline));
   if (chunks.empty()) co_return true;
   CO_TRY_ASSIGN(client::Opened here, co_await side.Open(original.inode));
   Result<client::Opened> there = co_await round.target.Open(copy);
@@ -194,7 +194,7 @@ Task<Result<bool>> HaveSameBytes(Round& round, Side& side, const Item& original,
   co_return pair.same;
 }
 
-Task<Status> SendBytes(Round& round, const Item& original, client::Opened& copy, InodeId seed, Twins twins) {
+Task<Status> SendBytes(Round& round, const Item& original, client::Opened& copy, InodeId seed, Baseline baseline) {
   if (seed) {
     CO_TRY(co_await CloneSeed(round.target, seed, copy, original.size));
   }
@@ -206,7 +206,7 @@ Task<Status> SendBytes(Round& round, const Item& original, client::Opened& copy,
   if (seed || copy.attr.size > 0 || original.size > kMaxIo || copy.handle->cred().overdraft) {
     CO_TRY(co_await Resize(round.target, *copy.handle, original.size));
   }
-  CO_TRY_ASSIGN(const auto chunks, co_await DoubtfulChunks(round, round.source, original, copy.attr.inode, twins));
+  CO_TRY_ASSIGN(const auto chunks, co_await DoubtfulChunks(round, round.source, original, copy.attr.inode, baseline));
   if (!chunks.empty()) {
     CO_TRY_ASSIGN(client::Opened from, co_await round.source.Open(original.inode));
     FilePair pair{round, round.source, *from.handle, *copy.handle};

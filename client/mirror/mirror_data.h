@@ -7,7 +7,7 @@ namespace shoal::api_internal::mirror {
 
 // Two regular files in snapshots that are known to be equal. Where two others still share chunks with these, they are
 // equal too. A plain value; false: there are none.
-struct Twins {
+struct Baseline {
   InodeId original, copy;
   explicit operator bool() const { return static_cast<bool>(original); }
 };
@@ -29,10 +29,10 @@ struct ChunkMap {
 Task<Result<ChunkMap>> MapChunks(Side& side, InodeId file);
 
 // Whether a file of `side` reads as one of the target, which has the same size.
-Task<Result<bool>> HaveSameBytes(Round& round, Side& side, const Item& original, InodeId copy, Twins twins);
+Task<Result<bool>> HaveSameBytes(Round& round, Side& side, const Item& original, InodeId copy, Baseline baseline);
 
 // Gives an open file of the target the size, bytes and holes of one of the source, and sends only the blocks that
 // differ. It begins with the chunks of `seed`, a file of the target, if there is one, but for those that are damaged.
-Task<Status> SendBytes(Round& round, const Item& original, client::Opened& copy, InodeId seed, Twins twins);
+Task<Status> SendBytes(Round& round, const Item& original, client::Opened& copy, InodeId seed, Baseline baseline);
 
 }  // namespace shoal::api_internal::mirror

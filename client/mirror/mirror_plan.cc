@@ -183,14 +183,14 @@ Task<Status> Planner::CompareFile(const Visit& visit, Plan::Name name, const Ver
   Plan::File file;
   file.name = std::move(name);
   file.wanted = v.wanted;
-  if (v.base.IsRegular() && v.base_copy.IsRegular()) file.twins = {v.base.inode, v.base_copy.inode};
+  if (v.base.IsRegular() && v.base_copy.IsRegular()) file.baseline = {v.base.inode, v.base_copy.inode};
   if (auto moved = comparison_.moved.find(v.wanted.origin); moved != comparison_.moved.end())
-    file.twins = moved->second;
-  file.seed = v.found.IsRegular() ? v.found.inode : file.twins.copy;
+    file.baseline = moved->second;
+  file.seed = v.found.IsRegular() ? v.found.inode : file.baseline.copy;
 
   const bool damaged = round_.target.damage.files.contains(v.found.origin);
   if (damaged) {
-    file.seed = file.twins.copy;  // a live chunk may need a recovery to be cloned
+    file.seed = file.baseline.copy;  // a live chunk may need a recovery to be cloned
     CO_TRY(co_await SuspectOlder(round_.target, v.found.inode, file.seed));
   }
   bool equal = IsSpared(v) && !damaged;
@@ -200,7 +200,7 @@ Task<Status> Planner::CompareFile(const Visit& visit, Plan::Name name, const Ver
     if (equal && comparison_.trusts_times && v.found.origin != v.base_copy.origin) {
       plan_.trusted = true;
     } else if (equal && v.found.IsRegular()) {
-      CO_TRY_ASSIGN(equal, co_await HaveSameBytes(round_, round_.source, v.wanted, v.found.inode, file.twins));
+      CO_TRY_ASSIGN(equal, co_await HaveSameBytes(round_, round_.source, v.wanted, v.found.inode, file.baseline));
     }
     if (!equal) {
       CO_TRY(co_await CheckExpendable(visit, file.name.name, v, alike && !damaged));
@@ -232,7 +232,7 @@ Task<Status> Planner::CheckExpendable(const Visit& visit, const std::string& nam
   if (v.found.IsDirectory() && v.base_copy.IsDirectory()) co_return Status{};
   CO_TRY_ASSIGN(bool as_left, co_await IsAlike(round_.target, v.base_copy, v.found));
   if (as_left && v.found.IsRegular()) {
-    const Twins itself{v.base_copy.inode, v.base_copy.inode};
+    const Baseline itself{v.base_copy.inode, v.base_copy.inode};
     const Result<bool> same = co_await HaveSameBytes(round_, round_.target, v.base_copy, v.found.inode, itself);
     if (!same && !round_.target.unreadable.contains(v.base_copy.inode)) co_return Fail(same.error());
     as_left = same.value_or(true);  // the last copy has lost data, which a round may have sent again
@@ -259,8 +259,8 @@ void Planner::Finish() {
     if (file.copy) continue;
     file.name.directory->touched = true;
     if (auto moved = plan_.moved.find(file.wanted.origin); moved != plan_.moved.end()) {
-      file.twins = moved->second;
-      file.seed = file.twins.copy;
+      file.baseline = moved->second;
+      file.seed = file.baseline.copy;
     }
     if (parts_.empty() || !file.wanted.IsRegular()) continue;
     const auto part = parts_.find({file.name.directory, round_.PartName(file.name.name)});

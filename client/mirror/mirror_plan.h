@@ -21,7 +21,7 @@ struct Versions {
 };
 
 // The files that have left their path since the last whole round, by the source's Item::origin.
-using Moved = std::unordered_map<InodeId, Twins>;
+using Moved = std::unordered_map<InodeId, Baseline>;
 
 // What is to be compared. A plain value.
 struct Comparison {
@@ -56,7 +56,7 @@ struct Plan {
   struct File {
     Name name;
     Item wanted;
-    Twins twins;
+    Baseline baseline;
     InodeId seed;             // see SendBytes
     InodeId copy;             // once it is whole
     InodeId part;             // what an unfinished round has left of it

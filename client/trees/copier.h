@@ -20,7 +20,7 @@ struct CopyOptions {
   bool keep = false;  // what is there already
   bool verify = true;
   bool all_directories = false;  // get their originals' attributes, as from `cp -a`; else only those that it makes
-  uint32_t jobs = 64;  // files at the same time: a small one waits for several round trips
+  uint32_t jobs = 64;            // files at the same time: a small one waits for several round trips
   // As the library promises: anything but a directory is replaced, even a link, and a source may change meanwhile.
   bool lenient = false;
 };
