@@ -13,7 +13,7 @@ cd "$root"
 tests() {
 	local failed=0
 	uname -r
-	export SHOAL_STEPS=2000
+	export SHOAL_STEPS=2000 SHOAL_APPENDS=300
 	GTEST_FILTER='-Dirs.*' build/bin/tests/mount_test --gtest_brief=1 --gtest_filter=Mount.BehavesAsPosixSays || failed=1
 	for name in alike turns moved_directories file_ends; do
 		"build/bin/tests/${name}_test" --gtest_brief=1 --gtest_filter='-*/NoEpoch:*/NoExpiry' || failed=1

@@ -129,6 +129,7 @@ TEST_F(FileEnds, AFailedAsynchronousAppendCutsNothingOff) {
 
 // Appends go past the page cache, where the page at the end has zeros behind it.
 void ReadWhileOthersAppend(const std::string& reads, const std::vector<std::string>& appends, int count) {
+  if (const char* given = std::getenv("SHOAL_APPENDS")) count = std::atoi(given);  // an emulator needs fewer
   const File reader(reads, O_RDONLY | O_CREAT);
   std::atomic<int> at_work = static_cast<int>(appends.size());
   std::vector<std::thread> writers;
