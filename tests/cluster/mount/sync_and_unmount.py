@@ -256,9 +256,11 @@ class Mounted(unittest.TestCase):
 
     def test_a_kill_during_the_flush_is_told(self) -> None:
         self.mount()
+        notes, note = pathlib.Path("/var/log/shoal/lost"), f"*/*-{worker_of(self.cluster.pid('mount'))}"
         with self.cluster.frozen("chunkserver-1"):
             (self.at / "file").write_bytes(DATA)
-            umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at)
+            umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at, seconds=0)
+            await_that("the last flush begins", lambda: any(notes.glob(note)))
             os.kill(self.cluster.pid("mount"), signal.SIGKILL)
             said = umount.communicate(timeout=60)[0]
         os.remove(re.findall(r"remove (\S+)", self.mount())[0])
