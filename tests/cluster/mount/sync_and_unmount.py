@@ -278,7 +278,7 @@ class Mounted(unittest.TestCase):
             "$0" umount second
         """
         environment = {**os.environ, "SHOAL_CONFIG": str(self.cluster.folder / "shoal.conf")}
-        command = ["unshare", "--mount", "bash", "-ec", script, PROGRAMS / "shoal", self.top]
+        command = ["unshare", "--mount", "bash", "-ec", script, str(PROGRAMS / "shoal"), str(self.top)]
         subprocess.run(command, cwd=self.at, env=environment, check=True)
 
     def test_shoal_umount_outwaits_a_passing_mount_namespace(self) -> None:
