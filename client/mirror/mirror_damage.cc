@@ -1,10 +1,15 @@
 #include "client/mirror/mirror_damage.h"
 
+#include <set>
+
 #include "client/mirror/mirror_data.h"
+#include "common/cluster/states.h"
 #include "common/proto/admin.pb.h"
 
 namespace shoal::api_internal::mirror {
 namespace {
+
+constexpr uint32_t kChunksAtOnce = 1024;
 
 Task<Status> AddDamage(Side& side, const pb::CheckedFile& file) {
   const InodeId inode(file.inode());
@@ -24,6 +29,43 @@ Task<Status> AddDamage(Side& side, const pb::CheckedFile& file) {
   co_return Status{};
 }
 
+// Whether reads depend on pieces that are damaged in places. Only a repair can tell if those complete each other.
+bool NeedsDamagedPieces(const pb::Extent& extent, const pb::ChunkHealth& health) {
+  const auto count = [&](ReplicaCondition condition) {
+    return std::ranges::count(health.replicas(), WordOf(condition), &pb::ReplicaHealth::state);
+  };
+  return count(ReplicaCondition::kDamaged) > 0 && count(ReplicaCondition::kLive) < std::max(1u, extent.coding().k());
+}
+
+// The first chunks of the pages of kChunksAtOnce that have a range with at most one good copy.
+std::set<uint64_t> PagesInTrouble(const pb::CheckedFile& file) {
+  constexpr uint64_t kPage = uint64_t{kChunksAtOnce} * kChunkSize;
+  std::set<uint64_t> pages;
+  for (const pb::CheckedRange& range : file.ranges()) {
+    const bool open_ended = file.ranges_left_out() && &range == &*file.ranges().rbegin();
+    if (range.safety() != pb::SHORT_SERVER && !open_ended) continue;
+    const uint64_t end = open_ended ? file.size() : range.offset() + range.length();
+    for (uint64_t page = range.offset() / kPage; page * kPage < end; ++page) pages.insert(page * kChunksAtOnce);
+  }
+  return pages;
+}
+
+// The cluster does not call such chunks lost yet. Sending them again is quicker than waiting for its repair.
+Task<Status> AddLikelyDamage(Side& side, const pb::CheckedFile& file) {
+  const InodeId inode(file.inode());
+  for (const uint64_t index : PagesInTrouble(file)) {
+    const auto part =
+        co_await side.Call([&] { return side.engine.StatPath(side.cred, "", inode, index, kChunksAtOnce); });
+    if (!part) co_return EndsTreeWork(part.error()) ? Status(Fail(part.error())) : Status{};
+    for (int i = 0; i < std::min(part->extents_size(), part->health_size()); ++i) {
+      if (!NeedsDamagedPieces(part->extents(i), part->health(i))) continue;
+      side.damage.files.insert(inode);
+      side.damage.chunks.insert(part->extents(i).chunk());
+    }
+  }
+  co_return Status{};
+}
+
 // `may_pass`: set by a file that is only out of reach.
 Task<Status> ListDamage(Round& round, Side& side, InodeId directory, bool* may_pass) {
   pb::FsckRequest request;
@@ -38,6 +80,8 @@ Task<Status> ListDamage(Round& round, Side& side, InodeId directory, bool* may_p
     for (const pb::CheckedFile& file : page.files()) {
       *may_pass |= file.safety() == pb::UNAVAILABLE;
       if (all && file.safety() >= pb::UNAVAILABLE) all = co_await AddDamage(side, file);
+      if (all && &side == &round.target && file.safety() >= pb::SHORT_SERVER)
+        all = co_await AddLikelyDamage(side, file);
     }
   }
   walk->set_end(true);
@@ -58,7 +102,8 @@ Task<Status> FindDamage(Round& round, Side& side, InodeId directory) {
     if (code == ErrorCode::kAccessDenied || code == ErrorCode::kNotPermitted) co_return Status{};
     CO_TRY(status);
     const bool some = status->chunks_lost() + status->chunks_unavailable() > 0, known = status->not_known().empty();
-    if (!some && known) co_return Status{};
+    const bool under_repair = &side == &round.target && status->chunks_short() > 0 && status->replicas_bad_total() > 0;
+    if (!some && known && !under_repair) co_return Status{};
     bool may_pass = some && !known && Now() < reports_by;
     if (!may_pass) {
       CO_TRY(co_await ListDamage(round, side, directory, &may_pass));

@@ -6,7 +6,7 @@
 namespace shoal::api_internal::mirror {
 
 // Sets Side::damage for a live directory. That takes one call while the whole cluster can read everything. With a
-// client key it finds nothing.
+// client key it finds nothing. At the target, a chunk also counts while it is not known whether it can be repaired.
 Task<Status> FindDamage(Round& round, Side& side, InodeId directory);
 
 // Where a file is damaged, its older version counts as damaged too: a chunk that was copied for a write has the bad

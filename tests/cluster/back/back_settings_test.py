@@ -67,6 +67,12 @@ class Settings(Mounted):
             self.site.damage(self.here / "to/file", part)
         read = f"shoal cat shoal:/{self.here.name}/to/file | cmp - from/file"
         self.assertNotEqual(self.attempt(read).returncode, 0)
+
+        def is_reported() -> bool:
+            parts = self.site.chunks(self.here / "to/file")[0]["parts"]
+            return [part["state"] for part in parts].count("live") < 2
+
+        await_that("the chunkservers have reported the damage", is_reported)
         self.sh("shoal mirror from to --keep 0; " + read)
 
     def test_a_link_gains_copies(self) -> None:

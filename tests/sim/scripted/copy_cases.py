@@ -194,5 +194,24 @@ def test_a_torn_write_is_accepted_when_the_others_are_removed() -> None:
     await_that("the block is accepted", stage.is_readable)
 
 
+def test_a_mirror_sends_again_what_no_repair_has_judged_yet() -> None:
+    stage = Stage(4, copy_rate="1KiB/s")
+    with stage.client() as fs:
+        fs.mkdir("/from")
+        fs.mkdir("/to")
+    stage.write("/from/file", 2 << 20)
+    stage.contents["/to/file"] = stage.contents["/from/file"]
+    stage.must("mirror", "shoal:/from", "shoal:/to")
+    stage.must("policy", "set", "shoal:/to", "--code", "2+2", "--recursive")
+    stage.must("policy", "apply", "shoal:/to", "--wait")
+    for part in [piece for piece in stage.pieces() if piece.part in (1, 2, 3)]:
+        stage.disks[part.server].rot(part.path, part.offset + 200 * 4096, b"damaged")
+    assert not stage.is_readable("/to/file")
+    await_that("the damage is reported", lambda: str(stage.ask("stat", "shoal:/to/file")).count("'damaged'") == 3)
+    assert stage.operate("health", "CHUNKS_LOST") and stage.operate("health", "CHUNKS_UNAVAILABLE")
+    stage.must("mirror", "shoal:/from", "shoal:/to")
+    assert stage.is_readable("/to/file")
+
+
 if __name__ == "__main__":
     main(globals())
