@@ -18,7 +18,7 @@ Task<Result<InodeId>> ParentOf(Driver& driver, InodeId directory) {
     parent = InodeId(record ? record->parent() : 0);
     return {};
   };
-  CO_TRY(co_await driver.Execute(op));
+  CO_TRY(co_await driver.Inspect(op));
   if (!parent) co_return Fail(ErrorCode::kNotFound, "the directory was removed");
   co_return parent;
 }

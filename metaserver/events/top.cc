@@ -204,7 +204,7 @@ Task<void> Top::PlaceTraffic(std::shared_ptr<Window> window) {
     }
     return {};
   };
-  Result<TxnId> done = co_await driver_.Execute(op);
+  const Status done = co_await driver_.Inspect(op);
   for (size_t i = 0; done && i < chunks.size(); ++i) {
     const ActivitySums& sums = chunks[i].second;
     if (uint64_t home = HomeOf(inodes[i])) window->directories.Count(home, sums.weight()).Add(sums);

@@ -299,17 +299,19 @@ Task<void> Sessions::EndExpired(SessionId id, std::string why) {
   if (const Session* session = Find(id); session && Now() < session->ends_after)
     co_await env_.loop.Sleep(session->ends_after - Now());
   Result<TxnId> ended = co_await End(id, true, std::move(why));
-  if (!ended && ended.error().code != ErrorCode::kCancelled) {
+  // That the file system is read-only was logged once. Each tick tries again.
+  if (!ended && ended.error().code != ErrorCode::kCancelled && ended.error().code != ErrorCode::kReadOnly)
     LogError("closing session {:x} failed: {}", id.value, ToString(ended.error()));
-  }
 }
 
 Task<Result<TxnId>> Sessions::End(SessionId id, bool lapsed, std::string why) {
   Session* session = Find(id);
   if (!session) co_return commit_.logged();
-  Note(lapsed ? EventKind::kSessionLapsed : EventKind::kSessionClosed, id, session->name,
-       fmt::format("session {:x} closed ({})", id.value, why));
-  auto run = [this, id, lapsed](View& view) -> Status {
+  auto note = [this, id, lapsed, name = session->name, what = fmt::format("session {:x} closed ({})", id.value, why)] {
+    Note(lapsed ? EventKind::kSessionLapsed : EventKind::kSessionClosed, id, name, what);
+  };
+  auto run = [this, id, lapsed, &note](View& view) -> Status {
+    view.OnApplied([&note](TxnId) { note(); });
     if (lapsed) {
       view.Put<pb::SessionRecord>(SessionKey(id))->set_lapsed(true);
       view.OnApplied([this, id](TxnId) {

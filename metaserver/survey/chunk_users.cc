@@ -49,7 +49,7 @@ Task<Result<std::vector<ChunkUser>>> UsersOfShared(Driver& driver, Store& store,
         users.push_back({ChunkUser::Keeper::kSnapshot, record->inode()});
       return {};
     };
-    CO_TRY(co_await driver.Execute(add));
+    CO_TRY(co_await driver.Inspect(add));
     options.start = page.next;
   }
   co_return users;

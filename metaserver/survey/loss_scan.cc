@@ -90,7 +90,7 @@ Status LossScan::Judge(View& view, const std::vector<ChunkId>& chunks, ServerId 
 Task<Status> LossScan::Count(std::vector<ChunkId> chunks, ServerId holder) {
   std::vector<Judged> judged;
   auto op = [&](View& view) { return Judge(view, chunks, holder, &judged); };
-  CO_TRY(co_await driver_.Execute(op));
+  CO_TRY(co_await driver_.Inspect(op));
   for (Judged& next : judged) {
     Judged one = std::move(next);  // so that its files are freed before those of the next are read
     if (one.shared) {

@@ -54,9 +54,8 @@ Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Begin(const pb::WalkRequest* re
     if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", start.value));
     return {};
   };
-  Result<TxnId> resolved = co_await driver_.Execute(op);
-  Status ready = resolved ? Status() : Fail(resolved.error());
-  if (ready) {  // what was changed before the snapshot is in it
+  Status ready = co_await driver_.Inspect(op);
+  if (ready && commit_.health()) {  // what was changed before the snapshot is in it, unless it never can be
     ready = co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged);
   }
   if (!ready) {

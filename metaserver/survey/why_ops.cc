@@ -85,7 +85,7 @@ Task<Result<TxnId>> WhyOps::Why(CallInfo, const pb::WhyRequest& request, pb::Why
     chunks.clear();
     return OfFile(view, request, &response, &chunks);
   };
-  CO_TRY(co_await driver_.Execute(op));
+  CO_TRY(co_await driver_.Inspect(op));
   if (const std::string why = WhyNotKnown(KnowledgeOf(servers_, damage_)); !why.empty() && !chunks.empty())
     response.add_now("copies may be missing that are shown here: " + why);
   AddEvents([&](const pb::Event& event) { return event.chunk() && chunks.contains(event.chunk()); }, &response);

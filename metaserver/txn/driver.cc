@@ -436,6 +436,11 @@ Task<Result<TxnId>> Driver::Execute(FunctionRef<Status(View&)> run, CommitLevel 
   return ExecuteAs(Origin::kInternal, &root_, run, level, deadline.value_or(SteadyTime::max()));
 }
 
+Task<Status> Driver::Inspect(FunctionRef<Status(View&)> run) {
+  const Result<TxnId> done = co_await Execute(run);
+  co_return done || done.error().code == ErrorCode::kReadOnly ? Status() : Fail(done.error());
+}
+
 Task<Result<TxnId>> Driver::ExecuteFor(const pb::Caller* caller, FunctionRef<Status(View&)> run, CommitLevel level) {
   return ExecuteAs(Origin::kOnBehalf, caller, run, level, SteadyTime::max());
 }

@@ -92,7 +92,10 @@ class Driver final : public Component {
   // `run` may be run several times.
   Task<Result<TxnId>> Execute(FunctionRef<Status(View&)> run, CommitLevel level = CommitLevel::kLogged,
                               std::optional<SteadyTime> deadline = std::nullopt);
-  // The same for a caller whose permissions count; what clients have cached of the inodes that change goes first. It
+  // The same for a report, which changes nothing. It also succeeds when what it has read can't be written any more, as
+  // reports are needed most then.
+  Task<Status> Inspect(FunctionRef<Status(View&)> run);
+  // As Execute, for a caller whose permissions count; what clients have cached of the inodes that change goes first. It
   // has no session, so it is given no lease, and outlives the task.
   Task<Result<TxnId>> ExecuteFor(const pb::Caller* caller, FunctionRef<Status(View&)> run,
                                  CommitLevel level = CommitLevel::kLogged);

@@ -247,5 +247,19 @@ def test_a_read_only_metaserver_does_not_spin_on_the_lease_of_a_client_that_has_
     assert 0 < (stage.folder / "log/metaserver.log").read_text().count("is closed: its process exited") < 100
 
 
+def test_a_metaserver_that_cannot_write_still_reports_and_logs_little() -> None:
+    stage = Stage(3)
+    stage.write()
+    with stage.stopped("chunkserver-1"), stage.client() as fs:  # so that the report looks at the chunk
+        stage.disks["metaserver"].fail(world.Calls.WRITE)
+        with contextlib.suppress(OSError):
+            fs.clone(FILE, "/clone")  # changes the chunk's record, in memory only
+        assert "READ_ONLY" in [check["code"] for check in stage.ask("health")["checks"]]
+        for command in (["status"], ["fsck"], ["why", f"shoal:{FILE}"]):
+            assert "error" not in stage.ask(*command), command
+    time.sleep(120)
+    assert (stage.folder / "log/metaserver.log").read_text().count("session") < 40
+
+
 if __name__ == "__main__":
     main(globals())
