@@ -39,8 +39,8 @@ struct UnmountOptions {
 
 // Unmounts a Shoal mount and waits for the end of its process, which writes out what it has gathered. Where that serves
 // other mounts as well, also of other mount namespaces, it waits for the writing only. kNotFound: no Shoal mount there;
-// kBusy: the message names the processes that use it; kIo: it is unmounted, and some data could not be written. The
-// working directory of this process is "/" afterwards.
+// kBusy: the message names the processes that use it; kIo: it is unmounted, and some data could not be written, or the
+// mount has ended without confirming its flush. The working directory of this process is "/" afterwards.
 Status Unmount(const std::string& path, const UnmountOptions& options = {});
 
 }  // namespace shoal::fuse

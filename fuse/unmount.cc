@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <thread>
 
+#include "common/base/function_ref.h"
 #include "common/os/system_calls.h"
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
@@ -20,28 +21,6 @@ namespace {
 constexpr Duration kUsersAtShutdown = 30s;  // services that name no order are being stopped at the same time
 constexpr Duration kPassingHolders = 1s;    // such as the mount namespace of a command that is mounting
 constexpr Duration kLookForWorker = 20ms;
-
-// Only it knows whether a worker that has ended has crashed. It holds the pid file until it has ended.
-Status WaitForKeeper(Channel& keeper, Duration timeout) {
-  const Descriptor process(OpenProcess(keeper.peer().pid));
-  const std::optional<Message> last = keeper.Receive(timeout);
-  if ((!last && keeper) || (process && !PollFor(process.get(), timeout))) return Fail(ErrorCode::kTimeout);
-  return last && last->word == word::kEnded ? DecodeStatus(last->text) : Status();
-}
-
-// A worker that crashes or retires hangs up like one that has flushed. Its successor then has the writes.
-Status WaitForFlush(const std::string& device, Channel& keeper, Duration timeout) {
-  const auto begin = std::chrono::steady_clock::now();
-  for (Duration waited = 0s;; waited = std::chrono::steady_clock::now() - begin) {
-    const MountWatch worker(device);
-    TRY(WaitForWriteOut(device, timeout - waited));
-    if (worker.connected() && !worker.ending()) return {};
-    const std::optional<Message> last = keeper.Receive(kLookForWorker);
-    if (last && last->word == word::kEnded) return DecodeStatus(last->text);
-    if (!keeper) return {};
-    if (waited >= timeout) return Fail(ErrorCode::kTimeout);
-  }
-}
 
 Status TakeAwayPatiently(const MountEntry& mount) {
   for (Duration waited = 0s;; waited += 100ms) {
@@ -66,6 +45,34 @@ bool StaysMounted(const FileSystemWatch& file_system, const std::vector<MountEnt
   return false;
 }
 
+// While the file system stays mounted, its worker confirms the flush, or that worker's successor. Otherwise only the
+// keeper can, at its end: it knows whether the worker has crashed. kInterrupted: it has ended without a word.
+Status WaitForFlush(const std::string& device, FunctionRef<bool()> stays_mounted, Channel& keeper, Duration timeout) {
+  const Descriptor process(OpenProcess(keeper.peer().pid));
+  Status told;
+  if (keeper) told = Fail(ErrorCode::kInterrupted);
+  const auto end = std::chrono::steady_clock::now() + timeout;
+  const auto left = [end]() -> Duration { return end - std::chrono::steady_clock::now(); };
+  for (;;) {
+    const bool stays = stays_mounted();
+    if (stays) {
+      Status written = WaitForWriteOut(device, left());
+      if (written || written.error().code != ErrorCode::kUnavailable) return written;
+    }
+    if (!keeper) break;
+    if (left() <= 0s) return Fail(ErrorCode::kTimeout);
+    while (const std::optional<Message> said = keeper.Receive(stays ? kLookForWorker : left())) {
+      if (said->word == word::kFailed) told = Status();  // it is from before 0.3.0, and tells only of a failure
+      if (said->word != word::kEnded) continue;
+      told = DecodeStatus(said->text);
+      if (!told) told.error().code = ErrorCode::kIo;
+    }
+  }
+  // The keeper holds the pid file until it has ended.
+  if (process && !PollFor(process.get(), left())) return Fail(ErrorCode::kTimeout);
+  return told;
+}
+
 }  // namespace
 
 Status Unmount(const std::string& path, const UnmountOptions& options) {
@@ -75,6 +82,7 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   if (chdir("/") != 0) return Fail(ErrnoError(errno, "/"));
   Channel keeper = Channel::Connect(KeeperAddress(mount.device));
   if (keeper.peer().uid != 0 && keeper.peer().uid != mount.owner) keeper = Channel();
+  keeper.Send(word::kWatch);  // now, so that an older keeper refuses it before it ends
   MountWatch process(mount.device);
   AbortIfKilled(mount);
   const FileSystemWatch file_system(mount.device);
@@ -101,22 +109,19 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
                  mountpoint.c_str());
   }
   ForgetOrder(mountpoint);
-  const bool serves_others = StaysMounted(file_system, before, mount);
-  Status written =
-      serves_others ? WaitForFlush(mount.device, keeper, options.timeout) : process.WaitForEnd(options.timeout);
-  if (keeper && !serves_others && (written || written.error().code != ErrorCode::kTimeout)) {
-    const Status ended = WaitForKeeper(keeper, options.timeout);
-    if (written) written = ended;
-  }
-  // A keeper that is killed ends as silently as one whose worker has stored everything.
-  if (written && !serves_others && HasLeftLossNote(process.pid(), began))
-    written = Fail(ErrorCode::kIo, "it was killed while it stored its buffered writes");
+  bool stays = true;
+  const auto stays_mounted = [&] { return stays = stays && StaysMounted(file_system, before, mount); };
+  Status written = WaitForFlush(mount.device, stays_mounted, keeper, options.timeout);
+  if (written && !stays) written = process.WaitForEnd(options.timeout);
+  // An older keeper that is killed ends as silently as one whose worker has stored everything.
+  if (written && !stays && HasLeftLossNote(process.pid(), began)) written = Fail(ErrorCode::kInterrupted);
   if (written) return {};
-  const bool late = written.error().code == ErrorCode::kTimeout;
-  return Fail(written.error().code,
-              mountpoint + " is unmounted, but process " +
-                  std::to_string(process.pid() ? process.pid() : keeper.peer().pid) +
-                  (late ? " is still writing data; see its log" : " has lost data: " + written.error().message));
+  const Error& error = written.error();
+  const std::string who =
+      mountpoint + " is unmounted, but process " + std::to_string(process.pid() ? process.pid() : keeper.peer().pid);
+  if (error.code == ErrorCode::kTimeout) return Fail(error.code, who + " is still writing data; see its log");
+  if (error.code == ErrorCode::kIo) return Fail(error.code, who + " has lost data: " + error.message);
+  return Fail(ErrorCode::kIo, who + " was killed while it stored its buffered writes: they may be lost");
 }
 
 }  // namespace shoal::fuse

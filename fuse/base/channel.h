@@ -26,11 +26,12 @@ inline constexpr std::string_view kAttach = "attach";    // the Place and descri
 inline constexpr std::string_view kServing = "serving";  // the device; from the first worker, with HandoverFds
 inline constexpr std::string_view kEnding = "ending";    // the file system is gone; the worker writes out
 inline constexpr std::string_view kEnded = "ended";      // EncodeStatus; the keeper passes it on
-// To a keeper. All but the last are answered with kOk or kFailed.
+// To a keeper. All but the last two are answered with kOk or kFailed.
 inline constexpr std::string_view kUpgrade = "upgrade";  // with the new program
 inline constexpr std::string_view kHold = "hold";        // the answer comes with HandoverFds
 inline constexpr std::string_view kYield = "yield";      // it retires its worker, and waits for kTaken or a hang-up
 inline constexpr std::string_view kTaken = "taken";
+inline constexpr std::string_view kWatch = "watch";  // it sends kEnded after a success, too; before 0.3.0: kFailed
 
 inline constexpr std::string_view kOk = "ok";
 inline constexpr std::string_view kFailed = "failed";  // EncodeStatus

@@ -91,10 +91,14 @@ void TellLoss(int socket, const Error& loss) {
 }
 
 Status WaitForWriteOut(const std::string& device, Duration timeout) {
+  const MountWatch worker(device);
   const Descriptor connection = ConnectUnix(WriteOutName(device), SOCK_STREAM);
-  if (!connection) return {};
+  if (!worker.connected() || !connection) return Fail(ErrorCode::kUnavailable);
   if (!PollFor(connection.get(), timeout)) return Fail(ErrorCode::kTimeout);
-  return HearLoss(connection.get());
+  TRY(HearLoss(connection.get()));
+  // A worker that crashes or retires hangs up like one that has written all.
+  if (worker.ending()) return Fail(ErrorCode::kUnavailable);
+  return {};
 }
 
 MountWatch::MountWatch(const std::string& device)

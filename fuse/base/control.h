@@ -41,8 +41,8 @@ bool ServesCluster(const std::string& device, const std::string& cluster);
 
 // The same to one who waits until all is written.
 void TellLoss(int socket, const Error& loss);
-// Waits until the process that serves the mount on `device` has written out what it has gathered, or has ended.
-// kTimeout: the time is over; kIo: some of it could not be written.
+// Waits until the process that serves the mount on `device` has written out what it has gathered.
+// kTimeout: the time is over; kIo: some of it could not be written; kUnavailable: there is none, or it has ended.
 Status WaitForWriteOut(const std::string& device, Duration timeout);
 
 // The other end: connects to the process that serves the mount on `device`. Any thread. A plain owner of a descriptor.
@@ -56,7 +56,7 @@ class MountWatch {
   bool killed() const;
   // It has ended, or has begun to close its descriptors.
   bool ending() const;
-  // Waits for the end of that process. Errors: as WaitForWriteOut.
+  // Waits for the end of that process. Errors: kTimeout and kIo, as of WaitForWriteOut.
   Status WaitForEnd(Duration timeout);
 
  private:

@@ -32,7 +32,7 @@ Status Keeper::Run(Inheritance inheritance) {
     while (const std::optional<Message> message = worker_->channel().Receive()) Hear(*message);
     if (dead && !result_) Restart();
     Accept();
-    for (Channel& peer : peers_) Serve(peer);
+    for (Peer& peer : peers_) Serve(peer);
     std::erase_if(peers_, [](const Channel& peer) { return !peer; });
     std::erase_if(unreaped_, [](pid_t pid) { return waitpid(pid, nullptr, WNOHANG) != 0; });
   }
@@ -110,15 +110,16 @@ void Keeper::Accept() {
   if (!by_device_ && !fds_.empty()) by_device_ = Channel::Listen(KeeperAddress(device_)).value_or(Descriptor());
   for (int listener : {by_device_.get(), by_path_.get()}) {
     while (Descriptor peer{accept4(listener, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK)}) {
-      if (IsTrusted(peer.get())) peers_.emplace_back(std::move(peer));
+      if (IsTrusted(peer.get())) peers_.push_back({Channel(std::move(peer))});
       else Channel(std::move(peer)).Answer(Fail(ErrorCode::kNotPermitted, "the mount is another user's"));
     }
   }
 }
 
-void Keeper::Serve(Channel& peer) {
+void Keeper::Serve(Peer& peer) {
   std::optional<Message> message = peer.Receive();
   if (!message) return;
+  if (message->word == word::kWatch) return void(peer.watches = true);
   if (!CameByPath(peer.fd()) && !IsUnconfined(peer.fd()))
     return peer.Answer(Fail(ErrorCode::kNotPermitted, "only its owner or root may do that, outside of a container"));
   if (const Status serving = CheckServing(); !serving) return peer.Answer(serving);
@@ -142,8 +143,9 @@ void Keeper::Finish() {
   worker_.reset();
   if (handed_over_) return;
   if (!fds_.empty()) AbortConnection(device_, options_.mountpoint, fds_[0].get());
-  if (*result_) return;
-  for (const Channel& peer : peers_) peer.Send(word::kEnded, EncodeStatus(*result_));
+  for (const Peer& peer : peers_) {
+    if (peer.watches || !*result_) peer.Send(word::kEnded, EncodeStatus(*result_));
+  }
 }
 
 }  // namespace shoal::fuse

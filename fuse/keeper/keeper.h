@@ -38,6 +38,10 @@ class Keeper {
   Status Run(Inheritance inheritance);
 
  private:
+  struct Peer : Channel {
+    bool watches = false;  // it has sent kWatch
+  };
+
   // keeper.cc
   Status WatchSignals();
   void OnSignals();
@@ -46,7 +50,7 @@ class Keeper {
   void Wait();
   void Hear(const Message& message);
   void Accept();
-  void Serve(Channel& peer);
+  void Serve(Peer& peer);
   void Finish();
 
   // succession.cc
@@ -67,7 +71,7 @@ class Keeper {
   std::function<void(Attachment)> on_usable_;
   int command_;
   Descriptor signals_, by_device_, by_path_;  // the last two listen
-  std::list<Channel> peers_;
+  std::list<Peer> peers_;
   HandoverFds fds_;  // empty: the file system has ended
   Attachment to_attach_;
   Descriptor program_;  // of the workers; none: this one

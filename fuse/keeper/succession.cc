@@ -199,7 +199,7 @@ Status Keeper::Inherit(Inheritance inheritance) {
     Finish();
     return *result_;
   }
-  Channel& old = peers_.emplace_back(std::move(inheritance.keeper));
+  Channel& old = peers_.emplace_back(Peer{std::move(inheritance.keeper)});
   TRY_ASSIGN(std::unique_ptr<Worker> next, StartChecked(program_));
   TRY(old.Ask(word::kYield, kUpgradeTime));
   TRY(LockMount(true));

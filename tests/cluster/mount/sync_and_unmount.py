@@ -11,7 +11,7 @@ import threading
 import unittest
 
 from support.cluster_site import Site, write
-from support.dev_cluster import has_ended, worker_of
+from support.dev_cluster import has_ended, state_of, worker_of
 from support.environment import PROGRAMS
 from support.wait import await_that, holds_within
 
@@ -266,6 +266,34 @@ class Mounted(unittest.TestCase):
         os.remove(re.findall(r"remove (\S+)", self.mount())[0])
         self.assertEqual(umount.returncode, 32)
         self.assertIn("was killed while it stored", said)
+
+    def kill_under_umount(self) -> None:
+        """The worker is stopped, so it neither flushes nor leaves a note."""
+        (self.at / "file").write_bytes(DATA)
+        worker = self.cluster.ask("version", self.at)["mount_pid"]
+        keeper = int(re.findall(r"\nPPid:\t(\d+)", pathlib.Path(f"/proc/{worker}/status").read_text())[0])
+        os.kill(worker, signal.SIGSTOP)
+        try:
+            await_that("the worker stops", lambda: state_of(worker) == "T")
+            umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at, seconds=0)
+            await_that("it is unmounted", lambda: f" {self.at} " not in pathlib.Path("/proc/self/mounts").read_text())
+        finally:
+            os.kill(keeper, signal.SIGKILL)
+        said = umount.communicate(timeout=60)[0]
+        self.assertEqual(umount.returncode, 32, said)
+        self.assertIn("was killed while it stored", said)
+
+    def test_a_kill_before_the_flush_is_told(self) -> None:
+        self.mount()
+        self.kill_under_umount()
+
+    def test_a_kill_of_a_shared_mount_is_told(self) -> None:
+        (other := self.top / "other").mkdir()
+        self.addCleanup(self.cluster.shoal, "umount", "--force", str(other))
+        for place in (self.at, other):
+            self.cluster.run("mount", place, "-o", f"log={self.top}/log")
+        self.assertEqual(other.stat().st_dev, self.at.stat().st_dev)
+        self.kill_under_umount()
 
     def test_shoal_umount_finds_a_mount_that_was_moved_onto_a_newer_one(self) -> None:
         for name in ("first", "second"):

@@ -91,6 +91,7 @@ TEST(MountWatch, SeesTheEndOfTheProcess) {
   MountWatch nobody(device);
   EXPECT_FALSE(nobody.connected());
   EXPECT_TRUE(nobody.WaitForEnd(0s));
+  EXPECT_FALSE(WaitForWriteOut(device, 0s)) << "nobody has confirmed it";
   int ready[2];
   ASSERT_EQ(pipe(ready), 0);
   pid_t child = fork();
