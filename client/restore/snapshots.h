@@ -8,7 +8,7 @@
 namespace shoal::api_internal {
 
 // Those that contain the directory, the oldest first. With a name: that one, or none. `names_only`: also those that
-// the caller may not enter there.
+// the caller may not enter there, if that is the directory's owner.
 Task<Result<std::vector<pb::SnapshotInfo>>> SnapshotsOver(Shared& shared, InodeId directory, std::string name = {},
                                                           bool names_only = false);
 // Without a name, the metaserver makes one.

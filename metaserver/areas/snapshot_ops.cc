@@ -140,6 +140,8 @@ Status SnapshotOps::List(View& view, const pb::ListSnapshotsRequest& request, pb
   if (areas_.snapshots().empty()) return {};
   TRY_ASSIGN(const Viewers viewers, Viewers::Of(view, When::kNow, id, *directory));
   TRY_ASSIGN(const std::vector<const Area*> areas, AreasOf(view, viewers));
+  // Who may manage the directory needs all names there: to delete a snapshot, or to choose a name that is free.
+  const bool all_names = request.names_only() && MayActAsOwner(view.caller(), *directory);
   size_t looked = 0;
   for (uint64_t number : CandidatesFor(request, areas)) {
     if (request.name().empty() && ++looked > kSnapshotsInAnswer) {
@@ -152,7 +154,7 @@ Status SnapshotOps::List(View& view, const pb::ListSnapshotsRequest& request, pb
     if (meant != number) continue;
     TRY_ASSIGN(const pb::InodeRecord* then, DirectoryIn(view, number, id));
     TRY_ASSIGN(const bool reached, CouldReach(view, view.caller(), id));
-    if (!reached && !request.names_only()) continue;
+    if (!reached && !all_names) continue;
     pb::SnapshotInfo* info = response.add_entries();
     info->set_number(number);
     *info->mutable_record() = *record;

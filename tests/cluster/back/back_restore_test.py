@@ -1,5 +1,6 @@
 """Restore and undo beside other users and settings, and who can read a snapshot."""
 
+import json
 import mmap
 import os
 import subprocess
@@ -153,6 +154,18 @@ class Restore(Mounted):
                 self.assertEqual(self.attempt(read, EVE).returncode, 1, read)
         self.sh("shoal snapshot create project public")
         self.assertEqual(self.sh("ls project/.snapshots", EVE), "public\n")
+
+    def test_the_list_of_snapshots_of_what_was_private(self) -> None:
+        def listed(user: int) -> list[str]:
+            return [one["name"] for one in json.loads(self.sh("shoal snapshot list project --json", user))["snapshots"]]
+
+        self.sh("mkdir -m 700 home; mkdir home/project", ANN)
+        self.sh("shoal snapshot create home above; shoal snapshot create home/project own; mv home/project .")
+        self.sh("shoal snapshot create project public")
+        self.assertEqual(listed(ANN), ["above", "own", "public"])
+        self.assertEqual(listed(EVE), ["public"])
+        self.sh(f"chown {EVE} project")
+        self.sh("shoal snapshot delete project own", EVE)
 
     def test_a_mount_below_a_private_directory_shows_its_snapshots(self) -> None:
         self.sh("mkdir -m 700 home; mkdir home/shared; echo text > home/shared/file; shoal snapshot create . s")
