@@ -16,14 +16,15 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
-#include <fstream>
-#include <sstream>
 #include <string>
 #include <vector>
 
 #include "common/daemon/version.h"
+#include "fuse/mounting/mount_info.h"
 
 namespace {
+
+using shoal::fuse::FindMount, shoal::fuse::MountEntry, shoal::fuse::MountsOf;
 
 // `shoal` of the same build or installation: beside this program, or in ../bin of it, else the one in PATH.
 std::vector<std::string> Candidates() {
@@ -40,47 +41,10 @@ std::vector<std::string> Candidates() {
   return found;
 }
 
-// As a word stands in /proc/self/mountinfo.
-std::string Escaped(const std::string& word) {
-  std::string out;
-  for (char c : word) {
-    if (c == ' ') out += "\\040";
-    else if (c == '\t') out += "\\011";
-    else if (c == '\n') out += "\\012";
-    else if (c == '\\') out += "\\134";
-    else out += c;
-  }
-  return out;
-}
-
-// This program stays small, so it has no part of `shoal` but the version.
-struct Mount {
-  std::string device, root, place, line;
-};
-
-std::vector<Mount> ReadMounts() {
-  std::vector<Mount> mounts;
-  std::ifstream table("/proc/self/mountinfo");
-  for (Mount mount; std::getline(table, mount.line);) {
-    std::istringstream words(mount.line);
-    if (std::string id; words >> id >> id >> mount.device >> mount.root >> mount.place) mounts.push_back(mount);
-  }
-  return mounts;
-}
-
-// The topmost one; empty if there is none.
-Mount MountAt(const std::string& dir) {
-  Mount found;
-  for (const Mount& mount : ReadMounts()) {
-    if (mount.place == Escaped(dir)) found = mount;
-  }
-  return found;
-}
-
 // Before Linux 5.15, a mount that shares a process shows the source of the first, and only `root` is its own.
-bool IsCopyOf(const std::string& source, const Mount& mount) {
+bool IsCopyOf(const std::string& source, const MountEntry& mount) {
   const size_t colon = source.find(":/");
-  if (colon == source.npos || !mount.line.contains(" - fuse.shoal " + source.substr(0, colon + 2))) return false;
+  if (colon == source.npos || !mount.source.starts_with(source.substr(0, colon + 2))) return false;
   const std::string directory = source.substr(colon + 1);
   return mount.root == directory || mount.root == "/shoal" + (directory == "/" ? "" : directory);
 }
@@ -90,8 +54,8 @@ bool IsCopyOf(const std::string& source, const Mount& mount) {
 bool IsMounted(const std::string& source, const std::string& dir) {
   struct statx st;  // not from the kernel's cache: if its process has died, it is to be mounted anew
   if (statx(AT_FDCWD, dir.c_str(), AT_STATX_FORCE_SYNC, STATX_TYPE, &st) != 0) return false;
-  const Mount mount = MountAt(dir);
-  return mount.line.contains(" - fuse.shoal " + Escaped(source) + " ") || IsCopyOf(Escaped(source), mount);
+  const std::optional<MountEntry> mount = FindMount(dir);
+  return mount && mount->is_shoal() && (mount->source == source || IsCopyOf(source, *mount));
 }
 
 std::vector<char*> Pointers(std::vector<std::string>& words) {
@@ -134,22 +98,24 @@ int Unmount(std::vector<std::string> given) {
     return 1;
   }
   const auto has = [&](const char* flag) { return std::ranges::count(given, flag) > 0; };
-  const Mount mount = MountAt(given[0]);
+  const auto topmost = [&] { return FindMount(given[0]).value_or(MountEntry()); };
+  const MountEntry mount = topmost();
+  // umount(8) chooses the helper by the directory's last mount in the table, which may lie below one that was moved.
+  if (!has("-N") && !mount.id.empty() && !mount.is_shoal()) return RunPlainUmount(given);
   // With -f, the kernel would cut all mounts of the process off (fuse_umount_begin() in Linux's fs/fuse/inode.c).
   // With -N, the table here does not tell whether there are others.
-  if (has("-f") && (has("-N") || std::ranges::count(ReadMounts(), mount.device, &Mount::device) > 1))
+  if (has("-f") && (has("-N") || MountsOf(mount.device).size() > 1))
     std::ranges::replace(given, std::string("-f"), std::string("-l"));
   // Who asks for these wants no waiting, or what only umount(8) does.
   if (has("-l") || has("-f") || has("-N")) return RunPlainUmount(given);
   // Only umount(8) lets a user take another's mount away, if its line in fstab has `users`.
-  const bool is_own = mount.line.contains(",user_id=" + std::to_string(getuid()) + ",");
-  if (getuid() != 0 && !is_own) return RunPlainUmount(given);
+  if (getuid() != 0 && getuid() != mount.owner) return RunPlainUmount(given);
 
   // The mount gives up by itself when the servers take nothing.
   const pid_t child = fork();
   if (child == 0) _exit(RunShoal({"shoal", "umount", "--timeout=1d", given[0]}));
   if (int status = 0; waitpid(child, &status, 0) != child || status != 0)
-    return has("-r") && MountAt(given[0]).line == mount.line ? RunPlainUmount(given) : kUnmountFailed;
+    return has("-r") && topmost().id == mount.id ? RunPlainUmount(given) : kUnmountFailed;
   if (has("-v")) std::fprintf(stderr, "umount: %s unmounted\n", given[0].c_str());
   return 0;
 }

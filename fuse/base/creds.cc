@@ -28,18 +28,6 @@ std::string_view LineOf(std::string_view status, std::string_view key) {
   return {};
 }
 
-std::string ReadProc(uint32_t pid, const char* file) {
-  std::array<char, 48> path;
-  std::snprintf(path.data(), path.size(), "/proc/%u/%s", pid, file);
-  int fd = open(path.data(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return {};
-  std::string text;
-  std::array<char, 4096> part;
-  for (ssize_t n; (n = read(fd, part.data(), part.size())) > 0;) text.append(part.data(), static_cast<size_t>(n));
-  close(fd);
-  return text;
-}
-
 std::vector<uint32_t> NumbersOf(std::string_view line) {
   std::vector<uint32_t> numbers;
   for (const char *at = line.data(), *end = at + line.size(); at < end;) {
@@ -127,6 +115,18 @@ client::Cred ReadCred(uint32_t uid, uint32_t gid, uint32_t pid) {
   cred.groups = ParseGroups(status);
   cred.privileges = ReadPrivileges(pid, status);
   return cred;
+}
+
+std::string ReadProc(uint32_t pid, const char* file) {
+  std::array<char, 48> path;
+  std::snprintf(path.data(), path.size(), "/proc/%u/%s", pid, file);
+  int fd = open(path.data(), O_RDONLY | O_CLOEXEC);
+  if (fd < 0) return {};
+  std::string text;
+  std::array<char, 4096> part;
+  for (ssize_t n; (n = read(fd, part.data(), part.size())) > 0;) text.append(part.data(), static_cast<size_t>(n));
+  close(fd);
+  return text;
 }
 
 std::string ReadProcStatus(uint32_t pid) { return ReadProc(pid, "status"); }

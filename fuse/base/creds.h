@@ -59,7 +59,8 @@ std::vector<uint32_t> ParseGroups(std::string_view status);
 std::vector<uint32_t> ParseMap(const std::string& map);
 // Whether that file says that SIGKILL is pending (so does any fatal signal that is on its way).
 bool ParseKillPending(std::string_view status);
-// /proc/PID/status ("" when the process is gone); also takes the id of a thread.
+// /proc/PID/FILE ("" when the process is gone); also takes the id of a thread.
+std::string ReadProc(uint32_t pid, const char* file);
 std::string ReadProcStatus(uint32_t pid);
 // How many nanoseconds the thread has had a processor, if it wants one now; 0: the kernel doesn't count. Nothing: it
 // waits for something else, is gone, or can't be seen.

@@ -9,43 +9,21 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <climits>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 #include <set>
 
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
+#include "fuse/base/creds.h"
 #include "fuse/mounting/mount_api.h"
 
 extern char** environ;
 
 namespace shoal::fuse {
 namespace {
-
-// Blanks, tabs, newlines and backslashes stand in the table as \ooo.
-std::string Unescape(std::string_view word) {
-  auto octal = [&](size_t i) { return i < word.size() && word[i] >= '0' && word[i] <= '7'; };
-  std::string out;
-  for (size_t i = 0; i < word.size(); ++i) {
-    if (word[i] == '\\' && octal(i + 1) && octal(i + 2) && octal(i + 3)) {
-      out += static_cast<char>((word[i + 1] - '0') * 64 + (word[i + 2] - '0') * 8 + (word[i + 3] - '0'));
-      i += 3;
-    } else {
-      out += word[i];
-    }
-  }
-  return out;
-}
-
-std::string ReadAll(const std::string& path) {
-  std::ifstream in(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(in), {}};
-}
 
 // Runs fusermount3; its words on standard error become the error.
 Status RunFusermount(const std::string& mountpoint, bool lazy) {
@@ -79,44 +57,6 @@ Status RunFusermount(const std::string& mountpoint, bool lazy) {
 
 }  // namespace
 
-std::vector<MountEntry> ParseMountInfo(std::string_view text) {
-  std::vector<MountEntry> mounts;
-  for (size_t from = 0; from < text.size();) {
-    size_t end = std::min(text.find('\n', from), text.size());
-    std::string_view line = text.substr(from, end - from);
-    from = end + 1;
-    std::vector<std::string_view> words;
-    for (size_t at = 0; at < line.size();) {
-      size_t blank = std::min(line.find(' ', at), line.size());
-      words.push_back(line.substr(at, blank - at));
-      at = blank + 1;
-    }
-    size_t dash = 6;  // after the optional fields
-    while (dash < words.size() && words[dash] != "-") ++dash;
-    if (dash + 2 >= words.size()) continue;
-    mounts.push_back({std::string(words[2]), Unescape(words[4]), std::string(words[dash + 1]),
-                      Unescape(words[dash + 2]), std::string(words[5]), std::string(words[0]), std::string(words[1]),
-                      Unescape(words[3])});
-    constexpr std::string_view kOwner = ",user_id=";
-    if (const size_t at = words.back().find(kOwner); at != line.npos)
-      std::from_chars(words.back().begin() + at + kOwner.size(), words.back().end(), mounts.back().owner);
-  }
-  return mounts;
-}
-
-std::vector<MountEntry> ReadMountTable() { return ParseMountInfo(ReadAll("/proc/self/mountinfo")); }
-
-std::optional<MountEntry> FindMount(std::string_view mountpoint) {
-  std::vector<MountEntry> mounts = ReadMountTable();
-  std::erase_if(mounts, [&](const MountEntry& mount) { return mount.mountpoint != mountpoint; });
-  for (auto it = mounts.rbegin(); it != mounts.rend(); ++it) {
-    // A mount that was moved keeps its place in the table, so a later one may lie below it.
-    const auto covers = [&](const MountEntry& other) { return other.parent_id == it->id && other.id != it->id; };
-    if (std::ranges::none_of(mounts, covers)) return *it;
-  }
-  return std::nullopt;
-}
-
 Result<MountEntry> FindShoalMount(const std::string& path) {
   TRY_ASSIGN(std::string mountpoint, AbsolutePath(path));
   std::optional<MountEntry> mount = FindMount(mountpoint);
@@ -125,12 +65,6 @@ Result<MountEntry> FindShoalMount(const std::string& path) {
     return Fail(ErrorCode::kNotFound, mountpoint + " is a mount of " + mount->type + ", not of Shoal");
   }
   return *mount;
-}
-
-std::vector<MountEntry> MountsOf(const std::string& device) {
-  std::vector<MountEntry> mounts = ReadMountTable();
-  std::erase_if(mounts, [&](const MountEntry& mount) { return mount.device != device; });
-  return mounts;
 }
 
 // The file system's entry there goes with its last mount (generic_shutdown_super() in Linux's fs/super.c).
@@ -161,7 +95,7 @@ bool HasNestedMounts(const std::string& device, const std::string& whole) {
     std::error_code hidden;
     const std::filesystem::path space = std::filesystem::read_symlink(process + "/ns/mnt", hidden);
     if (hidden || !views.emplace(space, std::filesystem::read_symlink(process + "/root", hidden)).second) return false;
-    return HasNestedMounts(ParseMountInfo(ReadAll(process + "/mountinfo")), device, whole);
+    return HasNestedMounts(ReadMountTable(process), device, whole);
   });
 }
 
@@ -244,7 +178,7 @@ std::vector<int> Ancestors() {
   std::vector<int> pids;
   for (int pid = getppid(); pid > 1 && pids.size() < 64;) {
     pids.push_back(pid);
-    std::string stat = ReadAll("/proc/" + std::to_string(pid) + "/stat");  // "PID (NAME) STATE PPID ..."
+    std::string stat = ReadProc(static_cast<uint32_t>(pid), "stat");  // "PID (NAME) STATE PPID ..."
     size_t paren = stat.rfind(')');
     if (paren == stat.npos || paren + 4 >= stat.size()) break;
     pid = std::atoi(stat.c_str() + paren + 4);
@@ -264,15 +198,15 @@ std::vector<MountUser> UsersOfMount(const MountEntry& mount) {
     return target == mount.mountpoint || target.starts_with(prefix);
   };
   for (const fs::path process : Processes()) {
-    std::string pid = process.filename();
-    if (std::atoi(pid.c_str()) == getpid()) continue;
+    const int pid = std::atoi(process.filename().c_str());
+    if (pid == getpid()) continue;
     bool directory = inside(process / "cwd");
     bool more = inside(process / "root") || inside(process / "exe");
     for (const auto& file : fs::directory_iterator(process / "fd", ignore)) more = more || inside(file.path());
     if (!directory && !more) continue;
-    std::string name = ReadAll(process / "comm");
+    std::string name = ReadProc(static_cast<uint32_t>(pid), "comm");
     if (name.ends_with('\n')) name.pop_back();
-    users.push_back({std::atoi(pid.c_str()), std::move(name), !more});
+    users.push_back({pid, std::move(name), !more});
   }
   return users;
 }

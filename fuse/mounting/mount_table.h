@@ -1,40 +1,17 @@
-// The kernel's table of mounts, and how one is taken away. Nothing here touches the mounted file system itself, which
-// may not answer.
+// Who uses a mount, and how it is taken away. Nothing here touches the mounted file system, which may not answer.
 #pragma once
 
-#include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "common/base/result.h"
 #include "common/os/descriptor.h"
+#include "fuse/mounting/mount_info.h"
 
 namespace shoal::fuse {
 
-// One line of /proc/self/mountinfo. A plain value.
-struct MountEntry {
-  std::string device;  // "MAJOR:MINOR", its st_dev
-  std::string mountpoint;
-  std::string type;
-  std::string source;
-  std::string options;  // of this mount alone: "rw,nosuid"
-  std::string id, parent_id;
-  std::string root;  // the directory of the file system that it shows
-  uid_t owner = 0;   // who has mounted a FUSE file system
-
-  bool is_shoal() const { return type == "fuse.shoal"; }
-};
-
-std::vector<MountEntry> ParseMountInfo(std::string_view text);
-std::vector<MountEntry> ReadMountTable();
-// The topmost mount on exactly this directory.
-std::optional<MountEntry> FindMount(std::string_view mountpoint);
-// The same for any path to it. kNotFound: no Shoal mount is there.
+// As FindMount, by any path to it. kNotFound: no Shoal mount is there.
 Result<MountEntry> FindShoalMount(const std::string& path);
-
-// All mounts of one file system, in the order in which they were made.
-std::vector<MountEntry> MountsOf(const std::string& device);
 
 // Whether any mount namespace still has a mount of a file system. One that was made as a copy of this one (by
 // `ip netns exec`, for instance) may keep the mount when it is taken away here. It is not deceived by a later file

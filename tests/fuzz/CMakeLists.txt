@@ -7,7 +7,7 @@ if(SHOAL_FUZZER)
   if(NOT CMAKE_CXX_COMPILER_ID MATCHES Clang)
     message(FATAL_ERROR "SHOAL_FUZZER needs clang: cmake ... -DCMAKE_CXX_COMPILER=clang++-19")
   endif()
-  foreach(library shoal_proto shoal_common shoal_daemon shoal_metaserver shoal_chunkserver shoal_fuse)
+  foreach(library shoal_proto shoal_common shoal_daemon shoal_metaserver shoal_chunkserver shoal_fuse shoal_mount_info)
     target_compile_options(${library} PRIVATE -fsanitize=fuzzer-no-link)
   endforeach()
   # asio 1.22 doesn't know that clang has coroutines.

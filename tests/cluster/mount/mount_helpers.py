@@ -79,3 +79,15 @@ class Installed(unittest.TestCase):
         self.shell("""
             for place in a b; do mount -t fuse.shoal -o $LOG $SOURCE $place; done
             umount -N $$ -f "$PWD/b"; touch a/file; ! mountpoint b""")
+
+    def test_umount_takes_what_was_moved_onto_a_mount(self) -> None:
+        self.shell("""
+            mount -t tmpfs older b; mount -t fuse.shoal -o $LOG $SOURCE a; touch a/file; mount --move b a
+            umount a; test -e a/file""")
+
+    def test_mount_sees_a_mount_that_was_moved_onto_a_newer_one(self) -> None:
+        said = self.shell("""
+            mount -t fuse.shoal -o $LOG $SOURCE b; mount -t tmpfs newer a; mount --move b a
+            trap 'shoal umount a' EXIT
+            mount.fuse.shoal $SOURCE "$PWD/a" -o $LOG""")
+        self.assertIn("is mounted at", said)
