@@ -6,12 +6,11 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <climits>
 #include <fstream>
-#include <sstream>
 
 #include "common/os/descriptor.h"
+#include "fuse/mounting/mount_info.h"
 
 namespace shoal::cli {
 namespace {
@@ -82,18 +81,6 @@ Result<std::string> MountIdOf(const std::string& path, int flags) {
   return Fail(ErrorCode::kNotSupported, "/proc does not say on which mount " + path + " is");
 }
 
-// The next word of a line of mountinfo, which writes a blank as \040.
-std::string TakeMountWord(std::istream& line) {
-  std::string word;
-  std::getline(line, word, ' ');
-  for (size_t at = word.find('\\'); at != word.npos && at + 4 <= word.size(); at = word.find('\\', at + 1)) {
-    unsigned char code = 0;
-    std::from_chars(word.data() + at + 1, word.data() + at + 4, code, 8);
-    word.replace(at, 4, 1, static_cast<char>(code));
-  }
-  return word;
-}
-
 }  // namespace
 
 Result<std::optional<MountedPath>> FindMounted(const std::string& path, bool follow) {
@@ -106,12 +93,10 @@ Result<std::optional<MountedPath>> FindMounted(const std::string& path, bool fol
   }
   TRY_ASSIGN(const std::string own, MountIdOf(found.path, 0));
   if (!own.empty() && own != id) return std::nullopt;  // a file that is mounted over one of Shoal's
-  std::ifstream table("/proc/self/mountinfo");
-  for (std::string text; std::getline(table, text);) {
-    if (!text.starts_with(id + " ") || !text.contains(" - fuse.shoal ")) continue;
-    std::istringstream line(text);
-    for (int field = 1; field <= 4; ++field) found.mounted = TakeMountWord(line);
-    found.mountpoint = TakeMountWord(line);
+  for (const fuse::MountEntry& mount : fuse::ReadMountTable()) {
+    if (mount.id != id || !mount.is_shoal()) continue;
+    found.mounted = mount.root;
+    found.mountpoint = mount.mountpoint;
     if (PathBelow(found.mountpoint, found.directory)) return found;
   }
   return std::nullopt;
