@@ -168,12 +168,6 @@ void Tell(int socket, const Attachment& attachment) {
   _exit(result ? 0 : 1);
 }
 
-std::string AddressList(const MountOptions& options) {
-  std::string text;
-  for (const Address& address : options.meta) text += (text.empty() ? "" : ", ") + address.ToString();
-  return text;
-}
-
 // Waits for what the daemon tells, and gives what came with it.
 Result<Attachment> WaitForDaemon(const MountOptions& options, MountCaller caller, int socket, pid_t child) {
   std::string text;
@@ -188,7 +182,7 @@ Result<Attachment> WaitForDaemon(const MountOptions& options, MountCaller caller
       if (caller == MountCaller::kMountUnit && !IsAutomounted(options.mountpoint)) RetryMountUnit(options.mountpoint);
       auto seconds = std::chrono::duration_cast<std::chrono::seconds>(options.timeout).count();
       std::fprintf(stderr, "Waiting for the metaserver at %s (for up to %lld s; Ctrl-C cancels)\n",
-                   AddressList(options).c_str(), static_cast<long long>(seconds));
+                   AddressList(options, ", ").c_str(), static_cast<long long>(seconds));
       std::error_code ignore;
       if (options.fsname.empty() && std::filesystem::is_directory(options.subdir, ignore)) {
         std::fprintf(stderr, "%s is taken for a directory of the cluster, not this machine. ", options.subdir.c_str());

@@ -151,13 +151,15 @@ std::vector<std::string_view> MountWords(std::string_view text) {
   return words;
 }
 
+std::string AddressList(const MountOptions& options, const char* separator) {
+  std::string text;
+  for (const Address& address : options.meta) text += (text.empty() ? "" : separator) + address.ToString();
+  return text;
+}
+
 std::string SourceText(const MountOptions& options) {
   if (!options.fsname.empty()) return options.fsname;
-  std::string text;
-  for (const Address& address : options.meta) {
-    if (!text.empty()) text += ',';
-    text += address.ToString();
-  }
+  const std::string text = AddressList(options, ",");
   return options.subdir.empty() ? text : text + ":" + options.subdir;
 }
 

@@ -65,6 +65,7 @@ Result<MountOptions> DecodeOptions(std::string_view text);
 
 // What mount(8), findmnt(8) and df(1) show as the source: fsname, or the metaservers and the directory.
 std::string SourceText(const MountOptions& options);
+std::string AddressList(const MountOptions& options, const char* separator);  // of the metaservers
 
 // SOURCE of a mount: HOST[:PORT][,HOST[:PORT]...][:/subdir], or only [:]/subdir (the hosts are configured elsewhere),
 // or "" or "none"; also shoal://HOST[:PORT]/subdir. A plain value.
