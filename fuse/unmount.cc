@@ -10,6 +10,7 @@
 #include "common/os/system_calls.h"
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
+#include "fuse/base/creds.h"
 #include "fuse/mount.h"
 #include "fuse/mounting/loss_notes.h"
 #include "fuse/mounting/mount_table.h"
@@ -81,7 +82,9 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   // A working directory in the mount would keep it busy. What was relative to it is absolute by now.
   if (chdir("/") != 0) return Fail(ErrnoError(errno, "/"));
   Channel keeper = Channel::Connect(KeeperAddress(mount.device));
-  if (keeper.peer().uid != 0 && keeper.peer().uid != mount.owner) keeper = Channel();
+  // After `kill -9`, the outcome must not depend on how quickly the keeper dies.
+  const bool killed = ParseKillPending(ReadProcStatus(static_cast<uint32_t>(keeper.peer().pid)));
+  if (killed || (keeper.peer().uid != 0 && keeper.peer().uid != mount.owner)) keeper = Channel();
   keeper.Send(word::kWatch);  // now, so that an older keeper refuses it before it ends
   MountWatch process(mount.device);
   AbortIfKilled(mount);
@@ -104,7 +107,7 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   if (!taken && geteuid() != 0 && geteuid() != mount.owner)
     return Fail(taken.error().code, mountpoint + " was mounted by another user; unmount it as root");
   if (!taken) return taken;
-  if (!keeper && !process.connected()) {
+  if (killed || (!keeper && !process.connected())) {
     std::fprintf(stderr, "The process of %s has died, or runs in a container: its buffered writes may be lost\n",
                  mountpoint.c_str());
   }
