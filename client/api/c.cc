@@ -32,19 +32,6 @@ namespace shoal::c_api {
 
 thread_local FsError last_error;
 
-uint32_t ToTypeBits(FileType type) {
-  switch (type) {
-    case FileType::kDirectory: return S_IFDIR;
-    case FileType::kSymlink: return S_IFLNK;
-    case FileType::kFifo: return S_IFIFO;
-    case FileType::kSocket: return S_IFSOCK;
-    case FileType::kCharDevice: return S_IFCHR;
-    case FileType::kBlockDevice: return S_IFBLK;
-    case FileType::kRegular: break;
-  }
-  return S_IFREG;
-}
-
 struct shoal_stat ToStat(const FileInfo& info) {
   struct shoal_stat stat {};
   stat.inode = info.inode;
@@ -54,7 +41,7 @@ struct shoal_stat ToStat(const FileInfo& info) {
   stat.mtime_ns = info.modified.time_since_epoch().count();
   stat.ctime_ns = info.changed.time_since_epoch().count();
   stat.btime_ns = info.created.time_since_epoch().count();
-  stat.mode = ToTypeBits(info.type) | info.mode;
+  stat.mode = api_internal::ToTypeBits(info.type) | info.mode;
   stat.nlink = info.links;
   stat.uid = info.uid;
   stat.gid = info.gid;
@@ -264,10 +251,7 @@ ssize_t shoal_pwrite(shoal_file* file, const void* buffer, size_t size, off_t of
 }
 
 off_t shoal_append(shoal_file* file, const void* buffer, size_t size) {
-  return With<off_t>(file, -1, [&]() -> off_t {
-    const shoal::FsResult<uint64_t> begin = file->file.Append(buffer, size);
-    return begin ? static_cast<off_t>(*begin) : Report(begin.error());
-  });
+  return With<off_t>(file, -1, [&]() -> off_t { return shoal::c_api::ReportSize(file->file.Append(buffer, size)); });
 }
 
 int shoal_pread_async(shoal_file* file, void* buffer, size_t size, off_t offset, shoal_done done, void* argument) {
@@ -325,25 +309,22 @@ int shoal_fallocate(shoal_file* file, int mode, off_t offset, off_t size) {
 off_t shoal_seek_data(shoal_file* file, off_t offset) {
   return With<off_t>(file, -1, [&]() -> off_t {
     if (offset < 0) return Refuse("the offset is negative");
-    const shoal::FsResult<uint64_t> found = file->file.SeekData(static_cast<uint64_t>(offset));
-    return found ? static_cast<off_t>(*found) : Report(found.error());
+    return shoal::c_api::ReportSize(file->file.SeekData(static_cast<uint64_t>(offset)));
   });
 }
 
 off_t shoal_seek_hole(shoal_file* file, off_t offset) {
   return With<off_t>(file, -1, [&]() -> off_t {
     if (offset < 0) return Refuse("the offset is negative");
-    const shoal::FsResult<uint64_t> found = file->file.SeekHole(static_cast<uint64_t>(offset));
-    return found ? static_cast<off_t>(*found) : Report(found.error());
+    return shoal::c_api::ReportSize(file->file.SeekHole(static_cast<uint64_t>(offset)));
   });
 }
 
 ssize_t shoal_copy_range(shoal_file* from, off_t from_offset, shoal_file* to, off_t to_offset, size_t size) {
   return With<ssize_t>(from, -1, [&]() -> ssize_t {
     if (!to || from_offset < 0 || to_offset < 0) return Refuse("an offset is negative, or there is no file to copy to");
-    const shoal::FsResult<uint64_t> copied =
-        from->file.CopyRange(static_cast<uint64_t>(from_offset), to->file, static_cast<uint64_t>(to_offset), size);
-    return copied ? static_cast<ssize_t>(*copied) : Report(copied.error());
+    return shoal::c_api::ReportSize(
+        from->file.CopyRange(static_cast<uint64_t>(from_offset), to->file, static_cast<uint64_t>(to_offset), size));
   });
 }
 

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "client/api/c_objects.h"
+#include "client/api/shared.h"
 
 // Programs allocate these, so they keep their sizes.
 static_assert(sizeof(struct shoal_undelete_options) == 64 && sizeof(struct shoal_undeleted) == 64 &&
@@ -51,7 +52,9 @@ int ToC(Change::Kind kind) {
   return SHOAL_MODIFIED;
 }
 
-shoal_change ToC(const Change& change) { return {change.path.c_str(), ToC(change.kind), ToTypeBits(change.type)}; }
+shoal_change ToC(const Change& change) {
+  return {change.path.c_str(), ToC(change.kind), api_internal::ToTypeBits(change.type)};
+}
 
 shoal_reverted ToC(const RevertResult& done) {
   return {done.from.c_str(), done.backup.c_str(), done.reverted, done.conflicts};
@@ -137,10 +140,8 @@ int shoal_list_trash(shoal_fs* fs, const char* directory, shoal_each_trash_entry
 }
 
 int64_t shoal_empty_trash(shoal_fs* fs, const char* directory) {
-  return With<int64_t>(fs, -1, {directory}, [&]() -> int64_t {
-    const shoal::FsResult<uint64_t> names = fs->fs->EmptyTrash(directory);
-    return names ? static_cast<int64_t>(*names) : Report(names.error());
-  });
+  return With<int64_t>(fs, -1, {directory},
+                       [&]() -> int64_t { return shoal::c_api::ReportSize(fs->fs->EmptyTrash(directory)); });
 }
 
 int shoal_undelete(shoal_fs* fs, const char* path, const struct shoal_undelete_options* options,

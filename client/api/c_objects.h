@@ -53,7 +53,8 @@ inline int Report(int number, const char* code, const char* message) {
 
 inline int Report(const FsStatus& status) { return status ? 0 : Report(status.error()); }
 
-inline ssize_t ReportSize(const FsResult<size_t>& size) {
+// Of a size, an offset or a count.
+inline ssize_t ReportSize(const FsResult<uint64_t>& size) {
   return size ? static_cast<ssize_t>(*size) : Report(size.error());
 }
 
@@ -65,14 +66,13 @@ T Catching(T failed, Work work) noexcept {
   try {
     return work();
   } catch (const std::bad_alloc&) {
-    last_error.code.clear();
-    last_error.message.clear();
-    errno = last_error.number = ENOMEM;
+    last_error.number = ENOMEM;
   } catch (...) {
-    last_error.code.clear();
-    last_error.message.clear();
-    errno = last_error.number = EIO;
+    last_error.number = EIO;
   }
+  last_error.code.clear();
+  last_error.message.clear();
+  errno = last_error.number;
   return failed;
 }
 
@@ -112,7 +112,6 @@ inline ssize_t Store(std::string_view text, void* to, size_t size) {
   return static_cast<ssize_t>(text.size());
 }
 
-uint32_t ToTypeBits(FileType type);  // S_IFREG and the like
 struct shoal_stat ToStat(const FileInfo& info);
 // Fills `into`, or reports the error.
 int StoreSpace(const FsResult<SpaceInfo>& space, struct shoal_statfs* into);

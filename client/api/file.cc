@@ -15,10 +15,10 @@ using api_internal::FileCall;
 using api_internal::FileState;
 using api_internal::LongCall;
 using api_internal::NotOpen;
+using api_internal::RunOnFile;
 using api_internal::Shared;
 using api_internal::ToFileInfo;
-using api_internal::ToFsError;
-using api_internal::ToFsStatus;
+using api_internal::ToFsResult;
 using StatePtr = std::shared_ptr<FileState>;
 
 namespace {
@@ -29,15 +29,13 @@ constexpr size_t kAppendPart = 16 << 20;  // that stays in one piece
 constexpr size_t kReadPiece = 8 << 20;    // of one read
 constexpr const char* kNotForWriting = "the file is not open for writing";
 
-Task<FsResult<Payload>> ReadPiece(FileState* state, size_t length, uint64_t offset) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Result<Payload>> ReadPiece(FileState* state, size_t length, uint64_t offset) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
   if ((call.handle.flags() & O_ACCMODE) == O_WRONLY)
-    co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, "the file is not open for reading"}));
+    co_return Fail(ErrorCode::kBadHandle, "the file is not open for reading");
   if (length == 0) co_return Payload();
-  Result<Payload> got = co_await state->shared->engine->Read(call.handle, offset, length);
-  if (!got) co_return std::unexpected(ToFsError(got.error()));
-  co_return std::move(*got);
+  co_return co_await state->shared->engine->Read(call.handle, offset, length);
 }
 
 size_t CopyOut(const Payload& payload, char* to) {
@@ -49,17 +47,16 @@ size_t CopyOut(const Payload& payload, char* to) {
   return size;
 }
 
-Task<FsResult<size_t>> DoRead(FileState* state, char* to, size_t length, uint64_t offset) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Result<size_t>> DoRead(FileState* state, char* to, size_t length, uint64_t offset) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
   LoopPool& workers = state->shared->engine->workers();
   size_t done = 0;
   do {
     const size_t piece = std::min(length - done, kReadPiece);
-    FsResult<Payload> got = co_await ReadPiece(state, piece, offset + done);
-    if (!got) co_return std::unexpected(std::move(got).error());
-    const size_t size = PayloadSize(*got);
-    auto copy = [&] { return CopyOut(*got, to + done); };
+    CO_TRY_ASSIGN(const Payload got, co_await ReadPiece(state, piece, offset + done));
+    const size_t size = PayloadSize(got);
+    auto copy = [&] { return CopyOut(got, to + done); };
     if (workers.Suits(size)) co_await workers.Run(&copy);
     else copy();
     done += size;
@@ -84,29 +81,28 @@ std::vector<Buffer> CopyIn(const FileState& state, const char* from, size_t leng
   return pieces;
 }
 
-Task<FsResult<size_t>> WritePieces(FileState* state, std::vector<Buffer> pieces, uint64_t offset) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Result<size_t>> WritePieces(FileState* state, std::vector<Buffer> pieces, uint64_t offset) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
-  if (!state->writes) co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, kNotForWriting}));
+  if (!state->writes) co_return Fail(ErrorCode::kBadHandle, kNotForWriting);
   client::WriteHow how;
   how.kill_suid_sgid = !client::MayKeepSetIds(call.handle.cred());
   size_t done = 0;
   for (Buffer& piece : pieces) {
     const size_t size = piece.size();
-    Result<uint64_t> written = co_await state->shared->engine->Write(call.handle, offset + done, std::move(piece), how);
-    if (!written) co_return std::unexpected(ToFsError(written.error()));
+    CO_TRY(co_await state->shared->engine->Write(call.handle, offset + done, std::move(piece), how));
     done += size;
   }
   co_return done;
 }
 
 // `pieces`: the first part.
-Task<FsResult<size_t>> WriteParts(FileState* state, std::vector<Buffer> pieces, const char* from, size_t length,
-                                  uint64_t offset) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Result<size_t>> WriteParts(FileState* state, std::vector<Buffer> pieces, const char* from, size_t length,
+                                uint64_t offset) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
   co_await state->write_turn.Acquire();
-  FsResult<size_t> written = 0;
+  Result<size_t> written = 0;
   for (size_t done = 0; written && done < length; done += written.value_or(0)) {
     std::vector<Buffer> part;
     if (done == 0) part.swap(pieces);
@@ -119,60 +115,51 @@ Task<FsResult<size_t>> WriteParts(FileState* state, std::vector<Buffer> pieces, 
 }
 
 // The caller's thread copies the first part. On a worker, later calls would overtake this one.
-Task<FsResult<size_t>> DoWrite(FileState* state, const char* from, size_t length, uint64_t offset) {
+Task<Result<size_t>> DoWrite(FileState* state, const char* from, size_t length, uint64_t offset) {
   return WriteParts(state, CopyIn(*state, from, length, offset), from, length, offset);
 }
 
-Task<FsResult<uint64_t>> DoAppend(FileState* state, Buffer record) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Result<uint64_t>> DoAppend(FileState* state, Buffer record) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
-  Result<uint64_t> begin = co_await state->shared->engine->Append(call.handle, std::move(record));
-  if (!begin) co_return std::unexpected(ToFsError(begin.error()));
-  co_return *begin;
+  co_return co_await state->shared->engine->Append(call.handle, std::move(record));
 }
 
 enum class Out { kFlush, kSync, kDataSync };
 
-Task<FsStatus> WriteOut(FileState* state, Out how) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Status> WriteOut(FileState* state, Out how) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
   co_await state->write_turn.Acquire();
   state->write_turn.Release();
-  Status status;
-  if (how == Out::kFlush) {
-    status = co_await state->shared->engine->Flush(call.handle);
-  } else {
-    status = co_await state->shared->engine->Fsync(call.handle, how == Out::kDataSync);
-  }
-  co_return ToFsStatus(status);
+  if (how == Out::kFlush) co_return co_await state->shared->engine->Flush(call.handle);
+  co_return co_await state->shared->engine->Fsync(call.handle, how == Out::kDataSync);
 }
 
-Task<FsResult<FileInfo>> DoStat(FileState* state) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Result<FileInfo>> DoStat(FileState* state) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
   Shared& shared = *state->shared;
-  Result<client::Attr> attr = co_await shared.engine->GetAttr(shared.cred, call.handle.inode());
-  if (!attr) co_return std::unexpected(ToFsError(attr.error()));
-  co_return ToFileInfo(*attr);
+  CO_TRY_ASSIGN(const client::Attr attr, co_await shared.engine->GetAttr(shared.cred, call.handle.inode()));
+  co_return ToFileInfo(attr);
 }
 
-Task<FsStatus> DoTruncate(FileState* state, uint64_t size) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Status> DoTruncate(FileState* state, uint64_t size) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
-  if (!state->writes) co_return std::unexpected(ToFsError({ErrorCode::kInvalidArgument, kNotForWriting}));
+  if (!state->writes) co_return Fail(ErrorCode::kInvalidArgument, kNotForWriting);
   Shared& shared = *state->shared;
   client::AttrChange change;
   change.size = size;
-  Result<client::Attr> attr = co_await shared.engine->SetAttr(shared.cred, call.handle.inode(), change, &call.handle);
-  if (!attr) co_return std::unexpected(ToFsError(attr.error()));
-  co_return FsStatus{};
+  CO_TRY(co_await shared.engine->SetAttr(shared.cred, call.handle.inode(), change, &call.handle));
+  co_return Status{};
 }
 
 // `heard`: somebody gets the answer.
-Task<FsStatus> DoClose(FileState* state, bool heard) {
+Task<Status> DoClose(FileState* state, bool heard) {
   while (state->calls > 0) co_await state->ended.Wait();
   client::HandlePtr handle = std::move(state->handle);
-  if (!handle) co_return FsStatus{};
+  if (!handle) co_return Status{};
   Shared& shared = *state->shared;
   for (int kind = 0; kind < 2; ++kind) {
     const bool flock = kind == 1;
@@ -180,8 +167,7 @@ Task<FsStatus> DoClose(FileState* state, bool heard) {
     const client::LockRange all;
     (void)co_await shared.engine->Unlock(shared.cred, handle->inode(), state->lock_owner, flock, all);
   }
-  Status status = co_await state->shared->engine->Release(std::move(handle), heard);
-  co_return ToFsStatus(status);
+  co_return co_await shared.engine->Release(std::move(handle), heard);
 }
 
 bool MayCloseBehind(const FileState& state) {
@@ -191,55 +177,52 @@ bool MayCloseBehind(const FileState& state) {
 }
 
 // For somebody who does not wait.
-Task<FsStatus> CloseBehind(FileState* state) {
+Task<Status> CloseBehind(FileState* state) {
   if (!state->writes) co_return co_await DoClose(state, false);
   state->shared->closing.Begin();
-  FsStatus closed = co_await DoClose(state, false);
-  state->shared->closing.End(closed);
+  Status closed = co_await DoClose(state, false);
+  state->shared->closing.End(ToFsResult(closed));
   co_return closed;
 }
 
 // Runs a task whose result goes to a callback; keeps the file's state until then.
 template <typename T>
-task_internal::Detached Deliver(StatePtr state, Task<T> task, std::move_only_function<void(T)> done) {
+task_internal::Detached Deliver(StatePtr state, Task<Result<T>> task, std::function<void(FsResult<T>)> done) {
   const SteadyTime began = Now();
-  T result = co_await task;
+  Result<T> result = co_await task;
   api_internal::LogIfSlow(*state->shared->engine, began);
-  done(std::move(result));
+  done(ToFsResult(std::move(result)));
   state.reset();
 }
 
 template <typename T>
-void Post(const StatePtr& state, Task<T> task, std::move_only_function<void(T)> done) {
+void Post(const StatePtr& state, Task<Result<T>> task, std::function<void(FsResult<T>)> done) {
   auto driver = Deliver(state, std::move(task), std::move(done)).handle;
   state->shared->link->loop.Post([driver] { driver.resume(); });
 }
 
-template <typename T>
-void Start(const StatePtr& state, Task<T> task, std::move_only_function<void(T)> done) {
-  if (const char* why = state->shared->WhyRefused()) return done(api_internal::Refused<T>(ErrorCode::kCancelled, why));
-  Post(state, std::move(task), std::move(done));
+// RunOnFile without waiting.
+template <typename T, typename... Parameters, typename... Arguments>
+void Start(const StatePtr& state, std::function<void(FsResult<T>)> done,
+           Task<Result<T>> (*task)(FileState*, Parameters...), Arguments... arguments) {
+  if (!state) return done(NotOpen());
+  if (const char* why = state->shared->WhyRefused())
+    return done(api_internal::Refused<FsResult<T>>(ErrorCode::kCancelled, why));
+  Post(state, task(state.get(), arguments...), std::move(done));
 }
 
-template <typename T>
-std::future<T> StartWithFuture(const StatePtr& state, Task<T> task) {
+// `begin` starts a call with the callback that it is given.
+template <typename T, typename Begin>
+std::future<T> AsFuture(Begin begin) {
   auto promise = std::make_shared<std::promise<T>>();
   std::future<T> future = promise->get_future();
-  std::move_only_function<void(T)> done = [promise](T result) { promise->set_value(std::move(result)); };
-  Start(state, std::move(task), std::move(done));
+  begin([promise](T result) { promise->set_value(std::move(result)); });
   return future;
-}
-
-template <typename T>
-std::future<T> Ready(T value) {
-  std::promise<T> promise;
-  promise.set_value(std::move(value));
-  return promise.get_future();
 }
 
 }  // namespace
 
-Task<FsStatus> api_internal::FlushFile(FileState* state) { return WriteOut(state, Out::kFlush); }
+Task<Status> api_internal::FlushFile(FileState* state) { return WriteOut(state, Out::kFlush); }
 
 File::File(File&&) noexcept = default;
 
@@ -263,9 +246,8 @@ FsResult<size_t> File::Pread(void* to, size_t length, uint64_t offset) const {
   size_t done = 0;
   do {
     const size_t piece = std::min(length - done, kReadPiece);
-    const FsResult<Payload> got = state->Run(ReadPiece(state.get(), piece, offset + done));
-    if (!got) return std::unexpected(got.error());
-    const size_t size = CopyOut(*got, static_cast<char*>(to) + done);
+    TRY_ASSIGN(const Payload got, RunOnFile(state, nullptr, ReadPiece, piece, offset + done));
+    const size_t size = CopyOut(got, static_cast<char*>(to) + done);
     done += size;
     if (size < piece) break;
   } while (done < length);
@@ -279,81 +261,49 @@ FsResult<size_t> File::Pwrite(const void* from, size_t length, uint64_t offset) 
   size_t done = 0;
   do {
     std::vector<Buffer> pieces = CopyIn(*state, static_cast<const char*>(from) + done, length - done, offset + done);
-    const FsResult<size_t> written = state->Run(WritePieces(state.get(), std::move(pieces), offset + done));
-    if (!written) return written;
-    done += *written;
+    TRY_ASSIGN(const size_t written, RunOnFile(state, nullptr, WritePieces, std::move(pieces), offset + done));
+    done += written;
   } while (done < length);
   return done;
 }
 
 FsResult<uint64_t> File::Append(const void* from, size_t length) {
   if (!state_) return NotOpen();
-  return state_->Run(DoAppend(state_.get(), Buffer::CopyOf({static_cast<const char*>(from), length})));
+  return RunOnFile(state_, nullptr, DoAppend, Buffer::CopyOf({static_cast<const char*>(from), length}));
 }
 
 std::future<FsResult<size_t>> File::PreadAsync(void* to, size_t length, uint64_t offset) const {
-  if (!state_) return Ready<FsResult<size_t>>(NotOpen());
-  return StartWithFuture(state_, DoRead(state_.get(), static_cast<char*>(to), length, offset));
+  return AsFuture<FsResult<size_t>>([&](Done done) { PreadAsync(to, length, offset, std::move(done)); });
 }
 
 std::future<FsResult<size_t>> File::PwriteAsync(const void* from, size_t length, uint64_t offset) {
-  if (!state_) return Ready<FsResult<size_t>>(NotOpen());
-  return StartWithFuture(state_, DoWrite(state_.get(), static_cast<const char*>(from), length, offset));
+  return AsFuture<FsResult<size_t>>([&](Done done) { PwriteAsync(from, length, offset, std::move(done)); });
 }
 
 std::future<FsStatus> File::FsyncAsync() {
-  if (!state_) return Ready<FsStatus>(NotOpen());
-  return StartWithFuture(state_, WriteOut(state_.get(), Out::kSync));
+  return AsFuture<FsStatus>([&](auto done) { FsyncAsync(std::move(done)); });
 }
 
 void File::PreadAsync(void* to, size_t length, uint64_t offset, Done done) const {
-  if (!state_) return done(NotOpen());
-  std::move_only_function<void(FsResult<size_t>)> deliver = std::move(done);
-  Start(state_, DoRead(state_.get(), static_cast<char*>(to), length, offset), std::move(deliver));
+  Start(state_, std::move(done), DoRead, static_cast<char*>(to), length, offset);
 }
 
 void File::PwriteAsync(const void* from, size_t length, uint64_t offset, Done done) {
-  if (!state_) return done(NotOpen());
-  std::move_only_function<void(FsResult<size_t>)> deliver = std::move(done);
-  Start(state_, DoWrite(state_.get(), static_cast<const char*>(from), length, offset), std::move(deliver));
+  Start(state_, std::move(done), DoWrite, static_cast<const char*>(from), length, offset);
 }
 
-void File::FsyncAsync(std::function<void(FsStatus)> done) {
-  if (!state_) return done(NotOpen());
-  std::move_only_function<void(FsStatus)> deliver = std::move(done);
-  Start(state_, WriteOut(state_.get(), Out::kSync), std::move(deliver));
-}
-
-FsStatus File::Truncate(uint64_t size) {
-  if (!state_) return NotOpen();
-  return state_->Run(DoTruncate(state_.get(), size));
-}
+void File::FsyncAsync(std::function<void(FsStatus)> done) { Start(state_, std::move(done), WriteOut, Out::kSync); }
 
 FsResult<uint64_t> File::Size() const {
-  FsResult<FileInfo> info = Stat();
-  if (!info) return std::unexpected(info.error());
-  return info->size;
+  TRY_ASSIGN(const FileInfo info, Stat());
+  return info.size;
 }
 
-FsResult<FileInfo> File::Stat() const {
-  if (!state_) return NotOpen();
-  return state_->Run(DoStat(state_.get()));
-}
-
-FsStatus File::Flush() {
-  if (!state_) return NotOpen();
-  return state_->Run(WriteOut(state_.get(), Out::kFlush));
-}
-
-FsStatus File::Fsync() {
-  if (!state_) return NotOpen();
-  return state_->Run(WriteOut(state_.get(), Out::kSync));
-}
-
-FsStatus File::DataSync() {
-  if (!state_) return NotOpen();
-  return state_->Run(WriteOut(state_.get(), Out::kDataSync));
-}
+FsResult<FileInfo> File::Stat() const { return RunOnFile(state_, nullptr, DoStat); }
+FsStatus File::Truncate(uint64_t size) { return RunOnFile(state_, nullptr, DoTruncate, size); }
+FsStatus File::Flush() { return RunOnFile(state_, nullptr, WriteOut, Out::kFlush); }
+FsStatus File::Fsync() { return RunOnFile(state_, nullptr, WriteOut, Out::kSync); }
+FsStatus File::DataSync() { return RunOnFile(state_, nullptr, WriteOut, Out::kDataSync); }
 
 FsStatus File::Close() {
   if (!state_) return {};
@@ -362,11 +312,10 @@ FsStatus File::Close() {
   if (getpid() != shared->link->process) {
     new StatePtr(std::move(state));  // never destroyed: it is the parent's
   } else if (MayCloseBehind(*state)) {
-    std::move_only_function<void(FsStatus)> nobody = [](const FsStatus&) {};
-    Post(state, CloseBehind(state.get()), std::move(nobody));
+    Post<void>(state, CloseBehind(state.get()), [](const FsStatus&) {});
     return {};
   }
-  return shared->link->Run(DoClose(state.get(), true), state);
+  return ToFsResult(shared->link->Run(DoClose(state.get(), true), state));
 }
 
 }  // namespace shoal

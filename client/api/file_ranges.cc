@@ -13,9 +13,9 @@ using api_internal::Closed;
 using api_internal::FileCall;
 using api_internal::FileState;
 using api_internal::NotOpen;
+using api_internal::RunOnFile;
 using api_internal::Shared;
 using api_internal::ToFsError;
-using api_internal::ToFsStatus;
 using api_internal::Work;
 using api_internal::WorkPtr;
 
@@ -23,58 +23,48 @@ namespace {
 
 constexpr uint64_t kCopyStep = 64 << 20;  // between two looks at whether anybody still waits
 
-Task<FsStatus> DoAllocate(FileState* state, int mode, uint64_t offset, uint64_t length) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Status> DoAllocate(FileState* state, int mode, uint64_t offset, uint64_t length) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
-  if (!call.handle.writes())
-    co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, "the file is not open for writing"}));
-  Status status = co_await state->shared->engine->Fallocate(call.handle, mode, offset, length);
-  co_return ToFsStatus(status);
+  if (!call.handle.writes()) co_return Fail(ErrorCode::kBadHandle, "the file is not open for writing");
+  co_return co_await state->shared->engine->Fallocate(call.handle, mode, offset, length);
 }
 
-Task<FsResult<uint64_t>> Seek(FileState* state, uint64_t offset, bool data) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Result<uint64_t>> Seek(FileState* state, uint64_t offset, bool data) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
-  client::Engine& engine = *state->shared->engine;
-  Result<uint64_t> found = Fail(ErrorCode::kInternal);
-  if (data) {
-    found = co_await engine.SeekData(call.handle, offset);
-  } else {
-    found = co_await engine.SeekHole(call.handle, offset);
-  }
-  if (!found) co_return std::unexpected(ToFsError(found.error()));
-  co_return *found;
+  if (data) co_return co_await state->shared->engine->SeekData(call.handle, offset);
+  co_return co_await state->shared->engine->SeekHole(call.handle, offset);
 }
 
-Task<FsResult<uint64_t>> DoCopy(FileState* from, uint64_t offset, FileState* to, uint64_t to_offset, uint64_t length,
-                                WorkPtr work) {
-  if (!from->handle || !to->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Result<uint64_t>> DoCopy(FileState* from, uint64_t offset, FileState* to, uint64_t to_offset, uint64_t length,
+                              WorkPtr work) {
+  if (!from->handle || !to->handle) co_return Fail(Closed());
   FileCall source(from), target(to);
   if ((source.handle.flags() & O_ACCMODE) == O_WRONLY)
-    co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, "the file is not open for reading"}));
-  if (!to->writes) co_return std::unexpected(ToFsError({ErrorCode::kBadHandle, "the file is not open for writing"}));
+    co_return Fail(ErrorCode::kBadHandle, "the file is not open for reading");
+  if (!to->writes) co_return Fail(ErrorCode::kBadHandle, "the file is not open for writing");
   Shared& shared = *from->shared;
   if (length > kCopyStep && source.handle.inode() == target.handle.inode()) {  // each step sees only its own part
-    Result<client::Attr> attr = co_await shared.engine->GetAttr(shared.cred, source.handle.inode());
-    if (!attr) co_return std::unexpected(ToFsError(attr.error()));
-    length = std::min(length, attr->size - std::min(offset, attr->size));
+    CO_TRY_ASSIGN(const client::Attr attr, co_await shared.engine->GetAttr(shared.cred, source.handle.inode()));
+    length = std::min(length, attr.size - std::min(offset, attr.size));
     if (std::max(offset, to_offset) - std::min(offset, to_offset) < length)
-      co_return std::unexpected(ToFsError({ErrorCode::kInvalidArgument, "the ranges overlap"}));
+      co_return Fail(ErrorCode::kInvalidArgument, "the ranges overlap");
   }
   uint64_t done = 0;
   while (done < length && !work->given_up) {
-    Result<api_internal::CopiedStep> step = co_await api_internal::CopyStep(
-        *shared.engine, source.handle, offset + done, target.handle, to_offset + done, length - done, done == 0);
-    if (!step) co_return std::unexpected(ToFsError(step.error()));
-    done += step->bytes;
+    CO_TRY_ASSIGN(const auto step,
+                  co_await api_internal::CopyStep(*shared.engine, source.handle, offset + done, target.handle,
+                                                  to_offset + done, length - done, done == 0));
+    done += step.bytes;
     work->bytes = done;
-    if (step->all) break;
+    if (step.all) break;
   }
   co_return done;
 }
 
-Task<FsStatus> DoLock(FileState* state, bool flock, FileLock kind, client::LockRange range, bool wait, WorkPtr work) {
-  if (!state->handle) co_return std::unexpected(ToFsError(Closed()));
+Task<Status> DoLock(FileState* state, bool flock, FileLock kind, client::LockRange range, bool wait, WorkPtr work) {
+  if (!state->handle) co_return Fail(Closed());
   FileCall call(state);
   Shared& shared = *state->shared;
   const InodeId inode = call.handle.inode();
@@ -82,16 +72,13 @@ Task<FsStatus> DoLock(FileState* state, bool flock, FileLock kind, client::LockR
   const bool may = flock || kind == FileLock::kNone || access == O_RDWR ||
                    (kind == FileLock::kShared ? access == O_RDONLY : access == O_WRONLY);
   if (!may) {
-    co_return std::unexpected(ToFsError(
-        {ErrorCode::kBadHandle, "a shared lock needs a file that is open to read, an exclusive one to write"}));
+    co_return Fail(ErrorCode::kBadHandle, "a shared lock needs a file that is open to read, an exclusive one to write");
   }
   range.exclusive = kind == FileLock::kExclusive;
   range.pid = static_cast<uint32_t>(shared.link->process);
+  if (kind == FileLock::kNone)
+    co_return co_await shared.engine->Unlock(shared.cred, inode, state->lock_owner, flock, range);
   Status done;
-  if (kind == FileLock::kNone) {
-    done = co_await shared.engine->Unlock(shared.cred, inode, state->lock_owner, flock, range);
-    co_return ToFsStatus(done);
-  }
   const uint64_t wait_id = wait ? ++shared.link->last_number : 0;
   work->lock_wait = wait_id;
   if (!work->given_up) {
@@ -101,7 +88,14 @@ Task<FsStatus> DoLock(FileState* state, bool flock, FileLock kind, client::LockR
   if (done && work->given_up) {  // nobody knows that it has the lock
     done = co_await shared.engine->Unlock(shared.cred, inode, state->lock_owner, flock, range);
   }
-  co_return ToFsStatus(done);
+  co_return done;
+}
+
+FsStatus LockFile(const std::shared_ptr<FileState>& state, bool flock, FileLock kind, client::LockRange range,
+                  bool wait) {
+  const WorkPtr work = std::make_shared<Work>();
+  if (state) state->locked = true;
+  return RunOnFile(state, work, DoLock, flock, kind, range, wait, work);
 }
 
 }  // namespace
@@ -121,19 +115,11 @@ Task<Result<api_internal::CopiedStep>> api_internal::CopyStep(client::Engine& en
 }
 
 FsStatus File::Fallocate(int mode, uint64_t offset, uint64_t length) {
-  if (!state_) return NotOpen();
-  return state_->Run(DoAllocate(state_.get(), mode, offset, length));
+  return RunOnFile(state_, nullptr, DoAllocate, mode, offset, length);
 }
 
-FsResult<uint64_t> File::SeekData(uint64_t offset) const {
-  if (!state_) return NotOpen();
-  return state_->Run(Seek(state_.get(), offset, true));
-}
-
-FsResult<uint64_t> File::SeekHole(uint64_t offset) const {
-  if (!state_) return NotOpen();
-  return state_->Run(Seek(state_.get(), offset, false));
-}
+FsResult<uint64_t> File::SeekData(uint64_t offset) const { return RunOnFile(state_, nullptr, Seek, offset, true); }
+FsResult<uint64_t> File::SeekHole(uint64_t offset) const { return RunOnFile(state_, nullptr, Seek, offset, false); }
 
 FsResult<uint64_t> File::CopyRange(uint64_t offset, File& to, uint64_t to_offset, uint64_t length) const {
   if (!state_ || !to.state_) return NotOpen();
@@ -143,7 +129,8 @@ FsResult<uint64_t> File::CopyRange(uint64_t offset, File& to, uint64_t to_offset
   const WorkPtr work = std::make_shared<Work>();
   const auto keep =
       std::make_shared<std::pair<std::shared_ptr<FileState>, std::shared_ptr<FileState>>>(state_, to.state_);
-  return state_->shared->RunFor(DoCopy(state_.get(), offset, to.state_.get(), to_offset, length, work), keep, work);
+  return api_internal::ToFsResult(
+      state_->shared->RunFor(DoCopy(state_.get(), offset, to.state_.get(), to_offset, length, work), keep, work));
 }
 
 FsStatus File::Lock(FileLock lock, uint64_t offset, uint64_t length, bool wait) {
@@ -153,16 +140,9 @@ FsStatus File::Lock(FileLock lock, uint64_t offset, uint64_t length, bool wait) 
   client::LockRange range;
   range.start = offset;
   if (length > 0) range.end = offset + length - 1;
-  const WorkPtr work = std::make_shared<Work>();
-  state_->locked = true;
-  return state_->Run(DoLock(state_.get(), false, lock, range, wait, work), work);
+  return LockFile(state_, false, lock, range, wait);
 }
 
-FsStatus File::Flock(FileLock lock, bool wait) {
-  if (!state_) return NotOpen();
-  const WorkPtr work = std::make_shared<Work>();
-  state_->locked = true;
-  return state_->Run(DoLock(state_.get(), true, lock, {}, wait, work), work);
-}
+FsStatus File::Flock(FileLock lock, bool wait) { return LockFile(state_, true, lock, {}, wait); }
 
 }  // namespace shoal

@@ -45,6 +45,19 @@ FsError ToFsError(const Error& error) {
   return {number, std::string(ErrorName(error.code)), std::move(message), IsRetryable(error.code)};
 }
 
+uint32_t ToTypeBits(FileType type) {
+  switch (type) {
+    case FileType::kDirectory: return S_IFDIR;
+    case FileType::kSymlink: return S_IFLNK;
+    case FileType::kFifo: return S_IFIFO;
+    case FileType::kSocket: return S_IFSOCK;
+    case FileType::kCharDevice: return S_IFCHR;
+    case FileType::kBlockDevice: return S_IFBLK;
+    case FileType::kRegular: break;
+  }
+  return S_IFREG;
+}
+
 FileInfo ToFileInfo(const client::Attr& attr) {
   FileInfo info;
   info.inode = attr.inode.value;
@@ -254,7 +267,7 @@ FsStatus Shared::Stop() {
   for (const std::weak_ptr<FileState>& weak : open) {
     const std::shared_ptr<FileState> file = weak.lock();
     if (!file) continue;
-    FsStatus written = link->Run(FlushFile(file.get()), file);
+    FsStatus written = ToFsStatus(link->Run(FlushFile(file.get()), file));
     if (!written && written.error().number != EBADF) all = std::move(written);
   }
   return all;

@@ -14,17 +14,19 @@
 #include "client/engine.h"
 #include "client/include/shoal/file_system.h"
 
+namespace shoal {
+// So that TRY passes an FsError on, as it does an Error.
+inline std::unexpected<FsError> Fail(FsError error) { return std::unexpected(std::move(error)); }
+}  // namespace shoal
+
 namespace shoal::api_internal {
 
 inline constexpr int kMaxLinks = 40;  // that are followed in one path
 
 FsError ToFsError(const Error& error);
 FileInfo ToFileInfo(const client::Attr& attr);
+uint32_t ToTypeBits(FileType type);  // S_IFREG and the like
 inline FileTime ToFileTime(int64_t ns) { return FileTime(std::chrono::nanoseconds(ns)); }
-inline FsStatus ToFsStatus(const Status& status) {
-  if (status) return {};
-  return std::unexpected(ToFsError(status.error()));
-}
 template <typename T>
 std::unexpected<FsError> Failed(const Result<T>& result) {
   return std::unexpected(ToFsError(result.error()));
@@ -32,7 +34,13 @@ std::unexpected<FsError> Failed(const Result<T>& result) {
 template <typename T>
 FsResult<T> ToFsResult(Result<T> result) {
   if (!result) return Failed(result);
-  return std::move(*result);
+  if constexpr (std::is_void_v<T>) return {};
+  else return std::move(*result);
+}
+// The same without the value.
+template <typename T>
+FsStatus ToFsStatus(const Result<T>& result) {
+  return result ? FsStatus() : Failed(result);
 }
 
 // A call that can't be made, as the result that it would have.
@@ -186,11 +194,6 @@ struct FileState : std::enable_shared_from_this<FileState> {
   int calls = 0;                 // under way: Close waits for them
   WaitList ended;                // woken when none is left
   client::Semaphore write_turn;  // keeps asynchronous writes in order, and before a later flush
-
-  template <typename T>
-  T Run(Task<T> task, const WorkPtr& work = nullptr) {
-    return shared->RunFor(std::move(task), shared_from_this(), work);
-  }
 };
 
 // A call of an open file that has begun: it stays open until its end. On the loop.
@@ -211,7 +214,15 @@ class FileCall {
 inline Error Closed() { return {ErrorCode::kBadHandle, "the file is closed"}; }
 std::unexpected<FsError> NotOpen();
 
-Task<FsStatus> FlushFile(FileState* state);
+// Waits for `task(state, arguments...)` on the loop. `state`: a copy, since another thread may close the file.
+template <typename T, typename... Parameters, typename... Arguments>
+FsResult<T> RunOnFile(std::shared_ptr<FileState> state, const WorkPtr& work,
+                      Task<Result<T>> (*task)(FileState*, Parameters...), Arguments&&... arguments) {
+  if (!state) return NotOpen();
+  return ToFsResult(state->shared->RunFor(task(state.get(), std::forward<Arguments>(arguments)...), state, work));
+}
+
+Task<Status> FlushFile(FileState* state);
 
 // A step of a long copy, so that it can be given up between two: up to 64 MiB, and before them, unless it is the
 // `first`, a hole of any length. `all`: nothing is left of `length`, or of the source.

@@ -1,7 +1,6 @@
 #include "tools/cli/areas/area_command.h"
 
 #include <fmt/format.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -222,17 +221,6 @@ Failure KeepWouldDelete(std::chrono::seconds keep, const std::string& what) {
                      "check the unit (m is minutes, mo months), or add --force");
 }
 
-const char* TypeName(FileType type) {
-  switch (type) {
-    case FileType::kRegular: return FileTypeName(S_IFREG);
-    case FileType::kDirectory: return FileTypeName(S_IFDIR);
-    case FileType::kSymlink: return FileTypeName(S_IFLNK);
-    case FileType::kFifo: return FileTypeName(S_IFIFO);
-    case FileType::kSocket: return FileTypeName(S_IFSOCK);
-    case FileType::kCharDevice: return FileTypeName(S_IFCHR);
-    case FileType::kBlockDevice: return FileTypeName(S_IFBLK);
-  }
-  return FileTypeName(0);
-}
+const char* TypeName(FileType type) { return FileTypeName(api_internal::ToTypeBits(type)); }
 
 }  // namespace shoal::cli
