@@ -13,9 +13,11 @@ using api_internal::FileState;
 using api_internal::Shared;
 using api_internal::ToFileInfo;
 using api_internal::ToFsError;
+using api_internal::ToFsResult;
 using api_internal::ToFsStatus;
 using client::Attr;
 using client::AttrChange;
+using client::Engine;
 using Place = Shared::Place;
 
 namespace {
@@ -30,8 +32,7 @@ int FlagsOf(const OpenOptions& options) {
 }
 
 // The name may be a symbolic link: then what it points to is opened, or made.
-Task<Result<client::Opened>> CreatePath(Shared* shared, std::string path, OpenOptions options) {
-  InodeId start = shared->root;
+Task<Result<client::Opened>> CreatePath(Shared* shared, InodeId start, std::string path, OpenOptions options) {
   for (int links = 0; links <= api_internal::kMaxLinks; ++links) {
     CO_TRY_ASSIGN(const Place place, co_await shared->WalkParentFrom(start, std::move(path)));
     if (!place.IsName() && options.exclusive) co_return Fail(ErrorCode::kExists, "the path is a directory");
@@ -42,26 +43,20 @@ Task<Result<client::Opened>> CreatePath(Shared* shared, std::string path, OpenOp
     Result<Attr> there = co_await shared->engine->Lookup(shared->cred, place.parent, place.name);
     if (!there || !S_ISLNK(there->mode)) co_return created;
     CO_TRY_ASSIGN(path, co_await shared->engine->Readlink(shared->cred, there->inode));
-    start = path.starts_with('/') ? shared->root : place.parent;
+    start = place.parent;
   }
   co_return Fail(ErrorCode::kTooManySymlinks);
 }
 
-Task<Result<client::Opened>> OpenPath(Shared* shared, std::string path, OpenOptions options) {
+Task<Result<client::Opened>> OpenPath(Shared* shared, InodeId start, std::string path, OpenOptions options) {
   int flags = FlagsOf(options);
   bool changes = options.create || options.truncate || options.append;
   if (changes && !options.write)
     co_return Fail(ErrorCode::kInvalidArgument, "create, truncate and append require write");
-  if (options.create) co_return co_await CreatePath(shared, std::move(path), options);
-  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true, options.read));
+  if (options.create) co_return co_await CreatePath(shared, start, std::move(path), options);
+  CO_TRY_ASSIGN(const Attr attr, co_await shared->WalkFrom(start, std::move(path), true, options.read));
   if (S_ISDIR(attr.mode)) co_return Fail(ErrorCode::kIsDirectory, "the path is a directory");
   co_return co_await shared->engine->Open(shared->cred, attr.inode, flags & ~(O_CREAT | O_EXCL));
-}
-
-Task<Result<Attr>> ChangePath(Shared* shared, std::string path, AttrChange change) {
-  Result<Attr> attr = co_await shared->Walk(std::move(path), true);
-  if (!attr) co_return attr;
-  co_return co_await shared->engine->SetAttr(shared->cred, attr->inode, change);
 }
 
 Task<Result<std::string>> ReadlinkPath(Shared* shared, std::string path) {
@@ -70,31 +65,18 @@ Task<Result<std::string>> ReadlinkPath(Shared* shared, std::string path) {
   co_return co_await shared->engine->Readlink(shared->cred, attr.inode);
 }
 
-Task<Result<std::string>> GetXattrPath(Shared* shared, std::string path, std::string name) {
+// A call of the engine for the inode at the end of a path. `arguments` are those behind the inode, and own their bytes.
+template <typename Call, typename... Arguments>
+auto CallForPath(Shared* shared, std::string path, Call call, Arguments... arguments)
+    -> std::invoke_result_t<Call, Engine*, const client::Cred&, InodeId, Arguments&...> {
   CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
-  co_return co_await shared->engine->GetXattr(shared->cred, attr.inode, name);
+  auto task = (shared->engine->*call)(shared->cred, attr.inode, arguments...);
+  co_return co_await task;
 }
 
-Task<Status> SetXattrPath(Shared* shared, std::string path, std::string name, std::optional<std::string> value,
-                          uint32_t flags = 0) {
-  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
-  Status status;
-  if (value) {
-    status = co_await shared->engine->SetXattr(shared->cred, attr.inode, name, *value, flags);
-  } else {
-    status = co_await shared->engine->RemoveXattr(shared->cred, attr.inode, name);
-  }
-  co_return status;
-}
-
-Task<Result<std::vector<std::string>>> ListXattrPath(Shared* shared, std::string path) {
-  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
-  co_return co_await shared->engine->ListXattr(shared->cred, attr.inode);
-}
-
-Task<Result<client::FsStat>> StatfsPath(Shared* shared, std::string path) {
-  CO_TRY_ASSIGN(const Attr attr, co_await shared->Walk(std::move(path), true));
-  co_return co_await shared->engine->StatFs(shared->cred, attr.inode);
+template <typename Call, typename... Arguments>
+auto RunForPath(Shared& shared, std::string_view path, Call call, Arguments... arguments) {
+  return shared.Run(CallForPath(&shared, std::string(path), call, std::move(arguments)...));
 }
 
 FsResult<SpaceInfo> ToSpaceInfo(const Result<client::FsStat>& stat) {
@@ -114,13 +96,8 @@ FileSystem::~FileSystem() {
 }
 
 FsResult<std::unique_ptr<FileSystem>> FileSystem::Connect(const ConnectOptions& from) {
-  Result<client::ClientOptions> options = api_internal::MakeOptions(from);
-  if (!options) return Failed(options);
-  auto link = api_internal::Link::Make();
-  Status started = link->Start(std::move(*options));
-  if (!started) return std::unexpected(ToFsError(started.error()));
-  const InodeId root = link->engine->root();
-  std::shared_ptr<Shared> shared = Shared::Make(std::move(link), api_internal::MakeCred(from), root);
+  TRY_ASSIGN(client::ClientOptions options, ToFsResult(api_internal::MakeOptions(from)));
+  TRY_ASSIGN(auto shared, ToFsResult(Shared::Connect(std::move(options), api_internal::MakeCred(from))));
   return std::unique_ptr<FileSystem>(new FileSystem(std::move(shared)));
 }
 
@@ -143,26 +120,27 @@ FsResult<std::unique_ptr<FileSystem>> FileSystem::Share(const ShareOptions& opti
 
 void FileSystem::SetFlushOnClose(bool flush) { shared_->flush_on_close = flush; }
 
-FsResult<File> FileSystem::Open(std::string_view path, const OpenOptions& options) {
-  Result<client::Opened> opened = shared_->Run(OpenPath(shared_.get(), std::string(path), options));
-  if (!opened) return Failed(opened);
+FsResult<File> Shared::OpenAt(InodeId at, std::string_view path, const OpenOptions& options) {
+  TRY_ASSIGN(client::Opened opened, ToFsResult(Run(OpenPath(this, at, std::string(path), options))));
   File file;
-  file.state_ = std::make_shared<FileState>(shared_, std::move(opened->handle));
-  shared_->Opened(file.state_);
+  file.state_ = std::make_shared<FileState>(shared_from_this(), std::move(opened.handle));
+  const std::lock_guard lock(mutex);
+  if (files.size() == files.capacity()) std::erase_if(files, [](const auto& known) { return known.expired(); });
+  files.push_back(file.state_);
   return file;
 }
 
-FsResult<FileInfo> FileSystem::Stat(std::string_view path) {
-  Result<Attr> attr = shared_->Run(shared_->Walk(std::string(path), true));
-  if (!attr) return Failed(attr);
-  return ToFileInfo(*attr);
+FsResult<FileInfo> Shared::StatAt(InodeId at, std::string_view path, bool follow) {
+  TRY_ASSIGN(const Attr attr, ToFsResult(Run(WalkFrom(at, std::string(path), follow))));
+  return ToFileInfo(attr);
 }
 
-FsResult<FileInfo> FileSystem::Lstat(std::string_view path) {
-  Result<Attr> attr = shared_->Run(shared_->Walk(std::string(path), false));
-  if (!attr) return Failed(attr);
-  return ToFileInfo(*attr);
+FsResult<File> FileSystem::Open(std::string_view path, const OpenOptions& options) {
+  return shared_->OpenAt(shared_->root, path, options);
 }
+
+FsResult<FileInfo> FileSystem::Stat(std::string_view path) { return shared_->StatAt(shared_->root, path, true); }
+FsResult<FileInfo> FileSystem::Lstat(std::string_view path) { return shared_->StatAt(shared_->root, path, false); }
 
 FsResult<bool> FileSystem::Exists(std::string_view path) {
   Result<Attr> attr = shared_->Run(shared_->Walk(std::string(path), true));
@@ -172,38 +150,30 @@ FsResult<bool> FileSystem::Exists(std::string_view path) {
 }
 
 FsResult<std::string> FileSystem::Readlink(std::string_view path) {
-  return api_internal::ToFsResult(shared_->Run(ReadlinkPath(shared_.get(), std::string(path))));
+  return ToFsResult(shared_->Run(ReadlinkPath(shared_.get(), std::string(path))));
 }
-
-namespace {
-FsStatus ChangeAttr(Shared& shared, std::string_view path, AttrChange change) {
-  Result<Attr> changed = shared.Run(ChangePath(&shared, std::string(path), std::move(change)));
-  if (!changed) return Failed(changed);
-  return {};
-}
-}  // namespace
 
 FsStatus Shared::SetAttr(FileSystem& fs, std::string_view path, const AttrChange& change) {
-  return ChangeAttr(*fs.shared_, path, change);
+  return ToFsStatus(RunForPath(*fs.shared_, path, &Engine::SetAttr, change, nullptr));
 }
 
 FsStatus FileSystem::Truncate(std::string_view path, uint64_t size) {
   AttrChange change;
   change.size = size;
-  return ChangeAttr(*shared_, path, change);
+  return Shared::SetAttr(*this, path, change);
 }
 
 FsStatus FileSystem::Chmod(std::string_view path, uint32_t mode) {
   AttrChange change;
   change.mode = mode;
-  return ChangeAttr(*shared_, path, change);
+  return Shared::SetAttr(*this, path, change);
 }
 
 FsStatus FileSystem::Chown(std::string_view path, std::optional<uint32_t> uid, std::optional<uint32_t> gid) {
   AttrChange change;
   change.uid = uid;
   change.gid = gid;
-  return ChangeAttr(*shared_, path, change);
+  return Shared::SetAttr(*this, path, change);
 }
 
 FsStatus FileSystem::Utimens(std::string_view path, std::optional<FileTime> accessed,
@@ -211,11 +181,11 @@ FsStatus FileSystem::Utimens(std::string_view path, std::optional<FileTime> acce
   AttrChange change;
   if (accessed) change.atime_ns = accessed->time_since_epoch().count();
   if (modified) change.mtime_ns = modified->time_since_epoch().count();
-  return ChangeAttr(*shared_, path, change);
+  return Shared::SetAttr(*this, path, change);
 }
 
 FsResult<std::string> FileSystem::GetXattr(std::string_view path, std::string_view name) {
-  return api_internal::ToFsResult(shared_->Run(GetXattrPath(shared_.get(), std::string(path), std::string(name))));
+  return ToFsResult(RunForPath(*shared_, path, &Engine::GetXattr, std::string(name)));
 }
 
 FsStatus FileSystem::SetXattr(std::string_view path, std::string_view name, std::string_view value) {
@@ -223,22 +193,22 @@ FsStatus FileSystem::SetXattr(std::string_view path, std::string_view name, std:
 }
 
 FsStatus FileSystem::SetXattr(std::string_view path, std::string_view name, std::string_view value, int flags) {
-  return ToFsStatus(shared_->Run(SetXattrPath(shared_.get(), std::string(path), std::string(name), std::string(value),
-                                              static_cast<uint32_t>(flags))));
+  return ToFsStatus(RunForPath(*shared_, path, &Engine::SetXattr, std::string(name), std::string(value),
+                               static_cast<uint32_t>(flags)));
 }
 
 FsResult<std::vector<std::string>> FileSystem::ListXattr(std::string_view path) {
-  return api_internal::ToFsResult(shared_->Run(ListXattrPath(shared_.get(), std::string(path))));
+  return ToFsResult(RunForPath(*shared_, path, &Engine::ListXattr));
 }
 
 FsStatus FileSystem::RemoveXattr(std::string_view path, std::string_view name) {
-  return ToFsStatus(shared_->Run(SetXattrPath(shared_.get(), std::string(path), std::string(name), std::nullopt)));
+  return ToFsStatus(RunForPath(*shared_, path, &Engine::RemoveXattr, std::string(name)));
 }
 
 FsResult<SpaceInfo> FileSystem::Statfs() { return ToSpaceInfo(shared_->Run(shared_->engine->StatFs(shared_->cred))); }
 
 FsResult<SpaceInfo> FileSystem::Statfs(std::string_view path) {
-  return ToSpaceInfo(shared_->Run(StatfsPath(shared_.get(), std::string(path))));
+  return ToSpaceInfo(RunForPath(*shared_, path, &Engine::StatFs));
 }
 
 FsStatus FileSystem::SyncAll() {

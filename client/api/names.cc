@@ -11,6 +11,7 @@ namespace shoal {
 using api_internal::Shared;
 using api_internal::ToFsStatus;
 using client::Attr;
+using Victim = Shared::Victim;
 
 namespace {
 
@@ -18,8 +19,8 @@ constexpr uint32_t kNoReplace = 1;  // RENAME_NOREPLACE
 
 Error NoName(ErrorCode code) { return {code, "the path is the root directory, or ends with . or .."}; }
 
-Task<Status> MkdirPath(Shared* shared, std::string path, uint32_t mode) {
-  CO_TRY_ASSIGN(const Shared::Place place, co_await shared->WalkParent(std::move(path)));
+Task<Status> MkdirPath(Shared* shared, InodeId at, std::string path, uint32_t mode) {
+  CO_TRY_ASSIGN(const Shared::Place place, co_await shared->WalkParentFrom(at, std::move(path)));
   if (!place.IsName()) co_return Fail(NoName(ErrorCode::kExists));
   CO_TRY(co_await shared->engine->Mkdir(shared->cred, place.parent, place.name, mode));
   co_return Status{};
@@ -68,11 +69,8 @@ Task<Status> RmdirAt(Shared* shared, const Shared::Place& place) {
   co_return Status{};
 }
 
-// What a path is expected to be.
-enum class Victim { kAny, kFile, kDirectory };
-
-Task<Status> RemoveName(Shared* shared, std::string path, Victim victim) {
-  CO_TRY_ASSIGN(const Shared::Place place, co_await shared->WalkParent(std::move(path)));
+Task<Status> RemoveName(Shared* shared, InodeId at, std::string path, Victim victim) {
+  CO_TRY_ASSIGN(const Shared::Place place, co_await shared->WalkParentFrom(at, std::move(path)));
   Status gone = Fail(ErrorCode::kIsDirectory);
   if (victim != Victim::kDirectory) gone = co_await UnlinkAt(shared, place);
   if (victim != Victim::kFile && !gone && gone.error().code == ErrorCode::kIsDirectory) {
@@ -81,9 +79,10 @@ Task<Status> RemoveName(Shared* shared, std::string path, Victim victim) {
   co_return gone;
 }
 
-Task<Status> RenamePath(Shared* shared, std::string from, std::string to, bool replace) {
-  CO_TRY_ASSIGN(Shared::Place source, co_await shared->WalkParent(std::move(from)));
-  CO_TRY_ASSIGN(const Shared::Place target, co_await shared->WalkParent(std::move(to)));
+Task<Status> RenamePath(Shared* shared, InodeId from_at, std::string from, InodeId to_at, std::string to,
+                        bool replace) {
+  CO_TRY_ASSIGN(Shared::Place source, co_await shared->WalkParentFrom(from_at, std::move(from)));
+  CO_TRY_ASSIGN(const Shared::Place target, co_await shared->WalkParentFrom(to_at, std::move(to)));
   if (!source.IsName()) co_return Fail(NoName(ErrorCode::kBusy));
   if (!target.IsName()) co_return Fail(NoName(replace ? ErrorCode::kBusy : ErrorCode::kExists));
   source.slash = source.slash || target.slash;
@@ -121,8 +120,20 @@ Task<Status> SymlinkPath(Shared* shared, std::string target, std::string path) {
 
 }  // namespace
 
+Status Shared::MkdirAt(InodeId at, std::string_view path, uint32_t mode) {
+  return Run(MkdirPath(this, at, std::string(path), mode));
+}
+
+Status Shared::RemoveAt(InodeId at, std::string_view path, Victim victim) {
+  return Run(RemoveName(this, at, std::string(path), victim));
+}
+
+Status Shared::RenameAt(InodeId from_at, std::string_view from, InodeId to_at, std::string_view to, bool replace) {
+  return Run(RenamePath(this, from_at, std::string(from), to_at, std::string(to), replace));
+}
+
 FsStatus FileSystem::Mkdir(std::string_view path, uint32_t mode) {
-  return ToFsStatus(shared_->Run(MkdirPath(shared_.get(), std::string(path), mode)));
+  return ToFsStatus(shared_->MkdirAt(shared_->root, path, mode));
 }
 
 FsStatus FileSystem::Mkdirs(std::string_view path, uint32_t mode) {
@@ -130,19 +141,19 @@ FsStatus FileSystem::Mkdirs(std::string_view path, uint32_t mode) {
 }
 
 FsStatus FileSystem::Remove(std::string_view path) {
-  return ToFsStatus(shared_->Run(RemoveName(shared_.get(), std::string(path), Victim::kAny)));
+  return ToFsStatus(shared_->RemoveAt(shared_->root, path, Victim::kAny));
 }
 
 FsStatus FileSystem::Unlink(std::string_view path) {
-  return ToFsStatus(shared_->Run(RemoveName(shared_.get(), std::string(path), Victim::kFile)));
+  return ToFsStatus(shared_->RemoveAt(shared_->root, path, Victim::kFile));
 }
 
 FsStatus FileSystem::Rmdir(std::string_view path) {
-  return ToFsStatus(shared_->Run(RemoveName(shared_.get(), std::string(path), Victim::kDirectory)));
+  return ToFsStatus(shared_->RemoveAt(shared_->root, path, Victim::kDirectory));
 }
 
 FsStatus FileSystem::Rename(std::string_view from, std::string_view to, bool replace) {
-  return ToFsStatus(shared_->Run(RenamePath(shared_.get(), std::string(from), std::string(to), replace)));
+  return ToFsStatus(shared_->RenameAt(shared_->root, from, shared_->root, to, replace));
 }
 
 FsStatus FileSystem::Link(std::string_view existing, std::string_view path) {

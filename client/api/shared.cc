@@ -222,6 +222,13 @@ Task<FsStatus> ClosingFiles::Report() {
 
 // ---- a root and an identity on it ----
 
+Result<std::shared_ptr<Shared>> Shared::Connect(client::ClientOptions options, client::Cred cred) {
+  auto link = Link::Make();
+  TRY(link->Start(std::move(options)));
+  const InodeId top = link->engine->root();
+  return Make(std::move(link), std::move(cred), top);
+}
+
 std::shared_ptr<Shared> Shared::Make(std::shared_ptr<Link> link, client::Cred cred, InodeId root) {
   return {new Shared(std::move(link), std::move(cred), root),
           [](Shared* shared) { DeleteSafely(shared, shared->link->loop, shared->link->process); }};
@@ -234,12 +241,6 @@ Shared::Shared(std::shared_ptr<Link> l, client::Cred c, InodeId r)
 }
 
 Shared::~Shared() { (void)Stop(); }
-
-void Shared::Opened(const std::shared_ptr<FileState>& file) {
-  std::lock_guard lock(mutex);
-  if (files.size() == files.capacity()) std::erase_if(files, [](const auto& known) { return known.expired(); });
-  files.push_back(file);
-}
 
 FsStatus Shared::ReportClosed() {
   const std::shared_ptr<Shared> self = weak_from_this().lock();  // null in the destructor, when no file is left
@@ -275,13 +276,8 @@ FsStatus Shared::Stop() {
 
 // ---- paths ----
 
-Task<Result<client::Attr>> Shared::Walk(std::string path, bool follow_last, bool to_read) {
-  Result<client::Attr> found = co_await WalkFrom(root, std::move(path), follow_last, to_read);
-  co_return found;
-}
-
 Task<Result<client::Attr>> Shared::WalkFrom(InodeId start, std::string path, bool follow_last, bool to_read) {
-  InodeId at = start;
+  InodeId at = path.starts_with('/') ? root : start;
   int links = 0;
   std::string_view rest = path;
   for (;;) {
@@ -313,7 +309,7 @@ Task<Result<client::Attr>> Shared::WalkFrom(InodeId start, std::string path, boo
 
 Task<Result<Shared::Place>> Shared::WalkParentFrom(InodeId start, std::string path) {
   Place place;
-  place.parent = start;
+  place.parent = path.starts_with('/') ? root : start;
   place.slash = path.ends_with('/');
   while (path.ends_with('/')) path.pop_back();
   const size_t slash = path.rfind('/');

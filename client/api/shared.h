@@ -116,6 +116,8 @@ class ClosingFiles {
 // caller's thread (or, when an asynchronous call was the last to use it, on a thread of its own); tasks run on the
 // link's loop.
 struct Shared : std::enable_shared_from_this<Shared> {
+  // On a new connection, with that connection's root.
+  static Result<std::shared_ptr<Shared>> Connect(client::ClientOptions options, client::Cred cred);
   // The link has been started.
   static std::shared_ptr<Shared> Make(std::shared_ptr<Link> link, client::Cred cred, InodeId root);
   Shared(std::shared_ptr<Link> l, client::Cred c, InodeId r);
@@ -135,6 +137,16 @@ struct Shared : std::enable_shared_from_this<Shared> {
   // For the C interface, which can ask for more than FileSystem has functions for.
   static FsStatus SetAttr(FileSystem& fs, std::string_view path, const client::AttrChange& change);
 
+  // The calls that FileSystem, Directory and the trees share. A path that does not begin with a slash is taken from
+  // `at`.
+  enum class Victim { kAny, kFile, kDirectory };  // what a path is expected to be
+  FsResult<File> OpenAt(InodeId at, std::string_view path, const OpenOptions& options);
+  FsResult<Directory> OpenDirectoryAt(InodeId at, std::string_view path);
+  FsResult<FileInfo> StatAt(InodeId at, std::string_view path, bool follow);
+  Status MkdirAt(InodeId at, std::string_view path, uint32_t mode);
+  Status RemoveAt(InodeId at, std::string_view path, Victim victim);
+  Status RenameAt(InodeId from_at, std::string_view from, InodeId to_at, std::string_view to, bool replace);
+
   // Null: it can be used here.
   const char* WhyRefused() const {
     if (getpid() != link->process) return Link::kForked;
@@ -144,7 +156,6 @@ struct Shared : std::enable_shared_from_this<Shared> {
   FsStatus Stop();
   // Of the files that were closed without waiting.
   FsStatus ReportClosed();
-  void Opened(const std::shared_ptr<FileState>& file);
   template <typename T>
   T Run(Task<T> task, const WorkPtr& work = nullptr) {
     return RunFor(std::move(task), shared_from_this(), work);
@@ -156,8 +167,10 @@ struct Shared : std::enable_shared_from_this<Shared> {
   }
 
   // ---- on the loop ----
-  // The inode at the end of the path. `to_read`: as in Engine::Lookup.
-  Task<Result<client::Attr>> Walk(std::string path, bool follow_last, bool to_read = false);
+  // The inode at the end of the path.
+  Task<Result<client::Attr>> Walk(std::string path, bool follow_last) {
+    return WalkFrom(root, std::move(path), follow_last);
+  }
   // The directory that holds the path's last name, and that name (empty: the path is the root).
   struct Place {
     InodeId parent;
@@ -170,7 +183,7 @@ struct Shared : std::enable_shared_from_this<Shared> {
   Task<Result<Place>> WalkParentFrom(InodeId start, std::string path);
   // What has the name; a link is not followed.
   Task<Result<client::Attr>> FindAt(const Place& place);
-  // Walk, but the work continues from a directory.
+  // Walk, but a relative path is taken from a directory. `to_read`: as in Engine::Lookup.
   Task<Result<client::Attr>> WalkFrom(InodeId start, std::string path, bool follow_last, bool to_read = false);
 };
 

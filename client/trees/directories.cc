@@ -1,4 +1,4 @@
-// Directories as a whole: listed, removed, cloned, moved.
+// Directories: the calls relative to one; and as a whole listed, removed, cloned, moved.
 #include <sys/stat.h>
 
 #include <cerrno>
@@ -11,8 +11,10 @@ namespace shoal {
 using api_internal::DirectoryState;
 using api_internal::Failed;
 using api_internal::ListPage;
+using api_internal::NotOpen;
 using api_internal::Shared;
 using api_internal::ToFileInfo;
+using api_internal::ToFsStatus;
 using api_internal::TreeWork;
 using client::Attr;
 
@@ -27,8 +29,8 @@ struct api_internal::DirectoryState {
 namespace {
 
 // The first part, and which directory it is.
-Task<Result<std::pair<InodeId, ListPage>>> ListPath(Shared* shared, std::string path) {
-  CO_TRY_ASSIGN(const Attr directory, co_await shared->Walk(std::move(path), true));
+Task<Result<std::pair<InodeId, ListPage>>> ListPath(Shared* shared, InodeId at, std::string path) {
+  CO_TRY_ASSIGN(const Attr directory, co_await shared->WalkFrom(at, std::move(path), true));
   CO_TRY_ASSIGN(ListPage page, co_await ReadListPage(*shared, directory.inode, 0));
   co_return std::pair(directory.inode, std::move(page));
 }
@@ -68,7 +70,7 @@ Task<Status> ClonePath(Shared* shared, std::string from, std::string to, std::sh
 }  // namespace
 
 FsResult<std::optional<ListEntry>> Directory::Next() {
-  if (!state_) return api_internal::NotOpen();
+  if (!state_) return NotOpen();
   DirectoryState& state = *state_;
   while (state.next == state.page.entries.size()) {
     if (state.page.end) return std::nullopt;
@@ -82,23 +84,60 @@ FsResult<std::optional<ListEntry>> Directory::Next() {
   return ListEntry{std::move(entry.name), ToFileInfo(entry.attr)};
 }
 
-FsResult<Directory> FileSystem::OpenDirectory(std::string_view path) {
-  auto opened = shared_->Run(ListPath(shared_.get(), std::string(path)));
+FsResult<File> Directory::Open(std::string_view path, const OpenOptions& options) const {
+  return state_ ? state_->shared->OpenAt(state_->inode, path, options) : NotOpen();
+}
+
+FsResult<Directory> Directory::OpenDirectory(std::string_view path) const {
+  return state_ ? state_->shared->OpenDirectoryAt(state_->inode, path) : NotOpen();
+}
+
+FsResult<FileInfo> Directory::Stat(std::string_view path) const {
+  return state_ ? state_->shared->StatAt(state_->inode, path, true) : NotOpen();
+}
+
+FsResult<FileInfo> Directory::Lstat(std::string_view path) const {
+  return state_ ? state_->shared->StatAt(state_->inode, path, false) : NotOpen();
+}
+
+FsStatus Directory::Mkdir(std::string_view path, uint32_t mode) const {
+  return state_ ? ToFsStatus(state_->shared->MkdirAt(state_->inode, path, mode)) : NotOpen();
+}
+
+FsStatus Directory::Unlink(std::string_view path) const {
+  return state_ ? ToFsStatus(state_->shared->RemoveAt(state_->inode, path, Shared::Victim::kFile)) : NotOpen();
+}
+
+FsStatus Directory::Rmdir(std::string_view path) const {
+  return state_ ? ToFsStatus(state_->shared->RemoveAt(state_->inode, path, Shared::Victim::kDirectory)) : NotOpen();
+}
+
+FsStatus Directory::Rename(std::string_view from, const Directory& other, std::string_view to, bool replace) const {
+  if (!state_ || !other.state_) return NotOpen();
+  if (state_->shared != other.state_->shared)
+    return api_internal::Refused<FsStatus>(ErrorCode::kCrossDevice, "the directories are not of one FileSystem");
+  return ToFsStatus(state_->shared->RenameAt(state_->inode, from, other.state_->inode, to, replace));
+}
+
+FsResult<Directory> Shared::OpenDirectoryAt(InodeId at, std::string_view path) {
+  auto opened = Run(ListPath(this, at, std::string(path)));
   if (!opened) return Failed(opened);
   Directory directory;
-  directory.state_ = std::make_shared<DirectoryState>(shared_, opened->first, std::move(opened->second));
+  directory.state_ = std::make_shared<DirectoryState>(shared_from_this(), opened->first, std::move(opened->second));
   return directory;
 }
 
+FsResult<Directory> FileSystem::OpenDirectory(std::string_view path) {
+  return shared_->OpenDirectoryAt(shared_->root, path);
+}
+
 FsResult<std::vector<ListEntry>> FileSystem::List(std::string_view path) {
-  FsResult<Directory> directory = OpenDirectory(path);
-  if (!directory) return std::unexpected(std::move(directory).error());
+  TRY_ASSIGN(Directory directory, OpenDirectory(path));
   std::vector<ListEntry> entries;
   for (;;) {
-    FsResult<std::optional<ListEntry>> entry = directory->Next();
-    if (!entry) return std::unexpected(std::move(entry).error());
-    if (!*entry) return entries;
-    entries.push_back(std::move(**entry));
+    TRY_ASSIGN(std::optional<ListEntry> entry, directory.Next());
+    if (!entry) return entries;
+    entries.push_back(std::move(*entry));
   }
 }
 

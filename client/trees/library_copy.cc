@@ -17,7 +17,7 @@ namespace {
 class LibraryCopy final : public CopyListener {
  public:
   LibraryCopy(std::shared_ptr<api_internal::Shared> shared, std::string_view from, std::string_view to)
-      : tree_(std::move(shared), ""), from_(from), to_(to) {}
+      : remote_(MakeRemoteTree(std::move(shared), "")), from_(from), to_(to) {}
 
   Status Run();
   // Any thread. False: whoever watches that thread has given the call up.
@@ -28,7 +28,8 @@ class LibraryCopy final : public CopyListener {
   Status CheckTarget(const Node& source, const Spot& spot, const std::string& mark);
   bool Copy(const Node& source, const Spot& spot, const CopyMark& mark);
 
-  RemoteTree tree_;
+  const std::unique_ptr<FileTree> remote_;
+  FileTree& tree_ = *remote_;
   const std::string from_, to_;
   std::atomic<bool> stop_{false};
   std::mutex mutex_;  // guards the rest

@@ -108,20 +108,32 @@ class SHOAL_API File {
   FsStatus Close();
 
  private:
-  friend class FileSystem;
+  friend struct api_internal::Shared;
   std::shared_ptr<api_internal::FileState> state_;
 };
 
-// A directory that is being listed, part by part: however many names it has, that takes no more memory. Owner: whoever
-// got it from FileSystem::OpenDirectory; movable; one thread at a time.
+// An open directory. It is listed part by part: however many names it has, that takes no more memory. Owner: whoever
+// got it from OpenDirectory; movable. One thread at a time may call Next, and any thread the rest.
 class SHOAL_API Directory {
  public:
   Directory() = default;  // EBADF
   // All entries but "." and "..", in no order, then nothing; entries made or removed meanwhile may be there or not.
   FsResult<std::optional<ListEntry>> Next();
 
+  // FileSystem's calls of these names, as openat(2) and its like: a path that does not begin with '/' is taken from
+  // this directory, also after it was renamed. An empty path means the directory itself.
+  FsResult<File> Open(std::string_view path, const OpenOptions& options = {}) const;
+  FsResult<Directory> OpenDirectory(std::string_view path) const;
+  FsResult<FileInfo> Stat(std::string_view path) const;
+  FsResult<FileInfo> Lstat(std::string_view path) const;
+  FsStatus Mkdir(std::string_view path, uint32_t mode = 0755) const;
+  FsStatus Unlink(std::string_view path) const;
+  FsStatus Rmdir(std::string_view path) const;
+  // `to` is taken from `other`. EXDEV: that is of another FileSystem.
+  FsStatus Rename(std::string_view from, const Directory& other, std::string_view to, bool replace = true) const;
+
  private:
-  friend class FileSystem;
+  friend struct api_internal::Shared;
   std::shared_ptr<api_internal::DirectoryState> state_;
 };
 

@@ -79,6 +79,54 @@ TEST_F(ApiCalls, LocksKeepOthersOut) {
   EXPECT_EQ(third->Lock(FileLock::kExclusive, 0, 1, false).error().number, EBADF);
 }
 
+TEST_F(ApiCalls, RelativeCallsFollowARenamedDirectory) {
+  auto fs = Connect();
+  ASSERT_TRUE(fs->Mkdirs("/at/old") && fs->Mkdirs("/at/other"));
+  const auto here = fs->OpenDirectory("/at/old"), other = fs->OpenDirectory("/at/other");
+  ASSERT_TRUE(here && other);
+  ASSERT_TRUE(fs->Rename("/at/old", "/at/new") && fs->Mkdir("/at/old"));
+
+  ASSERT_TRUE(here->Mkdir("sub", 0700));
+  EXPECT_EQ(fs->Stat("/at/new/sub").value().mode, 0700u);
+  EXPECT_TRUE(here->Open("sub/file", OpenOptions::Write()).value().Append("text"));
+  EXPECT_EQ(here->Open("sub/file").value().Size().value(), 4u);
+  EXPECT_EQ(here->OpenDirectory("sub").value().Next().value().value().name, "file");
+  EXPECT_EQ(here->Stat("").value().inode, fs->Stat("/at/new").value().inode);
+
+  ASSERT_TRUE(fs->Symlink("sub/file", "/at/new/link"));
+  EXPECT_EQ(here->Stat("link").value().type, FileType::kRegular);
+  EXPECT_EQ(here->Lstat("link").value().type, FileType::kSymlink);
+  ASSERT_TRUE(here->Rename("sub/file", *other, "moved"));
+  EXPECT_EQ(here->Stat("../other/moved").value().size, 4u);
+  EXPECT_EQ(other->Rename("moved", *here, "link", false).error().number, EEXIST);
+
+  EXPECT_EQ(here->Unlink("sub").error().number, EISDIR);
+  EXPECT_EQ(here->Rmdir("link").error().number, ENOTDIR);
+  EXPECT_TRUE(here->Unlink("link") && here->Rmdir("sub"));
+  EXPECT_TRUE(fs->List("/at/new").value().empty());
+  EXPECT_TRUE(fs->List("/at/old").value().empty());
+}
+
+TEST_F(ApiCalls, RelativeCallsKeepToTheirFileSystem) {
+  auto fs = Connect();
+  ASSERT_TRUE(fs->Mkdirs("/kept/in"));
+  auto inner = fs->Share({.root = "/kept"});
+  ASSERT_TRUE(inner);
+  const auto in = (*inner)->OpenDirectory("in"), outside = fs->OpenDirectory("/");
+  ASSERT_TRUE(in && outside);
+
+  ASSERT_TRUE(fs->Symlink("/behind", "/kept/in/link"));
+  ASSERT_TRUE(in->Mkdir("/absolute") && in->Mkdir("../../above") && in->Open("link", OpenOptions::Write()));
+  for (const char* path : {"/kept/absolute", "/kept/above", "/kept/behind"}) EXPECT_TRUE(fs->Stat(path)) << path;
+  EXPECT_TRUE(in->Stat("/absolute"));
+  EXPECT_EQ(in->Rename("link", *outside, "link").error().number, EXDEV);
+
+  EXPECT_EQ(Directory().Unlink("kept").error().number, EBADF);
+  EXPECT_EQ(in->Rename("link", Directory(), "link").error().number, EBADF);
+  ASSERT_TRUE((*inner)->Disconnect());
+  EXPECT_EQ(in->Lstat("link").error().number, ECANCELED);
+}
+
 TEST_F(ApiCalls, SeveralFileSystemsOnOneConnection) {
   auto fs = Connect();
   ASSERT_TRUE(fs->Mkdirs("/home/anna/in") && fs->Chown("/home/anna", 1001, 1001));

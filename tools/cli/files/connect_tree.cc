@@ -12,12 +12,9 @@ std::expected<std::unique_ptr<FileTree>, Failure> ConnectTree(ClientSettings set
   if (auto reached = Cluster::Connect(settings, verb, false); !reached) return std::unexpected(reached.error());
   auto options = settings.EngineOptions(verb);
   if (!options) return std::unexpected(options.error());
-  auto link = api_internal::Link::Make();
-  Status started = link->Start(std::move(*options));
-  if (!started) return std::unexpected(NoContact(started.error(), settings));
-  const InodeId root = link->engine->root();
-  return std::make_unique<trees::RemoteTree>(api_internal::Shared::Make(std::move(link), Cluster::Self(), root),
-                                             cluster.empty() ? "shoal:" : "shoal://" + cluster);
+  auto shared = api_internal::Shared::Connect(std::move(*options), Cluster::Self());
+  if (!shared) return std::unexpected(NoContact(shared.error(), settings));
+  return trees::MakeRemoteTree(std::move(*shared), cluster.empty() ? "shoal:" : "shoal://" + cluster);
 }
 
 }  // namespace shoal::cli
