@@ -6,7 +6,7 @@
 #include <ctime>
 #include <ranges>
 
-#include "client/trees/tree_work.h"
+#include "client/restore/snapshots.h"
 #include "common/base/checksum.h"
 #include "common/base/printable.h"
 
@@ -78,20 +78,14 @@ std::string History::TagOf(uint64_t directory) const {
 Task<Status> History::Load(InodeId directory) {
   directory_ = directory;
   tag_ = TagOf(directory.value);
-  pb::ListSnapshotsRequest request;
-  request.set_inode(directory.value);
-  request.set_names_only(true);
-  do {
-    const auto part = co_await side_.Call([&] { return side_.engine.ListSnapshots(side_.cred, request); });
-    if (!part) co_return About("cannot list the snapshots of " + Printable(side_.place.shown), part.error());
-    for (const pb::SnapshotInfo& info : part->entries()) {
-      std::optional<Snapshot> snapshot = ParseSnapshot(info);
-      if (!snapshot) continue;
-      if (info.record().area() == directory.value) own_.push_back(std::move(*snapshot));
-      else inside_copy_ |= snapshot->to == TagOf(info.record().area());
-    }
-    request.set_after(part->next());
-  } while (request.after() != 0);
+  const auto all = co_await side_.Call([&] { return SnapshotsOver(*side_.place.shared, directory, "", true); });
+  if (!all) co_return About("cannot list the snapshots of " + Printable(side_.place.shown), all.error());
+  for (const pb::SnapshotInfo& info : *all) {
+    std::optional<Snapshot> snapshot = ParseSnapshot(info);
+    if (!snapshot) continue;
+    if (info.record().area() == directory.value) own_.push_back(std::move(*snapshot));
+    else inside_copy_ |= snapshot->to == TagOf(info.record().area());
+  }
   co_return Status{};
 }
 
@@ -112,32 +106,23 @@ std::vector<Snapshot> History::With(const History& other) const {
 }
 
 Task<Result<Snapshot>> History::Create(std::string name) {
-  pb::CreateSnapshotRequest request;
-  request.set_inode(directory_.value);
-  request.set_name(name);
-  request.set_token(RandomToken());
-  const auto made = co_await side_.Call([&] { return side_.engine.CreateSnapshot(side_.cred, request); });
+  const auto made = co_await side_.Call([&] { return TakeSnapshotOf(*side_.place.shared, directory_, name); });
   if (!made) co_return About("cannot take a snapshot of " + Printable(side_.place.shown), made.error());
   Snapshot snapshot;
-  snapshot.number = made->snapshot().number();
+  snapshot.number = made->number();
   snapshot.name = std::move(name);
-  snapshot.created_ns = made->snapshot().record().created_ns();
+  snapshot.created_ns = made->record().created_ns();
   co_return snapshot;
 }
 
 Task<Status> History::Rename(uint64_t number, std::string name) {
-  pb::RenameSnapshotRequest request;
-  request.set_number(number);
-  request.set_name(std::move(name));
-  const auto done = co_await side_.Call([&] { return side_.engine.RenameSnapshot(side_.cred, request); });
+  const auto done = co_await side_.Call([&] { return NameSnapshot(*side_.place.shared, number, name); });
   if (!done) co_return About("cannot rename a snapshot of " + Printable(side_.place.shown), done.error());
   co_return Status{};
 }
 
 Task<Status> History::Delete(uint64_t number) {
-  pb::DeleteSnapshotRequest request;
-  request.set_number(number);
-  const auto done = co_await side_.Call([&] { return side_.engine.DeleteSnapshot(side_.cred, request); });
+  const auto done = co_await side_.Call([&] { return DropSnapshot(*side_.place.shared, number); });
   if (!done) co_return About("cannot delete an old snapshot of " + Printable(side_.place.shown), done.error());
   co_return Status{};
 }

@@ -25,11 +25,7 @@ Task<Status> SetAreaAt(Shared& shared, std::string path, pb::SetAreaRequest requ
 Task<Result<pb::GetAreasResponse>> AreasOverPath(Shared& shared, std::string path, bool exact) {
   CO_TRY_ASSIGN(const client::Attr found, co_await shared.Walk(std::move(path), true));
   if (!IsLive(shared, found.inode)) co_return pb::GetAreasResponse();
-  pb::GetAreasRequest request;
-  request.set_inode(found.inode.value);
-  request.set_paths(true);
-  request.set_exact(exact);
-  co_return co_await shared.engine->GetAreas(shared.cred, request);
+  co_return co_await AreasOver(shared, found.inode, exact, true);
 }
 
 Task<Result<SnapshotSchedule>> ScheduleAt(Shared& shared, std::string path) {

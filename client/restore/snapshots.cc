@@ -39,6 +39,14 @@ Task<Status> DropSnapshot(Shared& shared, uint64_t number) {
   co_return Status{};
 }
 
+Task<Status> NameSnapshot(Shared& shared, uint64_t number, std::string name) {
+  pb::RenameSnapshotRequest request;
+  request.set_number(number);
+  request.set_name(std::move(name));
+  CO_TRY(co_await shared.engine->RenameSnapshot(shared.cred, request));
+  co_return Status{};
+}
+
 Task<Result<client::Attr>> DirectoryAsOf(Shared& shared, InodeId directory, uint64_t snapshot) {
   if (snapshot) directory = shared.engine->NumberOf({snapshot, directory});
   co_return co_await shared.engine->GetAttr(shared.cred, directory);
@@ -78,11 +86,7 @@ Task<Status> DeleteSnapshotAt(Shared& shared, std::string path, std::string name
 
 Task<Status> RenameSnapshotAt(Shared& shared, std::string path, std::string name, std::string new_name) {
   CO_TRY_ASSIGN(const uint64_t number, co_await FindOwnSnapshot(shared, std::move(path), std::move(name)));
-  pb::RenameSnapshotRequest request;
-  request.set_number(number);
-  request.set_name(std::move(new_name));
-  CO_TRY(co_await shared.engine->RenameSnapshot(shared.cred, request));
-  co_return Status{};
+  co_return co_await NameSnapshot(shared, number, std::move(new_name));
 }
 
 Task<Result<std::vector<SnapshotInfo>>> ListSnapshotsAt(Shared& shared, std::string path) {

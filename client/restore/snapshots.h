@@ -16,6 +16,7 @@ Task<Result<std::vector<pb::SnapshotInfo>>> SnapshotsOver(Shared& shared, InodeI
 Task<Result<pb::SnapshotInfo>> TakeSnapshotOf(Shared& shared, InodeId directory, std::string name,
                                               Duration timeout = {});
 Task<Status> DropSnapshot(Shared& shared, uint64_t number);
+Task<Status> NameSnapshot(Shared& shared, uint64_t number, std::string name);
 // The directory in a snapshot that contains it; 0: as it is now.
 Task<Result<client::Attr>> DirectoryAsOf(Shared& shared, InodeId directory, uint64_t snapshot);
 

@@ -57,10 +57,11 @@ Task<Result<ListPage>> ReadListPage(Shared& shared, InodeId directory, uint64_t 
   co_return page;
 }
 
-Task<Result<pb::GetAreasResponse>> AreasOver(Shared& shared, InodeId inode, bool exact) {
+Task<Result<pb::GetAreasResponse>> AreasOver(Shared& shared, InodeId inode, bool exact, bool with_paths) {
   pb::GetAreasRequest request;
   request.set_inode(inode.value);
   request.set_exact(exact);
+  request.set_paths(with_paths);
   co_return co_await shared.engine->GetAreas(shared.cred, request);
 }
 

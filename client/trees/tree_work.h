@@ -44,7 +44,8 @@ struct ListPage {
 Task<Result<ListPage>> ReadListPage(Shared& shared, InodeId directory, uint64_t cookie);
 
 // The nearest first. `exact`: clients write out first, so that the usage is up to date.
-Task<Result<pb::GetAreasResponse>> AreasOver(Shared& shared, InodeId inode, bool exact = false);
+Task<Result<pb::GetAreasResponse>> AreasOver(Shared& shared, InodeId inode, bool exact = false,
+                                             bool with_paths = false);
 
 uint64_t RandomToken();
 // For a file until it is whole.
