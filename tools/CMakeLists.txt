@@ -18,7 +18,7 @@ add_subdirectory(cli/areas)
 target_sources(shoal_files PRIVATE cli/mirror.cc)
 add_library(shoal_verdict STATIC cli/bench/counters.cc cli/bench/verdict.cc)
 target_link_libraries(shoal_verdict PUBLIC shoal_common)
-target_link_libraries(shoal PRIVATE shoal_files shoal_verdict shoal_web shoal_report shoal_metaserver leveldb shoal_fuse shoal_client shoal_daemon shoal_common nlohmann_json::nlohmann_json)
+target_link_libraries(shoal PRIVATE shoal_files shoal_api shoal_verdict shoal_web shoal_report shoal_metaserver leveldb shoal_fuse shoal_client shoal_daemon shoal_common nlohmann_json::nlohmann_json)
 
 shoal_precompile(shoal_files <tools/cli/cluster.h> <common/report/values.h> <fmt/format.h> <nlohmann/json.hpp>)
 target_precompile_headers(shoal REUSE_FROM shoal_files)

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "client/api/shared.h"
 #include "common/base/printable.h"
 #include "common/cluster/command_name.h"
 #include "common/cluster/contact.h"
@@ -129,11 +130,9 @@ std::expected<ClusterKey, Failure> ClientSettings::LoadClusterKey() const {
 std::expected<client::ClientOptions, Failure> ClientSettings::EngineOptions(const std::string& verb) const {
   auto addresses = Addresses();
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
-  auto loaded = LoadKey();
-  if (!loaded) return std::unexpected(loaded.error());
   client::ClientOptions options;
   options.meta = *addresses;
-  options.key = *loaded;
+  TRY_ASSIGN(options.key, LoadKey());
   options.name = CommandName(verb);
   options.cluster = known->uuid();
   return options;
@@ -141,13 +140,12 @@ std::expected<client::ClientOptions, Failure> ClientSettings::EngineOptions(cons
 
 std::expected<std::unique_ptr<Cluster>, Failure> Cluster::Connect(const ClientSettings& settings,
                                                                   const std::string& verb, bool session) {
-  auto options = settings.EngineOptions(verb);
-  if (!options) return std::unexpected(options.error());
-  options->timeout = settings.patience;
-  options->open_session = session;
+  TRY_ASSIGN(client::ClientOptions options, settings.EngineOptions(verb));
+  options.timeout = settings.patience;
+  options.open_session = session;
   std::unique_ptr<Cluster> cluster(new Cluster());
   cluster->loop_.Start();
-  cluster->engine_ = std::make_unique<client::Engine>(cluster->loop_, *options, cluster->metrics_);
+  cluster->engine_ = std::make_unique<client::Engine>(cluster->loop_, options, cluster->metrics_);
   Status status = cluster->Run(cluster->engine_->Start());
   if (!status) return std::unexpected(NoContact(status.error(), settings));
   cluster->loop_.Sync([&] { settings.known->Learn(cluster->engine_->cluster_uuid()); });
@@ -161,17 +159,16 @@ Cluster::~Cluster() {
   loop_.Stop();
 }
 
-client::Cred Cluster::Self() {
-  client::Cred cred;
-  cred.uid = geteuid();
-  cred.gid = getegid();
-  int count = getgroups(0, nullptr);
-  if (count > 0) {
-    std::vector<gid_t> groups(count);
-    count = getgroups(count, groups.data());
-    cred.groups.assign(groups.begin(), groups.begin() + std::max(count, 0));
-  }
-  return cred;
+client::Cred Cluster::Self() { return api_internal::MakeCred({}); }
+
+std::expected<std::shared_ptr<api_internal::Shared>, Failure> ConnectLibrary(const ClientSettings& settings,
+                                                                             const std::string& verb, bool read_ahead) {
+  if (auto reached = Cluster::Connect(settings, verb, false); !reached) return Fail(reached.error());
+  TRY_ASSIGN(client::ClientOptions options, settings.EngineOptions(verb));
+  if (!read_ahead) options.read_ahead = 0;
+  auto shared = api_internal::Shared::Connect(std::move(options), Cluster::Self());
+  if (!shared) return Fail(NoContact(shared.error(), settings));
+  return std::move(*shared);
 }
 
 }  // namespace shoal::cli

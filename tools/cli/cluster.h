@@ -13,6 +13,10 @@
 #include "common/rpc/client_key.h"
 #include "tools/cli/command.h"
 
+namespace shoal::api_internal {
+struct Shared;
+}
+
 namespace shoal::cli {
 
 inline constexpr const char* kMetaHelp =
@@ -84,6 +88,12 @@ class Cluster {
   Metrics metrics_;
   std::unique_ptr<client::Engine> engine_;
 };
+
+// A connection of the library, as the caller. If nobody answers now, that is said soon, with exit code 3. Servers that
+// go away later are waited for, as a mount does (kMountTimeout).
+std::expected<std::shared_ptr<api_internal::Shared>, Failure> ConnectLibrary(const ClientSettings& settings,
+                                                                             const std::string& verb,
+                                                                             bool read_ahead = true);
 
 // What PATH on the command line means. A plain value.
 struct Target {

@@ -38,9 +38,7 @@ std::optional<int> ClusterCommand::ConnectFor(const std::string& path,
 }
 
 std::expected<void, Failure> ClusterCommand::Reconnect() {
-  auto made = MetaConnection::Connect(settings_, verb());
-  if (!made) return std::unexpected(made.error());
-  metaserver_ = std::move(*made);
+  TRY_ASSIGN(metaserver_, MetaConnection::Connect(settings_, verb()));
   return {};
 }
 

@@ -32,6 +32,7 @@ class ClusterCommand : public Command {
   // Replaces metaserver() by a new connection; after a failure the old one stays.
   std::expected<void, Failure> Reconnect();
 
+  bool connected() const { return metaserver_ != nullptr; }
   const Target& target() const { return target_; }
   MetaConnection& metaserver() { return *metaserver_; }
   Cluster& cluster() { return *cluster_; }
@@ -41,11 +42,21 @@ class ClusterCommand : public Command {
   std::expected<Response, Failure> Ask(pb::Method method, const Request& request, const std::string& next = {},
                                        Duration timeout = 60s) {
     if (!metaserver_) {
-      if (auto connected = Reconnect(); !connected) return std::unexpected(connected.error());
+      TRY(Reconnect());
     }
     Result<Response> answer = metaserver_->Call<Response>(method, request, timeout);
     if (!answer) return std::unexpected(Failure::Of(answer.error(), next));
     return std::move(*answer);
+  }
+  // For a command that goes on while the metaserver is away: after a failure, the next call connects anew.
+  template <typename Response, typename Request>
+  Result<Response> Poll(pb::Method method, const Request& request, Duration timeout) {
+    if (!connected()) {
+      if (const auto made = Reconnect(); !made) return ::shoal::Fail(ErrorCode::kUnavailable, made.error().message);
+    }
+    Result<Response> answer = metaserver_->Call<Response>(method, request, timeout);
+    if (!answer) metaserver_.reset();
+    return answer;
   }
   // Fail, with the target in front of the message.
   int FailAtTarget(const Error& error, const std::string& next = {}) const;

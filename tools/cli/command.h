@@ -144,3 +144,8 @@ int RunUndrain(const Arguments& arguments);
 int RunVersion(const Arguments& arguments);
 
 }  // namespace shoal::cli
+
+namespace shoal {
+// So that TRY passes a Failure on, as it does an Error.
+inline std::unexpected<cli::Failure> Fail(cli::Failure failure) { return std::unexpected(std::move(failure)); }
+}  // namespace shoal

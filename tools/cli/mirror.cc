@@ -69,17 +69,10 @@ std::optional<Failure> MirrorSite::Resolve(const Options& options) {
 }
 
 std::expected<MirrorPlace, Failure> MirrorSite::Connect() const {
-  // If nobody answers now, that is said soon. Servers that go away during a round are waited for.
-  if (auto reached = Cluster::Connect(settings, "mirror", false); !reached)
-    return std::unexpected(Named(reached.error()));
+  const auto connected = ConnectLibrary(settings, "mirror", false);  // reading ahead would fetch unchanged blocks
+  if (!connected) return std::unexpected(Named(connected.error()));
   if (const auto own = settings.LoadClusterKey(); !own) return std::unexpected(Named(own.error()));
-  auto options = settings.EngineOptions("mirror");
-  if (!options) return std::unexpected(Named(options.error()));
-  options->read_ahead = 0;  // it would fetch blocks that have not changed
-  auto link = api_internal::Link::Make();
-  if (Status started = link->Start(std::move(*options)); !started)
-    return std::unexpected(Named(NoContact(started.error(), settings)));
-  const auto shared = api_internal::Shared::Make(link, Cluster::Self(), link->engine->root());
+  const auto& shared = *connected;
   if (location.witness_inode) {  // see Confirm
     const Result<client::Attr> found = shared->Run(shared->Walk(location.witness, true));
     if (!found) return std::unexpected(Named(Failure::Of(found.error())));
@@ -168,14 +161,12 @@ Result<MirrorResult> MirrorRounds::Watched(const MirrorPlace& source, const Mirr
 
 std::expected<MirrorResult, Failure> MirrorRounds::Round(bool overwrite) {
   // The target alone tells the lag, also while the source is away.
-  const auto target = target_.Connect();
-  if (!target) return std::unexpected(target.error());
-  if (source_.settings.known->uuid().empty()) copied_until_ns_ = MirroredUntil(nullptr, *target).value_or(0);
-  const auto source = source_.Connect();
-  if (!source) return std::unexpected(source.error());
-  if (const Result<int64_t> until = MirroredUntil(&*source, *target)) copied_until_ns_ = *until;
+  TRY_ASSIGN(const MirrorPlace target, target_.Connect());
+  if (source_.settings.known->uuid().empty()) copied_until_ns_ = MirroredUntil(nullptr, target).value_or(0);
+  TRY_ASSIGN(const MirrorPlace source, source_.Connect());
+  if (const Result<int64_t> until = MirroredUntil(&source, target)) copied_until_ns_ = *until;
 
-  const Result<MirrorResult> result = Watched(*source, *target, overwrite);
+  const Result<MirrorResult> result = Watched(source, target, overwrite);
   if (result) {
     copied_until_ns_ = Duration(result->created.time_since_epoch()).count();
     return *result;

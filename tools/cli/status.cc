@@ -41,9 +41,7 @@ using Seen = std::expected<pb::TopResponse, Failure>;
 // Over a connection that is made anew when the one before is lost.
 Seen Look(const ClientSettings& settings, std::unique_ptr<MetaConnection>& connection) {
   if (!connection) {
-    auto connected = MetaConnection::Connect(settings, "status");
-    if (!connected) return std::unexpected(connected.error());
-    connection = std::move(*connected);
+    TRY_ASSIGN(connection, MetaConnection::Connect(settings, "status"));
   }
   auto top = AskOverview(*connection);
   if (top) return std::move(*top);

@@ -12,7 +12,7 @@
 #include "common/daemon/http.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/web/pages.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 namespace {
@@ -26,17 +26,15 @@ constexpr Duration kWebPause = 50ms;
 // there are standbys, it waits for one to take over. Owner: the command; called on the HTTP thread.
 class Questions {
  public:
-  Questions(ClientSettings settings, std::unique_ptr<MetaConnection> connection)
-      : settings_(std::move(settings)), connection_(std::move(connection)) {
-    settings_.patience = 1s;
-  }
+  explicit Questions(ClusterCommand& command) : command_(command) { command.settings().patience = 1s; }
+
   template <typename Response, typename Request>
   Result<Response> Ask(pb::Method method, const Request& request) {
-    const bool waits = answered_ && settings_.known->addresses().size() > 1;
+    const bool waits = answered_ && command_.settings().known->addresses().size() > 1;
     const SteadyTime deadline = Now() + (waits ? kTakeOverTime : Duration{0});
     // A connection may have ended at any time since it was last used.
-    for (bool fresh = !connection_;; fresh = true) {
-      Result<Response> answer = AskOnce<Response>(method, request);
+    for (bool fresh = !command_.connected();; fresh = true) {
+      Result<Response> answer = command_.Poll<Response>(method, request, kAnswerTime);
       answered_ = answer.has_value();
       if (answer || (fresh && Now() >= deadline)) return answer;
       std::this_thread::sleep_for(kWebPause);
@@ -44,20 +42,7 @@ class Questions {
   }
 
  private:
-  template <typename Response, typename Request>
-  Result<Response> AskOnce(pb::Method method, const Request& request) {
-    if (!connection_) {
-      auto connected = MetaConnection::Connect(settings_, "web");
-      if (!connected) return ::shoal::Fail(ErrorCode::kUnavailable, connected.error().message);
-      connection_ = std::move(*connected);
-    }
-    Result<Response> answer = connection_->Call<Response>(method, request, kAnswerTime);
-    if (!answer) connection_.reset();
-    return answer;
-  }
-
-  ClientSettings settings_;
-  std::unique_ptr<MetaConnection> connection_;
+  ClusterCommand& command_;
   bool answered_ = true;  // the last question; else the next ones don't wait, as they would one after the other
 };
 
@@ -95,21 +80,17 @@ void End(int signal) {
 }  // namespace
 
 int RunWeb(const Arguments& arguments) {
-  Command command("web", "Shows the cluster's page in a browser on this machine, until Ctrl-C.");
-  ClientSettings settings;
+  ClusterCommand command("web", "Shows the cluster's page in a browser on this machine, until Ctrl-C.");
   uint32_t port = kUsualPort;
   bool open = false;
-  settings.Declare(command.options());
   command.options().Number("port", &port, "Port on this machine (0: any that is free, as when the default is in use)",
                            0, UINT16_MAX);
   command.options().Flag("open", &open, "Open the page in the desktop's browser");
   command.options().Epilogue(
       "The page is for this machine alone, but for all of its users. What it shows comes over this command's own\n"
       "connection to the metaserver, which is encrypted.");
-  if (auto exit = command.Parse(arguments)) return *exit;
-  auto connection = MetaConnection::Connect(settings, "web");
-  if (!connection) return command.Fail(connection.error());
-  Questions questions(settings, std::move(*connection));
+  if (auto exit = command.Start(arguments)) return *exit;
+  Questions questions(command);
   HttpServer http;
   AddPages(http,
            {.top = [&](const auto& request) { return questions.Ask<pb::TopResponse>(pb::TOP, request); },

@@ -5,7 +5,6 @@
 
 #include <cerrno>
 
-#include "client/api/shared.h"
 #include "common/base/clock.h"
 #include "common/cluster/command_name.h"
 #include "common/report/event.h"
@@ -83,18 +82,15 @@ std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
     if (!options().Given(path.name)) continue;
     ClientSettings own = command_.settings();
     own.known = std::make_shared<KnownCluster>();
-    auto location = Locate(path.text, path.use, options(), own);
-    if (!location) return std::unexpected(location.error());
-    *path.into = std::move(*location);
+    TRY_ASSIGN(*path.into, Locate(path.text, path.use, options(), own));
     if (configured || path.into->names_cluster) named.push_back(own);
   }
   if (named.empty()) named.push_back(command_.settings());
   // If nobody answers now, that is said soon. Servers that go away later are waited for.
   for (const ClientSettings& one : named) {
     const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep");
-    auto cluster = Cluster::Connect(one, command_.verb(), needs_clock);
-    if (!cluster) return std::unexpected(cluster.error());
-    if (needs_clock) (*cluster)->loop().Sync([&] { now_ns_ = (*cluster)->engine().Clock(); });
+    TRY_ASSIGN(const auto cluster, Cluster::Connect(one, command_.verb(), needs_clock));
+    if (needs_clock) cluster->loop().Sync([&] { now_ns_ = cluster->engine().Clock(); });
     if (one.known->uuid() != named.front().known->uuid()) {
       return std::unexpected(Failure::Of({ErrorCode::kCrossDevice, "the two paths are in different clusters"},
                                          "to copy between clusters: shoal cp -r"));
@@ -140,13 +136,12 @@ std::optional<int> AreaCommand::Start(const Arguments& arguments) {
 }
 
 FsResult<AreaList> AreaCommand::AreasOver(const Location& location, bool exact) {
-  const FsResult<FileInfo> info = location.path.empty() ? FileInfo() : fs_->Stat(location.path);
-  if (!info) return std::unexpected(info.error());
+  TRY_ASSIGN(const FileInfo info, location.path.empty() ? FileInfo() : fs_->Stat(location.path));
   ClientSettings patient = command_.settings();
   patient.patience = ConnectOptions().timeout;
   const auto cluster = Cluster::Connect(patient, command_.verb(), true);
   if (!cluster) return std::unexpected(FsError{EIO, cluster.error().code, cluster.error().message, false});
-  return api_internal::ToFsResult(ListAreas(**cluster, InodeId(info->inode), exact));
+  return api_internal::ToFsResult(ListAreas(**cluster, InodeId(info.inode), exact));
 }
 
 FsStatus AreaCommand::End() {

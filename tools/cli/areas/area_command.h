@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "client/include/shoal/file_system.h"
+#include "client/api/shared.h"
 #include "tools/cli/areas/area_list.h"
 #include "tools/cli/areas/location.h"
 #include "tools/cli/cluster_command.h"

@@ -6,7 +6,7 @@
 
 #include <cerrno>
 
-#include "client/include/shoal/file_system.h"
+#include "client/api/shared.h"
 #include "common/base/ini.h"
 #include "tools/cli/areas/local_path.h"
 #include "tools/cli/ask_mount.h"
@@ -62,12 +62,10 @@ bool CanBeLocal(const std::string& text) {
 
 // Only a real entry is listed, and it hides the snapshots.
 FsResult<bool> ListsSnapshotsName(FileSystem& fs, const std::string& path) {
-  FsResult<Directory> directory = fs.OpenDirectory(path);
-  if (!directory) return std::unexpected(directory.error());
+  TRY_ASSIGN(Directory directory, fs.OpenDirectory(path));
   for (;;) {
-    const auto entry = directory->Next();
-    if (!entry) return std::unexpected(entry.error());
-    if (!*entry || (*entry)->name == ".snapshots") return entry->has_value();
+    TRY_ASSIGN(const auto entry, directory.Next());
+    if (!entry || entry->name == ".snapshots") return entry.has_value();
   }
 }
 
@@ -149,9 +147,8 @@ FsResult<std::string> NearestDirectory(FileSystem& fs, std::string path) {
 FsResult<std::string> LeaveSnapshot(FileSystem& fs, Location& location) {
   const std::string path = location.path + "/";
   for (size_t at = FindSnapshotsPart(path); at != path.npos; at = FindSnapshotsPart(path, at + 1)) {
-    const FsResult<bool> real = ListsSnapshotsName(fs, path.substr(0, at + 1));
-    if (!real) return std::unexpected(real.error());
-    if (*real) continue;
+    TRY_ASSIGN(const bool real, ListsSnapshotsName(fs, path.substr(0, at + 1)));
+    if (real) continue;
     if (path.find("/../", at) != path.npos)
       return std::unexpected(FsError{EINVAL, "INVALID_ARGUMENT", "'..' is not supported after .snapshots", false});
     const size_t begin = at + kSnapshotsPart.size(), end = std::min(path.find('/', begin), path.size());

@@ -36,13 +36,12 @@ std::string NextAfterName(const AreaCommand& run, const Location& dir, const FsE
 
 // So that one mistyped name among several deletes nothing.
 FsStatus CheckOwnSnapshots(FileSystem& fs, const Location& dir, const std::vector<std::string>& names) {
-  const auto snapshots = fs.ListSnapshots(dir.path);
-  if (!snapshots) return std::unexpected(snapshots.error());
+  TRY_ASSIGN(const auto snapshots, fs.ListSnapshots(dir.path));
   for (const std::string& name : names) {
-    const auto found = std::ranges::find(*snapshots, name, &SnapshotInfo::name);
-    if (found != snapshots->end() && !found->inherited) continue;
-    const std::string why = found == snapshots->end() ? "it has none named '" + name + "'"
-                                                      : "'" + name + "' was taken of a directory above: name that one";
+    const auto found = std::ranges::find(snapshots, name, &SnapshotInfo::name);
+    if (found != snapshots.end() && !found->inherited) continue;
+    const std::string why = found == snapshots.end() ? "it has none named '" + name + "'"
+                                                     : "'" + name + "' was taken of a directory above: name that one";
     return std::unexpected(FsError{ENOENT, "NOT_FOUND", why, false});
   }
   return {};

@@ -70,14 +70,13 @@ FsResult<std::vector<TrashRow>> ReadTrash(AreaCommand& run, const std::string& e
 
 // The names that a shorter time would delete. Some may belong to another setting further down.
 FsResult<uint64_t> CountExpiring(AreaCommand& run, const Location& dir, std::chrono::seconds keep) {
-  const auto trash = run.fs().GetTrash(dir.path);
-  if (!trash) return std::unexpected(trash.error());
+  TRY_ASSIGN(const TrashInfo trash, run.fs().GetTrash(dir.path));
   const auto inode = [&](const std::string& path) { return run.fs().Stat(path).value_or(FileInfo()).inode; };
-  if (keep >= trash->keep || inode(trash->directory) != inode(dir.path)) return 0;
+  if (keep >= trash.keep || inode(trash.directory) != inode(dir.path)) return 0;
   uint64_t names = 0;
   run.Doing("Reading the trash");
   const FsStatus listed = run.fs().ListTrash(dir.path, [&](const TrashEntry& entry) {
-    names += entry.expires - entry.removed >= trash->keep && entry.expires - trash->keep + keep <= run.now();
+    names += entry.expires - entry.removed >= trash.keep && entry.expires - trash.keep + keep <= run.now();
     return true;
   });
   if (!listed) return std::unexpected(listed.error());

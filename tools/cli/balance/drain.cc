@@ -29,9 +29,8 @@ pb::ChangeServerRequest ChangeOf(const std::string& target, bool drain) {
 }
 
 std::expected<pb::ServerNotes, Failure> AskDrain(ClusterCommand& command, const pb::ChangeServerRequest& request) {
-  auto changed = command.Ask<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request, "shoal servers");
-  if (!changed) return std::unexpected(changed.error());
-  return changed->servers_size() ? changed->servers(0) : pb::ServerNotes();
+  TRY_ASSIGN(const auto changed, command.Ask<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request, "shoal servers"));
+  return changed.servers_size() ? changed.servers(0) : pb::ServerNotes();
 }
 
 constexpr Duration kAway = 60s;  // a server that is started again is waited for
@@ -104,7 +103,7 @@ int RunDrain(const Arguments& arguments) {
                     target, Quoted(target)));
   }
   Emptying last(*server, request.disk());
-  auto status = WatchBalance(command, command.settings(), [&](const pb::RebalanceResponse& s) {
+  auto status = WatchBalance(command, [&](const pb::RebalanceResponse& s) {
     last.Take(s);
     return last.done || !last.over.empty() || StateIn(s) == BalancerState::kStopped ||
            (StateIn(s) == BalancerState::kStuck && s.settled());

@@ -82,7 +82,7 @@ int RunRebalanceStart(const Arguments& arguments) {
   if (!wait && finish_by == Duration{0}) return AskBalance(command, request);
   auto started = command.Ask<pb::RebalanceResponse>(pb::REBALANCE, request, "shoal status");
   if (!started) return command.Fail(started.error());
-  auto status = WatchBalance(command, command.settings(), [&](const pb::RebalanceResponse& s) {
+  auto status = WatchBalance(command, [&](const pb::RebalanceResponse& s) {
     return s.settled() || StateIn(s) == BalancerState::kStopped || (!wait && StateIn(s) == BalancerState::kMoving);
   });
   if (!status) return command.Fail(Failure::Unreachable(status.error(), "shoal rebalance status"));

@@ -4,13 +4,13 @@
 #include <functional>
 
 #include "common/proto/balance.pb.h"
-#include "tools/cli/meta/connection.h"
+#include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
 
 // Asks once a second, shows how far it is (with --json an object a line), until `done` says so. A metaserver that is
 // away is waited for, for a while. Gives the last answer.
-Result<pb::RebalanceResponse> WatchBalance(const Command& command, const ClientSettings& settings,
+Result<pb::RebalanceResponse> WatchBalance(ClusterCommand& command,
                                            const std::function<bool(const pb::RebalanceResponse&)>& done);
 
 }  // namespace shoal::cli

@@ -9,8 +9,8 @@
 #include <clocale>
 #include <cstring>
 
+#include "client/trees/remote_tree.h"
 #include "common/report/values.h"
-#include "tools/cli/files/connect_tree.h"
 #include "tools/cli/words.h"
 
 namespace shoal::cli {
@@ -50,12 +50,14 @@ std::expected<Named, Failure> FileCommand::Resolve(const std::string& path, bool
   }
   std::shared_ptr<FileTree>& tree = clusters_[place->cluster];
   if (!tree) {
-    auto connected = ConnectTree(command_.settings(), place->cluster, command_.verb());
-    if (!connected) return std::unexpected(connected.error());
+    ClientSettings settings = command_.settings();
+    if (!place->cluster.empty()) settings.meta = {place->cluster};
+    settings.known = std::make_shared<KnownCluster>();  // a command may have trees in several
+    TRY_ASSIGN(const auto shared, ConnectLibrary(settings, command_.verb()));
     for (const auto& [name, known] : clusters_) {
-      if (known && known->Id() == (*connected)->Id()) tree = known;
+      if (known && known->Id() == shared->link->cluster_uuid) tree = known;
     }
-    if (!tree) tree = std::move(*connected);
+    if (!tree) tree = trees::MakeRemoteTree(shared, place->cluster.empty() ? "shoal:" : "shoal://" + place->cluster);
   }
   return Named{tree.get(), place->path};
 }
@@ -63,18 +65,17 @@ std::expected<Named, Failure> FileCommand::Resolve(const std::string& path, bool
 std::expected<std::vector<Named>, Failure> FileCommand::Expand(const std::vector<std::string>& paths, bool local) {
   std::vector<Named> all;
   for (const std::string& path : paths) {
-    auto named = Resolve(path, local);
-    if (!named) return std::unexpected(named.error());
-    if (named->tree == local_.get()) {
-      all.push_back(*named);  // the shell has seen to it
+    TRY_ASSIGN(const Named named, Resolve(path, local));
+    if (named.tree == local_.get()) {
+      all.push_back(named);  // the shell has seen to it
       continue;
     }
-    Result<std::vector<std::string>> found = ExpandWildcards(*named->tree, named->path);
+    Result<std::vector<std::string>> found = ExpandWildcards(*named.tree, named.path);
     if (!found) {
       const Error why{found.error().code, fmt::format("cannot expand '{}': {}", path, Why(found.error()))};
       return std::unexpected(Failure::Of(why, "shoal status"));
     }
-    for (std::string& one : *found) all.push_back(Named{named->tree, std::move(one)});
+    for (std::string& one : *found) all.push_back(Named{named.tree, std::move(one)});
   }
   return all;
 }

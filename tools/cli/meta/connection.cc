@@ -31,10 +31,9 @@ Task<Result<std::shared_ptr<Connection>>> FindPrimary(EventLoop& loop, Metaserve
 
 std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Make(const ClientSettings& settings,
                                                                              const std::string& verb) {
-  auto key = settings.LoadClusterKey();
-  if (!key) return std::unexpected(key.error());
+  TRY_ASSIGN(const ClusterKey key, settings.LoadClusterKey());
   std::unique_ptr<MetaConnection> made(new MetaConnection());
-  made->context_.key = *key;
+  made->context_.key = key;
   made->context_.role = pb::ROLE_CLIENT;
   made->context_.name = CommandName(verb);
   made->loop_.Start();
@@ -45,9 +44,8 @@ std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Connect(
                                                                                 const std::string& verb) {
   auto addresses = settings.Addresses();
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
-  auto made = Make(settings, verb);
-  if (!made) return made;
-  MetaConnection& it = **made;
+  TRY_ASSIGN(auto made, Make(settings, verb));
+  MetaConnection& it = *made;
   it.context_.BelongTo(settings.known->uuid());
   std::ranges::copy(settings.known->addresses(), std::back_inserter(*addresses));
   it.loop_.Sync([&] { it.metaservers_ = std::make_unique<Metaservers>(it.loop_, it.context_, *addresses); });
@@ -61,9 +59,8 @@ std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Connect(
 std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::ConnectTo(const ClientSettings& settings,
                                                                                   const std::string& verb,
                                                                                   const Address& address) {
-  auto made = Make(settings, verb);
-  if (!made) return made;
-  MetaConnection& it = **made;
+  TRY_ASSIGN(auto made, Make(settings, verb));
+  MetaConnection& it = *made;
   it.loop_.Sync([&] { it.channel_ = std::make_unique<Channel>(it.loop_, it.context_, address); });
   auto connection = RunOn(it.loop_, it.channel_->Get(kConnectOnce));
   if (connection) it.connection_ = std::move(*connection);

@@ -22,9 +22,8 @@ Result<pb::StandbyStatusResponse> AskStatus(MetaConnection& metaserver) {
 
 std::expected<MemberView, Failure> AskOne(const ClientSettings& settings, const std::string& verb,
                                           const Address& address) {
-  auto metaserver = MetaConnection::ConnectTo(settings, verb, address);
-  if (!metaserver) return std::unexpected(metaserver.error());
-  Result<pb::StandbyStatusResponse> status = AskStatus(**metaserver);
+  TRY_ASSIGN(const auto metaserver, MetaConnection::ConnectTo(settings, verb, address));
+  Result<pb::StandbyStatusResponse> status = AskStatus(*metaserver);
   if (!status) return std::unexpected(NoAnswer(status.error(), settings));
   return MemberView{address, std::move(*status)};
 }
@@ -65,9 +64,8 @@ std::expected<pb::StandbyStatusResponse, Failure> AwaitMembers(
     const ClientSettings& settings, const std::string& verb,
     const std::function<bool(const pb::StandbyStatusResponse&)>& wanted) {
   for (const SteadyTime deadline = Now() + settings.patience;; std::this_thread::sleep_for(kAskAgain)) {
-    auto metaserver = MetaConnection::Connect(settings, verb);
-    if (!metaserver) return std::unexpected(metaserver.error());
-    Result<pb::StandbyStatusResponse> status = AskStatus(**metaserver);
+    TRY_ASSIGN(const auto metaserver, MetaConnection::Connect(settings, verb));
+    Result<pb::StandbyStatusResponse> status = AskStatus(*metaserver);
     if (status && wanted(*status)) return std::move(*status);
     if (Now() < deadline) continue;
     return std::unexpected(Failure::Of({ErrorCode::kTimeout, "the metaservers did not finish the change in time"},
@@ -77,12 +75,11 @@ std::expected<pb::StandbyStatusResponse, Failure> AwaitMembers(
 
 std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const std::string& verb,
                                            pb::ChangeStandbysRequest::Change change, const std::string& name) {
-  auto metaserver = MetaConnection::Connect(settings, verb);
-  if (!metaserver) return std::unexpected(metaserver.error());
+  TRY_ASSIGN(const auto metaserver, MetaConnection::Connect(settings, verb));
   pb::ChangeStandbysRequest request;
   request.set_change(change);
   request.set_name(name);
-  const auto changed = (*metaserver)->Call<pb::ChangeStandbysResponse>(pb::CHANGE_STANDBYS, request);
+  const auto changed = metaserver->Call<pb::ChangeStandbysResponse>(pb::CHANGE_STANDBYS, request);
   if (changed) return {};
   if (changed.error().code == ErrorCode::kUnknownMethod) {
     return std::unexpected(Failure::Of({ErrorCode::kNotSupported, "the metaserver's version knows no standbys"},

@@ -17,6 +17,15 @@ constexpr const char* kAlone = "The metaserver has no standbys.";
 
 bool Serves(const pb::StandbyStatusResponse& status) { return status.serves(); }
 
+// Makes a change, and gives the status of whoever serves then. It waits `patience` for that one.
+std::expected<pb::StandbyStatusResponse, Failure> ChangeAndAwait(ClusterCommand& command,
+                                                                 pb::ChangeStandbysRequest::Change change,
+                                                                 const std::string& name, Duration patience) {
+  TRY(ChangeMembers(command.settings(), command.verb(), change, name));
+  command.settings().patience = patience;
+  return AwaitMembers(command.settings(), command.verb(), Serves);
+}
+
 // Without a primary each member speaks for itself.
 pb::StandbyStatusResponse PutTogether(const std::vector<MemberView>& views) {
   pb::StandbyStatusResponse all = views.front().status;
@@ -79,11 +88,7 @@ int RunMetaStandbyEnable(const Arguments& arguments) {
   command.options().Epilogue(
       "shoal-etcd must run beside the metaserver: apt install etcd-server; systemctl enable --now shoal-etcd. Programs wait for a moment, and go on. Older versions can't open the metadata until 'shoal meta standby disable'.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  if (const auto changed = ChangeMembers(command.settings(), command.verb(), pb::ChangeStandbysRequest::ENABLE);
-      !changed)
-    return command.Fail(changed.error());
-  command.settings().patience = kChangePatience;
-  const auto status = AwaitMembers(command.settings(), command.verb(), Serves);
+  const auto status = ChangeAndAwait(command, pb::ChangeStandbysRequest::ENABLE, "", kChangePatience);
   if (!status) return command.Fail(status.error());
   if (status->members_size() > 1) return command.Answer(StandbysJson(*status), StandbysText(*status));
   const pb::MemberRecord& first = status->members(0).member();
@@ -101,10 +106,7 @@ int RunMetaStandbyRemove(const Arguments& arguments) {
   command.options().Epilogue(
       "If it still runs, it ends. A machine that takes the place of a lost one needs no removal when it joins with the same name or address.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  if (const auto changed = ChangeMembers(command.settings(), command.verb(), pb::ChangeStandbysRequest::REMOVE, name);
-      !changed)
-    return command.Fail(changed.error());
-  const auto status = AwaitMembers(command.settings(), command.verb(), Serves);
+  const auto status = ChangeAndAwait(command, pb::ChangeStandbysRequest::REMOVE, name, command.settings().patience);
   if (!status) return command.Fail(status.error());
   return command.Answer(
       StandbysJson(*status),
@@ -139,11 +141,7 @@ int RunMetaSwitchTo(const Arguments& arguments) {
   command.options().Epilogue("Programs wait for a moment, and go on. A primary that is stopped hands over by itself.");
   if (auto exit = command.Parse(arguments)) return *exit;
   const SteadyTime began = Now();
-  if (const auto changed = ChangeMembers(command.settings(), command.verb(), pb::ChangeStandbysRequest::SWITCH, name);
-      !changed)
-    return command.Fail(changed.error());
-  command.settings().patience = kChangePatience;
-  const auto status = AwaitMembers(command.settings(), command.verb(), Serves);
+  const auto status = ChangeAndAwait(command, pb::ChangeStandbysRequest::SWITCH, name, kChangePatience);
   if (!status) return command.Fail(status.error());
   const double seconds = std::chrono::duration<double>(Now() - began).count();
   const std::string primary = MemberView{{}, *status}.self().member().name();
