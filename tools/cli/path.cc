@@ -11,6 +11,7 @@
 
 #include "common/base/ini.h"
 #include "common/daemon/server_main.h"
+#include "tools/cli/areas/local_path.h"
 #include "tools/cli/areas/location.h"
 #include "tools/cli/ask_mount.h"
 #include "tools/cli/cluster.h"
@@ -18,24 +19,21 @@
 
 namespace shoal::cli {
 
-Result<std::unique_ptr<fuse::MountInfo>> AskMount(const std::string& path, const std::string& top) {
+std::unique_ptr<fuse::MountInfo> MountInfoOf(const Descriptor& file) {
   auto info = std::make_unique<fuse::MountInfo>();
-  std::string at = path;
-  for (;;) {
+  if (ioctl(file.get(), fuse::kIoctlMountInfo, info.get()) != 0 || info->magic != fuse::MountInfo::kMagic)
+    return nullptr;
+  return info;
+}
+
+Result<std::unique_ptr<fuse::MountInfo>> AskMount(const std::string& path, const std::string& top) {
+  for (std::string at = path;; at = ParentPath(at)) {
     struct stat st;
-    if (lstat(at.c_str(), &st) == 0 && (S_ISDIR(st.st_mode) || S_ISREG(st.st_mode))) {
-      int fd = open(at.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY);
-      if (fd >= 0) {
-        int answer = ioctl(fd, fuse::kIoctlMountInfo, info.get());
-        close(fd);
-        if (answer == 0 && info->magic == fuse::MountInfo::kMagic) return info;
-        return Fail(ErrorCode::kNotFound, path + " is not under a Shoal mount");
-      }
-    }
-    size_t slash = at.rfind('/');
-    if (slash == at.npos || at == "/" || at == top)
+    const bool plain = lstat(at.c_str(), &st) == 0 && (S_ISDIR(st.st_mode) || S_ISREG(st.st_mode));
+    const Descriptor file(plain ? open(at.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY) : -1);
+    if (auto info = MountInfoOf(file)) return info;
+    if (file || !at.contains('/') || at == "/" || at == top)
       return Fail(ErrorCode::kNotFound, path + " is not under a Shoal mount");
-    at = slash == 0 ? "/" : at.substr(0, slash);
   }
 }
 

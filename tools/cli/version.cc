@@ -3,14 +3,12 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/ioctl.h>
 #include <sys/utsname.h>
-#include <unistd.h>
 
 #include <nlohmann/json.hpp>
 
 #include "common/rpc/rpc.h"
-#include "fuse/ioctl.h"
+#include "tools/cli/ask_mount.h"
 #include "tools/cli/command.h"
 
 namespace shoal::cli {
@@ -28,18 +26,15 @@ int RunVersion(const Arguments& arguments) {
   std::string text = fmt::format("shoal {}\nnetwork protocol {}\nkernel {}\ncompiled by g++ {}\n", Version(),
                                  kWireVersion, kernel.release, __VERSION__);
   if (!path.empty()) {
-    fuse::MountInfo info{};
-    int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    bool answered = fd >= 0 && ioctl(fd, fuse::kIoctlMountInfo, &info) == 0 && info.magic == fuse::MountInfo::kMagic;
-    if (fd >= 0) close(fd);
-    if (!answered)
+    const auto info = MountInfoOf(Descriptor(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)));
+    if (!info)
       return command.Fail(
           Failure::Of({ErrorCode::kNotFound, path + " is not under a Shoal mount"}, "shoal mount --help"));
-    object["fuse_protocol"] = fmt::format("7.{}", info.protocol_minor);
-    object["mount_pid"] = info.pid;
-    object["cluster"] = info.cluster_uuid;
-    text += fmt::format("FUSE protocol 7.{} (mount process {})\ncluster {}\n", info.protocol_minor, info.pid,
-                        info.cluster_uuid);
+    object["fuse_protocol"] = fmt::format("7.{}", info->protocol_minor);
+    object["mount_pid"] = info->pid;
+    object["cluster"] = info->cluster_uuid;
+    text += fmt::format("FUSE protocol 7.{} (mount process {})\ncluster {}\n", info->protocol_minor, info->pid,
+                        info->cluster_uuid);
   }
   return command.Answer(object, text);
 }

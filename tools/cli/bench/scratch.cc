@@ -7,8 +7,7 @@
 #include <cerrno>
 #include <filesystem>
 
-#include "common/os/descriptor.h"
-#include "fuse/ioctl.h"
+#include "tools/cli/ask_mount.h"
 
 namespace shoal::cli::bench {
 
@@ -35,11 +34,10 @@ std::expected<Scratch, Failure> Scratch::Make(const std::string& parent, uint64_
   const Descriptor directory(open(real.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   struct statvfs space {};
   if (!directory || fstatvfs(directory.get(), &space) != 0) return refuse(ErrnoError(errno, parent));
-  fuse::MountInfo info{};
-  if (ioctl(directory.get(), fuse::kIoctlMountInfo, &info) != 0 || info.magic != fuse::MountInfo::kMagic)
-    return refuse({ErrorCode::kNotFound, parent + " is not under a Shoal mount"});
+  const auto info = MountInfoOf(directory);
+  if (!info) return refuse({ErrorCode::kNotFound, parent + " is not under a Shoal mount"});
 
-  Scratch scratch{real / "shoal-bench-XXXXXX", info.pid, space.f_bavail * space.f_frsize};
+  Scratch scratch{real / "shoal-bench-XXXXXX", info->pid, space.f_bavail * space.f_frsize};
   if (scratch.allowed_bytes() < least_bytes) {
     return refuse(
         {ErrorCode::kNoSpace, fmt::format("{} has only {} free, and {} are needed", parent,

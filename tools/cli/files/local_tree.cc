@@ -15,7 +15,7 @@
 #include "client/trees/copied.h"
 #include "common/base/limits.h"
 #include "common/os/host_name.h"
-#include "fuse/ioctl.h"
+#include "tools/cli/ask_mount.h"
 #include "tools/cli/cluster.h"
 #include "tools/cli/files/interrupt.h"
 #include "tools/cli/files/tree.h"
@@ -73,11 +73,9 @@ std::string MountedCluster(const Node& node) {
     struct statfs system;
     if (statfs(at.c_str(), &system) != 0 || system.f_type != kFuseMagic) break;
     const bool plain = S_ISDIR(st.st_mode) || S_ISREG(st.st_mode);
-    if (const int fd = plain ? open(at.c_str(), O_RDONLY | O_CLOEXEC) : -1; fd >= 0) {
-      const auto info = std::make_unique<fuse::MountInfo>();
-      const bool ours = ioctl(fd, fuse::kIoctlMountInfo, info.get()) == 0 && info->magic == fuse::MountInfo::kMagic;
-      close(fd);
-      return ours ? std::string(info->cluster_uuid) : std::string();
+    if (const Descriptor file(plain ? open(at.c_str(), O_RDONLY | O_CLOEXEC) : -1); file) {
+      const auto info = MountInfoOf(file);
+      return info ? info->cluster_uuid : "";
     }
     if (!at.has_relative_path()) break;
   }
