@@ -21,14 +21,15 @@ void PrintJson(const nlohmann::ordered_json& object) { fmt::print("{}\n", JsonTe
 
 }  // namespace
 
-size_t WordsOf(std::string_view verb, const Arguments& arguments) {
-  for (size_t i = 0; i < arguments.size(); ++i) {
-    const size_t space = verb.find(' ');
-    if (arguments[i] != verb.substr(0, space)) break;
-    if (space == verb.npos) return i + 1;
-    verb.remove_prefix(space + 1);
+const Verb* FindVerb(const std::vector<Verb>& verbs, const Arguments& arguments, size_t* words) {
+  for (const Verb& verb : verbs) {
+    std::string_view rest = verb.name;
+    for (*words = 1; *words <= arguments.size() && arguments[*words - 1] == rest.substr(0, rest.find(' ')); ++*words) {
+      if (!rest.contains(' ')) return &verb;
+      rest.remove_prefix(rest.find(' ') + 1);
+    }
   }
-  return 0;
+  return nullptr;
 }
 
 Failure Failure::Of(const Error& error, std::string next) {

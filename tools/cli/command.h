@@ -73,8 +73,8 @@ struct Verb {
   int (*run)(const Arguments& arguments);
 };
 
-// How many of the arguments are the name of that verb; 0: they do not begin with it.
-size_t WordsOf(std::string_view verb, const Arguments& arguments);
+// The verb whose name the arguments begin with, and how many `words` that has; null: there is none.
+const Verb* FindVerb(const std::vector<Verb>& verbs, const Arguments& arguments, size_t* words);
 
 // Each in a file of its own.
 int RunDevStart(const Arguments& arguments);

@@ -111,9 +111,9 @@ void OfferVerbs(const std::vector<Verb>& verbs, const Arguments& before) {
 
 int Complete(const Arguments& words, const std::vector<Verb>& verbs) {
   const Arguments whole(words.begin(), words.end() - (words.empty() ? 0 : 1));  // the last one is being typed
-  const auto verb = std::ranges::find_if(verbs, [&whole](const Verb& one) { return WordsOf(one.name, whole) != 0; });
-  if (verb == verbs.end()) return OfferVerbs(verbs, whole), kExitDone;
-  const size_t behind = WordsOf(verb->name, whole);
+  size_t behind = 0;
+  const Verb* verb = FindVerb(verbs, whole, &behind);
+  if (!verb) return OfferVerbs(verbs, whole), kExitDone;
   const std::vector<Offered> options = OptionsOf(*verb);
   Arguments given;
   for (size_t i = behind; i + 1 < words.size(); ++i) {

@@ -250,17 +250,6 @@ void PrintHelp(std::FILE* to, std::string_view only = {}) {
   fmt::print(to, "\n{}", kEpilogue);
 }
 
-// The verb that the first arguments name.
-const Verb* Find(const Arguments& arguments, size_t* words) {
-  for (const Group& group : Groups()) {
-    for (const Verb& verb : group.verbs) {
-      *words = WordsOf(verb.name, arguments);
-      if (*words != 0) return &verb;
-    }
-  }
-  return nullptr;
-}
-
 int Unknown(const Arguments& arguments) {
   std::vector<std::string> all;
   for (const Verb& verb : AllVerbs()) all.emplace_back(verb.name);
@@ -317,7 +306,8 @@ int Main(int argc, char** argv) {
   if (arguments[0] == fuse::kWorkerVerb) fuse::RunWorker();
   if (arguments[0] == "--version") arguments[0] = "version";
   size_t words = 0;
-  const Verb* verb = Find(arguments, &words);
+  const std::vector<Verb> verbs = AllVerbs();
+  const Verb* verb = FindVerb(verbs, arguments, &words);
   if (!verb) return Unknown(arguments);
   return verb->run(Arguments(arguments.begin() + static_cast<ptrdiff_t>(words), arguments.end()));
 }

@@ -1,6 +1,5 @@
 // shoal trash on|off|list|empty DIR: keeps what is removed for a while.
 #include <fmt/format.h>
-#include <pwd.h>
 
 #include <cerrno>
 
@@ -40,14 +39,12 @@ nlohmann::ordered_json TrashRowsJson(const std::vector<TrashRow>& rows) {
 
 std::string TrashRowsText(const std::vector<TrashRow>& rows, const Location& dir) {
   Table table({"removed", "by", ">names", ">size", "expires", "path"});
-  std::map<uint32_t, std::string> users;
   for (const auto& [entry, names, bytes] : rows) {
-    const auto [user, is_new] = users.try_emplace(entry.removed_by, std::to_string(entry.removed_by));
-    if (const passwd* known = is_new ? getpwuid(entry.removed_by) : nullptr) user->second = known->pw_name;
     std::string path = JoinPath(dir.typed, entry.path);
     if (entry.info.type == FileType::kDirectory && !path.ends_with('/')) path += '/';
-    table.Row({LocalTime(NanosecondsOf(entry.removed)), user->second, std::to_string(names), FormatSize(bytes),
-               LocalTime(NanosecondsOf(entry.expires)), path + (entry.replaced ? " (replaced)" : "")});
+    table.Row({LocalTime(NanosecondsOf(entry.removed)), UserName(entry.removed_by), std::to_string(names),
+               FormatSize(bytes), LocalTime(NanosecondsOf(entry.expires)),
+               path + (entry.replaced ? " (replaced)" : "")});
   }
   return table.Text();
 }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <pwd.h>
 
+#include <map>
 #include <optional>
 #include <utility>
 
@@ -103,6 +104,13 @@ Result<uint32_t> ParseUser(const std::string& text) {
   if (named) return named->pw_uid;
   if (!number || *number == UINT32_MAX) return Mistyped(text, "is no user that this machine knows: write the number");
   return *number;
+}
+
+std::string UserName(uint32_t uid) {
+  static std::map<uint32_t, std::string> names;  // each question reads a file, or asks a server
+  const auto [name, is_new] = names.try_emplace(uid, std::to_string(uid));
+  if (const passwd* user = is_new ? getpwuid(uid) : nullptr) name->second = user->pw_name;
+  return name->second;
 }
 
 }  // namespace shoal::cli

@@ -21,5 +21,7 @@ std::string FormatPeriod(std::chrono::seconds period);
 
 // A name that this machine knows, or a number; "+1000" is always the number.
 Result<uint32_t> ParseUser(const std::string& text);
+// As this machine calls the user, and so a mount shows it; else the number. One thread.
+std::string UserName(uint32_t uid);
 
 }  // namespace shoal::cli

@@ -11,19 +11,6 @@
 #include "tools/cli/dev/report.h"
 
 namespace shoal::cli {
-namespace {
-
-Result<dev::Server> NewServer(const dev::Layout& layout) {
-  std::vector<uint16_t> taken;
-  for (const dev::Server& server : layout.Servers()) taken.insert(taken.end(), {server.port, server.http_port});
-  dev::Server server;
-  server.name = fmt::format("chunkserver-{}", layout.chunkservers.size() + 1);
-  TRY_ASSIGN(server.port, dev::FreePort(taken));
-  TRY_ASSIGN(server.http_port, dev::FreePort(taken));
-  return server;
-}
-
-}  // namespace
 
 int RunDevAddChunkserver(const Arguments& arguments) {
   Command command("dev add-chunkserver", "Adds a chunkserver to a development cluster, and starts it.");
@@ -47,7 +34,7 @@ int RunDevAddChunkserver(const Arguments& arguments) {
   if (!lock) return command.Fail(lock.error());
   layout = dev::Layout::Load(dir);  // another add may have just ended
   if (!layout) return command.Fail(layout.error());
-  auto server = NewServer(*layout);
+  auto server = layout->NewServer(fmt::format("chunkserver-{}", layout->chunkservers.size() + 1));
   if (!server) return command.Fail(server.error());
   server->capacity = command.options().Given("capacity") ? capacity : layout->capacity;
   server->rack = rack;

@@ -52,11 +52,7 @@ std::string HowToGetGateway() {
 }
 
 Status AddGateway(Layout& layout) {
-  std::vector<uint16_t> taken;
-  for (const Server& server : layout.Servers()) taken.insert(taken.end(), {server.port, server.http_port});
-  TRY_ASSIGN(const uint16_t port, FreePort(taken));
-  TRY_ASSIGN(const uint16_t http, FreePort(taken));
-  layout.gateway = Server{"s3", port, http};
+  TRY_ASSIGN(layout.gateway, layout.NewServer("s3"));
   return layout.Save();
 }
 

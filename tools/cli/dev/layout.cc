@@ -161,9 +161,8 @@ Status Layout::Save() const {
 }
 
 Status Layout::ReplacePort(uint16_t port) {
-  std::vector<uint16_t> taken;
-  for (const Server& server : Daemons()) taken.insert(taken.end(), {server.port, server.http_port});
-  TRY_ASSIGN(const uint16_t free, FreePort(taken));
+  TRY_ASSIGN(const Server fresh, NewServer(""));
+  const uint16_t free = fresh.port;
   std::vector<std::string> files{ClientConfigPath()};
   for (const Server& server : Servers()) {
     if (server.port != 0) files.push_back(ConfigPath(server.name));
@@ -237,14 +236,17 @@ bool IsOurs(const std::string& entry) {
   return entry.starts_with("chunkserver-") || entry.starts_with("metaserver-") || entry.starts_with("etcd-");
 }
 
-Result<uint16_t> FreePort(std::vector<uint16_t>& taken) {
+Result<Server> Layout::NewServer(std::string name, uint64_t server_capacity) const {
+  std::vector<uint16_t> taken;
+  for (const Server& server : Daemons()) taken.insert(taken.end(), {server.port, server.http_port});
   std::random_device device;
   std::uniform_int_distribution<int> any(10000, 31999);  // outgoing connections take 32768 and up
-  for (int attempt = 0; attempt < 1000; ++attempt) {
+  Server server{.name = std::move(name), .capacity = server_capacity};
+  for (int attempt = 0; attempt < 2000; ++attempt) {
     auto port = static_cast<uint16_t>(any(device));
-    if (std::ranges::find(taken, port) != taken.end() || !PortIsFree(port)) continue;
-    taken.push_back(port);
-    return port;
+    if (std::ranges::find(taken, port) != taken.end() || port == server.port || !PortIsFree(port)) continue;
+    (server.port == 0 ? server.port : server.http_port) = port;
+    if (server.http_port != 0) return server;
   }
   return Fail(ErrorCode::kBusy, "no port between 10000 and 32000 is free on 127.0.0.1");
 }

@@ -46,6 +46,8 @@ struct Layout {
   Status Save() const;
   // Puts a free port in the place of this one, here and in all files that name it.
   Status ReplacePort(uint16_t port);
+  // One that is not part of it yet, with two free ports on loopback that none of its servers has.
+  Result<Server> NewServer(std::string name, uint64_t server_capacity = 0) const;
   // The settings of a client of it.
   ClientSettings Client() const;
 
@@ -72,9 +74,6 @@ inline std::string WipeMark(const std::string& dir) { return dir + "/dev.json.wi
 
 // What may stand in a cluster's directory; `wipe` deletes these and nothing else.
 bool IsOurs(const std::string& entry);
-
-// A free port on loopback below those that outgoing connections take, not among `taken`; it is added to them.
-Result<uint16_t> FreePort(std::vector<uint16_t>& taken);
 
 // Locks DIR/run/dev.lock until the descriptor is closed: one command at a time changes a cluster. Waits for another
 // command to end, at most 60 s.

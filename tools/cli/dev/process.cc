@@ -197,16 +197,11 @@ Result<std::string> RunToReady(const std::vector<std::string>& command, Duration
                                const std::string& log) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return Fail(ErrnoError(errno, "pipe"));
-  auto pid = Spawn(command, ends[1]);
-  close(ends[1]);
-  if (!pid) {
-    close(ends[0]);
-    return Fail(pid.error());
-  }
-  Ending ending = AwaitEnd(*pid, ends[0], Patience(timeout), fmt::format("{} to start; its log is {}", name, log));
-  close(ends[0]);
+  const Descriptor output(ends[0]);
+  TRY_ASSIGN(const pid_t pid, Spawn(command, Descriptor(ends[1]).get()));
+  Ending ending = AwaitEnd(pid, output.get(), Patience(timeout), fmt::format("{} to start; its log is {}", name, log));
   if (!ending.status) {
-    kill(*pid, SIGTERM);
+    kill(pid, SIGTERM);
     return Fail(ErrorCode::kTimeout, fmt::format("{} did not start within {}", command[0], FormatDuration(timeout)));
   }
   if (WIFEXITED(*ending.status) && WEXITSTATUS(*ending.status) == 0) return ending.output;

@@ -72,18 +72,13 @@ std::expected<Layout, Failure> NewLayout(const Wanted& wanted, const Options& op
   }
   layout.is_new = true;
   if (!wanted.no_mount) layout.mount = wanted.mount.empty() ? wanted.dir + "/mnt" : AbsolutePath(wanted.mount);
-  std::vector<uint16_t> taken;
   for (uint32_t i = 1; i <= wanted.metaservers + wanted.chunkservers; ++i) {
-    auto port = FreePort(taken), http = FreePort(taken);
-    if (!port || !http) return std::unexpected(Failure::Of(port ? http.error() : port.error()));
-    if (i == 1) {
-      layout.metaserver = {"metaserver", *port, *http};
-    } else if (i <= wanted.metaservers) {
-      layout.standbys.push_back({fmt::format("metaserver-{}", i), *port, *http});
-    } else {
-      layout.chunkservers.push_back(
-          {fmt::format("chunkserver-{}", i - wanted.metaservers), *port, *http, wanted.capacity});
-    }
+    const bool stores = i > wanted.metaservers;
+    auto server = stores ? layout.NewServer(fmt::format("chunkserver-{}", i - wanted.metaservers), wanted.capacity)
+                         : layout.NewServer(i == 1 ? "metaserver" : fmt::format("metaserver-{}", i));
+    if (!server) return std::unexpected(Failure::Of(server.error()));
+    if (i == 1) layout.metaserver = *server;
+    else (stores ? layout.chunkservers : layout.standbys).push_back(*server);
   }
   return layout;
 }

@@ -1,13 +1,13 @@
 // shoal ls PATH...: what is in a directory, as ls(1) lists it.
 #include <fmt/format.h>
 #include <grp.h>
-#include <pwd.h>
 
 #include <algorithm>
 #include <array>
 #include <functional>
 
 #include "common/report/event.h"
+#include "tools/cli/areas/typed.h"
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
 
@@ -38,13 +38,7 @@ std::string ModeText(uint32_t mode) {
   return text;
 }
 
-// Names of this machine, as a mount shows them.
-std::string UserName(uint32_t uid) {
-  static std::map<uint32_t, std::string> names;  // each question reads a file, or asks a server
-  const auto [name, is_new] = names.try_emplace(uid, std::to_string(uid));
-  if (const passwd* user = is_new ? getpwuid(uid) : nullptr) name->second = user->pw_name;
-  return name->second;
-}
+// As UserName.
 std::string GroupName(uint32_t gid) {
   static std::map<uint32_t, std::string> names;
   const auto [name, is_new] = names.try_emplace(gid, std::to_string(gid));
