@@ -32,28 +32,7 @@ const char* Words(int safety) {
   return "in an unknown state";
 }
 
-// Files that are not safe, worst ones first; those beyond the limit are only counted. On the stack of the command.
-class Findings {
- public:
-  explicit Findings(size_t limit) : limit_(limit) {}
-  void Add(const pb::FsckResponse& part) {
-    for (const auto& file : part.files()) {
-      auto& list = file.safety() >= pb::UNAVAILABLE ? gone_ : short_;
-      if (limit_ == 0 || list.size() < limit_) list.push_back(file);
-    }
-  }
-  template <typename F>
-  void Each(F&& f) const {
-    for (const auto* list : {&gone_, &short_}) {
-      for (const auto& file : *list) f(file);
-    }
-  }
-  size_t size() const { return gone_.size() + short_.size(); }
-
- private:
-  size_t limit_;
-  std::vector<pb::CheckedFile> gone_, short_;
-};
+using Findings = FoundFiles<pb::CheckedFile>;
 
 uint64_t Files(const pb::CheckTotals& totals, int safety) {
   return safety < totals.files_by_safety_size() ? totals.files_by_safety(safety) : 0;
@@ -186,11 +165,11 @@ int RunFsck(const Arguments& arguments) {
   if (auto exit = command.Parse(arguments)) return *exit;
   if (command.json() && !command.options().Given("list")) limit = 1000;
   if (auto exit = command.ConnectFor(path, &ClusterCommand::ConnectEngine)) return *exit;
-  Findings findings(limit);
+  Findings findings{limit == 0 ? SIZE_MAX : limit};
   ProgressLine progress(!command.json());
   bool all = !command.target().is_inode && command.target().path.empty();
   auto take = [&](const pb::FsckResponse& part) {
-    findings.Add(part);
+    for (const pb::CheckedFile& file : part.files()) findings.Add(file, file.safety() >= pb::UNAVAILABLE);
     uint64_t seen = part.totals().files() + part.totals().directories() + part.totals().others();
     progress.Show(
         fmt::format("{} checked{}", Count(seen, "inode"),
@@ -200,7 +179,7 @@ int RunFsck(const Arguments& arguments) {
   auto last = WalkFsck(command.cluster(), command.target(), take);
   while (last && !last->not_known().empty() && std::chrono::steady_clock::now() < until) {
     std::this_thread::sleep_for(kFsckAgain);
-    findings = Findings(limit);
+    findings = {findings.limit};
     last = WalkFsck(command.cluster(), command.target(), take);
   }
   progress.Clear();

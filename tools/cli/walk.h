@@ -12,6 +12,25 @@
 
 namespace shoal::cli {
 
+// The files that a walk lists: up to `limit` of the worse kind, and as many others. A plain value.
+template <typename File>
+struct FoundFiles {
+  size_t limit = 0;
+  std::vector<File> worse, others;
+
+  void Add(const File& file, bool is_worse) {
+    std::vector<File>& list = is_worse ? worse : others;
+    if (list.size() < limit) list.push_back(file);
+  }
+  // The worse ones first.
+  template <typename F>
+  void Each(F&& f) const {
+    for (const File& file : worse) f(file);
+    for (const File& file : others) f(file);
+  }
+  size_t size() const { return worse.size() + others.size(); }
+};
+
 // Names the target in a request that has an inode and a path.
 template <typename Request>
 Request RequestFor(const Target& target) {

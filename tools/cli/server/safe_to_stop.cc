@@ -17,22 +17,8 @@ namespace shoal::cli {
 namespace {
 
 // The files that would be worse off, the unreadable ones first; those beyond the limit are only counted.
-struct Found {
-  std::vector<pb::StoppedFile> unreadable, one_copy;
+struct Found : FoundFiles<pb::StoppedFile> {
   bool no_spare_part = false;  // of those with one copy, some are coded
-  void Add(const pb::SafeToStopResponse& part, size_t limit) {
-    for (const auto& file : part.found()) {
-      auto& list = file.copies_left() == 0 ? unreadable : one_copy;
-      no_spare_part |= file.coded() && file.copies_left() > 0;
-      if (list.size() < limit) list.push_back(file);
-    }
-  }
-  template <typename F>
-  void Each(F&& f) const {
-    for (const auto* list : {&unreadable, &one_copy}) {
-      for (const auto& file : *list) f(file);
-    }
-  }
 };
 
 nlohmann::ordered_json ToJson(const pb::SafeToStopResponse& last, const Found& found, bool safe) {
@@ -73,8 +59,7 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
     const char* last_one = file.coded() ? "no spare" : "one copy";
     text += fmt::format("  {:<12} /{}\n", file.copies_left() ? last_one : "unreadable", Printable(file.path()));
   });
-  if (found.unreadable.size() + found.one_copy.size() < last.files_unreadable() + last.files_one_copy())
-    text += "  ... (to list more: --list N)\n";
+  if (found.size() < last.files_unreadable() + last.files_one_copy()) text += "  ... (to list more: --list N)\n";
   return text;
 }
 
@@ -148,11 +133,14 @@ int RunSafeToStop(const Arguments& arguments) {
   }
   pb::SafeToStopRequest request;
   request.mutable_servers()->Assign(servers.begin(), servers.end());
-  Found found;
+  Found found{{limit}};
   ProgressLine progress(!command.json());
   auto last = WalkAll<pb::SafeToStopResponse>(
       command.metaserver(), pb::SAFE_TO_STOP, request, [&](const pb::SafeToStopResponse& part) {
-        found.Add(part, limit);
+        for (const pb::StoppedFile& file : part.found()) {
+          found.Add(file, file.copies_left() == 0);
+          found.no_spare_part |= file.coded() && file.copies_left() > 0;
+        }
         progress.Show(fmt::format("{} checked ({})", Count(part.files(), "file"),
                                   FormatPercent(std::min(part.files(), part.inodes()), part.inodes())));
       });
