@@ -30,7 +30,7 @@ Task<Result<Difference>> TreeDiff::Start(Attr from, Attr to) {
     client::SnapshotInode older = shared_.engine->OriginOf(from.inode), newer = shared_.engine->OriginOf(to.inode);
     if (!older.snapshot || (newer.snapshot && newer.snapshot < older.snapshot)) std::swap(older, newer);
     if (older.snapshot != newer.snapshot) {
-      CO_TRY(co_await LoadChanges(older, newer.snapshot));
+      CO_TRY_ASSIGN(changed_, co_await ListChangedInodes(shared_, work_, older.inode, older.snapshot, newer.snapshot));
     }
     pruned_ = true;
   }
@@ -38,25 +38,26 @@ Task<Result<Difference>> TreeDiff::Start(Attr from, Attr to) {
   co_return top;
 }
 
-Task<Status> TreeDiff::LoadChanges(client::SnapshotInode older, uint64_t newer) {
+Task<Result<ChangedInodes>> ListChangedInodes(Shared& shared, const Work& work, InodeId directory, uint64_t from,
+                                              uint64_t to) {
   pb::ListChangesRequest request;
-  request.set_inode(older.inode.value);
-  request.set_from(older.snapshot);
-  request.set_to(newer);
-  for (;;) {
-    CO_TRY(CheckWanted(work_));
-    CO_TRY_ASSIGN(const pb::ListChangesResponse part, co_await shared_.engine->ListChanges(shared_.cred, request));
-    for (uint64_t inode : part.inodes()) changed_.emplace(inode);
-    anywhere_ |= part.anywhere();
-    if (!part.has_next()) co_return Status{};
+  request.set_inode(directory.value);
+  request.set_from(from);
+  request.set_to(to);
+  for (ChangedInodes changed;;) {
+    CO_TRY(CheckWanted(work));
+    CO_TRY_ASSIGN(const pb::ListChangesResponse part, co_await shared.engine->ListChanges(shared.cred, request));
+    for (uint64_t inode : part.inodes()) changed.inodes.emplace(inode);
+    changed.anywhere |= part.anywhere();
+    if (!part.has_next()) co_return changed;
     *request.mutable_place() = part.next();
   }
 }
 
 bool TreeDiff::IsUnchanged(InodeId from, InodeId to, bool directory) const {
-  if (!pruned_ || (directory && anywhere_)) return false;
+  if (!pruned_ || (directory && changed_.anywhere)) return false;
   const InodeId inode = LiveInode(shared_, from);
-  return inode == LiveInode(shared_, to) && !changed_.contains(inode);
+  return inode == LiveInode(shared_, to) && !changed_.inodes.contains(inode);
 }
 
 // A live tree may lose names meanwhile. A snapshot that does so was deleted, and must not pass for an empty one.

@@ -20,6 +20,15 @@ struct Difference {
   bool BothDirectories() const { return SameType() && S_ISDIR(from.mode); }
 };
 
+// What may differ between two states of a tree (ListChangesResponse). A plain value.
+struct ChangedInodes {
+  std::unordered_set<InodeId> inodes;  // the metaserver's numbers
+  bool anywhere = false;               // directories above them may be missing there
+};
+// Below a live directory, between two snapshots; `to` 0: until now. On the loop. Errors: as TreeDiff's.
+Task<Result<ChangedInodes>> ListChangedInodes(Shared& shared, const Work& work, InodeId directory, uint64_t from,
+                                              uint64_t to);
+
 // The caller decides which directories are compared:
 //
 //   CO_TRY_ASSIGN(Difference top, co_await diff.Start(from, to));
@@ -61,7 +70,6 @@ class TreeDiff {
     Listing from, to;
   };
 
-  Task<Status> LoadChanges(client::SnapshotInode older, uint64_t newer);
   bool IsUnchanged(InodeId from, InodeId to, bool directory) const;
   bool HasVanished(InodeId inode, const Error& error) const;
   Task<Status> Read(const Pair& pair, Listing& side);
@@ -70,9 +78,8 @@ class TreeDiff {
 
   Shared& shared_;
   const Work& work_;
-  bool pruned_ = false;                  // the next two are known
-  std::unordered_set<InodeId> changed_;  // the metaserver's numbers
-  bool anywhere_ = false;                // directories above them may be missing there
+  bool pruned_ = false;  // the next is known
+  ChangedInodes changed_;
   std::deque<Pair> pending_;
 };
 

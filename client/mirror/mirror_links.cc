@@ -17,7 +17,7 @@ void HardLinks::Add(Plan::File file, const Versions& versions) {
 
 // All directories of a changed file are visited. But renaming a directory does not change the files in it.
 bool HardLinks::MayLackNames(const Comparison& comparison) const {
-  const auto lacks = [](const auto& counts, const Changes& changes) {
+  const auto lacks = [](const auto& counts, const ChangedInodes& changes) {
     return std::ranges::any_of(counts, [&](const auto& one) {
       return one.second.moved && one.second.seen < one.second.all && !changes.inodes.contains(one.first);
     });

@@ -35,7 +35,7 @@ class Planner {
   using Listing = std::map<std::string, Versions>;
 
   bool IsSpared(const Versions& v) const {
-    return comparison_.at_source.Spare(v.base, v.wanted) && comparison_.at_target.Spare(v.base_copy, v.found);
+    return Spares(comparison_.at_source, v.base, v.wanted) && Spares(comparison_.at_target, v.base_copy, v.found);
   }
   // No round has touched the target since the last copy.
   bool IsSettled() const { return comparison_.top.base && comparison_.unfinished.empty() && !comparison_.verifies; }
@@ -169,7 +169,7 @@ Task<Status> Planner::Descend(const Visit& visit, const std::string& name, Versi
     if (!item->IsDirectory()) *item = Item();
   }
   std::vector<InodeId> unfinished;
-  if (v.found && !comparison_.at_target.Spare(v.base_copy, v.found)) unfinished = visit.unfinished;
+  if (v.found && !Spares(comparison_.at_target, v.base_copy, v.found)) unfinished = visit.unfinished;
   for (InodeId& directory : unfinished) {
     if (!directory) continue;
     CO_TRY_ASSIGN(const Item below, co_await round_.source.Find(directory, name));
@@ -228,7 +228,7 @@ Task<Result<bool>> Planner::IsAlike(Side& side, const Item& original, const Item
 // What the target has there will be replaced or removed: notes it unless a round has made it.
 Task<Status> Planner::CheckExpendable(const Visit& visit, const std::string& name, const Versions& v,
                                       bool looks_right) {
-  if (comparison_.verifies || comparison_.at_target.Spare(v.base_copy, v.found)) co_return Status{};
+  if (comparison_.verifies || Spares(comparison_.at_target, v.base_copy, v.found)) co_return Status{};
   if (v.found.IsDirectory() && v.base_copy.IsDirectory()) co_return Status{};
   CO_TRY_ASSIGN(bool as_left, co_await IsAlike(round_.target, v.base_copy, v.found));
   if (as_left && v.found.IsRegular()) {

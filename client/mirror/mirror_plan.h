@@ -26,12 +26,12 @@ using Moved = std::unordered_map<InodeId, Baseline>;
 // What is to be compared. A plain value.
 struct Comparison {
   Versions top;
-  uint64_t base_snapshot = 0;       // of top.base
-  Changes at_source, at_target;     // since the last whole round
-  std::vector<InodeId> unfinished;  // the tops of those rounds' snapshots, the newest first
-  Moved moved;                      // as far as that is known already
-  bool trusts_times = false;        // files that unfinished rounds may have made are not read
-  bool verifies = false;            // it only matters whether anything differs
+  uint64_t base_snapshot = 0;          // of top.base
+  ChangedInodes at_source, at_target;  // since the last whole round
+  std::vector<InodeId> unfinished;     // the tops of those rounds' snapshots, the newest first
+  Moved moved;                         // as far as that is known already
+  bool trusts_times = false;           // files that unfinished rounds may have made are not read
+  bool verifies = false;               // it only matters whether anything differs
 };
 
 // Movable; its parts point to its directories.

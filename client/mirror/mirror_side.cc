@@ -22,9 +22,10 @@ bool Item::LooksLike(const Item& other) const {
   return IsDirectory() || (size == other.size && mtime_ns == other.mtime_ns && rdev == other.rdev);
 }
 
-bool Changes::Spare(const Item& before, const Item& after) const {
-  if (!before || before.origin != after.origin || inodes.contains(before.origin)) return false;
-  return before.LooksLike(after) && !(anywhere && before.IsDirectory());  // a live file may be newer than the list
+bool Spares(const ChangedInodes& changes, const Item& before, const Item& after) {
+  if (!before || before.origin != after.origin || changes.inodes.contains(before.origin)) return false;
+  return before.LooksLike(after) &&
+         !(changes.anywhere && before.IsDirectory());  // a live file may be newer than the list
 }
 
 Item Side::ItemOf(const client::Attr& attr) const { return {attr, engine.OriginOf(attr.inode).inode}; }
@@ -103,18 +104,9 @@ Task<Status> Side::Close(client::Opened& file) {
   return Call([this, &file] { return engine.Release(std::move(file.handle)); });
 }
 
-Task<Result<Changes>> Side::ListChanges(InodeId directory, uint64_t from, uint64_t to) {
-  pb::ListChangesRequest request;
-  request.set_inode(directory.value);
-  request.set_from(from);
-  request.set_to(to);
-  for (Changes changes;;) {
-    CO_TRY_ASSIGN(const auto part, co_await Call([&] { return engine.ListChanges(cred, request); }));
-    for (const uint64_t inode : part.inodes()) changes.inodes.insert(InodeId(inode));
-    changes.anywhere |= part.anywhere();
-    if (!part.has_next()) co_return changes;
-    *request.mutable_place() = part.next();
-  }
+Task<Result<ChangedInodes>> Side::ListChanges(InodeId directory, uint64_t from, uint64_t to) {
+  const Work to_the_end;
+  co_return co_await Call([&] { return ListChangedInodes(*place.shared, to_the_end, directory, from, to); });
 }
 
 Task<int64_t> Side::Clock() {

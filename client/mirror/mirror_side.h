@@ -8,6 +8,7 @@
 #include <unordered_map>
 #include <unordered_set>
 
+#include "client/changes/tree_diff.h"
 #include "client/mirror/mirror.h"
 #include "client/trees/tree_path.h"
 
@@ -27,13 +28,8 @@ struct Item : client::Attr {
   bool LooksLike(const Item& other) const;
 };
 
-// What may differ between two states of a tree (ListChangesResponse). A plain value.
-struct Changes {
-  std::unordered_set<InodeId> inodes;
-  bool anywhere = false;
-  // Whether both are one inode that has not changed, with all below it.
-  bool Spare(const Item& before, const Item& after) const;
-};
+// Whether both are one inode that has not changed, with all below it.
+bool Spares(const ChangedInodes& changes, const Item& before, const Item& after);
 
 // What a cluster knows to be lost or out of reach below a directory. A plain value.
 struct Damage {
@@ -82,7 +78,7 @@ class Side {
   Task<Result<std::string>> Readlink(InodeId inode);
   Task<Result<client::Opened>> Open(InodeId inode, int flags = O_RDONLY);
   Task<Status> Close(client::Opened& file);
-  Task<Result<Changes>> ListChanges(InodeId directory, uint64_t from, uint64_t to);
+  Task<Result<ChangedInodes>> ListChanges(InodeId directory, uint64_t from, uint64_t to);
   Task<int64_t> Clock();
 
  private:
