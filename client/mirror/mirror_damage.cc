@@ -9,7 +9,7 @@
 namespace shoal::api_internal::mirror {
 namespace {
 
-constexpr uint32_t kChunksAtOnce = 1024;
+constexpr uint32_t kChunksInPage = 1024;
 
 Task<Status> AddDamage(Side& side, const pb::CheckedFile& file) {
   const InodeId inode(file.inode());
@@ -37,15 +37,15 @@ bool NeedsDamagedPieces(const pb::Extent& extent, const pb::ChunkHealth& health)
   return count(ReplicaCondition::kDamaged) > 0 && count(ReplicaCondition::kLive) < std::max(1u, extent.coding().k());
 }
 
-// The first chunks of the pages of kChunksAtOnce that have a range with at most one good copy.
+// The first chunks of the pages of kChunksInPage that have a range with at most one good copy.
 std::set<uint64_t> PagesInTrouble(const pb::CheckedFile& file) {
-  constexpr uint64_t kPage = uint64_t{kChunksAtOnce} * kChunkSize;
+  constexpr uint64_t kPage = uint64_t{kChunksInPage} * kChunkSize;
   std::set<uint64_t> pages;
   for (const pb::CheckedRange& range : file.ranges()) {
     const bool open_ended = file.ranges_left_out() && &range == &*file.ranges().rbegin();
     if (range.safety() != pb::SHORT_SERVER && !open_ended) continue;
     const uint64_t end = open_ended ? file.size() : range.offset() + range.length();
-    for (uint64_t page = range.offset() / kPage; page * kPage < end; ++page) pages.insert(page * kChunksAtOnce);
+    for (uint64_t page = range.offset() / kPage; page * kPage < end; ++page) pages.insert(page * kChunksInPage);
   }
   return pages;
 }
@@ -55,7 +55,7 @@ Task<Status> AddLikelyDamage(Side& side, const pb::CheckedFile& file) {
   const InodeId inode(file.inode());
   for (const uint64_t index : PagesInTrouble(file)) {
     const auto part =
-        co_await side.Call([&] { return side.engine.StatPath(side.cred, "", inode, index, kChunksAtOnce); });
+        co_await side.Call([&] { return side.engine.StatPath(side.cred, "", inode, index, kChunksInPage); });
     if (!part) co_return EndsTreeWork(part.error()) ? Status(Fail(part.error())) : Status{};
     for (int i = 0; i < std::min(part->extents_size(), part->health_size()); ++i) {
       if (!NeedsDamagedPieces(part->extents(i), part->health(i))) continue;
