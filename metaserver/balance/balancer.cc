@@ -26,15 +26,8 @@ size_t Mix(size_t hash, size_t value) { return (hash ^ value) * 0x9e3779b97f4a7c
 
 }  // namespace
 
-Balancer::Balancer(const ChunkContext& context, const Totals& totals, const uint32_t& default_copies,
-                   const PolicyTable& policies, Repairer& repairer, Mover& mover)
-    : ChunkContext(context),
-      totals_(totals),
-      default_copies_(default_copies),
-      policies_(policies),
-      repairer_(repairer),
-      mover_(mover),
-      thread_(background_.loop()) {}
+Balancer::Balancer(const ChunkContext& context, Repairer& repairer, Mover& mover)
+    : ChunkContext(context), repairer_(repairer), mover_(mover), thread_(background_.loop()) {}
 
 Task<Status> Balancer::Start() {
   auto load = [this](View& view) -> Status {

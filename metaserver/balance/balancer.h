@@ -28,8 +28,7 @@ class Repairer;
 // anew with the metaserver. Namespace thread; owner: ChunkService.
 class Balancer : ChunkContext {
  public:
-  Balancer(const ChunkContext& context, const Totals& totals, const uint32_t& default_copies,
-           const PolicyTable& policies, Repairer& repairer, Mover& mover);
+  Balancer(const ChunkContext& context, Repairer& repairer, Mover& mover);
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   void Register();
   // Loads the settings.
@@ -82,9 +81,6 @@ class Balancer : ChunkContext {
   Task<void> EndRun();
   Task<void> FindDrained();
 
-  const Totals& totals_;
-  const uint32_t& default_copies_;
-  const PolicyTable& policies_;
   Repairer& repairer_;
   Mover& mover_;
 

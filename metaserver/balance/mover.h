@@ -16,7 +16,6 @@
 namespace shoal::meta {
 
 class PartRepairer;
-class PolicyTable;
 class Recovery;
 
 // A move: a new replica is copied to where it should be (REPLICATE); one recovery of the chunk then takes it into the
@@ -28,9 +27,8 @@ class Recovery;
 // is forgotten by a restart.
 class Mover : ChunkContext {
  public:
-  Mover(const ChunkContext& context, const PolicyTable& policies, Recovery& recovery, Copier& copier,
-        PartRepairer& parts)
-      : ChunkContext(context), policies_(policies), recovery_(recovery), copier_(copier), parts_(parts) {}
+  Mover(const ChunkContext& context, Recovery& recovery, Copier& copier, PartRepairer& parts)
+      : ChunkContext(context), recovery_(recovery), copier_(copier), parts_(parts) {}
 
   // Replaces what has not begun. `servers`: what the moves' indices mean. `cause`: the event that tells of the plan.
   void Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, uint64_t cause);
@@ -83,7 +81,6 @@ class Mover : ChunkContext {
   Task<Status> CarryPart(Job* job);
   void NoteMoved(const Job& job);
 
-  const PolicyTable& policies_;
   Recovery& recovery_;
   Copier& copier_;
   PartRepairer& parts_;

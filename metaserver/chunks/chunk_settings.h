@@ -15,7 +15,7 @@ void ListForSettings(View& view, ChunkId chunk);
 // Namespace thread; owner: ChunkService.
 class ChunkSettings : ChunkContext {
  public:
-  ChunkSettings(const ChunkContext& context, ChunkRecords& records) : ChunkContext(context), records_(records) {}
+  explicit ChunkSettings(const ChunkContext& context) : ChunkContext(context) {}
   // Called often: goes through the list from time to time.
   void Tick();
 
@@ -26,7 +26,6 @@ class ChunkSettings : ChunkContext {
   // `backrefs`: of the chunk, as read after the list said `listed_ns`.
   Status Settle(View& view, ChunkId chunk, int64_t listed_ns, const std::vector<ScannedRecord>& backrefs);
 
-  ChunkRecords& records_;
   SteadyTime next_pass_{};
 };
 

@@ -6,15 +6,23 @@
 namespace shoal::meta {
 
 class Background;
+class ChunkRecords;
 class Chunkservers;
+class ChunkWriters;
+class ClientKeys;
 class Commit;
 class Driver;
+class HandIn;
 class Journal;
+class PolicyTable;
+class Primacy;
 class Sessions;
 class Store;
 class TransferScheduler;
 struct ChunkMetrics;
+struct KnownDamage;
 struct Life;
+struct Totals;
 
 // A part derives from it privately, and takes the other parts that it needs as arguments of its constructor. All that
 // it refers to outlives the parts. Namespace thread; made by ChunkService.
@@ -26,8 +34,21 @@ struct ChunkContext {
   Commit& commit_;
   Journal& journal_;
   Sessions& sessions_;
+  HandIn& hand_in_;
+  ClientKeys& client_keys_;
+  const Primacy* primacy_;  // null: there are no standbys
+
+  // Of the FileSystem.
   const Life& life_;
+  const Totals& totals_;
+  const PolicyTable& policies_;
+  const uint32_t& default_copies_;
+  const SteadyTime started_;
+
   Chunkservers& servers_;
+  KnownDamage& damage_;
+  ChunkRecords& records_;
+  const ChunkWriters& writers_;
   ChunkMetrics& counters_;
   TransferScheduler& scheduler_;
 };

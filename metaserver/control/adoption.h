@@ -5,15 +5,12 @@
 #include <vector>
 
 #include "common/proto/control.pb.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
 
-class ChunkRecords;
-class Chunkservers;
-class Primacy;
 class UnknownReplicas;
-struct KnownDamage;
 
 // Only while nothing was written under a record since the restore, which would have raised it: two histories are never
 // mixed. Nothing is deleted by this; what leaves a record is kept aside.
@@ -25,11 +22,9 @@ struct KnownDamage;
 //    and coding can replace one of its number.
 //
 // Namespace thread; owner: ChunkService.
-class Adopter {
+class Adopter : ChunkContext {
  public:
-  Adopter(const Primacy* primacy, Chunkservers& servers, const KnownDamage& damage, ChunkRecords& records,
-          UnknownReplicas& unknown)
-      : primacy_(primacy), servers_(servers), damage_(damage), records_(records), unknown_(unknown) {}
+  Adopter(const ChunkContext& context, UnknownReplicas& unknown) : ChunkContext(context), unknown_(unknown) {}
 
   enum class Outcome {
     kRefused,
@@ -61,10 +56,6 @@ class Adopter {
   // Empties the record without ordering any drop.
   void Disband(View& view, ChunkId chunk, pb::ChunkRecord* record, const Parts& staying);
 
-  const Primacy* primacy_;
-  Chunkservers& servers_;
-  const KnownDamage& damage_;
-  ChunkRecords& records_;
   UnknownReplicas& unknown_;
 
   std::multimap<ChunkId, Gathered> gathered_;  // after a restart all servers offer them again

@@ -15,7 +15,6 @@ namespace shoal::meta {
 class BadReplicas;
 class Recaller;
 class Repairer;
-struct KnownDamage;
 
 // Sends DROP_REPLICA for every DropRecord of a live server, when the record is durable and older than the drop delay (a
 // tenth of it where there is little room);
@@ -27,9 +26,8 @@ struct KnownDamage;
 // file is deleted, kept or recalled. Namespace thread; owner: ChunkService.
 class DropSender : ChunkContext {
  public:
-  DropSender(const ChunkContext& context, const KnownDamage& damage, BadReplicas& bad, Repairer& repairer,
-             Recaller& recaller)
-      : ChunkContext(context), damage_(damage), bad_(bad), repairer_(repairer), recaller_(recaller) {}
+  DropSender(const ChunkContext& context, BadReplicas& bad, Repairer& repairer, Recaller& recaller)
+      : ChunkContext(context), bad_(bad), repairer_(repairer), recaller_(recaller) {}
   // There may be orders for this server: a record was written, or it registered.
   void Noted(ServerId server) { pending_[server].noted = true; }
   // Whether there are any.
@@ -77,7 +75,6 @@ class DropSender : ChunkContext {
   Task<Status> RecordAnswers(const Orders* orders);
   Task<void> Recall(ServerId server, const Orders* orders, Pass* pass);
 
-  const KnownDamage& damage_;
   BadReplicas& bad_;
   Repairer& repairer_;
   Recaller& recaller_;

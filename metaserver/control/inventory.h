@@ -17,10 +17,8 @@ namespace shoal::meta {
 
 class Adopter;
 class BadReplicas;
-class ChunkRecords;
 class Copier;
 class Reconciler;
-struct KnownDamage;
 
 // Compares what a server has with what the records say, in a few messages: digests of 256 buckets, then the list of
 // each bucket that differs. Nothing is deleted because it is unknown, nor when its record names it at another server:
@@ -30,11 +28,9 @@ struct KnownDamage;
 // carried on to its end is asked for again. Parts are treated like replicas. Namespace thread; owner: ChunkService.
 class Inventory : ChunkContext {
  public:
-  Inventory(const ChunkContext& context, const KnownDamage& damage, ChunkRecords& records, BadReplicas& bad,
-            Copier& copier, Reconciler& reconciler, UnknownReplicas& unknown, Adopter& adopter)
+  Inventory(const ChunkContext& context, BadReplicas& bad, Copier& copier, Reconciler& reconciler,
+            UnknownReplicas& unknown, Adopter& adopter)
       : ChunkContext(context),
-        damage_(damage),
-        records_(records),
         bad_(bad),
         copier_(copier),
         reconciler_(reconciler),
@@ -82,8 +78,6 @@ class Inventory : ChunkContext {
   Status Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict kept,
               Verdict* verdict);
 
-  const KnownDamage& damage_;
-  ChunkRecords& records_;
   BadReplicas& bad_;
   Copier& copier_;
   Reconciler& reconciler_;

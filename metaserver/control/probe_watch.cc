@@ -27,14 +27,8 @@ Impairment FailureIn(const pb::ProbeReport& report) {
 
 }  // namespace
 
-ProbeWatch::ProbeWatch(Background& background, const MetaServerOptions& options, RpcContext& rpc, Journal& journal,
-                       Chunkservers& servers, Repairer& repairer)
-    : background_(background),
-      options_(options),
-      journal_(journal),
-      servers_(servers),
-      repairer_(repairer),
-      prober_(background.loop(), rpc) {}
+ProbeWatch::ProbeWatch(const ChunkContext& context, RpcContext& rpc, Repairer& repairer)
+    : ChunkContext(context), repairer_(repairer), prober_(background_.loop(), rpc) {}
 
 void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request, bool restarted) {
   if (const auto known = watched_.find(server); restarted && known != watched_.end()) {

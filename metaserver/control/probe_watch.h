@@ -6,24 +6,21 @@
 #include <vector>
 
 #include "common/cluster/prober.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
 #include "metaserver/registry/impairment.h"
 #include "metaserver/registry/registry.h"
 
 namespace shoal::meta {
 
-class Background;
-class Chunkservers;
-class Journal;
 class Repairer;
 
 // Gathers the facts for JudgeServers, and keeps its verdicts in the registry's entries. Each server is probed by a few
 // others, and by the metaserver where those are too few or one of them fails. A server that sends no heartbeats is not
 // judged: it dies by its lease. Namespace thread; owner: ServerOps. Nothing here is durable.
-class ProbeWatch {
+class ProbeWatch : ChunkContext {
  public:
-  ProbeWatch(Background& background, const MetaServerOptions& options, RpcContext& rpc, Journal& journal,
-             Chunkservers& servers, Repairer& repairer);
+  ProbeWatch(const ChunkContext& context, RpcContext& rpc, Repairer& repairer);
 
   // After the registry has it. A new process inherits only a verdict on its network, without probation.
   void Registered(ServerId server, const pb::RegisterRequest& request, bool restarted);
@@ -61,10 +58,6 @@ class ProbeWatch {
   void AssignOwnTargets(std::span<const ServerId> ring, std::span<const LinkFacts> links);
   void AddTarget(ServerId server, Prober::Targets* targets) const;
 
-  Background& background_;
-  const MetaServerOptions& options_;
-  Journal& journal_;
-  Chunkservers& servers_;
   Repairer& repairer_;
   Prober prober_;
   Observer own_;

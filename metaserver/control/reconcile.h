@@ -23,8 +23,8 @@ class Recovery;
 // compared once more, with the records as they are then. Namespace thread; owner: ChunkService.
 class Reconciler : ChunkContext {
  public:
-  Reconciler(const ChunkContext& context, bool& reconciled, SteadyTime started, Recovery& recovery, DropSender& drops)
-      : ChunkContext(context), reconciled_(reconciled), started_(started), recovery_(recovery), drops_(drops) {}
+  Reconciler(const ChunkContext& context, bool& reconciled, Recovery& recovery, DropSender& drops)
+      : ChunkContext(context), reconciled_(reconciled), recovery_(recovery), drops_(drops) {}
   // Servers are registered, but serve nothing yet.
   bool Holding() const { return !life_.reconciled; }
   // A chunk's record was given a newer version that servers have, or has an interrupted conversion: its replicas are
@@ -42,7 +42,6 @@ class Reconciler : ChunkContext {
   Task<void> End();
   Task<void> Recover(ChunkId chunk);
   bool& reconciled_;  // that of `life_`, which only this class changes
-  const SteadyTime started_;
   Recovery& recovery_;
   DropSender& drops_;
 

@@ -8,9 +8,7 @@
 
 namespace shoal::meta {
 
-class ClientKeys;
 class Repairer;
-struct KnownDamage;
 
 // Sets the entry's marks, and the rack and class that follow from them.
 void TakeMarks(const pb::ServerRecord& record, ServerEntry* entry);
@@ -20,8 +18,7 @@ Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name);
 // Each change is durable before it counts and is answered. Namespace thread; owner: ChunkService.
 class ServerAdmin : ChunkContext {
  public:
-  ServerAdmin(const ChunkContext& context, ClientKeys& client_keys, const KnownDamage& damage, Repairer& repairer)
-      : ChunkContext(context), client_keys_(client_keys), damage_(damage), repairer_(repairer) {}
+  ServerAdmin(const ChunkContext& context, Repairer& repairer) : ChunkContext(context), repairer_(repairer) {}
   void Register();
   // What removed servers have left behind goes on being cleaned up.
   void Start();
@@ -45,8 +42,6 @@ class ServerAdmin : ChunkContext {
   Task<void> CleanUp(ServerId server);
   void FillNotes(const ServerEntry& entry, pb::ServerNotes* out) const;
 
-  ClientKeys& client_keys_;
-  const KnownDamage& damage_;
   Repairer& repairer_;
 };
 

@@ -23,22 +23,18 @@ class MarksResponse;
 namespace shoal::meta {
 
 class BadReplicas;
-class ClientKeys;
 class DropSender;
-class HandIn;
 class Repairer;
 class Top;
 
 // Methods of chunkservers. Namespace thread; owner: ChunkService.
 class ServerOps : ChunkContext {
  public:
-  ServerOps(const ChunkContext& context, RpcContext& rpc, Top& top, HandIn& hand_in, ClientKeys& client_keys,
-            Recovery& recovery, BadReplicas& bad, Repairer& repairer, DropSender& drops)
+  ServerOps(const ChunkContext& context, RpcContext& rpc, Top& top, Recovery& recovery, BadReplicas& bad,
+            Repairer& repairer, DropSender& drops)
       : ChunkContext(context),
         rpc_(rpc),
         top_(top),
-        hand_in_(hand_in),
-        client_keys_(client_keys),
         recovery_(recovery),
         bad_(bad),
         repairer_(repairer),
@@ -73,13 +69,11 @@ class ServerOps : ChunkContext {
 
   RpcContext& rpc_;
   Top& top_;
-  HandIn& hand_in_;
-  ClientKeys& client_keys_;
   Recovery& recovery_;
   BadReplicas& bad_;
   Repairer& repairer_;
   DropSender& drops_;
-  ProbeWatch probes_{background_, options_, rpc_, journal_, servers_, repairer_};
+  ProbeWatch probes_{*this, rpc_, repairer_};
 
   std::set<std::string> registering_;
   // Chunks of which a replica is in doubt, in their order; servers report them again until they are recovered.

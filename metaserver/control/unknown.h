@@ -16,7 +16,6 @@
 
 namespace shoal::meta {
 
-class ChunkRecords;
 class Reconciler;
 
 // One record (UnknownRecord) for each; the time that it is kept counts from when it was found first, over restarts.
@@ -24,13 +23,8 @@ class Reconciler;
 // spare one does so as soon as it is not needed. Registers META_UNKNOWN. Namespace thread; owner: ChunkService.
 class UnknownReplicas : ChunkContext {
  public:
-  UnknownReplicas(const ChunkContext& context, const std::atomic<int64_t>& newest_backup_ns, const KnownDamage& damage,
-                  ChunkRecords& records, Reconciler& reconciler)
-      : ChunkContext(context),
-        newest_backup_ns_(newest_backup_ns),
-        damage_(damage),
-        records_(records),
-        reconciler_(reconciler) {}
+  UnknownReplicas(const ChunkContext& context, const std::atomic<int64_t>& newest_backup_ns, Reconciler& reconciler)
+      : ChunkContext(context), newest_backup_ns_(newest_backup_ns), reconciler_(reconciler) {}
   void Register();
   // Parts of operations. Keep: true when it is new.
   Result<bool> Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why);
@@ -60,8 +54,6 @@ class UnknownReplicas : ChunkContext {
   Status Drop(View& view, const Key& key, const Expiry& expiry, Dropped* dropped);
 
   const std::atomic<int64_t>& newest_backup_ns_;  // see Backups::newest_ns
-  const KnownDamage& damage_;
-  ChunkRecords& records_;
   Reconciler& reconciler_;
 
   SteadyTime next_{};

@@ -10,15 +10,13 @@ namespace shoal::meta {
 
 class CopiesSetter;
 class PolicySweeper;
-class Primacy;
 
 // Every change is one batch, durable when it is answered, and harmless when repeated. The CopiesSetter carries it to
 // the files and chunks. Namespace thread; owner: ChunkService.
 class PolicyOps : ChunkContext {
  public:
-  // `primacy`: null without standbys.
-  PolicyOps(const ChunkContext& context, const Primacy* primacy, CopiesSetter& setter, PolicySweeper& sweeper)
-      : ChunkContext(context), primacy_(primacy), setter_(setter), sweeper_(sweeper) {}
+  PolicyOps(const ChunkContext& context, CopiesSetter& setter, PolicySweeper& sweeper)
+      : ChunkContext(context), setter_(setter), sweeper_(sweeper) {}
   void Register() { driver_.OnTask(pb::POLICY, this, &PolicyOps::Answer); }
 
  private:
@@ -31,7 +29,6 @@ class PolicyOps : ChunkContext {
   Status Pause(View& view, bool paused);
   void Note(View& view, InodeId inode, std::string text);
 
-  const Primacy* primacy_;
   CopiesSetter& setter_;
   PolicySweeper& sweeper_;
 };

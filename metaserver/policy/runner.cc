@@ -114,9 +114,8 @@ Task<Status> PolicyRunner::Review(Job* job) {
     if (!chunk || !chunk->written()) return {};
     TRY_ASSIGN(const pb::InodeRecord* file, view.GetInode(InodeId(chunk->inode())));
     TRY_ASSIGN(const bool shared, HasOtherOwners(view, *chunk));
-    const PolicyTable& policies = file_system_.policies;
-    const ChunkFacts facts{DataBytes(*chunk, file ? file->size() : 0), policies.IsCold(*chunk, view.now_ns()), shared};
-    verdict = JudgeChunk(fleet_, policies.Of(chunk->policy()), *chunk, facts);
+    const ChunkFacts facts{DataBytes(*chunk, file ? file->size() : 0), policies_.IsCold(*chunk, view.now_ns()), shared};
+    verdict = JudgeChunk(fleet_, policies_.Of(chunk->policy()), *chunk, facts);
     job->record = *chunk;
     return {};
   };
@@ -142,7 +141,7 @@ bool PolicyRunner::Start(Job& job) {
   }
   if (record.references() == 0 && writers_.MayBeGranted(record)) return put_off(pb::PolicyWait::OPEN);
 
-  const std::string& label = file_system_.policies.Of(record.policy()).cold();
+  const std::string& label = policies_.Of(record.policy()).cold();
   std::set<ServerId> busy;
   for (const auto& [server, entry] : servers_.registry().all()) {
     if (scheduler_.WhyTargetIsBusy(kConvert, server)) busy.insert(server);

@@ -12,7 +12,6 @@
 
 namespace shoal::meta {
 
-class ChunkWriters;
 class Recovery;
 
 // Judges each chunk again when its turn comes, and keeps the backlog's tally in step. The TransferScheduler says when a
@@ -20,9 +19,7 @@ class Recovery;
 // with a later sweep. Namespace thread; owner: ChunkService. Nothing here is durable.
 class PolicyRunner : ChunkContext {
  public:
-  PolicyRunner(const ChunkContext& context, const FileSystem& file_system, const ChunkWriters& writers,
-               Recovery& recovery)
-      : ChunkContext(context), file_system_(file_system), writers_(writers), recovery_(recovery) {}
+  PolicyRunner(const ChunkContext& context, Recovery& recovery) : ChunkContext(context), recovery_(recovery) {}
 
   // Replaces what has not begun.
   void Take(PolicyBacklog backlog);
@@ -58,8 +55,6 @@ class PolicyRunner : ChunkContext {
   void Postpone(Job& job, RetryState retry);
   static void Recount(Job& job, const Verdict& verdict);
 
-  const FileSystem& file_system_;
-  const ChunkWriters& writers_;
   Recovery& recovery_;
 
   std::shared_ptr<PolicyBacklog> backlog_ = std::make_shared<PolicyBacklog>();

@@ -19,14 +19,9 @@ class Mode;
 // Namespace thread; owner: ChunkService.
 class PolicySweeper : ChunkContext {
  public:
-  PolicySweeper(const ChunkContext& context, Mode& mode, const PolicyTable& policies, const CopiesSetter& setter,
-                Balancer& balancer, PolicyRunner& runner)
-      : ChunkContext(context),
-        mode_(mode),
-        policies_(policies),
-        setter_(setter),
-        balancer_(balancer),
-        runner_(runner) {}
+  PolicySweeper(const ChunkContext& context, Mode& mode, const CopiesSetter& setter, Balancer& balancer,
+                PolicyRunner& runner)
+      : ChunkContext(context), mode_(mode), setter_(setter), balancer_(balancer), runner_(runner) {}
   void UseDatabase(leveldb::DB* db) { db_ = db; }
   void Tick();  // ten times a second
   // Ends the thread's work soon.
@@ -55,7 +50,6 @@ class PolicySweeper : ChunkContext {
   Task<Result<PolicyBacklog>> Read();
 
   Mode& mode_;
-  const PolicyTable& policies_;
   const CopiesSetter& setter_;
   Balancer& balancer_;
   PolicyRunner& runner_;

@@ -10,9 +10,7 @@
 namespace shoal::meta {
 
 class Builder;
-class ChunkRecords;
 class Recovery;
-struct KnownDamage;
 
 // Recovers the chunk of each. One that is only damaged in places takes part and is healed; any other is left out, and
 // the repairer then makes a new one. What can't be recovered yet (no other good replica is in reach, a block is good
@@ -22,9 +20,8 @@ struct KnownDamage;
 // A part is left to the repairer, and stays known here until it is replaced. Namespace thread; owner: ChunkService.
 class BadReplicas : ChunkContext {
  public:
-  BadReplicas(const ChunkContext& context, KnownDamage& damage, ChunkRecords& records, const Builder& builder,
-              Recovery& recovery)
-      : ChunkContext(context), damage_(damage), records_(records), builder_(builder), recovery_(recovery) {}
+  BadReplicas(const ChunkContext& context, const Builder& builder, Recovery& recovery)
+      : ChunkContext(context), builder_(builder), recovery_(recovery) {}
   // Found bad while the chunk's record had at most `version`. Harmless when repeated.
   void Add(ChunkId chunk, InstanceId instance, uint32_t version, bool damaged = false);
   // The same where its server does not have it, or on a disk that has failed.
@@ -62,8 +59,6 @@ class BadReplicas : ChunkContext {
   void Postpone(InstanceId instance);
   void Forget(InstanceId instance);
 
-  KnownDamage& damage_;
-  ChunkRecords& records_;
   const Builder& builder_;
   Recovery& recovery_;
 

@@ -9,9 +9,6 @@
 
 namespace shoal::meta {
 
-class ChunkRecords;
-struct KnownDamage;
-
 // What is made, and where. A plain value.
 struct BuildOrder {
   uint32_t server = 0;
@@ -30,8 +27,7 @@ Duration TransferTimeout(uint64_t bytes_per_second);
 // Coding, thawing, and the repair and moves of parts all go through it. Namespace thread; owner: ChunkService.
 class Builder : ChunkContext {
  public:
-  Builder(const ChunkContext& context, const KnownDamage& damage, ChunkRecords& records)
-      : ChunkContext(context), damage_(damage), records_(records) {}
+  explicit Builder(const ChunkContext& context) : ChunkContext(context) {}
 
   // An order to make `piece` from what `record` has now, under its version and, for a part, its coding. kAccept counts
   // only if the server of each part is live or was removed, and no failed disk may come back with a part.
@@ -49,8 +45,6 @@ class Builder : ChunkContext {
   bool IsInFlight(InstanceId instance) const { return in_flight_.contains(instance); }
 
  private:
-  const KnownDamage& damage_;
-  ChunkRecords& records_;
   std::set<InstanceId> in_flight_;
 };
 

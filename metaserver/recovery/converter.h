@@ -10,9 +10,6 @@
 
 namespace shoal::meta {
 
-class ChunkWriters;
-struct KnownDamage;
-
 // Four steps: a durable intent that uses up a version, a freeze of the replicas, BUILD of the new form under that
 // version, and one durable batch that exchanges the forms. Until then the old form is whole and serves reads. A version
 // has one form, so what a failed attempt leaves behind never passes for current data.
@@ -20,9 +17,7 @@ struct KnownDamage;
 // Only Recovery calls it, which admits one call per chunk at a time. Namespace thread; owner: ChunkService.
 class Converter : ChunkContext {
  public:
-  Converter(const ChunkContext& context, KnownDamage& damage, ChunkRecords& records, const ChunkWriters& writers,
-            Builder& builder)
-      : ChunkContext(context), damage_(damage), records_(records), writers_(writers), builder_(builder) {}
+  Converter(const ChunkContext& context, Builder& builder) : ChunkContext(context), builder_(builder) {}
 
   // What a conversion and its caller tell each other.
   struct Control {
@@ -68,9 +63,6 @@ class Converter : ChunkContext {
   // Returns when a replica that has left the record serves no more reads, which a thaw could make stale.
   Task<void> Retire(const Job* job, const pb::ReplicaRecord* replica);
 
-  KnownDamage& damage_;
-  ChunkRecords& records_;
-  const ChunkWriters& writers_;
   Builder& builder_;
 };
 

@@ -17,9 +17,6 @@
 
 namespace shoal::meta {
 
-class ChunkRecords;
-struct KnownDamage;
-
 // What is asked of a recovery. A plain value.
 struct RecoveryRequest {
   ChunkId chunk;
@@ -66,8 +63,7 @@ RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 // be asked in time).
 class Recovery : ChunkContext {
  public:
-  Recovery(const ChunkContext& context, KnownDamage& damage, ChunkRecords& records, Converter& converter)
-      : ChunkContext(context), damage_(damage), records_(records), converter_(converter) {}
+  Recovery(const ChunkContext& context, Converter& converter) : ChunkContext(context), converter_(converter) {}
   // `cramped`, with `no_space`: is set when full members had to stay.
   Task<Status> Recover(RecoveryRequest request, bool* cramped = nullptr);
   // Changes a chunk's form (converter.h); any Recover of the chunk cancels that. After an error the old form counts.
@@ -179,8 +175,6 @@ class Recovery : ChunkContext {
   bool ForgetLapsed(pb::ChunkRecord* record);
   Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);
 
-  KnownDamage& damage_;
-  ChunkRecords& records_;
   Converter& converter_;
 
   std::unordered_map<ChunkId, std::shared_ptr<Run>> running_;

@@ -10,7 +10,6 @@
 namespace shoal::meta {
 
 class Recovery;
-struct KnownDamage;
 
 // What is copied, from where to where. A plain value.
 struct ReplicaCopy {
@@ -31,8 +30,8 @@ struct ReplicaCopy {
 // The steps of a copy. Namespace thread; owner: ChunkService.
 class Copier : ChunkContext {
  public:
-  Copier(const ChunkContext& context, const KnownDamage& damage, Recovery& recovery, Builder& builder)
-      : ChunkContext(context), damage_(damage), recovery_(recovery), builder_(builder) {}
+  Copier(const ChunkContext& context, Recovery& recovery, Builder& builder)
+      : ChunkContext(context), recovery_(recovery), builder_(builder) {}
 
   // Chooses among the replicas of `copy->record` that live, a good one if there is one; `preferred` (a server, or 0) if
   // it is as good as the others. False: none lives.
@@ -54,7 +53,6 @@ class Copier : ChunkContext {
  private:
   Task<Status> BuildFromParts(ReplicaCopy* copy);
 
-  const KnownDamage& damage_;
   Recovery& recovery_;
   Builder& builder_;
 };

@@ -58,39 +58,44 @@ struct ChunkParts final : ChunkRecords::Listener {
         watch(background, c.commit, c.journal, c.sessions, c.mode, servers),
         damage{.doubt_txn = c.commit.submitted()},
         counters(c.env.metrics),
-        context{background, c.env.options,      c.driver, c.store,  c.commit, c.journal,
-                c.sessions, c.file_system.life, servers,  counters, scheduler},
         records(c.journal, servers, damage, *this),
         writers(c.sessions, c.ids, c.busy),
-        builder(context, damage, records),
-        converter(context, damage, records, writers, builder),
-        recovery(context, damage, records, converter),
-        bad(context, damage, records, builder, recovery),
-        part_repairer(context, damage, records, builder, recovery, bad),
-        copier(context, damage, recovery, builder),
-        repairer(context, damage, records, writers, recovery, copier, part_repairer, bad),
+        context(ContextOf(c)),
+        builder(context),
+        converter(context, builder),
+        recovery(context, converter),
+        bad(context, builder, recovery),
+        part_repairer(context, builder, recovery, bad),
+        copier(context, recovery, builder),
+        repairer(context, recovery, copier, part_repairer, bad),
         recaller(context, recovery, part_repairer, bad),
-        drops(context, damage, bad, repairer, recaller),
-        reconciler(context, c.file_system.life.reconciled, c.file_system.started, recovery, drops),
-        unknown(context, c.backups.newest_ns(), damage, records, reconciler),
-        adopter(c.primacy, servers, damage, records, unknown),
-        room_maker(c.driver, servers, recovery, copier),
-        copy_on_write(context, c.backups.marks(), records, writers, recovery, copier),
-        truncator(context, c.busy, records, writers, recovery, repairer, copy_on_write),
-        data(context, c.leases, c.client_keys, c.file_system.default_copies, c.file_system.started, damage, choices,
-             records, writers, recovery, repairer, room_maker, truncator, copy_on_write),
-        cloner(context, c.busy, c.leases, c.primacy, records, writers, recovery, copy_on_write, truncator, data),
-        tree_sync(context, damage, recovery),
-        server_ops(context, c.env.rpc, c.top, c.hand_in, c.client_keys, recovery, bad, repairer, drops),
-        inventory(context, damage, records, bad, copier, reconciler, unknown, adopter),
-        admin(context, c.client_keys, damage, repairer),
+        drops(context, bad, repairer, recaller),
+        reconciler(context, c.file_system.life.reconciled, recovery, drops),
+        unknown(context, c.backups.newest_ns(), reconciler),
+        adopter(context, unknown),
+        room_maker(context, recovery, copier),
+        copy_on_write(context, c.backups.marks(), recovery, copier),
+        truncator(context, c.busy, recovery, repairer, copy_on_write),
+        data(context, c.leases, choices, recovery, repairer, room_maker, truncator, copy_on_write),
+        cloner(context, c.busy, c.leases, recovery, copy_on_write, truncator, data),
+        tree_sync(context, recovery),
+        server_ops(context, c.env.rpc, c.top, recovery, bad, repairer, drops),
+        inventory(context, bad, copier, reconciler, unknown, adopter),
+        admin(context, repairer),
         set_copies(context, c.file_system.default_copies, repairer),
-        chunk_settings(context, records),
-        mover(context, c.file_system.policies, recovery, copier, part_repairer),
-        balancer(context, c.file_system.totals, c.file_system.default_copies, c.file_system.policies, repairer, mover),
-        runner(context, c.file_system, writers, recovery),
-        sweeper(context, c.mode, c.file_system.policies, set_copies, balancer, runner),
-        policy_ops(context, c.primacy, set_copies, sweeper) {}
+        chunk_settings(context),
+        mover(context, recovery, copier, part_repairer),
+        balancer(context, repairer, mover),
+        runner(context, recovery),
+        sweeper(context, c.mode, set_copies, balancer, runner),
+        policy_ops(context, set_copies, sweeper) {}
+
+  ChunkContext ContextOf(Parts& c) {
+    const FileSystem& fs = c.file_system;
+    return {background, c.env.options, c.driver,  c.store, c.commit,  c.journal,   c.sessions,
+            c.hand_in,  c.client_keys, c.primacy, fs.life, fs.totals, fs.policies, fs.default_copies,
+            fs.started, servers,       damage,    records, writers,   counters,    scheduler};
+  }
 
   void DropOrdered(ServerId server) override { drops.Noted(server); }
   void RepairOrdered(ChunkId chunk) override { repairer.Add(chunk); }
@@ -111,10 +116,10 @@ struct ChunkParts final : ChunkRecords::Listener {
   ServerWatch watch;
   KnownDamage damage;
   ChunkMetrics counters;
-  const ChunkContext context;
-  Choices choices;
   ChunkRecords records;
   ChunkWriters writers;
+  const ChunkContext context;
+  Choices choices;
   Builder builder;
   Converter converter;
   Recovery recovery;
@@ -150,26 +155,20 @@ class Surveys {
  public:
   Surveys(Parts& c, ChunkParts& chunks)
       : thread_(c.env.loop),
-        losses_(chunks.context, chunks.damage, chunks.repairer),
-        checker_(chunks.context, c.env.metrics, chunks.damage, chunks.writers, chunks.recovery, chunks.bad,
-                 chunks.builder),
-        copies_(chunks.background, chunks.servers, chunks.damage, c.file_system.policies, chunks.counters, thread_),
-        status_(chunks.context, c.env.rpc, c.file_system.totals, c.file_system.default_copies, c.file_system.started,
-                chunks.damage, chunks.recovery, losses_),
-        why_(chunks.context, c.file_system.default_copies, chunks.damage, chunks.choices, chunks.repairer),
-        fsck_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers, chunks.damage,
-              c.file_system.policies),
-        stop_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers, chunks.damage,
-                    c.file_system.default_copies),
-        placement_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.servers,
-                         chunks.damage, c.file_system.policies),
-        policy_check_(chunks.background, c.driver, c.commit, c.file_system.totals, thread_, chunks.sweeper),
-        scrub_(chunks.context, chunks.damage, checker_, thread_),
-        areas_(chunks.context, c.env.metrics, c.hand_in, c.file_system.areas),
-        policies_(c.env.metrics, c.sessions, c.file_system.policies, chunks.sweeper),
-        top_(chunks.context, c.env.metrics, c.top, c.hand_in, c.mode, c.primacy, c.backups, c.scrubber,
-             c.file_system.totals, c.file_system.stranger, c.file_system.started, chunks.repairer, losses_, copies_,
-             areas_, policies_) {}
+        losses_(chunks.context, chunks.repairer),
+        checker_(chunks.context, c.env.metrics, chunks.recovery, chunks.bad, chunks.builder),
+        copies_(chunks.context, thread_),
+        status_(chunks.context, c.env.rpc, chunks.recovery, losses_),
+        why_(chunks.context, chunks.choices, chunks.repairer),
+        fsck_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.policies),
+        stop_check_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.default_copies),
+        placement_check_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.policies),
+        policy_check_(chunks.context, thread_, chunks.sweeper),
+        scrub_(chunks.context, checker_, thread_),
+        areas_(chunks.context, c.env.metrics, c.file_system.areas),
+        policies_(chunks.context, c.env.metrics, chunks.sweeper),
+        top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, c.scrubber, c.file_system.stranger,
+             chunks.repairer, losses_, copies_, areas_, policies_) {}
 
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   const Status& health() const { return losses_.health(); }

@@ -11,14 +11,12 @@
 
 namespace shoal::meta {
 
-class HandIn;
-
 // Paths are looked up when an area is new, and then once a minute. Does nothing while there are no areas.
 // Namespace thread; owner: ChunkService.
 class AreaWatch : ChunkContext {
  public:
-  AreaWatch(const ChunkContext& context, Metrics& metrics, const HandIn& hand_in, const AreaTable& areas)
-      : ChunkContext(context), hand_in_(hand_in), areas_(areas), gauges_(metrics) {}
+  AreaWatch(const ChunkContext& context, Metrics& metrics, const AreaTable& areas)
+      : ChunkContext(context), areas_(areas), gauges_(metrics) {}
   void Tick();
   // Sets `areas`.
   Task<void> Fill(pb::Overview* out);
@@ -29,7 +27,6 @@ class AreaWatch : ChunkContext {
   // Lists all areas whose directories exist.
   pb::AreasOverview Look() const;
 
-  const HandIn& hand_in_;
   const AreaTable& areas_;
 
   AreaGauges gauges_;

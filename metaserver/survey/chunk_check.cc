@@ -30,11 +30,9 @@ bool Found(const CheckOutcome& outcome, InstanceId instance) {
 
 }  // namespace
 
-ChunkChecker::ChunkChecker(const ChunkContext& context, Metrics& metrics, const KnownDamage& damage,
-                           const ChunkWriters& writers, Recovery& recovery, BadReplicas& bad, Builder& builder)
+ChunkChecker::ChunkChecker(const ChunkContext& context, Metrics& metrics, Recovery& recovery, BadReplicas& bad,
+                           Builder& builder)
     : ChunkContext(context),
-      damage_(damage),
-      writers_(writers),
       recovery_(recovery),
       bad_(bad),
       builder_(builder),

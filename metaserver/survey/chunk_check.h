@@ -14,10 +14,8 @@ namespace shoal::meta {
 
 class BadReplicas;
 class Builder;
-class ChunkWriters;
 class Recovery;
 struct BuildOrder;
-struct KnownDamage;
 
 // What one copy, or a chunk as a whole (server 0), was found to be. A plain value.
 struct CheckFinding {
@@ -45,8 +43,7 @@ struct CheckOutcome {
 // undone is ended first. A part is bad unless it has the digest in its record. Namespace thread; owner: ChunkService.
 class ChunkChecker : ChunkContext {
  public:
-  ChunkChecker(const ChunkContext& context, Metrics& metrics, const KnownDamage& damage, const ChunkWriters& writers,
-               Recovery& recovery, BadReplicas& bad, Builder& builder);
+  ChunkChecker(const ChunkContext& context, Metrics& metrics, Recovery& recovery, BadReplicas& bad, Builder& builder);
   // `data`: the bytes are read and verified, too, not only the tables.
   Task<CheckOutcome> Check(ChunkId chunk, bool data);
   // If the chunk has no copy that is known to be current, makes the newest of the others so. Nothing: there is no need.
@@ -83,8 +80,6 @@ class ChunkChecker : ChunkContext {
   Task<Result<uint64_t>> LearnDigest(ChunkId chunk, InstanceId instance);
   Status OrderTwin(View& view, ChunkId chunk, InstanceId instance, BuildOrder* order) const;
 
-  const KnownDamage& damage_;
-  const ChunkWriters& writers_;
   Recovery& recovery_;
   BadReplicas& bad_;
   Builder& builder_;

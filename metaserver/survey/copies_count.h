@@ -6,6 +6,7 @@
 #include <optional>
 #include <set>
 
+#include "metaserver/chunks/context.h"
 #include "metaserver/db/chunk_pass.h"
 #include "metaserver/db/walk_thread.h"
 #include "metaserver/registry/chunkservers.h"
@@ -18,26 +19,15 @@ class Overview;
 
 namespace shoal::meta {
 
-class Background;
-struct ChunkMetrics;
-struct KnownDamage;
-
 // Those that can be read from at this moment.
 std::set<ServerId> LiveServers(const Chunkservers& servers);
 
 // Goes through all chunk records on the thread for walks, a part at a time, when somebody asks and the last count is
 // old: a second, or twenty times what counting took; a quick one at once when servers have come or gone. Owner:
 // ChunkService; namespace thread.
-class CopiesCount {
+class CopiesCount : ChunkContext {
  public:
-  CopiesCount(Background& background, Chunkservers& servers, const KnownDamage& damage, const PolicyTable& policies,
-              ChunkMetrics& counters, WalkThread& thread)
-      : background_(background),
-        servers_(servers),
-        damage_(damage),
-        policies_(policies),
-        counters_(counters),
-        thread_(thread) {}
+  CopiesCount(const ChunkContext& context, WalkThread& thread) : ChunkContext(context), thread_(thread) {}
   // Begins another count when it is time, and waits for it unless that takes long.
   Task<void> Refresh();
   // Its `copies`, `parts` and `crowded_chunks`; `not_known` if the last count could not read all records.
@@ -65,11 +55,6 @@ class CopiesCount {
   bool IsOld() const;
   size_t GoneServers() const;
 
-  Background& background_;
-  Chunkservers& servers_;
-  const KnownDamage& damage_;
-  const PolicyTable& policies_;
-  ChunkMetrics& counters_;
   WalkThread& thread_;
 
   Counts counts_;

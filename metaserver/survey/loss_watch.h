@@ -16,7 +16,6 @@
 namespace shoal::meta {
 
 class Repairer;
-struct KnownDamage;
 
 // Scans the chunks that may be concerned: those with a copy on a server that is away or removed, with one known to be
 // bad, or waiting for repair; all others have every copy. One scan runs at a time, in the background. While something
@@ -25,8 +24,7 @@ struct KnownDamage;
 class LossWatch : ChunkContext {
  public:
   using Found = Losses;
-  LossWatch(const ChunkContext& context, const KnownDamage& damage, Repairer& repairer)
-      : ChunkContext(context), damage_(damage), repairer_(repairer) {}
+  LossWatch(const ChunkContext& context, Repairer& repairer) : ChunkContext(context), repairer_(repairer) {}
   void Tick();
   // For reports: returns within seconds. Where scans take longer, it gives the last one, or what was found so far.
   Task<Result<Found>> Look();
@@ -68,7 +66,6 @@ class LossWatch : ChunkContext {
   Task<void> FindNames();
   Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> FindEntries(std::set<uint64_t> inodes);
 
-  const KnownDamage& damage_;
   Repairer& repairer_;
 
   Status health_;

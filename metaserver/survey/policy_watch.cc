@@ -16,10 +16,8 @@ const int kThawingClientsListed = TestCap<int>(20);
 
 }  // namespace
 
-PolicyWatch::PolicyWatch(Metrics& metrics, const Sessions& sessions, const PolicyTable& policies,
-                         PolicySweeper& sweeper)
-    : sessions_(sessions),
-      policies_(policies),
+PolicyWatch::PolicyWatch(const ChunkContext& context, Metrics& metrics, PolicySweeper& sweeper)
+    : ChunkContext(context),
       sweeper_(sweeper),
       coded_chunks_(metrics.gauge("shoal_metaserver_coded_chunks", "Chunks that are stored as parts")),
       coded_bytes_(metrics.gauge("shoal_metaserver_coded_bytes", "File data in coded chunks")),

@@ -5,6 +5,7 @@
 
 #include "common/base/metrics.h"
 #include "common/base/task.h"
+#include "metaserver/chunks/context.h"
 
 namespace shoal::pb {
 class Overview;
@@ -13,13 +14,11 @@ class Overview;
 namespace shoal::meta {
 
 class PolicySweeper;
-class PolicyTable;
-class Sessions;
 
 // Namespace thread; owner: ChunkService.
-class PolicyWatch {
+class PolicyWatch : ChunkContext {
  public:
-  PolicyWatch(Metrics& metrics, const Sessions& sessions, const PolicyTable& policies, PolicySweeper& sweeper);
+  PolicyWatch(const ChunkContext& context, Metrics& metrics, PolicySweeper& sweeper);
   // See PolicySweeper::Refresh.
   Task<void> Refresh();
   // Adds nothing if no policy was ever set.
@@ -27,8 +26,6 @@ class PolicyWatch {
   void SetGauges();
 
  private:
-  const Sessions& sessions_;
-  const PolicyTable& policies_;
   PolicySweeper& sweeper_;
 
   Gauge &coded_chunks_, &coded_bytes_, &saved_bytes_, &left_bytes_, &paused_, &thawing_clients_;

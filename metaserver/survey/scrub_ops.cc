@@ -73,11 +73,10 @@ struct ScrubOps::Run : WalkRun {
   std::vector<pb::ScrubFinding> first;  // of `kept`
 };
 
-ScrubOps::ScrubOps(const ChunkContext& context, const KnownDamage& damage, ChunkChecker& checker, WalkThread& thread)
+ScrubOps::ScrubOps(const ChunkContext& context, ChunkChecker& checker, WalkThread& thread)
     : ChunkContext(context),
-      damage_(damage),
       checker_(checker),
-      runs_(driver_, commit_, thread, [this] { return std::make_shared<Run>(background_.loop()); }) {}
+      runs_(context, thread, [this] { return std::make_shared<Run>(background_.loop()); }) {}
 
 void ScrubOps::Register() {
   driver_.OnTask(pb::SCRUB, this, &ScrubOps::Scrub);

@@ -11,14 +11,12 @@
 
 namespace shoal::meta {
 
-struct KnownDamage;
-
 // A run of SCRUB has a few chunks in work, between its calls, too; when nobody asks for it any more it ends. Chunks
 // that a server has scrubbed by itself are compared in the background, two at a time; what is too much is left for the
 // next pass. Namespace thread; owner: ChunkService.
 class ScrubOps : ChunkContext {
  public:
-  ScrubOps(const ChunkContext& context, const KnownDamage& damage, ChunkChecker& checker, WalkThread& thread);
+  ScrubOps(const ChunkContext& context, ChunkChecker& checker, WalkThread& thread);
   void Register();
   void Tick();
 
@@ -34,7 +32,6 @@ class ScrubOps : ChunkContext {
   void StartSome();
   Task<void> Compare(ChunkId chunk);
 
-  const KnownDamage& damage_;
   ChunkChecker& checker_;
 
   WalkRuns runs_;

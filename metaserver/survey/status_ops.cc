@@ -272,7 +272,7 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
 Task<Result<TxnId>> StatusOps::SyncAll(CallInfo info, const pb::SyncAllRequest& request,
                                        pb::SyncAllResponse& response) {
   TxnId seen = commit_.submitted();
-  TreeSync tree_sync(*this, damage_, recovery_);
+  TreeSync tree_sync(*this, recovery_);
   Status synced;
   if (request.inode()) synced = co_await tree_sync.Sync(TreeOf(request));
   else synced = co_await SyncServers(info.deadline);

@@ -11,21 +11,12 @@
 namespace shoal::meta {
 
 class Recovery;
-struct KnownDamage;
 
 // Methods that tell of the cluster. Namespace thread; owner: ChunkService.
 class StatusOps : ChunkContext {
  public:
-  StatusOps(const ChunkContext& context, RpcContext& rpc, const Totals& totals, const uint32_t& default_copies,
-            SteadyTime started, const KnownDamage& damage, Recovery& recovery, LossWatch& losses)
-      : ChunkContext(context),
-        rpc_(rpc),
-        totals_(totals),
-        default_copies_(default_copies),
-        started_(started),
-        damage_(damage),
-        recovery_(recovery),
-        losses_(losses) {}
+  StatusOps(const ChunkContext& context, RpcContext& rpc, Recovery& recovery, LossWatch& losses)
+      : ChunkContext(context), rpc_(rpc), recovery_(recovery), losses_(losses) {}
   void Register();
   // The chunkservers' part of SYNC_ALL.
   Task<Status> SyncServers(SteadyTime deadline);
@@ -49,10 +40,6 @@ class StatusOps : ChunkContext {
   void FillBrokenPaths(pb::ClusterStatusResponse* out) const;
 
   RpcContext& rpc_;
-  const Totals& totals_;
-  const uint32_t& default_copies_;
-  const SteadyTime started_;
-  const KnownDamage& damage_;
   Recovery& recovery_;
   LossWatch& losses_;
 };

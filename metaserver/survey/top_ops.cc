@@ -28,25 +28,20 @@ constexpr int kLooks = 3;                // until no server has come or gone mea
 
 }  // namespace
 
-TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, HandIn& hand_in, Mode& mode,
-               Primacy* primacy, Backups& backups, MetadataScrubber& scrubber, const Totals& totals,
-               const Stranger& stranger, SteadyTime started, Repairer& repairer, LossWatch& losses, CopiesCount& copies,
-               AreaWatch& areas, PolicyWatch& policies)
+TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
+               MetadataScrubber& scrubber, const Stranger& stranger, Repairer& repairer, LossWatch& losses,
+               CopiesCount& copies, AreaWatch& areas, PolicyWatch& policy_watch)
     : ChunkContext(context),
       top_(top),
-      hand_in_(hand_in),
       mode_(mode),
-      primacy_(primacy),
       backups_(backups),
       scrubber_(scrubber),
-      totals_(totals),
       stranger_(stranger),
-      started_(started),
       repairer_(repairer),
       losses_(losses),
       copies_(copies),
       areas_(areas),
-      policies_(policies),
+      policy_watch_(policy_watch),
       live_(metrics.gauge("shoal_metaserver_servers", "Chunkservers by state", "state=\"live\"")),
       suspect_(metrics.gauge("shoal_metaserver_servers", "", "state=\"suspect\"")),
       dead_(metrics.gauge("shoal_metaserver_servers", "", "state=\"dead\"")),
@@ -81,7 +76,7 @@ void TopOps::SetGauges() {
   inodes_.Set(totals_.inodes);
   file_bytes_.Set(totals_.file_bytes);
   chunks_.Set(totals_.chunks);
-  policies_.SetGauges();
+  policy_watch_.SetGauges();
 }
 
 void TopOps::Register() { driver_.OnTask(pb::TOP, this, &TopOps::Top); }
@@ -147,10 +142,10 @@ Task<Status> TopOps::FillState(pb::Overview* out) {
 
 Task<Status> TopOps::FillOverview(pb::Overview* out) {
   co_await areas_.Fill(out);
-  co_await policies_.Refresh();
+  co_await policy_watch_.Refresh();
   CO_TRY(co_await FillState(out));
   copies_.Fill(out);
-  policies_.Fill(out);
+  policy_watch_.Fill(out);
   out->set_copies_age_ms(copies_.age() ? static_cast<uint64_t>(*copies_.age() / 1ms) : UINT64_MAX);
   FillRecovery(out->mutable_recovery());
   for (const auto& [id, entry] : servers_.registry().all()) {

@@ -14,21 +14,18 @@ namespace shoal::meta {
 
 class AreaWatch;
 class Backups;
-class HandIn;
 class MetadataScrubber;
 class Mode;
 class PolicyWatch;
-class Primacy;
 class Repairer;
 class Top;
 
 // Namespace thread; owner: ChunkService.
 class TopOps : ChunkContext {
  public:
-  TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, HandIn& hand_in, Mode& mode, Primacy* primacy,
-         Backups& backups, MetadataScrubber& scrubber, const Totals& totals, const Stranger& stranger,
-         SteadyTime started, Repairer& repairer, LossWatch& losses, CopiesCount& copies, AreaWatch& areas,
-         PolicyWatch& policies);
+  TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
+         MetadataScrubber& scrubber, const Stranger& stranger, Repairer& repairer, LossWatch& losses,
+         CopiesCount& copies, AreaWatch& areas, PolicyWatch& policy_watch);
   void Register();
   // Called often: measures how fast copies are made again.
   void Tick();
@@ -47,19 +44,15 @@ class TopOps : ChunkContext {
   void FillRecovery(pb::Progress* out) const;
 
   meta::Top& top_;
-  HandIn& hand_in_;
   Mode& mode_;
-  Primacy* primacy_;  // null: there are no standbys
   Backups& backups_;
   MetadataScrubber& scrubber_;
-  const Totals& totals_;
   const Stranger& stranger_;
-  const SteadyTime started_;
   Repairer& repairer_;
   LossWatch& losses_;
   CopiesCount& copies_;
   AreaWatch& areas_;
-  PolicyWatch& policies_;
+  PolicyWatch& policy_watch_;
 
   RepairProgress repair_progress_;
   SteadyTime gauges_set_{};

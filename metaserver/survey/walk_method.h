@@ -18,17 +18,13 @@ namespace shoal::meta {
 //   Optionally Task<void> Prepare(), which is awaited before the first page.
 // Namespace thread; owner: ChunkService.
 template <typename Request, typename Response, typename Visitor>
-class WalkMethod {
+class WalkMethod : ChunkContext {
  public:
   // The visitor of each run is constructed from `args`, which outlive this.
   template <typename... Args>
-  WalkMethod(Background& background, Driver& driver, Commit& commit, const Totals& totals, WalkThread& thread,
-             Args&... args)
-      : background_(background),
-        driver_(driver),
-        totals_(totals),
-        runs_(driver, commit, thread,
-              [&background, &args...] { return std::make_shared<Run>(background.loop(), args...); }) {}
+  WalkMethod(const ChunkContext& context, WalkThread& thread, Args&... args)
+      : ChunkContext(context),
+        runs_(context, thread, [this, &args...] { return std::make_shared<Run>(background_.loop(), args...); }) {}
   void Register(pb::Method method) { driver_.OnTask(method, this, &WalkMethod::Answer); }
   void Tick() { runs_.Tick(); }
 
@@ -77,9 +73,6 @@ class WalkMethod {
     co_return Status();
   }
 
-  Background& background_;
-  Driver& driver_;
-  const Totals& totals_;
   WalkRuns runs_;
 };
 

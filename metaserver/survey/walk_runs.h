@@ -7,6 +7,7 @@
 #include <string>
 
 #include "common/proto/check.pb.h"
+#include "metaserver/chunks/context.h"
 #include "metaserver/db/walk_thread.h"
 #include "metaserver/survey/file_walk.h"
 #include "metaserver/txn/driver.h"
@@ -29,11 +30,11 @@ struct WalkRun {
 
 // Begins and finds them; a few at a time, each forgotten when nobody has asked for a minute. In memory only: after a
 // restart the client is told to begin again. Namespace thread; owner: the methods that walk.
-class WalkRuns {
+class WalkRuns : ChunkContext {
  public:
   using Make = std::function<std::shared_ptr<WalkRun>()>;
-  WalkRuns(Driver& driver, Commit& commit, WalkThread& thread, Make make)
-      : driver_(driver), commit_(commit), thread_(thread), make_(std::move(make)) {}
+  WalkRuns(const ChunkContext& context, WalkThread& thread, Make make)
+      : ChunkContext(context), thread_(thread), make_(std::move(make)) {}
 
   // The run that is asked for, for one call, which ends with Leave; null: it was given up, as asked. kNotFound: it is
   // forgotten, or there is no such path. kBusy: too many run.
@@ -51,8 +52,6 @@ class WalkRuns {
  private:
   Task<Result<std::shared_ptr<WalkRun>>> Begin(const pb::WalkRequest* request);
 
-  Driver& driver_;
-  Commit& commit_;
   WalkThread& thread_;
   Make make_;
   std::mt19937_64 rng_{std::random_device()()};  // ids of runs differ from those before a restart

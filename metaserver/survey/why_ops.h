@@ -10,21 +10,14 @@
 namespace shoal::meta {
 
 class Choices;
-class PolicyTable;
 class Repairer;
-struct KnownDamage;
 
 // Puts the story together from the journal, the choices of places, and the records. Namespace thread; owner:
 // ChunkService.
 class WhyOps : ChunkContext {
  public:
-  WhyOps(const ChunkContext& context, const uint32_t& default_copies, const KnownDamage& damage, const Choices& choices,
-         const Repairer& repairer)
-      : ChunkContext(context),
-        default_copies_(default_copies),
-        damage_(damage),
-        choices_(choices),
-        repairer_(repairer) {}
+  WhyOps(const ChunkContext& context, const Choices& choices, const Repairer& repairer)
+      : ChunkContext(context), choices_(choices), repairer_(repairer) {}
   void Register();
 
  private:
@@ -37,8 +30,6 @@ class WhyOps : ChunkContext {
   std::string WhyNotCopied(ChunkId chunk, const pb::ChunkRecord& record) const;
   void AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const;
 
-  const uint32_t& default_copies_;
-  const KnownDamage& damage_;
   const Choices& choices_;
   const Repairer& repairer_;
 };

@@ -11,7 +11,6 @@ namespace shoal::meta {
 
 class BadReplicas;
 class Recovery;
-struct KnownDamage;
 
 // A plain value.
 struct PartMove {
@@ -26,9 +25,8 @@ struct PartMove {
 // Namespace thread; owner: ChunkService.
 class PartRepairer : ChunkContext {
  public:
-  PartRepairer(const ChunkContext& context, KnownDamage& damage, ChunkRecords& records, Builder& builder,
-               Recovery& recovery, BadReplicas& bad)
-      : ChunkContext(context), damage_(damage), records_(records), builder_(builder), recovery_(recovery), bad_(bad) {}
+  PartRepairer(const ChunkContext& context, Builder& builder, Recovery& recovery, BadReplicas& bad)
+      : ChunkContext(context), builder_(builder), recovery_(recovery), bad_(bad) {}
 
   // Returns the bytes stored. kNotFound: the chunk or the part has gone. kBusy: it is being converted, or the placement
   // would get worse. kUnavailable: too few parts are live. Errors of the target.
@@ -90,8 +88,6 @@ class PartRepairer : ChunkContext {
   std::vector<pb::ReplicaRecord> PartsWith(const View& view, const pb::ChunkRecord* record, InstanceId instance,
                                            Integrity integrity) const;
 
-  KnownDamage& damage_;
-  ChunkRecords& records_;
   Builder& builder_;
   Recovery& recovery_;
   BadReplicas& bad_;

@@ -16,11 +16,8 @@
 namespace shoal::meta {
 
 class BadReplicas;
-class ChunkRecords;
-class ChunkWriters;
 class PartRepairer;
 class Recovery;
-struct KnownDamage;
 
 // A background worker over the recorded work (WorkRecord) and the chunks of servers that were away longer than the
 // grace: a new replica is copied from a live one (REPLICATE), and becomes part of the record by a compare-and-set on
@@ -30,16 +27,8 @@ struct KnownDamage;
 // Namespace thread; owner: ChunkService.
 class Repairer : ChunkContext {
  public:
-  Repairer(const ChunkContext& context, KnownDamage& damage, ChunkRecords& records, const ChunkWriters& writers,
-           Recovery& recovery, Copier& copier, PartRepairer& parts, BadReplicas& bad)
-      : ChunkContext(context),
-        damage_(damage),
-        records_(records),
-        writers_(writers),
-        recovery_(recovery),
-        copier_(copier),
-        parts_(parts),
-        bad_(bad) {}
+  Repairer(const ChunkContext& context, Recovery& recovery, Copier& copier, PartRepairer& parts, BadReplicas& bad)
+      : ChunkContext(context), recovery_(recovery), copier_(copier), parts_(parts), bad_(bad) {}
   // Reads the recorded work of before a restart, in the background.
   void Start();
   void Add(ChunkId chunk) { scheduler_.repairs().Add(chunk); }
@@ -102,9 +91,6 @@ class Repairer : ChunkContext {
   Task<void> LeaveServer(ServerId server);
   Task<Status> QueueChunksOf(ServerId server, bool weak_only);
 
-  KnownDamage& damage_;
-  ChunkRecords& records_;
-  const ChunkWriters& writers_;
   Recovery& recovery_;
   Copier& copier_;
   PartRepairer& parts_;

@@ -153,7 +153,7 @@ Result<const pb::CopiesRun*> CopiesSetter::Begin(View& view, const pb::CopiesRun
   TRY(MarkTop(view, order, id));
   if (order.copies()) view.MutableInode(id)->set_copies(order.copies());
   if (order.copies() && id == kRootInode) {
-    view.OnApplied([this, copies = order.copies()](TxnId) { default_copies_ = copies; });
+    view.OnApplied([this, copies = order.copies()](TxnId) { root_copies_ = copies; });
   }
   const bool may_be_overwritten = order.has_policy() && marking();
   if (directory && !recursive && !may_be_overwritten) return nullptr;

@@ -22,8 +22,8 @@ inline constexpr uint32_t kMaxCopies = 16;
 // the store: a restart goes on. Namespace thread; owner: ChunkService.
 class CopiesSetter : ChunkContext {
  public:
-  CopiesSetter(const ChunkContext& context, uint32_t& default_copies, Repairer& repairer)
-      : ChunkContext(context), default_copies_(default_copies), repairer_(repairer) {}
+  CopiesSetter(const ChunkContext& context, uint32_t& root_copies, Repairer& repairer)
+      : ChunkContext(context), root_copies_(root_copies), repairer_(repairer) {}
   void Register();
   // Finds the runs of before a restart.
   Task<Status> Start();
@@ -78,7 +78,7 @@ class CopiesSetter : ChunkContext {
   Task<void> FitSome(Page* page);
   Task<Status> End(uint64_t run);
 
-  uint32_t& default_copies_;
+  uint32_t& root_copies_;  // `default_copies_`, which only this class changes
   Repairer& repairer_;
 
   std::map<uint64_t, Run> runs_;

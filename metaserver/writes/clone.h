@@ -16,15 +16,11 @@ namespace shoal::meta {
 // crash leaves a part of the range cloned, and the request may be repeated. Namespace thread; owner: ChunkService.
 class Cloner : ChunkContext {
  public:
-  Cloner(const ChunkContext& context, BusyTable& busy, Leases& leases, const Primacy* primacy, ChunkRecords& records,
-         const ChunkWriters& writers, Recovery& recovery, const CopyOnWrite& copy_on_write, Truncator& truncator,
-         DataOps& data)
+  Cloner(const ChunkContext& context, BusyTable& busy, Leases& leases, Recovery& recovery,
+         const CopyOnWrite& copy_on_write, Truncator& truncator, DataOps& data)
       : ChunkContext(context),
         busy_(busy),
         leases_(leases),
-        primacy_(primacy),
-        records_(records),
-        writers_(writers),
         recovery_(recovery),
         copy_on_write_(copy_on_write),
         truncator_(truncator),
@@ -56,9 +52,6 @@ class Cloner : ChunkContext {
 
   BusyTable& busy_;
   Leases& leases_;
-  const Primacy* primacy_;
-  ChunkRecords& records_;
-  const ChunkWriters& writers_;
   Recovery& recovery_;
   const CopyOnWrite& copy_on_write_;
   Truncator& truncator_;

@@ -21,15 +21,8 @@ namespace shoal::meta {
 // Errors: kNoSpace, kNotEnoughServers, kUnavailable; kNotReady after a failed copy, which is worth another try.
 class CopyOnWrite : ChunkContext {
  public:
-  CopyOnWrite(const ChunkContext& context, const BackupMarks& marks, ChunkRecords& records, const ChunkWriters& writers,
-              Recovery& recovery, Copier& copier)
-      : ChunkContext(context),
-        marks_(marks),
-        records_(records),
-        writers_(writers),
-        recovery_(recovery),
-        copier_(copier),
-        ended_(background_.loop()) {}
+  CopyOnWrite(const ChunkContext& context, const BackupMarks& marks, Recovery& recovery, Copier& copier)
+      : ChunkContext(context), marks_(marks), recovery_(recovery), copier_(copier), ended_(background_.loop()) {}
 
   // Has the replicas of interrupted copies dropped.
   Task<Status> Start();
@@ -62,8 +55,6 @@ class CopyOnWrite : ChunkContext {
   Status Close(View& view, ChunkId chunk, const std::vector<pb::ReplicaRecord>& used);
 
   const BackupMarks& marks_;
-  ChunkRecords& records_;
-  const ChunkWriters& writers_;
   Recovery& recovery_;
   Copier& copier_;
   std::set<Place> running_;

@@ -13,32 +13,20 @@
 
 namespace shoal::meta {
 
-class ChunkRecords;
-class ChunkWriters;
-class ClientKeys;
 class CopyOnWrite;
 class Leases;
 class Repairer;
 class RoomMaker;
 class Truncator;
-struct KnownDamage;
 
 // Methods of clients. Namespace thread; owner: ChunkService.
 class DataOps : ChunkContext {
  public:
-  DataOps(const ChunkContext& context, Leases& leases, ClientKeys& client_keys, const uint32_t& default_copies,
-          SteadyTime started, const KnownDamage& damage, Choices& choices, ChunkRecords& records,
-          const ChunkWriters& writers, Recovery& recovery, Repairer& repairer, RoomMaker& room_maker,
-          Truncator& truncator, CopyOnWrite& copy_on_write)
+  DataOps(const ChunkContext& context, Leases& leases, Choices& choices, Recovery& recovery, Repairer& repairer,
+          RoomMaker& room_maker, Truncator& truncator, CopyOnWrite& copy_on_write)
       : ChunkContext(context),
         leases_(leases),
-        client_keys_(client_keys),
-        default_copies_(default_copies),
-        started_(started),
-        damage_(damage),
         choices_(choices),
-        records_(records),
-        writers_(writers),
         recovery_(recovery),
         repairer_(repairer),
         room_maker_(room_maker),
@@ -105,13 +93,7 @@ class DataOps : ChunkContext {
   Task<Status> WaitForLive(ChunkId chunk, SteadyTime deadline);
 
   Leases& leases_;
-  ClientKeys& client_keys_;
-  const uint32_t& default_copies_;
-  const SteadyTime started_;
-  const KnownDamage& damage_;
   Choices& choices_;
-  ChunkRecords& records_;
-  const ChunkWriters& writers_;
   Recovery& recovery_;
   Repairer& repairer_;
   RoomMaker& room_maker_;

@@ -1,19 +1,19 @@
 // What is done for a writer whose chain has failed, or is short of something.
 #pragma once
 
+#include "metaserver/chunks/context.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
-class Chunkservers;
 class Copier;
 
 // Namespace thread; owner: ChunkService.
-class RoomMaker {
+class RoomMaker : ChunkContext {
  public:
-  RoomMaker(Driver& driver, Chunkservers& servers, Recovery& recovery, Copier& copier)
-      : driver_(driver), servers_(servers), recovery_(recovery), copier_(copier) {}
+  RoomMaker(const ChunkContext& context, Recovery& recovery, Copier& copier)
+      : ChunkContext(context), recovery_(recovery), copier_(copier) {}
 
   // A recovery, for the `reason` that the writer was told. kNoSpace: the full members are left out; where fewer than
   // min-copies would be left, another server gets a copy first. kOverloaded: nothing is done unless a member can't open
@@ -27,8 +27,6 @@ class RoomMaker {
   Task<Status> CopyToSpare(ChunkId chunk);
   Task<Status> MakeRoom(RecoveryRequest request);
 
-  Driver& driver_;
-  Chunkservers& servers_;
   Recovery& recovery_;
   Copier& copier_;
 };

@@ -25,8 +25,7 @@ TreeToSync TreeOf(const pb::SyncAllRequest& request);
 // snapshot may have been lost while it was taken, or the metaserver stops; the store's.
 class TreeSync : ChunkContext {
  public:
-  TreeSync(const ChunkContext& context, const KnownDamage& damage, Recovery& recovery)
-      : ChunkContext(context), damage_(damage), recovery_(recovery) {}
+  TreeSync(const ChunkContext& context, Recovery& recovery) : ChunkContext(context), recovery_(recovery) {}
 
   Task<Status> Sync(TreeToSync tree);
 
@@ -60,7 +59,6 @@ class TreeSync : ChunkContext {
   // True: a recovery has made the whole chunk durable.
   Task<Result<bool>> SyncReplica(Round* round, ChunkId chunk, Unsynced unsynced);
 
-  const KnownDamage& damage_;
   Recovery& recovery_;
   std::weak_ptr<Round> last_round_;
 };

@@ -9,8 +9,6 @@
 
 namespace shoal::meta {
 
-class ChunkRecords;
-class ChunkWriters;
 class CopyOnWrite;
 class Recovery;
 class Repairer;
@@ -22,15 +20,9 @@ class Repairer;
 // after a restart. Namespace thread; owner: ChunkService.
 class Truncator : ChunkContext {
  public:
-  Truncator(const ChunkContext& context, BusyTable& busy, ChunkRecords& records, const ChunkWriters& writers,
-            Recovery& recovery, Repairer& repairer, CopyOnWrite& copy_on_write)
-      : ChunkContext(context),
-        busy_(busy),
-        records_(records),
-        writers_(writers),
-        recovery_(recovery),
-        repairer_(repairer),
-        copy_on_write_(copy_on_write) {}
+  Truncator(const ChunkContext& context, BusyTable& busy, Recovery& recovery, Repairer& repairer,
+            CopyOnWrite& copy_on_write)
+      : ChunkContext(context), busy_(busy), recovery_(recovery), repairer_(repairer), copy_on_write_(copy_on_write) {}
   // See ChunkHooks::Truncate.
   Status Truncate(View& view, InodeId id, uint64_t size);
   // After a restore, before a file of before it grows: bytes that were written behind its end since the backup become
@@ -79,8 +71,6 @@ class Truncator : ChunkContext {
   Status Commit(View& view, const Job& job);
 
   BusyTable& busy_;
-  ChunkRecords& records_;
-  const ChunkWriters& writers_;
   Recovery& recovery_;
   Repairer& repairer_;
   CopyOnWrite& copy_on_write_;
