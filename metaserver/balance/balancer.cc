@@ -9,7 +9,6 @@
 #include "metaserver/db/quiet_thread.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/registry/chunkservers.h"
-#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -26,8 +25,8 @@ size_t Mix(size_t hash, size_t value) { return (hash ^ value) * 0x9e3779b97f4a7c
 
 }  // namespace
 
-Balancer::Balancer(const ChunkContext& context, Repairer& repairer, Mover& mover)
-    : ChunkContext(context), repairer_(repairer), mover_(mover), thread_(background_.loop()) {}
+Balancer::Balancer(const ChunkContext& context, Mover& mover)
+    : ChunkContext(context), mover_(mover), thread_(background_.loop()) {}
 
 Task<Status> Balancer::Start() {
   auto load = [this](View& view) -> Status {
@@ -215,7 +214,7 @@ Task<Status> Balancer::MakePlan(BalanceInput* input, BalancePlan* plan) {
   };
   co_await thread_.Run(std::move(job));
   // A restore may leave some that are in no queue. A copy on every server would keep a draining one from getting empty.
-  for (ChunkId chunk : surplus) repairer_.Add(chunk);
+  for (ChunkId chunk : surplus) scheduler_.repairs().Add(chunk);
   co_return done;
 }
 

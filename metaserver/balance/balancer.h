@@ -17,8 +17,6 @@
 
 namespace shoal::meta {
 
-class Repairer;
-
 // Looks once in a while, and when servers have changed, whether fills differ by more than the threshold, chunks could
 // be spread better, or something is to be drained. Then it reads all chunks from a snapshot and makes a plan
 // (PlanBalance), both on a thread of its own with low priority, and has it carried out (Mover). A plan is dropped for a
@@ -28,7 +26,7 @@ class Repairer;
 // anew with the metaserver. Namespace thread; owner: ChunkService.
 class Balancer : ChunkContext {
  public:
-  Balancer(const ChunkContext& context, Repairer& repairer, Mover& mover);
+  Balancer(const ChunkContext& context, Mover& mover);
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   void Register();
   // Loads the settings.
@@ -81,7 +79,6 @@ class Balancer : ChunkContext {
   Task<void> EndRun();
   Task<void> FindDrained();
 
-  Repairer& repairer_;
   Mover& mover_;
 
   WalkThread thread_;

@@ -14,8 +14,8 @@
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/metrics.h"
 #include "metaserver/registry/room.h"
+#include "metaserver/scheduler/scheduler.h"
 #include "metaserver/transfers/recall.h"
-#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -65,7 +65,7 @@ Task<void> DropSender::Work(ServerId server) {
   bool release = pass.held && sent && pass.next.empty() && !pass.unanswered && life_.reconciled;
   if (release) {
     servers_.registry().Release(server, pass.connection.get());
-    repairer_.ServersChanged();
+    scheduler_.repairs().EndAllPauses();
     bad_.ServersChanged();
   }
   PerServer& work = pending_[server];

@@ -14,7 +14,6 @@ namespace shoal::meta {
 
 class BadReplicas;
 class Recaller;
-class Repairer;
 
 // Sends DROP_REPLICA for every DropRecord of a live server, when the record is durable and older than the drop delay (a
 // tenth of it where there is little room);
@@ -26,8 +25,8 @@ class Repairer;
 // file is deleted, kept or recalled. Namespace thread; owner: ChunkService.
 class DropSender : ChunkContext {
  public:
-  DropSender(const ChunkContext& context, BadReplicas& bad, Repairer& repairer, Recaller& recaller)
-      : ChunkContext(context), bad_(bad), repairer_(repairer), recaller_(recaller) {}
+  DropSender(const ChunkContext& context, BadReplicas& bad, Recaller& recaller)
+      : ChunkContext(context), bad_(bad), recaller_(recaller) {}
   // There may be orders for this server: a record was written, or it registered.
   void Noted(ServerId server) { pending_[server].noted = true; }
   // Whether there are any.
@@ -76,7 +75,6 @@ class DropSender : ChunkContext {
   Task<void> Recall(ServerId server, const Orders* orders, Pass* pass);
 
   BadReplicas& bad_;
-  Repairer& repairer_;
   Recaller& recaller_;
 
   std::map<ServerId, PerServer> pending_;

@@ -5,7 +5,7 @@
 #include "common/report/impairment.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/registry/chunkservers.h"
-#include "metaserver/transfers/repair.h"
+#include "metaserver/scheduler/scheduler.h"
 
 namespace shoal::meta {
 namespace {
@@ -27,8 +27,8 @@ Impairment FailureIn(const pb::ProbeReport& report) {
 
 }  // namespace
 
-ProbeWatch::ProbeWatch(const ChunkContext& context, RpcContext& rpc, Repairer& repairer)
-    : ChunkContext(context), repairer_(repairer), prober_(background_.loop(), rpc) {}
+ProbeWatch::ProbeWatch(const ChunkContext& context, RpcContext& rpc)
+    : ChunkContext(context), prober_(background_.loop(), rpc) {}
 
 void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request, bool restarted) {
   if (const auto known = watched_.find(server); restarted && known != watched_.end()) {
@@ -167,7 +167,7 @@ void ProbeWatch::Apply(ServerId server, const ServerVerdict& verdict) {
                  .server = server});
   if (impaired) return;
   entry.needed_until = {};
-  repairer_.ServersChanged();
+  scheduler_.repairs().EndAllPauses();
 }
 
 void ProbeWatch::NoteBrokenLinks(std::span<const LinkFacts> links) {
@@ -178,7 +178,7 @@ void ProbeWatch::NoteBrokenLinks(std::span<const LinkFacts> links) {
     const auto report = std::ranges::find(reports, link.to.value, &pb::ProbeReport::server);
     broken[link.from][link.to].why = WhyUnreached::Of(report->failure());
   }
-  if (servers_.reach().SetProbed(std::move(broken))) repairer_.ServersChanged();
+  if (servers_.reach().SetProbed(std::move(broken))) scheduler_.repairs().EndAllPauses();
 }
 
 // Each server probes the next few in a ring, one of the rest in turn, and those to which its link is broken.

@@ -13,14 +13,12 @@
 
 namespace shoal::meta {
 
-class Repairer;
-
 // Gathers the facts for JudgeServers, and keeps its verdicts in the registry's entries. Each server is probed by a few
 // others, and by the metaserver where those are too few or one of them fails. A server that sends no heartbeats is not
 // judged: it dies by its lease. Namespace thread; owner: ServerOps. Nothing here is durable.
 class ProbeWatch : ChunkContext {
  public:
-  ProbeWatch(const ChunkContext& context, RpcContext& rpc, Repairer& repairer);
+  ProbeWatch(const ChunkContext& context, RpcContext& rpc);
 
   // After the registry has it. A new process inherits only a verdict on its network, without probation.
   void Registered(ServerId server, const pb::RegisterRequest& request, bool restarted);
@@ -58,7 +56,6 @@ class ProbeWatch : ChunkContext {
   void AssignOwnTargets(std::span<const ServerId> ring, std::span<const LinkFacts> links);
   void AddTarget(ServerId server, Prober::Targets* targets) const;
 
-  Repairer& repairer_;
   Prober prober_;
   Observer own_;
   std::map<ServerId, Watched> watched_;

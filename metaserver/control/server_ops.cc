@@ -16,9 +16,9 @@
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/disk_reports.h"
 #include "metaserver/registry/metrics.h"
+#include "metaserver/scheduler/scheduler.h"
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/hand_in.h"
-#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -318,7 +318,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   });
   drops_.Noted(*id);
   recovery_.ServersChanged();
-  repairer_.ServersChanged();
+  scheduler_.repairs().EndAllPauses();
   if (restarted) bad_.ForgetAbsent(*id);
   bad_.ServersChanged();
   response.set_server(id->value);
@@ -367,7 +367,7 @@ Task<void> ServerOps::ConnectBackLater(ServerId server, std::shared_ptr<Connecti
     if (connection->closed()) co_return;
     NoteReach(server, reached);
   }
-  repairer_.ServersChanged();
+  scheduler_.repairs().EndAllPauses();
 }
 
 void ServerOps::NoteReach(ServerId server, const Status& connected) {
@@ -423,7 +423,7 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
   response.set_durable_txn(commit_.durable().value);
   if (!request.unreachable().empty() || !servers_.reach().all_well()) {
     const Reach::Told told = servers_.ServersAt(request.unreachable(), response.mutable_not_serving());
-    if (servers_.reach().Say(id, told, BootNow())) repairer_.ServersChanged();
+    if (servers_.reach().Say(id, told, BootNow())) scheduler_.repairs().EndAllPauses();
   }
   response.set_cut_off(servers_.reach().IsCutOff(id));
   for (const std::string& disk : entry->marks.draining_disks) response.add_draining_disks(disk);

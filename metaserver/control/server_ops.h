@@ -24,21 +24,14 @@ namespace shoal::meta {
 
 class BadReplicas;
 class DropSender;
-class Repairer;
 class Top;
 
 // Methods of chunkservers. Namespace thread; owner: ChunkService.
 class ServerOps : ChunkContext {
  public:
   ServerOps(const ChunkContext& context, RpcContext& rpc, Top& top, Recovery& recovery, BadReplicas& bad,
-            Repairer& repairer, DropSender& drops)
-      : ChunkContext(context),
-        rpc_(rpc),
-        top_(top),
-        recovery_(recovery),
-        bad_(bad),
-        repairer_(repairer),
-        drops_(drops) {}
+            DropSender& drops)
+      : ChunkContext(context), rpc_(rpc), top_(top), recovery_(recovery), bad_(bad), drops_(drops) {}
   void Register();
   // Loads the servers that the store knows.
   Task<Status> Start();
@@ -71,9 +64,8 @@ class ServerOps : ChunkContext {
   Top& top_;
   Recovery& recovery_;
   BadReplicas& bad_;
-  Repairer& repairer_;
   DropSender& drops_;
-  ProbeWatch probes_{*this, rpc_, repairer_};
+  ProbeWatch probes_{*this, rpc_};
 
   std::set<std::string> registering_;
   // Chunks of which a replica is in doubt, in their order; servers report them again until they are recovered.

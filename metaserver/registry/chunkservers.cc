@@ -119,6 +119,13 @@ Presence Chunkservers::PresenceOf(uint32_t server, BootTime now) const {
   return expected ? Presence::kDead : Presence::kGone;
 }
 
+std::optional<Duration> Chunkservers::GraceLeft(const ServerEntry& entry) const {
+  const BootTime now = BootNow();
+  if (entry.gone_handled || registry_.IsLive(entry.id, now) || InMaintenance(entry)) return std::nullopt;
+  const Duration grace = options_.rereplication_grace;
+  return std::max(grace - registry_.DeadFor(entry, now), Duration{0});
+}
+
 Redundancy Chunkservers::RedundancyOf(const pb::ChunkRecord& record) const {
   const BootTime now = BootNow();
   return {record, [&](const pb::ReplicaRecord& r) { return ReplicaFacts{.presence = PresenceOf(r.server(), now)}; }};

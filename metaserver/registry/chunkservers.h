@@ -53,6 +53,9 @@ class Chunkservers {
   void SetAnyImpaired(bool any);
   // It may be away for now: its chunks are not copied elsewhere.
   bool InMaintenance(const ServerEntry& entry) const { return WallClock() < entry.marks.maintenance_ns; }
+  // How long the server may still be away before its chunks are copied elsewhere. Nothing: it is live or in
+  // maintenance, or that has begun.
+  std::optional<Duration> GraceLeft(const ServerEntry& entry) const;
   // Nobody counts on it any more: it was removed, or has been dead for longer than the grace.
   bool IsGone(uint32_t server) const;
   // A live server from which nothing can be read is a suspect.

@@ -69,7 +69,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         copier(context, recovery, builder),
         repairer(context, recovery, copier, part_repairer, bad),
         recaller(context, recovery, part_repairer, bad),
-        drops(context, bad, repairer, recaller),
+        drops(context, bad, recaller),
         reconciler(context, c.file_system.life.reconciled, recovery, drops),
         unknown(context, c.backups.newest_ns(), reconciler),
         adopter(context, unknown),
@@ -79,13 +79,13 @@ struct ChunkParts final : ChunkRecords::Listener {
         data(context, c.leases, choices, recovery, repairer, room_maker, truncator, copy_on_write),
         cloner(context, c.busy, c.leases, recovery, copy_on_write, truncator, data),
         tree_sync(context, recovery),
-        server_ops(context, c.env.rpc, c.top, recovery, bad, repairer, drops),
+        server_ops(context, c.env.rpc, c.top, recovery, bad, drops),
         inventory(context, bad, copier, reconciler, unknown, adopter),
         admin(context, repairer),
         set_copies(context, c.file_system.default_copies, repairer),
         chunk_settings(context),
         mover(context, recovery, copier, part_repairer),
-        balancer(context, repairer, mover),
+        balancer(context, mover),
         runner(context, recovery),
         sweeper(context, c.mode, set_copies, balancer, runner),
         policy_ops(context, set_copies, sweeper) {}
@@ -155,11 +155,11 @@ class Surveys {
  public:
   Surveys(Parts& c, ChunkParts& chunks)
       : thread_(c.env.loop),
-        losses_(chunks.context, chunks.repairer),
+        losses_(chunks.context),
         checker_(chunks.context, c.env.metrics, chunks.recovery, chunks.bad, chunks.builder),
         copies_(chunks.context, thread_),
         status_(chunks.context, c.env.rpc, chunks.recovery, losses_),
-        why_(chunks.context, chunks.choices, chunks.repairer),
+        why_(chunks.context, chunks.choices),
         fsck_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.policies),
         stop_check_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.default_copies),
         placement_check_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.policies),
@@ -167,8 +167,8 @@ class Surveys {
         scrub_(chunks.context, checker_, thread_),
         areas_(chunks.context, c.env.metrics, c.file_system.areas),
         policies_(chunks.context, c.env.metrics, chunks.sweeper),
-        top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, c.scrubber, c.file_system.stranger,
-             chunks.repairer, losses_, copies_, areas_, policies_) {}
+        top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, c.scrubber, c.file_system.stranger, losses_,
+             copies_, areas_, policies_) {}
 
   void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   const Status& health() const { return losses_.health(); }

@@ -7,8 +7,8 @@
 #include "metaserver/events/paths.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
+#include "metaserver/scheduler/scheduler.h"
 #include "metaserver/survey/certainty.h"
-#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -34,13 +34,13 @@ LossWatch::Situation LossWatch::Present() const {
   now.lost = damage_.lost_blocks.size();
   now.damage = damage_.bad.size() + now.lost;
   now.reports = damage_.reports;
-  now.backlog = repairer_.backlog();
+  now.backlog = scheduler_.repair_backlog();
   now.loading = damage_.loading;
   return now;
 }
 
 bool LossWatch::MayHaveLosses() const {
-  return !health_ || !damage_.bad.empty() || !damage_.lost_blocks.empty() || repairer_.backlog() > 0 ||
+  return !health_ || !damage_.bad.empty() || !damage_.lost_blocks.empty() || scheduler_.repair_backlog() > 0 ||
          !servers_.registry().removed().empty();
 }
 
@@ -58,14 +58,14 @@ void LossWatch::Tick() {
   if (!MayHaveLosses()) return;
   const Situation now = Present();
   const bool in_danger =
-      now.damage > 0 || !health_ || !last_.found || (repairer_.backlog() > 0 && !repairer_.working());
+      now.damage > 0 || !health_ || !last_.found || (scheduler_.repair_backlog() > 0 && !scheduler_.repairing());
   const bool repeat = in_danger && rested >= std::max(kScanEvery, kRestBeforeRepeat * last_.took);
   if (last_.number == 0 || !now.HasLossesOf(last_.situation) || repeat) StartScan();
 }
 
 void LossWatch::StartScan() {
   if (scan_ || background_.stopping()) return;
-  std::vector<ChunkId> listed = repairer_.Backlog();
+  std::vector<ChunkId> listed = scheduler_.ListRepairs();
   for (const auto& [instance, copy] : damage_.bad) listed.push_back(copy.chunk);
   for (const auto& [chunk, blocks] : damage_.lost_blocks) listed.push_back(chunk);
   Situation now = Present();
@@ -139,7 +139,8 @@ Task<Result<LossWatch::Found>> LossWatch::Look() {
   }
   Found found = *last_.found;
   const bool rested = Now() - last_.at >= kRestBeforeNeeded * last_.took;
-  found.complete = IsLastCurrent() && (found.chunks_short > 0 || repairer_.backlog() <= last_.situation.backlog);
+  found.complete =
+      IsLastCurrent() && (found.chunks_short > 0 || scheduler_.repair_backlog() <= last_.situation.backlog);
   if (rested) StartScan();
   co_return found;
 }

@@ -15,8 +15,6 @@
 
 namespace shoal::meta {
 
-class Repairer;
-
 // Scans the chunks that may be concerned: those with a copy on a server that is away or removed, with one known to be
 // bad, or waiting for repair; all others have every copy. One scan runs at a time, in the background. While something
 // may be lost it scans by itself, so that health() is recent. The names of a few of the files are searched for in the
@@ -24,7 +22,7 @@ class Repairer;
 class LossWatch : ChunkContext {
  public:
   using Found = Losses;
-  LossWatch(const ChunkContext& context, Repairer& repairer) : ChunkContext(context), repairer_(repairer) {}
+  explicit LossWatch(const ChunkContext& context) : ChunkContext(context) {}
   void Tick();
   // For reports: returns within seconds. Where scans take longer, it gives the last one, or what was found so far.
   Task<Result<Found>> Look();
@@ -65,8 +63,6 @@ class LossWatch : ChunkContext {
   std::string NameOf(const ChunkUser& file);
   Task<void> FindNames();
   Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> FindEntries(std::set<uint64_t> inodes);
-
-  Repairer& repairer_;
 
   Status health_;
   std::optional<LossScan> scan_;  // under way

@@ -10,13 +10,13 @@
 #include "metaserver/events/top.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/metrics.h"
+#include "metaserver/scheduler/scheduler.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/mode.h"
 #include "metaserver/survey/area_watch.h"
 #include "metaserver/survey/certainty.h"
 #include "metaserver/survey/health.h"
 #include "metaserver/survey/policy_watch.h"
-#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/primacy.h"
 
@@ -29,15 +29,14 @@ constexpr int kLooks = 3;                // until no server has come or gone mea
 }  // namespace
 
 TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
-               MetadataScrubber& scrubber, const Stranger& stranger, Repairer& repairer, LossWatch& losses,
-               CopiesCount& copies, AreaWatch& areas, PolicyWatch& policy_watch)
+               MetadataScrubber& scrubber, const Stranger& stranger, LossWatch& losses, CopiesCount& copies,
+               AreaWatch& areas, PolicyWatch& policy_watch)
     : ChunkContext(context),
       top_(top),
       mode_(mode),
       backups_(backups),
       scrubber_(scrubber),
       stranger_(stranger),
-      repairer_(repairer),
       losses_(losses),
       copies_(copies),
       areas_(areas),
@@ -64,7 +63,7 @@ void TopOps::SetGauges() {
   live_.Set(servers[static_cast<int>(ServerState::kLive)]);
   suspect_.Set(servers[static_cast<int>(ServerState::kSuspect)]);
   dead_.Set(servers[static_cast<int>(ServerState::kDead)]);
-  repair_.Set(static_cast<int64_t>(repairer_.backlog()));
+  repair_.Set(static_cast<int64_t>(scheduler_.repair_backlog()));
   const Assessment loss = losses_.AssessLoss();
   lost_.Set(loss == Assessment::kTrouble);
   loss_known_.Set(loss != Assessment::kNotKnownYet);
@@ -85,7 +84,7 @@ RepairProgress::Made TopOps::Made() const { return {copies_.made(), counters_.re
 
 void TopOps::Tick() {
   const SteadyTime now = std::chrono::steady_clock::now();
-  repair_progress_.Tick(now, Made(), repairer_.working());
+  repair_progress_.Tick(now, Made(), scheduler_.repairing());
   if (!AreReportsDue()) all_reported_ = now;
   if (now - gauges_set_ < 1s) return;
   gauges_set_ = now;
@@ -94,7 +93,7 @@ void TopOps::Tick() {
 
 void TopOps::FillRecovery(pb::Progress* out) const {
   uint64_t missing = copies_.missing();
-  if (copies_.due()) missing = std::max<uint64_t>(missing, repairer_.backlog());
+  if (copies_.due()) missing = std::max<uint64_t>(missing, scheduler_.repair_backlog());
   repair_progress_.Fill(std::chrono::steady_clock::now(), Made(), missing, copies_.waiting(), out);
 }
 
@@ -149,7 +148,7 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   out->set_copies_age_ms(copies_.age() ? static_cast<uint64_t>(*copies_.age() / 1ms) : UINT64_MAX);
   FillRecovery(out->mutable_recovery());
   for (const auto& [id, entry] : servers_.registry().all()) {
-    const std::optional<Duration> left = repairer_.GraceLeft(entry);
+    const std::optional<Duration> left = servers_.GraceLeft(entry);
     if (!left) continue;
     const auto ms = static_cast<uint64_t>(*left / 1ms);
     out->set_repair_in_ms(out->awaited().empty() ? ms : std::min<uint64_t>(out->repair_in_ms(), ms));

@@ -17,15 +17,14 @@ class Backups;
 class MetadataScrubber;
 class Mode;
 class PolicyWatch;
-class Repairer;
 class Top;
 
 // Namespace thread; owner: ChunkService.
 class TopOps : ChunkContext {
  public:
   TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
-         MetadataScrubber& scrubber, const Stranger& stranger, Repairer& repairer, LossWatch& losses,
-         CopiesCount& copies, AreaWatch& areas, PolicyWatch& policy_watch);
+         MetadataScrubber& scrubber, const Stranger& stranger, LossWatch& losses, CopiesCount& copies, AreaWatch& areas,
+         PolicyWatch& policy_watch);
   void Register();
   // Called often: measures how fast copies are made again.
   void Tick();
@@ -48,7 +47,6 @@ class TopOps : ChunkContext {
   Backups& backups_;
   MetadataScrubber& scrubber_;
   const Stranger& stranger_;
-  Repairer& repairer_;
   LossWatch& losses_;
   CopiesCount& copies_;
   AreaWatch& areas_;

@@ -17,8 +17,8 @@
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
 #include "metaserver/registry/health.h"
+#include "metaserver/scheduler/scheduler.h"
 #include "metaserver/survey/certainty.h"
-#include "metaserver/transfers/repair.h"
 #include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
@@ -224,7 +224,7 @@ std::string WhyOps::WhyNotCopied(ChunkId chunk, const pb::ChunkRecord& record) c
       return fmt::format("its move off {} has not begun; see 'shoal rebalance status'", server->name);
     }
     if (servers_.InMaintenance(*server)) return fmt::format("no copy is made while {} is in maintenance", server->name);
-    if (const std::optional<Duration> left = repairer_.GraceLeft(*server)) {
+    if (const std::optional<Duration> left = servers_.GraceLeft(*server)) {
       return fmt::format("no copy is made yet, as {} may come back within the grace period ({} left)", server->name,
                          FormatDuration(std::chrono::ceil<std::chrono::seconds>(*left)));
     }

@@ -10,14 +10,12 @@
 namespace shoal::meta {
 
 class Choices;
-class Repairer;
 
 // Puts the story together from the journal, the choices of places, and the records. Namespace thread; owner:
 // ChunkService.
 class WhyOps : ChunkContext {
  public:
-  WhyOps(const ChunkContext& context, const Choices& choices, const Repairer& repairer)
-      : ChunkContext(context), choices_(choices), repairer_(repairer) {}
+  WhyOps(const ChunkContext& context, const Choices& choices) : ChunkContext(context), choices_(choices) {}
   void Register();
 
  private:
@@ -31,7 +29,6 @@ class WhyOps : ChunkContext {
   void AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const;
 
   const Choices& choices_;
-  const Repairer& repairer_;
 };
 
 }  // namespace shoal::meta

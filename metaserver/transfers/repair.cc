@@ -33,20 +33,13 @@ void Repairer::Start() {
 
 void Repairer::Leave(ServerId server) { background_.Spawn(LeaveServer(server)); }
 
-std::optional<Duration> Repairer::GraceLeft(const ServerEntry& entry) const {
-  const BootTime now = BootNow();
-  if (entry.gone_handled || servers_.registry().IsLive(entry.id, now) || servers_.InMaintenance(entry))
-    return std::nullopt;
-  const Duration grace = options_.rereplication_grace;
-  return std::max(grace - servers_.registry().DeadFor(entry, now), Duration{0});
-}
-
 void Repairer::Tick() {
   if (background_.stopping()) return;
   BootTime at = BootNow();
   for (auto& [id, entry] : servers_.registry().all()) {
     if (servers_.InMaintenance(entry)) entry.gone_handled = false;  // its chunks leave the queue meanwhile
-    if (GraceLeft(entry) != Duration{0} || servers_.registry().State(entry, at) != ServerState::kDead) continue;
+    if (servers_.GraceLeft(entry) != Duration{0} || servers_.registry().State(entry, at) != ServerState::kDead)
+      continue;
     entry.gone_handled = true;
     journal_.Note({.kind = EventKind::kServerGivenUp,
                    .text = fmt::format(

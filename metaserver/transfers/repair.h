@@ -39,24 +39,13 @@ class Repairer : ChunkContext {
   // Brings one chunk to the number that it wants now, as soon as no lost copies wait to be made. False: that can't be
   // done at present (no server has room, or too few are in reach). Bounded by the caller.
   Task<Result<bool>> Fit(ChunkId chunk);
-  size_t fits_at_once() const { return scheduler_.SlotsInCluster(TransferKind::kSetCopies); }
   // The server will not come back: its chunks are copied elsewhere now.
   void Leave(ServerId server);
-  // Chunks known to be short of copies.
-  std::vector<ChunkId> Backlog() const { return scheduler_.ListRepairs(); }
-  size_t backlog() const { return scheduler_.repair_backlog(); }
-  // Copies are being made, or can be at once.
-  bool working() const { return scheduler_.repairing(); }
   // The chunk was granted for writing, or is being cut: a copy under way is levelled before it counts.
   void MayChange(ChunkId chunk) {
     auto it = changed_.find(chunk);
     if (it != changed_.end()) it->second = true;
   }
-  // How long the server may still be away before its chunks are copied elsewhere. Nothing: it is live or in
-  // maintenance, or that has begun.
-  std::optional<Duration> GraceLeft(const ServerEntry& entry) const;
-  // Servers have changed: what could not be placed is tried again.
-  void ServersChanged() { scheduler_.repairs().EndAllPauses(); }
 
  private:
   enum class End { kDone, kNoTarget, kRetry };

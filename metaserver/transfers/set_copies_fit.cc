@@ -60,7 +60,8 @@ Task<Status> CopiesSetter::FitPage(uint64_t id) {
     page.chunks.emplace_back(record.key.number(2), left.bytes());
   }
   TaskGroup group(background_.loop());
-  for (size_t i = 0; i < std::min(repairer_.fits_at_once(), page.chunks.size()); i++) group.Spawn(FitSome(&page));
+  const size_t slots = scheduler_.SlotsInCluster(TransferKind::kSetCopies);
+  for (size_t i = 0; i < std::min(slots, page.chunks.size()); i++) group.Spawn(FitSome(&page));
   co_await group.Join();
   run.next = found.next;
   run.failed |= page.failed;
