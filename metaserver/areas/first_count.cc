@@ -118,10 +118,9 @@ Task<Status> FirstCount::Walk(uint64_t quota) {
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
   Result<Usage> uncounted;
   std::vector<InodeId> strays;
-  WalkThread thread(background_.loop());
-  thread.UseDatabase(db_);
+  WalkThread thread(background_.loop(), db_);
   auto walk = [&](leveldb::DB* db) {
-    TreeCount count(db, stop_);
+    TreeCount count(db, background_.stop_flag());
     uncounted = count.Uncounted(directory);
     strays = std::move(count.strays);
   };

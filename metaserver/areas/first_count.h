@@ -1,7 +1,6 @@
 // FirstCount: finds the usage of a new quota.
 #pragma once
 
-#include <atomic>
 #include <set>
 #include <span>
 
@@ -21,7 +20,6 @@ class FirstCount {
   Task<Status> Count(uint64_t quota);
   // Those that nobody waits for.
   Task<Status> CountAll();
-  void Interrupt() { stop_ = true; }
 
  private:
   bool IsCounting(uint64_t quota) const { return areas_.quotas().contains(quota) && areas_.QuotaOf(quota).counting(); }
@@ -35,7 +33,6 @@ class FirstCount {
   const AreaTable& areas_;
   leveldb::DB* db_;
   std::set<uint64_t> running_;
-  std::atomic<bool> stop_{false};
 };
 
 }  // namespace shoal::meta

@@ -62,11 +62,6 @@ Task<Status> AreaService::Start() {
   co_return Status();
 }
 
-void AreaService::Interrupt() {
-  first_count_.Interrupt();
-  background_.Interrupt();
-}
-
 void AreaService::Tick() {
   if (background_.stopping() || hand_in_.holding()) return;
   if (areas_.shares_chunks()) ns_.mode.SetSharesChunks();

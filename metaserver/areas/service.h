@@ -20,7 +20,7 @@ class AreaService final : public Component {
 
   void Register() override;
   Task<Status> Start() override;
-  void Interrupt() override;
+  void Interrupt() override { background_.Interrupt(); }
   Task<void> Stop() override { return background_.Stop(); }
 
  private:

@@ -25,8 +25,8 @@ size_t Mix(size_t hash, size_t value) { return (hash ^ value) * 0x9e3779b97f4a7c
 
 }  // namespace
 
-Balancer::Balancer(const ChunkContext& context, Mover& mover)
-    : ChunkContext(context), mover_(mover), thread_(background_.loop()) {}
+Balancer::Balancer(const ChunkContext& context, leveldb::DB* db, Mover& mover)
+    : ChunkContext(context), mover_(mover), thread_(background_.loop(), db) {}
 
 Task<Status> Balancer::Start() {
   auto load = [this](View& view) -> Status {
@@ -209,7 +209,7 @@ Task<Status> Balancer::MakePlan(BalanceInput* input, BalancePlan* plan) {
   Status done;
   std::vector<ChunkId> surplus;
   std::function<void(leveldb::DB*)> job = [&](leveldb::DB* db) {
-    done = ReadChunkTable(db, stop_, wishes, input, &surplus);
+    done = ReadChunkTable(db, background_.stop_flag(), wishes, input, &surplus);
     if (done) *plan = PlanBalance(*input);
   };
   co_await thread_.Run(std::move(job));

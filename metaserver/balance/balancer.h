@@ -1,7 +1,6 @@
 // Balancer: keeps the servers of each class equally full and chunks in their class, and empties draining servers.
 #pragma once
 
-#include <atomic>
 #include <set>
 #include <string>
 #include <vector>
@@ -26,14 +25,11 @@ namespace shoal::meta {
 // anew with the metaserver. Namespace thread; owner: ChunkService.
 class Balancer : ChunkContext {
  public:
-  Balancer(const ChunkContext& context, Mover& mover);
-  void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
+  Balancer(const ChunkContext& context, leveldb::DB* db, Mover& mover);
   void Register();
   // Loads the settings.
   Task<Status> Start();
   void Tick();  // ten times a second
-  // Ends the thread's work soon; its background tasks end then.
-  void Stop() { stop_ = true; }
   // All that was on it is elsewhere, and nothing new comes.
   bool IsDrained(ServerId server) const { return drained_.contains(server); }
 
@@ -83,7 +79,6 @@ class Balancer : ChunkContext {
 
   WalkThread thread_;
   pb::BalanceRecord settings_;
-  std::atomic<bool> stop_{false};
   bool loaded_ = false;
   bool planning_ = false;
   bool finding_ = false;  // FindDrained is at work

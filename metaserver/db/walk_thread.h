@@ -13,14 +13,13 @@ namespace shoal::meta {
 // notice. Owner: who walks.
 class WalkThread {
  public:
-  explicit WalkThread(EventLoop& loop) : loop_(loop) {}
-  void UseDatabase(leveldb::DB* db) { db_ = db; }
+  WalkThread(EventLoop& loop, leveldb::DB* db) : loop_(loop), db_(db) {}
   // Runs `job` there, with LevelDB as far as it is logged.
   Task<void> Run(FunctionRef<void(leveldb::DB*)> job);
 
  private:
   EventLoop& loop_;
-  leveldb::DB* db_ = nullptr;
+  leveldb::DB* const db_;
   ReaderPool pool_{1};
 };
 

@@ -95,16 +95,13 @@ PolicyContext PolicySweeper::Context() const {
 }
 
 Task<Result<PolicyBacklog>> PolicySweeper::Read() {
-  if (!thread_) {
-    thread_ = std::make_unique<WalkThread>(background_.loop());
-    thread_->UseDatabase(db_);
-  }
+  if (!thread_) thread_ = std::make_unique<WalkThread>(background_.loop(), db_);
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
   const PolicyContext context = Context();
   Result<PolicyBacklog> found;
   auto sweep = [&](leveldb::DB* db) {
     LowerThreadPriority();
-    found = SweepChunks(db, context, kMostDue, stop_);
+    found = SweepChunks(db, context, kMostDue, background_.stop_flag());
   };
   co_await thread_->Run(sweep);
   co_return found;

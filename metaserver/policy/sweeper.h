@@ -1,8 +1,6 @@
 // PolicySweeper: decides when the chunks are compared with their policies.
 #pragma once
 
-#include <atomic>
-
 #include "metaserver/chunks/context.h"
 #include "metaserver/db/walk_thread.h"
 #include "metaserver/policy/runner.h"
@@ -19,13 +17,10 @@ class Mode;
 // Namespace thread; owner: ChunkService.
 class PolicySweeper : ChunkContext {
  public:
-  PolicySweeper(const ChunkContext& context, Mode& mode, const CopiesSetter& setter, Balancer& balancer,
-                PolicyRunner& runner)
-      : ChunkContext(context), mode_(mode), setter_(setter), balancer_(balancer), runner_(runner) {}
-  void UseDatabase(leveldb::DB* db) { db_ = db; }
+  PolicySweeper(const ChunkContext& context, leveldb::DB* db, Mode& mode, const CopiesSetter& setter,
+                Balancer& balancer, PolicyRunner& runner)
+      : ChunkContext(context), mode_(mode), setter_(setter), balancer_(balancer), runner_(runner), db_(db) {}
   void Tick();  // ten times a second
-  // Ends the thread's work soon.
-  void Stop() { stop_ = true; }
 
   // What is wanted or possible has changed.
   void StartOver();
@@ -54,9 +49,8 @@ class PolicySweeper : ChunkContext {
   Balancer& balancer_;
   PolicyRunner& runner_;
 
-  leveldb::DB* db_ = nullptr;
+  leveldb::DB* const db_;
   std::unique_ptr<WalkThread> thread_;  // from the first sweep on
-  std::atomic<bool> stop_{false};
   bool sweeping_ = false, asked_ = true;
   bool anew_ = true;                             // the balancer has not been told since StartOver
   uint64_t marked_runs_ = 0, counted_runs_ = 0;  // of the setter: at the last tick, and before the last sweep

@@ -85,9 +85,9 @@ struct ChunkParts final : ChunkRecords::Listener {
         set_copies(context, c.file_system.default_copies, repairer),
         chunk_settings(context),
         mover(context, recovery, copier, part_repairer),
-        balancer(context, mover),
+        balancer(context, c.database.db(), mover),
         runner(context, recovery),
-        sweeper(context, c.mode, set_copies, balancer, runner),
+        sweeper(context, c.database.db(), c.mode, set_copies, balancer, runner),
         policy_ops(context, set_copies, sweeper) {}
 
   ChunkContext ContextOf(Parts& c) {
@@ -154,7 +154,7 @@ struct ChunkParts final : ChunkRecords::Listener {
 class Surveys {
  public:
   Surveys(Parts& c, ChunkParts& chunks)
-      : thread_(c.env.loop),
+      : thread_(c.env.loop, c.database.db()),
         losses_(chunks.context),
         checker_(chunks.context, c.env.metrics, chunks.recovery, chunks.bad, chunks.builder),
         copies_(chunks.context, thread_),
@@ -170,7 +170,6 @@ class Surveys {
         top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, c.scrubber, c.file_system.stranger, losses_,
              copies_, areas_, policies_) {}
 
-  void UseDatabase(leveldb::DB* db) { thread_.UseDatabase(db); }
   const Status& health() const { return losses_.health(); }
 
   void Register() {
@@ -215,11 +214,7 @@ class Surveys {
 class ChunkService final : public ChunkHooks {
  public:
   explicit ChunkService(Parts& core)
-      : hand_in_(core.hand_in), parts_(core, [this] { Tick(); }), surveys_(core, parts_) {
-    parts_.balancer.UseDatabase(core.database.db());
-    parts_.sweeper.UseDatabase(core.database.db());
-    surveys_.UseDatabase(core.database.db());
-  }
+      : hand_in_(core.hand_in), parts_(core, [this] { Tick(); }), surveys_(core, parts_) {}
 
   void Register() override {
     parts_.server_ops.Register();
@@ -246,11 +241,7 @@ class ChunkService final : public ChunkHooks {
     co_return Status();
   }
 
-  void Interrupt() override {
-    parts_.balancer.Stop();
-    parts_.sweeper.Stop();
-    parts_.background.Interrupt();
-  }
+  void Interrupt() override { parts_.background.Interrupt(); }
   Task<void> Stop() override { return parts_.background.Stop(); }
 
   Status Truncate(View& view, InodeId id, uint64_t size) override { return parts_.truncator.Truncate(view, id, size); }

@@ -1,6 +1,7 @@
 // Background: the tasks and the timer of a group of parts.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <utility>
@@ -28,6 +29,8 @@ class Background {
   Task<void> Stop();
   bool stopped() const { return stopped_; }  // Interrupt or Stop was called
   bool stopping() const { return stopped_ || driver_.stopping(); }
+  // `stopped` for the threads that work for the tasks, as in DbReader::stop.
+  const std::atomic<bool>& stop_flag() const { return stopped_; }
 
   void Spawn(Task<void> task) { tasks_.Spawn(std::move(task)); }
   // Runs `callback` off the caller's stack, unless this is destroyed first.
@@ -54,7 +57,7 @@ class Background {
   const std::function<void()> tick_;
   WaitList changed_;
   TaskGroup tasks_;
-  bool stopped_ = false;
+  std::atomic<bool> stopped_{false};
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::unique_ptr<EventLoop::Timer> timer_;
 };
