@@ -111,9 +111,8 @@ Task<Result<std::vector<ScannedRecord>>> ChangeOps::ReadHeld(uint64_t oldest, pb
   std::vector<ScannedRecord> records;
   for (uint64_t span = 0; place->holder() >= oldest && records.size() < kChangesInPage; span = 2 * span + 1) {
     const uint64_t newest = place->holder(), lowest = newest - std::min(span, newest - oldest);
-    auto options = Store::ScanOptions::Of(
-        {Key(KeyKind::kPastInode, lowest, place->key()), Key(KeyKind::kPastInode, newest).PrefixEnd()}, kChangesInPage);
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await ns_.store.Scan(std::move(options)));
+    const ScanRange range(Key(KeyKind::kPastInode, lowest, place->key()), Key(KeyKind::kPastInode, newest).PrefixEnd());
+    CO_TRY_ASSIGN(Store::ScanResult page, co_await ns_.store.Scan(range, kChangesInPage));
     if (!page.next.empty() && span > 0) break;
     std::ranges::move(page.records, std::back_inserter(records));
     place->set_key(page.next.empty() ? 0 : page.next.number(1));

@@ -1,6 +1,7 @@
 #include "metaserver/areas/snapshot_reaper.h"
 
 #include "common/base/fault_point.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/db/versioned.h"
 #include "metaserver/namespace/versions.h"
 #include "metaserver/txn/chunk_hooks.h"
@@ -29,14 +30,13 @@ Status PassOnAll(const Namespace& ns, View& view, const std::vector<ScannedRecor
 
 Task<Status> ReapSnapshot(const Namespace& ns, const Background& background, uint64_t number) {
   for (KeyKind kind : kVersionedKinds) {
-    auto options = Store::ScanOptions::Of(Key(PastKindOf(kind), number), kPassedInOneBatch);
-    while (!options.start.empty()) {
+    Pages pages(ns.store, Key(PastKindOf(kind), number), kPassedInOneBatch);
+    while (pages.more()) {
       if (background.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
-      CO_TRY_ASSIGN(const Store::ScanResult page, co_await ns.store.Scan(options));
-      auto pass = [&](View& view) { return PassOnAll(ns, view, page.records); };
+      CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
+      auto pass = [&](View& view) { return PassOnAll(ns, view, page); };
       CO_TRY(co_await ns.driver.Execute(pass));
       FAULT_POINT("snapshot:reaped-some");
-      options.start = page.next;
     }
   }
   auto end = [number](View& view) {

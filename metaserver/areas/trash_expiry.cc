@@ -71,12 +71,10 @@ Task<Status> TrashExpiry::MakeSpace() {
 
 Task<Status> TrashExpiry::DropOldest(InodeId area, int64_t until_ns, Amount enough, Amount* dropped) {
   int64_t& oldest = oldest_ns_.at(area);
-  Store::ScanOptions options;
   // Only the first of many batches starts at the beginning, where it has to pass all that was deleted.
-  options.start = RemovedNameKey(area, resumed_ == area ? oldest : 0, {});
-  options.end = Key(KeyKind::kRemovedName, area.value).PrefixEnd();
-  options.max_records = kExpiredInOneBatch;
-  CO_TRY_ASSIGN(const Store::ScanResult page, co_await ns_.store.Scan(std::move(options)));
+  const ScanRange range(RemovedNameKey(area, resumed_ == area ? oldest : 0, {}),
+                        Key(KeyKind::kRemovedName, area.value).PrefixEnd());
+  CO_TRY_ASSIGN(const Store::ScanResult page, co_await ns_.store.Scan(range, kExpiredInOneBatch));
   const Amount before = *dropped;
   size_t count = 0;
   auto drop = [&](View& view) -> Status {

@@ -300,8 +300,7 @@ Task<void> Balancer::FindDrained() {
     if (entry.marks.draining) draining.push_back(id);
   }
   for (ServerId id : draining) {
-    auto options = Store::ScanOptions::Of(Key(KeyKind::kByServer, id.value), 1);
-    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
+    Result<Store::ScanResult> found = co_await store_.Scan(Key(KeyKind::kByServer, id.value), 1);
     const ServerEntry* entry = servers_.registry().Find(id);
     bool empty = found && found->records.empty() && entry && entry->marks.draining;
     if (!empty) drained_.erase(id);

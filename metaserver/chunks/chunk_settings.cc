@@ -73,15 +73,14 @@ Task<void> ChunkSettings::Pass() {
 }
 
 Task<Status> ChunkSettings::SettleAll() {
-  auto options = Store::ScanOptions::Of(Key(KeyKind::kCopiesLeft, 0), kSettingsPage);
+  Pages pages(store_, Key(KeyKind::kCopiesLeft, 0), kSettingsPage);
   Status all;
-  while (!options.start.empty() && !background_.stopping()) {
-    CO_TRY_ASSIGN(const Store::ScanResult page, co_await store_.Scan(options));
-    for (const ScannedRecord& listed : page.records) {
+  while (pages.more() && !background_.stopping()) {
+    CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
+    for (const ScannedRecord& listed : page) {
       Status settled = co_await SettleOne(listed);
       if (all) all = std::move(settled);
     }
-    options.start = page.next;
   }
   co_return all;
 }
@@ -89,8 +88,8 @@ Task<Status> ChunkSettings::SettleAll() {
 Task<Status> ChunkSettings::SettleOne(const ScannedRecord& listed) {
   CO_TRY_ASSIGN(const auto entry, ParseScanned<pb::CopiesLeft>(listed));
   const ChunkId chunk(listed.key.number(2));
-  auto options = Store::ScanOptions::Of(Key(KeyKind::kBackref, chunk.value), kMostOwners);
-  CO_TRY_ASSIGN(const Store::ScanResult backrefs, co_await store_.Scan(std::move(options)));
+  CO_TRY_ASSIGN(const Store::ScanResult backrefs,
+                co_await store_.Scan(Key(KeyKind::kBackref, chunk.value), kMostOwners));
   auto settle = [&](View& view) { return Settle(view, chunk, entry.listed_ns(), backrefs.records); };
   if (backrefs.next.empty()) {
     CO_TRY(co_await driver_.Execute(settle));

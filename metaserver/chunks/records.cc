@@ -7,6 +7,7 @@
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
 #include "metaserver/registry/room.h"
+#include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
 
@@ -141,6 +142,24 @@ Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
     changed->set_blocks(changed->blocks() - std::min(changed->blocks(), blocks));
   }
   return {};
+}
+
+Task<Status> VisitNextChunks(Driver& driver, Pages& pages,
+                             FunctionRef<void(const Key&, const pb::ChunkRecord&)> visit) {
+  CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
+  auto op = [&](View& view) -> Status {
+    for (const ScannedRecord& one : page) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(one.key.number(1))));
+    std::vector<const pb::ChunkRecord*> records;  // all first: an attempt that must wait for one is run again
+    for (const ScannedRecord& one : page) {
+      TRY_ASSIGN(records.emplace_back(), view.GetChunk(ChunkId(one.key.number(1))));
+    }
+    for (size_t i = 0; i < page.size(); ++i) {
+      if (records[i]) visit(page[i].key, *records[i]);
+    }
+    return {};
+  };
+  CO_TRY(co_await driver.Execute(op));
+  co_return Status();
 }
 
 void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) {

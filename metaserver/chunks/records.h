@@ -7,6 +7,7 @@
 #include <span>
 #include <vector>
 
+#include "metaserver/db/scans.h"
 #include "metaserver/namespace/storage.h"
 #include "metaserver/txn/file_system.h"
 #include "metaserver/txn/view.h"
@@ -14,6 +15,7 @@
 namespace shoal::meta {
 
 class Chunkservers;
+class Driver;
 class Journal;
 struct KnownDamage;
 
@@ -63,6 +65,10 @@ class ChunkRecords {
   KnownDamage& damage_;
   Listener& listener_;
 };
+
+// Reads the next page of keys that name a server and a chunk, and visits those of the chunks that exist: each once, and
+// all at one instant. Errors: those of the database.
+Task<Status> VisitNextChunks(Driver& driver, Pages& pages, FunctionRef<void(const Key&, const pb::ChunkRecord&)> visit);
 
 // Parts of operations.
 // Fills a hole of a file, which was read, with a chunk that has data.

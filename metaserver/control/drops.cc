@@ -45,8 +45,7 @@ void DropSender::Tick(bool replaying) {
 }
 
 Task<Result<bool>> DropSender::HasOrders(ServerId server) {
-  auto options = Store::ScanOptions::Of(Key(KeyKind::kDrop, server.value), 1);
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(Key(KeyKind::kDrop, server.value), 1));
   co_return !found.records.empty();
 }
 
@@ -134,8 +133,8 @@ Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass) {
 }
 
 Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
-  auto options = Store::ScanOptions::Of({pass->next, Key(KeyKind::kDrop, server.value).PrefixEnd()}, kDropBatch);
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  const ScanRange range(pass->next, Key(KeyKind::kDrop, server.value).PrefixEnd());
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(range, kDropBatch));
   // What the scan saw was submitted by now; no order leaves before it is durable.
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable));
   Orders orders;

@@ -5,6 +5,7 @@
 #include "metaserver/chunks/retired.h"
 #include "metaserver/control/adoption.h"
 #include "metaserver/control/reconcile.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/bad_replicas.h"
@@ -29,24 +30,21 @@ void Inventory::Register() {
 // Reads what the records say of a server: digests of all buckets, or the lists of the wanted ones.
 Task<Status> Inventory::Collect(ServerId server, const std::set<uint32_t>* wanted, std::array<uint64_t, 256>* digests,
                                 Buckets* buckets) {
-  Key next(KeyKind::kByServer, server.value);
-  Key end = next.PrefixEnd();
-  while (!next.empty()) {
+  auto collect = [wanted, digests, buckets](const Key& key, std::string_view value) {
+    const ChunkId chunk(key.number(1));
+    const uint32_t bucket = InventoryBucket(chunk);
+    if (wanted && !wanted->contains(bucket)) return false;
+    pb::ByServerRecord record;
+    if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
+    if (digests)
+      (*digests)[bucket] += ReplicaDigest(chunk, ChunkVersion(record.version()), InstanceId(record.instance()));
+    if (buckets) (*buckets)[bucket].push_back({chunk.value, record.instance()});
+    return false;
+  };
+  Pages pages(store_, Key(KeyKind::kByServer, server.value), Store::ScanOptions::kPage, collect);
+  while (pages.more()) {
     if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
-    auto options = Store::ScanOptions::Of({next, end});
-    options.filter = [wanted, digests, buckets](const Key& key, std::string_view value) {
-      const ChunkId chunk(key.number(1));
-      const uint32_t bucket = InventoryBucket(chunk);
-      if (wanted && !wanted->contains(bucket)) return false;
-      pb::ByServerRecord record;
-      if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
-      if (digests)
-        (*digests)[bucket] += ReplicaDigest(chunk, ChunkVersion(record.version()), InstanceId(record.instance()));
-      if (buckets) (*buckets)[bucket].push_back({chunk.value, record.instance()});
-      return false;
-    };
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
-    next = found.next;
+    CO_TRY(co_await pages.Next());
   }
   co_return Status();
 }

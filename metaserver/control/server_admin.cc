@@ -3,6 +3,7 @@
 #include "common/base/clock.h"
 #include "common/base/test_cap.h"
 #include "common/cluster/class_label.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/retired.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/registry/damage.h"
@@ -239,40 +240,25 @@ Task<Status> ServerAdmin::Record(ServerId server, Edit edit) {
 Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
   co_await servers_.AwaitProbes();
   Needs needs;
-  auto options = Store::ScanOptions::Of(Key(KeyKind::kByServer, server.value), kRemovedBatch);
-  while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(options));
-    Needs here;
-    ClusterHealth health(servers_, damage_);
-    auto op = [&](View& view) -> Status {
-      here = {};
-      for (const ScannedRecord& r : found.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(r.key.number(1))));
-      for (const ScannedRecord& r : found.records) {
-        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(r.key.number(1))));
-        if (!record) continue;
-        here.replicas++;
-        here.parts += IsCoded(*record);
-        if (!record->written()) continue;
-        pb::ChunkRecord after = *record;  // those that lag catch up once this server can't return
-        for (pb::ReplicaRecord& replica : *after.mutable_replicas()) replica.clear_lagging_version();
-        const Redundancy redundancy = health.RedundancyOf(after);
-        const uint32_t left = redundancy.good();  // of a dead server none counts
-        const bool survives = left >= redundancy.needed();
-        here.lost += !survives;
-        here.doubted += survives && health.MayAllBeOld(after);
-        here.needed += health.CopiesWithout(after, {}).lasting == 0;
-        here.few += survives && left < redundancy.wanted();
-      }
-      return {};
+  Pages pages(store_, Key(KeyKind::kByServer, server.value), kRemovedBatch);
+  while (pages.more()) {
+    std::optional<ClusterHealth> health;  // of the moment when the page has been read
+    auto count = [&](const Key&, const pb::ChunkRecord& record) {
+      if (!health) health.emplace(servers_, damage_);
+      needs.replicas++;
+      needs.parts += IsCoded(record);
+      if (!record.written()) return;
+      pb::ChunkRecord after = record;  // those that lag catch up once this server can't return
+      for (pb::ReplicaRecord& replica : *after.mutable_replicas()) replica.clear_lagging_version();
+      const Redundancy redundancy = health->RedundancyOf(after);
+      const uint32_t left = redundancy.good();  // of a dead server none counts
+      const bool survives = left >= redundancy.needed();
+      needs.lost += !survives;
+      needs.doubted += survives && health->MayAllBeOld(after);
+      needs.needed += health->CopiesWithout(after, {}).lasting == 0;
+      needs.few += survives && left < redundancy.wanted();
     };
-    CO_TRY(co_await driver_.Execute(op));
-    needs.replicas += here.replicas;
-    needs.parts += here.parts;
-    needs.lost += here.lost;
-    needs.doubted += here.doubted;
-    needs.needed += here.needed;
-    needs.few += here.few;
-    options.start = found.next;
+    CO_TRY(co_await VisitNextChunks(driver_, pages, count));
   }
   co_return needs;
 }
@@ -280,23 +266,13 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
 // Chunks that can't be read whole, and of which the server has a retired piece.
 Task<Result<uint64_t>> ServerAdmin::CountNeededRetired(ServerId server) {
   uint64_t needed = 0;
-  auto options = Store::ScanOptions::Of(Key(KeyKind::kDrop, server.value), kRemovedBatch);
-  while (!options.start.empty()) {
-    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(options));
-    uint64_t here = 0;
-    auto op = [&](View& view) -> Status {
-      here = 0;
-      for (const ScannedRecord& r : found.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(r.key.number(1))));
-      for (const ScannedRecord& r : found.records) {
-        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(r.key.number(1))));
-        if (!record || !FindRetired(*record, InstanceId(r.key.number(2)))) continue;
-        here += !record->lost_blocks().empty() || !servers_.RedundancyOf(*record, damage_).recoverable();
-      }
-      return {};
-    };
-    CO_TRY(co_await driver_.Execute(op));
-    needed += here;
-    options.start = found.next;
+  auto count = [&](const Key& key, const pb::ChunkRecord& record) {
+    if (!FindRetired(record, InstanceId(key.number(2)))) return;
+    needed += !record.lost_blocks().empty() || !servers_.RedundancyOf(record, damage_).recoverable();
+  };
+  Pages pages(store_, Key(KeyKind::kDrop, server.value), kRemovedBatch);
+  while (pages.more()) {
+    CO_TRY(co_await VisitNextChunks(driver_, pages, count));
   }
   co_return needed;
 }
@@ -365,21 +341,20 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
 Task<void> ServerAdmin::CleanUp(ServerId server) {
   uint64_t for_backups = 0;
   for (KeyKind kind : {KeyKind::kDrop, KeyKind::kUnknown}) {
-    auto options = Store::ScanOptions::Of(Key(kind, server.value), kRemovedBatch);
-    while (!options.start.empty() && !background_.stopping()) {
-      Result<Store::ScanResult> found = co_await store_.Scan(options);
+    Pages pages(store_, Key(kind, server.value), kRemovedBatch);
+    while (pages.more() && !background_.stopping()) {
+      const Result<Pages::Records> found = co_await pages.Next();
       if (!found) co_return;  // at the next start
       auto op = [&](View& view) -> Status {
-        for (const ScannedRecord& record : found->records) view.Delete(record.key);
+        for (const ScannedRecord& record : *found) view.Delete(record.key);
         return {};
       };
       Result<TxnId> done = co_await driver_.Execute(op);
       if (!done) co_return;
-      for (const ScannedRecord& record : found->records) {
+      for (const ScannedRecord& record : *found) {
         pb::UnknownRecord kept;
         for_backups += kind == KeyKind::kUnknown && kept.ParseFromString(record.value) && kept.until_ns() != 0;
       }
-      options.start = found->next;
     }
   }
   if (for_backups > 0) {

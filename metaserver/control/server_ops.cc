@@ -9,6 +9,7 @@
 #include "metaserver/control/drops.h"
 #include "metaserver/control/server_admin.h"
 #include "metaserver/db/commit.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/events/top.h"
 #include "metaserver/recovery/bad_replicas.h"
@@ -70,37 +71,31 @@ void ServerOps::Register() {
 }
 
 Task<Status> ServerOps::Start() {
-  Key next(KeyKind::kServer);
-  Key end = next.PrefixEnd();
-  while (!next.empty()) {
-    auto options = Store::ScanOptions::Of({next, end});
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
-    for (const ScannedRecord& scanned : found.records) {
-      pb::ServerRecord record;
-      if (!record.ParseFromString(scanned.value)) continue;
-      ServerEntry entry;
-      entry.id = ServerId(static_cast<uint32_t>(scanned.key.number(0)));
-      if (record.removed()) {
-        servers_.registry().Remove(entry.id, record.uuid());
-        continue;
-      }
-      entry.uuid = record.uuid();
-      entry.name = record.name();
-      entry.address = record.address();
-      entry.host = record.host();
-      entry.domain = DomainOf(record.machine(), record.host(), record.host_given());
-      TakeMarks(record, &entry);
-      entry.knows_parts = record.knows_parts();
-      entry.version = record.version();
-      entry.start_id = record.start_id();
-      pb::HeartbeatRequest no_keys;  // a change of the key waits for it, as if it had just gone down
-      no_keys.set_server(entry.id.value);
-      client_keys_.Hear(no_keys, entry.name, entry.host);
-      servers_.registry().AddKnown(std::move(entry), BootNow());
+  auto load = [this](const ScannedRecord& found) -> Status {
+    pb::ServerRecord record;
+    if (!record.ParseFromString(found.value)) return {};
+    ServerEntry entry;
+    entry.id = ServerId(static_cast<uint32_t>(found.key.number(0)));
+    if (record.removed()) {
+      servers_.registry().Remove(entry.id, record.uuid());
+      return {};
     }
-    next = found.next;
-  }
-  co_return Status();
+    entry.uuid = record.uuid();
+    entry.name = record.name();
+    entry.address = record.address();
+    entry.host = record.host();
+    entry.domain = DomainOf(record.machine(), record.host(), record.host_given());
+    TakeMarks(record, &entry);
+    entry.knows_parts = record.knows_parts();
+    entry.version = record.version();
+    entry.start_id = record.start_id();
+    pb::HeartbeatRequest no_keys;  // a change of the key waits for it, as if it had just gone down
+    no_keys.set_server(entry.id.value);
+    client_keys_.Hear(no_keys, entry.name, entry.host);
+    servers_.registry().AddKnown(std::move(entry), BootNow());
+    return {};
+  };
+  co_return co_await ScanAll(store_, KeyKind::kServer, load);
 }
 
 // This is the newest state that the server knows of. If not, nothing more may be written here.

@@ -8,6 +8,7 @@
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/retired.h"
 #include "metaserver/control/reconcile.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/registry/room.h"
@@ -131,19 +132,18 @@ Status UnknownReplicas::Drop(View& view, const Key& key, const Expiry& expiry, D
 
 Task<Status> UnknownReplicas::DropExpired() {
   const Expiry expiry{WallClock(), newest_backup_ns_, options_.keep_unknown, ServersShortOfRoom()};
-  auto options = Store::ScanOptions::Of(KeyKind::kUnknown, kUnknownBatch);
-  options.filter = [expiry](const Key& key, std::string_view value) {
+  auto is_due = [expiry](const Key& key, std::string_view value) {
     pb::UnknownRecord record;
     return record.ParseFromArray(value.data(), static_cast<int>(value.size())) && expiry.IsDue(key, record);
   };
-  while (!options.start.empty() && !background_.stopping()) {
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(options));
+  Pages pages(store_, KeyKind::kUnknown, kUnknownBatch, is_due);
+  while (pages.more() && !background_.stopping()) {
+    CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
     Dropped dropped;
     auto op = [&](View& view) -> Status {
       dropped = {};
-      for (const ScannedRecord& record : found.records)
-        view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(record.key.number(1))));
-      for (const ScannedRecord& record : found.records) {
+      for (const ScannedRecord& record : page) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(record.key.number(1))));
+      for (const ScannedRecord& record : page) {
         TRY(Drop(view, record.key, expiry, &dropped));
       }
       return {};
@@ -160,21 +160,18 @@ Task<Status> UnknownReplicas::DropExpired() {
       LogWarning("deleting {} unknown replicas: the time to keep them is over, or others took their place",
                  dropped.unknown);
     }
-    options.start = found.next;
   }
   co_return Status();
 }
 
 Task<Result<TxnId>> UnknownReplicas::List(CallInfo, const pb::MetaUnknownRequest& request,
                                           pb::MetaUnknownResponse& response) {
-  Store::ScanOptions options;
-  options.start = request.after().empty() ? Key(KeyKind::kUnknown) : Key::FromBytes(request.after());
-  if (options.start.empty() || options.start.kind() != KeyKind::kUnknown) {
+  const Key first = request.after().empty() ? Key(KeyKind::kUnknown) : Key::FromBytes(request.after());
+  if (first.empty() || first.kind() != KeyKind::kUnknown) {
     co_return Fail(ErrorCode::kInvalidArgument, "the list can only be continued with the key of its last answer");
   }
-  options.end = Key(KeyKind::kUnknown).PrefixEnd();
-  options.max_records = kUnknownPage;
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  const ScanRange range(first, Key(KeyKind::kUnknown).PrefixEnd());
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(range, kUnknownPage));
   for (const ScannedRecord& scanned : found.records) {
     pb::UnknownRecord record;
     if (!record.ParseFromString(scanned.value)) continue;

@@ -110,6 +110,7 @@ class Store {
     Key next;  // empty: the end was reached
   };
   Task<Result<ScanResult>> Scan(ScanOptions options);
+  Task<Result<ScanResult>> Scan(const ScanRange& range, size_t most) { return Scan(ScanOptions::Of(range, most)); }
 
   size_t cached_records() const { return entries_.size(); }
   void DropCacheForTest();  // everything that is not pinned; and from now on ReadCached finds nothing

@@ -3,7 +3,7 @@
 #include <map>
 
 #include "common/base/printable.h"
-#include "metaserver/db/store.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -28,21 +28,13 @@ using NameByInode = std::map<InodeId, std::string>;
 // Gives a name to those of `names` that are in the directory.
 Task<Status> FindNames(Store& store, InodeId parent, NameByInode* names) {
   size_t left = names->size();
-  Key next(KeyKind::kDentry, parent.value);
-  Key end = next.PrefixEnd();
-  while (!next.empty() && left > 0) {
-    auto options = Store::ScanOptions::Of({next, end});
-    options.filter = [names, &left](const Key&, std::string_view value) {
-      pb::DentryBucket bucket;
-      if (!bucket.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
-      for (const pb::DentryRecord& entry : bucket.entries()) {
-        const auto wanted = names->find(InodeId(entry.inode()));
-        if (wanted != names->end() && std::exchange(wanted->second, entry.name()).empty()) --left;
-      }
-      return false;
-    };
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await store.Scan(std::move(options)));
-    next = found.next;
+  auto note = [names, &left](InodeId, const pb::DentryRecord& entry) {
+    const auto wanted = names->find(InodeId(entry.inode()));
+    if (wanted != names->end() && std::exchange(wanted->second, entry.name()).empty()) --left;
+  };
+  Pages pages = SearchNames(store, Key(KeyKind::kDentry, parent.value), note);
+  while (pages.more() && left > 0) {
+    CO_TRY(co_await pages.Next());
   }
   co_return Status();
 }

@@ -90,13 +90,12 @@ Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store) {
   CO_TRY(co_await driver.Execute(look));
   if (known) co_return Status();
   LogInfo("looking for the directories of files that an earlier version has made");
-  auto options = Store::ScanOptions::Of(KeyKind::kDentry, kBucketsAtOnce);
-  while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await store.Scan(options));
-    CO_TRY_ASSIGN(const std::vector<Name> names, NamesOf(page.records));
+  Pages pages(store, KeyKind::kDentry, kBucketsAtOnce);
+  while (pages.more()) {
+    CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
+    CO_TRY_ASSIGN(const std::vector<Name> names, NamesOf(page));
     auto add = [&](View& view) { return AddMissing(view, names); };
     CO_TRY(co_await driver.Execute(add));
-    options.start = page.next;
     if (driver.stopping()) co_return Fail(ErrorCode::kCancelled);
     co_await loop.Sleep(kPause);
   }

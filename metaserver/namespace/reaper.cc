@@ -6,6 +6,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/db/store.h"
 #include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/driver.h"
@@ -81,8 +82,7 @@ Task<void> Reaper::Work() {
 
 Task<Status> Reaper::Refill() {
   more_in_store_ = false;
-  auto options = Store::ScanOptions::Of(KeyKind::kReap, kMaxQueue / 2);
-  CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(std::move(options)));
+  CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(KeyKind::kReap, kMaxQueue / 2));
   for (const ScannedRecord& record : page.records) queue_.push_back(InodeId(record.key.number(0)));
   if (!page.next.empty()) more_in_store_ = true;
   co_return Status();
@@ -129,20 +129,18 @@ Task<Status> Reaper::DropSmall(std::vector<InodeId> inodes, std::vector<InodeId>
 }
 
 Task<Status> Reaper::DropLarge(InodeId inode) {
-  auto options = Store::ScanOptions::Of(Key(KeyKind::kExtent, inode.value), kExtentsPerBatch);
-  while (!stop_) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
-    auto run = [this, inode, &page](View& view) -> Status {
-      for (const ScannedRecord& record : page.records) {
+  Pages pages(store_, Key(KeyKind::kExtent, inode.value), kExtentsPerBatch);
+  while (pages.more() && !stop_) {
+    CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
+    auto run = [this, inode, &page, &pages](View& view) -> Status {
+      for (const ScannedRecord& record : page) {
         TRY(chunks_.DropExtent(view, inode, record.key.number(1)));
       }
-      if (page.next.empty()) view.Delete(ReapKey(inode));
+      if (!pages.more()) view.Delete(ReapKey(inode));
       return {};
     };
     CO_TRY(co_await driver_.Execute(run));
     FAULT_POINT("delete:reaped-some");
-    if (page.next.empty()) break;
-    options.start = page.next;
   }
   co_return Status();
 }

@@ -15,6 +15,7 @@
 #include "common/rpc/client_key.h"
 #include "common/rpc/pass.h"
 #include "metaserver/db/keys.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/db/store.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/events/paths.h"
@@ -84,17 +85,14 @@ void ClientKeys::Register() {
 }
 
 Task<Status> ClientKeys::Start() {
-  auto options = Store::ScanOptions::Of(KeyKind::kClientKey);
-  while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
-    for (const ScannedRecord& found : page.records) {
-      Entry entry;
-      if (!entry.record.ParseFromString(found.value)) co_return Fail(ErrorCode::kCorrupt, found.key.ToString());
-      entry.seen_ns = entry.record.seen_ns();
-      keys_[static_cast<uint32_t>(found.key.number(0))] = std::move(entry);
-    }
-    options.start = page.next;
-  }
+  auto load = [this](const ScannedRecord& found) -> Status {
+    Entry entry;
+    if (!entry.record.ParseFromString(found.value)) return Fail(ErrorCode::kCorrupt, found.key.ToString());
+    entry.seen_ns = entry.record.seen_ns();
+    keys_[static_cast<uint32_t>(found.key.number(0))] = std::move(entry);
+    return {};
+  };
+  CO_TRY(co_await ScanAll(store_, KeyKind::kClientKey, load));
   for (const auto& [serial, entry] : keys_) FindParentsFor(entry.record.rights());
   Tick();
   co_return Status();

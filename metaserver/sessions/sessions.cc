@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/cluster/command_name.h"
 #include "metaserver/db/commit.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/db/store.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/permission.h"
@@ -57,35 +58,29 @@ Task<Status> Sessions::Load() {
 }
 
 Task<Status> Sessions::LoadSessions() {
-  auto options = Store::ScanOptions::Of(KeyKind::kSession);
-  while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
-    for (const ScannedRecord& found : page.records) {
-      pb::SessionRecord record;
-      if (!record.ParseFromString(found.value)) co_return Fail(ErrorCode::kCorrupt, found.key.ToString());
-      if (record.lapsed()) {
-        lapsed_.insert(SessionId(found.key.number(0)));
-        continue;
-      }
-      Session* session = Add(SessionId(found.key.number(0)), record);
-      session->resumed = false;
-      session->leases_void = record.leases_void();
-      session->ends_after = Now() + kKeptLocksTerm;  // its client may not have noticed the restart
-      ++unresumed_;
+  auto load = [this](const ScannedRecord& found) -> Status {
+    pb::SessionRecord record;
+    if (!record.ParseFromString(found.value)) return Fail(ErrorCode::kCorrupt, found.key.ToString());
+    if (record.lapsed()) {
+      lapsed_.insert(SessionId(found.key.number(0)));
+      return {};
     }
-    options.start = page.next;
-  }
-  co_return Status();
+    Session* session = Add(SessionId(found.key.number(0)), record);
+    session->resumed = false;
+    session->leases_void = record.leases_void();
+    session->ends_after = Now() + kKeptLocksTerm;  // its client may not have noticed the restart
+    ++unresumed_;
+    return {};
+  };
+  co_return co_await ScanAll(store_, KeyKind::kSession, load);
 }
 
 Task<Status> Sessions::LoadOrphans() {
-  auto options = Store::ScanOptions::Of(KeyKind::kOrphan);
-  while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult page, co_await store_.Scan(options));
-    for (const ScannedRecord& found : page.records) orphans_.insert(InodeId(found.key.number(0)));
-    options.start = page.next;
-  }
-  co_return Status();
+  auto load = [this](const ScannedRecord& found) -> Status {
+    orphans_.insert(InodeId(found.key.number(0)));
+    return {};
+  };
+  co_return co_await ScanAll(store_, KeyKind::kOrphan, load);
 }
 
 void Sessions::Tick() {

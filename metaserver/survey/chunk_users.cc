@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "common/base/test_cap.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/db/store.h"
 #include "metaserver/namespace/viewers.h"
 
@@ -33,24 +34,23 @@ Status AddUserOfExtent(View& view, InodeId file, uint64_t index, std::vector<Chu
 
 Task<Result<std::vector<ChunkUser>>> UsersOfShared(Driver& driver, Store& store, ChunkId chunk, size_t enough) {
   std::vector<ChunkUser> users;
-  auto options = Store::ScanOptions::Of(Key(KeyKind::kBackref, chunk.value), kUsersAtOnce);
-  for (uint64_t live = 0; !options.start.empty() && users.size() < enough;) {
-    CO_TRY_ASSIGN(const Store::ScanResult page, co_await store.Scan(options));
-    live += page.records.size();
+  Pages pages(store, Key(KeyKind::kBackref, chunk.value), kUsersAtOnce);
+  for (uint64_t live = 0; pages.more() && users.size() < enough;) {
+    CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
+    live += page.size();
     const size_t before = users.size();
     auto add = [&](View& view) -> Status {
       users.resize(before);
-      for (const ScannedRecord& back : page.records) view.Want<pb::InodeRecord>(InodeKey(InodeId(back.key.number(1))));
-      for (const ScannedRecord& back : page.records) {
+      for (const ScannedRecord& back : page) view.Want<pb::InodeRecord>(InodeKey(InodeId(back.key.number(1))));
+      for (const ScannedRecord& back : page) {
         TRY(AddUserOfExtent(view, InodeId(back.key.number(1)), back.key.number(2), &users));
       }
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-      if (page.next.empty() && record && record->references() > live)
+      if (!pages.more() && record && record->references() > live)
         users.push_back({ChunkUser::Keeper::kSnapshot, record->inode()});
       return {};
     };
     CO_TRY(co_await driver.Inspect(add));
-    options.start = page.next;
   }
   co_return users;
 }

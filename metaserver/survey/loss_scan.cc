@@ -46,8 +46,8 @@ Task<Status> LossScan::Step() {
     co_return Status();
   }
   const Key first(KeyKind::kByServer, server_->value);
-  auto options = Store::ScanOptions::Of({next_.empty() ? first : next_, first.PrefixEnd()}, kJudgedAtOnce);
-  CO_TRY_ASSIGN(const Store::ScanResult page, co_await store_.Scan(std::move(options)));
+  const ScanRange range(next_.empty() ? first : next_, first.PrefixEnd());
+  CO_TRY_ASSIGN(const Store::ScanResult page, co_await store_.Scan(range, kJudgedAtOnce));
   for (const ScannedRecord& record : page.records) {
     const ChunkId chunk(record.key.number(1));
     if (!std::ranges::binary_search(listed_, chunk)) chunks.push_back(chunk);

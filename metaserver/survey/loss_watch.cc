@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/registry/chunkservers.h"
@@ -190,20 +191,13 @@ std::string LossWatch::NameOf(const ChunkUser& file) {
 // Parent and name of those inodes that have an entry.
 Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> LossWatch::FindEntries(std::set<uint64_t> inodes) {
   std::map<uint64_t, std::pair<uint64_t, std::string>> found;
-  Key next(KeyKind::kDentry);
-  while (!next.empty() && found.size() < inodes.size()) {
+  auto note = [&](InodeId parent, const pb::DentryRecord& entry) {
+    if (inodes.contains(entry.inode())) found.try_emplace(entry.inode(), parent.value, entry.name());
+  };
+  Pages pages = SearchNames(store_, KeyKind::kDentry, note);
+  while (pages.more() && found.size() < inodes.size()) {
     if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
-    auto options = Store::ScanOptions::Of({next, Key(KeyKind::kDentry).PrefixEnd()});
-    options.filter = [&found, &inodes](const Key& key, std::string_view value) {
-      pb::DentryBucket bucket;
-      if (!bucket.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
-      for (const pb::DentryRecord& entry : bucket.entries()) {
-        if (inodes.contains(entry.inode())) found.try_emplace(entry.inode(), key.number(0), entry.name());
-      }
-      return false;
-    };
-    CO_TRY_ASSIGN(Store::ScanResult scanned, co_await store_.Scan(std::move(options)));
-    next = scanned.next;
+    CO_TRY(co_await pages.Next());
   }
   co_return found;
 }

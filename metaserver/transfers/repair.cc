@@ -338,26 +338,23 @@ Task<Status> Repairer::Finish(ChunkId chunk) {
 }
 
 Task<void> Repairer::LoadWork() {
-  Key next(KeyKind::kWork);
-  Key end = next.PrefixEnd();
+  Pages pages(store_, KeyKind::kWork);
   bool has_failed = false;
-  while (!next.empty() && !background_.stopping()) {
-    auto options = Store::ScanOptions::Of({next, end});
-    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
+  while (pages.more() && !background_.stopping()) {
+    const Result<Pages::Records> found = co_await pages.Next();
     if (!found) {
       if (!std::exchange(has_failed, true))
         LogError("reading the queue of chunks to repair: {}", ToString(found.error()));
       co_await background_.loop().Sleep(1s);
       continue;
     }
-    for (const ScannedRecord& record : found->records) {
+    for (const ScannedRecord& record : *found) {
       Add(ChunkId(record.key.number(0)));
       inherited_.emplace(record.key.number(0));
     }
     auto note_lost = [&](View& view) -> Status {
-      for (const ScannedRecord& work : found->records)
-        view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(work.key.number(0))));
-      for (const ScannedRecord& work : found->records) {
+      for (const ScannedRecord& work : *found) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(work.key.number(0))));
+      for (const ScannedRecord& work : *found) {
         const ChunkId chunk(work.key.number(0));
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
         if (record) bad_.AddRecorded(chunk, *record);
@@ -365,7 +362,6 @@ Task<void> Repairer::LoadWork() {
       return {};
     };
     (void)co_await driver_.Execute(note_lost);  // else by Sort
-    next = found->next;
   }
   damage_.loading = false;
 }
@@ -383,30 +379,20 @@ Task<void> Repairer::LeaveServer(ServerId server) {
 
 // A page at a time, until the server comes back.
 Task<Status> Repairer::QueueChunksOf(ServerId server, bool weak_only) {
-  auto options = Store::ScanOptions::Of(Key(KeyKind::kByServer, server.value), kQueuedAtOnce);
-  while (!options.start.empty() && !background_.stopping() && servers_.IsGone(server.value)) {
+  auto add_if_weak = [this](const Key& key, const pb::ChunkRecord& record) {
+    const Redundancy redundancy = servers_.RedundancyOf(record, damage_);
+    if (redundancy.good() + 1 < redundancy.wanted()) Add(ChunkId(key.number(1)));
+  };
+  Pages pages(store_, Key(KeyKind::kByServer, server.value), kQueuedAtOnce);
+  while (pages.more() && !background_.stopping() && servers_.IsGone(server.value)) {
     if (scheduler_.repairs().size() > (weak_only ? 2 : 1) * kMaxWaiting) {
       co_await background_.WaitForChange();
-      continue;
+    } else if (weak_only) {
+      CO_TRY(co_await VisitNextChunks(driver_, pages, add_if_weak));
+    } else {
+      CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
+      for (const ScannedRecord& record : page) Add(ChunkId(record.key.number(1)));
     }
-    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(options));
-    options.start = found.next;
-    std::set<ChunkId> chunks, weak;
-    for (const ScannedRecord& record : found.records) chunks.emplace(record.key.number(1));
-    auto find_weak = [&](View& view) -> Status {
-      for (ChunkId chunk : chunks) view.Want<pb::ChunkRecord>(ChunkKey(chunk));
-      for (ChunkId chunk : chunks) {
-        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-        if (!record) continue;
-        const Redundancy redundancy = servers_.RedundancyOf(*record, damage_);
-        if (redundancy.good() + 1 < redundancy.wanted()) weak.insert(chunk);
-      }
-      return {};
-    };
-    if (weak_only) {
-      CO_TRY(co_await driver_.Execute(find_weak));
-    }
-    for (const ChunkId chunk : weak_only ? weak : chunks) Add(chunk);
   }
   co_return Status();
 }

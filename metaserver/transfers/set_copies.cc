@@ -7,6 +7,7 @@
 #include "common/base/test_cap.h"
 #include "common/erasure/shape.h"
 #include "metaserver/chunks/records.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/path.h"
 #include "metaserver/namespace/permission.h"
@@ -34,18 +35,14 @@ Status CheckCodeKeepsUp(const pb::PolicyRecord& policy, uint32_t copies) {
 void CopiesSetter::Register() { driver_.OnTask(pb::SET_COPIES, this, &CopiesSetter::SetCopies); }
 
 Task<Status> CopiesSetter::Start() {
-  auto options = Store::ScanOptions::Of(KeyKind::kCopies);
-  while (!options.start.empty()) {
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(options));
-    for (const ScannedRecord& record : found.records) {
-      pb::CopiesRun run;
-      (void)run.ParseFromString(record.value);
-      runs_[record.key.number(0)];
-      if (!run.marked()) unmarked_.insert(record.key.number(0));
-    }
-    options.start = found.next;
-  }
-  co_return Status();
+  auto load = [this](const ScannedRecord& found) -> Status {
+    pb::CopiesRun run;
+    (void)run.ParseFromString(found.value);
+    runs_[found.key.number(0)];
+    if (!run.marked()) unmarked_.insert(found.key.number(0));
+    return {};
+  };
+  co_return co_await ScanAll(store_, KeyKind::kCopies, load);
 }
 
 void CopiesSetter::Tick() {
@@ -93,16 +90,15 @@ Task<Result<TxnId>> CopiesSetter::SetCopies(CallInfo, const pb::SetCopiesRequest
 }
 
 Task<Status> CopiesSetter::ListRuns(pb::SetCopiesResponse* response) {
-  auto options = Store::ScanOptions::Of(KeyKind::kCopies, kMaxListed);
-  while (!options.start.empty()) {
-    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(options));
-    for (const ScannedRecord& record : found.records) {
+  Pages pages(store_, KeyKind::kCopies, kMaxListed);
+  while (pages.more()) {
+    CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
+    for (const ScannedRecord& record : page) {
       pb::CopiesRun run;
       if (!run.ParseFromString(record.value) || !run.copies()) continue;
       if (static_cast<size_t>(response->runs_size()) < kMaxListed) *response->add_runs() = std::move(run);
       else response->set_runs_left_out(response->runs_left_out() + 1);
     }
-    options.start = found.next;
   }
   co_return Status();
 }

@@ -40,11 +40,9 @@ Task<void> CopiesSetter::FitAll() {
 Task<Status> CopiesSetter::FitPage(uint64_t id) {
   Run& run = runs_[id];
   const bool from_start = run.next.empty(), marked = !unmarked_.contains(id);
-  auto options =
-      Store::ScanOptions::Of({from_start ? CopiesLeftKey(id, CopiesStep::kChunk, 0) : run.next,
-                              Key(KeyKind::kCopiesLeft, id, static_cast<uint64_t>(CopiesStep::kChunk)).PrefixEnd()},
-                             kFitPage);
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  const ScanRange range(from_start ? CopiesLeftKey(id, CopiesStep::kChunk, 0) : run.next,
+                        Key(KeyKind::kCopiesLeft, id, static_cast<uint64_t>(CopiesStep::kChunk)).PrefixEnd());
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(range, kFitPage));
   if (found.records.empty() && found.next.empty() && from_start) {
     if (!marked) {
       run.again = std::chrono::steady_clock::now() + 100ms;  // nothing is listed yet

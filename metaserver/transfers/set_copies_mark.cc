@@ -121,10 +121,9 @@ Task<Status> CopiesSetter::Change(uint64_t id, Step step) {
 // One batch for the next inode that is left. It looks on from there: what was done before it leaves nothing to be
 // found.
 Task<Status> CopiesSetter::MarkSome(uint64_t id) {
-  auto options = Store::ScanOptions::Of({mark_next_.empty() ? CopiesLeftKey(id, CopiesStep::kDirectory, 0) : mark_next_,
-                                         CopiesLeftKey(id, CopiesStep::kChunk, 0)},
-                                        1);
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  const ScanRange range(mark_next_.empty() ? CopiesLeftKey(id, CopiesStep::kDirectory, 0) : mark_next_,
+                        CopiesLeftKey(id, CopiesStep::kChunk, 0));
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(range, 1));
   if (found.records.empty()) {
     bool all = mark_next_.empty() && found.next.empty();
     mark_next_ = found.next;
@@ -149,9 +148,8 @@ Task<Status> CopiesSetter::MarkSome(uint64_t id) {
 }
 
 Task<Status> CopiesSetter::MarkEntries(uint64_t id, InodeId directory, uint64_t next) {
-  auto options = Store::ScanOptions::Of(
-      {DentryKey(directory, next), Key(KeyKind::kDentry, directory.value).PrefixEnd()}, kMarkBatch);
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  const ScanRange range(DentryKey(directory, next), Key(KeyKind::kDentry, directory.value).PrefixEnd());
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(range, kMarkBatch));
   std::vector<InodeId> inodes;
   pb::DentryBucket bucket;
   for (const ScannedRecord& record : found.records) {
@@ -229,9 +227,8 @@ Status CopiesSetter::MarkInode(View& view, pb::CopiesRun* run, InodeId id) {
 }
 
 Task<Status> CopiesSetter::MarkExtents(uint64_t id, InodeId file, uint64_t next) {
-  auto options =
-      Store::ScanOptions::Of({ExtentKey(file, next), Key(KeyKind::kExtent, file.value).PrefixEnd()}, kMarkBatch);
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  const ScanRange range(ExtentKey(file, next), Key(KeyKind::kExtent, file.value).PrefixEnd());
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(range, kMarkBatch));
   std::vector<std::pair<uint64_t, ChunkId>> chunks;  // by index
   pb::ExtentRecord extent;
   for (const ScannedRecord& record : found.records) {

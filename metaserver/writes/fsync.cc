@@ -4,6 +4,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/test_cap.h"
 #include "metaserver/chunks/writers.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/namespace/permission.h"
 #include "metaserver/namespace/viewers.h"
 #include "metaserver/registry/damage.h"
@@ -19,12 +20,10 @@ const int kMaxRemaining = TestCap<int>(1000);  // chunks that one answer to FSYN
 
 Task<Status> DataOps::LoadUnsynced(InodeId id) {
   unsynced_.BeginLoad(id);
-  Key next(KeyKind::kExtent, id.value);
-  Key end = next.PrefixEnd();
+  Pages pages(store_, Key(KeyKind::kExtent, id.value), 256);
   Status status;
-  while (!next.empty() && status) {
-    auto options = Store::ScanOptions::Of({next, end}, 256);
-    Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
+  while (pages.more() && status) {
+    const Result<Pages::Records> found = co_await pages.Next();
     if (!found) {
       status = Fail(found.error());
       break;
@@ -33,10 +32,10 @@ Task<Status> DataOps::LoadUnsynced(InodeId id) {
     auto op = [&](View& view) -> Status {
       marked.clear();
       pb::ExtentRecord extent;
-      for (const ScannedRecord& r : found->records) {
+      for (const ScannedRecord& r : *found) {
         if (extent.ParseFromString(r.value)) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(extent.chunk())));
       }
-      for (const ScannedRecord& r : found->records) {
+      for (const ScannedRecord& r : *found) {
         if (!extent.ParseFromString(r.value)) continue;
         TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent.chunk())));
         if (record && record->unsynced()) marked.push_back(r.key.number(1));
@@ -46,7 +45,6 @@ Task<Status> DataOps::LoadUnsynced(InodeId id) {
     Result<TxnId> looked = co_await driver_.Execute(op);
     if (!looked) status = Fail(looked.error());
     for (uint64_t index : marked) unsynced_.Marked(id, index, false);
-    next = found->next;
   }
   unsynced_.EndLoad(id, status.has_value());
   co_return status;

@@ -1,5 +1,7 @@
 #include "metaserver/writes/sync_failure.h"
 
+#include "metaserver/chunks/records.h"
+
 namespace shoal::meta {
 
 Task<Result<bool>> IsSyncedElsewhere(Driver& driver, Store& store, const KnownDamage& damage, ServerId failed,
@@ -9,19 +11,12 @@ Task<Result<bool>> IsSyncedElsewhere(Driver& driver, Store& store, const KnownDa
                         damage.IntegrityOf(InstanceId(r.instance()))};
   };
   bool all = true;
-  auto options = Store::ScanOptions::Of(Key(KeyKind::kByServer, failed.value), 256);
-  while (all && !options.start.empty()) {
-    CO_TRY_ASSIGN(const Store::ScanResult found, co_await store.Scan(options));
-    auto look = [&](View& view) -> Status {
-      for (const ScannedRecord& r : found.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(r.key.number(1))));
-      for (const ScannedRecord& r : found.records) {
-        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(r.key.number(1))));
-        if (record && record->unsynced() && Redundancy(*record, if_others_died).good() == 0) all = false;
-      }
-      return {};
-    };
-    CO_TRY(co_await driver.Execute(look));
-    options.start = found.next;
+  auto look = [&](const Key&, const pb::ChunkRecord& record) {
+    if (record.unsynced() && Redundancy(record, if_others_died).good() == 0) all = false;
+  };
+  Pages pages(store, Key(KeyKind::kByServer, failed.value), 256);
+  while (all && pages.more()) {
+    CO_TRY(co_await VisitNextChunks(driver, pages, look));
   }
   co_return all;
 }

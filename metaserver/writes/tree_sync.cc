@@ -123,9 +123,8 @@ Task<Status> TreeSync::SearchServers(Job* job) {
   std::erase_if(job->unsearched, [job](const auto& entry) { return !job->round->unfinished.contains(entry.first); });
   if (job->unsearched.empty()) co_return Status();
   const auto server = job->unsearched.begin();
-  auto options =
-      Store::ScanOptions::Of({server->second, Key(KeyKind::kByServer, server->first.value).PrefixEnd()}, kServerPage);
-  CO_TRY_ASSIGN(const Store::ScanResult page, co_await store_.Scan(options));
+  const ScanRange range(server->second, Key(KeyKind::kByServer, server->first.value).PrefixEnd());
+  CO_TRY_ASSIGN(const Store::ScanResult page, co_await store_.Scan(range, kServerPage));
   auto search = [&](View& view) -> Status {
     for (const ScannedRecord& one : page.records) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(one.key.number(1))));
     for (const ScannedRecord& one : page.records) {

@@ -8,6 +8,7 @@
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/writers.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/namespace/viewers.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
@@ -157,25 +158,19 @@ Task<Status> Truncator::RunJob(InodeId id, uint64_t size, bool tail) {
 }
 
 Task<Status> Truncator::Start() {
-  Key next(KeyKind::kTruncate);
-  Key end = next.PrefixEnd();
-  while (!next.empty()) {
-    auto options = Store::ScanOptions::Of({next, end});
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
-    for (const ScannedRecord& record : found.records) {
-      Job job;
-      job.id = InodeId(record.key.number(0));
-      if (!job.intent.ParseFromString(record.value)) continue;
-      job.begun = true;
-      intents_.insert(job.id);
-      job.tail = job.intent.tail();
-      LogInfo("inode {}: resuming its truncation to {} bytes", job.id.value, job.intent.size());
-      busy_.Set(job.id);
-      background_.Spawn(Drive(std::move(job)));
-    }
-    next = found.next;
-  }
-  co_return Status();
+  auto resume = [this](const ScannedRecord& found) -> Status {
+    Job job;
+    job.id = InodeId(found.key.number(0));
+    if (!job.intent.ParseFromString(found.value)) return {};
+    job.begun = true;
+    intents_.insert(job.id);
+    job.tail = job.intent.tail();
+    LogInfo("inode {}: resuming its truncation to {} bytes", job.id.value, job.intent.size());
+    busy_.Set(job.id);
+    background_.Spawn(Drive(std::move(job)));
+    return {};
+  };
+  co_return co_await ScanAll(store_, KeyKind::kTruncate, resume);
 }
 
 Task<void> Truncator::Drive(Job job) {
@@ -356,22 +351,20 @@ Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* co
 }
 
 Task<Status> Truncator::DropBatches(InodeId id, uint64_t first, uint64_t last) {
-  Key next = ExtentKey(id, first);
-  Key end = last == ~0ull ? Key(KeyKind::kExtent, id.value).PrefixEnd() : ExtentKey(id, last + 1);
-  while (!next.empty()) {
+  const Key end = last == ~0ull ? Key(KeyKind::kExtent, id.value).PrefixEnd() : ExtentKey(id, last + 1);
+  Pages pages(store_, {ExtentKey(id, first), end}, kExtentsInOneBatch);
+  while (pages.more()) {
     if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
-    auto options = Store::ScanOptions::Of({next, end}, kExtentsInOneBatch);
-    CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(std::move(options)));
-    if (!found.records.empty()) {
+    CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
+    if (!page.empty()) {
       auto op = [&](View& view) -> Status {
-        for (const ScannedRecord& record : found.records) {
+        for (const ScannedRecord& record : page) {
           TRY(records_.DropExtent(view, id, record.key.number(1)));
         }
         return {};
       };
       CO_TRY(co_await driver_.Execute(op));
     }
-    next = found.next;
   }
   co_return Status();
 }
