@@ -29,12 +29,8 @@ Balancer::Balancer(const ChunkContext& context, leveldb::DB* db, Mover& mover)
     : ChunkContext(context), mover_(mover), thread_(background_.loop(), db) {}
 
 Task<Status> Balancer::Start() {
-  auto load = [this](View& view) -> Status {
-    TRY_ASSIGN(const pb::BalanceRecord* record, view.Get<pb::BalanceRecord>(BalanceKey()));
-    if (record) settings_ = *record;
-    return {};
-  };
-  CO_TRY(co_await driver_.Execute(load));
+  CO_TRY_ASSIGN(const auto record, co_await driver_.Read<pb::BalanceRecord>(BalanceKey()));
+  if (record) settings_ = *record;
   const auto calm = [](leveldb::DB*) { LowerThreadPriority(); };
   co_await thread_.Run(calm);
   loaded_ = true;

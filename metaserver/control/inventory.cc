@@ -261,22 +261,14 @@ Task<Status> Inventory::Verify(ServerId server, ChunkId chunk, InstanceId instan
 }
 
 Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId instance, Doubt doubt) {
-  bool suspicious = false, pending = false;
-  uint32_t version = 0, part = 0;
-  auto op = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    suspicious = false;
-    if (!record) return {};
-    pending = HasPendingRaise(*record);                             // a recovery may end without a word on this one
-    if (doubt == Doubt::kMissing && !record->written()) return {};  // its first write may still be to come
-    version = record->version();
-    const pb::ReplicaRecord* piece = FindPiece(*record, instance);
-    suspicious = piece != nullptr;
-    if (piece) part = piece->part();
-    return {};
-  };
-  Result<TxnId> looked = co_await driver_.Execute(op);
-  if (!looked || !suspicious) co_return;
+  const auto read = co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk));
+  if (!read || !*read) co_return;
+  const pb::ChunkRecord& record = **read;
+  if (doubt == Doubt::kMissing && !record.written()) co_return;  // its first write may still be to come
+  const pb::ReplicaRecord* piece = FindPiece(record, instance);
+  if (!piece) co_return;
+  const bool pending = HasPendingRaise(record);  // a recovery may end without a word on this one
+  const uint32_t version = record.version(), part = piece->part();
   Status fine = Fail(ErrorCode::kCorrupt, "its server reported it as bad");
   if (doubt != Doubt::kBad) fine = co_await Verify(server, chunk, instance, version, part);
   if (fine) co_return;

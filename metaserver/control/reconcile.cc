@@ -44,16 +44,9 @@ void Reconciler::Tick() {
 
 // What can't be done now is done when the chunk is read or written.
 Task<void> Reconciler::Recover(ChunkId chunk) {
-  RecoveryRequest request{.chunk = chunk, .for_write = false};
-  bool pending = false;
-  auto op = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    pending = record && HasPendingRaise(*record);
-    if (pending) request.version = record->version();
-    return {};
-  };
-  Result<TxnId> looked = co_await driver_.Execute(op);
-  if (looked && pending) {
+  const auto record = co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk));
+  if (record && *record && HasPendingRaise(**record)) {
+    const RecoveryRequest request{.chunk = chunk, .version = (*record)->version(), .for_write = false};
     Status recovered = co_await recovery_.Recover(request);
     if (!recovered)
       LogWarning("chunk {:016x}: a newer version could not be adopted yet: {}", chunk.value,

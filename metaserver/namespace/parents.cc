@@ -81,14 +81,8 @@ void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to) {
 }
 
 Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store) {
-  bool known = false;
-  auto look = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::LifeRecord* life, view.Get<pb::LifeRecord>(LifeKey()));
-    known = life && life->parents_known();
-    return {};
-  };
-  CO_TRY(co_await driver.Execute(look));
-  if (known) co_return Status();
+  CO_TRY_ASSIGN(const auto life, co_await driver.Read<pb::LifeRecord>(LifeKey()));
+  if (life && life->parents_known()) co_return Status();
   LogInfo("looking for the directories of files that an earlier version has made");
   Pages pages(store, KeyKind::kDentry, kBucketsAtOnce);
   while (pages.more()) {

@@ -109,14 +109,9 @@ Task<Status> Copier::TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplu
   request.no_space = no_space;
   request.for_write = false;
   CO_TRY(co_await recovery_.Recover(request));
-  bool in = false;
-  auto look = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy->chunk));
-    in = record && FindReplica(*record, copy->instance);
-    return {};
-  };
-  CO_TRY(co_await driver_.Execute(look));
-  if (!in) co_return Fail(ErrorCode::kNotReady, "the copy could not be brought up to date");
+  CO_TRY_ASSIGN(const auto record, co_await driver_.Read<pb::ChunkRecord>(ChunkKey(copy->chunk)));
+  if (!record || !FindReplica(*record, copy->instance))
+    co_return Fail(ErrorCode::kNotReady, "the copy could not be brought up to date");
   co_return Status();
 }
 

@@ -82,14 +82,9 @@ Task<Result<TxnId>> ClientOps::ListClients(CallInfo, const pb::ListClientsReques
 Task<Result<TxnId>> ClientOps::ListLocks(CallInfo, const pb::ListLocksRequest& request,
                                          pb::ListLocksResponse& response) {
   const InodeId id(request.inode() ? request.inode() : kRootInode.value);
-  bool directory = false;
-  auto look = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-    if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", id.value));
-    directory = S_ISDIR(inode->mode());
-    return {};
-  };
-  CO_TRY(co_await driver_.Execute(look));
+  CO_TRY_ASSIGN(const auto inode, co_await driver_.Read<pb::InodeRecord>(InodeKey(id)));
+  if (!inode) co_return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", id.value));
+  const bool directory = S_ISDIR(inode->mode());
   std::string below;
   if (directory && id != kRootInode) {
     CO_TRY_ASSIGN(const std::string path, co_await PathOfDirectory(driver_, store_, id));

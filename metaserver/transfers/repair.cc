@@ -257,14 +257,9 @@ Task<bool> Repairer::VerifyStaying(const Job* job) {
 Task<Result<bool>> Repairer::TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance) {
   RecoveryRequest request{.chunk = chunk, .version = version, .surplus = instance, .for_write = false};
   CO_TRY(co_await recovery_.Recover(request));
-  bool trimmed = false;
-  auto look = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    trimmed =
-        !record || Redundancy::AsRecorded(*record).surplus() == 0 || (instance && !FindReplica(*record, instance));
-    return {};
-  };
-  CO_TRY(co_await driver_.Execute(look));
+  CO_TRY_ASSIGN(const auto record, co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk)));
+  const bool trimmed =
+      !record || Redundancy::AsRecorded(*record).surplus() == 0 || (instance && !FindReplica(*record, instance));
   if (trimmed) {
     journal_.Note({.kind = EventKind::kTrimmed,
                    .text = fmt::format("chunk {:016x} had more copies than wanted: one is deleted", chunk.value),

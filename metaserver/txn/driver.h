@@ -95,6 +95,18 @@ class Driver final : public Component {
   // The same for a report, which changes nothing. It also succeeds when what it has read can't be written any more, as
   // reports are needed most then.
   Task<Status> Inspect(FunctionRef<Status(View&)> run);
+  // An operation that only reads one record, and gives a copy. Nothing: there is none.
+  template <typename T>
+  Task<Result<std::optional<T>>> Read(Key key) {
+    std::optional<T> copy;
+    auto read = [&](View& view) -> Status {
+      TRY_ASSIGN(const T* record, view.Get<T>(key));
+      if (record) copy = *record;
+      return {};
+    };
+    CO_TRY(co_await Execute(read));
+    co_return std::move(copy);
+  }
   // As Execute, for a caller whose permissions count; what clients have cached of the inodes that change goes first. It
   // has no session, so it is given no lease, and outlives the task.
   Task<Result<TxnId>> ExecuteFor(const pb::Caller* caller, FunctionRef<Status(View&)> run,

@@ -10,15 +10,9 @@
 namespace shoal::meta {
 
 Task<Result<pb::ChunkRecord>> RoomMaker::RecordOfChunk(ChunkId chunk) {
-  pb::ChunkRecord found;
-  auto look = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    if (!record) return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} no longer exists", chunk.value));
-    found = *record;
-    return {};
-  };
-  CO_TRY(co_await driver_.Execute(look));
-  co_return found;
+  CO_TRY_ASSIGN(const auto record, co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk)));
+  if (!record) co_return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} no longer exists", chunk.value));
+  co_return *record;
 }
 
 // In a full cluster no version is raised for each write that is refused.
