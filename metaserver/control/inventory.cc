@@ -53,9 +53,7 @@ Task<Result<TxnId>> Inventory::Digest(CallInfo info, const pb::InventoryDigestRe
                                       pb::InventoryDigestResponse& response) {
   ServerId server(request.server());
   ServerEntry* entry = servers_.registry().Find(server);
-  if (!entry || entry->connection != info.connection) {
-    co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
-  }
+  CO_TRY(CheckRegistered(entry, info.connection));
   if (request.digests_size() != static_cast<int>(kInventoryBuckets)) {
     co_return Fail(ErrorCode::kInvalidArgument, "an inventory must have 256 digests");
   }
@@ -79,18 +77,13 @@ Task<Result<TxnId>> Inventory::Digest(CallInfo info, const pb::InventoryDigestRe
   co_return TxnId();
 }
 
-bool Inventory::Kept(Verdict verdict) {
-  return verdict == Verdict::kUnknown || verdict == Verdict::kNewer || verdict == Verdict::kSpare ||
-         verdict == Verdict::kOlder;
-}
-
 // What one reported replica is, compared with the record; a stale one is ordered to be dropped in the same batch.
 Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict) {
   ChunkId chunk(replica.chunk());
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
   TRY_ASSIGN(const pb::DropRecord* drop,
              view.Get<pb::DropRecord>(DropKey(server, chunk, InstanceId(replica.instance()))));
-  *verdict = Verdict::kFine;
+  *verdict = Verdict::kNothing;
   if (copier_.IsInFlight(InstanceId(replica.instance()))) return {};
   const bool retired = record && FindRetired(*record, InstanceId(replica.instance()));
   if (drop && !retired) {  // older versions ordered the drop without listing the replica as retired
@@ -101,14 +94,14 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
     TRY_ASSIGN(const pb::UnknownRecord* kept,
                view.Get<pb::UnknownRecord>(UnknownKey(server, chunk, InstanceId(replica.instance()))));
     if (kept && kept->until_ns()) return {};
-    return Keep(view, server, replica, KeptBecause::kNoRecord, Verdict::kUnknown, verdict);
+    return Keep(view, server, replica, KeptBecause::kNoRecord, verdict);
   }
   const bool before = IsOfBefore(life_, replica.instance());
   const uint32_t highest = std::max(record->version(), record->pending_version());
   const bool newer = replica.version() > highest && !replica.bad();
   const pb::ReplicaRecord* member = FindPiece(*record, InstanceId(replica.instance()));
   if (member && member->server() != server.value) {  // its directory has become another server: it may be all there is
-    return Keep(view, server, replica, KeptBecause::kMoved, Verdict::kUnknown, verdict);
+    return Keep(view, server, replica, KeptBecause::kMoved, verdict);
   }
   TRY_ASSIGN(const Adopter::Outcome offered, adopter_.Offer(view, server, replica, *record));
   if (offered == Adopter::Outcome::kAdopted) {
@@ -128,23 +121,21 @@ Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& re
       IsNewerThanRestored(life_, *FindRetired(*record, InstanceId(replica.instance())), replica.version())) {
     records_.PutDrop(view, chunk, *FindRetired(*record, InstanceId(replica.instance())), record->version(),
                      true);  // which recalls it
-    return Keep(view, server, replica, KeptBecause::kNewer, Verdict::kNewer, verdict);
+    return Keep(view, server, replica, KeptBecause::kNewer, verdict);
   }
   if (drop) return {};
   // A part on a failed disk may count later.
   const bool unjudged = before && replica.part() && replica.bad() && replica.version() > record->version();
   if (newer || unjudged || offered == Adopter::Outcome::kTooFew)
-    return Keep(view, server, replica, KeptBecause::kNewer, Verdict::kNewer, verdict);
+    return Keep(view, server, replica, KeptBecause::kNewer, verdict);
   const Retention retention =
       RetentionOf(servers_, damage_, life_, chunk, *record, server, InstanceId(replica.instance()));
   const bool may_rejoin = retired && IsCurrent(life_, *record, *FindRetired(*record, InstanceId(replica.instance())));
-  if (before && !may_rejoin) return Keep(view, server, replica, KeptBecause::kOlder, Verdict::kOlder, verdict);
+  if (before && !may_rejoin) return Keep(view, server, replica, KeptBecause::kOlder, verdict);
   // What an interrupted coding has left can go only after a recovery, for which no client may ever ask.
   if (replica.part() && HasPendingRaise(*record) && replica.version() == record->pending_version())
     view.OnApplied([this, chunk](TxnId) { reconciler_.RecoverSoon(chunk); });
-  if (retention != Retention::kDelete && !may_rejoin)
-    return Keep(view, server, replica, KeptBecause::kSpare, Verdict::kSpare, verdict);
-  *verdict = Verdict::kStale;
+  if (retention != Retention::kDelete && !may_rejoin) return Keep(view, server, replica, KeptBecause::kSpare, verdict);
   pb::ReplicaRecord stale;
   stale.set_server(server.value);
   stale.set_instance(replica.instance());
@@ -169,9 +160,9 @@ void Inventory::NoteReturned(View& view, ServerId server, const pb::ReplicaRepor
   }
 }
 
-Status Inventory::Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict kept,
+Status Inventory::Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why,
                        Verdict* verdict) {
-  *verdict = kept;
+  *verdict = Verdict::kKept;
   TRY_ASSIGN(bool fresh, unknown_.Keep(view, server, replica, why));
   if (!fresh) return {};
   pb::ReplicaReport copy = replica;
@@ -187,32 +178,24 @@ Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRe
                                       pb::InventoryBucketResponse&) {
   ServerId server(request.server());
   ServerEntry* entry = servers_.registry().Find(server);
-  if (!entry || entry->connection != info.connection) {
-    co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
-  }
+  CO_TRY(CheckRegistered(entry, info.connection));
   std::set<uint64_t> have;
-  uint64_t unknown = 0;
   for (const pb::ReplicaReport& replica : request.replicas()) {
     have.insert(replica.instance());
-    Verdict verdict = Verdict::kFine;
+    Verdict verdict = Verdict::kNothing;
     auto op = [&](View& view) { return Judge(view, server, replica, &verdict); };
     CO_TRY(co_await driver_.Execute(op));
-    if (Kept(verdict)) {
-      (verdict == Verdict::kNewer ? found_.newer : found_.unknown)++;
-      unknown++;
+    if (verdict == Verdict::kKept) {
+      counters_.unknown_replicas.Set(++kept_);
     } else if (verdict == Verdict::kAdopted) {
-      found_.adopted++;
       reconciler_.RecoverSoon(ChunkId(replica.chunk()));
     } else if (verdict == Verdict::kAhead) {  // it refuses all readers until a recovery has raised the record
       bad_.Add(ChunkId(replica.chunk()), InstanceId(replica.instance()), replica.version() - 1, true);
-    } else if (verdict == Verdict::kStale) {
-      found_.stale++;
     } else if (verdict == Verdict::kLost) {
       co_await CheckLost(server, ChunkId(replica.chunk()), InstanceId(replica.instance()),
                          replica.bad() ? Doubt::kBad : Doubt::kOld);
     }
   }
-  if (unknown) counters_.unknown_replicas.Set(static_cast<int64_t>(found_.unknown + found_.newer));
   if (request.more()) {  // what this part lacks may be in the next
     if (const auto open = open_.find(server); open != open_.end())
       std::erase_if(open->second.expected[request.bucket()],
@@ -278,7 +261,6 @@ Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId insta
     if (ServerEntry* entry = servers_.registry().Find(server)) entry->want_inventory = true;
     co_return;
   }
-  found_.lost++;
   journal_.Note({.kind = EventKind::kReplicaBad,
                  .text = fmt::format("chunk {:016x}: the {} on {} is lost: {}", chunk.value, part ? "part" : "replica",
                                      servers_.NameOf(server.value), ToString(fine.error())),

@@ -37,15 +37,6 @@ class Inventory : ChunkContext {
         unknown_(unknown),
         adopter_(adopter) {}
   void Register();
-  // What the last inventories found (for tests and the status page).
-  struct Found {
-    uint64_t unknown = 0;  // and replaced ones that are kept
-    uint64_t newer = 0;
-    uint64_t stale = 0;
-    uint64_t lost = 0;
-    uint64_t adopted = 0;  // after a restore: newer ones that are their chunks' now
-  };
-  const Found& found() const { return found_; }
 
  private:
   struct Expected {
@@ -64,8 +55,8 @@ class Inventory : ChunkContext {
                              pb::InventoryBucketResponse& response);
   Task<Status> Collect(ServerId server, const std::set<uint32_t>* wanted, std::array<uint64_t, 256>* digests,
                        Buckets* buckets);
-  enum class Verdict { kFine, kUnknown, kNewer, kSpare, kStale, kLost, kOlder, kAdopted, kAhead };
-  static bool Kept(Verdict verdict);
+  // What is left to do for a replica after its batch.
+  enum class Verdict { kNothing, kKept, kLost, kAdopted, kAhead };
   Status Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict);
   static void NoteReturned(View& view, ServerId server, const pb::ReplicaReport& replica,
                            const pb::ChunkRecord& record);
@@ -75,8 +66,7 @@ class Inventory : ChunkContext {
   Task<void> CheckLost(ServerId server, ChunkId chunk, InstanceId instance, Doubt doubt);
   Task<Status> Verify(ServerId server, ChunkId chunk, InstanceId instance, uint32_t version, uint32_t part);
   void EndBucket(ServerId server, uint32_t bucket);
-  Status Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict kept,
-              Verdict* verdict);
+  Status Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict* verdict);
 
   BadReplicas& bad_;
   Copier& copier_;
@@ -85,7 +75,7 @@ class Inventory : ChunkContext {
   Adopter& adopter_;
 
   std::unordered_map<ServerId, Open> open_;
-  Found found_;
+  int64_t kept_ = 0;  // replicas that inventories have kept aside
 };
 
 }  // namespace shoal::meta

@@ -58,8 +58,7 @@ Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& requ
     co_return TxnId();
   }
   const ServerEntry* entry = servers_.registry().FindByUuid(request.server_uuid());
-  if (!entry || entry->connection != info.connection)
-    co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
+  CO_TRY(CheckRegistered(entry, info.connection));
   const ServerId server = entry->id;
   for (const pb::DiskMark& disk : request.disks()) HearMark(disk);
   auto store = [&](View& view) { return StoreMarks(view, server, request); };

@@ -428,9 +428,7 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
 Task<Result<TxnId>> ServerOps::BadReplica(CallInfo info, const pb::ReportBadReplicaRequest& request,
                                           pb::ReportBadReplicaResponse&) {
   const ServerEntry* entry = servers_.registry().Find(ServerId(request.server()));
-  if (!entry || entry->connection != info.connection) {
-    co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
-  }
+  CO_TRY(CheckRegistered(entry, info.connection));
   if (hand_in_.holding()) co_return Fail(ErrorCode::kOverloaded, "the metaserver is starting: report it again");
   ChunkId chunk(request.replica().chunk());
   const uint32_t part = request.replica().part();

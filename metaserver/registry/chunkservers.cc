@@ -239,6 +239,11 @@ void Chunkservers::FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkReco
   }
 }
 
+Status CheckRegistered(const ServerEntry* server, const std::shared_ptr<Connection>& connection) {
+  if (server && server->connection == connection) return {};
+  return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
+}
+
 bool IsReplicaError(ErrorCode code) {
   switch (code) {
     case ErrorCode::kVersionMismatch:

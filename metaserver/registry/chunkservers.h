@@ -135,6 +135,9 @@ Task<Result<Response>> Chunkservers::Call(uint32_t server, pb::Method method,
   co_return std::move(reply->message);
 }
 
+// kNotReady unless the server, which may be unknown (null), has registered on the connection of this call.
+Status CheckRegistered(const ServerEntry* server, const std::shared_ptr<Connection>& connection);
+
 // Whether an answer says something of the replica itself (true), or only of the moment.
 bool IsReplicaError(ErrorCode code);
 

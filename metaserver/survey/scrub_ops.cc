@@ -218,9 +218,7 @@ Task<Status> ScrubOps::Repairs(Run* run, bool flags_only, pb::ScrubResponse* res
 
 Task<Result<TxnId>> ScrubOps::Scrubbed(CallInfo info, const pb::ScrubbedRequest& request, pb::ScrubbedResponse&) {
   const ServerEntry* entry = servers_.registry().Find(ServerId(request.server()));
-  if (!entry || entry->connection != info.connection) {
-    co_return Fail(ErrorCode::kNotReady, "the chunkserver must register on this connection first");
-  }
+  CO_TRY(CheckRegistered(entry, info.connection));
   for (uint64_t id : request.chunks()) {
     // The wait slows the chunkserver's scrubbing down to the pace of the comparisons.
     while (queue_.size() >= kMaxQueued && Now() < info.deadline && !background_.stopping())
