@@ -96,16 +96,11 @@ Task<Result<TxnId>> ScrubOps::Scrub(CallInfo, const pb::ScrubRequest& request, p
   if (request.repairs()) {
     done = co_await Repairs(run.get(), request.flags_only(), &response);
   } else {
-    if (!WalkRuns::Again(*run, request.walk())) {
-      pb::ScrubResponse page;
+    auto make = [&] {
       run->accept_old = request.accept_old();
-      done = co_await Page(run, &page);
-      if (done) {
-        CHECK(page.SerializeToString(&run->answer));
-        run->page++;
-      }
-    }
-    (void)response.ParseFromString(run->answer);
+      return Page(run, &response);
+    };
+    done = co_await WalkRuns::Answer(run.get(), &request.walk(), &response, make);
   }
   runs_.Leave(*run);
   if (!done) co_return Fail(done.error());

@@ -40,16 +40,8 @@ class WalkMethod : ChunkContext {
     CO_TRY_ASSIGN(std::shared_ptr<WalkRun> taken, co_await runs_.Take(&request.walk()));
     if (!taken) co_return TxnId();
     auto run = std::static_pointer_cast<Run>(taken);
-    Status done;
-    if (!WalkRuns::Again(*run, request.walk())) {
-      Response page;
-      done = co_await Page(run.get(), &request, &page);
-      if (done) {
-        CHECK(page.SerializeToString(&run->answer));
-        run->page++;
-      }
-    }
-    (void)response.ParseFromString(run->answer);
+    auto make = [&] { return Page(run.get(), &request, &response); };
+    const Status done = co_await WalkRuns::Answer(run.get(), &request.walk(), &response, make);
     runs_.Leave(*run);
     if (!done && run->page == 0) runs_.Forget(*run);  // it was never heard of
     if (!done) co_return Fail(done.error());

@@ -10,6 +10,10 @@ constexpr size_t kMaxRuns = 8;
 constexpr Duration kForgetAfter = 60s;
 const size_t kStepRecords = TestCap<size_t>(2000);  // others wait for the thread meanwhile
 
+bool IsRepeated(const WalkRun& run, const pb::WalkRequest& request) {
+  return run.page > 0 && request.page() == run.page - 1;
+}
+
 }  // namespace
 
 Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Take(const pb::WalkRequest* request) {
@@ -31,7 +35,7 @@ Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Take(const pb::WalkRequest* req
       runs_.erase(found);
       co_return nullptr;
     }
-    if (request->page() != run->page && !Again(*run, *request)) {
+    if (request->page() != run->page && !IsRepeated(*run, *request)) {
       co_return Fail(ErrorCode::kInvalidArgument, fmt::format("expected page {}, not {}", run->page, request->page()));
     }
     run->busy = true;
@@ -65,6 +69,18 @@ Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Begin(const pb::WalkRequest* re
   auto open = [&](leveldb::DB* db) { run->walk = std::make_unique<FileWalk>(db, start); };
   co_await thread_.Run(open);
   co_return run;
+}
+
+Task<Status> WalkRuns::Answer(WalkRun* run, const pb::WalkRequest* request, Message* response,
+                              FunctionRef<Task<Status>()> make) {
+  if (IsRepeated(*run, *request)) {
+    (void)response->ParseFromString(run->answer);
+  } else {
+    CO_TRY(co_await make());
+    CHECK(response->SerializeToString(&run->answer));
+    run->page++;
+  }
+  co_return Status();
 }
 
 void WalkRuns::Leave(WalkRun& run) {

@@ -41,10 +41,9 @@ class WalkRuns : ChunkContext {
   Task<Result<std::shared_ptr<WalkRun>>> Take(const pb::WalkRequest* request);
   void Leave(WalkRun& run);
   void Forget(const WalkRun& run) { runs_.erase(run.id); }
-  // The same page again: `answer` is its answer.
-  static bool Again(const WalkRun& run, const pb::WalkRequest& request) {
-    return run.page > 0 && request.page() == run.page - 1;
-  }
+  // Has `make` fill `response` with the next page, or gives the last one again if that is asked for.
+  static Task<Status> Answer(WalkRun* run, const pb::WalkRequest* request, Message* response,
+                             FunctionRef<Task<Status>()> make);
   // One step of the walk, on another thread.
   Task<Status> Step(WalkRun* run, WalkVisitor* visitor);
   void Tick();  // forgets
