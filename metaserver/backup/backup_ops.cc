@@ -19,9 +19,9 @@ constexpr Duration kIdle = 60s, kBackupTick = 5s;
 
 }  // namespace
 
-BackupOps::BackupOps(const Environment& env, Driver& driver, Commit& commit, leveldb::DB* db, const LogTracker& log,
-                     ReaderPool& pool, BackupMarks& marks)
-    : env_(env), driver_(driver), commit_(commit), db_(db), log_(log), pool_(pool), marks_(marks) {}
+BackupOps::BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool,
+                     BackupMarks& marks)
+    : CoreContext(context), db_(db), log_(log), pool_(pool), marks_(marks) {}
 
 void BackupOps::Register() {
   driver_.OnTask(pb::META_BACKUP_OPEN, this, &BackupOps::Open);

@@ -8,8 +8,8 @@
 #include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/txn/component.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/environment.h"
 
 namespace shoal::meta {
 
@@ -19,10 +19,9 @@ struct BackupMarks;
 // Holds LevelDB snapshots for those who read them, a few at a time; one that nobody has read from for a minute is given
 // up. Reading is done on the pool's thread, in pieces of about a megabyte, each by its first key: a piece can be asked
 // for again. Nothing waits for it. Namespace thread; owner: Core.
-class BackupOps final : public Component {
+class BackupOps final : public Component, CoreContext {
  public:
-  BackupOps(const Environment& env, Driver& driver, Commit& commit, leveldb::DB* db, const LogTracker& log,
-            ReaderPool& pool, BackupMarks& marks);
+  BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool, BackupMarks& marks);
   void Register() override;
   void Interrupt() override { timer_.reset(); }
 
@@ -43,9 +42,6 @@ class BackupOps final : public Component {
   void GiveUpIdle(Duration idle);
   void Arm();
 
-  const Environment& env_;
-  Driver& driver_;
-  Commit& commit_;
   leveldb::DB* db_;
   const LogTracker& log_;
   ReaderPool& pool_;

@@ -22,7 +22,7 @@ void RemoveOldScratch(const std::string& dir) {
 
 }  // namespace
 
-CheckOps::CheckOps(const Environment& env, Driver& driver, leveldb::DB* db) : env_(env), driver_(driver), db_(db) {}
+CheckOps::CheckOps(const CoreContext& context, leveldb::DB* db) : CoreContext(context), db_(db) {}
 
 CheckOps::~CheckOps() { pool_.Stop(); }
 

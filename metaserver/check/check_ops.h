@@ -8,16 +8,16 @@
 #include "metaserver/check/check.h"
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/txn/component.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/environment.h"
 
 namespace shoal::meta {
 
 // One check at a time, of a snapshot, on a thread of its own with low priority. It ends when nobody has asked for a
 // minute. Namespace thread; owner: Core.
-class CheckOps final : public Component {
+class CheckOps final : public Component, CoreContext {
  public:
-  CheckOps(const Environment& env, Driver& driver, leveldb::DB* db);
+  CheckOps(const CoreContext& context, leveldb::DB* db);
   ~CheckOps() override;
   void Register() override;
   // Tells the check under way to end. Its task is the driver's.
@@ -39,8 +39,6 @@ class CheckOps final : public Component {
   Task<void> Run(std::shared_ptr<Check> check);
   void Arm();
 
-  const Environment& env_;
-  Driver& driver_;
   leveldb::DB* db_;
   ReaderPool pool_{1};
   std::shared_ptr<Check> check_;  // the last one

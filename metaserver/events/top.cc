@@ -81,15 +81,8 @@ void ActivitySums::Fill(pb::Activity* out) const {
   out->set_transfer_ns(transfer_ns);
 }
 
-Top::Top(const Environment& env, Driver& driver, Store& store, SessionTable& sessions, Journal& journal)
-    : env_(env),
-      driver_(driver),
-      store_(store),
-      sessions_(sessions),
-      journal_(journal),
-      now_(std::make_shared<Window>()),
-      next_(env.loop),
-      homes_(kHomes) {
+Top::Top(const CoreContext& context, SessionTable& sessions)
+    : CoreContext(context), sessions_(sessions), now_(std::make_shared<Window>()), next_(env_.loop), homes_(kHomes) {
   history_.Load(*env_.options.files.files, env_.options.data_dir);
 }
 

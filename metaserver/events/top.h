@@ -14,7 +14,7 @@
 #include "metaserver/events/history.h"
 #include "metaserver/txn/call.h"
 #include "metaserver/txn/component.h"
-#include "metaserver/txn/environment.h"
+#include "metaserver/txn/context.h"
 
 namespace shoal::pb {
 class Activity;
@@ -25,8 +25,6 @@ class Traffic;
 
 namespace shoal::meta {
 
-class Driver;
-class Journal;
 class SessionTable;
 
 // Sums over some time. A plain value.
@@ -43,10 +41,10 @@ struct ActivitySums {
 
 // Counts what passes in windows of some seconds; the last whole one is what is shown, and sums of all are kept
 // (History). Counting takes well under a microsecond. Owner: Core; namespace thread.
-class Top final : public Component, public CallCounter {
+class Top final : public Component, public CallCounter, CoreContext {
  public:
   // Takes in the history of before.
-  Top(const Environment& env, Driver& driver, Store& store, SessionTable& sessions, Journal& journal);
+  Top(const CoreContext& context, SessionTable& sessions);
   void Register() override;
   Task<Status> Start() override;
   // Ends those that wait, once the driver is stopping.
@@ -88,11 +86,7 @@ class Top final : public Component, public CallCounter {
   uint64_t HomeOf(uint64_t inode) const;
   static uint64_t Percentile99(const Window& window);
 
-  const Environment& env_;
-  Driver& driver_;
-  Store& store_;
   SessionTable& sessions_;
-  Journal& journal_;
   std::shared_ptr<Window> now_, last_;
   uint32_t last_ms_ = 0;
   uint64_t rolled_ = 0;  // windows

@@ -21,15 +21,8 @@ constexpr Duration kReapRetry = 1s;
 
 }  // namespace
 
-Reaper::Reaper(const Environment& env, Driver& driver, Store& store, Applier& applier, ChunkHooks& chunks)
-    : env_(env),
-      driver_(driver),
-      store_(store),
-      applier_(applier),
-      chunks_(chunks),
-      wake_(env.loop),
-      idle_(env.loop),
-      group_(env.loop) {}
+Reaper::Reaper(const CoreContext& context, ChunkHooks& chunks)
+    : CoreContext(context), chunks_(chunks), wake_(env_.loop), idle_(env_.loop), group_(env_.loop) {}
 Reaper::~Reaper() = default;
 
 Task<Status> Reaper::Start() {

@@ -9,19 +9,18 @@
 #include "common/base/result.h"
 #include "metaserver/txn/applier.h"
 #include "metaserver/txn/component.h"
-#include "metaserver/txn/environment.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
 
 class ChunkHooks;
-class Driver;
 
 // Works off the ReapRecords, those of before a restart first. Every batch changes a bounded number of keys; a crash
 // between two goes on with the next. Owner: Core; namespace thread. Errors are logged, and tried again.
-class Reaper final : public Component, public RecordWatcher {
+class Reaper final : public Component, public RecordWatcher, CoreContext {
  public:
-  Reaper(const Environment& env, Driver& driver, Store& store, Applier& applier, ChunkHooks& chunks);
+  Reaper(const CoreContext& context, ChunkHooks& chunks);
   ~Reaper() override;
   void Register() override { applier_.Watch(KeyKind::kReap, this); }
   Task<Status> Start() override;
@@ -40,10 +39,6 @@ class Reaper final : public Component, public RecordWatcher {
   Task<Status> DropSmall(std::vector<InodeId> inodes, std::vector<InodeId>* large);
   Task<Status> DropLarge(InodeId inode);
 
-  const Environment& env_;
-  Driver& driver_;
-  Store& store_;
-  Applier& applier_;
   ChunkHooks& chunks_;
   std::deque<InodeId> queue_;
   bool more_in_store_ = true;  // records that are not in the queue

@@ -29,10 +29,9 @@ FileSystem FileSystemOf(const Database& database, const MetaServerOptions& optio
 }
 
 // Reads the root directory, the policies and the areas, before anything is changed.
-class RootReader final : public Component {
+class RootReader final : public Component, CoreContext {
  public:
-  RootReader(Driver& driver, Store& store, FileSystem& file_system)
-      : driver_(driver), store_(store), file_system_(file_system) {}
+  explicit RootReader(const CoreContext& context) : CoreContext(context) {}
   Task<Status> Start() override {
     auto read = [this](View& view) -> Status {
       TRY_ASSIGN(const pb::InodeRecord* root, view.GetInode(kRootInode));
@@ -45,11 +44,6 @@ class RootReader final : public Component {
     CO_TRY(co_await file_system_.policies.Load(store_));
     co_return co_await file_system_.areas.Load(store_);
   }
-
- private:
-  Driver& driver_;
-  Store& store_;
-  FileSystem& file_system_;
 };
 
 }  // namespace
@@ -63,27 +57,28 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       ids(list.Add<IdAllocator>(env, commit, applier, tasks, database.ids())),
       driver(list.Add<Driver>(env, dispatcher, View::Sources{store, commit, ids, busy, session_table, file_system},
                               applier, tasks)),
-      root_reader(list.Add<RootReader>(driver, store, file_system)),
-      top(list.Add<Top>(env, driver, store, session_table, journal)),
-      events_ops(list.Add<EventsOps>(env.loop, driver, journal)),
-      sessions(list.Add<Sessions>(env, file_system, session_table, driver, store, commit, applier, busy, journal)),
-      hand_in(list.Add<HandIn>(env, file_system, primacy, driver, commit, applier, journal, sessions)),
-      leases(list.Add<Leases>(env, driver, commit, applier, busy, sessions, hand_in)),
+      context{env, primacy, file_system, driver, store, commit, applier, busy, journal},
+      root_reader(list.Add<RootReader>(context)),
+      top(list.Add<Top>(context, session_table)),
+      events_ops(list.Add<EventsOps>(context)),
+      sessions(list.Add<Sessions>(context, session_table)),
+      hand_in(list.Add<HandIn>(context, sessions)),
+      leases(list.Add<Leases>(context, sessions, hand_in)),
       mode(list.Add<Mode>(env, primacy, driver, journal, sessions, admin_pool)),
-      client_keys(list.Add<ClientKeys>(env, primacy, driver, store, sessions, hand_in)),
-      admission(list.Add<Admission>(driver, commit, sessions, hand_in, leases, mode, client_keys)),
-      locks(list.Add<LockOps>(env.loop, driver, sessions, leases)),
-      client_ops(list.Add<ClientOps>(env.loop, driver, store, commit, sessions, leases, locks)),
+      client_keys(list.Add<ClientKeys>(context, sessions, hand_in)),
+      admission(list.Add<Admission>(context, sessions, hand_in, leases, mode, client_keys)),
+      locks(list.Add<LockOps>(context, sessions, leases)),
+      client_ops(list.Add<ClientOps>(context, sessions, leases, locks)),
       backups(list.Add<Backups>(env, journal, database.db(), *database.log())),
-      backup_ops(list.Add<BackupOps>(env, driver, commit, database.db(), *database.log(), admin_pool, backups.marks())),
-      check_ops(list.Add<CheckOps>(env, driver, database.db())),
+      backup_ops(list.Add<BackupOps>(context, database.db(), *database.log(), admin_pool, backups.marks())),
+      check_ops(list.Add<CheckOps>(context, database.db())),
       scrubber(primacy ? primacy->scrubber() : list.Add<MetadataScrubber>(database, env.options, env.metrics)),
       chunks(list.Adopt(make_chunks(*this))),
-      reaper(list.Add<Reaper>(env, driver, store, applier, chunks)),
+      reaper(list.Add<Reaper>(context, chunks)),
       names(list.Add<Namespace>(driver, store, commit, sessions, leases, mode, chunks)),
       areas(list.Add<AreaService>(env, names, file_system, primacy, journal, hand_in, client_keys, database.db())),
       // A metaserver that has just got its first standby goes on as after a restart.
-      session_ops(list.Add<SessionOps>(env, file_system, primacy, driver, commit, ids, sessions, hand_in, leases, locks,
-                                       mode, chunks, primacy && database.last().term() != 0)) {}
+      session_ops(list.Add<SessionOps>(context, ids, sessions, hand_in, leases, locks, mode, chunks,
+                                       primacy && database.last().term() != 0)) {}
 
 }  // namespace shoal::meta

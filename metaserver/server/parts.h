@@ -18,6 +18,7 @@
 #include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/chunk_hooks.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/ids.h"
 #include "metaserver/txn/primacy.h"
@@ -64,6 +65,7 @@ struct Parts : Foundation {
   ComponentList list;  // owns the following
   IdAllocator& ids;
   Driver& driver;
+  const CoreContext context;
   Component& root_reader;
   Top& top;
   EventsOps& events_ops;

@@ -15,10 +15,9 @@
 
 namespace shoal::meta {
 
-Admission::Admission(Driver& driver, Commit& commit, Sessions& sessions, HandIn& hand_in, Leases& leases, Mode& mode,
+Admission::Admission(const CoreContext& context, Sessions& sessions, HandIn& hand_in, Leases& leases, Mode& mode,
                      ClientKeys& client_keys)
-    : driver_(driver),
-      commit_(commit),
+    : CoreContext(context),
       sessions_(sessions),
       hand_in_(hand_in),
       leases_(leases),

@@ -2,22 +2,21 @@
 #pragma once
 
 #include "metaserver/txn/component.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/gate.h"
 
 namespace shoal::meta {
 
 class ClientKeys;
-class Commit;
-class Driver;
 class HandIn;
 class Leases;
 class Mode;
 class Sessions;
 
 // Says what each check means; RulesFor says which of them hold. Owner: Core; namespace thread.
-class Admission final : public Component, public Gate {
+class Admission final : public Component, public Gate, CoreContext {
  public:
-  Admission(Driver& driver, Commit& commit, Sessions& sessions, HandIn& hand_in, Leases& leases, Mode& mode,
+  Admission(const CoreContext& context, Sessions& sessions, HandIn& hand_in, Leases& leases, Mode& mode,
             ClientKeys& client_keys);
   void Register() override;
 
@@ -35,8 +34,6 @@ class Admission final : public Component, public Gate {
   Status CheckRecipe(const Applicant& applicant);
   Status RecallLeases(View& view);
 
-  Driver& driver_;
-  Commit& commit_;
   Sessions& sessions_;
   HandIn& hand_in_;
   Leases& leases_;

@@ -74,9 +74,8 @@ std::string WhyNone(const auto& keys, const std::string& name) {
 
 }  // namespace
 
-ClientKeys::ClientKeys(const Environment& env, const Primacy* primacy, Driver& driver, Store& store, Sessions& sessions,
-                       HandIn& hand_in)
-    : env_(env), primacy_(primacy), driver_(driver), store_(store), sessions_(sessions), hand_in_(hand_in) {}
+ClientKeys::ClientKeys(const CoreContext& context, Sessions& sessions, HandIn& hand_in)
+    : CoreContext(context), sessions_(sessions), hand_in_(hand_in) {}
 
 void ClientKeys::Register() {
   driver_.OnTask(pb::ADD_CLIENT_KEY, this, &ClientKeys::Add);

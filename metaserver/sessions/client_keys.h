@@ -11,23 +11,21 @@
 #include "common/proto/control.pb.h"
 #include "common/proto/keys.pb.h"
 #include "metaserver/txn/component.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/environment.h"
 
 namespace shoal::meta {
 
 class HandIn;
-class Primacy;
 class Sessions;
 
 // Every client key that was made has a record (ClientKeyRecord), until a while after it has ended: it was revoked, or
 // the day that it names has passed by this machine's clock. Whoever comes with one that has ended, or that is not in
 // the register, is refused; its sessions are ended, and chunkservers hear of it with their next heartbeat. Owner: Core.
 // Namespace thread.
-class ClientKeys final : public Component {
+class ClientKeys final : public Component, CoreContext {
  public:
-  ClientKeys(const Environment& env, const Primacy* primacy, Driver& driver, Store& store, Sessions& sessions,
-             HandIn& hand_in);
+  ClientKeys(const CoreContext& context, Sessions& sessions, HandIn& hand_in);
   // Registers ADD_CLIENT_KEY, LIST_KEYS, REVOKE_CLIENT_KEY.
   void Register() override;
   Task<Status> Start() override;  // reads the register
@@ -85,10 +83,6 @@ class ClientKeys final : public Component {
   const std::vector<ClusterKey::Secret>& secrets();
   const std::string& ProofOf(const std::string& address);
 
-  const Environment& env_;
-  const Primacy* primacy_;
-  Driver& driver_;
-  Store& store_;
   Sessions& sessions_;
   HandIn& hand_in_;
   std::map<uint32_t, Entry> keys_;  // by serial number

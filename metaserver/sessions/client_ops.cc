@@ -170,7 +170,7 @@ Task<Result<TxnId>> ClientOps::Evict(CallInfo info, const pb::EvictRequest& requ
     if (driver_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     if (!session->ending || Now() > info.deadline)
       co_return Fail(ErrorCode::kNotReady, "the metaserver could not save that the session has ended: see its log");
-    co_await loop_.Sleep(kLookForEnd);
+    co_await env_.loop.Sleep(kLookForEnd);
   }
   const TxnId ended = commit_.submitted();
   CO_TRY(co_await commit_.Wait(ended, CommitLevel::kDurable));

@@ -6,6 +6,7 @@
 #include "common/proto/clients.pb.h"
 #include "metaserver/sessions/lock_ops.h"
 #include "metaserver/txn/component.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -15,17 +16,10 @@ class Sessions;
 
 // What an operator asks about clients, and does to them. Long lists come in pages, each of which is true of its own
 // moment. Errors: kNotFound (no such inode or session). Namespace thread; owner: Core.
-class ClientOps final : public Component {
+class ClientOps final : public Component, CoreContext {
  public:
-  ClientOps(EventLoop& loop, Driver& driver, Store& store, Commit& commit, Sessions& sessions, Leases& leases,
-            LockOps& locks)
-      : loop_(loop),
-        driver_(driver),
-        store_(store),
-        commit_(commit),
-        sessions_(sessions),
-        leases_(leases),
-        locks_(locks) {}
+  ClientOps(const CoreContext& context, Sessions& sessions, Leases& leases, LockOps& locks)
+      : CoreContext(context), sessions_(sessions), leases_(leases), locks_(locks) {}
   void Register() override;
 
  private:
@@ -39,10 +33,6 @@ class ClientOps final : public Component {
   Task<Status> NameFiles(std::string below, pb::ListLocksResponse* response);
   void NameClients(pb::ListLocksResponse* response) const;
 
-  EventLoop& loop_;
-  Driver& driver_;
-  Store& store_;
-  Commit& commit_;
   Sessions& sessions_;
   Leases& leases_;
   LockOps& locks_;

@@ -25,26 +25,19 @@ constexpr int kMaxGaps = 256;
 
 }  // namespace
 
-HandIn::HandIn(const Environment& env, FileSystem& file_system, const Primacy* primacy, Driver& driver, Commit& commit,
-               Applier& applier, Journal& journal, Sessions& sessions)
-    : env_(env),
-      file_system_(file_system),
-      primacy_(primacy),
-      driver_(driver),
-      commit_(commit),
-      applier_(applier),
-      journal_(journal),
+HandIn::HandIn(const CoreContext& context, Sessions& sessions)
+    : CoreContext(context),
       sessions_(sessions),
-      above_(*file_system.hand_in_above),
-      over_(env.loop),
-      handed_in_(env.metrics.counter("shoal_metaserver_handed_in_total",
-                                     "Requests lost in a power failure and repeated by clients")),
-      failed_(env.metrics.counter("shoal_metaserver_handed_in_failed_total",
-                                  "Requests lost in a power failure that could not be repeated exactly")) {
-  if (primacy) return;  // members tell an older copy by each other
-  gaps_ = Gaps::Add(*env.options.files.files, env.options.data_dir,
-                    fmt::format("{} {}", env.rpc.cluster_uuid, uint32_t{env.rpc.incarnation}), commit.recovered().value,
-                    commit.first().value - 1);
+      above_(*file_system_.hand_in_above),
+      over_(env_.loop),
+      handed_in_(env_.metrics.counter("shoal_metaserver_handed_in_total",
+                                      "Requests lost in a power failure and repeated by clients")),
+      failed_(env_.metrics.counter("shoal_metaserver_handed_in_failed_total",
+                                   "Requests lost in a power failure that could not be repeated exactly")) {
+  if (primacy_) return;  // members tell an older copy by each other
+  gaps_ = Gaps::Add(*env_.options.files.files, env_.options.data_dir,
+                    fmt::format("{} {}", env_.rpc.cluster_uuid, uint32_t{env_.rpc.incarnation}),
+                    commit_.recovered().value, commit_.first().value - 1);
 }
 
 HandIn::~HandIn() = default;

@@ -12,7 +12,7 @@
 #include "metaserver/db/gaps.h"
 #include "metaserver/txn/call_info.h"
 #include "metaserver/txn/component.h"
-#include "metaserver/txn/environment.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/file_system.h"
 
 namespace shoal::pb {
@@ -21,11 +21,6 @@ class StandbyStatusResponse;
 
 namespace shoal::meta {
 
-class Applier;
-class Commit;
-class Driver;
-class Journal;
-class Primacy;
 class Sessions;
 struct Session;
 
@@ -44,11 +39,10 @@ struct Session;
 // The slots say what the state has already, so nothing is done twice, however often it is handed in. Until the hand-in
 // has ended every batch records where the state ended (CommitRecord.hand_in_above): should the metaserver be killed
 // meanwhile, the next one begins there. Owner: Core; namespace thread.
-class HandIn final : public Component {
+class HandIn final : public Component, CoreContext {
  public:
   // It begins above FileSystem::hand_in_above: where the state ended, or ended when an earlier hand-in was interrupted.
-  HandIn(const Environment& env, FileSystem& file_system, const Primacy* primacy, Driver& driver, Commit& commit,
-         Applier& applier, Journal& journal, Sessions& sessions);
+  HandIn(const CoreContext& context, Sessions& sessions);
   ~HandIn() override;
   // Registers HAND_IN.
   void Register() override;
@@ -99,13 +93,6 @@ class HandIn final : public Component {
   Task<TxnId> ExecuteOne(SessionId session, const pb::HandedIn* done, SteadyTime until);
   void Over();
 
-  const Environment& env_;
-  FileSystem& file_system_;
-  const Primacy* primacy_;
-  Driver& driver_;
-  Commit& commit_;
-  Applier& applier_;
-  Journal& journal_;
   Sessions& sessions_;
   const TxnId above_;
   Gaps gaps_;

@@ -26,20 +26,15 @@ constexpr Duration kSharedLately = 1s;
 
 }  // namespace
 
-Leases::Leases(const Environment& env, Driver& driver, Commit& commit, Applier& applier, BusyTable& busy,
-               Sessions& sessions, HandIn& hand_in)
-    : env_(env),
-      driver_(driver),
-      commit_(commit),
-      applier_(applier),
-      busy_(busy),
+Leases::Leases(const CoreContext& context, Sessions& sessions, HandIn& hand_in)
+    : CoreContext(context),
       sessions_(sessions),
       hand_in_(hand_in),
-      changed_(env.loop),
-      recalls_(env.metrics.counter("shoal_metaserver_lease_recalls_total", "Leases recalled from clients")),
-      evictions_(env.metrics.counter("shoal_metaserver_lease_evictions_total",
-                                     "Sessions closed because they did not return a lease in time")),
-      leases_gauge_(env.metrics.gauge("shoal_metaserver_leased_inodes", "Inodes that clients hold leases on")) {}
+      changed_(env_.loop),
+      recalls_(env_.metrics.counter("shoal_metaserver_lease_recalls_total", "Leases recalled from clients")),
+      evictions_(env_.metrics.counter("shoal_metaserver_lease_evictions_total",
+                                      "Sessions closed because they did not return a lease in time")),
+      leases_gauge_(env_.metrics.gauge("shoal_metaserver_leased_inodes", "Inodes that clients hold leases on")) {}
 
 Leases::~Leases() { *alive_ = false; }
 

@@ -14,7 +14,7 @@
 #include "metaserver/sessions/lease_table.h"
 #include "metaserver/txn/applier.h"
 #include "metaserver/txn/component.h"
-#include "metaserver/txn/environment.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::pb {
@@ -27,7 +27,6 @@ class OpenSessionRequest;
 
 namespace shoal::meta {
 
-class Driver;
 class HandIn;
 class Sessions;
 struct CallInfo;
@@ -47,10 +46,9 @@ struct Session;
 // A holder that does not answer within the session timeout loses its session; its writes are fenced like those of any
 // dead client. In memory only: after a restart the sessions that come back in time tell what they hold; who comes later
 // has lost it. Owner: Core; namespace thread.
-class Leases final : public Component, public RecordWatcher {
+class Leases final : public Component, public RecordWatcher, CoreContext {
  public:
-  Leases(const Environment& env, Driver& driver, Commit& commit, Applier& applier, BusyTable& busy, Sessions& sessions,
-         HandIn& hand_in);
+  Leases(const CoreContext& context, Sessions& sessions, HandIn& hand_in);
   ~Leases() override;
   // Registers ACQUIRE_LEASE and LIST_LEASES.
   void Register() override;
@@ -146,11 +144,6 @@ class Leases final : public Component, public RecordWatcher {
   bool Holds(const Wanted& wanted) { return table_.Held(wanted.session, wanted.inode) > wanted.leave; }
   void Shrink();
 
-  const Environment& env_;
-  Driver& driver_;
-  Commit& commit_;
-  Applier& applier_;
-  BusyTable& busy_;
   Sessions& sessions_;
   HandIn& hand_in_;
   LeaseTable table_;

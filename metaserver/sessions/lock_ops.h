@@ -10,6 +10,7 @@
 #include "metaserver/sessions/lock_table.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/component.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -23,10 +24,13 @@ class Sessions;
 // A session that has a file's exclusive lease, and alone has locks there, may keep them (client/cache/locks.h). The
 // table is outdated then, so another session's request first recalls that lease; and the session is not ended before
 // its client has stopped granting them. Namespace thread; owner: Core.
-class LockOps final : public Component {
+class LockOps final : public Component, CoreContext {
  public:
-  LockOps(EventLoop& loop, Driver& driver, Sessions& sessions, Leases& leases)
-      : driver_(driver), sessions_(sessions), leases_(leases), background_(loop, driver, [this] { Tick(); }) {}
+  LockOps(const CoreContext& context, Sessions& sessions, Leases& leases)
+      : CoreContext(context),
+        sessions_(sessions),
+        leases_(leases),
+        background_(env_.loop, driver_, [this] { Tick(); }) {}
   void Register() override;
   void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed);
   void SessionEnded(SessionId session);
@@ -62,7 +66,6 @@ class LockOps final : public Component {
   // Those that a user of a client key may have.
   Task<void> ReclaimPermitted(SessionId session, std::vector<pb::LockOwnerState> locks);
 
-  Driver& driver_;
   Sessions& sessions_;
   Leases& leases_;
 

@@ -32,14 +32,9 @@ void SetName(Session& session, const std::string& name) {
 
 }  // namespace
 
-SessionOps::SessionOps(const Environment& env, const FileSystem& file_system, const Primacy* primacy, Driver& driver,
-                       Commit& commit, IdAllocator& ids, Sessions& sessions, HandIn& hand_in, Leases& leases,
-                       LockOps& locks, Mode& mode, ChunkHooks& chunks, bool took_over)
-    : env_(env),
-      file_system_(file_system),
-      primacy_(primacy),
-      driver_(driver),
-      commit_(commit),
+SessionOps::SessionOps(const CoreContext& context, IdAllocator& ids, Sessions& sessions, HandIn& hand_in,
+                       Leases& leases, LockOps& locks, Mode& mode, ChunkHooks& chunks, bool took_over)
+    : CoreContext(context),
       ids_(ids),
       sessions_(sessions),
       hand_in_(hand_in),

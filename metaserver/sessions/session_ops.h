@@ -6,31 +6,27 @@
 
 #include "metaserver/txn/call_info.h"
 #include "metaserver/txn/component.h"
-#include "metaserver/txn/environment.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/file_system.h"
 #include "metaserver/txn/session_table.h"
 
 namespace shoal::meta {
 
 class ChunkHooks;
-class Commit;
-class Driver;
 class HandIn;
 class IdAllocator;
 class Leases;
 class LockOps;
 class Mode;
-class Primacy;
 class Sessions;
 
 // How clients come, stay and go. Every part that keeps something for a session hears from here that it is there. Owner:
 // Core; namespace thread.
-class SessionOps final : public Component {
+class SessionOps final : public Component, CoreContext {
  public:
-  // `primacy`: null without standbys. `took_over`: another metaserver has served until a moment ago.
-  SessionOps(const Environment& env, const FileSystem& file_system, const Primacy* primacy, Driver& driver,
-             Commit& commit, IdAllocator& ids, Sessions& sessions, HandIn& hand_in, Leases& leases, LockOps& locks,
-             Mode& mode, ChunkHooks& chunks, bool took_over);
+  // `took_over`: another metaserver has served until a moment ago.
+  SessionOps(const CoreContext& context, IdAllocator& ids, Sessions& sessions, HandIn& hand_in, Leases& leases,
+             LockOps& locks, Mode& mode, ChunkHooks& chunks, bool took_over);
   void Register() override;
   // Reads the sessions of before, and begins to wait for them.
   Task<Status> Start() override;
@@ -51,11 +47,6 @@ class SessionOps final : public Component {
   // Forgets the parts that came over connections that are closed.
   void PruneLater();
 
-  const Environment& env_;
-  const FileSystem& file_system_;
-  const Primacy* primacy_;
-  Driver& driver_;
-  Commit& commit_;
   IdAllocator& ids_;
   Sessions& sessions_;
   HandIn& hand_in_;

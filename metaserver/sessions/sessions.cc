@@ -24,22 +24,14 @@ constexpr Duration kTick = 500ms;
 
 }  // namespace
 
-Sessions::Sessions(const Environment& env, const FileSystem& file_system, SessionTable& table, Driver& driver,
-                   Store& store, Commit& commit, Applier& applier, BusyTable& busy, Journal& journal)
-    : env_(env),
-      file_system_(file_system),
+Sessions::Sessions(const CoreContext& context, SessionTable& table)
+    : CoreContext(context),
       table_(table),
-      driver_(driver),
-      store_(store),
-      commit_(commit),
-      applier_(applier),
-      busy_(busy),
-      journal_(journal),
-      sessions_gauge_(env.metrics.gauge("shoal_metaserver_sessions", "Open sessions")),
-      orphans_gauge_(env.metrics.gauge("shoal_metaserver_orphans", "Deleted files that are still open")),
-      unsynced_gauge_(env.metrics.gauge("shoal_metaserver_unsynced_operations", "Metadata changes not yet synced")),
+      sessions_gauge_(env_.metrics.gauge("shoal_metaserver_sessions", "Open sessions")),
+      orphans_gauge_(env_.metrics.gauge("shoal_metaserver_orphans", "Deleted files that are still open")),
+      unsynced_gauge_(env_.metrics.gauge("shoal_metaserver_unsynced_operations", "Metadata changes not yet synced")),
       unsynced_bytes_gauge_(
-          env.metrics.gauge("shoal_metaserver_unsynced_bytes", "Bytes of metadata changes not yet synced")) {}
+          env_.metrics.gauge("shoal_metaserver_unsynced_bytes", "Bytes of metadata changes not yet synced")) {}
 Sessions::~Sessions() = default;
 
 void Sessions::Register() { applier_.Watch(KeyKind::kOrphan, this); }

@@ -15,22 +15,18 @@
 #include "metaserver/events/kinds.h"
 #include "metaserver/txn/applier.h"
 #include "metaserver/txn/component.h"
-#include "metaserver/txn/environment.h"
+#include "metaserver/txn/context.h"
 #include "metaserver/txn/session_table.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
 
-class Driver;
-class Journal;
-
 // All sessions. A session is persistent (SessionRecord); its opens are told again by the client when it resumes.
 // Without a sign of life for the session timeout it ends: its opens, locks and grants go, and it is remembered as
 // lapsed: writes of it may still be on their way. Owner: Core; namespace thread.
-class Sessions final : public Component, public RecordWatcher {
+class Sessions final : public Component, public RecordWatcher, CoreContext {
  public:
-  Sessions(const Environment& env, const FileSystem& file_system, SessionTable& table, Driver& driver, Store& store,
-           Commit& commit, Applier& applier, BusyTable& busy, Journal& journal);
+  Sessions(const CoreContext& context, SessionTable& table);
   ~Sessions() override;
   void Register() override;
   // Reads the sessions and orphans of before the restart, starts the expiry timer.
@@ -103,15 +99,7 @@ class Sessions final : public Component, public RecordWatcher {
   Task<void> EndExpired(SessionId id, std::string why);
   void Tick();
 
-  const Environment& env_;
-  const FileSystem& file_system_;
   SessionTable& table_;
-  Driver& driver_;
-  Store& store_;
-  Commit& commit_;
-  Applier& applier_;
-  BusyTable& busy_;
-  Journal& journal_;
   std::vector<std::function<void(SessionId)>> on_gone_, on_back_, on_ended_;
   std::unordered_set<SessionId> lapsed_;
   std::unordered_set<InodeId> orphans_;

@@ -51,7 +51,7 @@ Task<Result<TxnId>> EventsOps::Events(CallInfo info, const pb::EventsRequest& re
       std::min(info.deadline, now + std::min<Duration>(request.wait_ms() * 1ms, kLongestEventWait));
   Collect(request, &response);
   while (response.events().empty() && std::chrono::steady_clock::now() < until && !driver_.stopping()) {
-    auto timer = loop_.RunAfter(until - std::chrono::steady_clock::now(), [this] { journal_.noted().WakeAll(); });
+    auto timer = env_.loop.RunAfter(until - std::chrono::steady_clock::now(), [this] { journal_.noted().WakeAll(); });
     co_await journal_.noted().Wait();
     Collect(request, &response);
   }

@@ -4,16 +4,14 @@
 #include "common/proto/events.pb.h"
 #include "metaserver/txn/call_info.h"
 #include "metaserver/txn/component.h"
+#include "metaserver/txn/context.h"
 
 namespace shoal::meta {
 
-class Driver;
-class Journal;
-
 // Namespace thread; owner: Core.
-class EventsOps final : public Component {
+class EventsOps final : public Component, CoreContext {
  public:
-  EventsOps(EventLoop& loop, Driver& driver, Journal& journal) : loop_(loop), driver_(driver), journal_(journal) {}
+  explicit EventsOps(const CoreContext& context) : CoreContext(context) {}
   void Register() override;
   // Ends those that wait for something to happen, once the driver is stopping.
   Task<void> Stop() override;
@@ -21,10 +19,6 @@ class EventsOps final : public Component {
  private:
   Task<Result<TxnId>> Events(CallInfo info, const pb::EventsRequest& request, pb::EventsResponse& response);
   void Collect(const pb::EventsRequest& request, pb::EventsResponse* response) const;
-
-  EventLoop& loop_;
-  Driver& driver_;
-  Journal& journal_;
 };
 
 }  // namespace shoal::meta
