@@ -343,12 +343,11 @@ Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::S
     view.Want<pb::ExtentRecord>(ExtentKey(id, i));
   }
   for (; index < chunks && index < request.first_index() + max; index++) {
-    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
-    if (!extent) continue;
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+    ChunkId chunk;
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index, &chunk));
     if (!record) continue;
-    servers_.FillExtent(ChunkId(extent->chunk()), index, *record, 0, response.add_extents());
-    health.Fill(ChunkId(extent->chunk()), *record, index, response.add_health());
+    servers_.FillExtent(chunk, index, *record, 0, response.add_extents());
+    health.Fill(chunk, *record, index, response.add_health());
   }
   response.set_more(index < chunks);
   response.set_not_known(WhyNotKnown(KnowledgeOf(servers_, damage_)));

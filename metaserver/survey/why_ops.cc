@@ -152,13 +152,12 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
   uint64_t left_out = 0;
   for (uint64_t i = 0; i < end; ++i) view.Want<pb::ExtentRecord>(ExtentKey(id, i));
   for (uint64_t i = 0; i < end; ++i) {
-    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, i));
-    if (!extent) continue;
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+    ChunkId chunk;
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, i, &chunk));
     if (!record) continue;
-    chunks->insert(extent->chunk());
-    if (chunks->size() <= kMaxShown || IsTrouble(health.Judge(ChunkId(extent->chunk()), *record)))
-      AddChunk(policies, ChunkId(extent->chunk()), *record, response);
+    chunks->insert(chunk.value);
+    if (chunks->size() <= kMaxShown || IsTrouble(health.Judge(chunk, *record)))
+      AddChunk(policies, chunk, *record, response);
     else ++left_out;
   }
   if (left_out > 0) response->add_now(fmt::format("{} more chunks are safe, and not listed", left_out));

@@ -97,6 +97,13 @@ class View {
     return Get<pb::ExtentRecord>(ExtentKey(id, index));
   }
   Result<const pb::ChunkRecord*> GetChunk(ChunkId id) { return Get<pb::ChunkRecord>(ChunkKey(id)); }
+  // The chunk that a file has at an index; null also for a hole. `id` is set unless it is a hole.
+  Result<const pb::ChunkRecord*> GetChunkAt(InodeId file, uint64_t index, ChunkId* id = nullptr) {
+    TRY_ASSIGN(const pb::ExtentRecord* extent, GetExtent(file, index));
+    if (!extent) return nullptr;
+    if (id) *id = ChunkId(extent->chunk());
+    return GetChunk(ChunkId(extent->chunk()));
+  }
   Result<const pb::TruncateIntent*> GetTruncate(InodeId id) { return Get<pb::TruncateIntent>(TruncateKey(id)); }
   Result<const pb::ServerRecord*> GetServer(ServerId id) { return Get<pb::ServerRecord>(ServerKey(id)); }
   Result<const pb::XattrsRecord*> GetXattrs(InodeId id) { return Get<pb::XattrsRecord>(XattrsKey(id)); }

@@ -127,10 +127,9 @@ Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint
 Status DataOps::ThawForOldClient(View& view, const pb::Caller& caller, InodeId id, uint64_t index) {
   const Session* asker = sessions_.Find(SessionId(caller.session()));
   if (!asker || asker->knows_parts) return {};
-  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
-  if (!extent) return {};
-  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
-  return record && IsCoded(*record) ? recovery_.NeedReplicas(view, ChunkId(extent->chunk()), *record) : Status();
+  ChunkId chunk;
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index, &chunk));
+  return record && IsCoded(*record) ? recovery_.NeedReplicas(view, chunk, *record) : Status();
 }
 
 Status DataOps::FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
@@ -270,10 +269,8 @@ Status DataOps::CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, 
 // The commit will clear a torn end, and must not fail for want of a copy.
 Status DataOps::PrepareTornEnd(View& view, InodeId id, uint64_t index) {
   if (!view.areas().shares_chunks() && !view.file_system().policies.has_codes()) return {};
-  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
-  if (!extent) return {};
-  const ChunkId chunk(extent->chunk());
-  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  ChunkId chunk;
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index, &chunk));
   if (!record || !record->written() || !writers_.MayBeTorn(*record)) return {};
   TRY(copy_on_write_.MakePrivate(view, id, index));
   return recovery_.NeedReplicas(view, chunk, *record);

@@ -107,12 +107,8 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   std::vector<uint64_t> indices(marked->begin(), marked->end());
   for (uint64_t index : indices) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
   for (uint64_t index : indices) {
-    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
-    ChunkId chunk(extent ? extent->chunk() : 0);
-    const pb::ChunkRecord* record = nullptr;
-    if (extent) {
-      TRY_ASSIGN(record, view.GetChunk(chunk));
-    }
+    ChunkId chunk;
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index, &chunk));
     if (!record || !record->unsynced()) {
       view.OnApplied([this, id, index](TxnId) { unsynced_.Cleared(id, index); });
       continue;

@@ -53,11 +53,8 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
     uint64_t first = ChunksOf(size), last = ChunksOf(old_size);
     bool needs_job = inode->extents() > kExtentsInOneBatch || last - first >= kIndicesInOneOp;
     if (size % kChunkSize) {
-      TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, size / kChunkSize));
-      if (extent) {
-        TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
-        needs_job |= chunk && chunk->written();
-      }
+      TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunkAt(id, size / kChunkSize));
+      needs_job |= chunk && chunk->written();
     }
     for (uint64_t index = first; !needs_job && index <= last; index++) {
       view.Want<pb::ExtentRecord>(ExtentKey(id, index));
@@ -81,12 +78,9 @@ Status Truncator::CutTail(View& view, InodeId id) {
   if (!inode || !HasOldTail(life_, id, *inode)) return {};
   uint64_t size = inode->size();
   if (size % kChunkSize && inode->extents() > 0) {
-    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, size / kChunkSize));
-    if (extent) {
-      TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
-      if (chunk && chunk->written()) {
-        return view.Require([this, id, size]() -> Task<Status> { return RunJob(id, size, true); });
-      }
+    TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunkAt(id, size / kChunkSize));
+    if (chunk && chunk->written()) {
+      return view.Require([this, id, size]() -> Task<Status> { return RunJob(id, size, true); });
     }
   }
   view.MutableInode(id)->set_cut_incarnation(life_.restored_incarnation);
@@ -104,10 +98,8 @@ Status Truncator::ClearTorn(View& view, InodeId id, uint64_t index) {
   if (view.again()) return {};  // that was durable before it was executed first
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode || inode->extents() == 0) return {};
-  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
-  if (!extent) return {};
-  const ChunkId chunk(extent->chunk());
-  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  ChunkId chunk;
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index, &chunk));
   if (!record || !writers_.MayBeTorn(*record) || MayBeMissed(*record)) return {};
   const uint64_t size = inode->size();
   if (!HoldsBytes(*record, index, size)) {
@@ -129,9 +121,8 @@ Status Truncator::ClearEnd(View& view, InodeId id) {
 Task<Status> Truncator::DropTorn(InodeId id, uint64_t index) {
   auto drop = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
-    if (!inode || !extent) return {};
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
+    if (!inode) return {};
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index));
     if (!record || !writers_.MayBeTorn(*record) || HoldsBytes(*record, index, inode->size())) return {};
     TRY(records_.DropExtent(view, id, index));
     auto* changed = view.MutableInode(id);
