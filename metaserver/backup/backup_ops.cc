@@ -32,14 +32,10 @@ void BackupOps::Register() {
 
 void BackupOps::Arm() {
   timer_ = env_.loop.RunAfter(kBackupTick, [this] {
-    GiveUpIdle(kIdle);
+    std::erase_if(held_,
+                  [](const auto& entry) { return entry.second.reading == 0 && Now() - entry.second.used >= kIdle; });
     Arm();
   });
-}
-
-void BackupOps::GiveUpIdle(Duration idle) {
-  auto now = std::chrono::steady_clock::now();
-  std::erase_if(held_, [&](const auto& entry) { return entry.second.reading == 0 && now - entry.second.used >= idle; });
 }
 
 // For CopyOnWrite. No backup waits for this: a metaserver that can't write deletes no chunk either.

@@ -39,7 +39,6 @@ class BackupOps final : public Component, CoreContext {
   Task<Result<TxnId>> Close(CallInfo info, const pb::MetaBackupCloseRequest& request,
                             pb::MetaBackupCloseResponse& response);
   Task<void> RecordBackup();
-  void GiveUpIdle(Duration idle);
   void Arm();
 
   leveldb::DB* db_;

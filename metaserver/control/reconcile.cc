@@ -18,7 +18,7 @@ constexpr size_t kReconciledAtOnce = 4;
 void Reconciler::Told(ServerId server) {
   const ServerEntry* entry = servers_.registry().Find(server);
   if (!Holding() || !entry) return;
-  told_[server] = entry->start_id;
+  told_.insert(server);
   LogInfo("after the restore: chunkserver {} ({}) has reported its chunks", server.value, entry->name);
 }
 

@@ -1,7 +1,6 @@
 // Reconciler: after a restore, what the chunkservers have is brought into the records before anything is served.
 #pragma once
 
-#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -45,7 +44,7 @@ class Reconciler : ChunkContext {
   Recovery& recovery_;
   DropSender& drops_;
 
-  std::map<ServerId, uint64_t> told_;  // by which of its processes
+  std::set<ServerId> told_;
   bool ending_ = false;
   std::set<ChunkId> adopted_;
   size_t running_ = 0;

@@ -39,14 +39,6 @@ Task<Status> FindNames(Store& store, InodeId parent, NameByInode* names) {
   co_return Status();
 }
 
-Task<Result<std::string>> NameIn(Store& store, InodeId parent, InodeId directory) {
-  NameByInode names;
-  const std::string& name = names[directory];
-  CO_TRY(co_await FindNames(store, parent, &names));
-  if (name.empty()) co_return Fail(ErrorCode::kNotFound, "the directory was moved");
-  co_return name;
-}
-
 }  // namespace
 
 Task<Result<std::string>> PathOfDirectory(Driver& driver, Store& store, InodeId directory) {
@@ -54,7 +46,10 @@ Task<Result<std::string>> PathOfDirectory(Driver& driver, Store& store, InodeId 
   for (int depth = 0; directory != kRootInode; ++depth) {
     if (depth > kMaxDepth) co_return Fail(ErrorCode::kNotFound, "the directory was moved");
     CO_TRY_ASSIGN(InodeId parent, co_await ParentOf(driver, directory));
-    CO_TRY_ASSIGN(std::string name, co_await NameIn(store, parent, directory));
+    NameByInode names;
+    const std::string& name = names[directory];
+    CO_TRY(co_await FindNames(store, parent, &names));
+    if (name.empty()) co_return Fail(ErrorCode::kNotFound, "the directory was moved");
     path = path.empty() ? name : name + "/" + path;
     directory = parent;
   }
