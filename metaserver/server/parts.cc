@@ -64,7 +64,7 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       sessions(list.Add<Sessions>(context, session_table)),
       hand_in(list.Add<HandIn>(context, sessions)),
       leases(list.Add<Leases>(context, sessions, hand_in)),
-      mode(list.Add<Mode>(env, primacy, driver, journal, sessions, admin_pool)),
+      mode(list.Add<Mode>(env, primacy, driver, commit, journal, sessions, admin_pool)),
       client_keys(list.Add<ClientKeys>(context, sessions, hand_in)),
       admission(list.Add<Admission>(context, sessions, hand_in, leases, mode, client_keys)),
       locks(list.Add<LockOps>(context, sessions, leases)),

@@ -6,6 +6,7 @@
 #include "common/base/log.h"
 #include "common/daemon/config.h"
 #include "common/rpc/methods.h"
+#include "metaserver/db/commit.h"
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/sessions.h"
@@ -32,11 +33,12 @@ uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& 
   return std::min(options.reserved_bytes, space.capacity_bytes / kLargestPart);
 }
 
-Mode::Mode(const Environment& env, Primacy* primacy, Driver& driver, Journal& journal, Sessions& sessions,
-           ReaderPool& pool)
+Mode::Mode(const Environment& env, Primacy* primacy, Driver& driver, const Commit& commit, Journal& journal,
+           Sessions& sessions, ReaderPool& pool)
     : env_(env),
       primacy_(primacy),
       driver_(driver),
+      commit_(commit),
       journal_(journal),
       sessions_(sessions),
       pool_(pool),
@@ -79,6 +81,7 @@ Status Mode::Allows(pb::Method method) const {
 }
 
 Status Mode::Writable() const {
+  if (failed_) return commit_.health();
   if (!read_only()) return {};
   return Fail(ErrorCode::kReadOnly, "the file system is read-only: " + Why(),
               record_.read_only() ? ErrorReason::kSetByOperator : ErrorReason::kMetadataDiskFull);
@@ -95,6 +98,11 @@ Status Mode::Health() const {
 }
 
 std::string Mode::Why() const {
+  constexpr std::string_view kSaidByCallers = "the file system is read-only, as ";
+  if (failed_) {
+    const std::string& failure = commit_.health().error().message;
+    return failure.substr(failure.starts_with(kSaidByCallers) ? kSaidByCallers.size() : 0);
+  }
   if (!record_.read_only()) return disk_reason_;
   std::string why = record_.reason().empty() ? "set by an operator" : record_.reason();
   why += " (to end it: shoal mode normal)";
@@ -105,6 +113,11 @@ std::string Mode::Why() const {
 
 void Mode::Look() {
   timer_ = env_.loop.RunAfter(kLookEvery, [this] { Look(); });
+  if (!failed_ && !primacy_ && !commit_.health() && commit_.health().error().code == ErrorCode::kReadOnly) {
+    failed_ = true;
+    disk_since_ns_ = WallClock();
+    Changed();
+  }
   for (const auto& [id, session] : sessions_.all()) {
     const std::shared_ptr<Connection> connection = session->connection.lock();
     if (connection && KeyEndsSoon(*connection, WallClock())) SessionOpened(*session);

@@ -14,6 +14,7 @@
 
 namespace shoal::meta {
 
+class Commit;
 class Journal;
 class Primacy;
 class Sessions;
@@ -25,6 +26,7 @@ uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& 
 
 // The file system is read-only because the operator says so (SET_MODE; kept), or because the metadata's disk is nearly
 // full: that is looked at every second, and ends when there is space again. A primary hands over instead, if it can.
+// A lone metaserver is also read-only, until it restarts, once a write of the metadata has failed.
 //
 // What was acknowledged is never lost by it. Whatever begins a change is refused at once: names, attributes,
 // truncation, an open for writing. All clients are told; from then on they refuse to write, also to files that they
@@ -35,15 +37,15 @@ uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& 
 class Mode final : public Component {
  public:
   // `pool` looks at the disk.
-  Mode(const Environment& env, Primacy* primacy, Driver& driver, Journal& journal, Sessions& sessions,
-       ReaderPool& pool);
+  Mode(const Environment& env, Primacy* primacy, Driver& driver, const Commit& commit, Journal& journal,
+       Sessions& sessions, ReaderPool& pool);
   ~Mode() override;
   void Register() override;
   // Reads what is kept, and begins to look at the disk.
   Task<Status> Start() override;
   void Interrupt() override;
 
-  bool read_only() const { return record_.read_only() || disk_full_; }
+  bool read_only() const { return record_.read_only() || disk_full_ || failed_; }
   // Whether a request of this method may change anything; the error says why not, and what ends it.
   Status Allows(pb::Method method) const;
   // Whether the store may be written at all.
@@ -84,11 +86,13 @@ class Mode final : public Component {
   const Environment& env_;
   Primacy* primacy_;
   Driver& driver_;
+  const Commit& commit_;
   Journal& journal_;
   Sessions& sessions_;
   ReaderPool& pool_;
   pb::ModeRecord record_;
   bool spacious_ = false, quota_near_ = false, shares_chunks_ = false, has_codes_ = false;
+  bool failed_ = false;  // see Commit::health
   bool disk_full_ = false;
   std::string disk_reason_;
   int64_t disk_since_ns_ = 0;

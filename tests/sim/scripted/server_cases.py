@@ -261,5 +261,23 @@ def test_a_metaserver_that_cannot_write_still_reports_and_logs_little() -> None:
     assert (stage.folder / "log/metaserver.log").read_text().count("session") < 40
 
 
+def test_free_space_does_not_end_what_only_a_restart_ends() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write()
+    with stage.client() as fs, fs.open(FILE, "r+b", buffering=0) as file:
+        stage.disks["metaserver"].fill()
+        assert not stage.operate("snapshot", "create", "shoal:/")
+        time.sleep(3)
+        stage.disks["metaserver"].heal()
+        time.sleep(3)
+        assert "restart the metaserver" in stage.ask("mode").get("reason", "")
+        with contextlib.suppress(OSError):
+            file.write(b"accepted, though its size and time can't be stored")
+            raise AssertionError("the client was told that it may write")
+    stage.restart("metaserver")
+    await_that("all is well", stage.is_well)
+    stage.write()
+
+
 if __name__ == "__main__":
     main(globals())
