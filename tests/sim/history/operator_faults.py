@@ -48,7 +48,16 @@ def drain(strike: Strike) -> None:
 
 
 def _insist(strike: Strike, *words: str) -> None:
-    verdict.expect(holds_within(PATIENCE, lambda: strike.rack.operate(*words)), "failed command", " ".join(words))
+    rack = strike.rack
+
+    def succeeds() -> bool:
+        if rack.operate(*words):
+            return True
+        if "restart the metaserver" in rack.ask("mode").get("reason", ""):
+            rack.restart(*rack.metaservers)
+        return False
+
+    verdict.expect(holds_within(PATIENCE, succeeds), "failed command", " ".join(words))
 
 
 def new_policy(strike: Strike) -> None:
