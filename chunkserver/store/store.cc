@@ -553,4 +553,18 @@ std::vector<pb::ReplicaReport> ReplicaStore::Bucket(uint32_t bucket) const {
   return reports;
 }
 
+std::vector<pb::ReplicaReport> ReplicaStore::ListFrom(ChunkId from, size_t max) const {
+  std::vector<pb::ReplicaReport> reports;
+  for (uint32_t bucket = 0; bucket < kBuckets; ++bucket) {
+    for (pb::ReplicaReport& report : Bucket(bucket)) {
+      if (report.chunk() >= from.value) reports.push_back(std::move(report));
+    }
+  }
+  std::ranges::sort(reports, {}, [](const pb::ReplicaReport& r) { return std::pair(r.chunk(), r.instance()); });
+  size_t end = std::min(max, reports.size());
+  while (end > 0 && end < reports.size() && reports[end].chunk() == reports[end - 1].chunk()) ++end;
+  reports.resize(end);
+  return reports;
+}
+
 }  // namespace shoal

@@ -150,6 +150,9 @@ class ReplicaStore {
   static constexpr uint32_t kBuckets = 256;
   uint64_t Digest(uint32_t bucket) const;
   std::vector<pb::ReplicaReport> Bucket(uint32_t bucket) const;
+  // The same reports, of the chunks from that one on, by chunk, then instance: `max` of them, and the rest of the last
+  // chunk's. Fewer: there are no more.
+  std::vector<pb::ReplicaReport> ListFrom(ChunkId from, size_t max) const;
 
   const std::vector<std::unique_ptr<Disk>>& disks() const { return disks_; }
   ChunkMetrics& metrics() { return metrics_; }
