@@ -117,6 +117,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::REPLICATE: return kOrder;
     case pb::SYNC_REPLICAS: return kOrder;
     case pb::BUILD: return kOrder;
+    case pb::ORDERS: return kOrder;
     case pb::SCRUB_REPLICA: return kOrder;
 
     case pb::RECALL_LEASES: return 0;

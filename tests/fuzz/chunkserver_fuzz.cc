@@ -26,7 +26,7 @@ constexpr uint32_t kMaxData = 256 << 10;  // bytes of a write that is made to fi
 constexpr pb::Method kMethods[] = {pb::WRITE_CHUNK, pb::READ_CHUNK,     pb::SYNC_CHUNK,    pb::VERIFY_CHUNK,
                                    pb::READ_TABLE,  pb::FREEZE_REPLICA, pb::SET_VERSION,   pb::DROP_REPLICA,
                                    pb::REPLICATE,   pb::SYNC_REPLICAS,  pb::SCRUB_REPLICA, pb::WRITE_CHUNK,
-                                   pb::PING,        pb::BUILD};
+                                   pb::PING,        pb::BUILD,          pb::ORDERS};
 
 // One chunkserver that is registered with a metaserver that grants everything.
 struct Server {
