@@ -107,10 +107,12 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::HEARTBEAT: return kDuringHandIn;
     case pb::INVENTORY_DIGEST: return 0;
     case pb::INVENTORY_BUCKET: return 0;
+    case pb::INVENTORY_READY: return 0;
     case pb::REPORT_BAD_REPLICA: return kDuringHandIn;  // refused, and told again
     case pb::SCRUBBED: return 0;
     case pb::MARKS: return kDuringHandIn;
 
+    case pb::COMPARE_REPLICAS: return kOrder;
     case pb::FREEZE_REPLICA: return kOrder;
     case pb::SET_VERSION: return kOrder;
     case pb::DROP_REPLICA: return kOrder;

@@ -20,6 +20,10 @@ struct ChunkMetrics {
         built_bytes(metrics.counter("shoal_metaserver_built_bytes_total", "Bytes stored as parts, or made from parts")),
         dropped_replicas(
             metrics.counter("shoal_metaserver_dropped_replicas_total", "Replicas deleted by chunkservers")),
+        compared_replicas(metrics.counter("shoal_metaserver_inventory_compared_replicas_total",
+                                          "Records of replicas that inventories have compared")),
+        judged_replicas(metrics.counter("shoal_metaserver_inventory_differences_total",
+                                        "Replicas that differed from their records in inventories")),
         unknown_replicas(
             metrics.gauge("shoal_metaserver_unknown_replicas", "Unknown replicas found in the last inventories")) {}
 
@@ -33,6 +37,8 @@ struct ChunkMetrics {
   Counter& rebuilt_parts;
   Counter& built_bytes;
   Counter& dropped_replicas;
+  Counter& compared_replicas;
+  Counter& judged_replicas;
   Gauge& unknown_replicas;
 };
 
