@@ -135,6 +135,8 @@ Status Check(Settings& settings, const Options& options) {
   // On a small machine the way to another thread costs more than it saves.
   const uint32_t processors = UsableProcessors(), usual = processors < 8 ? 0 : std::min(processors / 4, 8u);
   settings.server.network_loops = settings.threads ? settings.threads - 1 : usual;
+  // They mostly wait for the disk.
+  settings.server.reader_threads = static_cast<int>(std::clamp(processors, 4u, 32u));
   settings.server.sync_always = settings.sync == "always";
   TRY_ASSIGN(settings.server.listen, ParseAddressOption("--listen", settings.listen, kMetaPort));
   return CheckStandby(settings, options);

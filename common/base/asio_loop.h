@@ -11,6 +11,8 @@
 
 namespace shoal {
 
+class TurnMeter;
+
 // The insides of an EventLoop. All members but `io` (post only) and `stop` belong to the loop's thread.
 struct EventLoop::Impl {
   explicit Impl(Duration spin_for) : spin(spin_for) {}
@@ -20,6 +22,7 @@ struct EventLoop::Impl {
   std::vector<Callback> end_of_round;          // run once, after the coroutines of this round
   std::vector<std::move_only_function<bool()>> pollers;
   std::vector<std::shared_ptr<void>> watches;
+  std::shared_ptr<TurnMeter> meter;  // usually none
   Duration spin;
   std::atomic<bool> stop{false};
   std::thread thread;

@@ -11,6 +11,7 @@
 
 #include "common/base/asio_loop.h"
 #include "common/base/result.h"
+#include "common/base/turn_meter.h"
 #include "common/base/yielder.h"
 
 namespace shoal {
@@ -107,6 +108,7 @@ void EventLoop::Run() {
   EventLoop* outer = std::exchange(current_loop, this);
   auto guard = asio::make_work_guard(impl_->io);
   auto last_work = Clock::now();
+  auto turn_began = last_work;
   Yielder yielder;
   while (!impl_->stop.load(std::memory_order_relaxed)) {
     bool worked = impl_->RunReady();
@@ -117,7 +119,12 @@ void EventLoop::Run() {
     } else if (const auto now = Clock::now(); now - last_work >= impl_->spin || !yielder.Yield(now)) {
       impl_->io.run_one();
       last_work = Clock::now();
+    } else {
+      turn_began = now;
+      continue;
     }
+    if (impl_->meter) impl_->meter->Ended(turn_began, last_work);
+    turn_began = last_work;
   }
   // What was under way (closing sockets, coroutines woken by it) gets a chance to end.
   for (int round = 0; round < 64 && (impl_->RunReady() || impl_->io.poll() > 0); ++round) {

@@ -129,6 +129,7 @@ void DbWriter::WriteHere(TxnId last, leveldb::WriteBatch& group) {
   const auto start = Now();
   quick_bytes_ += group.ApproximateSize();
   const leveldb::Status status = db_->Write(leveldb::WriteOptions(), &group);
+  log_->Wrote();
   group.Clear();
   const auto end = Now();
   if (end - start > kSlowWrite) not_quick_until_ = end + kSlowPause;
@@ -160,6 +161,7 @@ void DbWriter::WriteLoop() {
       work_waits_.store(false, std::memory_order_relaxed);
     }
     const leveldb::Status status = db_->Write(leveldb::WriteOptions(), batch.get());
+    log_->Wrote();
     batch->Clear();
     // `writing_` stays set: nothing is written on the loop either.
     if (!status.ok()) return Report([this, error = ReadOnlyError(status, log_->dir())] { Failed(error); });

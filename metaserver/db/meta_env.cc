@@ -1,11 +1,13 @@
 // Compiled without RTTI, as LevelDB itself is: its EnvWrapper has no type information to derive from.
 #include "metaserver/db/meta_env.h"
 
+#include <leveldb/comparator.h>
 #include <leveldb/env.h>
 
 #include <algorithm>
-#include <climits>
+#include <string_view>
 
+#include "common/base/clock.h"
 #include "common/os/descriptors.h"
 
 namespace shoal::meta {
@@ -15,6 +17,66 @@ static thread_local bool cached_reads_only = false;
 CachedReadsOnly::CachedReadsOnly() { cached_reads_only = true; }
 CachedReadsOnly::~CachedReadsOnly() { cached_reads_only = false; }
 bool CachedReadsOnly::applies() { return cached_reads_only; }
+
+static thread_local uint64_t key_comparisons = 0;
+static thread_local std::optional<std::chrono::steady_clock::time_point> stalled_since;
+
+static void NoteStall() {
+  if (!stalled_since) stalled_since = Now();
+}
+
+class CountingOrder : public leveldb::Comparator {
+ public:
+  int Compare(const leveldb::Slice& a, const leveldb::Slice& b) const override {
+    ++key_comparisons;
+    return a.compare(b);
+  }
+  const char* Name() const override { return bytewise_->Name(); }
+  void FindShortestSeparator(std::string* start, const leveldb::Slice& limit) const override {
+    bytewise_->FindShortestSeparator(start, limit);
+  }
+  void FindShortSuccessor(std::string* key) const override { bytewise_->FindShortSuccessor(key); }
+
+ private:
+  const leveldb::Comparator* const bytewise_ = leveldb::BytewiseComparator();
+};
+
+const leveldb::Comparator* CountingComparator() {
+  static const CountingOrder* const order = new CountingOrder;  // LevelDB's thread may outlive main
+  return order;
+}
+
+uint64_t ComparisonsOfThread() { return key_comparisons; }
+
+// Only its log tells that LevelDB makes a write wait for a compaction (DBImpl::MakeRoomForWrite in db/db_impl.cc).
+class StallLogger : public leveldb::Logger {
+ public:
+  explicit StallLogger(leveldb::Logger* log) : log_(log) {}
+  void Logv(const char* format, va_list arguments) override {
+    if (std::string_view(format).contains("; waiting...")) NoteStall();
+    if (log_) log_->Logv(format, arguments);
+  }
+
+ private:
+  const std::unique_ptr<leveldb::Logger> log_;
+};
+
+// A table that is being written.
+class CountedTable : public leveldb::WritableFile {
+ public:
+  CountedTable(leveldb::WritableFile* file, Counter& bytes) : file_(file), bytes_(bytes) {}
+  leveldb::Status Append(const leveldb::Slice& data) override {
+    bytes_.Add(data.size());
+    return file_->Append(data);
+  }
+  leveldb::Status Close() override { return file_->Close(); }
+  leveldb::Status Flush() override { return file_->Flush(); }
+  leveldb::Status Sync() override { return file_->Sync(); }
+
+ private:
+  const std::unique_ptr<leveldb::WritableFile> file_;
+  Counter& bytes_;
+};
 
 // A table. Any thread.
 class TableFile : public leveldb::RandomAccessFile {
@@ -64,6 +126,8 @@ class MetaEnv : public leveldb::EnvWrapper {
     Status durable;
     if (name.ends_with(".log")) durable = tracker_->Rotated(name);
     if (name.ends_with(".ldb")) durable = tracker_->SyncNames();
+    if (Counter* bytes = tracker_->table_bytes_; bytes && name.ends_with(".ldb"))
+      *file = new CountedTable(*file, *bytes);
     if (durable) return status;
     delete *file;
     *file = nullptr;
@@ -75,6 +139,24 @@ class MetaEnv : public leveldb::EnvWrapper {
     if (!status.ok() || !to.ends_with("/CURRENT")) return status;
     Status synced = tracker_->SyncNames();
     return synced ? status : leveldb::Status::IOError(to, synced.error().message);
+  }
+
+  leveldb::Status RemoveFile(const std::string& path) override {
+    const std::lock_guard lock(tracker_->kept_mutex_);
+    const bool kept = !tracker_->kept_ || tracker_->kept_->contains(path.substr(path.rfind('/') + 1));
+    return kept ? leveldb::Status::OK() : target()->RemoveFile(path);
+  }
+
+  leveldb::Status NewLogger(const std::string& path, leveldb::Logger** log) override {
+    if (!target()->NewLogger(path, log).ok()) *log = nullptr;
+    *log = new StallLogger(*log);
+    return leveldb::Status::OK();
+  }
+
+  // LevelDB sleeps only to slow a write down.
+  void SleepForMicroseconds(int time) override {
+    NoteStall();
+    target()->SleepForMicroseconds(time);
   }
 
   void Schedule(void (*work)(void*), void* argument) override { tracker_->compactions().Schedule(work, argument); }
@@ -134,7 +216,32 @@ Status LogTracker::CheckLog() {
               path + (gone ? " was deleted or replaced" : " was cut short") + " while it was written");
 }
 
-int TablesToKeepOpen() { return static_cast<int>(std::min<size_t>(AllowDescriptors(kDescriptors) / 4, INT_MAX)); }
+void LogTracker::ReportTo(Metrics& metrics) {
+  stalls_ = &metrics.histogram("shoal_metaserver_db_stall_seconds",
+                               "Time for which writes to LevelDB have waited for its compactions");
+  table_bytes_ = &metrics.counter("shoal_metaserver_db_compaction_bytes_total",
+                                  "Bytes of tables that LevelDB has written, from memory and by merging others");
+}
+
+void LogTracker::Wrote() {
+  const auto since = std::exchange(stalled_since, std::nullopt);
+  if (Histogram* stalls = stalls_; stalls && since) stalls->Record(Now() - *since);
+}
+
+void LogTracker::KeepFiles(std::optional<std::set<std::string>> names) {
+  const std::lock_guard lock(kept_mutex_);
+  kept_ = std::move(names);
+}
+
+void LogTracker::ReleaseFile(const std::string& name) {
+  const std::lock_guard lock(kept_mutex_);
+  if (kept_) kept_->erase(name);
+}
+
+int TablesToKeepOpen() {
+  constexpr size_t kMost = 50000;  // SanitizeOptions in LevelDB's db/db_impl.cc
+  return static_cast<int>(std::min(AllowDescriptors(4 * kMost) / 4, kMost));
+}
 
 void LogTracker::FailSyncsForTest() {
   std::lock_guard lock(mutex_);

@@ -5,16 +5,20 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <set>
 #include <string>
 
+#include "common/base/metrics.h"
 #include "common/base/result.h"
 #include "common/os/files.h"
 #include "metaserver/db/compaction_gate.h"
 #include "metaserver/db/state_files.h"
 
 namespace leveldb {
+class Comparator;
 class Env;
-}
+}  // namespace leveldb
 
 namespace shoal::meta {
 
@@ -40,6 +44,14 @@ class LogTracker {
   Status CheckLog();
   // How many logs were begun so far: changes when LevelDB's memory table was full.
   uint64_t rotations() const { return rotations_.load(std::memory_order_relaxed); }
+  // From now on stalls and the bytes of new tables are counted there. It outlives this.
+  void ReportTo(Metrics& metrics);
+  // After a write, on its thread: counts it if LevelDB has made it wait.
+  void Wrote();
+  // For one reader of the database's files: LevelDB deletes none of these names, or with nothing given, no file at all.
+  // It catches up after its next compaction.
+  void KeepFiles(std::optional<std::set<std::string>> names);
+  void ReleaseFile(const std::string& name);
   // Tests: the next syncs fail.
   void FailSyncsForTest();
 
@@ -62,6 +74,10 @@ class LogTracker {
   std::string checked_path_;  // by CheckLog
   uint64_t checked_size_ = 0;
   std::atomic<uint64_t> rotations_{0};
+  std::atomic<Histogram*> stalls_{nullptr};
+  std::atomic<Counter*> table_bytes_{nullptr};
+  std::mutex kept_mutex_;  // guards kept_; held while a file is deleted
+  std::optional<std::set<std::string>> kept_{std::in_place};
 };
 
 // While one lives, LevelDB's reads on its thread fail rather than wait for the disk: they use only tables that are
@@ -75,9 +91,15 @@ class CachedReadsOnly {
   CachedReadsOnly& operator=(const CachedReadsOnly&) = delete;
 };
 
+// LevelDB's own order of keys, under its name. It counts its calls, which is the only way to learn how many deleted
+// records an iterator has passed over.
+const leveldb::Comparator* CountingComparator();
+uint64_t ComparisonsOfThread();
+
 // How many LevelDB may keep open (Options::max_open_files): a quarter of the descriptors that the system lets this
-// process have; half are for connections. With fewer than there are tables, a read that is not cached first has to read
-// the index and the filter of its table again: some 180 KB, which is also what an open one costs in memory.
+// process have, up to LevelDB's limit; half are for connections. With fewer than there are tables, a read that is not
+// cached first has to read the index and the filter of its table again: some 2% of the table, which is also what an
+// open one costs in memory.
 int TablesToKeepOpen();
 
 }  // namespace shoal::meta

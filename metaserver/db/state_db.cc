@@ -85,7 +85,8 @@ leveldb::Options LevelDbOptions(LogTracker& log, leveldb::Cache* cache, size_t w
   options.paranoid_checks = true;
   options.env = log.env();
   options.write_buffer_size = write_buffer_bytes;
-  options.max_file_size = 8 << 20;
+  options.comparator = CountingComparator();
+  options.max_file_size = 16 << 20;  // so that the tables that can be open hold 800 GB
   options.max_open_files = TablesToKeepOpen();
   options.block_cache = cache;
   options.filter_policy = filter;

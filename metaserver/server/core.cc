@@ -50,6 +50,7 @@ Status Core::OpenDatabase() {
                             options.data_dir, standby::MemberDirectory(options.data_dir),
                             standby::HowToJoinAgain(options.data_dir)));
   }
+  database_->log()->ReportTo(env_.metrics);
   if (env_.rpc.cluster_uuid.empty()) env_.rpc.cluster_uuid = database_->cluster().uuid();
   writer_ = std::make_unique<DbWriter>(env_.loop, database_->db(), database_->log(), options.sync_interval);
   writer_->Raise(&database_->mark());

@@ -3,6 +3,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/log.h"
 #include "common/base/loop_pool.h"
+#include "common/base/turn_meter.h"
 #include "common/proto/standby.pb.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/server/guard.h"
@@ -75,6 +76,7 @@ Status MetaServer::Start() {
   s.rpc.role = pb::ROLE_METASERVER;
   s.rpc.name = s.options.name;
   if (s.options.advertise) s.rpc.advertised = {s.options.advertise->host};
+  TurnMeter::Attach(s.loop, s.metrics, "shoal_metaserver");
   s.loop.Start();
   s.roles = std::make_unique<meta::Roles>(s.loop, s.options, s.metrics, s.rpc, s.front, s.fatal);
   Status started = s.Start();

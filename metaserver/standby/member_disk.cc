@@ -227,6 +227,7 @@ void MemberDisk::UseDatabase() {
   if (!database_) return;
   usable_ = true;
   least_protocol_ = database_->format().least_protocol();
+  database_->log()->ReportTo(metrics_);
   writer_ = std::make_unique<DbWriter>(loop_, database_->db(), database_->log(), kStateSync);
   const auto logged = [this](TxnId txn) {
     applied_txn_ = std::max(applied_txn_, txn.value);

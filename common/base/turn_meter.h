@@ -1,0 +1,38 @@
+// TurnMeter: for how long an event loop keeps everybody waiting.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <string>
+
+#include "common/base/metrics.h"
+
+namespace shoal {
+
+// Measures the processor time of a loop's turns: of all that it does between two looks at what is ready. The thread's
+// clock costs a system call, so it is read at most once a millisecond. Shorter turns are therefore left out, and a
+// longer one may be charged up to a millisecond of those before it. Owner: the loop; on its thread.
+class TurnMeter {
+ public:
+  using Time = std::chrono::steady_clock::time_point;
+
+  // Before the loop starts. The metrics are PREFIX_long_turn_seconds and PREFIX_longest_turn_seconds; `metrics`
+  // outlives the loop's thread.
+  static void Attach(EventLoop& loop, Metrics& metrics, const std::string& prefix);
+
+  explicit TurnMeter(Histogram& long_turns) : long_turns_(long_turns) {}
+  void Ended(Time began, Time now) {
+    if (now - read_at_ >= kLong) Read(began, now);
+  }
+
+ private:
+  static constexpr Duration kLong = 1ms;
+  void Read(Time began, Time now);
+
+  Histogram& long_turns_;
+  Time read_at_{};
+  Duration used_{};  // at that time
+  std::atomic<Duration> longest_{};
+};
+
+}  // namespace shoal
