@@ -29,7 +29,7 @@ uint64_t KnownDigestOf(std::span<const uint64_t> table) {
 }
 
 Task<Result<std::shared_ptr<Replica>>> Building::Run(ReplicaStore& store) {
-  CO_TRY_ASSIGN(Disk * disk, store.ChooseDisk(BytesOfEntries(content_.table()), reserve()));
+  CO_TRY_ASSIGN(Disk * disk, store.ChooseDisk(BytesOfEntries(content_.table()), reserve(), ChunkId{request_.chunk()}));
   const ReplicaHeader header{ChunkId{request_.chunk()}, InstanceId{request_.instance()},
                              ChunkVersion{request_.version()}, store.cluster(),
                              LabelOf(request_.part(), request_.coding())};

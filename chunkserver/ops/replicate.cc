@@ -86,7 +86,7 @@ Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest
   ChunkVersion version{message.version()};
   if (!chunk || !instance || !version)
     co_return Fail(ErrorCode::kInvalidArgument, "the request must name a chunk, version and instance");
-  Result<Disk*> disk = node_.store->ChooseDisk(0, UseReserve::kHalf);
+  Result<Disk*> disk = node_.store->ChooseDisk(0, UseReserve::kHalf, chunk);
   if (!disk) co_return Fail(std::move(disk).error());
   auto [making, fresh] = copying_.emplace(std::pair(chunk, instance), false);
   if (!fresh) co_return Fail(ErrorCode::kNotReady, "the copy is already being made");

@@ -238,23 +238,6 @@ std::shared_ptr<Replica> ReplicaStore::TouchedReplica(ChunkId chunk, Entry& entr
   return entry.replica;
 }
 
-Result<Disk*> ReplicaStore::ChooseDisk(uint64_t bytes, UseReserve use) {
-  Disk* best = nullptr;
-  auto better = [](const Disk& a, const Disk& b) {  // the emptiest for its size
-    return a.draining() != b.draining() ? b.draining() : a.FreeShare() > b.FreeShare();
-  };
-  Error why{ErrorCode::kIo, "all data directories of this server have failed"};
-  for (const auto& disk : disks_) {
-    if (disk->failed()) continue;
-    Status room = disk->CheckSpace(ReplicaFile::kFormatBytes + bytes, use);
-    if (room) room = disk->CheckInodes();
-    if (!room) why = room.error();
-    if (room && (!best || better(*disk, *best))) best = disk.get();
-  }
-  if (!best) return Fail(std::move(why));
-  return best;
-}
-
 Result<std::shared_ptr<Replica>> ReplicaStore::FindOrCreate(ChunkId chunk, InstanceId instance, ChunkVersion version,
                                                             Disk& disk) {
   if (!chunk || !instance || !version)
@@ -366,6 +349,12 @@ std::optional<std::pair<ChunkId, InstanceId>> ReplicaStore::After(const Disk& di
     }
   }
   return best;
+}
+
+bool ReplicaStore::HasChunk(ChunkId chunk) const {
+  const Shard& shard = shards_[InventoryBucket(chunk)];
+  std::lock_guard lock(shard.mutex);
+  return shard.entries.contains(chunk.value);
 }
 
 bool ReplicaStore::Has(const Disk& disk, ChunkId chunk, InstanceId instance) const {

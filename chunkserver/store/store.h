@@ -50,7 +50,9 @@ class ReplicaStore {
   // The replica, or a new one on that disk, whose file its first write will make.
   Result<std::shared_ptr<Replica>> FindOrCreate(ChunkId chunk, InstanceId instance, ChunkVersion version, Disk& disk);
   // Where a new replica with that many bytes would go. kNoSpace when no disk has room, kIo when all have failed.
-  Result<Disk*> ChooseDisk(uint64_t bytes, UseReserve use);
+  // Drawn at random, by free space and against long queues; but a copy of a `chunk` that is here already is being moved
+  // (Leaving), and goes to the emptiest disk.
+  Result<Disk*> ChooseDisk(uint64_t bytes, UseReserve use, ChunkId chunk = {});
   // Which disks operators want empty.
   void SetDraining(const std::vector<std::string>& paths);
   // Some replicas that should lie on another disk, where ChooseDisk puts the next copy: those on draining disks, else a
@@ -177,6 +179,7 @@ class ReplicaStore {
   };
 
   Shard& ShardOf(ChunkId chunk) { return shards_[chunk.value & 0xff]; }
+  bool HasChunk(ChunkId chunk) const;
   void Erase(const Replica& replica);
   Result<bool> Remove(const std::shared_ptr<Replica>& replica);
   void AddLeaving(const Disk& disk, uint64_t from, size_t count,

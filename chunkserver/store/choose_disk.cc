@@ -1,0 +1,43 @@
+// The part of ReplicaStore that says which disk gets a new replica.
+#include <algorithm>
+#include <random>
+
+#include "chunkserver/store/store.h"
+
+namespace shoal {
+namespace {
+
+// By free bytes, so that disks of any size and age become full at the same time. A disk at which as many requests wait
+// as it serves gets a quarter of its share.
+double WeightOfDisk(const Disk& disk) {
+  const double crowd = std::max(1.0, static_cast<double>(disk.work().size()) / static_cast<double>(disk.work().depth()));
+  return (static_cast<double>(disk.Available()) + 1) / (crowd * crowd);
+}
+
+Disk* DrawDisk(const std::vector<Disk*>& disks) {
+  if (disks.size() == 1) return disks.front();
+  thread_local std::mt19937_64 random{std::random_device{}()};
+  std::vector<double> weights;
+  for (const Disk* disk : disks) weights.push_back(WeightOfDisk(*disk));
+  return disks[std::discrete_distribution<size_t>(weights.begin(), weights.end())(random)];
+}
+
+}  // namespace
+
+Result<Disk*> ReplicaStore::ChooseDisk(uint64_t bytes, UseReserve use, ChunkId chunk) {
+  std::vector<Disk*> staying, draining;
+  Error why{ErrorCode::kIo, "all data directories of this server have failed"};
+  for (const auto& disk : disks_) {
+    if (disk->failed()) continue;
+    Status room = disk->CheckSpace(ReplicaFile::kFormatBytes + bytes, use);
+    if (room) room = disk->CheckInodes();
+    if (room) (disk->draining() ? draining : staying).push_back(disk.get());
+    else why = room.error();
+  }
+  const std::vector<Disk*>& usable = staying.empty() ? draining : staying;
+  if (usable.empty()) return Fail(std::move(why));
+  if (chunk && usable.size() > 1 && HasChunk(chunk)) return std::ranges::max(usable, {}, &Disk::FreeShare);
+  return DrawDisk(usable);
+}
+
+}  // namespace shoal
