@@ -27,6 +27,15 @@ void WriteOrder::StartAt(ChunkVersion version, uint64_t numbering, uint64_t appl
   memory_.clear();
 }
 
+std::optional<WriteOrder::Rest> WriteOrder::AtRest() const {
+  if (frozen_ || broken_ || !idle() || !waiting_.empty() || given_ != applied_) return std::nullopt;
+  Rest rest{numbering_, applied_, fence_};
+  for (const Memory& m : memory_) {
+    if (m.session) rest.fence = std::max(rest.fence, m.lease);
+  }
+  return rest;
+}
+
 uint64_t WriteOrder::Remembered(SessionId session, uint64_t write_id) {
   for (const Memory& m : memory_) {
     if (m.session != session) continue;

@@ -50,6 +50,16 @@ class WriteOrder {
   // As a copy of a replica that has applied `applied` of `numbering`.
   void StartAt(ChunkVersion version, uint64_t numbering, uint64_t applied);
 
+  // All that an idle replica must keep of its order. A plain value.
+  struct Rest {
+    uint64_t numbering = 0;
+    uint64_t applied = 0;
+    uint64_t fence = 0;
+  };
+  // Nothing: a write is under way, missing or has failed, or it is frozen. The fence rises to the newest lease that was
+  // seen, so that no outdated write passes although its session is forgotten.
+  std::optional<Rest> AtRest() const;
+
   struct Admission {
     uint64_t number = 0;
     uint64_t numbering = 0;
