@@ -146,6 +146,12 @@ Status PackedFile::SyncData() {
   return own->SyncData();
 }
 
+Status PackedFile::SyncWithTimes() {
+  if (!own_) return SyncData();
+  TRY_ASSIGN(DiskFile* const own, Own());
+  return own->SyncWithTimes();
+}
+
 Status PackedFile::Truncate(uint64_t size) {
   if (DiskFile* own = own_) return own->Truncate(size);
   return size == kReplicaFileSize ? Status() : Fail(ErrorCode::kNotSupported, "a packed replica has its full length");

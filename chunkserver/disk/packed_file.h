@@ -32,6 +32,7 @@ class PackedFile : public DiskFile {
   bool IsCached(uint64_t offset, size_t length) override;
   void Prefetch(uint64_t offset, size_t length) override;
   Status SyncData() override;
+  Status SyncWithTimes() override;  // those of a pack don't matter
   Status SyncFileSystem() override { return Fail(ErrorCode::kNotSupported); }
   Status Truncate(uint64_t size) override;
   Status PunchHole(uint64_t offset, uint64_t length) override;

@@ -106,7 +106,7 @@ Status ReplicaFile::KeepLost(const std::vector<uint32_t>& blocks) {
   std::lock_guard lock(state_mutex_);
   state_.lost.insert(blocks.begin(), blocks.end());
   TRY(WriteState());
-  return file_->SyncData();
+  return file_->SyncWithTimes();
 }
 
 // A lost block that is written stays one until the write is there: a power cut may leave what was in it. When it is

@@ -407,6 +407,7 @@ Status ReplicaFile::Announce(const RegionSet& regions) {
   std::lock_guard lock(state_mutex_);
   RegionSet clean = regions & ~state_.dirty_regions;
   if (clean.none()) return {};
+  const bool was_clean = state_.dirty_regions.none();
   uint32_t first = 0;
   while (!clean[first]) ++first;
   // Whoever goes on where the last announcement ended is taken to overwrite all that follows, and waits no more.
@@ -417,7 +418,7 @@ Status ReplicaFile::Announce(const RegionSet& regions) {
   state_.dirty_regions |= ahead;
   for (next_region_ = first; next_region_ < kRegions && state_.dirty_regions[next_region_];) ++next_region_;
   Status announced = WriteState();
-  if (announced) announced = file_->SyncData();
+  if (announced) announced = was_clean ? file_->SyncWithTimes() : file_->SyncData();
   if (!announced) state_.dirty_regions &= ~ahead;
   return announced;
 }
@@ -461,6 +462,7 @@ Status ReplicaFile::SetVersion(ChunkVersion version) {
   raised.Encode(page);
   TRY(file_->Write(0, page));
   header_ = raised;
+  raised_ = true;
   {
     std::lock_guard lock(state_mutex_);
     in_doubt_ = false;
@@ -490,7 +492,7 @@ Status ReplicaFile::Sync(uint64_t through) {
     std::lock_guard lock(state_mutex_);
     written_.reset();
   }
-  TRY(file_->SyncData());
+  TRY(raised_.exchange(false) ? file_->SyncWithTimes() : file_->SyncData());
   FAULT_POINT("fsync:data-without-state");
   uint64_t known = known_pages_.fetch_or(touched);
   // Only when there is news: a sync of overwritten blocks is to write nothing else.

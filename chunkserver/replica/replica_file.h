@@ -69,6 +69,9 @@ struct ReadBlocks {
 // another run is in doubt. It is no source of anything then (InDoubt), and what does not match in them is kNotReady,
 // until a recovery has found or made the right bytes (FindDoubtful, Accept) and raises the version.
 //
+// The sync that makes a clean file dirty, raises its version or lists lost blocks also makes its times durable, as the
+// next start tells by them whether it must read the header (IndexFile).
+//
 // Damage: what does not match its checksum, or can't be read from the disk, is an error until it is written anew. Mend
 // brings back pages of the header, the state and the table of which it can be proven what they were.
 //
@@ -238,6 +241,7 @@ class ReplicaFile {
   RegionSet written_;                // maybe not synced
   uint32_t next_region_ = kRegions;  // behind those that were announced last
   std::atomic<bool> unsynced_{false};
+  std::atomic<bool> raised_{false};  // the version, since the last sync
   std::atomic<bool> header_damaged_{false};
   std::array<std::atomic<uint64_t>, kTablePages> seals_{};  // as last read or written; 0: not known
   std::optional<uint32_t> last_page_;                       // of the table, that was written; as Apply

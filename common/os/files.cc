@@ -113,6 +113,10 @@ class PosixFile : public DiskFile {
     const std::shared_lock no_direct_write(syncing_);
     return fdatasync(fd_) == 0 ? Status() : FailSync("fdatasync", path_);
   }
+  Status SyncWithTimes() override {
+    const std::shared_lock no_direct_write(syncing_);
+    return fsync(fd_) == 0 ? Status() : FailSync("fsync", path_);
+  }
   // syncfs writes everything out, but need not flush the disk's own cache behind it: XFS does so only with its log, if
   // there is something in that (xfs_fs_sync_fs), and ext4 without a journal before it writes the metadata
   // (sync_filesystem). fdatasync of any file flushes it, also of one that has not changed (xfs_file_fsync,

@@ -39,6 +39,8 @@ class DiskFile {
   // Durable when it returns. After an error (always kIo) what was written since the last success is lost or not, nobody
   // knows: calling it again proves nothing.
   virtual Status SyncData() = 0;
+  // The same, and its times (Files::Times) are durable too.
+  virtual Status SyncWithTimes() { return SyncData(); }
   // Every file of the file system this one is in. kNotSupported where nobody knows that it reaches the disk.
   virtual Status SyncFileSystem() = 0;
   virtual Status Truncate(uint64_t size) = 0;

@@ -87,6 +87,12 @@ class FakeFile : public DiskFile {
     node_->synced_size = node_->size;
     return {};
   }
+  Status SyncWithTimes() override {
+    std::lock_guard guard(files_.mutex_);
+    TRY(SyncData());
+    node_->synced_time = node_->time;
+    return {};
+  }
   Status SyncFileSystem() override {
     std::lock_guard guard(files_.mutex_);
     files_.syncs_.fetch_add(1);
@@ -134,6 +140,7 @@ class FakeFile : public DiskFile {
  private:
   // Remembers what the disk has of a page that is about to change.
   void Remember(uint64_t number) {
+    if (files_.clock_ns != 0) node_->time = ++files_.clock_ns;
     auto it = node_->pages.find(number);
     auto [kept, first] = node_->on_disk.try_emplace(number, it == node_->pages.end() ? nullptr : it->second);
     if (!first && files_.write_back_ && (*files_.write_back_)() % 4 == 0) {
@@ -259,6 +266,7 @@ std::vector<std::string> FakeFiles::Paths() const {
 void FakeFiles::SyncNode(Node& node) {
   node.on_disk.clear();
   node.synced_size = node.size;
+  node.synced_time = node.time;
   node.synced_entries = node.entries;
   for (auto& [name, child] : node.entries) SyncNode(*child);
 }
@@ -309,6 +317,7 @@ class FakeFiles::Cut {
   }
   void CutFile(const Node& from, Node& to) {
     to.pages = from.pages;
+    to.time = to.synced_time = from.synced_time;
     for (const auto& [number, disk] : from.on_disk) {
       auto now = from.pages.find(number);
       PagePtr page = Torn(disk, now == from.pages.end() ? nullptr : now->second);
@@ -349,6 +358,7 @@ std::unique_ptr<FakeFiles> FakeFiles::AfterPowerCut(std::mt19937_64* random, Sha
   after->root_ = Cut(*this, random).Tree(root_);
   after->boot_ = boot_ + 1;
   after->sector = sector;
+  after->clock_ns = clock_ns.load();
   after->Recount();
   return after;
 }
@@ -381,6 +391,7 @@ std::unique_ptr<FakeFiles> FakeFiles::Copy(SharedMutex mutex) const {
   }
   copy->boot_ = boot_.load();
   copy->sector = sector;
+  copy->clock_ns = clock_ns.load();
   copy->write_back_ = write_back_;
   copy->Recount();
   return copy;
@@ -519,6 +530,12 @@ Result<FileSystemSpace> FakeFiles::Space(const std::string& path) {
   TRY(Check("space", path));
   uint64_t used = pages_in_use_ * kPage;
   return FileSystemSpace{capacity, capacity > used ? capacity - used : 0, 1, inodes, free_inodes, block_bytes};
+}
+
+Result<FileTimes> FakeFiles::Times(const std::string& path) {
+  std::lock_guard guard(mutex_);
+  const NodePtr node = Find(path);
+  return node ? FileTimes{node->time, node->time} : FileTimes();
 }
 
 Result<std::unique_ptr<DiskFile>> FakeFiles::Lock(const std::string& path) {

@@ -62,6 +62,8 @@ class FakeFiles : public Files {
   uint64_t sector = 4096;           // a power cut keeps or loses each of these as a whole; below 4096, pages are torn
   std::atomic<bool> cached = true;  // false: ReadCached never has anything
   std::atomic<uint64_t> prefetched = 0;  // bytes
+  // Not 0: files have times, and each write takes the next nanosecond. SyncData does not make them durable.
+  std::atomic<int64_t> clock_ns = 0;
 
   void FlipBit(const std::string& path, uint64_t offset, int bit = 0);
   // Reading the page there gives EIO until it is written again, as of a bad sector.
@@ -99,6 +101,7 @@ class FakeFiles : public Files {
   Status SyncDirectory(const std::string& path) override;
   Result<FileSystemSpace> Space(const std::string& path) override;
   Result<std::unique_ptr<DiskFile>> Lock(const std::string& path) override;
+  Result<FileTimes> Times(const std::string& path) override;
   uint64_t BootId() override { return boot_; }
 
  private:
@@ -114,6 +117,7 @@ class FakeFiles : public Files {
     std::map<uint64_t, PagePtr> on_disk;  // of pages that are not synced; null: none
     std::set<uint64_t> unreadable, rotten;
     uint64_t size = 0, synced_size = 0;
+    int64_t time = 0, synced_time = 0;
     Entries entries, synced_entries;
   };
   // A place in a directory.
