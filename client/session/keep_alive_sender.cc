@@ -115,6 +115,7 @@ Task<void> KeepAliveSender::SendOne() {
 void KeepAliveSender::Hear(const Reply& reply) {
   pb::KeepAliveResponse response;
   if (!ParseReply(reply, response)) return;
+  link_.SetJitter(std::chrono::milliseconds(response.jitter_ms()));
   inodes_.Hear(response.first_inode(), response.inodes());
   if (replay_ && response.durable_txn() >= replay_->end) EndReplay(response);
   if (!replay_) unsynced_.Covered(TxnId(response.durable_txn()));

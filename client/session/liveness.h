@@ -36,7 +36,9 @@ class Liveness {
   bool IsFar() const { return trip_.shortest() >= kFar; }
 
   // The longest time between two signs of life.
-  Duration KeepAlivePause() const { return std::min(timeout_ / 3, brief_trust_ ? kBriefPause : Duration::max()); }
+  Duration KeepAlivePause() const { return std::min(timeout_ / 3, brief_trust_ ? brief_pause_ : Duration::max()); }
+  // A crowd sends them more rarely.
+  void SetJitter(Duration jitter) { brief_pause_ = std::min(kBriefPause + jitter / 4, kBriefTrust / 2); }
   bool brief_trust() const { return brief_trust_; }
 
  private:
@@ -45,6 +47,7 @@ class Liveness {
 
   BootTime heard_{};
   Duration timeout_ = kSessionTimeout;
+  Duration brief_pause_ = kBriefPause;
   bool brief_trust_ = false;  // for good, once there were standbys: the metaserver counts on it
   RoundTrip trip_;
 };

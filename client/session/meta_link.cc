@@ -3,12 +3,15 @@
 #include <algorithm>
 #include <random>
 
+#include "common/base/jitter.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/cluster/contact.h"
 
 namespace shoal::client {
 namespace {
+
+constexpr Duration kBetweenRounds = 50ms;  // of attempts at all addresses, beside the jitter
 
 std::string RandomHex() {
   std::random_device random;
@@ -42,23 +45,41 @@ MetaLink::MetaLink(EventLoop& loop, RpcContext& context, const std::vector<Addre
 // ---- connecting ----
 
 Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline) {
-  Error last;
+  Error last{ErrorCode::kUnavailable, "the connection was lost"};
   for (;;) {
+    // All clients lose a metaserver at the same instant. The callers of one client share its pause.
+    if (!next_try_ && !current()) next_try_ = Now() + Jitter(metaservers_.jitter());
+    while (next_try_ && Now() < *next_try_ && !current() && !closed()) {
+      if (Now() >= deadline) co_return Fail(NobodyAnswers(last));
+      co_await loop_.Sleep(std::min<Duration>(std::min(*next_try_, deadline) - Now(), kBetweenRounds));
+    }
     bool hopeless = state_ == SessionState::kStarting;
     for (size_t i = 0; i < metaservers_.size(); ++i) {
       if (closed()) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
       Duration patience = std::min<Duration>(5s, std::max<Duration>(deadline - Now(), 1ms));
       Result<std::shared_ptr<Connection>> made = co_await metaservers_.Get(patience);
-      if (made) co_return made;
+      if (made) {
+        next_try_.reset();
+        co_return made;
+      }
       last = made.error();
       if (Final(last.code, state_ == SessionState::kStarting)) co_return Fail(last);
       hopeless = hopeless && IsUnknownHost(last);
     }
     if (hopeless) co_return Fail(UnknownHosts());
     auto now = Now();
+    // An attempt that outlasts the deadline goes on, and is awaited again at once.
+    if (next_try_ <= now && now < deadline)
+      next_try_ = now + metaservers_.jitter() / 2 + Jitter(metaservers_.jitter() / 2);
     if (now >= deadline) co_return Fail(NobodyAnswers(last));
-    co_await loop_.Sleep(std::min<Duration>(deadline - now, 50ms));
+    co_await loop_.Sleep(std::min<Duration>(deadline - now, kBetweenRounds));
   }
+}
+
+void MetaLink::SetJitter(Duration jitter) {
+  metaservers_.SetJitter(jitter);
+  liveness_.SetJitter(jitter);
+  next_try_.reset();
 }
 
 Error MetaLink::UnknownHosts() const {

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "client/session/listener.h"
@@ -37,6 +38,10 @@ class MetaLink {
   // That, or a new one. Errors: kTimeout at the deadline; at once those that waiting does not mend, such as
   // kAuthFailed, kWrongCluster, kAccessDenied and kRestored; kCancelled after Close.
   Task<Result<std::shared_ptr<Connection>>> Connect(SteadyTime deadline);
+
+  // As the metaserver has said (OpenSessionResponse.jitter_ms).
+  void SetJitter(Duration jitter);
+  Duration queue_time() const { return metaservers_.queue_time(); }
 
   SessionState state() const { return state_; }
   bool closed() const { return state_ == SessionState::kClosed; }
@@ -86,6 +91,7 @@ class MetaLink {
   std::string client_uuid_;
   std::string refusal_;  // the last one that was logged
   uint64_t losses_ = 0;
+  std::optional<SteadyTime> next_try_;  // to connect; none: there was a connection since the last one
 };
 
 }  // namespace shoal::client

@@ -120,7 +120,7 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
   if (!options_.open_session) co_return Status{};
   for (int attempt = 0; attempt < 2; ++attempt) {
     pb::OpenSessionRequest request = OpenRequest();
-    const Duration patience = 10s + request.locks_size() * 100us;  // each may have to be looked up
+    const Duration patience = 10s + link_.queue_time() + request.locks_size() * 100us;  // each may have to be looked up
     if (const Status ahead = co_await SendListsAhead(connection, &request); !ahead) {
       if (ahead.error().code != ErrorCode::kTooLarge) co_return ahead;
       LogError("this client's session can't go on: {}", ahead.error().message);
@@ -190,6 +190,7 @@ pb::OpenSessionRequest Session::OpenRequest() {
 
 void Session::HearTerms(const pb::OpenSessionResponse& response, BootTime asked) {
   link_.liveness().Opened(asked, BootNow(), std::chrono::milliseconds(response.timeout_ms()), response.standbys());
+  link_.SetJitter(std::chrono::milliseconds(response.jitter_ms()));
   inodes_.Clear();  // a metaserver that was started again would have to look each of them up
   terms_ = {.default_copies = response.default_copies(),
             .max_waits = std::max<size_t>(kFewWaits, response.max_waits()),

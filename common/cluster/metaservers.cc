@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/clock.h"
+#include "common/base/jitter.h"
 #include "common/base/log.h"
 #include "common/cluster/contact.h"
 #include "common/proto/standby.pb.h"
@@ -17,6 +18,11 @@ constexpr Duration kLongSilence = 10s, kSlowProbeEvery = 500ms;
 constexpr Duration kAnswerTime = 2s;
 constexpr Duration kCompareTime = 500ms;  // what an address at which nobody answers costs a new client
 constexpr size_t kMaxAddresses = 64;
+
+Error NotPrimary(const Connection& connection) {
+  return {ErrorCode::kNotReady, connection.peer() + " is not the primary, or may not answer now",
+          ErrorReason::kNotPrimary};
+}
 
 Task<void> AskCluster(Channel& channel, std::string* cluster) {
   const Result<std::shared_ptr<Connection>> connection = co_await channel.Get(kCompareTime);
@@ -52,6 +58,14 @@ size_t Metaservers::Add(const Address& address) {
   return index;
 }
 
+void Metaservers::SetJitter(Duration jitter) {
+  jitter_ = jitter;
+  for (Entry& entry : entries_) {
+    entry.channel.SetQueueTime(queue_time());
+    entry.probe.SetQueueTime(queue_time());
+  }
+}
+
 std::vector<Address> Metaservers::addresses() const {
   std::vector<Address> all;
   all.reserve(entries_.size());
@@ -83,6 +97,11 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
   const SteadyTime deadline = Now() + timeout;
   for (;;) {
     const size_t index = turn_;
+    if (IsKnownStandby(index)) {
+      const Error standby = NotPrimary(*entries_[index].probe.current());
+      Next();
+      co_return Fail(standby);
+    }
     ++getting_;
     if (!timer_) Arm();
     Result<std::shared_ptr<Connection>> made = co_await entries_[index].channel.Get(deadline - Now());
@@ -105,6 +124,13 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
   }
 }
 
+// Its probe will tell when that changes: a second connection would only cost it a handshake.
+bool Metaservers::IsKnownStandby(size_t index) const {
+  const Entry& entry = entries_[index];
+  const std::shared_ptr<Connection> probe = entry.probe.current();
+  return timer_ && has_standbys() && entry.stands_by && probe && !entry.leads && !entry.channel.current();
+}
+
 void Metaservers::Next() {
   if (size() > 1) Turn((turn_ + 1) % size(), {ErrorCode::kUnavailable, "another metaserver is tried"});
 }
@@ -122,10 +148,7 @@ Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connec
   }
   if (connection->peer_has_standbys()) {
     CO_TRY_ASSIGN(const bool serves, co_await AskWhoLeads(index, connection));
-    if (!serves) {
-      co_return Fail(ErrorCode::kNotReady, connection->peer() + " is not the primary, or may not answer now",
-                     ErrorReason::kNotPrimary);
-    }
+    if (!serves) co_return Fail(NotPrimary(*connection));
   }
   entries_[index].leads = index == turn_;
   if (on_connect_) {
@@ -177,7 +200,8 @@ Task<Result<bool>> Metaservers::AskWhoLeads(size_t index, std::shared_ptr<Connec
   pb::WhoLeadsRequest request;
   request.set_seen_txn(seen_txn_);
   request.set_seen_term(seen_term_);
-  auto answer = co_await CallTyped<pb::WhoLeadsResponse>(connection, pb::WHO_LEADS, request, Payload(), kAnswerTime);
+  const Duration patience = kAnswerTime + queue_time();
+  auto answer = co_await CallTyped<pb::WhoLeadsResponse>(connection, pb::WHO_LEADS, request, Payload(), patience);
   if (!answer) co_return Fail(std::move(answer).error());
   co_return !closed_ && Hear(index, answer->message);
 }
@@ -189,6 +213,7 @@ bool Metaservers::Hear(size_t index, const pb::WhoLeadsResponse& answer) {
   }
   if (!answer.serves() || answer.term() < term_) return false;
   const bool newer = std::exchange(term_, answer.term()) < answer.term();
+  for (Entry& entry : entries_) entry.stands_by = false;
   seen_txn_ = answer.txn();
   seen_term_ = answer.log_term();
   // A connection belongs to the term in which it was made, whoever is at its other end.
@@ -201,13 +226,15 @@ bool Metaservers::Hear(size_t index, const pb::WhoLeadsResponse& answer) {
   return true;
 }
 
+Duration Metaservers::ConfirmEvery() const { return kConfirmEvery + jitter_; }
+Duration Metaservers::Silence() const { return kSilence + jitter_ * 3 / 2; }
+
 void Metaservers::Arm() {
   timer_.reset();
   if (closed_ || !(has_standbys() || (getting_ > 0 && size() > 1))) return;
   const Duration silent = Now() - confirmed_;
-  const Duration pause = current() && silent < kConfirmEvery ? kConfirmEvery - silent
-                         : silent < kLongSilence             ? kProbeEvery
-                                                             : kSlowProbeEvery;
+  Duration pause = (silent < kLongSilence ? kProbeEvery : kSlowProbeEvery) + jitter_ / 2 + Jitter(jitter_ / 2);
+  if (current() && silent < ConfirmEvery()) pause = ConfirmEvery() - silent;
   timer_ = loop_.RunAfter(pause, [this] {
     Look();
     Arm();
@@ -218,11 +245,12 @@ void Metaservers::Look() {
   const std::shared_ptr<Connection> connection = current();
   if (connection && !has_standbys()) return;
   const Duration silent = Now() - confirmed_;
-  if (connection && silent >= kConfirmEvery && !entries_[turn_].asking) tasks_.Spawn(Confirm(turn_, connection));
-  const bool found = connection ? silent < kSilence : entries_[turn_].leads && silent < kConfirmEvery;
+  if (connection && silent >= ConfirmEvery() && !entries_[turn_].asking) tasks_.Spawn(Confirm(turn_, connection));
+  const bool found = connection ? silent < Silence() : entries_[turn_].leads && silent < ConfirmEvery();
   for (size_t index = 0; index < size(); ++index) {
     if (entries_[index].asking) continue;
-    if (!found) {
+    const bool awaited = index == turn_ && !connection && entries_[index].leads && getting_ > 0;
+    if (!found && !awaited) {
       tasks_.Spawn(Probe(index));
     } else if (entries_[index].probe.current()) {
       entries_[index].probe.Disconnect({ErrorCode::kCancelled, "the primary is known"});
@@ -239,10 +267,14 @@ Task<void> Metaservers::Confirm(size_t index, std::shared_ptr<Connection> connec
 Task<void> Metaservers::Probe(size_t index) {
   Entry& entry = entries_[index];
   entry.asking = true;
+  if (!entry.probe.current()) entry.stands_by = false;
   Result<std::shared_ptr<Connection>> connection = co_await entry.probe.Get(kAnswerTime);
   if (connection && (*connection)->peer_has_standbys()) {
-    const Result<bool> answered = co_await AskWhoLeads(index, *connection);
-    if (!answered) entry.probe.Disconnect(answered.error());
+    const Result<bool> serves = co_await AskWhoLeads(index, *connection);
+    entry.stands_by = serves && !*serves;
+    if (!serves) entry.probe.Disconnect(serves.error());
+    // A primary has descriptors for only one connection of each client.
+    if (serves && *serves && index == turn_) entry.probe.Disconnect({ErrorCode::kCancelled, "the primary is known"});
   }
   entry.asking = false;
 }

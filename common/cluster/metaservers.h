@@ -20,6 +20,8 @@ namespace shoal {
 // answers bring the addresses of the others. When it falls silent all are asked, and the connection is given up as soon
 // as one serves in a higher term. None of a lower term is ever used again.
 //
+// In a crowd of clients each one asks more rarely, and waits longer for answers (SetJitter).
+//
 // The context belongs for good to the cluster of the first one that answers, unless another of the addresses is that of
 // another cluster: then neither is used.
 //
@@ -44,6 +46,12 @@ class Metaservers {
   // The one that is connected is of no use: it is the next one's turn, if there is another.
   void Next();
 
+  // As the metaserver has said (OpenSessionResponse.jitter_ms).
+  void SetJitter(Duration jitter);
+  Duration jitter() const { return jitter_; }
+  // How much longer than usual an answer may take while all clients reconnect.
+  Duration queue_time() const { return 5 * jitter_; }
+
   const Address& address() const { return entries_[turn_].channel.address(); }  // whose turn it is
   std::vector<Address> addresses() const;                                       // with those that were learned
   size_t size() const { return entries_.size(); }
@@ -60,6 +68,7 @@ class Metaservers {
     Channel channel;
     Channel probe;  // only to ask who leads
     bool asking = false;
+    bool stands_by = false;  // it has told the probe that it does not serve, and no other has said since that it does
     bool leads = false;  // it has answered as the one that serves, and nothing has failed since
   };
 
@@ -69,6 +78,9 @@ class Metaservers {
   Task<Status> ChooseCluster(size_t index, std::string cluster);
   Task<Result<bool>> AskWhoLeads(size_t index, std::shared_ptr<Connection> connection);
   bool Hear(size_t index, const pb::WhoLeadsResponse& answer);
+  Duration ConfirmEvery() const;
+  Duration Silence() const;
+  bool IsKnownStandby(size_t index) const;
   void Arm();
   void Look();
   Task<void> Confirm(size_t index, std::shared_ptr<Connection> connection);
@@ -83,6 +95,7 @@ class Metaservers {
   uint64_t term_ = 0;                      // the highest in which one was seen to serve; 0: there are no standbys
   uint64_t seen_txn_ = 0, seen_term_ = 0;  // of that one
   SteadyTime confirmed_;                   // when the one in use last said that it serves
+  Duration jitter_{0};
   size_t getting_ = 0;                     // callers of Get
   std::string stranger_;                   // what was last logged of one of another cluster
   bool closed_ = false;

@@ -2,6 +2,7 @@
 #include <asio/ip/tcp.hpp>
 #include <optional>
 
+#include "common/base/jitter.h"
 #include "common/base/log.h"
 #include "common/rpc/connect.h"
 #include "common/rpc/connection.h"
@@ -50,7 +51,7 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
   bool closed = false;
   bool expects_advertised = false;
   bool encrypt = false;  // the server wants it where this end took it for needless
-  Duration backoff{0};
+  Duration backoff{0}, queue_time{0};
   SteadyTime not_before{};
   Error last_error;
   WaitList changed;  // woken when an attempt has ended
@@ -78,7 +79,7 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
     } else {
       self->last_error = made.error();
       self->backoff = std::clamp(self->backoff * 2, kFirstBackoff, kMaxBackoff);
-      self->not_before = std::chrono::steady_clock::now() + self->backoff;
+      self->not_before = std::chrono::steady_clock::now() + self->backoff - Jitter(self->backoff / 4);
     }
     self->changed.WakeAll();
     // This may be the last reference, and `attempts` counts this task until it has ended.
@@ -111,6 +112,7 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
         self->loop, self->context, self->dispatcher, std::move(socket), rpc_internal::Side::kClient, *self->wire_loop);
     self->opening = connection;
     if (self->encrypt) connection->Encrypt();
+    connection->ExtendHandshake(self->queue_time);
     connection->Start(nullptr);
     Status ready = co_await connection->Handshake();
     // Something between them, such as a forwarded port, makes the server see another machine than this one.
@@ -168,6 +170,8 @@ void Channel::OnConnect(std::function<Task<Status>(std::shared_ptr<Connection>)>
 void Channel::UseWireLoop(EventLoop& loop) { impl_->wire_loop = &loop; }
 
 void Channel::ExpectAdvertised() { impl_->expects_advertised = true; }
+
+void Channel::SetQueueTime(Duration time) { impl_->queue_time = time; }
 
 const Address& Channel::address() const { return impl_->address; }
 

@@ -73,7 +73,7 @@ void ConnectionImpl::Start(std::function<void(const std::shared_ptr<Connection>&
   }
   active_ns_ = Now().time_since_epoch().count();
   auto self = std::static_pointer_cast<ConnectionImpl>(shared_from_this());
-  handshake_timer_ = loop_.RunAfter(kHandshakeTimeout, [weak = std::weak_ptr(self)] {
+  handshake_timer_ = loop_.RunAfter(handshake_time_, [weak = std::weak_ptr(self)] {
     if (auto c = weak.lock()) c->Shut(Error{ErrorCode::kTimeout, "the handshake timed out"}, false);
   });
   wire_->Start(std::move(self));
@@ -201,7 +201,7 @@ PendingReply ConnectionImpl::Call(pb::Method method, const google::protobuf::Mes
     header.status = MillisecondsLeft(timeout);
     pending_.emplace(header.id, state);
     Enqueue(header, &message, {}, std::move(payload), 0);
-    ArmDeadlines();
+    ArmDeadlines(state->deadline);
   }
   return PendingReply(std::move(state));
 }
@@ -274,24 +274,31 @@ void ConnectionImpl::OnClose(std::move_only_function<void(const Error&, bool)> c
   on_close_.push_back(std::move(callback));
 }
 
-void ConnectionImpl::ArmDeadlines() {
-  if (deadline_timer_ || closed()) return;
-  deadline_timer_ = loop_.RunAfter(kDeadlineTick, [this] { ExpireCalls(); });
+// The timer stays when its call is answered, so most calls find one that is early enough.
+void ConnectionImpl::ArmDeadlines(SteadyTime deadline) {
+  if (closed() || (deadline_timer_ && deadline_timer_due_ <= deadline + kDeadlineTick)) return;
+  const SteadyTime now = Now();
+  deadline_timer_due_ = std::max<SteadyTime>(deadline, now + kDeadlineTick);
+  deadline_timer_ = loop_.RunAfter(deadline_timer_due_ - now, [this] { ExpireCalls(); });
 }
 
 void ConnectionImpl::ExpireCalls() {
   auto self = shared_from_this();
   auto now = std::chrono::steady_clock::now();
   std::vector<std::shared_ptr<PendingState>> expired;
+  SteadyTime next = SteadyTime::max();
   std::erase_if(pending_, [&](auto& entry) {
-    if (entry.second->deadline > now) return false;
+    if (entry.second->deadline > now) {
+      next = std::min(next, entry.second->deadline);
+      return false;
+    }
     expired.push_back(std::move(entry.second));
     return true;
   });
   for (auto& state : expired) state->Finish(Fail(ErrorCode::kTimeout, "no answer from " + peer_ + " in time"));
   // The timer that is running now is replaced or dropped, after this callback.
   auto fired = std::move(deadline_timer_);
-  if (!pending_.empty()) ArmDeadlines();
+  if (!pending_.empty()) ArmDeadlines(next);
 }
 
 }  // namespace rpc_internal

@@ -26,6 +26,8 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
 
   // Of a client, before Start: encrypts even where the addresses don't ask for it.
   void Encrypt() { encrypted_ = true; }
+  // Before Start.
+  void ExtendHandshake(Duration more) { handshake_time_ += more; }
   // Starts reading. A server's connection calls `ready` once, when the client has proved the key.
   void Start(std::function<void(const std::shared_ptr<Connection>&)> ready);
   // The client's side of the handshake.
@@ -59,6 +61,9 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   Sent sent() const override { return wire_ ? wire_->sent() : Sent(); }
   bool Park() override;
   void Unpark() override;
+  // Of a server, on the loop, whenever its key has changed: closes this soon unless the other end shows one that
+  // counts.
+  void CheckPeerKey();
   // On the loop: the handshake is over.
   bool proved() const { return state_ == State::kReady; }
   // last_received() in nanoseconds of the steady clock, for any thread.
@@ -90,14 +95,13 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   void WatchKey();                            // of a client: proves the new key before the old one is dropped
   Status TakeNewKey(const Request& request);  // of a server: hears that
   bool IsKeyDropped();                        // of a server: whether the client has not done so
-  void WatchPeerKey();
   std::string OtherKey() const;
   Error HandshakeError(const Error& error) const;
 
   void Enqueue(FrameHeader header, const google::protobuf::MessageLite* message, std::string_view raw, Payload payload,
                size_t cost);
   void Shut(const Error& why, bool clean);
-  void ArmDeadlines();
+  void ArmDeadlines(SteadyTime deadline);
   void ExpireCalls();
 
   EventLoop& loop_;
@@ -122,9 +126,10 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   pb::Role peer_role_ = pb::ROLE_NONE;
   std::string client_nonce_, server_nonce_;  // encrypted: the second is TLS's channel binding
   std::function<void(const std::shared_ptr<Connection>&)> ready_;
+  Duration handshake_time_ = kHandshakeTimeout;
   std::unique_ptr<EventLoop::Timer> handshake_timer_;
 
-  std::unique_ptr<EventLoop::Timer> watch_timer_;  // of a server: WatchPeerKey; of a client: WatchKey
+  std::unique_ptr<EventLoop::Timer> watch_timer_;  // of a server: CheckPeerKey; of a client: WatchKey
   std::atomic<int64_t> active_ns_{0};
 
   uint16_t local_port_ = 0, peer_port_ = 0;
@@ -134,6 +139,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   uint64_t next_id_ = 1;
   std::unordered_map<uint64_t, std::shared_ptr<PendingState>> pending_;
   std::unique_ptr<EventLoop::Timer> deadline_timer_;
+  SteadyTime deadline_timer_due_{};
   std::vector<std::move_only_function<void(const Error&, bool)>> on_close_;
   friend class shoal::Request;
 };

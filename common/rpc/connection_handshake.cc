@@ -62,7 +62,7 @@ Task<Status> ConnectionImpl::Handshake() {
     hello.set_identity(key_->identity);
     if (key_->identity.empty()) hello.set_key(KeyId(key_->bytes));
   }
-  auto greeted = co_await CallTyped<pb::HelloResponse>(self, pb::HELLO, hello, {}, kHandshakeTimeout);
+  auto greeted = co_await CallTyped<pb::HelloResponse>(self, pb::HELLO, hello, {}, handshake_time_);
   if (!greeted) {
     Error error = std::move(greeted).error();
     if (error.code == ErrorCode::kAuthFailed && !encrypted_ && !key_->identity.empty())
@@ -89,7 +89,7 @@ Task<Status> ConnectionImpl::Handshake() {
   if (!encrypted_) {
     pb::ProveRequest prove;
     prove.set_proof(ClientProof(key_->bytes, client_nonce_, server_nonce_, context_.role));
-    auto proved = co_await CallTyped<pb::ProveResponse>(self, pb::PROVE, prove, {}, kHandshakeTimeout);
+    auto proved = co_await CallTyped<pb::ProveResponse>(self, pb::PROVE, prove, {}, handshake_time_);
     if (!proved) co_return Fail(std::move(proved).error());
   }
   state_ = State::kReady;
@@ -141,7 +141,7 @@ void ConnectionImpl::Ready() {
   state_ = State::kReady;
   if (wire_) wire_->Trust();
   handshake_timer_.reset();
-  watch_timer_ = loop_.RunAfter(kKeyTick, [this] { WatchPeerKey(); });
+  CheckPeerKey();  // it may have changed during the handshake
   if (auto ready = std::exchange(ready_, nullptr)) ready(shared_from_this());
 }
 
@@ -258,10 +258,11 @@ Status ConnectionImpl::TakeNewKey(const Request& request) {
   return {};
 }
 
-void ConnectionImpl::WatchPeerKey() {
+void ConnectionImpl::CheckPeerKey() {
+  if (closed() || !proved()) return;
   if (IsKeyDropped())
     return Shut(Error{ErrorCode::kUnavailable, "the cluster has replaced the key that the other end has shown"}, false);
-  watch_timer_ = loop_.RunAfter(kKeyTick, [this] { WatchPeerKey(); });
+  if (key_dropped_) watch_timer_ = loop_.RunAfter(kKeyTick, [this] { CheckPeerKey(); });
 }
 
 bool ConnectionImpl::IsKeyDropped() {

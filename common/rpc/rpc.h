@@ -287,9 +287,9 @@ Task<Result<Typed<Response>>> CallTyped(std::shared_ptr<Connection> connection, 
 }
 
 // A connection to one server that is made when first needed and again when it was lost (with backoff from 10 ms to
-// 300 ms). A server may have several addresses, and a name may have several, which may change: all are tried each time,
-// the next one when one fails or takes long, and the first that answers is used. Lives on `loop`; every function is
-// called there. Requests from the other end go to `dispatcher` (may be null).
+// 300 ms, and jitter). A server may have several addresses, and a name may have several, which may change: all are
+// tried each time, the next one when one fails or takes long, and the first that answers is used. Lives on `loop`;
+// every function is called there. Requests from the other end go to `dispatcher` (may be null).
 class Channel {
  public:
   Channel(EventLoop& loop, RpcContext& context, Address address, const Dispatcher* dispatcher = nullptr);
@@ -308,6 +308,8 @@ class Channel {
   // The addresses are those that the server advertises, as is always assumed of a chunkserver. If an outdated DNS
   // record leads to a server that advertises others, the attempt fails with kUnavailable.
   void ExpectAdvertised();
+  // Later handshakes may take this much longer than usual: many others may be ahead in the server's queue.
+  void SetQueueTime(Duration time);
   const Address& address() const;  // the first
   // Ends the connection, and an attempt to make one. The next Get makes another.
   void Disconnect(const Error& why);
@@ -323,8 +325,9 @@ class Channel {
   std::shared_ptr<Impl> impl_;
 };
 
-// Listens and hands authenticated connections to the loops in turn. Owner: the program's main object; Start and
-// Stop from any thread that is not one of the loops.
+// Listens and hands authenticated connections to the loops in turn. While too many handshakes are under way, new
+// connections wait in the listen backlog. Owner: the program's main object; Start and Stop from any thread that is not
+// one of the loops.
 class RpcServer {
  public:
   // Loops, context and dispatcher outlive the server.

@@ -6,6 +6,7 @@
 #include <mutex>
 #include <set>
 
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/base/loop_pool.h"
 #include "common/os/descriptors.h"
@@ -17,17 +18,25 @@ namespace {
 using asio::ip::tcp;
 using rpc_internal::ConnectionImpl;
 
-// Connections that have not proved the key yet, over all of a server: beyond, the oldest of them is closed, or of those
-// from the new one's address if they are the most: a flood drives out itself. Whoever has the key proves it within some
-// round trips.
+// Connections that have not proved the key yet, over all of a server. Beyond that, new ones wait in the backlog.
 constexpr size_t kMaxUnproved = 256;
-// Those that have, if as many descriptors may be had: beyond, the one that has said nothing for the longest time is
-// closed.
-constexpr size_t kMaxProved = 16384;
+constexpr int kBacklog = 4096;  // Linux's default for net.core.somaxconn, which bounds it
+// A crowd that has the key is waited for, and a flood that lacks it is not. So waiting spends patience, and each proof
+// earns some. Without any, a new connection replaces the oldest unproved one, or the oldest from its own address if
+// those are the most: a flood drives out itself. Patience is counted in pauses, so a busy server spends it slowly.
+constexpr Duration kAcceptPause = 20ms;
+constexpr int kFirstPatience = 50, kMostPatience = 200;
+// Those that have proved the key, if as many descriptors may be had: beyond, those that have said nothing for the
+// longest time are closed.
+constexpr size_t kMaxProved = 32768;
 constexpr Duration kIdle = 10s;  // nobody who said something since then is closed
+constexpr Duration kServerTick = 1s;  // between two looks at the key, or for idle connections
 
-// Half of what this process may have open.
-size_t AllowedConnections() { return std::min(kMaxProved, AllowDescriptors(kDescriptors) / 2); }
+// The rest of what this process may have open is for files, of which a metaserver has fewer.
+size_t AllowedConnections(pb::Role role) {
+  const size_t descriptors = AllowDescriptors(kDescriptors);
+  return std::min(kMaxProved, role == pb::ROLE_METASERVER ? descriptors * 2 / 3 : descriptors / 2);
+}
 
 Result<tcp::endpoint> EndpointOf(const Address& address) {
   std::string host = address.host == "localhost" ? "127.0.0.1" : address.host;
@@ -76,6 +85,14 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
   std::list<Unproved> unproved_list;  // oldest first; all of them in `connections`
   size_t max_proved = kMaxProved;
   bool crowded = false;  // told in the log once
+  std::vector<std::pair<int64_t, std::weak_ptr<ConnectionImpl>>> idle;  // with active_ns; the longest idle last
+  SteadyTime idle_sought{};
+  int patience = kFirstPatience;
+  bool waits = false;  // nothing is accepted until a handshake ends
+  // Of the first loop.
+  bool accepting = false;
+  std::unique_ptr<EventLoop::Timer> wait_timer, key_timer;
+  std::shared_ptr<const ClusterKey> key;
 
   // Whether another one may try to prove the key, at the cost of one that has not done so.
   bool MakeRoom(const asio::ip::address& from) {
@@ -105,31 +122,47 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
   bool TakeIn(ConnectionImpl* raw) {
     std::lock_guard lock(mutex);
     Forget(raw);
+    patience = std::min(patience + 1, kMostPatience);
     if (connections.size() - unproved_list.size() <= max_proved) {
       crowded = false;
       return true;
     }
     if (!std::exchange(crowded, true))
-      LogWarning("port {} has {} connections: closing idle ones", port, connections.size());
-    const auto before = std::chrono::steady_clock::now() - kIdle;
-    int64_t longest = before.time_since_epoch().count();
-    std::shared_ptr<ConnectionImpl> idle;
-    for (auto& [other, weak] : connections) {
-      auto connection = other == raw ? nullptr : weak.lock();
-      if (!connection || connection->active_ns() >= longest) continue;
-      longest = connection->active_ns();
-      idle = std::move(connection);
-    }
-    if (!idle) return false;
-    connections.erase(idle.get());
-    EventLoop& loop = idle->loop();
-    loop.Post([idle = std::move(idle)] {
-      idle->Close(Error{ErrorCode::kUnavailable, "the connection was idle, and there are too many"});
+      LogWarning("port {} has {} connections: closing idle ones; for more, raise the limit of open files (LimitNOFILE)",
+                 port, connections.size());
+    std::shared_ptr<ConnectionImpl> victim = TakeIdle();
+    if (!victim) return false;
+    connections.erase(victim.get());
+    EventLoop& loop = victim->loop();
+    loop.Post([victim = std::move(victim)] {
+      victim->Close(Error{ErrorCode::kUnavailable, "the connection was idle, and there are too many"});
     });
     return true;
   }
 
+  // One search serves all who come within a tick. Null: there is none.
+  std::shared_ptr<ConnectionImpl> TakeIdle() {
+    if (const SteadyTime now = Now(); now - idle_sought >= kServerTick) {
+      idle_sought = now;
+      idle.clear();
+      const int64_t before = (now - kIdle).time_since_epoch().count();
+      for (auto& [raw, weak] : connections) {
+        const auto connection = weak.lock();
+        if (connection && connection->active_ns() < before) idle.emplace_back(connection->active_ns(), weak);
+      }
+      std::ranges::sort(idle, [](const auto& a, const auto& b) { return a.first > b.first; });
+    }
+    while (!idle.empty()) {
+      const int64_t active_ns = idle.back().first;
+      auto connection = idle.back().second.lock();
+      idle.pop_back();
+      if (connection && !connection->closed() && connection->active_ns() == active_ns) return connection;
+    }
+    return nullptr;
+  }
+
   void Accept() {
+    accepting = true;
     EventLoop* loop = loops[next_loop++ % loops.size()];
     acceptor.async_accept(loop->impl().io,
                           [self = shared_from_this(), loop](const asio::error_code& error, tcp::socket socket) {
@@ -149,8 +182,49 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
                               auto shared = std::make_shared<tcp::socket>(std::move(socket));
                               loop->Post([self, loop, shared, from] { self->Take(*loop, std::move(*shared), from); });
                             }
-                            self->Accept();
+                            self->accepting = false;
+                            self->AcceptOrWait();
                           });
+  }
+
+  void AcceptOrWait() {
+    if (stopped || accepting) return;
+    if (MayAccept()) return Accept();
+    if (wait_timer) return;
+    wait_timer = loops[0]->RunAfter(kAcceptPause, [this] {
+      wait_timer.reset();
+      {
+        std::lock_guard lock(mutex);
+        patience = std::max(patience - 1, 0);
+      }
+      AcceptOrWait();
+    });
+  }
+
+  bool MayAccept() {
+    std::lock_guard lock(mutex);
+    if (unproved.load() < kMaxUnproved / 2) patience = std::max(patience, kFirstPatience);
+    waits = unproved.load() >= kMaxUnproved && patience > 0;
+    return !waits;
+  }
+
+  void HandshakeEnded() {
+    unproved--;
+    std::lock_guard lock(mutex);
+    if (std::exchange(waits, false)) loops[0]->Post([self = shared_from_this()] { self->AcceptOrWait(); });
+  }
+
+  // One timer for all connections.
+  void WatchKey() {
+    context.RefreshKey();
+    const std::shared_ptr<const ClusterKey> before = std::exchange(key, context.current_key());
+    key_timer = loops[0]->RunAfter(kServerTick, [this] { WatchKey(); });
+    if (key == before) return;
+    std::lock_guard lock(mutex);
+    for (auto& [raw, weak] : connections) {
+      auto connection = weak.lock();
+      if (connection) raw->loop().Post([connection = std::move(connection)] { connection->CheckPeerKey(); });
+    }
   }
 
   void Take(EventLoop& loop, tcp::socket socket, const asio::ip::address& from) {
@@ -164,7 +238,7 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
     }
     auto proved = std::make_shared<bool>(false);
     connection->OnClose([self = shared_from_this(), raw = connection.get(), proved](const Error&, bool) {
-      if (!*proved) self->unproved--;
+      if (!*proved) self->HandshakeEnded();
       std::lock_guard lock(self->mutex);
       self->connections.erase(raw);
       self->Forget(raw);
@@ -172,7 +246,7 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
     connection->Start(
         [self = shared_from_this(), raw = connection.get(), proved](const std::shared_ptr<Connection>& ready) {
           *proved = true;
-          self->unproved--;
+          self->HandshakeEnded();
           if (!self->TakeIn(raw))
             return ready->Close(Error{ErrorCode::kOverloaded, "there are too many connections, and none is idle"});
           if (self->on_connection) self->on_connection(ready);
@@ -192,7 +266,7 @@ Status RpcServer::Listen(const Address& address) {
   OpenFor(impl_->acceptor, endpoint, error);
   if (!error) impl_->acceptor.set_option(tcp::acceptor::reuse_address(true), error);
   if (!error) impl_->acceptor.bind(endpoint, error);
-  if (!error) impl_->acceptor.listen(1024, error);
+  if (!error) impl_->acceptor.listen(kBacklog, error);
   if (error) {
     ErrorCode code = error == asio::error::address_in_use ? ErrorCode::kBusy : ErrorCode::kIo;
     const char* next = code == ErrorCode::kBusy ? " (another process has the port; choose one with --listen HOST:PORT)"
@@ -200,9 +274,12 @@ Status RpcServer::Listen(const Address& address) {
                                                         : "";
     return Fail(code, "cannot listen on " + address.ToString() + ": " + error.message() + next);
   }
-  impl_->max_proved = AllowedConnections();
+  impl_->max_proved = AllowedConnections(impl_->context.role);
   impl_->port = impl_->acceptor.local_endpoint(error).port();
-  impl_->loops[0]->Post([impl = impl_] { impl->Accept(); });
+  impl_->loops[0]->Post([impl = impl_] {
+    impl->WatchKey();
+    impl->Accept();
+  });
   return {};
 }
 
@@ -224,6 +301,8 @@ void RpcServer::Stop() {
     asio::error_code ignored;
     impl_->acceptor.close(ignored);
     impl_->pause.cancel();
+    impl_->wait_timer.reset();
+    impl_->key_timer.reset();
   });
   for (EventLoop* loop : impl_->loops) {
     loop->Sync([this, loop] {

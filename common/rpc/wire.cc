@@ -77,7 +77,6 @@ void Wire::Start(std::shared_ptr<Listener> listener) {
   listener_ = listener;
   OnLoop([this, listener = std::move(listener)] {
     progress_in_ = progress_out_ = Now();
-    if (side_ == Side::kServer) watch_timer_ = loop_.RunAfter(kWatchTick, [this] { Watch(); });
     asio::co_spawn(loop_.impl().io, Run(shared_from_this(), listener), asio::detached);
   });
 }
@@ -156,17 +155,29 @@ void Wire::End(const Error& why, Ending how) {
   Tell([why, how](Listener& listener) { listener.Ended(why, how); });
 }
 
+bool Wire::HasUnsent() const { return !out_.empty() || (tls_ && tls_->sent < tls_->sealed.size()); }
+
+bool Wire::HasHalfFrame() const {
+  return large_ || in_end_ > in_begin_ || (tls_ && tls_->stream && tls_->stream->partial());
+}
+
+// Called before each wait that the other end could make last. An idle connection has no timer: there are thousands.
+void Wire::WatchSoon() {
+  if (side_ != Side::kServer || watch_timer_ || ended_) return;
+  if (HasUnsent() || HasHalfFrame() || OverCredit() || inbox_stalled_)
+    watch_timer_ = loop_.RunAfter(kWatchTick, [this] { Watch(); });
+}
+
 // Ends a connection whose other end stands in the way of others.
 void Wire::Watch() {
   const SteadyTime now = Now();
-  const bool unsent = !out_.empty() || (tls_ && tls_->sent < tls_->sealed.size());
-  if (unsent && now - progress_out_ > (OverShare() ? kScarcePatience : kPatience))
+  if (HasUnsent() && now - progress_out_ > (OverShare() ? kScarcePatience : kPatience))
     return End({ErrorCode::kTimeout, "the other end does not receive answers"});
-  const bool half_frame = large_ || in_end_ > in_begin_ || (tls_ && tls_->stream && tls_->stream->partial());
-  if (half_frame && !OverCredit() && now - progress_in_ > (large_ && MuchReceiving() ? kScarcePatience : kPatience))
+  if (HasHalfFrame() && !OverCredit() && now - progress_in_ > (large_ && MuchReceiving() ? kScarcePatience : kPatience))
     return End({ErrorCode::kTimeout, "the other end sent an incomplete frame"});
   CheckCredit();  // others may hold less now
-  watch_timer_ = loop_.RunAfter(kWatchTick, [this] { Watch(); });
+  watch_timer_.reset();
+  WatchSoon();
 }
 
 // ---- credit ----
@@ -216,6 +227,7 @@ void Wire::Queue(OutFrame frame) {
 }
 
 void Wire::WriteWhenWritable() {
+  WatchSoon();
   if (std::exchange(waiting_writable_, true)) return;
   socket_.async_wait(asio::ip::tcp::socket::wait_write, [self = shared_from_this()](const asio::error_code& error) {
     self->waiting_writable_ = false;

@@ -95,7 +95,10 @@ class Wire : public std::enable_shared_from_this<Wire> {
   }
   void Tell(std::move_only_function<void(Listener&)> news);
   void End(const Error& why, Ending how = Ending::kBroken);
+  void WatchSoon();
   void Watch();
+  bool HasUnsent() const;
+  bool HasHalfFrame() const;
 
   // ---- wire_read.cc ----
   static asio::awaitable<void> Run(std::shared_ptr<Wire> self, std::shared_ptr<Listener> listener);
@@ -168,7 +171,7 @@ class Wire : public std::enable_shared_from_this<Wire> {
   bool waiting_writable_ = false;
   size_t request_cost_ = 0, requests_ = 0, parked_ = 0;  // of requests in work
   asio::steady_timer credit_;                            // never fires by itself: cancelled when credit comes back
-  std::unique_ptr<EventLoop::Timer> watch_timer_;        // of a server
+  std::unique_ptr<EventLoop::Timer> watch_timer_;        // of a server, while there is something to watch
   SteadyTime progress_in_{}, progress_out_{};            // a byte came in; a byte went out, or there was none to send
 };
 

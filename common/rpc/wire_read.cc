@@ -54,6 +54,7 @@ asio::awaitable<void> Wire::ReadLoop() {
 
 asio::awaitable<size_t> Wire::Receive(uint8_t* to, size_t size, asio::error_code& error) {
   if (tls_) return ReceiveTls(to, size, error);
+  WatchSoon();
   return socket_.async_read_some(asio::buffer(to, size), asio::redirect_error(asio::use_awaitable, error));
 }
 
@@ -95,6 +96,7 @@ Error Wire::EndOf(const asio::error_code& error) const {
 asio::awaitable<void> Wire::WaitForCredit() {
   while (OverCredit() && !ended_) {
     asio::error_code ignored;
+    WatchSoon();
     credit_.expires_at(asio::steady_timer::time_point::max());
     co_await credit_.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
   }
@@ -173,6 +175,7 @@ void Wire::DeliverInbox(Listener& listener) {
   OnLoop([this, stalled = !inbox_.empty()] {
     inbox_stalled_ = stalled;
     CheckCredit();
+    WatchSoon();
   });
 }
 
