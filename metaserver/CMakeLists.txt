@@ -28,7 +28,8 @@ add_library(shoal_metaserver STATIC
   registry/choices.cc registry/chunkservers.cc registry/copy_targets.cc registry/damage.cc registry/disk_reports.cc
   registry/health.cc registry/impairment.cc registry/reach.cc registry/registry.cc registry/room.cc
   registry/server_watch.cc
-  chunks/chunk_settings.cc chunks/kept.cc chunks/records.cc chunks/retired.cc chunks/writers.cc
+  chunks/chunk_settings.cc chunks/kept.cc chunks/load_watch.cc
+  chunks/records.cc chunks/retired.cc chunks/turn.cc chunks/writers.cc
   recovery/bad_replicas.cc recovery/builder.cc recovery/converter.cc recovery/converter_freeze.cc recovery/recovery.cc
   recovery/recovery_commit.cc recovery/recovery_freeze.cc recovery/recovery_retired.cc recovery/replica_copy.cc
   recovery/roll_call.cc

@@ -56,7 +56,8 @@ void Declare(Options& options, Settings& settings) {
       "disk-timeout", &settings.server.disk_timeout,
       "Time after which a chunkserver's disk counts as hung if it has not finished a read or write (0: never)");
   options.Rate("copy-rate", &settings.server.copy_rate,
-               "Maximum rate of each repair copy; up to two per chunkserver run at the same time (0: no limit)");
+               "Maximum rate of each repair copy; a chunkserver receives at most twice that (0: no limit; auto: "
+               "repairs use what clients leave of the disks)");
   options.Time("policy-every", &settings.server.policy_every,
                "Time between two searches for chunks that are not stored as their policy says");
   options.Time("narrow-after", &settings.server.narrow_after,

@@ -330,6 +330,18 @@ void Options::Rate(const std::string& name, uint64_t* into, const std::string& h
   };
 }
 
+void Options::Rate(const std::string& name, std::optional<uint64_t>* into, const std::string& help) {
+  auto& entry = impl_->Add(name, help);
+  entry.value = "SIZE/s";
+  entry.shown_default = *into ? FormatSize(**into) + "/s" : "auto";
+  entry.set = [into](const Values& v) -> Status {
+    into->reset();
+    if (v.back() == "auto") return {};
+    TRY_ASSIGN(*into, ParseRate(v.back()));
+    return {};
+  };
+}
+
 void Options::Time(const std::string& name, Duration* into, const std::string& help) {
   auto& entry = impl_->Add(name, help);
   entry.value = "TIME";

@@ -63,6 +63,8 @@ class Options {
               uint32_t high = UINT32_MAX);
   void Size(const std::string& name, uint64_t* into, const std::string& help);
   void Rate(const std::string& name, uint64_t* into, const std::string& help);
+  // The same, and "auto" for none.
+  void Rate(const std::string& name, std::optional<uint64_t>* into, const std::string& help);
   void Time(const std::string& name, Duration* into, const std::string& help);
   void Choice(const std::string& name, std::string* into, const std::vector<std::string>& choices,
               const std::string& help);

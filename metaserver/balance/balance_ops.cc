@@ -38,6 +38,7 @@ Task<Status> Balancer::Change(const pb::RebalanceRequest* request) {
     if (request->threshold() > 5000)
       co_return Fail(ErrorCode::kInvalidArgument, "the threshold must be at most 50 percentage points");
     if (request->threshold()) settings.set_threshold(request->threshold());
+    if (request->automatic_rate()) settings.clear_rate();
     if (request->rate()) settings.set_rate(request->rate());
     if (request->set_window()) {
       if (std::max(request->window_begin(), request->window_end()) >= 24 * 60) {
@@ -108,6 +109,12 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
   response->set_has_eta(true);
   response->set_eta_seconds(most / std::max<uint64_t>(1, Rate()));
   co_return Status();
+}
+
+uint64_t Balancer::Rate() const {
+  size_t disks = 1;
+  for (const auto& [id, entry] : servers_.registry().all()) disks = std::max(disks, scheduler_.DisksOf(id));
+  return scheduler_.rate() ? scheduler_.rate() : disks * TransferScheduler::kDiskRate;
 }
 
 bool Balancer::IsLate() const {
@@ -224,6 +231,7 @@ void Balancer::FillStatus(pb::RebalanceResponse* response) const {
   response->set_limit(StateIn(*response) == BalancerState::kMoving ? mover_.Limit() : "");
   response->set_threshold(static_cast<uint32_t>(10000 * threshold() + 0.5));
   response->set_rate(Rate());
+  response->set_automatic_rate(!settings_.rate());
   response->set_has_window(settings_.has_window());
   response->set_window_begin(settings_.window_begin());
   response->set_window_end(settings_.window_end());

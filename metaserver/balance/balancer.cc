@@ -37,11 +37,13 @@ Task<Status> Balancer::Start() {
   co_return Status();
 }
 
-uint64_t Balancer::Rate() const {
-  uint64_t rate = settings_.rate() ? settings_.rate() : TransferScheduler::kDefaultRate;
-  if (!settings_.finish_by_ns()) return rate;
-  double left = kHurry * static_cast<double>(settings_.finish_by_ns() - WallClock()) / 1e9;
-  return std::max(rate, mover_.RateFor(left));
+// Where no rate is set, a deadline that would be missed takes the time that is else left to clients.
+void Balancer::SetRate() {
+  const double left = kHurry * static_cast<double>(settings_.finish_by_ns() - WallClock()) / 1e9;
+  const bool has_deadline = settings_.finish_by_ns() != 0;
+  const uint64_t rate = settings_.rate();
+  scheduler_.SetRate(rate && has_deadline ? std::max(rate, mover_.RateFor(left)) : rate,
+                     has_deadline && mover_.TimeLeft() > left);
 }
 
 void Balancer::Fill(TransferConditions* conditions) const {
@@ -49,18 +51,6 @@ void Balancer::Fill(TransferConditions* conditions) const {
   conditions->moves_stopped = settings_.stopped();
   conditions->moves_in_hours = InWindow();
   conditions->conversions_in_hours = conditions->moves_in_hours || conversions_asked_;
-}
-
-void Balancer::ObserveClients() {
-  ClientWork meta;
-  for (pb::Method method : {pb::LOOKUP, pb::GET_ATTR, pb::OPEN, pb::CREATE, pb::GET_EXTENTS, pb::COMMIT_WRITE}) {
-    const Histogram& latency = *driver_.method_stats(method).latency;
-    meta.calls += latency.count();
-    meta.ns += latency.sum_ns();
-  }
-  scheduler_.ObserveClients(meta);
-  for (const auto& [id, entry] : servers_.registry().all())
-    scheduler_.ObserveClients(id, {entry.client_calls, entry.client_wait_ns});
 }
 
 std::map<std::string, ClassIndex> Balancer::Classes() const {
@@ -134,7 +124,8 @@ std::string Balancer::WaitText() const {
     return fmt::format("waiting for the time window from {:02}:{:02} to {:02}:{:02}", settings_.window_begin() / 60,
                        settings_.window_begin() % 60, settings_.window_end() / 60, settings_.window_end() % 60);
   }
-  if (wait == TransferWait::kRepairsFirst) return "waiting until missing copies are repaired";
+  if (wait == TransferWait::kRepairsFirst || (!wait && mover_.idle() && scheduler_.repairing()))
+    return "waiting until missing copies are repaired";
   return wait ? Describe(*wait) : "";
 }
 
@@ -168,14 +159,13 @@ bool Balancer::IsDue(SteadyTime now) const {
 
 void Balancer::Tick() {
   if (!loaded_) return;
-  scheduler_.SetRate(Rate());
+  SetRate();
   if (!options_.balance) return;
   auto now = std::chrono::steady_clock::now();
   bool second = now - glanced_ >= kGlanceInterval;
   if (second) {
     glanced_ = now;
     NoteChanges(now);
-    ObserveClients();
     mover_.Look(now);
     if (!finding_) {
       finding_ = true;
@@ -183,6 +173,7 @@ void Balancer::Tick() {
     }
   }
   if (planning_) return;
+  if (!scheduler_.repairing() && std::exchange(after_repairs_, false)) not_before_ = {};
   bool outdated = changed_ != SteadyTime{} || now - planned_ > kPlanLife;
   if (settings_.stopped() || outdated) mover_.Forget();
   if (scheduler_.WhyHeld(TransferKind::kMove)) return;
@@ -226,6 +217,14 @@ Task<void> Balancer::PlanAndMove() {
   planned_ = std::chrono::steady_clock::now();
   std::vector<PlannedMove> moves = std::move(plan.moves);
   plan.moves.clear();
+  if (made && moves.empty() && scheduler_.repairing()) {  // the fills are still changing
+    if (changed) changed_ = planned_;
+    settled_ = false;
+    after_repairs_ = true;
+    pause_ = kAfterVainPlan.After(pause_);
+    not_before_ = planned_ + pause_;
+    co_return;
+  }
   if (!made || moves.empty()) {
     // It is balanced, or as well as it can be: servers, room and the sizes of chunks allow no more.
     if (!made) LogWarning("planning the rebalancing failed: {}", ToString(made.error()));
@@ -285,7 +284,7 @@ Task<Status> Balancer::Set(pb::BalanceRecord settings) {
   };
   CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
   settings_ = std::move(settings);
-  scheduler_.SetRate(Rate());
+  SetRate();
   co_return Status();
 }
 

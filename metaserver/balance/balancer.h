@@ -64,9 +64,9 @@ class Balancer : ChunkContext {
   bool IsDraining() const;     // some server that is live has yet to be emptied
   bool InWindow() const;
   std::string WaitText() const;
-  void ObserveClients();
   double threshold() const { return settings_.threshold() ? settings_.threshold() / 10000.0 : 0.02; }
-  uint64_t Rate() const;
+  void SetRate();
+  uint64_t Rate() const;  // of one server: in force, or expected
   void NoteChanges(SteadyTime now);
   bool IsDue(SteadyTime now) const;
   Task<Status> Set(pb::BalanceRecord settings);
@@ -85,6 +85,7 @@ class Balancer : ChunkContext {
   bool asked_ = false;    // an operator has said `start`: the window does not count until it is done
   bool settled_ = false;  // the last plan found nothing to do, and nothing has changed since
   bool look_soon_ = false, conversions_asked_ = false;
+  bool after_repairs_ = false;  // the last plan found nothing while repairs ran: the next follows their end
   bool run_ = false;      // something was moved since it was balanced last
   size_t seen_ = 0;       // a hash of what a plan depends on, but for bytes
   SteadyTime changed_{};  // when that changed; 0: a plan was made since

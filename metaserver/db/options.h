@@ -33,7 +33,7 @@ struct MetaServerOptions {
   Duration server_lease = kServerLease;
   Duration server_lease_margin = kServerLeaseMargin;
   Duration rereplication_grace = 600s;  // a server absent for this long is given up
-  uint64_t copy_rate = 64ull << 20;     // bytes per second of each copy under way; 0: as fast as it goes
+  std::optional<uint64_t> copy_rate;    // bytes per second of each copy; 0: no limit; none: what clients leave
   Duration drop_delay = 5s;             // between an unlink's durability and the order to drop replicas
   Duration keep_unknown = std::chrono::hours(30 * 24);  // replicas that no record knows; 0: for ever
   Duration policy_every = 600s;                         // between two sweeps (policy/sweeper.h)

@@ -156,7 +156,7 @@ bool PolicyRunner::Start(Job& job) {
                   .use_reserve = targets.use_reserve};
   if (scheduler_.TryStart(job.transfer)) return false;
 
-  uint64_t pace = UINT64_MAX;
+  uint64_t pace = scheduler_.rate();  // 0: no limit
   for (ServerId server : targets.servers) pace = std::min(pace, scheduler_.RateTo(kConvert, server));
   job.conversion = {
       job.entry.chunk,    record.version(), record.policy(), record.copies(), verdict.next, targets.servers, pace,

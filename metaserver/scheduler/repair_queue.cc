@@ -4,10 +4,10 @@ namespace shoal::meta {
 
 RepairQueue::Entry RepairQueue::Pop() {
   if (!unsorted_.empty()) return {unsorted_.extract(unsorted_.begin()).value(), false};
-  std::set<ChunkId>& weakest = sorted_.begin()->second;
-  const ChunkId chunk = weakest.extract(weakest.begin()).value();
+  std::map<ChunkId, uint64_t>& weakest = sorted_.begin()->second;
+  const auto next = weakest.extract(weakest.begin());
   if (weakest.empty()) sorted_.erase(sorted_.begin());
-  return {chunk, true};
+  return {next.key(), true, next.mapped()};
 }
 
 void RepairQueue::Postpone(ChunkId chunk, Backoff backoff, SteadyTime now) {
@@ -46,7 +46,9 @@ std::optional<SteadyTime> RepairQueue::EndOfPause(ChunkId chunk) const {
 
 std::vector<ChunkId> RepairQueue::List() const {
   std::vector<ChunkId> all(unsorted_.begin(), unsorted_.end());
-  for (const auto& [tolerance, chunks] : sorted_) all.insert(all.end(), chunks.begin(), chunks.end());
+  for (const auto& [tolerance, chunks] : sorted_) {
+    for (const auto& [chunk, bytes] : chunks) all.push_back(chunk);
+  }
   for (const auto& [end, chunk] : postponed_) all.push_back(chunk);
   return all;
 }

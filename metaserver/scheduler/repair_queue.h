@@ -19,10 +19,11 @@ class RepairQueue {
   struct Entry {
     ChunkId chunk;
     bool sorted = false;
+    uint64_t bytes = 0;  // of a sorted one
   };
 
   void Add(ChunkId chunk) { unsorted_.insert(chunk); }
-  void AddSorted(ChunkId chunk, int tolerance) { sorted_[tolerance].insert(chunk); }
+  void AddSorted(ChunkId chunk, int tolerance, uint64_t bytes = 0) { sorted_[tolerance].emplace(chunk, bytes); }
   // The queue must not be empty.
   Entry Pop();
 
@@ -38,6 +39,8 @@ class RepairQueue {
   size_t size() const;
   bool Contains(ChunkId chunk) const;
 
+  // The next chunk survives no further failure, or is not known to.
+  bool IsNextUrgent() const { return !unsorted_.empty() || (!sorted_.empty() && sorted_.begin()->first <= 0); }
   bool has_sorted() const { return !sorted_.empty(); }
   const std::set<ChunkId>& unsorted() const { return unsorted_; }
   size_t postponed() const { return postponed_.size(); }
@@ -52,7 +55,7 @@ class RepairQueue {
     SteadyTime end;
   };
   std::set<ChunkId> unsorted_;
-  std::map<int, std::set<ChunkId>> sorted_;  // by Redundancy::tolerance; no set is empty
+  std::map<int, std::map<ChunkId, uint64_t>> sorted_;  // bytes, by Redundancy::tolerance; no level is empty
   std::multimap<SteadyTime, ChunkId> postponed_;
   std::map<ChunkId, Pause> pauses_;
 };

@@ -5,6 +5,7 @@
 #include <functional>
 #include <string>
 #include <tuple>
+#include <unordered_map>
 
 #include "metaserver/scheduler/pace.h"
 #include "metaserver/scheduler/repair_queue.h"
@@ -16,10 +17,12 @@ enum class TransferKind : uint8_t {
   kRepairForWriter,  // a writer waits for enough copies
   kHeal,             // a damaged replica is mended from the others
   kRecall,           // a retired replica or part comes back
+  kSettle,           // a recovery settles a replica in doubt, or one that is newer than its record
   kRepair,           // a chunk of the RepairQueue gets the copies or parts that it lacks
   kSetCopies,        // the same, after `shoal replicas set`
   kCopyReplica,      // a step of a repair or of kSetCopies, once its target is chosen
   kRebuildPart,      // the same for a coded chunk
+  kCompare,          // scrubbing compares the copies of a chunk
   kMove,             // for the balance, a drain, or a storage class
   kConvert,          // between copies and a code, by a policy
 };
@@ -38,9 +41,10 @@ enum class TransferWait : uint8_t {
   // These hold up one transfer.
   kSameChunk,
   kReserve,
-  kWeakerChunk,
+  kRepairsOnServer,
   kServerSlots,
   kRate,
+  kClients,
 };
 const char* Describe(TransferWait wait);
 
@@ -48,10 +52,10 @@ const char* Describe(TransferWait wait);
 struct Transfer {
   TransferKind kind;
   ChunkId chunk{};
-  ServerId source{};  // only of a move
+  ServerId source{};  // of a move or a copy
   std::vector<ServerId> targets{};
-  uint64_t bytes = 0;        // that each of these servers sends or receives, if the kind is paced
-  int tolerance = 0;         // kRebuildPart: the further failures that the chunk survives
+  uint64_t bytes = 0;        // that each of these servers sends or receives
+  int tolerance = 0;         // of a step of a repair: the further failures that the chunk survives
   bool use_reserve = false;  // kConvert: it needs the room that servers keep free
 };
 
@@ -63,12 +67,16 @@ struct TransferConditions {
   bool moves_in_hours = true, conversions_in_hours = true;  // or the operator has said `shoal rebalance start`
 };
 
-// Owns the priorities, slots, rates and pauses of all transfers; scheduler.cc has the rules. Those who find work
-// propose it with TryStart, carry it out by their own protocols, and call Finish. They propose refused work again when
-// a transfer has finished, and at the next tick. Nothing here is durable. Namespace thread; owner: ChunkService.
+// Owns the priorities, budgets, rates and pauses of all transfers; scheduler.cc has the rules. Those who find work
+// propose it with TryStart or Enqueue, carry it out by their own protocols, and call Finish. They propose refused work
+// again when a transfer has finished, and at the next tick. No call costs more with more transfers running or waiting.
+// Nothing here is durable. Namespace thread; owner: ChunkService.
 class TransferScheduler {
  public:
-  static constexpr uint64_t kDefaultRate = 64ULL << 20;
+  // Bytes per second that are expected of a disk until something has been measured. Nothing is limited to it.
+  static constexpr uint64_t kDiskRate = 50'000'000;
+  // Whether the transfer has started. It must not call the scheduler.
+  using Wake = std::function<void(bool started)>;
 
   // `conditions` is called for each decision, and must be quick.
   explicit TransferScheduler(std::function<TransferConditions()> conditions) : conditions_(std::move(conditions)) {}
@@ -81,8 +89,11 @@ class TransferScheduler {
   void Start(const Transfer& transfer);
   // `more_bytes`: what it has moved beyond Transfer::bytes.
   void Finish(const Transfer& transfer, uint64_t more_bytes = 0);
-  // A refused kRebuildPart keeps stronger chunks from its target until this is called.
-  void Withdraw(const Transfer& transfer);
+  // For one that TryStart has just refused for the sake of a server. It starts as soon as its servers have room: by
+  // kind, then the weakest chunk first. A step of a repair gives up after a while, as its plan gets old.
+  void Enqueue(Transfer transfer, Wake wake);
+  // All that wait give up.
+  void EndWaits();
 
   // Why no transfer of the kind may start, however few are running.
   std::optional<TransferWait> WhyHeld(TransferKind kind) const;
@@ -96,6 +107,7 @@ class TransferScheduler {
 
   size_t running(TransferKind kind) const { return Of(kind).running.size(); }
   bool IsRunning(TransferKind kind, ChunkId chunk) const { return Of(kind).running.contains(chunk); }
+  // So many of the kind are worth taking up at once; each then waits for its own servers. It follows the disks.
   size_t SlotsInCluster(TransferKind kind) const;
   // When a transfer of the kind last ran on the server.
   SteadyTime LastRun(TransferKind kind, ServerId server) const { return LaneOf(kind, server).ran; }
@@ -113,16 +125,23 @@ class TransferScheduler {
   void Pause(TransferKind kind);
   void ResetPause(TransferKind kind, bool end_it);
 
-  // The bytes per second that moves and conversions together may send from, and to, each server.
-  void SetRate(uint64_t rate) { rate_ = rate; }
+  // The bytes per second that moves and conversions together may send from, and to, each server. 0: as many as the
+  // disks do in the time that clients leave, or in all the time if it is `hurried`.
+  void SetRate(uint64_t rate, bool hurried = false);
   uint64_t rate() const { return rate_; }
+  // As MetaServerOptions::copy_rate.
+  void SetCopyRate(std::optional<uint64_t> rate) { copy_rate_ = rate; }
+  // Once a second: the disks of a server that work. One that was never named has one.
+  void SetDisks(ServerId server, size_t disks);
+  size_t DisksOf(ServerId server) const { return std::max<size_t>(1, ServerOf(server).disks); }
   // Once a second: how long clients have waited for a chunkserver, and for the metaserver.
   void ObserveClients(ServerId server, const ClientWork& work);
   void ObserveClients(const ClientWork& work);
-  // The share of the rate that its clients leave, up to 1.
+  // The share of the rate, or of the time, that its clients leave to moves, up to 1.
   double ShareOf(ServerId server) const;
   double metaserver_share() const { return metaserver_share_.value(); }
-  // The bytes per second that the server may send now; that it may receive by transfers of the kind, never 0.
+  // The bytes per second that the server may send now; that it may receive by transfers of the kind, never 0. Where no
+  // rate is set, they are only expected.
   double RateFrom(ServerId server) const;
   uint64_t RateTo(TransferKind kind, ServerId server) const;
 
@@ -130,39 +149,86 @@ class TransferScheduler {
   // The transfers of one kind on one server.
   struct Lane {
     size_t running = 0, receiving = 0;  // all; those that write to the server
+    uint64_t load = 0;                  // their costs
     Budget in, out;
     SteadyTime ran, wanted;  // when one last ran; when one last wrote to the server, or was refused that
   };
+  using Place = std::tuple<int, uint64_t>;  // of a waiter: its tolerance and its number
+  static constexpr size_t kRanks = 4;
   struct Server {
     std::array<Lane, kTransferKinds> lanes;
+    std::array<std::set<Place>, kRanks> waiting;  // for this server, by rank
+    size_t disks = 0;
+    double window = 4;  // large transfers at once that it has shown itself fit for
     Share share;
+    Duration observed{};  // ClientWork::at
+    Duty duty;
+    Budget copies;  // where a copy rate is set
+  };
+  struct Run {
+    ServerId source, target;
+    uint64_t cost = 0;
+    SteadyTime started;
+  };
+  struct Waiter {
+    Transfer transfer;
+    Wake wake;
+    ServerId server;  // in whose queue it is
+    SteadyTime since;
   };
   struct Kind {
-    std::multiset<ChunkId> running;
+    std::multimap<ChunkId, Run> running;
+    uint64_t load = 0;
+    std::set<std::pair<ChunkId, uint64_t>> waiting;                  // with the waiter's number
     std::map<ChunkId, std::pair<TransferWait, SteadyTime>> refused;  // lately
     SteadyTime ran, paused_until;
     Duration pause{};
   };
+  struct Obstacle {
+    TransferWait wait;
+    ServerId server;
+  };
   Kind& Of(TransferKind kind) { return kinds_.at(static_cast<size_t>(kind)); }
   const Kind& Of(TransferKind kind) const { return kinds_.at(static_cast<size_t>(kind)); }
-  Lane& MutableLane(TransferKind kind, ServerId server) { return servers_[server].lanes.at(static_cast<size_t>(kind)); }
-  const Lane& LaneOf(TransferKind kind, ServerId server) const;
+  const Server& ServerOf(ServerId server) const;
+  Server& Activate(ServerId server);
+  Lane& MutableLane(TransferKind kind, ServerId server) { return Activate(server).lanes.at(static_cast<size_t>(kind)); }
+  const Lane& LaneOf(TransferKind kind, ServerId id) const { return ServerOf(id).lanes.at(static_cast<size_t>(kind)); }
   size_t running_repairs() const;
+  size_t disks() const { return std::max({disks_, live_servers_, size_t{1}}); }
   bool IsBeingRepaired(ChunkId chunk) const;
   bool RepairsWait() const;
+  bool RepairsAreNew() const;
   bool IsRecent(SteadyTime time) const;
+  bool Yields(const Transfer& transfer) const;
+  bool IsSmall(const Transfer& transfer) const;
+  uint64_t CostOf(const Transfer& transfer) const;
+  std::optional<TransferWait> WhyClusterIsBusy(TransferKind kind) const;
+  std::optional<TransferWait> WhyServerIsBusy(const Transfer& transfer, ServerId id, bool receives) const;
+  bool IsFull(const Server& server, TransferKind kind) const;
+  std::optional<Obstacle> FindObstacle(const Transfer& transfer) const;
   std::string ExplainRepair(ChunkId chunk) const;
-  void Account(const Transfer& transfer, int change, uint64_t bytes);
+  void Account(const Transfer& transfer, int change, uint64_t cost, uint64_t bytes);
+  bool TickServer(ServerId id, Server& server, double seconds);
+  void WakeWaiters(ServerId id);
+  void EndWait(uint64_t number, bool start);
 
   const std::function<TransferConditions()> conditions_;
   SteadyTime now_;
-  size_t live_servers_ = 0;
-  uint64_t rate_ = kDefaultRate;
+  size_t live_servers_ = 0, disks_ = 0;
+  uint64_t rate_ = 0;
+  bool hurried_ = false;
+  std::optional<uint64_t> copy_rate_;
   std::array<Kind, kTransferKinds> kinds_;
-  std::map<ServerId, Server> servers_;
+  std::unordered_map<ServerId, Server> servers_;
+  std::set<ServerId> active_;  // where transfers run or wait, or budgets are overdrawn: a tick looks at no others
+  std::map<uint64_t, Waiter> waiters_;  // by rising numbers
+  std::set<uint64_t> expiring_;         // those of them that give up
+  uint64_t last_waiter_ = 0;
   Share metaserver_share_;
+  Budget metaserver_time_;  // in microseconds of the namespace thread
   RepairQueue repairs_;
-  std::set<std::tuple<ServerId, int, ChunkId>> waiting_rebuilds_;  // by target, then by tolerance
+  SteadyTime repairing_since_;  // 0: not at the last tick
   bool reserve_in_use_ = false;
 };
 

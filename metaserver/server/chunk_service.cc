@@ -1,6 +1,7 @@
 // ChunkService: puts the parts of the chunks' side together behind ChunkHooks.
 #include "metaserver/balance/balancer.h"
 #include "metaserver/chunks/chunk_settings.h"
+#include "metaserver/chunks/load_watch.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/control/adoption.h"
@@ -61,6 +62,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         records(c.journal, servers, damage, *this),
         writers(c.sessions, c.ids, c.busy),
         context(ContextOf(c)),
+        load(context),
         builder(context),
         converter(context, builder),
         recovery(context, converter),
@@ -120,6 +122,7 @@ struct ChunkParts final : ChunkRecords::Listener {
   ChunkWriters writers;
   const ChunkContext context;
   Choices choices;
+  LoadWatch load;
   Builder builder;
   Converter converter;
   Recovery recovery;
@@ -288,7 +291,8 @@ class ChunkService final : public ChunkHooks {
   void Tick() {
     parts_.watch.Tick();
     parts_.scheduler.Tick(std::chrono::steady_clock::now(), parts_.servers.registry().live_count(BootNow()));
-    if (parts_.background.stopping()) return;
+    if (parts_.background.stopping()) return parts_.scheduler.EndWaits();
+    parts_.load.Tick();
     parts_.drops.Tick(hand_in_.holding());
     if (hand_in_.holding()) return;  // what was handed in may say that a chunk is being written
     parts_.repairer.Tick();

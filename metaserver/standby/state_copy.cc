@@ -81,7 +81,7 @@ Status StateCopy::Fill(Job& job, const std::shared_ptr<Connection>& connection, 
     job.bytes += batch.ApproximateSize();
     TRY(state.Write(batch, !more));
     FAULT_POINT("standby:copying");
-    if (const uint64_t rate = options_.copy_rate; rate != 0 && more)
+    if (const uint64_t rate = options_.copy_rate.value_or(uint64_t{64} << 20); rate != 0 && more)
       PauseUntil(began + std::chrono::microseconds(job.bytes * 1'000'000 / rate), job.cancelled);
   }
   if (end->term == 0) return Fail(ErrorCode::kCorrupt, "the primary's metadata has no commit record with a term");

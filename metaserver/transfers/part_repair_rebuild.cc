@@ -1,13 +1,13 @@
 // Which part of a coded chunk is rebuilt next, and where.
 #include <algorithm>
 
+#include "metaserver/chunks/turn.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/recovery/bad_replicas.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
 #include "metaserver/registry/metrics.h"
-#include "metaserver/scheduler/scheduler.h"
 #include "metaserver/transfers/part_repair.h"
 
 namespace shoal::meta {
@@ -83,33 +83,28 @@ Task<Result<PartRepairer::Progress>> PartRepairer::Rebuild(ChunkId chunk, uint64
   std::set<uint32_t> tried;  // one that fails must not hold up the others
   Result<Progress> progress = Progress::kStalled;
   std::optional<Undecodable> undecodable;
-  Transfer transfer{TransferKind::kRebuildPart, chunk};  // keeps its turn while it is planned anew
   while (!background_.stopping()) {
     Job job;
     job.chunk = chunk;
     bool whole = false;
     auto plan = [&](View& view) { return PlanRebuild(view, tried, &job, &whole); };
     const Result<TxnId> planned = co_await driver_.Execute(plan);
-    scheduler_.Withdraw(transfer);
     if (!planned) progress = Fail(planned.error());
     if (planned && whole) progress = Progress::kWhole;
     if (!planned || !job.order.server) break;
+    Transfer transfer{.kind = TransferKind::kRebuildPart, .chunk = chunk, .tolerance = job.tolerance};
+    transfer.targets = {ServerId(job.order.server)};
+    Turn turn(scheduler_, background_);
+    const bool started = co_await turn.Await(transfer);
+    if (!started) continue;
     if (recovery_.Running(chunk)) {
       const RecoveryRequest cancel{.chunk = chunk, .for_write = false};
       (void)co_await recovery_.Recover(cancel);  // what it has left is planned anew
       continue;
     }
-    transfer.targets = {ServerId(job.order.server)};
-    transfer.tolerance = job.tolerance;
-    if (scheduler_.TryStart(transfer)) {
-      co_await background_.WaitForChange();
-      continue;
-    }
     job.order.request.set_max_bytes_per_second(max_bytes_per_second);
     const Status replaced = co_await Replace(&job);
-    const bool was_full = scheduler_.WhyTargetIsBusy(transfer.kind, transfer.targets[0]).has_value();
-    scheduler_.Finish(transfer);
-    if (was_full) background_.Changed();
+    turn.End();
     if (replaced) {
       NoteRebuilt(job);
       progress = Progress::kSome;
@@ -122,7 +117,6 @@ Task<Result<PartRepairer::Progress>> PartRepairer::Rebuild(ChunkId chunk, uint64
     if (undecodable < Undecodable::kCorrupt) NoteUndecodable(job, replaced.error());
     undecodable = job.order.request.accept_lost() ? Undecodable::kHopeless : Undecodable::kCorrupt;
   }
-  scheduler_.Withdraw(transfer);
   Forget(chunk);
   if (undecodable && !progress) damage_.undecodable[chunk] = *undecodable;
   co_return progress;

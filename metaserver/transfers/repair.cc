@@ -7,8 +7,10 @@
 #include "common/base/test_cap.h"
 #include "common/proto/check.pb.h"
 #include "metaserver/chunks/records.h"
+#include "metaserver/chunks/turn.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/namespace/versions.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/bad_replicas.h"
 #include "metaserver/recovery/recovery.h"
@@ -55,8 +57,8 @@ void Repairer::Tick() {
 void Repairer::StartSome() {
   RepairQueue& queue = scheduler_.repairs();
   while (!background_.stopping() && !queue.empty() && !scheduler_.WhyWait({.kind = TransferKind::kRepair})) {
-    const auto [chunk, sorted] = queue.Pop();
-    if (scheduler_.TryStart({TransferKind::kRepair, chunk})) {
+    const auto [chunk, sorted, bytes] = queue.Pop();
+    if (scheduler_.TryStart({.kind = TransferKind::kRepair, .chunk = chunk, .bytes = bytes})) {
       scheduler_.PostponeRepair(chunk);
     } else {
       background_.Spawn(sorted ? Run(chunk) : Sort(chunk));
@@ -66,15 +68,17 @@ void Repairer::StartSome() {
 
 Task<void> Repairer::Sort(ChunkId chunk) {
   int tolerance = 0;
+  uint64_t bytes = 0;
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
     tolerance = record ? servers_.RedundancyOf(*record, damage_).tolerance() : -1;
+    bytes = record ? HeldBytes(*record) : 0;
     if (record && !recovery_.Running(chunk)) bad_.AddRecorded(chunk, *record);
     return {};
   };
   Result<TxnId> looked = co_await driver_.Execute(op);
   if (looked) {
-    scheduler_.repairs().AddSorted(chunk, tolerance);
+    scheduler_.repairs().AddSorted(chunk, tolerance, bytes);
   } else {
     scheduler_.PostponeRepair(chunk);
   }
@@ -161,7 +165,7 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
     return {};
   }
   copier_.ChooseSource(0, job);
-  job->max_bytes_per_second = options_.copy_rate;
+  job->max_bytes_per_second = options_.copy_rate.value_or(0);
   auto target = urgent ? PlaceNeeded(servers_, have, 1, storage_class)
                        : PlaceReplicas(servers_.Candidates(storage_class), have, 1, servers_.rng());
   job->target = target.empty() ? 0 : target[0].value;
@@ -198,11 +202,21 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   }
   if (!job.target) co_return End::kNoTarget;
   FAULT_POINT("copy:planned");
-  const Transfer copy{.kind = TransferKind::kCopyReplica, .chunk = chunk, .targets = {ServerId(job.target)}};
-  scheduler_.Start(copy);
+  Transfer copy{TransferKind::kCopyReplica, chunk, ServerId(job.source_server), {ServerId(job.target)}};
+  copy.bytes = HeldBytes(job.record);
+  copy.tolerance = scheduler_.IsRunning(TransferKind::kSetCopies, chunk)
+                       ? Turn::kLast
+                       : servers_.RedundancyOf(job.record, damage_).tolerance();
+  Turn turn(scheduler_, background_);
+  if (urgent) {
+    turn.Take(copy);
+  } else {
+    const bool started = co_await turn.Await(copy);
+    if (!started) co_return End::kRetry;
+  }
   copier_.Begin(job);
   Status done = co_await copier_.MakeCopy(&job);
-  scheduler_.Finish(copy);
+  turn.End();
   if (done) {
     NoteCopied(job);
     FAULT_POINT("copy:made");
@@ -228,7 +242,7 @@ Task<Result<Repairer::End>> Repairer::RepairParts(ChunkId chunk, const pb::Chunk
     if (all_answered) inherited_.erase(chunk);
   }
   if (servers_.RedundancyOf(*record, damage_).tolerance() < 0) co_await parts_.FindRecovered(chunk, record);
-  CO_TRY_ASSIGN(const PartRepairer::Progress progress, co_await parts_.Rebuild(chunk, options_.copy_rate));
+  CO_TRY_ASSIGN(const PartRepairer::Progress progress, co_await parts_.Rebuild(chunk, options_.copy_rate.value_or(0)));
   if (progress == PartRepairer::Progress::kSome) co_return End::kRetry;
   if (progress == PartRepairer::Progress::kStalled || inherited_.contains(chunk)) co_return End::kNoTarget;
   CO_TRY(co_await Finish(chunk));

@@ -141,8 +141,10 @@ Task<Status> CopyOnWrite::CopyAndSwitch(Job* job) {
 
 Task<void> CopyOnWrite::MakeOne(ReplicaCopy* copy, Status* made) {
   servers_.registry().Promise(ServerId(copy->target), HeldBytes(copy->record));
-  const Transfer transfer{
-      .kind = TransferKind::kCopyOnWrite, .chunk = copy->chunk, .targets = {ServerId(copy->target)}};
+  const Transfer transfer{.kind = TransferKind::kCopyOnWrite,
+                          .chunk = copy->chunk,
+                          .targets = {ServerId(copy->target)},
+                          .bytes = HeldBytes(copy->record)};
   scheduler_.Start(transfer);
   *made = co_await copier_.MakeCopy(copy);
   scheduler_.Finish(transfer);

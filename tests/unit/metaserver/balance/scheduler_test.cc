@@ -11,7 +11,7 @@ class Scheduling : public testing::Test {
  protected:
   using enum TransferKind;
   using enum TransferWait;
-  static constexpr uint64_t kMiB = 1 << 20;
+  static constexpr uint64_t kMiB = 1 << 20, kSetRate = 64 * kMiB;
 
   Scheduling() { Pass(100ms); }
   void Pass(Duration time) {
@@ -74,14 +74,14 @@ TEST_F(Scheduling, ThePauseOfARepairDoublesAndEndsWhenServersChange) {
 }
 
 TEST_F(Scheduling, AFreeSlotGoesToTheWeakerChunk) {
-  ASSERT_FALSE(scheduler.TryStart(To(kRebuildPart, 1, 1)));
-  ASSERT_FALSE(scheduler.TryStart(To(kRebuildPart, 2, 1)));
-  EXPECT_EQ(scheduler.TryStart(To(kRebuildPart, 3, 1, 0)), kServerSlots);
+  for (const uint64_t chunk : {1, 2, 3}) ASSERT_FALSE(scheduler.TryStart(To(kRebuildPart, chunk, 1)));
+  ASSERT_EQ(scheduler.TryStart(To(kRebuildPart, 4, 1, 1)), kServerSlots);
+  scheduler.Enqueue(To(kRebuildPart, 4, 1, 1), [](bool) {});
+  scheduler.Enqueue(To(kRebuildPart, 5, 1, 0), [](bool) {});
   scheduler.Finish(To(kRebuildPart, 1, 1));
-  EXPECT_EQ(scheduler.WhyWait(To(kRebuildPart, 4, 1, 1)), kWeakerChunk);
-  EXPECT_EQ(scheduler.WhyWait(To(kRebuildPart, 4, 2, 1)), std::nullopt);
-  scheduler.Withdraw(To(kRebuildPart, 3, 1, 0));
-  EXPECT_EQ(scheduler.WhyWait(To(kRebuildPart, 4, 1, 1)), std::nullopt);
+  EXPECT_EQ(scheduler.Explain(ChunkId(5)), "its rebuild of a part is running");
+  EXPECT_EQ(scheduler.Explain(ChunkId(4)), std::string("its rebuild of a part waits: ") + Describe(kServerSlots));
+  EXPECT_EQ(scheduler.WhyWait(To(kRebuildPart, 6, 2, 1)), std::nullopt);
 }
 
 TEST_F(Scheduling, AConversionInTheReserveRunsAlone) {
@@ -97,6 +97,7 @@ TEST_F(Scheduling, AConversionInTheReserveRunsAlone) {
 }
 
 TEST_F(Scheduling, ItSaysWhatAChunkWaitsFor) {
+  scheduler.SetRate(kSetRate);
   ASSERT_FALSE(scheduler.TryStart(Move(1, 1, 2, 640 * kMiB)));
   EXPECT_EQ(scheduler.TryStart(Move(2, 1, 3)), kRate);
   EXPECT_EQ(scheduler.Explain(ChunkId(1)), "its move is running");
@@ -107,6 +108,7 @@ TEST_F(Scheduling, ItSaysWhatAChunkWaitsFor) {
 }
 
 TEST_F(Scheduling, AMoveThatWaitsDoesNotHideARepairThatHasFailed) {
+  scheduler.SetRate(kSetRate);
   ASSERT_FALSE(scheduler.TryStart(Move(1, 1, 2, 640 * kMiB)));
   ASSERT_EQ(scheduler.TryStart(Move(2, 1, 3)), kRate);
   scheduler.PostponeRepair(ChunkId(2));
@@ -114,16 +116,18 @@ TEST_F(Scheduling, AMoveThatWaitsDoesNotHideARepairThatHasFailed) {
 }
 
 TEST_F(Scheduling, MovesHalveTheRateOfConversionsOnlyWhereTheyWrite) {
+  scheduler.SetRate(kSetRate);
   scheduler.Start(Move(1, 1, 2));
   Pass(2s);
-  EXPECT_EQ(scheduler.RateTo(kConvert, ServerId(1)), TransferScheduler::kDefaultRate);
-  EXPECT_EQ(scheduler.RateTo(kConvert, ServerId(2)), TransferScheduler::kDefaultRate / 2);
+  EXPECT_EQ(scheduler.RateTo(kConvert, ServerId(1)), kSetRate);
+  EXPECT_EQ(scheduler.RateTo(kConvert, ServerId(2)), kSetRate / 2);
   scheduler.Finish(Move(1, 1, 2));
   Pass(2s);
-  EXPECT_EQ(scheduler.RateTo(kConvert, ServerId(2)), TransferScheduler::kDefaultRate);
+  EXPECT_EQ(scheduler.RateTo(kConvert, ServerId(2)), kSetRate);
 }
 
 TEST_F(Scheduling, MovesYieldToClientsThatWait) {
+  scheduler.SetRate(kSetRate);
   scheduler.Start(Move(1, 1, 2));
   ClientWork work;
   for (int second = 0; second < 4; ++second) {
@@ -132,8 +136,8 @@ TEST_F(Scheduling, MovesYieldToClientsThatWait) {
     scheduler.ObserveClients(ServerId(1), work);
     scheduler.ObserveClients(ServerId(3), work);
   }
-  EXPECT_EQ(scheduler.RateFrom(ServerId(1)), TransferScheduler::kDefaultRate / 4);
-  EXPECT_EQ(scheduler.RateFrom(ServerId(3)), TransferScheduler::kDefaultRate) << "nothing moves there";
+  EXPECT_EQ(scheduler.RateFrom(ServerId(1)), kSetRate / 4);
+  EXPECT_EQ(scheduler.RateFrom(ServerId(3)), kSetRate) << "nothing moves there";
 }
 
 // Six servers, for ten minutes each time, with more work of every kind than they can do.
@@ -156,7 +160,7 @@ TEST_F(Scheduling, SimulatedClustersKeepToSlotsAndRatesAndStarveNoKind) {
         scheduler.Finish(running.extract(running.begin()).mapped());
       for (int i = 0; i < 12; ++i) {
         const bool repairs = tick % 1000 < 50;
-        const TransferKind kind = std::array{kMove, kConvert, repairs ? kRepair : kHeal}.at(random() % 3);
+        const TransferKind kind = std::array{kMove, kConvert, repairs ? kCopyReplica : kHeal}.at(random() % 3);
         const uint32_t to = 1 + random() % 6;
         Transfer transfer = kind == kMove ? Move(1 + random() % 500, 1 + (to + random() % 5) % 6, to)
                                           : To(kind, 1 + random() % 500, to);
@@ -164,11 +168,9 @@ TEST_F(Scheduling, SimulatedClustersKeepToSlotsAndRatesAndStarveNoKind) {
         if (scheduler.TryStart(transfer)) continue;
         running.emplace(now + 1ms * (random() % 1000), transfer);
         received[{kind, ServerId(to)}] += transfer.bytes;
-        ASSERT_LE(count(kRepair, {}), 12);
-        ASSERT_LE(count(kHeal, {}), 8);
-        ASSERT_LE(count(kConvert, ServerId(to)), 2);
-        ASSERT_LE(count(kMove, ServerId(to)), 16);
-        ASSERT_TRUE((kind != kMove && kind != kConvert) || count(kRepair, {}) == 0);
+        ASSERT_LE(count(kHeal, ServerId(to)), 4);
+        ASSERT_LE(count(kConvert, ServerId(to)), 3);
+        ASSERT_TRUE((kind != kMove && kind != kConvert) || count(kCopyReplica, ServerId(to)) == 0);
       }
     }
     for (const auto& [end, transfer] : running) scheduler.Finish(transfer);
