@@ -4,7 +4,6 @@ import json
 import os
 import re
 import shutil
-import urllib.request
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -70,9 +69,7 @@ class BenchCluster(Cluster):
 
     def calls(self) -> Counter[str]:
         """The requests that the metaserver has had, by method."""
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with direct.open(self.parts()["metaserver"]["http"] + "/metrics", timeout=30) as page:
-            found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\S+)', page.read().decode(), re.M)
+        found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\S+)', self.metrics("metaserver"), re.M)
         return Counter({method: int(float(count)) for method, count in found})
 
     @contextmanager

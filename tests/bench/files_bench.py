@@ -26,6 +26,7 @@ from pathlib import Path
 
 from bench_cluster import BenchCluster, Build
 from bench_parts import call
+from processor_time import memory_of
 
 WORKERS = 4
 FIRST = 100_000
@@ -126,8 +127,7 @@ class FilledCluster(BenchCluster):
 
     def memory(self, name: str) -> int:
         """MB, without mapped files."""
-        lines = Path(f"/proc/{self.pid(name)}/status").read_text().splitlines()
-        return next(int(line.split()[1]) for line in lines if line.startswith("RssAnon")) // 1000
+        return memory_of(self.pid(name)) // 10**6
 
     def on_disk(self, name: str) -> int:
         return int(subprocess.check_output(["du", "-sB1", self.folder / name]).split()[0])

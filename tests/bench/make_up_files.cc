@@ -6,8 +6,9 @@
 
 int main(int argc, char** argv) {
   if (argc != 3 && argc != 4) return fmt::print(stderr, "usage: make_up_files DIR FILES [SERVERS]\n"), 2;
-  const shoal::MadeUpLayout layout{.files = std::strtoull(argv[2], nullptr, 10),
-                                   .servers = argc == 4 ? static_cast<uint32_t>(std::strtoul(argv[3], nullptr, 10)) : 0};
+  const shoal::MadeUpLayout layout{
+      .files = std::strtoull(argv[2], nullptr, 10),
+      .servers = argc == 4 ? static_cast<uint32_t>(std::strtoul(argv[3], nullptr, 10)) : 0};
   if (argc == 4 && !layout.IsValid()) {
     fmt::print(stderr, "SERVERS must be at least {}, and divide FILES\n", shoal::MadeUpLayout::kFewestServers);
     return 2;

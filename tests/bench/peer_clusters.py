@@ -83,13 +83,14 @@ class MooseFS(Peer):
                               MASTER_HOST=ADDRESS, CSSERV_LISTEN_HOST=ADDRESS, CSSERV_LISTEN_PORT=9430 + i,
                               HDD_FSYNC_BEFORE_CLOSE=int(self.syncs))
 
-    def start(self) -> None:
+    def start(self, servers: Sequence[int] = SERVERS) -> None:
+        self.servers = servers
         (self.folder / "master").mkdir()
         (self.folder / "master/metadata.mfs").write_text("MFSM NEW")
         (self.folder / "exports.cfg").write_text("* / rw,alldirs,admin,maproot=0:0\n")
         self.spawn("master", 9421, "mfsmaster", "-f", "-c",
                    self.configure("master", EXPORTS_FILENAME=self.folder / "exports.cfg"))
-        for i in SERVERS:
+        for i in servers:
             (self.folder / f"disk{i}").mkdir()
             (self.folder / f"disk{i}.cfg").write_text(f"{self.folder}/disk{i}\n")
             self.spawn(f"chunkserver{i}", 9430 + i, "mfschunkserver", "-f", "-c", self.configure_chunkserver(i))
@@ -103,7 +104,7 @@ class MooseFS(Peer):
         """Switches HDD_FSYNC_BEFORE_CLOSE. It applies to all writes, so it would be unfair in rows that don't sync."""
         if syncs != self.syncs:
             self.syncs = syncs
-            for i in SERVERS:
+            for i in self.servers:
                 self.configure_chunkserver(i)
                 self.processes[f"chunkserver{i}"].send_signal(signal.SIGHUP)
             time.sleep(1)  # nothing tells when a reload is done

@@ -23,10 +23,10 @@ class MachineMeter:
 class ProcessMeter:
     """One process, in user space and in the kernel."""
 
-    def __init__(self, pid: int) -> None:
+    def __init__(self, pid: int, from_start: bool = False) -> None:
         self.folder = Path(f"/proc/{pid}")
-        self.start = self.total_now()
-        self.thread_starts = {tid: seconds for tid, _, seconds in self.threads_now()}
+        self.start = 0 if from_start else self.total_now()
+        self.thread_starts = {} if from_start else {tid: seconds for tid, _, seconds in self.threads_now()}
 
     def total_now(self) -> float:
         user, system = (self.folder / "stat").read_text().rpartition(")")[2].split()[11:13]
@@ -44,3 +44,13 @@ class ProcessMeter:
         """Seconds in all, with threads that have ended; and name and seconds of each living thread, oldest first."""
         threads = [(name, seconds - self.thread_starts.get(tid, 0)) for tid, name, seconds in self.threads_now()]
         return max(self.total_now() - self.start, sum(seconds for _, seconds in threads)), threads
+
+    def thread(self, name: str) -> float:
+        """Seconds of the oldest thread with that name: those that it starts inherit the name."""
+        return next(seconds for found, seconds in self.spent()[1] if found == name)
+
+
+def memory_of(pid: int) -> int:
+    """Bytes, without mapped files."""
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    return next((int(line.split()[1]) * 1024 for line in lines if line.startswith("RssAnon")), 0)

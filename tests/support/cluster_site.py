@@ -10,7 +10,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import urllib.request
 from collections.abc import Mapping
 from typing import Any
 
@@ -104,15 +103,6 @@ class Site(Cluster, contextlib.ExitStack):
     def command(self, words: tuple[object, ...], seconds: float) -> subprocess.CompletedProcess[str]:
         line = list(map(str, [self.programs / "shoal", *words]))
         return subprocess.run(line, capture_output=True, errors="replace", env=self.environment, timeout=seconds)
-
-    def metrics(self, server: str) -> str:
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with direct.open(f"http://{self.setting(server, 'http')}/metrics") as page:
-            return str(page.read().decode())
-
-    def metric(self, server: str, name: str) -> float:
-        """The sum of the series that begin with `name`."""
-        return sum(float(line.split()[-1]) for line in self.metrics(server).splitlines() if line.startswith(name))
 
     # ---- processes ----
 

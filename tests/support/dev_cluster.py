@@ -8,6 +8,7 @@ import re
 import signal
 import socket
 import subprocess
+import urllib.request
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -97,6 +98,15 @@ class Cluster:
             if self.shoal("mount", str(at), "-o", f"nosharecache,timeout={timeout},log={log}").returncode == 0
             else None
         )
+
+    def metrics(self, server: str) -> str:
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(f"http://{self.setting(server, 'http')}/metrics") as page:
+            return str(page.read().decode())
+
+    def metric(self, server: str, name: str) -> float:
+        """The sum of the series that begin with `name`."""
+        return sum(float(line.split()[-1]) for line in self.metrics(server).splitlines() if line.startswith(name))
 
     def is_well(self) -> bool:
         return self.shoal("status").returncode == 0

@@ -95,8 +95,8 @@ Task<Status> PlayedServer::Register(std::shared_ptr<Connection> connection) {
   CO_TRY(co_await CallTyped<pb::MarksResponse>(connection, pb::MARKS, ask, Payload(), kRegisterTimeout));
 
   pb::RegisterRequest request;
-  for (std::string* text : {request.mutable_server_uuid(), request.mutable_name(), request.mutable_host(),
-                            request.mutable_machine()})
+  for (std::string* text :
+       {request.mutable_server_uuid(), request.mutable_name(), request.mutable_host(), request.mutable_machine()})
     *text = name_;
   request.set_host_given(true);
   request.set_cluster_uuid(context_.cluster());
@@ -113,8 +113,8 @@ Task<Status> PlayedServer::Register(std::shared_ptr<Connection> connection) {
   ReportDisks(request.mutable_disks());
   compared_ = false;
   const SteadyTime sent = Now();
-  CO_TRY_ASSIGN(const auto reply,
-                co_await CallTyped<pb::RegisterResponse>(connection, pb::REGISTER, request, Payload(), kRegisterTimeout));
+  CO_TRY_ASSIGN(const auto reply, co_await CallTyped<pb::RegisterResponse>(connection, pb::REGISTER, request, Payload(),
+                                                                           kRegisterTimeout));
   id_ = reply.message.server();
   heartbeat_ = reply.message.heartbeat_ms() * 1ms;
   lease_end_ = std::max<SteadyTime>(lease_end_, sent + reply.message.lease_ms() * 1ms);
