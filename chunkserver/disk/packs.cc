@@ -137,25 +137,6 @@ Result<std::unique_ptr<DiskFile>> Packs::Create(const Name& name, uint32_t block
   return std::make_unique<PackedFile>(disk_, newest_, newest_file_, place->slot, slot);
 }
 
-Result<bool> Packs::Import(const Name& name, DiskFile& from, uint32_t blocks) {
-  std::array<Page, ReplicaFile::kFormatBytes / sizeof(Page)> head{};
-  TRY(from.Read(0, {head[0].data(), sizeof head}));
-  Slot trial{.blocks = static_cast<uint16_t>(blocks)};
-  for (size_t i = 0; i < head.size(); ++i) {
-    if (!trial.Take(i * sizeof(Page), head[i])) return false;
-  }
-  std::vector<uint8_t> data(size_t{blocks} * kBlockSize);
-  TRY(from.Read(kDataOffset, data));
-  TRY_ASSIGN(const std::unique_ptr<DiskFile> file, Create(name, blocks));
-  Status done = file->Write(kDataOffset, data);
-  if (done) done = file->SyncData();
-  if (done) done = file->Write(0, {head[0].data(), sizeof head});
-  if (done) done = file->SyncData();
-  if (done) return true;
-  (void)Remove(name);
-  return Fail(std::move(done).error());
-}
-
 Status Packs::Release(const Name& name) {
   {
     std::lock_guard lock(mutex_);

@@ -35,9 +35,6 @@ class Packs {
 
   // An empty file with room for so many blocks. It is in the pack when its header is written, and needs no name synced.
   Result<std::unique_ptr<DiskFile>> Create(const Name& name, uint32_t blocks);
-  // Packs a replica file whose data ends with so many blocks. All of it is durable when this returns, and nothing is
-  // there after a power cut before. False: it does not fit.
-  Result<bool> Import(const Name& name, DiskFile& from, uint32_t blocks);
   // The replica has a complete file of its own under its name: makes that name durable, then frees the slot. After an
   // error the next Open tries again.
   Status Release(const Name& name);

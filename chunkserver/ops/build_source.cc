@@ -104,16 +104,15 @@ Task<Result<PartBlocks>> BuildSource::Read(PartRange range) {
 
 Task<Result<std::vector<uint64_t>>> BuildSource::ReadTable(uint32_t number) {
   Holder& holder = holders_.at(number);
-  const auto request = RequestTo<pb::ReadTableRequest>(holder);
+  auto request = RequestTo<pb::ReadTableRequest>(holder);
+  request.set_trim(true);
   auto read = holder.own.replica ? holder.own.ReadTable(request)
                                  : Call<pb::ReadTableResponse>(&holder, pb::READ_TABLE, request);
   auto reply = co_await read;
-  if (reply && reply->payload.size() != kBlocksPerChunk * sizeof(uint64_t))
-    reply = Fail(ErrorCode::kBadMessage, "its checksum table has a different size");
   if (!reply) co_return Failed(holder, std::move(reply).error());
+  Result<std::vector<uint64_t>> table = EntriesOf(*reply);
+  if (!table) co_return Failed(holder, std::move(table).error());
   holder.answered = true;
-  std::vector<uint64_t> table(kBlocksPerChunk);
-  std::memcpy(table.data(), reply->payload.data(), reply->payload.size());
   co_return table;
 }
 

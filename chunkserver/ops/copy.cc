@@ -8,6 +8,7 @@
 #include "chunkserver/disk/work_queue.h"
 #include "chunkserver/ops/service.h"
 #include "common/base/checksum.h"
+#include "common/erasure/stripe.h"
 #include "common/proto/chunk.pb.h"
 
 namespace shoal {
@@ -27,11 +28,11 @@ void VerifyBlocks(const ReadBlocks& blocks, uint32_t first, std::vector<uint64_t
 }
 
 Status VerifyOwn(ReplicaFile& file, std::vector<uint64_t>& table) {
-  for (uint32_t first = 0; first < table.size(); first += kBlocksAtOnce) {
-    bool any =
-        std::any_of(table.begin() + first, table.begin() + first + kBlocksAtOnce, [](uint64_t e) { return e != 0; });
-    if (!any) continue;
-    TRY_ASSIGN(auto blocks, file.Read(first * kBlockSize, kBlocksAtOnce * kBlockSize, ReplicaFile::Wait::kYes, false));
+  const size_t end = TrimTable(table).size();
+  for (uint32_t first = 0; first < end; first += kBlocksAtOnce) {
+    const auto count = static_cast<uint32_t>(TrimTable(std::span(table).subspan(first, kBlocksAtOnce)).size());
+    if (count == 0) continue;
+    TRY_ASSIGN(auto blocks, file.Read(first * kBlockSize, count * kBlockSize, ReplicaFile::Wait::kYes, false));
     VerifyBlocks(blocks, first, table);
   }
   return {};
@@ -51,7 +52,7 @@ Error SourceError(Error error) {
   return error;
 }
 
-// Of an error of Copying::Fetch. A replica in doubt answers kNotReady for a block that does not match.
+// Of an error of FetchBlocks. A replica in doubt answers kNotReady for a block that does not match.
 bool SaysBlockIsBad(ErrorCode code) { return code == ErrorCode::kChainFailed || code == ErrorCode::kNotReady; }
 
 }  // namespace
@@ -77,22 +78,27 @@ Task<Result<Typed<pb::ReadChunkResponse>>> OwnSource::ReadChunk(const pb::ReadCh
   co_return reply;
 }
 
+Result<std::vector<uint64_t>> EntriesOf(const Typed<pb::ReadTableResponse>& reply) {
+  if (reply.message.blocks() > kBlocksPerChunk || reply.payload.size() != reply.message.blocks() * sizeof(uint64_t))
+    return Fail(ErrorCode::kBadMessage, "the source's checksum table has a wrong size");
+  std::vector<uint64_t> entries(kBlocksPerChunk);
+  if (!reply.payload.empty()) std::memcpy(entries.data(), reply.payload.data(), reply.payload.size());
+  return entries;
+}
+
 Task<Result<SourceTable>> FetchTable(CopySource source) {
   pb::ReadTableRequest request;
   request.set_chunk(source.chunk.value);
   request.set_version(source.version.value);
   request.set_instance(source.instance.value);
+  request.set_trim(true);
   auto read = source.connection ? CallTyped<pb::ReadTableResponse>(source.connection, pb::READ_TABLE, request,
                                                                    Payload(), kCopyTimeout)
                                 : source.own.ReadTable(request);
   auto reply = co_await read;
   if (!reply) co_return Fail(SourceError(std::move(reply).error()));
-  if (reply->message.blocks() != kBlocksPerChunk || reply->payload.size() != kBlocksPerChunk * sizeof(uint64_t)) {
-    co_return Fail(ErrorCode::kBadMessage, "the source's checksum table has a different size");
-  }
   SourceTable table;
-  table.entries.resize(kBlocksPerChunk);
-  std::memcpy(table.entries.data(), reply->payload.data(), reply->payload.size());
+  CO_TRY_ASSIGN(table.entries, EntriesOf(*reply));
   table.applied = reply->message.applied();
   table.numbering = reply->message.numbering();
   table.known = reply->message.known();
@@ -144,6 +150,11 @@ Task<Status> Copying::Lose(std::vector<BlockChange> blocks) {
   co_return done;
 }
 
+Task<Result<bool>> Copying::HasDigest(uint64_t digest, bool verify_own) {
+  CO_TRY(co_await ReadOwnTable(verify_own));
+  co_return DigestOfEntries(own_) == digest;
+}
+
 Task<Status> Copying::Level(const SourceTable& table, bool verify_own, const std::set<uint32_t>& lost) {
   CO_TRY(co_await ReadOwnTable(verify_own));
   std::vector<BlockChange> left;  // of the lost ones, those that are good nowhere indeed
@@ -167,14 +178,15 @@ Task<Status> Copying::Level(const SourceTable& table, bool verify_own, const std
   co_return co_await Lose(std::move(left));
 }
 
-Task<Result<WriteOperation>> Copying::Fetch(CopySource source, uint32_t first_block, uint32_t count, bool* suspect) {
+Task<Result<WriteOperation>> FetchBlocks(CopySource source, uint32_t first_block, uint32_t count,
+                                         DiskQueue::Priority priority, bool* suspect) {
   pb::ReadChunkRequest request;
   request.set_chunk(source.chunk.value);
   request.set_version(source.version.value);
   request.set_instance(source.instance.value);
   request.set_offset(first_block * kBlockSize);
   request.set_length(count * kBlockSize);
-  request.set_background(priority_ == DiskQueue::Priority::kBackground);
+  request.set_background(priority == DiskQueue::Priority::kBackground);
   const Duration timeout = request.background() ? kBackgroundTimeout : kCopyTimeout;
   auto read = source.connection
                   ? CallTyped<pb::ReadChunkResponse>(source.connection, pb::READ_CHUNK, request, Payload(), timeout)
@@ -210,7 +222,7 @@ Task<Result<WriteOperation>> Copying::Fetch(CopySource source, uint32_t first_bl
 
 Task<Status> Copying::CopyRun(uint32_t first_block, uint32_t count, const SourceTable& table,
                               const std::set<uint32_t>& lost, std::vector<BlockChange>* left) {
-  Result<WriteOperation> write = co_await Fetch(*source_, first_block, count);
+  Result<WriteOperation> write = co_await FetchBlocks(*source_, first_block, count, priority_);
   if (write) {
     CO_TRY(co_await Apply(std::move(*write)));
     co_await Throttle(uint64_t{count} * kBlockSize);
@@ -222,7 +234,7 @@ Task<Status> Copying::CopyRun(uint32_t first_block, uint32_t count, const Source
   }
   // One of them is damaged at the source.
   for (uint32_t block = first_block; block < first_block + count; ++block) {
-    Result<WriteOperation> one = co_await Fetch(*source_, block, 1);
+    Result<WriteOperation> one = co_await FetchBlocks(*source_, block, 1, priority_);
     Status copied;
     if (one) {
       copied = co_await Apply(std::move(*one));
@@ -259,7 +271,7 @@ Task<Status> Copying::TakeFromOthers(uint32_t block, uint64_t wanted, size_t sur
     Result<WriteOperation> got = Fail(ErrorCode::kUnavailable, "it can't be reached");
     if (connected_[i] && !connected_[i]->connection->closed()) {
       CopySource from = *connected_[i];
-      got = co_await Fetch(from, block, 1, &suspect);
+      got = co_await FetchBlocks(from, block, 1, priority_, &suspect);
     }
     if (!got && !SaysBlockIsBad(got.error().code))
       unanswered_ = others_.replicas[i].address() + ": " + got.error().message;

@@ -44,7 +44,12 @@ struct SourceTable {
   bool known = false;
 };
 
+// All entries of a table, which may have come trimmed. kBadMessage.
+Result<std::vector<uint64_t>> EntriesOf(const Typed<pb::ReadTableResponse>& reply);
 Task<Result<SourceTable>> FetchTable(CopySource source);
+// Verified blocks. `suspect`: is told whether they may be old; without it that is an error.
+Task<Result<WriteOperation>> FetchBlocks(CopySource source, uint32_t first_block, uint32_t count,
+                                         DiskQueue::Priority priority, bool* suspect = nullptr);
 
 class Peers;
 
@@ -79,6 +84,8 @@ class Copying {
   // `verify_own`: the target's blocks are read too, as what its table says of them may be wrong. `lost`: blocks that
   // nobody had good: where that is so still, the target's can't be read either afterwards.
   Task<Status> Level(const SourceTable& table, bool verify_own, const std::set<uint32_t>& lost);
+  // Whether Level would have nothing to do for a source whose table has this digest, and no unreadable entry.
+  Task<Result<bool>> HasDigest(uint64_t digest, bool verify_own);
   // The target's own blocks that do not match its table.
   Task<Result<std::vector<uint32_t>>> FindDamaged();
   // Takes these from the others, as their entries say or else as a sure one has them; `all_sure`: as any member has.
@@ -93,8 +100,6 @@ class Copying {
   Task<Status> Lose(std::vector<BlockChange> blocks);
   Task<Status> CopyRun(uint32_t first_block, uint32_t count, const SourceTable& table, const std::set<uint32_t>& lost,
                        std::vector<BlockChange>* left);
-  // `suspect`: is told whether they may be old; without it that is an error.
-  Task<Result<WriteOperation>> Fetch(CopySource source, uint32_t first_block, uint32_t count, bool* suspect = nullptr);
   Task<Status> TakeFromOthers(uint32_t block, uint64_t wanted, size_t sure);
   Task<Status> ZeroBlocks(std::vector<ChunkRange> ranges);
   Task<Status> Apply(WriteOperation write);

@@ -6,7 +6,7 @@
 
 namespace shoal {
 
-Task<Result<pb::DropReplicaResponse>> Service::DropReplica(const pb::DropReplicaRequest& message) {
+Task<Result<pb::DropReplicaResponse>> Service::DropReplica(const pb::DropReplicaRequest& message, SyncBarrier*) {
   pb::DropReplicaResponse response;
   if (message.instance() == 0) co_return Fail(ErrorCode::kInvalidArgument, "the request does not name an instance");
   const auto making = copying_.find({ChunkId{message.chunk()}, InstanceId{message.instance()}});

@@ -72,7 +72,7 @@ Status DescribeFrozen(Replica& replica, const ReplicaFile& file, uint64_t noted,
 
 }  // namespace
 
-Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeReplicaRequest& message) {
+Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeReplicaRequest& message, SyncBarrier*) {
   pb::FreezeReplicaResponse response;
   for (std::string& address : node_.unreached.addresses()) response.add_unreachable(std::move(address));
   ChunkId chunk{message.chunk()};

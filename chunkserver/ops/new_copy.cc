@@ -1,6 +1,7 @@
 #include "chunkserver/ops/new_copy.h"
 
 #include "chunkserver/disk/disk_error.h"
+#include "chunkserver/ops/packed_copy.h"
 #include "common/base/log.h"
 
 namespace shoal {
@@ -20,39 +21,20 @@ Result<std::shared_ptr<ReplicaFile>> MakeTemporary(Disk& disk, const ReplicaHead
   return std::shared_ptr<ReplicaFile>(std::move(formatted));
 }
 
-// On a disk thread: a small copy goes into a pack, durably. False: it needs a file of its own.
-Result<bool> PackCopy(ReplicaStore& store, Replica& copy) {
-  if (copy.part) return false;  // a slot has no room for its label
-  TRY_ASSIGN(const std::vector<uint64_t> table, copy.file->ReadTable());
-  auto blocks = static_cast<uint32_t>(table.size());
-  while (blocks > 0 && table[blocks - 1] == 0) --blocks;
-  if (!store.IsSmall(blocks)) return false;
-  Disk& disk = copy.disk;
-  TRY_ASSIGN(const bool packed, OfDisk(disk.packs().Import({copy.chunk, copy.instance}, copy.file->file(), blocks)));
-  if (!packed) return false;
-  (void)disk.files().Unlink(disk.TemporaryPath(copy.chunk, copy.instance));  // else by the next start
-  disk.AddUsed(int64_t{kSlotBytes} - int64_t{ReplicaFile::kFormatBytes});
-  return true;
-}
-
 // On a disk thread: synced, then under its name, then the name synced.
 Status Publish(ReplicaStore& store, const std::shared_ptr<Replica>& copy) {
   Disk& disk = copy->disk;
-  TRY_ASSIGN(const bool packed, PackCopy(store, *copy));
-  if (!packed) {
-    const std::string path = disk.ReplicaPath(copy->chunk, copy->instance);
-    TRY(copy->part ? copy->file->SyncClean() : copy->file->Sync(0));
-    TRY(OfDisk(disk.files().Rename(disk.TemporaryPath(copy->chunk, copy->instance), path)));
-    TRY(OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(copy->chunk))));
-  }
+  TRY(copy->part ? copy->file->SyncClean() : copy->file->Sync(0));
+  TRY(OfDisk(disk.files().Rename(disk.TemporaryPath(copy->chunk, copy->instance),
+                                 disk.ReplicaPath(copy->chunk, copy->instance))));
+  TRY(OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(copy->chunk))));
   // Opened again under the name, as it would be by anybody else.
   TRY_ASSIGN(auto file, OfDisk(disk.OpenReplica(copy->chunk, copy->instance, true)));
   TRY_ASSIGN(auto loaded, ReplicaFile::Load(std::move(file), copy->chunk, copy->instance, store.cluster(), disk.run()));
-  if (!packed) {  // the rename alone would make it look as if somebody else had put it there (History::WasReplaced)
-    Page header;
-    loaded->header().Encode(header);
-    (void)loaded->file().Write(0, header);
-  }
+  // The rename alone would make it look as if somebody else had put it there (History::WasReplaced).
+  Page header;
+  loaded->header().Encode(header);
+  (void)loaded->file().Write(0, header);
   {
     std::lock_guard lock(copy->mutex);
     copy->file = nullptr;
@@ -82,7 +64,10 @@ Task<Result<std::shared_ptr<Replica>>> BeginCopy(EventLoop& loop, Disk& disk, Re
 }
 
 Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> copy) {
-  OnQueue publish(loop, copy->disk.syncs(), [&] {
+  std::optional<PackedCopy> packed;
+  OnQueue publish(loop, copy->disk.syncs(), [&]() -> Status {
+    TRY_ASSIGN(packed, ReadIfPackable(store, *copy));
+    if (packed) return {};
     Status done = Publish(store, copy);
     // It may have its name already, and no inventory would list it until the next start.
     if (!done && !store.Has(copy->disk, copy->chunk, copy->instance))
@@ -91,7 +76,13 @@ Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<R
   });
   Status published = co_await publish;
   if (!published) copy->disk.Note(published.error());
-  co_return published;
+  if (!published || !packed) co_return published;
+  CO_TRY(co_await PublishPacked(loop, store, copy, &*packed, nullptr));
+  copy->disk.AddUsed(int64_t{kSlotBytes} - int64_t{ReplicaFile::kFormatBytes});
+  OnQueue clean(loop, copy->disk.syncs(),
+                [&] { return copy->disk.files().Unlink(copy->disk.TemporaryPath(copy->chunk, copy->instance)); });
+  (void)co_await clean;  // else by the next start
+  co_return Status();
 }
 
 Task<void> DiscardCopy(EventLoop& loop, std::shared_ptr<Replica> copy) {

@@ -2,6 +2,7 @@
 #include <cstring>
 
 #include "chunkserver/ops/service.h"
+#include "common/erasure/stripe.h"
 
 namespace shoal {
 
@@ -63,10 +64,13 @@ Task<void> Service::ReadTable(Request request) {
     request.AnswerError(table.error());
     co_return;
   }
+  if (message.trim()) table->resize(TrimTable(*table).size());
   response.set_blocks(static_cast<uint32_t>(table->size()));
   Payload payload;
-  payload.push_back(Buffer::Allocate(table->size() * sizeof(uint64_t)));
-  std::memcpy(payload[0].mutable_data(), table->data(), payload[0].size());
+  if (!table->empty()) {
+    payload.push_back(Buffer::Allocate(table->size() * sizeof(uint64_t)));
+    std::memcpy(payload[0].mutable_data(), table->data(), payload[0].size());
+  }
   request.Answer(response, std::move(payload));
 }
 

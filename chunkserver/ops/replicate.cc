@@ -1,11 +1,15 @@
 // REPLICATE: makes a new replica as a copy of another server's, or of a shared chunk's.
 #include <fmt/format.h>
 
+#include "chunkserver/ops/building.h"
 #include "chunkserver/ops/copy.h"
 #include "chunkserver/ops/new_copy.h"
+#include "chunkserver/ops/packed_copy.h"
 #include "chunkserver/ops/service.h"
+#include "common/base/checksum.h"
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/erasure/stripe.h"
 
 namespace shoal {
 namespace {
@@ -15,6 +19,17 @@ constexpr int kRounds = 3;  // a source that is written meanwhile is compared ag
 // Repairs and moves may fall behind the chunk's writers. For the copies of a recovery, those writers wait.
 DiskQueue::Priority PriorityOf(const pb::ReplicateRequest& message) {
   return message.take_behind() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
+}
+
+ReplicaHeader HeaderOfCopy(const pb::ReplicateRequest& message, const ReplicaStore& store) {
+  return {ChunkId{message.chunk()}, InstanceId{message.instance()}, ChunkVersion{message.version()}, store.cluster()};
+}
+
+// Whether the fetched blocks are those of the table. Holes must be zeros on the disk, too.
+bool ArePromised(const WriteOperation& blocks, std::span<const uint64_t> entries) {
+  if (blocks.checksums.size() != entries.size()) return false;
+  static const uint64_t of_zeros = BlockChecksum(Page{}.data(), kBlockSize);
+  return std::ranges::equal(blocks.checksums, entries, {}, {}, [](uint64_t entry) { return entry ? entry : of_zeros; });
 }
 
 }  // namespace
@@ -80,7 +95,64 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   co_return Status();
 }
 
-Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest& message) {
+Task<Result<pb::ReplicateResponse>> Service::CopyThroughFile(const pb::ReplicateRequest& message, Disk* disk,
+                                                             const bool* unwanted) {
+  const ReplicaHeader header = HeaderOfCopy(message, *node_.store);
+  CO_TRY_ASSIGN(const std::shared_ptr<Replica> copy, co_await BeginCopy(loop_, *disk, header, PriorityOf(message)));
+  pb::ReplicateResponse done;
+  Status ok = co_await FillCopy(message, copy, &done);
+  if (ok && *unwanted) ok = Fail(ErrorCode::kCancelled, "the copy is no longer needed");
+  if (ok) {
+    FAULT_POINT("copy:filled");
+    ok = co_await PublishCopy(loop_, *node_.store, copy);
+  }
+  if (!ok) co_await DiscardCopy(loop_, copy);
+  CO_TRY(std::move(ok));
+  co_return done;
+}
+
+// Blocks that match one table are the source as it was at that table's write, so no second table is needed.
+// kNotSupported: the source is large, damaged, being written or out of reach, all of which CopyThroughFile deals with.
+Task<Result<pb::ReplicateResponse>> Service::CopyThroughMemory(const pb::ReplicateRequest& message, Disk* disk,
+                                                               const bool* unwanted, SyncBarrier* barrier) {
+  const SteadyTime began = std::chrono::steady_clock::now();
+  if (message.source_chunk() || !message.lost_blocks().empty()) co_return Fail(ErrorCode::kNotSupported);
+  const ReplicaHeader header = HeaderOfCopy(message, *node_.store);
+  const auto connection = co_await peers_.Get(message.source(), 0, 5s);
+  if (!connection) co_return Fail(ErrorCode::kNotSupported);
+  const CopySource source{*connection, header.chunk, header.version, InstanceId{message.source_instance()}};
+  Result<SourceTable> table = co_await FetchTable(source);
+  if (!table) co_return Fail(ErrorCode::kNotSupported);
+  const std::span<const uint64_t> trimmed = TrimTable(table->entries);
+  if (!node_.store->IsSmall(static_cast<uint32_t>(trimmed.size()))) co_return Fail(ErrorCode::kNotSupported);
+  table->entries = std::vector(trimmed.begin(), trimmed.end());  // hundreds of copies wait at once
+  const std::vector<uint64_t>& entries = table->entries;
+  const Result<WriteOperation> blocks =
+      co_await FetchBlocks(source, 0, static_cast<uint32_t>(entries.size()), PriorityOf(message));
+  if (!blocks || !ArePromised(*blocks, entries)) co_return Fail(ErrorCode::kNotSupported);
+
+  pb::ReplicateResponse done;
+  done.set_bytes(BytesOfEntries(entries));
+  node_.metrics.copied_bytes.Add(done.bytes());
+  if (const uint64_t rate = message.max_bytes_per_second()) {
+    const Duration left = began + Duration(done.bytes() * 1'000'000'000 / rate) - std::chrono::steady_clock::now();
+    if (left > Duration::zero()) co_await loop_.Sleep(left);
+  }
+  if (*unwanted) co_return Fail(ErrorCode::kCancelled, "the copy is no longer needed");
+  CO_TRY(disk->CheckSpace(blocks->payload.size(), UseReserve::kHalf));
+  const auto copy = std::make_shared<Replica>(header.chunk, header.instance, *disk);
+  copy->exists = false;  // until it is published
+  copy->version = header.version;
+  if (table->known) copy->order.StartAt(header.version, table->numbering, table->applied);
+  PackedCopy content;
+  content.head = ReplicaFile::HeadOf(header, disk->run(), entries);
+  content.data = blocks->payload;
+  CO_TRY(co_await PublishPacked(loop_, *node_.store, copy, &content, barrier));
+  disk->AddUsed(static_cast<int64_t>(kSlotBytes + done.bytes()));
+  co_return done;
+}
+
+Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest& message, SyncBarrier* barrier) {
   ChunkId chunk{message.chunk()};
   InstanceId instance{message.instance()};
   ChunkVersion version{message.version()};
@@ -91,26 +163,22 @@ Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest
   auto [making, fresh] = copying_.emplace(std::pair(chunk, instance), false);
   if (!fresh) co_return Fail(ErrorCode::kNotReady, "the copy is already being made");
 
-  const ReplicaHeader header{chunk, instance, version, node_.store->cluster()};
-  const Result<std::shared_ptr<Replica>> copy = co_await BeginCopy(loop_, **disk, header, PriorityOf(message));
-  Status ok = copy ? Status() : Fail(copy.error());
-  pb::ReplicateResponse done;
-  if (ok) ok = co_await FillCopy(message, *copy, &done);
-  if (ok && making->second) ok = Fail(ErrorCode::kCancelled, "the copy is no longer needed");
-  if (ok) {
-    FAULT_POINT("copy:filled");
-    ok = co_await PublishCopy(loop_, *node_.store, *copy);
-  }
-  if (copy && !ok) co_await DiscardCopy(loop_, *copy);
+  const bool* const unwanted = &making->second;
+  Result<pb::ReplicateResponse> done = Fail(ErrorCode::kNotSupported);
+  if (barrier) done = co_await CopyThroughMemory(message, *disk, unwanted, barrier);
+  if (!done && done.error().code == ErrorCode::kNotSupported) done = co_await CopyThroughFile(message, *disk, unwanted);
   copying_.erase(making);
-  CO_TRY(std::move(ok));
+  if (!done) co_return done;
   FAULT_POINT("copy:published");
-  LogInfo("copied chunk {:016x} version {} from {}: {} bytes", chunk.value, version.value, message.source(),
-          done.bytes());
+  if (const LogLevel level = barrier ? LogLevel::kDebug : LogLevel::kInfo;
+      LogEnabled(level)) {  // they go by the million
+    LogLine(level, fmt::format("copied chunk {:016x} version {} from {}: {} bytes", chunk.value, version.value,
+                               message.source(), done->bytes()));
+  }
   co_return done;
 }
 
-Task<Result<pb::ReplicateResponse>> Service::Replicate(const pb::ReplicateRequest& message) {
+Task<Result<pb::ReplicateResponse>> Service::Replicate(const pb::ReplicateRequest& message, SyncBarrier* barrier) {
   pb::ReplicateResponse response;
   auto replica = node_.store->Find(ChunkId{message.chunk()}, InstanceId{message.instance()});
   if (replica) {
@@ -125,7 +193,7 @@ Task<Result<pb::ReplicateResponse>> Service::Replicate(const pb::ReplicateReques
     co_return Fail(ErrorCode::kVersionMismatch,
                    fmt::format("this server already has version {} of the chunk", replica->version.value));
   }
-  co_return co_await MakeCopy(message);
+  co_return co_await MakeCopy(message, barrier);
 }
 
 }  // namespace shoal

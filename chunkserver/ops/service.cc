@@ -4,7 +4,6 @@
 
 #include <functional>
 
-#include "chunkserver/ops/order.h"
 #include "common/base/log.h"
 #include "common/rpc/methods.h"
 
@@ -80,9 +79,6 @@ void Service::Register(Dispatcher& dispatcher, std::vector<Service*> services) {
       request.AnswerError({ErrorCode::kInternal, "the service is not running on this thread"});
     });
   };
-  const auto on_order = [&](pb::Method method, auto work) {
-    on(method, [work](Service* service, Request request) { return service->Order(std::move(request), work); });
-  };
   on(pb::WRITE_CHUNK, &Service::WriteChunk);
   on(pb::READ_CHUNK, &Service::ReadChunk);
   on(pb::SYNC_CHUNK, &Service::SyncChunk);
@@ -91,10 +87,9 @@ void Service::Register(Dispatcher& dispatcher, std::vector<Service*> services) {
   on(pb::SYNC_REPLICAS, &Service::SyncReplicas);
   on(pb::SCRUB_REPLICA, &Service::ScrubReplica);
   on(pb::BUILD, &Service::Build);
-  on_order(pb::FREEZE_REPLICA, &Service::FreezeReplica);
-  on_order(pb::SET_VERSION, &Service::SetVersion);
-  on_order(pb::DROP_REPLICA, &Service::DropReplica);
-  on_order(pb::REPLICATE, &Service::Replicate);
+  for (pb::Method order : {pb::FREEZE_REPLICA, pb::SET_VERSION, pb::DROP_REPLICA, pb::REPLICATE})
+    on(order, &Service::Order);
+  on(pb::ORDERS, &Service::Orders);
 }
 
 Task<void> Service::Guard(Task<void> work) {

@@ -13,6 +13,7 @@
 #include "chunkserver/ops/completion.h"
 #include "chunkserver/ops/node.h"
 #include "chunkserver/ops/read_backlog.h"
+#include "chunkserver/ops/sync_barrier.h"
 #include "common/base/event_loop.h"
 #include "common/base/function_ref.h"
 #include "common/proto/check.pb.h"
@@ -76,10 +77,12 @@ class Service {
   };
   // The answer to an order, kept for a repetition of it.
   struct OrderState {
+    explicit OrderState(EventLoop& loop) : waiting(loop) {}
     bool done = false;
     Result<std::string> answer;
-    std::shared_ptr<WaitList> waiting;
+    WaitList waiting;
   };
+  struct Outbox;
   using OrderKey = std::pair<int, std::array<uint64_t, 3>>;  // method; order, chunk, instance
 
   Task<void> Guard(Task<void> work);
@@ -94,12 +97,19 @@ class Service {
   Task<void> ScrubReplica(Request request);
   Task<void> Build(Request request);
 
+  Task<void> Order(Request request);
+  Task<void> Orders(Request request);
+  Task<void> ObeyInBatch(pb::OrdersRequest::Order order, std::shared_ptr<SyncBarrier> barrier,
+                         std::shared_ptr<Outbox> outbox);
+  // From a serialized request to its serialized response. `barrier`, here and below: of the order's batch, or null.
+  Task<Result<std::string>> Obey(uint32_t method, std::string bytes, SyncBarrier* barrier);
   template <typename Message, typename Response>
-  Task<void> Order(Request request, Task<Result<Response>> (Service::*work)(const Message&));
-  Task<Result<pb::FreezeReplicaResponse>> FreezeReplica(const pb::FreezeReplicaRequest& message);
-  Task<Result<pb::SetVersionResponse>> SetVersion(const pb::SetVersionRequest& message);
-  Task<Result<pb::DropReplicaResponse>> DropReplica(const pb::DropReplicaRequest& message);
-  Task<Result<pb::ReplicateResponse>> Replicate(const pb::ReplicateRequest& message);
+  Task<Result<std::string>> Once(pb::Method method, std::string bytes, SyncBarrier* barrier,
+                                 Task<Result<Response>> (Service::*work)(const Message&, SyncBarrier*));
+  Task<Result<pb::FreezeReplicaResponse>> FreezeReplica(const pb::FreezeReplicaRequest& message, SyncBarrier*);
+  Task<Result<pb::SetVersionResponse>> SetVersion(const pb::SetVersionRequest& message, SyncBarrier* barrier);
+  Task<Result<pb::DropReplicaResponse>> DropReplica(const pb::DropReplicaRequest& message, SyncBarrier*);
+  Task<Result<pb::ReplicateResponse>> Replicate(const pb::ReplicateRequest& message, SyncBarrier* barrier);
 
   // Parts of the above.
   // The replica that a client's request names, if the client has a pass for the chunk. `reads`: for its bytes, too.
@@ -139,8 +149,12 @@ class Service {
   Task<Status> Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                        const pb::SetVersionRequest& message, pb::SetVersionResponse* response, bool* whole);
   Task<Status> RaiseVersion(std::shared_ptr<Replica> replica, const pb::SetVersionRequest& message,
-                            pb::SetVersionResponse* response);
-  Task<Result<pb::ReplicateResponse>> MakeCopy(const pb::ReplicateRequest& message);
+                            pb::SetVersionResponse* response, SyncBarrier* barrier);
+  Task<Result<pb::ReplicateResponse>> MakeCopy(const pb::ReplicateRequest& message, SyncBarrier* barrier);
+  Task<Result<pb::ReplicateResponse>> CopyThroughFile(const pb::ReplicateRequest& message, Disk* disk,
+                                                      const bool* unwanted);
+  Task<Result<pb::ReplicateResponse>> CopyThroughMemory(const pb::ReplicateRequest& message, Disk* disk,
+                                                        const bool* unwanted, SyncBarrier* barrier);
   friend struct OwnSource;
   // Fills in all of the response but `blocks`.
   Task<Result<std::vector<uint64_t>>> ReadTableOf(std::shared_ptr<Replica> replica, Content content,
@@ -159,6 +173,8 @@ class Service {
   bool stopping_ = false;
   std::set<std::string> trying_;  // TryUnreached
   std::map<OrderKey, std::shared_ptr<OrderState>> orders_;
+  size_t forget_orders_at_ = 0;                             // a size of orders_
+  std::shared_ptr<Outbox> outbox_;                          // of the connection that has sent the last batch
   std::map<std::pair<ChunkId, InstanceId>, bool> copying_;  // replicas being made; true: not wanted any more
   std::shared_ptr<BuildPool> build_pool_;                   // from the first BUILD on
 };

@@ -12,10 +12,24 @@
 namespace shoal {
 namespace {
 
+// On a disk thread: the first half of RaiseOnDisk, for a replica that is to share its sync with others.
+Status WriteVersionOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica, ReplicaFile& file,
+                          ChunkVersion version) {
+  std::lock_guard sync(replica->sync);
+  std::unique_lock io(replica->io);
+  if (std::lock_guard lock(replica->mutex); replica->dropped)
+    return Fail(ErrorCode::kNoReplica, "the replica was deleted");
+  Status written = file.WriteVersion(version);
+  io.unlock();
+  if (!written) store.MarkBad(replica, written.error());
+  FAULT_POINT("batch:version-written");
+  return written;
+}
+
 // On a disk thread: header and everything before it are durable when this returns. `whole`: all blocks were verified,
-// or made anew.
+// or made anew. `written`: by WriteVersionOnDisk.
 Status RaiseOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica, std::shared_ptr<ReplicaFile> file,
-                   ChunkVersion version, uint64_t lease, bool whole) {
+                   ChunkVersion version, uint64_t lease, bool whole, bool written) {
   std::lock_guard sync(replica->sync);
   std::unique_lock io(replica->io);
   bool name_synced;
@@ -24,7 +38,7 @@ Status RaiseOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica,
     if (replica->dropped) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
     name_synced = replica->name_synced;
   }
-  if (Status raised = file->SetVersion(version); !raised) {
+  if (Status raised = written ? file->Sync(0) : file->SetVersion(version); !raised) {
     io.unlock();
     store.MarkBad(replica, raised.error());
     return raised;
@@ -139,6 +153,12 @@ Task<Status> Service::Heal(std::shared_ptr<Replica> replica, std::shared_ptr<Rep
 
 Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                             const pb::SetVersionRequest& message, bool verify_own, bool* whole) {
+  if (message.source_digest() && message.lost_blocks().empty()) {
+    Copying own(loop_, node_, peers_, std::nullopt, {}, replica, file, 0);
+    CO_TRY_ASSIGN(const bool equal, co_await own.HasDigest(message.source_digest(), verify_own));
+    *whole = equal && verify_own;
+    if (equal) co_return Status();
+  }
   auto connection = co_await peers_.Get(message.source(), 0, 5s);
   if (!connection) co_return Fail(connection.error().code, message.source() + ": " + connection.error().message);
   CopySource source{*connection, replica->chunk, ChunkVersion{message.new_version()},
@@ -207,7 +227,7 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
 }
 
 Task<Status> Service::RaiseVersion(std::shared_ptr<Replica> replica, const pb::SetVersionRequest& message,
-                                   pb::SetVersionResponse* response) {
+                                   pb::SetVersionResponse* response, SyncBarrier* barrier) {
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, Content());
   if (!file) co_return Fail(std::move(file).error());
   bool damaged, whole = false;
@@ -221,16 +241,27 @@ Task<Status> Service::RaiseVersion(std::shared_ptr<Replica> replica, const pb::S
   if (again) prepared = co_await Prepare(replica, *file, message, response, &whole);
   if (!prepared) co_return prepared;
   FAULT_POINT("version-raise:levelled");
-  OnQueue raise(loop_, replica->disk.work().For(replica->chunk), [&] {
+  const ChunkVersion version{message.new_version()};
+  // Others see the replica between the write and its sync. Doubts about it must last until the version is durable.
+  const bool shares =
+      barrier && replica->disk.packs().Has(replica->name()) && !(*file)->in_doubt() && !(*file)->overwritten();
+  const DiskQueue::Entrance queue = replica->disk.work().For(
+      replica->chunk, shares ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient);
+  if (shares) {
+    OnQueue write(loop_, queue, [&] { return WriteVersionOnDisk(*node_.store, replica, **file, version); });
+    CO_TRY(co_await write);
+    co_await SyncBarrier::Wait(barrier);
+  }
+  OnQueue raise(loop_, queue, [&] {
     if (message.want_digest()) response->set_digest(ReadDigest(*replica, **file));
-    return RaiseOnDisk(*node_.store, replica, *file, ChunkVersion{message.new_version()}, message.lease(), whole);
+    return RaiseOnDisk(*node_.store, replica, *file, version, message.lease(), whole, shares);
   });
   CO_TRY(co_await raise);
   if (std::optional<uint32_t> blocks = (*file)->blocks()) response->set_blocks(*blocks);
   co_return Status();
 }
 
-Task<Result<pb::SetVersionResponse>> Service::SetVersion(const pb::SetVersionRequest& message) {
+Task<Result<pb::SetVersionResponse>> Service::SetVersion(const pb::SetVersionRequest& message, SyncBarrier* barrier) {
   pb::SetVersionResponse response;
   if (message.new_version() == 0) co_return Fail(ErrorCode::kInvalidArgument, "version 0 is invalid");
   auto replica = node_.store->Find(ChunkId{message.chunk()}, InstanceId{message.instance()});
@@ -254,7 +285,7 @@ Task<Result<pb::SetVersionResponse>> Service::SetVersion(const pb::SetVersionReq
     copy.set_source_instance(message.source_instance());
     *copy.mutable_others() = message.others();
     *copy.mutable_lost_blocks() = message.lost_blocks();
-    Result<pb::ReplicateResponse> copied = co_await MakeCopy(copy);
+    Result<pb::ReplicateResponse> copied = co_await MakeCopy(copy, barrier);
     if (!copied) co_return Fail(std::move(copied).error());
     co_return response;
   }
@@ -278,7 +309,7 @@ Task<Result<pb::SetVersionResponse>> Service::SetVersion(const pb::SetVersionReq
     for (auto& waiter : job->waiters) waiter(Fail(ErrorCode::kNotReady, "the chunk is being recovered"));
   }
   co_await WaitIdle(replica);
-  Status raised = co_await RaiseVersion(replica, message, &response);
+  Status raised = co_await RaiseVersion(replica, message, &response, barrier);
   {
     std::lock_guard lock(replica->mutex);
     replica->recovering = false;

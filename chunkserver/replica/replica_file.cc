@@ -22,6 +22,14 @@ uint32_t CountWritten(std::span<const uint64_t> entries) {
   return static_cast<uint32_t>(std::ranges::count_if(entries, [](uint64_t entry) { return entry != 0; }));
 }
 
+ReplicaState FirstState(const ReplicaHeader& header, Run run) {
+  ReplicaState state{.sequence = 1, .version = header.version, .synced_through = 0, .table_pages = 1};
+  state.dirty_regions.set();
+  state.run = run;
+  state.part = header.part;
+  return state;
+}
+
 }  // namespace
 
 Status ReplicaFile::ReadExactly(DiskFile& file, uint64_t offset, std::span<uint8_t> into, Wait wait, const char* what) {
@@ -41,23 +49,25 @@ Status ReplicaFile::ReadPage(uint64_t offset, Page& into, Wait wait, const char*
   return {};
 }
 
-Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Format(std::unique_ptr<DiskFile> file, const ReplicaHeader& header,
-                                                         Run run) {
-  ReplicaState state{.sequence = 1, .version = header.version, .synced_through = 0, .table_pages = 1};
-  state.dirty_regions.set();
-  state.run = run;
-  state.part = header.part;
-  std::array<Page, 4> pages{};
+ReplicaFile::Head ReplicaFile::HeadOf(const ReplicaHeader& header, Run run, std::span<const uint64_t> entries) {
+  CHECK(entries.size() <= kEntriesPerPage);
+  Head pages{};
   header.Encode(pages[0]);
-  state.Encode(pages[1]);
+  FirstState(header, run).Encode(pages[1]);
   TablePage table;
+  std::ranges::copy(entries, table.entries.begin());
   table.Seal({header.chunk, header.instance, 0});
   std::memcpy(pages[3].data(), &table, sizeof table);
-  static_assert(sizeof pages == kFormatBytes);
+  return pages;
+}
+
+Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Format(std::unique_ptr<DiskFile> file, const ReplicaHeader& header,
+                                                         Run run) {
+  const Head pages = HeadOf(header, run, {});
   TRY(file->Write(0, {pages[0].data(), sizeof pages}));
   // The full length from the start: later writes don't change the file's size, and their sync has less to do.
   TRY(file->Truncate(kReplicaFileSize));
-  auto made = std::make_unique<ReplicaFile>(std::move(file), header, state, run);
+  auto made = std::make_unique<ReplicaFile>(std::move(file), header, FirstState(header, run), run);
   made->blocks_ = 0;
   return made;
 }
@@ -450,9 +460,14 @@ Status ReplicaFile::WriteState() {
   return file_->Write(StatePageOffset(state_.sequence), page);
 }
 
+Status ReplicaFile::SetVersion(ChunkVersion version) {
+  TRY(WriteVersion(version));
+  return Sync(0);
+}
+
 // What the version stands for is durable before a page says it: recoveries believe the higher version, also of a
 // replica that has lost its power in the middle of this.
-Status ReplicaFile::SetVersion(ChunkVersion version) {
+Status ReplicaFile::WriteVersion(ChunkVersion version) {
   if (unsynced() || written_regions().any()) {
     TRY(file_->SyncData());
   }
@@ -463,15 +478,12 @@ Status ReplicaFile::SetVersion(ChunkVersion version) {
   TRY(file_->Write(0, page));
   header_ = raised;
   raised_ = true;
-  {
-    std::lock_guard lock(state_mutex_);
-    in_doubt_ = false;
-    overwritten_ = false;
-    state_.version = version;
-    state_.synced_through = 0;
-    TRY(WriteState());
-  }
-  return Sync(0);
+  std::lock_guard lock(state_mutex_);
+  in_doubt_ = false;
+  overwritten_ = false;
+  state_.version = version;
+  state_.synced_through = 0;
+  return WriteState();
 }
 
 Status ReplicaFile::SyncClean() {

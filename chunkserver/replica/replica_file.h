@@ -97,6 +97,9 @@ class ReplicaFile {
   static Result<std::unique_ptr<ReplicaFile>> Load(std::unique_ptr<DiskFile> file, ChunkId chunk, InstanceId instance,
                                                    const std::string& cluster_uuid, Run run);
   static constexpr uint64_t kFormatBytes = 16 << 10;  // what an empty replica takes
+  // Header, state and the first page of the table, of a new file whose first blocks have these checksums.
+  using Head = std::array<Page, kFormatBytes / sizeof(Page)>;
+  static Head HeadOf(const ReplicaHeader& header, Run run, std::span<const uint64_t> entries);
 
   const ReplicaHeader& header() const { return header_; }
   DiskFile& file() { return *file_; }
@@ -179,6 +182,8 @@ class ReplicaFile {
 
   // Makes all that was applied durable, then the version in the header page; the file is not in doubt from then on.
   Status SetVersion(ChunkVersion version);
+  // The same, but the version is durable only by the next Sync.
+  Status WriteVersion(ChunkVersion version);
   // For a new part that has not got its name yet: makes it durable, and without dirty regions in either state page.
   Status SyncClean();
   // Makes all that was applied before durable; may run beside reads and writes, but not beside another Sync or

@@ -179,6 +179,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_copies_shared(true);
   request.set_knows_parts(true);
   request.set_probes(true);
+  request.set_takes_batches(true);
   request.set_storage_class(self_.storage_class);
   request.set_host(self_.host);
   request.set_host_given(self_.host_given);

@@ -151,6 +151,7 @@ class Request {
   pb::Method method() const { return method_; }
   const std::shared_ptr<Connection>& connection() const { return connection_; }
   SteadyTime deadline() const { return deadline_; }
+  const Buffer& message() const { return message_; }
   const Buffer& payload() const { return payload_; }
   // kBadMessage if the bytes are not such a message.
   Status Parse(google::protobuf::MessageLite& into) const;

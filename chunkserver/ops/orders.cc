@@ -1,0 +1,125 @@
+// The metaserver's orders, alone or in batches (ORDERS): carried out once, however often they arrive.
+#include "chunkserver/ops/service.h"
+#include "common/base/fault_point.h"
+#include "common/base/raise.h"
+
+namespace shoal {
+namespace {
+
+constexpr size_t kRememberedOrders = 4096;
+constexpr int kLargestBatch = 256;          // of the protocol
+constexpr Duration kRespondWithin = 200ms;  // without the answers to slow orders
+
+void FillAnswer(Result<std::string> result, pb::OrdersResponse::Answer* answer) {
+  if (result) return answer->set_response(std::move(*result));
+  pb::ErrorDetail detail;
+  detail.set_message(result.error().message);
+  detail.set_reason(static_cast<uint32_t>(result.error().reason));
+  answer->set_status(static_cast<uint32_t>(result.error().code));
+  answer->set_response(detail.SerializeAsString());
+}
+
+}  // namespace
+
+// The answers that wait for the next response on one connection.
+struct Service::Outbox {
+  Outbox(EventLoop& loop, const std::shared_ptr<Connection>& to) : connection(to), changed(loop) {}
+  std::weak_ptr<Connection> connection;
+  pb::OrdersResponse answers;
+  WaitList changed;
+};
+
+// A repetition (the same number, method and replica, on the same connection) waits for the first and gets its answer.
+template <typename Message, typename Response>
+Task<Result<std::string>> Service::Once(pb::Method method, std::string bytes, SyncBarrier* barrier,
+                                        Task<Result<Response>> (Service::*work)(const Message&, SyncBarrier*)) {
+  Message message;
+  if (!message.ParseFromString(bytes)) co_return Fail(ErrorCode::kBadMessage, "not a " + message.GetTypeName());
+  const OrderKey key{method, {message.order(), message.chunk(), message.instance()}};
+  if (const auto earlier = orders_.find(key); earlier != orders_.end()) {
+    const std::shared_ptr<OrderState> first = earlier->second;
+    while (!first->done) co_await first->waiting.Wait();
+    co_return first->answer;
+  }
+  const auto state = std::make_shared<OrderState>(loop_);
+  if (message.order() != 0) {
+    if (orders_.size() > forget_orders_at_) {
+      std::erase_if(orders_, [](const auto& order) { return order.second->done; });
+      forget_orders_at_ = orders_.size() + kRememberedOrders;
+    }
+    orders_.emplace(key, state);
+  }
+  Result<Response> response = co_await (this->*work)(message, barrier);
+  if (response) {
+    state->answer = response->SerializeAsString();
+    RaiseTo(node_.last_order, message.order());
+  } else {
+    state->answer = Fail(std::move(response).error());
+    // To be tried again when it is sent again.
+    if (auto it = orders_.find(key); it != orders_.end() && it->second == state) orders_.erase(it);
+  }
+  state->done = true;
+  state->waiting.WakeAll();
+  co_return state->answer;
+}
+
+Task<Result<std::string>> Service::Obey(uint32_t method, std::string bytes, SyncBarrier* barrier) {
+  Task<Result<std::string>> order;
+  switch (method) {
+    case pb::FREEZE_REPLICA:
+      order = Once(pb::FREEZE_REPLICA, std::move(bytes), barrier, &Service::FreezeReplica);
+      break;
+    case pb::SET_VERSION: order = Once(pb::SET_VERSION, std::move(bytes), barrier, &Service::SetVersion); break;
+    case pb::DROP_REPLICA: order = Once(pb::DROP_REPLICA, std::move(bytes), barrier, &Service::DropReplica); break;
+    case pb::REPLICATE: order = Once(pb::REPLICATE, std::move(bytes), barrier, &Service::Replicate); break;
+    default: co_return Fail(ErrorCode::kUnknownMethod, fmt::format("method {} can't be part of a batch", method));
+  }
+  co_return co_await order;
+}
+
+Task<void> Service::Order(Request request) {
+  const Result<std::string> answer = co_await Obey(request.method(), std::string(request.message().view()), nullptr);
+  if (answer) {
+    request.AnswerRaw(ErrorCode::kOk, *answer);
+  } else {
+    request.AnswerError(answer.error());
+  }
+}
+
+Task<void> Service::ObeyInBatch(pb::OrdersRequest::Order order, std::shared_ptr<SyncBarrier> barrier,
+                                std::shared_ptr<Outbox> outbox) {
+  Result<std::string> result = co_await Obey(order.method(), std::move(*order.mutable_request()), barrier.get());
+  pb::OrdersResponse::Answer* answer = outbox->answers.add_answers();
+  answer->set_id(order.id());
+  FillAnswer(std::move(result), answer);
+  barrier->Leave();
+  outbox->changed.WakeAll();
+}
+
+Task<void> Service::Orders(Request request) {
+  pb::OrdersRequest message;
+  Status ok = request.Parse(message);
+  if (ok && message.orders_size() > kLargestBatch)
+    ok = Fail(ErrorCode::kTooLarge, fmt::format("a batch may have at most {} orders", kLargestBatch));
+  if (!ok) {
+    request.AnswerError(ok.error());
+    co_return;
+  }
+  if (!outbox_ || outbox_->connection.lock() != request.connection())
+    outbox_ = std::make_shared<Outbox>(loop_, request.connection());
+  const std::shared_ptr<Outbox> outbox = outbox_;
+  const auto barrier = std::make_shared<SyncBarrier>(loop_, message.orders_size());
+  for (pb::OrdersRequest::Order& order : *message.mutable_orders())
+    tasks_.Spawn(ObeyInBatch(std::move(order), barrier, outbox));
+
+  bool due = false;
+  const auto timer = loop_.RunAfter(kRespondWithin, [&] {
+    due = true;
+    outbox->changed.WakeAll();
+  });
+  while (!due && (barrier->running() > 0 || outbox->answers.answers().empty())) co_await outbox->changed.Wait();
+  FAULT_POINT("batch:carried-out");
+  request.Answer(std::exchange(outbox->answers, {}));
+}
+
+}  // namespace shoal
