@@ -6,11 +6,11 @@
 #include <algorithm>
 #include <optional>
 
-#include "metaserver/db/cursor.h"
 #include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/meta_env.h"
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/db/slice.h"
+#include "metaserver/db/sparse_ranges.h"
 #include "metaserver/db/verified.h"
 
 namespace shoal::meta {
@@ -84,9 +84,12 @@ Store::Store(EventLoop& loop, leveldb::DB* db, const Options& options, Metrics& 
     : loop_(loop),
       db_(db),
       options_(options),
+      sparse_(std::make_unique<SparseRanges>(options.compact_at, options.compact)),
       pool_(std::make_unique<ReaderPool>(options.reader_threads)),
       hits_(metrics.counter("shoal_metaserver_cache_hits_total", "Records found in the cache")),
-      misses_(metrics.counter("shoal_metaserver_cache_misses_total", "Records read from LevelDB")) {
+      misses_(metrics.counter("shoal_metaserver_cache_misses_total", "Records read from LevelDB")),
+      scan_work_(metrics.counter("shoal_metaserver_db_scan_comparisons_total",
+                                 "Keys that LevelDB has compared for scans, those of deleted records included")) {
   entries_.reserve(1 << 16);
 }
 
@@ -186,6 +189,7 @@ void Store::MarkFresh(KeyKind kind, uint64_t id) {
 
 void Store::Apply(TxnId txn, std::vector<RecordChange> changes) {
   for (RecordChange& change : changes) {
+    sparse_->Changed(txn, change.key, !change.record);
     StoreEntry* entry = Insert(change.key);
     SetRecord(entry, std::move(change.record));
     entry->txn = txn;
@@ -200,8 +204,11 @@ void Store::Apply(TxnId txn, std::vector<RecordChange> changes) {
 void Store::Logged(TxnId txn) {
   logged_ = txn;
   while (!pinned_.empty() && pinned_.front().first <= txn) pinned_.pop_front();
+  NoteSeenByAll();
   Evict();
 }
+
+void Store::NoteSeenByAll() { sparse_->SeenByAll(scans_.empty() ? logged_ : *scans_.begin()); }
 
 Task<Status> Store::Fetch(std::vector<ColdKey> keys) {
   auto state = std::make_shared<FetchState>(loop_);
@@ -273,8 +280,8 @@ namespace {
 
 // One scan on a pool thread: LevelDB's snapshot, with the overlay's records in place of its own.
 Result<Store::ScanResult> RunScan(const DbReader& reader, const Store::ScanOptions& options,
-                                  std::vector<ScannedRecord>& overlay) {
-  Cursor cursor(reader, {options.start, options.end});
+                                  std::vector<ScannedRecord>& overlay, SparseRanges& sparse) {
+  SparseCursor cursor(reader, {options.start, options.end}, sparse);
   Store::ScanResult result;
   size_t bytes = 0, steps = 0, next = 0;
   while (true) {
@@ -319,10 +326,15 @@ Task<Result<Store::ScanResult>> Store::Scan(ScanOptions options) {
   std::optional<HeldSnapshot> snapshot(std::in_place, db_);
   Result<ScanResult> result;
   auto scan = [&] {
-    result = RunScan({db_, snapshot->get()}, options, overlay);
+    const uint64_t before = ComparisonsOfThread();
+    result = RunScan({db_, snapshot->get()}, options, overlay, *sparse_);
+    scan_work_.Add(ComparisonsOfThread() - before);
     snapshot.reset();  // takes LevelDB's lock
   };
+  const auto under_way = scans_.insert(logged_);
   co_await pool_->Await(loop_, scan);
+  scans_.erase(under_way);
+  NoteSeenByAll();
   co_return result;
 }
 

@@ -5,6 +5,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <set>
 #include <unordered_map>
 #include <unordered_set>
 #include <vector>
@@ -25,6 +26,7 @@ namespace shoal::meta {
 
 using Message = google::protobuf::MessageLite;
 class ReaderPool;
+class SparseRanges;
 
 // One record in memory. A null message is a key that is known to be absent. Belongs to the Store.
 struct StoreEntry {
@@ -66,6 +68,10 @@ class Store {
   struct Options {
     size_t cache_bytes = 384u << 20;
     int reader_threads = 2;
+    // Is told, on a reader thread, of a range that scans have found full of tombstones: so full that passing them takes
+    // `compact_at` comparisons of keys, some four for each.
+    std::function<void(const ScanRange&)> compact;
+    uint64_t compact_at = 4'000'000;
   };
   Store(EventLoop& loop, leveldb::DB* db, const Options& options, Metrics& metrics);
   ~Store();
@@ -93,7 +99,7 @@ class Store {
 
   // Up to `max_records` records of [start, end) as they are at this instant, read on the pool. `filter` (may be
   // empty) is called on a pool thread and says which are wanted. At most `max_steps` records are looked at; the
-  // scan goes on from `next` when that is not empty.
+  // scan goes on from `next` when that is not empty. A long run of deleted records is passed only once (SparseRanges).
   struct ScanOptions {
     static constexpr size_t kPage = 1000;
     static ScanOptions Of(const ScanRange& range, size_t max_records = kPage) {
@@ -137,13 +143,16 @@ class Store {
   void Touch(StoreEntry* entry);
   void EvictOne(StoreEntry* entry);
   void Loaded(Load& load);
+  void NoteSeenByAll();
   bool KnownAbsent(const Key& key) const;
   std::vector<ScannedRecord> Overlay(const Key& start, const Key& end) const;
 
   EventLoop& loop_;
   leveldb::DB* db_;
   const Options options_;
+  const std::unique_ptr<SparseRanges> sparse_;
   std::unique_ptr<ReaderPool> pool_;
+  std::multiset<TxnId> scans_;  // under way: what was logged when they began
   std::unordered_map<Key, StoreEntry, KeyHash> entries_;
   StoreEntry ring_;  // closes it: `older` was used last, `newer` longest ago
   size_t bytes_ = 0;
@@ -157,6 +166,7 @@ class Store {
   bool reads_cached_ = true;
   Counter& hits_;
   Counter& misses_;
+  Counter& scan_work_;
 };
 
 }  // namespace shoal::meta

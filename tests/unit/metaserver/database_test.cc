@@ -12,6 +12,7 @@
 #include <fstream>
 #include <optional>
 
+#include "metaserver/db/cursor.h"
 #include "metaserver/db/meta_env.h"
 #include "metaserver/db/verified.h"
 #include "tests/support/eventually.h"
@@ -200,6 +201,38 @@ TEST_F(CompactionGateTest, WritesNeverWaitForIt) {
     ASSERT_TRUE(database_->db()->Put({}, KeyOf(i * 37 % kRecords), std::string(200, 'x')).ok());
     ASSERT_TRUE(database_->db()->Get(Verified(), KeyOf(i % kRecords), &value).ok());
   }
+}
+
+TEST_F(CompactionGateTest, ARangeThatIsAskedForLosesItsTombstonesAtOnce) {
+  ReadPastATable(1h);
+  Metrics metrics;
+  database_->log()->ReportTo(metrics);
+  const auto key = [](int i) { return Key(KeyKind::kReap, i); };
+  for (int i = 0; i < kRecords; ++i) ASSERT_TRUE(database_->db()->Put({}, SliceOf(key(i)), "").ok());
+  for (int i = 0; i < kRecords; ++i) ASSERT_TRUE(database_->db()->Delete({}, SliceOf(key(i))).ok());
+  const auto work_of_a_look = [&] {
+    const uint64_t before = ComparisonsOfThread();
+    EXPECT_FALSE(Cursor({database_->db()}, KeyKind::kReap).valid());
+    return ComparisonsOfThread() - before;
+  };
+  database_->log()->compactions().Compact(KeyKind::kReap);
+  EXPECT_TRUE(test::Eventually([&] { return work_of_a_look() < 200; }));
+  database_.reset();
+  EXPECT_GT(metrics.counter("shoal_metaserver_db_compaction_bytes_total", "").value(), 0u);
+}
+
+TEST_F(DatabaseTest, AWriteThatWaitsForACompactionIsCounted) {
+  Metrics metrics;
+  const auto database = *Database::Open(options_);
+  database->log()->ReportTo(metrics);
+  const Histogram& stalls = metrics.histogram("shoal_metaserver_db_stall_seconds", "");
+  const std::string memory_table(options_.write_buffer_bytes, 'x');
+  for (int i = 0; i < 1000 && stalls.count() == 0; ++i) {
+    ASSERT_TRUE(database->db()->Put({}, KeyOf(i), memory_table).ok());
+    database->log()->Wrote();
+    ASSERT_TRUE(i > 0 || stalls.count() == 0);
+  }
+  EXPECT_GT(stalls.sum_ns(), 0u);
 }
 
 TEST(CompactionGate, KnowsAnOverfullLevel) {

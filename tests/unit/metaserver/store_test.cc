@@ -4,8 +4,14 @@
 #include <leveldb/db.h>
 #include <leveldb/write_batch.h>
 
+#include <future>
+#include <map>
+#include <random>
+
 #include "common/proto/record.pb.h"
+#include "metaserver/db/meta_env.h"
 #include "metaserver/db/put_record.h"
+#include "metaserver/db/slice.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta {
@@ -16,6 +22,7 @@ class StoreTest : public ::testing::Test {
   void SetUp() override {
     leveldb::Options options;
     options.create_if_missing = true;
+    options.comparator = CountingComparator();
     leveldb::DB* db = nullptr;
     ASSERT_TRUE(leveldb::DB::Open(options, dir_.path() + "/db", &db).ok());
     db_.reset(db);
@@ -233,6 +240,133 @@ TEST_F(StoreTest, ScansLookAtABoundedNumberOfRecords) {
   options.start = next;
   EXPECT_EQ(Scan(options, &next).size(), 1u);
   EXPECT_TRUE(next.empty());
+}
+
+class TombstonesTest : public StoreTest {
+ protected:
+  static constexpr uint64_t kDeleted = 20000;
+
+  // Size 0 deletes them.
+  void Change(uint64_t first, uint64_t end, uint64_t size) {
+    std::vector<RecordChange> changes;
+    for (uint64_t id = first; id < end; ++id) {
+      const Key key = InodeKey(InodeId(id));
+      changes.push_back({key, size ? Inode(size) : nullptr});
+      if (size) PutRecord(&unlogged_, key, *Inode(size));
+      else unlogged_.Delete(SliceOf(key));
+      if (size) model_[id] = size;
+      else model_.erase(id);
+    }
+    loop_.Sync([&] { store_->Apply(TxnId(++txn_), std::move(changes)); });
+  }
+  void Log() {
+    ASSERT_TRUE(db_->Write({}, &unlogged_).ok());
+    unlogged_.Clear();
+    Logged(TxnId(txn_));
+  }
+  void FillAndEmpty() {
+    Change(1, kDeleted, 1);
+    Change(1, kDeleted, 0);
+    Log();
+  }
+  // The work that it took.
+  uint64_t ExpectAsModel(uint64_t first, uint64_t end) {
+    const Counter& work = metrics_.counter("shoal_metaserver_db_scan_comparisons_total", "");
+    const uint64_t before = work.value();
+    const auto found = Scan(Store::ScanOptions::Of({InodeKey(InodeId(first)), InodeKey(InodeId(end))}, SIZE_MAX));
+    EXPECT_EQ(found, decltype(found)(model_.lower_bound(first), model_.lower_bound(end)));
+    return work.value() - before;
+  }
+
+  uint64_t txn_ = 0;
+  leveldb::WriteBatch unlogged_;
+  std::map<uint64_t, uint64_t> model_;
+};
+
+TEST_F(TombstonesTest, OnlyTheFirstLookAtAnEmptiedQueuePassesThem) {
+  FillAndEmpty();
+  EXPECT_GT(ExpectAsModel(1, 10), kDeleted / 2);  // also those beyond its end
+  EXPECT_EQ(ExpectAsModel(1, 10), 0u);
+  EXPECT_EQ(ExpectAsModel(500, 600), 0u);
+  for (const uint64_t size : {7, 0, 8, 0}) {
+    Change(5, 7, size);
+    EXPECT_LT(ExpectAsModel(1, 10), 500u);
+    Log();
+    EXPECT_LT(ExpectAsModel(1, 10), 500u);
+  }
+  EXPECT_EQ(ExpectAsModel(1, 10), 0u);
+}
+
+TEST_F(TombstonesTest, AQueueThatIsReadFromItsStartTakesLinearWork) {
+  constexpr uint64_t kPage = 100;
+  Change(1, kDeleted, 1);
+  Log();
+  for (uint64_t id = 1; id < kDeleted; id += kPage) {
+    ASSERT_EQ(Scan(Store::ScanOptions::Of(KeyKind::kInode, 1)).at(0).first, id);
+    Change(id, id + kPage, 0);
+    Log();
+  }
+  EXPECT_LT(metrics_.counter("shoal_metaserver_db_scan_comparisons_total", "").value(), 25 * kDeleted);
+}
+
+TEST_F(TombstonesTest, ScansAgreeWithAModel) {
+  std::mt19937_64 random(1);
+  for (int step = 0; step < 300; ++step) {
+    const uint64_t first = 1 + random() % 6000, what = random() % 8;
+    if (what == 0) Change(first, first + 1500, 1);
+    if (what <= 1) Change(first + random() % 3, first + 1500, 0);
+    if (what == 2 || what == 3) Change(first, first + 1 + random() % 3, 1 + random() % 9);
+    if (random() % 2) Log();
+    const uint64_t from = 1 + random() % 6000;
+    ExpectAsModel(from, from + random() % 3000);
+  }
+}
+
+TEST_F(TombstonesTest, AScanThatIsOvertakenSeesItsOwnInstant) {
+  FillAndEmpty();
+  Change(0, 1, 1);
+  Change(100, 101, 1);
+  Log();
+  std::promise<void> began, overtaken;
+  Store::ScanOptions slow = AllInodes();
+  slow.filter = [&](const Key& key, std::string_view) {
+    if (key.number(0) != 0) return true;
+    began.set_value();
+    overtaken.get_future().wait();
+    return false;
+  };
+  auto found = std::async(std::launch::async, [&] { return Scan(slow); });
+  began.get_future().wait();
+  Change(100, 101, 0);
+  Change(200, 201, 1);
+  Log();
+  for (int look = 0; look < 2; ++look) ExpectAsModel(1, kDeleted);
+  overtaken.set_value();
+  EXPECT_EQ(found.get(), (std::vector<std::pair<uint64_t, uint64_t>>{{100, 1}}));
+  ExpectAsModel(0, kDeleted);
+}
+
+TEST_F(TombstonesTest, MoreRecordsThanItListsAreFound) {
+  FillAndEmpty();
+  ExpectAsModel(1, 10);
+  Change(1, 260'000, 1);
+  Log();
+  ExpectAsModel(1, 100);
+  ExpectAsModel(259'900, 300'000);
+}
+
+TEST_F(TombstonesTest, AnEmptiedQueueIsCompactedOnce) {
+  std::vector<ScanRange> asked;
+  store_->Stop();
+  store_ = std::make_unique<Store>(
+      loop_, db_.get(),
+      Store::Options{.compact = [&](const ScanRange& range) { asked.push_back(range); }, .compact_at = kDeleted / 2},
+      metrics_);
+  FillAndEmpty();
+  for (int look = 0; look < 3; ++look) ExpectAsModel(1, 10);
+  ASSERT_EQ(asked.size(), 1u);
+  EXPECT_EQ(asked[0].first, InodeKey(InodeId(1)));
+  EXPECT_LT(InodeKey(InodeId(kDeleted)), asked[0].end);
 }
 
 }  // namespace
