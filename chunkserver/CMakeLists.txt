@@ -11,7 +11,7 @@ add_library(shoal_chunkserver STATIC
   ops/copy.cc ops/drop_replica.cc ops/freeze_replica.cc ops/node.cc ops/pass_control.cc ops/read_chunk.cc
   ops/read_table.cc ops/replicate.cc ops/scrub_replica.cc ops/service.cc ops/set_version.cc ops/sync_chunk.cc
   ops/traffic.cc ops/verify_chunk.cc ops/write_chunk.cc ops/write_source.cc
-  ops/orders.cc ops/packed_copy.cc ops/sync_barrier.cc
+  ops/compare_page.cc ops/orders.cc ops/packed_copy.cc ops/sync_barrier.cc
   server/advertised.cc server/control.cc server/disk_probe.cc server/scrubber.cc server/server.cc)
 target_link_libraries(shoal_chunkserver PUBLIC shoal_common)
 shoal_precompile(shoal_chunkserver <chunkserver/ops/service.h> <chunkserver/store/store.h> <common/base/log.h>)

@@ -86,6 +86,7 @@ void Service::Register(Dispatcher& dispatcher, std::vector<Service*> services) {
   on(pb::READ_TABLE, &Service::ReadTable);
   on(pb::SYNC_REPLICAS, &Service::SyncReplicas);
   on(pb::SCRUB_REPLICA, &Service::ScrubReplica);
+  on(pb::COMPARE_REPLICAS, &Service::ComparePage);
   on(pb::BUILD, &Service::Build);
   for (pb::Method order : {pb::FREEZE_REPLICA, pb::SET_VERSION, pb::DROP_REPLICA, pb::REPLICATE})
     on(order, &Service::Order);

@@ -95,6 +95,7 @@ class Service {
   Task<void> ReadTable(Request request);
   Task<void> SyncReplicas(Request request);
   Task<void> ScrubReplica(Request request);
+  Task<void> ComparePage(Request request);
   Task<void> Build(Request request);
 
   Task<void> Order(Request request);
@@ -169,6 +170,7 @@ class Service {
   Node& node_;
   Peers peers_;
   ReadBacklog backlog_;
+  WorkQueue listings_{"inventory", 1, 1, Duration{0}};  // heartbeats do not wait for them
   TaskGroup tasks_;
   bool stopping_ = false;
   std::set<std::string> trying_;  // TryUnreached

@@ -180,6 +180,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_knows_parts(true);
   request.set_probes(true);
   request.set_takes_batches(true);
+  request.set_compares_ranges(true);
   request.set_storage_class(self_.storage_class);
   request.set_host(self_.host);
   request.set_host_given(self_.host_given);
@@ -206,6 +207,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   KeepDurable(*node_.store, self_, durable_txn_, durable_of_primary_);
   node_.server = server_ = response.server();
   registered_ = connection;
+  compares_ranges_ = response.compares_ranges();
   told_.clear();
   if (response.heartbeat_ms() != 0) heartbeat_ = std::chrono::milliseconds(response.heartbeat_ms());
   node_.create_floor.RaiseAll(response.create_floor());
@@ -460,12 +462,30 @@ Task<void> Control::ReportScrubbed(std::vector<uint64_t> chunks) {
 Task<void> Control::SendInventory(std::shared_ptr<Connection> connection) {
   // When the inventory ends, the metaserver takes every replica of which it has heard nothing else for good.
   reporting_all_ = true;
-  const Status reported = co_await SendAllBadReports(connection);
+  Status status = co_await SendAllBadReports(connection);
   reporting_all_ = false;
-  if (!reported) {
-    inventory_running_ = false;  // the next heartbeat asks again
-    co_return;
+  if (status && compares_ranges_) {
+    status = co_await SayReady(connection);
+  } else if (status) {
+    status = co_await SendDigests(connection);
   }
+  if (!status && !stopping_) LogWarning("the inventory could not be sent completely: {}", status.error().message);
+  inventory_running_ = false;  // the next heartbeat asks again
+}
+
+// The rest is the metaserver's: it calls COMPARE_REPLICAS.
+Task<Status> Control::SayReady(std::shared_ptr<Connection> connection) {
+  pb::InventoryReadyRequest request;
+  request.set_server(server_);
+  Payload nothing;
+  auto reply = co_await CallTyped<pb::InventoryReadyResponse>(connection, pb::INVENTORY_READY, request,
+                                                              std::move(nothing), kInventoryTimeout);
+  if (!reply) co_return Fail(std::move(reply).error());
+  co_return Status();
+}
+
+// For an older metaserver.
+Task<Status> Control::SendDigests(std::shared_ptr<Connection> connection) {
   pb::InventoryDigestRequest request;
   request.set_server(server_);
   for (uint32_t bucket = 0; bucket < ReplicaStore::kBuckets; ++bucket) {
@@ -479,8 +499,7 @@ Task<void> Control::SendInventory(std::shared_ptr<Connection> connection) {
   for (int i = 0; status && i < reply->message.differing_size() && !stopping_; ++i) {
     status = co_await SendBucket(connection, reply->message.differing(i));
   }
-  if (!status && !stopping_) LogWarning("the inventory could not be sent completely: {}", status.error().message);
-  inventory_running_ = false;
+  co_return status;
 }
 
 Task<Status> Control::SendBucket(std::shared_ptr<Connection> connection, uint32_t bucket) {

@@ -1,5 +1,5 @@
 // How a chunkserver sums up its replicas, and the metaserver its records of them: only where the sums differ do they
-// compare replica by replica (InventoryDigestRequest).
+// compare replica by replica (CompareReplicasRequest).
 #pragma once
 
 #include <cstdint>
@@ -8,11 +8,12 @@
 
 namespace shoal {
 
-// The replicas of a server lie in buckets, by their chunks.
+// Older programs compare buckets instead of ranges (InventoryDigestRequest).
 inline constexpr uint32_t kInventoryBuckets = 256;
 inline uint32_t InventoryBucket(ChunkId chunk) { return chunk.value % kInventoryBuckets; }
 
-// What a replica adds to the digest of its bucket. Servers of different versions compare them: it never changes.
+// What a replica adds to the digest of its range or bucket. Servers of different versions compare them: it never
+// changes.
 uint64_t ReplicaDigest(ChunkId chunk, ChunkVersion version, InstanceId instance);
 
 }  // namespace shoal

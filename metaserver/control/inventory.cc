@@ -1,15 +1,14 @@
 #include "metaserver/control/inventory.h"
 
+#include <algorithm>
+
+#include "common/base/backoff.h"
+#include "common/base/clock.h"
 #include "common/base/log.h"
-#include "metaserver/chunks/records.h"
-#include "metaserver/chunks/retired.h"
-#include "metaserver/control/adoption.h"
+#include "common/base/test_cap.h"
+#include "metaserver/control/inventory_judge.h"
 #include "metaserver/control/reconcile.h"
-#include "metaserver/db/scans.h"
-#include "metaserver/events/journal.h"
-#include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/bad_replicas.h"
-#include "metaserver/recovery/replica_copy.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
 #include "metaserver/registry/metrics.h"
@@ -18,261 +17,221 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kVerifyTimeout = 5s;
+const size_t kInventoriesAtOnce = TestCap<size_t>(8);
+const size_t kInventoryPage = TestCap<size_t>(16384), kLeastInventoryPage = TestCap<size_t>(1024);  // records
+constexpr Duration kInventoryTurn = 1s;
+constexpr Backoff kCompareTimeout{5s, 160s};  // so that a page gets through on the slowest link
+constexpr Backoff kComparePause{100ms, 2s};
 
 }  // namespace
 
+Task<void> Inventory::Semaphore::Acquire() {
+  if (free_ > 0) {
+    --free_;
+    co_return;
+  }
+  OneShot<bool> admitted(loop_);
+  waiting_.push_back(&admitted);
+  co_await admitted;
+}
+
+void Inventory::Semaphore::Release() {
+  if (waiting_.empty()) {
+    ++free_;
+    return;
+  }
+  waiting_.front()->Set(true);
+  waiting_.pop_front();
+}
+
+Inventory::Inventory(const ChunkContext& context, InventoryJudge& judge, BadReplicas& bad, Reconciler& reconciler)
+    : ChunkContext(context),
+      judge_(judge),
+      bad_(bad),
+      reconciler_(reconciler),
+      turns_(background_.loop(), kInventoriesAtOnce),
+      bucket_turns_(background_.loop(), kInventoriesAtOnce),
+      scans_(background_.loop(), options_.reader_threads >= 4 ? 2 : 1) {}
+
 void Inventory::Register() {
+  driver_.OnTask(pb::INVENTORY_READY, this, &Inventory::Ready);
   driver_.OnTask(pb::INVENTORY_DIGEST, this, &Inventory::Digest);
   driver_.OnTask(pb::INVENTORY_BUCKET, this, &Inventory::Bucket);
 }
 
-// Reads what the records say of a server: digests of all buckets, or the lists of the wanted ones.
-Task<Status> Inventory::Collect(ServerId server, const std::set<uint32_t>* wanted, std::array<uint64_t, 256>* digests,
-                                Buckets* buckets) {
-  auto collect = [wanted, digests, buckets](const Key& key, std::string_view value) {
-    const ChunkId chunk(key.number(1));
-    const uint32_t bucket = InventoryBucket(chunk);
-    if (wanted && !wanted->contains(bucket)) return false;
-    pb::ByServerRecord record;
-    if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
-    if (digests)
-      (*digests)[bucket] += ReplicaDigest(chunk, ChunkVersion(record.version()), InstanceId(record.instance()));
-    if (buckets) (*buckets)[bucket].push_back({chunk.value, record.instance()});
+void Inventory::Registered(ServerId server, const pb::RegisterRequest& request) {
+  runs_.erase(server);
+  older_.erase(server);
+  if (!request.compares_ranges()) older_.insert(server);
+}
+
+// An older server waits for its turn in a request that times out, so it is asked only while turns are free.
+bool Inventory::IsDue(const ServerEntry& entry) const {
+  if (HasReported(entry)) return false;
+  if (const std::shared_ptr<Run> run = RunOf(entry.id)) return run->buckets != nullptr;
+  return !older_.contains(entry.id) || !bucket_turns_.full();
+}
+
+std::shared_ptr<Inventory::Run> Inventory::Begin(ServerEntry& entry) {
+  entry.want_inventory = false;
+  entry.inventory_open = true;
+  return runs_[entry.id] = std::make_shared<Run>(Run{entry.id, entry.connection});
+}
+
+std::shared_ptr<Inventory::Run> Inventory::RunOf(ServerId server) const {
+  const auto found = runs_.find(server);
+  return found != runs_.end() && IsCurrent(*found->second) ? found->second : nullptr;
+}
+
+bool Inventory::IsCurrent(const Run& run) const {
+  const auto found = runs_.find(run.server);
+  return found != runs_.end() && found->second.get() == &run && !background_.stopping() &&
+         servers_.ConnectionOf(run.server.value) == run.connection;
+}
+
+// All of the server was compared once.
+void Inventory::Report(const Run& run) {
+  LogInfo("inventory of chunkserver {}: {} records were compared, and {} replicas differ", run.server.value,
+          run.compared, run.differences);
+  if (!damage_.lost_blocks.empty()) bad_.ServersChanged();  // it may have brought them
+  reconciler_.Told(run.server);
+}
+
+// One that is still open is then asked for again.
+void Inventory::End(const Run& run) {
+  const auto found = runs_.find(run.server);
+  if (found != runs_.end() && found->second.get() == &run) runs_.erase(found);
+}
+
+size_t Inventory::FullPage() { return kInventoryPage; }
+
+Task<Result<ExpectedPage>> Inventory::ReadPage(ServerId server, ChunkSpan span, size_t records) {
+  ExpectedPage page{span};
+  Status scanned;
+  co_await scans_.Acquire();
+  for (const KeyKind kind : kKindsOfExpected) {
+    if (scanned) scanned = co_await ScanKind(kind, server, records, &page);
+  }
+  scans_.Release();
+  if (!scanned) co_return Fail(std::move(scanned).error());
+  auto sort = [&page] {
+    std::erase_if(page.replicas, [&page](const ExpectedReplica& replica) { return replica.chunk > page.span.last; });
+    if (!std::ranges::is_sorted(page.replicas, {}, &ExpectedReplica::chunk))
+      std::ranges::sort(page.replicas, {}, &ExpectedReplica::chunk);
+  };
+  co_await thread_.Await(background_.loop(), sort);
+  co_return std::move(page);
+}
+
+// Adds the records of a kind, and shortens the span to what it has read.
+Task<Status> Inventory::ScanKind(KeyKind kind, ServerId server, size_t records, ExpectedPage* page) {
+  ChunkSpan& span = page->span;
+  Store::ScanOptions options;
+  options.start = Key(kind, server.value, span.first);
+  options.end = Key(kind, server.value, span.last).PrefixEnd();
+  options.max_steps = records;
+  options.filter = [page](const Key& key, std::string_view value) {
+    if (const std::optional<ExpectedReplica> replica = ExpectedBy(key, value)) page->replicas.push_back(*replica);
     return false;
   };
-  Pages pages(store_, Key(KeyKind::kByServer, server.value), Store::ScanOptions::kPage, collect);
-  while (pages.more()) {
-    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
-    CO_TRY(co_await pages.Next());
+  CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(std::move(options)));
+  // A chunk has one member on a server. If more of its other records than a page holds are left out, they are judged.
+  if (!found.next.empty()) span.last = found.next.number(1) > span.first ? found.next.number(1) - 1 : span.first;
+  co_return Status();
+}
+
+Task<Result<TxnId>> Inventory::Ready(CallInfo info, const pb::InventoryReadyRequest& request,
+                                     pb::InventoryReadyResponse&) {
+  ServerEntry* entry = servers_.registry().Find(ServerId(request.server()));
+  CO_TRY(CheckRegistered(entry, info.connection));
+  if (!RunOf(entry->id) && !background_.stopping()) background_.Spawn(CompareRanges(Begin(*entry)));
+  co_return TxnId();
+}
+
+Task<void> Inventory::CompareRanges(std::shared_ptr<Run> run) {
+  auto entry = [this, &run] { return servers_.registry().Find(run->server); };
+  Progress progress;
+  progress.left.emplace_back();
+  progress.page = kInventoryPage;
+  progress.timeout = kCompareTimeout.first;
+  co_await CompareLeft(run.get(), &progress);
+  if (IsCurrent(*run)) Report(*run);
+  while (!progress.unsettled.empty() && IsCurrent(*run) && !entry()->want_inventory) {
+    co_await Pause(run.get(), &progress);
+    progress.left = std::exchange(progress.unsettled, {});
+    co_await CompareLeft(run.get(), &progress);
+  }
+  if (IsCurrent(*run)) entry()->inventory_open = false;
+  End(*run);
+}
+
+Task<void> Inventory::CompareLeft(Run* run, Progress* progress) {
+  while (!progress->left.empty() && IsCurrent(*run)) {
+    co_await turns_.Acquire();
+    const Status compared = co_await CompareInTurn(run, progress);
+    turns_.Release();
+    if (compared || !IsCurrent(*run)) continue;
+    if (progress->pause == Duration{})
+      LogWarning("the inventory of chunkserver {} is delayed: {}", run->server.value, ToString(compared.error()));
+    if (compared.error().code == ErrorCode::kTimeout) progress->timeout = kCompareTimeout.After(progress->timeout);
+    co_await Pause(run, progress);
+  }
+}
+
+// It lasts until the server's next heartbeat at least, so that one that has fallen silent takes no more turns.
+Task<void> Inventory::Pause(const Run* run, Progress* progress) {
+  progress->pause = kComparePause.After(progress->pause);
+  const BootTime begin = BootNow();
+  while (IsCurrent(*run) &&
+         (BootNow() - begin < progress->pause || servers_.registry().Find(run->server)->last_heartbeat < begin)) {
+    co_await background_.WaitForChange();
+  }
+}
+
+Task<Status> Inventory::CompareInTurn(Run* run, Progress* progress) {
+  const SteadyTime end = Now() + kInventoryTurn;
+  while (!progress->left.empty() && IsCurrent(*run) && Now() < end) {
+    CO_TRY(co_await ComparePage(run, progress));
   }
   co_return Status();
 }
 
-Task<Result<TxnId>> Inventory::Digest(CallInfo info, const pb::InventoryDigestRequest& request,
-                                      pb::InventoryDigestResponse& response) {
-  ServerId server(request.server());
-  ServerEntry* entry = servers_.registry().Find(server);
-  CO_TRY(CheckRegistered(entry, info.connection));
-  if (request.digests_size() != static_cast<int>(kInventoryBuckets)) {
-    co_return Fail(ErrorCode::kInvalidArgument, "an inventory must have 256 digests");
-  }
-  entry->want_inventory = false;
-  entry->inventory_open = true;
-  std::array<uint64_t, 256> ours{};
-  CO_TRY(co_await Collect(server, nullptr, &ours, nullptr));
-  std::set<uint32_t> differing;
-  for (uint32_t b = 0; b < kInventoryBuckets; b++) {
-    if (ours[b] != request.digests(static_cast<int>(b))) differing.insert(b);
-  }
-  Buckets buckets;
-  if (!differing.empty()) {
-    CO_TRY(co_await Collect(server, &differing, nullptr, &buckets));
-    for (uint32_t b : differing) response.add_differing(b);
-  }
-  LogInfo("inventory of chunkserver {}: {} of 256 parts are compared replica by replica", server.value,
-          differing.size());
-  open_[server] = Open{std::move(differing), std::move(buckets)};
-  EndBucket(server, kInventoryBuckets);
-  co_return TxnId();
-}
+// The records are read first. So what they have and the server lacks is missing or was never written, and what the
+// server has beyond them is new or unknown.
+Task<Status> Inventory::ComparePage(Run* run, Progress* progress) {
+  CO_TRY_ASSIGN(ExpectedPage page, co_await ReadPage(run->server, progress->left.front(), progress->page));
+  pb::CompareReplicasRequest request;
+  auto digest = [&] { request = DigestRanges(page); };
+  co_await thread_.Await(background_.loop(), digest);
+  Payload nothing;
+  auto reply = co_await CallTyped<pb::CompareReplicasResponse>(run->connection, pb::COMPARE_REPLICAS, request,
+                                                               std::move(nothing), progress->timeout);
+  if (!reply) co_return Fail(std::move(reply).error());
+  const bool cut = reply->message.last() < page.span.last;
+  Result<ReplicaDifferences> differences;
+  auto subtract = [&] { differences = SubtractRanges(request, reply->message, &page); };
+  co_await thread_.Await(background_.loop(), subtract);
+  if (!differences) co_return Fail(std::move(differences).error());
+  if (!IsCurrent(*run)) co_return Status();
+  const ReplicaDifferences& found = *differences;
+  CO_TRY_ASSIGN(const bool settled, co_await judge_.JudgeAll(run->server, &found));
 
-// What one reported replica is, compared with the record; a stale one is ordered to be dropped in the same batch.
-Status Inventory::Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict) {
-  ChunkId chunk(replica.chunk());
-  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-  TRY_ASSIGN(const pb::DropRecord* drop,
-             view.Get<pb::DropRecord>(DropKey(server, chunk, InstanceId(replica.instance()))));
-  *verdict = Verdict::kNothing;
-  if (copier_.IsInFlight(InstanceId(replica.instance()))) return {};
-  const bool retired = record && FindRetired(*record, InstanceId(replica.instance()));
-  if (drop && !retired) {  // older versions ordered the drop without listing the replica as retired
-    if (record && drop->was_member() && !replica.bad()) NoteReturned(view, server, replica, *record);
-    return {};
+  counters_.compared_replicas.Add(page.replicas.size());
+  run->compared += page.replicas.size();
+  run->differences += found.size();
+  // What an answer does not cover is read again, so where much differs, pages are short.
+  progress->page = std::clamp(2 * (cut ? page.replicas.size() : progress->page), kLeastInventoryPage, kInventoryPage);
+  if (!settled) {
+    std::deque<ChunkSpan>& again = progress->unsettled;
+    if (again.empty() || again.back().last + 1 != page.span.first) again.push_back(page.span);
+    again.back().last = page.span.last;
   }
-  if (!record) {
-    TRY_ASSIGN(const pb::UnknownRecord* kept,
-               view.Get<pb::UnknownRecord>(UnknownKey(server, chunk, InstanceId(replica.instance()))));
-    if (kept && kept->until_ns()) return {};
-    return Keep(view, server, replica, KeptBecause::kNoRecord, verdict);
-  }
-  const bool before = IsOfBefore(life_, replica.instance());
-  const uint32_t highest = std::max(record->version(), record->pending_version());
-  const bool newer = replica.version() > highest && !replica.bad();
-  const pb::ReplicaRecord* member = FindPiece(*record, InstanceId(replica.instance()));
-  if (member && member->server() != server.value) {  // its directory has become another server: it may be all there is
-    return Keep(view, server, replica, KeptBecause::kMoved, verdict);
-  }
-  TRY_ASSIGN(const Adopter::Outcome offered, adopter_.Offer(view, server, replica, *record));
-  if (offered == Adopter::Outcome::kAdopted) {
-    *verdict = Verdict::kAdopted;
-    return {};
-  }
-  if (member) {
-    TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
-    if (replica.bad() || replica.version() < ExpectedVersion(*record, *member)) *verdict = Verdict::kLost;
-    if (newer) *verdict = Verdict::kAhead;
-    const bool other_version = IsCoded(*record) && replica.version() != record->version();  // no part is ever raised
-    if (other_version || replica.part() != member->part()) *verdict = Verdict::kLost;
-    return {};
-  }
-  if (!newer && !replica.bad()) NoteReturned(view, server, replica, *record);
-  if (retired && record->version() > VersionFloor(life_) &&
-      IsNewerThanRestored(life_, *FindRetired(*record, InstanceId(replica.instance())), replica.version())) {
-    records_.PutDrop(view, chunk, *FindRetired(*record, InstanceId(replica.instance())), record->version(),
-                     true);  // which recalls it
-    return Keep(view, server, replica, KeptBecause::kNewer, verdict);
-  }
-  if (drop) return {};
-  // A part on a failed disk may count later.
-  const bool unjudged = before && replica.part() && replica.bad() && replica.version() > record->version();
-  if (newer || unjudged || offered == Adopter::Outcome::kTooFew)
-    return Keep(view, server, replica, KeptBecause::kNewer, verdict);
-  const Retention retention =
-      RetentionOf(servers_, damage_, life_, chunk, *record, server, InstanceId(replica.instance()));
-  const bool may_rejoin = retired && IsCurrent(life_, *record, *FindRetired(*record, InstanceId(replica.instance())));
-  if (before && !may_rejoin) return Keep(view, server, replica, KeptBecause::kOlder, verdict);
-  // What an interrupted coding has left can go only after a recovery, for which no client may ever ask.
-  if (replica.part() && HasPendingRaise(*record) && replica.version() == record->pending_version())
-    view.OnApplied([this, chunk](TxnId) { reconciler_.RecoverSoon(chunk); });
-  if (retention != Retention::kDelete && !may_rejoin) return Keep(view, server, replica, KeptBecause::kSpare, verdict);
-  pb::ReplicaRecord stale;
-  stale.set_server(server.value);
-  stale.set_instance(replica.instance());
-  TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
-  records_.PutDrop(view, chunk, stale, replica.version(), true);  // which recalls it, if the chunk needs that
-  return {};
-}
-
-// Whatever its age, a replica may have blocks that the chunk has lost.
-void Inventory::NoteReturned(View& view, ServerId server, const pb::ReplicaReport& replica,
-                             const pb::ChunkRecord& record) {
-  const ChunkId chunk(replica.chunk());
-  if (pb::ReplicaRecord* retired = MutableRetired(view, chunk, record, InstanceId(replica.instance()))) {
-    retired->set_server(server.value);
-    retired->set_absent(true);
-  } else if (!replica.part() && !IsCoded(record) && record.written()) {
-    pb::ReplicaRecord found;
-    found.set_server(server.value);
-    found.set_instance(replica.instance());
-    found.set_lagging_version(replica.version());
-    AddRetired(view.MutableChunk(chunk), std::move(found));
-  }
-}
-
-Status Inventory::Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why,
-                       Verdict* verdict) {
-  *verdict = Verdict::kKept;
-  TRY_ASSIGN(bool fresh, unknown_.Keep(view, server, replica, why));
-  if (!fresh) return {};
-  pb::ReplicaReport copy = replica;
-  view.OnApplied([server, copy](TxnId) {
-    LogWarning(
-        "chunkserver {} has an unknown replica, which is kept for now (see 'shoal meta unknown'): chunk {:016x} version {} instance {:x}",
-        server.value, copy.chunk(), copy.version(), copy.instance());
-  });
-  return {};
-}
-
-Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRequest& request,
-                                      pb::InventoryBucketResponse&) {
-  ServerId server(request.server());
-  ServerEntry* entry = servers_.registry().Find(server);
-  CO_TRY(CheckRegistered(entry, info.connection));
-  std::set<uint64_t> have;
-  for (const pb::ReplicaReport& replica : request.replicas()) {
-    have.insert(replica.instance());
-    Verdict verdict = Verdict::kNothing;
-    auto op = [&](View& view) { return Judge(view, server, replica, &verdict); };
-    CO_TRY(co_await driver_.Execute(op));
-    if (verdict == Verdict::kKept) {
-      counters_.unknown_replicas.Set(++kept_);
-    } else if (verdict == Verdict::kAdopted) {
-      reconciler_.RecoverSoon(ChunkId(replica.chunk()));
-    } else if (verdict == Verdict::kAhead) {  // it refuses all readers until a recovery has raised the record
-      bad_.Add(ChunkId(replica.chunk()), InstanceId(replica.instance()), replica.version() - 1, true);
-    } else if (verdict == Verdict::kLost) {
-      co_await CheckLost(server, ChunkId(replica.chunk()), InstanceId(replica.instance()),
-                         replica.bad() ? Doubt::kBad : Doubt::kOld);
-    }
-  }
-  if (request.more()) {  // what this part lacks may be in the next
-    if (const auto open = open_.find(server); open != open_.end())
-      std::erase_if(open->second.expected[request.bucket()],
-                    [&](const Expected& e) { return have.contains(e.instance); });
-    co_return TxnId();
-  }
-  co_await CheckMissing(server, request.bucket(), std::move(have));
-  EndBucket(server, request.bucket());
-  co_return TxnId();
-}
-
-void Inventory::EndBucket(ServerId server, uint32_t bucket) {
-  auto open = open_.find(server);
-  if (open == open_.end()) return;
-  open->second.differing.erase(bucket);
-  open->second.expected.erase(bucket);
-  if (!open->second.differing.empty()) return;
-  open_.erase(open);
-  if (ServerEntry* entry = servers_.registry().Find(server)) entry->inventory_open = false;
-  if (!damage_.lost_blocks.empty()) bad_.ServersChanged();  // it may have brought them
-  reconciler_.Told(server);
-}
-
-// What the records have in the bucket and the server does not.
-Task<void> Inventory::CheckMissing(ServerId server, uint32_t bucket, std::set<uint64_t> have) {
-  auto open = open_.find(server);
-  if (open == open_.end()) co_return;
-  std::vector<Expected> expected = open->second.expected[bucket];
-  for (const Expected& e : expected) {
-    if (have.contains(e.instance)) continue;
-    co_await CheckLost(server, ChunkId(e.chunk), InstanceId(e.instance), Doubt::kMissing);
-  }
-}
-
-Task<Status> Inventory::Verify(ServerId server, ChunkId chunk, InstanceId instance, uint32_t version, uint32_t part) {
-  pb::VerifyChunkRequest request;
-  request.set_chunk(chunk.value);
-  request.set_version(version);
-  request.set_instance(instance.value);
-  request.set_part(part);
-  request.set_length(kBlockSize);
-  CO_TRY_ASSIGN(pb::VerifyChunkResponse answer, co_await servers_.Call<pb::VerifyChunkResponse>(
-                                                    server.value, pb::VERIFY_CHUNK, request, kVerifyTimeout));
-  if (!answer.good()) co_return Fail(ErrorCode::kCorrupt, "it can't be read");
-  co_return Status();
-}
-
-Task<void> Inventory::CheckLost(ServerId server, ChunkId chunk, InstanceId instance, Doubt doubt) {
-  const auto read = co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk));
-  if (!read || !*read) co_return;
-  const pb::ChunkRecord& record = **read;
-  if (doubt == Doubt::kMissing && !record.written()) co_return;  // its first write may still be to come
-  const pb::ReplicaRecord* piece = FindPiece(record, instance);
-  if (!piece) co_return;
-  const bool pending = HasPendingRaise(record);  // a recovery may end without a word on this one
-  const uint32_t version = record.version(), part = piece->part();
-  Status fine = Fail(ErrorCode::kCorrupt, "its server reported it as bad");
-  if (doubt != Doubt::kBad) fine = co_await Verify(server, chunk, instance, version, part);
-  if (fine) co_return;
-  const bool raised = pending && fine.error().code == ErrorCode::kVersionMismatch;  // by the recovery, maybe
-  if (raised || !IsReplicaError(fine.error().code)) {
-    // Nobody knows yet whether it is there: until then its server's replicas don't count as good (RetentionOf).
-    if (ServerEntry* entry = servers_.registry().Find(server)) entry->want_inventory = true;
-    co_return;
-  }
-  journal_.Note({.kind = EventKind::kReplicaBad,
-                 .text = fmt::format("chunk {:016x}: the {} on {} is lost: {}", chunk.value, part ? "part" : "replica",
-                                     servers_.NameOf(server.value), ToString(fine.error())),
-                 .chunk = chunk,
-                 .server = server,
-                 .cause = journal_.About(server)});
-  // Should it have been raised meanwhile, it was there.
-  if (fine.error().code == ErrorCode::kVersionMismatch) {
-    bad_.AddStale(chunk, instance, version);
+  if (page.span.last == progress->left.front().last) {
+    progress->left.pop_front();
   } else {
-    bad_.AddAbsent(chunk, instance, version, server);
+    progress->left.front().first = page.span.last + 1;
   }
+  co_return Status();
 }
 
 }  // namespace shoal::meta

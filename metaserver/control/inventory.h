@@ -1,81 +1,119 @@
-// Inventory: INVENTORY_DIGEST and INVENTORY_BUCKET.
+// Inventory: INVENTORY_READY and COMPARE_REPLICAS; for older chunkservers, INVENTORY_DIGEST and INVENTORY_BUCKET.
 #pragma once
 
 #include <array>
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
 #include <set>
-#include <unordered_map>
 #include <vector>
 
+#include "common/base/under_way.h"
 #include "common/cluster/inventory.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
-#include "metaserver/control/unknown.h"
+#include "metaserver/control/expected_replicas.h"
+#include "metaserver/db/reader_pool.h"
+#include "metaserver/registry/registry.h"
 #include "metaserver/txn/driver.h"
-#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 
-class Adopter;
 class BadReplicas;
-class Copier;
+class InventoryJudge;
 class Reconciler;
 
-// Compares what a server has with what the records say, in a few messages: digests of 256 buckets, then the list of
-// each bucket that differs. Nothing is deleted because it is unknown, nor when its record names it at another server:
-// it is kept aside and listed (UnknownReplicas). After a restore newer versions become the records' (Adopter). A
-// replica that a record replaced is dropped (by a durable order) unless the chunk needs it; one that is missing, bad or
-// old is lost if its server says so when asked again, and the chunk is recovered without it. An inventory that was not
-// carried on to its end is asked for again. Parts are treated like replicas. Namespace thread; owner: ChunkService.
+// Compares what a server has with what the records say, page by page in the order of the chunk ids. The server gets
+// digests of ranges, and lists those that differ. The lists are subtracted on a thread of this class; only what is left
+// reaches the namespace thread and the InventoryJudge.
+//
+// A few servers are compared at a time, and take turns. A page that fails is repeated, and so is one that leaves a
+// replica in question; the inventory is open until then. It ends early only with the server's registration. Namespace
+// thread; owner: ChunkService.
 class Inventory : ChunkContext {
  public:
-  Inventory(const ChunkContext& context, BadReplicas& bad, Copier& copier, Reconciler& reconciler,
-            UnknownReplicas& unknown, Adopter& adopter)
-      : ChunkContext(context),
-        bad_(bad),
-        copier_(copier),
-        reconciler_(reconciler),
-        unknown_(unknown),
-        adopter_(adopter) {}
+  Inventory(const ChunkContext& context, InventoryJudge& judge, BadReplicas& bad, Reconciler& reconciler);
   void Register();
+  void Registered(ServerId server, const pb::RegisterRequest& request);
+  // Whether the answer to its heartbeat should ask for an inventory.
+  bool IsDue(const ServerEntry& entry) const;
 
  private:
-  struct Expected {
-    uint64_t chunk;
-    uint64_t instance;
+  // Admits so many coroutines at a time, in the order of their arrival.
+  class Semaphore {
+   public:
+    Semaphore(EventLoop& loop, size_t count) : loop_(loop), free_(count) {}
+    Task<void> Acquire();
+    void Release();
+    bool full() const { return free_ == 0; }
+
+   private:
+    EventLoop& loop_;
+    size_t free_;
+    std::deque<OneShot<bool>*> waiting_;
   };
-  using Buckets = std::unordered_map<uint32_t, std::vector<Expected>>;
-  // An inventory that is not yet at its end. A plain value.
-  struct Open {
-    std::set<uint32_t> differing;  // buckets still to come
-    Buckets expected;              // and not yet reported
+  // What is kept between the requests of an older server.
+  struct Buckets {
+    explicit Buckets(EventLoop& loop) : waiting(loop) {}
+    std::optional<Status> read;  // of the records; not yet: nothing
+    WaitList waiting;            // for that
+    std::array<uint64_t, kInventoryBuckets> digests{};
+    std::array<std::vector<ExpectedReplica>, kInventoryBuckets> expected;  // only on `thread_`
+    std::set<uint32_t> left;
+    UnderWay requests;
+    SteadyTime used{};  // when the last of them ended
   };
+  // One inventory of one server.
+  struct Run {
+    ServerId server;
+    std::shared_ptr<Connection> connection;
+    std::unique_ptr<Buckets> buckets;  // null: it goes by ranges
+    uint64_t compared = 0, differences = 0;
+  };
+  // Where a comparison by ranges stands.
+  struct Progress {
+    std::deque<ChunkSpan> left, unsettled;
+    size_t page = 0;  // records
+    Duration timeout{}, pause{};
+  };
+
+  std::shared_ptr<Run> Begin(ServerEntry& entry);
+  std::shared_ptr<Run> RunOf(ServerId server) const;  // null unless it is current
+  bool IsCurrent(const Run& run) const;
+  void Report(const Run& run);
+  void End(const Run& run);
+  // The first page of `span`: at most `records` of each kind.
+  Task<Result<ExpectedPage>> ReadPage(ServerId server, ChunkSpan span, size_t records);
+  Task<Status> ScanKind(KeyKind kind, ServerId server, size_t records, ExpectedPage* page);
+  static size_t FullPage();
+
+  Task<Result<TxnId>> Ready(CallInfo info, const pb::InventoryReadyRequest& request,
+                            pb::InventoryReadyResponse& response);
+  Task<void> CompareRanges(std::shared_ptr<Run> run);
+  Task<void> CompareLeft(Run* run, Progress* progress);
+  Task<Status> CompareInTurn(Run* run, Progress* progress);
+  Task<Status> ComparePage(Run* run, Progress* progress);
+  Task<void> Pause(const Run* run, Progress* progress);
+
+  // inventory_buckets.cc
   Task<Result<TxnId>> Digest(CallInfo info, const pb::InventoryDigestRequest& request,
                              pb::InventoryDigestResponse& response);
   Task<Result<TxnId>> Bucket(CallInfo info, const pb::InventoryBucketRequest& request,
                              pb::InventoryBucketResponse& response);
-  Task<Status> Collect(ServerId server, const std::set<uint32_t>* wanted, std::array<uint64_t, 256>* digests,
-                       Buckets* buckets);
-  // What is left to do for a replica after its batch.
-  enum class Verdict { kNothing, kKept, kLost, kAdopted, kAhead };
-  Status Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict);
-  static void NoteReturned(View& view, ServerId server, const pb::ReplicaReport& replica,
-                           const pb::ChunkRecord& record);
-  Task<void> CheckMissing(ServerId server, uint32_t bucket, std::set<uint64_t> have);
-  enum class Doubt { kBad, kOld, kMissing };
-  // The replica seems to be lost: if its server says so (again), the chunk is recovered without it.
-  Task<void> CheckLost(ServerId server, ChunkId chunk, InstanceId instance, Doubt doubt);
-  Task<Status> Verify(ServerId server, ChunkId chunk, InstanceId instance, uint32_t version, uint32_t part);
-  void EndBucket(ServerId server, uint32_t bucket);
-  Status Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict* verdict);
+  Task<void> HoldBuckets(std::shared_ptr<Run> run);
+  Task<Status> ReadBuckets(Run* run);
+  void EndIfNoBucketIsLeft(const Run& run);
 
+  InventoryJudge& judge_;
   BadReplicas& bad_;
-  Copier& copier_;
   Reconciler& reconciler_;
-  UnknownReplicas& unknown_;
-  Adopter& adopter_;
 
-  std::unordered_map<ServerId, Open> open_;
-  int64_t kept_ = 0;  // replicas that inventories have kept aside
+  std::map<ServerId, std::shared_ptr<Run>> runs_;
+  std::set<ServerId> older_;  // servers that know only buckets
+  Semaphore turns_, bucket_turns_;
+  Semaphore scans_;  // leaves reader threads to cold lookups
+  ReaderPool thread_{1};
 };
 
 }  // namespace shoal::meta

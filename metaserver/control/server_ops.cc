@@ -7,6 +7,7 @@
 #include "common/os/host_name.h"
 #include "common/proto/marks.pb.h"
 #include "metaserver/control/drops.h"
+#include "metaserver/control/inventory.h"
 #include "metaserver/control/server_admin.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/db/scans.h"
@@ -283,6 +284,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   servers_.reach().Registered(*id, entry.machine, entry.loopback);
   bool restarted = servers_.registry().Register(std::move(entry), connection, BootNow());
   probes_.Registered(*id, request, restarted);
+  inventory_.Registered(*id, request);
   const std::vector<DiskState>& disks = servers_.registry().Find(*id)->disks;
   const bool suspended = MustSuspend(servers_, *id, disks);
   if (suspended) servers_.registry().Suspend(*id, disks, BootNow());
@@ -324,6 +326,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   response.set_durable_txn(commit_.durable().value);
   response.set_life(life_.id);
   response.set_knows_parts(true);
+  response.set_compares_ranges(true);
   response.set_lease_ms(held || suspended ? 0 : Milliseconds(options_.server_lease));
   response.set_heartbeat_ms(Milliseconds(options_.heartbeat_interval));
   client_keys_.FillRules(response.mutable_pass_rules());
@@ -414,7 +417,7 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
   response.set_lease_ms(entry->held ? 0 : Milliseconds(options_.server_lease));
   // What was handed in may have made the chunks of replicas that no record knows.
   const bool ready = !hand_in_.holding() && !probes_.LosesLargePackets(id);
-  response.set_send_inventory(ready && (entry->want_inventory || entry->inventory_open));
+  response.set_send_inventory(ready && inventory_.IsDue(*entry));
   response.set_durable_txn(commit_.durable().value);
   if (!request.unreachable().empty() || !servers_.reach().all_well()) {
     const Reach::Told told = servers_.ServersAt(request.unreachable(), response.mutable_not_serving());

@@ -24,14 +24,21 @@ namespace shoal::meta {
 
 class BadReplicas;
 class DropSender;
+class Inventory;
 class Top;
 
 // Methods of chunkservers. Namespace thread; owner: ChunkService.
 class ServerOps : ChunkContext {
  public:
   ServerOps(const ChunkContext& context, RpcContext& rpc, Top& top, Recovery& recovery, BadReplicas& bad,
-            DropSender& drops)
-      : ChunkContext(context), rpc_(rpc), top_(top), recovery_(recovery), bad_(bad), drops_(drops) {}
+            DropSender& drops, Inventory& inventory)
+      : ChunkContext(context),
+        rpc_(rpc),
+        top_(top),
+        recovery_(recovery),
+        bad_(bad),
+        drops_(drops),
+        inventory_(inventory) {}
   void Register();
   // Loads the servers that the store knows.
   Task<Status> Start();
@@ -65,6 +72,7 @@ class ServerOps : ChunkContext {
   Recovery& recovery_;
   BadReplicas& bad_;
   DropSender& drops_;
+  Inventory& inventory_;
   ProbeWatch probes_{*this, rpc_};
 
   std::set<std::string> registering_;

@@ -7,6 +7,7 @@
 #include "metaserver/control/adoption.h"
 #include "metaserver/control/drops.h"
 #include "metaserver/control/inventory.h"
+#include "metaserver/control/inventory_judge.h"
 #include "metaserver/control/reconcile.h"
 #include "metaserver/control/server_admin.h"
 #include "metaserver/control/server_ops.h"
@@ -81,8 +82,9 @@ struct ChunkParts final : ChunkRecords::Listener {
         data(context, c.leases, choices, recovery, repairer, room_maker, truncator, copy_on_write),
         cloner(context, c.busy, c.leases, recovery, copy_on_write, truncator, data),
         tree_sync(context, recovery),
-        server_ops(context, c.env.rpc, c.top, recovery, bad, drops),
-        inventory(context, bad, copier, reconciler, unknown, adopter),
+        inventory_judge(context, bad, copier, reconciler, unknown, adopter),
+        inventory(context, inventory_judge, bad, reconciler),
+        server_ops(context, c.env.rpc, c.top, recovery, bad, drops, inventory),
         admin(context, repairer),
         set_copies(context, c.file_system.default_copies, repairer),
         chunk_settings(context),
@@ -141,8 +143,9 @@ struct ChunkParts final : ChunkRecords::Listener {
   DataOps data;
   Cloner cloner;
   TreeSync tree_sync;
-  ServerOps server_ops;
+  InventoryJudge inventory_judge;
   Inventory inventory;
+  ServerOps server_ops;
   ServerAdmin admin;
   CopiesSetter set_copies;
   ChunkSettings chunk_settings;

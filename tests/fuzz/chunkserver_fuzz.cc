@@ -26,7 +26,7 @@ constexpr uint32_t kMaxData = 256 << 10;  // bytes of a write that is made to fi
 constexpr pb::Method kMethods[] = {pb::WRITE_CHUNK, pb::READ_CHUNK,     pb::SYNC_CHUNK,    pb::VERIFY_CHUNK,
                                    pb::READ_TABLE,  pb::FREEZE_REPLICA, pb::SET_VERSION,   pb::DROP_REPLICA,
                                    pb::REPLICATE,   pb::SYNC_REPLICAS,  pb::SCRUB_REPLICA, pb::WRITE_CHUNK,
-                                   pb::PING,        pb::BUILD,          pb::ORDERS};
+                                   pb::PING,        pb::BUILD,          pb::ORDERS,        pb::COMPARE_REPLICAS};
 
 // One chunkserver that is registered with a metaserver that grants everything.
 struct Server {
@@ -120,7 +120,7 @@ void AddBuildSeeds(pb::WriteChunkRequest write, std::vector<std::string>* seeds)
   auto add = [&](size_t method, const Message& request) {
     seeds->push_back(fuzz::Raw(uint8_t{pb::ROLE_METASERVER}) + Seed(static_cast<uint8_t>(method), request));
   };
-  constexpr size_t kBuild = std::size(kMethods) - 1;
+  constexpr auto kBuild = static_cast<size_t>(std::ranges::find(kMethods, pb::BUILD) - kMethods);
   write.set_chunk(9);
   write.mutable_segments(0)->set_offset(0);
   write.mutable_segments(0)->set_length(5 * kBlockSize);
@@ -181,8 +181,12 @@ std::vector<std::string> fuzz::Seeds() {
   read.set_instance(4);
   read.set_length(16384);
   std::string life = Seed(0, write) + Seed(0, other) + Seed(0, zero) + Seed(1, read);
+  pb::CompareReplicasRequest compare;
+  compare.set_most(1);
+  for (const uint64_t last : {uint64_t{2}, uint64_t{3}, UINT64_MAX}) compare.add_ranges()->set_last(last);
+  constexpr auto kCompare = static_cast<uint8_t>(std::ranges::find(kMethods, pb::COMPARE_REPLICAS) - kMethods);
 
-  std::vector<std::string> seeds;
+  std::vector<std::string> seeds{Raw(uint8_t{pb::ROLE_METASERVER}) + life + Seed(kCompare, compare)};
   for (uint8_t role : {pb::ROLE_CLIENT, pb::ROLE_METASERVER, pb::ROLE_CHUNKSERVER}) {
     seeds.push_back(Raw(role) + life);
     for (uint8_t method = 0; method < std::size(kMethods); ++method) {

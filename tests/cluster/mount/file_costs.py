@@ -14,7 +14,7 @@ from support.cluster_site import Site
 FILES = 20
 ABOUT_ALL = 4  # requests of a program that are about no file of its own: its directory, their listing
 # Sent by the clock, for many files at once, or by `shoal sync`.
-OTHERS = {"HEARTBEAT", "INVENTORY_BUCKET", "INVENTORY_DIGEST", "KEEP_ALIVE", "MARKS", "RELEASE", "STAT_FS", "SYNC_ALL"}
+OTHERS = {"HEARTBEAT", "INVENTORY_READY", "KEEP_ALIVE", "MARKS", "RELEASE", "STAT_FS", "SYNC_ALL"}
 # Requests for each file, by program and method.
 LIMITS = {
     "tar x": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},  # owner, mode and times

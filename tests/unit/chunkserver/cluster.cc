@@ -20,7 +20,7 @@ FakeMeta::FakeMeta(std::string cluster, uint16_t port, uint32_t incarnation, uin
   context_.name = "metaserver";
   context_.cluster_uuid = std::move(cluster);
   for (auto method : {pb::REGISTER, pb::HEARTBEAT, pb::REPORT_BAD_REPLICA, pb::INVENTORY_DIGEST, pb::INVENTORY_BUCKET,
-                      pb::SCRUBBED}) {
+                      pb::INVENTORY_READY, pb::SCRUBBED}) {
     dispatcher_.On(method, [this](Request request) { Answer(std::move(request)); });
   }
   loop_.Start();
@@ -59,6 +59,7 @@ void FakeMeta::Answer(Request request) {
       response.set_incarnation(context_.incarnation);
       response.set_life(life_);
       response.set_knows_parts(knows_parts);
+      response.set_compares_ranges(compares_ranges);
       response.set_last_txn(last_txn);
       response.set_durable_txn(durable_txn);
       return request.Answer(response);
@@ -81,6 +82,10 @@ void FakeMeta::Answer(Request request) {
       bad_.push_back(message);
       if (refuse_reports.fetch_sub(1) > 0) return request.AnswerError({ErrorCode::kNotReady, "not now"});
       return request.Answer(pb::ReportBadReplicaResponse());
+    }
+    case pb::INVENTORY_READY: {
+      said_ready.fetch_add(1);
+      return request.Answer(pb::InventoryReadyResponse());
     }
     case pb::INVENTORY_DIGEST: {
       pb::InventoryDigestRequest message;

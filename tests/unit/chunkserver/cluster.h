@@ -48,6 +48,8 @@ class FakeMeta {
   std::atomic<uint64_t> last_txn{0}, durable_txn{0};
   std::atomic<bool> knows_parts{true};
   std::atomic<bool> want_inventory{false};
+  std::atomic<bool> compares_ranges{false};
+  std::atomic<int> said_ready{0};  // calls of INVENTORY_READY
   std::atomic<bool> refuse_heartbeats{false};
   std::atomic<int> refuse_reports{0};  // so many reports of bad replicas are not taken
   std::atomic<uint64_t> heartbeats{0};

@@ -3,6 +3,7 @@
 
 #include "chunkserver/replica/layout.h"
 #include "chunkserver/server/advertised.h"
+#include "common/cluster/inventory.h"
 #include "common/os/host_name.h"
 #include "tests/unit/chunkserver/cluster.h"
 
@@ -369,6 +370,28 @@ TEST_F(ServerTest, TheInventoryIsSentWhenAskedFor) {
   EXPECT_EQ(buckets[1].bucket(), 2u);
   EXPECT_EQ(buckets[1].replicas_size(), 2);
   EXPECT_EQ(buckets[1].replicas(0).version(), 1u);
+}
+
+TEST_F(ServerTest, AMetaserverThatComparesRangesGetsListsOfThoseThatDiffer) {
+  meta_->compares_ranges = true;
+  StopMember(0);
+  Restart(0);
+  for (uint64_t c : {1, 2, 0x102, 0x103, 0x104}) ASSERT_TRUE(Write({0}, c, 0, "abc").has_value());
+  meta_->want_inventory = true;
+  EXPECT_TRUE(Eventually([&] { return meta_->said_ready > 0; }));
+  pb::CompareReplicasRequest request;
+  request.set_first(2);
+  request.set_most(2);
+  EXPECT_FALSE(Order<pb::CompareReplicasResponse>(0, pb::COMPARE_REPLICAS, request).has_value());
+  request.add_ranges()->set_last(0x100);
+  request.mutable_ranges(0)->set_digest(ReplicaDigest(ChunkId(2), ChunkVersion(1), InstanceId(100)));
+  request.add_ranges()->set_last(UINT64_MAX);
+  const auto answer = Order<pb::CompareReplicasResponse>(0, pb::COMPARE_REPLICAS, request).value().message;
+  EXPECT_EQ(answer.last(), 0x103u);
+  EXPECT_EQ(std::vector(answer.differing().begin(), answer.differing().end()), std::vector<uint32_t>{1});
+  ASSERT_EQ(answer.replicas_size(), 2);
+  EXPECT_EQ(answer.replicas(0).chunk(), 0x102u);
+  EXPECT_FALSE(Call<pb::CompareReplicasResponse>(0, pb::COMPARE_REPLICAS, request).has_value()) << "as a client";
 }
 
 TEST(Advertised, WhereOthersReachTheServer) {

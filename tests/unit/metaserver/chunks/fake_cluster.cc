@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/checksum.h"
+#include "common/cluster/compare_replicas.h"
 #include "common/cluster/inventory.h"
 #include "tests/support/eventually.h"
 
@@ -63,6 +64,8 @@ FakeServer::FakeServer(FakeCluster& cluster, std::string server_name)
                                                           }
                                                           return {};
                                                         });
+  On<pb::CompareReplicasRequest, pb::CompareReplicasResponse>(
+      pb::COMPARE_REPLICAS, [this](const auto& request, auto* response) { return Compare(request, response); });
   On<pb::VerifyChunkRequest, pb::VerifyChunkResponse>(
       pb::VERIFY_CHUNK, [this](const auto& request, auto* response) { return Verify(request, response); });
   On<pb::ScrubReplicaRequest, pb::ScrubReplicaResponse>(
@@ -172,6 +175,23 @@ Status FakeServer::Verify(const pb::VerifyChunkRequest& request, pb::VerifyChunk
   return {};
 }
 
+Status FakeServer::Compare(const pb::CompareReplicasRequest& request, pb::CompareReplicasResponse* response) {
+  orders.push_back(fmt::format("compare from {}", request.first()));
+  auto list = [this](ChunkId from, size_t max) {
+    std::vector<pb::ReplicaReport> reports;
+    for (auto it = replicas.lower_bound(from.value); it != replicas.end() && reports.size() < max; ++it) {
+      pb::ReplicaReport& report = reports.emplace_back();
+      report.set_chunk(it->first);
+      report.set_version(it->second.version);
+      report.set_instance(it->second.instance);
+      report.set_bad(it->second.bad);
+    }
+    return reports;
+  };
+  TRY_ASSIGN(*response, CompareReplicas(request, list));
+  return {};
+}
+
 void FakeServer::FillUnreachable(google::protobuf::RepeatedPtrField<pb::Unreachable>* out) const {
   for (const std::string& other : unreachable) {
     pb::Unreachable* one = out->Add();
@@ -200,6 +220,7 @@ pb::RegisterRequest FakeServer::Registration() const {
   request.set_host_given(!host.empty());
   request.set_rack(rack);
   request.set_start_id(start_id);
+  request.set_compares_ranges(compares_ranges);
   cluster_.loop.Sync([&] { FillDisk(request.add_disks()); });
   return request;
 }

@@ -50,7 +50,7 @@ class FakeServer {
   void Thaw();
   std::vector<std::string> TakeOrders();
   ErrorCode Heartbeat(bool* want_inventory = nullptr);
-  // Compares inventories as a chunkserver does; returns the number of differing buckets.
+  // Compares inventories as an older chunkserver does; returns the number of differing buckets.
   int SendInventory();
 
   uint32_t id = 0;
@@ -68,6 +68,7 @@ class FakeServer {
   std::map<int, std::deque<ErrorCode>> fail;  // by method: answers to give first
   std::set<int> ignore;                       // methods that get no answer
   bool copies_are_behind = false;
+  bool compares_ranges = false;    // as in RegisterRequest
   std::set<uint64_t> copy_rates;   // that were ordered
   std::set<uint64_t> undroppable;  // chunks whose drops fail
   std::set<uint64_t> set_aside;    // instances of which there are only the files, or newer ones of their chunks
@@ -85,6 +86,7 @@ class FakeServer {
   Status SetVersion(const pb::SetVersionRequest& request, pb::SetVersionResponse* response);
   Status Write(const pb::WriteChunkRequest& request);
   Status Scrub(const pb::ScrubReplicaRequest& request, pb::ScrubReplicaResponse* response);
+  Status Compare(const pb::CompareReplicasRequest& request, pb::CompareReplicasResponse* response);
   Status Verify(const pb::VerifyChunkRequest& request, pb::VerifyChunkResponse* response);
   template <typename Req, typename Resp>
   void On(pb::Method method, std::function<Status(const Req&, Resp*)> handle);
