@@ -19,7 +19,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kVerifyTimeout = 5s;
-const size_t kJudgedAtOnce = TestCap<size_t>(32);
+const size_t kDifferencesAtOnce = TestCap<size_t>(32);
 
 }  // namespace
 
@@ -28,7 +28,7 @@ Task<Result<bool>> InventoryJudge::JudgeAll(ServerId server, const ReplicaDiffer
   Inquiry inquiry{server};
   std::vector<Doubted> doubted;
   for (std::span left(differences->reported); !left.empty();) {
-    const auto batch = left.first(std::min(left.size(), kJudgedAtOnce));
+    const auto batch = left.first(std::min(left.size(), kDifferencesAtOnce));
     left = left.subspan(batch.size());
     doubted.clear();
     CO_TRY(co_await JudgeBatch(server, batch, &doubted));
@@ -36,7 +36,7 @@ Task<Result<bool>> InventoryJudge::JudgeAll(ServerId server, const ReplicaDiffer
   }
   for (std::span left(differences->missing); !left.empty(); left = left.subspan(doubted.size())) {
     doubted.clear();
-    for (const ExpectedReplica& replica : left.first(std::min(left.size(), kJudgedAtOnce)))
+    for (const ExpectedReplica& replica : left.first(std::min(left.size(), kDifferencesAtOnce)))
       doubted.push_back({ChunkId(replica.chunk), InstanceId(replica.instance), Doubt::kMissing});
     CO_TRY(co_await CheckBatch(&inquiry, &doubted));
   }
